@@ -1,5 +1,6 @@
 #include "pg/rehearse/lock_spans.h"
 
+#include <assert.h>
 #include <string.h>
 
 static const struct {
@@ -42,6 +43,7 @@ const char *pfs_lock_level_blocks(enum pfs_lock_level level)
 void pfs_lock_spans_see(struct pfs_lock_spans *s, enum pfs_lock_level level, uint64_t absent_ns,
                         uint64_t now_ns, uint64_t statement)
 {
+    assert(level < PFS_LEVELS && absent_ns <= now_ns);
     for (enum pfs_lock_level l = 1; l <= level || l <= s->held; l++) {
         struct pfs_lock_span *span = &s->of[l];
 

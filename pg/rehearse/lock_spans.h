@@ -1,5 +1,5 @@
-/* Turns looks at a session's locks into how long it held them. A lock counts from the last moment
- * at which it is known to be absent, so no time is too short. */
+/* Turns samples of a session's locks into how long it held them. A lock counts from the last
+ * moment at which it is known to be absent, so no time is too short. */
 #ifndef PFS_PG_REHEARSE_LOCK_SPANS_H
 #define PFS_PG_REHEARSE_LOCK_SPANS_H
 
@@ -35,7 +35,8 @@ struct pfs_lock_spans {
     } of[PFS_LEVELS];
 };
 
-/* Take in a look at now_ns. Stronger locks than before weren't held yet at absent_ns. */
+/* Add a sample from now_ns. Stronger locks than before weren't held yet at absent_ns. For example,
+ * a lock that is absent at 10, present at 20 and absent again at 30 was held for 20. */
 void pfs_lock_spans_see(struct pfs_lock_spans *s, enum pfs_lock_level level, uint64_t absent_ns,
                         uint64_t now_ns, uint64_t statement);
 

@@ -1,261 +1,339 @@
 #include "pg/rehearse/losses.h"
 
-#include <string.h>
+#include <assert.h>
+#include <stdlib.h>
 
 #include "base/bytes.h"
 #include "base/path.h"
-#include "pg/rehearse/rehearsal_impl.h"
 
-#define UNKNOWN UINT64_MAX
-
-struct accountant {
-    json_t *report;
-    json_t *ledgers; /* by table: its sums of rows, and by kind the last statement with that */
-    json_t *losses;
+struct column_drop {
+    struct column_drop *next; /* an earlier one */
+    const struct pfs_column_facts *column;
+    const struct pfs_statement_facts *statement;
 };
 
-const char *pfs_rehearsal_whole_table(const json_t *report, const char *table)
-{
-    const json_t *facts = json_object_get(json_object_get(report, "tables"), table);
-    const char *whole = pfs_json_string(facts, "partition_of");
+/* What the committed statements have done to one table. */
+struct table_history {
+    uint64_t inserted, deleted;        /* without the next two */
+    uint64_t moved_here, moved_away;   /* between partitions */
+    bool is_rewritten;                 /* by a command that keeps the rows */
+    const struct pfs_effect *new_file; /* a truncation, or else the last that may be one */
+    const struct pfs_statement_facts *new_file_by, *deleted_by, *dropped_by;
+    struct column_drop *column_drops;
 
-    return *whole ? whole : table;
+    /* With its partitions: the rows of the statement that is being added. */
+    const struct pfs_statement_facts *summed;
+    uint64_t statement_inserted, statement_deleted;
+
+    /* The conclusions. */
+    bool is_truncated;
+    struct pfs_loss *losses; /* with those of its partitions */
+};
+
+struct search {
+    const struct pfs_rehearsal_facts *facts;
+    struct pfs_losses *out;
+    struct pfs_loss **tail;
+};
+
+static struct table_history *history_of(const struct pfs_losses *l, const struct pfs_table_facts *t)
+{
+    struct table_history *h = pfs_oid_map_get(&l->histories, t->oid);
+
+    assert(h); /* the facts list each table on which a statement had an effect */
+    return h;
+}
+
+static uint64_t minus(uint64_t a, uint64_t b)
+{
+    return a > b ? a - b : 0;
 }
 
 /* --- what the statements have done ------------------------------------------------------------ */
 
-static bool is_command(const json_t *statement, const char *const *commands)
+static bool is_command(const struct pfs_statement_facts *s, const char *command)
 {
-    while (*commands && strcmp(*commands, pfs_json_string(statement, "command")) != 0)
-        commands++;
-    return *commands != NULL;
-}
-
-/* By partitioned table, and under "" for new tables: the rows that a statement has inserted and
- * deleted. NULL if it isn't one that moves rows. */
-static json_t *sum_up(const struct accountant *a, const json_t *statement)
-{
-    const json_t *effect;
-    json_t *sums;
-
-    if (!is_command(statement, PFS_ARGS("UPDATE", "INSERT")))
-        return NULL;
-    sums = json_object();
-    for (size_t i = 0; (effect = json_array_get(json_object_get(statement, "tables"), i)); i++) {
-        const char *whole = pfs_rehearsal_whole_table(a->report, pfs_json_string(effect, "table"));
-
-        if (!json_object_get(sums, whole))
-            json_object_set_new(sums, whole, json_object());
-        for (const char *const *count = PFS_ARGS("inserted", "deleted"); *count; count++)
-            pfs_rehearsal_add(json_object_get(sums, whole), *count,
-                              (int64_t)pfs_json_uint(effect, *count));
-    }
-    return sums;
+    return s->command && strcmp(s->command, command) == 0;
 }
 
 struct moves {
     uint64_t away, here;
 };
 
-/* Postgres counts a row that moves to another partition as deleted and inserted. An UPDATE may move
- * it to one that is too new to have a name. */
-static struct moves moves_of(const struct accountant *a, const json_t *statement,
-                             const json_t *effect, const json_t *sums)
+/* Postgres counts a row that moves to another partition as deleted and inserted. If an UPDATE
+ * deletes 5 rows from t1 and inserts 5 into t2, nothing is lost. An INSERT moves rows by
+ * WITH ... DELETE ... RETURNING. */
+static struct moves moves_of(const struct pfs_losses *l, const struct pfs_statement_facts *s,
+                             const struct pfs_effect *e)
 {
-    const char *table = pfs_json_string(effect, "table");
-    const char *whole = pfs_rehearsal_whole_table(a->report, table);
-    const uint64_t inserted = pfs_json_uint(effect, "inserted");
-    const uint64_t deleted = pfs_json_uint(effect, "deleted");
+    const uint64_t inserted = e->counts[PFS_EFFECT_INSERTED];
+    const uint64_t deleted = e->counts[PFS_EFFECT_DELETED];
 
-    if (!sums || strcmp(whole, table) == 0)
+    if (!e->table->partition_of || !(is_command(s, "UPDATE") || is_command(s, "INSERT")))
         return (struct moves){0};
-    const uint64_t deleted_beside =
-        pfs_json_uint(json_object_get(sums, whole), "deleted") - deleted;
-    uint64_t inserted_beside = pfs_json_uint(json_object_get(sums, whole), "inserted") - inserted;
+    const struct table_history *whole = history_of(l, e->table->partition_of);
 
-    if (is_command(statement, PFS_ARGS("UPDATE")))
-        inserted_beside += pfs_json_uint(json_object_get(sums, ""), "inserted");
-    return (struct moves){pfs_min64(deleted, inserted_beside), pfs_min64(inserted, deleted_beside)};
+    assert(whole->statement_inserted >= inserted && whole->statement_deleted >= deleted);
+    const uint64_t deleted_elsewhere = whole->statement_deleted - deleted;
+    uint64_t inserted_elsewhere = whole->statement_inserted - inserted;
+
+    /* An UPDATE may move rows to a partition that is too new to be known. */
+    if (is_command(s, "UPDATE"))
+        inserted_elsewhere += pfs_effect_on(s, NULL)->counts[PFS_EFFECT_INSERTED];
+    return (struct moves){.away = pfs_min64(deleted, inserted_elsewhere),
+                          .here = pfs_min64(inserted, deleted_elsewhere)};
+}
+
+static bool has_seen_truncate(const struct table_history *h)
+{
+    return h->new_file && h->new_file->storage == PFS_STORAGE_TRUNCATED;
 }
 
 /* A new file that a routine or a trigger has made may be that of a truncation. */
-static void enter_new_file(json_t *ledger, json_t *statement, json_t *effect)
+static void add_new_file(struct table_history *h, const struct pfs_statement_facts *s,
+                         const struct pfs_effect *e)
 {
-    const bool is_truncated = pfs_json_bool(effect, "truncated");
-
-    if (!is_truncated && is_command(statement, PFS_ARGS("ALTER TABLE", "VACUUM", "CLUSTER"))) {
-        pfs_json_set_bool(ledger, "is_rewritten", true);
-    } else if (!pfs_json_bool(json_object_get(ledger, "effect"), "truncated")) {
-        json_object_set(ledger, "truncate", statement);
-        json_object_set(ledger, "effect", effect);
+    if (is_command(s, "ALTER TABLE") || is_command(s, "VACUUM") || is_command(s, "CLUSTER")) {
+        h->is_rewritten = true;
+    } else if (!has_seen_truncate(h)) {
+        h->new_file = e;
+        h->new_file_by = s;
     }
 }
 
-static void enter(struct accountant *a, json_t *statement, json_t *effect, const json_t *sums)
+static void add_effect(struct pfs_losses *l, const struct pfs_statement_facts *s,
+                       const struct pfs_effect *e)
 {
-    const char *table = pfs_json_string(effect, "table");
-    const json_t *columns = json_object_get(effect, "dropped_columns");
-    const struct moves moves = moves_of(a, statement, effect, sums);
-    const uint64_t inserted = pfs_json_uint(effect, "inserted") - moves.here;
-    const uint64_t deleted = pfs_json_uint(effect, "deleted") - moves.away;
+    struct table_history *h = history_of(l, e->table);
+    const struct moves moves = moves_of(l, s, e);
+    const uint64_t deleted = e->counts[PFS_EFFECT_DELETED] - moves.away;
 
-    if (!json_object_get(a->ledgers, table))
-        json_object_set_new(a->ledgers, table, json_pack("{s:{}}", "columns"));
-    json_t *ledger = json_object_get(a->ledgers, table);
-
-    pfs_rehearsal_add(ledger, "inserted", (int64_t)inserted);
-    pfs_rehearsal_add(ledger, "deleted", (int64_t)deleted);
-    pfs_rehearsal_add(ledger, "moved_here", (int64_t)moves.here);
-    pfs_rehearsal_add(ledger, "moved_away", (int64_t)moves.away);
+    h->inserted += e->counts[PFS_EFFECT_INSERTED] - moves.here;
+    h->deleted += deleted;
+    h->moved_here += moves.here;
+    h->moved_away += moves.away;
     if (deleted > 0)
-        json_object_set(ledger, "delete", statement);
-    if (pfs_json_bool(effect, "dropped"))
-        json_object_set(ledger, "drop", statement);
-    if (pfs_json_bool(effect, "truncated") || pfs_json_bool(effect, "rewritten"))
-        enter_new_file(ledger, statement, effect);
-    for (size_t i = 0; i < json_array_size(columns); i++)
-        json_object_set(json_object_get(ledger, "columns"),
-                        json_string_value(json_array_get(columns, i)), statement);
+        h->deleted_by = s;
+    if (e->storage == PFS_STORAGE_DROPPED)
+        h->dropped_by = s;
+    else if (e->storage != PFS_STORAGE_KEPT)
+        add_new_file(h, s, e);
+    for (const struct pfs_dropped_column *c = e->dropped_columns; c; c = c->next) {
+        struct column_drop *drop = pfs_memory_pool_alloc(&l->pool, sizeof(*drop));
+
+        if (!drop)
+            return;
+        *drop = (struct column_drop){h->column_drops, c->column, s};
+        h->column_drops = drop;
+    }
 }
 
-static void enter_transaction(struct accountant *a, const json_t *transaction)
+static void sum_by_whole_table(struct pfs_losses *l, const struct pfs_statement_facts *s)
 {
-    const json_t *statements = json_object_get(transaction, "statements");
-    const char *outcome = pfs_json_string(transaction, "outcome");
-    json_t *statement, *effect;
+    for (const struct pfs_effect *e = s->effects; e; e = e->next) {
+        if (!e->table)
+            continue;
+        struct table_history *whole = history_of(l, pfs_whole_table(e->table));
 
-    if (strcmp(outcome, "committed") != 0 && strcmp(outcome, "prepared") != 0)
-        return;
-    for (size_t i = 0; (statement = json_array_get(statements, i)); i++) {
-        json_t *sums = sum_up(a, statement);
-
-        for (size_t k = 0; (effect = json_array_get(json_object_get(statement, "tables"), k)); k++)
-            enter(a, statement, effect, sums);
-        json_decref(sums);
+        if (whole->summed != s) {
+            whole->summed = s;
+            whole->statement_inserted = whole->statement_deleted = 0;
+        }
+        whole->statement_inserted += e->counts[PFS_EFFECT_INSERTED];
+        whole->statement_deleted += e->counts[PFS_EFFECT_DELETED];
     }
+}
+
+static void add_transaction(struct pfs_losses *l, const struct pfs_transaction_facts *t)
+{
+    if (t->outcome != PFS_TRANSACTION_COMMITTED && t->outcome != PFS_TRANSACTION_PREPARED)
+        return;
+    for (const struct pfs_statement_facts *s = t->statements; s; s = s->next) {
+        sum_by_whole_table(l, s);
+        for (const struct pfs_effect *e = s->effects; e; e = e->next)
+            if (e->table)
+                add_effect(l, s, e);
+    }
+}
+
+/* --- the list of losses ----------------------------------------------------------------------- */
+
+static uint64_t amount_of(struct pfs_count count)
+{
+    return count.is_known ? count.n : PFS_LOSS_UNCOUNTED;
+}
+
+static uint64_t plus(uint64_t a, uint64_t b)
+{
+    return pfs_min64(a + b, PFS_LOSS_UNCOUNTED);
+}
+
+static struct pfs_loss *find_or_add_loss(struct search *s, struct table_history *whole,
+                                         enum pfs_loss_kind kind, const char *column)
+{
+    struct pfs_loss *loss;
+
+    for (loss = whole->losses; loss; loss = loss->next_in_table)
+        if (loss->kind == kind && strcmp(loss->column, column) == 0)
+            return loss;
+    loss = pfs_memory_pool_alloc(&s->out->pool, sizeof(*loss));
+    if (!loss)
+        return NULL;
+    *loss = (struct pfs_loss){.next_in_table = whole->losses, .kind = kind, .column = column};
+    whole->losses = loss;
+    *s->tail = loss;
+    s->tail = &loss->next;
+    return loss;
+}
+
+static void add_loss(struct search *s, enum pfs_loss_kind kind, const struct pfs_table_facts *table,
+                     const char *column, uint64_t count, const struct pfs_statement_facts *cause)
+{
+    const struct pfs_table_facts *whole = pfs_whole_table(table);
+
+    if (count == 0)
+        return;
+    struct pfs_loss *loss = find_or_add_loss(s, history_of(s->out, whole), kind, column);
+
+    if (!loss)
+        return;
+    loss->whole = whole;
+    loss->n_tables++;
+    loss->table = loss->n_tables > 1 ? whole : table;
+    loss->count = plus(loss->count, count);
+    if (cause && (!loss->statement || cause->number > loss->statement->number))
+        loss->statement = cause;
+}
+
+/* If one partition is dropped with 10 rows, and 10 are deleted from another, both totals are 20. */
+static void add_totals(struct pfs_losses *l)
+{
+    for (struct pfs_loss *loss = l->first; loss; loss = loss->next)
+        for (const struct pfs_loss *other = history_of(l, loss->whole)->losses; other;
+             other = other->next_in_table)
+            if (strcmp(other->column, loss->column) == 0)
+                loss->total = plus(loss->total, other->count);
 }
 
 /* --- what is missing -------------------------------------------------------------------------- */
 
-static uint64_t count_of(const json_t *object, const char *field)
+static void give_up(struct search *s, const struct pfs_table_facts *t, const char *why)
 {
-    return json_object_get(object, field) ? pfs_json_uint(object, field) : UNKNOWN;
-}
-
-static void add(struct accountant *a, const char *kind, const char *table, const char *column,
-                uint64_t count, json_t *statement)
-{
-    const char *whole = pfs_rehearsal_whole_table(a->report, table);
-    const struct pfs_path key = pfs_path("%s %s %s", kind, whole, column);
-    json_t *loss = json_object_get(a->losses, key.s);
-
-    if (count == 0)
-        return;
-    if (!loss) {
-        loss = json_pack("{s:s, s:s, s:i}", "kind", kind, "column", column, "count", 0);
-        json_object_set_new(a->losses, key.s, loss);
-    }
-    pfs_rehearsal_add(loss, "tables", 1);
-    pfs_json_set_text(loss, "table", pfs_json_uint(loss, "tables") > 1 ? whole : table);
-    if (count == UNKNOWN || json_is_null(json_object_get(loss, "count")))
-        json_object_set_new(loss, "count", json_null());
-    else
-        pfs_rehearsal_add(loss, "count", (int64_t)count);
-    if (pfs_json_uint(statement, "number") >
-        pfs_json_uint(json_object_get(loss, "statement"), "number"))
-        json_object_set(loss, "statement", statement);
+    s->out->incomplete = pfs_memory_pool_copy(&s->out->pool, pfs_path("%s %s", t->name, why).s);
 }
 
 /* The rows that it has to lose: those of the start, wherever they have moved. */
-static uint64_t own_rows(const json_t *facts, const json_t *ledger)
+static uint64_t own_rows(const struct pfs_table_facts *t, const struct table_history *h)
 {
-    if (count_of(facts, "rows") == UNKNOWN)
-        return UNKNOWN;
-    const uint64_t rows = pfs_json_uint(facts, "rows") + pfs_json_uint(ledger, "moved_here");
-
-    return rows - pfs_min64(pfs_json_uint(ledger, "moved_away"), rows);
+    return t->rows.is_known ? minus(t->rows.n + h->moved_here, h->moved_away) : PFS_LOSS_UNCOUNTED;
 }
 
-/* A truncation leaves only rows that came later, and none was counted as deleted. */
-static bool is_truncated(const struct accountant *a, const json_t *facts, const json_t *ledger)
+static bool is_truncated(struct search *s, const struct pfs_table_facts *t,
+                         const struct table_history *h)
 {
-    const uint64_t left = count_of(facts, "rows_left");
-    const json_t *effect = json_object_get(ledger, "effect");
-
-    if (!pfs_json_bool(facts, "has_new_file") || (!effect && pfs_json_bool(ledger, "is_rewritten")))
+    /* With its old file, any truncation was rolled back. */
+    if (!t->has_new_file)
         return false;
-    if (pfs_json_bool(effect, "truncated") &&
-        (left == UNKNOWN || !pfs_json_bool(a->report, "exact_counts")))
+    /* A rewrite explains the new file, and no other statement has made one. */
+    if (h->is_rewritten && !h->new_file)
+        return false;
+    /* Without numbers to check it, believe the command. */
+    if (has_seen_truncate(h) && (!t->rows_left.is_known || !s->facts->has_exact_counts))
         return true;
-    if (pfs_json_bool(facts, "is_unreadable"))
-        pfs_json_set_text(a->report, "incomplete",
-                          pfs_path("%s may have been truncated, and its rows can't be counted",
-                                   pfs_json_string(facts, "name"))
-                              .s);
-    return left <= pfs_json_uint(ledger, "inserted") &&
-           own_rows(facts, ledger) > pfs_json_uint(ledger, "deleted");
+    if (t->is_unreadable)
+        give_up(s, t, "may have been truncated, and its rows can't be counted");
+    /* A truncation leaves only rows that came later, and counts none as deleted. If a table had 30
+     * rows and got 90, then 90 are left after a truncation, and 120 after a rewrite. */
+    return amount_of(t->rows_left) <= h->inserted && own_rows(t, h) > h->deleted;
 }
 
 /* The counters include what a savepoint has undone, and lack what a deferred trigger or a failed
- * routine has done. The rows that are left correct both. */
-static uint64_t deleted_rows(const json_t *facts, const json_t *ledger)
+ * routine has done. The rows that are left correct both. For a table that had 30 rows:
+ *
+ *     inserted   counted as deleted   left   lost
+ *     0          30                   30     0      ROLLBACK TO has undone the DELETE
+ *     0          0                    22     8      a trigger has deleted them at the commit
+ *     100        4                    126    4      only the counter shows these */
+static uint64_t deleted_rows(const struct pfs_table_facts *t, const struct table_history *h)
 {
-    const uint64_t rows = own_rows(facts, ledger), left = count_of(facts, "rows_left");
-    const uint64_t counted = pfs_json_uint(ledger, "deleted");
+    const uint64_t rows = own_rows(t, h);
 
-    if (rows == UNKNOWN || left == UNKNOWN)
-        return pfs_min64(counted, rows);
-    const uint64_t all = rows + pfs_json_uint(ledger, "inserted");
-    const uint64_t at_least = rows - pfs_min64(left, rows);
-    const uint64_t at_most = pfs_min64(all - pfs_min64(left, all), rows);
+    if (!t->rows.is_known || !t->rows_left.is_known)
+        return pfs_min64(h->deleted, rows);
+    const uint64_t at_least = minus(rows, t->rows_left.n);
+    const uint64_t at_most = pfs_min64(minus(rows + h->inserted, t->rows_left.n), rows);
 
-    return pfs_max64(at_least, pfs_min64(counted, at_most));
+    assert(at_least <= at_most);
+    return pfs_max64(at_least, pfs_min64(h->deleted, at_most));
 }
 
-static void account_for(struct accountant *a, const char *table, const json_t *facts)
+static const struct pfs_statement_facts *column_dropped_by(const struct table_history *h,
+                                                           const struct pfs_column_facts *column)
 {
-    const json_t *ledger = json_object_get(a->ledgers, table);
-    const json_t *columns = json_object_get(facts, "dropped_columns");
-    const uint64_t rows = own_rows(facts, ledger);
-    const bool has_storage = rows != UNKNOWN || pfs_json_bool(facts, "cold");
-
-    if (!has_storage || pfs_json_bool(facts, "materialized"))
-        return;
-    if (pfs_json_bool(facts, "dropped")) {
-        add(a, "drop", table, "", rows, json_object_get(ledger, "drop"));
-        return;
-    }
-    if (rows != UNKNOWN && pfs_json_bool(facts, "is_unreadable"))
-        pfs_json_set_text(a->report, "incomplete",
-                          pfs_path("%s can't be counted any more, so it may have lost rows",
-                                   pfs_json_string(facts, "name"))
-                              .s);
-    if (is_truncated(a, facts, ledger)) {
-        add(a, "truncate", table, "", rows, json_object_get(ledger, "truncate"));
-        json_object_del(json_object_get(ledger, "effect"), "rewritten");
-        pfs_json_set_bool(json_object_get(ledger, "effect"), "truncated", true);
-    } else {
-        add(a, "delete", table, "", deleted_rows(facts, ledger), json_object_get(ledger, "delete"));
-    }
-    for (size_t i = 0; i < json_array_size(columns); i++) {
-        const char *name = pfs_json_string(json_array_get(columns, i), "name");
-
-        add(a, "column", table, name, count_of(json_array_get(columns, i), "values"),
-            json_object_get(json_object_get(ledger, "columns"), name));
-    }
+    for (const struct column_drop *drop = h->column_drops; drop; drop = drop->next)
+        if (drop->column == column)
+            return drop->statement;
+    return NULL;
 }
 
-json_t *pfs_rehearsal_losses(json_t *report)
+static void find_in_table(struct search *s, const struct pfs_table_facts *t)
 {
-    const json_t *transactions = json_object_get(report, "transactions");
-    struct accountant a = {report, json_object(), json_object()};
-    const char *table;
-    json_t *facts;
+    struct table_history *h = history_of(s->out, t);
+    const bool has_storage = t->rows.is_known || t->is_cold;
 
-    for (size_t i = 0; i < json_array_size(transactions); i++)
-        enter_transaction(&a, json_array_get(transactions, i));
-    json_object_foreach(json_object_get(report, "tables"), table, facts)
-        account_for(&a, table, facts);
-    json_decref(a.ledgers);
-    return a.losses;
+    /* A materialized view can be filled again. */
+    if (!has_storage || t->is_materialized)
+        return;
+    if (t->is_dropped) {
+        add_loss(s, PFS_LOSS_DROP, t, "", own_rows(t, h), h->dropped_by);
+        return;
+    }
+    if (t->rows.is_known && t->is_unreadable)
+        give_up(s, t, "can't be counted any more, so it may have lost rows");
+    h->is_truncated = is_truncated(s, t, h);
+    if (h->is_truncated)
+        add_loss(s, PFS_LOSS_TRUNCATE, t, "", own_rows(t, h), h->new_file_by);
+    else
+        add_loss(s, PFS_LOSS_DELETE, t, "", deleted_rows(t, h), h->deleted_by);
+    for (const struct pfs_column_facts *c = t->columns; c; c = c->next)
+        if (c->is_dropped)
+            add_loss(s, PFS_LOSS_COLUMN, t, c->name, amount_of(c->values), column_dropped_by(h, c));
+}
+
+int pfs_losses_find(const struct pfs_rehearsal_facts *facts, struct pfs_losses *out)
+{
+    struct search s = {facts, out, &out->first};
+
+    *out = (struct pfs_losses){0};
+    for (const struct pfs_table_facts *t = facts->tables; t; t = t->next) {
+        struct table_history *h;
+        int err = pfs_oid_map_put(&out->histories, t->oid, sizeof(*h), &h);
+
+        if (!err) /* a parent that it got after it was last touched isn't listed */
+            err = pfs_oid_map_put(&out->histories, pfs_whole_table(t)->oid, sizeof(*h), &h);
+        if (err)
+            return err;
+    }
+    for (const struct pfs_transaction_facts *t = facts->transactions; t; t = t->next)
+        add_transaction(out, t);
+    for (const struct pfs_table_facts *t = facts->tables; t; t = t->next)
+        find_in_table(&s, t);
+    add_totals(out);
+    return out->pool.has_failed ? pfs_fail(PFS_ENOMEM, "out of memory") : 0;
+}
+
+void pfs_losses_release(struct pfs_losses *losses)
+{
+    pfs_oid_map_release(&losses->histories, free);
+    pfs_memory_pool_release(&losses->pool);
+}
+
+enum pfs_storage_change pfs_losses_storage_change(const struct pfs_losses *losses,
+                                                  const struct pfs_effect *e)
+{
+    if (e->storage != PFS_STORAGE_REWRITTEN)
+        return e->storage;
+    const struct table_history *h = history_of(losses, e->table);
+
+    return h->is_truncated && h->new_file == e ? PFS_STORAGE_TRUNCATED : PFS_STORAGE_REWRITTEN;
 }

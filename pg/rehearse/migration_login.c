@@ -161,7 +161,10 @@ static void attach_server(struct pfs_migration_client *c, struct pfs_pg_session 
         (struct pfs_pg_transport){receive_from_server, send_to_server, server};
     pthread_mutex_lock(&c->r->mu);
     c->server = server;
-    pfs_rehearsal_add(c->r->facts, is_elsewhere ? "other_connections" : "connections", 1);
+    if (is_elsewhere)
+        c->r->facts.other_connections++;
+    else
+        c->r->facts.connections++;
     c->number = ++c->r->n_clients;
     pthread_mutex_unlock(&c->r->mu);
 }

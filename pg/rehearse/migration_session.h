@@ -47,7 +47,8 @@ void pfs_migration_await_ready(struct pfs_migration_session *s, enum pfs_request
 void pfs_migration_await_executed(struct pfs_migration_session *s, enum pfs_request_origin origin);
 
 /* Run a query that gives one value, unnoticed by the client. With `syncs`, no transaction is open,
- * and none will be afterwards. Ownership: the caller frees the value. NULL: the query has failed. */
+ * and none will be afterwards.
+ * Ownership: the caller frees the value. NULL: the query has failed. */
 char *pfs_migration_ask(struct pfs_migration_session *s, const char *sql, bool syncs);
 
 #endif

@@ -13,13 +13,6 @@
 
 #define CLIENTS_MAX 256 /* at a time */
 
-void pfs_rehearsal_give_up(struct pfs_rehearsal *r, const char *why)
-{
-    pthread_mutex_lock(&r->mu);
-    pfs_json_set_text(r->facts, "incomplete", why);
-    pthread_mutex_unlock(&r->mu);
-}
-
 /* For our own sessions, which the limits that are meant for applications must not end. They must
  * not wait for ever for a session of the tool, which may be waiting for us. */
 static struct pfs_path own_conninfo(const struct pfs_rehearsal *r, const char *database)
@@ -110,12 +103,21 @@ static void *accept_clients(void *rehearsal)
 
 /* --- the rehearsal ---------------------------------------------------------------------------- */
 
-static int list_databases(struct pfs_pg_session *s, json_t *names)
+/* No other thread runs. */
+static int list_databases(struct pfs_rehearsal *r, struct pfs_pg_session *s,
+                          struct pfs_database_list **tail)
 {
     const int err = pfs_pg_sql_run(s, "select datname from pg_database", 0, NULL);
 
-    for (int row = 0; !err && row < pfs_pg_sql_rows(s); row++)
-        json_object_set_new_nocheck(names, pfs_pg_sql_value(s, row, 0), json_true());
+    for (int row = 0; !err && row < pfs_pg_sql_rows(s); row++) {
+        struct pfs_database_list *d = pfs_rehearsal_alloc(r, sizeof(*d));
+
+        if (!d)
+            return pfs_fail(PFS_ENOMEM, "out of memory");
+        d->name = pfs_memory_pool_copy(&r->facts.pool, pfs_pg_sql_value(s, row, 0));
+        *tail = d;
+        tail = &d->next;
+    }
     return err;
 }
 
@@ -130,32 +132,50 @@ static int survey(struct pfs_rehearsal *r)
     r->user = pfs_path("%s", pfs_pg_sql_user(s));
     r->database = pfs_path("%s", pfs_pg_sql_database(s));
     r->version = pfs_pg_sql_version(s);
-    pfs_json_set_text(r->facts, "database", r->database.s);
+    r->facts.database = pfs_rehearsal_text(r, r->database.s);
     pfs_pg_sql_close(&s);
-    if (!(err = pfs_pg_sql_open_plain(own_conninfo(r, r->database.s).s, &s)) &&
-        !(err = list_databases(s, r->databases)))
+
+    /* Our own settings depend on the version, so they need a second session. */
+    err = pfs_pg_sql_open_plain(own_conninfo(r, r->database.s).s, &s);
+    if (!err)
+        err = list_databases(r, s, &r->databases);
+    if (!err)
         err = pfs_existing_survey(r, s);
+    if (!err)
+        err = pfs_rehearsal_describe_server(r, s);
     pfs_pg_sql_close(&s);
     return err;
 }
 
 static void survey_again(struct pfs_rehearsal *r)
 {
-    json_t *databases = json_object(), *value;
+    struct pfs_database_list *remaining = NULL;
     struct pfs_pg_session *s;
-    const char *name;
+    int err = pfs_pg_sql_open_plain(own_conninfo(r, r->database.s).s, &s);
 
-    if (pfs_pg_sql_open_plain(own_conninfo(r, r->database.s).s, &s) ||
-        list_databases(s, databases) || pfs_remaining_survey(r, s)) {
+    if (!err)
+        err = list_databases(r, s, &remaining);
+    if (!err)
+        err = pfs_remaining_survey(r, s);
+    if (err)
         pfs_rehearsal_give_up(r, pfs_path("looking at what is left: %s", pfs_err_message()).s);
-    } else {
-        json_object_foreach(r->databases, name, value) {
-            if (!json_object_get(databases, name))
-                pfs_rehearsal_give_up(r, pfs_path("database %s is gone", name).s);
-        }
-    }
+    for (const struct pfs_database_list *d = r->databases; !err && d; d = d->next)
+        if (!pfs_database_list_has(remaining, d->name))
+            pfs_rehearsal_give_up(r, pfs_path("database %s is gone", d->name).s);
     pfs_pg_sql_close(&s);
-    json_decref(databases);
+}
+
+/* All but the facts. */
+static void destroy(struct pfs_rehearsal *r)
+{
+    if (r->listener >= 0)
+        close(r->listener);
+    pfs_oid_map_release(&r->index_by_oid, free);
+    pfs_name_map_release(&r->index_by_name);
+    pfs_oid_map_release(&r->sizes, free);
+    pthread_mutex_destroy(&r->mu);
+    free(r->tables);
+    free(r);
 }
 
 int pfs_rehearsal_create(const struct pfs_rehearsal_config *config, struct pfs_rehearsal **out)
@@ -167,17 +187,18 @@ int pfs_rehearsal_create(const struct pfs_rehearsal_config *config, struct pfs_r
         return pfs_fail(PFS_ENOMEM, "out of memory");
     r->config = config;
     r->listener = -1;
-    r->databases = json_object();
-    r->places_by_oid = json_object();
-    r->places_by_name = json_object();
-    r->sizes = json_object();
-    r->facts = json_pack("{s:b, s:i, s:i, s:{}, s:[]}", "values_hidden", config->hides_values,
-                         "connections", 0, "other_connections", 0, "tables", "transactions");
+    r->facts.hides_values = config->hides_values;
+    r->tables_tail = &r->facts.tables;
+    r->transactions_tail = &r->facts.transactions;
     pthread_mutex_init(&r->mu, NULL);
-    if (!(err = pfs_pg_password_make(&r->password)) && !(err = survey(r)))
+    err = pfs_pg_password_make(&r->password);
+    if (!err)
+        err = survey(r);
+    if (!err)
         err = pfs_address_listen("127.0.0.1:0", &r->listener);
     if (err) {
-        json_decref(pfs_rehearsal_finish(r));
+        pfs_rehearsal_facts_release(&r->facts);
+        destroy(r);
         *out = NULL;
     }
     return err;
@@ -206,23 +227,18 @@ int pfs_rehearsal_start(struct pfs_rehearsal *r)
     return err;
 }
 
-json_t *pfs_rehearsal_finish(struct pfs_rehearsal *r)
+struct pfs_rehearsal_facts pfs_rehearsal_finish(struct pfs_rehearsal *r)
 {
-    json_t *facts = r->facts;
+    struct pfs_rehearsal_facts facts;
 
     atomic_store(&r->is_ending, true);
     if (r->is_started) {
         pthread_join(r->acceptor, NULL);
         survey_again(r);
     }
-    if (r->listener >= 0)
-        close(r->listener);
-    pfs_existing_release(r);
-    json_decref(r->databases);
-    json_decref(r->places_by_oid);
-    json_decref(r->places_by_name);
-    json_decref(r->sizes);
-    pthread_mutex_destroy(&r->mu);
-    free(r);
+    facts = r->facts;
+    if (facts.pool.has_failed)
+        facts.incomplete = "out of memory";
+    destroy(r);
     return facts;
 }

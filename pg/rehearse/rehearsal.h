@@ -3,10 +3,23 @@
 #ifndef PFS_PG_REHEARSE_REHEARSAL_H
 #define PFS_PG_REHEARSE_REHEARSAL_H
 
-#include "base/json.h"
 #include "base/path.h"
+#include "pg/rehearse/facts.h"
 
 struct pfs_rehearsal;
+
+struct pfs_production_writes {
+    uint32_t database_oid, oid;
+    uint64_t transactions; /* that have written to this table */
+};
+
+/* What production's history says. If the span is unknown, the rest isn't used. */
+struct pfs_production_traffic {
+    struct pfs_production_span span;
+    const char *system_id; /* of its cluster */
+    struct pfs_production_writes *tables;
+    size_t n_tables;
+};
 
 struct pfs_rehearsal_config {
     const char *conninfo;         /* of the copy */
@@ -14,8 +27,8 @@ struct pfs_rehearsal_config {
     const char *ignore;           /* the same: those that aren't observed; NULL: none */
     bool hides_values;            /* keep no literal and no error message */
     bool refuses_foreign_servers; /* the copy could reach them, and the user hasn't allowed that */
-    const json_t *traffic;        /* the answer of pg.traffic, or an object with only "unknown" */
-    bool (*go_on)(void *ctx);     /* called now and then while the tables are read */
+    const struct pfs_production_traffic *traffic;
+    bool (*go_on)(void *ctx); /* called now and then while the tables are read */
     void *ctx;
 };
 
@@ -27,8 +40,8 @@ int pfs_rehearsal_create(const struct pfs_rehearsal_config *config,
 struct pfs_path pfs_rehearsal_url(const struct pfs_rehearsal *r);
 /* Begin to accept connections. The environment must not change from now on. */
 int pfs_rehearsal_start(struct pfs_rehearsal *r) PFS_MUST_USE;
-/* End all connections, look at what is left of the tables, and free r. Returns the facts, which the
- * caller releases. pagefs(5) describes them. */
-json_t *pfs_rehearsal_finish(struct pfs_rehearsal *r);
+/* End all connections, survey what is left of the tables, and free r. Returns the facts, which the
+ * caller releases. */
+struct pfs_rehearsal_facts pfs_rehearsal_finish(struct pfs_rehearsal *r);
 
 #endif

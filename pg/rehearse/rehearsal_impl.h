@@ -9,7 +9,8 @@
 
 #include "pg/cluster/passwords.h"
 #include "pg/cluster/sql.h"
-#include "pg/rehearse/lock_spans.h"
+#include "pg/rehearse/name_map.h"
+#include "pg/rehearse/readings.h"
 #include "pg/rehearse/rehearsal.h"
 #include "pg/rehearse/statement_text.h"
 #include "pg/wire/relay_link.h"
@@ -20,14 +21,15 @@
 /* A table or view that production's queries can meet: the copy had it at the start, or it has since
  * taken the name of such a one, or become its partition. Guarded by mu. */
 struct pfs_existing_table {
-    uint32_t oid, parent;
-    size_t place;    /* in the rehearsal's list */
-    bool is_view;    /* also a materialized one: it has no data of its own */
-    json_t *facts;   /* its element of "tables" */
-    json_t *columns; /* each with number, name and values */
+    struct pfs_table_facts facts;
+    bool is_listed;       /* in the rehearsal's facts */
+    size_t index;         /* in the rehearsal's tables */
+    const char *name_key; /* its first name in hex, which needs no quoting in any encoding */
+    bool is_view;         /* also a materialized one: it has no data of its own */
+    struct pfs_existing_table *parent;
 
-    /* Its "file" and its "dropped" columns, as first, last and last committed; NULL: it is gone. */
-    json_t *first_state, *state, *committed_state;
+    struct pfs_survey_reading first;
+    struct pfs_table_state state, committed_state;
     uint64_t changed_by; /* the connection whose open transaction has changed its state; or 0 */
 
     bool has_successor, is_retired; /* another has taken its name; and no query finds it any more */
@@ -37,57 +39,82 @@ struct pfs_existing_table {
     uint64_t inserted;
 };
 
+struct pfs_database_list {
+    struct pfs_database_list *next;
+    const char *name;
+};
+
+static inline bool pfs_database_list_has(const struct pfs_database_list *list, const char *name)
+{
+    while (list && strcmp(list->name, name) != 0)
+        list = list->next;
+    return list != NULL;
+}
+
 struct pfs_rehearsal {
     const struct pfs_rehearsal_config *config;
     struct pfs_path conninfo, user, database;
     struct pfs_pg_password password;
     int version;
-    json_t *databases; /* the names of those that the cluster had at the start, as keys */
+    struct pfs_database_list *databases; /* those that the cluster had at the start */
 
     int listener;
     pthread_t acceptor;
     bool is_started;
     atomic_bool is_ending;
 
-    /* A leaf. It guards what follows, and all that is part of the facts. */
+    /* A leaf. It guards what follows. Only the contents of a transaction need no lock: they belong
+     * to its connection's thread. */
     pthread_mutex_t mu;
     LIST_HEAD(pfs_migration_clients, pfs_migration_client) clients;
     uint64_t n_clients;
     struct pfs_existing_table **tables;
     size_t n_tables;
-    json_t *places_by_oid, *places_by_name; /* of the tables; a name is in hex */
-    json_t *facts;
-    json_t *sizes;    /* by oid: each table's bytes, as last seen */
+    struct pfs_oid_map index_by_oid;
+    struct pfs_name_map index_by_name; /* by name_key: the last table that has taken it */
+    struct pfs_oid_map sizes; /* of all tables, also new ones: bytes as uint64_t, as last read */
+
+    struct pfs_rehearsal_facts facts;
+    struct pfs_table_facts **tables_tail; /* the ends of its two lists */
+    struct pfs_transaction_facts **transactions_tail;
     uint64_t wal_lsn; /* up to here, WAL is accounted for */
     uint64_t n_statements;
 };
 
-/* Add to a number in an object. */
-static inline void pfs_rehearsal_add(json_t *object, const char *field, int64_t amount)
-{
-    const json_int_t old = json_integer_value(json_object_get(object, field));
+/* --- recording.c ------------------------------------------------------------------------------ */
 
-    json_object_set_new(object, field, json_integer(old + amount));
-}
-
-/* Note that something couldn't be observed. Such a rehearsal doesn't pass. */
+/* Note that something couldn't be observed. Such a rehearsal doesn't pass. Takes mu. */
 void pfs_rehearsal_give_up(struct pfs_rehearsal *r, const char *why);
+
+/* The others need mu. Without memory they return NULL or "", and the rehearsal doesn't pass. */
+
+/* Zeroed memory, and a copy of a text, which last as long as the facts. */
+void *pfs_rehearsal_alloc(struct pfs_rehearsal *r, size_t size);
+const char *pfs_rehearsal_text(struct pfs_rehearsal *r, const char *text);
+/* A map's value for an oid, which is added as zeros if it is missing. */
+void *pfs_rehearsal_map_entry(struct pfs_rehearsal *r, struct pfs_oid_map *map, uint32_t oid,
+                              size_t size);
+/* Note a table's size, and return by how much it has grown. */
+int64_t pfs_rehearsal_set_size(struct pfs_rehearsal *r, uint32_t oid, uint64_t bytes);
+/* Have the report describe a table and its parents. */
+void pfs_rehearsal_list_table(struct pfs_rehearsal *r, struct pfs_existing_table *t);
+/* Find or add a statement's effect on a table, and list that. t is NULL for all new tables. */
+struct pfs_effect *pfs_rehearsal_effect(struct pfs_rehearsal *r, struct pfs_statement_facts *s,
+                                        struct pfs_existing_table *t);
 
 /* --- existing_tables.c ------------------------------------------------------------------------ */
 
-/* List and read the tables, and note what is known of the server and of production. */
+/* List and read the tables. */
 int pfs_existing_survey(struct pfs_rehearsal *r, struct pfs_pg_session *s) PFS_MUST_USE;
 /* After a commit: do the same for new tables that have taken the place of others. */
 int pfs_existing_adopt(struct pfs_rehearsal *r, struct pfs_pg_session *s) PFS_MUST_USE;
-void pfs_existing_release(struct pfs_rehearsal *r);
+/* The table with this oid, or NULL. Under mu. */
+struct pfs_existing_table *pfs_existing_table(const struct pfs_rehearsal *r, uint32_t oid);
 
-/* The table with this oid, or NULL; its name, for the report, which then describes it. Under mu. */
-struct pfs_existing_table *pfs_existing_table(const struct pfs_rehearsal *r, uint64_t oid);
-const char *pfs_existing_mention(struct pfs_rehearsal *r, const struct pfs_existing_table *t);
-/* Whether one of a table's columns is dropped in this state. */
-bool pfs_existing_lacks(const json_t *state, const json_t *column);
-/* An object's keys, which need no quotes, as an array for Postgres. The caller frees it. */
-char *pfs_rehearsal_key_list(const json_t *object);
+/* --- server_facts.c --------------------------------------------------------------------------- */
+
+/* After the first survey. Errors: PFS_EIO; PFS_EPERM the database has a foreign server. */
+int pfs_rehearsal_describe_server(struct pfs_rehearsal *r, struct pfs_pg_session *s) PFS_MUST_USE;
 
 /* --- remaining_tables.c ----------------------------------------------------------------------- */
 
@@ -116,38 +143,6 @@ bool pfs_migration_log_in(struct pfs_migration_client *c);
 /* Then pass on its messages until the client, its server or the rehearsal ends. watcher_conninfo:
  * for the same database. */
 void pfs_migration_link_run(struct pfs_migration_client *c, const char *watcher_conninfo);
-
-/* --- table_changes.c -------------------------------------------------------------------------- */
-
-/* What one connection has done to tables. The caller sets the first three. */
-struct pfs_table_changes {
-    struct pfs_rehearsal *r;
-    struct pfs_migration_session *session;
-    uint64_t connection;
-
-    json_t *counters;  /* by oid: the last look at each table that it has touched */
-    uint64_t xact;     /* the local id of the transaction of the last query */
-    bool is_impatient; /* its lock_timeout is short */
-};
-
-/* A statement that has just succeeded. */
-struct pfs_table_step {
-    json_t *statement;
-    const json_t *locked; /* the oids of the tables, as keys; true: just locked. NULL: any table */
-    bool truncates;
-    bool has_committed;
-};
-
-/* Add the changes since the last look to a statement. */
-void pfs_table_changes_collect(struct pfs_table_changes *c, const struct pfs_table_step *step);
-/* Look again at what may have been rolled back. is_over: no transaction is open. is_undone:
- * something was, so sizes have changed back. */
-void pfs_table_changes_settle(struct pfs_table_changes *c, bool is_over, bool is_undone);
-/* The connection has ended. is_undone: with a transaction that wasn't committed. */
-void pfs_table_changes_release(struct pfs_table_changes *c, bool is_undone);
-/* A statement's element of "tables" for a table; t is NULL for all new ones. Under mu. */
-json_t *pfs_table_changes_entry(struct pfs_rehearsal *r, json_t *statement,
-                                const struct pfs_existing_table *t);
 
 /* --- link_observer.c: the link reports each step; all accept NULL ----------------------------- */
 

@@ -1,6 +1,7 @@
-/* Looks at tables after the migration. What is missing then was destroyed, whichever statement,
+/* Surveys the tables after the migration. What is missing then was destroyed, whichever statement,
  * routine or trigger did it; what is still there wasn't, whatever was rolled back on the way.
  * No other thread runs any more. */
+#include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -9,10 +10,33 @@
 
 PFS_EMBED(list_tables, "pg/rehearse/remaining_tables.sql");
 
+struct remaining_table {
+    struct pfs_survey_reading reading;
+    char count_query[];
+};
+
 struct recount {
     const struct pfs_rehearsal_config *config;
     struct pfs_pg_session *sql;
+    struct pfs_oid_map tables; /* of struct remaining_table */
 };
+
+static int add_table(struct recount *c, int row)
+{
+    enum { OID, STATE, COUNT_QUERY };
+    const uint64_t oid = strtoull(pfs_pg_sql_value(c->sql, row, OID), NULL, 10);
+    const char *query = pfs_pg_sql_value(c->sql, row, COUNT_QUERY);
+    struct remaining_table *t;
+    int err;
+
+    if (pfs_oid_map_get(&c->tables, oid))
+        return pfs_fail(PFS_EIO, "the server lists table %" PRIu64 " twice", oid);
+    err = pfs_oid_map_put(&c->tables, oid, sizeof(*t) + strlen(query) + 1, &t);
+    if (err)
+        return err;
+    strcpy(t->count_query, query);
+    return pfs_survey_reading_decode(pfs_pg_sql_value(c->sql, row, STATE), &t->reading);
+}
 
 /* After a signal, a long count is given up, and the report is incomplete. */
 static void while_waiting(void *recount)
@@ -26,73 +50,54 @@ static void while_waiting(void *recount)
 /* Of a table that wasn't read first, we only learn whether it has more rows than were inserted. */
 static void count_rows(struct recount *c, struct pfs_existing_table *t, const char *query)
 {
-    const uint64_t limit = pfs_json_bool(t->facts, "cold") ? t->inserted + 1 : INT64_MAX;
+    const uint64_t limit = t->facts.is_cold ? t->inserted + 1 : INT64_MAX;
     char count[24];
 
     if (pfs_pg_sql(c->sql, query, pfs_path("%" PRIu64, limit).s, count, sizeof(count)))
-        pfs_json_set_bool(t->facts, "is_unreadable", true);
+        t->facts.is_unreadable = true;
     else if (strtoull(count, NULL, 10) < limit)
-        pfs_json_set_uint(t->facts, "rows_left", strtoull(count, NULL, 10));
+        t->facts.rows_left = pfs_counted(strtoull(count, NULL, 10));
 }
 
-static void note_dropped_columns(struct pfs_existing_table *t, const json_t *state)
+/* Returns whether the table may have lost anything. */
+static bool compare(struct recount *c, struct pfs_existing_table *t)
 {
-    json_t *dropped = json_array();
+    const struct remaining_table *now = pfs_oid_map_get(&c->tables, t->facts.oid);
+    bool lacks_columns = false;
 
-    for (size_t i = 0; i < json_array_size(t->columns); i++)
-        if (pfs_existing_lacks(state, json_array_get(t->columns, i)))
-            json_array_append(dropped, json_array_get(t->columns, i));
-    if (json_array_size(dropped) > 0)
-        json_object_set(t->facts, "dropped_columns", dropped);
-    json_decref(dropped);
-}
-
-static bool differs(const json_t *a, const json_t *b, const char *field)
-{
-    return !json_equal(json_object_get(a, field), json_object_get(b, field));
-}
-
-/* Returns whether anything is to be said about it. state: NULL if it is gone. */
-static bool compare(struct recount *c, struct pfs_existing_table *t, const json_t *state)
-{
-    if (!state) {
-        pfs_json_set_bool(t->facts, "dropped", true);
+    if (!now) {
+        t->facts.is_dropped = true;
         return true;
     }
-    const bool has_new_file = differs(state, t->first_state, "file");
-    const bool may_lack_rows = t->was_written || differs(state, t->first_state, "deleted");
+    const bool may_lack_rows = t->was_written || now->reading.deleted != t->first.deleted;
 
-    note_dropped_columns(t, state);
-    if (has_new_file)
-        pfs_json_set_bool(t->facts, "has_new_file", true);
-    if (has_new_file || (may_lack_rows && json_object_get(t->facts, "rows")))
-        count_rows(c, t, pfs_json_string(state, "query"));
-    return has_new_file || may_lack_rows || json_object_get(t->facts, "dropped_columns");
+    for (struct pfs_column_facts *column = t->facts.columns; column; column = column->next) {
+        column->is_dropped = pfs_table_state_lacks(&now->reading.state, column);
+        lacks_columns |= column->is_dropped;
+    }
+    t->facts.has_new_file = now->reading.state.file != t->first.state.file;
+    if (t->facts.has_new_file || (may_lack_rows && t->facts.rows.is_known))
+        count_rows(c, t, now->count_query);
+    return t->facts.has_new_file || may_lack_rows || lacks_columns;
 }
 
 int pfs_remaining_survey(struct pfs_rehearsal *r, struct pfs_pg_session *sql)
 {
-    struct recount c = {r->config, sql};
-    const int err = pfs_pg_sql_run(sql, list_tables, 0, NULL);
+    struct recount c = {.config = r->config, .sql = sql};
+    int err = pfs_pg_sql_run(sql, list_tables, 0, NULL);
 
-    if (err)
-        return err;
-    json_t *states = json_object();
-
-    for (int row = 0; row < pfs_pg_sql_rows(sql); row++) {
-        json_t *state = json_loads(pfs_pg_sql_value(sql, row, 1), 0, NULL);
-
-        json_object_set_new(state, "query", json_string_nocheck(pfs_pg_sql_value(sql, row, 2)));
-        json_object_set_new(states, pfs_pg_sql_value(sql, row, 0), state);
-    }
+    assert(LIST_EMPTY(&r->clients));
+    for (int row = 0; !err && row < pfs_pg_sql_rows(sql); row++)
+        err = add_table(&c, row);
     pfs_pg_sql_on_wait(sql, while_waiting, &c);
-    for (size_t i = 0; i < r->n_tables; i++) {
+    for (size_t i = 0; !err && i < r->n_tables; i++) {
         struct pfs_existing_table *t = r->tables[i];
 
-        if (!t->is_view && compare(&c, t, json_object_get(states, pfs_path("%u", t->oid).s)))
-            (void)pfs_existing_mention(r, t);
+        assert(t->changed_by == 0);
+        if (!t->is_view && compare(&c, t))
+            pfs_rehearsal_list_table(r, t);
     }
     pfs_pg_sql_on_wait(sql, NULL, NULL);
-    json_decref(states);
-    return 0;
+    pfs_oid_map_release(&c.tables, free);
+    return err;
 }

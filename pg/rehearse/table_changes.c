@@ -1,275 +1,298 @@
-/* Finds what each statement has done to tables, by comparing what its session sees before and
- * after.
- *
- * A session's counters of rows and scans begin again at zero whenever it reports them, which it
+/* A session's counters of rows and scans begin again at zero whenever it reports them, which it
  * does only between transactions. From Postgres 15 on it is made to do so each time. Before that,
  * it may do so just after we have read them. */
-#include <inttypes.h>
-#include <stdlib.h>
-#include <string.h>
+#include "pg/rehearse/table_changes.h"
 
+#include <assert.h>
+#include <stdlib.h>
+
+#include "base/bytes.h"
 #include "base/embed.h"
 #include "pg/rehearse/migration_session.h"
 
-PFS_EMBED(look_at_tables, "pg/rehearse/table_changes.sql");
+PFS_EMBED(read_tables_sql, "pg/rehearse/table_changes.sql");
 
-static const char *const counters[] = {"scans",   "rows_scanned", "inserted",
-                                       "updated", "deleted",      NULL};
+struct baseline {
+    uint64_t counts[PFS_EFFECT_COUNTERS];
+};
 
-enum { WITH_SIZES = 1, AND_REPORT = 2, AND_SYNC = 4 };
+struct query {
+    const struct pfs_oid_map *oids; /* as keys; NULL: all tables */
+    bool with_sizes;
+    bool resets_counters;
+    bool syncs; /* see pfs_migration_ask() */
+};
 
-/* oids: as keys; NULL: all tables. The caller releases the answer. */
-static json_t *look(struct pfs_table_changes *c, const json_t *oids, unsigned how)
+/* What a table that is gone reads as. */
+static const struct pfs_table_reading gone;
+
+/* --- asking the session ----------------------------------------------------------------------- */
+
+static char *text_of(const struct query *q)
 {
-    char *list = pfs_rehearsal_key_list(oids), *sql;
-    json_t *answer;
-    const int len =
-        !list ? -1
-              : asprintf(&sql,
-                         "with wanted(oids, sizes) as (select case when %s then "
-                         "'%s'::pg_catalog.oid[] end, %s)\n%s%s",
-                         oids ? "true" : "false", list, how & WITH_SIZES ? "true" : "false",
-                         look_at_tables,
-                         how & AND_REPORT ? ", pg_catalog.pg_stat_force_next_flush()" : "");
+    static const struct pfs_oid_map none;
+    char *oids = pfs_oid_array_text(q->oids ? q->oids : &none), *sql;
 
-    free(list);
-    if (len < 0) {
-        pfs_rehearsal_give_up(c->r, "out of memory");
+    if (!oids)
         return NULL;
-    }
-    char *text = pfs_migration_ask(c->session, sql, how & AND_SYNC);
+    const int len = asprintf(&sql,
+                             "with wanted(oids, sizes) as (select case when %s then "
+                             "'%s'::pg_catalog.oid[] end, %s)\n%s%s",
+                             q->oids ? "true" : "false", oids, q->with_sizes ? "true" : "false",
+                             read_tables_sql,
+                             q->resets_counters ? ", pg_catalog.pg_stat_force_next_flush()" : "");
 
-    answer = json_loads(text, 0, NULL);
-    free(text);
-    free(sql);
-    c->xact = pfs_json_uint(answer, "xact");
-    c->is_impatient = pfs_json_bool(answer, "impatient");
-    return answer;
+    free(oids);
+    return len < 0 ? NULL : sql;
 }
 
-static struct pfs_existing_table *existing(const struct pfs_table_changes *c, const char *oid)
+/* False: the session has failed or ended, and there is nothing to release. */
+static bool read_tables(struct pfs_table_changes *c, const struct query *q,
+                        struct pfs_session_reading *out)
 {
-    return pfs_existing_table(c->r, strtoull(oid, NULL, 10));
-}
+    char *sql = text_of(q), *answer;
+    int err;
 
-static void replace(json_t **state, json_t *new)
-{
-    json_incref(new);
-    json_decref(*state);
-    *state = new;
-}
-
-/* --- after a statement; static functions hold mu ---------------------------------------------- */
-
-json_t *pfs_table_changes_entry(struct pfs_rehearsal *r, json_t *statement,
-                                const struct pfs_existing_table *t)
-{
-    const char *name = t ? pfs_existing_mention(r, t) : NULL;
-    json_t *tables = json_object_get(statement, "tables"), *entry;
-    size_t i;
-
-    json_array_foreach(tables, i, entry)
-        if (strcmp(pfs_json_string(entry, "table"), name ? name : "") == 0)
-            return entry;
-    entry = json_pack("{s:s?}", "table", name);
-    json_array_append_new(tables, entry);
-    return entry;
-}
-
-/* Returns whether any has moved. A truncation sets them back. */
-static bool add_counts(struct pfs_table_changes *c, json_t *statement, const char *oid,
-                       const json_t *seen)
-{
-    const json_t *before = json_object_get(c->counters, oid);
-    bool has_moved = false;
-
-    for (const char *const *name = counters; *name; name++) {
-        const uint64_t old = pfs_json_uint(before, *name), now = pfs_json_uint(seen, *name);
-
-        if (now <= old)
-            continue;
-        has_moved = true;
-        if (strcmp(*name, "inserted") == 0 && existing(c, oid))
-            existing(c, oid)->inserted += now - old;
-        pfs_rehearsal_add(pfs_table_changes_entry(c->r, statement, existing(c, oid)), *name,
-                          (int64_t)(now - old));
-    }
-    return has_moved;
-}
-
-static void add_dropped_column(json_t *entry, const json_t *column)
-{
-    if (!json_object_get(entry, "dropped_columns"))
-        json_object_set_new(entry, "dropped_columns", json_array());
-    json_array_append(json_object_get(entry, "dropped_columns"), json_object_get(column, "name"));
-}
-
-/* Returns whether the table has a new file, or has lost a column. seen: NULL if it is gone. */
-static bool add_new_state(struct pfs_table_changes *c, const struct pfs_table_step *step,
-                          struct pfs_existing_table *t, json_t *seen)
-{
-    const bool has_new_file = pfs_json_uint(seen, "file") != pfs_json_uint(t->state, "file");
-
-    if (!t->state || (!has_new_file && json_equal(json_object_get(seen, "dropped"),
-                                                  json_object_get(t->state, "dropped"))))
+    if (!sql) {
+        pfs_rehearsal_give_up(c->r, "out of memory");
         return false;
-    json_t *entry = pfs_table_changes_entry(c->r, step->statement, t);
-
-    if (!seen)
-        pfs_json_set_bool(entry, "dropped", true);
-    else if (has_new_file)
-        pfs_json_set_bool(entry, step->truncates ? "truncated" : "rewritten", true);
-    for (size_t i = 0; i < json_array_size(t->columns); i++) {
-        const json_t *column = json_array_get(t->columns, i);
-
-        if (pfs_existing_lacks(seen, column) && !pfs_existing_lacks(t->state, column))
-            add_dropped_column(entry, column);
     }
-    replace(&t->state, seen);
+    answer = pfs_migration_ask(c->session, sql, q->syncs);
+    free(sql);
+    c->xact = 0;
+    c->has_short_lock_timeout = false;
+    if (!answer)
+        return false;
+    err = pfs_session_reading_decode(answer, out);
+    free(answer);
+    if (err) {
+        pfs_rehearsal_give_up(c->r, pfs_err_message());
+        return false;
+    }
+    c->xact = out->xact;
+    c->has_short_lock_timeout = out->has_short_lock_timeout;
+    return true;
+}
+
+/* --- comparing; the caller holds mu ----------------------------------------------------------- */
+
+static void set_baseline(struct pfs_table_changes *c, uint32_t oid, const uint64_t *counts)
+{
+    struct baseline *b = pfs_rehearsal_map_entry(c->r, &c->baselines, oid, sizeof(*b));
+
+    if (b)
+        memcpy(b->counts, counts, sizeof(b->counts));
+}
+
+/* Returns whether any counter has risen. t is NULL for a new table. */
+static bool add_counts(struct pfs_table_changes *c, struct pfs_statement_facts *statement,
+                       struct pfs_existing_table *t, const struct pfs_table_reading *now)
+{
+    const struct baseline *baseline = pfs_oid_map_get(&c->baselines, now->oid);
+    struct pfs_effect *e = NULL;
+
+    for (enum pfs_effect_part i = 0; i < PFS_EFFECT_COUNTERS; i++) {
+        const uint64_t before = baseline ? baseline->counts[i] : 0;
+
+        if (now->counts[i] <= before) /* a truncation sets them back */
+            continue;
+        e = pfs_rehearsal_effect(c->r, statement, t);
+        if (!e)
+            break;
+        e->counts[i] += now->counts[i] - before;
+        pfs_effect_note(e, i);
+        if (t && i == PFS_EFFECT_INSERTED)
+            t->inserted += now->counts[i] - before;
+    }
+    return e != NULL;
+}
+
+static void add_dropped_columns(struct pfs_rehearsal *r, struct pfs_effect *e,
+                                const struct pfs_table_state *before,
+                                const struct pfs_table_state *now)
+{
+    struct pfs_dropped_column **tail = &e->dropped_columns;
+
+    assert(!*tail);
+    for (const struct pfs_column_facts *column = e->table->columns; column; column = column->next) {
+        if (!pfs_table_state_lacks(now, column) || pfs_table_state_lacks(before, column))
+            continue;
+        struct pfs_dropped_column *dropped = pfs_rehearsal_alloc(r, sizeof(*dropped));
+
+        if (!dropped)
+            return;
+        dropped->column = column;
+        *tail = dropped;
+        tail = &dropped->next;
+        pfs_effect_note(e, PFS_EFFECT_DROPPED_COLUMNS);
+    }
+}
+
+/* Returns whether the table is gone, has a new file, or has lost a column. */
+static bool add_new_state(struct pfs_table_changes *c, const struct pfs_table_step *step,
+                          struct pfs_existing_table *t, const struct pfs_table_state *now)
+{
+    if (!t->state.exists || pfs_table_state_equals(&t->state, now))
+        return false;
+    struct pfs_effect *e = pfs_rehearsal_effect(c->r, step->statement, t);
+
+    if (!e)
+        return false;
+    if (!now->exists)
+        e->storage = PFS_STORAGE_DROPPED;
+    else if (now->file != t->state.file)
+        e->storage = step->truncates ? PFS_STORAGE_TRUNCATED : PFS_STORAGE_REWRITTEN;
+    if (e->storage != PFS_STORAGE_KEPT)
+        pfs_effect_note(e, PFS_EFFECT_STORAGE);
+    add_dropped_columns(c->r, e, &t->state, now);
+    t->state = *now;
     t->changed_by = c->connection;
     return true;
 }
 
-static void add_growth(struct pfs_table_changes *c, json_t *statement, const char *oid,
-                       uint64_t bytes)
-{
-    pfs_rehearsal_add(statement, "growth_bytes",
-                      (int64_t)bytes - (int64_t)pfs_json_uint(c->r->sizes, oid));
-    pfs_json_set_uint(c->r->sizes, oid, bytes);
-}
-
-/* Another connection's changes are invisible to this one until they are committed. */
-static bool is_foreign(const struct pfs_table_changes *c, const struct pfs_existing_table *t)
+/* This session still sees the old state of such a table, which would look like a change back. */
+static bool is_changed_by_another(const struct pfs_table_changes *c,
+                                  const struct pfs_existing_table *t)
 {
     return t && t->changed_by && t->changed_by != c->connection;
 }
 
-static void add_dropped_tables(struct pfs_table_changes *c, const struct pfs_table_step *step,
-                               const json_t *tables)
+static void add_if_dropped(struct pfs_table_changes *c, const struct pfs_table_step *step,
+                           const struct pfs_session_reading *reading, uint32_t oid)
 {
-    const char *oid;
-    json_t *value;
+    struct pfs_existing_table *t = pfs_existing_table(c->r, oid);
 
-    json_object_foreach(step->locked ? (json_t *)step->locked : c->r->sizes, oid, value) {
-        struct pfs_existing_table *t = existing(c, oid);
+    if (pfs_oid_map_get(&reading->by_oid, oid) || is_changed_by_another(c, t))
+        return;
+    /* An index is missing from the reading, too, but has no size of its own. */
+    if (pfs_oid_map_get(&c->r->sizes, oid))
+        step->statement->costs.growth_bytes += pfs_rehearsal_set_size(c->r, oid, 0);
+    /* With a baseline it is read again after the transaction, which may be rolled back. */
+    if (t && add_new_state(c, step, t, &gone.state))
+        set_baseline(c, oid, gone.counts);
+}
 
-        if (json_object_get(tables, oid) || is_foreign(c, t) || !(t || step->locked))
+/* CREATE INDEX, for one, makes a table larger even if it moves no counter. */
+static bool is_newly_locked(const struct pfs_table_step *step, uint32_t oid)
+{
+    const struct pfs_locked_relation *l =
+        step->locked ? pfs_oid_map_get(&step->locked->by_oid, oid) : NULL;
+
+    return l && l->is_new;
+}
+
+/* `resized` gets the tables whose size may have changed, as keys. */
+static void compare(struct pfs_table_changes *c, const struct pfs_table_step *step,
+                    const struct pfs_session_reading *reading, struct pfs_oid_map *resized)
+{
+    for (const struct pfs_table_reading *now = reading->tables; now; now = now->next) {
+        struct pfs_existing_table *t = pfs_existing_table(c->r, now->oid);
+
+        if (is_changed_by_another(c, t))
             continue;
-        if (json_object_get(c->r->sizes, oid))
-            add_growth(c, step->statement, oid, 0);
-        if (t && add_new_state(c, step, t, NULL))
-            json_object_set_new(c->counters, oid, json_object());
+        const bool has_counted = add_counts(c, step->statement, t, now);
+        const bool has_new_state = t && add_new_state(c, step, t, &now->state);
+
+        if (has_counted || has_new_state || is_newly_locked(step, now->oid))
+            (void)pfs_rehearsal_map_entry(c->r, resized, now->oid, 1);
+        set_baseline(c, now->oid, now->counts);
+    }
+    if (step->locked) {
+        for (const struct pfs_locked_relation *l = step->locked->first; l; l = l->next)
+            add_if_dropped(c, step, reading, l->oid);
+    } else {
+        for (size_t i = 0; i < c->r->n_tables; i++)
+            add_if_dropped(c, step, reading, c->r->tables[i]->facts.oid);
     }
 }
 
-/* Returns the oids of those whose size may have changed. */
-static json_t *compare(struct pfs_table_changes *c, const struct pfs_table_step *step,
-                       json_t *tables)
+/* Accept a table as it is now, without ascribing the difference to a statement. */
+static void settle_table(struct pfs_table_changes *c, const struct pfs_oid_slot *old,
+                         const struct pfs_table_reading *now, bool is_over)
 {
-    json_t *changed = json_object(), *seen;
-    const char *oid;
+    const uint32_t oid = (uint32_t)old->key;
+    const struct baseline *baseline = old->value;
+    struct pfs_existing_table *t = pfs_existing_table(c->r, oid);
 
-    json_object_foreach(tables, oid, seen) {
-        struct pfs_existing_table *t = existing(c, oid);
-
-        if (is_foreign(c, t))
-            continue;
-        const bool has_counted = add_counts(c, step->statement, oid, seen);
-        const bool has_new_state = t && add_new_state(c, step, t, seen);
-
-        if (has_counted || has_new_state || pfs_json_bool(step->locked, oid))
-            json_object_set(changed, oid, seen);
-        json_object_set(c->counters, oid, seen);
+    if (t && t->changed_by == c->connection) {
+        t->state = now->state;
+        if (is_over) {
+            t->committed_state = now->state;
+            t->changed_by = 0;
+        }
     }
-    add_dropped_tables(c, step, tables);
-    return changed;
+    if (now->bytes.is_known)
+        (void)pfs_rehearsal_set_size(c->r, oid, now->bytes.n);
+    /* Counters that begin again at zero need no baseline. */
+    if (is_over && (c->r->version >= 15 || pfs_all_zero(now->counts, sizeof(now->counts))))
+        return;
+    set_baseline(c, oid, now->state.exists ? now->counts : baseline->counts);
 }
 
-static void compare_sizes(struct pfs_table_changes *c, const struct pfs_table_step *step,
-                          json_t *tables)
+/* --- the steps of a connection ---------------------------------------------------------------- */
+
+static void measure_growth(struct pfs_table_changes *c, const struct pfs_table_step *step,
+                           const struct pfs_oid_map *oids)
 {
-    const char *oid;
-    json_t *seen;
+    const struct query q = {.oids = oids, .with_sizes = true, .syncs = step->has_committed};
+    struct pfs_session_reading reading;
 
-    json_object_foreach(tables, oid, seen) {
-        if (json_is_integer(json_object_get(seen, "bytes")))
-            add_growth(c, step->statement, oid, pfs_json_uint(seen, "bytes"));
-    }
-}
-
-/* Sizes cost a system call for each file, so they are asked for only where they may be new. */
-void pfs_table_changes_collect(struct pfs_table_changes *c, const struct pfs_table_step *step)
-{
-    const unsigned how = step->has_committed ? AND_SYNC : 0;
-    json_t *answer = look(c, step->locked, how), *changed;
-
-    if (!answer)
+    if (!read_tables(c, &q, &reading))
         return;
     pthread_mutex_lock(&c->r->mu);
-    changed = compare(c, step, json_object_get(answer, "tables"));
+    for (const struct pfs_table_reading *t = reading.tables; t; t = t->next)
+        if (t->bytes.is_known)
+            step->statement->costs.growth_bytes += pfs_rehearsal_set_size(c->r, t->oid, t->bytes.n);
     pthread_mutex_unlock(&c->r->mu);
-    if (json_object_size(changed) > 0) {
-        json_decref(answer);
-        answer = look(c, changed, how | WITH_SIZES);
-        pthread_mutex_lock(&c->r->mu);
-        compare_sizes(c, step, json_object_get(answer, "tables"));
-        pthread_mutex_unlock(&c->r->mu);
-    }
-    json_decref(changed);
-    json_decref(answer);
+    pfs_session_reading_release(&reading);
 }
 
-/* --- after a rollback, or what may have been one; static functions hold mu -------------------- */
-
-static bool has_counts(const json_t *seen)
+void pfs_table_changes_collect(struct pfs_table_changes *c, const struct pfs_table_step *step)
 {
-    for (const char *const *name = counters; *name; name++)
-        if (pfs_json_uint(seen, *name))
-            return true;
-    return false;
-}
+    const struct query q = {.oids = step->locked ? &step->locked->by_oid : NULL,
+                            .syncs = step->has_committed};
+    struct pfs_session_reading reading;
+    struct pfs_oid_map resized = {0};
 
-static void take_as_is(struct pfs_table_changes *c, const json_t *tables, bool is_over)
-{
-    const char *oid;
-    json_t *old;
-    void *next;
-
-    json_object_foreach_safe(c->counters, next, oid, old) {
-        struct pfs_existing_table *t = existing(c, oid);
-        json_t *seen = json_object_get(tables, oid);
-
-        if (t && t->changed_by == c->connection) {
-            replace(&t->state, seen);
-            if (is_over)
-                replace(&t->committed_state, seen);
-            t->changed_by = is_over ? 0 : c->connection;
-        }
-        if (json_is_integer(json_object_get(seen, "bytes")))
-            pfs_json_set_uint(c->r->sizes, oid, pfs_json_uint(seen, "bytes"));
-        if (is_over && (c->r->version >= 15 || !has_counts(seen)))
-            json_object_del(c->counters, oid);
-        else if (seen)
-            json_object_set(c->counters, oid, seen);
-    }
+    assert(c->connection > 0);
+    if (!read_tables(c, &q, &reading))
+        return;
+    pthread_mutex_lock(&c->r->mu);
+    compare(c, step, &reading, &resized);
+    pthread_mutex_unlock(&c->r->mu);
+    pfs_session_reading_release(&reading);
+    /* Sizes cost a system call for each file, so they are asked for only where they may be new. */
+    if (resized.n > 0)
+        measure_growth(c, step, &resized);
+    pfs_oid_map_release(&resized, free);
 }
 
 void pfs_table_changes_settle(struct pfs_table_changes *c, bool is_over, bool is_undone)
 {
-    unsigned how = is_undone ? WITH_SIZES : 0;
-    json_t *answer;
+    struct pfs_oid_map old = c->baselines;
+    const struct query q = {.oids = &old,
+                            .with_sizes = is_undone,
+                            .resets_counters = is_over && c->r->version >= 15,
+                            .syncs = is_over};
+    struct pfs_session_reading reading;
 
-    if (!is_over && json_object_size(c->counters) == 0) /* it may have no snapshot yet */
+    /* The transaction may have no snapshot yet, and our query must not give it one. */
+    if (!is_over && old.n == 0)
         return;
-    if (is_over)
-        how |= c->r->version >= 15 ? AND_SYNC | AND_REPORT : AND_SYNC;
-    answer = look(c, c->counters, how);
-    if (!answer)
+    if (!read_tables(c, &q, &reading))
         return;
+    c->baselines = (struct pfs_oid_map){0};
     pthread_mutex_lock(&c->r->mu);
-    take_as_is(c, json_object_get(answer, "tables"), is_over);
+    for (size_t i = 0; i < old.n_slots; i++) {
+        if (!old.slots[i].value)
+            continue;
+        const struct pfs_table_reading *now = pfs_oid_map_get(&reading.by_oid, old.slots[i].key);
+
+        settle_table(c, &old.slots[i], now ? now : &gone, is_over);
+    }
     pthread_mutex_unlock(&c->r->mu);
-    json_decref(answer);
+    pfs_session_reading_release(&reading);
+    pfs_oid_map_release(&old, free);
 }
 
 void pfs_table_changes_release(struct pfs_table_changes *c, bool is_undone)
@@ -281,9 +304,11 @@ void pfs_table_changes_release(struct pfs_table_changes *c, bool is_undone)
         if (t->changed_by != c->connection)
             continue;
         t->changed_by = 0;
-        replace(&t->state, is_undone ? t->committed_state : t->state);
-        replace(&t->committed_state, t->state);
+        if (is_undone)
+            t->state = t->committed_state;
+        else
+            t->committed_state = t->state;
     }
-    json_decref(c->counters);
     pthread_mutex_unlock(&c->r->mu);
+    pfs_oid_map_release(&c->baselines, free);
 }

@@ -5,7 +5,7 @@ select pg_catalog.json_build_object(
   'xact', (select pg_catalog.split_part(virtualxid, '/', 2)::pg_catalog.int8
     from pg_catalog.pg_locks
     where pid = pg_catalog.pg_backend_pid() and locktype = 'virtualxid' limit 1),
-  'impatient', pg_catalog.current_setting('lock_timeout') like '%ms',
+  'short_lock_timeout', pg_catalog.current_setting('lock_timeout') like '%ms',
   'tables', (select pg_catalog.json_object_agg(c.oid, pg_catalog.json_build_object(
       'file', relfilenode::pg_catalog.int8,
       'scans', pg_catalog.pg_stat_get_xact_numscans(c.oid),

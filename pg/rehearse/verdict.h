@@ -1,9 +1,9 @@
-/* Judges a rehearsal: a function from its facts and the limits to findings, the worst first. */
+/* Judges a rehearsal: a pure function from its facts and the limits to findings. */
 #ifndef PFS_PG_REHEARSE_VERDICT_H
 #define PFS_PG_REHEARSE_VERDICT_H
 
 #include "base/human_text.h"
-#include "base/json.h"
+#include "pg/rehearse/losses.h"
 
 #define PFS_NO_LIMIT UINT64_MAX
 
@@ -12,7 +12,7 @@ struct pfs_rehearsal_limits {
     uint64_t time_ns;   /* of all transactions */
     uint64_t wal_bytes; /* the same */
     uint64_t rows;      /* that one transaction updates or deletes in one table */
-    uint64_t destroyed; /* rows or values, by one statement in one table */
+    uint64_t destroyed; /* rows that one table loses, or values of one dropped column */
 };
 
 /* These are the command's exit codes. */
@@ -23,11 +23,56 @@ enum pfs_rehearsal_verdict {
     PFS_REHEARSAL_INCOMPLETE = 125,
 };
 
-/* Add "verdict", "findings", "caveats" and the totals to a report, which has the facts of
- * pfs_rehearsal_finish(), and the command's "exit_status" or "signal". */
-enum pfs_rehearsal_verdict pfs_rehearsal_judge(json_t *report,
-                                               const struct pfs_rehearsal_limits *limits);
+/* Only an error keeps a rehearsal from passing. */
+enum pfs_finding_severity { PFS_SEVERITY_ERROR, PFS_SEVERITY_WARNING, PFS_SEVERITY_NOTE };
 
+enum pfs_finding_kind {
+    PFS_FINDING_INCOMPLETE, /* something couldn't be observed */
+    PFS_FINDING_FAILED,     /* the migration wasn't applied in full */
+    PFS_FINDING_DESTROYED,  /* amount: rows or values */
+    PFS_FINDING_LOCK,       /* amount: ns for which writers are blocked */
+    PFS_FINDING_ROWS,       /* amount: rows that one transaction locks */
+    PFS_FINDING_TIME,       /* amount: ns */
+    PFS_FINDING_WAL,        /* amount: bytes */
+    PFS_FINDING_ERROR,      /* one that the command has ignored */
+};
+
+struct pfs_finding {
+    enum pfs_finding_kind kind;
+    enum pfs_finding_severity severity;
+    uint64_t amount;
+    const char *text;
+
+    /* Each may be NULL. */
+    const struct pfs_table_facts *table;
+    const struct pfs_statement_facts *statement;
+    const char *advice;
+};
+
+struct pfs_rehearsal_report {
+    const struct pfs_rehearsal_facts *facts;
+    enum pfs_rehearsal_verdict verdict;
+    const char *incomplete; /* why the verdict is that; or NULL */
+    uint64_t n_statements;
+    struct pfs_costs costs; /* of all transactions */
+    struct pfs_losses losses;
+
+    struct pfs_finding *findings; /* the worst first: by severity, kind and amount */
+    size_t n_findings;
+    const char **caveats; /* sentences on what the report doesn't know */
+    size_t n_caveats;
+    struct pfs_memory_pool pool; /* has the texts */
+};
+
+/* Ownership: the report points into the facts; the caller releases it, unless this fails.
+ * Errors:    PFS_ENOMEM. */
+int pfs_rehearsal_judge(const struct pfs_rehearsal_facts *facts,
+                        const struct pfs_rehearsal_limits *limits,
+                        struct pfs_rehearsal_report *out) PFS_MUST_USE;
+void pfs_rehearsal_report_release(struct pfs_rehearsal_report *report);
+
+/* "error", "warning" or "note". */
+const char *pfs_finding_severity_name(enum pfs_finding_severity severity);
 /* A duration with three digits at most: "0.4 ms", "12 ms", "8.2 s", "140 s". */
 struct pfs_text pfs_rehearsal_span(uint64_t ns);
 

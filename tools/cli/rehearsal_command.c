@@ -6,7 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "pg/rehearse/rehearsal.h"
+#include "tools/cli/rehearsal_json.h"
 #include "tools/cli/rehearsal_print.h"
 
 void cmd_rehearsal_drop_options(struct pfs_option *options, const struct cmd_rehearsal *r)
@@ -19,6 +21,29 @@ void cmd_rehearsal_drop_options(struct pfs_option *options, const struct cmd_reh
 json_t *cmd_traffic_unknown(const char *why)
 {
     return json_pack("{s:o}", "unknown", pfs_json_text(why));
+}
+
+/* The texts point into the answer. The caller frees `tables`. */
+static int decode_traffic(const json_t *answer, struct pfs_production_traffic *out)
+{
+    const json_t *tables = json_object_get(answer, "tables");
+    const char *unknown = pfs_json_string(answer, "unknown");
+    int err;
+
+    *out = (struct pfs_production_traffic){.span.unknown = *unknown ? unknown : NULL,
+                                           .span.span_ns = pfs_json_uint(answer, "span_ns"),
+                                           .span.until_ns = pfs_json_uint(answer, "until_ns"),
+                                           .system_id = pfs_json_string(answer, "system_id"),
+                                           .n_tables = json_array_size(tables)};
+    err = pfs_array_grow(&out->tables, 0, out->n_tables, sizeof(*out->tables));
+    for (size_t i = 0; !err && i < out->n_tables; i++) {
+        const json_t *table = json_array_get(tables, i);
+
+        out->tables[i].database_oid = (uint32_t)pfs_json_uint(table, "database_oid");
+        out->tables[i].oid = (uint32_t)pfs_json_uint(table, "oid");
+        out->tables[i].transactions = pfs_json_uint(table, "transactions");
+    }
+    return err;
 }
 
 static bool goes_on(void *ctx)
@@ -69,54 +94,89 @@ static struct pfs_path machine_of(const struct cmd_rehearsal_copy *copy)
     return pfs_path("this machine (%s, %ld CPUs)", host, sysconf(_SC_NPROCESSORS_ONLN));
 }
 
-/* Takes the facts. code: as from cmd_run_command(). */
-static int report(const struct cmd_rehearsal *options, json_t *facts, int code, char **argv)
+/* Returns the exit code. */
+static int print_report(const struct cmd_rehearsal *options,
+                        const struct pfs_rehearsal_report *report, char **argv)
 {
-    int verdict;
+    const int verdict = (int)report->verdict;
 
-    json_object_set_new(facts, "exit_status", code < 0 ? json_null() : json_integer(code));
-    json_object_set_new(facts, "signal", code < 0 ? json_integer(-code) : json_null());
-    verdict = (int)pfs_rehearsal_judge(facts, &options->limits);
     (void)signal(SIGPIPE, SIG_IGN); /* the copy has yet to be deleted */
     if (options->json)
-        return cmd_print_json(argv, facts, false) ? CMD_RUN_FAILED : verdict;
-    cmd_print_rehearsal(stdout, facts, options->markdown);
-    json_decref(facts);
+        return cmd_print_json(argv, cmd_rehearsal_json(report), false) ? CMD_RUN_FAILED : verdict;
+    cmd_print_rehearsal(stdout, report, options->markdown);
     if (fflush(stdout) == 0)
         return verdict;
     (void)pfs_fail_errno(errno, "writing the report");
     return cmd_fail(argv, CMD_RUN_FAILED);
 }
 
+static int judge_and_print(const struct cmd_rehearsal *options,
+                           const struct pfs_rehearsal_facts *facts, char **argv)
+{
+    struct pfs_rehearsal_report report;
+    int code;
+
+    if (pfs_rehearsal_judge(facts, &options->limits, &report))
+        return cmd_fail(argv, CMD_RUN_FAILED);
+    code = print_report(options, &report, argv);
+    pfs_rehearsal_report_release(&report);
+    /* After a Ctrl-C we end by that signal, too, so that a calling script stops. */
+    return facts->signal == SIGINT ? -SIGINT : code;
+}
+
+/* A command that has connected chose such an exit status itself. */
+static bool could_not_start(int code, const struct pfs_rehearsal_facts *facts)
+{
+    return code >= CMD_RUN_FAILED && code <= CMD_RUN_NOT_FOUND && facts->connections == 0;
+}
+
+/* Takes r. Returns a code as cmd_run_command() does. */
+static int run_and_report(const struct cmd_rehearsal *options,
+                          const struct cmd_rehearsal_copy *copy, struct pfs_rehearsal *r,
+                          char **argv)
+{
+    struct pfs_rehearsal_facts facts;
+    int code = 0, err = set_environment(copy, r);
+
+    if (!err)
+        err = pfs_rehearsal_start(r);
+    if (!err)
+        err = run_aside(copy, argv, &code);
+    if (err)
+        code = cmd_fail(argv, CMD_RUN_FAILED);
+    facts = pfs_rehearsal_finish(r);
+    if (!err && !could_not_start(code, &facts)) {
+        facts.machine = pfs_memory_pool_utf8(&facts.pool, machine_of(copy).s);
+        facts.exit_status = code < 0 ? 0 : code;
+        facts.signal = code < 0 ? -code : 0;
+        code = judge_and_print(options, &facts, argv);
+    }
+    pfs_rehearsal_facts_release(&facts);
+    return code;
+}
+
 int cmd_rehearse_on(const struct cmd_rehearsal *options, const struct cmd_rehearsal_copy *copy,
                     char **argv)
 {
+    struct pfs_production_traffic traffic;
     const struct pfs_rehearsal_config config = {
         .conninfo = copy->conninfo,
         .warm = options->warm,
         .ignore = options->ignore,
         .hides_values = options->hides_values,
         .refuses_foreign_servers = !copy->is_isolated && !options->allows_foreign_servers,
-        .traffic = copy->traffic,
+        .traffic = &traffic,
         .go_on = goes_on,
         .ctx = (void *)copy};
     struct pfs_rehearsal *r;
-    json_t *facts;
-    int err, code = 0;
+    int code;
 
+    if (decode_traffic(copy->traffic, &traffic))
+        return cmd_fail(argv, CMD_RUN_FAILED);
     if (pfs_rehearsal_create(&config, &r))
-        return cmd_run_caught ? -cmd_run_caught : cmd_fail(argv, CMD_RUN_FAILED);
-    if ((err = set_environment(copy, r)) || (err = pfs_rehearsal_start(r)) ||
-        (err = run_aside(copy, argv, &code)))
-        code = cmd_fail(argv, CMD_RUN_FAILED);
-    facts = pfs_rehearsal_finish(r);
-    if (err || (code >= CMD_RUN_FAILED && code <= CMD_RUN_NOT_FOUND &&
-                !pfs_json_uint(facts, "connections"))) {
-        json_decref(facts);
-        return code;
-    }
-    pfs_json_set_text(facts, "machine", machine_of(copy).s);
-    const int verdict = report(options, facts, code, argv);
-
-    return code == -SIGINT ? code : verdict;
+        code = cmd_run_caught ? -cmd_run_caught : cmd_fail(argv, CMD_RUN_FAILED);
+    else
+        code = run_and_report(options, copy, r, argv);
+    free(traffic.tables);
+    return code;
 }

@@ -2,6 +2,7 @@
 #ifndef PFS_TOOLS_CLI_REHEARSAL_COMMAND_H
 #define PFS_TOOLS_CLI_REHEARSAL_COMMAND_H
 
+#include "base/json.h"
 #include "pg/rehearse/verdict.h"
 #include "tools/cli/db_command.h"
 
@@ -56,7 +57,7 @@ void cmd_rehearsal_drop_options(struct pfs_option *options, const struct cmd_reh
 struct cmd_rehearsal_copy {
     const char *name, *conninfo;
     const char *machine;     /* on which it runs; NULL: this one */
-    const json_t *traffic;   /* see struct pfs_rehearsal_config */
+    const json_t *traffic;   /* the answer of pg.traffic, or of cmd_traffic_unknown() */
     void (*tick)(void *ctx); /* called now and then; may be NULL */
     void *ctx;
     bool is_isolated; /* its server can't connect to anything */

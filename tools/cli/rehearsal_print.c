@@ -9,7 +9,6 @@
 #include "base/clock.h"
 #include "base/path.h"
 #include "base/quote.h"
-#include "pg/rehearse/verdict.h"
 
 #define FINDINGS_MAX   30
 #define STATEMENTS_MAX 200
@@ -17,6 +16,7 @@
 #define SLOW_NS        (PFS_NS_PER_S / 10) /* such a statement is shown, whatever it did */
 
 struct page {
+    const struct pfs_rehearsal_report *report;
     FILE *f;
     bool markdown;
     uint64_t shown; /* statements */
@@ -64,13 +64,13 @@ static void join(struct pfs_path *list, const char *part)
     *list = pfs_path("%s%s%s", list->s, *list->s ? ", " : "", part);
 }
 
-static struct pfs_path costs_of(const json_t *j)
+static struct pfs_path costs_of(const struct pfs_costs *c)
 {
-    const json_int_t growth = json_integer_value(json_object_get(j, "growth_bytes"));
-    struct pfs_path costs = pfs_path("%s", pfs_rehearsal_span(pfs_json_uint(j, "time_ns")).s);
+    const int64_t growth = c->growth_bytes;
+    struct pfs_path costs = pfs_path("%s", pfs_rehearsal_span(c->time_ns).s);
 
-    if (pfs_json_uint(j, "wal_bytes"))
-        join(&costs, pfs_path("%s of WAL", pfs_bytes(pfs_json_uint(j, "wal_bytes")).s).s);
+    if (c->wal_bytes)
+        join(&costs, pfs_path("%s of WAL", pfs_bytes(c->wal_bytes).s).s);
     if (growth)
         join(&costs, pfs_path("%s %s", pfs_bytes((uint64_t)(growth < 0 ? -growth : growth)).s,
                               growth < 0 ? "smaller" : "larger")
@@ -80,141 +80,127 @@ static struct pfs_path costs_of(const json_t *j)
 
 /* --- findings --------------------------------------------------------------------------------- */
 
-static void print_finding(const struct page *p, const json_t *finding)
+static void print_finding(const struct page *p, const struct pfs_finding *f)
 {
-    item(p, 0, pfs_path("%s:", pfs_json_string(finding, "severity")).s,
-         pfs_json_string(finding, "text"), SIZE_MAX);
-    if (pfs_json_uint(finding, "statement"))
-        item(p, 1, pfs_path("Statement %" PRIu64 ":", pfs_json_uint(finding, "statement")).s,
-             pfs_json_string(finding, "sql"), SQL_MAX);
-    if (*pfs_json_string(finding, "advice"))
-        item(p, 1, "Safer:", pfs_json_string(finding, "advice"), SIZE_MAX);
+    const struct pfs_statement_facts *s = f->statement;
+
+    item(p, 0, pfs_path("%s:", pfs_finding_severity_name(f->severity)).s, f->text, SIZE_MAX);
+    if (s)
+        item(p, 1, pfs_path("Statement %" PRIu64 ":", s->number).s, s->sql, SQL_MAX);
+    if (f->advice)
+        item(p, 1, "Safer:", f->advice, SIZE_MAX);
 }
 
-static void print_findings(const struct page *p, const json_t *findings)
+static void print_findings(const struct page *p)
 {
-    const size_t n = json_array_size(findings);
+    const size_t n = p->report->n_findings;
 
     if (n > 0)
         heading(p, "Findings");
     for (size_t i = 0; i < n && i < FINDINGS_MAX; i++)
-        print_finding(p, json_array_get(findings, i));
+        print_finding(p, &p->report->findings[i]);
     if (n > FINDINGS_MAX)
         item(p, 0, "", pfs_path("and %zu more, which --json lists", n - FINDINGS_MAX).s, SIZE_MAX);
 }
 
 /* --- transactions ----------------------------------------------------------------------------- */
 
-static void print_effect(const struct page *p, const json_t *effect)
+static void print_effect(const struct page *p, const struct pfs_effect *e)
 {
-    static const char *const counts[] = {"inserted", "updated", "deleted", NULL};
-    const char *table = pfs_json_string(effect, "table");
-    const json_t *columns = json_object_get(effect, "dropped_columns");
-    struct pfs_path did = pfs_path("%s", pfs_json_string(effect, "lock"));
+    const enum pfs_storage_change storage = pfs_losses_storage_change(&p->report->losses, e);
+    const char *table = e->table ? e->table->name : "new or ignored tables";
+    struct pfs_path did = {""};
 
-    if (pfs_json_bool(effect, "dropped"))
-        join(&did, "dropped");
-    else if (pfs_json_bool(effect, "truncated"))
-        join(&did, "truncated");
-    else if (pfs_json_bool(effect, "rewritten"))
-        join(&did, "rewritten");
-    else if (pfs_json_uint(effect, "rows_scanned"))
+    if (e->lock != PFS_LEVEL_NONE)
+        join(&did, pfs_lock_level_name(e->lock));
+    if (storage != PFS_STORAGE_KEPT)
+        join(&did, pfs_storage_change_name(storage));
+    else if (e->counts[PFS_EFFECT_ROWS_SCANNED])
         join(&did, "scanned");
-    for (size_t i = 0; i < json_array_size(columns); i++)
-        join(&did, pfs_path("column %s dropped", json_string_value(json_array_get(columns, i))).s);
-    for (const char *const *count = counts; *count; count++)
-        if (pfs_json_uint(effect, *count))
-            join(&did, pfs_path("%" PRIu64 " %s", pfs_json_uint(effect, *count), *count).s);
+    for (const struct pfs_dropped_column *c = e->dropped_columns; c; c = c->next)
+        join(&did, pfs_path("column %s dropped", c->column->name).s);
+    for (enum pfs_effect_part i = PFS_EFFECT_INSERTED; i <= PFS_EFFECT_DELETED; i++)
+        if (e->counts[i])
+            join(&did, pfs_path("%" PRIu64 " %s", e->counts[i], pfs_effect_counter_name(i)).s);
     if (*did.s)
-        item(p, 2, "", pfs_path("%s: %s", *table ? table : "new or ignored tables", did.s).s,
-             SIZE_MAX);
+        item(p, 2, "", pfs_path("%s: %s", table, did.s).s, SIZE_MAX);
 }
 
 /* Tools send many statements that only read. */
-static bool is_notable(const json_t *statement)
+static bool is_notable(const struct pfs_statement_facts *s)
 {
-    const json_t *effects = json_object_get(statement, "tables");
-
-    for (size_t i = 0; i < json_array_size(effects); i++)
-        if (strcmp(pfs_json_string(json_array_get(effects, i), "lock"), "ACCESS SHARE") != 0)
+    for (const struct pfs_effect *e = s->effects; e; e = e->next)
+        if (e->lock != PFS_LEVEL_ACCESS_SHARE)
             return true;
-    return json_object_get(statement, "error") || !pfs_json_bool(statement, "exact") ||
-           pfs_json_uint(statement, "growth_bytes") ||
-           pfs_json_uint(statement, "time_ns") >= SLOW_NS;
+    return s->sqlstate || s->is_sampled || s->costs.growth_bytes > 0 || s->costs.time_ns >= SLOW_NS;
 }
 
-static void print_statement(struct page *p, const json_t *s)
+static void print_statement(struct page *p, const struct pfs_statement_facts *s)
 {
-    const json_t *effects = json_object_get(s, "tables"), *error = json_object_get(s, "error");
-    struct pfs_path costs = costs_of(s);
+    struct pfs_path costs = costs_of(&s->costs);
 
-    if (!pfs_json_bool(s, "exact"))
+    if (s->is_sampled)
         join(&costs, "sampled");
-    if (error)
-        join(&costs, pfs_path("failed with SQLSTATE %s", pfs_json_string(error, "sqlstate")).s);
-    item(p, 1, pfs_path("%" PRIu64 ":", pfs_json_uint(s, "number")).s, pfs_json_string(s, "sql"),
-         SQL_MAX);
+    if (s->sqlstate)
+        join(&costs, pfs_path("failed with SQLSTATE %s", s->sqlstate).s);
+    item(p, 1, pfs_path("%" PRIu64 ":", s->number).s, s->sql, SQL_MAX);
     item(p, 2, "", pfs_path("took %s", costs.s).s, SIZE_MAX);
-    for (size_t i = 0; i < json_array_size(effects); i++)
-        print_effect(p, json_array_get(effects, i));
+    for (const struct pfs_effect *e = s->effects; e; e = e->next)
+        print_effect(p, e);
     p->shown++;
 }
 
-static void print_transaction(struct page *p, size_t number, const json_t *t)
+static void print_lock(const struct page *p, const struct pfs_lock_facts *lock)
 {
-    const json_t *statements = json_object_get(t, "statements"),
-                 *locks = json_object_get(t, "locks");
-    const json_t *one;
+    const struct pfs_path text = pfs_path(
+        "%s on %s for %s, which blocks %s", pfs_lock_level_name(lock->level), lock->table->name,
+        pfs_rehearsal_span(lock->held_ns).s, pfs_table_lock_blocks(lock->table, lock->level));
+
+    item(p, 1, "Held", text.s, SIZE_MAX);
+}
+
+static void print_transaction(struct page *p, size_t number, const struct pfs_transaction_facts *t)
+{
+    const char *outcome = pfs_transaction_outcome_name(t->outcome);
     bool has_begun = false;
 
-    for (size_t i = 0; (one = json_array_get(statements, i)) && p->shown < STATEMENTS_MAX; i++) {
-        if (!is_notable(one))
+    for (const struct pfs_statement_facts *s = t->statements; s; s = s->next) {
+        if (p->shown >= STATEMENTS_MAX || !is_notable(s))
             continue;
         if (!p->shown)
             heading(p, "Transactions");
         if (!has_begun)
             item(p, 0, pfs_path("Transaction %zu:", number).s,
-                 pfs_path("%s, %s", pfs_json_string(t, "outcome"), costs_of(t).s).s, SIZE_MAX);
+                 pfs_path("%s, %s", outcome, costs_of(&t->costs).s).s, SIZE_MAX);
         has_begun = true;
-        print_statement(p, one);
+        print_statement(p, s);
     }
-    for (size_t i = 0; has_begun && (one = json_array_get(locks, i)); i++)
-        item(p, 1, "Held",
-             pfs_path("%s on %s for %s, which blocks %s", pfs_json_string(one, "lock"),
-                      pfs_json_string(one, "table"),
-                      pfs_rehearsal_span(pfs_json_uint(one, "held_ns")).s,
-                      pfs_json_string(one, "blocks"))
-                 .s,
-             SIZE_MAX);
+    for (const struct pfs_lock_facts *lock = t->locks; has_begun && lock; lock = lock->next)
+        print_lock(p, lock);
 }
 
 /* --- the report ------------------------------------------------------------------------------- */
 
-static const char *title_of(const char *verdict)
+void cmd_print_rehearsal(FILE *f, const struct pfs_rehearsal_report *report, bool markdown)
 {
-    if (strcmp(verdict, "passed") == 0)
-        return "The migration is within its limits";
-    if (strcmp(verdict, "exceeded") == 0)
-        return "The migration exceeds a limit";
-    return strcmp(verdict, "failed") == 0 ? "The migration failed" : "The rehearsal is incomplete";
-}
+    static const char *const titles[] = {
+        [PFS_REHEARSAL_PASSED] = "The migration is within its limits",
+        [PFS_REHEARSAL_EXCEEDED] = "The migration exceeds a limit",
+        [PFS_REHEARSAL_FAILED] = "The migration failed",
+        [PFS_REHEARSAL_INCOMPLETE] = "The rehearsal is incomplete"};
+    const uint64_t statements = report->n_statements;
+    struct page p = {.report = report, .f = f, .markdown = markdown};
+    size_t number = 0;
 
-void cmd_print_rehearsal(FILE *f, const json_t *report, bool markdown)
-{
-    const json_t *transactions = json_object_get(report, "transactions");
-    const json_t *caveats = json_object_get(report, "caveats");
-    const uint64_t statements = pfs_json_uint(report, "statements");
-    struct page p = {f, markdown, 0};
-
-    fprintf(f, markdown ? "### %s\n\n" : "%s.\n", title_of(pfs_json_string(report, "verdict")));
+    fprintf(f, markdown ? "### %s\n\n" : "%s.\n", titles[report->verdict]);
     fprintf(f, "%" PRIu64 " statement%s: %s.\n", statements, statements == 1 ? "" : "s",
-            costs_of(report).s);
-    print_findings(&p, json_object_get(report, "findings"));
-    for (size_t i = 0; i < json_array_size(transactions); i++)
-        print_transaction(&p, i + 1, json_array_get(transactions, i));
+            costs_of(&report->costs).s);
+    print_findings(&p);
+    for (const struct pfs_transaction_facts *t = report->facts->transactions; t; t = t->next)
+        print_transaction(&p, ++number, t);
     heading(&p, "Keep in mind");
-    for (size_t i = 0; i < json_array_size(caveats); i++)
-        item(&p, 0, "", json_string_value(json_array_get(caveats, i)), SIZE_MAX);
+    for (size_t i = 0; i < report->n_caveats; i++)
+        item(&p, 0, "", report->caveats[i], SIZE_MAX);
     if (p.shown < statements)
         item(&p, 0, "",
              pfs_path("This shows %" PRIu64 " of the statements; --json has all.", p.shown).s,

@@ -2,11 +2,11 @@
 #ifndef PFS_TOOLS_CLI_REHEARSAL_PRINT_H
 #define PFS_TOOLS_CLI_REHEARSAL_PRINT_H
 
-#include <jansson.h>
-#include <stdbool.h>
 #include <stdio.h>
 
-/* As text, or as GitHub's and GitLab's Markdown. The report must have been judged. */
-void cmd_print_rehearsal(FILE *f, const json_t *report, bool markdown);
+#include "pg/rehearse/verdict.h"
+
+/* As text, or as GitHub's and GitLab's Markdown. */
+void cmd_print_rehearsal(FILE *f, const struct pfs_rehearsal_report *report, bool markdown);
 
 #endif
