@@ -36,6 +36,7 @@ TESTED_BY = {
     "pg/roles": "gateway",
     "pg/mask": "gateway",
     "pg/gateway": "gateway",
+    "pg/wire": "wire gateway dev rehearse",
     "pg/wake": "gateway dev",
     "pg/dev": "dev",
     "pg/rehearse": "rehearse",
