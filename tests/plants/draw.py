@@ -31,7 +31,7 @@ def new_conditions(commit):
 
 def possible_plants(commit):
     for file, condition in new_conditions(commit):
-        change = [f"if ({condition})", f"if (({condition}) && false)"]
+        change = [f"if ({condition})", f"if (({condition}) && 0)"]
         plant = Plant(Path(file).stem.replace("_", "-"), file, "TEST", changes=[change])
         try:
             plant.planted_source()
