@@ -12,13 +12,23 @@
 
 /* --- who uses a branch ------------------------------------------------------------------------ */
 
+/* A path that isn't UTF-8 is stored with escapes such as \xe9, so it can't be looked up. */
+static bool is_known_removed(const char *git_dir)
+{
+    bool exists;
+
+    if (strstr(git_dir, "\\x"))
+        return false;
+    return pfs_look_for(git_dir, "HEAD", &exists) == 0 && !exists;
+}
+
 static enum pfs_dev_worktree worktree_of(const struct dev_project *p, const char *git_dir)
 {
     if (!*git_dir)
         return PFS_DEV_NOT_DETACHED;
     if (strcmp(git_dir, p->git.dir.s) == 0)
         return PFS_DEV_THIS_WORKTREE;
-    return access(git_dir, F_OK) == 0 ? PFS_DEV_OTHER_WORKTREE : PFS_DEV_REMOVED_WORKTREE;
+    return is_known_removed(git_dir) ? PFS_DEV_REMOVED_WORKTREE : PFS_DEV_OTHER_WORKTREE;
 }
 
 struct pfs_dev_usage dev_usage_of(const struct dev_project *p, const struct dev_target *current,
@@ -148,11 +158,10 @@ static void forget_removed_worktrees(struct dev_project *p)
 {
     for (size_t i = p->state.n_addresses; i-- > 0;) {
         const struct pfs_dev_address *address = &p->state.addresses[i];
-        bool exists;
 
         if (strcmp(address->worktree, PFS_DEV_FIRST_WORKTREE) == 0)
             continue;
-        if (pfs_look_for(address->git_dir, "HEAD", &exists) == 0 && !exists)
+        if (is_known_removed(address->git_dir))
             pfs_dev_address_remove(&p->state, i);
     }
 }

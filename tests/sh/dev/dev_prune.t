@@ -64,4 +64,11 @@ outputs '... and the present data' 1 at "$main" "$count"
 outputs '... but no snapshot' '' names snapshot
 quietly dev prune --history
 not_ok '... and no failed load' me test -d "$load"
+
+latin1=$T/home/$'caf\xe9'
+quietly dev up && git worktree add -q --detach "$latin1"
+in_latin1() { (cd "$latin1" && at "$(dev url)" "$1"); }
+in_latin1 'create table kept as select 7' && quietly dev stop
+quietly dev prune
+outputs "a worktree whose name isn't UTF-8 keeps its database" 7 in_latin1 'table kept'
 done_testing
