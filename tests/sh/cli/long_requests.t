@@ -33,7 +33,7 @@ PAGEFS_FAILPOINT=$hold spawn pagefs-pageserver "file://$T/store" --listen "127.0
     -o "local=$T/owner,cache_dir=$T/cache,cache_size=16,safekeepers=$keeper"
 wait_for 60 grep -q 'serves the volume' "$T/spawn.$!.log" || bail 'no pageserver'
 mount.pagefs "pagefs://127.0.0.1:$port" "$T/served" -o "branch=main,local=$T/compute,log=$T/log" \
-    -o nosupervise </dev/null && echo 1 >"$T/served/file" || bail 'no served mount'
+    </dev/null && echo 1 >"$T/served/file" || bail 'no served mount'
 start_gc served "$T/served"
 
 ok 'without a mount' says unmounted "$doing"
@@ -52,6 +52,6 @@ echo 2 >"$T/served/file"
 spawn pagefs branch create copy -V "$T/served"
 ok 'a missing quorum is named' wait_for 60 grep -q 'which reports: .*safekeeper' "$T/spawn.$!.log"
 
-end_process KILL "$(daemon_pid "$T"/compute*)"
+kill9_daemon "$T"/compute.ro-*
 kill9_daemon "$T/mounted"
 done_testing

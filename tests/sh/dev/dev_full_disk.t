@@ -8,6 +8,14 @@ mkdir "$T/home/.local" && mount -t tmpfs -o "size=300m,uid=$(id -u nobody)" t "$
 quietly dev init shop.dump --superuser && url=$(dev up) || bail 'no database'
 ok 'a superuser creates any extension' at "$url" 'create extension file_fdw'
 at "$url" 'insert into orders values (4)'
+# Nothing may write WAL while the disk fills. If the WAL writer is the first to fail, the client only
+# hears that the server has crashed.
+at "$url" 'create unlogged table big (n int)'
+for setting in wal_level=minimal max_wal_senders=0 autovacuum=off; do
+    at "$url" "alter system set $setting"
+done
+quietly dev stop main
+outputs 'the server writes no WAL by itself' minimal at "$url" 'show wal_level'
 git switch -qc other && at "$url" '' && git switch -q main
 
 junk=$(project_dir)/mount/branches/other/junk
@@ -16,7 +24,7 @@ for _ in {1..50}; do
 done
 me rm "$junk"
 advice='history takes space: .pagefs dev prune --history'
-run at "$url" 'create table big as select generate_series(1, 10000000)'
+run at "$url" 'insert into big select generate_series(1, 10000000)'
 like "$err" "No space left.*HINT: .*$advice" "a statement's error has a hint"
 run dev stop main
 tells 0 "$advice" 'the list warns' dev list
