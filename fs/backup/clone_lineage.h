@@ -48,6 +48,7 @@ enum pfs_lineage {
     PFS_LINEAGE_BEHIND, /* it lacks something, and has nothing newer */
 };
 
+/* Find out whether the source descends from a state. */
 int pfs_clone_state_compare(const struct pfs_clone_state *state,
                             const struct pfs_clone_source *source,
                             enum pfs_lineage *out) PFS_MUST_USE;

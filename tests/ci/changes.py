@@ -5,7 +5,7 @@ import subprocess
 
 from record import TOP, output
 
-# For each folder, those of tests/sh and tests/unit that test it. The longest match counts.
+# The folders of tests/sh and tests/unit that test a path, by its longest beginning in this table.
 TESTED_BY = {
     "base": "base",
     "wal": "wal power",
@@ -26,6 +26,7 @@ TESTED_BY = {
     "fs/mount": "mount posix",
     "fs": "cli",
     "pg/files": "pg history",
+    "pg/cluster/sql_lexer": "pg postgres rehearse history",
     "pg/redo": "redo",
     "pg/history": "history",
     "pg/undo": "history",
@@ -43,6 +44,11 @@ TESTED_BY = {
     "pg": "pg postgres",
     "tools/csi": "csi",
     "tools/dev": "dev",
+    "tools/dev_cluster": "pageserver",
+    "tools/cmd_dev": "dev",
+    "tools/cmd_dev_cluster": "pageserver",
+    "tools/cmd_rehearse": "rehearse",
+    "tools/cli/rehearsal": "rehearse",
     "tools": "cli",
     "packaging": "docs csi",
     "examples": "docs",
@@ -56,7 +62,10 @@ def folders_that_test(file):
     parts = file.split("/")
     if parts[:2] == ["tests", "sh"] and len(parts) == 4 and not file.endswith(".t"):
         return [parts[2]]
-    matches = [folder for folder in TESTED_BY if file.startswith(folder + "/")]
+    if parts[:2] == ["tests", "sh"] and len(parts) == 3:
+        users = [test for test in TOP.glob("tests/sh/*/*.t") if f"/{parts[2]}" in test.read_text()]
+        return sorted({test.parent.name for test in users})
+    matches = [beginning for beginning in TESTED_BY if file.startswith(beginning)]
     return TESTED_BY[max(matches, key=len)].split() if matches else []
 
 

@@ -16,7 +16,7 @@ import textwrap
 import zlib
 
 import changes
-from record import NEVER, RECORD, SANITIZERS, TOP, list_runs, parse_record
+from record import NEVER, RECORD, SANITIZERS, TOP, list_runs, parse_record, passed_at
 
 # All costs are in CPU seconds of the reference (speed.py).
 USUAL_BUDGET = 1200
@@ -35,22 +35,18 @@ COST_OF_PRODUCT_BUILD = 150
 # ---- decisions -------------------------------------------------------------------------------
 
 
-def last_pass(run, record):
-    return record.get(run.key, NEVER)
-
-
 def choose_sanitizer(record):
     """There is time to build with only one, so they alternate."""
 
     def last_used(sanitizer):
-        return max((last for (way, _), last in record.items() if way == sanitizer), default=NEVER)
+        return max((passed_at(record, key) for key in record if key[0] == sanitizer), default="")
 
     return min(SANITIZERS, key=last_used)
 
 
 def stalest_first(runs, record):
     """Those that have never passed come first; among them, tests come before planted faults."""
-    return sorted(runs, key=lambda run: (last_pass(run, record).time, run.way == "plant", run.path))
+    return sorted(runs, key=lambda run: (passed_at(record, run.key), run.way == "plant", run.path))
 
 
 def runs_for_changes(changed, runs, costs):
@@ -111,7 +107,9 @@ def cost_of(run, record):
     else:
         guess = COST_OF_NEW_PROGRAM
         build = COST_OF_PRODUCT_BUILD if test.endswith("_plants") else COST_OF_PROGRAM_BUILD
-    return build + (record[run.key].cpu_seconds if run.key in record else guess)
+    own = record[run.key].cpu_seconds if run.key in record else guess
+    # A plant's test also runs without it, though only once for all of its plants.
+    return build + own * (1.5 if run.way == "plant" else 1)
 
 
 def cost_of_analysis(changed):
@@ -147,7 +145,8 @@ def print_tests(record, changed, budget):
     variables = {"plain": "plain", "uring": "uring", "plant": "plants"}
     variables[choose_sanitizer(record)] = "sanitized"
     if not os.access("/sys/module/fuse/parameters/enable_uring", os.W_OK):
-        del variables["uring"]  # they can't pass here, and would stay in front of all others
+        print("FUSE over io_uring can't be switched on here, so it isn't tested.", file=sys.stderr)
+        del variables["uring"]
     runs = [run for run in list_runs() if run.way in variables]
     costs = {run: cost_of(run, record) for run in runs}
     stalest = stalest_first(runs, record)
@@ -159,10 +158,10 @@ def print_tests(record, changed, budget):
     chosen = for_changes + in_turn
     explain(f"For the {len(changed)} files that have changed", for_changes)
     explain("No time for these", [run for run in urgent if run not in chosen], most=40)
-    explain(f"The stalest, last passed {last_pass(in_turn[0], record).time or 'never'}", in_turn)
+    explain(f"The stalest, last passed {passed_at(record, in_turn[0].key) or 'never'}", in_turn)
 
     # The long ones begin first, so that no core is idle at the end.
-    chosen.sort(key=lambda run: -last_pass(run, record).seconds)
+    chosen.sort(key=lambda run: -record.get(run.key, NEVER).seconds)
     for way, variable in variables.items():
         assign(variable, [run.path for run in chosen if run.way == way])
 

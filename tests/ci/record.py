@@ -3,9 +3,9 @@
 
     record.py [RESULTS...]   enter the passes in these files (default: build/test-results.tsv)
 
-A test has a row in record.tsv for each way in which it runs: plain, uring, or a sanitizer. A planted
-fault has the way `plant`, and passes when its test notices it. The quick tier has no plain rows,
-since every run of CI includes it.
+A test has a row in record.tsv for each way in which it runs: plain, uring, or a sanitizer.
+A planted fault has the way `plant`, and passes when its test notices it. The quick tier has no
+plain rows, since every run of CI includes it.
 """
 
 import subprocess
@@ -42,7 +42,7 @@ class Run:
         return self.way, self.name
 
 
-@dataclass(frozen=True, order=True)
+@dataclass(frozen=True)
 class Pass:
     time: str  # such as 2027-01-01T14:30, which sorts as text
     seconds: int
@@ -50,6 +50,16 @@ class Pass:
 
 
 NEVER = Pass("", 0, 0)
+
+
+def in_utc(time):
+    return f"{time.astimezone(timezone.utc):%Y-%m-%dT%H:%M}"
+
+
+def passed_at(record, key):
+    """The time of the last pass, or "". One in the future comes from a wrong clock, and is none."""
+    time = record.get(key, NEVER).time
+    return time if time <= in_utc(datetime.now()) else ""
 
 
 def output(*command):
@@ -85,18 +95,15 @@ def format_record(record):
 def updated(record, results, runs, machine_speed):
     """The record with the passes among the results of tests/run-one, for these runs alone.
 
-    A test that has failed or skipped something keeps its old time, and so stays in front.
+    A test whose latest run has failed or skipped something keeps its old time, and so its turn.
     """
-    record = dict(record)
+    latest = {}
     for line in results.splitlines():
         time, name, way, result, seconds, cpu_seconds = line.split("\t")
-        if result != "passed":
-            continue
-        utc = datetime.strptime(time, "%Y-%m-%dT%H:%M:%S%z").astimezone(timezone.utc)
+        time = in_utc(datetime.strptime(time, "%Y-%m-%dT%H:%M:%S%z"))
         cost = round(float(cpu_seconds) * machine_speed)
-        new = Pass(f"{utc:%Y-%m-%dT%H:%M}", round(float(seconds)), cost)
-        if new.time > record.get((way, name), NEVER).time:
-            record[way, name] = new
+        latest[way, name] = Pass(time, round(float(seconds)), cost) if result == "passed" else NEVER
+    record = record | {key: new for key, new in latest.items() if new.time > passed_at(record, key)}
     return {run.key: record[run.key] for run in runs if run.key in record}
 
 

@@ -5,7 +5,7 @@
 
 # run_test SCRIPT
 run_test() {
-    echo "$1" >"$T/inner.t"
+    echo "echo 1..${planned-1}; echo ok 1; $1" >"$T/inner.t"
     TEST_LOGS=$T TEST_RESULTS=$T/results "$top/tests/run-one" "$T/inner.t"
 }
 
@@ -15,6 +15,7 @@ REAPER_SECONDS=0 prints 1 'left behind: sh -c sleep 600' 'a daemon that stays fa
     run_test "$daemon"
 ok '... and is ended with its child' gone "$(<"$T/id")"
 ok 'a process that is about to end is waited for' run_test 'sleep 0.3 &'
-prints 137 '^$' 'a test that is killed fails' run_test 'kill -KILL $$'
-outputs 'the results are recorded' $'failed\npassed\nfailed' cut -f4 "$T/results"
+prints 137 'ok 1$' 'a test that is killed fails' run_test 'kill -KILL $$'
+planned=2 run run_test true
+outputs 'only a whole pass is recorded as one' $'failed\npassed\nfailed\nfailed' cut -f4 "$T/results"
 done_testing

@@ -1,4 +1,4 @@
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2034 # variables are for the tests
 # For the tests that run the README's commands as they are printed, instead of lib.sh. Each has its
 # own network, /srv and /var/lib/postgresql, so the README's ports and paths are free.
 test -n "${OWN_NETWORK-}" || ! unshare -n true 2>/dev/null ||

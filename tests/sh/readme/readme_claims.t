@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: quick
-# The clone of a PersistentVolumeClaim is a branch. The test calls the CSI driver as Kubernetes does.
+# The clone of a PersistentVolumeClaim is a branch. The test calls the CSI driver itself.
 . "$(dirname "$0")/../lib.sh"
 need_mounts
 . "$(dirname "$0")/../csi.sh"
