@@ -20,6 +20,8 @@ from concurrent.futures import ThreadPoolExecutor
 from table import TOP, BadPlant, find_test, read_tables
 from trial import MAKE, Trial, build_goals
 
+JOBS = int(os.environ.get("PLANT_JOBS", os.cpu_count()))
+
 
 def lint(plants):
     names = Counter(plant.name for plant in plants)
@@ -40,9 +42,10 @@ def fails_anyway(test_and_variables):
 
 
 def note_caught(plant, seconds):
-    """Add a result as tests/run-one does. A trial occupies a core, so its time is its cost."""
+    """Add a result, as tests/run-one does. Even a trial that waits costs its share of the cores."""
+    cost = seconds * min(1, os.cpu_count() / JOBS)
     with open(TOP / os.environ["TEST_RESULTS"], "a") as results:
-        fields = time.strftime("%FT%T%z"), plant.name, "plant", "passed", seconds, seconds
+        fields = time.strftime("%FT%T%z"), plant.name, "plant", "passed", seconds, f"{cost:.1f}"
         print(*fields, sep="\t", file=results)
 
 
@@ -69,7 +72,7 @@ def check(plants):
     runs = [] if os.environ.get("KNOWN_GOOD") else sorted({(p.test, p.variables) for p in plants})
     missed = 0
     print(f"1..{len(plants)}", flush=True)
-    with ThreadPoolExecutor(int(os.environ.get("PLANT_JOBS", os.cpu_count()))) as pool:
+    with ThreadPoolExecutor(JOBS) as pool:
         without = dict(zip(runs, pool.map(fails_anyway, runs)))
         verdicts = pool.map(lambda p: judge(p, without.get((p.test, p.variables))), plants)
         for number, (plant, (caught, text)) in enumerate(zip(plants, verdicts), 1):
