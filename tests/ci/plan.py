@@ -24,6 +24,7 @@ LEAST_BUDGET = 200  # so that the tests take turns even on a machine that has no
 COST_OF_ANALYSIS = 0.6  # of one file
 COST_OF_ALL_SCRIPTS = 240  # which shellcheck reads if their library has changed
 SHELL_LIBRARY = {f"tests/sh/{name}.sh" for name in ("lib", "checks", "postgres")}
+TESTS_PER_CORE = 3  # run at once, so even a test that only waits takes that part of a core
 # Guesses, until a run has passed once.
 COST_OF_NEW_SHELL_TEST = 25
 COST_OF_NEW_PROGRAM = 4
@@ -107,7 +108,8 @@ def cost_of(run, record):
     else:
         guess = COST_OF_NEW_PROGRAM
         build = COST_OF_PRODUCT_BUILD if test.endswith("_plants") else COST_OF_PROGRAM_BUILD
-    own = record[run.key].cpu_seconds if run.key in record else guess
+    last = record.get(run.key)
+    own = max(last.cpu_seconds, last.seconds / TESTS_PER_CORE) if last else guess
     # A plant's test also runs without it, though only once for all of its plants.
     return build + own * (1.5 if run.way == "plant" else 1)
 
