@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# sanitizers: yes
 # A worktree's address: who gets in, where statements go after a switch, and when servers run.
 . "$(dirname "$0")/../dev_lib.sh"
 . "$(dirname "$0")/../examples.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# sanitizers: address
 # A dry run of pagefs dev changes nothing, and a real prune deletes only what git no longer needs.
 . "$(dirname "$0")/../dev_lib.sh"
 developer

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# sanitizers: yes
 # pagefs rehearse and db rehearse: the report, limits, production's writes, endings, and masks.
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/../gateway_lib.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# sanitizers: address
 # What a rehearsal says is destroyed is what the same SQL destroys on the original. And a migration
 # doesn't pass by a way around the observer.
 . "$(dirname "$0")/../lib.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# sanitizers: yes
 # A rehearsal against the original server: what it says is blocked really is, and a client gets the
 # same answers from both.
 . "$(dirname "$0")/../lib.sh"
