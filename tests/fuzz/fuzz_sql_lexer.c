@@ -48,10 +48,11 @@ static void check_text(const char *text, bool escapes)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    char *text = strndup((const char *)data, size);
+    char *text = calloc(size + 1, 1);
 
     if (!text)
         return 0;
+    memcpy(text, data, size);
     check_text(text, false);
     check_text(text, true);
     free(text);
