@@ -206,7 +206,7 @@ ok 'a served volume' served_up && elsewhere m1 || bail 'no mount'
 cp -a "$m/branches/main/moved" "$T/m1/branches/main/pg"
 rm -r "$m/branches/main/moved"
 is "$(last_commit "main@xid:$one")" "$low" 'a cluster that was removed keeps its points'
-umount_vol "$m"
+quietly pagefs umount "$m"
 ok 'the first volume is clean' quietly pagefs check "$V"
 ok '... and has them without a mount' quietly pagefs branch create offline --from "main@xid:$one"
 m=$T/m1 PAGEFS_VOLUME=$T/m1

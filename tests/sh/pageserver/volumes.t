@@ -152,7 +152,7 @@ is "$(<m/file)" second '... goes on'
 # ---- purging -------------------------------------------------------------------------------------
 
 ok 'a short retention' pagefs settings -V "$hosts/shop" keep_ns=1s
-umount_vol "$T/m"
+quietly pagefs umount m # umount_vol would wait for the process from before the restart
 left() { compgen -G "c/[1-3]/data/*/$shop*" || compgen -G "c/pageserver*/volume/$shop*"; }
 is_purged() { [[ $(names --deleted) != *shop* ]] && ! left; }
 ok 'the safekeepers have its journals' left
