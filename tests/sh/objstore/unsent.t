@@ -52,7 +52,10 @@ quietly pagefs sync "$m"
 cp -r "$T/want/main" "$T/want/theirs"
 head -c 20M /dev/urandom | tee "$T/want/main/large" >"$b/main/large"
 change 2 "$b/main" "$T/want/main"
+# What the parent has cut off must stay hidden when the child makes the file longer.
+seq 9999 | tee "$T/want/main/cut" >"$b/main/cut" && truncate -s 9 {"$b","$T/want"}/main/cut
 mkdir "$b/dev" && cp -r "$T/want/main" "$T/want/dev"
+truncate -s 50000 {"$b","$T/want"}/dev/cut
 change 3 "$b/dev" "$T/want/dev"
 change 4 "$b/main" "$T/want/main"
 crash a
