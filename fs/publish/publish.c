@@ -241,8 +241,6 @@ int pfs_publisher_create(const struct pfs_publisher_config *config, struct pfs_p
         p->config.interval_ns = INTERVAL_NS;
     if (config->max_lag_ns)
         p->config.interval_ns = pfs_min64(p->config.interval_ns, config->max_lag_ns / LAG_ROUNDS);
-    /* A writer that used each turn to replace the root could never be taken over from. */
-    p->config.interval_ns = pfs_max64(p->config.interval_ns, 2 * config->store->pace_ns);
     strcpy(p->etag, config->etag);
     pthread_mutex_init(&p->round_mu, NULL);
     pthread_mutex_init(&p->first_mu, NULL);

@@ -132,6 +132,7 @@ static uint64_t send_round(void *arg)
     pfs_publisher_stats(p, &stats); /* logs an overdue upload, even if nobody asks */
     p->pause_ns =
         err ? pfs_min64(2 * p->pause_ns, pfs_max64(PAUSE_NS_MAX, interval_ns)) : interval_ns;
+    /* A writer that used each turn to replace the root could never be taken over from. */
     p->retry_ns = err ? pfs_mono_ns() + p->pause_ns : began_ns + 2 * p->config.store->pace_ns;
     return err || hurries ? p->retry_ns : pfs_max64(next_ns, began_ns + interval_ns);
 }
