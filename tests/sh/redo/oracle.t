@@ -60,7 +60,8 @@ try_cluster() {
     used=$(versions_used)
     same_at_points "$1"
     same "$1, at its end" "$1"
-    ok '... where versions of those points were used' test "$(versions_used)" -gt "$used"
+    test "$points" = 0 ||
+        ok '... where versions of those points were used' test "$(versions_used)" -gt "$used"
     same "$1-standby, at its end" "$1-standby"
     same_at_points "$1-standby"
 }
