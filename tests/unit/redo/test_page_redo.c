@@ -11,6 +11,7 @@
 #include "base/bytes.h"
 #include "base/cancel.h"
 #include "base/failpoint.h"
+#include "pg/redo/page_group.h"
 #include "pg/redo/page_redo.h"
 #include "pg/redo/page_versions.h"
 #include "tests/lib/redo_fixture.h"
@@ -45,6 +46,8 @@ static int run(struct redo_fixture *x, unsigned fork, uint32_t block, unsigned n
     redo_worker_start(&worker);
     worker.behavior = behavior;
     redo = pfs_page_redo_create(&x->index, worker.mount_fd, program);
+    for (unsigned slot = 0; slot < PFS_GROUP_BLOCKS; slot++) /* as if left by another group */
+        pfs_data_page_init(redo->pages[slot]);
     if (only_shares)
         err = pfs_page_redo_share(redo, file_of(x, fork, block), from);
     else
