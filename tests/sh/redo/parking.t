@@ -48,6 +48,9 @@ print(dict(collections.Counter(concurrent.futures.ThreadPoolExecutor(n).map(read
 readers_got() { wait_for 60 ended "$reader" && cat "$T/spawn.$reader.log"; }
 
 stall slow
+# Otherwise Postgres would write zeros up to each block that it redoes, into memory.
+is "$(stat -c %s "/proc/$worker"/cwd/base/1/[0-9]* | sort -u)" $((1 << 30)) \
+    "... the redo process's files have their full size from the start"
 ok '... while production commits' timeout 60 "$PGBIN/psql" -p "$port" -Xqc 'create table u ()'
 dd if="$m/branches/main/cold" iflag=nocache count=0 status=none
 ok '... and reads ahead' timeout 60 cmp -s "$m/branches/main/cold" "$m/snapshots/busy/cold"
