@@ -8,8 +8,8 @@ mkdir "$T/home/.local" && mount -t tmpfs -o "size=300m,uid=$(id -u nobody)" t "$
 quietly dev init shop.dump --superuser && url=$(dev up) || bail 'no database'
 ok 'a superuser creates any extension' at "$url" 'create extension file_fdw'
 at "$url" 'insert into orders values (4)'
-# Nothing may write WAL while the disk fills. If the WAL writer is the first to fail, the client only
-# hears that the server has crashed.
+# Nothing may write WAL while the disk fills. If the WAL writer is the first to fail, the client
+# only hears that the server has crashed.
 at "$url" 'create unlogged table big (n int)'
 for setting in wal_level=minimal max_wal_senders=0 autovacuum=off; do
     at "$url" "alter system set $setting"
