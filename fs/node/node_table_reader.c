@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
+#include "base/failpoint.h"
 #include "base/log.h"
 #include "fs/node/standby.h"
 #include "fs/serve/calls.h"
@@ -116,6 +117,7 @@ static void close_copy(struct pfs_table_entry *e)
 
     r->is_closing = true;
     pthread_mutex_unlock(&t->mu);
+    (void)PFS_FAILPOINT("copy-closes");
     pfs_standby_stop(r->standby);
     pfs_log_info("pageserver", "the copy of volume %s is closed", r->volume.name);
     pthread_mutex_lock(&t->mu);
