@@ -8,6 +8,7 @@
 #include "fs/client/client.h"
 #include "fs/client/locate.h"
 #include "pg/cluster/isolation.h"
+#include "pg/copy/replica_renewal.h"
 #include "pg/instance/branch_servers.h"
 #include "tools/cli/table.h"
 
@@ -40,6 +41,14 @@ int cmd_pg_read_options(const struct cmd *cmd, int argc, char **argv, unsigned o
         {"primary", 'P', "CONNINFO",
          "how a replica logs in, such as 'user=replicator'; host and port are found automatically",
          .text = &o->pg.primary},
+        {"renew-after", 0, "TIME",
+         "the least age at which a replica is replaced by a fresh one, or never (default: 1h)",
+         .text = &o->renew_after},
+        {"end-idle-sessions", 0, NULL,
+         "renew a replica even if it has clients, at a moment when none is in a transaction",
+         .flag = &o->ends_idle},
+        {"watch", 0, NULL, "wait until it is due; a replica's start runs this in the background",
+         .flag = &o->watch},
         {"listen", 'l', "[HOST:]PORT",
          "HOST is 127.0.0.1 by default. Without this option, the socket comes from systemd: "
          "pagefs-on-request@.socket",
@@ -120,7 +129,8 @@ int cmd_pg_delegate(const struct cmd_pg_options *o, const char *op, char **argv)
     if (!is_delegated(o, &volume))
         return -1;
     if (o->pg.pgdata || o->pg.bindir || o->pg.port || o->pg.original || o->pg.primary ||
-        o->pg.settings.n || (o->mode && strcmp(o->mode, "fast") != 0))
+        o->renew_after || o->ends_idle || o->pg.settings.n ||
+        (o->mode && strcmp(o->mode, "fast") != 0))
         err = pfs_fail(PFS_EACCES, "only root and the volume's owner may give options");
     else
         err = pfs_client_ask_new(volume,
@@ -207,6 +217,8 @@ static int run_stop(const struct cmd *cmd, int argc, char **argv)
     if (!s.signal)
         return cmd_usage_error(cmd, argv, "--mode %s: must be fast, smart or immediate", o.mode);
     err = pfs_pg_place_open(o.volume, &p);
+    if (!err)
+        err = pfs_pg_replica_renewal_await(&p, argv[optind]);
     if (!err)
         err = pfs_pg_place_root(&p, argv[optind], &root);
     s.name = argv[optind];
@@ -317,6 +329,12 @@ static const struct cmd list = {
     .run = run_list,
 };
 
-const struct cmd *const cmd_pg[] = {
-    &cmd_pg_start,     &stop, &list, &cmd_pg_replica, &cmd_pg_promote, &cmd_pg_on_request,
-    &cmd_pg_keep_warm, NULL};
+const struct cmd *const cmd_pg[] = {&cmd_pg_start,
+                                    &stop,
+                                    &list,
+                                    &cmd_pg_replica,
+                                    &cmd_pg_renew,
+                                    &cmd_pg_promote,
+                                    &cmd_pg_on_request,
+                                    &cmd_pg_keep_warm,
+                                    NULL};

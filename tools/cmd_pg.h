@@ -13,6 +13,10 @@ struct cmd_pg_options {
     struct pfs_path excluded_schemas, excluded_extensions; /* with commas */
     bool json, script, switch_over, logical, replace, force, keep_going;
 
+    /* For replicas. */
+    const char *renew_after;
+    bool ends_idle, watch;
+
     /* For `dev init`. */
     bool superuser, forget;
     bool operand_is_optional;
@@ -55,6 +59,6 @@ int cmd_pg_restart_around(const char *volume, const json_t *request, int (*work)
                           void *ctx);
 
 extern const struct cmd cmd_pg_start, cmd_pg_replica, cmd_pg_promote, cmd_pg_on_request;
-extern const struct cmd cmd_pg_keep_warm;
+extern const struct cmd cmd_pg_keep_warm, cmd_pg_renew;
 
 #endif

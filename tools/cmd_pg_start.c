@@ -1,4 +1,4 @@
-/* The commands that start servers on branches: pagefs pg start, replica, promote and on-request. */
+/* The commands that start servers on branches: pg start, replica, renew, promote and on-request. */
 #include <dirent.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,12 +8,14 @@
 #include "fs/client/mount_launch.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/roles.h"
+#include "pg/copy/replica_renewal.h"
 #include "pg/follow/follow.h"
 #include "pg/ha/promotion.h"
 #include "pg/instance/branch_restart.h"
 #include "pg/instance/branch_servers.h"
 #include "pg/instance/systemd_unit.h"
 #include "pg/policy/plan.h"
+#include "pg/replica/renewal_due.h"
 #include "pg/wake/on_request.h"
 #include "tools/cmd_pg.h"
 
@@ -111,6 +113,7 @@ struct job {
     struct cmd_pg_options o;
     struct pfs_pg_place place;
     const char *branch;
+    struct pfs_pg_renewal_wish wish;
     struct pfs_pg_started started;
 };
 
@@ -119,6 +122,11 @@ static int run_on_branch(const struct cmd *cmd, int argc, char **argv, int (*wor
     struct job j = {.o.pg.manager = getenv("PAGEFS_DELEGATED") ? PFS_PG_BY_GRANT : PFS_PG_BY_USER};
     int code = cmd_pg_read_options(cmd, argc, argv, 1, &j.o);
 
+    if (code < 0 && pfs_pg_renew_after_parse(j.o.renew_after, &j.wish.after_ns))
+        code = cmd_usage_error(cmd, argv, "%s", pfs_err_message());
+    j.wish.ends_idle = j.o.ends_idle;
+    if (j.o.renew_after || j.o.ends_idle || cmd == &cmd_pg_replica)
+        j.o.pg.renewal = &j.wish;
     if (code < 0 && cmd == &cmd_pg_start)
         code = cmd_pg_delegate(&j.o, "pg.start", argv);
     if (code < 0) {
@@ -177,11 +185,12 @@ const struct cmd cmd_pg_start = {
         "The server's output is in " PFS_PG_SERVER_LOG " in the data directory. An original that\n"
         "Debian's pg_createcluster has made is started by pg_ctlcluster, and keeps its log.\n",
     .exit_codes = "0 it is running, 1 it isn't, 2 wrong usage",
-    .shared_options = "volume pgdata pg-bindir set port primary json copy original isolated",
+    .shared_options = "volume pgdata pg-bindir set port primary json copy original isolated "
+                      "renew-after end-idle-sessions",
     .run = run_start,
 };
 
-/* --- replica and promote ---------------------------------------------------------------------- */
+/* --- replica, renew and promote --------------------------------------------------------------- */
 
 static int make_replica(struct job *j)
 {
@@ -199,18 +208,58 @@ const struct cmd cmd_pg_replica = {
     .usage = "BRANCH [--name NAME] [--primary CONNINFO] [OPTION...]",
     .help = "Create a child of BRANCH, and start a hot standby on it that streams from the\n"
             "server on BRANCH, on whichever machine that runs. `pagefs pg promote` lets it\n"
-            "take over without losing a commit. To remove it, stop it and delete its branch.\n",
+            "take over without losing a commit. To remove it, stop it and delete its branch.\n"
+            "\n"
+            "So that it keeps sharing its primary's storage, it is regularly replaced by a\n"
+            "fresh one while it has no clients: see `pagefs pg renew --help`.\n",
     .exit_codes = "0 it is running, 1 it isn't, 2 wrong usage",
-    .shared_options = "volume pgdata pg-bindir set port name primary",
+    .shared_options = "volume pgdata pg-bindir set port name primary renew-after end-idle-sessions",
     .run = run_replica,
+};
+
+static int renew(struct job *j)
+{
+    struct pfs_pg_running_replica replica;
+    const int err = pfs_pg_running_replica_find(&j->place, j->branch, j->o.pg.pgdata, &replica);
+
+    if (err)
+        return err;
+    if (!j->o.watch)
+        return pfs_pg_replica_renew(&j->place, &replica, j->o.ends_idle, &j->started);
+    if (j->o.ends_idle)
+        return pfs_fail(PFS_EINVAL, "--watch uses the options with which the replica was started");
+    pfs_pg_renewal_watch(&j->place, &replica);
+    return 0;
+}
+
+static int run_renew(const struct cmd *cmd, int argc, char **argv)
+{
+    return run_on_branch(cmd, argc, argv, renew);
+}
+
+const struct cmd cmd_pg_renew = {
+    .name = "pg renew",
+    .summary = "replace a replica by a fresh one, to free its space",
+    .usage = "REPLICA [--end-idle-sessions]",
+    .help = "A replica stores all that it replays a second time. Replace it by a fresh branch\n"
+            "of its primary, with the same name, port and configuration. Its server restarts,\n"
+            "so this is refused while it has clients. No running query is ended.\n"
+            "\n"
+            "This happens by itself when a replica stores over 5 % of what its primary does,\n"
+            "or is older than the primary's history.\n",
+    .exit_codes = "0 it was renewed, 1 it wasn't, 2 wrong usage",
+    .shared_options = "volume pgdata end-idle-sessions watch",
+    .run = run_renew,
 };
 
 static int promote(struct job *j)
 {
     const struct pfs_path dir = pfs_follow_of(&j->place, j->branch);
     struct pfs_follow f;
-    int err;
+    int err = pfs_pg_replica_renewal_await(&j->place, j->branch);
 
+    if (err)
+        return err;
     if (!*dir.s)
         return pfs_pg_promote(&j->place, j->branch, &j->o.pg, &j->started);
     if (!(err = pfs_follow_open(dir.s, false, &f)))

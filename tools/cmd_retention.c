@@ -5,7 +5,9 @@
 #include "base/err.h"
 #include "base/human_text.h"
 #include "base/settings.h"
+#include "fs/client/locate.h"
 #include "fs/volume/volume_settings.h"
+#include "pg/copy/replica_renewal.h"
 #include "tools/cli/op_command.h"
 #include "tools/cli/table.h"
 
@@ -182,6 +184,13 @@ static void print_gc(const struct cmd_output *o)
                (int)pfs_json_uint(o->reply, "objects"));
 }
 
+static int renew_replicas(const char *volume, const json_t *request)
+{
+    if (pfs_json_bool(request, "dry_run") || pfs_client_is_delegated(volume, NULL))
+        return 0;
+    return pfs_pg_replicas_renew_due(volume);
+}
+
 static const struct cmd gc = {
     .name = "gc",
     .summary = "free the space of history that is no longer kept",
@@ -189,14 +198,15 @@ static const struct cmd gc = {
     .help = "Delete what has expired, and reclaim the space of all versions that no branch,\n"
             "no snapshot, no reader and no retention can reach. A mount does this regularly;\n"
             "this command does it at once, and prints for each branch since when its history\n"
-            "can be read before and after, and what holds it back.\n",
+            "can be read before and after, and what holds it back. First it renews the\n"
+            "replicas on this machine that are due (see `pagefs pg renew --help`).\n",
     CMD_OP("gc",
            .options = {{"dry-run", 'n', NULL, "only estimate the result", .field = "dry_run"},
                        {"now", 'N', NULL,
                         "for a volume in object storage: also remove objects at once that other "
                         "readers of the volume may still need (default: after 10 minutes)",
                         .field = "now"}},
-           .table = true, .print = print_gc),
+           .table = true, .check = renew_replicas, .print = print_gc),
 };
 
 const struct cmd *const cmd_retention[] = {&retention, &settings, &gc, NULL};

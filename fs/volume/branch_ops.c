@@ -220,7 +220,7 @@ static void pass_name(struct pfs_catalog *draft, struct pfs_branch_ref *ref,
     ref->quota_bytes = from->quota_bytes;
     ref->quota_trims = from->quota_trims;
     ref->capacity_bytes = from->capacity_bytes;
-    ref->purpose = from->purpose == PFS_FOR_MASKED ? PFS_FOR_MASKED : PFS_FOR_USER;
+    ref->purpose = pfs_purpose_with_name(from->purpose, ref->purpose);
     from->purpose = PFS_FOR_KEPT;
     ref->line = from->line ? from->line : from->id;
     ref->port = from->port;

@@ -46,6 +46,13 @@ enum pfs_purpose pfs_purpose_named(const char *name)
     return PFS_FOR_USER;
 }
 
+enum pfs_purpose pfs_purpose_with_name(enum pfs_purpose giver, enum pfs_purpose taker)
+{
+    const bool renews_standby = giver == PFS_FOR_STANDBY && taker == PFS_FOR_STANDBY;
+
+    return giver == PFS_FOR_MASKED || renews_standby ? giver : PFS_FOR_USER;
+}
+
 int pfs_purpose_check_not_masked(const struct pfs_branch_ref *ref)
 {
     if (ref->purpose != PFS_FOR_MASKED)

@@ -48,6 +48,8 @@ const struct pfs_purpose_rules *pfs_purpose_rules(enum pfs_purpose purpose);
 const struct pfs_purpose_rules *pfs_purpose_of(const struct pfs_branch_ref *ref);
 /* Find a purpose by its name. NULL, or one that only a later version knows, gives a user's. */
 enum pfs_purpose pfs_purpose_named(const char *name);
+/* The purpose of a branch after it has taken the name of another. */
+enum pfs_purpose pfs_purpose_with_name(enum pfs_purpose giver, enum pfs_purpose taker);
 /* Check that a branch may be renamed, restored, reset or replaced. Errors: PFS_EBUSY. */
 int pfs_purpose_check_unpinned(const struct pfs_branch_ref *ref) PFS_MUST_USE;
 /* Check that a branch isn't a masked database, whose name only its gateway may give to another

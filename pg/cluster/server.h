@@ -35,13 +35,16 @@ int pfs_pg_settings_append(struct pfs_pg_settings *s,
 const char *pfs_pg_settings_find(const struct pfs_pg_settings *s, const char *name);
 void pfs_pg_settings_release(struct pfs_pg_settings *s);
 
+struct pfs_pg_renewal_wish;
+
 /* What the user has said about a cluster and its server. Texts are borrowed, or NULL. */
 struct pfs_pg_options {
-    const char *pgdata, *bindir;         /* see pfs_pg_cluster_open() */
-    const char *primary;                 /* a connection string, for a replica */
-    unsigned port;                       /* 0: not given */
-    bool copy, original;                 /* what it is to be, whatever its branch is */
-    enum pfs_pg_instance_role inherited; /* from a server that it replaces (plan.h) */
+    const char *pgdata, *bindir;               /* see pfs_pg_cluster_open() */
+    const char *primary;                       /* a connection string, for a replica */
+    const struct pfs_pg_renewal_wish *renewal; /* for a replica; NULL: as it has recorded */
+    unsigned port;                             /* 0: not given */
+    bool copy, original;                       /* what it is to be, whatever its branch is */
+    enum pfs_pg_instance_role inherited;       /* from a server that it replaces (plan.h) */
     enum pfs_pg_instance_manager manager;
     bool only_queried;  /* nobody reads the files of this temporary server */
     bool only_recovers; /* it gets no clients and no workers, so its subscriptions can stay */

@@ -28,6 +28,7 @@
 #define PFS_PG_FOLLOWER_MARK "pagefs.follower" /* which of its source's times it has */
 #define PFS_PG_MARK_COPY     "pagefs.copy" /* what it had inherited is cleaned up; not exported */
 #define PFS_REPLICA_NAME     "pagefs.replica"  /* its primary is on another branch */
+#define PFS_PG_RENEWAL_MARK  "pagefs.renewal"  /* when that replica is renewed */
 #define PFS_SEAL_NAME        "pagefs.heir"     /* a fail-over has replaced it; it is no standby */
 #define PFS_PG_SLOTS_STAGE   "pagefs.slots.d"  /* logical slots, for after a promotion */
 #define PFS_PG_SLOTS_MARK    "pagefs.slots"    /* that directory is complete */

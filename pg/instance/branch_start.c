@@ -12,6 +12,7 @@
 #include "pg/cluster/isolation.h"
 #include "pg/cluster/owner.h"
 #include "pg/instance/instance.h"
+#include "pg/instance/renewal_watch.h"
 #include "pg/instance/systemd_unit.h"
 #include "pg/policy/grant_login.h"
 #include "pg/policy/import_source.h"
@@ -317,6 +318,8 @@ static int start_standby(struct start *s)
     if (err != PFS_ECHANGED && (control.state == PFS_PG_SHUT_DOWN_IN_RECOVERY ||
                                 control.state == PFS_PG_IN_ARCHIVE_RECOVERY))
         err = 0;
+    if (!err && s->options->renewal)
+        err = pfs_pg_renewal_wish_write(c, s->options->renewal);
     if (!err)
         err = start_server(s);
     pfs_pg_sql_close(&hold);
@@ -392,6 +395,8 @@ static int find_all(struct start *s)
             PFS_EINVAL,
             "--isolated is for copies, and the server on %s isn't one: make a branch of it",
             s->name);
+    if (o->renewal && spec->mode != PFS_PG_STANDBY)
+        return pfs_fail(PFS_EINVAL, "only replicas are renewed, and %s isn't one", s->name);
     /* In a copy of the past, roles and passwords are valid that the original has dropped since. */
     s->instance.sockets_only =
         (o->manager == PFS_PG_BY_GRANT && !pfs_pg_grant_may_listen(c)) ||
@@ -432,6 +437,8 @@ int pfs_pg_branch_start(const struct pfs_pg_place *p, const char *name,
         pfs_pg_tuning_warn(c, &given->settings);
     if (spec->mode != PFS_PG_STANDBY)
         (void)pfs_pg_warm_resume(c, p->volume, name, s.primary.pgdata, true);
+    else if (spec->manager == PFS_PG_BY_USER && pfs_pg_renewal_watch_start(p, name, given->pgdata))
+        add_notice(&s, pfs_path("It won't be renewed: %s", pfs_err_message()).s);
     keep_port(&s);
     *out = s.started;
     out->branch = pfs_path("%s", name);

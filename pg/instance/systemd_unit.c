@@ -65,6 +65,17 @@ void pfs_pg_unit_find(struct pfs_pg_outage *o, bool is_default)
         snprintf(o->unit, sizeof(o->unit), "%.255s", unit.s);
 }
 
+bool pfs_pg_unit_depends_on(pid_t pid)
+{
+    const struct pfs_path unit = service_of(pid);
+
+    if (!*unit.s || !pfs_exists("/run/systemd", "system"))
+        return false;
+    /* The system's manager doesn't know a user's services, so assume the worst of those. */
+    return !has_property(unit.s, "ActiveState", "active") ||
+           has_property(unit.s, "MainPID", pfs_path("%d", (int)pid).s);
+}
+
 static int write_pid(const char *path, pid_t pid)
 {
     const int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0644);

@@ -10,6 +10,8 @@
  * instance of pagefs-postgres@ or, on the default branch, any service whose main process the server
  * is. On another branch, such a service wouldn't keep a copy apart from its original. */
 void pfs_pg_unit_find(struct pfs_pg_outage *o, bool is_default);
+/* Whether a process is the main one of any service, even of a transient one or a user's. */
+bool pfs_pg_unit_depends_on(pid_t pid);
 
 /* If $PAGEFS_PID_FILE names a file, write a new server's pid to it, for the unit's PIDFile. The
  * server is stopped if that fails, since nobody would watch it. MAINPID= on systemd's socket

@@ -5,10 +5,10 @@
 #include "base/bytes.h"
 #include "base/json.h"
 #include "base/timetext.h"
-#include "wal/lsn.h"
 #include "fs/client/client.h"
+#include "wal/lsn.h"
 
-#define SHARE       20                 /* so that it stays below a tenth until it is replaced */
+#define SHARE       20                  /* so that it stays below a tenth until it is replaced */
 #define LEAST_BYTES (UINT64_C(4) << 20) /* less isn't worth a new server */
 
 /* --- measuring -------------------------------------------------------------------------------- */
@@ -55,9 +55,7 @@ static int measure(const char *volume, const json_t *branches, const json_t *rep
     *out = (struct pfs_pg_replica_cost){0};
     out->age_ns = now_ns - pfs_min64(now_ns, pfs_json_uint(replica, "created_ns"));
     /* After a fail-over, the base is in the old primary's branch. */
-    out->base_has_expired =
-        parent_of(branches, replica) != primary ||
-        fork < horizon;
+    out->base_has_expired = parent_of(branches, replica) != primary || fork < horizon;
     err = add_stored_bytes(volume, replica, &out->own_bytes);
     for (const json_t *branch = primary; branch && !err; branch = parent_of(branches, branch))
         err = add_stored_bytes(volume, branch, &out->primary_bytes);

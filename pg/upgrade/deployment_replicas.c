@@ -9,6 +9,7 @@
 #include "base/notice.h"
 #include "fs/client/client.h"
 #include "pg/instance/branch_start.h"
+#include "pg/instance/renewal_watch.h"
 #include "pg/instance/systemd_unit.h"
 #include "pg/upgrade/deployment.h"
 
@@ -107,9 +108,12 @@ static int renew(struct pfs_pg_deployment *d, const struct pfs_pg_local_replica 
 {
     const struct pfs_pg_outage *old = &replica->server;
     const char *name = replica->branch.s;
+    struct pfs_pg_renewal_wish wish;
+    struct pfs_pg_cluster cluster;
     struct pfs_pg_options o = {.pgdata = d->pgdata.s,
                                .bindir = programs->bindir,
                                .primary = replica->conninfo.s,
+                               .renewal = &wish,
                                .port = old->port};
     struct pfs_pg_started started;
     struct pfs_pg_server server;
@@ -119,6 +123,10 @@ static int renew(struct pfs_pg_deployment *d, const struct pfs_pg_local_replica 
     pfs_pg_server_look(old->data.s, &server);
     if (!err)
         err = pfs_pg_server_end(server.pid, SIGINT, STOP_S);
+    if (!err)
+        err = pfs_pg_cluster_find(old->data.s, "/", &cluster);
+    if (!err)
+        err = pfs_pg_renewal_wish_read(&cluster, &wish);
     if (!err)
         err = remove_branch(&d->place, name);
     if (!err)

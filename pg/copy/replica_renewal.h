@@ -1,0 +1,31 @@
+/* Replaces a replica that a user has started by a fresh one, with the same name, port, command line
+ * and configuration files (pg/replica/renewal_due.h says why). Two servers can't share a port, so
+ * this takes a restart:
+ *
+ *  1. Check that nobody would be harmed (pg/replica/renewal_ready.h), and rehearse step 4.
+ *  2. Have the primary make a checkpoint, so that the fresh replica has little to recover.
+ *  3. Check the clients again, and stop the server.
+ *  4. Branch the primary, and prepare that branch. It is made after the stop, so it has all that
+ *     the old server has ever shown.
+ *  5. Pass the name to it, and start its server. If that fails, go back to the old branch.
+ *
+ * Whatever a kill leaves under the name can be started with `pagefs pg start`. */
+#ifndef PFS_PG_COPY_REPLICA_RENEWAL_H
+#define PFS_PG_COPY_REPLICA_RENEWAL_H
+
+#include "pg/instance/branch_start.h"
+#include "pg/instance/renewal_watch.h"
+
+/* ends_idle: this time, whatever the replica's wish says.
+ * Errors: PFS_EBUSY something is in the way; any other. The message says if no server runs. */
+int pfs_pg_replica_renew(struct pfs_pg_place *p, const struct pfs_pg_running_replica *replica,
+                         bool ends_idle, struct pfs_pg_started *out) PFS_MUST_USE;
+
+/* Renew those on this machine's mount of a volume that are due, however young they are. Notices
+ * tell the outcome. Errors: PFS_ECANCELED. */
+int pfs_pg_replicas_renew_due(const char *volume) PFS_MUST_USE;
+
+/* If this branch is a replica, wait until it is past steps 3 to 5, and list the branches again. */
+int pfs_pg_replica_renewal_await(struct pfs_pg_place *p, const char *name) PFS_MUST_USE;
+
+#endif

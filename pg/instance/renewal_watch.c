@@ -1,0 +1,168 @@
+#include "pg/instance/renewal_watch.h"
+
+#include <inttypes.h>
+#include <poll.h>
+#include <string.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include "base/beneath.h"
+#include "base/bytes.h"
+#include "base/json.h"
+#include "base/timetext.h"
+#include "pg/cluster/owner.h"
+#include "pg/instance/systemd_unit.h"
+#include "pg/replica/pg_replica.h"
+#include "pg/replica/renewal_due.h"
+
+#define LOOK_MS 10000 /* for the server's end, on a kernel without pidfd */
+
+/* --- the replica ------------------------------------------------------------------------------ */
+
+int pfs_pg_renewal_wish_read(const struct pfs_pg_cluster *c, struct pfs_pg_renewal_wish *out)
+{
+    struct pfs_path text;
+    uint64_t after_ns;
+    int ends_idle;
+    const int err = pfs_pg_mark_read(c, PFS_PG_RENEWAL_MARK, &text);
+
+    *out = (struct pfs_pg_renewal_wish){.after_ns = PFS_PG_RENEW_NEVER};
+    if (!err && sscanf(text.s, "%" SCNu64 " %d", &after_ns, &ends_idle) == 2)
+        *out = (struct pfs_pg_renewal_wish){after_ns, ends_idle != 0};
+    return err;
+}
+
+int pfs_pg_renewal_wish_write(const struct pfs_pg_cluster *c,
+                              const struct pfs_pg_renewal_wish *wish)
+{
+    return pfs_pg_mark_write(c, PFS_PG_RENEWAL_MARK,
+                             pfs_path("%" PRIu64 " %d", wish->after_ns, wish->ends_idle).s);
+}
+
+/* A branch's users can write its marks, so the catalog has to agree with them. */
+int pfs_pg_running_replica_find(const struct pfs_pg_place *p, const char *name, const char *pgdata,
+                                struct pfs_pg_running_replica *out)
+{
+    const json_t *branch = pfs_pg_place_branch(p, name);
+    struct pfs_path root;
+    int err = pfs_pg_place_root(p, name, &root);
+
+    if (!err)
+        err = pfs_pg_cluster_find(root.s, pgdata, &out->cluster);
+    if (!err)
+        err = pfs_pg_mark_read(&out->cluster, PFS_PG_MARK_REPLICA, &out->of);
+    if (err)
+        return err;
+    if (!*out->of.s || *pfs_json_string(branch, "owner") ||
+        strcmp(pfs_json_string(branch, "upstream"), out->of.s) != 0)
+        return pfs_fail(PFS_EINVAL, "branch %s isn't a replica; `pagefs pg replica` makes one",
+                        name);
+    out->name = pfs_path("%s", name);
+    pfs_pg_server_look(out->cluster.data, &out->server);
+    if (!out->server.ready || out->server.lost)
+        return pfs_fail(PFS_ENOENT, "no server is ready on branch %s on this machine", name);
+    err = pfs_pg_cluster_pgdata(&out->cluster, &out->pgdata);
+    return err ? err : pfs_pg_renewal_wish_read(&out->cluster, &out->wish);
+}
+
+/* --- its watcher ------------------------------------------------------------------------------ */
+
+int pfs_pg_renewal_watch_start(const struct pfs_pg_place *p, const char *name, const char *pgdata)
+{
+    struct pfs_pg_running_replica r;
+    struct pfs_child child = {.program = PFS_SELF,
+                              .args = PFS_ARGS("pagefs", "pg", "renew", "--watch", "-V", p->volume,
+                                               "-D", r.pgdata.s, "--", name),
+                              .dir = "/",
+                              .in = PFS_CHILD_NULL,
+                              .out = PFS_CHILD_NULL,
+                              .err = PFS_CHILD_NULL,
+                              .group = PFS_CHILD_OWN_SESSION};
+    const int err = pfs_pg_running_replica_find(p, name, pgdata, &r);
+
+    if (err || r.wish.after_ns == PFS_PG_RENEW_NEVER)
+        return err;
+    return pfs_child_start(&child);
+}
+
+/* Wait, and return whether the server still runs. */
+static bool server_outlasts(pid_t pid, int pidfd, uint64_t wait_ns)
+{
+    struct pollfd end = {.fd = pidfd, .events = POLLIN};
+
+    for (uint64_t left_ms = wait_ns / 1000000; left_ms > 0;) {
+        const uint64_t step_ms = pfs_min64(left_ms, LOOK_MS);
+
+        if (poll(&end, 1, (int)step_ms) > 0 || kill(pid, 0) != 0)
+            return false;
+        left_ms -= step_ms;
+    }
+    return true;
+}
+
+/* Run the installed pagefs, which may be newer than this process. Stopping the server's unit kills
+ * everything in it, so there the command gets a unit of its own, and reports to the journal. */
+static int run_renewal(const struct pfs_pg_place *p, const struct pfs_pg_running_replica *r)
+{
+    enum { SYSTEMD_WORDS = 5 };
+    struct pfs_pg_outage server = {.pid = r->server.pid};
+    char program[PATH_MAX];
+    struct pfs_child child = {.args = PFS_ARGS("systemd-run", "--quiet", "--wait", "--collect",
+                                               "--", program, "pg", "renew", "-V", p->volume, "-D",
+                                               r->pgdata.s, "--", r->name.s),
+                              .in = PFS_CHILD_NULL,
+                              .out = PFS_CHILD_NULL,
+                              .err = PFS_CHILD_CAPTURE};
+    int err;
+
+    if (!pfs_program_find("pagefs", program, sizeof(program)))
+        snprintf(program, sizeof(program), PFS_SELF);
+    pfs_pg_unit_find(&server, true);
+    if (!*server.unit)
+        child.args += SYSTEMD_WORDS;
+    if ((err = pfs_child_run(&child)))
+        return err;
+    if (child.status != 0)
+        err = pfs_fail_lines(PFS_EIO, "it wasn't renewed:",
+                             *child.err_text ? child.err_text : "see `journalctl -t pagefs`");
+    pfs_child_release(&child);
+    return err;
+}
+
+/* Returns a line for the log, or "". */
+static struct pfs_path renew_if_due(const struct pfs_pg_place *p,
+                                    const struct pfs_pg_running_replica *r)
+{
+    struct pfs_pg_replica_cost cost;
+    const char *reason;
+
+    if (pfs_pg_replica_cost_measure(p->volume, r->name.s, r->of.s, &cost))
+        return pfs_path("can't find out whether the replica is due: %s", pfs_err_message());
+    reason = pfs_pg_renewal_reason(&cost, r->wish.after_ns);
+    if (!reason)
+        return (struct pfs_path){""};
+    if (run_renewal(p, r))
+        return pfs_path("the replica is due (%s), but %s", reason, pfs_err_message());
+    return pfs_path("the replica was renewed (%s)", reason);
+}
+
+/* A renewal that fails after the stop starts the old server again, with a new watcher. So the first
+ * wait is the long one: no server is stopped twice within it. */
+void pfs_pg_renewal_watch(const struct pfs_pg_place *p, const struct pfs_pg_running_replica *r)
+{
+    const int pidfd = (int)syscall(SYS_pidfd_open, r->server.pid, 0);
+    uint64_t wait_ns = r->wish.after_ns;
+    struct pfs_path last = {""};
+
+    while (server_outlasts(r->server.pid, pidfd, wait_ns)) {
+        const struct pfs_path news = renew_if_due(p, r);
+
+        if (*news.s && strcmp(news.s, last.s) != 0)
+            (void)!pfs_pg_append_as_owner(
+                &r->cluster, PFS_PG_SERVER_LOG,
+                pfs_path("%s pagefs: %s\n", pfs_time_print(pfs_wall_ns()).s, news.s).s);
+        last = news;
+        wait_ns = pfs_pg_renewal_interval_ns(r->wish.after_ns);
+    }
+    pfs_close_quietly(pidfd);
+}
