@@ -157,6 +157,19 @@ reboot_machine 17
 outputs '... the setting is kept' 44 ask $shop 'show max_connections'
 ok '... and the replica follows' wait_for 60 replica_follows
 
+replica_id() {
+    there 'pagefs branch list -V /srv/main --json' |
+        jq '.branches[] | select(.name == "main-replica").id'
+}
+is_renewed() { test "$(replica_id)" != "$old_id" && replica_follows; }
+old_id=$(replica_id)
+ask $imported 'create table noise as select gen_random_uuid() from generate_series(1, 600000)'
+there "sed -i 's/--port/--renew-after 5s --end-idle-sessions &/' /etc/pagefs/postgres-srv-main.conf
+    systemctl restart pagefs-postgres@srv-main"
+ok 'the replica is renewed by itself, in its unit' wait_for 120 is_renewed
+there "sed -i s/5s/never/ /etc/pagefs/postgres-srv-main.conf
+    systemctl restart pagefs-postgres@srv-main"
+
 there 'systemctl stop postgresql@17-shop'
 ok 'it is a problem if the new server stops' wait_for 60 health_is 'production.*503$'
 there 'systemctl restart srv-pg.mount'

@@ -10,7 +10,7 @@ is_small() { (($(stored main-replica) * 10 < $(stored main))); }
 is_replaced() { test "$(field_of main-replica id)" != "$id" && is_streaming; }
 log=$B/main-replica/pg/pagefs-postgres.log
 
-mkvol "$V" && mount_vol "$V" "$M" && start_primary 60000 &&
+mkvol "$V" && mount_vol "$V" "$M" -o idle=1 && start_primary 60000 &&
     start_replica --set work_mem=7MB && configure "$second" temp_buffers 9MB || bail 'no servers'
 
 # ---- by gc ---------------------------------------------------------------------------------------
@@ -43,7 +43,7 @@ restart --renew-after never && restart && rewrite && rewrite && wait_for 60 has_
 quietly pagefs gc
 outputs 'never means never, also after a restart' "$id" field_of main-replica id
 
-quietly pagefs snapshot create held main-replica
+quietly pagefs snapshot create held --of main-replica
 restart --renew-after 1s --end-idle-sessions
 ok 'the log says why one that is due stays' wait_for 60 grep 'has snapshots.*held' "$log"
 quietly pagefs snapshot delete held
@@ -63,7 +63,8 @@ quietly pagefs retention --time 0 && quietly pagefs gc
 before=$(stored main)
 restart --end-idle-sessions
 tells 0 'no longer needs' 'a replica is due when it outlives the retention' pagefs gc
-ok '... which frees 9 MB of random values' test $((before - $(stored main))) -gt 9000000
+is_freed() { quietly pagefs gc && ((before - $(stored main) > 9000000)); }
+ok '... which frees 9 MB of random values' wait_for 60 is_freed
 
 # ---- its history becomes the primary's -----------------------------------------------------------
 

@@ -46,7 +46,7 @@ wait "$renewal"
 like "$(<"$T/spawn.$renewal.log")" 'left as it is.*(clients|a query)' 'refused: brief sessions'
 
 mkfifo "$T/in"
-psql -XAt -h 127.0.0.1 -p "$second" -U postgres <"$T/in" >"$T/answers" 2>&1 &
+"$PGBIN/psql" -XAt -p "$second" <"$T/in" >"$T/answers" 2>&1 &
 adopt $!
 exec {client}>"$T/in"
 wait_for 60 has_session "state = 'idle'"
