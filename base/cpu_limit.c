@@ -20,10 +20,10 @@ static bool sees_all_cgroups(const char *root)
 }
 
 /* Find the directory of the process's cgroup. Its first *top_len bytes name the topmost one. */
-static bool find_cgroup(const char *root, const char *controller, struct pfs_path *dir,
-                        size_t *top_len)
+static bool find_cgroup(const char *root, const char *process, const char *controller,
+                        struct pfs_path *dir, size_t *top_len)
 {
-    FILE *f = fopen(pfs_path("%s/proc/self/cgroup", root).s, "re");
+    FILE *f = fopen(pfs_path("%s/proc/%s/cgroup", root, process).s, "re");
     bool version1 = false;
     char line[PATH_MAX];
 
@@ -75,7 +75,7 @@ bool pfs_cpu_is_unlimited(const char *root)
     struct pfs_path dir;
     size_t top_len = 0;
 
-    if (!sees_all_cgroups(root) || !find_cgroup(root, "cpu", &dir, &top_len))
+    if (!sees_all_cgroups(root) || !find_cgroup(root, "self", "cpu", &dir, &top_len))
         return false;
     while (has_no_limit(dir.s)) {
         char *last = strrchr(dir.s + top_len, '/');
@@ -94,13 +94,14 @@ static uint64_t lower_to(uint64_t bytes, const char *dir, const char *name)
     return limit > 0 && limit < bytes ? limit : bytes;
 }
 
-uint64_t pfs_memory_limit_bytes(const char *root)
+static uint64_t memory_limit(const char *root, const char *process)
 {
     uint64_t bytes = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
     struct pfs_path dir;
     size_t top_len = 0;
 
-    (void)find_cgroup(root, "memory", &dir, &top_len); /* a container may see only the top */
+    /* A container may see only the top. */
+    (void)find_cgroup(root, process, "memory", &dir, &top_len);
     while (*dir.s) {
         char *last = strrchr(dir.s + top_len, '/');
 
@@ -108,4 +109,14 @@ uint64_t pfs_memory_limit_bytes(const char *root)
         *(last ? last : dir.s) = '\0';
     }
     return bytes;
+}
+
+uint64_t pfs_memory_limit_bytes(const char *root)
+{
+    return memory_limit(root, "self");
+}
+
+uint64_t pfs_memory_limit_of(pid_t pid)
+{
+    return memory_limit("", pid ? pfs_path("%d", (int)pid).s : "self");
 }

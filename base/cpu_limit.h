@@ -5,6 +5,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/types.h>
 
 /* Whether neither the process's cgroup nor any above it has a CPU quota, or less than the default
  * weight. False if that can't be found out, as in a container that sees only its own cgroup.
@@ -13,5 +14,7 @@ bool pfs_cpu_is_unlimited(const char *root);
 
 /* The machine's memory, or the lowest limit of the process's cgroups. root: as above. */
 uint64_t pfs_memory_limit_bytes(const char *root);
+/* The same for another process; 0: this one. */
+uint64_t pfs_memory_limit_of(pid_t pid);
 
 #endif

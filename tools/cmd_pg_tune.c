@@ -1,9 +1,11 @@
 /* pagefs pg tune: shows and applies the settings with which a cluster is faster on pagefs. */
 #include <string.h>
 
+#include "base/human_text.h"
 #include "base/json.h"
 #include "fs/client/client.h"
 #include "pg/policy/tune.h"
+#include "pg/policy/workload.h"
 #include "tools/cli/table.h"
 #include "tools/cli/target.h"
 #include "tools/cmd_pg.h"
@@ -99,8 +101,27 @@ static int report(char **argv, const struct pfs_pg_place *p, const char *branch,
     return CMD_OK;
 }
 
-static int tune(char **argv, struct cmd_pg_options *o, const char *branch, bool apply)
+struct tune_wish {
+    const struct pfs_pg_workload *workload; /* or NULL */
+    uint64_t memory_bytes;
+    bool apply;
+};
+
+static int add_workload(const struct pfs_pg_place *p, const char *branch, const struct tune_wish *w,
+                        struct pfs_pg_tune *t)
 {
+    if (strcmp(branch, pfs_pg_place_default(p)) != 0)
+        return pfs_fail(PFS_EINVAL, "--workload is for the server on the default branch, %s",
+                        pfs_pg_place_default(p));
+    if (*w->workload->price)
+        fprintf(stderr, "%s\n", w->workload->price);
+    return pfs_pg_workload_advise(w->workload, w->memory_bytes, t);
+}
+
+static int tune(char **argv, struct cmd_pg_options *o, const char *branch,
+                const struct tune_wish *w)
+{
+    const bool apply = w->apply;
     struct pfs_pg_place p = {0};
     struct pfs_pg_tune t = {0};
     json_t *status = NULL;
@@ -116,6 +137,8 @@ static int tune(char **argv, struct cmd_pg_options *o, const char *branch, bool 
         branch = pfs_pg_place_default(&p);
     if (!err)
         err = pfs_pg_tune_look(&p, status, branch, &o->pg, &t);
+    if (!err && w->workload)
+        err = add_workload(&p, branch, w, &t);
     if (!err && (apply || !o->json))
         warn_of_backups(&t);
     if (!err && apply)
@@ -140,10 +163,29 @@ static int take_config(void *settings, const char *text)
                : pfs_fail(PFS_EINVAL, "--set %s: only config_file=PATH can be given here", text);
 }
 
+static int take_workload(void *ctx, const char *name)
+{
+    struct tune_wish *w = ctx;
+
+    w->workload = pfs_pg_workload_named(name);
+    return w->workload ? 0
+                       : pfs_fail(PFS_EINVAL, "--workload %s: must be transactions or scans", name);
+}
+
+static int take_memory(void *ctx, const char *text)
+{
+    struct tune_wish *w = ctx;
+
+    if (pfs_parse_size(text, &w->memory_bytes) || w->memory_bytes < PFS_PG_MEMORY_MIN)
+        return pfs_fail(PFS_EINVAL, "--memory %s: must be a size of at least 256M, such as 16G",
+                        text);
+    return 0;
+}
+
 static int run(const struct cmd *cmd, int argc, char **argv)
 {
     struct cmd_pg_options o = {0};
-    bool apply = false;
+    struct tune_wish w = {0};
     const struct pfs_option options[] = {
         CMD_VOLUME(&o.volume),
         CMD_PGDATA(&o.pg.pgdata),
@@ -153,14 +195,22 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         {"apply", 0, NULL,
          "follow the advice: by ALTER SYSTEM and a reload, or if no server runs, in "
          "postgresql.auto.conf",
-         .flag = &apply},
+         .flag = &w.apply},
+        {"workload", 0, "NAME",
+         "also size the memory and choose the caching, for transactions or scans",
+         .take = take_workload, .ctx = &w},
+        {"memory", 0, "SIZE",
+         "with --workload: for the server and its mount (default: all that the server may use)",
+         .take = take_memory, .ctx = &w},
         CMD_JSON(&o.json),
         {0},
     };
     int code = cmd_options_and_operands(cmd, argc, argv, options, 0, 1, NULL);
 
+    if (code < 0 && w.memory_bytes && !w.workload)
+        code = cmd_usage_error(cmd, argv, "--memory needs --workload");
     if (code < 0)
-        code = tune(argv, &o, optind < argc ? argv[optind] : NULL, apply);
+        code = tune(argv, &o, optind < argc ? argv[optind] : NULL, &w);
     pfs_pg_settings_release(&o.pg.settings);
     return code;
 }
@@ -168,7 +218,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 const struct cmd cmd_pg_tune = {
     .name = "pg tune",
     .summary = "show and apply the settings that make Postgres faster here",
-    .usage = "[BRANCH] [--apply] [--json]",
+    .usage = "[BRANCH] [--workload transactions|scans] [--apply] [--json]",
     .help = "Show which settings would make the cluster on a branch (default: the default\n"
             "branch) faster, and are safe for it, its standbys and its archive; and which are\n"
             "no longer safe. Values that you have set stay, unless they are unsafe. Copies\n"

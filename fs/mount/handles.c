@@ -9,9 +9,12 @@
 #include "fs/mount/handover.h"
 #include "fs/mount/passthrough.h"
 #include "fs/mount/redo_tokens.h"
+#include "fs/tree/file_caching.h"
 #include "fs/tree/provisional.h"
 
-#define IS_TOKEN (1 << 30) /* in the flags of a kept handle */
+/* In the flags of a kept handle. */
+#define IS_TOKEN  (1 << 30)
+#define IS_DIRECT (1 << 29)
 
 void pfs_handles_init(struct pfs_handles *h, struct pfs_volume *volume)
 {
@@ -98,7 +101,7 @@ static bool keep(struct pfs_handles *h, struct pfs_open_handle *open, struct fus
     if (kept) {
         kept->unique = pfs_wire_request()->unique;
         kept->open = (uintptr_t)open;
-        kept->flags = fi->flags;
+        kept->flags = fi->flags | (open->is_direct ? IS_DIRECT : 0);
         kept->backing_id = open->backing_id;
         kept->nodeid = open->nodeid;
         fi->fh = fh_of((uint32_t)(kept - pfs_handover->handles));
@@ -156,6 +159,10 @@ void pfs_handles_restore(struct pfs_handles *h, uint32_t index, struct pfs_open_
         pfs_redo_resume(kept->nodeid, open);
     if (open) {
         open->nodeid = kept->nodeid;
+        open->is_direct = kept->flags & IS_DIRECT;
+        if (open->tree)
+            (void)pfs_file_caching_choose(open->handle,
+                                          open->is_direct ? PFS_CACHING_DIRECT : PFS_CACHING_KEEPS);
         pfs_passthrough_resume(open, kept->backing_id);
         add(h, open);
     } else if (!kept->nodeid) {

@@ -22,6 +22,7 @@ struct pfs_open_handle {
     struct pfs_handle *handle;
     uint64_t nodeid;
     int32_t backing_id; /* see passthrough.h; 0: none */
+    bool is_direct;     /* see direct_io.h */
     /* The kernel may have cached its content from a provisional tree; guarded by the list's mu. */
     bool provisional;
     atomic_bool has_appended;     /* at the right place, see ops_file.c */

@@ -32,7 +32,8 @@
 #define PFS_HANDOVER_FORMAT  1
 #define PFS_HANDOVER_SCRATCH 2 /* asked instead while has_scratch: the layout is the same */
 #define PFS_HANDOVER_CATALOG 3 /* likewise, while the catalog has version 4 or 5 */
-#define PFS_HANDOVER_NEWEST  4 /* likewise, while it has version 6 */
+#define PFS_HANDOVER_SLICES  4 /* likewise, while it has version 6 */
+#define PFS_HANDOVER_NEWEST  5 /* likewise, once had_direct is set */
 #define PFS_HANDOVER_HANDLES ((1u << 22) - (1u << 14))
 #define PFS_HANDOVER_VIEWS   (PFS_VIEW_ID_MAX - PFS_VIEW_ID_MIN + 1)
 /* The largest WRITE, and behind it room for the rest of its pwrite (whole_write.h). */
@@ -92,7 +93,9 @@ struct pfs_handover {
     _Atomic uint32_t n_requests, n_handles, n_views, n_journals; /* no entry behind these is used */
     _Atomic uint32_t current;                                    /* which of `known` counts */
     atomic_bool has_new_catalog;                                 /* see PFS_HANDOVER_CATALOG */
-    atomic_bool has_catalog_6;                                   /* see PFS_HANDOVER_NEWEST */
+    atomic_bool has_catalog_6;                                   /* see PFS_HANDOVER_SLICES */
+    atomic_bool had_direct; /* the setting direct_io has applied to a file */
+    bool knows_direct;      /* the supervisor looks at had_direct */
     struct pfs_kept_handle handles[PFS_HANDOVER_HANDLES];
     _Atomic uint16_t laps[PFS_BRANCH_SLOTS]; /* of `journals`; older versions leave zeros here */
     struct pfs_kept_view views[PFS_HANDOVER_VIEWS];

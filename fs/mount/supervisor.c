@@ -96,8 +96,10 @@ static bool can_resume(int format)
  * end the mount. */
 static bool can_continue(void)
 {
-    if (pfs_handover->has_catalog_6)
+    if (pfs_handover->had_direct)
         return can_resume(PFS_HANDOVER_NEWEST);
+    if (pfs_handover->has_catalog_6)
+        return can_resume(PFS_HANDOVER_SLICES);
     if (pfs_handover->has_new_catalog)
         return can_resume(PFS_HANDOVER_CATALOG);
     return can_resume(pfs_handover->has_scratch ? PFS_HANDOVER_SCRATCH : PFS_HANDOVER_FORMAT);
@@ -297,7 +299,7 @@ static int sign_handover(bool to_syslog)
     struct pfs_handover *h = pfs_handover;
 
     h->supervisor = getpid();
-    h->knows_scratch = true;
+    h->knows_scratch = h->knows_direct = true;
     h->to_syslog = to_syslog;
     (void)!getcwd(h->cwd, sizeof(h->cwd));
     if (strncmp(h->cwd, h->mountpoint, strlen(h->mountpoint)) == 0) /* chdir() would wait for us */
@@ -520,6 +522,11 @@ static int refuse_program(void)
 {
     const bool is_older = can_resume(PFS_HANDOVER_FORMAT);
 
+    if (is_older && pfs_handover->had_direct)
+        return pfs_fail(PFS_EINVAL,
+                        "%s is too old for a mount that has used direct_io, so nothing "
+                        "was changed: stop the servers, and mount again",
+                        pfs_handover->program);
     if (is_older && (pfs_handover->has_new_catalog || pfs_handover->has_catalog_6))
         return pfs_fail(
             PFS_EINVAL, "%s is too old for this volume, so nothing was changed: install %s",

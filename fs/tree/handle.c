@@ -152,6 +152,7 @@ void pfs_tree_release(struct pfs_tree *tree, struct pfs_handle *handle)
 
     pfs_mutex_lock(&inode->mu);
     inode->opens--;
+    pfs_file_caching_release(handle);
     if (inode->opens == 0 && inode->v.nlink == 0 && !inode->gone)
         reap(tree, inode);
     pthread_mutex_unlock(&inode->mu);

@@ -14,6 +14,7 @@
 #include <stdbool.h>
 
 #include "fs/tree/capacity.h"
+#include "fs/tree/file_caching.h"
 #include "fs/tree/icache.h"
 #include "fs/tree/ivalue.h"
 #include "fs/tree/observer.h"
@@ -38,6 +39,7 @@ struct pfs_inode {
     uint64_t epoch;        /* of its recent pages: changed by each truncation */
     uint64_t journaled_ns; /* the mtime in the store */
     unsigned opens;
+    struct pfs_file_caching caching;
     struct pfs_scratch_file *scratch; /* has its data, if it is temporary; referenced */
     uint64_t observed[3];             /* belongs to the observer; zeros at first */
     bool dirty;                       /* v has times that aren't in the store */
@@ -76,6 +78,7 @@ struct pfs_handle {
     struct pfs_inode *inode;
     struct pfs_scratch_file *scratch; /* the inode's when it was opened; referenced */
     bool noatime;                     /* O_NOATIME */
+    enum pfs_caching caching;
 };
 
 /* Whether an open file's data is in its scratch file. That ends only under the inode's mu. */

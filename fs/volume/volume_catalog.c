@@ -263,6 +263,7 @@ int pfs_volume_show(struct pfs_volume *vol, struct pfs_catalog *catalog)
     vol->any_over_quota = counts.over_quota > 0;
     vol->any_capacity = counts.with_capacity > 0;
     vol->has_wide_ids = pfs_catalog_has_wide_ids(catalog);
+    vol->direct_branch = catalog->direct_io ? catalog->default_branch : 0;
     vol->delta_moves = catalog->delta_moves;
     vol->sliced_layers = catalog->sliced_layers;
     pthread_mutex_unlock(&vol->mu);

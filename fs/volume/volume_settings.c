@@ -64,6 +64,11 @@ int pfs_volume_set(struct pfs_volume *vol, const char *name, uint64_t value)
     return pfs_volume_finish(vol, &draft, err);
 }
 
+uint32_t pfs_volume_direct_branch(const struct pfs_volume *vol)
+{
+    return vol->direct_branch;
+}
+
 int pfs_volume_grant(struct pfs_volume *vol, const char *who, unsigned give, unsigned take)
 {
     struct pfs_catalog draft;

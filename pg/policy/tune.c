@@ -5,6 +5,7 @@
 #include "base/beneath.h"
 #include "base/clock.h"
 #include "base/json.h"
+#include "fs/client/client.h"
 #include "pg/cluster/config_values.h"
 #include "pg/cluster/sql.h"
 #include "pg/policy/outage.h"
@@ -55,7 +56,8 @@ int pfs_pg_tune_look(const struct pfs_pg_place *p, const json_t *status, const c
     json_t *values = NULL;
     int err;
 
-    out->settings = NULL;
+    out->volume = p->volume;
+    out->values = out->settings = NULL;
     if ((err = pfs_pg_place_root(p, branch, &root)) ||
         (err = pfs_pg_cluster_find(root.s, o->pgdata, &out->cluster)))
         return err;
@@ -70,12 +72,13 @@ int pfs_pg_tune_look(const struct pfs_pg_place *p, const json_t *status, const c
         check_last_start(c, &need);
     pfs_pg_need_of_standbys(c, &out->server, values, p->mount, &need);
     out->settings = pfs_pg_tuning_advise(c, values, &need);
-    json_decref(values);
+    out->values = values;
     return 0;
 }
 
 void pfs_pg_tune_release(struct pfs_pg_tune *t)
 {
+    json_decref(t->values);
     json_decref(t->settings);
 }
 
@@ -125,6 +128,12 @@ static int alter_system(struct pfs_pg_session *s, const char *name, const char *
     return err ? err : await_reload(s, name, value);
 }
 
+static int set_switch(const char *volume, const char *name, bool is_on)
+{
+    return pfs_client_ask_new(
+        volume, json_pack("{s:s, s:s, s:b}", "op", "settings", "name", name, "value", is_on), NULL);
+}
+
 /* Other commands write files in the data directory by way of the same draft. */
 static int lock_stopped(const struct pfs_pg_cluster *c, int *lock)
 {
@@ -148,7 +157,9 @@ int pfs_pg_tune_apply(struct pfs_pg_tune *t)
 
         if (!*value || *pfs_json_string(one, "obstacle"))
             continue;
-        if (!t->server.pid)
+        if (strcmp(pfs_json_string(one, "source"), PFS_PG_VOLUME_SOURCE) == 0)
+            err = set_switch(t->volume, name, strcmp(value, "yes") == 0);
+        else if (!t->server.pid)
             err = pfs_pg_values_change(&t->cluster, name, NULL, value);
         else if (s || (err = pfs_pg_sql_open_local(&t->cluster, &t->server, &s)) == 0)
             err = alter_system(s, name, value, pfs_json_bool(one, "needs_restart"));

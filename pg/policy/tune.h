@@ -4,9 +4,13 @@
 
 #include "pg/cluster/pg_place.h"
 
+#define PFS_PG_VOLUME_SOURCE "the volume" /* of a setting that isn't Postgres' */
+
 struct pfs_pg_tune {
+    const char *volume; /* borrowed from the place */
     struct pfs_pg_cluster cluster;
     struct pfs_pg_server server; /* pid 0: none runs here */
+    json_t *values;              /* of its configuration (config_values.h) */
     json_t *settings;            /* as from pfs_pg_tuning_advise() */
 };
 

@@ -169,9 +169,8 @@ void pfs_pg_tuning_warn(const struct pfs_pg_cluster *c, const struct pfs_pg_sett
     json_decref(values);
 }
 
-/* What the user has to do because postgresql.auto.conf isn't the place for it; or "". */
-static const char *obstacle(const struct pfs_pg_cluster *c, const json_t *values,
-                            const char *source)
+const char *pfs_pg_tuning_obstacle(const struct pfs_pg_cluster *c, const json_t *values,
+                                   const char *source)
 {
     if (strcmp(source, PFS_PG_COMMAND_LINE) == 0)
         return "its command line decides: start the server with that setting (pg start --set)";
@@ -225,7 +224,7 @@ json_t *pfs_pg_tuning_advise(const struct pfs_pg_cluster *c, const json_t *value
         unsafe = strcmp(pfs_json_string(one, "state"), "unsafe") == 0;
         if (unsafe || strcmp(pfs_json_string(one, "state"), "slow") == 0) {
             pfs_json_set_text(one, "advised", unsafe ? "on" : r->value);
-            pfs_json_set_text(one, "obstacle", obstacle(c, values, source));
+            pfs_json_set_text(one, "obstacle", pfs_pg_tuning_obstacle(c, values, source));
             pfs_json_set_bool(one, "needs_restart", r->kind == AT_START);
         }
         json_array_append_new(list, one);

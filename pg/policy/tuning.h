@@ -26,6 +26,11 @@ void pfs_pg_tuning_warn(const struct pfs_pg_cluster *c, const struct pfs_pg_sett
 json_t *pfs_pg_tuning_advise(const struct pfs_pg_cluster *c, const json_t *values,
                              const struct pfs_pg_need *need) PFS_MUST_USE;
 
+/* What the user has to do because postgresql.auto.conf isn't the place for a setting that comes
+ * from `source`; or "". */
+const char *pfs_pg_tuning_obstacle(const struct pfs_pg_cluster *c, const json_t *values,
+                                   const char *source);
+
 /* Remove what `pg tune` has applied from a stopped cluster that leaves pagefs. */
 int pfs_pg_tuning_remove(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 

@@ -1,0 +1,129 @@
+#include "pg/policy/workload.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "base/cpu_limit.h"
+#include "base/human_text.h"
+#include "base/json.h"
+#include "fs/client/client.h"
+#include "pg/cluster/config_values.h"
+#include "pg/policy/tuning.h"
+
+static const struct pfs_pg_workload workloads[] = {
+    {.name = "transactions",
+     .buffers_percent = 43,
+     .wal_sync_method = "open_datasync",
+     .sync_reason = "a commit is one request to the mount instead of two",
+     .is_direct = true,
+     .direct_reason = "the kernel doesn't cache each page twice",
+     .price = "With these settings, repeated scans of more than shared_buffers take several times "
+              "as long.\n`--workload scans` takes that back."},
+    {.name = "scans",
+     .buffers_percent = 25,
+     .wal_sync_method = "fdatasync",
+     .sync_reason = "a load doesn't wait for each write of WAL",
+     .direct_reason = "the kernel reads tables ahead, and caches them",
+     .price = ""},
+};
+
+const struct pfs_pg_workload *pfs_pg_workload_named(const char *name)
+{
+    for (size_t i = 0; i < sizeof(workloads) / sizeof(*workloads); i++)
+        if (strcmp(workloads[i].name, name) == 0)
+            return &workloads[i];
+    return NULL;
+}
+
+struct advice {
+    const char *name, *value, *source;
+    const char *wanted, *reason, *obstacle;
+};
+
+/* None of them helps without the others, so all wait for the next start. */
+static void add(struct pfs_pg_tune *t, const struct advice *a)
+{
+    const bool is_good = strcmp(a->value, a->wanted) == 0;
+    json_t *one = json_object();
+
+    pfs_json_set_text(one, "state", is_good ? "good" : "slow");
+    pfs_json_set_text(one, "reason", a->reason);
+    pfs_json_set_text(one, "name", a->name);
+    pfs_json_set_text(one, "value", a->value);
+    pfs_json_set_text(one, "source", a->source);
+    if (!is_good) {
+        pfs_json_set_text(one, "advised", a->wanted);
+        pfs_json_set_text(one, "obstacle", a->obstacle);
+        pfs_json_set_bool(one, "needs_restart", true);
+    }
+    json_array_append_new(t->settings, one);
+}
+
+static struct advice look_up(const struct pfs_pg_tune *t, const char *name, const char *built_in)
+{
+    const char *source = pfs_pg_value_source(t->values, name);
+
+    return (struct advice){.name = name,
+                           .value = pfs_pg_value(t->values, name, built_in),
+                           .source = source,
+                           .obstacle = pfs_pg_tuning_obstacle(&t->cluster, t->values, source)};
+}
+
+/* Returns whether the server will have them. */
+static bool advise_buffers(const struct pfs_pg_workload *w, uint64_t memory_bytes,
+                           struct pfs_pg_tune *t)
+{
+    const struct pfs_path size =
+        pfs_path("%" PRIu64 "MB", (memory_bytes >> 20) * w->buffers_percent / 100);
+    const struct pfs_path reason =
+        pfs_path("%u %% of %s (see --memory)", w->buffers_percent, pfs_bytes(memory_bytes).s);
+    const char *huge_pages = pfs_pg_value(t->values, "huge_pages", "try");
+    struct advice a = look_up(t, "shared_buffers", "128MB");
+
+    a.wanted = size.s;
+    a.reason = reason.s;
+    if (strcasecmp(huge_pages, "try") != 0 && !pfs_pg_value_is_off(huge_pages))
+        a.obstacle = "with huge_pages on, it might not start: reserve enough, and set it by hand";
+    add(t, &a);
+    return !*a.obstacle || strcmp(a.value, a.wanted) == 0;
+}
+
+static int advise_direct_io(const struct pfs_pg_workload *w, bool has_buffers,
+                            struct pfs_pg_tune *t)
+{
+    struct advice a = {.name = "direct_io",
+                       .source = PFS_PG_VOLUME_SOURCE,
+                       .wanted = w->is_direct ? "yes" : "no",
+                       .reason = w->direct_reason,
+                       .obstacle = ""};
+    json_t *settings;
+    const int err = pfs_client_ask_new(t->volume, json_pack("{s:s}", "op", "settings"), &settings);
+
+    if (err)
+        return err;
+    a.value = pfs_json_bool(settings, a.name) ? "yes" : "no";
+    if (!json_object_get(settings, a.name))
+        a.obstacle = "an older pagefs runs the volume: mount it again, or upgrade its pageservers";
+    else if (w->is_direct && !has_buffers)
+        a.obstacle = "it is slower without those shared_buffers: set them, and run this again";
+    add(t, &a);
+    json_decref(settings);
+    return 0;
+}
+
+int pfs_pg_workload_advise(const struct pfs_pg_workload *w, uint64_t memory_bytes,
+                           struct pfs_pg_tune *t)
+{
+    const uint64_t limit_bytes = pfs_memory_limit_of(t->server.pid);
+    struct advice sync = look_up(t, "wal_sync_method", "fdatasync");
+    bool has_buffers;
+
+    if (memory_bytes > limit_bytes)
+        return pfs_fail(PFS_EINVAL, "--memory is more than the %s that the server may use",
+                        pfs_bytes(limit_bytes).s);
+    has_buffers = advise_buffers(w, memory_bytes ? memory_bytes : limit_bytes, t);
+    sync.wanted = w->wal_sync_method;
+    sync.reason = w->sync_reason;
+    add(t, &sync);
+    return advise_direct_io(w, has_buffers, t);
+}

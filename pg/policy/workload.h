@@ -1,0 +1,31 @@
+/* The settings that depend on what a server mostly does. Unlike those in tuning.h they have a
+ * price, so they are advised only to a user who names a workload, and then replace any value.
+ *
+ * A page that Postgres reads is cached twice by the kernel: as part of its file on the mount, and
+ * compressed, as part of a layer. Transactions are faster if the memory of the first copy goes to
+ * shared buffers instead. Scans need that copy, for the kernel's read-ahead. */
+#ifndef PFS_PG_POLICY_WORKLOAD_H
+#define PFS_PG_POLICY_WORKLOAD_H
+
+#include "pg/policy/tune.h"
+
+#define PFS_PG_MEMORY_MIN (UINT64_C(256) << 20)
+
+struct pfs_pg_workload {
+    const char *name;
+    unsigned buffers_percent; /* of the memory */
+    const char *wal_sync_method;
+    bool is_direct; /* the volume's setting direct_io */
+    const char *sync_reason, *direct_reason;
+    const char *price; /* a sentence, or "" */
+};
+
+/* NULL: there is none of that name. */
+const struct pfs_pg_workload *pfs_pg_workload_named(const char *name);
+
+/* Add its settings to those that pfs_pg_tune_look() has found for the default branch.
+ * memory_bytes: for the server and its mount; 0: all that the server may use. */
+int pfs_pg_workload_advise(const struct pfs_pg_workload *w, uint64_t memory_bytes,
+                           struct pfs_pg_tune *t) PFS_MUST_USE;
+
+#endif
