@@ -6,8 +6,6 @@
 # It has its own files and processes, in two cgroups: one with little memory for Postgres, its
 # clients and its mount, and one for what stands for other machines.
 
-alternating_mib=${BENCH_SUSTAINED_MIB:-$((sustained_scale * 768 / 100))}
-
 # ---- what contenders are copied from -------------------------------------------------------------
 
 fill_ext4_template() {
@@ -115,6 +113,7 @@ warm_up() {
 # start_contender NAME: adds it to $T/contenders
 start_contender() {
     local dir=$T/contender.$1 programs=$PAGEFS_BIN parts more port near remote settings
+    local mount_options=$mount_options each
     IFS=+ read -ra parts <<<"${1#other-}"
     [[ $1 != other-* ]] || programs=${BENCH_OTHER:?must be the bin directory of another build}
     local PATH=$programs:$PATH
@@ -123,12 +122,14 @@ start_contender() {
         {checkpoint_timeout,autovacuum_naptime}"=${#contenders[@]}min"
         "unix_socket_directories=$PGHOST")
     read -ra more <<<"${BENCH_SETTINGS-} ${parts[*]:1}"
-    settings+=("${more[@]}")
+    for each in "${more[@]}"; do
+        if [[ $each = mount.* ]]; then mount_options+=,${each#mount.}; else settings+=("$each"); fi
+    done
 
     port=$(free_ports 25)
     mkdir -p "$dir/m"
     limit_memory $((1 << 30)) "$1.remote" && remote=$small &&
-        limit_memory "$alternating_mib" "$1" && near=$small ||
+        limit_memory "$sustained_mib" "$1" && near=$small ||
         die 'that takes a cgroup that limits memory'
     at_end+=("small=$near lift_limit" "small=$remote lift_limit")
     "prepare_${parts[0]}" || die "$1 can't be set up"
@@ -163,6 +164,6 @@ case_alternating() {
     while IFS=$'\t' read -r name _ _ near remote _; do
         stop_contender "$name" "$near" "$remote" </dev/null
     done <"$T/contenders"
-    remark "alternating: scale $sustained_scale in $alternating_mib MiB, and a checkpoint in 60 \
+    remark "alternating: scale $sustained_scale in $sustained_mib MiB, and a checkpoint in 60 \
 turns. Between its turns a system is stopped, but the kernel goes on writing its dirty pages."
 }

@@ -91,9 +91,9 @@ settings_of() {
         echo wal_compression=lz4
 }
 
-# tune DIR: as a user of pagefs would
+# tune DIR [OPTION…]: as a user of pagefs would
 tune() {
-    quietly pagefs pg tune --apply -V "$1" -D "${1##*/}" --pg-bindir "$PGBIN" ||
+    quietly pagefs pg tune --apply -V "$1" -D "${1##*/}" --pg-bindir "$PGBIN" "${@:2}" ||
         die "$1 can't be tuned"
 }
 

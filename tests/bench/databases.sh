@@ -110,3 +110,12 @@ case_db-many() {
     result db-space $(($(du -sm "$db_work/shop" | cut -f1)))
     db_end
 }
+
+case_test-suite() {
+    local row on value
+    env -u PAGEFS_NAMESPACE "$here/test_suite.t" >"$T/suite.log" 2>&1 || die "$(<"$T/suite.log")"
+    while read -r _ row on value; do
+        system=$on result "$row" "$value"
+    done < <(grep ^result "$T/suite.log")
+    note "    $(grep requests: "$T/suite.log")"
+}

@@ -49,7 +49,8 @@ hang_seconds=${BENCH_HANG:-1800}
 # round. The others run once, in this order: Ceph comes last, since it keeps running.
 short=(tpcb-1 tpcb-8 select latency spill temp copy index dump cold throttled
     tuning-writes tuning-reads)
-long=(history sustained sustained-copies sustained-slow sustained-served copies db-create
+long=(history sustained sustained-copies sustained-slow transactions transactions-slow
+    sustained-served copies db-create test-suite
     gateway-selects follow follow-logical mistakes undo ha pageserver-takeover pageserver-mount
     pageserver-reads remote)
 on_request=(tuning-io-method db-many branches-many volumes-idle volumes-readers alternating)
@@ -60,7 +61,8 @@ declare -A compared=(
     [sustained]='pagefs ext4 btrfs' [sustained-served]='served standbys'
     [tuning-reads]='pagefs served'
 )
-for name in tpcb-1 select latency spill temp index dump throttled history sustained-slow; do
+for name in tpcb-1 select latency spill temp index dump throttled history sustained-slow \
+    transactions transactions-slow; do
     compared[$name]='pagefs ext4'
 done
 

@@ -41,7 +41,8 @@
 #     BENCH_READERS_PERCENT=10 of one CPU, for each pageserver of the case volumes-readers
 #
 # The case alternating resolves small differences: it runs the sustained load in turns of 1 s.
-#     BENCH_CONTENDERS=pagefs,ext4   also served and standbys. +NAME=VALUE adds a setting.
+#     BENCH_CONTENDERS=pagefs,ext4   also served and standbys. +NAME=VALUE adds a setting,
+#                              and +mount.OPTION an option of a local mount
 #     BENCH_OTHER=dir          the programs of another build, for other-pagefs and other-served
 #     BENCH_TURNS=8:60,1:20    numbers of clients, each with its number of turns
 #

@@ -3,6 +3,7 @@
 
 sustained_scale=${BENCH_SUSTAINED_SCALE:-100}
 sustained_seconds=${BENCH_SUSTAINED_SECONDS:-120}
+sustained_mib=${BENCH_SUSTAINED_MIB:-$((sustained_scale * 768 / 100))}
 
 # pgbench's own filler is blank, and would compress to nothing.
 fill_large() {
@@ -131,6 +132,16 @@ umount_large() {
     esac || die "$system is not unmounted"
 }
 
+# tune_for_transactions CLUSTER: other systems get the same settings of Postgres.
+tune_for_transactions() {
+    if is_pagefs "$system"; then
+        tune "$1" --workload transactions --memory "${sustained_mib}M"
+    else
+        printf '%s\n' "shared_buffers=$((sustained_mib * 43 / 100))MB" \
+            wal_sync_method=open_datasync >>"$1/postgresql.auto.conf"
+    fi
+}
+
 # place_large DIR: the cluster, or on pagefs a volume with it, becomes $large. It isn't mounted.
 place_large() {
     large=$1/large cluster=$1/large
@@ -141,6 +152,7 @@ place_large() {
     copy_cluster large "$cluster"
     printf '%s\n' "shared_buffers=$((sustained_scale * 192 / 100))MB" autovacuum=on \
         checkpoint_timeout=60s max_wal_size=4GB >>"$cluster/postgresql.conf"
+    test -z "${workload-}" || tune_for_transactions "$cluster"
     case $system in
     pagefs) quietly pagefs gc -V "$large" ;;
     served) wait_for 300 pageserver_has_all && quietly pagefs gc -V "$T/served.volume" ;;
@@ -161,8 +173,7 @@ start_large() {
     # Pages that are cached already wouldn't count against the limit.
     sync -f "${large%/*}" "$T"
     uncache "$large" "$T"/served.{local*,cache}
-    limit_memory "${BENCH_SUSTAINED_MIB:-$((sustained_scale * 768 / 100))}" ||
-        die 'that takes a cgroup that limits memory'
+    limit_memory "$sustained_mib" || die 'that takes a cgroup that limits memory'
     at_end+=(lift_limit)
     enter "$small"
     "$@"
@@ -211,13 +222,28 @@ case_sustained-slow() {
     make_slow_disk
     place_large "$slow_disk"
     start_large slow_down
-    sustain sustained-slow "$slow_disk"
+    sustain "${workload-sustained}-slow" "$slow_disk"
     unthrottle
     lift_limit
     pg_stop "$cluster" immediate
     umount_large
     wait_for 60 umount "$slow_disk" && rm "$slow_disk.image" || die "$slow_disk stays"
 }
+
+case_transactions() {
+    local workload=transactions place=$T/tuned
+    [[ $system = @(pagefs|ext4) ]] || return 0
+    test "$system" = pagefs || place=${root[$system]}
+    mkdir -p "$place" && place_large "$place"
+    start_large
+    sustain transactions "$T"
+    lift_limit
+    pg_stop "$cluster" immediate
+    umount_large
+    rm -rf "$large"
+}
+
+case_transactions-slow() { workload=transactions case_sustained-slow; }
 
 case_sustained-served() {
     local each
