@@ -26,7 +26,7 @@ done >schema.sql
 cat >suite <<END
 psql="$PGBIN/psql -Xq -o /dev/null -v ON_ERROR_STOP=1"
 \$psql "\$DATABASE_URL" -c 'CREATE DATABASE migrated' -c '\connect migrated' -f schema.sql &&
-    seq 16 | xargs -P4 -I@ \$psql "\$DATABASE_URL" -v name=file@ -f file.sql &&
+    seq 16 | xargs -P4 -I{} \$psql "\$DATABASE_URL" -v name=file{} -f file.sql &&
     \$psql "\$DATABASE_URL" -c 'DROP DATABASE migrated'
 END
 
