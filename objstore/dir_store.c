@@ -570,6 +570,7 @@ int pfs_obj_dir_open(const char *path, const struct pfs_obj_options *options,
     if (!d)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     d->store.ops = &dir_ops;
+    d->store.is_directory = true;
     d->store.timeout_ns = options->timeout_ns ? options->timeout_ns : TIMEOUT_NS;
     d->fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (d->fd < 0) {

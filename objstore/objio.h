@@ -3,7 +3,10 @@
  * Objects are read in chunks of 64 KiB. One request fetches all missing chunks of a read, so
  * reading bytes that span two chunks costs at most one request, of 128 KiB. Threads that need the
  * same chunk share a request. Sequential reads trigger read-ahead, in ranges that double up to 4
- * MiB, with up to 8 requests at a time. */
+ * MiB, with up to 8 requests at a time.
+ *
+ * A request to a directory costs little but its bytes. So there, ios that share memory fetch only
+ * what a small read needs, and cache its chunk when it is missed again. */
 #ifndef PFS_OBJSTORE_OBJIO_H
 #define PFS_OBJSTORE_OBJIO_H
 
@@ -35,11 +38,14 @@ struct pfs_obj_io_stats {
 int pfs_obj_io_create(struct pfs_objstore *store, struct pfs_obj_cache *cache,
                       struct pfs_io **out) PFS_MUST_USE;
 
+#define PFS_OBJ_MISSES 16384
+
 /* The memory of several ios: 128 MiB, beyond which only those may fetch ahead that have less than
  * an equal part. One that is idle soon has none. All zeros at first. */
 struct pfs_obj_memory {
     _Atomic uint64_t chunks;
     atomic_uint holders;
+    _Atomic uint32_t missed[PFS_OBJ_MISSES]; /* hashes of chunks that were read, but not cached */
 };
 /* io, here and below, comes from pfs_obj_io_create(). Before it is used: read ahead on these
  * workers, and within this memory. Both are borrowed, and may be NULL. */

@@ -103,6 +103,7 @@ struct pfs_objstore {
     const char *endpoint; /* of a bucket, in the form of that option; NULL: it is a directory */
     uint64_t born_us;     /* when the directory was made, which no copy inherits; 0: not known */
     bool is_past;         /* it was opened with as_of= */
+    bool is_directory;    /* on this machine, and not encrypted */
     bool seeks_slowly;    /* a list also pays for the names up to `after` */
     uint64_t timeout_ns;  /* the option `timeout`, or its default */
     uint64_t pace_ns;     /* how long after a put that name may refuse the next one */

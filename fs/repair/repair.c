@@ -238,7 +238,7 @@ static int use_donor(struct branch_repair *r, const struct donor *d)
                                    .donor = &copy,
                                    .page_size = r->how->volume->page_size,
                                    .moves = c->delta_moves,
-                                   .sliced = c->sliced_layers};
+                                   .style = pfs_catalog_layer_style(c)};
     int err;
 
     if (memcmp(m->uuid, r->manifest->uuid, sizeof(m->uuid)) != 0 || m->start != r->manifest->start)

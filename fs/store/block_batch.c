@@ -9,11 +9,16 @@
 #include "base/checksum.h"
 #include "base/parallel.h"
 #include "fs/store/block_packer.h"
+#include "fs/store/layer.h"
 
 #define BATCH_BYTES  (2 << 20)
 #define THREAD_BYTES (256 << 10) /* less isn't worth starting a thread */
 #define THREADS_MAX  (BATCH_BYTES / THREAD_BYTES)
 #define BLOCKS_MAX   PFS_PACKER_BLOCKS_MAX
+
+/* Of zstd. Below 0 it leaves out Huffman coding, which is much of the time to decompress. */
+#define USUAL_LEVEL 1
+#define LIGHT_LEVEL (-1)
 
 struct pfs_block_batch {
     pfs_packed_block_cb *cb;
@@ -28,14 +33,15 @@ struct pfs_block_batch {
     unsigned char raw[BATCH_BYTES + PFS_LAYER_RAW_MAX], packed[BATCH_BYTES + PFS_LAYER_RAW_MAX];
 };
 
-struct pfs_block_batch *pfs_block_batch_create(bool sliced, pfs_packed_block_cb *cb, void *ctx)
+struct pfs_block_batch *pfs_block_batch_create(unsigned style, pfs_packed_block_cb *cb, void *ctx)
 {
     struct pfs_block_batch *batch = malloc(sizeof(*batch));
 
     if (!batch)
         return NULL;
     memset(batch, 0, offsetof(struct pfs_block_batch, blocks));
-    batch->sliced = sliced;
+    batch->sliced = style & PFS_LAYER_SLICED;
+    batch->packer.level = style & PFS_LAYER_LIGHT ? LIGHT_LEVEL : USUAL_LEVEL;
     batch->cb = cb;
     batch->ctx = ctx;
     return batch;

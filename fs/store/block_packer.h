@@ -25,8 +25,9 @@ struct pfs_packing {
     struct pfs_block_form form;
 };
 
-/* Begins as zeros. */
+/* Begins as zeros, but for its level. */
 struct pfs_block_packer {
+    int level; /* of zstd */
     struct pfs_dictionaries dictionaries;
 
     /* The last choice holds for so many more blocks of this file. */

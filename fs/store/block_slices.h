@@ -34,7 +34,7 @@ bool pfs_slices_cut(const unsigned char *raw, uint32_t len, struct pfs_slices *o
 
 /* Compress a block that was cut, with the dictionary that `slices` names, and set what it says
  * about the stored form. Returns the length, or an error of zstd. */
-size_t pfs_slices_pack(struct pfs_slices *slices, ZSTD_CCtx *cctx,
+size_t pfs_slices_pack(struct pfs_slices *slices, ZSTD_CCtx *cctx, int level,
                        const struct pfs_dictionaries *dictionaries, const unsigned char *raw,
                        unsigned char *out, size_t cap);
 

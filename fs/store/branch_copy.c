@@ -159,7 +159,7 @@ static int write_layer(struct pfs_branch_copy *copy, struct stretch *s)
     struct pfs_layer_info info = {.lsn_from = s->from, .lsn_to = s->end};
     struct pfs_run_layer *l = &copy->runs[0]->layers[0];
     struct pfs_layer_writer *w;
-    int err = pfs_layer_writer_create(places->scratch, name.s, &info, false, &w);
+    int err = pfs_layer_writer_create(places->scratch, name.s, &info, 0, &w);
 
     if (err)
         return err;

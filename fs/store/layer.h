@@ -34,11 +34,18 @@ struct pfs_lost_range {
 
 struct pfs_layer_writer;
 
-/* Create a layer in the new file `name`, with uuid, branch, lsn_from and lsn_to from info. sliced:
- * in the format that pagefs 0.4 can't read. Errors: PFS_EEXIST, PFS_ENOSPC, PFS_EIO, PFS_ENOMEM.
+/* How a layer is written: a sum of these. */
+enum {
+    PFS_LAYER_SLICED = 1, /* in the format that pagefs 0.4 can't read */
+    PFS_LAYER_LIGHT = 2,  /* compressed less, to be read faster; readers needn't know */
+    PFS_LAYER_STYLES = 4,
+};
+
+/* Create a layer in the new file `name`, with uuid, branch, lsn_from and lsn_to from info.
+ * Errors: PFS_EEXIST, PFS_ENOSPC, PFS_EIO, PFS_ENOMEM.
  * Threads: one per writer. */
 int pfs_layer_writer_create(struct pfs_io *io, const char *name, const struct pfs_layer_info *info,
-                            bool sliced, struct pfs_layer_writer **out) PFS_MUST_USE;
+                            unsigned style, struct pfs_layer_writer **out) PFS_MUST_USE;
 
 /* Add the next version; asserts their order (key ascending, LSN descending, no duplicates).
  * Ownership: copies. Errors: PFS_EINVAL it is longer than PFS_LAYER_VALUE_MAX, and wasn't added;

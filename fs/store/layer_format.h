@@ -145,7 +145,6 @@
 #define PFS_LAYER_DICTIONARIES_MAX 15
 
 #define PFS_LAYER_BLOCK_TARGET (33 * 1024)
-#define PFS_LAYER_ZSTD_LEVEL   1
 
 /* The maximum length of a value: a page of 64 KiB, or an attribute of 64 KiB with its name, plus
  * room to grow. */

@@ -170,14 +170,14 @@ static int put_all(struct rewrite *w)
     return err ? err : copy_own(w, from, NULL);
 }
 
-static int write_file(struct rewrite *w, bool sliced, struct pfs_manifest_layer *out)
+static int write_file(struct rewrite *w, unsigned style, struct pfs_manifest_layer *out)
 {
     struct pfs_io *scratch = w->how->own->places.scratch;
     int err;
 
     *out = *w->entry;
     (void)!scratch->ops->unlink(scratch, w->how->name); /* of an earlier attempt */
-    err = pfs_layer_writer_create(scratch, w->how->name, &out->info, sliced, &w->writer);
+    err = pfs_layer_writer_create(scratch, w->how->name, &out->info, style, &w->writer);
     if (err)
         return err;
     err = put_all(w);
@@ -223,11 +223,13 @@ static int replay(struct rewrite *w, struct pfs_manifest_layer *out)
         err = put_all(w);
     if (!err && (w->entries != w->entry->info.entries || w->raw_bytes != w->entry->info.raw_bytes))
         return PFS_ENOENT;
-    if (!err)
-        err = write_file(w, w->how->sliced, out);
-    if (!err && !is_original(w, out)) /* the setting may have changed */
-        err = write_file(w, !w->how->sliced, out);
-    return err || is_original(w, out) ? err : PFS_ENOENT;
+    /* The settings may have changed since, so try today's style first, and then all others. */
+    for (unsigned change = 0; change < PFS_LAYER_STYLES && !err; change++) {
+        err = write_file(w, w->how->style ^ change, out);
+        if (!err && is_original(w, out))
+            return 0;
+    }
+    return err ? err : PFS_ENOENT;
 }
 
 /* --- a new layer ------------------------------------------------------------------------------ */
@@ -339,7 +341,7 @@ static int replace(struct rewrite *w, struct pfs_manifest_layer *out)
         if (err && (err != PFS_ENOENT || gaps->at[i].is_damaged))
             return err;
     }
-    return w->n_gaps > 0 ? write_file(w, w->how->sliced, out) : PFS_ENOENT;
+    return w->n_gaps > 0 ? write_file(w, w->how->style, out) : PFS_ENOENT;
 }
 
 static int attempt(const struct pfs_layer_repair *how,

@@ -24,8 +24,9 @@ struct pfs_layer_repair {
     unsigned run, layer; /* indexes in own->manifest */
     const struct pfs_gaps *gaps;
     uint32_t page_size;
-    bool moves, sliced; /* the volume's settings */
-    const char *name;   /* of the file to create, in own's scratch directory */
+    bool moves;       /* the volume's setting */
+    unsigned style;   /* of its new layers */
+    const char *name; /* of the file to create, in own's scratch directory */
 };
 
 /* Make a layer that has no damaged block, and fewer gaps. *out describes it, with the old one's

@@ -297,7 +297,7 @@ static int finish(struct pfs_layer_writer *w)
 /* --- interface -------------------------------------------------------------------------------- */
 
 int pfs_layer_writer_create(struct pfs_io *io, const char *name, const struct pfs_layer_info *info,
-                            bool sliced, struct pfs_layer_writer **out)
+                            unsigned style, struct pfs_layer_writer **out)
 {
     struct pfs_layer_writer *w = malloc(sizeof(*w));
     int err;
@@ -311,12 +311,12 @@ int pfs_layer_writer_create(struct pfs_io *io, const char *name, const struct pf
     w->footer.info.branch = info->branch;
     w->footer.info.lsn_from = info->lsn_from;
     w->footer.info.lsn_to = info->lsn_to;
-    w->footer.version = sliced ? PFS_LAYER_VERSION : PFS_LAYER_VERSION_UNSLICED;
+    w->footer.version = style & PFS_LAYER_SLICED ? PFS_LAYER_VERSION : PFS_LAYER_VERSION_UNSLICED;
     pfs_buf_init(&w->dictionaries, PFS_LAYER_INDEX_MAX);
     pfs_buf_init(&w->index, PFS_LAYER_INDEX_MAX);
     pfs_buf_init(&w->hashes, HASHES_MAX * sizeof(uint64_t));
     w->name = strdup(name);
-    w->batch = pfs_block_batch_create(sliced, write_block, w);
+    w->batch = pfs_block_batch_create(style, write_block, w);
     if (!w->name || !w->batch)
         err = pfs_fail(PFS_ENOMEM, "%s: out of memory", name);
     else

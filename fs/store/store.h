@@ -92,8 +92,8 @@ struct pfs_store_config {
     bool precedes_writer;
     /* What it merges is thrown away, as on a standby, so reads are no reason to merge. */
     bool layers_are_temporary;
-    const atomic_bool *delta_moves;   /* borrowed: new deltas may contain moves; NULL: no */
-    const atomic_bool *sliced_layers; /* likewise: new layers may have sliced blocks */
+    const atomic_bool *delta_moves; /* borrowed: new deltas may contain moves; NULL: no */
+    const atomic_uint *layer_style; /* likewise: of new layers (layer.h) */
     /* Asked before each commit that frees no space; its error refuses the commit. May be NULL. */
     int (*may_grow)(void *ctx, uint32_t branch_id);
     /* The bytes of the disk's room that the branch leaves to others (reserve.h). May be NULL. */

@@ -49,7 +49,7 @@ static int write_layer(struct collection *x, const struct pfs_manifest_layer *ol
     *new = *old;
     new->number = pfs_store_layer_number(s);
     pfs_manifest_layer_name(name, s->dir, new->number);
-    err = pfs_layer_writer_create(s->io, name, &new->info, pfs_store_slices_layers(s), &x->writer);
+    err = pfs_layer_writer_create(s->io, name, &new->info, pfs_store_layer_style(s), &x->writer);
     if (err)
         return err;
     config.sink = write_version;

@@ -49,7 +49,7 @@ static int write_layer(struct pfs_store *s, const struct pfs_memtable *mt, pfs_l
     info->branch = s->config.branch_id;
     info->lsn_from = pfs_memtable_start(mt);
     info->lsn_to = end;
-    err = pfs_layer_writer_create(s->io, name, info, pfs_store_slices_layers(s), &w);
+    err = pfs_layer_writer_create(s->io, name, info, pfs_store_layer_style(s), &w);
     if (err)
         return err;
     err = write_versions(s, mt, w);

@@ -436,10 +436,10 @@ bool pfs_store_compact_is_urgent(const struct pfs_store *store);
 int pfs_store_payload(struct pfs_store *store, const struct pfs_mem_version *v,
                       void *buf) PFS_MUST_USE;
 
-/* Whether new layers may have sliced blocks. */
-static inline bool pfs_store_slices_layers(const struct pfs_store *s)
+/* How new layers are written. */
+static inline unsigned pfs_store_layer_style(const struct pfs_store *s)
 {
-    return s->config.sliced_layers && *s->config.sliced_layers;
+    return s->config.layer_style ? *s->config.layer_style : 0;
 }
 
 #endif

@@ -65,7 +65,7 @@ static int begin_layer(struct pfs_merge_job *j)
     info->lsn_from = j->from;
     info->lsn_to = j->to;
     pfs_manifest_layer_name(j->name, s->dir, j->layer.number);
-    return pfs_layer_writer_create(s->io, j->name, info, pfs_store_slices_layers(s), &j->writer);
+    return pfs_layer_writer_create(s->io, j->name, info, pfs_store_layer_style(s), &j->writer);
 }
 
 /* Add the layer to the manifest in memory, even if the manifest then can't be written to disk. */

@@ -265,7 +265,7 @@ int pfs_volume_show(struct pfs_volume *vol, struct pfs_catalog *catalog)
     vol->has_wide_ids = pfs_catalog_has_wide_ids(catalog);
     vol->direct_branch = catalog->direct_io ? catalog->default_branch : 0;
     vol->delta_moves = catalog->delta_moves;
-    vol->sliced_layers = catalog->sliced_layers;
+    vol->layer_style = pfs_catalog_layer_style(catalog);
     pthread_mutex_unlock(&vol->mu);
     if (old)
         pfs_volume_catalog_put(vol, &old->catalog);

@@ -109,7 +109,8 @@ struct pfs_volume {
     _Atomic uint64_t generation;
     atomic_bool any_over_quota, any_capacity, has_wide_ids; /* in the shown catalog */
     _Atomic uint32_t direct_branch;                         /* likewise */
-    atomic_bool delta_moves, sliced_layers;                 /* likewise */
+    atomic_uint layer_style;                                /* likewise */
+    atomic_bool delta_moves;                                /* likewise */
     /* By slot, as the background task last saw them; NULL without it. */
     struct pfs_measured_branch *sizes;
 

@@ -165,7 +165,7 @@ static void configure(struct pfs_volume *vol, const struct pfs_catalog *c,
     config->fresh = vol->log && !ref->replicated;
     config->layers_are_temporary = vol->config.role == PFS_AS_STANDBY;
     config->delta_moves = &vol->delta_moves;
-    config->sliced_layers = &vol->sliced_layers;
+    config->layer_style = &vol->layer_style;
     config->cache = vol->cache;
     config->index = vol->config.index ? vol->config.index : &vol->index;
     config->may_grow = pfs_limits_may_grow;

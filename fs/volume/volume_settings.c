@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "fs/store/layer.h"
 #include "fs/volume/catalog_impl.h"
 #include "fs/volume/volume_impl.h"
 
@@ -62,6 +63,11 @@ int pfs_volume_set(struct pfs_volume *vol, const char *name, uint64_t value)
     else if (draft.delta_moves != had_moves || draft.sliced_layers != had_slices)
         pfs_catalog_unindex(&draft); /* so it is stored and sent whole, with its new version */
     return pfs_volume_finish(vol, &draft, err);
+}
+
+unsigned pfs_catalog_layer_style(const struct pfs_catalog *c)
+{
+    return (c->sliced_layers ? PFS_LAYER_SLICED : 0) | (c->light_compression ? PFS_LAYER_LIGHT : 0);
 }
 
 uint32_t pfs_volume_direct_branch(const struct pfs_volume *vol)

@@ -36,7 +36,9 @@
     SETTING(bool, sliced_layers, "sliced_layers", PFS_UNIT_SWITCH,                                 \
             "write faster layers, which need a pagefs after 0.4; can't be turned off")             \
     SETTING(bool, direct_io, "direct_io", PFS_UNIT_SWITCH,                                         \
-            "the default branch's files bypass the kernel's cache; see pg tune")
+            "the default branch's files bypass the kernel's cache; see pg tune")                   \
+    SETTING(bool, light_compression, "light_compression", PFS_UNIT_SWITCH,                         \
+            "compress new layers less, so that cold scans are faster")
 
 extern const struct pfs_metric pfs_volume_settings[]; /* the last one has no name */
 
@@ -46,7 +48,11 @@ const char *pfs_volume_setting_label(const struct pfs_metric *setting);
 /* Find a setting by its name or its label. Errors: PFS_EINVAL; the message lists all labels. */
 int pfs_volume_setting_find(const char *name, const struct pfs_metric **out) PFS_MUST_USE;
 
+struct pfs_catalog;
 struct pfs_volume;
+
+/* How these settings have new layers written (fs/store/layer.h). */
+unsigned pfs_catalog_layer_style(const struct pfs_catalog *c);
 
 /* The branch to which direct_io applies; 0: it is off. Threads: any; takes no lock. */
 uint32_t pfs_volume_direct_branch(const struct pfs_volume *vol);

@@ -19,7 +19,7 @@
 #include "pg/redo/redo_worker.h"
 
 #define WAL_MIN_BYTES (16 << 20) /* less is replayed about as fast as a redo process starts */
-#define DRAIN_AFTER_S 10         /* the first queries have the worker to themselves */
+#define DRAIN_AFTER_S 10         /* busy CPUs are left to the first queries */
 #define LOOK_MS       50
 #define RELEASE_MS    60000
 

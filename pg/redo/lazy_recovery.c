@@ -24,6 +24,7 @@
 #define PAGE_COST_BYTES (64 << 10) /* of WAL, which Postgres replays in the time of one page */
 #define START_NS        (60 * PFS_NS_PER_S) /* for the worker; then recovery is plain */
 #define LOOK_MS         250
+#define IDLE_LOOK_NS    (PFS_NS_PER_S / 50)
 #define REST_FACTOR     9 /* of the drain, while the CPUs are busy */
 
 /* --- endings ---------------------------------------------------------------------------------- */
@@ -276,12 +277,15 @@ static bool cpus_may_be_busy(void)
     return pfs_priority_is_pressed() || strcmp(pfs_priority_stats().level, "off") == 0;
 }
 
-/* Take one step, and return when the next one is due. */
-static uint64_t drain_in_background(struct pfs_lazy_recovery *z)
+/* Take one step, and return when the next one is due. Until modest_ns, only idle CPUs are used. */
+static uint64_t drain_in_background(struct pfs_lazy_recovery *z, uint64_t modest_ns)
 {
     const uint64_t began_ns = pfs_mono_ns();
-    int result = PFS_FAILPOINT("redo-drain");
+    int result;
 
+    if (began_ns < modest_ns && cpus_may_be_busy())
+        return began_ns + IDLE_LOOK_NS;
+    result = PFS_FAILPOINT("redo-drain");
     if (!result)
         result = pfs_lazy_drain_step(z);
     if (result > 0)
@@ -296,19 +300,21 @@ static void work(struct pfs_lazy_recovery *z)
 {
     struct pollfd fds[] = {{.fd = z->fd, .events = POLLRDHUP},
                            {.fd = z->wake_fd, .events = POLLIN}};
-    uint64_t drain_ns = UINT64_MAX;
+    uint64_t drain_ns = UINT64_MAX, modest_ns = 0;
 
     while (!fds[0].revents) {
         const bool drains = z->wish.drain_after_s && z->state == PFS_LAZY_RUNNING;
         const uint64_t now_ns = pfs_mono_ns();
         uint64_t wait_ms = 0;
 
-        if (drains && drain_ns == UINT64_MAX)
-            drain_ns = now_ns + z->wish.drain_after_s * PFS_NS_PER_S;
+        if (drains && drain_ns == UINT64_MAX) {
+            drain_ns = now_ns;
+            modest_ns = now_ns + z->wish.drain_after_s * PFS_NS_PER_S;
+        }
         if (pfs_lazy_serve_next(z))
             wait_ms = 0;
         else if (now_ns >= drain_ns)
-            drain_ns = drain_in_background(z);
+            drain_ns = drain_in_background(z, modest_ns);
         else
             wait_ms = pfs_min64((drain_ns - now_ns) / (PFS_NS_PER_S / 1000) + 1, LOOK_MS);
         if (poll(fds, 2, (int)wait_ms) > 0 && fds[1].revents)

@@ -22,7 +22,9 @@ struct pfs_redo_wish {
     uint64_t wal_min_bytes; /* with less WAL, or its equal in pages, recovery is plain */
     uint64_t secret;        /* returned in the offer: anybody can connect to the socket */
     int32_t thread;         /* the caller: the mount must know it by the same number */
-    uint32_t drain_after_s; /* then pages are redone before anybody needs them; 0: never */
+    /* Pages are redone before anybody needs them: on idle CPUs at once, and after this time on
+     * busy ones, too. 0: never. */
+    uint32_t drain_after_s;
     uint32_t address_bytes;
     struct sockaddr_un address; /* abstract */
 };

@@ -48,7 +48,7 @@ hang_seconds=${BENCH_HANG:-1800}
 # case_NAME measures on $system, and reports by `result`. The short cases take turns, round after
 # round. The others run once, in this order: Ceph comes last, since it keeps running.
 short=(tpcb-1 tpcb-8 select latency spill temp copy index dump cold throttled
-    tuning-writes tuning-reads)
+    tuning-writes tuning-reads tuning-workload)
 long=(history sustained sustained-copies sustained-slow transactions transactions-slow
     sustained-served copies db-create test-suite
     gateway-selects follow follow-logical mistakes undo ha pageserver-takeover pageserver-mount
@@ -57,7 +57,8 @@ on_request=(tuning-io-method db-many branches-many volumes-idle volumes-readers 
 
 # The systems of a case unless BENCH_SYSTEMS is set. A case that isn't here runs only on pagefs.
 declare -A compared=(
-    [tpcb-8]='pagefs ext4 served standbys' [copy]='pagefs ext4 served' [cold]='pagefs ext4 served'
+    [tpcb-8]='pagefs ext4 served standbys' [copy]='pagefs ext4 served'
+    [cold]='pagefs light ext4 served'
     [sustained]='pagefs ext4 btrfs' [sustained-served]='served standbys'
     [tuning-reads]='pagefs served'
 )
@@ -174,7 +175,8 @@ wanted=pagefs
 for name in "${short[@]}" "${long[@]}"; do
     ! chosen "$name" || wanted+=" $(systems_of "$name")"
 done
-for name in pagefs nouring pagefs-defaults served ext4 awake ext4-defaults standbys xfs btrfs; do
+for name in pagefs light nouring pagefs-defaults served ext4 awake ext4-defaults standbys \
+    xfs btrfs; do
     [[ " $wanted " != *[[:space:]]${name}[[:space:]]* ]] || attempt "set-up of $name" set_up "$name"
 done
 test -n "${root[pagefs]-}" || die 'pagefs does not come up'

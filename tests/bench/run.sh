@@ -12,6 +12,7 @@
 #         pagefs-defaults, ext4-defaults    without any option or setting
 #         served               by a pageserver and three safekeepers, behind a network
 #         standbys             ext4 with two synchronous standbys, behind the same network
+#         light                pagefs with the setting light_compression
 #         nouring              pagefs without io_uring, if it is on (tests/with-uring)
 #         awake                ext4 on CPUs that don't halt, as a busy mount keeps them
 #     PGBIN=dir                the bin directory of Postgres

@@ -8,7 +8,7 @@ declare -A root
 systems=()
 mount_options=${BENCH_OPTIONS:-rw}
 
-is_pagefs() { [[ $1 = @(pagefs|nouring|pagefs-defaults|served) ]]; }
+is_pagefs() { [[ $1 = @(pagefs|light|nouring|pagefs-defaults|served) ]]; }
 
 # volume_of SYSTEM: the directory by which commands find its mount
 volume_of() {
@@ -50,6 +50,10 @@ umount_system() { umount_vol "$T/$1" && unset "daemon_of[$T/$1]"; }
 
 set_up_pagefs() { mkvol "$T/volume" && mount_system pagefs; }
 set_up_pagefs-defaults() { mkvol "$T/pagefs-defaults.volume" && mount_system pagefs-defaults; }
+set_up_light() {
+    mkvol "$T/light.volume" && mount_system light &&
+        quietly pagefs settings -V "$T/light" light_compression=yes
+}
 set_up_served() { pageserver_start && mount_system served; }
 
 # set_up_loop SYSTEM MKFS…

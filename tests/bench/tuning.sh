@@ -60,3 +60,25 @@ case_tuning-io-method() {
         in_turns tuning-io-method io_method=worker tuned_bitmap_scan
     done
 }
+
+# ---- what tuning for transactions costs other loads ----------------------------------------------
+
+repeated_scan() {
+    start_server orders shared_buffers=64MB "$@"
+    query "$scan_orders" >/dev/null
+    timed "$scan_orders"
+    value=$(calc "$(query "SELECT pg_relation_size('orders')") / 2 ^ 20 / $took")
+    stop_server
+}
+
+# for_transactions [SETTING]: runs $load. With a setting it is the untuned variant.
+for_transactions() {
+    test $# = 1 || quietly pagefs settings -V "$T/volume" direct_io=yes || die 'no direct_io'
+    "$load" "${1-wal_sync_method=open_datasync}"
+    quietly pagefs settings -V "$T/volume" direct_io=no
+}
+
+case_tuning-workload() {
+    load=repeated_scan in_turns tuning-workload-scan wal_sync_method=fdatasync for_transactions
+    load=tuned_copy in_turns tuning-workload-copy wal_sync_method=fdatasync for_transactions
+}

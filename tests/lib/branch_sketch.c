@@ -65,7 +65,7 @@ static void add_run(struct pfs_io *io, char *text, struct pfs_manifest *m)
 
     memcpy(l.info.uuid, m->uuid, sizeof(m->uuid));
     pfs_manifest_layer_name(name, SKETCH_DIR, l.number);
-    assert_int_equal(pfs_layer_writer_create(io, name, &l.info, false, &w), 0);
+    assert_int_equal(pfs_layer_writer_create(io, name, &l.info, 0, &w), 0);
     for (const char *word; (word = strtok_r(NULL, " ", &rest)) != NULL;)
         add_version(w, word);
     assert_int_equal(pfs_layer_writer_finish(w, &l.info), 0);

@@ -11,6 +11,7 @@
 
 #include <cmocka.h>
 
+#include "fs/store/layer.h"
 #include "fs/tree/name.h"
 #include "fs/tree/tree_liveness.h"
 #include "fs/volume/volume_dir.h"
@@ -23,15 +24,15 @@ static const uint8_t uuid[16] = {1, 2, 3};
 static const struct pfs_cred root_cred = {0};
 
 uint64_t fixture_mark_ns = UINT64_MAX;
+atomic_uint fixture_layer_style = PFS_LAYER_SLICED;
 
 static struct pfs_store_config config(struct fixture *x)
 {
-    static const atomic_bool yes = true;
     struct pfs_store_config c = {.io = x->io,
                                  .dir = "branches/1",
                                  .branch_id = 1,
                                  .page_size = 8192,
-                                 .sliced_layers = &yes,
+                                 .layer_style = &fixture_layer_style,
                                  .mark_ns = fixture_mark_ns,
                                  .liveness = &pfs_tree_liveness};
 

@@ -19,6 +19,7 @@ struct fixture {
 /* mark_ns of the store: no time marks unless a test wants them. A record that has one is tried
  * again without it when it finds no space, so a disk that is full for one call isn't noticed. */
 extern uint64_t fixture_mark_ns;
+extern atomic_uint fixture_layer_style; /* of new layers */
 
 /* Of cmocka: an empty branch, or one with that tree; *state is the fixture. */
 int fixture_setup(void **state);

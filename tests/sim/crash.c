@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/log.h"
+#include "fs/store/layer.h"
 #include "fs/tree/tree_liveness.h"
 #include "tests/sim/crash_impl.h"
 #include "tests/sim/simclock.h"
@@ -115,6 +116,7 @@ static void end_life(struct crash *c)
 static void configure(struct crash *c)
 {
     static const atomic_bool yes = true;
+    static const atomic_uint styles[] = {0, PFS_LAYER_SLICED, PFS_LAYER_SLICED | PFS_LAYER_LIGHT};
     struct rng *rng = &c->rng;
 
     c->config = (struct pfs_store_config){.io = c->io,
@@ -132,7 +134,7 @@ static void configure(struct crash *c)
     c->max_write = c->config.segment_bytes / 2;
     c->name_seed = rng_next(rng);
     c->config.delta_moves = c->name_seed % 4 ? &yes : NULL;
-    c->config.sliced_layers = c->name_seed % 3 ? &yes : NULL;
+    c->config.layer_style = &styles[c->name_seed % 3];
 }
 
 static void make_volume(struct crash *c)

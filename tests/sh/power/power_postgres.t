@@ -11,6 +11,7 @@ start() { pg_start "$data" "$port" "${settings[@]}" "$@" || bail 'no server'; }
 
 mkvol "$v" && mount_vol "$v" "$m" -o branch=main && pg_init "$data" -N || bail 'no cluster'
 for method in fdatasync open_datasync; do
+    test $method = fdatasync || quietly pagefs settings -V "$m" direct_io=yes
     start "wal_sync_method=$method"
     test "$life" != 0 || bank_make || bail 'no bank'
     bank_open || bail 'no load'
@@ -23,7 +24,7 @@ for method in fdatasync open_datasync; do
     bank_close
     umount_vol "$m"
 
-    mount_vol "$v" "$m" -o branch=main,cache=direct || bail 'no mount'
+    mount_vol "$v" "$m" -o branch=main || bail 'no mount'
     start
     no_money_lost "$method"
     all_moves_there "$method"

@@ -1,4 +1,5 @@
 /* The rules of docs/design/lazy-redo.md. */
+#include "base/priority.h"
 #include "tests/unit/redo/lazy_harness.h"
 
 /* --- before the claim ------------------------------------------------------------------------- */
@@ -277,6 +278,24 @@ static void test_lazy_recovery__drains_by_itself(void **state)
     assert_string_equal(redo_page_text(x, MAIN, 2).s, "Sc");
 }
 
+/* Such a process doesn't watch the CPUs. */
+static bool is_niced(void)
+{
+    return strcmp(pfs_priority_stats().level, "off") == 0;
+}
+
+static void test_lazy_recovery__drains_at_once_on_idle_cpus(void **state)
+{
+    (void)state;
+    pfs_priority_start(PFS_PRIORITY_NORMAL); /* without urgent threads, it finds no pressure */
+    begin();
+    assert_true(ask((struct pfs_redo_wish){.drain_after_s = is_niced() ? 1 : 3600}));
+    redo_expect("the claim", pfs_lazy_recovery_claim(z, getpid()), NULL);
+    reach_production();
+    expect_over();
+    pfs_priority_stop();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -293,6 +312,7 @@ int main(void)
         cmocka_unit_test(test_lazy_recovery__the_checkpoint_waits_for_all_pages),
         cmocka_unit_test(test_lazy_recovery__another_server_ends_it),
         cmocka_unit_test(test_lazy_recovery__drains_by_itself),
+        cmocka_unit_test(test_lazy_recovery__drains_at_once_on_idle_cpus),
     };
 
     return cmocka_run_group_tests(tests, setup, teardown);

@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
+#include "fs/store/layer.h"
 #include "fs/store/store_merge.h"
 #include "fs/tree/ivalue.h"
 #include "fs/tree/lost_pages.h"
@@ -229,14 +230,20 @@ static struct world *begin_stale(unsigned changed_file)
 
 static void test_repair__an_older_backup_serves_for_pages_that_have_not_changed(void **state)
 {
-    struct world *w = begin_stale(2);
-
     (void)state;
-    assert_int_not_equal(world_unreadable(w), 0);
-    world_repair(w);
-    assert_int_equal(world_unreadable(w), 0);
-    assert_int_equal(w->n_new, 0);
-    world_end(w);
+    /* Only the very same layer will do, even if the volume's settings have changed since. */
+    for (unsigned style = 0; style < PFS_LAYER_STYLES; style++) {
+        struct world *w;
+
+        fixture_layer_style = style;
+        w = begin_stale(2);
+        fixture_layer_style = PFS_LAYER_SLICED;
+        assert_int_not_equal(world_unreadable(w), 0);
+        world_repair(w);
+        assert_int_equal(world_unreadable(w), 0);
+        assert_int_equal(w->n_new, 0);
+        world_end(w);
+    }
 }
 
 static void test_repair__an_older_backup_is_refused_for_pages_that_have(void **state)

@@ -190,7 +190,7 @@ static void test_layer__holds_the_largest_value_and_no_larger(void **state)
     pfs_layer_close(write_and_open(f, &m));
 
     m.v[0].len = PFS_LAYER_VALUE_MAX + 1;
-    assert_int_equal(pfs_layer_writer_create(f->io, "long", &info, true, &w), 0);
+    assert_int_equal(pfs_layer_writer_create(f->io, "long", &info, PFS_LAYER_SLICED, &w), 0);
     assert_int_equal(pfs_layer_writer_add(w, &m.v[0]), PFS_EINVAL);
     pfs_layer_writer_destroy(w);
     model_release(&m);
@@ -310,10 +310,10 @@ static void test_layer__writer_stays_failed(void **state)
     size_t i = 0;
     int err = 0;
 
-    assert_int_equal(pfs_layer_writer_create(f->io, "l", &info, true, &w), 0);
-    assert_int_equal(
-        pfs_layer_writer_create(f->io, "l", &info, true, &(struct pfs_layer_writer *){0}),
-        PFS_EEXIST);
+    assert_int_equal(pfs_layer_writer_create(f->io, "l", &info, PFS_LAYER_SLICED, &w), 0);
+    assert_int_equal(pfs_layer_writer_create(f->io, "l", &info, PFS_LAYER_SLICED,
+                                             &(struct pfs_layer_writer *){0}),
+                     PFS_EEXIST);
     memio_fail_at(f->io, 1, PFS_ENOSPC, false);
     while (i < m.count && !err)
         err = pfs_layer_writer_add(w, &m.v[i++]);
