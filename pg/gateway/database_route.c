@@ -10,7 +10,7 @@
 
 #define RETRY_NS   PFS_NS_PER_S /* after a start that has failed */
 #define WAKES_MAX  3            /* a reset may stop the server that a client has just woken */
-#define SUSPECT_NS (2 * PFS_GUEST_LOGIN_S * PFS_NS_PER_S)
+#define SUSPECT_NS ((PFS_GUEST_LOGIN_S + 10) * PFS_NS_PER_S)
 
 struct pfs_db_route {
     struct pfs_db *db;

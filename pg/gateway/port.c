@@ -43,9 +43,10 @@ struct client {
     struct pfs_pg_link link;
     struct pfs_guest guest; /* in all stages but SESSION */
     enum stage stage;
-    uint64_t deadline_ns;
-    bool counts;                  /* against its source, unless it logs in */
-    bool asked_tls, asked_gssapi; /* each may be asked for once */
+    uint64_t since_ns, deadline_ns; /* of its stage */
+    bool has_error;                 /* from its server */
+    bool counts;                    /* against its source, unless it logs in */
+    bool asked_tls, asked_gssapi;   /* each may be asked for once */
     size_t packet_len;
     void *route;
     struct pfs_login login;
@@ -68,6 +69,8 @@ struct pfs_port {
     struct pfs_pg_relay relay;
     struct pfs_guests guests;
     unsigned waiting;
+    uint64_t quiet_until_ns; /* a flood must not fill the log */
+    unsigned unlogged;
     pthread_t thread;
     atomic_bool stopping;
     _Atomic uint64_t values[METRICS];
@@ -83,14 +86,35 @@ static void enter(struct pfs_port *p, struct client *c, enum stage stage, unsign
     p->waiting -= c->stage == WAITING;
     p->waiting += stage == WAITING;
     c->stage = stage;
-    c->deadline_ns = pfs_mono_ns() + seconds * PFS_NS_PER_S;
+    c->since_ns = pfs_mono_ns();
+    c->deadline_ns = c->since_ns + seconds * PFS_NS_PER_S;
+}
+
+static void log_refusal(struct pfs_port *p, const struct client *c, const char *text)
+{
+    const uint64_t now_ns = pfs_mono_ns();
+
+    if (now_ns < p->quiet_until_ns) {
+        p->unlogged++;
+        return;
+    }
+    pfs_log_warn("port", "refused a connection from %s: %s%s", pfs_guest_address(&c->guest).s, text,
+                 p->unlogged ? pfs_path(" (and %u others since the last such line)", p->unlogged).s
+                             : "");
+    p->unlogged = 0;
+    p->quiet_until_ns = now_ns + PFS_NS_PER_S;
 }
 
 /* Returns false, which closes the connection. */
 static bool refuse(struct pfs_port *p, struct client *c, const char *sqlstate, const char *text)
 {
     p->values[REFUSALS]++;
-    pfs_log_debug("port", "refused a connection: %s", text);
+    /* Scanners cause these all day, and an unknown user's name may be a misplaced password. */
+    if (strcmp(sqlstate, PFS_SQLSTATE_PROTOCOL_VIOLATION) == 0 ||
+        strcmp(sqlstate, PFS_SQLSTATE_INVALID_PASSWORD) == 0)
+        pfs_log_debug("port", "refused a connection: %s", text);
+    else
+        log_refusal(p, c, text);
     pfs_conn_buf_free(&c->link.server.queue);
     if (!c->link.tls.ssl || SSL_is_init_finished(c->link.tls.ssl))
         pfs_pg_send_fatal(&c->link.client, sqlstate, text, PFS_PG_REFUSAL_MAX);
@@ -242,6 +266,9 @@ static bool on_event(void *ctx, struct pfs_pg_link *link)
     if (c->login.stage == PFS_LOGIN_BEGUN && sent != (c->stage == WAITING ? c->packet_len : 0))
         return refuse(p, c, PFS_SQLSTATE_PROTOCOL_VIOLATION,
                       "received data before the first packet was answered");
+    if (c->stage == LOGIN && link->server.at_eof && !link->client.at_eof && !c->has_error)
+        return refuse(p, c, PFS_SQLSTATE_CANNOT_CONNECT_NOW,
+                      "the database's server hung up during the login: try again");
     return c->stage != WAITING || link->client.at_eof || wait_for_server(p, c);
 }
 
@@ -253,12 +280,14 @@ static bool on_server_data(void *ctx, struct pfs_pg_link *link, const unsigned c
 
     if (c->stage != LOGIN)
         return false;
+    c->has_error |= bytes[0] == PFS_BE_ERROR_RESPONSE;
     pfs_login_follow(&c->login, bytes, len);
     if (c->login.stage == PFS_LOGIN_UNASKED)
         return refuse(p, c, PFS_SQLSTATE_INVALID_AUTHORIZATION,
                       "the server asks for no password, which the gateway doesn't allow: its "
                       "pg_hba.conf was changed");
     if (c->login.stage == PFS_LOGIN_ADMITTED) {
+        pfs_guest_succeed(&c->guest, pfs_mono_ns() - c->since_ns);
         pfs_guests_remove(&p->guests, &c->guest, false, 0);
         enter(p, c, SESSION, 0);
         link->settled = true;
@@ -272,7 +301,7 @@ static bool on_server_data(void *ctx, struct pfs_pg_link *link, const unsigned c
 static void drop(struct pfs_port *p, struct client *c, const char *sqlstate, const char *why)
 {
     p->values[DROPPED]++;
-    if (c->stage == WAITING)
+    if (c->stage != CANCEL) /* which never gets an answer */
         (void)refuse(p, c, sqlstate, why);
     pfs_pg_relay_close(&p->relay, &c->link);
 }
@@ -306,6 +335,18 @@ static void on_close(void *ctx, struct pfs_pg_link *link)
 
 /* --- the thread ------------------------------------------------------------------------------- */
 
+static void time_out(struct pfs_port *p, struct client *c)
+{
+    if (c->stage != WAITING)
+        drop(p, c, PFS_SQLSTATE_CONNECTION_REJECTED,
+             "the login wasn't completed within a minute: is the client's machine overloaded?");
+    else if (!pfs_guest_has_turn(&c->guest))
+        drop(p, c, PFS_SQLSTATE_CANNOT_CONNECT_NOW,
+             "earlier logins from your address are still under way: try again");
+    else
+        drop(p, c, PFS_SQLSTATE_CANNOT_CONNECT_NOW, "the database is still starting up: try again");
+}
+
 static void sweep(struct pfs_port *p, uint64_t now_ns)
 {
     for (struct pfs_guest *g = TAILQ_FIRST(&p->guests.all), *next; g; g = next) {
@@ -313,8 +354,7 @@ static void sweep(struct pfs_port *p, uint64_t now_ns)
 
         next = TAILQ_NEXT(g, entry);
         if (now_ns > c->deadline_ns)
-            drop(p, c, PFS_SQLSTATE_CANNOT_CONNECT_NOW,
-                 "the database is still starting up: try again");
+            time_out(p, c);
         else if (c->stage == WAITING && pfs_guest_has_turn(g))
             pfs_pg_relay_visit(&p->relay, &c->link);
     }
@@ -393,6 +433,9 @@ void pfs_port_stop(struct pfs_port *p)
     p->stopping = true;
     pfs_poller_wake(&p->relay.poller);
     pthread_join(p->thread, NULL);
+    while (p->guests.n)
+        drop(p, client_of(TAILQ_FIRST(&p->guests.all)), PFS_SQLSTATE_CANNOT_CONNECT_NOW,
+             "the gateway is stopping");
     pfs_pg_relay_release(&p->relay);
     free(p);
 }

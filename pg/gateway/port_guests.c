@@ -1,5 +1,6 @@
 #include "pg/gateway/port_guests.h"
 
+#include <arpa/inet.h>
 #include <assert.h>
 #include <netinet/in.h>
 #include <string.h>
@@ -83,8 +84,27 @@ void pfs_guests_remove(struct pfs_guests *g, struct pfs_guest *guest, bool faile
     g->n--;
     s->guests--;
     s->logins -= guest->at_server;
+    if (failed || !s->guests)
+        s->earned_turns = 0;
     if (failed)
         s->forgiven_ns = pfs_max64(s->forgiven_ns, now_ns) + FAILURE_NS;
+}
+
+void pfs_guest_succeed(struct pfs_guest *guest, uint64_t took_ns)
+{
+    if (took_ns > PFS_GUEST_SLOW_S * PFS_NS_PER_S && guest->source->earned_turns < PFS_GUESTS_MAX)
+        guest->source->earned_turns += PFS_GUEST_EARNED_TURNS;
+}
+
+struct pfs_path pfs_guest_address(const struct pfs_guest *guest)
+{
+    char text[INET6_ADDRSTRLEN];
+    struct in6_addr a;
+
+    memcpy(a.s6_addr, guest->source->key, sizeof(a.s6_addr));
+    if (IN6_IS_ADDR_V4MAPPED(&a))
+        return pfs_path("%s", inet_ntop(AF_INET, a.s6_addr + 12, text, sizeof(text)));
+    return pfs_path("%s/64", inet_ntop(AF_INET6, &a, text, sizeof(text)));
 }
 
 bool pfs_guest_is_barred(const struct pfs_guest *guest, uint64_t now_ns)
@@ -94,7 +114,8 @@ bool pfs_guest_is_barred(const struct pfs_guest *guest, uint64_t now_ns)
 
 bool pfs_guest_has_turn(const struct pfs_guest *guest)
 {
-    return guest->at_server || guest->source->logins < PFS_GUEST_LOGINS_MAX;
+    return guest->at_server ||
+           guest->source->logins < PFS_GUEST_LOGINS_MAX + guest->source->earned_turns;
 }
 
 bool pfs_guest_take_turn(struct pfs_guest *guest)

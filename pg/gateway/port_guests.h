@@ -9,19 +9,25 @@
 #include <sys/queue.h>
 #include <sys/socket.h>
 
+#include "base/path.h"
+
 #define PFS_GUESTS_MAX       1024 /* beyond that, the source with the most loses its oldest */
 #define PFS_GUEST_GREETING_S 60   /* for TLS and the startup packet, as in Postgres */
 #define PFS_GUEST_WAITING_S  60   /* for its server to start */
-#define PFS_GUEST_LOGIN_S    10   /* at the server, for the password */
+#define PFS_GUEST_LOGIN_S    60   /* at the server, for the password, as in Postgres */
 /* Guests of one source at servers; further ones wait. Each takes one of a server's connections. */
 #define PFS_GUEST_LOGINS_MAX 16
+/* On a busy machine, hundreds of slow logins would time out in that queue. So each one that
+ * succeeds earns its source more turns, until one fails or the source has no guests left. */
+#define PFS_GUEST_SLOW_S       1
+#define PFS_GUEST_EARNED_TURNS 8
 /* Connections of one source that send something and end without a login. */
 #define PFS_GUEST_FAILURES_PER_S 100
 #define PFS_GUEST_FAILURES_BURST 500
 
 struct pfs_guest_source {
     unsigned char key[16];
-    unsigned guests, logins;
+    unsigned guests, logins, earned_turns;
     uint64_t forgiven_ns; /* when all its failures are forgiven, at the allowed rate */
 };
 
@@ -47,6 +53,11 @@ struct pfs_guest *pfs_guests_add(struct pfs_guests *g, struct pfs_guest *guest,
                                  const struct sockaddr_storage *from, uint64_t now_ns);
 /* Remove a guest. failed: it counts against its source. */
 void pfs_guests_remove(struct pfs_guests *g, struct pfs_guest *guest, bool failed, uint64_t now_ns);
+
+/* Note that the server has accepted the guest's password, this long after it got the guest. */
+void pfs_guest_succeed(struct pfs_guest *guest, uint64_t took_ns);
+/* The guest's source, for the log. */
+struct pfs_path pfs_guest_address(const struct pfs_guest *guest);
 
 /* Whether the guest's source has failed too often of late. */
 bool pfs_guest_is_barred(const struct pfs_guest *guest, uint64_t now_ns);

@@ -4,11 +4,12 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
+#include "pg/wire/message_build.h"
 #include "pg/wire/relay.h"
 #include "pg/wire/startup.h"
 
 #define CONNECTIONS_MAX 10000
-#define GREETING_S      10 /* for the rest of a first packet */
+#define GREETING_S      60 /* for the first packet, as in Postgres */
 
 struct connection {
     struct pfs_pg_link link;
@@ -25,6 +26,13 @@ struct pfs_pg_proxy {
 };
 
 /* --- one connection --------------------------------------------------------------------------- */
+
+/* Returns false, which closes the connection. */
+static bool refuse(struct pfs_pg_link *link, const char *why)
+{
+    pfs_pg_send_fatal(&link->client, PFS_SQLSTATE_CANNOT_CONNECT_NOW, why, PFS_PG_REFUSAL_MAX);
+    return false;
+}
 
 static bool on_accept(void *ctx, struct pfs_pg_link *link, const struct sockaddr_storage *from)
 {
@@ -48,14 +56,16 @@ static bool on_event(void *ctx, struct pfs_pg_link *link)
         p->arrivals += c->caller == PFS_PG_CALLER_CLIENT;
     }
     if (c->caller == PFS_PG_CALLER_UNKNOWN)
-        return pfs_mono_ns() <= c->deadline_ns;
+        return pfs_mono_ns() <= c->deadline_ns ||
+               refuse(link, "the first packet didn't arrive within a minute");
     if (link->client.at_eof || c->caller == PFS_PG_CALLER_STRANGER)
         return false;
     /* Without a server, a client waits for one, and there is nothing to cancel. */
     if (!p->port)
         return c->caller == PFS_PG_CALLER_CLIENT;
     link->settled = true;
-    return pfs_pg_link_dial(link, &to, sizeof(to));
+    return pfs_pg_link_dial(link, &to, sizeof(to)) ||
+           refuse(link, "pagefs can't reach the server: try again");
 }
 
 static void on_close(void *ctx, struct pfs_pg_link *link)
@@ -106,8 +116,12 @@ void pfs_pg_proxy_drop_clients(struct pfs_pg_proxy *p)
 {
     for (struct pfs_pg_link *link = LIST_FIRST(&p->relay.open), *next; link; link = next) {
         next = LIST_NEXT(link, entry);
-        if (((struct connection *)link)->caller == PFS_PG_CALLER_CLIENT)
-            pfs_pg_relay_close(&p->relay, link);
+        if (((struct connection *)link)->caller != PFS_PG_CALLER_CLIENT)
+            continue;
+        if (!link->settled) /* otherwise its bytes may be encrypted */
+            (void)refuse(link,
+                         "the server wasn't started: the log of `pagefs pg on-request` says why");
+        pfs_pg_relay_close(&p->relay, link);
     }
 }
 
@@ -133,6 +147,7 @@ void pfs_pg_proxy_destroy(struct pfs_pg_proxy *p)
 {
     if (!p)
         return;
+    pfs_pg_proxy_drop_clients(p);
     pfs_pg_relay_release(&p->relay);
     free(p);
 }

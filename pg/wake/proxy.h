@@ -25,7 +25,7 @@ bool pfs_pg_proxy_has_callers(const struct pfs_pg_proxy *p);
 unsigned pfs_pg_proxy_clients(const struct pfs_pg_proxy *p);
 /* The number of clients that it has had in all. */
 unsigned long pfs_pg_proxy_arrivals(const struct pfs_pg_proxy *p);
-/* Close the connections of all clients. */
+/* Close the connections of all clients. Those that wait for a server get an error. */
 void pfs_pg_proxy_drop_clients(struct pfs_pg_proxy *p);
 
 #endif

@@ -99,7 +99,7 @@ ok '... stops the server' sleeps
 quietly in_net host pagefs pg start dev
 adopt "$(head -n1 "$T/m/branches/dev/postmaster.pid")"
 serve 5440
-fails 2 'server closed the connection' 'a server that was started by hand gets no connections' \
+fails 2 "wasn't started|error response" 'a server that was started by hand gets no connections' \
     ask 'table t'
 quietly pagefs pg stop dev
 ok '... but the port works again after it' ask 'table t'

@@ -407,7 +407,25 @@ static void test_port__one_source_can_not_fill_a_server(void **state)
         hang_up(servers[i]);
     hang_up(answer(BYTES(LOGIN)));
     for (int i = 0; i <= PFS_GUEST_LOGINS_MAX; i++)
-        hear_end(clients[i]);
+        hear_error(clients[i], "57P03", "hung up during the login");
+}
+
+static void test_port__a_guest_hears_one_reason(void **state)
+{
+    struct peer client = call(BYTES(LOGIN)), server = answer(BYTES(LOGIN));
+
+    (void)state;
+    say(server, BYTES("E\0\0\0\5\0"));
+    hang_up(server);
+    hear(client, BYTES("E\0\0\0\5\0"));
+    hear_end(client);
+
+    client = call(BYTES(LOGIN));
+    server = answer(BYTES(LOGIN));
+    pfs_port_stop(port);
+    port = NULL;
+    hear_error(client, "57P03", "stopping");
+    hear_end(server);
 }
 
 static struct pfs_guest *add(struct pfs_guests *g, struct pfs_guest *guest, const char *address)
@@ -446,6 +464,27 @@ static void test_port__limits_fall_on_their_source(void **state)
     assert_false(pfs_guest_is_barred(&v[0], 0));
 }
 
+static void test_port__slow_logins_earn_turns(void **state)
+{
+    static struct pfs_guests g;
+    struct pfs_guest v[PFS_GUEST_LOGINS_MAX + 3], *next = v;
+
+    (void)state;
+    pfs_guests_init(&g, PFS_GUESTS_MAX);
+    for (int i = 0; i < PFS_GUEST_LOGINS_MAX + 3; i++)
+        assert_null(add(&g, &v[i], "::ffff:192.0.2.1"));
+    assert_string_equal(pfs_guest_address(v).s, "192.0.2.1");
+    while (pfs_guest_take_turn(next))
+        next++;
+    pfs_guest_succeed(&v[0], PFS_NS_PER_S / 10);
+    assert_false(pfs_guest_has_turn(next));
+    pfs_guest_succeed(&v[1], 2 * PFS_NS_PER_S);
+    assert_true(pfs_guest_take_turn(next++));
+    assert_true(pfs_guest_has_turn(next));
+    pfs_guests_remove(&g, &v[2], true, 0);
+    assert_false(pfs_guest_has_turn(next));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -458,6 +497,8 @@ int main(void)
         TEST(test_port__cancels),
         TEST(test_port__a_slow_reader_slows_only_its_sender),
         TEST(test_port__one_source_can_not_fill_a_server),
+        TEST(test_port__a_guest_hears_one_reason),
+        cmocka_unit_test(test_port__slow_logins_earn_turns),
         cmocka_unit_test(test_port__limits_fall_on_their_source),
     };
 
