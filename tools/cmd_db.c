@@ -61,6 +61,26 @@ static int set_expiry(json_t *request, const char *when)
     return err;
 }
 
+static int set_settings(json_t *request, const struct cmd_db_fields *f)
+{
+    if (f->read_only && f->read_write)
+        return pfs_fail(PFS_EINVAL, "--read-only and --read-write exclude each other");
+    if (f->read_only || f->read_write)
+        pfs_json_set_bool(request, "read_only", f->read_only);
+    if (f->settings[0])
+        json_object_set_new(request, "settings", json_object());
+    for (const char *const *given = f->settings; *given; given++) {
+        const size_t len = strcspn(*given, "=");
+        const struct pfs_path name = pfs_path("%.*s", (int)len, *given);
+
+        if (!(*given)[len])
+            return pfs_fail(PFS_EINVAL, "--set needs NAME=VALUE, such as shared_buffers=1GB");
+        if (set_text(json_object_get(request, "settings"), name.s, *given + len + 1))
+            return PFS_EINVAL;
+    }
+    return 0;
+}
+
 int cmd_db_request(const char *op, const struct cmd_db_fields *f, json_t **request)
 {
     json_t *r = *request = json_pack("{s:s}", "op", op);
@@ -74,6 +94,8 @@ int cmd_db_request(const char *op, const struct cmd_db_fields *f, json_t **reque
         (err = set_text(r, "from", f->from)) || (err = set_text(r, "to", f->to)) ||
         (err = set_text(r, "database", f->database)) || (err = set_text(r, "role", f->role)) ||
         (err = set_expiry(r, f->expires)) || (err = set_file(r, "mask", f->mask)))
+        return err;
+    if ((err = set_settings(r, f)))
         return err;
     return set_file(r, "script", f->script);
 }
@@ -163,6 +185,23 @@ static int print_state(const char *name, const json_t *reply, bool script)
     return 0;
 }
 
+static int print_settings(const char *name, const json_t *reply, bool script)
+{
+    json_t *settings = json_object_get(reply, "settings"), *value;
+    const char *setting;
+    char shown[128];
+
+    (void)script;
+    printf("Database %s is %s.\n", name,
+           pfs_json_bool(reply, "read_only") ? "read-only" : "writable");
+    json_object_foreach(settings, setting, value) {
+        pfs_quote(pfs_path("%s=%s", setting, pfs_json_string(settings, setting)).s, false, shown,
+                  sizeof(shown));
+        puts(shown);
+    }
+    return 0;
+}
+
 static int print_text(const char *name, const json_t *reply, bool script)
 {
     (void)name, (void)script;
@@ -212,7 +251,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         {"to", 't', "POINT", "default: what it was made from, as that is now", .text = &f.to},
         {"expires", 'e', "WHEN", "when to delete it automatically: 2h, 3d, 2026-11-23T10:00:00Z",
          .text = &f.expires},
-
+        {"read-write", 0, NULL, "let clients change its data again", .flag = &f.read_write},
         {"mask", 'm', "FILE", "mask its data by these rules or this SQL", .text = &f.mask},
         {0}};
     json_t *request, *reply = NULL;
@@ -250,7 +289,8 @@ static const struct cmd create = {
             "The role owns the data, and is not a superuser. To keep it so, event triggers\n"
             "are disabled in the copy, and no function runs as a superuser: see pagefs-db(8).\n"
             "\n" CMD_GATEWAY_HELP,
-    .shared_options = "json from expires database role max-age checkpoint superuser mask",
+    .shared_options =
+        "json from expires database role max-age checkpoint set read-only superuser mask",
     .run = run,
     .data = &(const struct db_call){"db.create", 1, print_created},
 };
@@ -313,6 +353,18 @@ static const struct cmd rotate = {
     .data = &(const struct db_call){"db.rotate", 1, print_url},
 };
 
+static const struct cmd set = {
+    .name = "db set",
+    .summary = "size a database's server, or make it read-only",
+    .usage = "NAME [--set NAME=VALUE]... [--read-only | --read-write]",
+    .help = "Change a database's settings, and print them. A change restarts its server, which\n"
+            "disconnects its clients. The value `default` removes a setting.\n"
+            "\n" CMD_GATEWAY_HELP,
+    .shared_options = "json set read-only read-write",
+    .run = run,
+    .data = &(const struct db_call){"db.set", 1, print_settings},
+};
+
 static const struct cmd start = {
     .name = "db start",
     .summary = "wake a database's server",
@@ -372,5 +424,5 @@ static const struct cmd diff = {
     .data = &(const struct db_call){"db.diff", 1, print_text},
 };
 
-const struct cmd *const cmd_db[] = {&create, &reset, &list, &delete_command, &url,  &rotate,
+const struct cmd *const cmd_db[] = {&create, &reset, &list, &delete_command, &url,  &rotate, &set,
                                     &start,  &stop,  &mask, &draft_mask,     &diff, NULL};

@@ -4,11 +4,14 @@
 
 #include "tools/cli/cmd.h"
 
+#define CMD_DB_SETTINGS_MAX 16
+
 /* What users give for the fields of a request; NULL or false: nothing. */
 struct cmd_db_fields {
     const char *name, *from, *to, *expires, *database, *role, *max_age;
-    const char *mask, *script; /* files */
-    bool checkpoint, superuser;
+    const char *mask, *script;                     /* files */
+    const char *settings[CMD_DB_SETTINGS_MAX + 1]; /* NAME=VALUE */
+    bool checkpoint, superuser, read_only, read_write;
 };
 
 #define CMD_DB_OPTIONS(f)                                                                          \
@@ -26,6 +29,10 @@ struct cmd_db_fields {
                 .text = &(f)->max_age),                                                            \
         CMD_ROW("checkpoint", 0, NULL, "shorten crash recovery by a checkpoint on the source",     \
                 .flag = &(f)->checkpoint),                                                         \
+        CMD_ROW("set", 0, "NAME=VALUE",                                                            \
+                "size its server: shared_buffers, max_connections, work_mem and others",           \
+                .texts = (f)->settings, .max = CMD_DB_SETTINGS_MAX),                               \
+        CMD_ROW("read-only", 0, NULL, "let no client change its data", .flag = &(f)->read_only),   \
         CMD_ROW("superuser", 'S', NULL, "make the role a superuser, if your token allows that",    \
                 .flag = &(f)->superuser)
 

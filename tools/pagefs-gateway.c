@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/cpu_limit.h"
 #include "base/log.h"
 #include "base/options.h"
 #include "base/process.h"
@@ -33,7 +34,7 @@ static const struct pfs_usage usage = {
 
 struct arguments {
     struct pfs_gateway_config config;
-    const char *volumes[LIST_MAX + 1], *settings[LIST_MAX + 1];
+    const char *volumes[LIST_MAX + 1], *settings[LIST_MAX + 1], *limits[LIST_MAX + 1];
     struct pfs_path pg_listen, url;
     bool openapi;
 };
@@ -70,6 +71,8 @@ static int complete(struct arguments *a)
     if (pfs_address_split(c->pg_listen, host, port))
         return pfs_context(PFS_EINVAL, "--pg-listen");
     c->databases.settings = a->settings;
+    if (pfs_db_limits_parse(a->limits, pfs_memory_limit_bytes(""), &c->databases.limits))
+        return pfs_context(PFS_EINVAL, "--limit");
     return complete_volumes(a);
 }
 
@@ -110,6 +113,9 @@ static int parse(struct arguments *a, int argc, char **argv)
         {"bindir", .text = &c->databases.bindir},
         {"set", 0, "NAME=VALUE", "a setting for all servers; repeatable", .texts = a->settings,
          .max = LIST_MAX},
+        {"limit", 0, "NAME=VALUE",
+         "the most that a database may ask for, such as shared_buffers=4GB; repeatable",
+         .texts = a->limits, .max = LIST_MAX},
         {"rate", 0, "N", "calls a second for each token (default 50)", .number = &rate, .min = 1,
          .max = 100000},
         {"metrics", 0, "HOST:PORT", "serve /metrics and /health there, without TLS",

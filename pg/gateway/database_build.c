@@ -111,6 +111,7 @@ static int create_branch(struct pfs_db *db, const struct pfs_db_caller *caller,
     r.login = login;
     r.roles = plan->roles ? plan->roles : "";
     r.rotations = plan->rotations;
+    r.settings = plan->settings;
     r.created_by = caller->who;
     r.created_ns = pfs_wall_ns();
     r.claim_ns = plan->expires_ns ? plan->expires_ns : r.created_ns + CLAIM_NS;
@@ -211,9 +212,13 @@ static int prepare(struct pfs_db *db, const struct pfs_db_plan *plan,
     if (!err)
         err = pfs_db_save_floor(db, &r, view->id, floor);
     free(mask.columns);
-    if (!err && !plan->script && (db->origin || pfs_db_server_admit(db)))
+    if (err || plan->script)
+        return err;
+    if (!db->origin && db->record.settings.read_only)
+        return pfs_db_server_open(db, view);
+    if (db->origin || pfs_db_server_admit(db))
         pfs_db_server_stop(db, SIGINT); /* the first client starts another */
-    return err;
+    return 0;
 }
 
 /* --- passwords -------------------------------------------------------------------------------- */
@@ -226,20 +231,50 @@ static int save_roles(struct pfs_db *db, const char *roles)
     return pfs_db_save(db, &r);
 }
 
+/* Set the passwords on a new server, whose place is reserved. added: a further role, or NULL. */
+static int start_and_set_passwords(struct pfs_db *db, const struct pfs_db_view *view,
+                                   const char *added)
+{
+    struct pfs_db_login l;
+    int err = describe_login(db, &l);
+
+    if (!err)
+        err = pfs_db_server_start(db, view, PFS_DB_TO_PREPARE, &l.cluster);
+    if (!err)
+        err = pfs_db_role_set_passwords(&l, added);
+    if (!err)
+        err = save_roles(db, l.roles.s);
+    return err ? err : pfs_db_server_open(db, view);
+}
+
 /* The record stays "ready": the only way out of any other stage would discard the data. */
 int pfs_db_rotate(struct pfs_db *db, const struct pfs_db_view *view)
 {
     struct pfs_db_record r = db->record;
-    struct pfs_db_login l;
     int err;
 
     r.rotations++;
     if ((err = pfs_db_server_reserve(db, PFS_DB_IN_TURN)) || (err = pfs_db_save(db, &r)) ||
-        (err = describe_login(db, &l)) ||
-        (err = pfs_db_server_start(db, view, PFS_DB_TO_PREPARE, &l.cluster)) ||
-        (err = pfs_db_role_set_passwords(&l, NULL)) || (err = save_roles(db, l.roles.s)) ||
-        (err = pfs_db_server_admit(db)))
+        (err = start_and_set_passwords(db, view, NULL)))
         pfs_db_server_stop(db, SIGQUIT);
+    return err;
+}
+
+/* A standby can't store a password, and asking for a URL must not disconnect anybody. */
+static int add_role_by_restart(struct pfs_db *db, const struct pfs_db_view *view, const char *role)
+{
+    bool has_clients;
+    int err;
+
+    pthread_mutex_lock(&db->all->mu);
+    has_clients = db->clients > 0;
+    pthread_mutex_unlock(&db->all->mu);
+    if (has_clients)
+        return pfs_fail(PFS_EBUSY, "a read-only database must restart to admit another role, but "
+                                   "it has clients: wait for them, or run `pagefs db stop` first");
+    if ((err = pfs_db_server_reserve(db, PFS_DB_IN_TURN)) ||
+        (err = start_and_set_passwords(db, view, role)))
+        pfs_db_server_stop(db, SIGINT);
     return err;
 }
 
@@ -251,6 +286,8 @@ int pfs_db_add_role(struct pfs_db *db, const struct pfs_db_view *view, const cha
 
     if (pfs_role_list_has(db->record.roles, role))
         return 0;
+    if (db->record.settings.read_only)
+        return add_role_by_restart(db, view, role);
     if ((err = pfs_db_server_wake(db, view, PFS_DB_IN_TURN)) || (err = describe_login(db, &l)))
         return err;
     if (!(err = pfs_db_server_enter(db, view, &l.cluster)) &&

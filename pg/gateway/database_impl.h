@@ -12,7 +12,9 @@
  *    listed. The watcher removes one that is left over.
  * 6. While a call works on a temporary database, it *lends* the real one: others may wake and use
  *    that, but wait if they want to change its data, its passwords or its branch.
- * 7. The volume knows which databases are masked, and lets only a gateway replace them. */
+ * 7. The volume knows which databases are masked, and lets only a gateway replace them.
+ * 8. The only server of a read-only database that is ever admitted is one that was started
+ *    PFS_DB_TO_SERVE. Settings change only while no server runs. */
 #ifndef PFS_PG_GATEWAY_DATABASE_IMPL_H
 #define PFS_PG_GATEWAY_DATABASE_IMPL_H
 
@@ -50,6 +52,9 @@ struct pfs_db {
     int failed_err;     /* 0: a server has run since */
     char failure[1024];
     uint64_t buffer_bytes; /* its server's part of the spare buffers */
+
+    /* Only for the holder: those that it had before the change that is under way; or NULL. */
+    const struct pfs_db_settings *old_settings;
 
     /* Guarded by mu. */
     bool held;
@@ -192,6 +197,7 @@ enum pfs_db_purpose {
     PFS_DB_TO_PREPARE, /* until it is admitted, superusers get in without a password */
     PFS_DB_TO_RECOVER, /* the same, without lazy redo */
     PFS_DB_TO_MASK,    /* as that, and autovacuum is off */
+    PFS_DB_TO_READ,    /* as a standby: what PFS_DB_TO_SERVE comes to in a read-only database */
 };
 
 /* How long to wait for a place. */
@@ -220,6 +226,12 @@ int pfs_db_server_admit(struct pfs_db *db) PFS_MUST_USE;
  * Errors: also PFS_ENOENT it has expired. */
 int pfs_db_server_wake(struct pfs_db *db, const struct pfs_db_view *view,
                        enum pfs_db_patience patience) PFS_MUST_USE;
+/* Give a database that is ready other settings, and restart its server with them. If that fails, it
+ * keeps the old ones. Errors: also PFS_EBUSY it would lose the rows of unlogged tables. */
+int pfs_db_server_configure(struct pfs_db *db, const struct pfs_db_view *view,
+                            const struct pfs_db_settings *settings) PFS_MUST_USE;
+/* Admit clients once a server has done the preparing. A read-only database gets a new one. */
+int pfs_db_server_open(struct pfs_db *db, const struct pfs_db_view *view) PFS_MUST_USE;
 /* End it, if it runs, by SIGINT or SIGQUIT, and by stronger signals if it doesn't obey. The
  * thread's error message stays as it is. */
 void pfs_db_server_stop(struct pfs_db *db, int signal);
@@ -231,6 +243,19 @@ bool pfs_db_server_has_ended(const struct pfs_db *db);
 /* The directory of its socket, and the socket. Threads: any. */
 struct pfs_path pfs_db_socket_dir(const struct pfs_db *db);
 struct pfs_path pfs_db_socket(const struct pfs_db *db);
+
+/* --- database_read_only.c --------------------------------------------------------------------- */
+
+/* Whether the cluster was shut down cleanly, with a wal_level that standbys accept. After a crash,
+ * one might wait for ever for a record that tells it which transactions are running. */
+bool pfs_db_can_stand_by(const struct pfs_pg_cluster *c);
+/* Add what a primary needs so that a standby can start after it. */
+int pfs_db_allow_standby(const struct pfs_pg_cluster *c, struct pfs_pg_settings *s) PFS_MUST_USE;
+/* Make the server that is about to start a standby; check that the running one is. */
+int pfs_db_stand_by(const struct pfs_pg_cluster *c, struct pfs_pg_settings *s) PFS_MUST_USE;
+int pfs_db_check_standby(const struct pfs_pg_cluster *c) PFS_MUST_USE;
+/* Check that a recovery would lose no rows. Errors: PFS_EBUSY. */
+int pfs_db_check_no_unlogged_rows(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 
 /* --- database_watch.c ------------------------------------------------------------------------- */
 
@@ -251,6 +276,7 @@ struct pfs_db_plan {
     const char *roles;   /* as in a record; or NULL */
     uint64_t rotations;  /* the same */
     const struct pfs_db_template *shared; /* the template that the point must be on; or NULL */
+    struct pfs_db_settings settings;      /* of a new database; a reset keeps the record's */
     bool is_template;
     bool recovers; /* all of it, before it admits clients */
 };
@@ -347,6 +373,9 @@ int pfs_db_diff(struct pfs_db *db, const struct pfs_db_caller *caller,
                 const struct pfs_db_view *view, const char *database, char **text) PFS_MUST_USE;
 
 /* --- database_status.c: under mu -------------------------------------------------------------- */
+
+/* The fields of answers about one database, and of db.list. */
+extern const struct pfs_field pfs_db_fields[], pfs_db_list_fields[];
 
 /* Add its fields to an answer. entry: its branch, as the caller may see it. */
 void pfs_db_describe(const struct pfs_db *db, const struct pfs_db_caller *caller,

@@ -72,6 +72,10 @@ int pfs_db_record_decode(json_t *json, struct pfs_db_record *out)
         pfs_db_record_release(out);
         return pfs_fail(PFS_ECORRUPT, "the database's record is incomplete");
     }
+    if (pfs_db_settings_read(json, NULL, &out->settings)) {
+        pfs_db_record_release(out);
+        return pfs_context(PFS_ECORRUPT, "the database's record");
+    }
     if (!(out->floors = calloc(json_object_size(floors) + 1, sizeof(*out->floors)))) {
         pfs_db_record_release(out);
         return pfs_fail(PFS_ENOMEM, "out of memory");
@@ -104,6 +108,8 @@ json_t *pfs_db_record_encode(const struct pfs_db_record *r)
         failed |=
             json_object_set_new(json_object_get(json, "floors"), pfs_path("%u", r->floors[i].id).s,
                                 json_integer((json_int_t)r->floors[i].lsn));
+    if (!pfs_db_settings_equal(&r->settings, &(struct pfs_db_settings){0}))
+        failed |= !pfs_db_settings_write(&r->settings, json);
     if (r->was_ready)
         failed |= json_object_set_new(json, "masked", json_boolean(r->masked));
     pfs_json_set_text(json, "error", *r->error ? r->error : NULL); /* it needn't be UTF-8 */

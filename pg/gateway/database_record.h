@@ -5,6 +5,7 @@
 
 #include "base/err.h"
 #include "base/json.h"
+#include "pg/gateway/database_settings.h"
 
 enum pfs_db_stage {
     PFS_DB_UNRECORDED, /* it has no record yet, or none any more */
@@ -41,6 +42,7 @@ struct pfs_db_record {
     bool may_bypass;   /* row security: see database_role.h */
     const char *roles; /* those of the source that have a URL, separated by commas */
     const char *login; /* only of a temporary database: the login role that it is set up for */
+    struct pfs_db_settings settings;
 
     /* A reset that is under way: its point, its mask if that is new, and its scope as JSON. */
     const char *pending_point, *pending_script, *pending_scope;

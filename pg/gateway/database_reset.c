@@ -212,6 +212,7 @@ static int build_and_swap(struct pfs_db *db, struct pfs_db *temp,
 
     plan.roles = db->record.roles;
     plan.rotations = db->record.rotations;
+    plan.settings = db->record.settings;
     plan.expires_ns = 0;
     pfs_db_lend(db);
     err = pfs_db_build(temp, caller, &plan, &built);

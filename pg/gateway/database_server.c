@@ -289,12 +289,14 @@ void pfs_db_server_adopt(struct pfs_db *db)
 
 /* --- starting --------------------------------------------------------------------------------- */
 
-/* The operator's settings come between those that are only wise and those that are needed. */
+/* The operator's settings, and then the database's, come between those that are only wise and
+ * those that are needed. The port ends a slow login before Postgres does so silently. */
 static int choose_settings(const struct pfs_db *db, enum pfs_db_purpose purpose,
                            const struct pfs_pg_cluster *c, struct pfs_pg_settings *s)
 {
     static const char *const small[] = {"wal_buffers=-1", "autovacuum_work_mem=64MB",
-                                        "pg_prewarm.autoprewarm=off", NULL};
+                                        "pg_prewarm.autoprewarm=off", "authentication_timeout=70s",
+                                        NULL};
     static const char *const needed[] = {(PFS_PG_ISOLATED "=on"),
                                          "listen_addresses=",
                                          ("port=" PFS_DB_PORT),
@@ -306,16 +308,37 @@ static int choose_settings(const struct pfs_db *db, enum pfs_db_purpose purpose,
                                          "update_process_title=on", /* for activity.h */
                                          NULL};
     const char *const *given = db->all->config.settings;
+    const struct pfs_db_settings own =
+        pfs_db_settings_within(&db->record.settings, &db->all->config.limits);
     int err;
 
     if ((err = pfs_pg_settings_add_list(s, small)) ||
         (given && (err = pfs_pg_settings_add_list(s, given))) ||
-        (err = pfs_pg_settings_add_list(s, needed)) ||
+        (err = pfs_db_settings_add(&own, s)) || (err = pfs_pg_settings_add_list(s, needed)) ||
         (err = pfs_pg_settings_add(s, "unix_socket_directories=%s", pfs_db_socket_dir(db).s)) ||
         (err = pfs_pg_settings_add(s, "hba_file=%s", hba_of(db).s)) ||
         (atoi(c->version) <= 16 && (err = pfs_pg_settings_add(s, "db_user_namespace=off"))))
         return err;
     return purpose == PFS_DB_TO_MASK ? pfs_pg_settings_add(s, "autovacuum=off") : 0;
+}
+
+/* A copy starts with the limits in its control file if those are higher than the configured ones.
+ * So a limit that the database no longer has would stay, unless one start names the lower value. */
+static int restore_limits(const struct pfs_db *db, struct pfs_pg_instance *i)
+{
+    int err = 0;
+
+    for (int k = 0; db->old_settings && k < PFS_DB_SETTINGS && !err; k++) {
+        const char *name = pfs_db_setting_name(k);
+        const bool is_limit = strncmp(name, "max_", 4) == 0;
+        char configured[32];
+
+        if (!is_limit || !db->old_settings->of[k].is_set || pfs_pg_settings_find(i->given, name))
+            continue;
+        if (!(err = pfs_pg_cluster_setting(i->cluster, name, configured, sizeof(configured))))
+            err = pfs_pg_settings_add(&i->settings, "%s=%s", name, configured);
+    }
+    return err;
 }
 
 /* The branches whose paths the cluster may know: its own, the default one, and its ancestors. */
@@ -383,6 +406,7 @@ static int spawn(struct pfs_db *db, const struct pfs_db_view *view, const char *
                                   "/var/cache/pagefs",
                                   NULL};
     const char *const kept[] = {sockets.s, hba.s, NULL};
+    const bool prepares = purpose != PFS_DB_TO_SERVE && purpose != PFS_DB_TO_READ;
     const char *ancestors[NAMES_MAX];
     const struct pfs_pg_confinement confinement = {ancestors, hidden, kept};
     struct pfs_pg_instance i = {.spec = {PFS_PG_COPY, PFS_PG_PRIMARY, PFS_PG_BY_GATEWAY},
@@ -399,10 +423,17 @@ static int spawn(struct pfs_db *db, const struct pfs_db_view *view, const char *
     pfs_cancel_if(has_ended, db->all); /* a lazy start is waited for before its process is known */
     if (!(err = choose_settings(db, purpose, c, &given)) &&
         !(err = pfs_pg_cluster_find_config(c, &given, true)) && !(err = end_other_server(db, c)) &&
-        !(err = make_socket_dir(db, c)) && !(err = write_hba(db, purpose != PFS_DB_TO_SERVE)) &&
+        !(err = make_socket_dir(db, c)) && !(err = write_hba(db, prepares)) &&
         !(err = pfs_pg_instance_prepare(&i)) && !(err = pfs_pg_instance_configure(&i)) &&
-        !(err = pfs_pg_remove_as_owner(c, PFS_PG_MARK_REPLICA)) &&
-        (purpose == PFS_DB_TO_SERVE || !(err = pfs_pg_remove_as_owner(c, STATEMENTS))))
+        !(err = pfs_pg_remove_as_owner(c, PFS_PG_MARK_REPLICA)) && prepares)
+        err = pfs_pg_remove_as_owner(c, STATEMENTS);
+    if (!err)
+        err = restore_limits(db, &i);
+    if (!err && db->record.settings.read_only)
+        err = pfs_db_allow_standby(c, &i.settings);
+    if (!err && purpose == PFS_DB_TO_READ)
+        err = pfs_db_stand_by(c, &i.settings);
+    if (!err)
         err = pfs_pg_instance_spawn(&i, c->data, child);
     pfs_cancel_if(NULL, NULL);
     borrow_buffers(db, err ? 0 : i.recovery_bytes);
@@ -457,10 +488,31 @@ static int start(struct pfs_db *db, const struct pfs_db_view *view, enum pfs_db_
     return err;
 }
 
+/* A standby also refuses to start with lower limits than its last primary had. A short run as a
+ * primary, which no client reaches, records the present ones and leaves a clean state. */
+static int start_read_only(struct pfs_db *db, const struct pfs_db_view *view,
+                           struct pfs_pg_cluster *c)
+{
+    struct pfs_path root;
+    int err = open_cluster(db, view, &root, c);
+
+    if (err)
+        return err;
+    if (pfs_db_can_stand_by(c) && start(db, view, PFS_DB_TO_READ, c) == 0)
+        return pfs_db_check_standby(c);
+    pfs_db_server_pass(db, db);
+    if ((err = start(db, view, PFS_DB_TO_SERVE, c)))
+        return err;
+    pfs_db_server_pass(db, db);
+    err = start(db, view, PFS_DB_TO_READ, c);
+    return err ? err : pfs_db_check_standby(c);
+}
+
 int pfs_db_server_start(struct pfs_db *db, const struct pfs_db_view *view,
                         enum pfs_db_purpose purpose, struct pfs_pg_cluster *c)
 {
-    const int err = start(db, view, purpose, c);
+    const bool only_reads = purpose == PFS_DB_TO_SERVE && db->record.settings.read_only;
+    const int err = only_reads ? start_read_only(db, view, c) : start(db, view, purpose, c);
 
     pthread_mutex_lock(&db->all->mu);
     db->all->starts++;
@@ -469,19 +521,69 @@ int pfs_db_server_start(struct pfs_db *db, const struct pfs_db_view *view,
     return err;
 }
 
+static int serve(struct pfs_db *db, const struct pfs_db_view *view)
+{
+    struct pfs_pg_cluster c;
+    const int err = pfs_db_server_start(db, view, PFS_DB_TO_SERVE, &c);
+
+    return err ? err : pfs_db_server_admit(db);
+}
+
+int pfs_db_server_open(struct pfs_db *db, const struct pfs_db_view *view)
+{
+    if (!db->record.settings.read_only)
+        return pfs_db_server_admit(db);
+    pfs_db_server_pass(db, db);
+    return serve(db, view);
+}
+
 int pfs_db_server_wake(struct pfs_db *db, const struct pfs_db_view *view,
                        enum pfs_db_patience patience)
 {
-    struct pfs_pg_cluster c;
     int err;
 
     if (pfs_db_has_expired(view))
         return pfs_fail(PFS_ENOENT, "the database has expired");
     if (!pfs_db_server_has_ended(db))
         return 0;
-    if ((err = pfs_db_server_reserve(db, patience)) ||
-        (err = pfs_db_server_start(db, view, PFS_DB_TO_SERVE, &c)) ||
-        (err = pfs_db_server_admit(db)))
+    if ((err = pfs_db_server_reserve(db, patience)) || (err = serve(db, view)))
         pfs_db_server_stop(db, SIGQUIT);
     return err;
+}
+
+/* --- other settings --------------------------------------------------------------------------- */
+
+static int save_settings(struct pfs_db *db, const struct pfs_db_settings *settings)
+{
+    struct pfs_db_record r = db->record;
+
+    r.settings = *settings;
+    return pfs_db_save(db, &r);
+}
+
+int pfs_db_server_configure(struct pfs_db *db, const struct pfs_db_view *view,
+                            const struct pfs_db_settings *settings)
+{
+    const struct pfs_db_settings old = db->record.settings;
+    const bool becomes_read_only = settings->read_only && !old.read_only;
+    struct pfs_pg_cluster c;
+    struct pfs_path root, why;
+    int err = open_cluster(db, view, &root, &c);
+
+    if (err || (becomes_read_only && (err = pfs_db_check_no_unlogged_rows(&c))))
+        return err;
+    err = pfs_db_server_reserve(db, PFS_DB_IN_TURN);
+    if (!err && becomes_read_only) /* clients could write until now */
+        err = pfs_db_check_no_unlogged_rows(&c);
+    if (!err)
+        err = save_settings(db, settings);
+    db->old_settings = &old;
+    if (!err)
+        err = serve(db, view);
+    db->old_settings = NULL;
+    if (!err)
+        return 0;
+    why = pfs_path("the database keeps its earlier settings: %s", pfs_err_message());
+    pfs_db_server_stop(db, SIGINT);
+    return save_settings(db, &old) ? PFS_EIO : pfs_db_fail_again(err, why);
 }

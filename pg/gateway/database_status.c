@@ -3,6 +3,39 @@
 
 #include "pg/gateway/database_impl.h"
 
+const struct pfs_field pfs_db_fields[] = {
+    {"created", PFS_FIELD_BOOL, "only of db.create; false: it existed"},
+    {"url", PFS_FIELD_TEXT, "with the password; only of db.create, db.reset, db.rotate and db.url"},
+    {"name", PFS_FIELD_TEXT, "the database's name"},
+    {"branch", PFS_FIELD_TEXT, "its branch's name, which has %2F for a slash"},
+    {"branch_id", PFS_FIELD_COUNT, "its branch's id"},
+    {"parent", PFS_FIELD_TEXT, "its branch's parent; null outside the token's subtree"},
+    {"from", PFS_FIELD_POINT, "what it was made from, and is reset to"},
+    {"state", PFS_FIELD_TEXT,
+     "running, sleeping, starting, stopping, preparing, masking or failed"},
+    {"error", PFS_FIELD_TEXT, "why it or its last reset has failed, or it didn't wake; or null"},
+    {"warning", PFS_FIELD_TEXT, "what its mask may have missed, or that its data is old; or null"},
+    {"clients", PFS_FIELD_COUNT, "connections that have logged in"},
+    {"created_ns", PFS_FIELD_COUNT, "when it was made, in ns since 1970"},
+    {"created_by", PFS_FIELD_TEXT, "the name of the token that has made it"},
+    {"expires_ns", PFS_FIELD_EXPIRY, "when it is deleted; 0: never"},
+    {"user", PFS_FIELD_TEXT, "its login role"},
+    {"database", PFS_FIELD_TEXT, "the cluster's database that its URL names"},
+    {"superuser", PFS_FIELD_BOOL, "whether the role is one"},
+    {"masked", PFS_FIELD_BOOL, "it has a mask, or descends from a masked state"},
+    {"settings", PFS_FIELD_ANY, "its own, as an object with names and values"},
+    {"read_only", PFS_FIELD_BOOL, "no client can change its data"},
+    {"address", PFS_FIELD_TEXT, "its URL without the password"},
+    {0},
+};
+
+const struct pfs_field pfs_db_list_fields[] = {
+    {"databases", PFS_FIELD_ANY, "a list, each as the answer of db.start"},
+    {"servers", PFS_FIELD_COUNT, "that run on this gateway"},
+    {"max_servers", PFS_FIELD_COUNT, "their limit"},
+    {0},
+};
+
 /* The caller holds mu, as for the next two. */
 static const char *state_of(const struct pfs_db *db)
 {
@@ -41,6 +74,8 @@ void pfs_db_describe(const struct pfs_db *db, const struct pfs_db_caller *caller
     const struct pfs_db_record *r = &db->record;
     const char *parent = pfs_json_string(entry, "parent");
     const struct pfs_path error = error_of(db, caller);
+    const struct pfs_db_settings settings =
+        pfs_db_settings_within(&r->settings, &db->all->config.limits);
 
     pfs_json_set_text(j, "name", pfs_db_decode(db->branch).s);
     pfs_json_set_text(j, "branch", db->branch);
@@ -58,6 +93,7 @@ void pfs_db_describe(const struct pfs_db *db, const struct pfs_db_caller *caller
     pfs_json_set_text(j, "database", r->database);
     pfs_json_set_bool(j, "superuser", r->superuser);
     pfs_json_set_bool(j, "masked", r->masked);
+    (void)pfs_db_settings_write(&settings, j);
     pfs_json_set_text(j, "address", pfs_db_url(db, caller->host, NULL, "", r->database).s);
 }
 

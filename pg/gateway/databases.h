@@ -26,6 +26,7 @@ struct pfs_databases_config {
     uint64_t wait_ns;            /* how long a call or a client waits its turn at max_servers */
     const char *pgdata, *bindir; /* as for `pagefs pg start`; or NULL */
     const char *const *settings; /* "NAME=VALUE" for all servers, up to a NULL; or NULL */
+    struct pfs_db_limits limits; /* on a database's own settings, which win over those */
     /* Find a volume by its name, mounting it if need be; *volume is for pfs_client_open(). Needed
      * to wake a server after a restart. If it is NULL, the volume is sought where it was. */
     int (*find_volume)(void *ctx, const char *name, struct pfs_path *volume);

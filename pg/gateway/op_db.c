@@ -195,6 +195,19 @@ static int check_script(const char *script)
                : 0;
 }
 
+/* Those of the database, if it exists, as the request changes them. */
+static int read_settings(const struct call *c, bool superuser, struct pfs_db_settings *out)
+{
+    int err;
+
+    *out = c->view.id ? c->db->record.settings : (struct pfs_db_settings){0};
+    err = pfs_db_settings_read(c->request, &c->db->all->config.limits, out);
+    if (!err && out->read_only && superuser)
+        return pfs_fail(PFS_EINVAL, "a database with a superuser can't be read-only, since a "
+                                    "superuser can undo that: create one without --superuser");
+    return err;
+}
+
 /* A mask that has never succeeded may be corrected. */
 static int check_same(const struct call *c, const struct pfs_db_plan *plan)
 {
@@ -207,6 +220,11 @@ static int check_same(const struct call *c, const struct pfs_db_plan *plan)
         differs = "kind of role";
     else if (plan->script ? r->was_ready && strcmp(script, plan->script) != 0 : *script)
         differs = "mask";
+    if (!differs && !pfs_db_settings_equal(&r->settings, &plan->settings))
+        return pfs_fail(PFS_EEXIST,
+                        "there is a database '%s' already, with other settings: change them with "
+                        "`pagefs db set`",
+                        c->name);
     return differs ? pfs_fail(PFS_EEXIST,
                               "there is a database '%s' already, with another %s: reset or delete "
                               "it, or choose another name",
@@ -305,6 +323,7 @@ static int create_held(struct call *c, json_t *answer)
     int err;
 
     if ((err = check_superuser(c, plan.superuser)) || (err = check_script(plan.script)) ||
+        (err = read_settings(c, plan.superuser, &plan.settings)) ||
         (c->view.id && (err = check_same(c, &plan))))
         return err;
     if (!c->view.id)
@@ -425,6 +444,24 @@ static int rotate(struct pfs_databases *d, const struct pfs_db_caller *caller,
     return end(&c, err);
 }
 
+static int set(struct pfs_databases *d, const struct pfs_db_caller *caller, const json_t *request,
+               json_t *answer)
+{
+    struct call c = begin(caller, request, PFS_DB_TO_CHANGE);
+    struct pfs_db_settings settings;
+    int err = hold_own(d, &c);
+
+    if (!err)
+        err = check_ready(&c);
+    if (!err)
+        err = check_superuser(&c, c.db->record.superuser);
+    if (!err)
+        err = read_settings(&c, c.db->record.superuser, &settings);
+    if (!err && !pfs_db_settings_equal(&settings, &c.db->record.settings))
+        err = pfs_db_server_configure(c.db, &c.view, &settings);
+    return end(&c, err ? err : answer_with(&c, false, answer));
+}
+
 static int start(struct pfs_databases *d, const struct pfs_db_caller *caller, const json_t *request,
                  json_t *answer)
 {
@@ -504,30 +541,8 @@ int pfs_databases_take_branch(struct pfs_databases *d, const struct pfs_db_calle
 #define DATABASE {"database", PFS_FIELD_TEXT, "the cluster's database that the URL names"}
 #define FROM     {"from", PFS_FIELD_POINT, "a branch, database, snapshot or point"}
 #define ROLE     {"role", PFS_FIELD_TEXT, "the role of the source that the URL logs in as"}
-
-static const struct pfs_field one_database[] = {
-    {"created", PFS_FIELD_BOOL, "only of db.create; false: it existed"},
-    {"url", PFS_FIELD_TEXT, "with the password; only of db.create, db.reset, db.rotate and db.url"},
-    {"name", PFS_FIELD_TEXT, "the database's name"},
-    {"branch", PFS_FIELD_TEXT, "its branch's name, which has %2F for a slash"},
-    {"branch_id", PFS_FIELD_COUNT, "its branch's id"},
-    {"parent", PFS_FIELD_TEXT, "its branch's parent; null outside the token's subtree"},
-    {"from", PFS_FIELD_POINT, "what it was made from, and is reset to"},
-    {"state", PFS_FIELD_TEXT,
-     "running, sleeping, starting, stopping, preparing, masking or failed"},
-    {"error", PFS_FIELD_TEXT, "why it or its last reset has failed, or it didn't wake; or null"},
-    {"warning", PFS_FIELD_TEXT, "what its mask may have missed, or that its data is old; or null"},
-    {"clients", PFS_FIELD_COUNT, "connections that have logged in"},
-    {"created_ns", PFS_FIELD_COUNT, "when it was made, in ns since 1970"},
-    {"created_by", PFS_FIELD_TEXT, "the name of the token that has made it"},
-    {"expires_ns", PFS_FIELD_EXPIRY, "when it is deleted; 0: never"},
-    {"user", PFS_FIELD_TEXT, "its login role"},
-    {"database", PFS_FIELD_TEXT, "the cluster's database that its URL names"},
-    {"superuser", PFS_FIELD_BOOL, "whether the role is one"},
-    {"masked", PFS_FIELD_BOOL, "it has a mask, or descends from a masked state"},
-    {"address", PFS_FIELD_TEXT, "its URL without the password"},
-    {0},
-};
+#define SETTINGS {"settings", PFS_FIELD_ANY, "its own, such as {\"shared_buffers\": \"1GB\"}"}, \
+                 {"read_only", PFS_FIELD_BOOL, "no client can change its data"}
 
 static const struct pfs_field deleted[] = {
     {"deleted", PFS_FIELD_BOOL, "false: there was none"},
@@ -536,13 +551,6 @@ static const struct pfs_field deleted[] = {
 
 static const struct pfs_field lines[] = {
     {"text", PFS_FIELD_TEXT, "as the command prints it"},
-    {0},
-};
-
-static const struct pfs_field listed[] = {
-    {"databases", PFS_FIELD_ANY, "a list, each as the answer of db.start"},
-    {"servers", PFS_FIELD_COUNT, "that run on this gateway"},
-    {"max_servers", PFS_FIELD_COUNT, "their limit"},
     {0},
 };
 
@@ -555,27 +563,31 @@ const struct pfs_db_operation pfs_db_operations[] = {
                  {"max_age_ns", PFS_FIELD_SPAN, "accept data this old, and share one recovery"},
                  {"checkpoint", PFS_FIELD_BOOL, "have the source's server run a checkpoint first"},
                  {"recovered", PFS_FIELD_BOOL, "finish crash recovery first, to measure times"},
-                 {"mask", PFS_FIELD_TEXT, "rules or SQL that mask its data; needs `mask`"}}},
-     create, PFS_DB_CREATE, one_database},
+                 {"mask", PFS_FIELD_TEXT, "rules or SQL that mask its data; needs `mask`"},
+                 SETTINGS}},
+     create, PFS_DB_CREATE, pfs_db_fields},
     {{"db.reset", .summary = "give a database the state of its source again, and keep its URL",
       .fields = {NAME, {"to", PFS_FIELD_POINT, "another state"}}},
-     reset, PFS_DB_RESET, one_database},
+     reset, PFS_DB_RESET, pfs_db_fields},
     {{"db.mask", .summary = "give a database a mask, and reset it",
       .fields = {NAME, {"script", PFS_FIELD_TEXT, "rules or SQL", .required = true}}},
-     mask, PFS_DB_MASK, one_database},
+     mask, PFS_DB_MASK, pfs_db_fields},
     {{"db.delete", .summary = "delete a database and its branch", .fields = {NAME}},
      delete_db, PFS_DB_DELETE, deleted},
-    {{"db.list", .summary = "list databases", .reads = true}, pfs_db_list, PFS_DB_LIST, listed},
+    {{"db.list", .summary = "list databases", .reads = true}, pfs_db_list, PFS_DB_LIST, pfs_db_list_fields},
     {{"db.url", .summary = "get a database's URL", .fields = {NAME, DATABASE, ROLE},
       .reads = true},
-     url, PFS_DB_CONNECT, one_database},
+     url, PFS_DB_CONNECT, pfs_db_fields},
     {{"db.rotate", .summary = "give a database a new password, and keep its data",
       .fields = {NAME, ROLE}},
-     rotate, PFS_DB_RESET, one_database},
+     rotate, PFS_DB_RESET, pfs_db_fields},
+    {{"db.set", .summary = "change a database's settings, and restart its server",
+      .fields = {NAME, SETTINGS}},
+     set, PFS_DB_RESET, pfs_db_fields},
     {{"db.start", .summary = "start a database's server", .fields = {NAME}},
-     start, PFS_DB_CONNECT, one_database},
+     start, PFS_DB_CONNECT, pfs_db_fields},
     {{"db.stop", .summary = "stop a database's server until its next client", .fields = {NAME}},
-     stop, PFS_DB_CONNECT, one_database},
+     stop, PFS_DB_CONNECT, pfs_db_fields},
     {{"db.diff", .summary = "show how a database's schema has changed since it was made or reset",
       .fields = {NAME, DATABASE}, .reads = true},
      diff, PFS_DB_CONNECT, lines},

@@ -11,7 +11,7 @@ Usage: pagefs-db.sh create NAME [--from POINT] [--expires WHEN] [--database NAME
        pagefs-db.sh delete NAME
        pagefs-db.sh run [--from POINT] [--database NAME] [--role NAME] -- COMMAND [ARGUMENT...]
 
-create and run also take --max-age SPAN.
+create and run also take --max-age SPAN, --set NAME=VALUE and --read-only.
 These work like the commands of `pagefs db`; see pagefs-db(8). Set PAGEFS_URL, PAGEFS_TOKEN and,
 unless the gateway's certificate is a public one, PAGEFS_CA: the file or the text of its ca.pem.
 END
@@ -166,14 +166,17 @@ run() {
     exit "$code"
 }
 
-verb=${1-} name='' fields=''
+verb=${1-} name='' fields='' settings=''
 case $verb in
-create) allowed='from expires database role max-age' ;;
+create) allowed='from expires database role max-age set read-only' ;;
 url) allowed='database role' ;;
 reset) allowed=to ;;
 diff) allowed=database ;;
 delete) allowed='' ;;
-run) allowed='from database role max-age' name=run/$(random 6) failed=125 misused=125 ;;
+run)
+    allowed='from database role max-age set read-only'
+    name=run/$(random 6) failed=125 misused=125
+    ;;
 -h | --help) usage && exit ;;
 *) usage >&2 && exit 2 ;;
 esac
@@ -185,9 +188,16 @@ while test $# -gt 0; do
     --*=*) option=$1 && shift && set -- "${option%%=*}" "${option#*=}" "$@" ;;
     -*)
         case " $allowed " in *" ${1#--} "*) ;; *) misuse "$verb has no option $1" ;; esac
+        if test "$1" = --read-only; then
+            fields="${fields:+$fields,}\"read_only\":true" && shift
+            continue
+        fi
         test $# -gt 1 || misuse "$1 needs a value"
         case $1:$2 in
         --expires:never | --expires:*[-:]*) add expires_ns "$2" ;;
+        --set:*[!a-zA-Z0-9_.=]*) misuse '--set needs NAME=VALUE' ;;
+        --set:*=*) settings="${settings:+$settings,}\"${2%%=*}\":\"${2#*=}\"" ;;
+        --set:*) misuse '--set needs NAME=VALUE' ;;
         --max-age:*) add max_age_ns "$2" ;;
         --expires:*) add ttl_ns "$2" ;;
         *) add "${1#--}" "$2" ;;
@@ -206,6 +216,7 @@ run:0:*) misuse 'the command is missing' ;;
 run:* | "$verb":0:?*) add name "$name" ;;
 *) misuse 'give the name of one database' ;;
 esac
+test -z "$settings" || fields="$fields,\"settings\":{$settings}"
 
 read_environment
 test "$verb" != run || run "$@"
