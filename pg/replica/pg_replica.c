@@ -247,15 +247,23 @@ static int add_users_conninfo(const struct pfs_pg_primary *p, struct pfs_path *c
         "--primary takes a connection string, such as 'user=replicator sslmode=require'");
 }
 
-int pfs_pg_primary_checkpoint(const struct pfs_pg_cluster *c, const struct pfs_pg_primary *p)
+int pfs_pg_primary_conninfo(const struct pfs_pg_cluster *c, const struct pfs_pg_primary *p,
+                            struct pfs_path *out)
 {
     struct pfs_pg_primary_state state;
+    const int err = find_primary(c, p, &state, out);
+
+    return err ? err : add_users_conninfo(p, out);
+}
+
+int pfs_pg_primary_checkpoint(const struct pfs_pg_cluster *c, const struct pfs_pg_primary *p)
+{
     struct pfs_pg_session *s = NULL;
     struct pfs_path conninfo;
     int err;
 
-    if (!(err = find_primary(c, p, &state, &conninfo)) &&
-        !(err = add_users_conninfo(p, &conninfo)) && !(err = pfs_pg_sql_open(c, conninfo.s, &s)))
+    if (!(err = pfs_pg_primary_conninfo(c, p, &conninfo)) &&
+        !(err = pfs_pg_sql_open(c, conninfo.s, &s)))
         err = pfs_pg_sql(s, "checkpoint", NULL, NULL, 0);
     pfs_pg_sql_close(&s);
     return err;

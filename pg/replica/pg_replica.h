@@ -43,6 +43,10 @@ struct pfs_pg_primary_state {
 int pfs_pg_primary_look(const struct pfs_pg_primary *p,
                         struct pfs_pg_primary_state *out) PFS_MUST_USE;
 
+/* How the standby c reaches the server on that branch. Errors: PFS_EAGAIN none runs there. */
+int pfs_pg_primary_conninfo(const struct pfs_pg_cluster *c, const struct pfs_pg_primary *p,
+                            struct pfs_path *out) PFS_MUST_USE;
+
 /* Have the server on that branch make a checkpoint. c: a copy of its cluster. */
 int pfs_pg_primary_checkpoint(const struct pfs_pg_cluster *c,
                               const struct pfs_pg_primary *p) PFS_MUST_USE;
