@@ -88,6 +88,8 @@ int cmd_db_request(const char *op, const struct cmd_db_fields *f, json_t **reque
 
     if (f->superuser)
         pfs_json_set_bool(r, "superuser", true);
+    if (f->replicas)
+        pfs_json_set_uint(r, "replicas", f->replicas);
     if (f->checkpoint)
         pfs_json_set_bool(r, "checkpoint", true);
     if ((err = set_text(r, "max_age_ns", f->max_age)) || (err = set_text(r, "name", f->name)) ||
@@ -95,7 +97,7 @@ int cmd_db_request(const char *op, const struct cmd_db_fields *f, json_t **reque
         (err = set_text(r, "database", f->database)) || (err = set_text(r, "role", f->role)) ||
         (err = set_expiry(r, f->expires)) || (err = set_file(r, "mask", f->mask)))
         return err;
-    if ((err = set_settings(r, f)))
+    if ((err = set_settings(r, f)) || (err = set_text(r, "max_lag_ns", f->max_lag)))
         return err;
     return set_file(r, "script", f->script);
 }
@@ -132,6 +134,8 @@ static int print_created(const char *name, const json_t *reply, bool script)
                 pfs_json_bool(reply, "created") ? "Created database %s. It %s%s.\n"
                                                 : "Database %s already exists. It %s%s.\n",
                 name, ns ? "expires " : "doesn't expire", ns ? pfs_when(ns, pfs_wall_ns()).s : "");
+    if (!err && isatty(STDERR_FILENO) && pfs_json_uint(reply, "replicas"))
+        fputs("Log in with the password that the role has on the primary.\n", stderr);
     return err;
 }
 
@@ -194,6 +198,8 @@ static int print_settings(const char *name, const json_t *reply, bool script)
     (void)script;
     printf("Database %s is %s.\n", name,
            pfs_json_bool(reply, "read_only") ? "read-only" : "writable");
+    if (pfs_json_uint(reply, "replicas"))
+        printf("Replicas: %u\n", (unsigned)pfs_json_uint(reply, "replicas"));
     json_object_foreach(settings, setting, value) {
         pfs_quote(pfs_path("%s=%s", setting, pfs_json_string(settings, setting)).s, false, shown,
                   sizeof(shown));
@@ -252,6 +258,10 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         {"expires", 'e', "WHEN", "when to delete it automatically: 2h, 3d, 2026-11-23T10:00:00Z",
          .text = &f.expires},
         {"read-write", 0, NULL, "let clients change its data again", .flag = &f.read_write},
+        {"replicas", 0, "N", "serve it from this many replicas of a running branch; needs --role",
+         .number = &f.replicas, .min = 1, .max = 1000},
+        {"max-lag", 0, "SPAN", "leave out replicas that lag by more (default 10s)",
+         .text = &f.max_lag},
         {"mask", 'm', "FILE", "mask its data by these rules or this SQL", .text = &f.mask},
         {0}};
     json_t *request, *reply = NULL;
@@ -289,8 +299,8 @@ static const struct cmd create = {
             "The role owns the data, and is not a superuser. To keep it so, event triggers\n"
             "are disabled in the copy, and no function runs as a superuser: see pagefs-db(8).\n"
             "\n" CMD_GATEWAY_HELP,
-    .shared_options =
-        "json from expires database role max-age checkpoint set read-only superuser mask",
+    .shared_options = "json from expires database role max-age checkpoint set read-only superuser "
+                      "mask replicas max-lag",
     .run = run,
     .data = &(const struct db_call){"db.create", 1, print_created},
 };
@@ -356,11 +366,12 @@ static const struct cmd rotate = {
 static const struct cmd set = {
     .name = "db set",
     .summary = "size a database's server, or make it read-only",
-    .usage = "NAME [--set NAME=VALUE]... [--read-only | --read-write]",
+    .usage = "NAME [--set NAME=VALUE]... [--read-only | --read-write] [OPTION...]",
     .help = "Change a database's settings, and print them. A change restarts its server, which\n"
             "disconnects its clients. The value `default` removes a setting.\n"
+            "Replicas are replaced one by one instead.\n"
             "\n" CMD_GATEWAY_HELP,
-    .shared_options = "json set read-only read-write",
+    .shared_options = "json set read-only read-write replicas max-lag",
     .run = run,
     .data = &(const struct db_call){"db.set", 1, print_settings},
 };

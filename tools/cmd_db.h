@@ -8,9 +8,10 @@
 
 /* What users give for the fields of a request; NULL or false: nothing. */
 struct cmd_db_fields {
-    const char *name, *from, *to, *expires, *database, *role, *max_age;
+    const char *name, *from, *to, *expires, *database, *role, *max_age, *max_lag;
     const char *mask, *script;                     /* files */
     const char *settings[CMD_DB_SETTINGS_MAX + 1]; /* NAME=VALUE */
+    uint64_t replicas;
     bool checkpoint, superuser, read_only, read_write;
 };
 

@@ -12,6 +12,7 @@
 #include "net/address.h"
 #include "pg/gateway/gateway_server.h"
 #include "pg/gateway/openapi.h"
+#include "pg/replica/renewal_due.h"
 #include "tools/web_files.h"
 
 #define EXIT_USAGE 2
@@ -36,6 +37,7 @@ struct arguments {
     struct pfs_gateway_config config;
     const char *volumes[LIST_MAX + 1], *settings[LIST_MAX + 1], *limits[LIST_MAX + 1];
     struct pfs_path pg_listen, url;
+    const char *renew_after;
     bool openapi;
 };
 
@@ -73,6 +75,8 @@ static int complete(struct arguments *a)
     c->databases.settings = a->settings;
     if (pfs_db_limits_parse(a->limits, pfs_memory_limit_bytes(""), &c->databases.limits))
         return pfs_context(PFS_EINVAL, "--limit");
+    if (pfs_pg_renew_after_parse(a->renew_after, &c->databases.renew_after_ns))
+        return PFS_EINVAL;
     return complete_volumes(a);
 }
 
@@ -80,7 +84,7 @@ static int complete(struct arguments *a)
 static int parse(struct arguments *a, int argc, char **argv)
 {
     struct pfs_gateway_config *c = &a->config;
-    uint64_t max_servers = 0, rate = 0;
+    uint64_t max_servers = 0, max_replicas = 0, rate = 0;
     bool verbose = false;
     const struct pfs_option options[] = {
         {"listen", 0, "HOST:PORT",
@@ -116,6 +120,16 @@ static int parse(struct arguments *a, int argc, char **argv)
         {"limit", 0, "NAME=VALUE",
          "the most that a database may ask for, such as shared_buffers=4GB; repeatable",
          .texts = a->limits, .max = LIST_MAX},
+        {"max-replicas", 0, "N",
+         "let a database be up to N replicas of a running branch (default 0)",
+         .number = &max_replicas, .max = PFS_DB_REPLICAS_MAX},
+        {"renew-after", 0, "DURATION|never",
+         "the least age at which a replica is replaced by a fresh one (default 1h)",
+         .text = &a->renew_after},
+        {"drain", 0, "SPAN", "how long idle sessions may then stay on the old one (default 30s)",
+         .span = &c->databases.drain_ns},
+        {"primary", 0, "CONNINFO", "how to log in to the primaries of replicas",
+         .text = &c->databases.primary},
         {"rate", 0, "N", "calls a second for each token (default 50)", .number = &rate, .min = 1,
          .max = 100000},
         {"metrics", 0, "HOST:PORT", "serve /metrics and /health there, without TLS",
@@ -129,6 +143,7 @@ static int parse(struct arguments *a, int argc, char **argv)
     int code;
 
     c->databases.wait_ns = PFS_DB_WAIT_NS;
+    c->databases.drain_ns = PFS_DB_DRAIN_NS;
     if ((code = pfs_options_parse(&usage, options, argc, argv)) >= 0)
         return code;
     if (verbose)
@@ -137,6 +152,7 @@ static int parse(struct arguments *a, int argc, char **argv)
         return pfs_usage_error(&usage, "there is no option '%s'; name a volume with --volume",
                                argv[optind]);
     c->databases.max_servers = (unsigned)max_servers;
+    c->databases.max_replicas = (unsigned)max_replicas;
     c->rate = (unsigned)rate;
     return complete(a) ? pfs_usage_error(&usage, "%s", pfs_err_message()) : -1;
 }

@@ -118,7 +118,7 @@ static bool is_its_branch(const struct pfs_db *db, const json_t *answer)
 {
     const uint64_t id = db->record.branch_id;
 
-    if (!pfs_db_id_in(answer) || !pfs_db_exists(db))
+    if (!pfs_db_id_in(answer) || !pfs_db_exists(db) || db->record.replicas)
         return false;
     if (!id)
         return pfs_json_uint(answer, "expires_ns") == db->record.claim_ns;
@@ -163,7 +163,7 @@ int pfs_db_look(struct pfs_db *db, struct pfs_db_view *view)
     view->answer = answer;
     view->id = is_its_branch(db, answer) ? pfs_db_id_in(answer) : 0;
     pfs_db_guard(db, view);
-    if (view->id || !pfs_db_exists(db))
+    if (view->id || !pfs_db_exists(db) || db->record.replicas)
         return 0;
     if (db->record.stage == PFS_DB_READY && !*db->record.login)
         pfs_log_info("db", "database '%s' is gone: its branch %s", pfs_db_decode(db->branch).s,

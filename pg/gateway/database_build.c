@@ -101,6 +101,7 @@ static int create_branch(struct pfs_db *db, const struct pfs_db_caller *caller,
                          struct pfs_db_view *view)
 {
     const enum pfs_purpose purpose = plan->is_template ? PFS_FOR_CACHE
+                                     : db->replica     ? PFS_FOR_STANDBY
                                      : *login          ? PFS_FOR_STAGING
                                                        : PFS_FOR_USER;
     struct pfs_db_record r = pfs_db_planned(db, caller, plan);
@@ -386,6 +387,23 @@ int pfs_db_inspect(const struct pfs_db_caller *caller, struct pfs_db *origin, co
         pfs_db_reclaim(origin);
     json_decref(view.answer);
     return pfs_db_end_temp(temp, caller->volume, err);
+}
+
+int pfs_db_build_standby(struct pfs_db *temp, const struct pfs_db_caller *caller,
+                         const struct pfs_db_plan *plan, struct pfs_db_login *login)
+{
+    struct pfs_db_view view = {.volume = caller->volume};
+    struct pfs_db_heritage heritage;
+    int err = create_branch(temp, caller, plan, temp->role, &view);
+
+    if (!err)
+        err = pfs_db_check_branch(temp, plan, &view, &heritage);
+    if (!err)
+        err = describe_login(temp, login);
+    if (!err)
+        err = pfs_db_server_start(temp, &view, PFS_DB_TO_RECOVER, &login->cluster);
+    json_decref(view.answer);
+    return err;
 }
 
 static int prepare_template(struct pfs_db *temp, const struct pfs_db_view *view, bool *may_bypass)

@@ -58,9 +58,11 @@ struct pfs_db {
 
     /* Guarded by mu. */
     bool held;
-    const char *holder;           /* the name of its token; or NULL */
-    bool interrupted;             /* its holder is to stop waiting for a server */
-    struct pfs_db *temp, *origin; /* link a database and the temporary one that is made for it */
+    const char *holder;             /* the name of its token; or NULL */
+    bool interrupted;               /* its holder is to stop waiting for a server */
+    struct pfs_db *temp, *origin;   /* link a database and the temporary one that is made for it */
+    struct pfs_db_replica_set *set; /* of a replica set that is awake (replica_set.h) */
+    struct pfs_db_replica *replica; /* of a temporary database that is one of those replicas */
     TAILQ_ENTRY(pfs_db) in_queue;
     unsigned routes, clients;
     uint64_t turned_away_ns;      /* monotonic: when a route last ended without a login; or 0 */
@@ -333,6 +335,11 @@ int pfs_db_end_temp(struct pfs_db *temp, const char *volume, int err) PFS_MUST_U
 typedef int pfs_db_look_fn(const struct pfs_db_login *login, const char *database, void *ctx);
 int pfs_db_inspect(const struct pfs_db_caller *caller, struct pfs_db *origin, const char *point,
                    const char *database, pfs_db_look_fn *look, void *ctx) PFS_MUST_USE;
+
+/* Give a replica's database, whose server's place is reserved, a branch and a running standby that
+ * isn't admitted yet. After an error the caller discards it. */
+int pfs_db_build_standby(struct pfs_db *temp, const struct pfs_db_caller *caller,
+                         const struct pfs_db_plan *plan, struct pfs_db_login *login) PFS_MUST_USE;
 
 /* Turn a new temporary database into a template that expires after keep_ns, for copies whose role
  * is a superuser, or isn't. All but out->taken_ns is set. After an error the caller discards the

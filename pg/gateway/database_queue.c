@@ -3,6 +3,7 @@
  * head of the queue takes a place: a free one, or that of a server without clients. */
 #include "base/clock.h"
 #include "pg/gateway/database_impl.h"
+#include "pg/gateway/replica_set.h"
 
 #define SOON_NS                                                                                    \
     (30 * PFS_NS_PER_S) /* beyond config.wait_ns, for a place that is about to be free */
@@ -19,7 +20,7 @@ static struct pfs_db *find_idle(const struct pfs_databases *d, uint64_t idle_ns,
     for (size_t i = 0; i < d->n; i++) {
         struct pfs_db *db = d->dbs[i];
 
-        if (db->server == PFS_DB_SLEEPING ||
+        if (db->server == PFS_DB_SLEEPING || db->replica ||
             (pfs_db_is_wanted(db) && db->server != PFS_DB_STOPPING))
             continue;
         if (db->held || pfs_mono_ns() - db->used_ns < idle_ns)
@@ -35,7 +36,7 @@ static bool is_head(const struct pfs_db *db)
     const struct pfs_db *other;
 
     TAILQ_FOREACH(other, &db->all->queue, in_queue) {
-        if (pfs_db_is_wanted(other))
+        if (pfs_db_is_wanted(other->replica ? other->replica->set->db : other))
             return other == db;
     }
     return TAILQ_FIRST(&db->all->queue) == db;

@@ -22,7 +22,7 @@ static const struct record_field texts[] = {
     {0}};
 static const struct record_field numbers[] = {
     FIELD(branch_id), FIELD(claim_ns), FIELD(previous_id), FIELD(created_ns), FIELD(expires_ns),
-    FIELD(rotations), {0}};
+    FIELD(rotations), FIELD(replicas), FIELD(max_lag_ns), {0}};
 static const char *const stages[] = {
     [PFS_DB_PREPARING] = "preparing", [PFS_DB_REPLACING] = "replacing", [PFS_DB_READY] = "ready",
     [PFS_DB_FAILED] = "failed", [PFS_DB_GONE] = "gone"};

@@ -44,6 +44,10 @@ struct pfs_db_record {
     const char *login; /* only of a temporary database: the login role that it is set up for */
     struct pfs_db_settings settings;
 
+    /* Of a replica set (replica_set.h). Its record is in STATE/replicas, where older gateways don't
+     * look. It has no branch, and one role. */
+    uint64_t replicas, max_lag_ns;
+
     /* A reset that is under way: its point, its mask if that is new, and its scope as JSON. */
     const char *pending_point, *pending_script, *pending_scope;
 

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "pg/gateway/database_impl.h"
 #include "pg/gateway/port_guests.h"
+#include "pg/gateway/replica_set.h"
 
 #define RETRY_NS   PFS_NS_PER_S /* after a start that has failed */
 #define WAKES_MAX  3            /* a reset may stop the server that a client has just woken */
@@ -17,6 +18,7 @@ struct pfs_db_route {
     uint64_t since_ns;
     bool logged_in;
     unsigned wakes;
+    struct pfs_db_replica_seat seat; /* in a replica set */
     char user[PFS_DB_ROLE_BYTES + 64];
 };
 
@@ -54,7 +56,7 @@ static bool has_user(const struct pfs_db *db, const char *user)
     const size_t len = strlen(db->role);
 
     return strncmp(user, db->role, len) == 0 && !*db->record.login &&
-           (!user[len] ||
+           ((!user[len] && !db->record.replicas) ||
             (user[len] == '.' && pfs_role_list_has(db->record.roles, user + len + 1)));
 }
 
@@ -67,6 +69,8 @@ static int advance(struct pfs_db_route *r)
         return pfs_fail(PFS_ENOENT, "the database is gone");
     if (!has_user(db, r->user))
         return pfs_fail(PFS_ENOENT, "the database has no such role after its reset");
+    if (db->record.replicas)
+        return pfs_db_replica_seat_find(&r->seat, db);
     if (db->server == PFS_DB_RUNNING && db->record.stage == PFS_DB_READY &&
         !pfs_db_server_has_ended(db))
         return 1;
@@ -88,7 +92,16 @@ static int advance(struct pfs_db_route *r)
     return pfs_db_delegate(db, wake_job);
 }
 
-int pfs_databases_route(struct pfs_databases *d, const char *user, struct pfs_db_route **out)
+/* The caller holds mu. */
+static int set_out(struct pfs_db_route *r, const char *min_lsn)
+{
+    const int err = r->db->record.replicas ? pfs_db_replica_seat_init(&r->seat, r->db, min_lsn) : 0;
+
+    return err ? err : advance(r);
+}
+
+int pfs_databases_route(struct pfs_databases *d, const char *user, const char *min_lsn,
+                        struct pfs_db_route **out)
 {
     struct pfs_db_route *r = calloc(1, sizeof(*r));
     int err;
@@ -102,7 +115,7 @@ int pfs_databases_route(struct pfs_databases *d, const char *user, struct pfs_db
     for (size_t i = 0; i < d->n && !r->db; i++)
         if (has_user(d->dbs[i], user))
             r->db = d->dbs[i];
-    err = r->db ? advance(r) : pfs_fail(PFS_ENOENT, "no database has this user");
+    err = r->db ? set_out(r, min_lsn) : pfs_fail(PFS_ENOENT, "no database has this user");
     if (err >= 0) {
         r->db->routes++;
         *out = r;
@@ -119,10 +132,20 @@ int pfs_db_route_poll(struct pfs_db_route *r, struct pfs_path *socket)
 
     pthread_mutex_lock(&r->db->all->mu);
     result = advance(r);
-    pthread_mutex_unlock(&r->db->all->mu);
     if (result == 1)
-        *socket = pfs_db_socket(r->db);
+        *socket = pfs_db_socket(r->seat.replica ? r->seat.replica->db : r->db);
+    pthread_mutex_unlock(&r->db->all->mu);
     return result;
+}
+
+enum pfs_session_end pfs_db_route_end(struct pfs_db_route *r)
+{
+    enum pfs_session_end end;
+
+    pthread_mutex_lock(&r->db->all->mu);
+    end = r->seat.replica ? pfs_db_replica_seat_end(&r->seat) : PFS_SESSION_STAYS;
+    pthread_mutex_unlock(&r->db->all->mu);
+    return end;
 }
 
 void pfs_db_route_logged_in(struct pfs_db_route *r)
@@ -154,6 +177,7 @@ void pfs_db_route_release(struct pfs_db_route *r)
     } else {
         r->db->turned_away_ns = pfs_mono_ns();
     }
+    pfs_db_replica_seat_leave(&r->seat);
     r->db->routes--;
     pfs_db_collect(r->db);
     pthread_mutex_unlock(&d->mu);

@@ -29,6 +29,7 @@
 #include "pg/cluster/isolation.h"
 #include "pg/cluster/owner.h"
 #include "pg/gateway/database_impl.h"
+#include "pg/gateway/replica_set.h"
 #include "pg/instance/instance.h"
 #include "pg/policy/quick_recovery.h"
 #include "pg/replica/pg_replica.h"
@@ -200,6 +201,9 @@ static struct pfs_path hba_text(const struct pfs_db *db, bool others)
     const bool has_clients = !others || db->server == PFS_DB_RUNNING;
     struct pfs_path names = pfs_path("%s", pfs_db_login_role(db)), role;
 
+    if (db->replica && !others)
+        return pfs_path("local \"%s\" \"%s\" scram-sha-256\n", db->record.database,
+                        db->record.roles);
     for (const char *list = db->record.roles; has_clients && pfs_role_list_next(&list, &role);)
         names = pfs_path("%s,\"%s\"", names.s, role.s);
     return pfs_path("local all %s scram-sha-256\n%s", names.s,
@@ -313,6 +317,7 @@ static int choose_settings(const struct pfs_db *db, enum pfs_db_purpose purpose,
     int err;
 
     if ((err = pfs_pg_settings_add_list(s, small)) ||
+        (db->replica && (err = pfs_db_replica_add_defaults(s))) ||
         (given && (err = pfs_pg_settings_add_list(s, given))) ||
         (err = pfs_db_settings_add(&own, s)) || (err = pfs_pg_settings_add_list(s, needed)) ||
         (err = pfs_pg_settings_add(s, "unix_socket_directories=%s", pfs_db_socket_dir(db).s)) ||
@@ -409,7 +414,8 @@ static int spawn(struct pfs_db *db, const struct pfs_db_view *view, const char *
     const bool prepares = purpose != PFS_DB_TO_SERVE && purpose != PFS_DB_TO_READ;
     const char *ancestors[NAMES_MAX];
     const struct pfs_pg_confinement confinement = {ancestors, hidden, kept};
-    struct pfs_pg_instance i = {.spec = {PFS_PG_COPY, PFS_PG_PRIMARY, PFS_PG_BY_GATEWAY},
+    const enum pfs_pg_mode mode = db->replica ? PFS_PG_STANDBY : PFS_PG_PRIMARY;
+    struct pfs_pg_instance i = {.spec = {PFS_PG_COPY, mode, PFS_PG_BY_GATEWAY},
                                 .cluster = c,
                                 .root = root,
                                 .given = &given,
@@ -433,6 +439,8 @@ static int spawn(struct pfs_db *db, const struct pfs_db_view *view, const char *
         err = pfs_db_allow_standby(c, &i.settings);
     if (!err && purpose == PFS_DB_TO_READ)
         err = pfs_db_stand_by(c, &i.settings);
+    if (!err && db->replica)
+        err = pfs_db_replica_attach(db->replica, c, &i.settings);
     if (!err)
         err = pfs_pg_instance_spawn(&i, c->data, child);
     pfs_cancel_if(NULL, NULL);
@@ -482,6 +490,8 @@ static int start(struct pfs_db *db, const struct pfs_db_view *view, enum pfs_db_
     if (!err && !(err = pfs_pg_server_lock(c, &lock)) &&
         pfs_client_branch_id(pfs_path("/proc/self/fd/%d", lock).s) != view->id)
         err = pfs_fail(PFS_ESTALE, "the database's branch was replaced in the meantime");
+    if (!err && db->replica)
+        err = pfs_pg_replica_prepare(c, db->record.from);
     if (!err && !(err = spawn(db, view, root.s, purpose, c, &child)))
         err = pfs_pg_server_wait(c, &child, NULL, &server);
     pfs_close_quietly(lock);

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "pg/gateway/database_impl.h"
+#include "pg/gateway/replica_set.h"
 
 const struct pfs_field pfs_db_fields[] = {
     {"created", PFS_FIELD_BOOL, "only of db.create; false: it existed"},
@@ -12,7 +13,7 @@ const struct pfs_field pfs_db_fields[] = {
     {"parent", PFS_FIELD_TEXT, "its branch's parent; null outside the token's subtree"},
     {"from", PFS_FIELD_POINT, "what it was made from, and is reset to"},
     {"state", PFS_FIELD_TEXT,
-     "running, sleeping, starting, stopping, preparing, masking or failed"},
+     "running, sleeping, starting, stopping, preparing, masking, lagging or failed"},
     {"error", PFS_FIELD_TEXT, "why it or its last reset has failed, or it didn't wake; or null"},
     {"warning", PFS_FIELD_TEXT, "what its mask may have missed, or that its data is old; or null"},
     {"clients", PFS_FIELD_COUNT, "connections that have logged in"},
@@ -25,6 +26,9 @@ const struct pfs_field pfs_db_fields[] = {
     {"masked", PFS_FIELD_BOOL, "it has a mask, or descends from a masked state"},
     {"settings", PFS_FIELD_ANY, "its own, as an object with names and values"},
     {"read_only", PFS_FIELD_BOOL, "no client can change its data"},
+    {"replicas", PFS_FIELD_COUNT, "how many it is to have; a copy lacks this and the next two"},
+    {"max_lag_ns", PFS_FIELD_SPAN, "replicas that lag by more get no sessions"},
+    {"members", PFS_FIELD_ANY, "a list of its replicas, with branch, state, clients and lag_ns"},
     {"address", PFS_FIELD_TEXT, "its URL without the password"},
     {0},
 };
@@ -94,7 +98,19 @@ void pfs_db_describe(const struct pfs_db *db, const struct pfs_db_caller *caller
     pfs_json_set_bool(j, "superuser", r->superuser);
     pfs_json_set_bool(j, "masked", r->masked);
     (void)pfs_db_settings_write(&settings, j);
-    pfs_json_set_text(j, "address", pfs_db_url(db, caller->host, NULL, "", r->database).s);
+    pfs_json_set_text(
+        j, "address",
+        pfs_db_url(db, caller->host, r->replicas ? r->roles : NULL, "", r->database).s);
+    if (r->replicas)
+        pfs_db_replicas_describe(db, j);
+}
+
+static bool is_its_entry(const struct pfs_db_record *r, const json_t *entry)
+{
+    const uint64_t id = pfs_json_uint(entry, "id");
+
+    return entry && (!r->branch_id || r->branch_id == id || pfs_db_record_find(r, id) ||
+                     r->stage == PFS_DB_REPLACING);
 }
 
 /* The caller holds mu. by_name: the branches that the caller may see. */
@@ -106,13 +122,10 @@ static json_t *list_visible(struct pfs_databases *d, const struct pfs_db_caller 
     for (size_t i = 0; i < d->n; i++) {
         struct pfs_db *db = d->dbs[i];
         const json_t *entry = json_object_get(by_name, db->branch);
-        const uint64_t id = db->record.branch_id;
 
         if (!pfs_db_exists(db) || *db->record.login || strcmp(db->uuid, uuid) != 0)
             continue;
-        if (entry && (!id || id == pfs_json_uint(entry, "id") ||
-                      pfs_db_record_find(&db->record, pfs_json_uint(entry, "id")) ||
-                      db->record.stage == PFS_DB_REPLACING)) {
+        if (db->record.replicas ? !caller->subtree : is_its_entry(&db->record, entry)) {
             json_t *j = json_object();
 
             pfs_db_describe(db, caller, entry, j);

@@ -14,6 +14,7 @@
 #include "pg/gateway/token.h"
 
 #define DIR_NAME   "db"
+#define SETS_DIR   "replicas"
 #define SUFFIX     ".json"
 #define RECORD_MAX (16u << 20)
 #define SLASH      "%2F"
@@ -47,7 +48,13 @@ static int load_secret(struct pfs_databases *d)
     return err;
 }
 
+static const char *dir_of(const struct pfs_db_record *r)
+{
+    return r->replicas ? SETS_DIR : DIR_NAME;
+}
+
 struct loading {
+    const char *dir;
     struct pfs_databases *d;
     int (*add)(struct pfs_databases *d, const char *role, struct pfs_db_record *record);
 };
@@ -64,7 +71,7 @@ static int load_record(void *ctx, const char *name)
 
     if (strlen(name) <= role_len || strcmp(name + role_len, SUFFIX) != 0)
         return 0;
-    err = pfs_io_read_file(l->d->state, pfs_path(DIR_NAME "/%s", name).s, RECORD_MAX, &text, &len);
+    err = pfs_io_read_file(l->d->state, pfs_path("%s/%s", l->dir, name).s, RECORD_MAX, &text, &len);
     if (err)
         return err;
     err = pfs_db_record_decode(json_loadb(text, len, 0, NULL), &record);
@@ -77,18 +84,27 @@ static int load_record(void *ctx, const char *name)
                     name);
 }
 
+static int load_dir(struct loading *l)
+{
+    struct pfs_io *io = l->d->state;
+    int err = io->ops->mkdir(io, l->dir);
+
+    if (!err || err == PFS_EEXIST)
+        err = io->ops->sync_dir(io, ".");
+    if (!err)
+        err = io->ops->list(io, l->dir, load_record, l);
+    return err ? pfs_context(err, "%s/%s", l->d->config.state_dir, l->dir) : 0;
+}
+
 int pfs_db_records_load(struct pfs_databases *d,
                         int (*add)(struct pfs_databases *d, const char *role,
                                    struct pfs_db_record *record))
 {
-    int err = d->state->ops->mkdir(d->state, DIR_NAME);
+    int err = load_dir(&(struct loading){DIR_NAME, d, add});
 
-    if (!err || err == PFS_EEXIST)
-        err = d->state->ops->sync_dir(d->state, ".");
-    if (!err)
-        err = load_secret(d);
-    if (!err)
-        err = d->state->ops->list(d->state, DIR_NAME, load_record, &(struct loading){d, add});
+    if (err || (err = load_dir(&(struct loading){SETS_DIR, d, add})))
+        return err;
+    err = load_secret(d);
     return err ? pfs_context(err, "%s/" DIR_NAME, d->config.state_dir) : 0;
 }
 
@@ -151,11 +167,11 @@ int pfs_db_save(struct pfs_db *db, const struct pfs_db_record *r)
     char *text = pfs_db_record_decode(pfs_db_record_encode(r), &copy)
                      ? NULL
                      : json_dumps(copy.storage, JSON_INDENT(1));
-    const int err =
-        text && strlen(text) < RECORD_MAX
-            ? pfs_io_replace_file(db->all->state, DIR_NAME,
-                                  pfs_path(DIR_NAME "/%s" SUFFIX, db->role).s, text, strlen(text))
-            : pfs_fail(PFS_ENOMEM, "it is too large, or a name is not UTF-8");
+    const int err = text && strlen(text) < RECORD_MAX
+                        ? pfs_io_replace_file(db->all->state, dir_of(r),
+                                              pfs_path("%s/%s" SUFFIX, dir_of(r), db->role).s, text,
+                                              strlen(text))
+                        : pfs_fail(PFS_ENOMEM, "it is too large, or a name is not UTF-8");
 
     free(text);
     if (err) {
@@ -204,11 +220,11 @@ int pfs_db_erase(struct pfs_db *db)
 {
     struct pfs_io *io = db->all->state;
     struct pfs_db_record none;
-    int err = io->ops->unlink(io, pfs_path(DIR_NAME "/%s" SUFFIX, db->role).s);
+    int err = io->ops->unlink(io, pfs_path("%s/%s" SUFFIX, dir_of(&db->record), db->role).s);
 
     pfs_db_record_init(&none);
     if (!err || err == PFS_ENOENT)
-        err = io->ops->sync_dir(io, DIR_NAME);
+        err = io->ops->sync_dir(io, dir_of(&db->record));
     if (!err)
         publish(db, &none);
     return err;

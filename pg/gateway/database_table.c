@@ -14,6 +14,7 @@
 #include "base/cpu_limit.h"
 #include "base/thread.h"
 #include "pg/gateway/database_impl.h"
+#include "pg/gateway/replica_set.h"
 
 #define SERVER_BYTES (UINT64_C(256) << 20) /* of the machine's memory */
 #define AGAIN_NS     (PFS_NS_PER_S / 10)   /* the server may not have been started yet */
@@ -103,6 +104,10 @@ int pfs_db_take(struct pfs_databases *d, const char *uuid, const char *branch,
 
     pthread_mutex_lock(&d->mu);
     while (!err && !d->canceled && (db = find(d, uuid, branch)) && is_taken(db, intent)) {
+        if (db->replica) { /* it is held for all its life */
+            err = pfs_fail(PFS_EBUSY, "'%s' is one of the gateway's replicas", branch);
+            break;
+        }
         if (intent == PFS_DB_TO_END ||
             (intent == PFS_DB_TO_END_OWN && who && db->holder && strcmp(db->holder, who) == 0))
             interrupt(db);
@@ -364,7 +369,7 @@ bool pfs_databases_need_volume(struct pfs_databases *d, const char *volume_name)
 
     pthread_mutex_lock(&d->mu);
     for (size_t i = 0; i < d->n && !needed; i++)
-        needed = (d->dbs[i]->held || d->dbs[i]->server != PFS_DB_SLEEPING) &&
+        needed = (d->dbs[i]->held || d->dbs[i]->set || d->dbs[i]->server != PFS_DB_SLEEPING) &&
                  strcmp(d->dbs[i]->record.volume_name, volume_name) == 0;
     pthread_mutex_unlock(&d->mu);
     return needed;
@@ -372,7 +377,7 @@ bool pfs_databases_need_volume(struct pfs_databases *d, const char *volume_name)
 
 void pfs_databases_status(struct pfs_databases *d, json_t *status)
 {
-    uint64_t databases = 0, clients = 0, failed = 0;
+    uint64_t databases = 0, clients = 0, failed = 0, replicas = 0, missing = 0;
 
     pthread_mutex_lock(&d->mu);
     for (size_t i = 0; i < d->n; i++) {
@@ -381,6 +386,12 @@ void pfs_databases_status(struct pfs_databases *d, json_t *status)
         databases++;
         failed += *d->dbs[i]->record.error != 0;
         clients += d->dbs[i]->clients;
+        if (d->dbs[i]->set) {
+            const uint64_t ready = pfs_db_replicas_count_ready(d->dbs[i]->set);
+
+            replicas += ready;
+            missing += pfs_max64(d->dbs[i]->record.replicas, ready) - ready;
+        }
     }
     pfs_json_set_uint(status, "databases", databases);
     pfs_json_set_uint(status, "servers", d->servers);
@@ -391,5 +402,7 @@ void pfs_databases_status(struct pfs_databases *d, json_t *status)
     pfs_json_set_uint(status, "starts", d->starts);
     pfs_json_set_uint(status, "start_failures", d->start_failures);
     pfs_json_set_uint(status, "refusals", d->refusals);
+    pfs_json_set_uint(status, "replicas", replicas);
+    pfs_json_set_uint(status, "replicas_missing", missing);
     pthread_mutex_unlock(&d->mu);
 }

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "fs/client/compute_mount.h"
 #include "pg/gateway/database_impl.h"
+#include "pg/gateway/replica_set.h"
 #include "pg/wake/activity.h"
 
 #define TICK_NS    (PFS_NS_PER_S / 2)
@@ -75,6 +76,15 @@ static bool is_lost(const struct pfs_db *db)
     return !pfs_client_branch_id(pfs_path("/proc/%d/cwd", (int)db->pid).s) && errno == ENOTCONN;
 }
 
+/* It has no branch that the volume could delete. A create that was interrupted gave out no URL. */
+static void tend_replica_set(struct pfs_db *db)
+{
+    if (db->record.stage == PFS_DB_READY && !pfs_db_replicas_have_expired(db))
+        return;
+    if (pfs_db_replicas_remove(db))
+        pfs_log_warn("db", "database '%s': %s", pfs_db_decode(db->branch).s, pfs_err_message());
+}
+
 static void tend(struct pfs_db *db)
 {
     struct pfs_path volume;
@@ -126,7 +136,7 @@ void *pfs_db_watch(void *databases)
             struct pfs_db *db = d->dbs[i];
 
             if (db->record.stage && !db->held && is_due(db, wall_ns) &&
-                pfs_db_delegate(db, tend) == 0)
+                pfs_db_delegate(db, db->record.replicas ? tend_replica_set : tend) == 0)
                 db->checked_ns = pfs_mono_ns();
         }
         while (!d->canceled && pfs_cond_wait_until(&d->changed, &d->mu, until_ns))

@@ -10,9 +10,14 @@
 #include "base/path.h"
 #include "fs/api/operation.h"
 #include "pg/gateway/database_record.h"
+#include "pg/gateway/port_session.h"
 
 #define PFS_DB_IDLE_NS (300 * PFS_NS_PER_S) /* by default */
 #define PFS_DB_WAIT_NS (600 * PFS_NS_PER_S)
+
+#define PFS_DB_MAX_LAG_NS   (10 * PFS_NS_PER_S) /* of replicas, by default */
+#define PFS_DB_DRAIN_NS     (30 * PFS_NS_PER_S)
+#define PFS_DB_REPLICAS_MAX 32
 
 struct pfs_databases;
 
@@ -27,6 +32,10 @@ struct pfs_databases_config {
     const char *pgdata, *bindir; /* as for `pagefs pg start`; or NULL */
     const char *const *settings; /* "NAME=VALUE" for all servers, up to a NULL; or NULL */
     struct pfs_db_limits limits; /* on a database's own settings, which win over those */
+    unsigned max_replicas;       /* of one database (replica_set.h); 0: there are none */
+    uint64_t renew_after_ns;     /* as in renewal_due.h */
+    uint64_t drain_ns;   /* how long idle sessions may stay on a replica that was replaced */
+    const char *primary; /* a connection string for replicas; or NULL */
     /* Find a volume by its name, mounting it if need be; *volume is for pfs_client_open(). Needed
      * to wake a server after a restart. If it is NULL, the volume is sought where it was. */
     int (*find_volume)(void *ctx, const char *name, struct pfs_path *volume);
@@ -116,7 +125,7 @@ struct pfs_path pfs_db_encode(const char *name);
 struct pfs_path pfs_db_decode(const char *branch);
 
 /* Add "databases", "servers", "max_servers", "clients", "waiting", "failed", "starts",
- * "start_failures" and "refusals", all numbers, to an object. */
+ * "start_failures", "refusals", "replicas" and "replicas_missing", all numbers, to an object. */
 void pfs_databases_status(struct pfs_databases *d, json_t *status);
 
 /* --- the Postgres port: none of these blocks -------------------------------------------------- */
@@ -126,14 +135,17 @@ struct pfs_db_route;
 
 /* Find the database of a login role, and have its server woken if it sleeps. Ownership: the caller
  * releases *out when the client has gone. Errors, with a message for the client: PFS_ENOENT no
- * database has that role; PFS_EACCES its mask has failed; PFS_EAGAIN too many servers run. */
-int pfs_databases_route(struct pfs_databases *d, const char *user,
+ * database has that role; PFS_EACCES its mask has failed; PFS_EAGAIN too many servers run;
+ * PFS_EINVAL min_lsn, which only replicas heed, is neither "" nor a valid pagefs.min_lsn. */
+int pfs_databases_route(struct pfs_databases *d, const char *user, const char *min_lsn,
                         struct pfs_db_route **out) PFS_MUST_USE;
 /* Returns 1 and the path of the server's socket if it is ready, and 0 if it isn't yet: ask again
  * in a moment. Errors: as above, and PFS_EIO it didn't start. */
 int pfs_db_route_poll(struct pfs_db_route *r, struct pfs_path *socket) PFS_MUST_USE;
 /* The server has accepted the password. Only from here on does the route count as use. */
 void pfs_db_route_logged_in(struct pfs_db_route *r);
+/* When its session is to end. Only for a route whose last poll has returned 1. */
+enum pfs_session_end pfs_db_route_end(struct pfs_db_route *r);
 /* r may be NULL. */
 void pfs_db_route_release(struct pfs_db_route *r);
 

@@ -222,6 +222,8 @@ static char *metrics_text(void *ctx)
         {"starts", PFS_COUNTER, PFS_UNIT_NONE, "starts of servers"},
         {"start_failures", PFS_COUNTER, PFS_UNIT_NONE, "starts of servers that have failed"},
         {"refusals", PFS_COUNTER, PFS_UNIT_NONE, "starts that were refused at the limit"},
+        {"replicas", PFS_GAUGE, PFS_UNIT_NONE, "replicas that take new sessions"},
+        {"replicas_missing", PFS_GAUGE, PFS_UNIT_NONE, "replicas that lag, start or have failed"},
         {0}};
     struct pfs_gateway_server *s = ctx;
     char *text = NULL;

@@ -7,151 +7,19 @@
 #include "base/clock.h"
 #include "fs/api/follower_report.h"
 #include "fs/client/locate.h"
-#include "pg/gateway/database_impl.h"
+#include "pg/gateway/database_call.h"
+#include "pg/gateway/replica_set.h"
 #include "pg/mask/mask.h"
 #include "pg/policy/follower_gaps.h"
 
-#define NAME_MAX_BYTES 200 /* leaves room for the name of an earlier branch */
-
-/* An operation on one database. */
-struct call {
-    const struct pfs_db_caller *caller;
-    const json_t *request;
-    const char *name;
-    struct pfs_db *db;
-    struct pfs_db_view view;
-    enum pfs_db_intent intent;
-    bool is_missing;      /* or outside the subtree */
-    struct pfs_path role; /* of the source, for the URL; "": the database's own */
-    struct pfs_path warning;
-};
-
-/* --- answers ---------------------------------------------------------------------------------- */
-
-static int check_branch(const struct call *c, bool change, json_t **entry)
-{
-    return pfs_db_ask(c->caller,
-                      json_pack("{s:s, s:s, s:b}", "op", "branch.check", "name",
-                                pfs_db_encode(c->name).s, "change", change),
-                      entry);
-}
-
-static const char *database_of(const struct call *c)
-{
-    const char *given = pfs_arg_text(c->request, "database");
-
-    return given ? given : c->db->record.database;
-}
-
-static struct pfs_path url_of(const struct call *c)
-{
-    struct pfs_path password = pfs_db_password(c->db);
-
-    if (*c->role.s)
-        password = pfs_db_role_password(password.s, c->role.s);
-    return pfs_db_url(c->db, c->caller->host, *c->role.s ? c->role.s : NULL, password.s,
-                      database_of(c));
-}
-
-static int answer_with(const struct call *c, bool url, json_t *answer)
-{
-    json_t *entry;
-    int err = url && *c->role.s ? pfs_db_add_role(c->db, &c->view, c->role.s) : 0;
-
-    if (err || (err = check_branch(c, false, &entry)))
-        return err;
-    pthread_mutex_lock(&c->db->all->mu);
-    pfs_db_describe(c->db, c->caller, entry, answer);
-    pthread_mutex_unlock(&c->db->all->mu);
-    if (url)
-        pfs_json_set_text(answer, "url", url_of(c).s);
-    json_decref(entry);
-    return 0;
-}
-
-/* A token that is limited to roles gets the first of them by default. */
-static int choose_role(struct call *c)
-{
-    const char *given = pfs_arg_text(c->request, "role"), *allowed = c->caller->roles;
-
-    if (given && allowed && !pfs_role_list_has(allowed, given))
-        return pfs_fail(PFS_EACCES, "token '%s' is only for these roles: %s", c->caller->who,
-                        allowed);
-    if (given)
-        return pfs_role_list_add(&c->role, given);
-    if (allowed)
-        (void)pfs_role_list_next(&allowed, &c->role);
-    return 0;
-}
-
-/* --- holding a database ----------------------------------------------------------------------- */
-
-static void let_go(struct call *c)
-{
-    pfs_db_put(c->db);
-    c->db = NULL;
-}
-
-/* Afterwards it has a branch and a record, or it is new. */
-static int hold(struct pfs_databases *d, struct call *c)
-{
-    const struct pfs_path branch = pfs_db_encode(c->name);
-    struct pfs_path uuid;
-    bool existed = true;
-    int err;
-
-    if (strlen(c->name) > NAME_MAX_BYTES || strlen(branch.s) > NAME_MAX_BYTES)
-        return pfs_fail(PFS_ENAMETOOLONG, "a database's name can have at most %d bytes",
-                        NAME_MAX_BYTES);
-    if ((err = pfs_ref_name_check(branch.s)) || (err = choose_role(c)))
-        return err;
-    json_decref(c->view.answer);
-    c->view = (struct pfs_db_view){.volume = c->caller->volume};
-    if ((err = pfs_db_lineage(c->view.volume, "", false, &c->view.answer)))
-        return err;
-    uuid = pfs_path("%s", pfs_json_string(c->view.answer, "uuid"));
-    if (c->intent == PFS_DB_TO_END && c->caller->within && check_branch(c, true, NULL))
-        c->intent = PFS_DB_TO_END_OWN; /* a create that waits its turn has no branch yet */
-    if (c->intent == PFS_DB_TO_USE && *c->role.s) /* the role may need a password */
-        c->intent = PFS_DB_TO_CHANGE;
-    while (!err && existed && !c->view.id) { /* one that turns out to be gone gives way */
-        let_go(c);
-        if ((err = pfs_db_take(d, uuid.s, branch.s, c->intent, c->caller->who, &c->db)))
-            break;
-        existed = pfs_db_exists(c->db);
-        err = pfs_db_look(c->db, &c->view);
-    }
-    if (!err && *c->db->record.login)
-        return pfs_fail(PFS_EBUSY, "'%s' is a temporary branch of the gateway", c->name);
-    return err;
-}
-
-static int no_database(struct call *c)
-{
-    c->is_missing = true;
-    return pfs_fail(PFS_ENOENT, "there is no database '%s'; `pagefs db list` shows them", c->name);
-}
-
-/* Hold one that exists, and that the caller may change. A URL lets it write, so that counts. */
-static int hold_own(struct pfs_databases *d, struct call *c)
-{
-    int err = hold(d, c);
-
-    if (!err && !c->view.id)
-        return no_database(c);
-    if (!err && c->caller->within && (err = check_branch(c, true, NULL)) == PFS_ENOENT)
-        return no_database(c);
-    return err;
-}
-
-static int check_superuser(const struct call *c, bool superuser)
+static int check_superuser(const struct pfs_db_call *c, bool superuser)
 {
     if (superuser && !c->caller->superuser)
         return pfs_fail(PFS_EACCES, "a superuser needs a token with the right 'superuser'");
     return 0;
 }
 
-static int check_ready(const struct call *c)
+static int check_ready(const struct pfs_db_call *c)
 {
     if (c->db->record.stage == PFS_DB_READY)
         return 0;
@@ -159,20 +27,6 @@ static int check_ready(const struct call *c)
                     "database '%s' admits nobody, since its mask or its reset has failed or was "
                     "interrupted: see `pagefs db list`, and reset it",
                     c->name);
-}
-
-static struct call begin(const struct pfs_db_caller *caller, const json_t *request,
-                         enum pfs_db_intent intent)
-{
-    return (struct call){caller, request, pfs_json_string(request, "name"), .intent = intent};
-}
-
-static int end(struct call *c, int err)
-{
-    let_go(c);
-    json_decref(c->view.answer);
-    /* The gateway's end makes servers fail. The client is to repeat its request then. */
-    return err && pfs_db_check_running(c->caller->databases) ? PFS_ECANCELED : err;
 }
 
 /* --- create, reset, mask ---------------------------------------------------------------------- */
@@ -196,7 +50,7 @@ static int check_script(const char *script)
 }
 
 /* Those of the database, if it exists, as the request changes them. */
-static int read_settings(const struct call *c, bool superuser, struct pfs_db_settings *out)
+static int read_settings(const struct pfs_db_call *c, bool superuser, struct pfs_db_settings *out)
 {
     int err;
 
@@ -209,7 +63,7 @@ static int read_settings(const struct call *c, bool superuser, struct pfs_db_set
 }
 
 /* A mask that has never succeeded may be corrected. */
-static int check_same(const struct call *c, const struct pfs_db_plan *plan)
+static int check_same(const struct pfs_db_call *c, const struct pfs_db_plan *plan)
 {
     const struct pfs_db_record *r = &c->db->record;
     const char *script = r->script, *differs = NULL;
@@ -232,7 +86,7 @@ static int check_same(const struct call *c, const struct pfs_db_plan *plan)
                    : 0;
 }
 
-static int renew(struct call *c, uint64_t expires_ns)
+static int renew(struct pfs_db_call *c, uint64_t expires_ns)
 {
     int err = pfs_db_ask(c->caller,
                          json_pack("{s:s, s:s, s:I}", "op", "branch.set", "name", c->db->branch,
@@ -243,22 +97,24 @@ static int renew(struct call *c, uint64_t expires_ns)
 }
 
 /* The name is taken: by a database that the caller may use, or one whose time is up. */
-static int hold_for_create(struct pfs_databases *d, struct call *c)
+static int hold_for_create(struct pfs_databases *d, struct pfs_db_call *c)
 {
-    int err = hold(d, c);
+    int err = pfs_db_call_hold(d, c);
 
+    if (!err && pfs_db_call_has_set(c))
+        return 0;
     if (!err && c->view.id && c->caller->within)
-        err = check_branch(c, true, NULL);
+        err = pfs_db_call_check_branch(c, true, NULL);
     if (c->view.id ? err == PFS_ENOENT : !err && pfs_db_id_in(c->view.answer))
         return pfs_fail(PFS_EEXIST, "the name '%s' is taken by a branch: choose another", c->name);
     if (err || !c->view.id || !pfs_db_has_expired(&c->view) ||
         pfs_json_bool(c->view.answer, "needed"))
         return err;
     err = pfs_db_remove(c->db, c->caller, &c->view);
-    return err && err != PFS_ENOENT ? err : hold(d, c);
+    return err && err != PFS_ENOENT ? err : pfs_db_call_hold(d, c);
 }
 
-static struct pfs_path source_of(const struct call *c)
+static struct pfs_path source_of(const struct pfs_db_call *c)
 {
     const char *given = pfs_arg_text(c->request, "from");
 
@@ -268,7 +124,7 @@ static struct pfs_path source_of(const struct call *c)
 }
 
 /* That costs production a burst of writes, so it isn't for a token that is confined. */
-static int checkpoint_source(const struct call *c, const char *source)
+static int checkpoint_source(const struct pfs_db_call *c, const char *source)
 {
     int err;
 
@@ -282,7 +138,7 @@ static int checkpoint_source(const struct call *c, const char *source)
 }
 
 /* A role that is refused leaves no database, unless a mask would have to run again. */
-static int create_new(struct call *c, struct pfs_db_plan plan)
+static int create_new(struct pfs_db_call *c, struct pfs_db_plan plan)
 {
     struct pfs_db_template shared = {0};
     struct pfs_path point, why;
@@ -309,7 +165,7 @@ static int create_new(struct call *c, struct pfs_db_plan plan)
     return pfs_db_fail_again(err, why);
 }
 
-static int create_held(struct call *c, json_t *answer)
+static int create_held(struct pfs_db_call *c, json_t *answer)
 {
     const struct pfs_path from = source_of(c);
     struct pfs_db_plan plan = {.from = from.s,
@@ -333,7 +189,34 @@ static int create_held(struct call *c, json_t *answer)
     else if (expires)
         err = renew(c, plan.expires_ns);
     pfs_json_set_bool(answer, "created", !is_ready);
-    return err ? err : answer_with(c, true, answer);
+    return err ? err : pfs_db_call_answer(c, true, answer);
+}
+
+static int create_replicas(struct pfs_db_call *c, json_t *answer)
+{
+    const struct pfs_path from = source_of(c);
+    struct pfs_db_plan plan = {
+        .from = from.s, .roles = c->role.s, .database = pfs_arg_text(c->request, "database")};
+    const bool expires = read_expiry(c->request, &plan.expires_ns);
+    const bool is_ready = c->db->record.stage == PFS_DB_READY;
+    int err;
+
+    if (c->view.id || (pfs_db_call_has_set(c) && !pfs_arg_given(c->request, "replicas")))
+        return pfs_fail(PFS_EEXIST,
+                        "there is a database '%s' already, %s replicas: delete it, or "
+                        "choose another name",
+                        c->name, c->view.id ? "without" : "with");
+    err = pfs_db_replicas_create(c->db, c->caller, &plan, c->request);
+    if (!err && is_ready && expires)
+        err = pfs_db_save_expiry(c->db, plan.expires_ns);
+    pfs_json_set_bool(answer, "created", !is_ready);
+    return err ? err : pfs_db_call_answer(c, true, answer);
+}
+
+static bool is_about_replicas(const struct pfs_db_call *c)
+{
+    return pfs_db_call_has_set(c) || pfs_arg_given(c->request, "replicas") ||
+           pfs_arg_given(c->request, "max_lag_ns");
 }
 
 static void add_warning(json_t *answer, const char *text)
@@ -345,7 +228,7 @@ static void add_warning(json_t *answer, const char *text)
 }
 
 /* All data of a volume comes from its follower, if it has one. */
-static void warn_of_age(const struct call *c, json_t *answer)
+static void warn_of_age(const struct pfs_db_call *c, json_t *answer)
 {
     char *mount = NULL;
 
@@ -360,16 +243,18 @@ static void warn_of_age(const struct call *c, json_t *answer)
 static int create(struct pfs_databases *d, const struct pfs_db_caller *caller,
                   const json_t *request, json_t *answer)
 {
-    struct call c = begin(caller, request, PFS_DB_TO_USE);
+    struct pfs_db_call c = pfs_db_call_begin(caller, request, PFS_DB_TO_USE);
     int err = hold_for_create(d, &c);
 
+    if (!err && is_about_replicas(&c))
+        return pfs_db_call_end(&c, create_replicas(&c, answer));
     if (!err && !(err = create_held(&c, answer)))
         warn_of_age(&c, answer);
-    return end(&c, err);
+    return pfs_db_call_end(&c, err);
 }
 
 /* script: a new one, or NULL. */
-static int rebuild(struct call *c, const char *script)
+static int rebuild(struct pfs_db_call *c, const char *script)
 {
     const char *to = pfs_arg_text(c->request, "to");
     const struct pfs_path point = pfs_db_encode(to ? to : c->db->record.from);
@@ -381,24 +266,24 @@ static int rebuild(struct call *c, const char *script)
 static int reset(struct pfs_databases *d, const struct pfs_db_caller *caller, const json_t *request,
                  json_t *answer)
 {
-    struct call c = begin(caller, request, PFS_DB_TO_CHANGE);
-    int err = hold_own(d, &c);
+    struct pfs_db_call c = pfs_db_call_begin(caller, request, PFS_DB_TO_CHANGE);
+    int err = pfs_db_call_hold_copy(d, &c);
 
-    if (!err && !(err = rebuild(&c, NULL)) && !(err = answer_with(&c, true, answer)))
+    if (!err && !(err = rebuild(&c, NULL)) && !(err = pfs_db_call_answer(&c, true, answer)))
         warn_of_age(&c, answer);
-    return end(&c, err);
+    return pfs_db_call_end(&c, err);
 }
 
 static int mask(struct pfs_databases *d, const struct pfs_db_caller *caller, const json_t *request,
                 json_t *answer)
 {
     const char *script = pfs_json_string(request, "script");
-    struct call c = begin(caller, request, PFS_DB_TO_CHANGE);
+    struct pfs_db_call c = pfs_db_call_begin(caller, request, PFS_DB_TO_CHANGE);
     int err = check_script(script);
 
-    if (!err && !(err = hold_own(d, &c)) && !(err = rebuild(&c, script)))
-        err = answer_with(&c, false, answer);
-    return end(&c, err);
+    if (!err && !(err = pfs_db_call_hold_copy(d, &c)) && !(err = rebuild(&c, script)))
+        err = pfs_db_call_answer(&c, false, answer);
+    return pfs_db_call_end(&c, err);
 }
 
 /* --- the others ------------------------------------------------------------------------------- */
@@ -406,97 +291,120 @@ static int mask(struct pfs_databases *d, const struct pfs_db_caller *caller, con
 static int delete_db(struct pfs_databases *d, const struct pfs_db_caller *caller,
                      const json_t *request, json_t *answer)
 {
-    struct call c = begin(caller, request, PFS_DB_TO_END);
+    struct pfs_db_call c = pfs_db_call_begin(caller, request, PFS_DB_TO_END);
     int err;
 
-    err = hold_own(d, &c);
+    err = pfs_db_call_hold_own(d, &c);
     pfs_json_set_bool(answer, "deleted", !err);
-    if (c.is_missing && c.view.id)
-        return end(&c, pfs_fail(PFS_EACCES,
-                                "the name '%s' is taken outside the token's subtree, so "
-                                "nothing was deleted: use a token for the whole volume",
-                                c.name));
+    if (c.is_missing && (c.view.id || pfs_db_call_has_set(&c)))
+        return pfs_db_call_end(&c,
+                               pfs_fail(PFS_EACCES,
+                                        "the name '%s' is taken outside the token's subtree, so "
+                                        "nothing was deleted: use a token for the whole volume",
+                                        c.name));
     if (c.is_missing)
-        return end(&c, 0);
-    return end(&c, err ? err : pfs_db_remove(c.db, caller, &c.view));
+        return pfs_db_call_end(&c, 0);
+    if (!err && pfs_db_call_has_set(&c))
+        return pfs_db_call_end(&c, pfs_db_replicas_remove(c.db));
+    return pfs_db_call_end(&c, err ? err : pfs_db_remove(c.db, caller, &c.view));
 }
 
 static int url(struct pfs_databases *d, const struct pfs_db_caller *caller, const json_t *request,
                json_t *answer)
 {
-    struct call c = begin(caller, request, PFS_DB_TO_USE);
-    int err = hold_own(d, &c);
+    struct pfs_db_call c = pfs_db_call_begin(caller, request, PFS_DB_TO_USE);
+    int err = pfs_db_call_hold_own(d, &c);
 
     if (!err && !(err = check_ready(&c)) && !(err = check_superuser(&c, c.db->record.superuser)))
-        err = answer_with(&c, true, answer);
-    return end(&c, err);
+        err = pfs_db_call_answer(&c, true, answer);
+    return pfs_db_call_end(&c, err);
 }
 
 static int rotate(struct pfs_databases *d, const struct pfs_db_caller *caller,
                   const json_t *request, json_t *answer)
 {
-    struct call c = begin(caller, request, PFS_DB_TO_CHANGE);
-    int err = hold_own(d, &c);
+    struct pfs_db_call c = pfs_db_call_begin(caller, request, PFS_DB_TO_CHANGE);
+    int err = pfs_db_call_hold_copy(d, &c);
 
     if (!err && !(err = check_ready(&c)) && !(err = check_superuser(&c, c.db->record.superuser)) &&
         !(err = pfs_db_rotate(c.db, &c.view)))
-        err = answer_with(&c, true, answer);
-    return end(&c, err);
+        err = pfs_db_call_answer(&c, true, answer);
+    return pfs_db_call_end(&c, err);
+}
+
+static int set_replicas(const struct pfs_db_call *c, json_t *answer)
+{
+    int err;
+
+    if (!pfs_db_call_has_set(c))
+        return pfs_fail(PFS_EINVAL,
+                        "database '%s' is a copy, which can't have replicas: create "
+                        "another with --replicas",
+                        c->name);
+    err = pfs_db_replicas_change(c->db, c->request);
+    return err ? err : pfs_db_call_answer(c, false, answer);
 }
 
 static int set(struct pfs_databases *d, const struct pfs_db_caller *caller, const json_t *request,
                json_t *answer)
 {
-    struct call c = begin(caller, request, PFS_DB_TO_CHANGE);
+    struct pfs_db_call c = pfs_db_call_begin(caller, request, PFS_DB_TO_CHANGE);
     struct pfs_db_settings settings;
-    int err = hold_own(d, &c);
+    int err = pfs_db_call_hold_own(d, &c);
 
     if (!err)
         err = check_ready(&c);
+    if (!err && is_about_replicas(&c))
+        return pfs_db_call_end(&c, set_replicas(&c, answer));
     if (!err)
         err = check_superuser(&c, c.db->record.superuser);
     if (!err)
         err = read_settings(&c, c.db->record.superuser, &settings);
     if (!err && !pfs_db_settings_equal(&settings, &c.db->record.settings))
         err = pfs_db_server_configure(c.db, &c.view, &settings);
-    return end(&c, err ? err : answer_with(&c, false, answer));
+    return pfs_db_call_end(&c, err ? err : pfs_db_call_answer(&c, false, answer));
 }
 
 static int start(struct pfs_databases *d, const struct pfs_db_caller *caller, const json_t *request,
                  json_t *answer)
 {
-    struct call c = begin(caller, request, PFS_DB_TO_USE);
-    int err = hold_own(d, &c);
+    struct pfs_db_call c = pfs_db_call_begin(caller, request, PFS_DB_TO_USE);
+    int err = pfs_db_call_hold_own(d, &c);
 
-    if (!err && !(err = check_ready(&c)) &&
-        !(err = pfs_db_server_wake(c.db, &c.view, PFS_DB_IN_TURN)))
-        err = answer_with(&c, false, answer);
-    return end(&c, err);
+    if (!err && !(err = check_ready(&c)))
+        err = pfs_db_call_has_set(&c) ? pfs_db_replicas_start(c.db)
+                                      : pfs_db_server_wake(c.db, &c.view, PFS_DB_IN_TURN);
+    if (!err)
+        err = pfs_db_call_answer(&c, false, answer);
+    return pfs_db_call_end(&c, err);
 }
 
 static int stop(struct pfs_databases *d, const struct pfs_db_caller *caller, const json_t *request,
                 json_t *answer)
 {
-    struct call c = begin(caller, request, PFS_DB_TO_END);
-    int err;
+    struct pfs_db_call c = pfs_db_call_begin(caller, request, PFS_DB_TO_END);
+    const int err = pfs_db_call_hold_own(d, &c);
 
-    if (!(err = hold_own(d, &c)))
+    if (!err && pfs_db_call_has_set(&c))
+        pfs_db_replicas_stop(c.db);
+    else if (!err)
         pfs_db_server_stop(c.db, SIGINT);
-    return end(&c, err ? err : answer_with(&c, false, answer));
+    return pfs_db_call_end(&c, err ? err : pfs_db_call_answer(&c, false, answer));
 }
 
 static int diff(struct pfs_databases *d, const struct pfs_db_caller *caller, const json_t *request,
                 json_t *answer)
 {
-    struct call c = begin(caller, request, PFS_DB_TO_CHANGE);
+    struct pfs_db_call c = pfs_db_call_begin(caller, request, PFS_DB_TO_CHANGE);
     char *text = NULL;
-    int err = hold_own(d, &c);
+    int err = pfs_db_call_hold_copy(d, &c);
 
     if (!err && !(err = check_ready(&c)) &&
-        !(err = pfs_db_diff(c.db, caller, &c.view, pfs_path("%s", database_of(&c)).s, &text)))
+        !(err = pfs_db_diff(c.db, caller, &c.view, pfs_path("%s", pfs_db_call_database(&c)).s,
+                            &text)))
         pfs_json_set_text(answer, "text", text);
     free(text);
-    return end(&c, err);
+    return pfs_db_call_end(&c, err);
 }
 
 static int write_draft(const struct pfs_db_login *login, const char *database, void *text)
@@ -507,7 +415,7 @@ static int write_draft(const struct pfs_db_login *login, const char *database, v
 static int draft_mask(struct pfs_databases *d, const struct pfs_db_caller *caller,
                       const json_t *request, json_t *answer)
 {
-    struct call c = begin(caller, request, PFS_DB_TO_USE);
+    struct pfs_db_call c = pfs_db_call_begin(caller, request, PFS_DB_TO_USE);
     const char *database = pfs_arg_text(request, "database");
     char *text = NULL;
     int err = pfs_db_lineage(caller->volume, "", false, &c.view.answer);
@@ -517,21 +425,23 @@ static int draft_mask(struct pfs_databases *d, const struct pfs_db_caller *calle
         !(err = pfs_db_inspect(caller, NULL, source_of(&c).s, database, write_draft, &text)))
         pfs_json_set_text(answer, "text", text);
     free(text);
-    return end(&c, err);
+    return pfs_db_call_end(&c, err);
 }
 
 /* The name is held meanwhile, so that it doesn't become a database's. */
 int pfs_databases_take_branch(struct pfs_databases *d, const struct pfs_db_caller *caller,
                               const json_t *request, json_t **reply)
 {
-    struct call c = begin(caller, request, PFS_DB_TO_CHANGE);
-    int err = strlen(c.name) > NAME_MAX_BYTES || pfs_ref_name_check(c.name) ? 0 : hold(d, &c);
+    struct pfs_db_call c = pfs_db_call_begin(caller, request, PFS_DB_TO_CHANGE);
+    int err = strlen(c.name) > PFS_DB_NAME_MAX || pfs_ref_name_check(c.name)
+                  ? 0
+                  : pfs_db_call_hold(d, &c);
 
     if (!err && !c.view.id)
         err = pfs_db_ask(caller, json_deep_copy(request), reply);
-    else if (!err && !(err = check_branch(&c, true, NULL)))
+    else if (!err && !(err = pfs_db_call_check_branch(&c, true, NULL)))
         err = pfs_fail(PFS_EBUSY, "branch '%s' is a database's: use db.reset or db.delete", c.name);
-    return end(&c, err);
+    return pfs_db_call_end(&c, err);
 }
 
 /* --- the table -------------------------------------------------------------------------------- */
@@ -543,6 +453,8 @@ int pfs_databases_take_branch(struct pfs_databases *d, const struct pfs_db_calle
 #define ROLE     {"role", PFS_FIELD_TEXT, "the role of the source that the URL logs in as"}
 #define SETTINGS {"settings", PFS_FIELD_ANY, "its own, such as {\"shared_buffers\": \"1GB\"}"}, \
                  {"read_only", PFS_FIELD_BOOL, "no client can change its data"}
+#define REPLICAS {"replicas", PFS_FIELD_COUNT, "how many replicas of a running branch serve it"}, \
+                 {"max_lag_ns", PFS_FIELD_SPAN, "those that lag by more get no sessions"}
 
 static const struct pfs_field deleted[] = {
     {"deleted", PFS_FIELD_BOOL, "false: there was none"},
@@ -564,7 +476,7 @@ const struct pfs_db_operation pfs_db_operations[] = {
                  {"checkpoint", PFS_FIELD_BOOL, "have the source's server run a checkpoint first"},
                  {"recovered", PFS_FIELD_BOOL, "finish crash recovery first, to measure times"},
                  {"mask", PFS_FIELD_TEXT, "rules or SQL that mask its data; needs `mask`"},
-                 SETTINGS}},
+                 SETTINGS, REPLICAS}},
      create, PFS_DB_CREATE, pfs_db_fields},
     {{"db.reset", .summary = "give a database the state of its source again, and keep its URL",
       .fields = {NAME, {"to", PFS_FIELD_POINT, "another state"}}},
@@ -574,7 +486,8 @@ const struct pfs_db_operation pfs_db_operations[] = {
      mask, PFS_DB_MASK, pfs_db_fields},
     {{"db.delete", .summary = "delete a database and its branch", .fields = {NAME}},
      delete_db, PFS_DB_DELETE, deleted},
-    {{"db.list", .summary = "list databases", .reads = true}, pfs_db_list, PFS_DB_LIST, pfs_db_list_fields},
+    {{"db.list", .summary = "list databases", .reads = true},
+     pfs_db_list, PFS_DB_LIST, pfs_db_list_fields},
     {{"db.url", .summary = "get a database's URL", .fields = {NAME, DATABASE, ROLE},
       .reads = true},
      url, PFS_DB_CONNECT, pfs_db_fields},
@@ -582,7 +495,7 @@ const struct pfs_db_operation pfs_db_operations[] = {
       .fields = {NAME, ROLE}},
      rotate, PFS_DB_RESET, pfs_db_fields},
     {{"db.set", .summary = "change a database's settings, and restart its server",
-      .fields = {NAME, SETTINGS}},
+      .fields = {NAME, SETTINGS, REPLICAS}},
      set, PFS_DB_RESET, pfs_db_fields},
     {{"db.start", .summary = "start a database's server", .fields = {NAME}},
      start, PFS_DB_CONNECT, pfs_db_fields},

@@ -5,6 +5,7 @@
  *     LOGIN      the server has the packet; the port follows its answers
  *     SESSION    the server has asked for a password and accepted it; bytes are only passed on
  *
+ * Only sessions on replicas are followed further, so that they can be ended (port_session.h).
  * A request to cancel goes from GREETING to CANCEL, where it waits for the server to hang up.
  *
  * A server gets nothing but the startup packet until it has asked for a password. So even a server
@@ -50,6 +51,7 @@ struct client {
     size_t packet_len;
     void *route;
     struct pfs_login login;
+    struct pfs_port_session session;
 };
 
 enum { SESSIONS, GUESTS, LOGINS, CANCELS, REFUSALS, DROPPED, METRICS };
@@ -149,6 +151,14 @@ static bool dial(struct client *c, const struct pfs_path *socket)
 
 /* --- the stages ------------------------------------------------------------------------------- */
 
+static void begin_at_server(struct pfs_port *p, struct client *c)
+{
+    enter(p, c, LOGIN, PFS_GUEST_LOGIN_S);
+    if (p->config.servers->session_end)
+        c->session.end = p->config.servers->session_end(c->route);
+    pfs_session_begin(&c->session, &c->link.server);
+}
+
 static bool wait_for_server(struct pfs_port *p, struct client *c)
 {
     struct pfs_path socket;
@@ -159,14 +169,15 @@ static bool wait_for_server(struct pfs_port *p, struct client *c)
     if (!ready || !pfs_guest_take_turn(&c->guest))
         return true;
     if (dial(c, &socket))
-        enter(p, c, LOGIN, PFS_GUEST_LOGIN_S);
+        begin_at_server(p, c);
     else if (errno != EAGAIN && errno != ENOENT && errno != ECONNREFUSED)
         return refuse_route(p, c, pfs_fail_errno(errno, "the gateway can't reach the server"));
     return true;
 }
 
-static bool begin_login(struct pfs_port *p, struct client *c, const char *user)
+static bool begin_login(struct pfs_port *p, struct client *c, const struct pfs_startup *s)
 {
+    const char *user = s->user;
     struct pfs_conn_buf *in = &c->link.server.queue;
     int err;
 
@@ -176,7 +187,7 @@ static bool begin_login(struct pfs_port *p, struct client *c, const char *user)
     if (p->values[SESSIONS] >= p->config.sessions_max)
         return refuse(p, c, PFS_SQLSTATE_TOO_MANY_CONNECTIONS,
                       "sorry, the gateway has too many clients already");
-    err = p->config.servers->route(p->config.ctx, user, &c->route);
+    err = p->config.servers->route(p->config.ctx, user, pfs_session_min_lsn(*s).s, &c->route);
     if (err)
         c->route = NULL;
     if (err == PFS_ENOENT) {
@@ -249,10 +260,21 @@ static bool greet(struct pfs_port *p, struct client *c)
     case PFS_STARTUP_CANCEL_REQUEST:
         return begin_cancel(p, c, s.pid);
     case PFS_STARTUP_MESSAGE:
-        return begin_login(p, c, s.user);
+        return begin_login(p, c, &s);
     default:
         return refuse(p, c, s.sqlstate, s.why);
     }
+}
+
+/* The last result must have left in full, since closing drops what is still queued. */
+static bool keep_session(struct client *c)
+{
+    if (!pfs_session_is_over(&c->session, &c->link.server) || !pfs_pg_end_flush(&c->link.client))
+        return true;
+    pfs_pg_send_fatal(&c->link.client, PFS_SQLSTATE_ADMIN_SHUTDOWN,
+                      "terminating connection because its replica is being replaced: connect again",
+                      PFS_PG_REFUSAL_MAX);
+    return false;
 }
 
 static bool on_event(void *ctx, struct pfs_pg_link *link)
@@ -263,6 +285,12 @@ static bool on_event(void *ctx, struct pfs_pg_link *link)
 
     if (c->stage == GREETING)
         return greet(p, c);
+    if (c->stage == SESSION && !keep_session(c))
+        return false;
+    if (c->session.end != PFS_SESSION_STAYS)
+        pfs_session_follow_client(&c->session, &link->server);
+    if (c->stage == SESSION)
+        return true;
     if (c->login.stage == PFS_LOGIN_BEGUN && sent != (c->stage == WAITING ? c->packet_len : 0))
         return refuse(p, c, PFS_SQLSTATE_PROTOCOL_VIOLATION,
                       "received data before the first packet was answered");
@@ -278,6 +306,10 @@ static bool on_server_data(void *ctx, struct pfs_pg_link *link, const unsigned c
     struct pfs_port *p = ctx;
     struct client *c = (struct client *)link;
 
+    if (c->session.end != PFS_SESSION_STAYS)
+        pfs_session_follow_server(&c->session, bytes, len);
+    if (c->stage == SESSION)
+        return pfs_pg_end_put(&link->client, bytes, len);
     if (c->stage != LOGIN)
         return false;
     c->has_error |= bytes[0] == PFS_BE_ERROR_RESPONSE;
@@ -290,7 +322,7 @@ static bool on_server_data(void *ctx, struct pfs_pg_link *link, const unsigned c
         pfs_guest_succeed(&c->guest, pfs_mono_ns() - c->since_ns);
         pfs_guests_remove(&p->guests, &c->guest, false, 0);
         enter(p, c, SESSION, 0);
-        link->settled = true;
+        link->settled = c->session.end == PFS_SESSION_STAYS;
         p->values[SESSIONS]++;
         p->values[LOGINS]++;
         p->config.servers->logged_in(c->route);
@@ -360,10 +392,24 @@ static void sweep(struct pfs_port *p, uint64_t now_ns)
     }
 }
 
+static void sweep_sessions(struct pfs_port *p)
+{
+    for (struct pfs_pg_link *link = LIST_FIRST(&p->relay.open), *next; link; link = next) {
+        struct client *c = (struct client *)link;
+
+        next = LIST_NEXT(link, entry);
+        if (c->stage != SESSION || link->settled)
+            continue;
+        c->session.end = p->config.servers->session_end(c->route);
+        if (pfs_session_is_over(&c->session, &link->server))
+            pfs_pg_relay_visit(&p->relay, link);
+    }
+}
+
 static void *run(void *arg)
 {
     struct pfs_port *p = arg;
-    uint64_t swept_ms = 0, refreshed_ms = 0;
+    uint64_t swept_ms = 0, sessions_ms = 0, refreshed_ms = 0;
 
     while (!p->stopping) {
         const unsigned pause_ms = p->waiting ? POLL_MS : p->relay.links ? SWEEP_MS : IDLE_MS;
@@ -372,6 +418,10 @@ static void *run(void *arg)
         if (now_ms - swept_ms >= pause_ms) {
             sweep(p, pfs_mono_ns());
             swept_ms = now_ms;
+        }
+        if (now_ms - sessions_ms >= SWEEP_MS) {
+            sweep_sessions(p);
+            sessions_ms = now_ms;
         }
         if (now_ms - refreshed_ms >= IDLE_MS) {
             pfs_tls_refresh(p->config.tls);

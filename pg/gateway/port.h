@@ -13,14 +13,16 @@
 
 #include "base/path.h"
 #include "net/tls.h"
+#include "pg/gateway/port_session.h"
 
 /* What the port needs to know of databases. All are called by the port's thread, and none may
  * block. A route is one connection's hold on one database. */
 struct pfs_port_servers {
     /* Find the database of a login role, and have its server woken. Errors: PFS_ENOENT, which is
      * answered like a wrong password; PFS_EAGAIN too many servers run; any other: it isn't ready.
-     * The client gets the message of these, though it hasn't logged in. */
-    int (*route)(void *ctx, const char *user, void **route);
+     * The client gets the message of these, though it hasn't logged in.
+     * min_lsn: its pagefs.min_lsn, or "". */
+    int (*route)(void *ctx, const char *user, const char *min_lsn, void **route);
     /* Returns 1 and the path of the server's socket, or 0 if the port is to ask again in a few
      * milliseconds, or an error as above. It also asks again if nothing listens there. */
     int (*poll)(void *route, struct pfs_path *socket);
@@ -30,6 +32,8 @@ struct pfs_port_servers {
     void (*release)(void *route);
     /* Find the socket of the running server that has this backend. */
     bool (*find_backend)(void *ctx, pid_t pid, struct pfs_path *socket);
+    /* When the session of a route that has its server is to end. NULL: all stay. */
+    enum pfs_session_end (*session_end)(void *route);
 };
 
 /* For a ctx that is a struct pfs_databases (port_databases.c). */

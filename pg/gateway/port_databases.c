@@ -2,10 +2,10 @@
 #include "pg/gateway/databases.h"
 #include "pg/gateway/port.h"
 
-static int route(void *databases, const char *user, void **out)
+static int route(void *databases, const char *user, const char *min_lsn, void **out)
 {
     struct pfs_db_route *r = NULL;
-    const int err = pfs_databases_route(databases, user, &r);
+    const int err = pfs_databases_route(databases, user, min_lsn, &r);
 
     *out = r;
     return err;
@@ -31,5 +31,10 @@ static bool find_backend(void *databases, pid_t pid, struct pfs_path *socket)
     return pfs_databases_find_backend(databases, pid, socket);
 }
 
-const struct pfs_port_servers pfs_port_databases = {route, poll_route, logged_in, release,
-                                                    find_backend};
+static enum pfs_session_end session_end(void *r)
+{
+    return pfs_db_route_end(r);
+}
+
+const struct pfs_port_servers pfs_port_databases = {route,   poll_route,   logged_in,
+                                                    release, find_backend, session_end};

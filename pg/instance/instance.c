@@ -112,8 +112,14 @@ static int detach(const struct pfs_pg_instance *i)
         pfs_pg_sandbox_release(&c->sandbox);
         err = pfs_pg_cluster_detach(c);
     }
-    if (!err)
-        err = pfs_pg_isolate(c, i->given);
+    return err;
+}
+
+static int isolate(const struct pfs_pg_instance *i)
+{
+    struct pfs_pg_cluster *c = i->cluster;
+    const int err = pfs_pg_isolate(c, i->given);
+
     if (!err && i->confinement && (!pfs_pg_sandbox_exists(&c->sandbox) || c->sandbox.network <= 0))
         return pfs_fail(
             PFS_EPERM,
@@ -150,6 +156,8 @@ int pfs_pg_instance_prepare(struct pfs_pg_instance *i)
         err = ask_for_lazy_redo(i);
     if (!err && plan->own_links)
         err = plan->detach ? detach(i) : pfs_pg_owner_run(c, turn_links_inward);
+    if (!err && plan->sandbox)
+        err = isolate(i);
     if (!err)
         err = pfs_pg_lazy_start_worker(&i->lazy, c);
     return err || !plan->attach ? err : pfs_pg_cluster_attach(c);

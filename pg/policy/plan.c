@@ -78,6 +78,16 @@ struct pfs_pg_plan pfs_pg_plan(const struct pfs_pg_spec *spec, const struct pfs_
                                     .may_stand_by = true,
                                     .listening = PFS_PG_LISTEN_PRIVATE,
                                     .mortal = true};
+    /* A gateway's replica is confined like its other servers. It gets its WAL from the gateway, and
+     * is of no use without that. */
+    if (spec->manager == PFS_PG_BY_GATEWAY && copy && standby)
+        return (struct pfs_pg_plan){.sandbox = true,
+                                    .apart = true,
+                                    .may_stand_by = true,
+                                    .small = true,
+                                    .own_port = true,
+                                    .listening = PFS_PG_LISTEN_PRIVATE,
+                                    .mortal = true};
     return (struct pfs_pg_plan){
         .resumes_promotion = !standby && !detach && (ha || spec->mode == PFS_PG_PROMOTING),
         .resumes_timeline = !standby && !detach,

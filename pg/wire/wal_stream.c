@@ -4,7 +4,7 @@
 #include <string.h>
 
 enum { XLOG_DATA = 'w', STANDBY_STATUS_UPDATE = 'r' };
-enum { LSN_AT = 1, KEEPALIVE_BYTES = 18, DATA_AT = 25, REPLY_NOW_AT = 33 };
+enum { LSN_AT = 1, FLUSHED_AT = 9, KEEPALIVE_BYTES = 18, DATA_AT = 25, REPLY_NOW_AT = 33 };
 
 bool pfs_wal_stream_decode(char *bytes, size_t len, struct pfs_pg_wal_message *out)
 {
@@ -29,4 +29,10 @@ void pfs_wal_stream_build_status(char out[PFS_WAL_STREAM_STATUS_BYTES], uint64_t
     out[0] = STANDBY_STATUS_UPDATE;
     memcpy(out + LSN_AT, positions, sizeof(positions));
     out[REPLY_NOW_AT] = 1;
+}
+
+void pfs_wal_stream_confirm_nothing(unsigned char *bytes, size_t len)
+{
+    if (len >= PFS_WAL_STREAM_STATUS_BYTES && bytes[0] == STANDBY_STATUS_UPDATE)
+        memset(bytes + FLUSHED_AT, 0, 2 * sizeof(uint64_t));
 }

@@ -27,5 +27,8 @@ struct pfs_pg_wal_message {
 bool pfs_wal_stream_decode(char *bytes, size_t len, struct pfs_pg_wal_message *out);
 /* Build a status update that confirms everything up to lsn, and asks for a reply. */
 void pfs_wal_stream_build_status(char out[PFS_WAL_STREAM_STATUS_BYTES], uint64_t lsn);
+/* If this is a status update, remove what is flushed and applied. No commit waits for a standby
+ * that reports only what it has written, but a shutdown still learns that all has arrived. */
+void pfs_wal_stream_confirm_nothing(unsigned char *bytes, size_t len);
 
 #endif

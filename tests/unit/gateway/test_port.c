@@ -41,8 +41,9 @@ static atomic_int routes, logins, polls, readiness;
 
 /* --- the databases ---------------------------------------------------------------------------- */
 
-static int route(void *ctx, const char *user, void **out)
+static int route(void *ctx, const char *user, const char *min_lsn, void **out)
 {
+    (void)min_lsn;
     (void)ctx;
     if (strcmp(user, "app") != 0)
         return pfs_fail(PFS_ENOENT, "no such role");
@@ -82,8 +83,8 @@ static bool find_backend(void *ctx, pid_t pid, struct pfs_path *socket)
 
 static int set_up(void **state)
 {
-    static const struct pfs_port_servers servers = {route, poll_route, logged_in, release,
-                                                    find_backend};
+    static const struct pfs_port_servers servers = {route,   poll_route,   logged_in,
+                                                    release, find_backend, NULL};
     struct sockaddr_un at = {.sun_family = AF_UNIX};
 
     (void)state;
