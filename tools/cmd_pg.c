@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/beneath.h"
 #include "base/json.h"
 #include "fs/client/client.h"
 #include "fs/client/locate.h"
@@ -205,7 +206,7 @@ static int run_stop(const struct cmd *cmd, int argc, char **argv)
     struct stopping s = {0};
     struct pfs_pg_place p = {0};
     struct pfs_path root;
-    int code = cmd_pg_read_options(cmd, argc, argv, 1, &o), err;
+    int code = cmd_pg_read_options(cmd, argc, argv, 1, &o), hold = -1, err;
 
     if (code < 0)
         code = cmd_pg_delegate(&o, "pg.stop", argv);
@@ -218,7 +219,7 @@ static int run_stop(const struct cmd *cmd, int argc, char **argv)
         return cmd_usage_error(cmd, argv, "--mode %s: must be fast, smart or immediate", o.mode);
     err = pfs_pg_place_open(o.volume, &p);
     if (!err)
-        err = pfs_pg_replica_renewal_await(&p, argv[optind]);
+        err = pfs_pg_replica_renewal_hold(&p, argv[optind], &hold);
     if (!err)
         err = pfs_pg_place_root(&p, argv[optind], &root);
     s.name = argv[optind];
@@ -226,6 +227,7 @@ static int run_stop(const struct cmd *cmd, int argc, char **argv)
         err = pfs_pg_servers_each(root.s, o.pg.pgdata, stop_one, &s);
     if (!err && s.n == 0)
         err = pfs_fail(PFS_ENOENT, "no server runs on branch %s", s.name);
+    pfs_close_quietly(hold);
     pfs_pg_place_close(&p);
     return err ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
 }

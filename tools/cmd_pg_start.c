@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/beneath.h"
 #include "base/human_text.h"
 #include "base/json.h"
 #include "fs/client/mount_launch.h"
@@ -252,16 +253,24 @@ const struct cmd cmd_pg_renew = {
     .run = run_renew,
 };
 
+static int promote_replica(struct job *j)
+{
+    int hold, err = pfs_pg_replica_renewal_hold(&j->place, j->branch, &hold);
+
+    if (!err)
+        err = pfs_pg_promote(&j->place, j->branch, &j->o.pg, &j->started);
+    pfs_close_quietly(hold);
+    return err;
+}
+
 static int promote(struct job *j)
 {
     const struct pfs_path dir = pfs_follow_of(&j->place, j->branch);
     struct pfs_follow f;
-    int err = pfs_pg_replica_renewal_await(&j->place, j->branch);
+    int err;
 
-    if (err)
-        return err;
     if (!*dir.s)
-        return pfs_pg_promote(&j->place, j->branch, &j->o.pg, &j->started);
+        return promote_replica(j);
     if (!(err = pfs_follow_open(dir.s, false, &f)))
         err = pfs_follow_promote(&f, &j->o.pg, &j->started);
     pfs_follow_close(&f);

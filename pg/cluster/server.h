@@ -46,6 +46,7 @@ struct pfs_pg_options {
     bool copy, original;                       /* what it is to be, whatever its branch is */
     enum pfs_pg_instance_role inherited;       /* from a server that it replaces (plan.h) */
     enum pfs_pg_instance_manager manager;
+    uint64_t limit_ms;  /* a server that takes longer to start is stopped again; 0: no limit */
     bool only_queried;  /* nobody reads the files of this temporary server */
     bool only_recovers; /* it gets no clients and no workers, so its subscriptions can stay */
     struct pfs_pg_settings settings;

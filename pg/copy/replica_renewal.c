@@ -11,6 +11,7 @@
 #include "base/json.h"
 #include "base/notice.h"
 #include "fs/client/client.h"
+#include "fs/client/open_files.h"
 #include "pg/copy/temp_life.h"
 #include "pg/instance/systemd_unit.h"
 #include "pg/replica/config_files.h"
@@ -21,6 +22,7 @@
 #define UNUSED_MS    5000  /* without a client, unless idle sessions may be ended */
 #define LULL_MS      10000 /* the wait for a moment without a query, if they may */
 #define TURN_MS      60000 /* the wait for another renewal */
+#define START_MS     15000 /* in the rehearsal; the real start may take four times as long */
 #define STOP_S       60
 #define LEFT_OVER_NS (3600 * PFS_NS_PER_S) /* the life of a branch that a kill leaves behind */
 
@@ -30,14 +32,13 @@ struct renewal {
     bool ends_idle;
 
     struct pfs_pg_session *session; /* with the old server */
+    struct pfs_pg_session *hold;    /* keeps the primary's WAL, in case it has to run again */
     struct pfs_pg_outage was;
-    struct pfs_path conninfo; /* by which it streams */
-    struct pfs_pg_primary primary;
+    struct pfs_path conninfo;      /* by which it streams */
     struct pfs_pg_options options; /* as it was started */
 
     struct pfs_temp_name draft; /* the fresh branch until it has the name; "": there is none */
-    struct pfs_pg_cluster fresh;
-    struct pfs_path retired; /* the old branch after it has lost the name; or "" */
+    struct pfs_path retired;    /* the old branch after it has lost the name; or "" */
 };
 
 /* --- one at a time ---------------------------------------------------------------------------- */
@@ -58,14 +59,12 @@ static int take_turn(const struct pfs_pg_place *p, int *fd)
 }
 
 /* A renewal that hangs must not keep the caller from its work. */
-int pfs_pg_replica_renewal_await(struct pfs_pg_place *p, const char *name)
+int pfs_pg_replica_renewal_hold(struct pfs_pg_place *p, const char *name, int *fd)
 {
-    int fd;
-
+    *fd = -1;
     if (!pfs_json_bool(pfs_pg_place_branch(p, name), "standby"))
         return 0;
-    (void)take_turn(p, &fd);
-    pfs_close_quietly(fd);
+    (void)take_turn(p, fd);
     return pfs_pg_place_refresh(p);
 }
 
@@ -81,7 +80,7 @@ static int note_how_it_runs(struct renewal *r)
         return err;
     if (!was->spec.is_recorded || was->spec.manager != PFS_PG_BY_USER)
         return pfs_fail(PFS_EBUSY, "it wasn't started by `pagefs pg replica` or `pagefs pg start`");
-    pfs_pg_unit_find(was, true);
+    pfs_pg_unit_find(was, false);
     if (!*was->unit && pfs_pg_unit_depends_on(was->pid))
         return pfs_fail(PFS_EBUSY, "it runs in a systemd service that pagefs can't start again");
     err = pfs_pg_sql_open_local(&old->cluster, &old->server, &r->session);
@@ -90,19 +89,23 @@ static int note_how_it_runs(struct renewal *r)
                          sizeof(r->conninfo.s));
     r->options = (struct pfs_pg_options){.pgdata = old->pgdata.s,
                                          .bindir = *was->bindir.s ? was->bindir.s : NULL,
+                                         .primary = r->conninfo.s,
                                          .port = was->port,
+                                         .limit_ms = 4 * START_MS,
                                          .inherited = was->spec.role};
-    /* A login that pagefs has set up is set up again, since its password is in the old branch. */
-    if (!strstr(r->conninfo.s, PFS_PG_PASSWORD_FILE))
-        r->options.primary = r->conninfo.s;
-    r->primary = (struct pfs_pg_primary){r->place->volume, r->place->mount, old->of.s,
-                                         old->pgdata.s, r->options.primary};
     return err ? err : pfs_pg_outage_given(was, &r->options.settings);
 }
 
-/* The branch may be protected, or have snapshots or children. */
+/* The branch may be in use or protected, or have snapshots or children. */
 static int check_branch_can_go(const struct renewal *r)
 {
+    struct pfs_path root;
+    int err = pfs_pg_place_root(r->place, r->old->name.s, &root);
+
+    if (!err)
+        err = pfs_check_open_files(root.s, r->old->name.s, &r->was.pid, 1);
+    if (err)
+        return err;
     return pfs_client_ask_new(r->place->volume,
                               json_pack("{s:s, s:s, s:s, s:b}", "op", "branch.check_reset", "name",
                                         r->old->name.s, "to", r->old->of.s, "discard", true),
@@ -145,6 +148,7 @@ static void drop_draft(struct renewal *r)
 static int make_draft(struct renewal *r)
 {
     const struct pfs_pg_running_replica *old = r->old;
+    struct pfs_pg_cluster fresh;
     struct pfs_path root;
     int err;
 
@@ -156,12 +160,12 @@ static int make_draft(struct renewal *r)
     if (!err)
         err = pfs_pg_place_refresh(r->place);
     if (!err)
-        err = pfs_pg_place_cluster(r->place, r->draft.s, &r->options, &root, &r->fresh);
+        err = pfs_pg_place_cluster(r->place, r->draft.s, &r->options, &root, &fresh);
     if (!err)
-        err = pfs_pg_replica_prepare(&r->fresh, old->of.s);
+        err = pfs_pg_replica_prepare(&fresh, old->of.s);
     if (!err)
-        err = pfs_pg_config_hand_down(&old->cluster, &r->fresh);
-    return err ? err : pfs_pg_renewal_wish_write(&r->fresh, &old->wish);
+        err = pfs_pg_config_hand_down(&old->cluster, &fresh);
+    return err ? err : pfs_pg_renewal_wish_write(&fresh, &old->wish);
 }
 
 static int show(struct pfs_pg_session *s, const char *statement, struct pfs_path *value)
@@ -186,22 +190,44 @@ static int check_not_synchronous(struct pfs_pg_session *primary)
     return err;
 }
 
+/* The replica's own role may only be allowed to replicate. If neither may, the rehearsal shows
+ * whether it can do without. */
+static void ask_for_checkpoint(const struct renewal *r)
+{
+    const struct pfs_pg_running_replica *old = r->old;
+    struct pfs_pg_primary primary = {r->place->volume, r->place->mount, old->of.s, old->pgdata.s,
+                                     r->conninfo.s};
+
+    if (pfs_pg_primary_checkpoint(&old->cluster, &primary) == 0)
+        return;
+    primary.conninfo = NULL;
+    (void)!pfs_pg_primary_checkpoint(&old->cluster, &primary);
+}
+
+/* Only a real start finds all that is in the way. For example, a new standby admits no clients while
+ * its primary has a transaction with many subtransactions. */
 static int rehearse(struct renewal *r)
 {
-    struct pfs_pg_session *primary = NULL;
+    static const char *const apart[] = {"listen_addresses=", "unix_socket_directories=.",
+                                        "shared_buffers=128MB", "huge_pages=off", NULL};
+    struct pfs_pg_options o = r->options;
+    struct pfs_pg_started started;
     int err = make_draft(r);
 
+    o.settings = (struct pfs_pg_settings){0};
+    o.manager = PFS_PG_BY_COMMAND;
+    o.limit_ms = START_MS;
     if (!err)
-        err = pfs_pg_cluster_find_config(&r->fresh, &r->options.settings, true);
+        err = pfs_pg_settings_append(&o.settings, &r->options.settings);
     if (!err)
-        err = pfs_pg_outage_check_config(&r->fresh, &r->options.settings);
+        err = pfs_pg_settings_add_list(&o.settings, apart);
     if (!err)
-        err = pfs_pg_replica_stream_from(&r->fresh, &r->primary, r->old->name.s, &primary);
+        err = pfs_pg_branch_start(r->place, r->draft.s, &o, &started);
     if (!err)
-        err = check_not_synchronous(primary);
-    pfs_pg_sql_close(&primary);
+        err = pfs_pg_server_end(started.server.pid, SIGQUIT, STOP_S);
+    pfs_pg_settings_release(&o.settings);
     drop_draft(r);
-    return err;
+    return err ? pfs_context(err, "a fresh one would not start") : 0;
 }
 
 /* Steps 1 and 2. */
@@ -216,12 +242,15 @@ static int prepare(struct renewal *r)
     if (!err && !r->ends_idle)
         err = pfs_pg_renewal_check_unused(r->session, UNUSED_MS);
     if (!err)
-        err = rehearse(r);
-    if (!err && pfs_pg_primary_checkpoint(&r->old->cluster, &r->primary))
-        pfs_notice("The fresh replica may take longer to start, since its primary has made no "
-                   "checkpoint for it: %s",
-                   pfs_err_message());
-    return err;
+        err = pfs_pg_sql_hold_wal(&r->old->cluster, r->conninfo.s, &r->hold);
+    if (!err)
+        err = check_not_synchronous(r->hold);
+    if (!err && !*r->was.unit)
+        err = pfs_pg_unit_join(r->was.pid);
+    if (err)
+        return err;
+    ask_for_checkpoint(r);
+    return rehearse(r);
 }
 
 /* --- the exchange ----------------------------------------------------------------------------- */
@@ -250,18 +279,19 @@ static int start_server(struct renewal *r, struct pfs_pg_started *out)
 static int pass_name(struct renewal *r)
 {
     json_t *reply;
-    const int err =
-        pfs_client_ask_new(r->place->volume,
-                           json_pack("{s:s, s:s, s:s, s:b}", "op", "branch.reset", "name",
-                                     r->old->name.s, "to", r->draft.s, "adopt", true),
-                           &reply);
+    int err = pfs_client_ask_new(r->place->volume,
+                                 json_pack("{s:s, s:s, s:s, s:b}", "op", "branch.reset", "name",
+                                           r->old->name.s, "to", r->draft.s, "adopt", true),
+                                 &reply);
 
     if (err)
         return err;
     r->draft.s[0] = '\0';
     r->retired = pfs_path("%s", pfs_json_string(reply, "kept_as"));
     json_decref(reply);
-    return pfs_temp_renew(r->place->volume, r->retired.s, LEFT_OVER_NS);
+    /* As a kept branch it might be over its quota, and then unable to run again. */
+    err = pfs_pg_place_set_purpose(r->place, r->retired.s, PFS_FOR_STANDBY);
+    return err ? err : pfs_temp_renew(r->place->volume, r->retired.s, LEFT_OVER_NS);
 }
 
 /* The port and the expiry time have gone to the fresh branch with the name. */
@@ -301,6 +331,7 @@ static int go_back(struct renewal *r, int cause)
     int err = *r->retired.s ? take_name_back(r) : 0;
 
     drop_draft(r);
+    r->options.limit_ms = 0;
     if (!err)
         err = start_server(r, &started);
     if (!err)
@@ -355,6 +386,7 @@ int pfs_pg_replica_renew(struct pfs_pg_place *p, const struct pfs_pg_running_rep
         err = exchange(&r, out);
         pfs_pg_outage_end();
     }
+    pfs_pg_sql_close(&r.hold);
     pfs_close_quietly(turn);
     pfs_pg_settings_release(&r.options.settings);
     pfs_pg_settings_release(&r.was.settings);

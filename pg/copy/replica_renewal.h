@@ -2,8 +2,9 @@
  * and configuration files (pg/replica/renewal_due.h says why). Two servers can't share a port, so
  * this takes a restart:
  *
- *  1. Check that nobody would be harmed (pg/replica/renewal_ready.h), and rehearse step 4.
- *  2. Have the primary make a checkpoint, so that the fresh replica has little to recover.
+ *  1. Check that nobody would be harmed (pg/replica/renewal_ready.h).
+ *  2. Have the primary make a checkpoint, so that the fresh replica has little to recover, and
+ *     rehearse its start.
  *  3. Check the clients again, and stop the server.
  *  4. Branch the primary, and prepare that branch. It is made after the stop, so it has all that
  *     the old server has ever shown.
@@ -25,7 +26,8 @@ int pfs_pg_replica_renew(struct pfs_pg_place *p, const struct pfs_pg_running_rep
  * tell the outcome. Errors: PFS_ECANCELED. */
 int pfs_pg_replicas_renew_due(const char *volume) PFS_MUST_USE;
 
-/* If this branch is a replica, wait until it is past steps 3 to 5, and list the branches again. */
-int pfs_pg_replica_renewal_await(struct pfs_pg_place *p, const char *name) PFS_MUST_USE;
+/* If this branch is a replica, keep it out of steps 3 to 5 until the caller closes *fd, which it
+ * does in any case. The branches are listed again. */
+int pfs_pg_replica_renewal_hold(struct pfs_pg_place *p, const char *name, int *fd) PFS_MUST_USE;
 
 #endif

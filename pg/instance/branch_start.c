@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/beneath.h"
+#include "base/clock.h"
 #include "base/interrupt.h"
 #include "base/json.h"
 #include "base/notice.h"
@@ -217,17 +218,28 @@ static int choose_sockets(struct start *s)
 
 /* --- its start -------------------------------------------------------------------------------- */
 
-/* If the user interrupts this, the server is stopped again. */
+static _Thread_local uint64_t give_up_ms;
+
+static bool is_given_up(void)
+{
+    return pfs_interrupted() || pfs_mono_ms() > give_up_ms;
+}
+
+/* If the user interrupts this, or it takes too long, the server is stopped again. */
 static int run(struct start *s)
 {
     const struct pfs_pg_cluster *c = &s->started.cluster;
     struct pfs_pg_child child;
     int err;
 
+    give_up_ms = s->options->limit_ms ? pfs_mono_ms() + s->options->limit_ms : UINT64_MAX;
     if ((err = pfs_pg_instance_spawn(&s->instance, c->data, &child)) ||
-        (err = pfs_pg_server_wait(c, &child, pfs_interrupted, &s->started.server)) <= 0)
+        (err = pfs_pg_server_wait(c, &child, is_given_up, &s->started.server)) <= 0)
         return err;
     err = pfs_pg_server_stop(child.pid, SIGINT, 60);
+    if (!err && !pfs_interrupted())
+        return pfs_fail(PFS_EBUSY, "it accepted no connections within %u s",
+                        (unsigned)(s->options->limit_ms / 1000));
     return err ? err : pfs_fail(PFS_ECANCELED, "interrupted: the server was stopped again");
 }
 

@@ -117,7 +117,7 @@ static int run_renewal(const struct pfs_pg_place *p, const struct pfs_pg_running
 
     if (!pfs_program_find("pagefs", program, sizeof(program)))
         snprintf(program, sizeof(program), PFS_SELF);
-    pfs_pg_unit_find(&server, true);
+    pfs_pg_unit_find(&server, false);
     if (!*server.unit)
         child.args += SYSTEMD_WORDS;
     if ((err = pfs_child_run(&child)))
@@ -151,6 +151,7 @@ static struct pfs_path renew_if_due(const struct pfs_pg_place *p,
 void pfs_pg_renewal_watch(const struct pfs_pg_place *p, const struct pfs_pg_running_replica *r)
 {
     const int pidfd = (int)syscall(SYS_pidfd_open, r->server.pid, 0);
+    const uint64_t interval_ns = pfs_pg_renewal_interval_ns(r->wish.after_ns);
     uint64_t wait_ns = r->wish.after_ns;
     struct pfs_path last = {""};
 
@@ -161,8 +162,9 @@ void pfs_pg_renewal_watch(const struct pfs_pg_place *p, const struct pfs_pg_runn
             (void)!pfs_pg_append_as_owner(
                 &r->cluster, PFS_PG_SERVER_LOG,
                 pfs_path("%s pagefs: %s\n", pfs_time_print(pfs_wall_ns()).s, news.s).s);
+        /* An attempt may cost the primary a checkpoint, so they get rarer while they fail. */
+        wait_ns = *news.s && *last.s ? pfs_min64(2 * wait_ns, r->wish.after_ns) : interval_ns;
         last = news;
-        wait_ns = pfs_pg_renewal_interval_ns(r->wish.after_ns);
     }
     pfs_close_quietly(pidfd);
 }

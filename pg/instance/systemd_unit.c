@@ -17,21 +17,28 @@
 #define STOP_S    60
 #define APPEAR_MS 60000 /* a unit may count as started before its server has a pid file */
 
-/* The service in whose control group a process is; or "". */
-static struct pfs_path service_of(pid_t pid)
+/* The control group in which systemd has put a process; or "". */
+static struct pfs_path group_of(pid_t pid)
 {
     FILE *f = fopen(pfs_path("/proc/%d/cgroup", (int)pid).s, "re");
-    struct pfs_path line, service = {""};
+    struct pfs_path line, group = {""};
 
     while (f && fgets(line.s, sizeof(line.s), f)) {
         line.s[strcspn(line.s, "\n")] = '\0';
-        if (fnmatch("0::/*.service", line.s, 0) == 0 ||
-            fnmatch("*:name=systemd:/*.service", line.s, 0) == 0)
-            service = pfs_path("%s", strrchr(line.s, '/') + 1);
+        if (fnmatch("0::/*.s*", line.s, 0) == 0 || fnmatch("*:name=systemd:/*.s*", line.s, 0) == 0)
+            group = pfs_path("%s", strchr(line.s, '/'));
     }
     if (f)
         fclose(f);
-    return service;
+    return group;
+}
+
+/* The service in whose control group a process is; or "". */
+static struct pfs_path service_of(pid_t pid)
+{
+    const struct pfs_path group = group_of(pid);
+
+    return pfs_path("%s", fnmatch("/*.service", group.s, 0) == 0 ? strrchr(group.s, '/') + 1 : "");
 }
 
 static bool has_property(const char *unit, const char *name, const char *wanted)
@@ -74,6 +81,24 @@ bool pfs_pg_unit_depends_on(pid_t pid)
     /* The system's manager doesn't know a user's services, so assume the worst of those. */
     return !has_property(unit.s, "ActiveState", "active") ||
            has_property(unit.s, "MainPID", pfs_path("%d", (int)pid).s);
+}
+
+int pfs_pg_unit_join(pid_t server)
+{
+    const struct pfs_path group = group_of(server);
+    bool has_joined;
+    int fd;
+
+    if (!pfs_exists("/run/systemd", "system") || strcmp(group.s, group_of(getpid()).s) == 0)
+        return 0;
+    fd = open(pfs_path("/sys/fs/cgroup%s/cgroup.procs", group.s).s, O_WRONLY | O_CLOEXEC);
+    has_joined = fd >= 0 && dprintf(fd, "%d\n", (int)getpid()) > 0;
+    if (fd >= 0)
+        close(fd);
+    if (has_joined || !*service_of(getpid()).s)
+        return 0;
+    return pfs_fail(PFS_EBUSY, "a new server would end with %s, in which this command runs",
+                    service_of(getpid()).s);
 }
 
 static int write_pid(const char *path, pid_t pid)

@@ -12,6 +12,9 @@
 void pfs_pg_unit_find(struct pfs_pg_outage *o, bool is_default);
 /* Whether a process is the main one of any service, even of a transient one or a user's. */
 bool pfs_pg_unit_depends_on(pid_t pid);
+/* Move this process to a server's control group, so that the next server that it starts doesn't end
+ * with a timer's service. Errors: PFS_EBUSY that is necessary, but not allowed. */
+int pfs_pg_unit_join(pid_t server) PFS_MUST_USE;
 
 /* If $PAGEFS_PID_FILE names a file, write a new server's pid to it, for the unit's PIDFile. The
  * server is stopped if that fails, since nobody would watch it. MAINPID= on systemd's socket

@@ -17,8 +17,9 @@ static const struct pfs_pg_workload workloads[] = {
      .sync_reason = "a commit is one request to the mount instead of two",
      .is_direct = true,
      .direct_reason = "the kernel doesn't cache each page twice",
-     .price = "With these settings, repeated scans of more than shared_buffers take several times "
-              "as long.\n`--workload scans` takes that back."},
+     .price =
+         "With these settings, repeated scans of more than shared_buffers take several times "
+         "as long.\n`--workload scans` takes that back. Restart the server right after --apply."},
     {.name = "scans",
      .buffers_percent = 25,
      .wal_sync_method = "fdatasync",
@@ -40,7 +41,6 @@ struct advice {
     const char *wanted, *reason, *obstacle;
 };
 
-/* None of them helps without the others, so all wait for the next start. */
 static void add(struct pfs_pg_tune *t, const struct advice *a)
 {
     const bool is_good = strcmp(a->value, a->wanted) == 0;
@@ -54,7 +54,7 @@ static void add(struct pfs_pg_tune *t, const struct advice *a)
     if (!is_good) {
         pfs_json_set_text(one, "advised", a->wanted);
         pfs_json_set_text(one, "obstacle", a->obstacle);
-        pfs_json_set_bool(one, "needs_restart", true);
+        pfs_json_set_bool(one, "needs_restart", strcmp(a->source, PFS_PG_VOLUME_SOURCE) != 0);
     }
     json_array_append_new(t->settings, one);
 }
@@ -104,6 +104,9 @@ static int advise_direct_io(const struct pfs_pg_workload *w, bool has_buffers,
     a.value = pfs_json_bool(settings, a.name) ? "yes" : "no";
     if (!json_object_get(settings, a.name))
         a.obstacle = "an older pagefs runs the volume: mount it again, or upgrade its pageservers";
+    else if (w->is_direct &&
+             strcasecmp(pfs_pg_value(t->values, "dynamic_shared_memory_type", ""), "mmap") == 0)
+        a.obstacle = "dynamic_shared_memory_type=mmap needs the kernel's cache";
     else if (w->is_direct && !has_buffers)
         a.obstacle = "it is slower without those shared_buffers: set them, and run this again";
     add(t, &a);

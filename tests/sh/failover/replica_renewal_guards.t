@@ -30,9 +30,18 @@ quietly sql "$second" "select pg_drop_replication_slot('s')"
 configure "$first" synchronous_standby_names 'ANY 1 (a, "main-replica")'
 refused 'commits may wait' 'a synchronous one'
 configure "$first" synchronous_standby_names ''
-echo 'work_men = 1MB' >>"$B/main-replica/pg/postgresql.conf"
+spawn tail -f "$B/main-replica/pg/PG_VERSION"
+wait_for 60 test -s "$T/spawn.$!.log"
+refused 'tail.*PG_VERSION' 'one in which a file is open'
+end_process KILL "$!"
+echo nonsense >>"$B/main-replica/pg/pg_hba.conf"
 refused 'would not start' 'one with a mistake in its configuration'
-sed -i '$d' "$B/main-replica/pg/postgresql.conf"
+sed -i '$d' "$B/main-replica/pg/pg_hba.conf"
+spawn sql "$first" "begin; $(printf 'savepoint s; update t set n = n; %.0s' {1..70})
+    select pg_sleep(600)"
+sleeper="from pg_stat_activity where wait_event = 'PgSleep'"
+wait_for 60 gives "$first" "select count(*) $sleeper" 1
+refused 'no connections within' 'one whose successor would wait for a transaction'
 quietly pagefs pg stop main
 refused "isn't streaming" 'one whose primary is down'
 quietly pagefs pg start main -p "$first" && wait_for 60 is_streaming
