@@ -9,6 +9,7 @@
 
 #include "base/json.h"
 #include "fs/node/mountpoint.h"
+#include "pg/replica/renewal_due.h"
 #include "tools/cmd_pg.h"
 
 #define TIMEOUT_MS     5000
@@ -32,7 +33,7 @@ static int parse(const struct cmd *cmd, int argc, char **argv, struct pfs_ha *ha
 {
     const bool has_url = strstr(cmd->shared_options, "options");
     uint64_t timeout_ns = ha->timeout_ms * 1000000;
-    const char *node = NULL;
+    const char *node = NULL, *renew_after = NULL;
     const struct pfs_option options[] = {
         {"options", 'o', "OPTIONS", "as for mount.pagefs: ca=, cert=, key=, ...",
          .take = take_mount_options, .ctx = &ha->options},
@@ -60,6 +61,11 @@ static int parse(const struct cmd *cmd, int argc, char **argv, struct pfs_ha *ha
          .max = PFS_HA_INITDB_OPTIONS},
         {"manual-access", 'M', NULL, "change neither roles, nor pg_hba.conf, nor listen_addresses",
          .flag = &ha->manual_access},
+        {"renew-after", 0, "TIME",
+         "the least age at which the standby is renewed, or never (default: 1h)",
+         .text = &renew_after},
+        {"end-idle-sessions", 0, NULL, "renew the standby even if idle clients are connected",
+         .flag = &ha->end_idle_sessions},
         CMD_JSON(&as_json),
         {"here", 'H', NULL,
          "on another host: fence the primary, as if it had failed, and take over", .flag = &here},
@@ -75,6 +81,8 @@ static int parse(const struct cmd *cmd, int argc, char **argv, struct pfs_ha *ha
         return cmd_usage_error(cmd, argv, "--initdb-option needs --initdb");
     if (ha->initdb && ha->pgdata && (strchr(ha->pgdata, '/') || *ha->pgdata == '.'))
         return cmd_usage_error(cmd, argv, "with --initdb, --pgdata must be a name, such as data");
+    if (pfs_pg_renew_after_parse(renew_after, &ha->renew_after_ns))
+        return cmd_usage_error(cmd, argv, "%s", pfs_err_message());
     ha->timeout_ms = timeout_ns / 1000000;
     if (ha->timeout_ms < TIMEOUT_MIN_MS)
         return cmd_usage_error(cmd, argv, "--timeout must be at least 2s");
@@ -139,6 +147,8 @@ static void print_status(const json_t *status)
         printf("Its replay is delayed by %.10g s; %llu bytes of WAL wait for that\n",
                (double)pfs_json_uint(status, "delay_ms") / 1000,
                (unsigned long long)pfs_json_uint(status, "lag_bytes"));
+    if (*pfs_json_string(status, "renewal_obstacle"))
+        printf("The standby isn't renewed yet: %s\n", pfs_json_string(status, "renewal_obstacle"));
     if (pfs_json_bool(status, "maintenance"))
         puts("A command keeps the server stopped, for a restart or an upgrade");
     if (*problem)
@@ -223,7 +233,7 @@ static const struct cmd agent = {
             "its own for that.\n",
     .exit_codes = "0 stopped by a signal, 1 it failed to start, 2 wrong usage",
     .shared_options = "options branch node pgdata pg-bindir timeout primary health set cold "
-                      "original initdb initdb-option manual-access",
+                      "original initdb initdb-option manual-access renew-after end-idle-sessions",
     .run = run_agent,
 };
 

@@ -33,6 +33,7 @@
 #define PFS_PG_SLOTS_STAGE   "pagefs.slots.d"  /* logical slots, for after a promotion */
 #define PFS_PG_SLOTS_MARK    "pagefs.slots"    /* that directory is complete */
 #define PFS_PG_PROGRAMS_MARK "pagefs.programs" /* the versions that its standby's host has */
+#define PFS_PG_PERMIT_MARK   "pagefs.permit"   /* whether a standby may be renewed */
 #define PFS_PG_UPGRADE_FILE  "pagefs.upgrade"  /* which branch has the previous major version */
 #define PFS_PG_WARM_WISH     "pagefs.warm"     /* see pg/policy/warm_wish.h */
 #define PFS_PG_WARM_PIDS     "pagefs.warm.pid" /* of server, keeper and keeper's backend */

@@ -261,7 +261,10 @@ void pfs_agent_publish(struct pfs_agent *a)
     pfs_json_set_bool(status, "maintenance", a->in_maintenance);
     pfs_json_set_bool(status, "bad_configuration", *a->refusal.s);
     pfs_json_set_text(status, "pg_bindir", a->ha->bindir);
+    pfs_json_set_uint(status, "renewals", a->renewal.count);
     if (role == PFS_HA_STANDBY) {
+        pfs_json_set_text(status, "renewal_obstacle",
+                          *a->renewal.obstacle.s ? a->renewal.obstacle.s : NULL);
         json_object_set_new(status, "delay_ms", json_integer((json_int_t)a->delay_ms));
         json_object_set_new(status, "lag_bytes", json_integer((json_int_t)a->lag_bytes));
     }

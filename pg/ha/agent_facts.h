@@ -5,6 +5,7 @@
 
 #include "pg/cluster/sql.h"
 #include "pg/ha/ha_watch.h"
+#include "pg/ha/standby_renewal.h"
 #include "pg/replica/failover.h"
 
 #define PFS_AGENT_RETRY_MS 500 /* after a failure; doubles with each further one */
@@ -13,6 +14,7 @@ struct pfs_agent {
     struct pfs_ha *ha;
     struct pfs_ha_watch watch;
     struct pfs_failover_facts f;
+    struct pfs_ha_renewal renewal;
 
     struct pfs_writer_news writer; /* of the named branch */
     uint64_t missed_ms;            /* since when it is missed; 0: it isn't */

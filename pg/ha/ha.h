@@ -15,8 +15,8 @@ struct pfs_ha {
     const char *url, *branch, *pgdata, *bindir, *primary, *health;
     struct pfs_path dir, options, node;
     struct pfs_pg_settings settings;
-    uint64_t timeout_ms;
-    bool cold, original, initdb, manual_access;
+    uint64_t timeout_ms, renew_after_ns;
+    bool cold, original, initdb, manual_access, end_idle_sessions;
     const char *initdb_options[PFS_HA_INITDB_OPTIONS + 1];
 
     struct pfs_served_volume *pageservers;
@@ -37,9 +37,15 @@ int pfs_ha_look(struct pfs_ha *ha, uint32_t *named) PFS_MUST_USE;
 /* Mount the branch itself, or a new replica of it. After an error nothing is mounted. */
 int pfs_ha_take(struct pfs_ha *ha) PFS_MUST_USE;
 int pfs_ha_copy(struct pfs_ha *ha) PFS_MUST_USE;
+/* As pfs_ha_copy(), but with the configuration files of the old replica, which must be synced. That
+ * stays, as the host's branch for renewals. */
+int pfs_ha_renew(struct pfs_ha *ha) PFS_MUST_USE;
+/* The names of this host's replica, unless it is delayed, and of its branch for renewals. */
+struct pfs_path pfs_ha_standby_name(const struct pfs_ha *ha);
+struct pfs_path pfs_ha_renewal_name(const struct pfs_ha *ha);
 /* The replica with this host's name, as of the last look; or NULL. */
 const struct pfs_branch_ref *pfs_ha_replica(const struct pfs_ha *ha);
-/* Delete this host's replica, if it has one. keep: only rename it. */
+/* Delete this host's replica and its branch for renewals. keep: only rename the replica. */
 int pfs_ha_discard(struct pfs_ha *ha, bool keep) PFS_MUST_USE;
 /* The host whose replica of a branch has this name; or NULL. */
 const char *pfs_ha_node_of(const char *branch, const char *replica, bool *is_delayed);

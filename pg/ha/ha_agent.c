@@ -159,7 +159,7 @@ static int copy(struct pfs_agent *a)
     int err = check_name_is_ours(a);
 
     if (!err)
-        err = pfs_ha_copy(a->ha);
+        err = pfs_ha_renewal_take_try(a) ? pfs_ha_renew(a->ha) : pfs_ha_copy(a->ha);
     if (!err)
         a->copied = a->ha->own.branch;
     a->f.replica = !err;
@@ -476,6 +476,8 @@ static void turn(struct pfs_agent *a)
     grant_access(a);
     release_wal(a);
     report_programs(a);
+    if (!err && pfs_ha_renewal_turn(a))
+        drop(a, false);
     /* All safekeepers that we know may have been replaced. With a server, don't wait for that. */
     if (!err && !a->f.own && a->writer.state == PFS_WRITER_UNKNOWN)
         err = pfs_ha_look(a->ha, &(uint32_t){0});
@@ -508,6 +510,7 @@ static int run(struct pfs_agent *a)
     pfs_cancel_by(NULL);
     pfs_agent_look_at_host(a);
     step_down(a);
+    pfs_ha_renewal_release(&a->renewal);
     pfs_served_volume_stop_in(a->ha->pageservers, (unsigned)a->ha->timeout_ms);
     if (check_name_is_ours(a) || pfs_ha_discard(a->ha, false))
         pfs_agent_note_failure(a);

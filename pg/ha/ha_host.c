@@ -1,19 +1,23 @@
 /* What a host mounts: the branch itself, or its replica, the branch BRANCH-standby-NODE. A replica
  * costs nothing to make, so one that was unmounted is never used again. That of a delayed standby
- * is BRANCH-delayed-NODE, so that other hosts don't wait for it. */
+ * is BRANCH-delayed-NODE, so that other hosts don't wait for it. BRANCH-renewal-NODE exists only
+ * during a renewal: first for the rehearsal, and then as the old replica. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/failpoint.h"
 #include "base/log.h"
 #include "fs/api/api.h"
 #include "fs/node/client_conf.h"
+#include "fs/node/mountpoint.h"
 #include "fs/node/tls_files.h"
 #include "pg/cluster/owner.h"
 #include "pg/ha/first_cluster.h"
 #include "pg/ha/ha.h"
 #include "pg/instance/instance.h"
+#include "pg/replica/config_files.h"
 #include "pg/replica/pg_replica.h"
 
 #define LEFT_NS (3600 * PFS_NS_PER_S) /* by then safekeepers know that its writer is gone */
@@ -93,6 +97,16 @@ static struct pfs_path replica_name(const char *branch, bool delayed, const char
     return pfs_path("%s-%s-%s", branch, delayed ? "delayed" : "standby", node);
 }
 
+struct pfs_path pfs_ha_standby_name(const struct pfs_ha *ha)
+{
+    return replica_name(ha->branch, false, ha->node.s);
+}
+
+struct pfs_path pfs_ha_renewal_name(const struct pfs_ha *ha)
+{
+    return pfs_path("%s-renewal-%s", ha->branch, ha->node.s);
+}
+
 const char *pfs_ha_node_of(const char *branch, const char *replica, bool *is_delayed)
 {
     for (int delayed = 0; delayed <= 1; delayed++) {
@@ -115,7 +129,7 @@ bool pfs_ha_is_replica(const struct pfs_ha *ha, const struct pfs_branch_ref *ref
 const struct pfs_branch_ref *pfs_ha_replica(const struct pfs_ha *ha)
 {
     const struct pfs_branch_ref *ref =
-        pfs_catalog_find_branch(&ha->catalog, replica_name(ha->branch, false, ha->node.s).s);
+        pfs_catalog_find_branch(&ha->catalog, pfs_ha_standby_name(ha).s);
 
     return ref ? ref
                : pfs_catalog_find_branch(&ha->catalog,
@@ -130,15 +144,14 @@ static void set_standby(struct pfs_ha *ha, const char *name, bool is_standby)
         pfs_log_info("ha", "the role of branch %s isn't recorded: %s", name, pfs_err_message());
 }
 
-int pfs_ha_discard(struct pfs_ha *ha, bool keep)
+/* ref may be NULL. */
+static int discard(struct pfs_ha *ha, const struct pfs_branch_ref *ref, bool keep)
 {
-    const struct pfs_branch_ref *ref;
     struct pfs_path name, aside;
-    uint32_t named;
-    int err = pfs_ha_look(ha, &named);
+    int err;
 
-    if (err || !(ref = pfs_ha_replica(ha)))
-        return err;
+    if (!ref)
+        return 0;
     name = pfs_path("%s", ref->name);
     aside = pfs_path("%s-%s-%u", ha->branch, keep ? "promoted-by-hand" : "left", ref->id);
     if (!keep && change(ha, json_pack("{s:s, s:s}", "op", "branch.delete", "name", name.s)) == 0)
@@ -154,6 +167,18 @@ int pfs_ha_discard(struct pfs_ha *ha, bool keep)
     else if (!err)
         err = change(ha, json_pack("{s:s, s:s, s:I}", "op", "branch.set", "name", aside.s,
                                    "expires_ns", (json_int_t)(pfs_wall_ns() + LEFT_NS)));
+    return err;
+}
+
+int pfs_ha_discard(struct pfs_ha *ha, bool keep)
+{
+    uint32_t named;
+    int err = pfs_ha_look(ha, &named);
+
+    if (!err)
+        err = discard(ha, pfs_ha_replica(ha), keep);
+    if (!err)
+        err = discard(ha, pfs_catalog_find_branch(&ha->catalog, pfs_ha_renewal_name(ha).s), false);
     return err;
 }
 
@@ -215,17 +240,56 @@ int pfs_ha_take(struct pfs_ha *ha)
     return mount_cluster(ha, ha->branch, false);
 }
 
+static int make_replica(struct pfs_ha *ha, const char *name)
+{
+    const int err = change(
+        ha, json_pack("{s:s, s:s, s:s}", "op", "branch.create", "name", name, "from", ha->branch));
+
+    if (err)
+        return err;
+    set_standby(ha, name, true);
+    return mount_cluster(ha, name, true);
+}
+
 int pfs_ha_copy(struct pfs_ha *ha)
 {
     const char *delay = pfs_pg_settings_find(&ha->settings, "recovery_min_apply_delay");
     const struct pfs_path name =
         replica_name(ha->branch, delay && strtod(delay, NULL) > 0, ha->node.s);
-    int err = pfs_ha_discard(ha, false);
+    const int err = pfs_ha_discard(ha, false);
+
+    return err ? err : make_replica(ha, name.s);
+}
+
+static int inherit_configuration(struct pfs_ha *ha, const char *branch)
+{
+    const struct pfs_path mount = pfs_path("%s/" PFS_HIDDEN_NAME, ha->dir.s);
+    const char *pgdata = ha->cluster.data + strlen(ha->dir.s);
+    const struct pfs_pg_primary where = {ha->own.volume.s, mount.s, branch, pgdata, NULL};
+    struct pfs_pg_cluster old = ha->cluster;
+    struct pfs_pg_primary_state state;
+    int err = pfs_pg_primary_look(&where, &state);
+
+    if (err)
+        return err;
+    strcpy(old.data, pfs_path("%s%s", state.root.s, pgdata).s);
+    err = pfs_pg_replica_check_primary(&old, ha->cluster.data);
+    return err ? err : pfs_pg_config_hand_down(&old, &ha->cluster);
+}
+
+int pfs_ha_renew(struct pfs_ha *ha)
+{
+    const struct pfs_path name = pfs_ha_standby_name(ha), old = pfs_ha_renewal_name(ha);
+    int err = change(
+        ha, json_pack("{s:s, s:s, s:s}", "op", "branch.rename", "name", name.s, "to", old.s));
 
     if (!err)
-        err = change(ha, json_pack("{s:s, s:s, s:s}", "op", "branch.create", "name", name.s, "from",
-                                   ha->branch));
+        err = make_replica(ha, name.s);
     if (!err)
-        set_standby(ha, name.s, true);
-    return err ? err : mount_cluster(ha, name.s, true);
+        err = PFS_FAILPOINT("ha-renewal-mounted");
+    if (!err)
+        err = inherit_configuration(ha, old.s);
+    if (err)
+        pfs_compute_end(&ha->own, SIGKILL);
+    return err;
 }

@@ -16,6 +16,7 @@
 #include "fs/client/locate.h"
 #include "pg/copy/temp_copy.h"
 #include "pg/ha/maintenance.h"
+#include "pg/ha/renewal_permit.h"
 #include "pg/ha/standby_hosts.h"
 #include "pg/instance/branch_servers.h"
 #include "pg/policy/outage.h"
@@ -54,7 +55,7 @@ static int note_primary(void *ctx, const char *root, const char *relative,
 
 static int connect_to_primary(struct restart *r)
 {
-    int found;
+    int found, err;
 
     pfs_pg_sql_close(&r->primary);
     pfs_pg_place_close(&r->place);
@@ -64,7 +65,11 @@ static int connect_to_primary(struct restart *r)
         found = pfs_pg_servers_each(r->ha->dir.s, NULL, note_primary, r);
     if (found == 0)
         return pfs_fail(PFS_EAGAIN, "the agent's server isn't running: see `pagefs ha status`");
-    return found < 0 ? found : 0;
+    if (found < 0)
+        return found;
+    /* A renewed standby would pass for a restarted one, but has its old settings. */
+    err = pfs_ha_permits_suspend(r->primary);
+    return err ? err : pfs_pg_place_refresh(&r->place);
 }
 
 /* The thorough check needs a data directory without a server. */

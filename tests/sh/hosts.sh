@@ -104,6 +104,23 @@ hosts_fail() {
     bail "$1"
 }
 
+# ---- renewals ------------------------------------------------------------------------------------
+
+renewals() { pagefs ha status "$T/$1" -j | jq .renewals; }
+is_renewed() { test "$(renewals "$1")" -gt "${2:-0}"; } # HOST [MORE THAN]
+status_has() { pagefs ha status "$T/$1" | grep -e "$2"; }
+# Write enough for the standbys of a small cluster to be due.
+make_due() {
+    ask any "set client_min_messages = warning; drop table if exists filler;
+        create table filler as select repeat('x', 1000) from generate_series(1, 6000)"
+}
+# The branches that agents have made for themselves.
+agents_branches() {
+    pagefs branch list -V "$v" -j | jq -r '.branches[].name // empty' | grep '^main-[a-z]' |
+        sort | xargs
+}
+has_only() { test "$(agents_branches)" = "$*"; }
+
 # ---- a client ------------------------------------------------------------------------------------
 
 client_start() {
