@@ -350,7 +350,7 @@ static void report_programs(struct pfs_agent *a)
 static int act(struct pfs_agent *a, enum pfs_failover_action action)
 {
     const bool by_hand = a->f.replica && a->f.server == PFS_SERVER_PRIMARY;
-    const bool may_retry = pfs_mono_ms() >= a->retry_ms;
+    const bool may_retry = pfs_mono_ms() >= a->retry_ms && !pfs_ha_renewal_is_on_hold(a);
 
     switch (action) {
     case PFS_FAILOVER_DROP:
@@ -459,6 +459,7 @@ static void step_down(struct pfs_agent *a)
 static void turn(struct pfs_agent *a)
 {
     enum pfs_failover_action action = PFS_FAILOVER_WAIT;
+    bool takes_over = false;
     int err;
 
     a->watch.stuck_ms = 0;
@@ -483,13 +484,15 @@ static void turn(struct pfs_agent *a)
         err = pfs_ha_look(a->ha, &(uint32_t){0});
     if (!err) {
         action = pfs_failover_choose(&a->f);
+        takes_over = action == PFS_FAILOVER_TAKE || action == PFS_FAILOVER_SUCCEED ||
+                     (action == PFS_FAILOVER_DROP && a->f.vacant);
         a->watch.reads = action == PFS_FAILOVER_TAKE || action == PFS_FAILOVER_COPY;
         err = act(a, action);
         a->watch.reads = false;
     }
     if (err && !a->watch.stop)
         pfs_agent_note_failure(a);
-    if (err || (action != PFS_FAILOVER_TAKE && action != PFS_FAILOVER_SUCCEED))
+    if (err || !takes_over)
         (void)poll(NULL, 0, TURN_MS);
 }
 

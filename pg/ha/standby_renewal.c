@@ -237,6 +237,11 @@ bool pfs_ha_renewal_turn(struct pfs_agent *a)
     return false;
 }
 
+bool pfs_ha_renewal_is_on_hold(const struct pfs_agent *a)
+{
+    return a->renewal.step == PFS_HA_RENEWAL_REPLACING && a->writer.silence_ms > HEARD_MS;
+}
+
 bool pfs_ha_renewal_take_try(struct pfs_agent *a)
 {
     struct pfs_ha_renewal *r = &a->renewal;

@@ -44,6 +44,10 @@ struct pfs_ha_renewal {
  * Returns whether the standby is to be dropped now. */
 bool pfs_ha_renewal_turn(struct pfs_agent *a);
 
+/* Whether the fresh standby must wait, because the primary's host has fallen silent. Connecting to
+ * it would keep the agent busy at the time when it should take over. */
+bool pfs_ha_renewal_is_on_hold(const struct pfs_agent *a);
+
 /* Whether the next replica is a renewal's. Only the first try is: the old standby's configuration
  * may be what has made it fail. */
 bool pfs_ha_renewal_take_try(struct pfs_agent *a);

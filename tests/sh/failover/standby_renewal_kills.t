@@ -1,13 +1,15 @@
 #!/bin/bash
 # tier: full
 # The primary's host dies at each step of the renewal of its only standby, and for comparison
-# without one. This prints the longest time between two commits. ROUNDS=N repeats it all.
+# without one. This prints the longest time between two commits. ROUNDS=N repeats it all. With
+# SIGNAL=STOP the host falls silent instead.
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/../quorum.sh"
 . "$(dirname "$0")/../served.sh"
 . "$(dirname "$0")/../hosts.sh"
 need_postgres
 
+test "${SIGNAL:=KILL}" = KILL || timeout=5s
 hosts_up a b || bail 'no cluster'
 agent_start a && settle
 client_start
@@ -44,8 +46,11 @@ dies_at() {
     started) reaches has_new_server "$heir" ;;
     esac
     from=$(acked)
+    signal_part "$SIGNAL" "$old" host
+    wait_for 120 status_has "$heir" ': primary'
     signal_part KILL "$old" host
-    wait_for 120 status_has "$heir" ': primary' && settle
+    end_process KILL "${agent[$old]}"
+    settle
     client_check "step $step"
     diag "step $step: $(longest_gap "$from") s, $(grep -o 'with[a-z ]* standby' "$T/$heir.log")"
     if test "$failpoint" != unused; then # a job that hangs would answer no standby
@@ -53,7 +58,7 @@ dies_at() {
         end_process KILL "${agent[$heir]}"
         agent_start "$heir" && settle
     fi
-    ok '... and no branch is left over' wait_for 90 has_only || diag "$(agents_branches)"
+    ok '... and no branch is left over' wait_for 40 has_only || diag "$(agents_branches)"
 }
 
 for ((round = 0; round < ${ROUNDS:-1}; round++)); do

@@ -23,18 +23,18 @@ goal=$(ask a "select pg_current_wal_lsn() - '0/0' + 10 * pg_database_size('postg
 until holds a "pg_current_wal_lsn() - '0/0' > $goal"; do
     ask a 'vacuum full prices' || bail 'no writes'
 done
+# Over 20,000 KiB that can't be compressed.
+ask a 'create table old as select array(select random() + 0 * n from generate_series(1, 200))
+    from generate_series(1, 15000) n'
 ok 'after ten times its size in writes, the standby has under a tenth' wait_for 60 is_small
 diag "the primary stores $(stored main) KiB, and the standby $(stored main-standby-b)"
 
-# The table gets into the standby's base, and dropping it writes too little to make that due.
-ask a 'create table old as select array(select random() + n from generate_series(1, 200))
-    from generate_series(1, 15000) n'
-quietly pagefs retention -V "$v" --time 1s
-moves_on() { collect && is_renewed b "$1"; }
-ok 'it is renewed when its base expires' wait_for 40 moves_on $(($(renewals b) + 2))
-with_table=$(stored main)
+# The table is in the standby's base, and dropping it writes too little to make that due. The
+# pageserver keeps each state that a mount has read for a minute, so this takes that long, or twice.
 ask a 'drop table old'
-is_freed() { collect && test "$(stored main)" -lt $((with_table - 15000)); }
-ok '... so a dropped table is freed' wait_for 40 is_freed
-diag "the primary stored $with_table KiB with it, and now $(stored main)"
+quietly pagefs retention -V "$v" --time 1s
+is_freed() { sleep 4 && collect && test "$(stored main)" -lt 20000; }
+ok 'a dropped table is freed after the retention' wait_for 240 is_freed
+ok '... by a renewal' grep 'renewing.*no longer needs' "$T/b.log"
+diag "the primary stores $(stored main) KiB"
 done_testing
