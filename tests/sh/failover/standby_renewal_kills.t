@@ -1,8 +1,8 @@
 #!/bin/bash
 # tier: full
 # The primary's host dies at each step of the renewal of its only standby, and for comparison
-# without one. This prints the longest time between two commits. ROUNDS=N repeats it all. With
-# SIGNAL=STOP the host falls silent instead.
+# without one. This prints the longest time between two commits.
+# With SIGNAL=STOP the host falls silent instead. With LOAD=yes, pgbench runs until then.
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/../quorum.sh"
 . "$(dirname "$0")/../served.sh"
@@ -13,6 +13,8 @@ test "${SIGNAL:=KILL}" = KILL || timeout=5s
 hosts_up a b || bail 'no cluster'
 agent_start a && settle
 client_start
+pgbench=("${mount_in[@]}" "$PGBIN/pgbench")
+test -z "${LOAD-}" || quietly "${pgbench[@]}" -iq "$any"
 
 has_logged() { sed -n "/$2/,\$p" "$T/$1.log" | grep "${3-}"; } # HOST LINE [LATER LINE]
 has_new_server() { has_logged "$1" 'renewing the' 'role: starting' && part_of "$1" server; }
@@ -38,7 +40,9 @@ dies_at() {
     esac
     : >"$T/$heir.log"
     PAGEFS_FAILPOINT=$failpoint agent_start "$heir" --renew-after "$age" --end-idle-sessions
-    settle && goes_on && make_due
+    settle && goes_on
+    test -z "${LOAD-}" || spawn "${pgbench[@]}" -n -c2 -T600 "$any"
+    make_due
     case $step in
     trial | asked) reaches has_logged "$heir" "ha-renewal-$step" ;;
     stopped) reaches has_logged "$heir" 'renewing the' ;;
@@ -61,7 +65,5 @@ dies_at() {
     ok '... and no branch is left over' wait_for 40 has_only || diag "$(agents_branches)"
 }
 
-for ((round = 0; round < ${ROUNDS:-1}; round++)); do
-    for step in ${STEPS:-none trial asked stopped mounted started}; do dies_at "$step"; done
-done
+for step in ${STEPS:-none trial asked stopped mounted started}; do dies_at "$step"; done
 done_testing

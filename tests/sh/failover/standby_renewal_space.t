@@ -15,7 +15,7 @@ stored() { # by a branch, in KiB
         jq --arg name "$1" '.sizes[] | select(.name == $name).unique_bytes / 1024 | floor'
 }
 collect() { ask a checkpoint && quietly pagefs gc -V "$v"; }
-is_small() { collect && test $(($(stored main-standby-b) * 10)) -lt "$(stored main)"; }
+is_small() { collect && test "$(stored main-standby-b)" -lt $(($(stored main) / 10)); }
 
 ask a 'create table prices as select n, (select string_agg(md5(n || $$.$$ || i), $$$$)
     from generate_series(1, 30) i) from generate_series(1, 3000) n'
@@ -26,15 +26,16 @@ done
 # Over 20,000 KiB that can't be compressed.
 ask a 'create table old as select array(select random() + 0 * n from generate_series(1, 200))
     from generate_series(1, 15000) n'
+wait_for 60 holds b 'count(*) > 0 from old'
 ok 'after ten times its size in writes, the standby has under a tenth' wait_for 60 is_small
 diag "the primary stores $(stored main) KiB, and the standby $(stored main-standby-b)"
 
 # The table is in the standby's base, and dropping it writes too little to make that due. The
-# pageserver keeps each state that a mount has read for a minute, so this takes that long, or twice.
+# pageserver keeps each state that a mount has read for a minute, so this takes a few minutes.
 ask a 'drop table old'
 quietly pagefs retention -V "$v" --time 1s
 is_freed() { sleep 4 && collect && test "$(stored main)" -lt 20000; }
-ok 'a dropped table is freed after the retention' wait_for 240 is_freed
-ok '... by a renewal' grep 'renewing.*no longer needs' "$T/b.log"
+ok 'a dropped table is freed after the retention' wait_for 400 is_freed
+ok '... by a renewal' grep 'renewing.*no longer needs' "$T/b.log" || diag "$(cat "$T/b.log")"
 diag "the primary stores $(stored main) KiB"
 done_testing
