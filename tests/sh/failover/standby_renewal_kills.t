@@ -13,6 +13,7 @@ test "${SIGNAL:=KILL}" = KILL || timeout=5s
 hosts_up a b || bail 'no cluster'
 agent_start a && settle
 client_start
+rows=3000
 pgbench=("${mount_in[@]}" "$PGBIN/pgbench")
 test -z "${LOAD-}" || quietly "${pgbench[@]}" -iq "$any"
 
@@ -42,7 +43,7 @@ dies_at() {
     PAGEFS_FAILPOINT=$failpoint agent_start "$heir" --renew-after "$age" --end-idle-sessions
     settle && goes_on
     test -z "${LOAD-}" || spawn "${pgbench[@]}" -n -c2 -T600 "$any"
-    make_due
+    make_due $((rows += 1000)) # the primary grows, too
     case $step in
     trial | asked) reaches has_logged "$heir" "ha-renewal-$step" ;;
     stopped) reaches has_logged "$heir" 'renewing the' ;;
