@@ -12,6 +12,7 @@
 #include "base/notice.h"
 #include "fs/client/client.h"
 #include "fs/client/open_files.h"
+#include "pg/cluster/commits.h"
 #include "pg/copy/temp_life.h"
 #include "pg/instance/systemd_unit.h"
 #include "pg/replica/config_files.h"
@@ -184,7 +185,7 @@ static int check_not_synchronous(struct pfs_pg_session *primary)
 
     if (!err)
         err = show(primary, "SHOW application_name", &ours);
-    if (!err && pfs_pg_standby_is_named(names.s, ours.s))
+    if (!err && pfs_pg_standby_names_match(names.s, ours.s))
         err = pfs_fail(PFS_EBUSY,
                        "its primary's commits may wait for it (synchronous_standby_names)");
     return err;

@@ -1,13 +1,9 @@
 #include "pg/replica/renewal_ready.h"
 
 #include <string.h>
-#include <strings.h>
 
 #include "base/clock.h"
 #include "base/interrupt.h"
-
-#define NAME_MAX_BYTES 63 /* Postgres cuts an application_name to this */
-#define SEPARATORS     " \t\n,()"
 
 static const struct {
     const char *condition, *reason;
@@ -17,7 +13,8 @@ static const struct {
     {"not pg_is_in_recovery()", "it was promoted"},
     {"current_setting('recovery_min_apply_delay') <> '0'",
      "it is delayed by recovery_min_apply_delay, and a fresh one wouldn't be"},
-    {"pg_is_wal_replay_paused()", "its replay is paused"},
+    {"pg_is_wal_replay_paused()",
+     "its replay is paused; if a raised limit has caused that, stop and start it"},
     {"exists (select from pg_replication_slots)", "it has replication slots, which would be lost"},
     {"exists (select from pg_stat_replication)", "a standby or a backup reads its WAL"},
     {"current_setting('archive_mode') = 'always' and current_setting('archive_command') || "
@@ -89,23 +86,4 @@ int pfs_pg_renewal_check_unused(struct pfs_pg_session *replica, uint64_t span_ms
         return err;
     return pfs_fail(PFS_EBUSY, "clients keep connecting to it; with --end-idle-sessions it would "
                                "be restarted even so");
-}
-
-/* FIRST, ANY and the number are taken for names, which errs on the safe side. */
-bool pfs_pg_standby_is_named(const char *standby_names, const char *application_name)
-{
-    const size_t name_len = strnlen(application_name, NAME_MAX_BYTES);
-
-    for (const char *at = standby_names; *(at += strspn(at, SEPARATORS));) {
-        const bool is_quoted = *at == '"';
-        const char *word = at + is_quoted;
-        const size_t len = strcspn(word, is_quoted ? "\"" : SEPARATORS);
-
-        if (len == 1 && *word == '*')
-            return true;
-        if (len == name_len && strncasecmp(word, application_name, len) == 0)
-            return true;
-        at = word + len + (word[len] == '"');
-    }
-    return false;
 }

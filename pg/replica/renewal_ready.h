@@ -18,7 +18,4 @@ int pfs_pg_renewal_check_clients(struct pfs_pg_session *replica, bool ends_idle)
  * Errors: PFS_EBUSY there was one; PFS_EIO; PFS_ECANCELED. */
 int pfs_pg_renewal_check_unused(struct pfs_pg_session *replica, uint64_t span_ms) PFS_MUST_USE;
 
-/* Whether commits may wait for a standby, given a value of synchronous_standby_names. */
-bool pfs_pg_standby_is_named(const char *standby_names, const char *application_name);
-
 #endif

@@ -47,6 +47,10 @@ ok '... from where it was' wait_for 60 rows "$second" 3
 outputs '... and a copy of it is no replica' f \
     pagefs psql -V "$m" main-replica -Atc 'select pg_is_in_recovery()'
 
+says 'as a replica' 'pg renew' pg renew main-replica --end-idle-sessions
+like "$(realpath "$m"/.pagefs/branches/main-replica/data/{pg_wal,pg_tblspc/*} | xargs)" \
+    '^([^ ]*/main-replica/[a-z]* ?){3}$' '... gives it its own WAL and tablespaces'
+
 quietly pg replica main -p "$third"
 sql "$third" 'alter system reset all' && sql "$third" 'select pg_reload_conf()' >"$T/.out"
 fails 2 'connection to server' 'a promotion by hand fails' sql "$third" 'select pg_promote()'

@@ -1,4 +1,4 @@
-/* When a replica is due, and whether commits may wait for it. */
+/* When a replica is due to be renewed. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -7,7 +7,6 @@
 #include <cmocka.h>
 
 #include "pg/replica/renewal_due.h"
-#include "pg/replica/renewal_ready.h"
 
 #define MIB  (UINT64_C(1) << 20)
 #define HOUR (3600 * PFS_NS_PER_S)
@@ -34,36 +33,10 @@ static void test_renewal__is_due_by_size_or_by_its_base(void **state)
             fail_msg("row %zu", i);
 }
 
-static void test_renewal__finds_synchronous_standbys(void **state)
-{
-    static const struct {
-        const char *names, *ours;
-        bool is_named;
-    } rows[] = {
-        {"", "a", false},
-        {"*", "a", true},
-        {"ANY 2 (\"*\")", "a", true},
-        {"A", "a", true},
-        {"ab, ba", "a", false},
-        {"FIRST 1 (b,a)", "a", true},
-        {"\"main-replica-2\"", "main-replica", false},
-        {"x,\"main-replica\"", "main-replica", true},
-        {"\"a b\"", "a", false},
-        {"\"a b\"", "a b", true},
-        {"\"", "a", false},
-    };
-
-    (void)state;
-    for (size_t i = 0; i < sizeof(rows) / sizeof(*rows); i++)
-        if (pfs_pg_standby_is_named(rows[i].names, rows[i].ours) != rows[i].is_named)
-            fail_msg("%s in %s", rows[i].ours, rows[i].names);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_renewal__is_due_by_size_or_by_its_base),
-        cmocka_unit_test(test_renewal__finds_synchronous_standbys),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
