@@ -1,9 +1,11 @@
 /* The life of one replica: its branch and its standby are made, watched, and deleted. */
+#include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "base/beneath.h"
 #include "base/bytes.h"
 #include "base/failpoint.h"
 #include "base/log.h"
@@ -29,6 +31,7 @@ struct replica_life {
     pfs_lsn replayed;
     pfs_lsn reached; /* no record that ends at or below this is left to replay */
     uint64_t moved_ns, checked_ns, measured_ns;
+    bool is_given_up; /* it drains, and isn't expected to catch up */
 };
 
 /* --- starting --------------------------------------------------------------------------------- */
@@ -78,6 +81,19 @@ static int admit_clients(struct replica_life *l)
     return pfs_db_server_admit(db);
 }
 
+/* Let the set's thread end our waits for the standby. */
+static int share_socket(struct replica_life *l)
+{
+    const int fd = fcntl(pfs_pg_sql_socket(l->session), F_DUPFD_CLOEXEC, 0);
+
+    if (fd < 0)
+        return pfs_fail_errno(errno, "connecting to a replica");
+    pthread_mutex_lock(&l->all->mu);
+    l->replica->probe_fd = fd;
+    pthread_mutex_unlock(&l->all->mu);
+    return 0;
+}
+
 static int start_replica(struct replica_life *l)
 {
     struct pfs_db_login login;
@@ -91,6 +107,8 @@ static int start_replica(struct replica_life *l)
         err = pfs_pg_cluster_control(&login.cluster, PFS_PG_CONTROL_ALL, &l->control);
     if (!err)
         err = pfs_db_replica_open_database(&login, l->record.database, &l->session);
+    if (!err)
+        err = share_socket(l);
     return err ? err : admit_clients(l);
 }
 
@@ -147,6 +165,19 @@ static int check_role_if_due(struct replica_life *l)
     return pfs_db_replica_check_role(l->session, l->record.roles);
 }
 
+/* Replay takes the primary's exclusive locks. On a replica that was given up, it may release them
+ * after hours, or never. A client that waits for one is better off on another replica. */
+static int end_blocked_sessions(struct replica_life *l)
+{
+    static const char query[] =
+        "select pg_terminate_backend(client.pid) "
+        "from pg_stat_activity client, pg_stat_activity replay "
+        "where client.backend_type = 'client backend' and client.state = 'active' "
+        "and replay.backend_type = 'startup' and replay.pid = any (pg_blocking_pids(client.pid))";
+
+    return pfs_pg_sql(l->session, query, NULL, NULL, 0);
+}
+
 /* Keep its branch, and return why it is due for renewal, or NULL. */
 static const char *look_at_branch(struct replica_life *l)
 {
@@ -183,6 +214,7 @@ static enum pfs_db_replica_phase publish_progress(struct replica_life *l, const 
         pfs_db_replica_enter(r, PFS_REPLICA_SERVING);
     pfs_db_replicas_pause(r->set);
     phase = r->state.phase;
+    l->is_given_up = phase == PFS_REPLICA_DRAINING && r->state.health >= PFS_REPLICA_STUCK;
     pthread_mutex_unlock(&l->all->mu);
     return phase;
 }
@@ -196,6 +228,8 @@ static int watch_replica(struct replica_life *l)
 
         if (!err)
             err = check_role_if_due(l);
+        if (!err && l->is_given_up)
+            err = end_blocked_sessions(l);
         if (err)
             return err;
         phase = publish_progress(l, why_due);
@@ -218,6 +252,8 @@ static void stop_serving(struct pfs_db_replica *r, int err)
     if (r->state.phase == PFS_REPLICA_STARTING)
         set->retry_ns = pfs_mono_ns() + (PFS_NS_PER_S << pfs_min64(set->failures++, BACKOFF_MAX));
     pfs_db_replica_enter(r, PFS_REPLICA_ENDING);
+    pfs_close_quietly(r->probe_fd);
+    r->probe_fd = -1;
 }
 
 static void leave_set(struct pfs_db_replica *r)

@@ -149,6 +149,7 @@ static int add_replica(struct pfs_db_replica_set *set)
     if (!(r = calloc(1, sizeof(*r))))
         return pfs_fail(PFS_ENOMEM, "out of memory");
     r->set = set;
+    r->probe_fd = -1;
     r->source_id = set->source.id;
     r->timeline = set->source.timeline;
     r->added_ns = pfs_mono_ns();
@@ -235,6 +236,8 @@ static void interrupt_waits(struct pfs_db_replica_set *set)
         if (r->db && r->state.phase == PFS_REPLICA_ENDING) {
             r->db->interrupted = true;
             pfs_db_server_signal(r->db, SIGQUIT);
+            if (r->probe_fd >= 0) /* a standby that hangs ignores the signal */
+                (void)shutdown(r->probe_fd, SHUT_RDWR);
         }
     }
     if (set->probe_fd >= 0 && (set->is_ending || pfs_mono_ns() - set->answered_ns > SILENT_NS))

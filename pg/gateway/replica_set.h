@@ -29,6 +29,7 @@ struct pfs_db_replica {
     uint64_t replayed_lsn;
     uint64_t fresh_ns; /* it has all that the primary had then; 0: unknown */
     uint64_t added_ns, drained_ns, chosen_ns;
+    int probe_fd; /* a duplicate of the socket on which its thread asks the standby; or -1 */
 
     /* Only for its own thread and its feed. */
     struct pfs_pg_cluster cluster;
