@@ -27,7 +27,7 @@ struct look {
     size_t n;
     uint64_t bytes; /* of all local layers */
     struct pub_branch *b;
-    bool safe; /* the current root refers to the layers in `sent` */
+    const struct pfs_root_branch *shown; /* b in the current root; or NULL */
 };
 
 static int add_local(struct look *look, const struct local *one)
@@ -45,6 +45,13 @@ static int cmp_number(const void *number, const void *layer)
     return (x > y) - (x < y);
 }
 
+/* While a branch is written, `sent` is often newer than the root, but shares most layers. */
+bool pfs_pub_root_has_layer(const struct pfs_root_branch *shown, const struct pub_branch *b,
+                            const struct pub_layer *l)
+{
+    return shown && strcmp(shown->manifest, b->tag) == 0 && l->since <= b->serial;
+}
+
 /* The caller holds p->mu. */
 static void note_layer(void *ctx, const struct pfs_store_layer *layer)
 {
@@ -57,7 +64,7 @@ static void note_layer(void *ctx, const struct pfs_store_layer *layer)
     if (!l)
         return;
     l->heat += layer->reads - l->heat / COOLING;
-    if (look->safe && layer->here)
+    if (pfs_pub_root_has_layer(look->shown, look->b, l) && layer->here)
         (void)add_local(look, &(struct local){look->b, layer->number, layer->size_bytes, l->heat});
 }
 
@@ -119,7 +126,7 @@ void pfs_pub_take_heat(struct pfs_publisher *p)
             continue;
         look.b = b;
         pthread_mutex_lock(&p->mu);
-        look.safe = ref && strcmp(ref->manifest, b->sent.tag) == 0;
+        look.shown = ref;
         /* Looking resets the counts of reads, so wait until it is known which layers were sent. */
         if (b->sent.version || !b->sent.tag[0])
             pfs_store_layers(store, note_layer, &look);

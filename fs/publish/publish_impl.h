@@ -30,7 +30,8 @@
 /* A layer in the store. */
 struct pub_layer {
     uint64_t number, checksum, size_bytes;
-    uint64_t heat; /* how much it was read lately */
+    uint64_t heat;  /* how much it was read lately */
+    uint64_t since; /* in `sent`: every manifest from this serial on has had it */
 };
 
 struct pub_layers {
@@ -42,6 +43,7 @@ struct pub_layers {
 struct pub_manifest {
     char tag[PFS_TAG_MAX]; /* "": there is none yet */
     pfs_lsn flushed;
+    uint64_t serial;  /* counts those that this publisher has sent of the branch */
     uint64_t version; /* 0: uploaded by an earlier publisher; its layers aren't known yet */
     struct pub_layers layers;
     uint64_t text_sum; /* the checksum of an earlier clone's text, if that may be kept; or 0 */
@@ -59,6 +61,7 @@ struct pub_branch {
     /* Guarded by round_mu: */
     char tag[PFS_TAG_MAX];        /* of the manifest for the next root; "": there is none yet */
     pfs_lsn flushed;              /* of that manifest */
+    uint64_t serial;              /* likewise */
     bool busy;                    /* was checked in this round */
     struct pfs_piece_ref *pieces; /* heap; ascending; there may be gaps, which layers will fill */
     unsigned n_pieces;
@@ -287,6 +290,10 @@ int pfs_pub_copy_root(struct pfs_publisher *p, const struct pfs_root *next) PFS_
 
 /* --- publish_heat.c --- */
 
+/* Whether a root's entry for a branch, which may be NULL, is known to refer to this layer of its
+ * `sent`. Only then may the local copy go. The caller holds round_mu and mu. */
+bool pfs_pub_root_has_layer(const struct pfs_root_branch *shown, const struct pub_branch *b,
+                            const struct pub_layer *l);
 /* Record which layers were read, and remove local ones above local_bytes. The caller holds
  * round_mu. */
 void pfs_pub_take_heat(struct pfs_publisher *p);

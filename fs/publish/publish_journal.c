@@ -344,6 +344,7 @@ static int plan_new(struct pfs_publisher *p, struct pub_branch *b)
     pthread_mutex_lock(&p->mu);
     strcpy(b->tag, b->sent.tag);
     b->flushed = b->sent.flushed;
+    b->serial = b->sent.serial;
     pthread_mutex_unlock(&p->mu);
     return err;
 }

@@ -82,7 +82,7 @@ static int layers_of(const struct pfs_manifest *m, struct pub_layers *out)
     for (unsigned r = 0; r < m->n_runs; r++)
         for (unsigned i = 0; i < m->runs[r].n_layers && !err; i++) {
             const struct pfs_manifest_layer *l = &m->runs[r].layers[i];
-            const struct pub_layer one = {l->number, l->info.checksum, l->info.size_bytes, 0};
+            const struct pub_layer one = {l->number, l->info.checksum, l->info.size_bytes, 0, 0};
 
             err = add_layer(out, &one);
         }
@@ -143,7 +143,8 @@ static int note_layer(void *ctx, const char *name, const struct pfs_obj_info *in
     pfs_object_parse(name, &id);
     if (id.kind != PFS_OBJECT_LAYER || pfs_pub_find_layer(&b->sent.layers, id.number, id.checksum))
         return 0;
-    return add_layer(&b->others, &(struct pub_layer){id.number, id.checksum, info->size_bytes, 0});
+    return add_layer(&b->others,
+                     &(struct pub_layer){id.number, id.checksum, info->size_bytes, 0, 0});
 }
 
 /* Find layers that an interrupted attempt has uploaded, so that they aren't uploaded again. */
@@ -303,7 +304,7 @@ static void report_progress(struct work *w)
 static int count(struct work *w, const struct task *t)
 {
     const struct pub_layer sent = {t->layer->number, t->layer->info.checksum,
-                                   t->layer->info.size_bytes, 0};
+                                   t->layer->info.size_bytes, 0, 0};
     int err;
 
     pthread_mutex_lock(&w->p->mu);
@@ -379,14 +380,15 @@ static void drop_old(struct pfs_publisher *p, struct pub_branch *b, const struct
     }
 }
 
-/* Keep the heat of layers that still exist. The caller holds mu. */
-static void keep_heat(const struct pub_layers *old, struct pub_layers *new)
+/* Keep the heat and the age of layers that still exist. The caller holds mu. */
+static void carry_over(const struct pub_layers *old, struct pub_layers *new, uint64_t serial)
 {
     for (unsigned i = 0; i < new->n; i++) {
         const struct pub_layer *was =
             pfs_pub_find_layer(old, new->at[i].number, new->at[i].checksum);
 
         new->at[i].heat = was ? was->heat : 0;
+        new->at[i].since = was ? was->since : serial;
     }
 }
 
@@ -411,7 +413,8 @@ static int finish_part(struct pfs_publisher *p, struct part *part)
         return err;
     }
     pthread_mutex_lock(&p->mu);
-    keep_heat(&part->b->sent.layers, &new.layers);
+    new.serial = part->b->sent.serial + 1;
+    carry_over(&part->b->sent.layers, &new.layers, new.serial);
     old = part->b->sent;
     part->b->sent = new;
     pthread_mutex_unlock(&p->mu);

@@ -294,6 +294,7 @@ static void plan_manifests(struct pfs_publisher *p)
     for (struct pub_branch *b = p->branches; b; b = b->next) {
         strcpy(b->tag, b->sent.tag);
         b->flushed = b->sent.flushed;
+        b->serial = b->sent.serial;
         b->busy = false;
     }
     pthread_mutex_unlock(&p->mu);

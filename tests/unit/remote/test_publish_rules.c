@@ -55,11 +55,24 @@ static void test_publish_rules__pieces_continue_the_layers_up_to_a_gap(void **st
     }
 }
 
+static void test_publish_rules__a_newer_manifest_keeps_only_its_new_layers_local(void **state)
+{
+    const struct pub_branch b = {.tag = "five", .serial = 5, .sent = {.tag = "six", .serial = 6}};
+    const struct pfs_root_branch planned = {.manifest = "five"}, older = {.manifest = "four"};
+
+    (void)state;
+    assert_true(pfs_pub_root_has_layer(&planned, &b, &(struct pub_layer){.since = 5}));
+    assert_false(pfs_pub_root_has_layer(&planned, &b, &(struct pub_layer){.since = 6}));
+    assert_false(pfs_pub_root_has_layer(&older, &b, &(struct pub_layer){.since = 5}));
+    assert_false(pfs_pub_root_has_layer(NULL, &b, &(struct pub_layer){0}));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_publish_rules__production_then_needed_copies_then_others),
         cmocka_unit_test(test_publish_rules__pieces_continue_the_layers_up_to_a_gap),
+        cmocka_unit_test(test_publish_rules__a_newer_manifest_keeps_only_its_new_layers_local),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
