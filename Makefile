@@ -261,6 +261,7 @@ install: all ## install below PREFIX (/usr/local); DESTDIR stages
 	$(call fill_in,completion/pagefs.zsh,$(ZSHDIR)/_pagefs)
 	$(call fill_in,completion/pagefs.fish,$(FISHDIR)/pagefs.fish)
 	install -m 644 packaging/monitoring/* packaging/failover/* packaging/container/*.yaml $(DATADIR)
+	install -m 644 packaging/pgbouncer.ini $(DATADIR)
 	install -m 755 packaging/container/all-in-one.sh tools/web/pagefs-db.sh $(DATADIR)
 	install -D -m 755 packaging/pagefs-generator $(UNITDIR)-generators/pagefs-generator
 	$(foreach u,$(UNITS),$(call fill_in,$(u),$(UNITDIR)/$(u)) &&) true
