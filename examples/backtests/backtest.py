@@ -1,7 +1,7 @@
 #!/usr/bin/python3
-"""Runs a backtest for each line `NAME HOURS` of its input, each on a branch of its own.
+"""Runs a backtest for each line `NAME HOURS SOURCE URL` of its input, each on a branch of its own.
 
-Arguments: WORKERS SYMBOLS YEAR=PORT... It works in the directory that run.sh has prepared.
+Arguments: WORKERS SYMBOLS PORT, which is main's. It works in the directory of run.sh.
 """
 import json
 import logging
@@ -17,10 +17,7 @@ from prices import Prices
 
 THREADS = 8  # of each worker
 WORKERS, SYMBOLS = int(sys.argv[1]), int(sys.argv[2])
-PORTS = dict(map(int, word.split("=")) for word in sys.argv[3:])
-SERVERS = {year: f"host=127.0.0.1 port={port} user=postgres" for year, port in PORTS.items()}
-MAIN = SERVERS[max(SERVERS)]
-prices = Prices(SERVERS, "prices.duckdb")  # each worker has its copy, and makes its own pools
+MAIN = f"port={sys.argv[3]} user=postgres"
 
 
 def trades(cents, hours):
@@ -34,15 +31,15 @@ def trades(cents, hours):
             paid = None
 
 
-def work(branch_server, hours, symbols):
+def work(branch_server, hours, source, symbols):
     """One worker's share of a run."""
-    prices.reads = []
+    prices = Prices(*source, "prices.duckdb")
     with ThreadPoolExecutor(THREADS) as threads, psycopg.connect(branch_server) as conn:
-        list(threads.map(lambda server: server.reach(), prices.servers.values()))
         with conn.cursor().copy("copy trades from stdin") as table:
             for symbol, cents in zip(symbols, threads.map(prices.of, symbols)):
                 for gain in trades(cents, hours):
                     table.write_row((symbol, gain))
+    prices.close()
     return prices.reads
 
 
@@ -53,7 +50,7 @@ def pagefs(*words):
 def run_servers():
     """By the name of their branch."""
     return {
-        s["branch"]: f"host='{s['sockets']}' port={s['port']} user=postgres"
+        s["branch"]: f"port={s['port']} user=postgres"
         for s in json.loads(pagefs("pg", "list", "--json"))["servers"]
         if s["branch"].startswith("run-")
     }
@@ -71,20 +68,20 @@ def merge(branch, server):
     pagefs("branch", "delete", branch)
 
 
-def run(workers, branch, hours):
+def run(workers, branch, hours, source):
     began = time.time()
     pagefs("branch", "create", branch, "--from", "main")
     pagefs("pg", "start", branch)
     ready, servers = time.time(), run_servers()
     shares = [
-        worker.submit(work, servers[branch], hours, range(n, SYMBOLS, WORKERS))
+        worker.submit(work, servers[branch], hours, source, range(n, SYMBOLS, WORKERS))
         for n, worker in enumerate(workers)
     ]
     reads = [read for share in shares for read in share.result()]
     words = [f"{branch}: branch and server {ready - began:.2f} s, work {time.time() - ready:.2f} s"]
-    for source in sorted({read[1] for read in reads}):
-        times = [ms for _, where, ms in reads if where == source]
-        words.append(f"{len(times)} reads from {source}, median {statistics.median(times):.0f} ms")
+    for name in sorted({read[1] for read in reads}):
+        times = [ms for _, where, ms in reads if where == name]
+        words.append(f"{len(times)} reads from {name}, median {statistics.median(times):.0f} ms")
     try:
         for name, server in servers.items():
             merge(name, server)
@@ -99,9 +96,9 @@ def main():
     workers = [ProcessPoolExecutor(1) for _ in range(WORKERS)]
     began = time.time()
     with open("reads.tsv", "w", encoding="ascii") as log:
-        for name, hours in map(str.split, sys.stdin):
-            for at, source, ms in run(workers, f"run-{name}", int(hours)):
-                print(f"{at - began:.3f}\t{source}\t{ms:.2f}", file=log, flush=True)
+        for name, hours, *source in map(str.split, sys.stdin):
+            for at, where, ms in run(workers, f"run-{name}", int(hours), source):
+                print(f"{at - began:.3f}\t{where}\t{ms:.2f}", file=log, flush=True)
     for worker in workers:
         worker.shutdown()
 
