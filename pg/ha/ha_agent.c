@@ -59,7 +59,7 @@ static void drop(struct pfs_agent *a, bool gently)
         a->yield_ms = pfs_mono_ms() + (gently ? 2 * a->ha->timeout_ms : a->pause_ms);
     a->f = (struct pfs_failover_facts){.named = a->f.named, .warm = a->f.warm};
     a->stalled = a->failures = 0;
-    a->rejoin_ms = 0;
+    a->rejoin_ms = a->programs_ms = 0;
 }
 
 /* Let standbys in, if they may come from other hosts, and the user hasn't said how. */

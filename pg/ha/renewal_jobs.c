@@ -1,14 +1,9 @@
 #include "pg/ha/renewal_jobs.h"
 
-#include <string.h>
-
-#include "base/failpoint.h"
 #include "base/json.h"
 #include "fs/client/client.h"
 #include "fs/node/mountpoint.h"
-#include "pg/cluster/owner.h"
-#include "pg/ha/maintenance.h"
-#include "pg/replica/config_files.h"
+#include "pg/ha/trial_standby.h"
 #include "pg/replica/pg_replica.h"
 #include "pg/replica/renewal_due.h"
 #include "pg/replica/succession.h"
@@ -69,24 +64,6 @@ static int check_deletable(const struct pfs_agent_view *v)
     return err;
 }
 
-static int try_on(const struct pfs_agent_view *v, const char *branch)
-{
-    const struct pfs_ha *ha = v->ha;
-    const struct pfs_path data = pfs_path("%s/" PFS_HIDDEN_NAME "/branches/%s%s", ha->dir.s, branch,
-                                          v->cluster.data + strlen(ha->dir.s));
-    struct pfs_pg_cluster trial = v->cluster;
-    int err = PFS_FAILPOINT("ha-renewal-trial");
-
-    strcpy(trial.data, data.s);
-    if (!err)
-        err = pfs_pg_remove_as_owner(&trial, "postmaster.pid");
-    if (!err)
-        err = pfs_pg_config_hand_down(&v->cluster, &trial);
-    if (!err)
-        err = pfs_pg_replica_prepare(&trial, ha->branch);
-    return err ? err : pfs_ha_check_configuration(&trial, &ha->settings);
-}
-
 /* The trial branch can't become the fresh standby: its readers would see time go back. */
 static int rehearse(const struct pfs_agent_view *v)
 {
@@ -102,7 +79,7 @@ static int rehearse(const struct pfs_agent_view *v)
                                  NULL);
     if (err)
         return err;
-    err = try_on(v, name.s);
+    err = pfs_ha_trial_standby(v, name.s);
     why = pfs_err_save();
     delete_err = delete_if_there(v, name.s, 0);
     return err ? pfs_err_restore(err, &why) : delete_err;
@@ -114,10 +91,12 @@ int pfs_ha_renewal_prepare(const struct pfs_agent_view *v, void *ctx)
     int err = check_deletable(v);
 
     if (!err)
+        err = pfs_ha_permit_ask(v, &w->permit);
+    if (!err) /* only now, so that it begins at the same checkpoint as the fresh standby */
         err = rehearse(v);
     if (!err) /* an editor may have left the configuration unsynced */
         err = pfs_pg_cluster_sync(&v->cluster);
-    return err ? err : pfs_ha_permit_ask(v, &w->permit);
+    return err;
 }
 
 int pfs_ha_renewal_answer(const struct pfs_agent_view *v, void *ctx)

@@ -17,7 +17,7 @@ struct pfs_ha_renewal_work {
 pfs_agent_work pfs_ha_renewal_tidy;
 /* Set `reason`. */
 pfs_agent_work pfs_ha_renewal_measure;
-/* Check on a trial branch that a fresh standby can be made, and then get `permit`. */
+/* Get `permit`, and check that a fresh standby would start. Close `permit` after an error, too. */
 pfs_agent_work pfs_ha_renewal_prepare;
 /* On the primary: answer `request`. */
 pfs_agent_work pfs_ha_renewal_answer;

@@ -18,7 +18,7 @@
 
 #define PREFIX          "pagefs-renewal/"
 #define REQUESTS        "from pg_stat_replication where application_name like '" PREFIX "%' "
-#define SUSPENDER       "pagefs ha restart" /* an application_name */
+#define SUSPENDER       "pagefs maintenance" /* an application_name */
 #define GRANTED         "yes"
 #define LOOK_MS         250
 #define REQUEST_MAX_S   600 /* from asking until the fresh standby streams */
@@ -145,7 +145,7 @@ static int check_not_suspended(struct pfs_pg_session *s)
 
     if (err || pfs_pg_sql_rows(s) == 0)
         return err;
-    return pfs_fail(PFS_EAGAIN, "`pagefs ha restart` is running");
+    return pfs_fail(PFS_EAGAIN, "`pagefs pg upgrade` or `pagefs ha restart` is running");
 }
 
 /* The server's synchronous_commit doesn't matter here, since any session may raise it. */
@@ -212,6 +212,11 @@ int pfs_ha_permit_answer(const struct pfs_agent_view *primary,
     if (err && err != PFS_EAGAIN)
         return err;
     return pfs_pg_mark_write(&primary->cluster, PFS_PG_PERMIT_MARK, answer.s);
+}
+
+bool pfs_ha_permit_is_request(const char *application_name)
+{
+    return strncmp(application_name, PREFIX, strlen(PREFIX)) == 0;
 }
 
 int pfs_ha_permits_suspend(struct pfs_pg_session *primary)

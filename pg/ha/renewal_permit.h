@@ -1,6 +1,6 @@
 /* A standby of `pagefs ha` is renewed only with a permit from the primary's agent, which means:
  *
- *  1. No other standby is being renewed, and `pagefs ha restart` isn't running.
+ *  1. No other standby is being renewed, and no rolling restart or upgrade is running.
  *  2. Commits don't wait for this standby.
  *  3. The primary has just made a short checkpoint. So the fresh standby has little WAL to replay,
  *     and so has a host that must take over without one.
@@ -33,7 +33,10 @@ bool pfs_ha_permit_is_wanted(struct pfs_pg_session *primary, struct pfs_ha_reque
 int pfs_ha_permit_answer(const struct pfs_agent_view *primary,
                          const struct pfs_ha_request_name *name) PFS_MUST_USE;
 
-/* For `pagefs ha restart`: have requests refused while this superuser's session lasts, and wait for
+/* Whether the WAL sender with this name is a request, and so no standby. */
+bool pfs_ha_permit_is_request(const char *application_name);
+
+/* For restarts and upgrades: have requests refused while this superuser's session lasts, and wait for
  * a renewal that has begun. Errors: PFS_ECANCELED (base/interrupt.h); those of SQL. */
 int pfs_ha_permits_suspend(struct pfs_pg_session *primary) PFS_MUST_USE;
 

@@ -129,7 +129,7 @@ static void prepare_if_unused(struct pfs_agent *a)
         return;
     }
     if (!r->failures) /* otherwise the last failure says more */
-        r->obstacle = pfs_path("it needs a permit from the primary's agent");
+        r->obstacle = pfs_path("it needs a permit from the primary's agent, and a trial start");
     start_job(a, pfs_ha_renewal_prepare);
 }
 

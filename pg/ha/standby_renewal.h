@@ -1,7 +1,7 @@
 /* When the agent of `pagefs ha` renews its standby (pg/replica/renewal_due.h).
  *
  *     RESTING     now and then, a job measures the standby
- *     DUE         it waits for the standby's clients; a job then rehearses, and gets a permit
+ *     DUE         it waits for the standby's clients; a job then gets a permit, and rehearses
  *     PERMITTED   it waits for them again, but only while the primary's checkpoint is recent
  *     REPLACING   the agent has dropped the standby, and makes another as it does after any loss
  *

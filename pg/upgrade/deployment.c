@@ -124,6 +124,7 @@ void pfs_pg_deployment_release(struct pfs_pg_deployment *d)
     for (size_t i = 0; i < d->n_replicas; i++)
         pfs_pg_settings_release(&d->replicas[i].server.settings);
     free(d->replicas);
+    pfs_pg_sql_close(&d->suspension);
     pfs_pg_settings_release(&d->server.settings);
     pfs_pg_settings_release(&d->given);
     pfs_pg_place_close(&d->place);

@@ -28,6 +28,7 @@ struct pfs_pg_deployment {
     bool has_agent; /* `pagefs ha` runs it; the rest is for that */
     struct pfs_ha ha;
     struct pfs_ha_standbys standbys;
+    struct pfs_pg_session *suspension; /* holds off their renewals */
     int maintenance_fd;
 };
 
@@ -56,7 +57,7 @@ int pfs_pg_deployment_renew_replicas(struct pfs_pg_deployment *d,
                                      const struct pfs_pg_cluster *programs) PFS_MUST_USE;
 /* Whether `pagefs pg replica` has made this element of the list of branches for the cluster. */
 bool pfs_pg_deployment_is_replica(const struct pfs_pg_deployment *d, const json_t *branch);
-/* Whether the standby with this application_name will be replaced. */
+/* Whether the standby with this application_name will be replaced, or is only an agent. */
 bool pfs_pg_deployment_renews(const struct pfs_pg_deployment *d, const char *name);
 
 #endif

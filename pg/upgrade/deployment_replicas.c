@@ -8,6 +8,7 @@
 #include "base/json.h"
 #include "base/notice.h"
 #include "fs/client/client.h"
+#include "pg/ha/renewal_permit.h"
 #include "pg/instance/branch_start.h"
 #include "pg/instance/renewal_watch.h"
 #include "pg/instance/systemd_unit.h"
@@ -42,13 +43,26 @@ static int add_if_running(struct pfs_pg_deployment *d, const char *name)
     return err ? pfs_context(err, "the replica %s", name) : 0;
 }
 
+/* In the midst of its renewal, a host has no standby by which it could be found. */
+static int find_standbys(struct pfs_pg_deployment *d)
+{
+    int err = pfs_pg_deployment_connect(d, &d->suspension);
+
+    if (err)
+        return pfs_context(err, "logging in to the primary (see PGUSER and PGPASSWORD)");
+    err = pfs_ha_permits_suspend(d->suspension);
+    if (!err)
+        err = pfs_pg_place_refresh(&d->place);
+    return err ? err : pfs_ha_standbys_find(&d->place, d->branch, d->pgdata.s, &d->standbys);
+}
+
 int pfs_pg_deployment_find_replicas(struct pfs_pg_deployment *d)
 {
     const json_t *all = json_object_get(d->place.list, "branches"), *branch;
     int err = 0;
 
     if (d->has_agent)
-        return pfs_ha_standbys_find(&d->place, d->branch, d->pgdata.s, &d->standbys);
+        return find_standbys(d);
     for (size_t i = 0; !err && d->server.pid && (branch = json_array_get(all, i)); i++)
         if (pfs_pg_deployment_is_replica(d, branch))
             err = add_if_running(d, pfs_json_string(branch, "name"));
@@ -73,7 +87,7 @@ bool pfs_pg_deployment_renews(const struct pfs_pg_deployment *d, const char *nam
     for (unsigned i = 0; i < d->standbys.n; i++)
         if (strcmp(d->standbys.all[i].node, name) == 0)
             return true;
-    return false;
+    return d->has_agent && pfs_ha_permit_is_request(name);
 }
 
 /* --- replacing them --------------------------------------------------------------------------- */

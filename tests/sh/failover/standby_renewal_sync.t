@@ -16,7 +16,7 @@ ok 'the only synchronous standby stays' wait_for 40 status_has b 'commits would 
     hosts_fail 'no refusal'
 
 # As `pagefs ha restart` does; this lets both standbys ask at about the same time.
-spawn "${mount_in[@]}" "$PGBIN/psql" "host=${net_of[a]} application_name='pagefs ha restart'" \
+spawn "${mount_in[@]}" "$PGBIN/psql" "host=${net_of[a]} application_name='pagefs maintenance'" \
     -Xqc 'select pg_sleep(600)'
 agent_start c --renew-after 1s --end-idle-sessions && settle
 make_due
@@ -32,7 +32,7 @@ spawn "${mount_in[@]}" "$PGBIN/psql" "host=${net_of[a]}" -Xqc "set synchronous_c
     end loop; end'"
 watcher=$!
 quietly ask a "select pg_terminate_backend(pid) from pg_stat_activity
-    where application_name = 'pagefs ha restart'"
+    where application_name = 'pagefs maintenance'"
 ok 'with two, one is renewed' wait_for 90 is_renewed b
 ok '... and the other' wait_for 90 is_renewed c
 ok '... while the primary is watched' alive "$watcher"
