@@ -49,7 +49,8 @@ bool pfs_agent_is_delayed(const struct pfs_agent *a)
     return a->f.server == PFS_SERVER_STANDBY && a->delay_ms >= a->ha->timeout_ms;
 }
 
-/* Standbys try in the order of their branches, and then the other hosts. */
+/* Standbys try in the order of their branches, and then the other hosts. The last reports may
+ * still show the one that this agent has just dropped. */
 static unsigned standbys_ahead(struct pfs_agent *a)
 {
     const uint32_t rank =
@@ -59,7 +60,8 @@ static unsigned standbys_ahead(struct pfs_agent *a)
     unsigned n = 0;
 
     for (unsigned i = 0; i < c->n_branches && c->branches[i].id < rank; i++)
-        if (c->branches[i].id != a->f.own && pfs_ha_is_replica(a->ha, &c->branches[i])) {
+        if (c->branches[i].id != a->f.own && c->branches[i].id != a->copied &&
+            pfs_ha_is_replica(a->ha, &c->branches[i])) {
             pfs_ha_watch_writer(&a->watch, c->branches[i].id, &news);
             n += news.state == PFS_WRITER_HEARD;
         }
@@ -96,6 +98,9 @@ int pfs_agent_look_at_writer(struct pfs_agent *a)
         a->pause_ms = 0;
     if (a->writer.state == PFS_WRITER_HEARD || a->writer.state == PFS_WRITER_UNKNOWN)
         a->missed_ms = 0;
+    else if (before.state == PFS_WRITER_HEARD) /* our last turn may have been long */
+        a->missed_ms =
+            pfs_min64(asked_ms, pfs_ha_watch_missed_since(&a->watch, a->f.named, a->writer.term));
     else if (!a->missed_ms)
         a->missed_ms = asked_ms;
     a->f.vacant =

@@ -49,6 +49,8 @@ const struct pfs_branch_ref *pfs_ha_replica(const struct pfs_ha *ha);
 int pfs_ha_discard(struct pfs_ha *ha, bool keep) PFS_MUST_USE;
 /* The host whose replica of a branch has this name; or NULL. */
 const char *pfs_ha_node_of(const char *branch, const char *replica, bool *is_delayed);
+/* Whether this is the name of any host's replica of a branch, or of its branch for renewals. */
+bool pfs_ha_is_agents_branch(const char *branch, const char *name);
 /* Whether a branch is the replica of any host, and not that of a delayed standby. */
 bool pfs_ha_is_replica(const struct pfs_ha *ha, const struct pfs_branch_ref *ref);
 

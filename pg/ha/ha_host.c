@@ -107,6 +107,14 @@ struct pfs_path pfs_ha_renewal_name(const struct pfs_ha *ha)
     return pfs_path("%s-renewal-%s", ha->branch, ha->node.s);
 }
 
+bool pfs_ha_is_agents_branch(const char *branch, const char *name)
+{
+    bool is_delayed;
+
+    return pfs_ha_node_of(branch, name, &is_delayed) ||
+           strstr(name, pfs_path("%s-renewal-", branch).s) == name;
+}
+
 const char *pfs_ha_node_of(const char *branch, const char *replica, bool *is_delayed)
 {
     for (int delayed = 0; delayed <= 1; delayed++) {

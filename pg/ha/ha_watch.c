@@ -152,6 +152,19 @@ static void keep_connections(struct pfs_ha_watch *w, const struct pfs_reports *r
         w->links[i] = pfs_trunks_hold(w->trunks, reports->at[i].address);
 }
 
+/* Called with mu, for each new set of reports. */
+static void note_missed(struct pfs_ha_watch *w, const uint8_t *uuid)
+{
+    const uint32_t named = w->named;
+    struct pfs_writer_news news;
+
+    pfs_writer_judge(&w->reports, uuid, named, w->ha->timeout_ms, &news);
+    if (w->missed.branch != named || w->missed.term != news.term)
+        w->missed.since_ms = w->asked_ms;
+    w->missed.branch = news.state == PFS_WRITER_MISSED ? named : 0;
+    w->missed.term = news.term;
+}
+
 static void ask(struct pfs_ha_watch *w)
 {
     const uint8_t *uuid = pfs_served_volume_uuid(w->ha->pageservers);
@@ -184,6 +197,7 @@ static void ask(struct pfs_ha_watch *w)
     pfs_reports_release(&w->reports);
     w->reports = reports;
     w->asked_ms = now_ms;
+    note_missed(w, uuid);
     pthread_mutex_unlock(&w->mu);
     if (!mounted || mount != w->mount)
         w->term = 0;
@@ -228,6 +242,17 @@ uint64_t pfs_ha_watch_writer(struct pfs_ha_watch *w, uint32_t branch, struct pfs
     asked_ms = w->asked_ms;
     pthread_mutex_unlock(&w->mu);
     return asked_ms;
+}
+
+uint64_t pfs_ha_watch_missed_since(struct pfs_ha_watch *w, uint32_t branch, uint64_t term)
+{
+    uint64_t since_ms = UINT64_MAX;
+
+    pthread_mutex_lock(&w->mu);
+    if (w->missed.branch == branch && w->missed.term == term)
+        since_ms = w->missed.since_ms;
+    pthread_mutex_unlock(&w->mu);
+    return since_ms;
 }
 
 /* --- the health port -------------------------------------------------------------------------- */

@@ -57,6 +57,10 @@ struct pfs_ha_watch {
     uint64_t config_term, generation; /* which is named by these */
     struct pfs_reports reports;
     uint64_t asked_ms; /* when they were asked for */
+    struct {
+        uint32_t branch; /* the named one, while they miss its writer; or 0 */
+        uint64_t term, since_ms;
+    } missed;
 };
 
 /* The role as others see it: a primary is starting for as long as it accepts no commits. */
@@ -70,5 +74,7 @@ void pfs_ha_watch_stop(struct pfs_ha_watch *w);
 
 /* What the last reports say about a branch's writer. Returns when they were asked for. */
 uint64_t pfs_ha_watch_writer(struct pfs_ha_watch *w, uint32_t branch, struct pfs_writer_news *out);
+/* Since when all reports have missed the named branch's writer of this term; or UINT64_MAX. */
+uint64_t pfs_ha_watch_missed_since(struct pfs_ha_watch *w, uint32_t branch, uint64_t term);
 
 #endif

@@ -72,11 +72,10 @@ int pfs_pg_deployment_find_replicas(struct pfs_pg_deployment *d)
 bool pfs_pg_deployment_is_replica(const struct pfs_pg_deployment *d, const json_t *branch)
 {
     const char *name = pfs_json_string(branch, "name");
-    bool is_delayed;
 
     return *name && pfs_json_bool(branch, "standby") &&
            strcmp(pfs_json_string(branch, "upstream"), d->branch) == 0 &&
-           !(d->has_agent && pfs_ha_node_of(d->branch, name, &is_delayed));
+           !(d->has_agent && pfs_ha_is_agents_branch(d->branch, name));
 }
 
 bool pfs_pg_deployment_renews(const struct pfs_pg_deployment *d, const char *name)

@@ -29,5 +29,5 @@ signal_part CONT b agent
 wait "$upgrade"
 ok '... finds the host that lacks the new version' grep -E 'hosts: .*\(b\)' "$T/report" ||
     diag "$(cat "$T/report")"
-is "$(grep standbys: "$T/report")" '' '... and no standby that it would leave behind'
+is "$(grep -c standbys: "$T/report")" 0 '... and no standby that it would leave behind'
 done_testing
