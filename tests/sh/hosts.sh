@@ -110,6 +110,7 @@ renewals() { pagefs ha status "$T/$1" -j | jq .renewals; }
 is_renewed() { test "$(renewals "$1")" -gt "${2:-0}"; } # HOST [MORE THAN]
 status_has() { pagefs ha status "$T/$1" | grep -e "$2"; }
 # make_due [ROWS]: write enough for the standbys of a small cluster to be due.
+# shellcheck disable=SC2120 # ROWS is optional
 make_due() {
     ask any "set client_min_messages = warning; drop table if exists filler;
         create table filler as select array(select random() + 0 * n from generate_series(1, 200))
