@@ -36,8 +36,8 @@ int pfs_ha_permit_answer(const struct pfs_agent_view *primary,
 /* Whether the WAL sender with this name is a request, and so no standby. */
 bool pfs_ha_permit_is_request(const char *application_name);
 
-/* For restarts and upgrades: have requests refused while this superuser's session lasts, and wait for
- * a renewal that has begun. Errors: PFS_ECANCELED (base/interrupt.h); those of SQL. */
+/* For restarts and upgrades: have requests refused while this superuser's session lasts, and wait
+ * for a renewal that has begun. Errors: PFS_ECANCELED (base/interrupt.h); those of SQL. */
 int pfs_ha_permits_suspend(struct pfs_pg_session *primary) PFS_MUST_USE;
 
 #endif

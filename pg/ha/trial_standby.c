@@ -67,14 +67,11 @@ static int await_ready(const struct pfs_pg_cluster *trial, struct pfs_pg_child *
                     START_S);
 }
 
-/* The real path may be too long for a socket. A password file may have no line for this one. */
+/* The real path may be too long for a socket. */
 static int log_in(const struct pfs_pg_cluster *trial, struct pfs_pg_server *server)
 {
-    int err;
-
     snprintf(server->sockets, sizeof(server->sockets), "/proc/%d/cwd", (int)server->pid);
-    err = pfs_pg_sql_once(trial, server, "select", NULL, 0);
-    return err && strstr(pfs_err_message(), "fe_sendauth") ? 0 : err;
+    return pfs_pg_sql_once(trial, server, "select", NULL, 0);
 }
 
 static int start_and_end(struct pfs_pg_instance *i)
