@@ -32,6 +32,7 @@
 #define LATER        64 /* uses of the shard after which a block's use counts as another one */
 
 #define USUAL_MEMORY_MIB 8192
+#define LEAN_PART        32
 #define GROWTH_MAX       16 /* a large machine has many mounts, and its memory is for Postgres */
 
 /* What a share has in one shard. Guarded by the shard's mu. */
@@ -57,6 +58,7 @@ struct shard {
 struct whole {
     struct shard shards[SHARDS];
     size_t shard_max;
+    atomic_bool is_lean;
     size_t mask; /* table size - 1; the size is a power of two */
     atomic_uint_fast64_t next_owner;
     struct pfs_file_pool *files;
@@ -233,9 +235,10 @@ static struct pfs_block *evict_one(struct pfs_block_cache *cache, struct holding
 static struct pfs_block *evict(struct pfs_block_cache *cache, struct shard *shard,
                                struct holding *own)
 {
+    const size_t max_bytes = cache->whole->shard_max / (cache->whole->is_lean ? LEAN_PART : 1);
     struct pfs_block *out = NULL;
 
-    while (shard->bytes > cache->whole->shard_max) {
+    while (shard->bytes > max_bytes) {
         struct holding *h = victim(shard, own);
         const struct pfs_block *block = oldest(h);
 
@@ -336,6 +339,12 @@ int pfs_block_cache_create_fitting(size_t asked_bytes, size_t usual_bytes,
     if (asked_bytes)
         return pfs_block_cache_create(asked_bytes, out);
     return create(pfs_block_cache_sizes(usual_bytes, pfs_memory_limit_bytes("")), out);
+}
+
+void pfs_block_cache_set_lean(struct pfs_block_cache *cache, bool is_lean)
+{
+    assert(cache->owns_whole);
+    cache->whole->is_lean = is_lean;
 }
 
 int pfs_block_cache_share(struct pfs_block_cache *cache, struct pfs_block_cache **out)

@@ -52,6 +52,10 @@ struct pfs_cache_sizes pfs_block_cache_sizes(size_t usual_bytes, uint64_t memory
 int pfs_block_cache_create_fitting(size_t asked_bytes, size_t usual_bytes,
                                    struct pfs_block_cache **out) PFS_MUST_USE;
 
+/* While a cache is lean, its blocks get a 32nd of their memory; indexes keep theirs. That suits a
+ * reader that caches pages itself, and so rarely asks for one twice. Not for a share. */
+void pfs_block_cache_set_lean(struct pfs_block_cache *cache, bool is_lean);
+
 /* Create a share of a cache, which must outlive it. Destroy it like a cache. */
 int pfs_block_cache_share(struct pfs_block_cache *cache, struct pfs_block_cache **out) PFS_MUST_USE;
 void pfs_block_cache_destroy(struct pfs_block_cache *cache); /* asserts that nothing is pinned */

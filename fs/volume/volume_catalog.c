@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "fs/store/block_cache.h"
 #include "fs/volume/catalog_impl.h"
 #include "fs/volume/volume_impl.h"
 
@@ -266,6 +267,8 @@ int pfs_volume_show(struct pfs_volume *vol, struct pfs_catalog *catalog)
     vol->direct_branch = catalog->direct_io ? catalog->default_branch : 0;
     vol->delta_moves = catalog->delta_moves;
     vol->layer_style = pfs_catalog_layer_style(catalog);
+    if (!vol->config.cache && !vol->config.cache_bytes)
+        pfs_block_cache_set_lean(vol->cache, catalog->direct_io);
     pthread_mutex_unlock(&vol->mu);
     if (old)
         pfs_volume_catalog_put(vol, &old->catalog);

@@ -205,8 +205,8 @@ static void ask_for_checkpoint(const struct renewal *r)
     (void)!pfs_pg_primary_checkpoint(&old->cluster, &primary);
 }
 
-/* Only a real start finds all that is in the way. For example, a new standby admits no clients while
- * its primary has a transaction with many subtransactions. */
+/* Only a real start finds all that is in the way. For example, a new standby admits no clients
+ * while its primary has a transaction with many subtransactions. */
 static int rehearse(struct renewal *r)
 {
     static const char *const apart[] = {"listen_addresses=", "unix_socket_directories=.",

@@ -41,6 +41,8 @@ FIGURES = [
         "sustained load", WITH_EXT4 | {"btrfs": "btrfs"}, TO_EXT4,
         *sustained_rows("sustained", "TPC-B"),
         *sustained_rows("sustained-slow", "On a slow disk"),
+        *sustained_rows("transactions", "Tuned for transactions"),
+        *sustained_rows("transactions-slow", "Tuned, on a slow disk"),
     ),
     table(
         "short runs", WITH_EXT4, TO_EXT4,
@@ -71,6 +73,18 @@ FIGURES = [
         ("tuning-ahead-pagefs", "`effective_io_concurrency`: a cold bitmap scan", "rows/s"),
         ("tuning-ahead-served", "`effective_io_concurrency`: that scan, served", "rows/s"),
         ("tuning-io-method", "`io_method`: that scan", "rows/s"),
+        ("tuning-workload-scan", "`--workload transactions`: a repeated scan", "MiB/s"),
+        ("tuning-workload-copy", "`--workload transactions`: COPY", "rows/s"),
+    ),
+    table(
+        "with `light_compression`", {"light": "pagefs", "ext4": "ext4"}, [("light", "ext4")],
+        ("cold-scan", "Cold scan", "MiB/s"),
+        ("cold-lookups", "Cold lookups", "1/s"),
+    ),
+    table(
+        "a test suite", {"pagefs": "`dev up`", "dev-run": "`dev run`", "ext4": "ext4"}, TO_EXT4,
+        ("suite-cpu", "CPU time", "s"),
+        ("suite-time", "Time", "s"),
     ),
     table(
         "a copy of a resting primary", {"pagefs": "lazy redo", "plain": "plain recovery"}, [],
@@ -174,6 +188,7 @@ HEADLINE_COPIES = {
 HEADLINE_RATIOS = {
     "sustained": "sustained TPC-B, with twice as much data as memory",
     "sustained-slow": "the same on a slow disk (125 MB/s, 3,000 IOPS)",
+    "transactions": "sustained TPC-B, [tuned for transactions](docs/guides/tuning.md#transactions-or-scans)",
     "tpcb-8": "a short TPC-B run, with all data in memory",
     "copy": "COPY",
     "cold-scan": "a cold scan",

@@ -3,7 +3,7 @@
 # ordinary user. The case test-suite runs this, and reads its lines "result ROW SYSTEM VALUE".
 #
 # Four workers run 16 files of 5 tests. Each file gets a clone of a template with 30 tables, and
-# each test truncates them all first. The workers are psql, so nearly all the time is the database's.
+# each test truncates them all first. The workers are psql, so they take little of the time.
 . "$(dirname "$0")/../sh/dev_lib.sh"
 developer
 

@@ -163,7 +163,8 @@ replica_id() {
 }
 is_renewed() { test "$(replica_id)" != "$old_id" && replica_follows; }
 old_id=$(replica_id)
-ask $imported 'create table noise as select gen_random_uuid() from generate_series(1, 600000)'
+ask $imported 'begin; create table noise as select gen_random_uuid()
+    from generate_series(1, 600000); rollback' # commits are counted below
 there "sed -i 's/--port/--renew-after 5s --end-idle-sessions &/' /etc/pagefs/postgres-srv-main.conf
     systemctl restart pagefs-postgres@srv-main"
 ok 'the replica is renewed by itself, in its unit' wait_for 120 is_renewed

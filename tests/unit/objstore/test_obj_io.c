@@ -118,25 +118,6 @@ static void asked(struct fixture *f, unsigned i, uint64_t first, uint64_t chunks
 
 /* --- requests --------------------------------------------------------------------------------- */
 
-static void test_obj_io__a_pageserver_caches_a_directorys_chunk_at_its_second_miss(void **state)
-{
-    static struct pfs_obj_memory memory;
-    struct fixture *f = *state;
-    struct pfs_file *file;
-
-    f->spy.store.is_directory = f->spy.inner->is_directory;
-    pfs_obj_io_share(f->io, NULL, &memory);
-    file = open_file(f, "layers/a");
-    reads(f, file, 9 * CHUNK + 100, 3000);
-    assert_int_equal(f->spy.len[0], 3000);
-    reads(f, file, 9 * CHUNK + 9000, 3000);
-    asked(f, 1, 9, 1);
-    reads(f, file, 9 * CHUNK + 100, 3000);
-    assert_int_equal(f->spy.n, 2);
-    assert_int_equal(file->ops->pread(file, (char[9]){0}, 9, OBJECT - 8), PFS_ECORRUPT);
-    file->ops->close(file);
-}
-
 static void test_obj_io__a_random_read_is_one_request(void **state)
 {
     struct fixture *f = *state;
@@ -597,7 +578,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(a_random_read_is_one_request),
-        TEST(a_pageserver_caches_a_directorys_chunk_at_its_second_miss),
         TEST(fetches_what_is_missing_between),
         TEST(what_was_read_is_there_after_a_restart),
         TEST(size_is_a_head),

@@ -99,6 +99,11 @@ static void test_block_cache__stays_within_its_bound(void **state)
         assert_true(stats.bytes <= 100000);
     }
     assert_true(stats.bytes > 70000);
+    pfs_block_cache_set_lean(cache, true);
+    for (uint32_t i = 0; i < 500; i++)
+        touch(cache, &s, i);
+    pfs_block_cache_stats(cache, &stats);
+    assert_true(stats.bytes <= 100000 / 32);
     pfs_block_cache_destroy(cache);
 }
 
