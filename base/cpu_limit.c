@@ -1,6 +1,7 @@
 #include "base/cpu_limit.h"
 
 #include <errno.h>
+#include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -85,6 +86,20 @@ bool pfs_cpu_is_unlimited(const char *root)
         *last = '\0';
     }
     return false;
+}
+
+bool pfs_cpu_is_spare(const char *root)
+{
+    FILE *f = fopen(pfs_path("%s/proc/loadavg", root).s, "re");
+    int runnable = INT_MAX;
+    cpu_set_t cpus;
+
+    if (f) {
+        (void)!fscanf(f, "%*s %*s %*s %d/", &runnable);
+        fclose(f);
+    }
+    return sched_getaffinity(0, sizeof(cpus), &cpus) == 0 && runnable <= CPU_COUNT(&cpus) &&
+           pfs_cpu_is_unlimited(root);
 }
 
 static uint64_t lower_to(uint64_t bytes, const char *dir, const char *name)

@@ -11,6 +11,8 @@
  * weight. False if that can't be found out, as in a container that sees only its own cgroup.
  * `root` is the directory that has proc and sys: "", except in tests. Threads: any. */
 bool pfs_cpu_is_unlimited(const char *root);
+/* Whether the caller certainly keeps no other thread from running at this moment. */
+bool pfs_cpu_is_spare(const char *root);
 
 /* The machine's memory, or the lowest limit of the process's cgroups. root: as above. */
 uint64_t pfs_memory_limit_bytes(const char *root);

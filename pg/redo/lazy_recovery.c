@@ -13,6 +13,7 @@
 #include "base/bytes.h"
 #include "base/cancel.h"
 #include "base/clock.h"
+#include "base/cpu_limit.h"
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "base/priority.h"
@@ -271,9 +272,12 @@ int pfs_lazy_recovery_claim(struct pfs_lazy_recovery *z, pid_t server)
 
 /* --- the thread ------------------------------------------------------------------------------- */
 
-/* Where priorities are off, nobody measures that. */
+/* Pressure lasts for seconds, and the drain itself can cause it, so look at this moment first.
+ * Where priorities are off, nobody measures pressure. */
 static bool cpus_may_be_busy(void)
 {
+    if (pfs_cpu_is_spare(""))
+        return false;
     return pfs_priority_is_pressed() || strcmp(pfs_priority_stats().level, "off") == 0;
 }
 

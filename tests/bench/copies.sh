@@ -78,7 +78,7 @@ use_copy() {
     db_first used 'INSERT INTO pgbench_history (tid) VALUES (0)'
     result "$row-commit" "$took"
     {
-        until no_page_is_pending; do sleep 0.5; done # wait_for would take too much CPU time
+        until no_page_is_pending; do sleep 0.25; done # wait_for takes too much CPU time
         result "$row-full" "$(seconds_from "$start")"
     } &
     watcher=$!
