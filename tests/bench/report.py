@@ -78,6 +78,8 @@ class Line:
         origin = [f"version {self.run.version}"]
         origin += [f"Postgres {self.run.postgres}"] * (self.run.postgres != main_run.postgres)
         origin += ["another machine"] * (self.run.machine != main_run.machine)
+        if origin == [f"version {main_run.version}"]:
+            origin = [f"commit {self.run.commit}"]
         return f"{text} ({', '.join(origin)})"
 
 
@@ -128,8 +130,13 @@ def with_tables(path, new_tables):
     return text
 
 
+def as_published(m):
+    is_older = m.run.postgres == "15" and m.row in tables.ALSO_ON_15
+    return m._replace(row=f"{m.row}@15") if is_older else m
+
+
 def merge(measurements, path):
-    new = read(path)
+    new = [as_published(m) for m in read(path)]
     if any(not re.fullmatch("[0-9a-f]+", m.run.commit) for m in new):
         sys.exit(f"report.py: {path} wasn't measured on a clean commit. Commit, and measure again.")
     replaced = {(m.row, m.system) for m in new}

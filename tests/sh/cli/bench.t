@@ -35,6 +35,6 @@ outputs '... which all change nothing' '' changes
 measured abc123 tpcb-1 pagefs 500 tpcb-1 ext4 1000
 ok 'both sides of a ratio are replaced' publish "$T/new"
 ok '... and their row names its origin' grep -qxFf - "$T/docs/figures.md" <<'END'
-| TPC-B, 1 client (version 9, another machine) | tps | 500 | 1,000 | 0.50 |
+| TPC-B, 1 client (version 9, Postgres 15, another machine) | tps | 500 | 1,000 | 0.50 |
 END
 done_testing

@@ -37,9 +37,15 @@ static void test_cpu_limit__version_2(void **state)
     assert_true(is_unlimited_after("rm a/cpu.max && echo 100 >a/cpu.weight"));
     assert_false(is_unlimited_after("echo 99 >a/cpu.weight"));
     assert_true(is_unlimited_after("echo 1000 >a/cpu.weight"));
+    assert_false(pfs_cpu_is_spare(root));
+    assert_true(is_unlimited_after("echo 0.1 0.1 0.1 9000/9001 7 >$P/../loadavg"));
+    assert_false(pfs_cpu_is_spare(root));
+    assert_true(is_unlimited_after("echo 9.0 9.0 9.0 1/90 7 >$P/../loadavg"));
+    assert_true(pfs_cpu_is_spare(root));
     /* A container sees only its own cgroup, as the topmost. */
     assert_false(
         is_unlimited_after("echo 0::/ >$P/cgroup && ln -sf 'cgroup:[4026532001]' $P/ns/cgroup"));
+    assert_false(pfs_cpu_is_spare(root));
 }
 
 static void test_cpu_limit__version_1(void **state)
