@@ -42,6 +42,7 @@ restart() {
 restart --renew-after never && restart && rewrite && rewrite && wait_for 60 has_caught_up
 quietly pagefs gc
 outputs 'never means never, also after a restart' "$id" field_of main-replica id
+ok '... and has no watcher' wait_for 20 eval "! pgrep -f 'renew --watch -V $V'"
 
 quietly pagefs snapshot create held --of main-replica
 restart --renew-after 1s --end-idle-sessions
