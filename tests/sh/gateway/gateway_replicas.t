@@ -58,6 +58,7 @@ fails 1 'raise it to 11' 'production keeps WAL senders' pagefs db set ro --repli
 quietly pagefs db set ro --replicas 1 --set work_mem=9MB
 is_resized() { has_members serving && test "$(at "$url" 'show work_mem')" = 9MB; }
 ok 'number and size can be changed' wait_for 60 is_resized
+ok '... and the log says why a replica went' grep "of 'ro' is retired: " "$gateway_log"
 
 old=$(members serving)
 primary 'grant execute on function pg_read_file(text) to reader'
