@@ -74,7 +74,7 @@ repeated_scan() {
 # for_transactions [SETTING]: runs $load. With a setting it is the untuned variant.
 for_transactions() {
     test $# = 1 || quietly pagefs settings -V "$T/volume" direct_io=yes || die 'no direct_io'
-    "$load" "${1-wal_sync_method=open_datasync}"
+    "${load:?}" "${1-wal_sync_method=open_datasync}"
     quietly pagefs settings -V "$T/volume" direct_io=no
 }
 

@@ -39,4 +39,5 @@ start_primary() {
             select n, md5(random()::text) as pad from generate_series(1, $1) n"
 }
 
+# shellcheck disable=SC2120 # options are optional
 start_replica() { quietly pagefs pg replica main -p "$second" "$@" && wait_for 60 is_streaming; }
