@@ -78,7 +78,8 @@ outputs 'the snapshot outlasts the retention, and dropped partitions' "$(sum_of 
     pagefs db run --from study-42 --read-only --role reader -- psql -XAtc "$sum"
 before=$(kib store)
 quietly pagefs snapshot delete study-42
-has_shrunk() { pagefs gc --now && test $((before - $(kib store))) -gt $((years / 2048)); }
+# Half of the prices are gone; the catalogs and the WAL stay.
+has_shrunk() { pagefs gc --now && test $((before - $(kib store))) -gt $((before / 3)); }
 ok '... which leave the bucket with it' wait_for 60 has_shrunk
 market_down
 done_testing
