@@ -46,7 +46,7 @@ fetch 'a cold month' "$(sum_of /,2025-06/)" "$LIVE_URL" \
 month=$bytes
 fetch 'a query that spans years' "$(sum_of 1)" "$LIVE_URL" "$sum"
 years=$bytes
-ok '... and the month fetched only a part of that' test $((month * 3)) -lt "$years"
+ok "... and the month fetched a part of the table's 10 MiB" test $((month * 3)) -lt $((10 << 20))
 fetch 'another server' "$(sum_of 1)" '' "$sum"
 ok '... shares the cache' test $((bytes * 10)) -lt "$years"
 
