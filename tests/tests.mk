@@ -6,6 +6,8 @@ TESTS     ?=
 # Seconds that each target is fuzzed by `make fuzz`, and the length of `make soak`.
 FUZZ_SECONDS ?= 60
 SOAK_MINUTES ?= 30
+# Where each test adds its result.
+RESULTS ?= $(BUILD)/test-results.tsv
 
 # ---- building them -----------------------------------------------------------------------------
 .PHONY: tests
@@ -97,7 +99,7 @@ integration_tests = $(call marked,tier: integration)
 is_chosen = $(strip $(foreach part,$(TESTS),$(findstring $(part),$(1))))
 chosen = $(strip $(if $(TESTS),$(foreach t,$(1),$(if $(call is_chosen,$(t)),$(t))),$(1)))
 TEST_ENV = PAGEFS_BIN='$(abspath $(BIN))' PAGEFS_TEST_TOOLS='$(abspath $(OUT)/tests/tools)' \
-    SAN='$(SAN)' TEST_LOGS='$(OUT)/logs' TEST_RESULTS='$(BUILD)/test-results.tsv' \
+    SAN='$(SAN)' TEST_LOGS='$(OUT)/logs' TEST_RESULTS='$(RESULTS)' \
     TEST_JOBS=$(TEST_JOBS) TEST_GOAL='$(or $(GOAL),$(MAKECMDGOALS))'
 run_tests = $(Q)$(TEST_ENV) tests/run $(call chosen,$(1))
 
@@ -172,7 +174,8 @@ POSTGRES_TESTS = $(sort $(shell grep -l '^ *\# feature: ' $(SH_TESTS)) $(wildcar
     postgres_copies.t postgres_timeline.t psql.t replica.t team.t exact_points_edges.t \
     pg_diff.t pg_diff_places.t pg_log.t pg_names.t pg_undo.t pg_undo_later.t gateway_port.t \
     gateway_roles.t gateway_rules.t follow_ddl.t quick_recovery.t oracle.t lazy_faults.t \
-    truncated_map.t fallback.t pg_undo_stored.t pg_side_catalogs.t internals.t follow_sql.t)))
+    truncated_map.t fallback.t pg_undo_stored.t pg_side_catalogs.t internals.t follow_sql.t \
+    follow_logical.t follow_position.t follow_tables.t follow_random.t cutover.t)))
 check-postgres: all $(TOOL_BIN) ## the tests of pg/ on each of POSTGRES_VERSIONS, which it fetches
 	$(Q)$(TEST_ENV) tests/each-postgres.sh '$(POSTGRES_VERSIONS)' \
 	    tests/run \
@@ -252,6 +255,15 @@ build-listed: $(if $(filter %.t,$(LISTED)),sh-programs) $(filter-out %.t,$(LISTE
 run-listed: build-listed
 	$(call run_tests,$(LISTED_FILES))
 
+# ---- before a release --------------------------------------------------------------------------
+.PHONY: check-release list-platforms
+
+check-release: ## all that a version must pass, in hours; goes on where it stopped (as root; PARTS=, SINCE=)
+	@python3 -B tests/ci/release.py $(if $(SINCE),--since '$(SINCE)') $(PARTS)
+
+list-platforms:
+	@printf '%s\n' '$(DEBIAN_SUITES)' '$(POSTGRES_VERSIONS)' '$(POSTGRES_TESTS)'
+
 # ---- lint, fuzzing and long runs ---------------------------------------------------------------
 .PHONY: lint lint-style format fuzz fuzz-run soak plateau soak-masks soak-undo soak-served soak-scale
 .PHONY: soak-dev
@@ -264,6 +276,7 @@ lint-style: ## include order, style, manual pages, links, the tables of planted 
 	python3 -B tests/plants/check.py --lint
 	python3 -B tests/plants/syncs.py
 	python3 -B tests/ci/test_plan.py
+	python3 -B tests/ci/test_release.py
 
 lint: lint-style ## that, and the static analysis of C and of shell scripts
 	tests/lint/scripts.sh
