@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# before: tests/released/build.sh f3e32df
+# before: tests/released/build.sh 005550c
 # A cluster of a released version, by default the last one, is upgraded piece by piece, as the guide
 # says, while a program writes and syncs. Before and afterwards, a mount of the other version joins.
 . "$(dirname "$0")/../lib.sh"
@@ -9,7 +9,7 @@
 need_mounts
 need jq make gcc
 
-commit=${RELEASED_COMMIT:-f3e32df}
+commit=${RELEASED_COMMIT:-005550c}
 old=$("$top/tests/released/build.sh" "$commit" 2>"$T/build.log")
 case $? in
 0) ;;
@@ -81,8 +81,16 @@ elsewhere all
 is "$(cat "$T"/all/branches/{early,mixed,middle,late}/visitor | xargs)" 'early mixed middle late' \
     '... nor what the other machines wrote'
 
-setting=sliced_layers format=6
-test "$commit" = f3e32df || setting=delta_moves format=5
+case $commit in
+70751f9 | e3da713) setting=delta_moves format=5 ;;
+f3e32df) setting=sliced_layers format=6 ;;
+*) # It knows all of today's formats.
+    umount_vol "$T/all"
+    mkvol "$T/new"
+    ok 'the released version opens a new directory' released pagefs check "$T/new"
+    done_testing
+    ;;
+esac
 ok "then the volume can get $setting" pagefs settings "$setting=yes" -V "$T/all"
 umount_vol "$T/all"
 like "$(released elsewhere refused 2>&1)" "format $format is newer" \
