@@ -61,6 +61,22 @@ case_cold() {
     stop_server
 }
 
+# What light_compression costs: the layers of a volume that has just one cluster, without its WAL.
+case_light-space() {
+    local name system volume=$T/space.volume
+    for name in orders tpcb; do
+        make_cluster "$name"
+        for system in pagefs light; do
+            mkvol "$volume" && mount_vol "$volume" "$T/space" -o branch=main || die 'no volume'
+            test $system = pagefs || quietly pagefs settings -V "$volume" light_compression=yes
+            cp -a "$progress/cluster.$name/base" "$T/space" || die 'no copy'
+            quietly pagefs gc -V "$volume" && umount_vol "$T/space" || die 'it does not settle'
+            result "space-$name" "$(du -sk "$volume/branches/1/layers" | awk '{ print $1/1024 }')"
+            rm -rf "$volume"
+        done
+    done
+}
+
 # ---- a slow disk ---------------------------------------------------------------------------------
 
 # disk_of DIR: the number of the whole device

@@ -53,7 +53,8 @@ long=(history sustained sustained-copies sustained-slow transactions transaction
     sustained-served copies db-create test-suite
     gateway-selects follow follow-logical mistakes undo ha pageserver-takeover pageserver-mount
     pageserver-reads remote)
-on_request=(tuning-io-method db-many branches-many volumes-idle volumes-readers alternating)
+on_request=(tuning-io-method light-space db-many branches-many volumes-idle volumes-readers
+    volumes-misses alternating)
 
 # The systems of a case unless BENCH_SYSTEMS is set. A case that isn't here runs only on pagefs.
 declare -A compared=(

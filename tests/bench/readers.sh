@@ -45,7 +45,7 @@ readers_in_group() { enter "$1" && exec "${@:2}"; }
 
 # ---- the pageservers -----------------------------------------------------------------------------
 
-# readers_start N: so many of the three are readers. All sizes have their defaults.
+# readers_start N [OPTION]: so many of the three are readers.
 readers_start() {
     local i at=() given
     for i in 0 1 2; do at+=("127.0.0.1:$((volumes_port + 5 + i))"); done
@@ -53,7 +53,7 @@ readers_start() {
     readers_pids=()
     for i in 0 1 2; do
         given=safekeepers=$volumes_keepers,pageservers=$readers_hosts,readers=$1,insecure
-        given+=,local=$T/volumes/local$i,cache_dir=$T/volumes/cache$i
+        given+=,local=$T/volumes/local$i,cache_dir=$T/volumes/cache$i${2:+,$2}
         spawn readers_in_group "${readers_groups[i]}" pagefs-pageserver --listen "${at[i]}" \
             --volumes "file://$T/volumes/store" -o "$given"
         readers_pids+=("$!")
@@ -151,6 +151,39 @@ caches nothing; the pageservers have filled their disk caches."
         end_process TERM "${readers_pids[@]}"
     done
     end_process KILL "${volumes_keeper_pids[@]}"
+    rm -rf "$T/volumes"
+    readers_remove_groups
+}
+
+readers_read_bytes() {
+    local id
+    for id in "${readers_pids[@]}"; do cat "/proc/$id/io"; done |
+        awk '$1 == "rchar:" { bytes += $2 } END { printf "%.0f", bytes }'
+}
+
+# One reader without a CPU limit, whose disk cache has room for an eighth of the data.
+case_volumes-misses() {
+    local readers_mib=4096 url=file://$T/volumes/store/wide round bytes
+    readers_make_groups || die 'that takes a cgroup with the controller cpu'
+    volumes_start_safekeepers
+    mkvol "$T/volumes/source" && mount_vol "$T/volumes/source" "$T/filling" -o branch=main ||
+        die 'no volume'
+    pageserver_mib=$readers_mib fill_with_random "$T/filling/random"
+    mkdir "${url#file://}"
+    quietly pagefs gc -V "$T/filling" && umount_system filling &&
+        quietly pagefs clone --move "$T/volumes/source" "$url" || die 'no clone'
+    rm -rf "$T/volumes/source"
+    readers_start 1 "cache_size=$((readers_mib / 8))M"
+    volumes_mount wide "pagefs://$readers_hosts" || die 'no mount'
+    readers_load 5
+    for ((round = 1; round <= rounds; round++)); do
+        bytes=$(readers_read_bytes)
+        readers_read volumes-misses
+        bytes=$(($(readers_read_bytes) - bytes))
+        result volumes-misses-kib "$(jq "$bytes / 1024 / .jobs[0].read.total_ios" "$T/fio.json")"
+    done
+    volumes_umount wide
+    end_process KILL "${readers_pids[@]}" "${volumes_keeper_pids[@]}"
     rm -rf "$T/volumes"
     readers_remove_groups
 }
