@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/hide_secrets.h"
 #include "base/quote.h"
 
 static const struct {
@@ -99,6 +100,7 @@ static size_t set_message(const char *fmt, va_list ap)
     char text[sizeof(last.message)];
 
     vsnprintf(text, sizeof(text), fmt, ap);
+    pfs_hide_secrets(text);
     pfs_quote(text, false, last.message, sizeof(last.message));
     return strlen(last.message);
 }
@@ -109,6 +111,7 @@ int pfs_fail_lines(int err, const char *title, const char *lines)
     size_t len = 0;
 
     snprintf(copy, sizeof(copy), "%s\n%s", title, lines);
+    pfs_hide_secrets(copy);
     while ((line = strsep(&rest, "\n")) != NULL && len + 1 < sizeof(last.message)) {
         if (len > 0)
             last.message[len++] = '\n';

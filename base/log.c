@@ -14,6 +14,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/hide_secrets.h"
 #include "base/log_file.h"
 #include "base/log_volume.h"
 #include "base/quote.h"
@@ -133,6 +134,7 @@ void pfs_log(enum pfs_log_level level, const char *mod, const char *fmt, ...)
     va_start(ap, fmt);
     vsnprintf(raw, sizeof(raw), fmt, ap);
     va_end(ap);
+    pfs_hide_secrets(raw);
     sanitize(raw, text, sizeof(text));
     if (*volume || *volume_of_all) {
         snprintf(fields, sizeof(fields), "%s volume=%s", mod, *volume ? volume : volume_of_all);

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/amount.h"
+#include "base/hide_secrets.h"
 #include "base/human_text.h"
 #include "base/program_version.h"
 #include "base/settings.h"
@@ -170,6 +171,7 @@ int pfs_usage_error(const struct pfs_usage *usage, const char *fmt, ...)
     va_start(ap, fmt);
     vsnprintf(text, sizeof(text), fmt, ap);
     va_end(ap);
+    pfs_hide_secrets(text);
     fprintf(stderr, "%s: %s\n", usage->title, pfs_shown(text));
     return point_to_help(usage);
 }

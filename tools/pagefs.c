@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/daemon.h"
+#include "base/hide_secrets.h"
 #include "base/human_text.h"
 #include "base/log.h"
 #include "base/notice.h"
@@ -207,6 +208,8 @@ static int unknown(int argc, char **argv)
 {
     unsigned similar = 0;
 
+    for (int i = 0; i < argc; i++)
+        pfs_hide_secrets(argv[i]);
     fprintf(stderr, "pagefs: there is no command '%s%s%s'", pfs_shown(argv[0]), argc > 1 ? " " : "",
             argc > 1 ? pfs_shown(argv[1]) : "");
     for (const struct entry *e = commands; e->cmd; e++)

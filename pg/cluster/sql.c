@@ -1,19 +1,21 @@
 #include "pg/cluster/sql.h"
 
-#include <errno.h>
 #include <libpq-fe.h>
 #include <pthread.h>
 #include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/bytes.h"
 #include "base/clock.h"
-#include "base/durable.h"
+#include "base/thread.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/roles.h"
 #include "pg/cluster/sql_impl.h"
+
+#define CANCEL_WAIT_S 10
 
 /* --- opening ---------------------------------------------------------------------------------- */
 
@@ -223,10 +225,14 @@ static int claim(struct pfs_pg_session *s, const struct login *l, enum route rou
     return has_options ? 0 : pfs_pg_sql_set_options(s->conn);
 }
 
-static int fail_login(const PGconn *conn)
+static int fail_login(const PGconn *conn, const char *conninfo)
 {
     const int err = fail(conn);
 
+    if (pfs_pg_conninfo_spills_password(conninfo))
+        return pfs_fail(err, "the connection string isn't valid. Check its spelling, and give the "
+                             "password in PGPASSWORD; in a URL, its @, / and %% must be written "
+                             "as %%40, %%2F and %%25");
     if (PQlibVersion() < 140000 && conn) /* its message names the server only in later lines */
         return pfs_context(err, "%s, port %s", PQhost(conn), PQport(conn));
     return err;
@@ -259,7 +265,7 @@ static int open_session(const struct pfs_pg_cluster *c, const char *conninfo, en
         try_instead(&s->conn, &l, as_owner);
     if (PQstatus(s->conn) == CONNECTION_OK)
         s->conn = add_options(s->conn, &l);
-    err = PQstatus(s->conn) == CONNECTION_OK ? claim(s, &l, route) : fail_login(s->conn);
+    err = PQstatus(s->conn) == CONNECTION_OK ? claim(s, &l, route) : fail_login(s->conn, conninfo);
     if (err)
         pfs_pg_sql_close(out);
     return err;
@@ -475,76 +481,26 @@ bool pfs_pg_sql_is_busy(struct pfs_pg_session *s)
     return PQconsumeInput(s->conn) && PQisBusy(s->conn);
 }
 
-void pfs_pg_sql_cancel(struct pfs_pg_session *s)
+static void *send_cancel(void *request)
 {
-    PGcancel *cancel = PQgetCancel(s->conn);
     char why[256];
 
-    (void)PQcancel(cancel, why, sizeof(why));
-    PQfreeCancel(cancel);
+    (void)PQcancel(request, why, sizeof(why));
+    PQfreeCancel(request);
+    return NULL;
 }
 
-/* --- connection strings ----------------------------------------------------------------------- */
-
-void pfs_pg_conninfo_add(struct pfs_path *conninfo, const char *key, const char *value)
+/* PQcancel() has no time limit, so it runs in a thread that can be left behind. */
+void pfs_pg_sql_cancel(struct pfs_pg_session *s)
 {
-    *conninfo = pfs_path("%s%s%s='%s'", conninfo->s, *conninfo->s ? " " : "", key,
-                         pfs_escaped(value, '\'').s);
-}
+    const struct timespec until = {.tv_sec = time(NULL) + CANCEL_WAIT_S};
+    PGcancel *request = PQgetCancel(s->conn);
+    pthread_t thread;
 
-struct pfs_path pfs_pg_conninfo_local(const struct pfs_pg_server *server)
-{
-    return pfs_path("host='%s' port=%u",
-                    pfs_escaped(*server->sockets ? server->sockets : "localhost", '\'').s,
-                    server->port);
-}
-
-bool pfs_pg_conninfo_merge(struct pfs_path *conninfo, const char *given)
-{
-    PQconninfoOption *all = PQconninfoParse(given, NULL);
-
-    if (!all)
-        return false;
-    for (const PQconninfoOption *o = all; o->keyword; o++)
-        if (o->val)
-            pfs_pg_conninfo_add(conninfo, o->keyword, o->val);
-    PQconninfoFree(all);
-    return true;
-}
-
-int pfs_pg_conninfo_of(struct pfs_pg_session *s, const char *dir, struct pfs_path *out)
-{
-    const struct pfs_path passfile = pfs_path("%s/" PFS_PG_PASSWORD_FILE, dir ? dir : "");
-    PQconninfoOption *all = PQconninfo(s->conn);
-    int err;
-
-    out->s[0] = '\0';
-    for (const PQconninfoOption *o = all; o && o->keyword; o++)
-        if (o->val && *o->val && *o->dispchar != '*' && strcmp(o->keyword, "passfile") != 0 &&
-            strcmp(o->keyword, "service") != 0 &&
-            (!o->compiled || strcmp(o->val, o->compiled) != 0))
-            pfs_pg_conninfo_add(out, o->keyword, o->val);
-    PQconninfoFree(all);
-    if (!strstr(out->s, " port=")) /* there may be a list of them */
-        pfs_pg_conninfo_add(out, "port", PQport(s->conn));
-    if (!dir || !*PQpass(s->conn))
-        return 0;
-    pfs_pg_conninfo_add(out, "passfile", passfile.s);
-    (void)unlink(passfile.s);
-    err = pfs_pg_append_in(dir, PFS_PG_PASSWORD_FILE,
-                           pfs_path("*:*:*:*:%s\n", pfs_escaped(PQpass(s->conn), ':').s).s);
-    /* A follower has no other copy. On NFS root may not read it, but closing it has synced it. */
-    if (!err && pfs_sync_file(dir, PFS_PG_PASSWORD_FILE) != 0 && errno != EACCES)
-        err = pfs_fail_errno(errno, "syncing %s", passfile.s);
-    return err;
-}
-
-bool pfs_pg_conninfo_answers(const char *conninfo)
-{
-    return PQping(conninfo) != PQPING_NO_RESPONSE;
-}
-
-bool pfs_pg_conninfo_is_ready(const char *conninfo)
-{
-    return PQping(conninfo) == PQPING_OK;
+    if (pfs_thread_start(&thread, "cancel", send_cancel, request)) {
+        send_cancel(request);
+    } else if (pthread_timedjoin_np(thread, NULL, &until) != 0) {
+        pthread_detach(thread);
+        (void)shutdown(PQsocket(s->conn), SHUT_RDWR);
+    }
 }

@@ -62,7 +62,8 @@ const char *pfs_pg_sql_primary_message(const struct pfs_pg_session *s);
 /* Send a statement without waiting for it; the session can then only be watched and closed. */
 void pfs_pg_sql_send(struct pfs_pg_session *s, const char *sql);
 bool pfs_pg_sql_is_busy(struct pfs_pg_session *s);
-/* Ask the postmaster to cancel the session's statement, if it has one, and wait for its answer. */
+/* Ask the postmaster to cancel the session's statement, if it has one, and wait for its answer. If
+ * none comes, the session is ended, since the request could still hit a later statement. */
 void pfs_pg_sql_cancel(struct pfs_pg_session *s);
 
 /* The session's role, whether that is a superuser, and the server's address and major version. */

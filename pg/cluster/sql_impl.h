@@ -31,6 +31,12 @@ static inline void drop_notice(void *ctx, const char *message)
     (void)message;
 }
 
+/* --- conninfo.c ------------------------------------------------------------------------------- */
+
+/* Whether libpq would take a part of the password for something else, and so repeat it in an
+ * error: as a host that it can't find, say. */
+bool pfs_pg_conninfo_spills_password(const char *conninfo);
+
 /* --- sql_pooler.c ----------------------------------------------------------------------------- */
 
 /* Our settings, for libpq's `options`. They are sent with the request to connect, since a timeout

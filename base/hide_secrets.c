@@ -1,0 +1,107 @@
+#include "base/hide_secrets.h"
+
+#include <string.h>
+
+#define STARS      3
+#define WHITESPACE " \t\n"
+
+/* Names that end in one of these, in any case: of libpq and JDBC, Azure, Amazon and Google. */
+static const char *const secret_names[] = {
+    "password", "pwd", "sig", "signature", "accountkey", "access_key", "storage_key", "token",
+};
+
+/* Returns where the text goes on. */
+static char *replace_by_stars(char *secret, size_t len)
+{
+    const size_t stars = len < STARS ? len : STARS;
+
+    memset(secret, '*', stars);
+    memmove(secret + stars, secret + len, strlen(secret + len) + 1);
+    return secret + stars;
+}
+
+/* --- in the authority of a URL ---------------------------------------------------------------- */
+
+/* As in pagefs://db1:5455/main@-1h, whose '@' ends no password. */
+static bool begins_with_port(const char *text)
+{
+    const size_t digits = strspn(text, "0123456789");
+
+    return digits > 0 && digits <= 5 && strchr("/+,?", text[digits]);
+}
+
+static const char *password_in(const char *authority, size_t *len)
+{
+    const char *colon = authority + strcspn(authority, ":/[" WHITESPACE);
+    const char *password = colon + 1, *end;
+
+    if (*colon != ':' || begins_with_port(password))
+        return NULL;
+    /* A parameter may have an '@', too, but so may a password have a '?'. */
+    end = memrchr(password, '@', strcspn(password, "?" WHITESPACE));
+    if (!end)
+        end = memrchr(password, '@', strcspn(password, WHITESPACE));
+    if (!end)
+        return NULL;
+    *len = (size_t)(end - password);
+    return password;
+}
+
+const char *pfs_url_password(const char *text, size_t *len)
+{
+    const char *password = NULL;
+
+    while (!password && (text = strstr(text, "://")) != NULL) {
+        text += strlen("://");
+        password = password_in(text, len);
+    }
+    return password;
+}
+
+/* --- as NAME=VALUE ---------------------------------------------------------------------------- */
+
+static bool ends_in_secret_name(const char *text, size_t len)
+{
+    for (size_t i = 0; i < sizeof(secret_names) / sizeof(secret_names[0]); i++) {
+        const size_t n = strlen(secret_names[i]);
+
+        if (len >= n && strncasecmp(text + len - n, secret_names[i], n) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* An unquoted password may contain '&' and ';', so the parameters after it are hidden with it. */
+static size_t value_length(const char *value)
+{
+    size_t len = 1;
+
+    if (*value != '\'') {
+        len = strcspn(value, WHITESPACE);
+        while (len > 0 && strchr("'\":,", value[len - 1])) /* the message's own punctuation */
+            len--;
+        return len;
+    }
+    while (value[len] && value[len] != '\'')
+        len += value[len] == '\\' && value[len + 1] ? 2 : 1;
+    return value[len] ? len + 1 : len;
+}
+
+bool pfs_hide_secrets(char *text)
+{
+    const char *password;
+    bool had_one = false;
+    size_t len;
+
+    for (char *rest = text; (password = pfs_url_password(rest, &len)) != NULL;) {
+        rest = replace_by_stars(rest + (password - rest), len);
+        had_one = true;
+    }
+    for (char *sign = strchr(text, '='); sign; sign = strchr(sign + 1, '=')) {
+        if (ends_in_secret_name(text, (size_t)(sign - text))) {
+            replace_by_stars(sign + 1, value_length(sign + 1));
+            had_one = true;
+        }
+    }
+    return had_one;
+}

@@ -1,0 +1,53 @@
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "base/hide_secrets.h"
+
+static void test_hide_secrets__table(void **state)
+{
+    static const struct {
+        const char *given, *shown; /* NULL: it has no secret */
+    } rows[] = {
+        {"postgresql://app:hunter2@db/shop: no", "postgresql://app:***@db/shop: no"},
+        {"postgresql://app@corp:1234@db:5432", "postgresql://app@corp:***@db:5432"},
+        {"postgresql://app:p@ss@db/shop?user=a@b", "postgresql://app:***@db/shop?user=a@b"},
+        {"postgresql://app:why?not@db", "postgresql://app:***@db"},
+        {"s3://KEY:ab/c+d@bucket and x://a:b@c", "s3://KEY:***@bucket and x://a:*@c"},
+        {"https://a.example/c?sv=1&sig=abc%3D: no", "https://a.example/c?sv=1&sig=***: no"},
+        {"'?X-Amz-Signature=12ab' is", "'?X-Amz-Signature=***' is"},
+        {"AccountName=a;AccountKey=abc==;x=y", "AccountName=a;AccountKey=***"},
+        {"host=db password=a&b;c port=1", "host=db password=*** port=1"},
+        {"password='it\\'s mine' port=1", "password=*** port=1"},
+        {"password='cut off\\", "password=***"},
+        {"pagefs://db1:5455/main@-1h", NULL},
+        {"pagefs://db1:5455+db2:5455/main@-1h", NULL},
+        {"pagefs://[::1]:5455/main@-1h", NULL},
+        {"postgresql://app@db:5432/shop", NULL},
+        {"file:///srv/main@xid:7@", NULL},
+        {"s3://bucket: main@-1h", NULL},
+        {"= key=/etc/key.pem secret=/etc/secret ://", NULL},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+        char *text = strdup(rows[i].given);
+        const bool had_one = pfs_hide_secrets(text);
+
+        assert_string_equal(text, rows[i].shown ? rows[i].shown : rows[i].given);
+        assert_int_equal(had_one, rows[i].shown != NULL);
+        free(text);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_hide_secrets__table)};
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
