@@ -13,10 +13,14 @@
 #include "base/workers.h"
 #include "fs/api/production_state.h"
 #include "fs/mount/caller.h"
+#include "fs/mount/fuse_node.h"
 #include "fs/mount/supervisor.h"
+#include "pg/files/pidfiles.h"
+#include "pg/files/timeline.h"
 
 #define CHECK_NS    (10 * PFS_NS_PER_S)
 #define COMMAND_NS  (60 * PFS_NS_PER_S)
+#define FORGET_NS   (10 * PFS_NS_PER_S)
 #define RETRY_BYTES (1 << 20) /* a log that stays too long is tried again after this much more */
 
 static struct {
@@ -150,6 +154,33 @@ void pfs_server_chores_written(int flags, uint64_t offset, size_t len_bytes)
         return;
     if (offset / RETRY_BYTES != end / RETRY_BYTES && pfs_caller_is_postgres())
         pfs_task_wake_at(&chores.trim, pfs_mono_ns() + PFS_NS_PER_S);
+}
+
+/* --- a server's start ------------------------------------------------------------------------- */
+
+struct starting_server {
+    struct pfs_mount *mount;
+    uint32_t branch;
+};
+
+static void forget_file(void *server, uint64_t dir, const char *name, uint64_t ino)
+{
+    const struct starting_server *s = server;
+
+    (void)dir;
+    (void)name;
+    pfs_notifier_forget_range(&s->mount->notifier, pfs_tree_st_ino(s->branch, ino), 0, PFS_FILE_MAX,
+                              FORGET_NS);
+}
+
+/* Postgres creates its pid file before it reads any table, and only if no other server runs. */
+void pfs_server_chores_created(struct pfs_mount *m, const struct pfs_fuse_node *dir,
+                               const char *name)
+{
+    struct starting_server server = {m, dir->branch};
+
+    if (pfs_pidfiles_is_name(name))
+        pfs_timeline_before_start(dir->tree, dir->ino, forget_file, &server);
 }
 
 /* --- start and stop --------------------------------------------------------------------------- */

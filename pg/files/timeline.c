@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/blocking.h"
 #include "base/buf.h"
 #include "base/embed.h"
 #include "base/log.h"
@@ -48,6 +49,7 @@ struct cluster {
     uint64_t system;    /* system identifier */
     uint32_t timeline;  /* the latest one used */
     bool begins;        /* it can be prepared */
+    bool was_cut_short; /* we have prepared it, and its recovery has begun but not ended */
     bool own_label;     /* its server was making an exclusive backup */
     struct pfs_cred owner;
     uint32_t mode;           /* of its files */
@@ -113,6 +115,8 @@ static bool take_control(const unsigned char *bytes, struct cluster *c)
     }
     c->system = control.system_id;
     c->timeline = pfs_pg_control_timeline(&control);
+    c->was_cut_short = control.state == PFS_PG_IN_ARCHIVE_RECOVERY ||
+                       control.state == PFS_PG_SHUT_DOWN_IN_RECOVERY;
     return control.wal_level != PFS_PG_WAL_MINIMAL;
 }
 
@@ -141,6 +145,7 @@ static int look_at(struct pfs_tree *tree, uint64_t data, struct cluster *c)
         (err = is_prepared(tree, data, &signal, &ours)))
         return err;
     c->begins = is_fit && (!standby || sealed) && (!other || c->own_label) && signal == ours;
+    c->was_cut_short &= ours;
     return pfs_pg_find_wal(tree, data, &c->wal);
 }
 
@@ -383,4 +388,17 @@ int pfs_timelines_show(struct pfs_tree *tree)
     unsigned n;
 
     return pfs_timelines_begin(tree, &(struct pfs_rewind){0}, &n);
+}
+
+void pfs_timeline_before_start(struct pfs_tree *tree, uint64_t data, pfs_renewed_cb *renewed,
+                               void *ctx)
+{
+    struct cluster c;
+
+    if (look_at(tree, data, &c) || !c.was_cut_short || !c.wal)
+        return;
+    pfs_blocking();
+    c.renewed = renewed;
+    c.ctx = ctx;
+    repair_maps(tree, &c);
 }

@@ -47,4 +47,10 @@ int pfs_timelines_begin(struct pfs_tree *tree, const struct pfs_rewind *r,
  * Postgres reads its settings before its first write, and commands look for the signals. */
 int pfs_timelines_show(struct pfs_tree *tree) PFS_MUST_USE;
 
+/* A server is about to start in the directory `data`. If an earlier one was stopped in the recovery
+ * that was prepared here, it may have truncated the visibility maps again: repair them once more,
+ * and report each changed file. That reads the WAL since the checkpoint. */
+void pfs_timeline_before_start(struct pfs_tree *tree, uint64_t data, pfs_renewed_cb *renewed,
+                               void *ctx);
+
 #endif

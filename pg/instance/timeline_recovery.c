@@ -24,7 +24,6 @@
 #include "pg/cluster/server.h"
 #include "pg/cluster/unlogged.h"
 #include "pg/policy/subscriptions.h"
-#include "pg/policy/visibility_maps.h"
 
 #define SOON_MS   10000
 #define AUTO_CONF "postgresql.auto.conf"
@@ -157,34 +156,9 @@ static int resume(void *root, const char *relative)
     return 0;
 }
 
-/* A recovery that was cut short may have removed the pages that the restore has added to visibility
- * maps. The caller holds the cluster's lock, since a single-user server isn't seen as running. */
-static void refill_maps(const struct pfs_pg_cluster *c)
-{
-    struct pfs_pg_control control;
-
-    if (pfs_pg_cluster_control(c, PFS_PG_CONTROL_HEAD, &control) == 0 &&
-        control.state == PFS_PG_IN_ARCHIVE_RECOVERY)
-        pfs_pg_visibility_maps_fill(c, NULL);
-}
-
-static int refill(void *root, const char *relative)
-{
-    struct pfs_pg_cluster c;
-    int lock = -1;
-
-    if (pfs_pg_timeline_is_pending(pfs_path("%s/%s", (const char *)root, relative).s) &&
-        pfs_pg_cluster_open(root, relative, NULL, &c) == 0 && pfs_pg_server_lock(&c, &lock) == 0)
-        refill_maps(&c);
-    pfs_close_quietly(lock);
-    return 0;
-}
-
-/* Refilling reads the WAL, so it comes last: the time may run out. */
 static bool resume_all(const char *root)
 {
-    return pfs_pg_cluster_each(root, NULL, resume, pfs_path("%s", root).s) == 0 &&
-           pfs_pg_cluster_each(root, NULL, refill, pfs_path("%s", root).s) == 0;
+    return pfs_pg_cluster_each(root, NULL, resume, pfs_path("%s", root).s) == 0;
 }
 
 /* Ignores errors: if something is wrong, the next start reports it. */
@@ -205,16 +179,11 @@ static int recover(void *ctx, const char *relative)
         return 0;
     }
     find_config(&c);
-    is_done = pfs_pg_server_lock(&c, &lock) == 0;
-    if (is_done) {
-        refill_maps(&c);
-        is_done = run_recovery(r, &c);
-    }
+    is_done = pfs_pg_server_lock(&c, &lock) == 0 && run_recovery(r, &c);
     pfs_close_quietly(lock);
     if (!is_done) {
         r->all = false;
         (void)!pfs_pg_timeline_resume(&c);
-        refill(pfs_path("%s", r->root).s, relative);
     }
     return 0;
 }

@@ -50,4 +50,15 @@ ok '... and pg_ctl starts the server' pg_start "$T/m/branches/main/data" "$port"
 has_row() { test "$(sql "$port" 'table t' 2>&1)" = 7; }
 ok '... with the right rows' wait_for 60 has_row
 pg_stop "$T/m/branches/main/data" immediate
+
+# Postgres asks for the histories of later timelines once it has replayed everything.
+data=$T/m/branches/main/data
+quietly without_programs pagefs restore main --to emptied
+# shellcheck disable=SC2016 # for the server's shell
+as_postgres "$PGBIN/postgres" -D "$data" -p "$port" \
+    -c 'restore_command=case %f in *.history) kill -KILL $PPID ;; esac; false' >"$T/killed" 2>&1
+like "$(<"$T/killed")" 'redo done.*signal 9' 'a restored server is killed late in its recovery'
+ok '... and pg_ctl starts it again' pg_start "$data" "$port"
+ok '... with the right rows' wait_for 60 has_row
+pg_stop "$data" immediate
 done_testing
