@@ -14,6 +14,7 @@
 #include "tools/cli/target.h"
 #include "tools/cmd_pg.h"
 #include "tools/cmd_pg_log.h"
+#include "wal/lsn.h"
 
 #define UNFINISHED 4  /* an exit code */
 #define SHOWN_MAX  10 /* of the commits that a rollback loses */
@@ -24,6 +25,7 @@ struct losses {
     uint64_t first_ns, last_ns;
     json_t *shown;
     bool is_counted;
+    bool may_be_more; /* some history since the upgrade has expired */
 };
 
 struct command {
@@ -89,6 +91,14 @@ static int add_commit(void *ctx, json_t *commit)
     return 0;
 }
 
+static bool has_whole_history(const json_t *branch)
+{
+    pfs_lsn fork, horizon;
+
+    return pfs_lsn_parse(pfs_json_string(branch, "fork"), &fork) == 0 &&
+           pfs_lsn_parse(pfs_json_string(branch, "horizon"), &horizon) == 0 && horizon <= fork;
+}
+
 /* The history of an upgraded cluster begins with the upgrade. */
 static int count_losses(struct command *c, const char *branch)
 {
@@ -101,6 +111,7 @@ static int count_losses(struct command *c, const char *branch)
 
     pfs_notice("looking for commits since the upgrade");
     c->losses.shown = json_array();
+    c->losses.may_be_more = !has_whole_history(pfs_pg_place_branch(&c->u.deployment.place, branch));
     if (!err)
         err = pfs_client_open(volume, &client);
     if (!err)
@@ -125,6 +136,9 @@ static void print_losses(const struct losses *l, const char *branch, const char 
         cmd_pg_log_print(json_array_get(l->shown, i), false);
     if (l->n > SHOWN_MAX)
         printf("To list all: pagefs pg log %s\n", pfs_shell_word(branch).s);
+    if (l->may_be_more)
+        puts("Earlier commits since the upgrade go, too, but can't be counted: their history has "
+             "expired.");
     puts("Sequences, unlogged tables and all other files of the branch go back, too.");
 }
 
@@ -189,8 +203,10 @@ static json_t *describe(const struct command *c)
         if (*u->obstacles.found[kind])
             pfs_json_set_text(obstacles, pfs_pg_obstacle_name(kind), u->obstacles.found[kind]);
     json_object_set_new(doc, "obstacles", obstacles);
-    if (c->losses.is_counted)
+    if (c->losses.is_counted) {
         pfs_json_set_uint(doc, "lost_commits", c->losses.n);
+        pfs_json_set_bool(doc, "lost_uncounted", c->losses.may_be_more);
+    }
     return doc;
 }
 

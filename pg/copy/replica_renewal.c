@@ -55,8 +55,15 @@ static int take_turn(const struct pfs_pg_place *p, int *fd)
         return pfs_fail_errno(errno, "%s", dir.s);
     for (; flock(*fd, LOCK_EX | LOCK_NB) != 0; pfs_pg_pause())
         if (pfs_mono_ms() > until_ms || pfs_interrupted())
-            return pfs_fail(PFS_EBUSY, "another replica is being renewed");
+            return pfs_fail(PFS_EBUSY, "a replica on this mount is being renewed: try again later");
     return 0;
+}
+
+int pfs_pg_replica_renewals_hold(struct pfs_pg_place *p, int *fd)
+{
+    const int err = take_turn(p, fd);
+
+    return err ? err : pfs_pg_place_refresh(p);
 }
 
 /* A renewal that hangs must not keep the caller from its work. */

@@ -29,5 +29,7 @@ int pfs_pg_replicas_renew_due(const char *volume) PFS_MUST_USE;
 /* If this branch is a replica, keep it out of steps 3 to 5 until the caller closes *fd, which it
  * does in any case. The branches are listed again. */
 int pfs_pg_replica_renewal_hold(struct pfs_pg_place *p, const char *name, int *fd) PFS_MUST_USE;
+/* The same for all replicas of the mount. Errors: PFS_EBUSY a renewal doesn't end. */
+int pfs_pg_replica_renewals_hold(struct pfs_pg_place *p, int *fd) PFS_MUST_USE;
 
 #endif

@@ -3,11 +3,13 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "base/beneath.h"
 #include "base/clock.h"
 #include "base/human_text.h"
 #include "base/json.h"
 #include "base/notice.h"
 #include "fs/client/client.h"
+#include "pg/copy/replica_renewal.h"
 #include "pg/ha/renewal_permit.h"
 #include "pg/instance/branch_start.h"
 #include "pg/instance/renewal_watch.h"
@@ -56,17 +58,24 @@ static int find_standbys(struct pfs_pg_deployment *d)
     return err ? err : pfs_ha_standbys_find(&d->place, d->branch, d->pgdata.s, &d->standbys);
 }
 
-int pfs_pg_deployment_find_replicas(struct pfs_pg_deployment *d)
+/* In the midst of its renewal, a replica has no server. */
+static int find_local_replicas(struct pfs_pg_deployment *d)
 {
+    int hold, err = pfs_pg_replica_renewals_hold(&d->place, &hold);
     const json_t *all = json_object_get(d->place.list, "branches"), *branch;
-    int err = 0;
 
-    if (d->has_agent)
-        return find_standbys(d);
-    for (size_t i = 0; !err && d->server.pid && (branch = json_array_get(all, i)); i++)
+    for (size_t i = 0; !err && (branch = json_array_get(all, i)); i++)
         if (pfs_pg_deployment_is_replica(d, branch))
             err = add_if_running(d, pfs_json_string(branch, "name"));
+    pfs_close_quietly(hold);
     return err;
+}
+
+int pfs_pg_deployment_find_replicas(struct pfs_pg_deployment *d)
+{
+    if (d->has_agent)
+        return find_standbys(d);
+    return d->server.pid ? find_local_replicas(d) : 0;
 }
 
 bool pfs_pg_deployment_is_replica(const struct pfs_pg_deployment *d, const json_t *branch)

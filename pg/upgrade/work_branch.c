@@ -70,10 +70,18 @@ void pfs_pg_work_branch_end(const struct pfs_pg_deployment *d, struct pfs_pg_wor
     (void)pfs_err_restore(PFS_EIO, &why);
 }
 
-/* By processes that outlive the server for a moment. */
-static bool is_written_late(const char *path)
+/* Whether a file is written by processes that outlive the server for a moment. Outside the data
+ * directory, only a server's log may be, and other programs' files have all kinds of names. */
+static bool is_written_late(const struct pfs_pg_deployment *d, const char *path)
 {
-    return strstr(path, "/log/") || strstr(path, ".log") || strstr(path, PFS_PG_WARM_PIDS);
+    const char *name = strrchr(path, '/'), *suffix = strrchr(path, '.');
+    const size_t len = strlen(d->pgdata.s);
+
+    if (suffix && strcmp(suffix, ".log") == 0)
+        return true;
+    if (!name || strncmp(path, d->pgdata.s, len) != 0 || path[len] != '/')
+        return false;
+    return strncmp(path + len, "/log/", strlen("/log/")) == 0 || strstr(name, PFS_PG_WARM_PIDS);
 }
 
 /* Whatever has changed on the deployment's branch since this was made from it would be lost. */
@@ -90,7 +98,7 @@ static int check_parent_unchanged(const struct pfs_pg_deployment *d,
     for (size_t i = 0; !err && (file = json_array_get(json_object_get(reply, "files"), i)); i++) {
         const char *path = pfs_json_string(file, "path");
 
-        if (strcmp(pfs_json_string(file, "kind"), "meta") != 0 && !is_written_late(path))
+        if (strcmp(pfs_json_string(file, "kind"), "meta") != 0 && !is_written_late(d, path))
             err = pfs_fail(PFS_ECHANGED, "%s was changed in the meantime", pfs_shown(path));
     }
     json_decref(reply);

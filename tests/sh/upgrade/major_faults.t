@@ -66,6 +66,11 @@ go_on
 ended_with 1 'pg_hba.conf was changed' "$out" 'somebody edits a file'
 
 stall
+echo alice >"$data/app.logins"
+go_on
+ended_with 1 'app.logins was changed' "$out" '... or adds one whose name only looks like a log'
+
+stall
 go_on
 ended_with 1 "as before.*doesn't start.*huge pages" "$out" "the new server doesn't start"
 is_as_before
@@ -75,5 +80,10 @@ is "$code" 137 'it is killed after its decision'
 ok '... and a start completes it' pagefs pg start main -p "$port"
 writer_goes_on
 is "$(major "$port") $(lost "$port")" '17 0' '... with every commit'
+
+json .lost_uncounted false 'going back would count all losses' pagefs pg upgrade main --rollback -nj
+sql "$port" checkpoint
+quietly pagefs retention -t 0 && quietly pagefs gc --now
+says "can't be counted" '... until history expires' pagefs pg upgrade main --rollback -n
 quietly pagefs pg stop main
 done_testing
