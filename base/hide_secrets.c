@@ -47,7 +47,8 @@ static const char *password_in(const char *authority, size_t *len)
     return password;
 }
 
-const char *pfs_url_password(const char *text, size_t *len)
+/* That of the first URL which has one, with any '@' and '/' that should have been encoded. */
+static const char *find_password(const char *text, size_t *len)
 {
     const char *password = NULL;
 
@@ -93,7 +94,7 @@ bool pfs_hide_secrets(char *text)
     bool had_one = false;
     size_t len;
 
-    for (char *rest = text; (password = pfs_url_password(rest, &len)) != NULL;) {
+    for (char *rest = text; (password = find_password(rest, &len)) != NULL;) {
         rest = replace_by_stars(rest + (password - rest), len);
         had_one = true;
     }

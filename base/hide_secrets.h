@@ -5,14 +5,9 @@
 #define PFS_BASE_HIDE_SECRETS_H
 
 #include <stdbool.h>
-#include <stddef.h>
 
 /* Replace each secret by asterisks: the password in SCHEME://USER:PASSWORD@HOST, and the values of
  * password=, sig= and the like. The text never grows. Returns whether it had a secret. */
 bool pfs_hide_secrets(char *text);
-
-/* The password of the first URL in a text that has one, and its length; or NULL. This includes any
- * '@' and '/' that its writer has forgotten to encode. */
-const char *pfs_url_password(const char *text, size_t *len);
 
 #endif

@@ -420,7 +420,9 @@ int pfs_point_resolve(struct pfs_volume *vol, const char *text, struct pfs_point
     pfs_lsn lsn;
     int err;
 
-    if (!at) {
+    if (at && memmem(text, (size_t)(at - text), "://", 3)) { /* a password may precede its '@' */
+        err = pfs_fail(PFS_ENOENT, "%s is a URL, and not a branch or a point in history", text);
+    } else if (!at) {
         const bool lacks_at =
             *text == '-' || is_target(text, &kind, &value) || pfs_lsn_parse(text, &lsn) == 0;
 

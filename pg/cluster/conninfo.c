@@ -7,18 +7,26 @@
 #include "pg/cluster/owner.h"
 #include "pg/cluster/sql_impl.h"
 
+/* In a URL, libpq ends the password at its first '@', and takes one with a '/' for a port. */
+static bool is_piece_of_password(const PQconninfoOption *o)
+{
+    if (strcmp(o->keyword, "port") == 0)
+        return o->val[strspn(o->val, "0123456789, ")] != '\0';
+    if (strcmp(o->keyword, "host") == 0) /* the names of sockets begin with '/' or '@' */
+        return !strchr("/@", o->val[0]) && strchr(o->val, '@');
+    return false;
+}
+
 bool pfs_pg_conninfo_spills_password(const char *conninfo)
 {
     struct pfs_path copy = pfs_path("%s", conninfo);
-    PQconninfoOption *parsed = PQconninfoParse(conninfo, NULL);
-    const bool is_valid = parsed != NULL;
-    size_t len;
-    const char *password = pfs_url_password(conninfo, &len);
+    PQconninfoOption *all = PQconninfoParse(conninfo, NULL);
+    bool spills = !all && pfs_hide_secrets(copy.s);
 
-    PQconninfoFree(parsed);
-    if (!is_valid)
-        return pfs_hide_secrets(copy.s);
-    return password && strcspn(password, "@/") < len;
+    for (const PQconninfoOption *o = all; o && o->keyword; o++)
+        spills |= o->val && is_piece_of_password(o);
+    PQconninfoFree(all);
+    return spills;
 }
 
 void pfs_pg_conninfo_add(struct pfs_path *conninfo, const char *key, const char *value)
