@@ -6,7 +6,7 @@
  * MiB, with up to 8 requests at a time.
  *
  * A request to a directory costs little but its bytes. So there, ios that share memory fetch only
- * what a small read needs, and cache its chunk when it is missed again. */
+ * what a read of less than a chunk needs, and cache the chunk when it is missed again. */
 #ifndef PFS_OBJSTORE_OBJIO_H
 #define PFS_OBJSTORE_OBJIO_H
 

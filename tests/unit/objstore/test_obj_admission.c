@@ -11,7 +11,7 @@
 #include "objstore/objio.h"
 
 #define CHUNK ((uint64_t)PFS_OBJ_CHUNK)
-#define BLOCK 3000
+#define BLOCK (33 * 1024) /* of a layer whose pages don't compress */
 
 static unsigned char object[20 * CHUNK];
 
