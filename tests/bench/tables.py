@@ -95,6 +95,11 @@ FIGURES = [
         ("cold-lookups", "Cold lookups", "1/s"),
     ),
     table(
+        "layers", {"light": "with `light_compression`", "pagefs": "without"}, [("light", "pagefs")],
+        ("space-orders", "The orders, with their indexes", "MiB"),
+        ("space-tpcb", "pgbench's tables", "MiB"),
+    ),
+    table(
         "a test suite", {"pagefs": "`dev up`", "dev-run": "`dev run`", "ext4": "ext4"}, TO_EXT4,
         ("suite-cpu", "CPU time", "s"),
         ("suite-time", "Time", "s"),
