@@ -17,3 +17,29 @@ from_readme() {
     grep -qF -- "$1" "${top:?}/README.md" || { echo "README.md lacks: $1" >&2 && return 127; }
     eval "$1"
 }
+
+# readme_output COMMAND: print the lines that the README shows after `$ COMMAND`.
+readme_output() {
+    COMMAND="    \$ $1" awk '/^    \$ / || /^[^ ]/ { inside = 0 }
+        inside { print substr($0, 5) }
+        $0 == ENVIRON["COMMAND"] { inside = 1 }' "${top:?}/README.md"
+}
+
+# Clock times, durations, sizes, rates and the widths of columns differ from run to run.
+without_what_varies() {
+    sed -E 's/[0-9-]{10}T[0-9:.]+Z/TIME/g; s/[0-9.]+ (ms|s|[KM]iB)\b/AMOUNT/g; s/ +/ /g'
+}
+
+# prints_as_in_readme CODE COMMAND [SED]: it has this exit code, and prints just what the README
+# shows. Only the end may be cut there, by a line "...". SED adapts both to the test's data.
+prints_as_in_readme() {
+    local shown
+    shown=$(readme_output "$2" | sed "${3-}" | without_what_varies)
+    run eval "$(sed "${3-}" <<<"$2")"
+    out=$(without_what_varies <<<"$out")
+    if [[ $shown = *$'\n...' ]]; then
+        shown=${shown%...}
+        out=${out:0:${#shown}}
+    fi
+    is "${code:?}: $out" "$1: $shown" "$2" || diag "${err-}"
+}

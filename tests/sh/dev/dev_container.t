@@ -37,6 +37,14 @@ sed '/image:/a\    container_name: db\n    command: postgres -c max_connections=
     /- pagefs:/a\      - ./init:/docker-entrypoint-initdb.d:ro' \
     "$top/packaging/dev/compose.yaml" >compose.yaml
 
+# shellcheck disable=SC2016 # the backticks are Markdown's
+ok "the README's lines are those of the compose file" /usr/bin/python3 -c 'import sys, yaml
+shown = yaml.safe_load(open(sys.argv[1]).read().split("```yaml")[1].split("```")[0])
+service = yaml.safe_load(open(sys.argv[2]))["services"]["db"]
+for as_before in "environment", "ports", "shm_size":
+    del service[as_before]
+assert shown == service, shown' "$top/README.md" "$top/packaging/dev/compose.yaml"
+
 options=("--cgroup-parent=${T##*/}" "${borrowed[@]}")
 privileges=(--device /dev/fuse --cap-add 'SYS_ADMIN,SYS_PTRACE' --security-opt apparmor=unconfined)
 has_answered() { podman exec db pg_isready -qU app 2>/dev/null || test -z "$(podman ps -q)"; }

@@ -20,7 +20,7 @@ create table notes as select generate_series(1, 10000);
 commit;
 SQL
 prints 1 'error: public.orders is locked against reads and writes' 'a rehearsal finds a long lock' \
-    from_readme 'pagefs rehearse --strict -- psql -f migration.sql'
+    from_readme 'pagefs rehearse --strict -- psql -qf migration.sql'
 fails 1 'does not exist' '... and leaves production alone' sql 5432 'select note from orders'
 
 before=$(now)
