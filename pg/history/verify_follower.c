@@ -186,8 +186,9 @@ static int compare_schemas(struct comparison *c)
 {
     const struct pfs_logical_database ours = {c->side.sql,
                                               pfs_pg_side_conninfo(&c->side, c->database), ""};
+    /* Our side has no limit, but Postgres 13 refuses to divide by infinity. */
     int err = pfs_pg_sql_runf(
-        ours.sql, "set session_replication_role = replica; set pagefs.rate = 'infinity'; %s %s",
+        ours.sql, "set session_replication_role = replica; set pagefs.rate = '1e30'; %s %s",
         pfs_ledger_sql, pfs_schema_compare_sql);
 
     if (!err)

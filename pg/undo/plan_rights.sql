@@ -7,6 +7,10 @@
 -- The statement that gives this role such a right; NULL if it has it.
 CREATE FUNCTION pg_temp.undo_missing_grant(wanted text) RETURNS text LANGUAGE sql AS $$
     SELECT CASE
+        -- Postgres 13 accepts the grant below, but its functions still insist on a superuser.
+        WHEN wanted = 'marks' AND current_setting('server_version_num')::int < 140000 AND
+             NOT current_setting('is_superuser')::bool
+            THEN format('ALTER ROLE %I SUPERUSER;', current_user)
         WHEN wanted = 'marks' THEN (
             SELECT 'GRANT EXECUTE ON FUNCTION ' || string_agg(name, ', ') ||
                 format(' TO %I;', current_user)

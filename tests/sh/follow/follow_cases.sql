@@ -119,10 +119,10 @@ declare
 begin
     for c in select * from (values
         ('truncate public.t, public.u', 'none'),
-        ('create function public.g() returns int return 1', 'none'),
+        ('create function public.g() returns int language sql as ''select 1''', 'none'),
         ('alter table public.t alter n set default public.g()', 't'),
         ('alter function public.g rename to h', 't'),
-        ('create function public.g() returns int return 2; '
+        ('create function public.g() returns int language sql as ''select 2''; '
          'alter table public.t alter n set default public.g() - public.h()', 't'),
         ('alter function public.g rename to z; alter function public.h rename to g; '
          'alter function public.z rename to h', 't'),

@@ -17,7 +17,7 @@ as_app "create table item_tags (item int not null references item on delete casc
     create table ite (n int); create table items (n int);
     create function is_short(text) returns bool immutable language plpgsql as
         'begin return length(trimmed(\$1)) < 5; end';
-    create function trimmed(text) returns text immutable return btrim(\$1);
+    create function trimmed(text) returns text immutable language sql as 'select btrim(\$1)';
     create table coupon (code text primary key check (is_short(code)),
                          expires timestamptz check (expires > clock_timestamp()));
     insert into coupon values ('old', clock_timestamp() + '0.5 s')"
