@@ -84,7 +84,7 @@ $$;
 CREATE FUNCTION pg_temp.undo_only_adds_children(f pg_temp.undo_formulas) RETURNS bool
 LANGUAGE sql AS $$
     WITH batches AS (
-        SELECT n, updated + deleted others FROM pg_temp.undo_totals UNION ALL
+        SELECT n, updated + deleted AS others FROM pg_temp.undo_totals UNION ALL
         SELECT n, changes - removed FROM pg_temp.undo_tables)
     SELECT (sum(others) = 0 AND NOT (pg_temp.undo_chosen()).is_resumed) IS TRUE
     FROM batches JOIN pg_temp.undo_tables USING (n) WHERE family = f.child
