@@ -175,7 +175,9 @@ POSTGRES_TESTS = $(sort $(shell grep -l '^ *\# feature: ' $(SH_TESTS)) $(wildcar
     pg_diff.t pg_diff_places.t pg_log.t pg_names.t pg_undo.t pg_undo_later.t gateway_port.t \
     gateway_roles.t gateway_rules.t follow_ddl.t quick_recovery.t oracle.t lazy_faults.t \
     truncated_map.t fallback.t pg_undo_stored.t pg_side_catalogs.t internals.t follow_sql.t \
-    follow_logical.t follow_position.t follow_tables.t follow_random.t cutover.t)))
+    follow_logical.t follow_position.t follow_tables.t follow_random.t cutover.t \
+    pg_undo_invariants.t pg_undo_derived.t rehearse.t rehearse_outcome.t gateway_mask.t \
+    replica_renewal.t pg_tune_workload.t)))
 check-postgres: all $(TOOL_BIN) ## the tests of pg/ on each of POSTGRES_VERSIONS, which it fetches
 	$(Q)$(TEST_ENV) tests/each-postgres.sh '$(POSTGRES_VERSIONS)' \
 	    tests/run \

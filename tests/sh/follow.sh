@@ -145,6 +145,7 @@ undoes_on_source() {
     says 'Took transaction' '... and then runs on production' \
         pagefs pg undo "$xid" --apply --on "$on"
     is "$(sql "$port" 'select sum(price), sum(stock) from item')" '55|16' '... keeping later work'
+    test "$PGMAJOR" -gt 13 || return 0 # there, only a superuser can record an undo
     fails 1 'already taken back' '... and only once' \
         pagefs pg undo "$xid" --apply --on "$on" --on-conflict keep --absolute item.price
 }
