@@ -101,7 +101,8 @@ for ((round = 1; round <= rounds; round++)); do
         ok "round $round: --apply" pagefs pg undo "$xid" --apply
     else
         q 'vacuum full parent, child, audit' && q 'alter table child rename to kid'
-        pagefs pg undo "$xid" >"$T/undo.sql"
+        # If the mistake has deleted parents, the rename raises a doubt, which the model settles.
+        pagefs pg undo "$xid" --ignore renamed >"$T/undo.sql"
         ok "round $round: the SQL, after VACUUM FULL and a rename" \
             feed -f "$T/undo.sql"
         q 'alter table kid rename to child'
