@@ -110,7 +110,11 @@ static bool has_moved(const struct dir_search *s, const char *dir, const struct 
     if (!is_owner && !wrote_last)
         return false;
     old = probe_address(s, home, stored); /* a copy of the root would say the same */
-    return old == LEADS_HERE || (old == IS_SILENT && is_owner);
+    /* Silence doesn't show that the store has moved, and unsent writes must not go to a copy.
+     * With safekeepers, fs/remote/remote_place.c makes the user say which it is. */
+    if (old == IS_SILENT)
+        return is_owner && pfs_home_has_safekeepers(dir);
+    return old == LEADS_HERE;
 }
 
 /* Without an answer, only a directory that isn't in use will do, since opening it asks again. */

@@ -37,6 +37,22 @@ bool pfs_home_has_other_volume(const char *dir, const char *uuid)
     return is_other;
 }
 
+bool pfs_home_has_safekeepers(const char *dir)
+{
+    struct pfs_volume_dir *volume_dir;
+    struct pfs_catalog catalog;
+    bool yes = false;
+
+    if (pfs_volume_dir_open(dir, PFS_VOLUME_PEEK, 0, &volume_dir))
+        return false;
+    if (pfs_volume_dir_catalog(volume_dir, &catalog) == 0) {
+        yes = catalog.safekeepers.n > 0;
+        pfs_catalog_release(&catalog);
+    }
+    pfs_volume_dir_close(volume_dir);
+    return yes;
+}
+
 int pfs_home_refuse_place(const char *dir, const struct pfs_home *home,
                           const struct pfs_store_place *place)
 {

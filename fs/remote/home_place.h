@@ -18,6 +18,9 @@ enum pfs_home_relation pfs_home_relate(const struct pfs_home *home,
 /* Whether the directory has the files of another volume than the one with this uuid. */
 bool pfs_home_has_other_volume(const char *dir, const char *uuid);
 
+/* Whether the directory's volume has safekeepers. False also if that can't be read. */
+bool pfs_home_has_safekeepers(const char *dir);
+
 /* Open the directory's store, with its own options and then these (or NULL). Errors: PFS_EEXIST the
  * environment leads to another place; those of pfs_objstore_open_watched(). */
 int pfs_home_open_store(const char *dir, const struct pfs_home *home, const char *options,

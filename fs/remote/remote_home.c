@@ -65,22 +65,6 @@ int pfs_remote_find_home(struct pfs_remote *r)
                     r->home.url, url);
 }
 
-static bool has_safekeepers(const char *dir)
-{
-    struct pfs_volume_dir *volume_dir;
-    struct pfs_catalog catalog;
-    bool yes = false;
-
-    if (pfs_volume_dir_open(dir, PFS_VOLUME_PEEK, 0, &volume_dir))
-        return false;
-    if (pfs_volume_dir_catalog(volume_dir, &catalog) == 0) {
-        yes = catalog.safekeepers.n > 0;
-        pfs_catalog_release(&catalog);
-    }
-    pfs_volume_dir_close(volume_dir);
-    return yes;
-}
-
 /* Whether these options alone lead to the endpoint that is being opened. */
 static bool names_place(const struct pfs_remote *r, const char *options)
 {
@@ -99,7 +83,7 @@ static bool may_change_place(const struct pfs_remote *r)
     if (r->home.settled) /* the directory is only a cache */
         return true;
     /* Safekeepers have its writes, and remote_place.c tells the store from a copy. */
-    if (has_safekeepers(r->dir))
+    if (pfs_home_has_safekeepers(r->dir))
         return true;
     /* Its writes must not go to a copy because of a variable that happens to be set. */
     return names_place(r, r->config.options);

@@ -35,7 +35,12 @@ serve proxy "$port" "$top/tests/tools/faultproxy.py" "$port" "127.0.0.1:$s3_port
 proxy=$!
 crash s3://plain/c "store_endpoint=http://127.0.0.1:$port"
 end_process TERM "$proxy"
-outputs 'the old address is gone' unsent remount "store_endpoint=http://127.0.0.1:$s3_port"
+moved=store_endpoint=http://127.0.0.1:$s3_port
+refuses 'has unsent writes.*-o local=' 'the old address is silent, so this may be a copy' \
+    remount "$moved"
+outputs '... until the user says that it is not' unsent \
+    remount "$(grep -om1 'local=[^,]*' <<<"$err"),$moved"
+outputs '... once' unsent remount "$moved"
 
 crash az://data/d "store_endpoint=$azure/production"
 while read -r name; do
