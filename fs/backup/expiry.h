@@ -20,9 +20,9 @@
  *    (clone_heal.h).
  *
  * No store can remove an object on a condition, which leaves two gaps in rule 4: an expiry that
- * stalls while another one completes its work, and one that stalls after it has had no room for a
- * stamp. If the source goes back to such an object just then, the backup lacks it until the next
- * clone.
+ * stalls while another one completes its work, and one that stalls after it has had no room or no
+ * permission for a stamp. If the source goes back to such an object just then, the backup lacks it
+ * until the next clone.
  *
  * Errors of all functions: those of the store. Threads: any; they can be canceled. */
 #ifndef PFS_BACKUP_EXPIRY_H

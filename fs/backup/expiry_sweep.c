@@ -257,21 +257,29 @@ static int remove_all_with(struct backup_sweep *w, enum object_fate fate)
     return err;
 }
 
-/* If no stamp shows that data is being removed, one is made for no generation. A full store has no
- * room for it, but then it has none for a clone either. */
+/* A full store must be able to free space, and keys for expiry may only be able to delete. */
+static int announce_removal(struct pfs_objstore *store, const struct pfs_generation *none)
+{
+    const int err = pfs_generation_stamp(store, none);
+
+    return err == PFS_ENOSPC || pfs_obj_is_denied(err) ? 0 : err;
+}
+
+/* If no stamp shows that data is being removed, one is made for no generation. */
 static int remove_data(struct backup_sweep *w)
 {
     const struct pfs_generation none = {.number = INT64_MAX, .replaced_ns = pfs_wall_ns()};
     const struct pfs_path stamp = pfs_generation_stamp_name(&none);
     bool needs_stamp = false;
-    int err;
+    int err = 0;
 
     for (size_t i = 0; i < w->seen->objects.n; i++)
         needs_stamp |= w->fates[i] == FATE_GOES_AS_DATA;
     needs_stamp &= !w->seen->all.is_being_removed && !w->run->how->dry_run;
     if (needs_stamp)
-        (void)!pfs_generation_stamp(w->run->store, &none);
-    err = remove_all_with(w, FATE_GOES_AS_DATA);
+        err = announce_removal(w->run->store, &none);
+    if (!err)
+        err = remove_all_with(w, FATE_GOES_AS_DATA);
     return err || !needs_stamp ? err : pfs_expiry_remove(w->run, &(const char *){stamp.s}, 1);
 }
 

@@ -367,6 +367,9 @@ static void test_generations__a_removal_of_leftovers_is_announced(void **state)
 
     make_states(*state, 2);
     assert_true(holds("rm .generations/1*"));
+    faultstore_at(policed, 1, ".time-", FAULTSTORE_REFUSED);
+    assert_int_equal(pfs_expire(policed, &(struct pfs_expiry){0}), PFS_EIO);
+    expect_layers(2);
     faultstore_at(policed, 1, "/layers/", FAULTSTORE_NOT_DONE);
     assert_int_equal(pfs_expire(policed, &(struct pfs_expiry){0}), PFS_EUNKNOWN);
     must(pfs_generations_list(store, &all));
