@@ -244,6 +244,7 @@ static void print_result(const char *from, const json_t *reply, bool in)
 
 static void tell_result(struct clone_order *o, const char *from, const json_t *reply, bool in)
 {
+    const char *snapshot = pfs_json_string(reply, "lost_snapshot");
     const uint64_t lost = pfs_json_uint(reply, "lost_blocks");
     const uint64_t resent = pfs_json_uint(reply, "resent");
     const uint64_t lost_earlier = pfs_json_uint(reply, "lost_earlier");
@@ -262,9 +263,10 @@ static void tell_result(struct clone_order *o, const char *from, const json_t *r
                 pfs_shown(from));
     else if (pfs_json_bool(reply, "incomplete"))
         fprintf(stderr,
-                "%s: files of branch %s have lost pages, which its clone lacks, too. If there "
+                "%s: files of %s %s have lost pages, which its clone lacks, too. If there "
                 "is a complete generation, the last one is kept: see DAMAGE in pagefs(7)\n",
-                pfs_shown(from), pfs_json_string(reply, "lost_branch"));
+                pfs_shown(from), *snapshot ? "snapshot" : "branch",
+                *snapshot ? snapshot : pfs_json_string(reply, "lost_branch"));
     if (resent && !o->json && !o->quiet)
         fprintf(stderr,
                 "objects that were lost, damaged or cold, and were sent again: %" PRIu64 "\n",

@@ -226,19 +226,25 @@ static int recover_store(const struct order *o, struct pfs_objstore *store, cons
 static int report_lost_pages(const char *url, const char *dir, const struct pfs_recover *how,
                              struct pfs_recovered *out)
 {
-    char branch[PFS_REF_NAME_MAX + 1];
+    struct pfs_lost_in lost;
     struct pfs_node *node;
     int err = pfs_node_open_dir(dir, url, how->store_options, false, &node), close_err;
 
     if (err)
         return err;
-    err = pfs_volume_find_lost(node->volume, branch);
+    err = pfs_volume_find_lost(node->volume, &lost);
     close_err = pfs_node_close(node);
-    if (!err && *branch) {
+    if (!err && *lost.snapshot) {
+        out->lost++;
+        on_lost(
+            how->ctx,
+            pfs_path("pages of files in snapshot %s. See DAMAGE in pagefs(7)", lost.snapshot).s);
+    }
+    if (!err && *lost.branch) {
         out->lost++;
         on_lost(how->ctx, pfs_path("pages of files in branch %s, which `pagefs check` names. See "
                                    "DAMAGE in pagefs(7)",
-                                   branch)
+                                   lost.branch)
                               .s);
     }
     return err ? err : close_err;

@@ -159,6 +159,7 @@ static void print_gc(const struct cmd_output *o)
     const json_t *branches = json_object_get(o->reply, "branches"), *name;
     const bool dry = pfs_json_bool(o->request, "dry_run");
     const char *lost_in = pfs_json_string(o->reply, "lost_in");
+    const char *lost_snapshot = pfs_json_string(o->reply, "lost_snapshot");
     uint64_t reclaimed = 0;
     size_t i;
 
@@ -168,6 +169,11 @@ static void print_gc(const struct cmd_output *o)
                 "Files of branch %s have lost pages to damage. `pagefs check` names them, and a "
                 "backup may repair them: see DAMAGE in pagefs(7).\n",
                 pfs_shown(lost_in));
+    if (*lost_snapshot)
+        fprintf(stderr,
+                "Files of snapshot %s have lost pages to damage. A backup may repair them: see "
+                "DAMAGE in pagefs(7).\n",
+                pfs_shown(lost_snapshot));
     if (o->script)
         return;
     for (i = 0; i < json_array_size(branches); i++)

@@ -185,11 +185,13 @@ static void add_name(void *ctx, const char *name)
 
 static int add_lost(struct pfs_volume *vol, json_t *answer)
 {
-    char name[PFS_REF_NAME_MAX + 1];
-    const int err = pfs_volume_find_lost(vol, name);
+    struct pfs_lost_in lost;
+    const int err = pfs_volume_find_lost(vol, &lost);
 
-    if (!err && *name)
-        pfs_json_set_text(answer, "lost_in", name);
+    if (!err && *lost.branch)
+        pfs_json_set_text(answer, "lost_in", lost.branch);
+    if (!err && *lost.snapshot)
+        pfs_json_set_text(answer, "lost_snapshot", lost.snapshot);
     return err;
 }
 
@@ -206,7 +208,7 @@ static int gc(struct pfs_node *node, const json_t *request, json_t *answer)
     json_object_set_new(answer, "expired", expired);
     pfs_volume_expire(vol, dry_run, add_name, expired);
     err = pfs_volume_gc(vol, dry_run, add_gc_branch, branches);
-    if (!err && !dry_run)
+    if (!err)
         err = add_lost(vol, answer);
     if (err || dry_run || !remote_branches)
         return err;

@@ -12,6 +12,7 @@
 
 #include "base/err.h"
 #include "fs/backup/expiry.h"
+#include "fs/volume/lost_data.h"
 #include "fs/volume/volume.h"
 #include "objstore/objstore.h"
 
@@ -21,14 +22,14 @@ struct pfs_clone_stats {
         held; /* the generation that was held, since this clone doesn't descend from it; or 0 */
     uint64_t held_complete; /* if that is incomplete, the last one that is: it was held, too */
     unsigned branches;
-    uint64_t layers, layers_copied;         /* all, and those that had to be copied */
-    uint64_t bytes, bytes_copied;           /* of layers */
-    uint64_t journal_copied;                /* compressed bytes */
-    uint64_t lost_blocks;                   /* damaged ones, which its layers lack */
-    bool is_incomplete;                     /* it lacks those, or the source has lost data */
-    char lost_branch[PFS_REF_NAME_MAX + 1]; /* one whose files have lost pages, if that is known */
-    uint64_t resent;                        /* objects that were lost, damaged or in cold storage */
-    uint64_t lost_earlier; /* marked objects of generations, which the source lacks, too */
+    uint64_t layers, layers_copied; /* all, and those that had to be copied */
+    uint64_t bytes, bytes_copied;   /* of layers */
+    uint64_t journal_copied;        /* compressed bytes */
+    uint64_t lost_blocks;           /* damaged ones, which its layers lack */
+    bool is_incomplete;             /* it lacks those, or the source has lost data */
+    struct pfs_lost_in lost_in;     /* whose files have lost pages, if that is known */
+    uint64_t resent;                /* objects that were lost, damaged or in cold storage */
+    uint64_t lost_earlier;          /* marked objects of generations, which the source lacks, too */
 };
 
 enum pfs_clone_flags {

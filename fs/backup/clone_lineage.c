@@ -134,6 +134,30 @@ int pfs_clone_check_endpoint(const char *backup, const json_t *note, const char 
         backup, source, noted, endpoint);
 }
 
+/* A copy is a clone until it is opened for writing, and has another incarnation from then on. */
+static bool is_other_incarnation(const json_t *note, const struct pfs_clone_source *source)
+{
+    if (source->is_backup) /* only a source that isn't one gets a receipt */
+        return json_object_get(note, "receipt") != NULL;
+    return pfs_json_uint(note, "incarnation") != source->incarnation;
+}
+
+int pfs_clone_check_unrecorded_endpoint(const char *backup, const json_t *note,
+                                        const struct pfs_clone_source *source)
+{
+    if (!*source->endpoint.s || json_object_get(note, "source_endpoint"))
+        return 0;
+    if (strcmp(pfs_json_string(note, "source"), source->name.s) != 0)
+        return 0;
+    if (!is_other_incarnation(note, source))
+        return 0;
+    return pfs_fail(PFS_EEXIST,
+                    "%s wasn't replaced: %s at %s is a restored or recovered copy of its source. "
+                    "Correct the endpoint or the account, or clone to another location. If that "
+                    "copy has replaced the source, add --force once",
+                    backup, source->name.s, source->endpoint.s);
+}
+
 struct comparison {
     const struct pfs_clone_state *state;
     struct pfs_volume *volume;

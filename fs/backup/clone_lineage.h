@@ -54,6 +54,9 @@ enum pfs_lineage {
  * another endpoint: a job that was copied from production to staging. Errors: PFS_EEXIST. */
 int pfs_clone_check_endpoint(const char *backup, const json_t *note, const char *source,
                              const char *endpoint) PFS_MUST_USE;
+/* The same for a note of an older version, which has no endpoint: refuse any copy of its source. */
+int pfs_clone_check_unrecorded_endpoint(const char *backup, const json_t *note,
+                                        const struct pfs_clone_source *source) PFS_MUST_USE;
 /* Find out whether the source descends from a state. */
 int pfs_clone_state_compare(const struct pfs_clone_state *state,
                             const struct pfs_clone_source *source,

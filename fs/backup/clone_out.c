@@ -172,7 +172,7 @@ static int check_replaceable(const struct pfs_objstore *to, const struct pfs_clo
             "%s wasn't replaced: its state of %s is newer than %s. If that was rolled back, "
             "restore it from this backup. With --force, the newer state is kept as a generation",
             to->url, pfs_time(state->time_ns).s, source->name.s);
-    return 0;
+    return pfs_clone_check_unrecorded_endpoint(to->url, state->note, source);
 }
 
 /* If the earlier state lacks data, or its clone has failed, the last complete one has the rest. */
@@ -309,12 +309,12 @@ static int stamp_generations(struct clone_run *x, const struct pfs_root *root,
  * replace lost ones. */
 static int look_for_lost_pages(struct clone_run *x)
 {
-    char name[PFS_REF_NAME_MAX + 1];
-    const int err = pfs_volume_find_lost(x->source.volume, name);
+    struct pfs_lost_in lost;
+    const int err = pfs_volume_find_lost(x->source.volume, &lost);
 
-    if (!err && *name) {
+    if (!err && (*lost.branch || *lost.snapshot)) {
         x->source.lacks_data = true;
-        strcpy(x->stats->lost_branch, name);
+        x->stats->lost_in = lost;
     }
     return err;
 }

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/checksum.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/problems.h"
@@ -17,13 +18,43 @@ static const char lost_pages;
 /* Which closed branches a search opens. */
 enum opening { OPEN_NONE, OPEN_UNLESS_KNOWN_LOST, OPEN_ALL };
 
-/* A branch that was never opened shows a state of an ancestor. *lost stays as it is if the store is
- * closed, unless `opens` is set. */
-static int examine(struct pfs_volume *vol, const struct pfs_catalog *c,
-                   const struct pfs_branch_ref *ref, bool opens, bool *lost)
+/* What a branch or a snapshot shows. */
+struct named_state {
+    const char *name; /* "": a deleted branch, or none */
+    bool is_snapshot;
+    uint32_t branch;
+    pfs_lsn lsn;
+};
+
+/* The branches come first, and then the snapshots. */
+static struct named_state state_at(const struct pfs_catalog *c, unsigned i)
 {
-    pfs_lsn lsn = ref->made || !ref->parent ? PFS_LSN_MAX : ref->fork;
-    const uint32_t id = pfs_catalog_origin(c, ref->id, &lsn);
+    const struct pfs_branch_ref *ref;
+
+    if (i >= c->n_branches) {
+        const struct pfs_snapshot_ref *snapshot = &c->snapshots[i - c->n_branches];
+
+        return (struct named_state){snapshot->name, true, snapshot->branch, snapshot->lsn};
+    }
+    ref = &c->branches[i];
+    /* A branch that was never opened shows a state of an ancestor. */
+    return (struct named_state){ref->name, false, ref->id,
+                                ref->made || !ref->parent ? PFS_LSN_MAX : ref->fork};
+}
+
+static uint64_t hash_of(const struct named_state *state)
+{
+    const uint64_t key[] = {state->branch, state->lsn};
+
+    return pfs_checksum(key, sizeof(key));
+}
+
+/* *lost stays as it is if the store is closed, unless `opens` is set. */
+static int examine(struct pfs_volume *vol, const struct pfs_catalog *c,
+                   const struct named_state *state, bool opens, bool *lost)
+{
+    pfs_lsn lsn = state->lsn;
+    const uint32_t id = pfs_catalog_origin(c, state->branch, &lsn);
     struct pfs_mirrored unused = {0};
     struct pfs_store *store;
     int err = pfs_mirror_look(vol, id, opens ? &unused : NULL, &store);
@@ -35,54 +66,64 @@ static int examine(struct pfs_volume *vol, const struct pfs_catalog *c,
     return err;
 }
 
-/* *out is NULL if no branch has lost pages. */
-static int search(struct pfs_volume *vol, const struct pfs_catalog *c, enum opening opens,
-                  const struct pfs_branch_ref **out)
+/* Find the state in which lost pages were last seen, if it still has a name. */
+static bool find_known(struct pfs_volume *vol, const struct pfs_catalog *c, struct named_state *out)
 {
-    const struct pfs_branch_ref *last = pfs_catalog_branch(c, vol->lost_branch);
-    bool lost = last && *last->name;
-    int err = lost ? examine(vol, c, last, opens == OPEN_ALL, &lost) : 0;
+    for (unsigned i = 0; i < c->n_branches + c->n_snapshots; i++) {
+        *out = state_at(c, i);
+        if (*out->name && hash_of(out) == vol->lost_state)
+            return true;
+    }
+    return false;
+}
 
-    *out = last;
-    for (unsigned i = 0; i < c->n_branches && !lost && !err; i++) {
-        *out = &c->branches[i];
-        if (*(*out)->name)
-            err = examine(vol, c, *out, opens != OPEN_NONE, &lost);
+/* *out has no name if no state has lost pages. */
+static int search(struct pfs_volume *vol, const struct pfs_catalog *c, enum opening opens,
+                  struct named_state *out)
+{
+    bool lost = opens != OPEN_ALL && find_known(vol, c, out);
+    int err = lost ? examine(vol, c, out, false, &lost) : 0;
+
+    for (unsigned i = 0; i < c->n_branches + c->n_snapshots && !lost && !err; i++) {
+        *out = state_at(c, i);
+        if (*out->name)
+            err = examine(vol, c, out, opens != OPEN_NONE, &lost);
     }
     if (!lost)
-        *out = NULL;
+        *out = (struct named_state){.name = ""};
     return err;
 }
 
-static void report(struct pfs_volume *vol, const struct pfs_branch_ref *ref)
+static void report(struct pfs_volume *vol, const struct named_state *state)
 {
-    vol->lost_branch = ref ? ref->id : 0;
-    if (ref)
+    vol->lost_state = hash_of(state);
+    if (*state->name)
         pfs_problem_set(vol->io->problems, PFS_PROBLEM_DAMAGE, &lost_pages, 0,
-                        "files of branch %s have lost pages, which a backup may still have (see "
+                        "files of %s %s have lost pages, which a backup may still have (see "
                         "DAMAGE in pagefs(7))",
-                        ref->name);
+                        state->is_snapshot ? "snapshot" : "branch", state->name);
     else
         pfs_problem_clear(vol->io->problems, PFS_PROBLEM_DAMAGE, &lost_pages);
 }
 
-static int find_lost(struct pfs_volume *vol, enum opening opens, char name[PFS_REF_NAME_MAX + 1])
+static int find_lost(struct pfs_volume *vol, enum opening opens, struct pfs_lost_in *out)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
-    const struct pfs_branch_ref *ref;
-    const int err = search(vol, c, opens, &ref);
+    struct named_state state;
+    const int err = search(vol, c, opens, &state);
 
+    *out = (struct pfs_lost_in){0};
     if (!err) {
-        report(vol, ref);
-        strcpy(name, ref ? ref->name : "");
+        report(vol, &state);
+        strcpy(state.is_snapshot ? out->snapshot : out->branch, state.name);
     }
     pfs_volume_catalog_put(vol, c);
     return err;
 }
 
-int pfs_volume_find_lost(struct pfs_volume *vol, char name[PFS_REF_NAME_MAX + 1])
+int pfs_volume_find_lost(struct pfs_volume *vol, struct pfs_lost_in *out)
 {
-    return find_lost(vol, OPEN_ALL, name);
+    return find_lost(vol, OPEN_ALL, out);
 }
 
 static bool any_open_has_lost(struct pfs_volume *vol)
@@ -103,14 +144,14 @@ uint64_t pfs_volume_watch_lost(struct pfs_volume *vol)
 {
     const bool is_known = pfs_problem_exists(vol->io->problems, PFS_PROBLEM_DAMAGE, &lost_pages);
     const uint64_t began_ns = pfs_mono_ns();
-    char name[PFS_REF_NAME_MAX + 1];
+    struct pfs_lost_in unused;
     int err;
 
     if (!is_known && !any_open_has_lost(vol))
         return PFS_NEVER;
     if (began_ns < vol->lost_due_ns)
         return vol->lost_due_ns;
-    err = find_lost(vol, is_known ? OPEN_UNLESS_KNOWN_LOST : OPEN_NONE, name);
+    err = find_lost(vol, is_known ? OPEN_UNLESS_KNOWN_LOST : OPEN_NONE, &unused);
     if (err)
         pfs_log_debug("volume", "can't look for lost pages: %s", pfs_err_message());
     vol->lost_due_ns = began_ns + PAUSE_FACTOR * (pfs_mono_ns() - began_ns);

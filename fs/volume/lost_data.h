@@ -1,4 +1,4 @@
-/* Whether the files of a branch have pages that merges have given up. That is a problem of the kind
+/* Whether the files of a branch or snapshot have pages that merges have given up. That is a problem of the kind
  * "damage" until the pages are repaired, overwritten or deleted. A volume with background work
  * watches its open branches by itself. Threads: any. */
 #ifndef PFS_VOLUME_LOST_DATA_H
@@ -6,8 +6,14 @@
 
 #include "fs/volume/volume.h"
 
-/* Look at all branches, and begin or end the problem. `name` receives one that has lost pages, or
- * "". Errors: those of opening and reading branches. */
-int pfs_volume_find_lost(struct pfs_volume *vol, char name[PFS_REF_NAME_MAX + 1]) PFS_MUST_USE;
+/* One branch that has lost pages, or else one snapshot. The other name is ""; both are, if nothing
+ * is lost. */
+struct pfs_lost_in {
+    char branch[PFS_REF_NAME_MAX + 1], snapshot[PFS_REF_NAME_MAX + 1];
+};
+
+/* Look at all branches and snapshots, and begin or end the problem. Errors: those of opening and
+ * reading branches. */
+int pfs_volume_find_lost(struct pfs_volume *vol, struct pfs_lost_in *out) PFS_MUST_USE;
 
 #endif

@@ -142,8 +142,8 @@ struct pfs_volume {
     /* Only for that task. Monotonic: when it last moved horizons, when they can next move, and when
      * it last looked for old branches. */
     uint64_t moved_ns, movable_ns, looked_ns;
-    uint64_t lost_due_ns;         /* monotonic: it looks for lost pages no earlier */
-    _Atomic uint32_t lost_branch; /* in which they were last found, by any thread; or 0 */
+    uint64_t lost_due_ns;        /* monotonic: it looks for lost pages no earlier */
+    _Atomic uint64_t lost_state; /* a hash of where they were last found, by any thread */
     int quota_err, schedule_err;
     bool has_quotas; /* when it last looked */
     bool is_freeing; /* writers were waiting at a quota then */

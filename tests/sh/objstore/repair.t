@@ -83,8 +83,24 @@ ok '... and later ones' is_right "$v"
 ok '... and backups are whole again' back_up "$v"
 
 v=$T/lost
+cp -a "$v" "$T/kept"
 attach && wait_for 30 says_lost kid && rmdir "$m/.pagefs/branches/kid" || bail 'no problem'
 ok 'the problem also ends with the last branch that shows the pages' wait_for 30 is_healthy
+umount_vol "$m"
+
+v=$T/kept
+mkdir "$T/third" && attach && quietly pagefs snapshot create monday --of kid -V "$m" &&
+    cp "$T/first" "$m/.pagefs/branches/kid/table" || bail 'no snapshot'
+tells 0 'snapshot monday have lost' 'pages that only a snapshot lacks' pagefs gc --dry-run -V "$m"
+tells 4 'snapshot monday have lost' '... make a backup incomplete' \
+    pagefs clone "$v" "file://$T/third"
+is "$(health)" 503 '... and are a problem'
+quietly pagefs branch create look --from monday -V "$m" && touch "$m/.pagefs/branches/look/new" &&
+    umount_vol "$m" || bail 'no branch'
+fails 4 'lost: look:/table' '... a branch of it lets a check name them' pagefs check "$v"
+attach && rmdir "$m/.pagefs/branches/look" && gc && ! is_healthy || bail 'no problem'
+quietly pagefs snapshot delete monday -V "$m"
+ok '... until it is deleted' wait_for 30 is_healthy
 umount_vol "$m"
 
 # ---- in a store ----------------------------------------------------------------------------------
