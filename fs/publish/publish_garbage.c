@@ -51,10 +51,21 @@ struct pub_garbage *pfs_pub_take_dropped(struct pfs_publisher *p)
     return list;
 }
 
+/* The caller holds round_mu, which guards the list. */
+static void count_garbage(struct pfs_publisher *p)
+{
+    uint64_t n = 0;
+
+    for (const struct pub_garbage *g = p->garbage; g; g = g->next)
+        n++;
+    pthread_mutex_lock(&p->mu);
+    p->stats.garbage = n;
+    pthread_mutex_unlock(&p->mu);
+}
+
 void pfs_pub_put_dropped(struct pfs_publisher *p, struct pub_garbage *list, bool replaced)
 {
     struct pub_garbage **to = replaced ? &p->garbage : &p->dropped, *next;
-    uint64_t n = 0;
 
     pthread_mutex_lock(&p->mu);
     for (; list; list = next) {
@@ -64,10 +75,8 @@ void pfs_pub_put_dropped(struct pfs_publisher *p, struct pub_garbage *list, bool
         list->next = *to;
         *to = list;
     }
-    for (const struct pub_garbage *g = p->garbage; g; g = g->next)
-        n++;
-    p->stats.garbage = n;
     pthread_mutex_unlock(&p->mu);
+    count_garbage(p);
 }
 
 /* --- removal ---------------------------------------------------------------------------------- */
@@ -248,6 +257,7 @@ int pfs_pub_clean(struct pfs_publisher *p, uint64_t for_ns)
     if (!err)
         err = remove_batch(&batch);
     release_batch(&batch);
+    count_garbage(p);
     return err;
 }
 
@@ -278,7 +288,7 @@ struct sweep {
     bool made;            /* the branch is in the catalog */
     bool waits;           /* wait for running uploads of layers, instead of skipping the branch */
     uint32_t passed;
-    json_t *garbage; /* the names in p->garbage, which only a new root adds to */
+    json_t *garbage; /* the names in p->garbage, which only a new root adds to, unless swept */
 };
 
 static int end_branch(struct sweep *s)
@@ -401,7 +411,24 @@ static int sweep_object(void *ctx, const char *name, const struct pfs_obj_info *
         return err;
     pfs_log_debug("remote", "%s: removing %s, which nothing refers to",
                   s->batch.p->config.store->url, name);
+    json_object_del(s->garbage, name);
     return add_to_batch(&s->batch, name);
+}
+
+/* What the sweep has removed ahead of its time no longer waits for that. */
+static void forget_swept(const struct sweep *s)
+{
+    struct pub_garbage **at = &s->batch.p->garbage, *g;
+
+    while ((g = *at) != NULL) {
+        if (json_object_get(s->garbage, g->name)) {
+            at = &g->next;
+        } else {
+            *at = g->next;
+            free(g);
+        }
+    }
+    count_garbage(s->batch.p);
 }
 
 int pfs_pub_sweep(struct pfs_publisher *p, uint64_t for_ns, bool readers, uint64_t *removed)
@@ -423,15 +450,16 @@ int pfs_pub_sweep(struct pfs_publisher *p, uint64_t for_ns, bool readers, uint64
     err = new_batch(p, &s.batch);
     if (err)
         return err;
-    if (for_ns > 0) {
+    if (for_ns > 0)
         s.batch.before_ns = now_ns - for_ns;
-        err = index_garbage(&s);
-    }
+    err = index_garbage(&s);
     for (unsigned i = 0; i < sizeof(prefixes) / sizeof(prefixes[0]) && !err; i++)
         err = pfs_obj_list(p->config.store, &call, prefixes[i], "", sweep_object, &s);
     if (err)
         s.batch.n = 0;
     end_err = end_branch(&s);
+    if (!err && !end_err)
+        forget_swept(&s);
     if (removed)
         *removed = s.batch.removed;
     json_decref(s.garbage);
