@@ -211,6 +211,8 @@ void pfs_store_compact_slow_down(struct pfs_store *s, const struct pfs_entry *en
 
     if (n_runs < SLOW_FROM)
         return;
+    if (s->config.server && pfs_problem_exists(s->io->problems, PFS_PROBLEM_PAGESERVER, NULL))
+        return; /* a pageserver that is away merges nothing */
     bytes = pfs_merge_paced_bytes(s, entries, n_entries);
     if (s->compactor.started)
         pfs_task_hurry(&s->compactor);

@@ -28,7 +28,15 @@ ok 'a few runs' write 12
 is "$(stalls)" 0 '... slow nobody'
 ok 'many runs behind a merge slow the writer' wait_for 60 write_is_slowed
 
+# This needs no page from the pageserver, and fills no memtable.
+append_is_not_slowed() {
+    local before
+    before=$(stalls) && head -c 8192 /dev/urandom >&3 && (($(stalls) == before))
+}
+exec 3>"$T/m/log"
 ps_kill
+ok '... but not while the pageserver is away' wait_for 40 append_is_not_slowed
+exec 3>&-
 ps_start || bail 'no pageserver'
-ok '... until they are merged' wait_for 60 write_is_not_slowed
+ok '... nor once they are merged' wait_for 60 write_is_not_slowed
 done_testing
