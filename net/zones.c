@@ -148,6 +148,13 @@ struct pfs_zone_verdict pfs_zones_judge_reads(const struct pfs_zoned_servers *sa
     return v;
 }
 
+static const char *reason_for_doubt(const struct pfs_zoned_server *server)
+{
+    if (server->state == PFS_ZONED_THERE)
+        return "has no zone";
+    return server->why ? server->why : "is unavailable";
+}
+
 struct pfs_path pfs_zone_verdict_text(const struct pfs_zone_verdict *v)
 {
     struct pfs_path zones = {""};
@@ -156,8 +163,7 @@ struct pfs_path pfs_zone_verdict_text(const struct pfs_zone_verdict *v)
         return pfs_path("%s survive the loss of any one zone", v->what);
     if (v->outcome == PFS_ZONE_UNKNOWN)
         return pfs_path("it is UNKNOWN whether %s survive the loss of a zone: %s %s", v->what,
-                        v->doubt->address,
-                        v->doubt->state == PFS_ZONED_THERE ? "has no zone" : "is unavailable");
+                        v->doubt->address, reason_for_doubt(v->doubt));
     for (unsigned i = 0; i < v->n_fatal; i++)
         zones = pfs_path("%.3000s%s%.63s", zones.s, i ? " or " : "", v->fatal[i]);
     return pfs_path("%s would STOP with the loss of zone %s", v->what, zones.s);

@@ -36,6 +36,7 @@ struct pfs_zoned_servers {
     struct pfs_zoned_server {
         const char *address, *zone;
         enum pfs_zoned_state state;
+        const char *why; /* it is silent, such as "has a full disk"; NULL: it is unavailable */
     } at[PFS_ZONED_MAX];
 };
 

@@ -18,6 +18,9 @@
  * -1: this process has received none. connected: the leader still is, and hasn't announced that it
  * stopped writing. Random 64-bit IDs are hexadecimal strings.
  *
+ * "impaired" has the volumes that refuse some appends, whichever volume was asked about:
+ * { UUID: "quota" or "damage" }. Older versions omit it.
+ *
  * Whoever may read all volumes also gets "missed_by", the uuid of a volume that expects this
  * safekeeper's former disk, if a pageserver has named one. */
 #ifndef PFS_CONSENSUS_CLIENT_REPORT_H

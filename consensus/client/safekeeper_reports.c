@@ -362,10 +362,10 @@ json_t *pfs_report_describe(const struct pfs_member *member, const struct pfs_re
                             const uint8_t uuid[16])
 {
     const bool known = member->node.id != 0;
-    char incarnation[20], why[256] = "";
+    char incarnation[20], journals[PFS_UUID_TEXT], why[256] = "";
     const char *state = "there";
     struct pfs_peer_id node;
-    json_t *j;
+    json_t *j, *impaired;
 
     if (!report->doc || !pfs_report_node(report, &node)) {
         state = "missing";
@@ -389,6 +389,10 @@ json_t *pfs_report_describe(const struct pfs_member *member, const struct pfs_re
     copy(j, report->doc, "version");
     copy(j, report->doc, "disk");
     copy(j, report->doc, "zone");
+    pfs_uuid_print(uuid, journals);
+    impaired = json_object_get(json_object_get(report->doc, "impaired"), journals);
+    if (impaired)
+        json_object_set(j, "impaired", impaired);
     if (pfs_report_volume(report, uuid))
         json_object_set(j, "volume", (json_t *)(uintptr_t)pfs_report_volume(report, uuid));
     return j;

@@ -69,6 +69,33 @@ static json_t *volume_object(struct pfs_safekeeper *sk, const struct sk_volume *
                      "damaged", l.damaged);
 }
 
+static bool may_see(const struct pfs_rights *rights, const struct sk_volume *v)
+{
+    return rights->safekeeper || pfs_rights_allow(rights, PFS_MAY_READ, v->uuid, PFS_ANY_BRANCH);
+}
+
+/* NULL: none. Unlike volume_object(), this opens no branch, so every report can afford it. */
+static const char *impairment_of(const struct sk_volume *v)
+{
+    for (const struct sk_branch *b = v->branches; b; b = b->next_in_volume)
+        if (b->err && !b->deleted)
+            return "damage";
+    return v->over ? "quota" : NULL;
+}
+
+static json_t *impaired_volumes(const struct pfs_safekeeper *sk, const struct pfs_rights *rights)
+{
+    json_t *all = json_object();
+
+    for (const struct sk_volume *v = sk->volumes; v; v = v->next) {
+        const char *impairment = impairment_of(v);
+
+        if (impairment && may_see(rights, v))
+            json_object_set_new(all, v->text, json_string(impairment));
+    }
+    return all;
+}
+
 char *sk_report_make(struct pfs_safekeeper *sk, const struct pfs_rights *rights,
                      const uint8_t uuid[16])
 {
@@ -79,8 +106,7 @@ char *sk_report_make(struct pfs_safekeeper *sk, const struct pfs_rights *rights,
     char *text;
 
     for (const struct sk_volume *v = sk->volumes; v; v = v->next)
-        if ((rights->safekeeper ||
-             pfs_rights_allow(rights, PFS_MAY_READ, v->uuid, PFS_ANY_BRANCH)) &&
+        if (may_see(rights, v) &&
             (memcmp(uuid, any, 16) == 0 || pfs_uuid_same_volume(uuid, v->uuid)))
             json_array_append_new(volumes, volume_object(sk, v, room, until_ns));
     free(room);
@@ -90,6 +116,7 @@ char *sk_report_make(struct pfs_safekeeper *sk, const struct pfs_rights *rights,
         sk->config.version ? sk->config.version : "", "address", sk->address, "disk", "free_bytes",
         (json_int_t)sk->disk_free, "total_bytes", (json_int_t)sk->disk_total, "reserve_bytes",
         (json_int_t)sk->config.reserve_bytes, "full", (int)sk->disk_full, "volumes", volumes);
+    json_object_set_new(doc, "impaired", impaired_volumes(sk, rights));
     if (doc && sk->config.zone)
         json_object_set_new(doc, "zone", json_string(sk->config.zone));
     if (doc && *sk->missed_by && pfs_rights_allow(rights, PFS_MAY_READ, any, PFS_ANY_BRANCH))

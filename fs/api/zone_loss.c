@@ -13,6 +13,20 @@
 
 /* --- from lists of servers -------------------------------------------------------------------- */
 
+/* Why a safekeeper that answers refuses appends; NULL: it doesn't. */
+static const char *why_refusing(const json_t *server)
+{
+    const char *impaired = pfs_json_string(server, "impaired");
+
+    if (pfs_json_bool(json_object_get(server, "disk"), "full"))
+        return "has a full disk";
+    if (strcmp(impaired, "quota") == 0)
+        return "has used up the volume's quota";
+    if (strcmp(impaired, "damage") == 0)
+        return "has a damaged journal";
+    return NULL;
+}
+
 static enum pfs_zoned_state state_of(const json_t *server)
 {
     const char *state = pfs_json_string(server, "state");
@@ -22,9 +36,7 @@ static enum pfs_zoned_state state_of(const json_t *server)
     if (strcmp(state, "missing") == 0 || json_is_false(json_object_get(server, "live")) ||
         pfs_json_bool(server, "away") || pfs_json_bool(server, "unfit"))
         return PFS_ZONED_SILENT;
-    if (pfs_json_bool(json_object_get(server, "disk"), "full")) /* it refuses appends */
-        return PFS_ZONED_SILENT;
-    return PFS_ZONED_THERE;
+    return why_refusing(server) ? PFS_ZONED_SILENT : PFS_ZONED_THERE;
 }
 
 static void read_servers(const json_t *list, struct pfs_zoned_servers *out)
@@ -34,7 +46,8 @@ static void read_servers(const json_t *list, struct pfs_zoned_servers *out)
     for (out->n = 0; out->n < PFS_ZONED_MAX && (server = json_array_get(list, out->n)); out->n++)
         out->at[out->n] = (struct pfs_zoned_server){.address = pfs_json_string(server, "address"),
                                                     .zone = pfs_json_string(server, "zone"),
-                                                    .state = state_of(server)};
+                                                    .state = state_of(server),
+                                                    .why = why_refusing(server)};
 }
 
 static void add_verdict(json_t *loss, struct pfs_zone_verdict v)
@@ -109,16 +122,17 @@ static void ask_new(const struct pfs_members *members, struct pfs_tls *tls, json
     pfs_reports_release(&reports);
 }
 
-static json_t *list_members(const struct pfs_members *members, struct pfs_tls *tls, json_t *asked)
+/* journals: the uuid of a volume's journals, or zeros. */
+static json_t *list_members(const struct pfs_members *members, struct pfs_tls *tls,
+                            const uint8_t journals[16], json_t *asked)
 {
-    static const uint8_t none[16];
     json_t *list = json_array();
 
     ask_new(members, tls, asked);
     for (const struct pfs_member *m = members->at; m < members->at + members->n; m++) {
         const struct pfs_report report = {.doc = json_object_get(asked, m->address)};
 
-        json_array_append_new(list, pfs_report_describe(m, &report, none));
+        json_array_append_new(list, pfs_report_describe(m, &report, journals));
     }
     return list;
 }
@@ -127,28 +141,31 @@ void pfs_zone_loss_ask(json_t *j, struct pfs_node *node, json_t *asked)
 {
     const struct pfs_catalog *c;
     struct pfs_members members;
+    uint8_t journals[16];
     json_t *safekeepers;
 
     if (!node->opt->zone || !node->safekeepers)
         return;
     c = pfs_volume_catalog(node->volume);
     members = c->safekeepers;
+    pfs_uuid_of_journals(pfs_volume_dir_info(node->volume_dir)->uuid, c->incarnation, journals);
     pfs_volume_catalog_put(node->volume, c);
     pfs_safekeepers_locate(node->safekeepers, &members);
-    safekeepers = list_members(&members, pfs_safekeepers_tls(node->safekeepers), asked);
+    safekeepers = list_members(&members, pfs_safekeepers_tls(node->safekeepers), journals, asked);
     pfs_zone_loss_set_for(j, safekeepers, node);
     json_decref(safekeepers);
 }
 
 void pfs_zone_loss_ask_table(json_t *j, struct pfs_node_table *t, json_t *asked)
 {
+    static const uint8_t none[16];
     json_t *safekeepers, *pageservers;
     struct pfs_members members;
 
     if (!pfs_node_table_options(t)->zone)
         return;
     pfs_prefix_safekeepers(t, &members);
-    safekeepers = list_members(&members, pfs_node_table_tls(t), asked);
+    safekeepers = list_members(&members, pfs_node_table_tls(t), none, asked);
     pageservers = pfs_peers_status(pfs_node_table_peers(t));
     pfs_zone_loss_set(j, safekeepers, pageservers);
     json_decref(safekeepers);

@@ -97,7 +97,7 @@ enum pfs_volume_state {
 
 struct pfs_node_table_stats {
     uint64_t known, assigned;
-    uint64_t opening, open, closing, failed, copies;
+    uint64_t opening, open, closing, failed, copies, failed_copies;
     uint64_t opens, failures; /* since the start */
 };
 extern const struct pfs_metric pfs_node_table_metrics[]; /* the last row has no name */

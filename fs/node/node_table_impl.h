@@ -97,6 +97,8 @@ void pfs_table_end(struct pfs_table_entry *e);
  * Begins the copy if necessary. Takes mu. */
 bool pfs_table_enter_copy(struct pfs_node_table *t, const uint8_t uuid[16], uint32_t branch,
                           const struct pfs_call *call, struct pfs_pageserver **out);
+/* Whether the volume has a copy here that can't be opened. The caller holds mu. */
+bool pfs_table_copy_has_failed(const struct pfs_table_entry *e);
 /* The copy closer's task: closes the copies that are unused, or shouldn't be here. */
 uint64_t pfs_table_close_copies(void *table);
 

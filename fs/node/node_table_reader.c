@@ -97,6 +97,11 @@ bool pfs_table_enter_copy(struct pfs_node_table *t, const uint8_t uuid[16], uint
     return entered;
 }
 
+bool pfs_table_copy_has_failed(const struct pfs_table_entry *e)
+{
+    return e->reader && !e->reader->is_closing && pfs_standby_has_failed(e->reader->standby);
+}
+
 /* --- ending ----------------------------------------------------------------------------------- */
 
 /* The caller holds mu. */

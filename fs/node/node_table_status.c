@@ -20,6 +20,8 @@ const struct pfs_metric pfs_node_table_metrics[] = {
      STAT(failed)},
     {"copies", PFS_GAUGE, PFS_UNIT_NONE, "volumes whose reads are answered from a copy here",
      STAT(copies)},
+    {"failed_copies", PFS_GAUGE, PFS_UNIT_NONE, "copies that can't be opened, and answer no reads",
+     STAT(failed_copies)},
     {"opens", PFS_COUNTER, PFS_UNIT_NONE, "times that a volume was opened", STAT(opens)},
     {"failures", PFS_COUNTER, PFS_UNIT_NONE, "times that a volume couldn't be opened, or was lost",
      STAT(failures)},
@@ -77,6 +79,7 @@ static json_t *describe(struct pfs_node_table *t, const struct pfs_registry_entr
     pthread_mutex_lock(&t->mu);
     e = pfs_table_find(t, volume->uuid);
     stats->copies += e && e->reader;
+    stats->failed_copies += e && pfs_table_copy_has_failed(e);
     pfs_json_set_text(j, "state", count(e, stats));
     if (e && e->err)
         pfs_json_set_text(j, "error", e->why);

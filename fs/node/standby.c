@@ -33,8 +33,8 @@ struct pfs_standby {
     struct pfs_node_config config; /* of the copy */
     struct pfs_task task;
     struct pfs_member_search search; /* the task may be waiting for former members */
-    uint64_t due_ns; /* for the task: when to refresh the copy, or to try to open it again */
-    bool failed;     /* for the task: the last attempt to open it has */
+    uint64_t due_ns;    /* for the task: when to refresh the copy, or to try to open it again */
+    atomic_bool failed; /* the last attempt to open it has */
     struct pfs_safekeepers *held; /* for the node's thread: its hold on branch 0, or NULL, */
     uint64_t term;                /* and the term of that */
 
@@ -181,6 +181,11 @@ bool pfs_standby_is_used(struct pfs_standby *s)
     is_used = s->server && pfs_pageserver_connections(s->server) > 0;
     pthread_mutex_unlock(&s->mu);
     return is_used;
+}
+
+bool pfs_standby_has_failed(const struct pfs_standby *s)
+{
+    return s->failed;
 }
 
 static int open_copy(struct pfs_standby *s)

@@ -34,5 +34,7 @@ int pfs_standby_start_copy(const struct pfs_node_config *config,
 bool pfs_standby_enter(struct pfs_standby *s, uint32_t branch, struct pfs_pageserver **out);
 /* Whether a mount is connected to that pageserver. Threads: any. */
 bool pfs_standby_is_used(struct pfs_standby *s);
+/* Whether the last attempt to open the copy has failed. Threads: any. */
+bool pfs_standby_has_failed(const struct pfs_standby *s);
 
 #endif

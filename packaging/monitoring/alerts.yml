@@ -137,6 +137,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} may depend on one zone, since a server is unavailable or has none: pagefs cluster status'
+      - alert: PagefsReaderFailing
+        expr: pagefs_volumes_failed_copies > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} is a reader that fails to open its copy of a volume: see its log'
       - alert: PagefsSafekeeperNearlyFull
         expr: pagefs_safekeeper_disk_free_bytes / pagefs_safekeeper_disk_total_bytes < 0.1
         for: 5m

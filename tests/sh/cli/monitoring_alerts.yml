@@ -31,6 +31,7 @@ tests:
       - {series: 'pagefs_ingest_lag_bytes{instance="a"}', values: 9x9 1e9x30}
       - {series: 'pagefs_safekeeper_disk_free_bytes{instance="a"}', values: 50x9 5x30}
       - {series: 'pagefs_safekeeper_disk_total_bytes{instance="a"}', values: 100x40}
+      - {series: 'pagefs_volumes_failed_copies{instance="a"}', values: 0x9 1x30}
       - {series: 'pagefs_safekeeper_branches_out_of_service{instance="a"}', values: 0x9 1x30}
       - {series: 'pagefs_zone_loss_commits_survive{instance="a"}', values: 1x9 0x30}
       - {series: 'pagefs_zone_loss_commits_known{instance="a"}', values: 1x40}
@@ -62,6 +63,7 @@ tests:
           - {labels: '{alertname="PagefsZoneLossWouldStop"}', value: 1}
           - {labels: '{alertname="PagefsZoneLossUnknown"}', value: 1}
           - {labels: '{alertname="PagefsSafekeeperNearlyFull"}', value: 1}
+          - {labels: '{alertname="PagefsReaderFailing"}', value: 1}
           - {labels: '{alertname="PagefsSafekeeperDamaged"}', value: 1}
           - {labels: '{alertname="PagefsCertificateExpiring"}', value: 2}
           - {labels: '{alertname="PagefsCertificateNearlyExpired"}', value: 1}
