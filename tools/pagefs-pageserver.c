@@ -7,6 +7,7 @@
 
 #include "base/daemon.h"
 #include "base/log.h"
+#include "base/log_file.h"
 #include "base/options.h"
 #include "base/priority.h"
 #include "base/process.h"
@@ -100,7 +101,7 @@ static int parse(struct pfs_mount_options *opt, const char **volume,
                  struct pfs_node_table_config *many, int argc, char **argv)
 {
     const char *listen = NULL;
-    bool verbose = false;
+    bool verbose = false, bound_log = false;
     const struct pfs_option options[] = {
         {"listen", 0, "HOST:PORT",
          "the address to listen on (default " LISTEN_DEFAULT "; *:PORT: all addresses)",
@@ -123,12 +124,17 @@ static int parse(struct pfs_mount_options *opt, const char **volume,
          "standby: only answer reads until the owner is gone",
          .take = take_mount_options, .ctx = opt},
         {"verbose", 'v', NULL, "log more", .flag = &verbose},
+        {"bound-log", 0, NULL,
+         "if standard error is a file that exceeds 32 MiB, keep its last 16 MiB",
+         .flag = &bound_log},
         {0},
     };
     const int code = pfs_options_parse(&usage, options, argc, argv);
 
     if (code >= 0)
         return code;
+    if (bound_log)
+        pfs_log_bound_stderr();
     if (verbose)
         pfs_log_set_level(PFS_LOG_DEBUG);
     if (argc - optind != (many->prefix ? 0 : 1))

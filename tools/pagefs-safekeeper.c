@@ -10,6 +10,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "base/log_file.h"
 #include "base/options.h"
 #include "base/priority.h"
 #include "base/process.h"
@@ -41,7 +42,7 @@ static struct {
     /* The last data directory in the file or the environment: its value, and as it is written. */
     const char *data_dir_value, *data_dir_text;
     const char *metrics, *config;
-    bool trim, no_priority, verbose;
+    bool trim, no_priority, verbose, bound_log;
 } settings = {.sk = {.listen = "127.0.0.1:5454", .reserve_bytes = RESERVE, .version = PFS_VERSION}};
 
 /* Each row is an option, a variable of the environment and a key of the file. */
@@ -72,6 +73,8 @@ static const struct pfs_option options[] = {
      .flag = &settings.no_priority},
     {"config", 0, "FILE", "options as lines NAME = VALUE", .text = &settings.config},
     {"verbose", 'v', NULL, "log more", .flag = &settings.verbose},
+    {"bound-log", 0, NULL, "if standard error is a file that exceeds 32 MiB, keep its last 16 MiB",
+     .flag = &settings.bound_log},
     {0},
 };
 
@@ -273,6 +276,8 @@ int main(int argc, char **argv)
     code = read_settings(argc, argv);
     if (code >= 0)
         return code;
+    if (settings.bound_log)
+        pfs_log_bound_stderr();
     if (settings.verbose)
         pfs_log_set_level(PFS_LOG_DEBUG);
     err = pfs_safekeeper_create(&settings.sk, &running);

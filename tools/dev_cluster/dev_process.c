@@ -100,7 +100,7 @@ int cmd_dev_start(struct cmd_dev *dev, struct cmd_dev_node *node)
     if (!node->pageserver)
         return run_node(dev, node,
                         PFS_ARGS(program("pagefs-safekeeper").s, "--config",
-                                 cmd_dev_path(dev, node, "config").s));
+                                 cmd_dev_path(dev, node, "config").s, "--bound-log"));
     options = cmd_dev_options(dev, node, true);
     if (!options)
         return pfs_fail(PFS_ENOMEM, "out of memory");
@@ -108,7 +108,7 @@ int cmd_dev_start(struct cmd_dev *dev, struct cmd_dev_node *node)
         dev, node,
         PFS_ARGS(program("pagefs-pageserver").s,
                  pfs_path("%s%s", dev->has_many ? "--volumes=" : "", cmd_dev_volume(dev).s).s,
-                 "--listen", node->address, "-o", options));
+                 "--listen", node->address, "-o", options, "--bound-log"));
     free(options);
     return err;
 }

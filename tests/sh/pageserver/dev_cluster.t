@@ -214,4 +214,8 @@ if test -n "${SOAK-}"; then # it waits half a minute
 fi
 ok 'stop' pagefs dev-cluster stop 'c,5'
 
+quietly pagefs dev-cluster start c-logs -n 1 -s 1 && truncate -s 33M c-logs/*/log &&
+    pagefs dev-cluster stop c-logs || bail 'no logs'
+outputs 'long logs are cut' '' find c-logs -name log -size +17M
+
 done_testing
