@@ -12,6 +12,7 @@
 #include "base/path.h"
 #include "base/progress.h"
 #include "fs/client/client.h"
+#include "fs/client/local_dir.h"
 #include "fs/client/locate.h"
 #include "fs/node/tls_files.h"
 #include "fs/registry/registry.h"
@@ -36,6 +37,7 @@ enum {
 struct check_order {
     char **argv;
     bool objects, repair, is_prefix;
+    const char *options; /* of the volume's store; or NULL */
     const char *from, *from_options;
 };
 
@@ -46,6 +48,7 @@ struct checking {
     uint64_t n_repaired;
     char **argv;
     const char *path;
+    const char *url, *options;           /* of its store; NULL: as recorded at `path` */
     const struct pfs_branch_ref *branch; /* NULL: not in a branch yet */
     bool served; /* its layers and journal are on a pageserver, which verifies what it reads */
     bool json;
@@ -318,7 +321,7 @@ static void check(struct checking *k)
     struct pfs_node *node = NULL;
     /* A client would take a path on a mount for that mount's volume, which fsck(8) doesn't mean. */
     int err = k->served ? pfs_client_open(k->path, &client)
-                        : pfs_node_open_dir(k->path, NULL, NULL, false, &node);
+                        : pfs_node_open_dir(k->path, k->url, k->options, false, &node);
 
     if (client)
         err = pfs_client_node(client, &node);
@@ -369,6 +372,8 @@ static int check_files_of(const struct check_order *o, const char *path, const c
     struct checking k = {.argv = o->argv,
                          .path = path,
                          .shown = shown,
+                         .url = o->options ? shown : NULL,
+                         .options = o->options,
                          .served = pfs_served_is_url(path),
                          .json = doc != NULL};
 
@@ -390,12 +395,33 @@ static int check_files_of(const struct check_order *o, const char *path, const c
     return k.code;
 }
 
+/* Unlike pfs_find_volume(), this records nothing, so the options apply only to this check. */
+static int check_with_options(const struct check_order *o, const char *given, json_t **doc)
+{
+    struct pfs_local_dir local;
+    char *url = NULL;
+    int code;
+
+    if (pfs_home_full_url(given, &url) || pfs_local_dir_find(url, o->options, true, &local))
+        code = cmd_fail(o->argv, CHECK_FAILED);
+    else if (!o->objects)
+        code = check_files_of(o, local.dir.s, url, doc);
+    else if (o->repair && pfs_exists(local.dir.s, "home"))
+        code = cmd_check_objects(o->argv, local.dir.s, o->options, true, doc);
+    else
+        code = cmd_check_objects(o->argv, url, o->options, o->repair, doc);
+    free(url);
+    return code;
+}
+
 static int check_volume(void *order, const char *volume, json_t **doc)
 {
     const struct check_order *o = order;
     char *found = NULL;
     int code;
 
+    if (o->options)
+        return check_with_options(o, volume, doc);
     if (o->is_prefix && pfs_find_volume(volume, &found))
         return cmd_fail(o->argv, CHECK_FAILED);
     if (o->objects)
@@ -406,13 +432,16 @@ static int check_volume(void *order, const char *volume, json_t **doc)
     return code;
 }
 
-/* Like cmd_volume(), but a prefix is taken as it is. */
+/* Like cmd_volume(), but a prefix, or a store with options, is taken as it is. */
 static int find_target(const struct cmd *cmd, int argc, struct check_order *o, const char **path)
 {
     const char *given = *path ? *path : o->argv[optind];
+    const bool is_named_once = argc - optind == !*path;
 
-    o->is_prefix = argc - optind == !*path && pfs_registry_is_at(given, NULL);
-    if (!o->is_prefix)
+    if (o->options && !(is_named_once && pfs_objstore_is_url(given)))
+        return cmd_usage_error(cmd, o->argv, "-o needs one store, like s3://BUCKET/PREFIX");
+    o->is_prefix = is_named_once && pfs_registry_is_at(given, o->options);
+    if (!o->is_prefix && !o->options)
         return cmd_volume(cmd, argc, o->argv, *path, path);
     *path = given;
     return -1;
@@ -422,10 +451,14 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 {
     struct check_order o = {.argv = argv};
     const bool as_fsck = strcmp(argv[0], "fsck.pagefs") == 0;
+    struct pfs_path hidden;
     bool json = false, ignored;
     const char *path = NULL, *progress_fd;
     const struct pfs_option options[] = {
         CMD_JSON(&json),
+        {"options", 'o', "OPTIONS",
+         "options of the store: endpoint=URL, key_file=, ... as for objstore check",
+         .text = &o.options},
         {"objects", 0, NULL,
          "for a volume in object storage, mounted or not: check that each object exists and is "
          "intact, and list unreferenced ones",
@@ -458,7 +491,8 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     int code = as_fsck ? cmd_options_and_operands(cmd, argc, argv, options, 1, 1, CMD_NO_VOLUME)
                        : cmd_options(cmd, argc, argv, options);
 
-    if (code < 0 && !as_fsck)
+    o.options = cmd_hide_argument(o.options, &hidden);
+    if (code < 0 && (!as_fsck || o.options))
         code = find_target(cmd, argc, &o, &path);
     if (code >= 0)
         return code;
@@ -475,13 +509,13 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         return cmd_usage_error(cmd, argv,
                                "--objects needs the volume's store, like s3://BUCKET/PREFIX: "
                                "`pagefs status` shows it as home");
-    return cmd_check_each(argv, path, NULL, json, check_volume, &o);
+    return cmd_check_each(argv, path, o.options, json, check_volume, &o);
 }
 
 const struct cmd cmd_check = {
     .name = "check",
     .summary = "verify every checksum and the whole tree (fsck.pagefs)",
-    .usage = "[VOLUME] [--json] [--objects] [--repair [--from BACKUP]]",
+    .usage = "[VOLUME] [--json] [-o OPTIONS] [--objects] [--repair [--from BACKUP]]",
     .help = "Verify all of a volume that isn't mounted writable: each checksum of manifests,\n"
             "layers and journal, then each inode, name, link count and page. Each error is\n"
             "printed on its own line. Nothing is changed without --repair. For pagefs://...,\n"

@@ -64,7 +64,7 @@ int pfs_client_ask_holder(struct pfs_client *c, const json_t *request, unsigned 
         return (err = ask_socket(c, -1, request, 0, reply)) ? err : pfs_api_judge(reply);
     err = pfs_volume_dir_open(c->volume, PFS_VOLUME_PEEK, 0, &volume_dir);
     if (err)
-        return err;
+        return pfs_mounts_explain_no_volume(err, c->volume);
     *held = pfs_volume_dir_holder(volume_dir, holder, sizeof(holder)) == 0;
     if (*held && names_restore_point(request))
         pfs_waiting_for(pfs_mono_ns(), 0,
@@ -99,7 +99,7 @@ int pfs_client_mounted(const char *path, char *holder, size_t size, bool *out)
         return 0;
     err = pfs_volume_dir_open(path, PFS_VOLUME_PEEK, 0, &volume_dir);
     if (err)
-        return err;
+        return pfs_mounts_explain_no_volume(err, path);
     *out = pfs_volume_dir_holder(volume_dir, holder, size) == 0;
     pfs_volume_dir_close(volume_dir);
     return 0;

@@ -177,6 +177,37 @@ int pfs_mounts_volume(const struct pfs_mount_entry *entry, char **out)
     return *out ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
 }
 
+static int refuse_reader(void *volume, const struct pfs_mount_entry *entry)
+{
+    bool fits;
+    char *dir;
+
+    if (strcmp(entry->type, PFS_MOUNT_TYPE) != 0 || !entry->readonly)
+        return 0;
+    if (!pfs_objstore_is_url(entry->source) || pfs_mounts_volume(entry, &dir))
+        return 0;
+    fits = strcmp(dir, volume) == 0;
+    free(dir);
+    if (!fits)
+        return 0;
+    return pfs_fail(PFS_EROFS,
+                    "%s is a read-only mount, which answers no commands: name its volume as %s, "
+                    "with the same endpoint and keys in the environment",
+                    entry->dir, entry->source);
+}
+
+int pfs_mounts_explain_no_volume(int err, const char *volume)
+{
+    const struct pfs_error why = pfs_err_save();
+    struct pfs_path dir = pfs_path("%s", volume);
+
+    if (err != PFS_ENOENT || pfs_exists(volume, "volume"))
+        return err;
+    if (pfs_mounts_walk(refuse_reader, dir.s) == PFS_EROFS)
+        return err;
+    return pfs_err_restore(err, &why);
+}
+
 /* Only names are compared, since a mount may not answer. A mount that only reads a volume in object
  * storage has its own directory. */
 struct names {

@@ -60,4 +60,8 @@ bool pfs_mountpoint_device(const char *mountpoint, char *device, size_t size);
 /* Remove our mount if it still exists after its connection was closed. */
 void pfs_mountpoint_detach_dead(const char *mountpoint, const char *device);
 
+/* A read-only mount of a store leaves its local directory empty. If that is why this directory has
+ * failed to open, make the message say so. Returns err. */
+int pfs_mounts_explain_no_volume(int err, const char *volume);
+
 #endif

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "consensus/client/quorum.h"
+#include "fs/node/mountpoint.h"
 #include "fs/node/safekeepers.h"
 
 /* --- events ----------------------------------------------------------------------------------- */
@@ -260,7 +261,7 @@ int pfs_node_open_dir(const char *dir, const char *url, const char *store_option
         free_options(opt);
     else
         (*out)->own_opt = opt;
-    return err;
+    return url ? err : pfs_mounts_explain_no_volume(err, dir);
 }
 
 int pfs_node_close(struct pfs_node *node)

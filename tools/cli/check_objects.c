@@ -58,7 +58,7 @@ static int open_store(const char *volume, const char *options, struct pfs_objsto
         return pfs_fail(PFS_EINVAL, "%s is a volume in a directory, and has no objects", volume);
     if (err)
         return err;
-    err = pfs_home_open_store(volume, &home, NULL, NULL, out);
+    err = pfs_home_open_store(volume, &home, options, NULL, out);
     pfs_home_release(&home);
     return err;
 }
@@ -106,7 +106,8 @@ static int check_for(char **argv, const char *volume, const char *options,
         json_decref(report.faults);
         return cmd_fail(argv, FAILED);
     }
-    err = repair ? pfs_io_posix_create(volume, &how.repair_from) : 0;
+    err =
+        repair && !pfs_objstore_is_url(volume) ? pfs_io_posix_create(volume, &how.repair_from) : 0;
     if (!err)
         err = pfs_check_objects(store, &how, x);
     if (how.repair_from)
