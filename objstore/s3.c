@@ -108,6 +108,7 @@ static const struct pfs_error_code codes[] = {
     {"NoSuchKey", PFS_CODE_NO_OBJECT, NULL},
     {"NoSuchBucket", PFS_CODE_NO_BUCKET, NULL},
     {"QuotaExceeded", PFS_CODE_FULL, NULL},
+    {"XMinioAdminBucketQuotaExceeded", PFS_CODE_FULL, NULL},
     {"RequestExpired", PFS_CODE_SKEWED, NULL},
     {"RequestTimeTooSkewed", PFS_CODE_SKEWED, "the clock of this machine or of the store is wrong"},
     {"ExpiredToken", PFS_CODE_EXPIRED, NULL},

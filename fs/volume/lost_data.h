@@ -1,6 +1,6 @@
-/* Whether the files of a branch or snapshot have pages that merges have given up. That is a problem of the kind
- * "damage" until the pages are repaired, overwritten or deleted. A volume with background work
- * watches its open branches by itself. Threads: any. */
+/* Whether the files of a branch or snapshot have pages that merges have given up. That is a problem
+ * of the kind "damage" until the pages are repaired, overwritten or deleted. A volume with
+ * background work watches its open branches by itself. Threads: any. */
 #ifndef PFS_VOLUME_LOST_DATA_H
 #define PFS_VOLUME_LOST_DATA_H
 
