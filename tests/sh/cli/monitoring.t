@@ -67,7 +67,8 @@ while read -r query; do
 done < <(
     jq -r '.panels[].targets[].expr' "$files/grafana.json" |
         sed 's/[$]instance/.*/g; s/[$]__rate_interval/1m/g'
-    # Only followers (see follow_gateway.t) and agents have their metrics.
+    # Only followers (see follow_gateway.t), agents and pageservers of many volumes (see
+    # zones_impaired.t) have their metrics.
     grep -o 'pagefs_[a-z_]*' "$files/alerts.yml" |
         grep -v -e pagefs_follower_ -e pagefs_ha_ -e pagefs_volumes_
 )

@@ -40,4 +40,5 @@ keeper_start c --zone c || bail 'no safekeeper'
 ok '... or with a damaged journal' wait_for 30 verdict_has 'UNKNOWN.*damaged journal'
 ok '... also in the metrics' survival_is 0
 umount_vol "$T/w"
+end_process TERM "${pid[@]}"
 done_testing
