@@ -8,7 +8,10 @@
 #include "base/json.h"
 #include "fs/client/client.h"
 #include "pg/cluster/config_values.h"
+#include "pg/policy/buffer_room.h"
 #include "pg/policy/tuning.h"
+
+#define ENOUGH_PERCENT 90 /* of the advised buffers: a user who sets them by hand will round */
 
 static const struct pfs_pg_workload workloads[] = {
     {.name = "transactions",
@@ -69,26 +72,44 @@ static struct advice look_up(const struct pfs_pg_tune *t, const char *name, cons
                            .obstacle = pfs_pg_tuning_obstacle(&t->cluster, t->values, source)};
 }
 
-/* Returns whether the server will have them. */
-static bool advise_buffers(const struct pfs_pg_workload *w, uint64_t memory_bytes,
-                           struct pfs_pg_tune *t)
+/* A unit or a container may give the same command line at each start. */
+static bool last_start_had_less(const struct pfs_pg_tune *t, uint64_t bytes)
 {
-    const struct pfs_path size =
-        pfs_path("%" PRIu64 "MB", (memory_bytes >> 20) * w->buffers_percent / 100);
-    const struct pfs_path reason =
-        pfs_path("%u %% of %s (see --memory)", w->buffers_percent, pfs_bytes(memory_bytes).s);
-    const char *huge_pages = pfs_pg_value(t->values, "huge_pages", "try");
-    struct advice a = look_up(t, "shared_buffers", "128MB");
+    json_t *line = pfs_pg_values_of_last_start(&t->cluster);
+    const char *value = pfs_pg_value(line, "shared_buffers", NULL);
+    const bool had_less = value && pfs_pg_buffers_bytes(value) < bytes;
 
-    a.wanted = size.s;
-    a.reason = reason.s;
-    if (strcasecmp(huge_pages, "try") != 0 && !pfs_pg_value_is_off(huge_pages))
-        a.obstacle = "with huge_pages on, it might not start: reserve enough, and set it by hand";
-    add(t, &a);
-    return !*a.obstacle || strcmp(a.value, a.wanted) == 0;
+    json_decref(line);
+    return had_less;
 }
 
-static int advise_direct_io(const struct pfs_pg_workload *w, bool has_buffers,
+/* Returns why the server may not have enough of them for direct_io; or "". */
+static const char *advise_buffers(const struct pfs_pg_workload *w, uint64_t memory_bytes,
+                                  struct pfs_pg_tune *t)
+{
+    struct advice a = look_up(t, "shared_buffers", "128MB");
+    const uint64_t found_bytes = pfs_pg_buffers_bytes(a.value);
+    const uint64_t wanted_mib = (memory_bytes >> 20) * w->buffers_percent / 100;
+    const uint64_t wanted_bytes = wanted_mib << 20;
+    const uint64_t enough_bytes = wanted_bytes / 100 * ENOUGH_PERCENT;
+    const struct pfs_path size = pfs_path("%" PRIu64 "MB", wanted_mib);
+    const struct pfs_path reason =
+        pfs_path("%u %% of %s (see --memory)", w->buffers_percent, pfs_bytes(memory_bytes).s);
+
+    a.wanted = found_bytes == wanted_bytes ? a.value : size.s;
+    a.reason = reason.s;
+    if (!*a.obstacle)
+        a.obstacle = pfs_pg_buffers_obstacle(t, found_bytes, wanted_bytes);
+    add(t, &a);
+    if (*a.obstacle && found_bytes < enough_bytes)
+        return "it is slower without those shared_buffers: set them, and run this again";
+    if (!t->server.pid && last_start_had_less(t, enough_bytes))
+        return "the server last had fewer shared_buffers on its command line: start it without "
+               "those, and run this again";
+    return "";
+}
+
+static int advise_direct_io(const struct pfs_pg_workload *w, const char *lack_of_buffers,
                             struct pfs_pg_tune *t)
 {
     struct advice a = {.name = "direct_io",
@@ -107,8 +128,8 @@ static int advise_direct_io(const struct pfs_pg_workload *w, bool has_buffers,
     else if (w->is_direct &&
              strcasecmp(pfs_pg_value(t->values, "dynamic_shared_memory_type", ""), "mmap") == 0)
         a.obstacle = "dynamic_shared_memory_type=mmap needs the kernel's cache";
-    else if (w->is_direct && !has_buffers)
-        a.obstacle = "it is slower without those shared_buffers: set them, and run this again";
+    else if (w->is_direct)
+        a.obstacle = lack_of_buffers;
     add(t, &a);
     json_decref(settings);
     return 0;
@@ -119,14 +140,17 @@ int pfs_pg_workload_advise(const struct pfs_pg_workload *w, uint64_t memory_byte
 {
     const uint64_t limit_bytes = pfs_memory_limit_of(t->server.pid);
     struct advice sync = look_up(t, "wal_sync_method", "fdatasync");
-    bool has_buffers;
+    const char *lack_of_buffers;
 
+    if (!memory_bytes && !t->server.pid) /* its unit or container may have a limit */
+        return pfs_fail(PFS_EINVAL, "no server runs here, so it isn't known how much memory it may "
+                                    "use: start it, or give --memory");
     if (memory_bytes > limit_bytes)
         return pfs_fail(PFS_EINVAL, "--memory is more than the %s that the server may use",
                         pfs_bytes(limit_bytes).s);
-    has_buffers = advise_buffers(w, memory_bytes ? memory_bytes : limit_bytes, t);
+    lack_of_buffers = advise_buffers(w, memory_bytes ? memory_bytes : limit_bytes, t);
     sync.wanted = w->wal_sync_method;
     sync.reason = w->sync_reason;
     add(t, &sync);
-    return advise_direct_io(w, has_buffers, t);
+    return advise_direct_io(w, lack_of_buffers, t);
 }

@@ -73,8 +73,32 @@ fails 1 'more than the' 'too much memory' pagefs pg tune --workload scans --memo
 fails 1 'default branch' 'a copy' tune transactions other
 tells 1 "Can't set direct_io: it is slower without" 'buffers that are fixed' tune transactions
 outputs '... keep the cache' false json_of .direct_io pagefs settings
+quietly pagefs pg stop main
+tells 1 'last had fewer' '... also while the server is stopped' tune transactions
+fails 1 'give --memory' "a stopped server's memory isn't guessed" pagefs pg tune --workload scans
+start --set shared_buffers=22016
+ok 'the advised size counts in any unit' tune transactions
+direct_io no
 
-restart
+configure() { echo "$1" >"$B/main/pg/postgresql.auto.conf"; }
+# with_kernel MODE LINE…: tune with this vm.overcommit_memory, and these lines in /proc/meminfo.
+with_kernel() {
+    echo "$1" >"$T/mode" && printf '%s\n' "${@:2}" >"$T/meminfo"
+    unshare -m sh -c "mount --bind $T/mode /proc/sys/vm/overcommit_memory &&
+        mount --bind $T/meminfo /proc/meminfo &&
+        pagefs pg tune --apply --memory 400M --workload transactions"
+}
+configure '' && restart
+tells 1 'huge pages' "buffers don't outgrow reserved huge pages" with_kernel 0 'HugePages_Total: 75'
+configure ''
+tells 1 overcommit_ratio '... nor what the kernel will commit' \
+    with_kernel 2 'CommitLimit: 900000 kB' 'Committed_AS: 880000 kB'
+configure shared_memory_type=sysv
+tells 1 shmmax '... nor the limits of System V' tune transactions
+configure '' && as_postgres prlimit --as=1000000000 -p "$(head -n1 "$B/main/pg/postmaster.pid")"
+tells 1 'ulimit -v' "... nor the server's address space" tune transactions --memory 2G
+
+configure '' && restart
 tells 0 'repeated scans' 'tuning for transactions names its price' tune transactions
 restart
 outputs '... and the next server has the settings' '172MB|open_datasync' settings
