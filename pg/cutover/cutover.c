@@ -143,14 +143,15 @@ static int take_over(struct pfs_cutover *c)
 }
 
 /* Takes an error, and leaves the source as production. */
-static int back_out(struct pfs_follow *f, bool has_paused, int err)
+static int back_out(struct pfs_cutover *c, bool has_paused, int err)
 {
     const struct pfs_error why = pfs_err_save();
 
     pfs_forget_interrupt();
-    if (pfs_cutover_unfence(f))
+    pfs_pg_sql_close(&c->source); /* it may be in a transaction */
+    if (pfs_cutover_unfence(c))
         pfs_notice("warning: " PFS_FOLLOW_FENCED " (%s)", pfs_err_message());
-    if (has_paused && pfs_follow_resume(f))
+    if (has_paused && pfs_follow_resume(c->f))
         pfs_notice("warning: the follower hasn't resumed: %s", pfs_err_message());
     return pfs_context(pfs_err_restore(err, &why), "the source is still production");
 }
@@ -169,8 +170,10 @@ static int decide(struct pfs_follow *f, const struct pfs_cutover_order *o, uint6
     if (pauses)
         err = take_over(&c);
     *quiet_ms = c.quiet_ms;
+    if (err && !f->has_taken_over)
+        err = back_out(&c, pauses, err);
     pfs_cutover_release(&c);
-    return err && !f->has_taken_over ? back_out(f, pauses, err) : err;
+    return err;
 }
 
 /* --- after the decision ----------------------------------------------------------------------- */

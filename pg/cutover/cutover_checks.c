@@ -212,6 +212,7 @@ int pfs_cutover_prepare(struct pfs_follow *f, const struct pfs_cutover_order *o,
 void pfs_cutover_release(struct pfs_cutover *c)
 {
     pfs_pg_sql_close(&c->source);
+    pfs_pg_sql_close(&c->spare);
     json_decref(c->told);
     free(c->passwords);
 }

@@ -13,11 +13,12 @@ struct pfs_cutover {
     struct pfs_pg_cluster cluster; /* the follower's */
     struct pfs_logical_scope scope;
     struct pfs_pg_session *source;
-    char *passwords;     /* the user's, as a JSON object by role */
-    json_t *told;        /* its keys: the findings that were printed */
-    unsigned n_missing;  /* those of them that forbid the cut-over */
-    uint64_t quiet_ms;   /* when the source's clients were gone; or 0 */
-    uint64_t audited_ms; /* when the source was found unchanged */
+    struct pfs_pg_session *spare; /* an idle session there, for lifting the fence; or NULL */
+    char *passwords;              /* the user's, as a JSON object by role */
+    json_t *told;                 /* its keys: the findings that were printed */
+    unsigned n_missing;           /* those of them that forbid the cut-over */
+    uint64_t quiet_ms;            /* when the source's clients were gone; or 0 */
+    uint64_t audited_ms;          /* when the source was found unchanged */
 };
 
 /* --- cutover_checks.c ------------------------------------------------------------------------- */
@@ -61,7 +62,7 @@ int pfs_cutover_check_fence(const struct pfs_cutover *c) PFS_MUST_USE;
 /* Make that database read-only, and end its sessions. */
 int pfs_cutover_fence(struct pfs_cutover *c) PFS_MUST_USE;
 /* Reverse that, if this run or an earlier one has done it. */
-int pfs_cutover_unfence(struct pfs_follow *f) PFS_MUST_USE;
+int pfs_cutover_unfence(struct pfs_cutover *c) PFS_MUST_USE;
 
 /* --- unstreamed.c ----------------------------------------------------------------------------- */
 

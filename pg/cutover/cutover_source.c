@@ -13,6 +13,7 @@
 #define LOOK_MS    20
 #define SLOT_TRIES 500 /* while the slot's sender ends */
 #define NAMED_MAX  10
+#define ANSWER_MS  5000
 
 PFS_EMBED(cutover_clients_sql, "pg/cutover/source_clients.sql");
 PFS_EMBED(cutover_late_changes_sql, "pg/cutover/late_changes.sql");
@@ -121,6 +122,9 @@ int pfs_cutover_fence(struct pfs_cutover *c)
                    "unnest(setconfig) setting where datname = current_database() and setrole = 0 "
                    "and setting ~* '^default_transaction_read_only=(on|t|y|1)'");
 
+    /* The cut-over may fail because the source takes no more connections. */
+    if (!err)
+        err = pfs_follow_connect(c->f, &c->spare);
     /* If the user has made it read-only, that isn't ours to reverse. */
     if (!err && pfs_pg_sql_rows(c->source) == 0) {
         c->f->settings.has_fenced = true;
@@ -134,17 +138,28 @@ int pfs_cutover_fence(struct pfs_cutover *c)
     return err ? err : await_none(c, "pid = any (current_setting('pagefs.ended')::int[])");
 }
 
-int pfs_cutover_unfence(struct pfs_follow *f)
+static bool answers(struct pfs_pg_session *s)
 {
-    struct pfs_pg_session *source;
+    pfs_pg_sql_send(s, "select");
+    for (unsigned ms = 0; ms < ANSWER_MS && pfs_pg_sql_is_busy(s); ms += LOOK_MS)
+        (void)poll(NULL, 0, LOOK_MS);
+    /* A broken connection isn't busy either. */
+    return !pfs_pg_sql_is_busy(s) && pfs_pg_sql(s, "select", NULL, NULL, 0) == 0;
+}
+
+int pfs_cutover_unfence(struct pfs_cutover *c)
+{
+    struct pfs_follow *f = c->f;
+    int err = 0;
 
     if (!f->settings.has_fenced)
         return 0;
-    int err = pfs_follow_connect(f, &source);
-
+    if (!c->spare || !answers(c->spare)) {
+        pfs_pg_sql_close(&c->spare);
+        err = pfs_follow_connect(f, &c->spare);
+    }
     if (!err)
-        err = set_read_only(source, "default");
-    pfs_pg_sql_close(&source);
+        err = set_read_only(c->spare, "default");
     if (err)
         return err;
     pfs_notice("on the source: the database accepts writes again");

@@ -1,8 +1,10 @@
 /* Imports a logical dump: for sources that give no base backup, such as managed services. */
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "base/embed.h"
 #include "base/interrupt.h"
@@ -15,6 +17,7 @@
 
 #define EPOCH_MIN          3000 /* of XIDs; these have 14 digits */
 #define EPOCHS             20000
+#define EPOCH_LEAD         100 /* the source may use up XIDs faster than its follower */
 #define STOP_S             3600
 #define RELATIONS_PER_LOCK 50 /* of max_locks_per_transaction, so that pg_dump can lock them all */
 
@@ -69,15 +72,30 @@ static int configure_as_given(const struct pfs_dump *d)
     return err;
 }
 
+/* An epoch of its own tells a follower's XIDs from its source's, and from an earlier copy's. It is
+ * above the source's, so that XIDs which an application stores keep rising after a cut-over. */
+static int set_epoch(const struct pfs_pg_import *im)
+{
+    const struct pfs_pg_cluster *c = &im->transfer.to;
+    char said[256];
+    const int err =
+        pfs_pg_sql_runf(im->conn, "select txid_snapshot_xmax(txid_current_snapshot()) >> 32");
+
+    if (err)
+        return err;
+    const uint64_t lowest = pfs_max64(EPOCH_MIN, pfs_pg_sql_number(im->conn, 0) + EPOCH_LEAD);
+    const struct pfs_path epoch =
+        pfs_path("%" PRIu64, lowest + pfs_wall_ns() / PFS_NS_PER_S % EPOCHS);
+
+    return pfs_pg_cluster_ask(c, said, sizeof(said), "pg_resetwal", "-e", epoch.s, c->data, NULL);
+}
+
 static int make_cluster(const struct pfs_dump *d)
 {
     const struct pfs_pg_import *im = d->im;
     const struct pfs_pg_cluster *c = &im->transfer.to;
-    const struct pfs_path epoch =
-        pfs_path("%u", EPOCH_MIN + (unsigned)(pfs_wall_ns() / PFS_NS_PER_S % EPOCHS));
     const char *encoding = d->keeps_encoding ? d->encoding : "UTF8";
     const char *locale = d->keeps_encoding ? "C" : "C.UTF-8";
-    char said[256];
     int err = pfs_pg_transfer_clear(&im->transfer);
 
     if (!err)
@@ -86,10 +104,8 @@ static int make_cluster(const struct pfs_dump *d)
                                        "--auth-local=peer", "--auth-host=scram-sha-256", "-D",
                                        c->data),
                               PFS_ARGS("cat"), NULL);
-    /* An epoch of its own tells a follower's XIDs from its source's, and from an earlier copy's. */
     if (!err && im->mark)
-        err =
-            pfs_pg_cluster_ask(c, said, sizeof(said), "pg_resetwal", "-e", epoch.s, c->data, NULL);
+        err = set_epoch(im);
     if (!err)
         err = configure_for_dump(d);
     return err ? err : configure_as_given(d);

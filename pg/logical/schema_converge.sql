@@ -72,6 +72,24 @@ begin
     execute format('alter table %s drop constraint if exists %I', rel, name);
 end $$;
 
+-- A partition's index can't be dropped alone, so it has to be renamed. That also renames its
+-- constraint. The words of a definition are what precedes the name, the name, and the rest.
+create procedure pg_temp.rename_partition_indexes() language sql as $$
+    with indexes as materialized (
+        select is_ours, o.name, words
+        from (select true as is_ours, * from pg_temp.surplus
+              union all
+              select false, * from pg_temp.missing) o,
+            regexp_match(definition,
+                '^(CREATE (?:UNIQUE )?INDEX|[^;]* ADD CONSTRAINT) ((?:"[^"]*")+|\w+) ([^;]*)') words
+        where kind in ('INDEX', 'CONSTRAINT'))
+    select pg_temp.attempt(format('alter index %s rename to %s', c.oid::regclass, t.words[2]))
+    from indexes o join indexes t on (o.words[1], o.words[3]) = (t.words[1], t.words[3])
+        join pg_class c on quote_ident(relname) = o.words[2]
+        join pg_namespace n on n.oid = relnamespace and starts_with(o.name, nspname || '.')
+    where o.is_ours and not t.is_ours and o.words[2] <> t.words[2] and relispartition;
+$$;
+
 -- Drop what the source doesn't have, and create what is missing, up to a stage.
 create procedure pg_temp.match_objects(last_stage int) language plpgsql as $$
 declare
@@ -105,6 +123,7 @@ declare
     before jsonb := pg_temp.entry(pg_temp.page('migration'));
 begin
     call pg_temp.alter_tables(may_alter);
+    call pg_temp.rename_partition_indexes();
     if pg_temp.entry(pg_temp.page('migration')) = before then
         call pg_temp.match_objects(last_stage);
     end if;

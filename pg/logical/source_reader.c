@@ -87,7 +87,8 @@ int pfs_source_reader_open(const struct pfs_logical_scope *scope, const char *sn
     struct pfs_logical_database *db = &r->db;
     int err;
 
-    db->conninfo = pfs_path("%s application_name=%s", scope->source, name.s);
+    /* pg_dump would wait forever for a server that hangs. The user's own value overrides this. */
+    db->conninfo = pfs_path("connect_timeout=30 %s application_name=%s", scope->source, name.s);
     err = pfs_pg_sql_open(scope->cluster, db->conninfo.s, &db->sql);
     if (!err)
         err = pfs_logical_prepare(scope, db->sql);

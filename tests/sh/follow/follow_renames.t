@@ -29,4 +29,11 @@ in_one_window 'two schemas exchange their names, and back' 3 \
     'alter schema s rename to z; alter schema other rename to s; alter schema z rename to other;
      insert into other.t values (3);
      alter schema s rename to z; alter schema other rename to s; alter schema z rename to other'
+
+sql "$port" 'create table s.whole (id int primary key, n int) partition by list (id);
+    create table s.part partition of s.whole default; create index on s.whole (n)'
+ok 'a partitioned table arrives' equals_source
+sql "$port" 'alter index s.part_n_idx rename to "By ""n"""; alter index s.part_pkey rename to by_id'
+catches_up
+ok "... and so do new names of a partition's indexes" wait_for 30 is_same
 done_testing
