@@ -130,8 +130,10 @@ static int run_on_copy(struct dev_call *c, struct cmd_rehearsal *r, char **argv,
         return cmd_fail(argv, CMD_RUN_FAILED);
     if (given) /* it was removed for our own connections */
         setenv("PGOPTIONS", options.s, 1);
-    if (!r) /* a rehearsal has its own guard */
+    if (!r) { /* a rehearsal has its own guard */
         setenv(PFS_DEV_RUN_VARIABLE, c->project.dir.s, 1);
+        dprintf(locks->copy_fd, "%d", (int)getpid());
+    }
     cmd_run_catch_signals();
     return r ? rehearse(r, copy, argv) : cmd_run_command(argv, NULL, NULL, NULL);
 }
@@ -173,6 +175,21 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 
 /* --- diff ------------------------------------------------------------------------------------- */
 
+/* The first schema stays empty if the database didn't exist then. */
+static int dump_schemas(struct pfs_pg_side sides[2], const char *database,
+                        struct pfs_pg_schema schemas[2])
+{
+    int err = pfs_pg_side_connect(&sides[1], database, true);
+
+    if (err)
+        return err;
+    err = pfs_pg_side_connect(&sides[0], database, true);
+    if (err != PFS_ENOENT)
+        return err ? err : pfs_pg_schema_dump(sides, 2, schemas);
+    pfs_notice("database %s was added on this branch, so its whole schema is new", database);
+    return pfs_pg_schema_dump(&sides[1], 1, &schemas[1]);
+}
+
 /* Both schemas are dumped from temporary copies, where no client holds a lock. */
 static int compare(const char *volume, const char *const points[2], const struct dev_database *db,
                    char **text)
@@ -182,10 +199,8 @@ static int compare(const char *volume, const char *const points[2], const struct
     struct pfs_pg_side sides[2];
     int err = pfs_pg_sides_start(volume, points, 2, &o, sides);
 
-    for (unsigned i = 0; !err && i < 2; i++)
-        err = pfs_pg_side_connect(&sides[i], db->database.s, true);
     if (!err)
-        err = pfs_pg_schema_dump(sides, 2, schemas);
+        err = dump_schemas(sides, db->database.s, schemas);
     if (!err)
         err = pfs_pg_schema_diff(&schemas[0], &schemas[1], text);
     pfs_pg_schema_release(&schemas[0]);
@@ -208,16 +223,10 @@ static int diff(struct dev_call *c)
     if (err)
         return err;
     const struct pfs_path begin = dev_fork_point(dev_branch_begun(p, branch.name));
-    const struct pfs_path loaded = dev_fork_point(&branch);
 
     (void)dev_project_close(p, 0); /* clients needn't wait */
     pfs_catch_interrupts();
     err = compare(p->volume.s, PFS_ARGS(begin.s, c->db.branch.s), &c->db, &c->schema_diff);
-    if (err && !pfs_interrupted() && strcmp(begin.s, loaded.s) != 0) {
-        pfs_notice("comparing with the last load from pagefs.conf, since before that: %s",
-                   pfs_err_message());
-        err = compare(p->volume.s, PFS_ARGS(loaded.s, c->db.branch.s), &c->db, &c->schema_diff);
-    }
     if (!err && !c->json)
         cmd_print_schema_text(c->schema_diff);
     return err;

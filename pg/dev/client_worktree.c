@@ -10,10 +10,12 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/proc_stat.h"
 #include "base/textfile.h"
 #include "pg/dev/text_list.h"
 
-#define GITDIR_MAX (1 << 20) /* bytes to read that file with */
+#define FILE_MAX      (1 << 20) /* bytes to read a small file with */
+#define ANCESTORS_MAX 16
 
 /* --- the worktrees, as in gitrepository-layout(5) --------------------------------------------- */
 
@@ -31,7 +33,7 @@ static void add_linked(struct pfs_text_list *tops, const char *dir)
 {
     struct pfs_buf text;
 
-    pfs_buf_init(&text, GITDIR_MAX);
+    pfs_buf_init(&text, FILE_MAX);
     if (pfs_textfile_read_in(dir, "gitdir", &text) == 0) {
         const char *path = pfs_textfile_trim((char *)text.data);
 
@@ -76,34 +78,63 @@ static const char *worktree_of(pid_t pid, const char *own, const struct pfs_text
 
 /* --- the commands of `dev run` ---------------------------------------------------------------- */
 
-static bool has_runs(const char *project_dir)
+static void list_runs(const char *project_dir, struct pfs_text_list *pids)
 {
     DIR *dir = opendir(project_dir);
-    bool found = false;
+    struct pfs_buf text;
 
     if (!dir)
-        return false;
-    for (const struct dirent *entry; !found && (entry = readdir(dir));)
-        found = strncmp(entry->d_name, PFS_DEV_RUN_LOCK, strlen(PFS_DEV_RUN_LOCK)) == 0;
+        return;
+    for (const struct dirent *entry; (entry = readdir(dir));) {
+        if (strncmp(entry->d_name, PFS_DEV_RUN_LOCK, strlen(PFS_DEV_RUN_LOCK)) != 0)
+            continue;
+        pfs_buf_init(&text, FILE_MAX);
+        if (pfs_textfile_read_in(project_dir, entry->d_name, &text) == 0)
+            (void)!pfs_text_list_add(pids, (const char *)text.data);
+        pfs_buf_release(&text);
+    }
     closedir(dir);
-    return found;
 }
 
-static bool is_of_a_run(pid_t pid, const char *project_dir)
+enum run_mark { UNMARKED, MARKED, OVERWRITTEN };
+
+/* A program that sets its title for ps(1) writes it, and padding, over what /proc shows here. */
+static enum run_mark read_mark(pid_t pid, const char *project_dir)
 {
     const struct pfs_path mark = pfs_path(PFS_DEV_RUN_VARIABLE "=%s", project_dir);
     FILE *f = fopen(pfs_path("/proc/%d/environ", (int)pid).s, "re");
+    enum run_mark found = UNMARKED;
     char *variable = NULL;
-    bool found = false;
     size_t size = 0;
 
     if (!f)
-        return false;
-    while (!found && getdelim(&variable, &size, '\0', f) > 0)
-        found = strcmp(variable, mark.s) == 0;
+        return UNMARKED;
+    while (found != MARKED && getdelim(&variable, &size, '\0', f) > 0) {
+        if (strcmp(variable, mark.s) == 0)
+            found = MARKED;
+        else if (!strchr(variable, '='))
+            found = OVERWRITTEN;
+    }
     free(variable);
     fclose(f);
     return found;
+}
+
+/* If a process's environment is overwritten, its parent decides. */
+static bool is_of_a_run(pid_t pid, const char *project_dir, const struct pfs_text_list *runs)
+{
+    struct pfs_proc_stat process;
+
+    for (unsigned i = 0; i < ANCESTORS_MAX; i++) {
+        const enum run_mark mark = read_mark(pid, project_dir);
+
+        if (mark != OVERWRITTEN || !pfs_proc_stat_read(pid, &process))
+            return mark == MARKED;
+        pid = process.parent;
+        if (pfs_text_list_has(runs, pfs_path("%d", (int)pid).s))
+            return true;
+    }
+    return false;
 }
 
 /* --- the client's socket ---------------------------------------------------------------------- */
@@ -168,7 +199,8 @@ static bool has_open(pid_t pid, const char *name)
 
 /* What a process would be told if it were the client; or "". */
 static struct pfs_path refusal_of(pid_t pid, const struct pfs_client_scope *scope,
-                                  const struct pfs_text_list *tops, bool any_run)
+                                  const struct pfs_text_list *tops,
+                                  const struct pfs_text_list *runs)
 {
     const char *top = worktree_of(pid, scope->worktree.s, tops);
 
@@ -177,7 +209,7 @@ static struct pfs_path refusal_of(pid_t pid, const struct pfs_client_scope *scop
             "pagefs dev: this URL is another worktree's: run `pagefs dev up` in %s, and "
             "use the URL that it prints",
             top);
-    if (any_run && is_of_a_run(pid, scope->project_dir.s))
+    if (runs->n > 0 && is_of_a_run(pid, scope->project_dir.s, runs))
         return pfs_path(
             "pagefs dev: this URL leads to the original, and `pagefs dev run` has made a "
             "copy: use $DATABASE_URL, or unset " PFS_DEV_RUN_VARIABLE " to reach the original");
@@ -186,21 +218,21 @@ static struct pfs_path refusal_of(pid_t pid, const struct pfs_client_scope *scop
 
 struct pfs_path pfs_client_refusal(int fd, const struct pfs_client_scope *scope)
 {
-    const bool any_run = has_runs(scope->project_dir.s);
     struct pfs_path found = {""}, peer = {""};
-    struct pfs_text_list tops = {0};
+    struct pfs_text_list tops = {0}, runs = {0};
 
+    list_runs(scope->project_dir.s, &runs);
     list_worktrees(scope->git_common.s, &tops);
     for (size_t i = 0; i < scope->same_port.n; i++)
         (void)!pfs_text_list_add(&tops, scope->same_port.items[i]);
-    DIR *processes = tops.n > 0 || any_run ? opendir("/proc") : NULL;
+    DIR *processes = tops.n > 0 || runs.n > 0 ? opendir("/proc") : NULL;
 
     for (const struct dirent *entry; processes && !*found.s && (entry = readdir(processes));) {
         const pid_t pid = atoi(entry->d_name);
 
         if (!pid)
             continue;
-        const struct pfs_path refusal = refusal_of(pid, scope, &tops, any_run);
+        const struct pfs_path refusal = refusal_of(pid, scope, &tops, &runs);
 
         if (!*refusal.s)
             continue;
@@ -212,5 +244,6 @@ struct pfs_path pfs_client_refusal(int fd, const struct pfs_client_scope *scope)
     if (processes)
         closedir(processes);
     pfs_text_list_release(&tops);
+    pfs_text_list_release(&runs);
     return found;
 }

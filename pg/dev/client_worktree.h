@@ -7,7 +7,8 @@
 
 /* A command of `dev run` has the project's directory in this variable. */
 #define PFS_DEV_RUN_VARIABLE "PAGEFS_DEV_RUN"
-/* The name of its lock in that directory begins with this. */
+/* The name of its lock in that directory begins with this. Unless the run is a rehearsal, that
+ * file has the pid of `dev run`. */
 #define PFS_DEV_RUN_LOCK "run-"
 
 /* Where an address belongs. */

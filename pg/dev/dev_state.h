@@ -44,6 +44,7 @@ struct pfs_dev_record {
     /* If it belongs to a detached HEAD: which visit (git_origin.h), and in which worktree. */
     char visit[128];
     char git_dir[PATH_MAX];
+    char birth[128];   /* of its git branch (git_origin.h); or "" */
     uint64_t begun_id; /* the branch with which its data began, if a load has replaced that; or 0 */
     struct pfs_commit_log commits;
     char origin[512]; /* for people, if it has begun with older data than its parent's */

@@ -1,7 +1,7 @@
 /* project.json. Any key may be missing, and a project of release 0.5 has no such file.
  *
  *     token, repository, history_bytes
- *     databases.LINE_ID    visit, git_dir, run, first_name, origin, begun_id
+ *     databases.LINE_ID    visit, git_dir, run, first_name, origin, begun_id, birth
  *                          commits           a list of commit, time_ns, is_commit
  *                          tie               an enum pfs_dev_tie; 0 only if tying it has failed
  *                          ended.BRANCH_ID   when a reset replaced that branch, in ns since 1970
@@ -42,6 +42,7 @@ static const struct pfs_json_field record_fields[] = {
     PFS_JSON_FIELD(struct pfs_dev_record, first_name),
     PFS_JSON_FIELD(struct pfs_dev_record, origin),
     PFS_JSON_FIELD(struct pfs_dev_record, begun_id),
+    PFS_JSON_FIELD(struct pfs_dev_record, birth),
     {0},
 };
 

@@ -375,6 +375,24 @@ struct pfs_git_origin pfs_git_origin_of_branch(const struct pfs_git_branches *al
     return origin;
 }
 
+struct pfs_path pfs_git_birth(const char *branch)
+{
+    struct pfs_text_list log = log_of_branch(branch);
+    const struct entry first = oldest_entry(&log);
+
+    pfs_text_list_release(&log);
+    return *first.commit ? pfs_path("%llu %s", first.time_s, first.commit) : (struct pfs_path){""};
+}
+
+bool pfs_git_began_elsewhere(const struct pfs_git_branches *all, const char *branch)
+{
+    struct pfs_path commit;
+    const struct pfs_git_origin origin =
+        step_back(all, &(struct pfs_text_list){0}, branch, &commit);
+
+    return *origin.branch.s && strcmp(origin.branch.s, branch) != 0;
+}
+
 /* --- a detached HEAD -------------------------------------------------------------------------- */
 
 /* The candidate that HEAD was last detached at or from; or "". */

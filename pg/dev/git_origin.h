@@ -47,6 +47,12 @@ struct pfs_git_moves {
 int pfs_git_moves_read(const struct pfs_git *git, const char *ref, const char *visit,
                        struct pfs_git_moves *out) PFS_MUST_USE;
 
+/* Identify a branch's *birth*, the oldest entry of its reflog, in under 100 bytes of ASCII; or "".
+ * A rename keeps it. It changes if another branch takes the name, or if that entry expires. */
+struct pfs_path pfs_git_birth(const char *branch);
+/* Whether the reflog shows that the branch was made from one of another name than it has now. */
+bool pfs_git_began_elsewhere(const struct pfs_git_branches *all, const char *branch);
+
 /* The names that a branch has had before, the latest first. The caller releases them. */
 struct pfs_text_list pfs_git_former_names(const char *branch) PFS_MUST_USE;
 

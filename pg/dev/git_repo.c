@@ -82,6 +82,32 @@ static bool is_searched(const char *dir, dev_t device)
     return stat(dir, &st) == 0 && st.st_dev == device;
 }
 
+/* In a linked worktree, .git is a file with the line "gitdir: COMMON/worktrees/NAME"; that of a
+ * submodule names its repository. The path may no longer exist. */
+static void follow_gitfile(struct pfs_git *git, const char *top)
+{
+    FILE *f = fopen(git->dir.s, "re");
+    struct pfs_path target;
+
+    if (!f)
+        return;
+    const bool is_link = fscanf(f, "gitdir: %4000[^\r\n]", target.s) == 1;
+
+    fclose(f);
+    if (!is_link)
+        return;
+    if (*target.s != '/')
+        target = pfs_path("%s/%s", top, target.s);
+    if (!realpath(target.s, git->dir.s))
+        git->dir = target;
+    git->common = git->dir;
+    const struct pfs_path suffix = pfs_path("/worktrees/%s", basename(git->dir.s));
+    const size_t len = strlen(git->dir.s), suffix_len = strlen(suffix.s);
+
+    if (len > suffix_len && strcmp(git->dir.s + len - suffix_len, suffix.s) == 0)
+        git->common.s[len - suffix_len] = '\0';
+}
+
 /* git has the same exit status outside a repository as for one that it refuses, so look for one. */
 static int find_without_git(struct pfs_git *git)
 {
@@ -101,6 +127,7 @@ static int find_without_git(struct pfs_git *git)
             return 0;
     }
     git->common = git->dir = pfs_path("%s/.git", top.s);
+    follow_gitfile(git, top.s);
     git->refusal = reason;
     return 0;
 }

@@ -387,7 +387,7 @@ static struct pfs_path next_xid(const struct pfs_pg_cluster *c)
     return pfs_path("%.*s\n", (int)strcspn(at, "\n"), at);
 }
 
-static bool is_unchanged(const struct pfs_pg_cluster *old)
+bool pfs_pg_import_is_unchanged(const struct pfs_pg_cluster *old)
 {
     char loaded[64];
     FILE *f;
@@ -421,7 +421,7 @@ static int check_replaceable(const struct pfs_pg_import *im, const char *root)
     pfs_pg_server_look(old.data, &server);
     if (server.pid)
         return pfs_fail(PFS_EBUSY, "a server runs on %s: stop it with `pagefs pg stop`", old.data);
-    if (im->forces || is_unchanged(&old))
+    if (im->forces || pfs_pg_import_is_unchanged(&old))
         return 0;
     return pfs_fail(
         PFS_EEXIST,

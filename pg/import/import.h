@@ -103,6 +103,9 @@ int pfs_pg_import_running(struct pfs_pg_import *im) PFS_MUST_USE;
 int pfs_pg_import_find_shutdown(const struct pfs_pg_cluster *copy, struct pfs_pg_record *last,
                                 bool *is_replayed) PFS_MUST_USE;
 
+/* Whether no server has written to a stopped cluster since its dump was loaded. */
+bool pfs_pg_import_is_unchanged(const struct pfs_pg_cluster *old);
+
 /* Whether a stopped standby's WAL creates a tablespace, which it must not replay. */
 bool pfs_pg_import_meets_tablespace(const struct pfs_pg_cluster *copy);
 

@@ -137,7 +137,7 @@ int pfs_conversion_link(const struct pfs_converter *v)
         return err;
     await_pg_upgrade(v, child.pid);
     err = pfs_pg_tool_wait(&child);
-    return err == PFS_EIO && !v->how->may_dump ? explain_failure(v) : err;
+    return err == PFS_EIO ? explain_failure(v) : err;
 }
 
 /* --- pg_dumpall ------------------------------------------------------------------------------- */

@@ -10,6 +10,7 @@
 #include "pg/cluster/run_tool.h"
 #include "pg/dev/client_worktree.h"
 #include "tools/dev/dev_database.h"
+#include "tools/dev/dev_upgrade.h"
 
 /* --- who uses a branch ------------------------------------------------------------------------ */
 
@@ -173,6 +174,9 @@ void dev_clean_up(struct dev_project *p)
         pfs_notice("warning: the volume keeps no history: %s", pfs_err_message());
     if (remove_ended_runs(p))
         pfs_notice("warning: the database of a `pagefs dev run` stays: %s", pfs_err_message());
+    if (dev_upgrade_remove_work(p)) /* a running upgrade would have the project's lock */
+        pfs_notice("warning: the copy of a killed `pagefs dev upgrade` stays: %s",
+                   pfs_err_message());
     forget_deleted_databases(p);
     forget_removed_worktrees(p);
 }

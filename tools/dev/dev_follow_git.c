@@ -117,6 +117,7 @@ static void tie(struct dev_project *p, struct pfs_dev_record *record, const char
         err = pfs_git_record(&p->git, p->state.token, name, record->line_id);
     record->tie = err ? PFS_DEV_UNTIED : PFS_DEV_TIED;
     record->tie_failed = err != 0;
+    PFS_SET_TEXT(record->birth, pfs_git_birth(name).s);
 }
 
 /* The database's own URL stays valid: it keeps its password, and a pinned server is restarted. */
@@ -259,6 +260,28 @@ static int follow_unrecorded_renames(struct dev_project *p, const struct pfs_tex
     return err;
 }
 
+/* git leaves a branch's record in place when `git update-ref -d` deletes it, or `git branch -M`
+ * overwrites it, so the next branch of that name would get its database. That is only right if the
+ * new branch was made from the old one, as when its commits are squashed. */
+static void drop_inherited_record(const struct dev_project *p, struct pfs_git_branch *git)
+{
+    struct pfs_dev_record *record = dev_record_named(p, pfs_dev_branch_of(git->name).s);
+
+    if (!record || record->line_id != git->database || !*git->tip)
+        return;
+    /* Each reflog takes a run of git, so skip the branches that are at rest. */
+    if (strcmp(git->tip, pfs_commit_log_last(&record->commits)) == 0 &&
+        !pfs_text_list_has(&p->git_branches.checked_out, git->name))
+        return;
+    const struct pfs_path birth = pfs_git_birth(git->name);
+    const bool has_changed = *record->birth && strcmp(record->birth, birth.s) != 0;
+
+    if (!has_changed || !pfs_git_began_elsewhere(&p->git_branches, git->name))
+        PFS_SET_TEXT(record->birth, birth.s);
+    else if (pfs_git_record(&p->git, p->state.token, git->name, 0) == 0)
+        git->database = 0;
+}
+
 /* ref: whose moves the database follows. visit: as for pfs_git_moves_read(). */
 static int record_moves(const struct dev_project *p, const struct pfs_dev_branch *database,
                         const char *ref, const char *visit)
@@ -311,6 +334,8 @@ static int follow_branches(struct dev_project *p)
     /* Renames come first, so that no database is tied to a name that another is about to get. */
     if (!err)
         err = reconcile(p, &escaped, ONLY_RENAMES);
+    for (size_t i = 0; !err && p->state.goes_by_identity && i < git->n; i++)
+        drop_inherited_record(p, &git->items[i]);
     if (!err)
         err = reconcile(p, &escaped, ALL_ACTIONS);
     if (!err)

@@ -62,8 +62,11 @@ static int upgrade_work(const struct upgrade *u, struct pfs_dev_choices *choices
     const struct dev_project *p = u->project;
     const char *old_bindir = u->old_bindir ? u->old_bindir : choices->bindir;
     struct pfs_pg_started at = {0};
-    int err = dev_server_start(p, WORK, old_bindir, &at);
+    int err = dev_cluster_find(p, WORK, old_bindir, &at.cluster);
+    const bool was_unchanged = !err && pfs_pg_import_is_unchanged(&at.cluster);
 
+    if (!err)
+        err = dev_server_start(p, WORK, old_bindir, &at);
     if (!err)
         err = dev_server_stop(p, WORK);
     if (!err)
@@ -72,7 +75,7 @@ static int upgrade_work(const struct upgrade *u, struct pfs_dev_choices *choices
         err = dev_server_start(p, WORK, u->programs.bindir, &at);
     if (!err)
         err = dev_server_stop(p, WORK);
-    if (!err) /* so that a newer dump may replace an import */
+    if (!err && was_unchanged) /* so that a newer dump may still replace an import */
         err = pfs_pg_remove_as_owner(&at.cluster, "postmaster.opts");
     if (err)
         return err;
@@ -84,7 +87,7 @@ static int upgrade_work(const struct upgrade *u, struct pfs_dev_choices *choices
 
 /* --- one database ----------------------------------------------------------------------------- */
 
-static int remove_work(struct dev_project *p)
+int dev_upgrade_remove_work(struct dev_project *p)
 {
     return dev_branch_exists(p, WORK) ? dev_branch_remove(p, WORK) : 0;
 }
@@ -98,7 +101,7 @@ static int replace_by_upgrade(const struct upgrade *u, const char *branch, bool 
     int err = dev_choices_require(p, branch, &choices);
 
     if (!err) /* an upgrade that was killed has left it */
-        err = remove_work(p);
+        err = dev_upgrade_remove_work(p);
     if (!err)
         err = dev_server_stop(p, branch);
     if (!err)
@@ -113,7 +116,7 @@ static int replace_by_upgrade(const struct upgrade *u, const char *branch, bool 
     const struct pfs_error why = pfs_err_save();
 
     pfs_forget_interrupt();
-    if (remove_work(p))
+    if (dev_upgrade_remove_work(p))
         pfs_notice("warning: %s", pfs_err_message());
     return pfs_err_restore(err, &why);
 }

@@ -10,4 +10,7 @@
 int dev_upgrade(struct dev_project *p, const char *bindir, const char *old_bindir,
                 struct pfs_text_list *done) PFS_MUST_USE;
 
+/* Remove the branch on which an upgrade has worked, with its server. Succeeds if there is none. */
+int dev_upgrade_remove_work(struct dev_project *p) PFS_MUST_USE;
+
 #endif

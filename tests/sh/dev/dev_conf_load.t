@@ -64,6 +64,12 @@ outputs '... beside the old data' '1|auditor|4' at "$own" "$traces"
 outputs '... and no login stays open' 0 \
     at "$own" "select count(*) from pg_hba_file_rules where auth_method = 'trust'"
 like "$(dev diff)" drafts '... and the diff keeps its baseline'
+at "$billing" 'create table invoices ()'
+printf '%s\n' '[database third]' 'owner = clerk' 'dump = billing.dump' >>pagefs.conf
+quietly dev up && quietly dev prune --history
+says invoices '... also for a database that an earlier load has added' dev diff --database billing
+says drafts '... and after its history was pruned' dev diff
+sed -i '9,$d' pagefs.conf
 echo typo >>pagefs.conf
 fails 1 'pagefs.conf:9' 'a reset reads the file first' dev reset
 sed -i /typo/d pagefs.conf
