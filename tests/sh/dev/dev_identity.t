@@ -32,7 +32,8 @@ print $socket pack('N', 4 + length $startup), $startup;
 sysread $socket, $_, 1000;
 print tr/ -~//cdr;
 PERL
-says 'has made a copy' 'dev run guards a program that sets its title' dev run -- perl titled.pl "$url"
+says 'has made a copy' 'dev run guards a program that sets its title' \
+    dev run -- perl titled.pl "$url"
 says 'has made a copy' '... also below a shell' dev run -- sh -c "perl titled.pl $url; true"
 says SCRAM '... unless that shell is exempt' \
     dev run -- env -u PAGEFS_DEV_RUN sh -c "perl titled.pl $url; true"

@@ -26,7 +26,8 @@ like "$err" 'missing .definitions.: room .* public.outbox.short' "... and XIDs t
 like "$err" 'missing .definitions.: the order .* public.outbox' '... or would go backwards'
 
 quietly follow --resync --logical "$url" && trust_locally
-outputs "a new copy's XIDs are above the source's" t in_follower 'select txid_current() >> 32 > 30000'
+outputs "a new copy's XIDs are above the source's" t \
+    in_follower 'select txid_current() >> 32 > 30000'
 
 sed -i -e '1a host all web 127.0.0.1/32 md5' -e '/::1/d' "$m/data/pg_hba.conf"
 printf '\357\273\277batch:b\r\n' >"$T/passwords" # as Notepad saves it
