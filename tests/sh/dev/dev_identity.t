@@ -18,7 +18,7 @@ outputs '... and the replaced data is kept' 4 at "$(dev url 'fix~1')" "$count"
 git switch -q main && begin plumbed && add_order && git switch -q main
 git update-ref -d refs/heads/plumbed && begin plumbed
 outputs 'so has one whose name was freed by update-ref' 3 at "$url" "$count"
-add_order && commit later && git reflog delete 'plumbed@{1}'
+add_order && commit later && git reflog delete 'plumbed@{1}' && quietly dev list
 outputs 'a branch whose reflog expires keeps its data' 4 at "$url" "$count"
 
 # It sets its title, and prints the answer to a startup message.
