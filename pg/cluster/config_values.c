@@ -140,10 +140,22 @@ json_t *pfs_pg_values_of_line(const struct pfs_pg_settings *line)
     return values;
 }
 
+/* One word of -c NAME=VALUE, -cNAME=VALUE, --NAME=VALUE, -B BUFFERS or -BBUFFERS. */
+static void read_option(json_t *values, const char *previous, const char *word)
+{
+    const char *value = word[0] == '-' && word[1] ? word + 2 : word;
+
+    if (strcmp(previous, "-B") == 0 || strncmp(word, "-B", 2) == 0)
+        read_argument(values, pfs_path("shared_buffers=%s", value).s);
+    else
+        read_argument(values, value);
+}
+
 /* Postgres puts each argument between quotes, and escapes nothing. */
 json_t *pfs_pg_values_of_last_start(const struct pfs_pg_cluster *c)
 {
     json_t *values = json_object();
+    const char *previous = "";
     struct pfs_buf text;
     const int err = pfs_pg_config_read(&(struct pfs_pg_config_source){.cluster = c},
                                        pfs_path("%s/postmaster.opts", c->data).s, &text);
@@ -153,7 +165,8 @@ json_t *pfs_pg_values_of_last_start(const struct pfs_pg_cluster *c)
         if (!(end = strstr(at, "\" \"")) && !(end = strrchr(at, '"')))
             break;
         *end = '\0';
-        read_argument(values, at[0] == '-' && at[1] ? at + 2 : at); /* -cNAME= or --NAME= */
+        read_option(values, previous, at);
+        previous = at;
         at = end + 1;
     }
     pfs_buf_release(&text);

@@ -121,6 +121,8 @@ void pfs_pg_sql_on_wait(struct pfs_pg_session *s, void (*tick)(void *ctx), void 
  * standard_conforming_strings is; the session's client_encoding must be the database's. */
 void pfs_pg_put_name(FILE *f, const char *name);
 void pfs_pg_put_value(FILE *f, const char *value);
+/* The same for a name, as a text. */
+struct pfs_path pfs_pg_quoted_name(const char *name);
 
 /* --- connection strings ----------------------------------------------------------------------- */
 

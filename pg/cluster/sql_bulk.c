@@ -285,6 +285,18 @@ void pfs_pg_put_name(FILE *f, const char *name)
     put_quoted(f, name, "\"");
 }
 
+struct pfs_path pfs_pg_quoted_name(const char *name)
+{
+    struct pfs_path text = {""};
+    FILE *f = fmemopen(text.s, sizeof(text.s), "w");
+
+    if (f) {
+        pfs_pg_put_name(f, name);
+        fclose(f);
+    }
+    return text;
+}
+
 void pfs_pg_put_value(FILE *f, const char *value)
 {
     if (!value) {

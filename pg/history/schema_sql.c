@@ -106,24 +106,12 @@ static int drop(struct pfs_pg_script *s, const struct pfs_pg_object *o)
 
 /* --- creating --------------------------------------------------------------------------------- */
 
-static struct pfs_path quoted(const char *name)
-{
-    struct pfs_path text = {""};
-    FILE *f = fmemopen(text.s, sizeof(text.s), "w");
-
-    if (f) {
-        pfs_pg_put_name(f, name);
-        fclose(f);
-    }
-    return text;
-}
-
 static int set_owner(struct pfs_pg_script *s, const struct pfs_pg_object *o)
 {
     if (!*o->owner || !*o->drop)
         return 1;
     return pfs_pg_script_try(s, "ALTER %.*s OWNER TO %s;", bare_len(o->drop + 5), o->drop + 5,
-                             quoted(o->owner).s);
+                             pfs_pg_quoted_name(o->owner).s);
 }
 
 static int create(struct pfs_pg_script *s, const struct pfs_pg_object *o)
@@ -138,8 +126,8 @@ static int create(struct pfs_pg_script *s, const struct pfs_pg_object *o)
                                 "SET default_tablespace = %s;\nSET default_table_access_method = "
                                 "%s;\n%s\nSET default_tablespace = '';\n"
                                 "SET default_table_access_method = heap;",
-                                *o->tablespace ? quoted(o->tablespace).s : "''",
-                                quoted(*o->method ? o->method : "heap").s, o->create);
+                                *o->tablespace ? pfs_pg_quoted_name(o->tablespace).s : "''",
+                                pfs_pg_quoted_name(*o->method ? o->method : "heap").s, o->create);
     if (!err)
         json_object_set_new_nocheck(s->created, s->what.s, json_true());
     return err ? err : set_owner(s, o);

@@ -224,18 +224,6 @@ static void erase_clauses(const struct pfs_dump *d, struct pfs_dump_script *s)
         erase(s, ", MAINTAIN", 2);
 }
 
-static struct pfs_path quoted_name(const char *name)
-{
-    struct pfs_path text = {""};
-    FILE *f = fmemopen(text.s, sizeof(text.s), "w");
-
-    if (f) {
-        pfs_pg_put_name(f, name);
-        fclose(f);
-    }
-    return text;
-}
-
 /* The target gets the settings and privileges of the dump's database, but keeps its name and its
  * owner. Returns 1 if the statement is to be run, or 0. */
 static int retarget(struct pfs_dump *d, struct pfs_dump_script *s)
@@ -255,7 +243,7 @@ static int retarget(struct pfs_dump *d, struct pfs_dump_script *s)
                         d->replaced.s, name.s);
     if (!i || pfs_dump_has(s, 0, "CREATE") || pfs_dump_has(s, i + 1, "OWNER TO"))
         return 0;
-    const int err = pfs_dump_replace(s, i, quoted_name(d->target->database).s);
+    const int err = pfs_dump_replace(s, i, pfs_pg_quoted_name(d->target->database).s);
 
     return err ? err : 1;
 }

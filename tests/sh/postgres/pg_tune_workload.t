@@ -75,6 +75,8 @@ tells 1 "Can't set direct_io: it is slower without" 'buffers that are fixed' tun
 outputs '... keep the cache' false json_of .direct_io pagefs settings
 quietly pagefs pg stop main
 tells 1 'last had fewer' '... also while the server is stopped' tune transactions
+pg_start "$B/main/pg" "$port" 'fsync=on -B 2000' && pg_stop "$B/main/pg"
+tells 1 'last had fewer' '... or had them by -B' tune transactions
 fails 1 'give --memory' "a stopped server's memory isn't guessed" pagefs pg tune --workload scans
 start --set shared_buffers=22016
 ok 'the advised size counts in any unit' tune transactions
