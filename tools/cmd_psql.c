@@ -154,8 +154,12 @@ static int session(char **argv, const char *volume, const char *point, char **ps
         code = cmd_fail(argv, PSQL_FAILED);
     if (pfs_pg_temp_end(&s.server))
         cmd_fail(argv, code);
+    /* A branch that is left behind expires. But if our own mount fails, the volume may stay in use,
+     * or lack what others have written through that mount. */
+    const bool has_own_mount = s.place.mount_pid != 0;
+
     if (pfs_temp_branch_end(&s.place, interrupted))
-        cmd_fail(argv, code);
+        code = cmd_fail(argv, has_own_mount && code == 0 ? PSQL_FAILED : code);
     return ending ? 128 + ending : code;
 }
 
@@ -201,8 +205,8 @@ const struct cmd cmd_psql = {
             "Changes made in psql are lost. Unlogged tables are empty.\n"
             "\n"
             "    pagefs psql main@-5min -c 'select count(*) from orders'\n",
-    .exit_codes =
-        "psql's own; 125 psql was not reached, or wrong usage; 128 plus the signal that ended it",
+    .exit_codes = "psql's own; 125 psql was not reached, the volume wasn't saved, or wrong usage; "
+                  "128 plus the signal that ended it",
     .usage_code = PSQL_FAILED,
     .failed_code = PSQL_FAILED,
     .options_first = true,

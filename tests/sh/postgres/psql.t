@@ -320,6 +320,8 @@ ok '... server and psql as well' wait_for 60 gone_all
 is "$(grep -c " - fuse.pagefs $v " /proc/self/mountinfo)" 0 '... nothing is mounted'
 rm -rf --one-file-system "$private"
 ok 'the branch can go' pagefs branch delete "$(branches)"
+fails 125 'is saved, since its mount failed' "psql's success doesn't hide a failure of that mount" \
+    pagefs psql main -Xc "\\! kill -KILL \$(sed -n 's/^pid=//p' $v/lock)"
 mount_vol "$v" "$m" -o ro || bail 'no read-only mount'
 fails 125 'in use' 'a read-only mount is in the way' pagefs psql main -c ''
 umount_vol "$m"
