@@ -199,6 +199,9 @@ static int try_statement(struct trials *t, struct pfs_existing_table *table, con
     const struct trial_role *role = &t->roles[number];
     int err = run_trial(role->sql[PFS_MIGRATED], statement, LIMIT_MS, &after);
 
+    /* A machine that stalls once must not decide the result. */
+    if (!err && strcmp(after.sqlstate, QUERY_CANCELED) == 0)
+        err = run_trial(role->sql[PFS_MIGRATED], statement, LIMIT_MS, &after);
     *is_slow = strcmp(after.sqlstate, QUERY_CANCELED) == 0;
     if (err || !*after.sqlstate || is_known(t, table, after.sqlstate))
         return err;

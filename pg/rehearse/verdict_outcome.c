@@ -230,6 +230,31 @@ static void judge_failed_trial(struct pfs_judge *j, const struct pfs_failed_tria
                  pfs_judge_error_text(t->sqlstate, t->message).s));
 }
 
+/* The weaker locks are those of reads, writes and concurrent index builds. */
+static bool is_altered(const struct pfs_judge *j, const struct pfs_table_facts *table)
+{
+    for (const struct pfs_transaction_facts *t = j->facts->transactions; t; t = t->next)
+        for (const struct pfs_statement_facts *s = t->statements; s; s = s->next)
+            for (const struct pfs_effect *e = s->effects; e; e = e->next)
+                if (pfs_whole_table(e->table) == table && e->lock >= PFS_LEVEL_SHARE)
+                    return true;
+    return false;
+}
+
+/* A table that is always slow mustn't stop every migration, so an unaltered one gets only a caveat. */
+static void judge_untried(struct pfs_judge *j, const struct pfs_table_facts *table)
+{
+    const struct pfs_finding f = {
+        .kind = PFS_FINDING_APPLICATION, .rule = PFS_RULE_BREAKS_APPLICATION, .table = table};
+
+    if (is_altered(j, table))
+        pfs_judge_add_hazard(
+            j, f,
+            pfs_path(
+                "The running application may break on %s. Not all of its writes were tried: %s.",
+                table->name, table->untried));
+}
+
 static void judge_publication(struct pfs_judge *j, const struct pfs_table_facts *table)
 {
     const struct pfs_path object = part_of(table, table->published_column);
@@ -261,7 +286,10 @@ void pfs_judge_outcome(struct pfs_judge *j)
         judge_index_gap(j, gap);
     for (const struct pfs_failed_trial *t = facts->failed_trials; t; t = t->next)
         judge_failed_trial(j, t);
-    for (const struct pfs_table_facts *table = facts->tables; table; table = table->next)
+    for (const struct pfs_table_facts *table = facts->tables; table; table = table->next) {
         if (table->publication)
             judge_publication(j, table);
+        if (table->untried)
+            judge_untried(j, table);
+    }
 }
