@@ -403,7 +403,7 @@ static const struct cmd set = {
     .usage =
         "NAME [--protect | --no-protect] [--expires WHEN]\n"
         "                         [--time SPAN] [--bytes SIZE] [--quota SIZE] [--capacity SIZE]\n"
-        "                         [--purpose WORD]",
+        "                         [--purpose WORD [--force]]",
     .help = "Change the given settings and leave the others.\n",
     CMD_OP(
         "branch.set", .operands = {"name"},
@@ -423,6 +423,7 @@ static const struct cmd set = {
               .field = "capacity_bytes"},
              {"purpose", 0, "WORD", "what it is for; user: lift the rules of another purpose",
               .field = "purpose"},
+             {"force", 0, NULL, "change the purpose even of a masked database", .field = "force"},
              {"bytes", 'b', "SIZE", "keep at most this much history: 500M, 50G; none: no limit",
               .field = "keep_bytes"}},
         .complete = something_to_set, .print = print_set),

@@ -28,6 +28,16 @@ static int read_purpose(const json_t *request, struct pfs_branch_ref *in, unsign
     return 0;
 }
 
+static int change_purpose(const json_t *request, struct pfs_branch_ref *in, unsigned *what)
+{
+    const struct pfs_branch_ref old = *in;
+    const int err = read_purpose(request, in, what);
+
+    if (err || pfs_json_bool(request, "force"))
+        return err;
+    return pfs_purpose_check_change(&old, in->purpose);
+}
+
 static int read_warm(const json_t *request, struct pfs_warm_wish *wish, unsigned *what)
 {
     const char *pgdata = pfs_json_string(request, "warm_pgdata");
@@ -76,7 +86,7 @@ int pfs_op_branch_set(struct pfs_volume *vol, const json_t *request)
         return pfs_fail(PFS_EINVAL, "'port' must be at most %d", UINT16_MAX);
     in.port = (uint32_t)pfs_json_uint(request, "port");
     what |= pfs_arg_given(request, "port") ? PFS_BRANCH_SET_PORT : 0;
-    err = read_purpose(request, &in, &what);
+    err = change_purpose(request, &in, &what);
     if (!err)
         err = read_warm(request, &in.warm, &what);
     return err ? err : pfs_branch_set(vol, name, what, &in);

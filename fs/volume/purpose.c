@@ -63,6 +63,17 @@ int pfs_purpose_check_not_masked(const struct pfs_branch_ref *ref)
                     ref->name, pfs_shell_word(ref->name).s);
 }
 
+int pfs_purpose_check_change(const struct pfs_branch_ref *ref, enum pfs_purpose to)
+{
+    if (ref->purpose != PFS_FOR_MASKED || to == PFS_FOR_MASKED)
+        return 0;
+    return pfs_fail(PFS_EBUSY,
+                    "branch '%s' is a masked database, and with another purpose a reset could "
+                    "unmask it for all who have its URL. To refresh it: pagefs db reset %s (or, if "
+                    "no gateway serves it any more: pagefs branch set %s --purpose user --force)",
+                    ref->name, pfs_shell_word(ref->name).s, pfs_shell_word(ref->name).s);
+}
+
 int pfs_purpose_check_unpinned(const struct pfs_branch_ref *ref)
 {
     const char *why = pfs_purpose_of(ref)->pinned;

@@ -55,5 +55,7 @@ int pfs_purpose_check_unpinned(const struct pfs_branch_ref *ref) PFS_MUST_USE;
 /* Check that a branch isn't a masked database, whose name only its gateway may give to another
  * state or take away. Errors: PFS_EBUSY. */
 int pfs_purpose_check_not_masked(const struct pfs_branch_ref *ref) PFS_MUST_USE;
+/* Check that a branch may get this purpose without force. Errors: PFS_EBUSY. */
+int pfs_purpose_check_change(const struct pfs_branch_ref *ref, enum pfs_purpose to) PFS_MUST_USE;
 
 #endif

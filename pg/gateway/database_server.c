@@ -30,6 +30,7 @@
 #include "pg/cluster/owner.h"
 #include "pg/gateway/database_impl.h"
 #include "pg/gateway/replica_set.h"
+#include "pg/history/mask_guard.h"
 #include "pg/instance/instance.h"
 #include "pg/policy/quick_recovery.h"
 #include "pg/replica/pg_replica.h"
@@ -293,6 +294,17 @@ void pfs_db_server_adopt(struct pfs_db *db)
 
 /* --- starting --------------------------------------------------------------------------------- */
 
+/* A new copy isn't recorded as masked yet, and a mask of pagefs 0.5 has left no id. */
+static int announce_masking(const struct pfs_db *db, const struct pfs_pg_cluster *c,
+                            struct pfs_pg_settings *s)
+{
+    const uint64_t id = pfs_masking_read(c->data);
+
+    if (!id && !pfs_db_is_masked(db))
+        return 0;
+    return pfs_pg_settings_add(s, "%s", pfs_masking_setting(id).s);
+}
+
 /* The operator's settings, and then the database's, come between those that are only wise and
  * those that are needed. The port ends a slow login before Postgres does so silently. */
 static int choose_settings(const struct pfs_db *db, enum pfs_db_purpose purpose,
@@ -324,7 +336,8 @@ static int choose_settings(const struct pfs_db *db, enum pfs_db_purpose purpose,
         (err = pfs_pg_settings_add(s, "hba_file=%s", hba_of(db).s)) ||
         (atoi(c->version) <= 16 && (err = pfs_pg_settings_add(s, "db_user_namespace=off"))))
         return err;
-    return purpose == PFS_DB_TO_MASK ? pfs_pg_settings_add(s, "autovacuum=off") : 0;
+    return purpose == PFS_DB_TO_MASK ? pfs_pg_settings_add(s, "autovacuum=off")
+                                     : announce_masking(db, c, s);
 }
 
 /* A copy starts with the limits in its control file if those are higher than the configured ones.

@@ -152,6 +152,14 @@ int pfs_call_ask(struct pfs_gateway_call *call, const json_t *request, json_t **
 
 /* --- calls ------------------------------------------------------------------------------------ */
 
+/* pg.traffic is the one operation that tells a confined token something about production. */
+static bool needs_whole_volume(const struct pfs_gateway *gateway, const struct pfs_operation *op)
+{
+    if (op == &pfs_pg_traffic_operations[0])
+        return gateway && gateway->hides_traffic;
+    return op->token.whole;
+}
+
 static int admit(struct pfs_gateway_call *call, const struct pfs_operation *op)
 {
     int err;
@@ -160,7 +168,7 @@ static int admit(struct pfs_gateway_call *call, const struct pfs_operation *op)
         return pfs_fail(PFS_EACCES, "%s is not available to tokens", op->name);
     if ((err = pfs_token_check_rights(call->token, op->token.right)))
         return pfs_context(err, "%s", op->name);
-    if (op->token.whole && call->token->n_roots)
+    if (needs_whole_volume(call->gateway, op) && call->token->n_roots)
         return pfs_fail(PFS_EACCES, "%s needs a token that isn't limited to a subtree", op->name);
     return op->token.no_volume || !call->gateway ? 0 : pfs_call_enter(call, call->volume_name);
 }

@@ -18,6 +18,7 @@ struct pfs_gateway {
     const char *state_dir;
     struct pfs_gateway_volumes volumes;
     struct pfs_databases *databases; /* NULL in a command */
+    bool hides_traffic;              /* from tokens with a subtree */
 };
 
 struct pfs_gateway_call {

@@ -71,7 +71,8 @@ static int take_state(struct pfs_gateway_server *s)
                         "another gateway (pid %d) uses %s: stop it, or choose another --state-dir",
                         (int)lock.l_pid, s->state_dir.s);
     }
-    s->gateway = (struct pfs_gateway){s->state_dir.s, s->config.volumes};
+    s->gateway = (struct pfs_gateway){s->state_dir.s, s->config.volumes,
+                                      .hides_traffic = s->config.hides_traffic};
     if ((err = make_dirs(s->config.run_dir, &s->run_dir)))
         return err;
     return pfs_io_posix_create(s->state_dir.s, &s->state);

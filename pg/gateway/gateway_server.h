@@ -16,6 +16,7 @@ struct pfs_gateway_config {
     const char *listen, *pg_listen, *metrics;     /* metrics may be NULL */
     const char *hosts[PFS_GATEWAY_HOSTS_MAX + 1]; /* its public names; the first is for URLs */
     const char *cert, *key;                       /* NULL: it makes its own */
+    bool hides_traffic;                           /* see gateway.h */
     unsigned rate;                                /* see http_api.h */
     struct pfs_gateway_volumes volumes;           /* without mounts */
     struct pfs_databases_config databases;        /* only what is about their servers */

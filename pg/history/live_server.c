@@ -15,6 +15,7 @@
 #include "fs/serve/served_volume.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/pg_place.h"
+#include "pg/history/mask_guard.h"
 #include "pg/history/side.h"
 #include "pg/policy/import_source.h"
 
@@ -91,19 +92,6 @@ static int open_source(struct pfs_live_server *live, const char *volume)
     return pfs_live_server_enter(live, NULL, &live->sql);
 }
 
-static uint64_t read_masking(const char *data)
-{
-    char line[32] = "";
-    FILE *f;
-
-    if (pfs_pg_read_as_owner(data, PFS_PG_MASKED_MARK, &f))
-        return 0;
-    const bool is_read = fgets(line, sizeof(line), f) != NULL;
-
-    fclose(f);
-    return is_read ? strtoull(line, NULL, 16) : 0;
-}
-
 /* Learn from the branch's files who owns the cluster, and whether it is a follower. */
 static int read_branch(const char *volume, const char *branch, const struct pfs_pg_options *o,
                        struct pfs_live_server *out)
@@ -122,7 +110,7 @@ static int read_branch(const char *volume, const char *branch, const struct pfs_
             pfs_json_string(pfs_pg_place_branch(&place, out->branch.s), "purpose");
 
         out->is_masked = pfs_purpose_named(purpose) == PFS_FOR_MASKED;
-        out->masking = out->is_masked ? read_masking(out->cluster.data) : 0;
+        out->masking = out->is_masked ? pfs_masking_read(out->cluster.data) : 0;
     }
     pfs_pg_place_close(&place);
     if (err || (err = pfs_pg_source_mark(out->cluster.data, PFS_PG_FOLLOWER_MARK, &mark)))
@@ -184,7 +172,7 @@ int pfs_live_server_find(const char *volume, const char *branch, const char *url
 int pfs_live_server_check_side(const struct pfs_live_server *live,
                                const struct pfs_pg_cluster *side)
 {
-    if (!live->is_masked || (live->masking && live->masking == read_masking(side->data)))
+    if (!live->is_masked || (live->masking && live->masking == pfs_masking_read(side->data)))
         return 0;
     return pfs_fail(
         PFS_EACCES,

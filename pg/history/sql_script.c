@@ -7,6 +7,7 @@
 
 #include "base/daemon.h"
 #include "base/json.h"
+#include "pg/history/mask_guard.h"
 
 #define REFRESH_ROUNDS 4 /* materialized views may be made of others */
 
@@ -224,9 +225,21 @@ int pfs_pg_script_init(struct pfs_pg_script *s, struct pfs_pg_side sides[2])
     return pfs_pg_sql_run(s->sides[0].sql, preamble, 0, NULL);
 }
 
+/* Sets *has_rows if any differ. */
+static int add_rows(struct pfs_pg_script *s, struct pfs_pg_changed_pages *pages,
+                    const char *const *names, bool *found, bool *has_rows)
+{
+    const uint64_t earlier = s->n_changes;
+    const int err = add_pairs(s, pages, names, found, 0);
+
+    *has_rows = s->n_changes > earlier;
+    return err;
+}
+
 static int add_all(struct pfs_pg_script *s, struct pfs_pg_changed_pages *pages,
                    const char *const *names, bool *found, struct pfs_pg_schema schemas[2])
 {
+    bool has_rows;
     int err;
 
     if (!*names && ((err = pfs_pg_schema_dump(s->sides, 2, schemas)) ||
@@ -235,12 +248,14 @@ static int add_all(struct pfs_pg_script *s, struct pfs_pg_changed_pages *pages,
     add_done(s, "BEGIN;");
     if (!*names && (err = pfs_pg_script_schema(s, schemas, PFS_PG_BEFORE_ROWS)))
         return err;
-    if ((err = add_pairs(s, pages, names, found, 0)))
+    if ((err = add_rows(s, pages, names, found, &has_rows)))
         return err;
     if (!*names && (err = pfs_pg_script_schema(s, schemas, PFS_PG_AFTER_ROWS)))
         return err;
     for (unsigned round = 1; round == 1 || err > 0; round++)
         err = add_pairs(s, pages, names, found, round);
+    if (has_rows) /* a masked database may get changes of the schema from anywhere */
+        fputs(pfs_masking_guard_sql(s->sides[1].cluster.data).s, s->f);
     fputs("COMMIT;\nRESET session_replication_role;\n", s->f);
     return err ? err : check_file(s->f);
 }

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/json.h"
+#include "pg/history/mask_guard.h"
 #include "pg/undo/undo_stages.h"
 
 #define MODEL_IS_ENOUGH 1
@@ -372,6 +373,8 @@ static int play_once(struct undo_player *p)
 
     if (!err)
         err = set_up(p);
+    if (!err && !p->sql)
+        err = send_sql(p, pfs_masking_guard_sql(p->job->sides[PFS_UNDO_BEFORE].cluster.data).s);
     rewind(f);
     p->proofs = 0;
     p->lost_keys = 0;

@@ -115,10 +115,14 @@ is "$(gateway_call pg.traffic '{"fresh": true}' >/dev/null
     gateway_call pg.traffic '{}' | jq .until_ns)" "${first:-a time}" \
     "a token can't have the WAL read again and again"
 outputs 'no database is left' masked names
+confined=$PAGEFS_TOKEN
 ok 'the gateway ends' gateway_stop
 
-gateway_start --volume "$T/shop" --max-servers 1 || bail 'no gateway'
+gateway_start --volume "$T/shop" --max-servers 1 --hide-traffic || bail 'no gateway'
 prints 0 "weren't all checked.*--max-servers" 'with room for one server, there is still a report' \
+    timeout 100 pagefs db rehearse -- psql -Xc select
+PAGEFS_TOKEN=$confined prints 0 "writes aren't known: .*limited to a subtree" \
+    "--hide-traffic keeps production's writes from a confined token" \
     timeout 100 pagefs db rehearse -- psql -Xc select
 ok 'that gateway ends, too' gateway_stop
 done_testing

@@ -1,0 +1,23 @@
+/* Keeps rows from a masked database, unless they come from a state with the same masking.
+ * A command that writes them itself compares the two ids. Printed SQL can be run anywhere, so it
+ * carries its own id, and asks the server for the other. */
+#ifndef PFS_PG_HISTORY_MASK_GUARD_H
+#define PFS_PG_HISTORY_MASK_GUARD_H
+
+#include <stdint.h>
+
+#include "base/path.h"
+
+/* The setting by which a gateway's server shows its id to roles that can't read files. */
+#define PFS_MASKING_SETTING "pagefs.masking"
+
+/* The id of a data directory's last masking (PFS_PG_MASKED_MARK); 0 if none can be read. */
+uint64_t pfs_masking_read(const char *data);
+
+/* That setting, as NAME=VALUE. No SQL passes the guard of a server whose id is 0. */
+struct pfs_path pfs_masking_setting(uint64_t id);
+
+/* A statement that fails on a masked server, unless that has the masking of this data directory. */
+struct pfs_path pfs_masking_guard_sql(const char *data);
+
+#endif
