@@ -294,10 +294,15 @@ static int checkpoint(struct page_search *s)
 int pfs_pg_changed_pages_find(struct pfs_pg_side sides[2], struct pfs_pg_changed_pages *out)
 {
     struct page_search s = {.sides = sides, .out = out, .next_xid = UINT64_MAX};
+    struct pfs_pg_control control;
     struct pfs_client *client = NULL;
     int err;
 
     *out = (struct pfs_pg_changed_pages){.all.all = true};
+    if (pfs_pg_cluster_control(&sides[0].cluster, PFS_PG_CONTROL_HEAD, &control)) {
+        give_up(out, pfs_path("the control file can't be read: %s", pfs_err_message()).s);
+        return 0;
+    }
     if (pfs_pg_version_is_unknown(sides[0].cluster.data, "")) {
         give_up(out, "this pagefs doesn't know the formats of that version of Postgres");
         return 0;

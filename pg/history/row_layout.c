@@ -269,6 +269,27 @@ static bool unpack(struct pfs_datum value, unsigned char *out)
     return pfs_pg_page_image_restore(&packed, out, plain_size(value));
 }
 
+static bool can_unpack(struct pfs_datum value)
+{
+    return is_plain(value) || (*value.bytes != 1 && value.len <= UINT16_MAX);
+}
+
+int pfs_datum_compare_unpacked(struct pfs_datum a, struct pfs_datum b, bool *is_equal)
+{
+    const size_t len = plain_size(a);
+
+    *is_equal = false;
+    if (len != plain_size(b) || !can_unpack(a) || !can_unpack(b))
+        return 0;
+    unsigned char *both = malloc(2 * len + 1);
+
+    if (!both)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    *is_equal = unpack(a, both) && unpack(b, both + len) && memcmp(both, both + len, len) == 0;
+    free(both);
+    return 0;
+}
+
 int pfs_datum_copy_element(const struct pfs_row_attribute *column, struct pfs_datum array,
                            struct pfs_datum *out)
 {

@@ -79,5 +79,8 @@ bool pfs_datum_is_same(const struct pfs_row_attribute *column, struct pfs_datum 
 /* The same, but true also if one is compressed or toasted, and both have the same plain size. */
 bool pfs_datum_may_be_equal(const struct pfs_row_attribute *column, struct pfs_datum a,
                             struct pfs_datum b);
+/* Compare two values of variable length, which may be compressed. A pointer to a TOAST table equals
+ * nothing. Errors: PFS_ENOMEM. */
+int pfs_datum_compare_unpacked(struct pfs_datum a, struct pfs_datum b, bool *is_equal) PFS_MUST_USE;
 
 #endif

@@ -168,13 +168,37 @@ static bool is_mistake(const struct row_replay *r, uint32_t xid)
     return xid && pfs_xid_set_has(&r->job->own, xid);
 }
 
+/* Returns 1 if an update has changed a column. A row that is older than the column gets its default
+ * with the first update, which may compress that or move it to the TOAST table. */
+static int has_changed(struct row_replay *r, const struct pfs_row_attribute *c,
+                       struct pfs_datum old, struct pfs_datum new)
+{
+    bool is_equal = false;
+
+    if (pfs_datum_is_same(c, old, new))
+        return 0;
+    if (old.bytes != c->missing.bytes || !pfs_datum_may_be_equal(c, old, new))
+        return 1;
+    int err = *new.bytes == 1 ? untoast(r, &new, &r->untoasted[0]) : 0;
+
+    if (!err)
+        err = pfs_datum_compare_unpacked(old, new, &is_equal);
+    return err ? err : !is_equal;
+}
+
 static int note_mistake(struct row_replay *r, const struct pfs_datum *old,
                         const struct pfs_datum *new)
 {
     int err = 0;
 
     for (unsigned i = 0; i < r->layout->n && !err; i++) {
-        if (r->is_wrong[i] || pfs_datum_is_same(&r->layout->columns[i], old[i], new[i]))
+        if (r->is_wrong[i])
+            continue;
+        const int changed = has_changed(r, &r->layout->columns[i], old[i], new[i]);
+
+        if (changed < 0)
+            return changed;
+        if (!changed)
             continue;
         r->is_wrong[i] = true;
         r->right[i].len = 0;
@@ -467,8 +491,11 @@ static int decode(struct pfs_undo_job *job, const struct pfs_pg_table *t, pfs_pg
     free(query);
     if (PFS_PG_FAILED_WITH(sql, err, PFS_SQL_INVALID_BINARY)) {
         pfs_undo_advise_separately(job);
-        return pfs_fail(PFS_ENOTSUP, "its rows have an enum's label that is newer than the first "
-                                     "transaction; take them back one by one, newest first");
+        return pfs_fail(
+            PFS_ENOTSUP,
+            "its rows have a value that can't be read as of the first transaction, such as an "
+            "enum's newer label (%s); take them back one by one, newest first",
+            pfs_pg_sql_primary_message(sql));
     }
     return err;
 }

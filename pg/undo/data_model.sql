@@ -452,3 +452,19 @@ BEGIN
     WHERE holds;
     RETURN (SELECT coalesce(jsonb_agg(f), '[]') FROM pg_temp.model_facts f);
 END $$;
+
+-- Add the references of partitions that are newer than the other facts, and mark them "is_new".
+-- Other new tables are left out: after a mistake, they are often backups.
+CREATE FUNCTION pg_temp.model_add_partitions(facts jsonb, new_tables oid[], parents oid[])
+RETURNS jsonb LANGUAGE plpgsql AS $$
+DECLARE
+    partitions oid[] := ARRAY(SELECT oid FROM pg_class
+                              WHERE oid = ANY (new_tables) AND relispartition);
+BEGIN
+    IF partitions = '{}' OR parents = '{}' THEN RETURN facts; END IF;
+    TRUNCATE pg_temp.model_facts, pg_temp.model_parents, pg_temp.model_columns,
+        pg_temp.model_sample;
+    PERFORM pg_temp.model_learn(partitions, parents, '{}');
+    RETURN facts || (SELECT coalesce(jsonb_agg(f || '{"is_new": true}'), '[]')
+                     FROM jsonb_array_elements(pg_temp.model_conclude('[]', '[]')) f);
+END $$;

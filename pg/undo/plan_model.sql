@@ -7,6 +7,7 @@ CREATE TEMP TABLE undo_facts (kind text, grade text, evidence text, rel regclass
     key name,                -- of the parent; if it has no such column, whichever fits best
     later_rows int8);        -- other work has inserted so many
 CREATE TEMP TABLE undo_later_tables (rel regclass); -- that other work has written
+CREATE TEMP TABLE undo_new_partitions (rel regclass); -- that the side before the mistakes lacks
 
 -- Today's table for an earlier one; or NULL.
 CREATE FUNCTION pg_temp.undo_table_now(id oid, name text) RETURNS regclass LANGUAGE sql AS $$
@@ -111,6 +112,8 @@ BEGIN
             grade <> 'strong'
         ELSE (rel::text, columns) = ((i).parent, ARRAY[(i).col]) AND (i).child IS NOT NULL END;
     INSERT INTO pg_temp.undo_later_tables SELECT jsonb_object_keys(later_rows)::oid;
+    INSERT INTO pg_temp.undo_new_partitions
+    SELECT DISTINCT rel FROM jsonb_to_recordset(facts) f(rel oid, is_new bool) WHERE is_new;
     PERFORM pg_temp.undo_give_reference(word) FROM unnest(o.given_references) word;
     PERFORM pg_temp.undo_give_identifier(word) FROM unnest(o.given_identifiers) word;
     PERFORM pg_temp.undo_add_key(f, (4294967295 - row_number() OVER ())::oid)

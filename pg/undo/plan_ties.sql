@@ -95,6 +95,7 @@ LANGUAGE sql AS $$
     SELECT child, columns, key, condition, name
     FROM pg_temp.undo_links(t), format('cleanup:%s.%I', child, columns[1]) name
     WHERE NOT is_declared AND child IN (TABLE pg_temp.undo_later_tables) AND
+        child NOT IN (TABLE pg_temp.undo_new_partitions) AND
         key = ANY (t.known) AND NOT pg_temp.undo_is_ignored(name)
 $$;
 

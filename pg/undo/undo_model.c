@@ -27,6 +27,14 @@ static const char learn_query[] =
     "    array(select rel from mistakes union table later), "
     "    array(select rel from mistakes where restored > 0))";
 
+static const char new_tables_query[] =
+    "select array(select jsonb_object_keys($1)::oid except select oid from pg_class)";
+
+/* A new partition matters only as a child of the rows that go. */
+static const char partitions_query[] =
+    "select pg_temp.model_add_partitions($1, $2, "
+    "    array(select key::oid from jsonb_each($3) where (value->>'deleted')::int8 > 0))";
+
 /* The result is steps; see changes_survey.sql. */
 static const char steps_query[] =
     "with facts as (select * from jsonb_to_recordset($1) f(rel oid, parent oid, grade text) "
@@ -149,6 +157,24 @@ static int learn(struct pfs_undo_job *job, const char *changes, const char *late
     return err;
 }
 
+/* Later work may have filled a partition that only today's side has, such as this month's. */
+static int learn_new_partitions(struct pfs_undo_job *job, const char *changes, const char *later,
+                                char **facts)
+{
+    struct pfs_pg_session *before = job->sides[PFS_UNDO_BEFORE].sql;
+    struct pfs_pg_session *now = job->sides[PFS_UNDO_NOW].sql;
+    int err = pfs_pg_sql_run(before, new_tables_query, 1, &later);
+
+    if (!err)
+        err = pfs_pg_sql_run(now, partitions_query, 3,
+                             PFS_ARGS(*facts, pfs_pg_sql_value(before, 0, 0), changes));
+    if (err)
+        return err;
+    free(*facts);
+    *facts = strdup(pfs_pg_sql_value(now, 0, 0));
+    return *facts ? 0 : no_memory();
+}
+
 static int write_call(struct pfs_undo_job *job, const char *facts, const char *invariants,
                       const char *later)
 {
@@ -180,6 +206,8 @@ int pfs_undo_model(struct pfs_undo_job *job)
     if (!err && facts)
         err = do_without(job, pfs_undo_find_invariants(job, facts, changes, later, &invariants),
                          "the rows");
+    if (!err && facts) /* only now, since invariants are tested on the earlier sides */
+        err = do_without(job, learn_new_partitions(job, changes, later, &facts), "new partitions");
     if (!err && !facts && !(facts = strdup("[]")))
         err = no_memory();
     if (!err)

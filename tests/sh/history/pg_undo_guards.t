@@ -109,7 +109,8 @@ scenario_label() {
         insert into moods values (1, 'a', 0)"
     mistake 'update moods set n = 1' && first=$xid
     q "alter type mood add value 'b'" && q "update moods set m = 'b'" && mistake 'delete from moods'
-    fails 1 'label.*one by one' 'a label that is newer than the first mistake' undo "$first"
+    fails 1 'label.*value for enum.*one by one' 'a label that is newer than the first mistake' \
+        undo "$first"
 }
 
 scenario_keep() {
