@@ -223,6 +223,15 @@ RETURNS TABLE (columns name[], is_firm bool) LANGUAGE sql AS $$
         (t.removed > 0 OR columns && t.changed) AND (grade = 'given' OR later_rows > 0)
 $$;
 
+-- The rows among which an identifier is unique. A partition's sample says nothing about the others,
+-- but --unique may name their whole table.
+CREATE FUNCTION pg_temp.undo_identifier_scope(t pg_temp.undo_tables, names name[]) RETURNS text
+LANGUAGE sql AS $$
+    SELECT pg_temp.undo_only(CASE WHEN count(*) > 0 THEN t.family ELSE t.rel END)
+    FROM pg_temp.undo_facts
+    WHERE (kind, grade, rel) = ('identifier', 'given', t.family) AND columns <@ names
+$$;
+
 -- Somebody may have made a row again, under another key. others: further columns that must be
 -- equal.
 CREATE FUNCTION pg_temp.undo_check_made_again(t pg_temp.undo_tables, columns name[],
@@ -231,9 +240,10 @@ CREATE FUNCTION pg_temp.undo_check_made_again(t pg_temp.undo_tables, columns nam
         format('a later row has the same %s', pg_temp.undo_list('', columns)),
         format('num_nulls(%s) = 0', pg_temp.undo_list('(s.wanted).', columns)),
         format('%s <> %s', wanted, pg_temp.undo_image('(s.present).', columns)),
-        format('%s IN (SELECT %s FROM ONLY %s c WHERE %s AND %s !~ %L)',
+        format('%s IN (SELECT %s FROM %s c WHERE %s AND %s !~ %L)',
                pg_temp.undo_image('(s.wanted).', columns || others),
-               pg_temp.undo_image('c.', columns || others), t.rel, pg_temp.undo_is_others(),
+               pg_temp.undo_image('c.', columns || others),
+               pg_temp.undo_identifier_scope(t, columns), pg_temp.undo_is_others(),
                pg_temp.undo_image('c.', columns), '[(,](""|0|-\d+)[,)]'))
     FROM pg_temp.undo_image('(s.wanted).', columns) wanted
 $$;

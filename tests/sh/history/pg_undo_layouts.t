@@ -37,6 +37,10 @@ json '.conflicts[].reason' \
     "a row in a new partition doesn't become an orphan" undo -j
 q 'delete from likes where post_id = 10'
 ok "... and the partition's other rows are no obstacle" undo
+mistake 'delete from likes where post_id = 5' && q 'insert into likes values (2, 5)'
+fails 1 'a later row has the same post_id' '--unique covers all partitions' \
+    undo --unique likes.post_id
+ok '... unless it names only one' undo --unique likes_1.post_id
 mistake 'insert into posts values (11)' && q 'create table pins as select 11 as post_id'
 fails 1 pins 'any other new table needs --reference' undo --reference pins.post_id=posts
 pg_stop "$m/pg" immediate
