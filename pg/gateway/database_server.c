@@ -30,7 +30,7 @@
 #include "pg/cluster/owner.h"
 #include "pg/gateway/database_impl.h"
 #include "pg/gateway/replica_set.h"
-#include "pg/history/mask_guard.h"
+#include "pg/gateway/start_settings.h"
 #include "pg/instance/instance.h"
 #include "pg/policy/quick_recovery.h"
 #include "pg/replica/pg_replica.h"
@@ -294,71 +294,6 @@ void pfs_db_server_adopt(struct pfs_db *db)
 
 /* --- starting --------------------------------------------------------------------------------- */
 
-/* A new copy isn't recorded as masked yet, and a mask of pagefs 0.5 has left no id. */
-static int announce_masking(const struct pfs_db *db, const struct pfs_pg_cluster *c,
-                            struct pfs_pg_settings *s)
-{
-    const uint64_t id = pfs_masking_read(c->data);
-
-    if (!id && !pfs_db_is_masked(db))
-        return 0;
-    return pfs_pg_settings_add(s, "%s", pfs_masking_setting(id).s);
-}
-
-/* The operator's settings, and then the database's, come between those that are only wise and
- * those that are needed. The port ends a slow login before Postgres does so silently. */
-static int choose_settings(const struct pfs_db *db, enum pfs_db_purpose purpose,
-                           const struct pfs_pg_cluster *c, struct pfs_pg_settings *s)
-{
-    static const char *const small[] = {"wal_buffers=-1", "autovacuum_work_mem=64MB",
-                                        "pg_prewarm.autoprewarm=off", "authentication_timeout=70s",
-                                        NULL};
-    static const char *const needed[] = {(PFS_PG_ISOLATED "=on"),
-                                         "listen_addresses=",
-                                         ("port=" PFS_DB_PORT),
-                                         "unix_socket_group=",
-                                         "unix_socket_permissions=0700",
-                                         "ident_file=/dev/null",
-                                         "ssl=off",
-                                         "archive_command=", /* all may read it: it can have keys */
-                                         "update_process_title=on", /* for activity.h */
-                                         NULL};
-    const char *const *given = db->all->config.settings;
-    const struct pfs_db_settings own =
-        pfs_db_settings_within(&db->record.settings, &db->all->config.limits);
-    int err;
-
-    if ((err = pfs_pg_settings_add_list(s, small)) ||
-        (db->replica && (err = pfs_db_replica_add_defaults(s))) ||
-        (given && (err = pfs_pg_settings_add_list(s, given))) ||
-        (err = pfs_db_settings_add(&own, s)) || (err = pfs_pg_settings_add_list(s, needed)) ||
-        (err = pfs_pg_settings_add(s, "unix_socket_directories=%s", pfs_db_socket_dir(db).s)) ||
-        (err = pfs_pg_settings_add(s, "hba_file=%s", hba_of(db).s)) ||
-        (atoi(c->version) <= 16 && (err = pfs_pg_settings_add(s, "db_user_namespace=off"))))
-        return err;
-    return purpose == PFS_DB_TO_MASK ? pfs_pg_settings_add(s, "autovacuum=off")
-                                     : announce_masking(db, c, s);
-}
-
-/* A copy starts with the limits in its control file if those are higher than the configured ones.
- * So a limit that the database no longer has would stay, unless one start names the lower value. */
-static int restore_limits(const struct pfs_db *db, struct pfs_pg_instance *i)
-{
-    int err = 0;
-
-    for (int k = 0; db->old_settings && k < PFS_DB_SETTINGS && !err; k++) {
-        const char *name = pfs_db_setting_name(k);
-        const bool is_limit = strncmp(name, "max_", 4) == 0;
-        char configured[32];
-
-        if (!is_limit || !db->old_settings->of[k].is_set || pfs_pg_settings_find(i->given, name))
-            continue;
-        if (!(err = pfs_pg_cluster_setting(i->cluster, name, configured, sizeof(configured))))
-            err = pfs_pg_settings_add(&i->settings, "%s=%s", name, configured);
-    }
-    return err;
-}
-
 /* The branches whose paths the cluster may know: its own, the default one, and its ancestors. */
 static void list_ancestors(const struct pfs_db *db, const json_t *answer,
                            const char *names[NAMES_MAX])
@@ -440,14 +375,14 @@ static int spawn(struct pfs_db *db, const struct pfs_db_view *view, const char *
 
     list_ancestors(db, view->answer, ancestors);
     pfs_cancel_if(has_ended, db->all); /* a lazy start is waited for before its process is known */
-    if (!(err = choose_settings(db, purpose, c, &given)) &&
+    if (!(err = pfs_db_choose_settings(db, purpose, c, hba.s, &given)) &&
         !(err = pfs_pg_cluster_find_config(c, &given, true)) && !(err = end_other_server(db, c)) &&
         !(err = make_socket_dir(db, c)) && !(err = write_hba(db, prepares)) &&
         !(err = pfs_pg_instance_prepare(&i)) && !(err = pfs_pg_instance_configure(&i)) &&
         !(err = pfs_pg_remove_as_owner(c, PFS_PG_MARK_REPLICA)) && prepares)
         err = pfs_pg_remove_as_owner(c, STATEMENTS);
     if (!err)
-        err = restore_limits(db, &i);
+        err = pfs_db_restore_limits(db, &i);
     if (!err && db->record.settings.read_only)
         err = pfs_db_allow_standby(c, &i.settings);
     if (!err && purpose == PFS_DB_TO_READ)

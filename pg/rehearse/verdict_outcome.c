@@ -241,7 +241,7 @@ static bool is_altered(const struct pfs_judge *j, const struct pfs_table_facts *
     return false;
 }
 
-/* A table that is always slow mustn't stop every migration, so an unaltered one gets only a caveat. */
+/* A table that is always slow mustn't stop every migration, so only an altered one counts. */
 static void judge_untried(struct pfs_judge *j, const struct pfs_table_facts *table)
 {
     const struct pfs_finding f = {

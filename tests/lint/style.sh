@@ -79,7 +79,7 @@ grep -nE '\b(printf|puts|putchar|perror)\(|\(std(out|err),|, std(out|err)\)' "${
     grep -vE '^(base|tools)/' | fault "libraries don't print: see base/notice.h"
 # Two features must not choose the same name. The exceptions are settings, and files elsewhere.
 grep -nE '["/]pagefs\.[a-z.-]+"' pg/*/*.[ch] |
-    grep -vE '^pg/files/markers\.h|pagefs\.(allow|isolated|instance|conf|log)"' |
+    grep -vE '^pg/files/markers\.h|pagefs\.(allow|isolated|masking|instance|conf|log)"' |
     fault 'files in a data directory that are missing from pg/files/markers.h'
 markers=$(grep -oP '^#define \w+ +"\K[^"]+' pg/files/markers.h | sort)
 uniq -d <<<"$markers" | fault 'names of more than one file in a data directory'

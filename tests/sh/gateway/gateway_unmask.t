@@ -42,7 +42,8 @@ like "$(ask '{"op":"branch.set","name":"masked","standby":true}')" 'db reset' '.
 ok 'other branches are reset as ever' branch reset child --discard
 
 pagefs -V "$m" pg undo "$xid" >"$T/undo.sql" 2>"$T/notes" &&
-    pagefs -V "$m" pg diff main "main@before-xid:$xid" -d shop -f sql >"$T/diff.sql" || bail 'no SQL'
+    pagefs -V "$m" pg diff main "main@before-xid:$xid" -d shop -f sql >"$T/diff.sql" ||
+    bail 'no SQL'
 feed() { "$PGBIN/psql" -XAtqw "$@"; }
 fails 3 'database is masked' "printed SQL doesn't unmask it" feed "$url" -f "$T/undo.sql"
 
