@@ -238,7 +238,12 @@ check-san-run: sh-programs $(filter-out %.t,$(call chosen,$(SANITIZED)))
 	$(call run_tests,$(SANITIZED))
 
 # ---- for .ci/run, which chooses among all of them (tests/ci/plan.py) ---------------------------
-.PHONY: list-tests build-listed run-listed
+.PHONY: fetch-servers list-tests build-listed run-listed
+
+# Some tests need these besides the packages.
+fetch-servers:
+	@for release in 15 17 18 13; do tests/fetch-postgres.sh $$release || exit; done
+	@tests/fetch-azurite.sh
 
 # installation.t is only a longer busy_installation.t, and the applications for masks, undo and dev
 # are never installed automatically. scale.t is for measuring.

@@ -24,7 +24,7 @@ NOT_THE_PRODUCT = [":!tests", ":!docs", ":!man", ":!.ci", ":!*.md"]
 BENCH_POSTGRES = "18"
 # Variables that would make a target run only some of its tests, or in another way.
 NARROWING = ("TESTS", "TIER", "STEPS", "PLANTS", "GOALS", "ONLY", "SEED", "SAN", "PGBIN", "BENCH_",
-             "KNOWN_GOOD", "MAKEFLAGS", "MAKELEVEL")
+             "POINTS", "STARTS", "ROUNDS", "SIM_SECONDS", "KNOWN_GOOD", "MAKEFLAGS", "MAKELEVEL")
 WHOLE = "whole"
 
 
@@ -36,8 +36,7 @@ class Part:
     name: str
     command: str
     tests: tuple = (WHOLE,)
-    may_skip: bool = False
-    after: tuple = ()
+    may_skip: str = ""  # a regular expression for the reasons of the skips that are expected
 
 
 def list_parts():
@@ -47,26 +46,25 @@ def list_parts():
     suites, versions, postgres_tests = (
         tuple(line.split()) for line in output("env", "MAKEFLAGS=", "make", "-s", "list-platforms"))
 
-    def rotating(way, command, **more):
-        return Part(way, command, tuple(run.path for run in runs if run.way == way), **more)
+    def rotating(way, command):
+        return Part(way, command, tuple(run.path for run in runs if run.way == way))
 
     return [
         *(Part(f"debian-{suite}", f"make check-debian DEBIAN_SUITES={suite}") for suite in suites),
         # Not each version has each feature.
         *(Part(f"postgres-{v}", f'make check-postgres POSTGRES_VERSIONS={v} TESTS="$LEFT"',
-               postgres_tests, may_skip=True) for v in versions),
+               postgres_tests, may_skip="Postgres( |$)") for v in versions),
         Part("packages", "make deb && make install-packages PACKAGES=rpm && "
                          "make rpm RPMBUILD_FLAGS=--nodeps"),
         Part("tarballs", "make check-platforms"),
-        Part("old-libraries", "make check-old-libraries", may_skip=True),  # they lack io_uring
+        Part("old-libraries", "make check-old-libraries", may_skip="uring"),
         Part("kubernetes", "make check-kubernetes"),
         Part("lint", "make lint"),
         Part("check", "make check"),
         rotating("plain", f"TIER=full SOAK_MINUTES=2 {listed}"),
         rotating("uring", f"tests/with-uring {listed}"),
         *(rotating(s, f"{listed} SAN={s} CFLAGS='-O1 -g1' WERROR=") for s in SANITIZERS),
-        rotating("plant", 'KNOWN_GOOD=1 make check-plants PLANTS="$LEFT"',
-                 after=("check", "plain")),
+        rotating("plant", 'make check-plants PLANTS="$LEFT"'),
         Part("bench", f"bin=$(tests/fetch-postgres.sh {BENCH_POSTGRES}) && PGBIN=$bin make bench"),
     ]
 
@@ -80,13 +78,12 @@ def passes(part, results):
     `results` has the text of each candidate's results, the oldest first. The latest result of a
     test counts, so a failure cancels an earlier pass.
     """
-    good = ("passed", "skipped") if part.may_skip else ("passed",)
     latest = {}
     for candidate, text in results.items():
         for line in text.splitlines():
             fields = line.split("\t")
             if len(fields) == 6 and fields[2] == part.name:  # a crash can leave half a line
-                latest[fields[1]] = candidate if fields[3] in good else None
+                latest[fields[1]] = candidate if fields[3] == "passed" else None
     found = {test: latest.get(os.path.basename(test)) for test in part.tests}
     return {test: candidate for test, candidate in found.items() if candidate}
 
@@ -145,30 +142,26 @@ def run_in_clone(name, command, **variables):
 
 
 def run_part(part, left, candidate):
-    require_all = "" if part.may_skip else "1"
+    skips = {"REQUIRE_ALL": "1", "MAY_SKIP": part.may_skip}
     if part.tests != (WHOLE,):
-        run_in_clone(part.name, part.command, REQUIRE_ALL=require_all, LEFT=" ".join(left),
+        run_in_clone(part.name, part.command, **skips, LEFT=" ".join(left),
                      RESULTS=str(results_file(candidate)))
         return
     began = time.monotonic()
-    succeeded = run_in_clone(part.name, part.command, REQUIRE_ALL=require_all)
+    succeeded = run_in_clone(part.name, part.command, **skips)
     with open(results_file(candidate), "a") as file:
         print(time.strftime("%FT%T%z"), WHOLE, part.name, "passed" if succeeded else "failed",
               round(time.monotonic() - began), 0, sep="\t", file=file)
 
 
-def run_parts(chosen, parts, candidates):
+def run_parts(chosen, candidates):
     """A part that fails doesn't stop the others."""
     update_clone()
-    if not run_in_clone("setup", "make install-test-deps && tests/fetch-azurite.sh"):
+    if not run_in_clone("setup", "make install-test-deps && make fetch-servers"):
         sys.exit("What the tests need couldn't be installed. That takes root; see the log above.")
     for part in chosen:
-        results = read_results(candidates)
-        left = left_of(part, results)
-        awaited = [name for name in part.after if left_of(parts[name], results)]
-        if left and awaited:
-            print(f"{part.name} is left out until these have passed: {', '.join(awaited)}")
-        elif left:
+        left = left_of(part, read_results(candidates))
+        if left:
             run_part(part, left, candidates[-1])
             print(describe(part, read_results(candidates)), flush=True)
 
@@ -195,7 +188,7 @@ def main():
                 fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except BlockingIOError:
                 sys.exit("Another check is running here. --status shows how far it has come.")
-            run_parts(chosen, parts, candidates)
+            run_parts(chosen, candidates)
 
     results = read_results(candidates)
     print(f"\nThe candidate is {candidates[-1][:8]}.")

@@ -24,7 +24,7 @@ done"""
 PARTS = [
     Part("one", WHOLE),
     Part("each", EACH, ("x/a.t", "x/b.t")),
-    Part("last", "echo last >>../ran", after=("each",)),
+    Part("last", "echo last >>../ran"),
 ]
 EVERYTHING = ["whole", "x/a.t", "x/b.t", "last"]
 
@@ -37,7 +37,7 @@ class Release(unittest.TestCase):
         self.enterContext(patch.multiple(release, TOP=self.top, STATE=state, CLONE=state / "src",
                                          list_parts=lambda: PARTS))
         self.commit("""git init -q && mkdir tests && echo build >.gitignore &&
-            echo install-test-deps: >Makefile && ln -s /bin/true tests/fetch-azurite.sh""")
+            echo install-test-deps fetch-servers: >Makefile""")
 
     def commit(self, change):
         commit = "git add -A && git -c user.name=a -c user.email=a@example.org commit -qm change"
@@ -59,9 +59,9 @@ class Release(unittest.TestCase):
 
     def test_a_mended_test_runs_alone(self):
         self.commit("echo failed >tests/broken")
-        self.assertEqual(self.check(), (False, ["whole", "x/a.t", "x/b.t"]))
+        self.assertEqual(self.check(), (False, EVERYTHING))
         self.commit("rm tests/broken")
-        self.assertEqual(self.check(), (True, ["whole", "x/b.t", "last"]))
+        self.assertEqual(self.check(), (True, ["whole", "x/b.t"]))
 
     def test_a_skip_is_no_pass(self):
         self.commit("echo skipped >tests/broken")
