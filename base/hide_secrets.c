@@ -10,6 +10,13 @@ static const char *const secret_names[] = {
     "password", "pwd", "sig", "signature", "accountkey", "access_key", "storage_key", "token",
 };
 
+static bool ends_in(const char *text, size_t len, const char *end)
+{
+    const size_t n = strlen(end);
+
+    return len >= n && strncasecmp(text + len - n, end, n) == 0;
+}
+
 /* Returns where the text goes on. */
 static char *replace_by_stars(char *secret, size_t len)
 {
@@ -22,20 +29,24 @@ static char *replace_by_stars(char *secret, size_t len)
 
 /* --- in the authority of a URL ---------------------------------------------------------------- */
 
-/* As in pagefs://db1:5455/main@-1h, whose '@' ends no password. */
-static bool begins_with_port(const char *text)
+/* As in pagefs://db1:5455/main@-1h and postgresql://db:5432/shop?user=a@b, whose '@' ends no
+ * password. A password may begin with digits, too, so the scheme or a parameter has to confirm it. */
+static bool begins_with_port(const char *text, bool is_pagefs)
 {
     const size_t digits = strspn(text, "0123456789");
+    const char *query = text + strcspn(text, "?@" WHITESPACE);
 
-    return digits > 0 && digits <= 5 && strchr("/+,?", text[digits]);
+    if (digits == 0 || !strchr("/+,?", text[digits]))
+        return false;
+    return is_pagefs || (*query == '?' && query[strcspn(query, "=@")] == '=');
 }
 
-static const char *password_in(const char *authority, size_t *len)
+static const char *password_in(const char *authority, bool is_pagefs, size_t *len)
 {
     const char *colon = authority + strcspn(authority, ":/[" WHITESPACE);
     const char *password = colon + 1, *end;
 
-    if (*colon != ':' || begins_with_port(password))
+    if (*colon != ':' || begins_with_port(password, is_pagefs))
         return NULL;
     /* A parameter may have an '@', too, but so may a password have a '?'. */
     end = memrchr(password, '@', strcspn(password, "?" WHITESPACE));
@@ -52,10 +63,9 @@ static const char *find_password(const char *text, size_t *len)
 {
     const char *password = NULL;
 
-    while (!password && (text = strstr(text, "://")) != NULL) {
-        text += strlen("://");
-        password = password_in(text, len);
-    }
+    for (const char *at = text; !password && (at = strstr(at, "://")) != NULL; at++)
+        password =
+            password_in(at + strlen("://"), ends_in(text, (size_t)(at - text), "pagefs"), len);
     return password;
 }
 
@@ -63,12 +73,11 @@ static const char *find_password(const char *text, size_t *len)
 
 static bool ends_in_secret_name(const char *text, size_t len)
 {
-    for (size_t i = 0; i < sizeof(secret_names) / sizeof(secret_names[0]); i++) {
-        const size_t n = strlen(secret_names[i]);
-
-        if (len >= n && strncasecmp(text + len - n, secret_names[i], n) == 0)
+    while (len > 0 && text[len - 1] == ' ') /* libpq allows spaces around the sign */
+        len--;
+    for (size_t i = 0; i < sizeof(secret_names) / sizeof(secret_names[0]); i++)
+        if (ends_in(text, len, secret_names[i]))
             return true;
-    }
     return false;
 }
 
@@ -100,7 +109,9 @@ bool pfs_hide_secrets(char *text)
     }
     for (char *sign = strchr(text, '='); sign; sign = strchr(sign + 1, '=')) {
         if (ends_in_secret_name(text, (size_t)(sign - text))) {
-            replace_by_stars(sign + 1, value_length(sign + 1));
+            char *value = sign + 1 + strspn(sign + 1, " ");
+
+            replace_by_stars(value, value_length(value));
             had_one = true;
         }
     }

@@ -13,7 +13,9 @@ static bool is_piece_of_password(const PQconninfoOption *o)
     if (strcmp(o->keyword, "port") == 0)
         return o->val[strspn(o->val, "0123456789, ")] != '\0';
     if (strcmp(o->keyword, "host") == 0) /* the names of sockets begin with '/' or '@' */
-        return !strchr("/@", o->val[0]) && strchr(o->val, '@');
+        return *o->val && *o->val != '/' && strchr(o->val + 1, '@');
+    if (strcmp(o->keyword, "dbname") == 0) /* it has the real host and database */
+        return strchr(o->val, '@') && strchr(strchr(o->val, '@'), '/');
     return false;
 }
 

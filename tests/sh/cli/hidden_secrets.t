@@ -25,7 +25,7 @@ misplace() {
 }
 
 for text in 'https://127.0.0.1:1/container?sv=1&sig=HUSH' s3://KEY:HUSH/HUSH@bucket/prefix \
-    postgresql://app:HUSH{,%HUSH,@HUSH,/HUSH}@127.0.0.1:1/shop \
+    postgresql://app:HUSH{,%HUSH,@HUSH,/HUSH,@@HUSH,@HUSH/HUSH}@127.0.0.1:1/shop \
     "host=127.0.0.1 prot=1 password='HUSH HUSH'" \
     'jdbc:postgresql://127.0.0.1:1/shop?password=HUSH'; do
     said=$(misplace "$text" 2>&1)
