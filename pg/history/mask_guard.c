@@ -32,7 +32,8 @@ struct pfs_path pfs_masking_setting(uint64_t id)
 struct pfs_path pfs_masking_guard_sql(const char *data)
 {
     return pfs_path(
-        "DO $$ DECLARE masking text := current_setting('" PFS_MASKING_SETTING "', true); BEGIN\n"
+        "DO $$ DECLARE masking text := nullif(current_setting('" PFS_MASKING_SETTING
+        "', true), ''); BEGIN\n"
         "    IF masking IS NULL AND current_setting('is_superuser')::bool THEN\n"
         "        masking := pg_read_file('" PFS_PG_MASKED_MARK "', 0, 16, true);\n"
         "    END IF;\n"

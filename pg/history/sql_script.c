@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/daemon.h"
 #include "base/json.h"
@@ -225,21 +226,31 @@ int pfs_pg_script_init(struct pfs_pg_script *s, struct pfs_pg_side sides[2])
     return pfs_pg_sql_run(s->sides[0].sql, preamble, 0, NULL);
 }
 
-/* Sets *has_rows if any differ. */
+/* The guard comes first, so that no row is written before it. It is taken out again if no rows
+ * differ: a masked database may get changes of the schema from anywhere. */
 static int add_rows(struct pfs_pg_script *s, struct pfs_pg_changed_pages *pages,
-                    const char *const *names, bool *found, bool *has_rows)
+                    const char *const *names, bool *found)
 {
     const uint64_t earlier = s->n_changes;
-    const int err = add_pairs(s, pages, names, found, 0);
+    const off_t start = ftello(s->f);
+    int err = pfs_pg_script_catch_up(s);
 
-    *has_rows = s->n_changes > earlier;
-    return err;
+    if (err)
+        return err;
+    add_done(s, pfs_masking_guard_sql(s->sides[1].cluster.data).s);
+    err = add_pairs(s, pages, names, found, 0);
+    if (err || s->n_changes > earlier)
+        return err;
+    s->run_bytes = start;
+    if (fseeko(s->f, start, SEEK_SET) != 0 || fflush(s->f) != 0 ||
+        ftruncate(fileno(s->f), start) != 0)
+        return pfs_fail_errno(errno, "a temporary file in /tmp");
+    return 0;
 }
 
 static int add_all(struct pfs_pg_script *s, struct pfs_pg_changed_pages *pages,
                    const char *const *names, bool *found, struct pfs_pg_schema schemas[2])
 {
-    bool has_rows;
     int err;
 
     if (!*names && ((err = pfs_pg_schema_dump(s->sides, 2, schemas)) ||
@@ -248,14 +259,12 @@ static int add_all(struct pfs_pg_script *s, struct pfs_pg_changed_pages *pages,
     add_done(s, "BEGIN;");
     if (!*names && (err = pfs_pg_script_schema(s, schemas, PFS_PG_BEFORE_ROWS)))
         return err;
-    if ((err = add_rows(s, pages, names, found, &has_rows)))
+    if ((err = add_rows(s, pages, names, found)))
         return err;
     if (!*names && (err = pfs_pg_script_schema(s, schemas, PFS_PG_AFTER_ROWS)))
         return err;
     for (unsigned round = 1; round == 1 || err > 0; round++)
         err = add_pairs(s, pages, names, found, round);
-    if (has_rows) /* a masked database may get changes of the schema from anywhere */
-        fputs(pfs_masking_guard_sql(s->sides[1].cluster.data).s, s->f);
     fputs("COMMIT;\nRESET session_replication_role;\n", s->f);
     return err ? err : check_file(s->f);
 }

@@ -44,6 +44,7 @@ ok 'other branches are reset as ever' branch reset child --discard
 pagefs -V "$m" pg undo "$xid" >"$T/undo.sql" 2>"$T/notes" &&
     pagefs -V "$m" pg diff main "main@before-xid:$xid" -d shop -f sql >"$T/diff.sql" ||
     bail 'no SQL'
+like "$(<"$T/diff.sql")" 'database is masked.*deleted' 'SQL checks before it writes a row'
 feed() { "$PGBIN/psql" -XAtqw "$@"; }
 fails 3 'database is masked' "printed SQL doesn't unmask it" feed "$url" -f "$T/undo.sql"
 
