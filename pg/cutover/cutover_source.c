@@ -122,9 +122,10 @@ int pfs_cutover_fence(struct pfs_cutover *c)
                    "unnest(setconfig) setting where datname = current_database() and setrole = 0 "
                    "and setting ~* '^default_transaction_read_only=(on|t|y|1)'");
 
-    /* The cut-over may fail because the source takes no more connections. */
-    if (!err)
-        err = pfs_follow_connect(c->f, &c->spare);
+    /* The cut-over may fail because the source takes no more connections. One that is already at
+     * its limit has room again once its clients are ended. */
+    if (!err && pfs_follow_connect(c->f, &c->spare))
+        pfs_pg_sql_close(&c->spare);
     /* If the user has made it read-only, that isn't ours to reverse. */
     if (!err && pfs_pg_sql_rows(c->source) == 0) {
         c->f->settings.has_fenced = true;

@@ -1,6 +1,7 @@
 #include "pg/upgrade/work_branch.h"
 
 #include <errno.h>
+#include <libgen.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -70,18 +71,27 @@ void pfs_pg_work_branch_end(const struct pfs_pg_deployment *d, struct pfs_pg_wor
     (void)pfs_err_restore(PFS_EIO, &why);
 }
 
-/* Whether a file is written by processes that outlive the server for a moment. Outside the data
- * directory, only a server's log may be, and other programs' files have all kinds of names. */
+static bool is_in_log_directory(const struct pfs_pg_deployment *d, const char *path)
+{
+    struct pfs_path dir, real, file = pfs_path("%s/%s", d->root.s, path);
+
+    if (pfs_pg_cluster_setting(&d->cluster, "log_directory", dir.s, sizeof(dir.s)))
+        return false;
+    if (*dir.s != '/')
+        dir = pfs_path("%s/%s", d->cluster.data, dir.s);
+    if (!realpath(dir.s, real.s) || strcmp(real.s, d->cluster.data) == 0)
+        return false;
+    return strcmp(dirname(file.s), real.s) == 0;
+}
+
+/* By processes that outlive the server for a moment. */
 static bool is_written_late(const struct pfs_pg_deployment *d, const char *path)
 {
-    const char *name = strrchr(path, '/'), *suffix = strrchr(path, '.');
-    const size_t len = strlen(d->pgdata.s);
+    const char *suffix = strrchr(path, '.');
 
     if (suffix && strcmp(suffix, ".log") == 0)
         return true;
-    if (!name || strncmp(path, d->pgdata.s, len) != 0 || path[len] != '/')
-        return false;
-    return strncmp(path + len, "/log/", strlen("/log/")) == 0 || strstr(name, PFS_PG_WARM_PIDS);
+    return strstr(path, PFS_PG_WARM_PIDS) || is_in_log_directory(d, path);
 }
 
 /* Whatever has changed on the deployment's branch since this was made from it would be lost. */

@@ -70,7 +70,9 @@ echo alice >"$data/app.logins"
 go_on
 ended_with 1 'app.logins was changed' "$out" '... or adds one whose name only looks like a log'
 
+install -d -o postgres "$data/log"
 stall
+echo 'a late line is no obstacle' >"$data/log/postgresql.csv"
 go_on
 ended_with 1 "as before.*doesn't start.*huge pages" "$out" "the new server doesn't start"
 is_as_before
