@@ -97,9 +97,33 @@ static int check_reserved(const struct pfs_catalog *draft, const char *name)
     return err ? err : pfs_reserved_check_room(draft);
 }
 
+/* What a new branch takes over from a parent that is marked as rewound. */
+struct inherited_mark {
+    bool rewound;
+    uint32_t timeline;
+};
+
+/* A copy of a branch's head must look the same whether or not that branch has been prepared yet.
+ * Standbys and the copies that only pagefs starts need no new timeline. */
+static struct inherited_mark mark_for_child(struct pfs_volume *vol, const struct pfs_point *from,
+                                            enum pfs_purpose purpose)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(vol);
+    const struct pfs_branch_ref *parent = pfs_catalog_branch(c, from->branch);
+    struct inherited_mark mark = {0};
+
+    if (parent && parent->rewound && from->lsn == PFS_LSN_MAX && purpose == PFS_FOR_USER)
+        mark = (struct inherited_mark){.rewound = true, .timeline = parent->timeline};
+    pfs_volume_catalog_put(vol, c);
+    return mark;
+}
+
 int pfs_branch_create(struct pfs_volume *vol, const char *name, const struct pfs_point *from,
                       const struct pfs_branch_options *options)
 {
+    const enum pfs_purpose purpose = options ? options->purpose : PFS_FOR_USER;
+    /* Before the pin: if the mark is gone by now, the pinned state has the preparation. */
+    const struct inherited_mark mark = mark_for_child(vol, from, purpose);
     struct pfs_branch_ref *ref;
     struct pfs_catalog draft;
     struct pfs_pin *pin;
@@ -119,7 +143,9 @@ int pfs_branch_create(struct pfs_volume *vol, const char *name, const struct pfs
         if (!err) {
             snprintf(ref->name, sizeof(ref->name), "%s", name);
             ref->expires_ns = options ? options->expires_ns : 0;
-            ref->purpose = options ? options->purpose : PFS_FOR_USER;
+            ref->purpose = purpose;
+            ref->rewound = mark.rewound;
+            ref->timeline = mark.timeline;
             ref->protect = options && options->protect;
             snprintf(ref->owner, sizeof(ref->owner), "%s",
                      options && options->owner ? options->owner : "");
