@@ -494,6 +494,12 @@ static int run_expiry(struct expiry_run *x)
     /* Remove the objects that nothing needs any more, and then the stamps. */
     if (!err)
         err = sweep(x);
+    /* A loss is reported only now, so that no stamp is left to hold up the next clone (rule 5). */
+    if (*x->lost.s)
+        return pfs_fail(PFS_ECORRUPT,
+                        "%s lacks %s: a clone needed it again while this expiry was removing it. "
+                        "Clone again now, and check the result: pagefs clone --verify %s",
+                        x->store->url, x->lost.s, x->store->url);
     /* After a clone, the next one has begun, or an expiry with other keys will do the rest. */
     if (x->how->ends_clone && (err == PFS_ECHANGED || pfs_json_bool(x->report, "denied")))
         return 0;

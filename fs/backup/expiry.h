@@ -18,11 +18,13 @@
  *    there are any and it relies on an object that it has found. If there are none, each expiry
  *    that didn't see the new root has ended, and the clone sends again what is missing
  *    (clone_heal.h).
+ * 5. After it has removed layers or journal, expiry looks at the root again. If a clone has changed
+ *    that, and a state lacks one of those objects, expiry completes its work and then fails.
  *
  * No store can remove an object on a condition, which leaves two gaps in rule 4: an expiry that
  * stalls while another one completes its work, and one that stalls after it has had no room or no
  * permission for a stamp. If the source goes back to such an object just then, the backup lacks it
- * until the next clone.
+ * until the next clone. Rule 5 reports that, but can't prevent it.
  *
  * Errors of all functions: those of the store. Threads: any; they can be canceled. */
 #ifndef PFS_BACKUP_EXPIRY_H
@@ -57,7 +59,8 @@ struct pfs_expiry {
 };
 
 /* The caller has called pfs_objstore_check_plain(). Errors: PFS_ENOENT there is no backup, or no
- * generation `only`; PFS_EBUSY that is being read; PFS_ECHANGED the backup keeps changing. */
+ * generation `only`; PFS_EBUSY that is being read; PFS_ECHANGED the backup keeps changing;
+ * PFS_ECORRUPT see rule 5. */
 int pfs_expire(struct pfs_objstore *store, const struct pfs_expiry *how) PFS_MUST_USE;
 
 /* Record the rule, if one is given. For a volume, pfs_expire() does that. */

@@ -27,6 +27,7 @@ struct expiry_run {
     json_t *report;  /* borrowed */
     json_t *expired; /* the array in the report */
     json_t *named;   /* the objects of removed generations, each with its element of `expired` */
+    struct pfs_path lost; /* a removed object that a clone has needed again meanwhile; or "" */
 };
 
 /* Survey the store again. Generations in `expired` don't count. */

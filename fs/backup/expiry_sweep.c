@@ -217,6 +217,50 @@ static int check_same_root(const struct backup_sweep *w)
     return err;
 }
 
+/* Add the objects that the states need now to `names`, as keys. The root comes first (rule 2). */
+static int list_needed(struct pfs_objstore *store, json_t *names)
+{
+    const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
+    struct pfs_generation_needs earlier = {0};
+    char etag[PFS_OBJ_ETAG_MAX];
+    struct pfs_root root = {0};
+    int err = pfs_root_get(store, &call, &root, etag);
+
+    if (!err)
+        err = pfs_root_walk(store, &root, &(struct pfs_needs_walk){.names = names});
+    if (!err)
+        err = pfs_generation_needs_load(store, &earlier);
+    if (!err && json_object_update(names, earlier.names))
+        err = pfs_fail(PFS_ENOMEM, "out of memory");
+    pfs_generation_needs_release(&earlier);
+    pfs_root_release(&root);
+    return err;
+}
+
+/* Rule 5: note one of the removed objects that a state needs, unless it was sent again. */
+static int look_for_loss(struct backup_sweep *w, const char *const *removed, unsigned n)
+{
+    const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
+    struct pfs_obj_info info;
+    json_t *needed;
+    int err = check_same_root(w);
+
+    if (err != PFS_ECHANGED)
+        return err;
+    needed = json_object();
+    err = list_needed(w->run->store, needed);
+    for (unsigned i = 0; i < n && !err && !*w->run->lost.s; i++) {
+        if (json_object_get(needed, removed[i]))
+            err = pfs_obj_head(w->run->store, &call, removed[i], &info);
+        if (err == PFS_ENOENT) {
+            w->run->lost = pfs_path("%s", removed[i]);
+            err = 0;
+        }
+    }
+    json_decref(needed);
+    return err;
+}
+
 static void add_bytes(json_t *counter, uint64_t bytes)
 {
     if (counter)
@@ -251,6 +295,8 @@ static int remove_all_with(struct backup_sweep *w, enum object_fate fate)
             names[n++] = objects->at[i].name;
         if (n == BATCH || (n > 0 && i + 1 == objects->n)) {
             err = remove_some(w, names, n);
+            if (!err && fate == FATE_GOES_AS_DATA && !w->run->how->dry_run)
+                err = look_for_loss(w, names, n);
             n = 0;
         }
     }

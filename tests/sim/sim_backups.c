@@ -487,6 +487,8 @@ static void go_back_and_clone(struct backup_world *w)
 /* The source goes back to the layers of a generation while that is being removed. */
 static void stalled_expiry(struct backup_world *w)
 {
+    int err;
+
     save(w);
     back_up(w);
     write_pages(w);
@@ -500,7 +502,10 @@ static void stalled_expiry(struct backup_world *w)
     w->has_expiry = true;
     plan_stall(w, go_back_and_clone,
                rng_one_in(&w->rng, 2) ? 0 : 1 + (unsigned)rng_below(&w->rng, 25));
-    json_decref(expire_in(w->faulty, false));
+    err = pfs_expire(w->faulty, &(struct pfs_expiry){0});
+    /* A clone that has noticed the expiry has failed, and its state may lack objects. */
+    if (err != PFS_ECORRUPT || !w->sent[w->n_sent - 1].has_failed)
+        must(err);
     end_stall(w);
     faultstore_set_policy(w->policed, w->policy);
     expire_alone(w);

@@ -379,6 +379,72 @@ static void test_generations__a_removal_of_leftovers_is_announced(void **state)
     free(all.at);
 }
 
+/* Afterwards only generation 1 needs the layer of x, which a clone of x would need again. */
+static void replace_by_other_history(struct hist *x)
+{
+    struct hist other = {.io = memio_create()};
+
+    make_states(x, 1);
+    must(hist_format(other.io));
+    hist_open(&other);
+    must(pfs_clone_out(other.volume, store, PFS_CLONE_FORCE, NULL, NULL, NULL, &stats));
+    hist_close(&other);
+    other.io->ops->destroy(other.io);
+}
+
+struct stalled_removal {
+    struct hist *x;
+    bool has_second_expiry, has_run;
+};
+
+static void clone_before_removal(void *ctx, const char *what, const char *name)
+{
+    struct stalled_removal *s = ctx;
+
+    if (s->has_run || strcmp(what, "remove") != 0 || !strstr(name, "/layers/"))
+        return;
+    s->has_run = true;
+    if (s->has_second_expiry)
+        expire_all();
+    must(pfs_clone_out(s->x->volume, store, PFS_CLONE_FORCE, NULL, NULL, NULL, &stats));
+}
+
+static void expect_reported_loss(struct stalled_removal *s, const struct pfs_expiry *how)
+{
+    faultstore_on_request(policed, clone_before_removal, s);
+    assert_int_equal(pfs_expire(policed, how), PFS_ECORRUPT);
+    expect_layers(0);
+    faultstore_set_policy(policed, (struct faultstore_policy){0});
+    must(try_clone(s->x, NULL));
+    assert_int_equal(verify().missing, 0);
+}
+
+static void test_generations__an_overtaken_expiry_reports_a_loss(void **state)
+{
+    replace_by_other_history(*state);
+    expect_reported_loss(&(struct stalled_removal){.x = *state, .has_second_expiry = true},
+                         &(struct pfs_expiry){.only = 1});
+}
+
+static void test_generations__an_unannounced_expiry_reports_a_loss(void **state)
+{
+    replace_by_other_history(*state);
+    assert_true(holds("rm .generations/1*"));
+    faultstore_set_policy(policed, (struct faultstore_policy){.is_full = true});
+    expect_reported_loss(&(struct stalled_removal){.x = *state}, &(struct pfs_expiry){0});
+}
+
+static void test_generations__a_clone_during_a_removal_is_no_loss(void **state)
+{
+    struct stalled_removal s = {.x = *state};
+
+    make_states(*state, 2);
+    faultstore_on_request(policed, clone_before_removal, &s);
+    must(pfs_expire(policed, &(struct pfs_expiry){.only = 1}));
+    assert_true(s.has_run);
+    assert_int_equal(verify().missing, 0);
+}
+
 /* --- healing ---------------------------------------------------------------------------------- */
 
 static void test_generations__the_next_clone_heals_what_verify_has_found(void **state)
@@ -451,6 +517,9 @@ int main(void)
         TEST(test_generations__expire_beside_an_unfinished_clone),
         TEST(test_generations__expiry_notices_a_clone_that_overtakes_it),
         TEST(test_generations__a_removal_of_leftovers_is_announced),
+        TEST(test_generations__an_overtaken_expiry_reports_a_loss),
+        TEST(test_generations__an_unannounced_expiry_reports_a_loss),
+        TEST(test_generations__a_clone_during_a_removal_is_no_loss),
         TEST(test_generations__the_next_clone_heals_what_verify_has_found),
         TEST(test_generations__earlier_ones_are_verified_and_healed),
         TEST(test_generations__cold_objects_are_sent_again_or_named),
