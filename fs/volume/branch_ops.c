@@ -104,7 +104,7 @@ struct inherited_mark {
 };
 
 /* A copy of a branch's head must look the same whether or not that branch has been prepared yet.
- * Standbys and the copies that only pagefs starts need no new timeline. */
+ * The copies that only pagefs starts need no new timeline. */
 static struct inherited_mark mark_for_child(struct pfs_volume *vol, const struct pfs_point *from,
                                             enum pfs_purpose purpose)
 {
