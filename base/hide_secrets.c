@@ -30,7 +30,7 @@ static char *replace_by_stars(char *secret, size_t len)
 /* --- in the authority of a URL ---------------------------------------------------------------- */
 
 /* As in pagefs://db1:5455/main@-1h and postgresql://db:5432/shop?user=a@b, whose '@' ends no
- * password. A password may begin with digits, too, so the scheme or a parameter has to confirm it. */
+ * password. A password may begin with digits, too, so the scheme or a parameter must confirm it. */
 static bool begins_with_port(const char *text, bool is_pagefs)
 {
     const size_t digits = strspn(text, "0123456789");
