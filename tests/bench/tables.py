@@ -193,6 +193,8 @@ FIGURES = [
         ("volumes-closed-memory", "Its memory with all of them closed", "MiB"),
         ("volumes-readers-1", "Cold reads from one pageserver with a tenth of a CPU", "1/s"),
         ("volumes-readers-3", "Cold reads from three such pageservers", "1/s"),
+        ("volumes-misses-cpu", "A read from 4 GiB with a small cache: the pageserver's CPU", "µs"),
+        ("volumes-misses-kib", "What the pageserver reads for that", "KiB"),
     ),
 ]
 
