@@ -5,9 +5,9 @@
 #define STARS      3
 #define WHITESPACE " \t\n"
 
-/* Names that end in one of these, in any case: of libpq and JDBC, Azure, Amazon and Google. */
+/* Besides passwords, names that end in one of these: of ODBC, Azure, Amazon and Google. */
 static const char *const secret_names[] = {
-    "password", "pwd", "sig", "signature", "accountkey", "access_key", "storage_key", "token",
+    "pwd", "sig", "signature", "accountkey", "access_key", "storage_key", "token",
 };
 
 static bool ends_in(const char *text, size_t len, const char *end)
@@ -71,14 +71,22 @@ static const char *find_password(const char *text, size_t *len)
 
 /* --- as NAME=VALUE ---------------------------------------------------------------------------- */
 
-static bool ends_in_secret_name(const char *text, size_t len)
+/* Where the value after this sign begins, if it is secret; or NULL. Only libpq allows spaces around
+ * the sign. Other names may stand alone, as in "sas_token= has no value" and "'sig=': ...". */
+static char *secret_after(const char *text, char *sign)
 {
-    while (len > 0 && text[len - 1] == ' ') /* libpq allows spaces around the sign */
+    size_t len = (size_t)(sign - text);
+
+    while (len > 0 && text[len - 1] == ' ')
         len--;
+    if (ends_in(text, len, "password"))
+        return sign + 1 + strspn(sign + 1, " ");
+    if (sign[1] == ' ' || strncmp(sign + 1, "': ", 3) == 0)
+        return NULL;
     for (size_t i = 0; i < sizeof(secret_names) / sizeof(secret_names[0]); i++)
         if (ends_in(text, len, secret_names[i]))
-            return true;
-    return false;
+            return sign + 1;
+    return NULL;
 }
 
 /* An unquoted password may contain '&' and ';', so the parameters after it are hidden with it. */
@@ -108,9 +116,9 @@ bool pfs_hide_secrets(char *text)
         had_one = true;
     }
     for (char *sign = strchr(text, '='); sign; sign = strchr(sign + 1, '=')) {
-        if (ends_in_secret_name(text, (size_t)(sign - text))) {
-            char *value = sign + 1 + strspn(sign + 1, " ");
+        char *value = secret_after(text, sign);
 
+        if (value) {
             replace_by_stars(value, value_length(value));
             had_one = true;
         }

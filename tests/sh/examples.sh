@@ -25,9 +25,11 @@ readme_output() {
         $0 == ENVIRON["COMMAND"] { inside = 1 }' "${top:?}/README.md"
 }
 
-# Clock times, durations, sizes, rates and the widths of columns differ from run to run.
+# Clock times, durations, sizes and the widths of columns differ from run to run. On a machine that
+# stalls, a duration may also exceed its limit.
 without_what_varies() {
-    sed -E 's/[0-9-]{10}T[0-9:.]+Z/TIME/g; s/[0-9.]+ (ms|s|[KM]iB)\b/AMOUNT/g; s/ +/ /g'
+    sed -E 's/[0-9-]{10}T[0-9:.]+Z/TIME/g; s/[0-9.]+ (ms|s|[KM]iB)\b/AMOUNT/g; s/ +/ /g
+        s/ \(limit: AMOUNT\)//'
 }
 
 # prints_as_in_readme CODE COMMAND [SED]: it has this exit code, and prints just what the README

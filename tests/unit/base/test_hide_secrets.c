@@ -29,6 +29,8 @@ static void test_hide_secrets__table(void **state)
         {"postgresql://app:2024+x@db", "postgresql://app:***@db"},
         {"s3://KEY:7/abc@bucket", "s3://KEY:***@bucket"},
         {"postgresql://db:5432/shop?user=a@b", NULL},
+        {"sas_token= has no value", NULL},
+        {"' sas_token=': it has a blank", NULL},
         {"pagefs://db1:5455/main@-1h", NULL},
         {"pagefs://db1:5455+db2:5455/main@-1h", NULL},
         {"pagefs://[::1]:5455/main@-1h", NULL},
