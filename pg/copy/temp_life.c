@@ -20,7 +20,7 @@ struct pfs_temp_name pfs_temp_name(enum pfs_purpose purpose)
 
     assert(pfs_purpose_rules(purpose)->pinned); /* it is renewed and deleted by this name */
     if (purpose == PFS_FOR_SCRATCH)
-        snprintf(name.s, sizeof(name.s), "psql-%d-%04x", (int)getpid(), (uint16_t)(random >> 8));
+        snprintf(name.s, sizeof(name.s), "psql-%d-%016" PRIx64, (int)getpid(), random);
     else
         snprintf(name.s, sizeof(name.s), "pagefs-temp-%016" PRIx64, random);
     return name;

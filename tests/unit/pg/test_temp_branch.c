@@ -60,10 +60,24 @@ static void test_temp_branch__is_renewed_long_before_it_expires(void **state)
     pg_dir_remove(dir);
 }
 
+/* One process can have several copies at once, so its id doesn't tell them apart. */
+static void test_temp_name__is_not_repeated_within_a_process(void **state)
+{
+    enum { COUNT = 2000 };
+    json_t *names = json_object();
+
+    (void)state;
+    for (int i = 0; i < COUNT; i++)
+        json_object_set_new(names, pfs_temp_name(PFS_FOR_SCRATCH).s, json_true());
+    assert_int_equal(json_object_size(names), COUNT);
+    json_decref(names);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_temp_branch__is_renewed_long_before_it_expires),
+        cmocka_unit_test(test_temp_name__is_not_repeated_within_a_process),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
