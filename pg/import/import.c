@@ -375,16 +375,16 @@ static int replace_original(const struct pfs_pg_import *im, const char *volume, 
 static struct pfs_path next_xid(const struct pfs_pg_cluster *c)
 {
     struct pfs_pg_control control;
-    char text[8192];
-    const char *at;
 
     if (pfs_pg_cluster_control(c, PFS_PG_CONTROL_HEAD, &control) ||
-        control.state != PFS_PG_SHUT_DOWN ||
-        pfs_pg_cluster_ask(c, text, sizeof(text), "pg_controldata", c->data, NULL) ||
-        !(at = strstr(text, "NextXID")))
+        control.state != PFS_PG_SHUT_DOWN || !control.next_xid)
         return (struct pfs_path){""};
-    at += strcspn(at, "0123456789");
-    return pfs_path("%.*s\n", (int)strcspn(at, "\n"), at);
+    return pfs_path("%u:%u\n", (uint32_t)(control.next_xid >> 32), (uint32_t)control.next_xid);
+}
+
+int pfs_pg_import_mark_unchanged(const struct pfs_pg_cluster *c)
+{
+    return pfs_pg_replace_as_owner(c, PFS_PG_DUMP_MARK, next_xid(c).s);
 }
 
 bool pfs_pg_import_is_unchanged(const struct pfs_pg_cluster *old)
@@ -392,14 +392,14 @@ bool pfs_pg_import_is_unchanged(const struct pfs_pg_cluster *old)
     char loaded[64];
     FILE *f;
 
-    if (!pfs_exists(old->data, "postmaster.opts"))
-        return true;
     if (pfs_pg_read_as_owner(old->data, PFS_PG_DUMP_MARK, &f))
         return false;
     const bool is_known = fgets(loaded, sizeof(loaded), f) != NULL;
 
     fclose(f);
-    return is_known && strcmp(loaded, next_xid(old).s) == 0;
+    if (!is_known) /* all that can be told is whether a postmaster has run */
+        return !pfs_exists(old->data, "postmaster.opts");
+    return strcmp(loaded, next_xid(old).s) == 0;
 }
 
 /* Only what an import has made is replaced. */
@@ -436,9 +436,8 @@ static int write_marks(const struct pfs_pg_import *im, const char *source)
     int err = im->mark && !is_dump ? pfs_pg_append_as_owner(copy, "standby.signal", "") : 0;
 
     if (!err)
-        err = is_dump && !im->mark
-                  ? pfs_pg_append_as_owner(copy, PFS_PG_DUMP_MARK, next_xid(copy).s)
-                  : pfs_pg_replace_as_owner(copy, PFS_PG_SOURCE_FILE, source);
+        err = is_dump && !im->mark ? pfs_pg_import_mark_unchanged(copy)
+                                   : pfs_pg_replace_as_owner(copy, PFS_PG_SOURCE_FILE, source);
     return err || !im->mark ? err : pfs_pg_replace_as_owner(copy, PFS_PG_FOLLOWER_MARK, im->mark);
 }
 

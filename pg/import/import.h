@@ -105,6 +105,8 @@ int pfs_pg_import_find_shutdown(const struct pfs_pg_cluster *copy, struct pfs_pg
 
 /* Whether no server has written to a stopped cluster since its dump was loaded. */
 bool pfs_pg_import_is_unchanged(const struct pfs_pg_cluster *old);
+/* From now on, count its present state as the one that was loaded. */
+int pfs_pg_import_mark_unchanged(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 
 /* Whether a stopped standby's WAL creates a tablespace, which it must not replay. */
 bool pfs_pg_import_meets_tablespace(const struct pfs_pg_cluster *copy);

@@ -11,7 +11,6 @@
 #include "base/interrupt.h"
 #include "base/json_fields.h"
 #include "base/notice.h"
-#include "pg/cluster/owner.h"
 #include "pg/import/import.h"
 #include "pg/upgrade/conversion.h"
 #include "tools/dev/dev_database.h"
@@ -76,7 +75,7 @@ static int upgrade_work(const struct upgrade *u, struct pfs_dev_choices *choices
     if (!err)
         err = dev_server_stop(p, WORK);
     if (!err && was_unchanged) /* so that a newer dump may still replace an import */
-        err = pfs_pg_remove_as_owner(&at.cluster, "postmaster.opts");
+        err = pfs_pg_import_mark_unchanged(&at.cluster);
     if (err)
         return err;
     PFS_SET_TEXT(choices->bindir, u->programs.bindir);

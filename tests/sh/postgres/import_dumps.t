@@ -93,6 +93,9 @@ start && ask 'create table mine ()' -d postgres
 fails 1 'a server runs' 'a running server is not replaced' import --force "$T/custom"
 stop
 fails 1 'give --force' '... nor what it has written' import "$T/custom"
+quietly import --force "$T/custom" &&
+    quietly as_postgres "$PGBIN/postgres" --single -D "$m/data" postgres <<<'create table mine ()'
+fails 1 'give --force' '... also in single-user mode' import "$T/custom"
 
 # ---- what this machine lacks, and a large table --------------------------------------------------
 
