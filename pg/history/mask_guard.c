@@ -28,7 +28,10 @@ struct pfs_path pfs_masking_setting(uint64_t id)
               : pfs_path(PFS_MASKING_SETTING "=unknown");
 }
 
-/* A server that no gateway has started lacks the setting, but there a superuser runs the SQL. */
+/* A server that no gateway has started lacks the setting, but there a superuser runs the SQL.
+ *
+ * Some clients go on after an error, as psql does with ON_ERROR_ROLLBACK. So the first statement
+ * leaves a cursor that fails when COMMIT evaluates it, and only the second one reports the error. */
 struct pfs_path pfs_masking_guard_sql(const char *data)
 {
     return pfs_path(
@@ -38,6 +41,12 @@ struct pfs_path pfs_masking_guard_sql(const char *data)
         "        masking := pg_read_file('" PFS_PG_MASKED_MARK "', 0, 16, true);\n"
         "    END IF;\n"
         "    IF masking NOT IN ('off', '" ID_FORMAT "') THEN\n"
+        "        EXECUTE 'DECLARE pagefs_no_commit CURSOR WITH HOLD FOR '\n"
+        "            'SELECT concat(''this database is masked'')::int';\n"
+        "    END IF;\n"
+        "END $$;\n"
+        "DO $$ BEGIN\n"
+        "    IF EXISTS (SELECT FROM pg_cursors WHERE name = 'pagefs_no_commit') THEN\n"
         "        RAISE 'this database is masked, and these rows aren''t known to have its mask'\n"
         "        USING HINT = 'Use pagefs db reset. To write them anyway, first run: '\n"
         "            'SET " PFS_MASKING_SETTING " = off';\n"

@@ -17,7 +17,8 @@ uint64_t pfs_masking_read(const char *data);
 /* That setting, as NAME=VALUE. No SQL passes the guard of a server whose id is 0. */
 struct pfs_path pfs_masking_setting(uint64_t id);
 
-/* A statement that fails on a masked server, unless that has the masking of this data directory. */
+/* Statements that make their transaction fail on a masked server, unless that has the masking of
+ * this data directory. */
 struct pfs_path pfs_masking_guard_sql(const char *data);
 
 #endif

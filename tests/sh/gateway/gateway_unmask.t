@@ -62,6 +62,8 @@ for script in undo diff; do
     like "$err" 'database is masked' "... and so is the SQL of pg $script"
 done
 outputs '... and neither leaves a row' hidden at "$url" 'table people'
+run feed "$url" -v ON_ERROR_ROLLBACK=on -f "$T/diff.sql"
+outputs '... even if the client ignores errors' hidden at "$url" 'table people'
 fails 3 'database is masked' '... also on a server without a gateway' \
     pagefs -V "$m" psql masked -Xd shop -f "$T/undo.sql"
 says deleted '... unless the check is turned off' pagefs -V "$m" psql masked -Xd shop \
