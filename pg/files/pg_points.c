@@ -56,8 +56,11 @@ static int cut_at(struct pfs_pg_wal_history *w, pfs_lsn state, pfs_lsn lsn,
                   struct pfs_target_found *out)
 {
     struct pfs_pg_cluster_state s = {0};
-    int err =
-        state > w->life.history.first ? pfs_pg_cluster_state_open(&w->life, state - 1, &s) : 0;
+    pfs_lsn previous;
+    int err = pfs_pg_wal_history_previous(w, state, &previous);
+
+    if (!err && previous < state)
+        err = pfs_pg_cluster_state_open(&w->life, previous, &s);
     const bool is_sound =
         s.exists && s.runs && s.control.checkpoint < lsn && s.control.min_recovery <= lsn;
 
@@ -94,8 +97,9 @@ static int find_range(struct pfs_pg_wal_history *w, const struct pfs_target *tar
         out->first = too_late;
         return cut_at(w, too_late, at.out_lsn, &out->last);
     }
-    if (too_late)
-        out->last.lsn = too_late - 1;
+    if (too_late && (err = pfs_pg_wal_history_previous(w, too_late, &out->last.lsn)))
+        return err;
+    out->last.lsn = pfs_max64(out->last.lsn, out->first);
     return target->kind == PFS_TARGET_TIME ||
                    (target->kind == PFS_TARGET_SOURCE_TIME && !at.out_end)
                ? 0
