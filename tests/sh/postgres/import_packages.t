@@ -63,6 +63,7 @@ is "$(find "$T/tmp")" "$T/tmp" 'nothing is left behind'
 
 # ---- --keep-going --------------------------------------------------------------------------------
 
+# psql 15.18 runs the rows of a refused COPY as SQL. The semicolons keep them from the next line.
 cat >faulty.sql <<SQL
 pg_dump: warning: a stray line;
 CREATE EXTENSION absent;
@@ -73,11 +74,11 @@ $(seq 9000 | sed "s/\$/\t$(printf %0999d 0)/")
 wrong
 \\.
 COPY missing FROM stdin;
-1
+1;
 \\.
 BEGIN; INSERT INTO good VALUES (1); SELECT 1 / 0;
 COPY good FROM stdin;
-2
+2;
 \\.
 COMMIT;
 INSERT INTO good VALUES (3);
