@@ -21,6 +21,7 @@ from record import SANITIZERS, TOP, list_runs, output
 STATE = TOP / "build/release"
 CLONE = STATE / "src"
 NOT_THE_PRODUCT = [":!tests", ":!docs", ":!man", ":!.ci", ":!*.md"]
+USUAL_POSTGRES = "15"  # as in .ci/run
 BENCH_POSTGRES = "18"
 # Variables that would make a target run only some of its tests, or in another way.
 NARROWING = ("TESTS", "TIER", "STEPS", "PLANTS", "GOALS", "ONLY", "SEED", "SAN", "PGBIN", "BENCH_",
@@ -39,6 +40,11 @@ class Part:
     may_skip: str = ""  # a regular expression for the reasons of the skips that are expected
 
 
+def with_postgres(version, command):
+    """Its newest minor release, whichever is installed."""
+    return f"bin=$(tests/fetch-postgres.sh {version}) && PGBIN=$bin {command}"
+
+
 def list_parts():
     """Those come first that CI never runs, since they are the likeliest to need a new candidate."""
     runs = list_runs()
@@ -47,7 +53,8 @@ def list_parts():
         tuple(line.split()) for line in output("env", "MAKEFLAGS=", "make", "-s", "list-platforms"))
 
     def rotating(way, command):
-        return Part(way, command, tuple(run.path for run in runs if run.way == way))
+        tests = tuple(run.path for run in runs if run.way == way)
+        return Part(way, with_postgres(USUAL_POSTGRES, command), tests)
 
     return [
         *(Part(f"debian-{suite}", f"make check-debian DEBIAN_SUITES={suite}") for suite in suites),
@@ -60,12 +67,13 @@ def list_parts():
         Part("old-libraries", "make check-old-libraries", may_skip="uring"),
         Part("kubernetes", "make check-kubernetes"),
         Part("lint", "make lint"),
-        Part("check", "make check"),
+        Part("check", with_postgres(USUAL_POSTGRES, "make check")),
         rotating("plain", f"TIER=full SOAK_MINUTES=2 {listed}"),
         rotating("uring", f"tests/with-uring {listed}"),
         *(rotating(s, f"{listed} SAN={s} CFLAGS='-O1 -g1' WERROR=") for s in SANITIZERS),
-        rotating("plant", 'make check-plants PLANTS="$LEFT"'),
-        Part("bench", f"bin=$(tests/fetch-postgres.sh {BENCH_POSTGRES}) && PGBIN=$bin make bench"),
+        # The parts check and plain show that the tests pass without the faults.
+        rotating("plant", 'KNOWN_GOOD=1 make check-plants PLANTS="$LEFT"'),
+        Part("bench", with_postgres(BENCH_POSTGRES, "make bench")),
     ]
 
 

@@ -6,7 +6,7 @@
     check.py --lint       only check that the tables still fit the source
 
 `make check-plants` calls it. A test counts only if it passes without the fault; KNOWN_GOOD=1 takes
-that for granted, after the tests have just run. The result is printed as TAP.
+that for granted, unless a plant sets variables for its test. The result is printed as TAP.
 """
 
 import os
@@ -74,7 +74,8 @@ def check(plants):
     subprocess.run(MAKE + [f"-j{os.cpu_count()}"] + goals, cwd=TOP, check=True)
     tests = sorted({find_test(plant.test) for plant in plants})
     subprocess.run(["tests/prepare"] + tests, cwd=TOP, check=True)
-    runs = [] if os.environ.get("KNOWN_GOOD") else sorted({(p.test, p.variables) for p in plants})
+    known_good = os.environ.get("KNOWN_GOOD")
+    runs = sorted({(p.test, p.variables) for p in plants if p.variables or not known_good})
     missed = 0
     print(f"1..{len(plants)}", flush=True)
     with ThreadPoolExecutor(JOBS) as pool:
