@@ -17,12 +17,15 @@ work=$(mktemp -d -p "$images")
 trap 'rm -rf "$work"' EXIT
 
 # In a mount namespace of its own, podman can't leave mounts behind, nor files on the machine.
+# It refuses a runroot whose path has over 50 characters.
 podman() {
     # shellcheck disable=SC2016 # for the inner shell
     TMPDIR=$work unshare -m --propagation private sh -ec '
         for own in /var/lib /run/lock /dev/shm; do mount -t tmpfs tmpfs $own; done
-        exec podman "$@"' _ \
-        --root "$images/storage" --runroot "$images/run" --tmpdir "$images/tmp" \
+        mkdir -p "$0" /var/lib/run
+        mount --bind "$0" /var/lib/run
+        exec podman "$@"' "$images/run" \
+        --root "$images/storage" --runroot /var/lib/run --tmpdir "$images/tmp" \
         --network-config-dir "$images/networks" --storage-driver overlay \
         --cgroup-manager cgroupfs --events-backend none "$@"
 }
