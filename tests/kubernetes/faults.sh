@@ -20,7 +20,7 @@ only_a_pause() {
     ok "$1: all pods are ready again" eventually settled
     ok '... money moves' money_moves main || return
     is "$(ask "$bank" 'select pg_postmaster_start_time()')" "$postmaster" '... the same postmaster'
-    is "$(<"$T/errors.main")" "$errors" '... the client has seen no error'
+    outputs '... the client has seen no error' "$errors" cat "$T/errors.main"
     audit "$1"
     figure "$1: the longest wait for a commit was $(longest_pause) s"
 }
