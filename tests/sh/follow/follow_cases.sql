@@ -390,13 +390,14 @@ begin
         if c.commits then commit; else rollback; end if;
         call pg_temp.settle_origin('o');
         perform pg_temp.expect('the origin after ' || c, pg_replication_origin_progress('o', false),
-                               case when c.commits then c.stamped else c.before end);
+                               case when c.commits then c.stamped else c.before end::pg_lsn::text);
         commit;
     end loop;
 end $$;
 select pg_replication_origin_advance('o', '5/0');
 call pg_temp.settle_origin('o');
-select pg_temp.expect('... is taken back once', pg_replication_origin_progress('o', false), '5/0');
+select pg_temp.expect('... is taken back once', pg_replication_origin_progress('o', false),
+                      '5/0'::pg_lsn::text);
 
 -- --- sequences ---
 
