@@ -31,7 +31,7 @@ struct pfs_path pfs_masking_setting(uint64_t id)
 /* A server that no gateway has started lacks the setting, but there a superuser runs the SQL.
  *
  * Some clients go on after an error, as psql does with ON_ERROR_ROLLBACK. So the first statement
- * leaves a cursor that fails when COMMIT evaluates it, and only the second one reports the error. */
+ * leaves a cursor that fails when COMMIT evaluates it, and the second one reports the error. */
 struct pfs_path pfs_masking_guard_sql(const char *data)
 {
     return pfs_path(
