@@ -48,12 +48,12 @@ step_inline() {
     cp "$T/acked.main" "$T/then"
     # On the node that has its source mounted.
     example inline "s/^spec:/&\n  nodeName: $(node_of postgres-0)/"
-    ok 'Postgres starts on an inline volume' answers scratch || return
-    audit 'inline' "$(address_of scratch)" "$T/then"
-    must ask_pod scratch 'drop table moved'
+    ok 'Postgres starts on an inline volume' answers trial || return
+    audit 'inline' "$(address_of trial)" "$T/then"
+    must ask_pod trial 'drop table moved'
     audit '... the original is not changed by it'
     ok '... it is a branch' branches_are "$volume" $((branches + 1))
-    remove pod/scratch
+    remove pod/trial
     ok '... which goes with its pod' eventually branches_are "$volume" "$branches"
 }
 
