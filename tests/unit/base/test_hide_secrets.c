@@ -2,12 +2,15 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
 #include "base/hide_secrets.h"
+#include "base/log.h"
 
 static void test_hide_secrets__table(void **state)
 {
@@ -51,9 +54,30 @@ static void test_hide_secrets__table(void **state)
     }
 }
 
+static void test_log__hides_secrets(void **state)
+{
+    const int saved = dup(STDERR_FILENO);
+    FILE *log = tmpfile();
+    char line[200];
+
+    (void)state;
+    assert_true(saved >= 0 && log);
+    dup2(fileno(log), STDERR_FILENO);
+    pfs_log_warn("test", "no answer from %s", "postgresql://app:opensesame@db.example/shop");
+    dup2(saved, STDERR_FILENO);
+    close(saved);
+
+    rewind(log);
+    assert_non_null(fgets(line, sizeof(line), log));
+    fclose(log);
+    assert_non_null(strstr(line, "db.example/shop"));
+    assert_null(strstr(line, "opensesame"));
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_hide_secrets__table)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_hide_secrets__table),
+                                       cmocka_unit_test(test_log__hides_secrets)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
