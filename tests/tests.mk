@@ -177,7 +177,7 @@ POSTGRES_TESTS = $(sort $(shell grep -l '^ *\# feature: ' $(SH_TESTS)) $(wildcar
     truncated_map.t fallback.t pg_undo_stored.t pg_side_catalogs.t internals.t follow_sql.t \
     follow_logical.t follow_position.t follow_tables.t follow_random.t cutover.t \
     pg_undo_invariants.t pg_undo_derived.t rehearse.t rehearse_outcome.t gateway_mask.t \
-    replica_renewal.t pg_tune_workload.t)))
+    replica_renewal.t pg_tune_workload.t follow_not_null.t)))
 check-postgres: all $(TOOL_BIN) ## the tests of pg/ on each of POSTGRES_VERSIONS, which it fetches
 	$(Q)$(TEST_ENV) tests/each-postgres.sh '$(POSTGRES_VERSIONS)' \
 	    tests/run \
@@ -188,14 +188,14 @@ check-postgres-short:
 	@POINTS=1 ONLY=sums $(MAKE) --no-print-directory check-postgres \
 	    TESTS='/pg_undo_stored.t /truncated_map.t /fallback.t /oracle.t'
 
-# The packages are only built for the step that needs them.
+# The packages are only built for the step that needs them. tests/run would end a kept cluster.
 KUBERNETES_STEP = $(filter $(1),$(or $(STEPS),image))
 check-kubernetes: $(if $(call KUBERNETES_STEP,programs),all) ## the chart and the driver on a real cluster, under faults (as root; STEPS=...)
 	@tools/install-packages.sh $(KUBERNETES_PACKAGES)
 	$(if $(call KUBERNETES_STEP,image),@$(MAKE) --no-print-directory deb)
 	$(Q)$(TEST_ENV) PAGEFS_DEBS='$(abspath $(BUILD))/deb' STEPS='$(STEPS)' \
 	    KUBERNETES_DIR='$(abspath $(or $(KUBERNETES_DIR),$(BUILD)/kubernetes))' \
-	    TEST_TIMEOUT=7200 REQUIRE_ALL=1 tests/run tests/kubernetes/check.t
+	    TEST_TIMEOUT=7200 REQUIRE_ALL=1 $(if $(KEEP_CLUSTER),,tests/run) tests/kubernetes/check.t
 
 check-old-libraries: ## `make check` with gcc 11 and the oldest libraries that pagefs accepts (as root)
 	@tools/install-packages.sh $(QUICK_PACKAGES) gcc-11

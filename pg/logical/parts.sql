@@ -117,7 +117,7 @@ parts (stage, kind, name, rel, definition, creation, removal) as (
     select 3, 'NOT NULL NAME', name, rel, conname::text, -- since Postgres 18
            format('select pg_temp.name_not_null(%L, %L, %L)', rel, attname, conname), null
     from columns join pg_constraint on (conrelid, conkey[1]) = (attrelid, attnum)
-    where contype = 'n' and coninhcount = 0 and (select source from versions) >= 18
+    where contype = 'n' and (select source from versions) >= 18
     union all
     select 2, 'CHECK', format('%I on %s', conname, name), name, condition,
            format('%s add constraint %I %s', alter_table, conname, condition),

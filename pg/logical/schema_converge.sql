@@ -54,13 +54,13 @@ begin
     end if;
 end $$;
 
+-- ALTER TABLE can't rename an inherited constraint, nor one that has another name in a child.
 create function pg_temp.name_not_null(rel regclass, column_name text, name text) returns void
-language plpgsql as $$
-begin
-    execute (select format('alter table %s rename constraint %I to %I', rel, conname, name)
-             from pg_constraint join pg_attribute on (conrelid, conkey[1]) = (attrelid, attnum)
-             where conrelid = rel and contype = 'n' and attname = column_name);
-end $$;
+language sql as $$
+    update pg_constraint set conname = name from pg_attribute
+    where (conrelid, conkey[1]) = (attrelid, attnum)
+        and conrelid = rel and contype = 'n' and attname = column_name
+$$;
 
 -- An inherited check can be dropped only after those of the parents. The next pass adds them again.
 create function pg_temp.drop_check(rel regclass, name text) returns void language plpgsql as $$

@@ -62,7 +62,9 @@ outputs '... cleans up the source' '' traces
 ok '... and deletes the password' test ! -e "$m.follow"
 quietly pagefs umount "$m"
 
-if ! old=$("$(dirname "$0")/../../released/build.sh" f3e32df); then
+if pg_since 19; then
+    skip 'a follower of pagefs 0.4' "that version doesn't know Postgres 19"
+elif ! old=$("$(dirname "$0")/../../released/build.sh" f3e32df); then
     skip 'a follower of pagefs 0.4' "that version can't be built here"
 else
     use upgraded
