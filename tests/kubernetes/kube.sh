@@ -150,10 +150,13 @@ more_acked() { test "$(acked "$1")" -gt "$2"; }
 money_moves() { eventually more_acked "$1" $(($(acked "$1") + 25)); }
 
 # audit NAME [HOST [FILE]]: the server has all transfers in the file; by default all so far.
+# A new connection reads pages, so it waits while a lost pageserver's volumes are taken over.
 audit() {
     local host=${2-$bank} missing
+    local -x PGCONNECT_TIMEOUT=$patience
     cat "${3-$T/acked.}"* | cut -d' ' -f1 | sort >"$T/wanted"
-    ask "$host" 'table moved' | sort >"$T/there"
+    ask "$host" 'table moved' >"$T/there" || give_up "$1: the transfers can't be read"
+    sort -o "$T/there" "$T/there"
     missing=$(comm -23 "$T/wanted" "$T/there" | head -n3)
     is "$(ask "$host" 'select sum(money) from account'), lost: $missing" '2000000, lost: ' \
         "$1: all $(wc -l <"$T/wanted") acknowledged transfers are there, and all money"
