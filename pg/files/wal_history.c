@@ -143,8 +143,12 @@ int pfs_pg_wal_history_is_past(struct pfs_pg_cluster_state *s, uint64_t lsn, boo
 int pfs_pg_wal_history_before(struct pfs_pg_wal_history *w, pfs_lsn state,
                               struct pfs_pg_cluster_state *out)
 {
-    int err = pfs_pg_cluster_state_open(&w->life, state - (state > w->life.history.first), out);
+    pfs_lsn previous;
+    int err = pfs_pg_wal_history_previous(w, state, &previous);
 
+    *out = (struct pfs_pg_cluster_state){0};
+    if (!err)
+        err = pfs_pg_cluster_state_open(&w->life, previous, out);
     if (err || out->exists)
         return err;
     pfs_pg_cluster_state_close(out);

@@ -375,11 +375,20 @@ static int replace_original(const struct pfs_pg_import *im, const char *volume, 
 static struct pfs_path next_xid(const struct pfs_pg_cluster *c)
 {
     struct pfs_pg_control control;
+    char text[8192];
+    const char *at;
 
     if (pfs_pg_cluster_control(c, PFS_PG_CONTROL_HEAD, &control) ||
-        control.state != PFS_PG_SHUT_DOWN || !control.next_xid)
+        control.state != PFS_PG_SHUT_DOWN)
         return (struct pfs_path){""};
-    return pfs_path("%u:%u\n", (uint32_t)(control.next_xid >> 32), (uint32_t)control.next_xid);
+    /* The programs may be of another version, so they are only asked about an unknown layout. */
+    if (control.next_xid)
+        return pfs_path("%u:%u\n", (uint32_t)(control.next_xid >> 32), (uint32_t)control.next_xid);
+    if (pfs_pg_cluster_ask(c, text, sizeof(text), "pg_controldata", c->data, NULL) ||
+        !(at = strstr(text, "NextXID")))
+        return (struct pfs_path){""};
+    at += strcspn(at, "0123456789");
+    return pfs_path("%.*s\n", (int)strcspn(at, "\n"), at);
 }
 
 int pfs_pg_import_mark_unchanged(const struct pfs_pg_cluster *c)

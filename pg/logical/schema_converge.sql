@@ -56,11 +56,15 @@ end $$;
 
 -- ALTER TABLE can't rename an inherited constraint, nor one that has another name in a child.
 create function pg_temp.name_not_null(rel regclass, column_name text, name text) returns void
-language sql as $$
+language plpgsql as $$
+begin
     update pg_constraint set conname = name from pg_attribute
     where (conrelid, conkey[1]) = (attrelid, attnum)
-        and conrelid = rel and contype = 'n' and attname = column_name
-$$;
+        and conrelid = rel and contype = 'n' and attname = column_name;
+    if not found then
+        raise 'the column allows nulls here';
+    end if;
+end $$;
 
 -- An inherited check can be dropped only after those of the parents. The next pass adds them again.
 create function pg_temp.drop_check(rel regclass, name text) returns void language plpgsql as $$
