@@ -110,10 +110,11 @@ like "$(report .caveats)" 'The data is masked.*tried only as role' '... and how 
 unlike "$(report .caveats)" "weren't all checked" '... after all checks'
 like "$(report .machine)" "^the gateway's machine" '... and says whose times these are'
 unlike "$(gateway_call pg.traffic '{}')" 'orders|main|shop' "production's names stay hidden"
-first=$(gateway_call pg.traffic '{}' | jq -e .until_ns)
-is "$(gateway_call pg.traffic '{"fresh": true}' >/dev/null
-    gateway_call pg.traffic '{}' | jq .until_ns)" "${first:-a time}" \
-    "a token can't have the WAL read again and again"
+wal_read_at() { gateway_call pg.traffic '{}' | cut -d' ' -f2- | jq -e '.until_ns / 1e6 | floor'; }
+first_ms=$(wal_read_at) && quietly gateway_call pg.traffic '{"fresh": true}' &&
+    next_ms=$(wal_read_at) || bail 'no traffic'
+ok "a token can't have the WAL read again within a minute" \
+    test "$next_ms" = "$first_ms" -o $((next_ms - first_ms)) -ge 60000
 outputs 'no database is left' masked names
 confined=$PAGEFS_TOKEN
 ok 'the gateway ends' gateway_stop
