@@ -404,9 +404,12 @@ bool pfs_pg_import_is_unchanged(const struct pfs_pg_cluster *old)
     if (pfs_pg_read_as_owner(old->data, PFS_PG_DUMP_MARK, &f))
         return false;
     const bool is_known = fgets(loaded, sizeof(loaded), f) != NULL;
+    const bool has_failed = ferror(f);
 
     fclose(f);
-    if (!is_known) /* all that can be told is whether a postmaster has run */
+    if (has_failed)
+        return false;
+    if (!is_known) /* without an XID, we can only tell whether a postmaster has run */
         return !pfs_exists(old->data, "postmaster.opts");
     return strcmp(loaded, next_xid(old).s) == 0;
 }

@@ -41,7 +41,7 @@ class Part:
 
 
 def with_postgres(version, command):
-    """Its newest minor release, whichever is installed."""
+    """The command with the newest minor release, even if an older one is installed."""
     return f"bin=$(tests/fetch-postgres.sh {version}) && PGBIN=$bin {command}"
 
 
@@ -71,8 +71,7 @@ def list_parts():
         rotating("plain", f"TIER=full SOAK_MINUTES=2 {listed}"),
         rotating("uring", f"tests/with-uring {listed}"),
         *(rotating(s, f"{listed} SAN={s} CFLAGS='-O1 -g1' WERROR=") for s in SANITIZERS),
-        # The parts check and plain show that the tests pass without the faults.
-        rotating("plant", 'KNOWN_GOOD=1 make check-plants PLANTS="$LEFT"'),
+        rotating("plant", 'make check-plants PLANTS="$LEFT"'),
         Part("bench", with_postgres(BENCH_POSTGRES, "make bench")),
     ]
 
