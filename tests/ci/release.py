@@ -5,6 +5,7 @@
 
 It tests a clone of HEAD, and notes each pass at once, so a later call does only what is left.
 A pass belongs to a candidate: the last commit that changed more than tests and documentation.
+The results are kept in tests/ci/candidates. Once they are committed, any checkout can go on.
 The exit status is 0 only if each of the parts has passed whole.
 """
 
@@ -20,6 +21,7 @@ from record import SANITIZERS, TOP, list_runs, output
 
 STATE = TOP / "build/release"
 CLONE = STATE / "src"
+RESULTS = "tests/ci/candidates"
 NOT_THE_PRODUCT = [":!tests", ":!docs", ":!man", ":!.ci", ":!*.md"]
 USUAL_POSTGRES = "15"  # as in .ci/run
 BENCH_POSTGRES = "18"
@@ -120,7 +122,7 @@ def list_candidates(since):
 
 
 def results_file(candidate):
-    return STATE / f"{candidate}.tsv"
+    return TOP / RESULTS / f"{candidate}.tsv"
 
 
 def read_results(candidates):
@@ -131,7 +133,7 @@ def read_results(candidates):
 
 
 def update_clone():
-    if output("git", "status", "--porcelain"):
+    if output("git", "status", "--porcelain", "--", f":!{RESULTS}"):
         sys.exit("Only what is committed can be tested. Commit or stash your changes first.")
     subprocess.run(["git", "init", "-q", CLONE], check=True)
     subprocess.run(["git", "fetch", "-q", TOP, "HEAD"], cwd=CLONE, check=True)
@@ -164,6 +166,7 @@ def run_part(part, left, candidate):
 def run_parts(chosen, candidates):
     """A part that fails doesn't stop the others."""
     update_clone()
+    (TOP / RESULTS).mkdir(parents=True, exist_ok=True)
     if not run_in_clone("setup", "make install-test-deps && make fetch-servers"):
         sys.exit("What the tests need couldn't be installed. That takes root; see the log above.")
     for part in chosen:
@@ -201,6 +204,8 @@ def main():
     print(f"\nThe candidate is {candidates[-1][:8]}.")
     for part in parts.values():
         print(describe(part, results))
+    if output("git", "status", "--porcelain", "--", RESULTS):
+        print(f"Commit {RESULTS}, so that other checkouts have these results.")
     return any(left_of(part, results) for part in chosen)
 
 

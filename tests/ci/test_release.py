@@ -57,6 +57,11 @@ class Release(unittest.TestCase):
         self.assertEqual(self.check(), (True, EVERYTHING[1:]))
         self.assertEqual(self.check(), (True, []))
 
+    def test_a_fresh_checkout_goes_on(self):
+        self.check("one")
+        self.commit("rm -r build")
+        self.assertEqual(self.check(), (True, EVERYTHING[1:]))
+
     def test_a_mended_test_runs_alone(self):
         self.commit("echo failed >tests/broken")
         self.assertEqual(self.check(), (False, EVERYTHING))
