@@ -60,9 +60,9 @@ def list_parts():
 
     return [
         *(Part(f"debian-{suite}", f"make check-debian DEBIAN_SUITES={suite}") for suite in suites),
-        # Not each version has each feature.
+        # Not each version has each feature. `check` and `plain` run these tests on the usual one.
         *(Part(f"postgres-{v}", f'make check-postgres POSTGRES_VERSIONS={v} TESTS="$LEFT"',
-               postgres_tests, may_skip="Postgres( |$)") for v in versions),
+               postgres_tests, may_skip="Postgres( |$)") for v in versions if v != USUAL_POSTGRES),
         Part("packages", "make deb && make install-packages PACKAGES=rpm && "
                          "make rpm RPMBUILD_FLAGS=--nodeps"),
         Part("tarballs", "make check-platforms"),
