@@ -3,7 +3,8 @@
 # pg upgrade under a writer: what it keeps, and going back.
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/../two_versions.sh"
-need_two_postgres 15 17
+old=${OLD_POSTGRES:-15}
+need_two_postgres "$old" 17
 need jq
 M=$T/m data=$T/m/data port=$(free_ports 2)
 replica=$((port + 1))
@@ -54,7 +55,7 @@ says '^PG_17_[0-9]+$' '... leaves no old files in the tablespace' ls "$M/space"
 is "$(major "$replica") $(sql "$replica" 'show work_mem')" '17 3MB' '... and replaces the replica'
 is "$(branches)" 'main main-DATE main-replica' '... and keeps the old branch'
 fails 1 protected '... and the protection' pagefs branch reset main --to main
-says '^15.*50000' 'earlier history is read with the old programs' pagefs psql "main@$then" -XAtc \
+says "^$old.*50000" 'earlier history is read with the old programs' pagefs psql "main@$then" -XAtc \
     "select current_setting('server_version'), count(*) from big"
 says 'CREATE TABLE.*big' '... and has its log' pagefs pg log "main@$then"
 tells 0 'pg log BRANCH@TIME' '... to which --until points' pagefs pg log main --until "$then"
@@ -73,12 +74,12 @@ diag "$out"
 is "$(major "$port")" 17 '... is only listed'
 writer_stop
 rows=$(sql "$port" 'select count(*) from acked')
-json .to 15 'going back' pagefs pg upgrade main --rollback --json
+json .to "$old" 'going back' pagefs pg upgrade main --rollback --json
 kept=$(jq -r .kept <<<"$out")
 is "$(jq .lost_commits <<<"$out")" $((rows - $(sql "$port" 'select count(*) from acked'))) \
     '... counts the lost commits exactly'
 outputs '... and keeps them' "$rows" pagefs psql "$kept" -XAtc 'select count(*) from acked'
-is "$(major "$port") $(major "$replica") $(dump)" "15 15 $before" '... the old version runs'
+is "$(major "$port") $(major "$replica") $(dump)" "$old $old $before" '... the old version runs'
 ok '... and commits' sql "$port" 'insert into acked values (-1)'
 fails 1 'no upgrade to take back' '... only once' pagefs pg upgrade main --rollback
 quietly pagefs pg stop main-replica && quietly pagefs pg stop main
