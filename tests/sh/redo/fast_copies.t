@@ -100,17 +100,24 @@ stop hot
 says 'the same' "... and the same bytes as by Postgres' recovery" pagefs pg check-redo main
 test "$VOLUME" = local || done_testing
 
-# stays_behind NAME [OPTION [COMMAND]]: the task has passed the hot page if it has gone on to the
-# next cluster.
+# stays_behind NAME [OPTION [COMMAND]]: the task summarizes all full segments, in several turns if
+# it is slow, and then redoes hot pages. It has done that once it goes on to another cluster.
 stays_behind() {
+    local bytes
     umount_vol "$m" && mount_vol "$T/v" "$m" -o "redo_cache=1M${2:+,$2}" &&
         "${3-pg_start}" "$data" "$port" && count_up || bail 'no server'
-    wait_for 120 has_summarized 5
-    cat "$m"/branches/unused/data/pg_wal/0* >/dev/null
-    wait_for 120 has_summarized 10
+    bytes=$(sql "$port" "select now - (now - '0/0') % 1048576 - redo_lsn
+        from pg_control_checkpoint(), pg_current_wal_lsn() now")
+    summarize main $((bytes - 65536)) # without the record that crosses the last segment's end
+    summarize unused $((bytes + (3 << 20)))
     outputs "$1" 0 figure .redo.replayed_records
 }
-has_summarized() { test "$(figure .redo.summarized_bytes)" -ge $(($1 << 20)); }
+# summarize BRANCH TOTAL_BYTES: closing a segment makes the task look at its branch.
+summarize() {
+    cat "$m/branches/$1"/data/pg_wal/0* >/dev/null
+    wait_for 120 has_summarized "$2"
+}
+has_summarized() { test "$(figure .redo.summarized_bytes)" -ge "$1"; }
 pg_stop "$data"
 stays_behind 'noredo_ahead turns that off' noredo_ahead
 start small early || bail 'no copy'
