@@ -348,6 +348,12 @@ WRAP(const char *, pfs_pg_sql_database, const struct pfs_pg_session *s)
     return "shop";
 }
 
+WRAP(int, pfs_pg_sql_version, const struct pfs_pg_session *s)
+{
+    assert(s);
+    return 13;
+}
+
 WRAP(int, pfs_pg_conninfo_of, struct pfs_pg_session *s, const char *dir, struct pfs_path *out)
 {
     assert(s && !dir);

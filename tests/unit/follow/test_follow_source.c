@@ -44,12 +44,6 @@ static int tear_down(void **state)
 
 /* --- the slot --------------------------------------------------------------------------------- */
 
-WRAP(int, pfs_pg_sql_version, const struct pfs_pg_session *s)
-{
-    (void)s;
-    return 13;
-}
-
 static void test_follow_source__a_slot_is_permanent_only_with_a_limit(void **state)
 {
     static const struct {
