@@ -21,7 +21,7 @@ from record import SANITIZERS, TOP, list_runs, output
 
 STATE = TOP / "build/release"
 CLONE = STATE / "src"
-RESULTS = "tests/ci/candidates"
+RESULTS_DIR = "tests/ci/candidates"
 NOT_THE_PRODUCT = [":!tests", ":!docs", ":!man", ":!.ci", ":!*.md"]
 USUAL_POSTGRES = "15"  # as in .ci/run
 BENCH_POSTGRES = "18"
@@ -122,7 +122,7 @@ def list_candidates(since):
 
 
 def results_file(candidate):
-    return TOP / RESULTS / f"{candidate}.tsv"
+    return TOP / RESULTS_DIR / f"{candidate}.tsv"
 
 
 def read_results(candidates):
@@ -133,7 +133,7 @@ def read_results(candidates):
 
 
 def update_clone():
-    if output("git", "status", "--porcelain", "--", f":!{RESULTS}"):
+    if output("git", "status", "--porcelain", "--", f":!{RESULTS_DIR}"):
         sys.exit("Only what is committed can be tested. Commit or stash your changes first.")
     subprocess.run(["git", "init", "-q", CLONE], check=True)
     subprocess.run(["git", "fetch", "-q", TOP, "HEAD"], cwd=CLONE, check=True)
@@ -166,7 +166,7 @@ def run_part(part, left, candidate):
 def run_parts(chosen, candidates):
     """A part that fails doesn't stop the others."""
     update_clone()
-    (TOP / RESULTS).mkdir(parents=True, exist_ok=True)
+    (TOP / RESULTS_DIR).mkdir(parents=True, exist_ok=True)
     if not run_in_clone("setup", "make install-test-deps && make fetch-servers"):
         sys.exit("What the tests need couldn't be installed. That takes root; see the log above.")
     for part in chosen:
@@ -204,8 +204,8 @@ def main():
     print(f"\nThe candidate is {candidates[-1][:8]}.")
     for part in parts.values():
         print(describe(part, results))
-    if output("git", "status", "--porcelain", "--", RESULTS):
-        print(f"Commit {RESULTS}, so that other checkouts have these results.")
+    if output("git", "status", "--porcelain", "--", RESULTS_DIR):
+        print(f"Commit {RESULTS_DIR}, so that other checkouts have these results.")
     return any(left_of(part, results) for part in chosen)
 
 
