@@ -31,7 +31,7 @@ struct pfs_path pfs_follow_restore_command(const struct pfs_follow *f)
 
 /* A streaming standby first looks in the spool. Only its source may lead it to a new timeline: one
  * in the archive may be that of a restore drill. */
-static struct pfs_path command_for_server(const struct pfs_follow *f, struct pfs_follow_feed feed)
+static struct pfs_path fetch_command(const struct pfs_follow *f, struct pfs_follow_feed feed)
 {
     const struct pfs_path given = pfs_follow_restore_command(f);
 
@@ -41,6 +41,24 @@ static struct pfs_path command_for_server(const struct pfs_follow *f, struct pfs
                     " || exit 1; esac; "
                     "cp %s/wal/%%f %%p 2>/dev/null && exit; %s",
                     feed.timeline, pfs_shell_word(f->state.s).s, *given.s ? given.s : "false");
+}
+
+/* If pg_wal already has the fetched file, Postgres removes that before it renames the new one, and
+ * a snapshot made in between would lack its commits. So replace it in one step, and report that the
+ * archive has none: Postgres then looks in pg_wal. A file of another size is left for it to judge.
+ */
+static struct pfs_path command_for_server(const struct pfs_follow *f, struct pfs_follow_feed feed)
+{
+    const struct pfs_path fetch = fetch_command(f, feed);
+
+    if (!*fetch.s)
+        return fetch;
+    return pfs_path("(eval %s) || exit; "
+                    "test -e pg_wal/%%f || exit 0; "
+                    "test $(wc -c <%%p) = $(wc -c <pg_wal/%%f) || exit 0; "
+                    "mv %%p pg_wal/%%f && touch pg_wal/archive_status/%%f.done; "
+                    "exit 1",
+                    pfs_shell_word(fetch.s).s);
 }
 
 static int write_private(const struct pfs_follow *f, const char *name, const char *text)

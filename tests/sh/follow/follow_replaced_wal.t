@@ -1,25 +1,104 @@
 #!/bin/bash
 # tier: full
-# A standby replaces a segment that it has streamed in part by the archive's copy, and has neither
-# in between. The points around that step are exact all the same.
+# A standby replaces a segment that it has streamed in part by the archive's copy. Postgres removes
+# one before it renames the other, so a follower's restore command does it in a single step instead.
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/../follow.sh"
 
 production 'autovacuum = off'
-quietly follow --restore-command "cp $T/archive/%f %p" \
-    "postgresql://app:$secret@127.0.0.1:$port/postgres" || bail 'no follower'
+fetch="cp $T/archive/%f %p"
+source=postgresql://app:$secret@127.0.0.1:$port/postgres
 set_price() { sql "$port" "update item set price = $1"; }
-price_at() { at "main@$1" 'select max(price) from item'; }
+price='select max(price) from item'
+price_at() { at "main@$1" "$price"; }
+is_replayed() { test "$(at main "$price" 2>/dev/null)" = "$1"; }
 
-for statement in 'select' 'checkpoint'; do
-    archive_all && quietly sql "$port" "$statement" && set_price 100 && catches_up &&
-        quietly pagefs follow --pause "$m" || bail 'no pause'
+# sell_offline: commits that reach the standby only through the archive.
+sell_offline() {
     streamed=$(now)
     set_price 200
     archived=$(now)
     set_price 300
-    archive_all && quietly follow && catches_up || bail "it doesn't catch up"
-    outputs "a segment with a $statement: the last streamed commit" 100 price_at "$streamed"
+    archive_all
+}
+times_are_exact() {
+    outputs "$1: the last streamed commit" 100 price_at "$streamed"
     outputs '... and the first from the archive' 200 price_at "$archived"
+}
+
+# States of the branch are numbers here.
+head_state() {
+    local lsn
+    lsn=$(pagefs branch list --json | jq -r '.branches[] | select(.name == "main").head')
+    echo $((0x${lsn%/*} << 32 | 0x${lsn#*/}))
+}
+point() { printf 'main@%X-%X' $(($1 >> 32)) $(($1 & 0xffffffff)); }
+file_in() { pagefs cat "$(point "$1"):$2" 2>/dev/null | md5sum; }
+# first_change FILE STATE: the first later state in which the file is different, or gone.
+first_change() {
+    local low=$2 high middle was
+    high=$(head_state)
+    was=$(file_in "$low" "$1")
+    while ((high - low > 1)); do
+        middle=$(((low + high) / 2))
+        if test "$(file_in "$middle" "$1")" = "$was"; then low=$middle; else high=$middle; fi
+    done
+    point "$high"
+}
+
+has_no_sender() { answers "$port" 'select count(*) from pg_stat_replication' 0; }
+cut_stream() {
+    sql "$port" 'alter role app nologin'
+    quietly sql "$port" 'select pg_terminate_backend(pid) from pg_stat_replication'
+    wait_for 60 has_no_sender
+}
+
+# ---- a follower ----------------------------------------------------------------------------------
+
+quietly follow --restore-command "$fetch # a remark" "$source" || bail 'no follower'
+archive_all && set_price 100 && catches_up && cut_stream || bail "the stream doesn't end"
+segment=$(sql "$port" 'select pg_walfile_name(pg_current_wal_lsn())')
+before=$(head_state)
+sell_offline
+ok 'a follower without a stream goes on from the archive' wait_for 60 is_replayed 300
+quietly pagefs snapshot create replaced --of "$(first_change "data/pg_wal/$segment" "$before")"
+outputs '... and a snapshot of that instant lacks no commit' 300 at replaced "$price"
+ok "... and the segment isn't left to be archived again" \
+    test -e "$m/data/pg_wal/archive_status/$segment.done"
+sql "$port" 'alter role app login'
+catches_up || bail "it doesn't stream again"
+times_are_exact 'times around it'
+
+archive_all && set_price 100 && catches_up && cut_stream || bail "the stream doesn't end"
+segment=$(sql "$port" 'select pg_walfile_name(pg_current_wal_lsn())')
+quietly pagefs follow --pause "$m"
+sell_offline
+mv "$T/archive/$segment" "$T/whole"
+install -o postgres <(head -c 4096 "$T/whole") "$T/archive/$segment"
+sql "$port" 'alter role app login'
+ok "half a segment in the archive doesn't stop it" quietly follow
+ok '... and it streams the rest' catches_up
+mv "$T/whole" "$T/archive/$segment"
+times_are_exact 'times after a pause'
+quietly pagefs follow --pause "$m"
+
+# ---- a standby that was set up by hand has such states -------------------------------------------
+
+m=$T/manual standby=$(free_port)
+export PAGEFS_VOLUME=$m
+mkvol "$m.v" && mount_vol "$m.v" "$m" -o branch=main && quietly pagefs import "$prod" "$m" &&
+    as_postgres touch "$m/data/standby.signal" || bail 'no import'
+quietly pagefs pg start main -p "$standby" --set "restore_command=$fetch" \
+    --set "primary_conninfo=$source" --set wal_retrieve_retry_interval=200ms
+adopt "$(head -n1 "$m/data/postmaster.pid")"
+
+for statement in 'select' 'checkpoint'; do
+    archive_all && quietly sql "$port" "$statement" && set_price 100 &&
+        wait_for 60 answers "$standby" "$price" 100 && cut_stream || bail "it doesn't stream"
+    sell_offline
+    wait_for 60 answers "$standby" "$price" 300 || bail "it doesn't catch up"
+    times_are_exact "another standby's segment with a $statement"
+    sql "$port" 'alter role app login'
 done
+quietly pagefs pg stop main
 done_testing
