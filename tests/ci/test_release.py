@@ -47,7 +47,8 @@ class Release(unittest.TestCase):
         """Whether all has passed, and what was run for that."""
         ran = self.top / "build/ran"
         ran.unlink(missing_ok=True)
-        with patch("sys.argv", ["", *arguments]), contextlib.redirect_stdout(io.StringIO()):
+        self.said = io.StringIO()
+        with patch("sys.argv", ["", *arguments]), contextlib.redirect_stdout(self.said):
             passed = not release.main()
         return passed, ran.read_text().split() if ran.exists() else []
 
@@ -61,6 +62,13 @@ class Release(unittest.TestCase):
         self.check("one")
         self.commit("rm -r build")
         self.assertEqual(self.check(), (True, EVERYTHING[1:]))
+
+    def test_it_reminds_to_commit_results(self):
+        self.check("one")
+        self.assertIn("Commit tests/ci/candidates", self.said.getvalue())
+        self.commit("true")
+        self.check("--status")
+        self.assertNotIn("Commit", self.said.getvalue())
 
     def test_a_mended_test_runs_alone(self):
         self.commit("echo failed >tests/broken")

@@ -4,7 +4,7 @@
 # sanitizers: address
 . "$(dirname "$0")/../lib.sh"
 need_postgres
-need zstd lz4
+need zstd lz4 strace
 
 port=$(free_port) copy=$(free_port) m=$T/m
 export PAGEFS_VOLUME=$T/v
@@ -96,6 +96,12 @@ fails 1 'give --force' '... nor what it has written' import "$T/custom"
 quietly import --force "$T/custom" &&
     quietly as_postgres "$PGBIN/postgres" --single -D "$m/data" postgres <<<'create table mine ()'
 fails 1 'give --force' '... also in single-user mode' import "$T/custom"
+fails 1 'give --force' "... or if the import's mark can't be read" \
+    env ASAN_OPTIONS=detect_leaks=0 strace -f -o /dev/null -P "$m/data/pagefs.dump" \
+    -e inject=read:error=EIO pagefs import -R "$T/custom" "$m"
+quietly pagefs snapshot create kept && quietly import --force "$T/custom"
+outputs 'a snapshot keeps what --force replaces' mine \
+    pagefs psql kept -XAtq -d postgres -c "select to_regclass('mine')"
 
 # ---- what this machine lacks, and a large table --------------------------------------------------
 
