@@ -54,6 +54,15 @@ static void test_bucket_places__urls(void **state)
     }
 }
 
+static void test_bucket_places__a_token_is_refused_with_advice(void **state)
+{
+    struct pfs_bucket_url u;
+
+    (void)state;
+    assert_int_equal(pfs_bucket_url_parse(AZURE("me") "/data/a?sig=hidden", &u), PFS_EINVAL);
+    assert_non_null(strstr(pfs_err_message(), "$AZURE_STORAGE_SAS_TOKEN"));
+}
+
 static void test_bucket_places__domains(void **state)
 {
     static const char *const others[] = {
@@ -236,6 +245,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_bucket_places__urls),
+        cmocka_unit_test(test_bucket_places__a_token_is_refused_with_advice),
         cmocka_unit_test(test_bucket_places__domains),
         cmocka_unit_test(test_bucket_places__names),
         cmocka_unit_test(test_bucket_places__hashes_of_other_spellings),
