@@ -57,7 +57,7 @@ out=
 while test $# -gt 0; do
     case $1 in
     --out) out=$(realpath -m "${2:?needs a file}") && shift ;;
-    --list) BENCH_LIST=yes exec "$here/measure.sh" ;;
+    --list) BENCH_LIST=yes PAGEFS_BIN=${PAGEFS_BIN:-unused} exec "$here/measure.sh" ;;
     *) sed -n '2,/^set/s/^# \?//p' "$0" >&2 && exit 2 ;;
     esac
     shift
