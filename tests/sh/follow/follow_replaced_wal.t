@@ -98,6 +98,8 @@ for statement in 'select' 'checkpoint'; do
     sell_offline
     wait_for 60 answers "$standby" "$price" 300 || bail "it doesn't catch up"
     times_are_exact "another standby's segment with a $statement"
+    quietly pagefs snapshot create "after-$statement" --of "main@$(now)"
+    outputs '... and a snapshot of a later time' 300 at "after-$statement" "$price"
     sql "$port" 'alter role app login'
 done
 quietly pagefs pg stop main
