@@ -8,6 +8,7 @@
 #include "base/path.h"
 #include "base/timetext.h"
 #include "pg/files/pgfiles.h"
+#include "pg/files/restored_segments.h"
 #include "pg/files/wal_places.h"
 
 /* The states that will do for a cluster. */
@@ -57,7 +58,7 @@ static int cut_at(struct pfs_pg_wal_history *w, pfs_lsn state, pfs_lsn lsn,
 {
     struct pfs_pg_cluster_state s = {0};
     pfs_lsn previous;
-    int err = pfs_pg_wal_history_previous(w, state, &previous);
+    int err = pfs_pg_state_before(&w->life, state, &previous);
 
     if (!err && previous < state)
         err = pfs_pg_cluster_state_open(&w->life, previous, &s);
@@ -97,7 +98,7 @@ static int find_range(struct pfs_pg_wal_history *w, const struct pfs_target *tar
         out->first = too_late;
         return cut_at(w, too_late, at.out_lsn, &out->last);
     }
-    if (too_late && (err = pfs_pg_wal_history_previous(w, too_late, &out->last.lsn)))
+    if (too_late && (err = pfs_pg_state_before(&w->life, too_late, &out->last.lsn)))
         return err;
     out->last.lsn = pfs_max64(out->last.lsn, out->first);
     return target->kind == PFS_TARGET_TIME ||
@@ -357,8 +358,8 @@ static int find_at_source(const struct pfs_history *h, const struct pfs_target *
     return err;
 }
 
-int pfs_pg_points_find(const struct pfs_history *h, const struct pfs_target *target,
-                       struct pfs_target_found *out)
+static int find_point(const struct pfs_history *h, const struct pfs_target *target,
+                      struct pfs_target_found *out)
 {
     const bool is_time = target->kind == PFS_TARGET_TIME;
     struct choice c = {.target = target};
@@ -377,4 +378,37 @@ int pfs_pg_points_find(const struct pfs_history *h, const struct pfs_target *tar
         *out = (struct pfs_target_found){.lsn = pfs_max64(target->near, c.range.first)};
     out->approximate = c.approximate;
     return !err && c.n == 0 && *c.why.s ? pfs_fail(PFS_ERANGE, "%s", c.why.s) : err;
+}
+
+/* Go back from a state in which a cluster lacks a segment that Postgres is replacing. A state that
+ * can't be read stays, since the search may not need it. */
+static int go_before_removals(const struct pfs_history *h, const char *path, pfs_lsn *state)
+{
+    struct dirs dirs = {0};
+    pfs_lsn before = *state;
+    int err = *state > h->first ? list_dirs(h, *state, path, &dirs) : 0;
+
+    for (size_t i = 0; i < dirs.n && !err; i++) {
+        const struct pfs_pg_lifetime life = {.history = *h, .data = dirs.all[i]};
+
+        err = pfs_pg_state_before_removal(&life, &before);
+    }
+    free(dirs.all);
+    if (!err)
+        *state = before;
+    return pfs_target_is_unreadable(err) ? 0 : err;
+}
+
+int pfs_pg_points_find(const struct pfs_history *h, const struct pfs_target *target,
+                       struct pfs_target_found *out)
+{
+    struct pfs_history whole = *h;
+    struct pfs_target moved = *target;
+    int err = go_before_removals(h, target->dir, &whole.last);
+
+    *out = (struct pfs_target_found){0};
+    if (!err && (target->kind == PFS_TARGET_TIME || target->kind == PFS_TARGET_SOURCE_TIME))
+        err = go_before_removals(h, target->dir, &moved.near);
+    moved.before = pfs_min64(moved.before, moved.near);
+    return err ? err : find_point(&whole, &moved, out);
 }

@@ -1,63 +1,9 @@
 #include "pg/files/wal_history.h"
 
 #include "base/cancel.h"
+#include "pg/files/restored_segments.h"
 
 #define REACHED 1 /* ends a walk */
-
-/* --- segments from the archive ---------------------------------------------------------------- */
-
-struct restore {
-    const struct pfs_pg_lifetime *life;
-    uint64_t ino; /* of the file into which Postgres restores a segment; 0: there is none */
-};
-
-static int find_restore(const struct pfs_pg_lifetime *life, pfs_lsn state, struct restore *out)
-{
-    struct pfs_tree *tree;
-    uint64_t wal;
-    int err = pfs_history_open(&life->history, state, &tree);
-
-    *out = (struct restore){life, 0};
-    if (!err) {
-        err = pfs_pg_find_wal(tree, life->data, &wal);
-        if (!err && wal)
-            err = pfs_pg_find_path(tree, wal, "RECOVERYXLOG", &out->ino);
-        pfs_history_close(&life->history, tree);
-    }
-    /* As in pfs_pg_cluster_state_open(), the state may be gone, or have no cluster. */
-    return err == PFS_ENOENT || err == PFS_ERANGE || err == PFS_ENAMETOOLONG ? 0 : err;
-}
-
-static int is_under_way(void *ctx, pfs_lsn state, bool *out)
-{
-    const struct restore *restore = ctx;
-    struct restore then;
-    const int err = find_restore(restore->life, state, &then);
-
-    *out = then.ino == restore->ino;
-    return err;
-}
-
-int pfs_pg_wal_history_previous(struct pfs_pg_wal_history *w, pfs_lsn state, pfs_lsn *out)
-{
-    const pfs_lsn first = w->life.history.first;
-    struct restore restore;
-    bool goes_on;
-    int err;
-
-    *out = state - (state > first);
-    if (*out <= first)
-        return 0;
-    err = find_restore(&w->life, *out, &restore);
-    if (err || !restore.ino)
-        return err;
-    err = is_under_way(&restore, state, &goes_on);
-    if (err || goes_on)
-        return err;
-    err = pfs_history_bisect(first, out, is_under_way, &restore);
-    --*out;
-    return err;
-}
 
 /* --- searching states ------------------------------------------------------------------------- */
 
@@ -89,7 +35,7 @@ static int bisect(struct pfs_pg_wal_history *w, struct search *search, pfs_lsn *
         int err = pfs_history_bisect(w->life.history.first, out, try_state, search);
 
         if (!err)
-            err = pfs_pg_wal_history_previous(w, *out, &previous);
+            err = pfs_pg_state_before(&w->life, *out, &previous);
         if (!err && previous + 1 < *out)
             err = try_state(search, previous, &passes);
         if (err || !passes)
@@ -144,7 +90,7 @@ int pfs_pg_wal_history_before(struct pfs_pg_wal_history *w, pfs_lsn state,
                               struct pfs_pg_cluster_state *out)
 {
     pfs_lsn previous;
-    int err = pfs_pg_wal_history_previous(w, state, &previous);
+    int err = pfs_pg_state_before(&w->life, state, &previous);
 
     *out = (struct pfs_pg_cluster_state){0};
     if (!err)

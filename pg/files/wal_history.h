@@ -34,10 +34,6 @@ int pfs_pg_wal_history_has(struct pfs_pg_cluster_state *s, uint64_t end, bool *h
 int pfs_pg_wal_history_is_past(struct pfs_pg_cluster_state *s, uint64_t lsn,
                                bool *is_past) PFS_MUST_USE;
 
-/* Find the state before this one, or this one itself if it is the first. Restoring a segment from
- * the archive counts as one step, since Postgres removes its own copy before it renames the new. */
-int pfs_pg_wal_history_previous(struct pfs_pg_wal_history *w, pfs_lsn state,
-                                pfs_lsn *out) PFS_MUST_USE;
 /* Open the last state of the cluster before `state`, or that one itself if it is the first. */
 int pfs_pg_wal_history_before(struct pfs_pg_wal_history *w, pfs_lsn state,
                               struct pfs_pg_cluster_state *out) PFS_MUST_USE;

@@ -88,7 +88,15 @@ m=$T/manual standby=$(free_port)
 export PAGEFS_VOLUME=$m
 mkvol "$m.v" && mount_vol "$m.v" "$m" -o branch=main && quietly pagefs import "$prod" "$m" &&
     as_postgres touch "$m/data/standby.signal" || bail 'no import'
-quietly pagefs pg start main -p "$standby" --set "restore_command=$fetch" \
+# While $T/hold/on exists, this does the removal for Postgres, and makes the instant last.
+install -d -o postgres "$T/hold"
+install -m 755 /dev/stdin "$T/fetch" <<EOF
+#!/bin/sh
+cp "$T/archive/\$1" "\$2" || exit
+test -e "$T/hold/on" && rm "pg_wal/\$1" && touch "$T/hold/reached"
+while test -e "$T/hold/on"; do sleep 0.1; done
+EOF
+quietly pagefs pg start main -p "$standby" --set "restore_command=$T/fetch %f %p" \
     --set "primary_conninfo=$source" --set wal_retrieve_retry_interval=200ms
 adopt "$(head -n1 "$m/data/postmaster.pid")"
 
@@ -102,5 +110,52 @@ for statement in 'select' 'checkpoint'; do
     outputs '... and a snapshot of a later time' 300 at "after-$statement" "$price"
     sql "$port" 'alter role app login'
 done
+
+# ---- points while a segment is missing -----------------------------------------------------------
+
+streams() { answers "$standby" 'select status from pg_stat_wal_receiver' streaming; }
+write_note() { echo "$1" >"$m/note" && sync "$m/note"; }
+
+# stream_price PRICE STATEMENT: begin a segment with the statement, and end the stream within it.
+stream_price() {
+    wait_for 60 streams && archive_all && quietly sql "$port" "$2" || return
+    xid=$(sql "$port" "update item set price = $1; select txid_current()" | tail -n1)
+    wait_for 60 answers "$standby" "$price" "$1" && quietly sql "$standby" "$2" && cut_stream
+}
+
+expected=400
+for statement in 'select' 'checkpoint'; do
+    expected=$((expected + 1))
+    stream_price "$expected" "$statement" || bail "it doesn't stream"
+    touch "$T/hold/on"
+    segment=$(sql "$port" 'select pg_walfile_name(pg_switch_wal())') # without another commit
+    wait_for 60 test -e "$T/hold/reached" || bail "it doesn't fetch the segment"
+    held=$(now)
+    outputs "a time at which a segment with a $statement is missing" "$expected" price_at "$held"
+    outputs '... and a transaction in that segment' "$expected" price_at "xid:$xid"
+    quietly pagefs snapshot create "held-$statement" --of main@-0s
+    outputs '... and a snapshot of the present' "$expected" at "held-$statement" "$price"
+
+    sleep 2 && write_note later # so that the time marks place $held before the segment's return
+    rm "$T/hold/on" "$T/hold/reached"
+    wait_for 60 test -e "$m/data/pg_wal/$segment" || bail "the segment doesn't return"
+    outputs '... and that time, asked for later' "$expected" price_at "$held"
+    sql "$port" 'alter role app login'
+done
+
+# A segment that the standby never had isn't missing, however long it takes to arrive.
+install -m 755 /dev/stdin "$T/fetch" <<EOF
+#!/bin/sh
+cp "$T/archive/\$1" "\$2" || exit
+cmp -s -n 32 "\$2" "pg_wal/\$1" && exit
+touch "$T/hold/reached"
+while test -e "$T/hold/on"; do sleep 0.1; done
+EOF
+wait_for 60 streams && cut_stream && touch "$T/hold/on" && archive_all && archive_all &&
+    wait_for 60 test -e "$T/hold/reached" || bail "it doesn't fetch a new segment"
+write_note 'during a restore'
+outputs 'a time during the restore of a new segment has the other files of that time' \
+    'during a restore' pagefs cat "main@$(sleep 0.1 && now):note"
+rm "$T/hold/on"
 quietly pagefs pg stop main
 done_testing
