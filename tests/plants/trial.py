@@ -11,6 +11,8 @@ from table import TOP, BadPlant, find_test
 
 OUT = os.environ.get("OUT", "build/gcc-release")
 MAKE = ["make", "--no-print-directory", "-j1"]
+# Each trial compiles a file and links all programs, which often takes longer than its test.
+QUICK_BUILD = ["TEST_CFLAGS=-w -O0", "LINKER=$(FAST_LINKER)"]
 
 IN_OVERLAY = """mount -t overlay -o "lowerdir=$1,upperdir=$2/upper,workdir=$2/work" plant "$1" &&
     cd "$1" && shift 2 && exec "$@" """
@@ -61,7 +63,7 @@ class Trial:
 
     def first_failure(self, test, variables=()):
         """What the test says when it fails, or None if it passes."""
-        built = self.run(MAKE + ["TEST_CFLAGS=-w -O0"] + build_goals([test]))
+        built = self.run(MAKE + QUICK_BUILD + build_goals([test]))
         if built.returncode != 0:
             raise BadPlant("it doesn't compile:\n" + built.stdout[-2000:])
         ran = self.run(["tests/run-one", target_of(test)], environment(variables))
