@@ -96,9 +96,12 @@ cp "$T/archive/\$1" "\$2" || exit
 test -e "$T/hold/on" && rm "pg_wal/\$1" && touch "$T/hold/reached"
 while test -e "$T/hold/on"; do sleep 0.1; done
 EOF
-quietly pagefs pg start main -p "$standby" --set "restore_command=$T/fetch %f %p" \
-    --set "primary_conninfo=$source" --set wal_retrieve_retry_interval=200ms
-adopt "$(head -n1 "$m/data/postmaster.pid")"
+start_standby() {
+    quietly pagefs pg start main -p "$standby" --set "restore_command=$T/fetch %f %p" \
+        --set "primary_conninfo=$source" --set wal_retrieve_retry_interval=200ms
+    adopt "$(head -n1 "$m/data/postmaster.pid")"
+}
+start_standby
 
 for statement in 'select' 'checkpoint'; do
     archive_all && quietly sql "$port" "$statement" && set_price 100 &&
@@ -115,6 +118,7 @@ done
 
 streams() { answers "$standby" 'select status from pg_stat_wal_receiver' streaming; }
 write_note() { echo "$1" >"$m/note" && sync "$m/note"; }
+note_of_now() { pagefs cat "main@$(sleep 0.1 && now):note"; } # `now` rounds down to milliseconds
 
 # stream_price PRICE STATEMENT: begin a segment with the statement, and end the stream within it.
 stream_price() {
@@ -143,6 +147,21 @@ for statement in 'select' 'checkpoint'; do
     sql "$port" 'alter role app login'
 done
 
+# The instant lasts while a standby that has crashed in it stays down.
+write_note 'before the crash'
+stream_price 500 select && touch "$T/hold/on" || bail "it doesn't stream"
+segment=$(sql "$port" 'select pg_walfile_name(pg_switch_wal())')
+wait_for 60 test -e "$T/hold/reached" || bail "it doesn't fetch the segment"
+quietly pagefs pg stop main --mode immediate
+rm "$T/hold/on" "$T/hold/reached"
+write_note 'after the crash'
+outputs 'a time after a crash in that instant lacks no commit' 500 price_at "$(now)"
+outputs '... and has the other files from before it' 'before the crash' note_of_now
+start_standby
+wait_for 60 test -e "$m/data/pg_wal/$segment" || bail "the segment doesn't return"
+outputs '... until the standby runs again' 'after the crash' note_of_now
+sql "$port" 'alter role app login'
+
 # A segment that the standby never had isn't missing, however long it takes to arrive.
 install -m 755 /dev/stdin "$T/fetch" <<EOF
 #!/bin/sh
@@ -155,7 +174,7 @@ wait_for 60 streams && cut_stream && touch "$T/hold/on" && archive_all && archiv
     wait_for 60 test -e "$T/hold/reached" || bail "it doesn't fetch a new segment"
 write_note 'during a restore'
 outputs 'a time during the restore of a new segment has the other files of that time' \
-    'during a restore' pagefs cat "main@$(sleep 0.1 && now):note"
+    'during a restore' note_of_now
 rm "$T/hold/on"
 quietly pagefs pg stop main
 done_testing
