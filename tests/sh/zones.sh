@@ -8,6 +8,7 @@
 
 declare -A address pid keeper keeper_pid metrics
 declare -A keeper_id=([a]=1 [b]=2 [c]=3 [d]=4 [e]=5)
+close_after=2s # for which a volume or its copy may be unused
 
 many_up() {
     local name port
@@ -30,7 +31,7 @@ keeper_start() {
 }
 
 server_start() {
-    pagefs-pageserver --volumes "$store" --listen "${address[$1]}" --close-after 2s \
+    pagefs-pageserver --volumes "$store" --listen "${address[$1]}" --close-after "$close_after" \
         -o "safekeepers=${keeper[a]}+${keeper[b]}+${keeper[c]},pageservers=$hosts" \
         -o "local=$T/$1,cache_dir=$T/$1.cache,metrics=${metrics[$1]},flush_journal=2${2:+,$2}" \
         </dev/null >>"$T/$1.log" 2>&1 &

@@ -8,6 +8,7 @@
 need_mounts
 need pagefs-safekeeper pagefs-pageserver jq curl
 
+close_after=1h # or a copy that the writer has left unused could hang before the deletion
 many_up || bail 'no ports'
 for name in a b c; do
     keeper_start $name && PAGEFS_FAILPOINT=copy-closes:1:hang server_start $name readers=3 ||
