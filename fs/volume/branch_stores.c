@@ -191,9 +191,10 @@ static bool drop_ref(struct pfs_branch_entry *entry)
     return --entry->refs == 0;
 }
 
-/* Close an entry's store. The caller has marked the entry as busy, and nobody references it. The
- * entry becomes closed and drops its reference to the parent at the same moment, so that anybody
- * who counts the parent's references sees both or neither. */
+/* Close an entry's store. The caller has marked the entry as busy while nobody referenced it. The
+ * entry loses its store and drops its reference to the parent at the same moment, so that anybody
+ * who counts the parent's references sees both or neither. Then it is closed, unless
+ * pfs_entry_alone() still needs it. */
 static int close_store(struct pfs_volume *vol, struct pfs_branch_entry *entry, bool sync)
 {
     struct pfs_mirrored closed;
@@ -219,7 +220,7 @@ static int close_store(struct pfs_volume *vol, struct pfs_branch_entry *entry, b
     if (entry->parent)
         idle = drop_ref(entry->parent);
     entry->parent = NULL;
-    entry->state = PFS_ENTRY_CLOSED;
+    entry->state = entry->alone ? PFS_ENTRY_BUSY : PFS_ENTRY_CLOSED;
     pthread_cond_broadcast(&vol->settled);
     pthread_mutex_unlock(&vol->mu);
     if (idle)
@@ -348,22 +349,6 @@ int pfs_entry_mark_deleted(struct pfs_volume *vol, uint32_t id)
     return err;
 }
 
-/* Close the store of an open entry that the caller has marked as busy. On success it is still busy
- * on return. */
-static int close_alone(struct pfs_volume *vol, struct pfs_branch_entry *entry)
-{
-    int err = close_store(vol, entry, true);
-
-    pthread_mutex_lock(&vol->mu);
-    wait_settled(vol, entry);
-    if (!err && (entry->refs > 0 || entry->state != PFS_ENTRY_CLOSED))
-        err = pfs_fail(PFS_EBUSY, "it is in use again");
-    if (!err)
-        entry->state = PFS_ENTRY_BUSY;
-    pthread_mutex_unlock(&vol->mu);
-    return err;
-}
-
 int pfs_entry_alone(struct pfs_volume *vol, uint32_t id,
                     int (*call)(struct pfs_volume *vol, uint32_t id))
 {
@@ -385,17 +370,16 @@ int pfs_entry_alone(struct pfs_volume *vol, uint32_t id,
     open = !err && entry->state == PFS_ENTRY_OPEN;
     if (!err) {
         entry->state = PFS_ENTRY_BUSY;
-        entry->alone = true; /* keeps the entry from being removed */
+        entry->alone = true; /* keeps the entry busy, and from being removed */
     }
     pthread_mutex_unlock(&vol->mu);
     if (err)
         return err;
-    err = open ? close_alone(vol, entry) : 0;
-    if (!err) {
+    err = open ? close_store(vol, entry, true) : 0;
+    if (!err)
         err = call(vol, id);
-        pfs_entry_settle(vol, entry, PFS_ENTRY_CLOSED);
-    }
     pthread_mutex_lock(&vol->mu);
+    entry->state = PFS_ENTRY_CLOSED;
     entry->alone = false;
     pthread_cond_broadcast(&vol->settled);
     pthread_mutex_unlock(&vol->mu);

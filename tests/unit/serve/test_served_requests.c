@@ -1,6 +1,7 @@
 /* A mount elsewhere and its pageserver, over a socket: who makes changes, and how the catalog comes
  * back. */
 #include <poll.h>
+#include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -16,6 +17,7 @@
 #include "fs/serve/pageserver.h"
 #include "fs/serve/served_volume.h"
 #include "fs/volume/branch_names.h"
+#include "fs/volume/mirror.h"
 #include "fs/volume/volume_impl.h"
 #include "tests/lib/history_fixture.h"
 
@@ -333,6 +335,67 @@ static void test_served_requests__only_an_unused_branch_is_released(void **state
     assert_false(is_open(x, 1));
 }
 
+static int check_busy(struct pfs_volume *vol, uint32_t id)
+{
+    bool is_busy;
+
+    pthread_mutex_lock(&vol->mu);
+    is_busy = pfs_entry_find(vol, id)->state == PFS_ENTRY_BUSY;
+    pthread_mutex_unlock(&vol->mu);
+    return is_busy ? 0 : PFS_EINVAL;
+}
+
+static void test_served_requests__a_closed_branch_stays_busy_during_the_call(void **state)
+{
+    struct fixture *x = *state;
+    struct pfs_store *store;
+
+    assert_int_equal(pfs_volume_branch(x->copy, 1, &store), 0);
+    pfs_volume_put(x->copy, store);
+    assert_true(is_open(x, 1));
+    assert_int_equal(pfs_entry_alone(x->copy, 1, check_busy), 0);
+    assert_false(is_open(x, 1));
+}
+
+struct looker {
+    struct pfs_volume *vol;
+    atomic_bool stop;
+};
+
+static void *keep_looking(void *arg)
+{
+    struct looker *looker = arg;
+
+    while (!looker->stop) {
+        (void)pfs_mirror_backlog(looker->vol, 1, 0);
+        usleep(1);
+    }
+    return NULL;
+}
+
+/* Some of the looks begin while the release is closing the store. */
+static void test_served_requests__a_look_does_not_prevent_a_release(void **state)
+{
+    struct fixture *x = *state;
+    struct looker looker = {.vol = x->copy};
+    pthread_t thread;
+    int err = 0;
+
+    assert_int_equal(pthread_create(&thread, NULL, keep_looking, &looker), 0);
+    for (unsigned round = 0; round < 3000 && !err; round++) {
+        struct pfs_store *store;
+
+        err = pfs_volume_branch(x->copy, 1, &store);
+        if (err)
+            break;
+        pfs_volume_put(x->copy, store);
+        err = pfs_branch_release(x->copy, "main", NULL, false, do_nothing, NULL);
+    }
+    looker.stop = true;
+    pthread_join(thread, NULL);
+    assert_int_equal(err, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -354,6 +417,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_served_requests__only_what_has_changed_is_sent, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_served_requests__only_an_unused_branch_is_released,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            test_served_requests__a_closed_branch_stays_busy_during_the_call, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_served_requests__a_look_does_not_prevent_a_release,
                                         setup, teardown),
     };
 
