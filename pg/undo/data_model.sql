@@ -397,7 +397,7 @@ CREATE FUNCTION pg_temp.model_retest(facts jsonb, excused jsonb) RETURNS jsonb L
     FROM jsonb_array_elements(facts) f
 $$;
 
--- A reference follows its parent's new keys, which no count or amount does.
+-- A reference follows its parent's new keys. But so does a counter that grows beside that table.
 CREATE FUNCTION pg_temp.model_follows_new_keys(f pg_temp.model_facts) RETURNS bool
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -405,6 +405,9 @@ DECLARE
                                 WHERE (rel, key) = (f.parent, f.parent_key));
     newer text[];
 BEGIN
+    PERFORM FROM pg_temp.model_facts
+    WHERE (kind, grade, rel, numbers) = ('counter', 'likely', f.rel, f.numbers);
+    IF FOUND AND f.naming = 0 THEN RETURN false; END IF;
     PERFORM pg_temp.model_take_sample(f.rel) FROM pg_attribute
     WHERE (attrelid, attnum) = (f.rel, f.numbers[1]) AND
         p.class = 'int8'::regtype AND pg_temp.model_class(atttypid) = p.class;
@@ -423,6 +426,17 @@ LANGUAGE plpgsql SET jit = off AS $$
 BEGIN
     INSERT INTO pg_temp.model_facts
     SELECT * FROM jsonb_populate_recordset(NULL::pg_temp.model_facts, facts);
+    INSERT INTO pg_temp.model_facts
+    SELECT kind, CASE WHEN size >= 3 THEN 'likely' ELSE 'weak' END, format(evidence, size),
+        attrelid, attrelid::regclass, ARRAY[attnum], ARRAY[attname], size
+    FROM jsonb_to_recordset(tallies) t(file oid, number int2, writes int8, changes int8, steps int8)
+    JOIN pg_class c ON relfilenode = file JOIN pg_attribute ON (attrelid, attnum) = (c.oid, number),
+        LATERAL (VALUES
+            ('counter', 'later changes by 1: %s of %1$s', changes,
+             steps = changes AND pg_temp.model_class(atttypid) = 'int8'::regtype),
+            ('stamp', 'later writes that changed it: %s of %1$s', writes,
+             changes = writes AND writes >= 3)) k(kind, evidence, size, holds)
+    WHERE holds;
     CALL pg_temp.model_list_parents('{}');
     UPDATE pg_temp.model_facts f
     SET grade = 'strong', evidence = evidence || ', and later values are its new keys'
@@ -439,17 +453,6 @@ BEGIN
     UPDATE pg_temp.model_facts
     SET grade = 'likely', evidence = evidence || '; another table fits too'
     WHERE grade = 'strong' AND ctid IN (SELECT place FROM ranked WHERE rank = 1 AND equals > 1);
-    INSERT INTO pg_temp.model_facts
-    SELECT kind, CASE WHEN size >= 3 THEN 'likely' ELSE 'weak' END, format(evidence, size),
-        attrelid, attrelid::regclass, ARRAY[attnum], ARRAY[attname], size
-    FROM jsonb_to_recordset(tallies) t(file oid, number int2, writes int8, changes int8, steps int8)
-    JOIN pg_class c ON relfilenode = file JOIN pg_attribute ON (attrelid, attnum) = (c.oid, number),
-        LATERAL (VALUES
-            ('counter', 'later changes by 1: %s of %1$s', changes,
-             steps = changes AND pg_temp.model_class(atttypid) = 'int8'::regtype),
-            ('stamp', 'later writes that changed it: %s of %1$s', writes,
-             changes = writes AND writes >= 3)) k(kind, evidence, size, holds)
-    WHERE holds;
     RETURN (SELECT coalesce(jsonb_agg(f), '[]') FROM pg_temp.model_facts f);
 END $$;
 

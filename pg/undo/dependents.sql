@@ -53,10 +53,14 @@ SELECT rel, row_id, action, changed, whole xid, whole IN (TABLE pg_temp.mistakes
 FROM pg_temp.versions JOIN pg_temp.transactions ON part = xid WHERE action IS NOT NULL;
 
 -- The dependent may be a mistake itself. In an older row, only a write of the reference counts.
--- A child that went before its parent did may have gone for reasons of its own.
+-- A child that went before its parent did may have gone for reasons of its own. A cleanup changes
+-- a reference once, so one that keeps changing is somebody's work.
 CREATE TEMP VIEW dependence AS
 SELECT DISTINCT kind, m.xid mistake, d.xid dependent, d.is_mistake, d.row_id,
-    is_automatic AND (kind <> 'cleanup' OR d.xid > m.xid) is_automatic
+    is_automatic AND (kind <> 'cleanup' OR d.xid > m.xid AND NOT EXISTS (
+        SELECT FROM pg_temp.row_writes
+        WHERE row_id = d.row_id AND action = 'update' AND changed & link <> 0 AND
+            xid > m.xid AND xid <> d.xid)) is_automatic
 FROM pg_temp.row_ties t JOIN pg_temp.row_writes m ON m.row_id = t.row_id AND m.is_mistake
 JOIN pg_temp.row_writes d ON d.row_id = other_id AND d.xid <> m.xid
 WHERE kind <> 'blocked' AND m.action = CASE kind WHEN 'cleanup' THEN 'delete' ELSE 'insert' END AND

@@ -87,8 +87,12 @@ DECLARE
     o pg_temp.undo_options := pg_temp.undo_chosen();
 BEGIN
     INSERT INTO pg_temp.undo_facts
-    SELECT kind, -- the first values of issue_id will be issues
-        CASE WHEN (naming, size) = (3, 0) THEN 'strong' ELSE grade END,
+    SELECT kind,
+        CASE WHEN (naming, size) = (3, 0) THEN 'strong' -- issue_id's first values will be issues
+             -- A number such as `views` can grow through the keys of a table.
+             WHEN (naming, grade) = (0, 'strong') AND
+                 pg_temp.undo_sounds_like(columns[1]) IN ('count', 'sum') THEN 'likely'
+             ELSE grade END,
         evidence, t, c.names, size, p, parent_key, (later_rows->>rel::text)::int8
     FROM jsonb_to_recordset(facts) f(kind text, grade text, evidence text, rel oid, rel_name text,
             numbers int2[], columns name[], size int8, parent oid, parent_name text,

@@ -34,5 +34,31 @@ fails 1 "$doubt" 'after a migration' undo
 q 'alter table likes add foreign key (post_id) references posts'
 mistake 'drop table posts cascade' && q 'delete from likes'
 fails 1 "$doubt" 'while the foreign key was gone' undo
+
+# outgrows COLUMN CHANGE: a counter begins among the keys of the deleted notes, and goes on to those
+# of newer ones, as a reference would. The mistake also makes that change.
+outgrows() {
+    local id
+    both "drop table if exists notes, topics; create table notes (id int primary key);
+        create table topics (id int primary key, title text, $1 int);
+        insert into notes select generate_series(1, 6);
+        insert into topics select i, 'old', i + 2 from generate_series(1, 3) i"
+    mistake "delete from notes where id in (3, 4); $2"
+    both 'insert into notes select generate_series(7, 20)'
+    for id in 1 2 3 1 2 3 1 2 3 1 2 3; do
+        both "update topics set $1 = $1 + 1 where id = $id"
+    done
+}
+notes_and_topics='select count(*), array(select t from topics t order by id) from notes'
+outgrows views select
+ok "a counter that grows with a table isn't cleaning up after it" undo
+as_if_spared '... and keeps its counts' "$notes_and_topics"
+outgrows n "update topics set title = 'new'"
+ok "... also if its name doesn't tell" undo --on-conflict keep
+as_if_spared '... and keeps its counts' "$notes_and_topics"
+outgrows n select
+fails 1 'No command is safe.*discards the later work' 'if nothing tells, the user chooses' undo
+ok '... to ignore the doubt' as_chosen ignore
+as_if_spared '... which keeps the counts' "$notes_and_topics"
 pg_stop "$m/pg" immediate
 done_testing
