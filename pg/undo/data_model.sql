@@ -21,7 +21,8 @@ CREATE TEMP TABLE model_facts (kind text, grade text, evidence text,
     size int8,               -- so many values or writes were seen
     parent oid, parent_name text, parent_key name,
     parent_high int8,        -- its largest key, if new keys may confirm the reference
-    naming int);             -- see model_naming()
+    naming int,              -- see model_naming()
+    may_be_counter bool);    -- only new keys have made it strong, and counters can follow those
 
 -- The type as which a column's values are compared; NULL for types that aren't used as keys.
 CREATE FUNCTION pg_temp.model_class(type oid) RETURNS regtype LANGUAGE plpgsql AS $$
@@ -426,6 +427,7 @@ LANGUAGE plpgsql SET jit = off AS $$
 BEGIN
     INSERT INTO pg_temp.model_facts
     SELECT * FROM jsonb_populate_recordset(NULL::pg_temp.model_facts, facts);
+    -- Counters come first, since model_follows_new_keys() asks for them.
     INSERT INTO pg_temp.model_facts
     SELECT kind, CASE WHEN size >= 3 THEN 'likely' ELSE 'weak' END, format(evidence, size),
         attrelid, attrelid::regclass, ARRAY[attnum], ARRAY[attname], size
@@ -439,7 +441,8 @@ BEGIN
     WHERE holds;
     CALL pg_temp.model_list_parents('{}');
     UPDATE pg_temp.model_facts f
-    SET grade = 'strong', evidence = evidence || ', and later values are its new keys'
+    SET grade = 'strong', evidence = evidence || ', and later values are its new keys',
+        may_be_counter = (naming = 0)
     WHERE CASE WHEN parent_high IS NOT NULL AND grade <> 'strong' AND size > 0
                THEN pg_temp.model_follows_new_keys(f) END;
     -- A column keeps its best parent, which is in doubt if another is as good.

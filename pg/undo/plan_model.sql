@@ -5,7 +5,8 @@
 CREATE TEMP TABLE undo_facts (kind text, grade text, evidence text, rel regclass, columns name[],
     size int8, parent regclass,
     key name,                -- of the parent; if it has no such column, whichever fits best
-    later_rows int8);        -- other work has inserted so many
+    later_rows int8,         -- other work has inserted so many
+    may_be_counter bool);    -- see model_facts
 CREATE TEMP TABLE undo_later_tables (rel regclass); -- that other work has written
 CREATE TEMP TABLE undo_new_partitions (rel regclass); -- that the side before the mistakes lacks
 
@@ -89,14 +90,13 @@ BEGIN
     INSERT INTO pg_temp.undo_facts
     SELECT kind,
         CASE WHEN (naming, size) = (3, 0) THEN 'strong' -- issue_id's first values will be issues
-             -- A number such as `views` can grow through the keys of a table.
-             WHEN (naming, grade) = (0, 'strong') AND
-                 pg_temp.undo_sounds_like(columns[1]) IN ('count', 'sum') THEN 'likely'
+             WHEN may_be_counter AND pg_temp.undo_sounds_like(columns[1]) IN ('count', 'sum')
+                 THEN 'likely'
              ELSE grade END,
-        evidence, t, c.names, size, p, parent_key, (later_rows->>rel::text)::int8
+        evidence, t, c.names, size, p, parent_key, (later_rows->>rel::text)::int8, may_be_counter
     FROM jsonb_to_recordset(facts) f(kind text, grade text, evidence text, rel oid, rel_name text,
             numbers int2[], columns name[], size int8, parent oid, parent_name text,
-            parent_key name, naming int),
+            parent_key name, naming int, may_be_counter bool),
         pg_temp.undo_table_now(rel, rel_name) t, pg_temp.undo_table_now(parent, parent_name) p,
         LATERAL (SELECT array_agg(attname ORDER BY attnum) AS names
             FROM unnest(numbers, columns) u(number, name) JOIN pg_attribute ON attrelid = t AND CASE

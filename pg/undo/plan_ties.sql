@@ -99,6 +99,14 @@ LANGUAGE sql AS $$
         key = ANY (t.known) AND NOT pg_temp.undo_is_ignored(name)
 $$;
 
+-- Whether a column that is taken for a reference may be a counter. Its changes may then be
+-- somebody's work, however much they look like cleanups.
+CREATE FUNCTION pg_temp.undo_may_be_counter(child regclass, columns name[]) RETURNS bool
+LANGUAGE sql AS $$
+    SELECT EXISTS (SELECT FROM pg_temp.undo_facts f
+                   WHERE (f.rel, f.columns) = ($1, $2) AND may_be_counter)
+$$;
+
 CREATE TEMP TABLE undo_restored_keys (n int, col name, value text); -- over all batches
 GRANT INSERT ON undo_restored_keys TO PUBLIC;
 
@@ -148,13 +156,14 @@ BEGIN
         RETURN NEXT format('SELECT * FROM (
                 SELECT ''cleanup'' kind, p.tableoid rel, p.ctid place, p.xmin writer,
                     c.tableoid other_rel, c.ctid other_place, c.xmin other_writer, %s link,
-                    true is_automatic, %s, count(*) OVER (PARTITION BY p.ctid) >
+                    %11$L::bool is_automatic, %2$s, count(*) OVER (PARTITION BY p.ctid) >
                         coalesce((%L::jsonb->>concat(p.%I))::int8, 0) AND
                         count(*) OVER () > %10$s has_fewer
                 FROM ONLY %5$s p JOIN %s c ON concat(c.%I) = concat(p.%4$I) COLLATE "C"
                 WHERE %8$s AND p.%4$I = ANY (%9$L) AND c.%7$I = ANY (%9$L)) x WHERE has_fewer',
             pg_temp.undo_mask(l.child, l.columns), doubt, counts, l.key, t.rel, l.child,
-            l.columns[1], l.condition, keys, coalesce(explained, 0));
+            l.columns[1], l.condition, keys, coalesce(explained, 0),
+            NOT pg_temp.undo_may_be_counter(l.child, l.columns));
     END LOOP;
 END $$;
 
