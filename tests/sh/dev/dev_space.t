@@ -19,6 +19,7 @@ pagefs retention --bytes 16M >/dev/null
 dev init shop.dump >/dev/null 2>&1
 outputs "a new import leaves the user's bound alone" $((16 << 20)) bound
 
+pagefs retention --bytes 1G >/dev/null # so that nothing is freed while the database is in use
 git switch -qc tests
 for _ in {1..20}; do
     at "$url" 'create database test' && at "$url" 'drop database test'
@@ -27,6 +28,7 @@ own=$dir/volume/branches/$(pagefs branch list --json | jq '.branches[-1].id')
 git switch -q main
 dev stop
 before=$(mib "$own/layers")
+pagefs retention -V "$dir/volume" --bytes 16M >/dev/null
 dev up >/dev/null
 
 mkvol "$T/volume" && mount_vol "$T/volume" "$T/m" -o idle=1s,flush_journal=16M ||

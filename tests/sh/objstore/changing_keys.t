@@ -5,13 +5,15 @@
 . "$(dirname "$0")/../clouds.sh"
 need_mounts
 need_namespace
-old=$("$top/tests/released/build.sh" 005550c) || skip_all 'needs the previous release'
+old=$("$top/tests/released/build.sh" 005550c) || skip_all 'needs the git history'
 need_accounts
 cd "$T" || exit
 mkdir bin .azure
 cp "$(command -v mount.pagefs)" bin
 save() { printf '[storage]\naccount = %s\nsas_token = sig=%s\n' "$@" >.azure/config; }
-uploads() { echo order >>m/orders && pagefs sync m; }
+has_no_problems() { test "$(json_of .problems pagefs status m)" = '[]'; }
+# A background upload may have met the revoked key. That prevents a restart until its next attempt.
+uploads() { echo order >>m/orders && pagefs sync m && wait_for 60 has_no_problems; }
 stays() { refuses "nothing was changed.*$1" "$2" pagefs restart m; }
 
 rules '"sas": "s3cret1"'
