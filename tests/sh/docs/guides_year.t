@@ -1,7 +1,7 @@
 #!/bin/bash
 # tier: integration
 # before: tests/released/build.sh 005550c
-# A year in production, by the guides' commands and under systemd: install the previous release,
+# A year in production, by the guides' commands and under systemd: install version 0.6,
 # import, upgrade pagefs, change a setting, upgrade Postgres, and go back, with reboots in between.
 # Each of three servers has a writer all the time.
 . "$(dirname "$0")/../lib.sh"
@@ -90,7 +90,7 @@ reboot_machine() {
     all_is_well 'after a reboot' "$@"
 }
 
-# ---- the previous release ------------------------------------------------------------------------
+# ---- version 0.6 ---------------------------------------------------------------------------------
 
 power_on
 for n in 1 2 3 4; do try docs/guides/install.md $n; done

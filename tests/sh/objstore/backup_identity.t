@@ -4,7 +4,7 @@
 # A backup is made with the command's identity, whether or not the volume is mounted.
 . "$(dirname "$0")/../clouds.sh"
 need_mounts
-old=$("$top/tests/released/build.sh" 005550c) || skip_all 'needs the previous release'
+old=$("$top/tests/released/build.sh" 005550c) || skip_all 'needs the git history'
 need_accounts
 cd "$T" || exit
 mkdir bin saved volumes
@@ -83,7 +83,7 @@ unset from
 
 "$old/mkfs.pagefs" -q v.old && rm -r v && mv v.old v &&
     PATH=$old:$PATH mount_vol "$T/v" "$T/m" || bail 'no old mount'
-outputs "the previous release's mount: an application" application \
+outputs "a mount of version 0.6: an application" application \
     writer "${application[@]}" AZURE_TENANT_ID=public
 outputs '... and a managed identity' backup writer AZURE_CLIENT_ID=backup
 umount_vol "$T/m"

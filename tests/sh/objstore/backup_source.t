@@ -4,7 +4,7 @@
 # A backup of production isn't replaced from staging, where the source has the same URL.
 . "$(dirname "$0")/../clouds.sh"
 need_namespace
-old=$("$top/tests/released/build.sh" 005550c) || skip_all 'needs the previous release'
+old=$("$top/tests/released/build.sh" 005550c) || skip_all 'needs the git history'
 need_two_places
 cd "$T" || exit
 mkdir volume prefix
@@ -13,7 +13,7 @@ url=az://data/shop backup=file://$T/volume
 at production mkfs.pagefs -q $url && quietly at production pagefs branch create -V $url used &&
     at production "$old/pagefs" clone -q $url "$backup" || bail 'no backup'
 at staging pagefs clone -q "$backup" $url || bail 'no staging'
-fails 1 'copy of its source' "a restored copy doesn't replace the previous release's backup" \
+fails 1 'copy of its source' "a restored copy doesn't replace a backup by version 0.6" \
     at staging pagefs clone --keep 0 $url "$backup"
 quietly at staging pagefs branch create -V $url test || bail 'no branch'
 fails 1 'copy of its source' '... nor after a change' at staging pagefs clone $url "$backup"

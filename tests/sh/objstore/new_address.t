@@ -5,7 +5,7 @@
 . "$(dirname "$0")/../clouds.sh"
 need_mounts
 need_namespace
-old=$("$top/tests/released/build.sh" 005550c) || skip_all 'needs the previous release'
+old=$("$top/tests/released/build.sh" 005550c) || skip_all 'needs the git history'
 need_two_places
 cd "$T" || exit
 export AWS_ACCESS_KEY_ID=good AWS_SECRET_ACCESS_KEY=s3cret AZURE_STORAGE_KEY=$account_key

@@ -2,11 +2,11 @@
 # tier: full
 # before: tests/released/build.sh 005550c
 # One URL in two accounts, or at two endpoints: commands, mounts and local directories keep to the
-# one that is meant, also if the previous release has made them.
+# one that is meant, also if version 0.6 has made them.
 . "$(dirname "$0")/../clouds.sh"
 need_mounts
 need_namespace
-old=$("$top/tests/released/build.sh" 005550c) || skip_all 'needs the previous release'
+old=$("$top/tests/released/build.sh" 005550c) || skip_all 'needs the git history'
 need_two_places
 cd "$T" || exit
 
