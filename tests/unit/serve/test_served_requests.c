@@ -368,7 +368,7 @@ static void *keep_looking(void *arg)
 
     while (!looker->stop) {
         (void)pfs_mirror_backlog(looker->vol, 1, 0);
-        usleep(1);
+        usleep(1); /* lets the release in between two looks */
     }
     return NULL;
 }
