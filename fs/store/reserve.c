@@ -91,6 +91,7 @@ void pfs_reserve_init(struct pfs_reserve *r)
     *r = (struct pfs_reserve){.room = UINT64_MAX, .nudged_room = UINT64_MAX};
     pfs_disk_accounts_init(&r->promised);
     pfs_disk_accounts_init(&r->copies);
+    pthread_mutex_init(&r->grantors_mu, NULL);
     pthread_mutex_init(&r->mu, NULL);
     pthread_mutex_init(&r->recall_mu, NULL);
     pthread_cond_init(&r->merges_over, NULL);
@@ -98,10 +99,11 @@ void pfs_reserve_init(struct pfs_reserve *r)
 
 void pfs_reserve_destroy(struct pfs_reserve *r)
 {
-    assert(!r->stores && r->merges == 0);
+    assert(!r->stores && !r->grantors && r->merges == 0);
     pthread_cond_destroy(&r->merges_over);
     pthread_mutex_destroy(&r->recall_mu);
     pthread_mutex_destroy(&r->mu);
+    pthread_mutex_destroy(&r->grantors_mu);
     pfs_disk_accounts_release(&r->promised);
     pfs_disk_accounts_release(&r->copies);
 }

@@ -35,11 +35,15 @@ struct pfs_reserve_store {
     atomic_uint removals, closed;
 };
 
+struct pfs_room_grants;
+
 /* Shared by all stores of a volume, or of all volumes in one directory. */
 struct pfs_reserve {
     struct pfs_io *parent; /* borrowed: that directory; NULL: the reserve is one volume's */
     struct pfs_disk_accounts promised; /* journal that writers may add (fs/volume/room_grants.h) */
     struct pfs_disk_accounts copies;   /* local layers that object storage has, too */
+    pthread_mutex_t grantors_mu;
+    struct pfs_room_grants *grantors; /* guarded by grantors_mu: those of the open volumes */
 
     pthread_mutex_t mu;
     struct pfs_reserve_store *stores; /* guarded by mu */

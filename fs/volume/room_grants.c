@@ -26,11 +26,12 @@
 #define DEPTH_MAX  4            /* of its directories: branches/ID/layers/NAME */
 
 struct pfs_room_grants {
+    struct pfs_room_grants *next; /* among reserve->grantors */
     struct pfs_volume *vol;
     struct pfs_reserve *reserve;
     const char *dir;
     uint64_t size_bytes, sized_ns; /* guarded by mu: of the volume's files, and when measured */
-    pthread_mutex_t mu;            /* held while a request is decided and saved; outermost lock */
+    pthread_mutex_t mu;            /* held while a request is decided and saved */
     struct pfs_room_ledger ledger; /* guarded by mu */
     bool unsaved;                  /* guarded by mu: the file has more than is promised */
     atomic_bool is_full;           /* a record was refused, and nothing was granted since */
@@ -206,17 +207,40 @@ static bool exists(struct pfs_volume *vol, uint32_t branch)
  * more stays counted than is necessary. The caller holds mu. */
 static void update(struct pfs_room_grants *g, bool all)
 {
+    const uint64_t before = pfs_room_ledger_balance(&g->ledger).bytes;
+
     for (size_t i = 0; i < g->ledger.n; i++) {
         struct pfs_promise *p = &g->ledger.at[i];
-        struct pfs_followed_lsns lsns;
 
         if (!exists(g->vol, p->branch))
             p->until = 0;
-        else if ((all || p->applied < p->committed) &&
-                 pfs_volume_followed(g->vol, p->branch, &lsns) == 0)
-            p->applied = pfs_max64(p->applied, lsns.applied);
+        else if (all || p->applied < p->committed)
+            p->applied = pfs_max64(p->applied, pfs_volume_applied(g->vol, p->branch));
     }
     pfs_room_ledger_tidy(&g->ledger);
+    g->unsaved |= pfs_room_ledger_balance(&g->ledger).bytes < before;
+}
+
+/* Stop counting the journal that has been applied since the last request. It is on the disk now, so
+ * it would count twice. The caller holds mu. */
+static void settle(struct pfs_room_grants *g)
+{
+    update(g, true);
+    (void)lock_and_declare(g); /* an account that shrinks needs no memory */
+}
+
+/* The writers of the other volumes may not ask again for a long time, or ever. Nobody waits for a
+ * volume that is busy with a request, which declares its own account. */
+static void settle_neighbours(struct pfs_room_grants *g)
+{
+    pthread_mutex_lock(&g->reserve->grantors_mu);
+    for (struct pfs_room_grants *other = g->reserve->grantors; other; other = other->next) {
+        if (other == g || pthread_mutex_trylock(&other->mu) != 0)
+            continue;
+        settle(other);
+        pthread_mutex_unlock(&other->mu);
+    }
+    pthread_mutex_unlock(&g->reserve->grantors_mu);
 }
 
 /* Set the sizes of the disk, as if nothing were promised, and look what others have promised. The
@@ -345,6 +369,8 @@ int pfs_room_grants_ask(struct pfs_room_grants *g, uint32_t branch,
 {
     int err;
 
+    if (g->reserve->scarce) /* df and fallocate go by the sizes in the answer */
+        settle_neighbours(g);
     if (!request->head || !has_limit(g->vol)) {
         look(g, branch, out);
         return 0;
@@ -373,10 +399,37 @@ int pfs_room_grants_ask(struct pfs_room_grants *g, uint32_t branch,
         free_space(g, branch);
         if (out->full)
             collect(g, branch);
+        settle_neighbours(g);
     }
 }
 
 /* --- the object ------------------------------------------------------------------------------- */
+
+static void join_grantors(struct pfs_room_grants *g)
+{
+    pthread_mutex_lock(&g->reserve->grantors_mu);
+    g->next = g->reserve->grantors;
+    g->reserve->grantors = g;
+    pthread_mutex_unlock(&g->reserve->grantors_mu);
+}
+
+static void leave_grantors(struct pfs_room_grants *g)
+{
+    struct pfs_room_grants **link = &g->reserve->grantors;
+
+    pthread_mutex_lock(&g->reserve->grantors_mu);
+    while (*link != g)
+        link = &(*link)->next;
+    *link = g->next;
+    pthread_mutex_unlock(&g->reserve->grantors_mu);
+}
+
+static void release(struct pfs_room_grants *g)
+{
+    pthread_mutex_destroy(&g->mu);
+    free(g->ledger.at);
+    free(g);
+}
 
 int pfs_room_grants_create(struct pfs_volume *vol, struct pfs_room_grants **out)
 {
@@ -394,20 +447,22 @@ int pfs_room_grants_create(struct pfs_volume *vol, struct pfs_room_grants **out)
         update(g, true);
         err = lock_and_declare(g);
     }
-    if (err)
-        pfs_room_grants_destroy(g);
-    else
-        *out = g;
-    return err;
+    if (err) {
+        release(g);
+        return err;
+    }
+    join_grantors(g);
+    *out = g;
+    return 0;
 }
 
 void pfs_room_grants_destroy(struct pfs_room_grants *g)
 {
     if (!g)
         return;
+    leave_grantors(g);
+    settle(g); /* nobody can while the volume is closed */
     if (g->unsaved)
         (void)save(g);
-    pthread_mutex_destroy(&g->mu);
-    free(g->ledger.at);
-    free(g);
+    release(g);
 }

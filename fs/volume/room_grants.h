@@ -6,7 +6,8 @@
  *   { "branches": [ { "id", "applied", "until" } ] }
  *
  * Volumes that share a reserve (fs/store/reserve.h) share the room, too:
- * 1. Each counts what all others have promised, whether they are open or not.
+ * 1. Each counts what all others have promised, whether they are open or not. Before it refuses a
+ *    record, and whenever room is scarce, it takes off what they have applied meanwhile.
  * 2. Each leaves 1/16 of its own size free. So the largest one is full first, and the others go on.
  * 3. Each stops all running merges before it refuses a record. Once it has refused one, it leaves
  *    merges alone until it has had room again, so that those of the others can end.

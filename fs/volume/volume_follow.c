@@ -10,12 +10,25 @@
 #define PATIENCE_NS (PFS_NS_PER_S / 2)   /* how long to wait for a stream that delivers nothing */
 #define MOMENT_NS   (PFS_NS_PER_S / 100) /* the same, if another pageserver can answer */
 
+static int read_from_manifest(struct pfs_volume *vol, uint32_t id, struct pfs_followed_lsns *out)
+{
+    struct pfs_manifest m;
+    char dir[64];
+    int err;
+
+    snprintf(dir, sizeof(dir), "branches/%u", id);
+    err = pfs_manifest_read(vol->io, dir, &m);
+    if (err)
+        return err;
+    *out = (struct pfs_followed_lsns){.applied = m.durable, .flushed = m.flushed};
+    pfs_manifest_release(&m);
+    return 0;
+}
+
 int pfs_volume_followed(struct pfs_volume *vol, uint32_t id, struct pfs_followed_lsns *out)
 {
     struct pfs_store_stats stats;
     struct pfs_store *store;
-    struct pfs_manifest m;
-    char dir[64];
     int err = pfs_mirror_look(vol, id, NULL, &store);
 
     if (err)
@@ -29,13 +42,20 @@ int pfs_volume_followed(struct pfs_volume *vol, uint32_t id, struct pfs_followed
         pfs_mirror_look_end(vol, store);
         return err;
     }
-    snprintf(dir, sizeof(dir), "branches/%u", id);
-    err = pfs_manifest_read(vol->io, dir, &m);
-    if (err)
-        return err;
-    *out = (struct pfs_followed_lsns){.applied = m.durable, .flushed = m.flushed};
-    pfs_manifest_release(&m);
-    return 0;
+    return read_from_manifest(vol, id, out);
+}
+
+pfs_lsn pfs_volume_applied(struct pfs_volume *vol, uint32_t id)
+{
+    struct pfs_store *store = pfs_volume_peek(vol, id);
+    struct pfs_followed_lsns lsns = {0};
+
+    if (!store)
+        return read_from_manifest(vol, id, &lsns) == 0 ? lsns.applied : 0;
+    if (pfs_store_role(store) == PFS_STORE_FOLLOWER)
+        lsns.applied = pfs_store_head(store);
+    pfs_volume_put(vol, store);
+    return lsns.applied;
 }
 
 void pfs_volume_streams(struct pfs_volume *vol)

@@ -8,10 +8,8 @@
 need_mounts
 need pagefs-safekeeper pagefs-pageserver
 
-# The large volume leaves a sixteenth of its size. That has to cover the small one's write, and the
-# last few MiB of its own, which count twice until it asks for room again.
 mkdir "$T/disk"
-mount -t tmpfs -o size=320M disk "$T/disk" || skip_all 'needs a tmpfs'
+mount -t tmpfs -o size=160M disk "$T/disk" || skip_all 'needs a tmpfs'
 keeper=127.0.0.1:$(free_port) at=127.0.0.1:$(free_port)
 spawn pagefs-safekeeper --id 1 --data-dir "$T/sk" --listen "$keeper" --reserve 16M
 wait_for 60 accepts "$keeper" || bail 'no safekeeper'
@@ -31,7 +29,7 @@ avail_kib() { df -k --output=avail "$1" | awk 'END { print $1 }'; }
 avail_is() { test "$(avail_kib "$1")" "$2" "$3"; } # DIR -lt KIB
 threads_below() { test "$(awk '/^Threads/ { print $2 }' "/proc/$ps_pid/status")" -lt "$1"; }
 
-head -c 320M /dev/urandom >"$T/random"
+head -c 160M /dev/urandom >"$T/random"
 serve && mount_new small || bail 'no volumes'
 ok 'there is one reserve' wait_for 60 test -s "$T/disk/.reserve"
 outputs '... and no other' '' find "$T/disk" -name reserve
@@ -48,11 +46,12 @@ ok '... also after a restart, while it is closed' avail_is "$T/small" -lt $((bef
 kill -CONT "$(served_pid large)"
 
 umount_vol "$T/small" # so that it holds no room from earlier
-fails 1 'No space' 'a large volume gets ENOSPC' fill "$T/large/f" 320
-ok '... late' test "$(stat -c %s "$T/large/f")" -gt $((160 << 20))
+fails 1 'No space' 'a large volume gets ENOSPC' fill "$T/large/f" 160
+ok '... late' test "$(stat -c %s "$T/large/f")" -gt $((80 << 20))
 ps_address=$at/small
 elsewhere small branch=main,nodiskcache || bail 'no second mount'
-ok '... while a small one goes on' fill "$T/small/f" 1
+ok '... while a small one can allocate' fallocate -l 4M "$T/small/allocated"
+ok '... and goes on' fill "$T/small/f" 1
 ok '... and the large one can remove its file' rm "$T/large/f"
 umount_vol "$T/large"
 umount_vol "$T/small"

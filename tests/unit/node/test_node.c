@@ -290,6 +290,110 @@ static void test_node__a_volume_that_stays_full_lets_others_merge(void **state)
     pfs_commons_destroy(commons);
 }
 
+/* Promise a writer the journal up to the end of the branch, as if none of it had arrived. That is
+ * what the grants believe while this process writes the store itself. Closing the store then shows
+ * them that all of it is applied. */
+static struct pfs_room_grants *promise_what_then_arrives(struct pfs_node *node)
+{
+    struct pfs_room_request request = {.since = 1, .number = 1};
+    struct pfs_room_grants *grants;
+    struct pfs_store *store;
+    struct pfs_room room;
+
+    assert_int_equal(in_root(node, "written", true), 0);
+    assert_int_equal(pfs_volume_branch(node->volume, 1, &store), 0);
+    request.head = pfs_store_head(store);
+    node->volume->config.role = PFS_AS_OWNER;
+    assert_int_equal(pfs_room_grants_create(node->volume, &grants), 0);
+    assert_int_equal(pfs_room_grants_ask(grants, 1, &request, &room), 0);
+    request.number++;
+    request.leaves = true;
+    assert_int_equal(pfs_room_grants_ask(grants, 1, &request, &room), 0);
+    node->volume->config.role = PFS_AS_EMBEDDED;
+    pfs_volume_put(node->volume, store);
+    assert_int_equal(pfs_entries_close_idle(node->volume, true), 0);
+    return grants;
+}
+
+/* What the first volume has promised. */
+static uint64_t promised_by_first(struct fixture *f)
+{
+    const struct pfs_reserve *r = pfs_volume_dir_reserve(f->node[0]->volume_dir);
+
+    return pfs_disk_accounts_others(&r->promised, f->opt[1].volume).bytes;
+}
+
+static struct pfs_commons *open_both_on_one_disk(struct fixture *f)
+{
+    struct pfs_commons *commons;
+
+    assert_int_equal(pfs_commons_create(&f->opt[0], f->dir, &commons), 0);
+    f->config[0].commons = f->config[1].commons = commons;
+    open_both(f);
+    return commons;
+}
+
+static void close_both(struct fixture *f, struct pfs_commons *commons)
+{
+    for (int i = 0; i < 2; i++)
+        assert_int_equal(pfs_node_become(f->node[i], PFS_NODE_CLOSED), 0);
+    pfs_commons_destroy(commons);
+}
+
+/* The second volume answers a request on a disk where nothing fits. */
+static void check_that_it_settles_its_neighbour(struct fixture *f, bool scarce,
+                                                const struct pfs_room_request *request)
+{
+    struct pfs_commons *commons = open_both_on_one_disk(f);
+    struct pfs_room_grants *first = promise_what_then_arrives(f->node[0]), *second;
+    struct pfs_reserve *r = pfs_volume_dir_reserve(f->node[0]->volume_dir);
+    struct pfs_room room;
+
+    assert_true(promised_by_first(f) > 0);
+    f->node[1]->volume->config.role = PFS_AS_OWNER;
+    assert_int_equal(pfs_room_grants_create(f->node[1]->volume, &second), 0);
+    promise_elsewhere(r, UINT64_C(1) << 55);
+    r->scarce = scarce;
+    assert_int_equal(pfs_room_grants_ask(second, 1, request, &room), 0);
+    promise_elsewhere(r, 0);
+    assert_int_equal(promised_by_first(f), 0);
+
+    pfs_room_grants_destroy(first);
+    pfs_room_grants_destroy(second);
+    f->node[1]->volume->config.role = PFS_AS_EMBEDDED;
+    close_both(f, commons);
+}
+
+static void test_node__a_refusal_does_not_count_what_a_neighbour_has_applied(void **state)
+{
+    const struct pfs_room_request record = {.since = 1, .head = 1, .needs_bytes = 8192};
+
+    check_that_it_settles_its_neighbour(*state, false, &record);
+}
+
+static void test_node__scarce_room_is_shown_without_what_a_neighbour_has_applied(void **state)
+{
+    const struct pfs_room_request only_sizes = {0};
+
+    check_that_it_settles_its_neighbour(*state, true, &only_sizes);
+}
+
+static void test_node__a_volume_that_closes_leaves_no_promise_that_is_applied(void **state)
+{
+    struct fixture *f = *state;
+    struct pfs_commons *commons = open_both_on_one_disk(f);
+    struct pfs_room_grants *grants = promise_what_then_arrives(f->node[0]);
+
+    assert_true(promised_by_first(f) > 0);
+    pfs_room_grants_destroy(grants);
+    assert_int_equal(promised_by_first(f), 0);
+
+    /* A pageserver that starts finds the same. */
+    assert_int_equal(pfs_room_grants_count_all(pfs_volume_dir_reserve(f->node[0]->volume_dir)), 0);
+    assert_int_equal(promised_by_first(f), 0);
+    close_both(f, commons);
+}
+
 static struct pfs_node *waiting_node;
 
 /* The node says for whom it waits only while it does. */
@@ -327,6 +431,9 @@ int main(void)
         TEST(changes_its_role),
         TEST(two_share_a_cache_and_a_list),
         TEST(a_volume_that_stays_full_lets_others_merge),
+        TEST(a_refusal_does_not_count_what_a_neighbour_has_applied),
+        TEST(scarce_room_is_shown_without_what_a_neighbour_has_applied),
+        TEST(a_volume_that_closes_leaves_no_promise_that_is_applied),
         TEST(a_stop_ends_the_wait_for_safekeepers),
     };
 
