@@ -47,14 +47,18 @@ int pfs_volume_followed(struct pfs_volume *vol, uint32_t id, struct pfs_followed
 
 pfs_lsn pfs_volume_applied(struct pfs_volume *vol, uint32_t id)
 {
-    struct pfs_store *store = pfs_volume_peek(vol, id);
+    const struct pfs_branch_entry *entry;
     struct pfs_followed_lsns lsns = {0};
+    bool is_open;
 
-    if (!store)
-        return read_from_manifest(vol, id, &lsns) == 0 ? lsns.applied : 0;
-    if (pfs_store_role(store) == PFS_STORE_FOLLOWER)
-        lsns.applied = pfs_store_head(store);
-    pfs_volume_put(vol, store);
+    pthread_mutex_lock(&vol->mu);
+    entry = pfs_entry_find_open(vol, id);
+    is_open = entry != NULL;
+    if (is_open && pfs_store_role(entry->store) == PFS_STORE_FOLLOWER)
+        lsns.applied = pfs_store_head(entry->store);
+    pthread_mutex_unlock(&vol->mu);
+    if (!is_open && read_from_manifest(vol, id, &lsns) != 0)
+        return 0;
     return lsns.applied;
 }
 

@@ -19,7 +19,8 @@ int pfs_volume_followed(struct pfs_volume *vol, uint32_t id,
                         struct pfs_followed_lsns *out) PFS_MUST_USE;
 
 /* Everything below this LSN is applied; there may be more. Unlike pfs_volume_followed(), it doesn't
- * wait while the branch is busy. 0: nothing is known. */
+ * wait while the branch is busy. Nor does it keep the branch from being deleted. 0: nothing is
+ * known. */
 pfs_lsn pfs_volume_applied(struct pfs_volume *vol, uint32_t id);
 
 /* Whether a branch is open, and has everything up to lsn, or will have in a moment. */

@@ -20,6 +20,7 @@
 #include "fs/store/reserve.h"
 #include "fs/store/store_impl.h"
 #include "fs/volume/room_grants.h"
+#include "fs/volume/volume_follow.h"
 #include "fs/volume/volume_impl.h"
 #include "tests/lib/held_port.h"
 
@@ -394,6 +395,38 @@ static void test_node__a_volume_that_closes_leaves_no_promise_that_is_applied(vo
     close_both(f, commons);
 }
 
+static atomic_bool has_asked_enough;
+
+static void *ask_what_is_applied(void *vol)
+{
+    for (int i = 0; i < 200000; i++)
+        (void)pfs_volume_applied(vol, 1);
+    has_asked_enough = true;
+    return NULL;
+}
+
+/* A branch with a reference can't be deleted or reset, and a neighbour may ask at any time. */
+static void test_node__asking_what_is_applied_does_not_use_the_branch(void **state)
+{
+    struct fixture *f = *state;
+    struct pfs_volume *vol;
+    pthread_t thread;
+    bool used = false;
+
+    open_both(f);
+    vol = f->node[0]->volume;
+    assert_int_equal(in_root(f->node[0], "written", true), 0);
+    pfs_volume_stop(vol); /* its chores take references, too */
+    assert_int_equal(pthread_create(&thread, NULL, ask_what_is_applied, vol), 0);
+    while (!has_asked_enough) {
+        pthread_mutex_lock(&vol->mu);
+        used |= pfs_entry_find_open(vol, 1)->refs > 0;
+        pthread_mutex_unlock(&vol->mu);
+    }
+    pthread_join(thread, NULL);
+    assert_false(used);
+}
+
 static struct pfs_node *waiting_node;
 
 /* The node says for whom it waits only while it does. */
@@ -434,6 +467,7 @@ int main(void)
         TEST(a_refusal_does_not_count_what_a_neighbour_has_applied),
         TEST(scarce_room_is_shown_without_what_a_neighbour_has_applied),
         TEST(a_volume_that_closes_leaves_no_promise_that_is_applied),
+        TEST(asking_what_is_applied_does_not_use_the_branch),
         TEST(a_stop_ends_the_wait_for_safekeepers),
     };
 
