@@ -155,6 +155,8 @@ int pfs_pageservers_call_one(struct pfs_pageservers *ps, struct pfs_known_server
         if (answered) {
             /* Each request makes a new connection, which takes a thread there while it is idle. */
             pfs_pool_put(s->pool, pooled, !once || pfs_pool_count(s->pool) <= SPARE);
+            if (err == PFS_ECANCELED && !once) /* it is stopping, but our caller still waits */
+                err = pfs_context(PFS_EAGAIN, "%s", s->address);
             *over = err != PFS_EAGAIN;
             s->calls += *over;
             if (!err && pfs_call_asks_readers(q->call))
