@@ -260,6 +260,10 @@ void pfs_attr_to_stat(const struct pfs_mount *m, uint32_t branch, const struct p
     st->st_size = (off_t)attr->size;
     st->st_blksize = (blksize_t)m->node->page_size;
     st->st_blocks = (blkcnt_t)attr->blocks;
+    /* tar --sparse doesn't read a file that has no blocks. But the kernel may have dirty pages of
+     * it, and after a truncation the count is only an estimate. */
+    if (S_ISREG(attr->mode) && attr->size > 0 && attr->blocks == 0)
+        st->st_blocks = 1;
     st->st_atim = pfs_timespec_of_ns(attr->atime_ns);
     st->st_mtim = pfs_timespec_of_ns(attr->mtime_ns);
     st->st_ctim = pfs_timespec_of_ns(attr->ctime_ns);

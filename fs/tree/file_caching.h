@@ -25,12 +25,19 @@ enum pfs_caching {
 /* Of an inode, and guarded by its mu. Zeros at first. */
 struct pfs_file_caching {
     unsigned n_handles;
+    unsigned n_mappable; /* handles that allow a shared, writable mapping */
     bool is_direct, has_dropped;
 };
 
 /* Choose for a handle that was just opened. wanted: DROPS if the file may ever have been direct. */
 enum pfs_caching pfs_file_caching_choose(struct pfs_handle *handle, enum pfs_caching wanted);
-/* The handle is being closed. The caller holds its inode's mu. */
+/* Whether the kernel may have changes of the file that pagefs hasn't seen. Only a shared mapping
+ * makes such changes. The kernel doesn't announce a mapping, but it keeps the handle that was
+ * mapped open until it has written them back. */
+bool pfs_file_may_have_dirty_pages(const struct pfs_handle *handle);
+
+/* The handle was opened with these flags, or is being closed. The caller holds its inode's mu. */
+void pfs_file_caching_open(struct pfs_handle *handle, int flags);
 void pfs_file_caching_release(const struct pfs_handle *handle);
 
 #endif

@@ -87,6 +87,7 @@ int pfs_handle_open(struct pfs_tree *tree, struct pfs_inode *inode, int flags,
         err = pfs_truncate(tree, inode, 0); /* truncating an empty file updates its times, too */
     if (!err) {
         inode->opens++;
+        pfs_file_caching_open(handle, flags);
         handle->scratch = pfs_scratch_file_hold(inode->scratch);
     }
     pthread_mutex_unlock(&inode->mu);

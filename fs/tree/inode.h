@@ -78,6 +78,7 @@ struct pfs_handle {
     struct pfs_inode *inode;
     struct pfs_scratch_file *scratch; /* the inode's when it was opened; referenced */
     bool noatime;                     /* O_NOATIME */
+    bool is_mappable;                 /* see file_caching.h */
     enum pfs_caching caching;
 };
 

@@ -35,20 +35,29 @@ static off_t size_of(int fd)
     return st.st_size;
 }
 
+/* Holes appear when the last handle with O_RDWR is released, which close() doesn't wait for. */
+static bool gets_hole_below(int fd, off_t end)
+{
+    for (int i = 0; i < 3000 && lseek(fd, 0, SEEK_HOLE) >= end; i++)
+        usleep(10000);
+    return lseek(fd, 0, SEEK_HOLE) < end;
+}
+
 static void sparse(void)
 {
     const off_t tib = (off_t)1 << 40;
     unsigned char buf[64];
     struct stat st;
-    int fd = new_file("f");
+    /* A file that is open with O_RDWR shows no holes. */
+    int fd = open("f", O_WRONLY | O_CREAT | O_EXCL, 0644), reader = open("f", O_RDONLY);
 
     MUST(pwrite(fd, "one", 3, 0) == 3 && pwrite(fd, "two", 3, 5 * tib) == 3);
     MUST(pwrite(fd, "end", 3, 16 * tib - 3) == 3 && size_of(fd) == 16 * tib);
     MUST(fstat(fd, &st) == 0 && st.st_blocks * 512 < 1 << 20);
-    MUST(pread(fd, buf, 64, 3 * tib) == 64 && zeros(buf, 64));
-    MUST(pread(fd, buf, 64, 5 * tib) == 64 && memcmp(buf, "two", 3) == 0 && zeros(buf + 3, 61));
-    MUST(pread(fd, buf, 64, 16 * tib - 3) == 3 && memcmp(buf, "end", 3) == 0);
-    MUST(pread(fd, buf, 64, 16 * tib) == 0);
+    MUST(pread(reader, buf, 64, 3 * tib) == 64 && zeros(buf, 64));
+    MUST(pread(reader, buf, 64, 5 * tib) == 64 && memcmp(buf, "two", 3) == 0 && zeros(buf + 3, 61));
+    MUST(pread(reader, buf, 64, 16 * tib - 3) == 3 && memcmp(buf, "end", 3) == 0);
+    MUST(pread(reader, buf, 64, 16 * tib) == 0);
     MUST(lseek(fd, 0, SEEK_DATA) == 0 && lseek(fd, 1 << 20, SEEK_DATA) == 5 * tib);
     MUST(lseek(fd, 5 * tib, SEEK_HOLE) < 5 * tib + (1 << 17));
     MUST(lseek(fd, 16 * tib - 1, SEEK_HOLE) == 16 * tib);
@@ -56,7 +65,7 @@ static void sparse(void)
     FAILS(ENXIO, (int)lseek(fd, 16 * tib, SEEK_HOLE));
     /* What was cut off does not come back. */
     MUST(ftruncate(fd, 5 * tib + 1) == 0 && ftruncate(fd, 8 * tib) == 0);
-    MUST(pread(fd, buf, 64, 5 * tib) == 64 && buf[0] == 't' && zeros(buf + 1, 63));
+    MUST(pread(reader, buf, 64, 5 * tib) == 64 && buf[0] == 't' && zeros(buf + 1, 63));
     FAILS(EFBIG, ftruncate(fd, LLONG_MAX));
     FAILS(EINVAL, ftruncate(fd, -1));
     MUST(ftruncate(fd, 0) == 0 && fstat(fd, &st) == 0 && st.st_blocks == 0);
@@ -107,7 +116,8 @@ static void allocating(void)
     MUST(fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, 1000, 50000) == 0);
     MUST(pread(fd, buf, 100000, 0) == 100000 && buf[999] == 'x' && buf[51000] == 'x');
     MUST(zeros(buf + 1000, 50000) && size_of(fd) == 150000);
-    MUST(lseek(fd, 0, SEEK_HOLE) < 51000);
+    MUST(close(fd) == 0 && (fd = open("f", O_WRONLY)) >= 0 && gets_hole_below(fd, 51000));
+    MUST(close(fd) == 0 && (fd = open("f", O_RDWR)) >= 0);
     MUST(fallocate(fd, FALLOC_FL_ZERO_RANGE, 99999, 100000) == 0 && size_of(fd) == 199999);
     MUST(pread(fd, buf, 2, 99998) == 2 && buf[0] == 'x' && buf[1] == 0);
     FAILS(EINVAL, fallocate(fd, 0, 0, 0));
@@ -178,6 +188,27 @@ static void mappings(void)
     put("r", "read-only");
     fd = open("r", O_RDONLY);
     MUST(mmap(NULL, 9, PROT_WRITE, MAP_SHARED, fd, 0) == MAP_FAILED && errno == EACCES);
+}
+
+/* cp and tar skip what SEEK_DATA and st_blocks call a hole. */
+static void dirty_pages(void)
+{
+    const off_t size = 1 << 20, at = 500000;
+    int fd = new_file("f"), reader = open("f", O_RDONLY);
+    unsigned char *shared;
+    char buf[5];
+
+    MUST(ftruncate(fd, size) == 0);
+    shared = map_of(fd, (size_t)size, MAP_SHARED);
+    MUST(close(fd) == 0);
+    memcpy(shared + at, "dirty", 5);
+    MUST(look("f").st_blocks > 0);
+    MUST(lseek(reader, at, SEEK_DATA) == at && lseek(reader, at, SEEK_HOLE) >= at + 5);
+    FAILS(ENXIO, (int)lseek(reader, size, SEEK_DATA));
+    MUST(copy_file_range(reader, &(off_t){at}, new_file("copy"), NULL, 5, 0) == 5);
+    MUST(read(open("copy", O_RDONLY), buf, 5) == 5 && memcmp(buf, "dirty", 5) == 0);
+    MUST(munmap(shared, (size_t)size) == 0 && gets_hole_below(reader, at));
+    MUST(lseek(reader, at, SEEK_DATA) == at);
 }
 
 static void direct(void)
@@ -336,9 +367,10 @@ static void locks(void)
 int main(int argc, char **argv)
 {
     static const struct posix_case cases[] = {
-        {"sparse", sparse},     {"truncating", truncating}, {"allocating", allocating},
-        {"mappings", mappings}, {"direct", direct},         {"appending", appending},
-        {"limits", limits},     {"copying", copying},       {"locks", locks},
+        {"sparse", sparse},           {"truncating", truncating}, {"allocating", allocating},
+        {"mappings", mappings},       {"direct", direct},         {"appending", appending},
+        {"limits", limits},           {"copying", copying},       {"locks", locks},
+        {"dirty_pages", dirty_pages},
     };
 
     return posix_main(argc, argv, cases, sizeof(cases) / sizeof(cases[0]));
