@@ -16,6 +16,17 @@ static bool covers(const struct pfs_root *root, const struct pfs_catalog *c, uin
     return !origin || pfs_root_branch_end(origin) >= lsn;
 }
 
+static bool covers_all(const struct pfs_root *root, const struct pfs_catalog *c)
+{
+    bool covered = true;
+
+    for (unsigned i = 0; i < c->n_branches; i++)
+        covered &= covers(root, c, c->branches[i].parent, c->branches[i].fork);
+    for (unsigned i = 0; i < c->n_snapshots; i++)
+        covered &= covers(root, c, c->snapshots[i].branch, c->snapshots[i].lsn);
+    return covered;
+}
+
 /* Add the branches of the catalog as they are in the store. *covered is false if one isn't there
  * yet, or not up to the LSN that the catalog needs. */
 static int add_branches(struct pfs_publisher *p, const struct pfs_catalog *c, struct pfs_root *next,
@@ -47,10 +58,7 @@ static int add_branches(struct pfs_publisher *p, const struct pfs_catalog *c, st
             return err;
         err = pfs_root_add(next, &state);
     }
-    for (unsigned i = 0; i < c->n_branches; i++)
-        *covered &= covers(next, c, c->branches[i].parent, c->branches[i].fork);
-    for (unsigned i = 0; i < c->n_snapshots; i++)
-        *covered &= covers(next, c, c->snapshots[i].branch, c->snapshots[i].lsn);
+    *covered &= covers_all(next, c);
     return err;
 }
 
@@ -170,5 +178,51 @@ int pfs_pub_draft_interim(struct pfs_publisher *p, const struct pfs_catalog *c,
         err = keep_branches(p, !is_new, next);
     if (!err && is_new && !p->behind) /* only once, since the journal here may have a gap, too */
         send_again(p, next);
+    return err;
+}
+
+/* Add a branch of a partial catalog. That catalog has states which the current one has dropped, so
+ * a branch keeps its published manifest. *is_ready is false if the branch is new or has a new name,
+ * and lacks writes that were made before. */
+static int add_partial_branch(struct pfs_publisher *p, const struct pfs_branch_ref *ref,
+                              struct pfs_root *next, bool *is_ready)
+{
+    const struct pfs_root_branch *shown = pfs_root_find(&p->root, ref->id);
+    const struct pub_branch *b = pfs_pub_branch(p, ref->id);
+    struct pfs_root_branch state;
+    int err;
+
+    if (!b)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    *is_ready = shown || b->tag[0];
+    if (!*is_ready)
+        return 0;
+    if (shown)
+        err = pfs_pub_state(p, b, shown->manifest, shown->flushed, &state);
+    else
+        err = pfs_pub_state(p, b, b->tag, b->flushed, &state);
+    if (!err)
+        err = pfs_root_add(next, &state);
+    if (!err && (!shown || b->label != pfs_mirror_label(ref)))
+        *is_ready = b->needed == 0 && pfs_pub_is_whole(next, b);
+    return err;
+}
+
+int pfs_pub_draft_partial(struct pfs_publisher *p, const struct pfs_catalog *partial,
+                          struct pfs_root *next, bool *is_ready)
+{
+    int err = begin_root(p, next);
+
+    *is_ready = true;
+    for (unsigned i = 0; i < partial->n_branches && !err && *is_ready; i++)
+        if (partial->branches[i].made)
+            err = add_partial_branch(p, &partial->branches[i], next, is_ready);
+    *is_ready = !err && *is_ready && covers_all(next, partial);
+    if (!*is_ready)
+        return err;
+    /* The volume's record of changes leads neither to this catalog nor away from it. */
+    p->base[0] = '\0';
+    err = pfs_pub_send_refs(p, partial, next);
+    p->base[0] = '\0';
     return err;
 }

@@ -9,6 +9,7 @@
  *     publish_slice.c    whose journal is uploaded first, and how much between two roots
  *     publish_journal.c  pieces of journal
  *     publish_refs.c     the catalog
+ *     publish_production.c  a catalog with only production's changes, while copies lag
  *     publish_draft.c    what the next root says
  *     publish_root.c     rounds, and the root
  *     publish_copy.c     a copy of the root, in case it is lost
@@ -259,6 +260,19 @@ int pfs_pub_send_refs(struct pfs_publisher *p, const struct pfs_catalog *c,
 /* Drop the objects of an old root's catalog that the current root doesn't need. */
 void pfs_pub_drop_refs(struct pfs_publisher *p, const struct pfs_root *old);
 
+/* --- publish_production.c; the caller holds round_mu --- */
+
+/* Turn the published catalog into a partial one. is_production: for each branch of `current`.
+ * Errors: PFS_ENOMEM; PFS_ECORRUPT the result isn't a consistent catalog. */
+int pfs_pub_compose_partial(const struct pfs_catalog *current, const bool *is_production,
+                            struct pfs_catalog *published) PFS_MUST_USE;
+/* Get the partial catalog for c. It has no branches if none is needed or possible. The caller
+ * releases *out. Errors: those of the store. */
+int pfs_pub_partial_catalog(struct pfs_publisher *p, const struct pfs_catalog *c,
+                            struct pfs_catalog *out) PFS_MUST_USE;
+/* Whether production's part of the catalog has changed since c, and could be published ahead. */
+bool pfs_pub_production_has_changed(struct pfs_publisher *p, const struct pfs_catalog *c);
+
 /* --- publish_draft.c; the caller holds round_mu, and releases *next even after an error --- */
 
 /* Draft the next root, and upload its catalog. *old_names is set if it keeps the previous one. */
@@ -267,6 +281,10 @@ int pfs_pub_draft_root(struct pfs_publisher *p, const struct pfs_catalog *c, str
 /* Draft a root with the journal that is uploaded, but without c, if that is a new catalog. */
 int pfs_pub_draft_interim(struct pfs_publisher *p, const struct pfs_catalog *c,
                           struct pfs_root *next) PFS_MUST_USE;
+/* Draft a root with a partial catalog, and upload that catalog. *is_ready is false, and the draft
+ * useless, if not all is uploaded that the catalog needs. */
+int pfs_pub_draft_partial(struct pfs_publisher *p, const struct pfs_catalog *partial,
+                          struct pfs_root *next, bool *is_ready) PFS_MUST_USE;
 /* Whether a draft differs from the current root. */
 bool pfs_pub_has_news(const struct pfs_publisher *p, const struct pfs_root *next);
 

@@ -4,7 +4,8 @@
  * the catalog is covered: it was written already, and no merge has dropped it yet.
  *
  * If the journal that the round needs takes more than one slice (publish_slice.c), an interim root
- * follows each. It has the new journal, but keeps the previous catalog. */
+ * follows each. It has the new journal, but keeps the previous catalog, except for production's
+ * changes (publish_production.c). If production changes again meanwhile, the round begins anew. */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,6 +21,8 @@
 #define LAG_BYTES   (UINT64_C(1) << 30)
 #define DRAG_NS_MAX (UINT64_C(50) * 1000000)
 #define QUICK_BYTES (UINT64_C(256) << 10) /* take only a moment on any link */
+
+#define BEGIN_ANEW 1 /* the result of a round that was given up for a newer catalog */
 
 /* --- the current root ------------------------------------------------------------------------- */
 
@@ -194,6 +197,29 @@ static int put_interim_root(struct pfs_publisher *p, const struct pfs_catalog *c
     return err;
 }
 
+/* Publish production's part of c, once its data is uploaded. *is_done: nothing of it is left. */
+static int put_partial_root(struct pfs_publisher *p, const struct pfs_catalog *c, bool *is_done)
+{
+    struct pfs_catalog partial;
+    struct pfs_root next = {0};
+    bool is_ready = false, replaced = false;
+    int err = pfs_pub_partial_catalog(p, c, &partial);
+
+    if (!err && partial.n_branches > 0)
+        err = pfs_pub_draft_partial(p, &partial, &next, &is_ready);
+    if (!err && is_ready)
+        err = replace(p, &next, &replaced);
+    if (replaced) {
+        pfs_pub_note_names(p, &partial);
+        note_success(p);
+    } else {
+        pfs_root_release(&next);
+    }
+    *is_done = replaced || partial.n_branches == 0;
+    pfs_catalog_release(&partial);
+    return err;
+}
+
 /* Another machine that wants to mount waits only a few seconds, unless the root says that we are
  * leaving. The first slice may take longer. */
 static bool must_announce_leaving(struct pfs_publisher *p)
@@ -218,15 +244,22 @@ static void show_progress(struct pfs_publisher *p, uint64_t began_ns)
 static int send_journals(struct pfs_publisher *p, const struct pfs_catalog *c, uint32_t whole)
 {
     const uint64_t began_ns = pfs_mono_ns();
-    bool enough;
+    bool enough, production_is_done = false;
     int err = pfs_pub_plan_needs(p, c, whole);
 
     if (!err && must_announce_leaving(p))
         err = put_interim_root(p, c);
     while (!err && (err = pfs_pub_send_slice(p, c, &enough)) == 0 && !enough) {
         err = put_interim_root(p, c);
-        if (!err)
-            show_progress(p, began_ns);
+        if (!err && !production_is_done)
+            err = put_partial_root(p, c, &production_is_done);
+        if (err)
+            break;
+        if (pfs_pub_lacks_room(p)) /* writers may be waiting */
+            pfs_pub_take_heat(p);
+        show_progress(p, began_ns);
+        if (pfs_pub_production_has_changed(p, c))
+            return BEGIN_ANEW;
     }
     return err;
 }
@@ -325,6 +358,8 @@ static int make_round(struct pfs_publisher *p, uint32_t whole, bool leave, struc
         err = check_ours(p);
     if (!err && !out->old_names)
         pfs_pub_note_names(p, c);
+    else if (!err) /* the catalog waits for a copy's layers, or for a damaged copy */
+        err = put_partial_root(p, c, &(bool){false});
     pfs_volume_catalog_put(p->config.volume, c);
     if (!out->replaced)
         pfs_root_release(&next);
@@ -339,7 +374,9 @@ int pfs_pub_round(struct pfs_publisher *p, uint32_t whole, bool leave)
 
     dropped = pfs_pub_take_dropped(p);
     if (!err)
-        err = make_round(p, whole, leave, &outcome);
+        do
+            err = make_round(p, whole, leave, &outcome);
+        while (err == BEGIN_ANEW);
     pfs_pub_put_dropped(p, dropped, outcome.replaced && !outcome.old_names);
     if (!err) {
         note_success(p);

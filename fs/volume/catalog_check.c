@@ -1,4 +1,5 @@
-/* Checks that a catalog is consistent. */
+#include "fs/volume/catalog_check.h"
+
 #include <stdlib.h>
 #include <string.h>
 

@@ -3,13 +3,9 @@
 #define PFS_VOLUME_CATALOG_IMPL_H
 
 #include "fs/volume/catalog_change.h"
+#include "fs/volume/catalog_check.h"
 
 #define PFS_FIRST_INO UINT64_C(2) /* 1 is the root */
-
-/* Check the invariants. Errors: PFS_ECORRUPT; the message says which one is violated. */
-int pfs_catalog_check(const struct pfs_catalog *c) PFS_MUST_USE;
-/* The same for a draft, by looking only at what it has touched. */
-int pfs_catalog_check_draft(const struct pfs_catalog *c) PFS_MUST_USE;
 
 /* Get the next state in a branch's store to which a fork or a snapshot refers, in no order. *at is
  * 0 at first. Returns false if there are no more. */

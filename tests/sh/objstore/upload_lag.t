@@ -47,6 +47,34 @@ quietly pagefs branch restore -V "$m" main --to main
 ok 'a rename that the bucket has already holds nothing up' goes_first 5
 lose a "$m"
 
+# The copy's snapshot holds the catalog back for two minutes, and a round has begun to wait for it.
+new_volume restored
+on a "$m" -o branch=main,store_max_send=1M,max_upload_lag=4s || bail 'no mount'
+commit "$m/orders" good && quietly pagefs snapshot create -V "$m" good
+commit "$m/orders" bad
+mkdir "$copy" "$copy.trial" && commit "$copy/orders" published && commit "$copy.trial/orders" trial
+quietly pagefs sync "$m"
+noise "$copy/table" 120
+quietly pagefs snapshot create -V "$m" loaded --of copy
+goes_first 6 || bail 'no upload'
+quietly pagefs branch restore -V "$m" main --to good
+ok "a restore overtakes a copy's snapshot" goes_first 7
+outputs '... with the restored state' $'good\n7' in_bucket main/orders
+says 'published' '... the copy is as it was' in_bucket copy/orders
+fails 1 'No such file' '... without that snapshot' in_bucket ../snapshots/loaded/orders
+quietly pagefs snapshot create -V "$m" later
+ok "production's snapshot overtakes it, too" wait_for 30 in_bucket ../snapshots/later/orders
+mkdir "$copy.next" && commit "$copy.next/orders" promoted
+quietly pagefs branch promote -V "$m" copy.next
+ok '... and so does a promotion' goes_first 8
+outputs '... with all its writes' $'good\n7\npromoted\n8' in_bucket main/orders
+kill9_daemon "$T/a" && umount_vol "$m"
+ok 'the objects are consistent' pagefs check --objects "$s"
+on a "$m" -o branch=main || bail 'no mount'
+quietly pagefs sync "$m"
+ok 'after a crash, the next mount publishes the rest' in_bucket ../snapshots/loaded/orders
+umount_vol "$m"
+
 # ---- the age is that of the data -----------------------------------------------------------------
 
 new_volume age
