@@ -12,6 +12,7 @@
 #include "fs/mount/newest_state.h"
 #include "fs/mount/parking.h"
 #include "fs/mount/request_slot.h"
+#include "fs/mount/space_wait.h"
 #include "fs/store/store_mirror.h"
 #include "fs/tree/provisional.h"
 #include "fs/volume/branch_names.h"
@@ -191,7 +192,7 @@ void pfs_reply_result(fuse_req_t req, const char *op, int err)
     bool grave = err == PFS_ECORRUPT || err == PFS_EIO || err == PFS_EVERSION ||
                  err == PFS_EINTERNAL || err == PFS_ENOMEM;
 
-    if (err && pfs_request_is_parked()) {
+    if (err && (pfs_request_is_parked() || pfs_request_defer(req, err))) {
         fuse_reply_none(req);
         return;
     }

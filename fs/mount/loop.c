@@ -13,13 +13,13 @@
 #include "base/blocking.h"
 #include "base/clock.h"
 #include "base/cpu_latency.h"
-#include "base/epoch.h"
 #include "base/log.h"
 #include "base/priority.h"
 #include "base/thread.h"
 #include "fs/mount/fuse_wire.h"
 #include "fs/mount/redo_tokens.h"
 #include "fs/mount/request_slot.h"
+#include "fs/mount/space_wait.h"
 #include "fs/mount/uring.h"
 
 #define IDLE_MAX    16 /* idle threads kept for the next burst */
@@ -237,9 +237,7 @@ static void serve_one(struct worker *w, struct fuse_buf *buf)
     if (n > 0) {
         pfs_priority_urgent();
         pfs_blocking_expect(w->has_turn ? hand_on : NULL, w);
-        pfs_epoch_begin();
-        fuse_session_process_buf(w->loop->se, buf);
-        pfs_epoch_end();
+        pfs_request_handle(w->loop->se, buf);
         pfs_blocking_expect(NULL, NULL);
     } else if (n != -EINTR && n != -EAGAIN) {
         if (n < 0)

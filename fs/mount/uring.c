@@ -12,12 +12,12 @@
 #include <sys/sysinfo.h>
 #include <unistd.h>
 
-#include "base/epoch.h"
 #include "base/log.h"
 #include "base/priority.h"
 #include "base/thread.h"
 #include "fs/mount/fuse_wire.h"
 #include "fs/mount/handover.h"
+#include "fs/mount/space_wait.h"
 
 #ifndef PFS_NO_URING
 #include <liburing.h>
@@ -284,9 +284,7 @@ static void handle(struct pfs_uring_entry *e)
     pfs_priority_urgent();
     pfs_cpu_latency_request(e->u->latency);
     pfs_wire_take(request, buf.size, PFS_REQUEST_BYTES - PAYLOAD_AT + head_len);
-    pfs_epoch_begin();
-    fuse_session_process_buf(e->u->se, &buf);
-    pfs_epoch_end();
+    pfs_request_handle(e->u->se, &buf);
     self = NULL;
     if (e->is_parked)
         await_unparking(e);

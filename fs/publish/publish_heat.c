@@ -13,6 +13,7 @@
 #include "fs/layout/hot_layers.h"
 #include "fs/publish/publish_impl.h"
 #include "fs/store/reserve.h"
+#include "fs/volume/upload_space.h"
 #include "fs/volume/volume_dir.h"
 
 #define COOLING 8 /* each time a layer loses 1/COOLING of its heat */
@@ -119,6 +120,8 @@ void pfs_pub_take_heat(struct pfs_publisher *p)
     struct pfs_store *store;
     uint64_t limit;
 
+    if (pfs_pub_lacks_room(p)) /* a later round evicts their layers */
+        pfs_uploads_open_closed(p->config.volume);
     for (struct pub_branch *b = pfs_pub_branches(p); b; b = b->next) {
         const struct pfs_root_branch *ref = pfs_root_find(&p->root, b->id);
 

@@ -215,7 +215,7 @@ uint64_t pfs_reserve_room(struct pfs_reserve *r, struct pfs_io *io)
     }
     room = have > leave ? have - leave : 0;
     r->room = room = room < LEAST ? 0 : room;
-    scarce = room < pfs_max64(total / SCARCE, SCARCE_MIN);
+    scarce = room <= pfs_max64(total / SCARCE, SCARCE_MIN);
     shrunk = atomic_exchange(&r->scarce, scarce) < scarce || room + room / SHRUNK < r->nudged_room;
     if (shrunk || room > r->nudged_room)
         r->nudged_room = room;
@@ -241,14 +241,23 @@ void pfs_reserve_merge_ends(struct pfs_reserve *r)
     pthread_mutex_unlock(&r->mu);
 }
 
-bool pfs_reserve_claim(struct pfs_reserve *r)
+bool pfs_reserve_stop_merges(struct pfs_reserve *r)
 {
     bool any;
 
-    pfs_blocking();
     pthread_mutex_lock(&r->mu);
     any = r->merges > 0;
     r->claimed = any;
+    pthread_mutex_unlock(&r->mu);
+    return any;
+}
+
+bool pfs_reserve_claim(struct pfs_reserve *r)
+{
+    const bool any = pfs_reserve_stop_merges(r);
+
+    pfs_blocking();
+    pthread_mutex_lock(&r->mu);
     while (r->claimed)
         pthread_cond_wait(&r->merges_over, &r->mu);
     pthread_mutex_unlock(&r->mu);

@@ -94,6 +94,8 @@ void pfs_reserve_merge_ends(struct pfs_reserve *r);
 /* Stop running merges, and wait for that. Returns false if there were none. The caller holds no
  * lock of a store. */
 bool pfs_reserve_claim(struct pfs_reserve *r);
+/* The same without waiting. */
+bool pfs_reserve_stop_merges(struct pfs_reserve *r);
 
 /* Ballast is disk space that is held for the volume's writers while something grows that can't be
  * refused (fs/tree/scratch_watch.h). It counts as room. `recall` stops that growth, frees the

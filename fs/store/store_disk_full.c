@@ -14,6 +14,7 @@
 #define LOOK_MAX  (16 * MIB) /* but after this much at the latest */
 #define FLUSH_MIN (4 * MIB)  /* but not before this much was written */
 #define LEAVE_MAX (256 * MIB)
+#define NAMES_MAX (MIB / 4) /* of journal, while data waits for uploads */
 
 bool pfs_op_frees_space(enum pfs_op op)
 {
@@ -60,6 +61,8 @@ static bool has_room(struct pfs_store *s, uint64_t headroom)
     const uint64_t room = all - pfs_min64(all, headroom);
 
     s->room_until = s->head + pfs_min64(room / PART, LOOK_MAX);
+    if (room > 0)
+        s->full_since = 0;
     return room > 0;
 }
 
@@ -100,6 +103,28 @@ static bool find_room(struct pfs_store *s, uint64_t headroom)
     return found;
 }
 
+/* Uploads empty this disk, and the mount repeats a refused request meanwhile
+ * (fs/mount/space_wait.h). Nothing is waited for here, under the locks of the tree: a merge or a
+ * collection may need object storage, which may be away.
+ *
+ * The kernel locks a directory while a name in it changes. If that change waited, nobody could
+ * list the directory or remove a file from it. So some records without data are still accepted. */
+static int refuse_until_upload(struct pfs_store *s, enum pfs_op op, uint64_t headroom)
+{
+    pfs_lsn since = 0;
+
+    if (atomic_compare_exchange_strong(&s->full_since, &since, s->head))
+        since = s->head;
+    if (op != PFS_OP_WRITE && s->head < since + NAMES_MAX &&
+        s->config.reserve->room >= headroom / 2)
+        return 0;
+    if (!headroom) /* a copy doesn't stop production's merges */
+        (void)pfs_reserve_stop_merges(s->config.reserve);
+    (void)pfs_fail(PFS_ENOSPC, "%s: the disk is full; writers wait while uploads can free space",
+                   s->dir);
+    return pfs_store_refuse_write(s, 0);
+}
+
 int pfs_store_check_room(struct pfs_store *s, enum pfs_op op)
 {
     uint64_t headroom;
@@ -109,6 +134,8 @@ int pfs_store_check_room(struct pfs_store *s, enum pfs_op op)
     headroom = pfs_store_headroom(s);
     if (has_room(s, headroom) || find_room(s, headroom))
         return 0;
+    if (s->config.remote_io || s->config.server)
+        return refuse_until_upload(s, op, headroom);
     /* A copy that stays full doesn't keep stopping production's merges. */
     if (!(headroom && s->refused_bytes) && pfs_reserve_claim(s->config.reserve) &&
         find_room(s, headroom))
@@ -122,6 +149,38 @@ int pfs_store_check_room(struct pfs_store *s, enum pfs_op op)
     return pfs_store_refuse_write(s, 0);
 }
 
+static bool has_local_layers(struct pfs_store *s)
+{
+    struct pfs_source_set *sources = pfs_store_sources(s);
+    bool any = false;
+
+    for (unsigned r = 0; r < sources->n_runs && !any; r++)
+        for (unsigned i = 0; i < sources->runs[r]->n && !any; i++)
+            any = pfs_layer_here(sources->runs[r]->layers[i].layer);
+    pfs_source_set_put(sources);
+    return any;
+}
+
+/* Follow the data on its way, so that none is missed that moves on meanwhile: from a memtable to a
+ * layer and its flushed journal, and from a merge to the layers that it makes and replaces. */
+bool pfs_store_uploads_can_free(struct pfs_store *s)
+{
+    pfs_lsn first;
+
+    if (!s->journaled.head || !s->journal || pfs_store_is_fenced(s))
+        return false;
+    if (s->config.reserve->room == 0)
+        (void)pfs_store_drop_spares(s);
+    if (s->head - s->flushed >= pfs_store_flush_bytes(s) || s->n_frozen > 0)
+        return !pfs_journal_poisoned(s->journal);
+    first = pfs_store_journal_first(s);
+    if (first && first < pfs_segment_start(&s->segment_id, s->flushed))
+        return true;
+    if (!s->config.remote_io)
+        return false;
+    return s->config.reserve->claimed || has_local_layers(s) || s->replaced_layers > 0;
+}
+
 void pfs_store_free_space(struct pfs_store *s)
 {
     (void)drop_replaced(s);
@@ -132,10 +191,19 @@ void pfs_store_free_space(struct pfs_store *s)
     (void)pfs_store_stream_trim(s);
 }
 
-/* Whether the journal and the layer made from it fit without the reserve. */
-static bool has_room_for(struct pfs_store *s, uint64_t bytes)
+/* A volume in object storage has no grants that would leave room to production, so a copy's journal
+ * waits on the safekeepers instead. But production may be based on any state that the catalog
+ * names. */
+static uint64_t intake_headroom(struct pfs_store *s)
 {
-    if (has_room(s, 0) && s->config.reserve->room >= 2 * bytes)
+    return s->config.remote_io && s->head >= s->config.reaches ? pfs_store_headroom(s) : 0;
+}
+
+/* Whether the journal and the layer made from it fit without the reserve, and the headroom is
+ * still free. */
+static bool has_room_for(struct pfs_store *s, uint64_t bytes, uint64_t headroom)
+{
+    if (has_room(s, headroom) && s->config.reserve->room >= 2 * bytes)
         return true;
     s->room_until = 0;
     return false;
@@ -154,12 +222,18 @@ static bool fits_into_reserve(struct pfs_store *s, uint64_t bytes)
 
 int pfs_store_check_intake(struct pfs_store *s, uint64_t bytes)
 {
-    if (!s->journaled.head || s->head + bytes <= s->room_until || has_room_for(s, bytes))
+    uint64_t headroom;
+
+    if (!s->journaled.head || s->head + bytes <= s->room_until)
+        return 0;
+    headroom = intake_headroom(s);
+    if (has_room_for(s, bytes, headroom))
         return 0;
     pfs_store_free_space(s);
-    (void)pfs_reserve_claim(s->config.reserve);
+    if (!headroom)
+        (void)pfs_reserve_claim(s->config.reserve);
     pfs_store_stream_trim_locked(s);
-    if (has_room_for(s, bytes) || fits_into_reserve(s, bytes))
+    if (has_room_for(s, bytes, headroom) || fits_into_reserve(s, bytes))
         return 0;
     return pfs_fail(PFS_ENOSPC, "%s: the disk is full, so the journal waits on the safekeepers",
                     s->dir);
@@ -172,8 +246,21 @@ uint64_t pfs_store_flush_bytes(const struct pfs_store *s)
     return pfs_min64(pfs_max64(room / FLUSH, FLUSH_MIN), s->config.flush_journal_bytes);
 }
 
+/* A writer that needs a flush gets the last one's error, but space may have been freed since. */
+static bool flush_works_again(struct pfs_store *s)
+{
+    bool has_failed, more;
+
+    pthread_mutex_lock(&s->stall_mu);
+    has_failed = s->flush_error == PFS_ENOSPC;
+    pthread_mutex_unlock(&s->stall_mu);
+    return has_failed && pfs_store_flush_one(s, &more) == 0;
+}
+
 bool pfs_store_use_reserve(struct pfs_store *s, enum pfs_op op)
 {
+    if (s->config.remote_io && flush_works_again(s))
+        return true;
     return s->config.reserve && (pfs_reserve_recall(s->config.reserve) ||
                                  (pfs_op_frees_space(op) &&
                                   pfs_reserve_release(s->config.reserve, s->io, PFS_RESERVE_STEP)));

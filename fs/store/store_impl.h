@@ -184,6 +184,7 @@ struct pfs_store {
 
     struct pfs_reserve_store journaled; /* head NULL: it isn't counted in config.reserve */
     _Atomic pfs_lsn room_until;         /* ordinary writes have enough space up to here */
+    _Atomic pfs_lsn full_since;         /* the head when they had none; 0: they have some again */
     /* Held by the writer that makes room; taken before flush_mu. */
     pthread_mutex_t room_mu;
     struct {                   /* of room on a pageserver (store_room.c); written under room_mu */
@@ -346,7 +347,8 @@ int pfs_store_check_room(struct pfs_store *store, enum pfs_op op) PFS_MUST_USE;
 /* The same before a follower adds so many bytes to its journal. It flushes if that makes room. The
  * caller holds follow_mu. */
 int pfs_store_check_intake(struct pfs_store *store, uint64_t bytes) PFS_MUST_USE;
-/* How much of the disk's room the branch must leave to others. The caller holds no lock. */
+/* How much of the disk's room the branch must leave to others. The caller holds no lock but
+ * follow_mu. */
 uint64_t pfs_store_headroom(struct pfs_store *store);
 /* Whether the operation frees space, or needs almost none. */
 bool pfs_op_frees_space(enum pfs_op op);

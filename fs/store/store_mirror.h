@@ -66,6 +66,10 @@ uint64_t pfs_backlog_age_ns(const struct pfs_backlog *backlog);
 /* Object storage now shows the branch up to lsn. Call this before that journal is released. */
 void pfs_store_note_uploaded(struct pfs_store *store, pfs_lsn lsn);
 
+/* Whether the store has journal or layers that leave a nearly full disk once they are uploaded, to
+ * object storage or to a pageserver. If no room is left, it gives up its spare segments. */
+bool pfs_store_uploads_can_free(struct pfs_store *store);
+
 /* Make all further writes fail with PFS_EFENCED. */
 void pfs_store_fence(struct pfs_store *store, const char *why);
 /* Whether another process is known to have become the writer. Threads: any; cheap. */

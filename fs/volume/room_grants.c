@@ -229,14 +229,16 @@ static void settle(struct pfs_room_grants *g)
     (void)lock_and_declare(g); /* an account that shrinks needs no memory */
 }
 
-/* The writers of the other volumes may not ask again for a long time, or ever. Nobody waits for a
- * volume that is busy with a request, which declares its own account. */
+/* The writers of the other volumes may not ask again for a long time, or ever. A volume that is
+ * busy with a request is waited for: that request may settle only a part of its account, or none.
+ * The caller doesn't hold mu. */
 static void settle_neighbours(struct pfs_room_grants *g)
 {
     pthread_mutex_lock(&g->reserve->grantors_mu);
     for (struct pfs_room_grants *other = g->reserve->grantors; other; other = other->next) {
-        if (other == g || pthread_mutex_trylock(&other->mu) != 0)
+        if (other == g)
             continue;
+        pthread_mutex_lock(&other->mu);
         settle(other);
         pthread_mutex_unlock(&other->mu);
     }
@@ -355,7 +357,9 @@ static void look(struct pfs_room_grants *g, uint32_t branch, struct pfs_room *ou
 
     pthread_mutex_lock(&g->mu);
     update(g, false);
-    leave_bytes = left_to_others(g) + pfs_branch_headroom(g->vol, branch);
+    leave_bytes = left_to_others(g);
+    if (!g->vol->config.remote_branches) /* otherwise the room is unlimited */
+        leave_bytes += pfs_branch_headroom(g->vol, branch);
     pthread_mutex_lock(&g->reserve->promised.mu);
     measure(g, leave_bytes, out);
     pthread_mutex_unlock(&g->reserve->promised.mu);

@@ -105,10 +105,14 @@ static bool exceeds_backlog(struct pfs_volume *vol, uint32_t id)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
     const bool is_limited = pfs_mirror_is_production(vol, c, id);
+    const bool is_replicated = c->safekeepers.n > 0;
+    struct pfs_remote_branches *home = vol->config.remote_branches;
     struct pfs_backlog backlog;
 
     pfs_volume_catalog_put(vol, c);
-    if (!is_limited)
+    /* With safekeepers, a new branch reaches the store only with the whole catalog, which may wait
+     * for a copy (fs/publish/publish_production.c). The safekeepers have its commits meanwhile. */
+    if (!is_limited || (is_replicated && home && !home->has(home, id)))
         return false;
     backlog = pfs_mirror_backlog(vol, id, PFS_LSN_MAX);
     return backlog.to - backlog.from > vol->backlog_max_bytes ||
@@ -131,11 +135,16 @@ int pfs_limits_may_grow(void *volume, uint32_t id)
     return check_quota(volume, id);
 }
 
-/* If the volume is elsewhere, this disk has only what is on its way there. A repair gets half of
- * what copies leave, so they can't prevent it, and it can't stop production. */
+/* If the volume's home is elsewhere, this disk is there for the branch that is mounted. A repair
+ * gets half of what copies leave, so they can't prevent it, and it can't stop production. */
 uint64_t pfs_branch_headroom(struct pfs_volume *vol, uint32_t id)
 {
-    if (vol->role->served || vol->config.remote_branches)
+    const struct pfs_catalog *c = pfs_volume_catalog(vol);
+    const bool is_exempt =
+        (vol->role->served || vol->config.remote_branches) && pfs_mirror_is_production(vol, c, id);
+
+    pfs_volume_catalog_put(vol, c);
+    if (is_exempt)
         return 0;
     switch (limits_of(vol, id).quota_class) {
     case PFS_CLASS_COPY:
