@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/serve/pageserver_client.h"
 #include "fs/store/store_mirror.h"
 #include "fs/volume/branch_names.h"
 #include "fs/volume/mirror.h"
@@ -20,6 +21,8 @@ int pfs_forward_ask(struct pfs_served_volume *served, struct pfs_volume *vol, co
         reply = json_loads(said, 0, NULL);
         err = json_is_object(reply) ? pfs_api_judge(&reply)
                                     : pfs_fail(PFS_ECORRUPT, "the pageserver's answer is not JSON");
+        if (err == PFS_ECANCELED && pfs_request_changes(request)) /* it may have been half done */
+            err = pfs_context(PFS_EIO, PFS_OUTCOME_UNKNOWN ": the pageserver is stopping");
     }
     if (!err && json_object_update(answer, reply))
         err = pfs_fail(PFS_ENOMEM, "out of memory");

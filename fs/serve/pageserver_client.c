@@ -138,6 +138,14 @@ int pfs_pageservers_connect(struct pfs_known_server *s, const struct pfs_questio
     return err;
 }
 
+/* The server is stopping, but our caller still waits. A change may have been made before that. */
+static int canceled_by_server(const struct pfs_known_server *s, bool changes)
+{
+    if (!changes)
+        return pfs_context(PFS_EAGAIN, "%s", s->address);
+    return pfs_context(PFS_EIO, PFS_OUTCOME_UNKNOWN ": %s is stopping", s->address);
+}
+
 int pfs_pageservers_call_one(struct pfs_pageservers *ps, struct pfs_known_server *s,
                              const struct pfs_question *q, bool *over)
 {
@@ -155,8 +163,8 @@ int pfs_pageservers_call_one(struct pfs_pageservers *ps, struct pfs_known_server
         if (answered) {
             /* Each request makes a new connection, which takes a thread there while it is idle. */
             pfs_pool_put(s->pool, pooled, !once || pfs_pool_count(s->pool) <= SPARE);
-            if (err == PFS_ECANCELED && !once) /* it is stopping, but our caller still waits */
-                err = pfs_context(PFS_EAGAIN, "%s", s->address);
+            if (err == PFS_ECANCELED)
+                err = canceled_by_server(s, once);
             *over = err != PFS_EAGAIN;
             s->calls += *over;
             if (!err && pfs_call_asks_readers(q->call))
@@ -171,7 +179,7 @@ int pfs_pageservers_call_one(struct pfs_pageservers *ps, struct pfs_known_server
         q->reply->bytes.len = 0;
         err = pfs_context(err, "%s", s->address);
         if (once && err != PFS_ECANCELED)
-            err = pfs_context(err, "it is unknown whether the request was carried out");
+            err = pfs_context(err, PFS_OUTCOME_UNKNOWN);
         *over = once || err == PFS_ECANCELED;
     } while (again && !*over);
     return err;

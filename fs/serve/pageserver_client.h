@@ -21,6 +21,9 @@
 #include "fs/serve/pageserver_pool.h"
 #include "fs/serve/read_order.h"
 
+/* Begins the message of a request that changes something, and has no definite answer. */
+#define PFS_OUTCOME_UNKNOWN "it is unknown whether the request was carried out"
+
 struct pfs_tls;
 struct pfs_pageservers;
 

@@ -66,6 +66,7 @@ enum how {
     HANGS_BRIEFLY, /* the same, but each connection lets only 0.6 s pass */
     IS_SLOW,       /* each answer takes 0.2 s */
     LACKS_BRANCH,  /* it says that the branch doesn't exist */
+    IS_STOPPING,   /* it cancels each call */
     REFUSES,       /* one connection, and then it answers */
     HANGS_UP,      /* in the handshake: in turns, it resets and ends the connection */
     STALLS,        /* in the handshake, for longer than a connection waits for its greeting */
@@ -146,6 +147,8 @@ static int make_answer(struct server *s, const struct pfs_message *m, struct pfs
         now_ns += PFS_NS_PER_S / 5;
     if (s->how == LACKS_BRANCH)
         return pfs_answer_fail(bytes, pfs_fail(PFS_ENOENT, "no such branch"));
+    if (s->how == IS_STOPPING)
+        return pfs_answer_fail(bytes, pfs_fail(PFS_ECANCELED, "canceled"));
     if (!pfs_call_asks_readers(&call))
         return 0;
     pfs_answer_more(bytes);
@@ -367,6 +370,25 @@ static void test_pageserver_client__only_the_owner_can_refuse_a_read(void **stat
     finish(&x);
 }
 
+/* The other server must not get the request, which may have been carried out. */
+static void test_pageserver_client__a_canceled_change_has_an_unknown_outcome(void **state)
+{
+    const struct pfs_call change = {.kind = PFS_CALL_REQUEST, .text = "{}", .text_len = 2};
+    struct pfs_caller *caller;
+    struct pfs_reply reply;
+    struct fixture x;
+
+    (void)state;
+    begin(&x, ANSWERS);
+    caller = pfs_pageservers_caller(x.client);
+    x.a.how = x.b.how = IS_STOPPING;
+    x.a.calls = x.b.calls = 0;
+    assert_int_equal(caller->call(caller, 1, &change, &reply), PFS_EIO);
+    assert_non_null(strstr(pfs_err_message(), "unknown whether the request was carried out"));
+    assert_int_equal(x.a.calls + x.b.calls, 1);
+    finish(&x);
+}
+
 /* The result of opening one server, which fails so many handshakes. */
 static int open_after(enum how how, unsigned failures, bool were_reached)
 {
@@ -426,6 +448,7 @@ int main(void)
         cmocka_unit_test(test_pageserver_client__requests_dont_fill_the_pool),
         cmocka_unit_test(test_pageserver_client__a_slow_reader_is_left_for_a_while),
         cmocka_unit_test(test_pageserver_client__only_the_owner_can_refuse_a_read),
+        cmocka_unit_test(test_pageserver_client__a_canceled_change_has_an_unknown_outcome),
         cmocka_unit_test(test_pageserver_client__one_that_dies_in_the_handshake_is_only_away),
         cmocka_unit_test(test_pageserver_client__one_that_stalls_in_the_handshake_is_only_away),
         cmocka_unit_test(test_pageserver_client__a_lost_attempt_to_connect_is_made_anew),
