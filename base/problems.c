@@ -12,7 +12,8 @@
 
 const struct pfs_problem_help pfs_problem_help[PFS_PROBLEM_LIMIT] = {
     [PFS_PROBLEM_JOURNAL] =
-        {"journal", "Writes fail. Look at the disk (dmesg), then unmount and mount again."},
+        {"journal",
+         "Writes fail. Look at the disk (dmesg), then mount again or restart the pageserver."},
     [PFS_PROBLEM_FLUSH] =
         {"flush",
          "Writes will stop. If the disk is full, make room: pagefs retention -t 1h; pagefs gc"},

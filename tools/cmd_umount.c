@@ -43,14 +43,18 @@ struct server {
     char *mounted_on; /* its mount point, if the volume was given */
     char holder[512]; /* "pid=…" of the writing process; "": none */
     bool has_died;    /* it wrote to object storage, and is gone, while its mount is still there */
+    struct pfs_path unreadable; /* why its lock can't be read, as on a failed disk; or "" */
 };
 
-static bool find_holder(const char *path, char *out, size_t size)
+/* Errors: it is unknown whether a process has the volume. Otherwise `out` is "" if none has. */
+static int find_holder(const char *path, char *out, size_t size)
 {
     bool held;
+    const int err = pfs_client_mounted(path, out, size, &held);
 
-    out[0] = '\0';
-    return pfs_client_mounted(path, out, size, &held) == 0 && held;
+    if (err || !held)
+        out[0] = '\0';
+    return err;
 }
 
 struct by_name {
@@ -58,6 +62,7 @@ struct by_name {
     const char *path;  /* or the directory that it is mounted on */
     char *volume;      /* of the last matching mount, which is on top */
     char *dir;         /* its mount point, if it was found by the volume */
+    bool writes;       /* it isn't read-only */
     bool uploads;      /* it writes to object storage */
 };
 
@@ -74,7 +79,8 @@ static int note_mount(void *ctx, const struct pfs_mount_entry *entry)
     b->volume = b->dir = NULL;
     if (strcmp(entry->type, PFS_MOUNT_TYPE) != 0)
         return 0;
-    b->uploads = !entry->readonly && pfs_objstore_is_url(entry->source);
+    b->writes = !entry->readonly;
+    b->uploads = b->writes && pfs_objstore_is_url(entry->source);
     b->dir = is_dir ? NULL : strdup(entry->dir);
     return pfs_mounts_volume(entry, &b->volume);
 }
@@ -113,10 +119,14 @@ static void find_server(const char *given, struct server *s)
     char *full = realpath(given, NULL);
     struct by_name by = {.given = given, .path = full ? full : given};
     struct statfs sf;
+    int err = 0;
 
     memset(s, 0, sizeof(*s));
     if (pfs_mounts_walk(note_mount, &by) == 0 && by.volume)
-        (void)find_holder(by.volume, s->holder, sizeof(s->holder));
+        err = find_holder(by.volume, s->holder, sizeof(s->holder));
+    /* Containers and other users don't see the directory. Then only an upload is in doubt. */
+    if (err && (err == PFS_ENOENT || err == PFS_EACCES ? by.uploads : by.writes))
+        s->unreadable = pfs_path("%s", pfs_err_message());
     if (by.volume && by.uploads && !s->holder[0])
         s->has_died = statfs(by.dir ? by.dir : by.path, &sf) != 0 && errno == ENOTCONN;
     s->volume = by.volume;
@@ -177,18 +187,19 @@ static struct pfs_path describe_progress(const char *what, const char *holder, u
 }
 
 /* Wait until the process has ended. If the mount is still used elsewhere (a lazy unmount, another
- * namespace, a bind mount), it won't end, and this returns false. */
-static bool wait_until_left(const struct server *s, int watch, const char *what)
+ * namespace, a bind mount), it won't end, and this returns false. It also does if the lock can no
+ * longer be read, and then sets s->unreadable. */
+static bool wait_until_left(struct server *s, int watch, const char *what)
 {
     const uint64_t began = pfs_mono_ns();
     struct pfs_progress progress;
     char now[sizeof(s->holder)];
     const size_t len = strlen(s->holder);
     uint64_t line_ns = LINE_NS;
-    bool there;
+    int err;
 
     pfs_progress_start(&progress, true);
-    while ((there = find_holder(s->volume, now, sizeof(now))) &&
+    while ((err = find_holder(s->volume, now, sizeof(now))) == 0 &&
            strncmp(now, s->holder, len) == 0) {
         const uint64_t ns = pfs_mono_ns() - began;
 
@@ -203,17 +214,23 @@ static bool wait_until_left(const struct server *s, int watch, const char *what)
         nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
     }
     pfs_progress_clear(&progress);
-    return !there || strncmp(now, s->holder, len) != 0; /* the next process may have it already */
+    if (err && err != PFS_ENOENT) { /* a served mount removes its directory in the end */
+        s->unreadable = pfs_path("%s", pfs_err_message());
+        return false;
+    }
+    return strncmp(now, s->holder, len) != 0; /* the next process may have it already */
 }
 
-/* Whether the directory records that object storage lacks some of it. Sets the error's message. */
+/* Whether the directory records that object storage lacks some of it, or that record can't be read.
+ * Sets the error's message. */
 static bool has_unsent(const struct server *s)
 {
     struct pfs_home home;
+    const int err = pfs_home_find(s->volume, &home);
     bool yes;
 
-    if (pfs_home_find(s->volume, &home))
-        return false;
+    if (err)
+        return err != PFS_ENOENT;
     yes = !home.settled;
     if (yes)
         pfs_fail(PFS_EIO,
@@ -246,7 +263,8 @@ static int say_outcome(const struct server *s, char **argv, int fd)
     char holder[sizeof(s->holder)];
     const int err = fd >= 0 ? read_outcome(fd) : 0;
     const struct pfs_path why = pfs_path("%s", pfs_err_message());
-    const bool is_unsent = !find_holder(s->volume, holder, sizeof(holder)) && has_unsent(s);
+    const bool is_taken = find_holder(s->volume, holder, sizeof(holder)) == 0 && *holder;
+    const bool is_unsent = !is_taken && has_unsent(s);
 
     if (!err && !is_unsent)
         return CMD_OK;
@@ -265,12 +283,33 @@ static int say_outcome(const struct server *s, char **argv, int fd)
     return UNSAVED;
 }
 
+/* Without the lock, only the process itself can tell when it has ended. Wait for that, unless the
+ * mount is still used elsewhere. fd: its answer, or -1. Returns the exit code. */
+static int say_unreadable(const struct server *s, char **argv, int fd, int watch)
+{
+    const int notice_ms = (int)(NOTICE_NS / (PFS_NS_PER_S / 1000));
+    struct pollfd ends[2] = {{.fd = fd, .events = POLLIN}, {.fd = watch, .events = POLLIN}};
+    const bool has_ended = fd >= 0 && poll(ends, 2, notice_ms) > 0 && poll(ends, 1, -1) == 1;
+
+    if (has_ended && read_outcome(fd))
+        fprintf(stderr, "%s: unmounted, but not all that was written is saved: %s\n", argv[0],
+                pfs_err_message());
+    else
+        fprintf(stderr, "%s: unmounted, but it is unknown whether all that was written is saved\n",
+                argv[0]);
+    fprintf(stderr,
+            "The volume's directory on this machine can't be read: %s. If its disk has failed "
+            "(see dmesg), keep the disk: it may have the only copy of the last writes.\n",
+            s->unreadable.s);
+    return UNSAVED;
+}
+
 /* Without this, only the next command would show that the volume is still locked. */
 static void say_still_used(const struct server *s, char **argv)
 {
     char holder[sizeof(s->holder)];
 
-    if (pfs_volume_is_mounted(s->volume) || !find_holder(s->volume, holder, sizeof(holder)) ||
+    if (pfs_volume_is_mounted(s->volume) || find_holder(s->volume, holder, sizeof(holder)) ||
         strcmp(holder, s->holder) != 0)
         return;
     fprintf(stderr,
@@ -283,19 +322,37 @@ static void say_still_used(const struct server *s, char **argv)
  * same. Returns the exit code. */
 static int sync_used_volume(const struct server *s, char **argv, bool answers)
 {
+    bool uploads;
     int err;
 
     if (answers)
         say_still_used(s, argv);
-    if (!pfs_exists(s->volume, "home"))
-        return CMD_OK;
-    err = answers ? pfs_client_ask_new(s->volume, json_pack("{s:s}", "op", "sync"), NULL)
-                  : pfs_fail(PFS_EIO, "the process that served the mount doesn't answer");
+    err = pfs_look_for(s->volume, "home", &uploads);
+    if (!err && uploads)
+        err = answers ? pfs_client_ask_new(s->volume, json_pack("{s:s}", "op", "sync"), NULL)
+                      : pfs_fail(PFS_EIO, "the process that served the mount doesn't answer");
     if (!err)
         return CMD_OK;
     fprintf(stderr, "%s: unmounted, but object storage may lack the last writes: %s\n", argv[0],
             pfs_err_message());
     return UNSAVED;
+}
+
+/* The mount is gone: wait for its process, and return the exit code. */
+static int await_saving(struct server *s, char **argv, int outcome, int watch)
+{
+    if (s->has_died) {
+        fprintf(stderr,
+                "%s: unmounted, but the mount's process had died, so object storage may lack the "
+                "last writes. To upload them, mount the volume on this machine again\n",
+                argv[0]);
+        return UNSAVED;
+    }
+    if (*s->holder && wait_until_left(s, watch, argv[optind]))
+        return say_outcome(s, argv, outcome);
+    if (*s->unreadable.s)
+        return say_unreadable(s, argv, outcome, watch);
+    return *s->holder ? sync_used_volume(s, argv, outcome >= 0) : CMD_OK;
 }
 
 /* --- the command ------------------------------------------------------------------------------ */
@@ -345,23 +402,13 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         return cmd_fail(argv, FAILED);
     find_server(target.s, &server);
     args[n] = server.mounted_on ? server.mounted_on : target.s;
-    if (!lazy && server.holder[0])
+    if (!lazy && (*server.holder || *server.unreadable.s))
         outcome = ask_outcome(&server);
     if (outcome >= 0) /* otherwise the mount may hang */
         watch = watch_filesystem(args[n]);
     code = call_umount(argv, args);
-    if (code == 0 && !lazy && server.has_died) {
-        fprintf(stderr,
-                "%s: unmounted, but the mount's process had died, so object storage may lack the "
-                "last writes. To upload them, mount the volume on this machine again\n",
-                argv[0]);
-        code = UNSAVED;
-    } else if (code == 0 && !lazy && server.holder[0]) {
-        if (wait_until_left(&server, watch, argv[optind]))
-            code = say_outcome(&server, argv, outcome);
-        else
-            code = sync_used_volume(&server, argv, outcome >= 0);
-    }
+    if (code == 0 && !lazy)
+        code = await_saving(&server, argv, outcome, watch);
     if (watch >= 0)
         close(watch);
     free(server.volume);

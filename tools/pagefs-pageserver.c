@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/daemon.h"
+#include "base/disk_watch.h"
 #include "base/log.h"
 #include "base/log_file.h"
 #include "base/options.h"
@@ -217,6 +218,29 @@ static int take_turn(struct pfs_node *node)
     return opt->standby && close_err == PFS_ECANCELED ? 0 : close_err;
 }
 
+static void stop_node(void *node)
+{
+    pfs_node_stop(node);
+}
+
+/* Object storage and the safekeepers have all that a volume in a bucket needs. So its pageserver
+ * ends when its disk fails, and another takes over. A volume in a directory can't move. */
+static int take_turns(struct pfs_node *node)
+{
+    const struct pfs_mount_options *opt = node->opt;
+    struct pfs_disk_watch watch = {.dir = opt->volume,
+                                   .problems = node->problems,
+                                   .on_failure = opt->home ? stop_node : NULL,
+                                   .ctx = node};
+    int err = opt->home || !opt->readonly ? pfs_disk_watch_start(&watch) : 0;
+
+    if (err)
+        return err;
+    while ((err = take_turn(node)) == PFS_EFENCED && opt->standby)
+        pfs_log_warn("pageserver", "%s; this one stands by now", pfs_err_message());
+    return pfs_disk_watch_stop(&watch, err);
+}
+
 static int run(const struct pfs_mount_options *opt)
 {
     const struct pfs_node_config config = {
@@ -233,8 +257,7 @@ static int run(const struct pfs_mount_options *opt)
     if (!err) {
         if (!opt->no_priority)
             pfs_priority_start(PFS_PRIORITY_NORMAL);
-        while ((err = take_turn(node)) == PFS_EFENCED && opt->standby)
-            pfs_log_warn("pageserver", "%s; this one stands by now", pfs_err_message());
+        err = take_turns(node);
         pfs_priority_stop();
         pfs_stop_signals_end(&signals);
     }
@@ -265,8 +288,14 @@ static void stop_table(void *table)
     pfs_node_table_stop(table);
 }
 
+/* A failed disk has the same effect as in take_turns(). */
 static int serve_table(struct pfs_node_table *table)
 {
+    const struct pfs_mount_options *opt = pfs_node_table_options(table);
+    struct pfs_disk_watch watch = {.dir = opt->volume,
+                                   .problems = pfs_node_table_problems(table),
+                                   .on_failure = opt->home ? stop_table : NULL,
+                                   .ctx = table};
     struct pfs_metrics_http *metrics = NULL;
     struct pfs_prefix_upkeep upkeep = {0};
     struct pfs_stop_signals signals;
@@ -280,7 +309,10 @@ static int serve_table(struct pfs_node_table *table)
     if (!err)
         err = pfs_prefix_upkeep_start(&upkeep, table);
     if (!err)
+        err = pfs_disk_watch_start(&watch);
+    if (!err)
         err = pfs_node_table_wait(table);
+    err = pfs_disk_watch_stop(&watch, err);
     pfs_prefix_upkeep_stop(&upkeep);
     pfs_metrics_http_stop(metrics);
     pfs_stop_signals_end(&signals);

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/disk_watch.h"
 #include "base/err.h"
 #include "base/log.h"
 #include "base/log_file.h"
@@ -243,8 +244,17 @@ static const char *why_unfit(void *sk)
     return pfs_safekeeper_runs(sk) ? NULL : "the loop hangs\n";
 }
 
+static void stop_safekeeper(void *sk)
+{
+    pfs_safekeeper_stop(sk);
+}
+
+/* A safekeeper whose disk has failed ends. Otherwise it would count as a copy of every journal
+ * that isn't being written. */
 static int serve(void)
 {
+    struct pfs_disk_watch watch = {
+        .dir = settings.sk.data_dir, .on_failure = stop_safekeeper, .ctx = running};
     const struct pfs_metrics_source source = {metrics_text, why_unhealthy, running, why_unready,
                                               why_unfit};
     struct pfs_metrics_http *http = NULL;
@@ -253,6 +263,8 @@ static int serve(void)
     take_signals(on_signal);
     if (settings.metrics)
         err = pfs_metrics_http_start(settings.metrics, &source, &http);
+    if (!err)
+        err = pfs_disk_watch_start(&watch);
     if (!err) {
         pfs_log_info("safekeeper", "listens at %s%s%s", pfs_safekeeper_address(running),
                      http ? ", metrics at " : "", http ? pfs_metrics_http_address(http) : "");
@@ -263,6 +275,7 @@ static int serve(void)
         pfs_priority_stop();
         pfs_process_notify("STOPPING=1");
     }
+    err = pfs_disk_watch_stop(&watch, err);
     pfs_metrics_http_stop(http);
     take_signals(SIG_IGN); /* a late signal must not access what is about to be freed */
     return err;

@@ -65,7 +65,12 @@ int pfs_client_ask_holder(struct pfs_client *c, const json_t *request, unsigned 
     err = pfs_volume_dir_open(c->volume, PFS_VOLUME_PEEK, 0, &volume_dir);
     if (err)
         return pfs_mounts_explain_no_volume(err, c->volume);
-    *held = pfs_volume_dir_holder(volume_dir, holder, sizeof(holder)) == 0;
+    err = pfs_volume_dir_holder(volume_dir, holder, sizeof(holder));
+    if (err && err != PFS_ENOENT) {
+        pfs_volume_dir_close(volume_dir);
+        return err;
+    }
+    *held = !err;
     if (*held && names_restore_point(request))
         pfs_waiting_for(pfs_mono_ns(), 0,
                         "the mount (%s) to find the restore point in the WAL; its log shows how "
@@ -100,9 +105,10 @@ int pfs_client_mounted(const char *path, char *holder, size_t size, bool *out)
     err = pfs_volume_dir_open(path, PFS_VOLUME_PEEK, 0, &volume_dir);
     if (err)
         return pfs_mounts_explain_no_volume(err, path);
-    *out = pfs_volume_dir_holder(volume_dir, holder, size) == 0;
+    err = pfs_volume_dir_holder(volume_dir, holder, size);
     pfs_volume_dir_close(volume_dir);
-    return 0;
+    *out = !err;
+    return err == PFS_ENOENT ? 0 : err;
 }
 
 /* --- this process ----------------------------------------------------------------------------- */

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/daemon.h"
+#include "base/disk_watch.h"
 #include "base/log.h"
 #include "base/priority.h"
 #include "base/thread.h"
@@ -289,6 +290,7 @@ static int run(struct pfs_mount *m, pfs_mount_ready_cb *ready, void *ctx)
 {
     struct pfs_node *node = m->node;
     struct pfs_metrics_http *metrics = NULL;
+    struct pfs_disk_watch watch = {.dir = node->opt->volume, .problems = node->problems};
     char why[1024];
     bool replicated;
     int close_err, err = pfs_node_become(node, node->opt->served     ? PFS_NODE_COMPUTE
@@ -301,11 +303,14 @@ static int run(struct pfs_mount *m, pfs_mount_ready_cb *ready, void *ctx)
     pfs_unmount_result_init(&m->outcome);
     pfs_relative_init(&m->relative);
     err = pfs_prometheus_start(node, &metrics);
+    if (!err && metrics && !node->opt->readonly) /* other mounts notice at their next write */
+        err = pfs_disk_watch_start(&watch);
     if (!err)
         err = mount_and_serve(m, ready, ctx);
     if (err)
         pfs_supervisor_failed(err);
     snprintf(why, sizeof(why), "%s", pfs_err_message());
+    (void)pfs_disk_watch_stop(&watch, 0); /* closing the node tells whether anything is lost */
     pfs_metrics_http_stop(metrics);
     pfs_relative_release(&m->relative);
     close_err = pfs_node_become(node, PFS_NODE_CLOSED);

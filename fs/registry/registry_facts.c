@@ -19,12 +19,14 @@ static int inspect_dir(const char *place, struct pfs_catalog *c, struct pfs_regi
 
     if (err)
         return err;
-    if (pfs_volume_dir_holder(dir, out->mount, sizeof(out->mount)) ||
-        strncmp(out->mount, own.s, strlen(own.s)) == 0)
+    err = pfs_volume_dir_holder(dir, out->mount, sizeof(out->mount));
+    if (err || strncmp(out->mount, own.s, strlen(own.s)) == 0)
         out->mount[0] = '\0';
-    if (pfs_dir_place_check(dir))
-        out->claim = PFS_JOURNALS_FOREIGN;
-    err = pfs_volume_dir_catalog(dir, c);
+    if (!err || err == PFS_ENOENT) {
+        if (pfs_dir_place_check(dir))
+            out->claim = PFS_JOURNALS_FOREIGN;
+        err = pfs_volume_dir_catalog(dir, c);
+    }
     pfs_volume_dir_close(dir);
     return err;
 }

@@ -5,6 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/disk_watch.h"
 #include "base/peer_error.h"
 #include "base/problems.h"
 #include "consensus/message.h"
@@ -328,51 +329,65 @@ static uint64_t traits(const struct pfs_answerer *a)
     return all;
 }
 
-static int answer(struct pfs_answerer *a, uint32_t branch, const void *data, size_t len)
+static int answer(struct pfs_answerer *a, uint32_t branch, const struct pfs_call *call)
 {
     const uint8_t *uuid = pfs_volume_dir_info(pfs_volume_get_dir(a->config->volume))->uuid;
-    struct pfs_call call;
-    int err = pfs_call_decode(data, len, &call);
+    int err = 0;
 
-    if (!err && call.kind != PFS_CALL_VOLUME && call.kind != PFS_CALL_REQUEST &&
-        call.kind != PFS_CALL_KEEP)
+    if (call->kind != PFS_CALL_VOLUME && call->kind != PFS_CALL_REQUEST &&
+        call->kind != PFS_CALL_KEEP)
         err = pfs_rights_check(a->rights, PFS_MAY_READ, uuid, branch);
     if (err)
         return err;
-    if (!pfs_call_reads(call.kind)) /* it may wait for a deletion, which waits for the pin */
+    if (!pfs_call_reads(call->kind)) /* it may wait for a deletion, which waits for the pin */
         pfs_answerer_unpin(a);
     if (a->ending)
         return pfs_fail(PFS_EAGAIN, "it is ending");
-    if (call.journals && call.journals != own_journals(a))
+    if (call->journals && call->journals != own_journals(a))
         return pfs_fail(PFS_EAGAIN, "the volume was recovered, and it follows other journals");
     if (a->config->has)
-        return answer_standing_by(a, branch, &call);
-    if (call.kind == PFS_CALL_VOLUME)
+        return answer_standing_by(a, branch, call);
+    if (call->kind == PFS_CALL_VOLUME)
         return add_volume(a);
-    if (call.kind == PFS_CALL_REQUEST)
-        return carry_out(a, &call);
-    if (call.kind == PFS_CALL_ROOM) {
-        err = call.lsn ? pfs_rights_check(a->rights, PFS_MAY_WRITE, uuid, branch) : 0;
-        return err ? err : pfs_room_answer(a->grants, branch, &call, &a->answer);
+    if (call->kind == PFS_CALL_REQUEST)
+        return carry_out(a, call);
+    if (call->kind == PFS_CALL_ROOM) {
+        err = call->lsn ? pfs_rights_check(a->rights, PFS_MAY_WRITE, uuid, branch) : 0;
+        return err ? err : pfs_room_answer(a->grants, branch, call, &a->answer);
     }
-    if (call.kind == PFS_CALL_REACH) {
-        err = unless_replaced(pfs_volume_reach(a->config->volume, branch, call.lsn));
+    if (call->kind == PFS_CALL_REACH) {
+        err = unless_replaced(pfs_volume_reach(a->config->volume, branch, call->lsn));
         return err ? err : pfs_answer_begin(&a->answer);
     }
-    if ((call.kind == PFS_CALL_STATE || call.kind == PFS_CALL_KEEP) && call.from.a)
-        pfs_kept_states_connect(a->kept, &a->lease, call.from.a);
-    if (call.kind == PFS_CALL_KEEP)
-        return pfs_kept_states_list(a->kept, a->rights, &call, &a->answer);
-    if (call.kind == PFS_CALL_STATE)
+    if ((call->kind == PFS_CALL_STATE || call->kind == PFS_CALL_KEEP) && call->from.a)
+        pfs_kept_states_connect(a->kept, &a->lease, call->from.a);
+    if (call->kind == PFS_CALL_KEEP)
+        return pfs_kept_states_list(a->kept, a->rights, call, &a->answer);
+    if (call->kind == PFS_CALL_STATE)
         return unless_replaced(
-            note_damage(a, pfs_kept_states_ask(a->kept, branch, &call, traits(a), &a->answer)));
-    return unless_replaced(read_branch(a, branch, &call));
+            note_damage(a, pfs_kept_states_ask(a->kept, branch, call, traits(a), &a->answer)));
+    return unless_replaced(read_branch(a, branch, call));
+}
+
+/* The failure of this machine's disk says nothing about the data, so the mount must wait for
+ * another pageserver instead of giving EIO to Postgres. */
+static int unless_disk_failed(const struct pfs_answerer *a, int err)
+{
+    const char *dir = pfs_volume_dir_path(pfs_volume_get_dir(a->config->volume));
+
+    return (err == PFS_EIO || err == PFS_EROFS) && pfs_disk_probe(dir) ? PFS_EAGAIN : err;
 }
 
 int pfs_answerer_call(struct pfs_answerer *a, uint32_t branch, const void *data, size_t len)
 {
-    int err = answer(a, branch, data, len);
+    struct pfs_call call;
+    int err = pfs_call_decode(data, len, &call);
 
+    if (!err) {
+        err = answer(a, branch, &call);
+        if (!pfs_call_changes(&call)) /* a change must not be repeated */
+            err = unless_disk_failed(a, err);
+    }
     if (!err && a->answer.len > PFS_MESSAGE_DATA_MAX)
         err = pfs_fail(PFS_EINVAL, "the answer is too long for one message");
     if (err && pfs_answer_fail(&a->answer, err)) /* out of memory: the client will ask again */

@@ -277,7 +277,7 @@ static int read_holder(int fd, char *buf, size_t size)
     ssize_t n = pread(fd, buf, size - 1, 0);
 
     if (n <= 0)
-        return PFS_ENOENT;
+        return n < 0 ? pfs_fail_errno(errno, "cannot read the volume's lock file") : PFS_ENOENT;
     buf[n] = '\0';
     for (char *c = buf; *c; c++)
         if (*c == '\n')
@@ -517,13 +517,15 @@ int pfs_volume_dir_holder(struct pfs_volume_dir *v, char *buf, size_t size)
 {
     int fd = pfs_beneath_open(pfs_io_posix_dirfd(v->io), "lock", O_RDONLY);
     struct flock lock = {.l_type = F_RDLCK, .l_whence = SEEK_SET};
-    int err = PFS_ENOENT;
+    int err;
 
     if (fd < 0)
-        return PFS_ENOENT;
+        return pfs_beneath_fail(errno, "cannot open %s/lock", v->path);
     /* A read lock conflicts only with a writer's lock. */
-    if (fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK)
-        err = read_holder(fd, buf, size);
+    if (fcntl(fd, F_OFD_GETLK, &lock) != 0)
+        err = pfs_fail_errno(errno, "cannot test the lock on %s/lock", v->path);
+    else
+        err = lock.l_type == F_UNLCK ? PFS_ENOENT : read_holder(fd, buf, size);
     close(fd);
     return err;
 }

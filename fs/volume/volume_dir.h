@@ -107,8 +107,8 @@ void pfs_volume_dir_set_leaving(struct pfs_volume_dir *volume_dir);
 /* After that, add how much it still has to upload, for whoever waits for it. */
 #define PFS_HOLDER_UNSENT "unsent_bytes="
 void pfs_volume_dir_set_unsent(struct pfs_volume_dir *volume_dir, uint64_t bytes);
-/* Describe a running holder in buf: "pid=123 host=abc mount=/mnt" (and " leaving=yes"). PFS_ENOENT:
- * there is none. */
+/* Describe a running holder in buf: "pid=123 host=abc mount=/mnt" (and " leaving=yes").
+ * Errors: PFS_ENOENT there is none; with any other error, that is unknown. */
 int pfs_volume_dir_holder(struct pfs_volume_dir *volume_dir, char *buf, size_t size) PFS_MUST_USE;
 
 /* The volume's parts, which it keeps owning. */

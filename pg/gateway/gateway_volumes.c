@@ -173,8 +173,11 @@ static int describe(const char *dir, struct pfs_gateway_volume *out)
         return pfs_context(PFS_EIO, "volume '%s'", out->name);
     out->dir = pfs_path("%s", dir);
     memcpy(out->uuid, pfs_volume_dir_info(volume_dir)->uuid_text, sizeof(out->uuid));
-    if (pfs_volume_dir_holder(volume_dir, holder, sizeof(holder)))
+    err = pfs_volume_dir_holder(volume_dir, holder, sizeof(holder));
+    if (err == PFS_ENOENT)
         err = pfs_fail(PFS_EIO, "volume '%s' isn't mounted on the gateway's machine", out->name);
+    else if (err)
+        err = pfs_context(PFS_EIO, "volume '%s'", out->name);
     pfs_volume_dir_close(volume_dir);
     return err;
 }
