@@ -51,6 +51,8 @@ static int check_absent(const char *dir, const char *name)
             return err;
         if (access(path, F_OK) == 0)
             return pfs_fail(PFS_EEXIST, "%s already exists and was not changed", path);
+        if (errno != ENOENT)
+            return pfs_fail_errno(errno, "%s", path);
     }
     return 0;
 }

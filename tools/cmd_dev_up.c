@@ -26,9 +26,12 @@ static int enter(struct dev_call *c, const struct dev_described *described)
 {
     struct dev_project *p = &c->project;
     const bool creates = described->has_file && c->db.applies;
+    bool has_import = true;
     int err = dev_project_open(p, creates);
 
-    if (!err && creates && !dev_has_import(p))
+    if (!err && creates) /* an import would replace one that merely can't be seen */
+        err = pfs_look_for(dev_root(p, PFS_DEV_IMPORTED).s, PFS_DEV_CHOICES_FILE, &has_import);
+    if (!err && !has_import)
         err = dev_import_described(p, described);
     if (!err)
         err = dev_follow_git(p);

@@ -102,10 +102,11 @@ int pfs_store_trial_run(const char *program, const char *cwd, const struct pfs_m
 {
     const char *options = opt->home_options ? opt->home_options : "";
     const struct pfs_path self = pfs_path("/proc/%d/exe", (int)getpid());
-    int fd, err;
+    bool has_store;
+    int fd, err = pfs_look_for(opt->volume, "home", &has_store);
 
-    if (!pfs_exists(opt->volume, "home"))
-        return 0;
+    if (err || !has_store)
+        return err;
     fd = memfd_create("pagefs-options", MFD_CLOEXEC); /* they may have secrets */
     if (fd < 0 || write(fd, options, strlen(options)) != (ssize_t)strlen(options))
         err = pfs_fail_errno(errno, "passing on its options");

@@ -157,10 +157,13 @@ int pfs_safekeepers_find(struct pfs_node *node)
 {
     const struct pfs_mount_options *opt = node->opt;
     struct pfs_safekeepers *sk;
+    bool has_volume;
     int err;
 
-    if (!opt->safekeepers || access(pfs_path("%s/volume", opt->volume).s, F_OK) == 0)
+    if (!opt->safekeepers)
         return 0;
+    if ((err = pfs_look_for(opt->volume, "volume", &has_volume)) || has_volume)
+        return err;
     err = new_safekeepers(node, &node->safekeepers);
     if (err)
         return err;

@@ -354,7 +354,8 @@ static int remove_in(const struct pfs_registry *r, const char *path, struct pfs_
     struct pfs_volume_dir *locked;
     const int lock_err =
         r->is_store ? PFS_ENOENT : pfs_volume_dir_open(path, PFS_VOLUME_WRITE, 0, &locked);
-    int err = lock_err == PFS_EBUSY ? lock_err : 0;
+    const bool may_be_held = lock_err == PFS_EBUSY || lock_err == PFS_EIO || lock_err == PFS_ENOMEM;
+    int err = may_be_held ? lock_err : 0;
 
     if (!err && leaves_tombstone)
         err = pfs_io_replace_file(io, ".", TOMBSTONE, TOMBSTONE_TEXT, strlen(TOMBSTONE_TEXT));

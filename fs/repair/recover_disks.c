@@ -3,6 +3,7 @@
  * A directory counts if its catalog names the same incarnation. Its layers then have only committed
  * records of the same journals. Its journal may end in records that were never committed, so it is
  * used only where the safekeepers have none. */
+#include <errno.h>
 #include <glob.h>
 #include <stdlib.h>
 #include <string.h>
@@ -62,6 +63,22 @@ static int open_disk(struct recovery *r, const char *path, bool *found)
     return 0;
 }
 
+static int is_unreadable(const char *path, int errnum)
+{
+    return errnum != ENOENT && errnum != ENOTDIR && errnum != EACCES &&
+           pfs_fail_errno(errnum, "%s", path);
+}
+
+/* Errors: a directory can't be listed, so a copy in it might be missed. */
+static int add_matches(const char *pattern, int flags, glob_t *found)
+{
+    const int result = glob(pattern, flags, is_unreadable, found);
+
+    if (result == GLOB_NOSPACE)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    return result == GLOB_ABORTED ? PFS_EIO : 0;
+}
+
 /* A pageserver has a directory for each volume below its own, and a served mount one beside it. */
 static int open_all_at(struct recovery *r, const char *path)
 {
@@ -69,8 +86,10 @@ static int open_all_at(struct recovery *r, const char *path)
     bool found = false;
     int err = open_disk(r, path, &found);
 
-    (void)glob(pfs_path("%s/%s*", path, r->volume.uuid_text).s, 0, NULL, &others);
-    (void)glob(pfs_path("%s.ro-*", path).s, GLOB_APPEND, NULL, &others);
+    if (!err)
+        err = add_matches(pfs_path("%s/%s*", path, r->volume.uuid_text).s, 0, &others);
+    if (!err)
+        err = add_matches(pfs_path("%s.ro-*", path).s, GLOB_APPEND, &others);
     for (size_t i = 0; i < others.gl_pathc && !err; i++)
         err = open_disk(r, others.gl_pathv[i], &found);
     globfree(&others);

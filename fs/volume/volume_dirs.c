@@ -32,20 +32,17 @@ int pfs_volume_make_dir(struct pfs_volume *vol, const struct pfs_store_config *c
 
 static int is_there(void *ctx, const char *name)
 {
-    (void)name;
-    return *(int *)ctx = PFS_EEXIST;
+    (void)ctx, (void)name;
+    return PFS_EEXIST;
 }
 
-/* Whether there are layers. Without a manifest nobody knows what they contain, but they may be the
- * only data that is left. */
-static bool has_layers(struct pfs_volume *vol, const char *dir)
+/* Whether there are layers, or their directory can't be read. Without a manifest nobody knows what
+ * they contain, but they may be the only data that is left. */
+static bool may_have_layers(struct pfs_volume *vol, const char *dir)
 {
-    char name[96];
-    int found = 0;
+    const int err = vol->io->ops->list(vol->io, pfs_path("%s/layers", dir).s, is_there, NULL);
 
-    snprintf(name, sizeof(name), "%s/layers", dir);
-    (void)!vol->io->ops->list(vol->io, name, is_there, &found);
-    return found != 0;
+    return err && err != PFS_ENOENT;
 }
 
 static bool has_manifest(struct pfs_volume *vol, const struct pfs_store_config *config)
@@ -71,7 +68,7 @@ int pfs_volume_missing_dir(struct pfs_volume *vol, const struct pfs_branch_ref *
         return pfs_fail(
             PFS_ENOENT,
             "only the volume's safekeepers have it; a writable mount fetches it on first use");
-    if (err != PFS_ENOENT || !vol->log || has_layers(vol, config->dir))
+    if (err != PFS_ENOENT || !vol->log || may_have_layers(vol, config->dir))
         return err;
     if (!ref->replicated)
         return pfs_fail(PFS_ENOENT,

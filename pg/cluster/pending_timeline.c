@@ -39,8 +39,9 @@ int pfs_pg_timeline_resume(const struct pfs_pg_cluster *c)
     if (!pfs_pg_timeline_has_settings(c->data) || pfs_exists(c->data, "recovery.signal") ||
         pfs_exists(c->data, "standby.signal"))
         return 0;
-    pfs_pg_server_look(c->data, &server);
-    err = pfs_pg_cluster_control(c, PFS_PG_CONTROL_HEAD, &control);
+    err = pfs_pg_server_look(c->data, &server);
+    if (!err)
+        err = pfs_pg_cluster_control(c, PFS_PG_CONTROL_HEAD, &control);
     if (err || server.pid ||
         (control.state != PFS_PG_IN_ARCHIVE_RECOVERY &&
          (control.state != PFS_PG_SHUTTING_DOWN || !control.min_recovery)))

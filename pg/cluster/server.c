@@ -191,15 +191,17 @@ static bool is_standby(const char *data)
 }
 
 /* The lines of postmaster.pid: pid, data directory, start time, port, socket directory, address,
- * shared memory, status. */
-void pfs_pg_server_read(const char *data, struct pfs_pg_server *out)
+ * shared memory, status. A file that is missing, closed to this user or no regular file names no
+ * server. */
+int pfs_pg_server_read(const char *data, struct pfs_pg_server *out)
 {
     char line[PATH_MAX];
     FILE *f;
+    int err = pfs_pg_read_as_owner(data, "postmaster.pid", &f);
 
     *out = (struct pfs_pg_server){0};
-    if (pfs_pg_read_as_owner(data, "postmaster.pid", &f))
-        return;
+    if (err)
+        return err == PFS_EIO || err == PFS_ENOMEM ? err : 0;
     for (int n = 1; n <= 8 && fgets(line, sizeof(line), f); n++) {
         line[strcspn(line, "\n")] = '\0';
         if (n == 1)
@@ -214,15 +216,20 @@ void pfs_pg_server_read(const char *data, struct pfs_pg_server *out)
             out->ready = strncmp(line, "ready", 5) == 0 ||
                          (strncmp(line, "standby", 7) == 0 && is_standby(data));
     }
+    if (ferror(f))
+        err = pfs_fail(PFS_EIO, "%s/postmaster.pid: %s", data, strerror(errno));
     fclose(f);
+    return err;
 }
 
-void pfs_pg_server_look(const char *data, struct pfs_pg_server *out)
+int pfs_pg_server_look(const char *data, struct pfs_pg_server *out)
 {
-    pfs_pg_server_read(data, out);
-    if (!serves(out->pid, data, &out->lost))
+    const int err = pfs_pg_server_read(data, out);
+
+    if (err || !serves(out->pid, data, &out->lost))
         *out = (struct pfs_pg_server){0};
     out->ready &= !out->lost;
+    return err ? pfs_context(err, "can't find out whether a server is running") : 0;
 }
 
 /* Postgres puts each argument between quotes. */

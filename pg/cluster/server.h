@@ -61,9 +61,11 @@ struct pfs_pg_server {
     bool ready;             /* it accepts connections, or is a standby that doesn't accept any */
     bool lost;              /* its mount was replaced by another one: it can only be stopped */
 };
-void pfs_pg_server_look(const char *data, struct pfs_pg_server *out);
+/* Errors: PFS_EIO, PFS_ENOMEM its pid file can't be read. *out then has no server, so check the
+ * result before doing anything that would harm a running one. */
+int pfs_pg_server_look(const char *data, struct pfs_pg_server *out);
 /* The same, whether or not that server runs on this machine. */
-void pfs_pg_server_read(const char *data, struct pfs_pg_server *out);
+int pfs_pg_server_read(const char *data, struct pfs_pg_server *out);
 /* The spec of the last server on this data directory, from postmaster.opts; no role if there was
  * none. */
 int pfs_pg_last_spec(const char *data, struct pfs_pg_spec *out) PFS_MUST_USE;

@@ -155,6 +155,7 @@ static char *print_settings(const struct pfs_follow *f)
 
 int pfs_follow_open(const char *dir, bool creates, struct pfs_follow *f)
 {
+    bool has_settings;
     int err;
 
     *f = (struct pfs_follow){.lock_fd = -1};
@@ -162,8 +163,10 @@ int pfs_follow_open(const char *dir, bool creates, struct pfs_follow *f)
         return pfs_fail(PFS_EPERM, "only root can do this: use sudo");
     if ((err = find_paths(dir, f)) || (err = open_state(f, creates)))
         return err;
-    f->has_taken_over = pfs_exists(f->state.s, TAKEN_OVER);
-    err = pfs_exists(f->state.s, settings_name(f)) ? load_settings(f) : 0;
+    if ((err = pfs_look_for(f->state.s, TAKEN_OVER, &f->has_taken_over)) ||
+        (err = pfs_look_for(f->state.s, settings_name(f), &has_settings)))
+        return err;
+    err = has_settings ? load_settings(f) : 0;
     pfs_follow_seek_primary(f);
     return err;
 }
@@ -354,10 +357,10 @@ static pid_t agent_of(const struct pfs_follow *f)
 int pfs_follow_pause(const struct pfs_follow *f)
 {
     struct pfs_pg_server server = {0};
-    const int err = pfs_pg_server_end(agent_of(f), SIGTERM, STOP_S);
+    int err = pfs_pg_server_end(agent_of(f), SIGTERM, STOP_S);
 
     if (!err && *f->data.s)
-        pfs_pg_server_look(f->data.s, &server);
+        err = pfs_pg_server_look(f->data.s, &server);
     return server.pid && strcmp(server.sockets, f->server_dir.s) == 0
                ? pfs_pg_server_end(server.pid, SIGQUIT, STOP_S)
                : err;

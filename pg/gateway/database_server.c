@@ -317,10 +317,10 @@ static void list_ancestors(const struct pfs_db *db, const json_t *answer,
 static int end_other_server(const struct pfs_db *db, const struct pfs_pg_cluster *c)
 {
     struct pfs_pg_server server;
+    const int err = pfs_pg_server_look(c->data, &server);
 
-    pfs_pg_server_look(c->data, &server);
     if (!server.pid)
-        return 0;
+        return err;
     if (strcmp(server.sockets, pfs_db_socket_dir(db).s) == 0)
         return pfs_pg_server_stop(server.pid, SIGQUIT, STOP_MS / 1000);
     return pfs_fail(PFS_EBUSY,

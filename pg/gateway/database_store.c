@@ -111,18 +111,20 @@ int pfs_db_records_load(struct pfs_databases *d,
 /* Returns 1 and the next record, 0 at the end, or an error for one that can't be read. */
 static int next_stored(DIR *dir, const char *state_dir, struct pfs_db_record *out)
 {
-    for (const struct dirent *e; dir && (e = readdir(dir));) {
+    for (const struct dirent *e; dir && (errno = 0, e = readdir(dir));) {
         const struct pfs_path file = pfs_path("%s/" DIR_NAME "/%s", state_dir, e->d_name);
         int err;
 
         if (fnmatch("*" SUFFIX, e->d_name, 0) != 0)
             continue;
         err = pfs_db_record_decode(json_load_file(file.s, 0, NULL), out);
-        if (!err || access(file.s, F_OK) == 0)
+        if (!err || access(file.s, F_OK) == 0 || errno != ENOENT)
             return err ? err : 1;
     }
+    const int list_err = dir && errno ? pfs_fail_errno(errno, "%s/" DIR_NAME, state_dir) : 0;
+
     pfs_db_record_init(out);
-    return 0;
+    return list_err;
 }
 
 uint64_t pfs_databases_stored_floor(const char *state_dir, const char *uuid, uint32_t branch_id,

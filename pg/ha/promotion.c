@@ -103,7 +103,8 @@ static int find_primary(struct promotion *pr)
         pr->old.pid = state.server.pid;
         pr->old.bindir = pfs_path("%s", pr->replica.bindir);
     } else {
-        pfs_pg_server_look(pr->primary.data, &state.server);
+        if ((err = pfs_pg_server_look(pr->primary.data, &state.server)))
+            return err;
         if (state.server.pid && !state.server.lost) {
             err = pfs_pg_outage_note(&state.server, &pr->old);
             pfs_pg_unit_find(&pr->old, strcmp(pfs_pg_place_default(pr->place), pr->of.s) == 0);
@@ -272,11 +273,10 @@ static int remove_lock(const struct promotion *pr)
     struct pfs_pg_server server;
     struct pfs_pg_cluster c;
     struct pfs_path root;
-    const int err = pfs_pg_place_cluster(pr->place, pr->of.s, pr->options, &root, &c);
+    int err = pfs_pg_place_cluster(pr->place, pr->of.s, pr->options, &root, &c);
 
-    if (err)
+    if (err || (err = pfs_pg_server_look(c.data, &server)))
         return err;
-    pfs_pg_server_look(c.data, &server);
     return server.pid ? 0 : pfs_pg_remove_as_owner(&c, "postmaster.pid");
 }
 
@@ -319,7 +319,8 @@ static int start_old(const struct promotion *pr, const struct pfs_pg_succession 
 
     if (*pr->url.s) /* otherwise it still runs, or a second attempt needs the standby */
         return s->only_fenced ? start_old_here(pr) : PFS_EBUSY;
-    pfs_pg_server_look(pr->primary.data, &server);
+    if ((err = pfs_pg_server_look(pr->primary.data, &server)))
+        return err;
     if (server.pid)
         return server.ready ? 0 : PFS_EBUSY;
     err = pfs_pg_succession_undo(pr->place->volume, pr->of.s, &pr->primary, pr->primary_id);

@@ -16,6 +16,7 @@
 static int copy_out(const struct pfs_pg_cluster *c, const char *target, struct pfs_pg_cluster *out)
 {
     struct pfs_pg_transfer t;
+    bool recovers;
     int err = pfs_pg_transfer_begin(c, target, false, &t);
 
     if (!err)
@@ -26,7 +27,9 @@ static int copy_out(const struct pfs_pg_cluster *c, const char *target, struct p
         err = pfs_pg_tuning_remove(&t.to);
     if (!err) /* other filesystems tear pages */
         err = pfs_pg_append_as_owner(&t.to, "postgresql.auto.conf", "\nfull_page_writes = on\n");
-    if (!err && pfs_exists(t.to.data, "recovery.signal")) /* see pfs_pg_cluster_detach() */
+    if (!err)
+        err = pfs_look_for(t.to.data, "recovery.signal", &recovers);
+    if (!err && recovers) /* see pfs_pg_cluster_detach() */
         err = pfs_pg_append_as_owner(&t.to, "postgresql.auto.conf", "restore_command = 'false'\n");
     if (!err)
         err = pfs_pg_transfer_finish(&t);

@@ -238,10 +238,8 @@ static int go_back(const struct pfs_pg_import *im, int err, bool is_replaced)
     struct pfs_pg_server server;
     bool failed = !im->outage.pid;
 
-    if (!failed) {
-        pfs_pg_server_look(im->transfer.to.data, &server);
-        failed = server.pid != 0;
-    }
+    if (!failed)
+        failed = pfs_pg_server_look(im->transfer.to.data, &server) || server.pid != 0;
     if (!failed && pfs_exists(im->from.data, "global/pg_control.old"))
         failed = pfs_pg_run_tool(&im->from,
                                  PFS_ARGS("mv", "-n", pfs_path("%s.old", control.s).s, control.s));
@@ -399,6 +397,7 @@ int pfs_pg_import_mark_unchanged(const struct pfs_pg_cluster *c)
 bool pfs_pg_import_is_unchanged(const struct pfs_pg_cluster *old)
 {
     char loaded[64];
+    bool has_run;
     FILE *f;
 
     if (pfs_pg_read_as_owner(old->data, PFS_PG_DUMP_MARK, &f))
@@ -410,7 +409,7 @@ bool pfs_pg_import_is_unchanged(const struct pfs_pg_cluster *old)
     if (has_failed)
         return false;
     if (!is_known) /* without an XID, we can only tell whether a postmaster has run */
-        return !pfs_exists(old->data, "postmaster.opts");
+        return pfs_look_for(old->data, "postmaster.opts", &has_run) == 0 && !has_run;
     return strcmp(loaded, next_xid(old).s) == 0;
 }
 
@@ -419,10 +418,14 @@ static int check_replaceable(const struct pfs_pg_import *im, const char *root)
 {
     struct pfs_pg_cluster old = im->from;
     struct pfs_pg_server server;
+    bool has_cluster;
+    int err;
 
     snprintf(old.data, sizeof(old.data), "%s", pfs_path("%s/data", root).s);
-    if (!im->replaces || !pfs_exists(old.data, "global/pg_control"))
+    if (!im->replaces)
         return 0;
+    if ((err = pfs_look_for(old.data, "global/pg_control", &has_cluster)) || !has_cluster)
+        return err;
     if (!pfs_exists(old.data, im->mark ? PFS_PG_FOLLOWER_MARK : PFS_PG_DUMP_MARK))
         return pfs_fail(PFS_EEXIST,
                         "%s has a cluster with data of its own, which isn't replaced: remove it, "
@@ -430,7 +433,8 @@ static int check_replaceable(const struct pfs_pg_import *im, const char *root)
                         old.data);
     if (im->mark)
         return 0;
-    pfs_pg_server_look(old.data, &server);
+    if ((err = pfs_pg_server_look(old.data, &server)))
+        return err;
     if (server.pid)
         return pfs_fail(PFS_EBUSY, "a server runs on %s: stop it with `pagefs pg stop`", old.data);
     if (im->forces || pfs_pg_import_is_unchanged(&old))

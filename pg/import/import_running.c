@@ -421,8 +421,9 @@ int pfs_pg_import_find_shutdown(const struct pfs_pg_cluster *copy, struct pfs_pg
 
     pfs_pg_owner_begin(copy);
     /* A standby's control file lags behind its source's failover. */
-    while (!err && pfs_exists(copy->data, pfs_path("pg_wal/%08X.history", control.timeline + 1).s))
-        control.timeline++;
+    for (bool has_next = true; !err && has_next; control.timeline += has_next)
+        err = pfs_look_for(copy->data, pfs_path("pg_wal/%08X.history", control.timeline + 1).s,
+                           &has_next);
     if (!err)
         err = pfs_pg_wal_last(pfs_path("%s/pg_wal", copy->data).s, &control, control.timeline,
                               control.checkpoint, last);

@@ -120,12 +120,14 @@ static int check_cutover(const struct pfs_pg_place *p, const char *state)
     const bool has_followed = pfs_exists(state, "data/" PFS_PG_FOLLOWER_MARK) ||
                               pfs_exists(state, "data/" PFS_PG_FOLLOWED_MARK);
     struct pfs_path root;
+    bool is_cut_over;
 
     if (!has_followed || pfs_exists(state, "data/" PFS_PG_CUTOVER_MARK))
         return 0;
-    const int err = pfs_pg_place_root(p, pfs_pg_place_default(p), &root);
+    int err = pfs_pg_place_root(p, pfs_pg_place_default(p), &root);
 
-    if (err || !pfs_exists(root.s, "data/" PFS_PG_CUTOVER_MARK))
+    if (err || (err = pfs_look_for(root.s, "data/" PFS_PG_CUTOVER_MARK, &is_cut_over)) ||
+        !is_cut_over)
         return err;
     return pfs_fail(PFS_EINVAL,
                     "nothing was changed: that state is from before the cut-over, so it lacks "
@@ -205,7 +207,8 @@ static int stop_all(struct around *a)
 
         if (*unit && (err = pfs_pg_unit_stop(unit)))
             return err;
-        pfs_pg_server_look(pfs_path("%s%s", a->root.s, pgdata).s, &server);
+        if ((err = pfs_pg_server_look(pfs_path("%s%s", a->root.s, pgdata).s, &server)))
+            return err;
         if (server.pid && (err = pfs_pg_servers_stop(a->root.s, pgdata + 1, &server, SIGINT)))
             return err;
         a->report->stopped(a->branch, &a->servers[a->stopped]);

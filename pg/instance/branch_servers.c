@@ -26,9 +26,9 @@ static int visit(void *ctx, const char *relative)
 {
     const struct walk *w = ctx;
     struct pfs_pg_server server;
+    const int err = pfs_pg_server_look(data_path(w->root, relative).s, &server);
 
-    pfs_pg_server_look(data_path(w->root, relative).s, &server);
-    return server.pid ? w->cb(w->ctx, w->root, relative, &server) : 0;
+    return server.pid ? w->cb(w->ctx, w->root, relative, &server) : err;
 }
 
 int pfs_pg_servers_each(const char *root, const char *pgdata, pfs_pg_server_cb *cb, void *ctx)
@@ -148,7 +148,7 @@ static int checkpoint_one(void *ctx, const char *relative)
 
     if (err)
         return err;
-    pfs_pg_server_look(c.data, &server);
+    err = pfs_pg_server_look(c.data, &server);
     if (!server.pid || (err = pfs_pg_last_spec(c.data, &spec)))
         return err;
     if (spec.manager == PFS_PG_BY_GATEWAY)

@@ -369,8 +369,10 @@ static int start_primary(struct start *s)
 static int check_none_runs(const struct pfs_pg_cluster *c)
 {
     struct pfs_pg_server server;
+    const int err = pfs_pg_server_look(c->data, &server);
 
-    pfs_pg_server_look(c->data, &server);
+    if (err)
+        return err;
     if (server.lost)
         return pfs_fail(
             PFS_EEXIST,

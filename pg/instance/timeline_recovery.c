@@ -196,8 +196,8 @@ static int reconnect(void *root, const char *relative)
     struct pfs_pg_server server;
     struct pfs_pg_cluster c;
 
-    pfs_pg_server_look(data.s, &server);
-    if (server.pid || !pfs_pg_subscriptions_are_disconnected(data.s) || !is_known_as_default(root))
+    if (pfs_pg_server_look(data.s, &server) || server.pid ||
+        !pfs_pg_subscriptions_are_disconnected(data.s) || !is_known_as_default(root))
         return 0;
     if (pfs_pg_cluster_open(root, relative, NULL, &c) || pfs_pg_cluster_attach(&c) ||
         pfs_pg_cluster_find_config(&c, &none, false) ||

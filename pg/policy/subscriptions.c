@@ -297,8 +297,9 @@ bool pfs_pg_subscriptions_are_stored(const struct pfs_pg_cluster *c)
  * order. So an empty file means no rows, unless the WAL is from a server that was further on. */
 static bool may_have_built_in(const struct pfs_pg_cluster *c)
 {
-    const bool is_behind =
-        pfs_exists(c->data, "recovery.signal") || pfs_exists(c->data, "backup_label");
+    bool recovers, is_backup;
+    const bool is_behind = pfs_look_for(c->data, "recovery.signal", &recovers) || recovers ||
+                           pfs_look_for(c->data, "backup_label", &is_backup) || is_backup;
 
     return pfs_pg_subscriptions_are_stored(c) ||
            (is_behind && atoi(c->version) >= 10 && !c->sandbox.is_token);

@@ -138,11 +138,10 @@ static int set_switch(const char *volume, const char *name, bool is_on)
 static int lock_stopped(const struct pfs_pg_cluster *c, int *lock)
 {
     struct pfs_pg_server server;
-    const int err = pfs_pg_server_lock(c, lock);
+    int err = pfs_pg_server_lock(c, lock);
 
-    if (err)
+    if (err || (err = pfs_pg_server_look(c->data, &server)))
         return err;
-    pfs_pg_server_look(c->data, &server);
     return server.pid ? pfs_fail(PFS_EAGAIN, "its server has just started: run this again") : 0;
 }
 

@@ -94,9 +94,10 @@ void pfs_pg_visibility_maps_fill(const struct pfs_pg_cluster *c, bool (*interrup
     (void)!pfs_pg_wal_walk(pfs_path("%s/pg_wal", c->data).s, &control,
                            pfs_pg_control_timeline(&control), control.redo, note_record, &f);
     pfs_pg_owner_end();
-    pfs_pg_server_look(c->data, &server);
+    const bool is_stopped = pfs_pg_server_look(c->data, &server) == 0 && !server.pid;
+
     pfs_pg_owner_begin(c);
-    if (!server.pid)
+    if (is_stopped)
         (void)!pfs_map_repair_each(&f.repair, fill_page, &f);
     pfs_pg_owner_end();
     pfs_map_repair_release(&f.repair);

@@ -76,10 +76,10 @@ static int stop_primary(struct run *r)
 {
     struct pfs_pg_server server;
     struct pfs_pg_control control;
-    int err;
+    int err = pfs_pg_server_look(r->primary.data, &server);
 
-    pfs_pg_server_look(r->primary.data, &server);
-    err = pfs_pg_server_stop(server.pid, SIGINT, 300);
+    if (!err)
+        err = pfs_pg_server_stop(server.pid, SIGINT, 300);
     if (!err && !(err = pfs_pg_cluster_control(&r->primary, PFS_PG_CONTROL_HEAD, &control)))
         r->checkpoint = control.checkpoint;
     return err;
@@ -91,10 +91,10 @@ static int check_still_stopped(const struct run *r)
 {
     struct pfs_pg_server server;
     struct pfs_pg_control control;
-    int err;
+    int err = pfs_pg_server_look(r->primary.data, &server);
 
-    pfs_pg_server_look(r->primary.data, &server);
-    err = pfs_pg_cluster_control(&r->primary, PFS_PG_CONTROL_HEAD, &control);
+    if (!err)
+        err = pfs_pg_cluster_control(&r->primary, PFS_PG_CONTROL_HEAD, &control);
     if (!err && (server.pid || control.checkpoint != r->checkpoint))
         err = pfs_fail(PFS_EBUSY, "the primary was started again in the meantime");
     if (err)

@@ -201,9 +201,10 @@ static int rename_config(const struct pfs_pg_cluster *c, const char *dir, const 
 static int revive(const struct pfs_pg_cluster *c, const char *dir)
 {
     const struct pfs_path retired = pfs_path("%s" RETIRED, dir);
-    int err = 0;
+    bool has_copy;
+    int err = pfs_look_for(retired.s, PFS_PG_RETIRED_CONFIG, &has_copy);
 
-    if (pfs_exists(retired.s, PFS_PG_RETIRED_CONFIG))
+    if (has_copy)
         err = pfs_pg_run_tool(c, PFS_ARGS("cp", "-auT", retired.s, dir));
     if (!err)
         err = rename_config(c, dir, PFS_PG_RETIRED_CONFIG, CONFIG);

@@ -33,13 +33,19 @@ static int check_branch(const struct pfs_pg_deployment *d, const json_t *branch)
 static int check_manager(const struct pfs_pg_deployment *d)
 {
     const char *data = d->cluster.data;
+    bool is_standby, recovers, has_patroni;
+    int err;
 
-    if (pfs_exists(data, "standby.signal") || pfs_exists(data, "recovery.signal"))
+    if ((err = pfs_look_for(data, "standby.signal", &is_standby)) ||
+        (err = pfs_look_for(data, "recovery.signal", &recovers)) ||
+        (err = pfs_look_for(data, "patroni.dynamic.json", &has_patroni)))
+        return err;
+    if (is_standby || recovers)
         return pfs_fail(PFS_EINVAL, "the cluster is a standby, or has yet to finish a recovery: "
                                     "start or promote it first");
     if (!d->server.pid || d->has_agent)
         return 0;
-    if (!d->server.spec.is_recorded && pfs_exists(data, "patroni.dynamic.json"))
+    if (!d->server.spec.is_recorded && has_patroni)
         return pfs_fail(PFS_EINVAL, "Patroni runs this cluster: stop it on all hosts first");
     if (!pfs_pg_spec_is_restarted(&d->server.spec))
         return pfs_fail(PFS_EINVAL, "a gateway or `pagefs pg on-request` would start this server "
@@ -59,9 +65,10 @@ static bool has_agent(const struct pfs_pg_deployment *d)
 static int find_server(struct pfs_pg_deployment *d, const struct pfs_pg_options *o)
 {
     struct pfs_pg_server server;
-    int err;
+    int err = pfs_pg_server_look(d->cluster.data, &server);
 
-    pfs_pg_server_look(d->cluster.data, &server);
+    if (err)
+        return err;
     d->ha.dir = d->root;
     if (!server.pid && has_agent(d))
         return pfs_fail(PFS_EAGAIN, "the agent here has no running primary: wait for one, or stop "
@@ -233,7 +240,8 @@ int pfs_pg_deployment_stop(struct pfs_pg_deployment *d)
     if (d->has_agent)
         return pfs_ha_maintenance_begin(&d->ha, &d->maintenance_fd);
     err = *d->server.unit ? pfs_pg_unit_stop(d->server.unit) : 0;
-    pfs_pg_server_look(d->cluster.data, &server);
+    if (!err)
+        err = pfs_pg_server_look(d->cluster.data, &server);
     if (err || !server.pid)
         return err;
     err = pfs_pg_servers_stop(d->root.s, d->pgdata.s, &server, SIGINT);

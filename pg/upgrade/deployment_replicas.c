@@ -29,9 +29,9 @@ static int add_if_running(struct pfs_pg_deployment *d, const char *name)
 
     if (err)
         return err;
-    pfs_pg_server_look(pfs_path("%s%s", root.s, d->pgdata.s).s, &server);
+    err = pfs_pg_server_look(pfs_path("%s%s", root.s, d->pgdata.s).s, &server);
     if (!server.pid)
-        return 0;
+        return err;
     err = pfs_array_grow(&d->replicas, d->n_replicas, 1, sizeof(*d->replicas));
     if (err)
         return err;

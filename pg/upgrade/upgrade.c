@@ -292,8 +292,9 @@ static bool has_never_run(const struct pfs_pg_upgrade *u)
 {
     const struct pfs_pg_cluster *c = &u->deployment.cluster;
     struct pfs_pg_control control;
+    bool is_locked;
 
-    return !pfs_exists(c->data, "postmaster.pid") &&
+    return pfs_look_for(c->data, "postmaster.pid", &is_locked) == 0 && !is_locked &&
            pfs_pg_cluster_control(c, PFS_PG_CONTROL_HEAD, &control) == 0 &&
            control.state == PFS_PG_SHUT_DOWN && control.checkpoint == u->converted_at;
 }
