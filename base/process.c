@@ -11,6 +11,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "base/start_dir.h"
+
 static void do_nothing(int sig)
 {
     (void)sig;
@@ -36,6 +38,7 @@ void pfs_process_begin(void)
     const struct sigaction broken_pipe = {.sa_handler = do_nothing, .sa_flags = SA_RESTART};
 
     open_standard_streams();
+    pfs_start_dir_note();
     setenv("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", 0);
     sigaction(SIGPIPE, &broken_pipe, NULL);
     signal(SIGCHLD, SIG_DFL); /* if it is ignored, the exit codes of children are lost */

@@ -14,6 +14,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/path.h"
+#include "net/system_ca.h"
 
 #define CONNECT_MS   5000
 #define SLOW_BYTES_S 1000 /* less than this, for SLOW_S seconds, counts as a hang */
@@ -34,6 +35,9 @@ struct pfs_http {
     char *ca;
     uint64_t max_send, max_receive;
     struct pool *pool;
+    char *bundle;               /* of pfs_http_also_trust(), or NULL */
+    atomic_bool prefers_bundle; /* it has vouched for the last server that needed a second try */
+    atomic_bool distrusts;
 };
 
 struct exchange {
@@ -44,6 +48,7 @@ struct exchange {
     size_t error_len;
     uint64_t moved_bytes, moved_ns; /* how far it has come, and when; 0: nowhere yet */
     bool sent, resend_refused;
+    char *ca;  /* whom to trust; NULL: the system's authorities */
     int ca_fd; /* a file in memory with the certificates, or -1 */
     int err;   /* our own error in a callback */
 };
@@ -64,27 +69,10 @@ static void unlock_pools(void)
     pthread_mutex_unlock(&pools_mu);
 }
 
-/* A libcurl that came with pagefs looks for the system's certificates where the distribution that
- * built it has them. Returns this machine's file, or NULL if libcurl needs no help. */
-static const char *find_system_ca(void)
-{
-    static const char *const files[] = {"/etc/ssl/certs/ca-certificates.crt",
-                                        "/etc/pki/tls/certs/ca-bundle.crt",
-                                        "/etc/ssl/ca-bundle.pem"};
-    const char *built_in = curl_version_info(CURLVERSION_NOW)->cainfo;
-
-    if (!built_in || access(built_in, F_OK) == 0)
-        return NULL;
-    for (size_t i = 0; i < sizeof(files) / sizeof(*files); i++)
-        if (access(files[i], R_OK) == 0)
-            return files[i];
-    return NULL;
-}
-
 static void curl_init(void)
 {
     curl_global_init(CURL_GLOBAL_DEFAULT);
-    system_ca = find_system_ca();
+    system_ca = pfs_system_ca_find(curl_version_info(CURLVERSION_NOW)->cainfo);
     pthread_atfork(lock_pools, unlock_pools, unlock_pools);
 }
 
@@ -138,8 +126,10 @@ int pfs_http_create(const char *place, const char *ca, uint64_t max_send, uint64
 
     pthread_once(&curl_once, curl_init);
     if (http)
-        *http =
-            (struct pfs_http){ca ? strdup(ca) : NULL, max_send, max_receive, join_pool(place, ca)};
+        *http = (struct pfs_http){.ca = ca ? strdup(ca) : NULL,
+                                  .max_send = max_send,
+                                  .max_receive = max_receive,
+                                  .pool = join_pool(place, ca)};
     if (!http || (ca && !http->ca) || !http->pool) {
         pfs_http_destroy(http);
         return pfs_fail(PFS_ENOMEM, "out of memory");
@@ -155,7 +145,19 @@ void pfs_http_destroy(struct pfs_http *http)
     if (http->pool)
         leave_pool(http->pool);
     free(http->ca);
+    free(http->bundle);
     free(http);
+}
+
+int pfs_http_also_trust(struct pfs_http *http, const char *bundle)
+{
+    http->bundle = *bundle ? strdup(bundle) : NULL;
+    return *bundle && !http->bundle ? pfs_fail(PFS_ENOMEM, "out of memory") : 0;
+}
+
+bool pfs_http_distrusts(const struct pfs_http *http)
+{
+    return http->distrusts;
 }
 
 static CURL *take(struct pfs_http *http)
@@ -430,12 +432,14 @@ static void trust_text(struct exchange *x, char *pem)
 /* `ca` replaces the system's certificates. */
 static void trust(struct exchange *x, char *ca)
 {
+    const bool is_dir = ca && pfs_exists(ca, ".");
+
     if (ca)
-        curl_easy_setopt(x->curl, CURLOPT_CAPATH, NULL);
+        curl_easy_setopt(x->curl, CURLOPT_CAPATH, is_dir ? ca : NULL);
     if (ca && strstr(ca, "-----BEGIN "))
         trust_text(x, ca);
     else if (ca || system_ca)
-        curl_easy_setopt(x->curl, CURLOPT_CAINFO, ca ? ca : system_ca);
+        curl_easy_setopt(x->curl, CURLOPT_CAINFO, is_dir ? NULL : ca ? ca : system_ca);
 }
 
 /* A proxy may be passing on a long body that it has buffered, so each attempt waits longer. */
@@ -480,7 +484,7 @@ static void set_up(const struct pfs_http *http, struct exchange *x, struct curl_
     curl_easy_setopt(curl, CURLOPT_XFERINFODATA, x);
     if (r->direct)
         curl_easy_setopt(curl, CURLOPT_NOPROXY, "*");
-    trust(x, http->ca);
+    trust(x, x->ca);
     if (strcmp(r->method, "HEAD") == 0)
         curl_easy_setopt(curl, CURLOPT_NOBODY, 1L);
     if (has_body(r)) {
@@ -525,11 +529,11 @@ static int failure(const struct exchange *x, CURLcode code)
     return pfs_fail(PFS_EIO, "%s", curl_easy_strerror(code));
 }
 
-int pfs_http_exchange(struct pfs_http *http, const struct pfs_http_request *request,
-                      struct pfs_http_answer *answer)
+static int exchange(struct pfs_http *http, char *ca, const struct pfs_http_request *request,
+                    struct pfs_http_answer *answer)
 {
     const uint64_t now = pfs_mono_ns();
-    struct exchange x = {.request = request, .answer = answer, .ca_fd = -1};
+    struct exchange x = {.request = request, .answer = answer, .ca = ca, .ca_fd = -1};
     struct curl_slist *headers;
     long status = 0;
     CURLcode code;
@@ -564,6 +568,25 @@ int pfs_http_exchange(struct pfs_http *http, const struct pfs_http_request *requ
         curl_easy_cleanup(x.curl); /* close the connection, too: late data may still arrive on it */
     else
         put_back(http, x.curl);
+    return err;
+}
+
+/* curl takes only one file of certificates. Nothing is sent to a server that it distrusts, so the
+ * request can be repeated with the other file. */
+int pfs_http_exchange(struct pfs_http *http, const struct pfs_http_request *request,
+                      struct pfs_http_answer *answer)
+{
+    const bool bundle_first = http->prefers_bundle;
+    int err = exchange(http, bundle_first ? http->bundle : http->ca, request, answer);
+
+    if (answer->untrusted && !answer->sent && http->bundle) {
+        err = exchange(http, bundle_first ? http->ca : http->bundle, request, answer);
+        if (answer->untrusted)
+            err = pfs_context(err, "with the system's certificates, and with %s", http->bundle);
+        else
+            http->prefers_bundle = !bundle_first;
+    }
+    http->distrusts = answer->untrusted;
     return err;
 }
 

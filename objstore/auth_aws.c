@@ -64,6 +64,7 @@ static int from_environment(const struct pfs_auth_search *s, const char *region,
         .token_file = pfs_store_variable("AWS_WEB_IDENTITY_TOKEN_FILE"),
         .role = pfs_store_variable("AWS_ROLE_ARN"),
         .session = pfs_store_variable("AWS_ROLE_SESSION_NAME")};
+    struct pfs_aws_profile profile;
     int err = pfs_auth_keys_set("the environment", pfs_store_variable("AWS_ACCESS_KEY_ID"),
                                 pfs_store_variable("AWS_SECRET_ACCESS_KEY"),
                                 pfs_store_variable("AWS_SESSION_TOKEN"), keys);
@@ -72,7 +73,14 @@ static int from_environment(const struct pfs_auth_search *s, const char *region,
         return err;
     if (!identity.role)
         return pfs_fail(PFS_EACCES, "$AWS_WEB_IDENTITY_TOKEN_FILE is set, but $AWS_ROLE_ARN isn't");
-    return pfs_auth_web_identity(s->http, &identity, region, s->deadline_ns, keys);
+    /* The identity doesn't depend on the profile, so one that can't be read names no endpoint. */
+    if (pfs_aws_profile_read(profile_of(s->options), &profile)) {
+        pfs_aws_profile_release(&profile);
+        profile = (struct pfs_aws_profile){0};
+    }
+    err = pfs_auth_web_identity(s->http, &identity, &profile, region, s->deadline_ns, keys);
+    pfs_aws_profile_release(&profile);
+    return err;
 }
 
 static int find_in_order(const struct pfs_auth_search *s, const char *region,

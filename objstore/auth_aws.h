@@ -3,8 +3,7 @@
  *
  *   1. the options access_key_id and secret_access_key (session_token)
  *   2. $AWS_ACCESS_KEY_ID, $AWS_SECRET_ACCESS_KEY, $AWS_SESSION_TOKEN, unless a profile was named
- *   3. $AWS_WEB_IDENTITY_TOKEN_FILE and $AWS_ROLE_ARN, with Amazon's token service or
- *      $AWS_ENDPOINT_URL_STS
+ *   3. $AWS_WEB_IDENTITY_TOKEN_FILE and $AWS_ROLE_ARN, with a token service (auth_remote.h)
  *   4. the profile in Amazon's files (auth_profile.h): keys, a web identity, credential_process
  *   5. a container's credentials service, if $AWS_CONTAINER_CREDENTIALS_RELATIVE_URI or …_FULL_URI
  *      is set

@@ -22,6 +22,7 @@
 #include "objstore/auth_remote.h"
 #include "objstore/auth_token.h"
 #include "objstore/azure_account.h"
+#include "objstore/endpoint_text.h"
 #include "objstore/sign.h"
 #include "objstore/store_variables.h"
 
@@ -99,7 +100,6 @@ static int sign_in(const struct pfs_auth_search *s, const char *secret, const ch
     const char *client = setting(s->options->client_id, "AZURE_CLIENT_ID");
     const char *variable = pfs_store_variable("AZURE_AUTHORITY_HOST");
     const char *authority = variable ? variable : AUTHORITY;
-    const size_t len = strlen(authority);
     /* clang-format off */
     const char *const form[] = {
         "grant_type", "client_credentials",
@@ -115,8 +115,8 @@ static int sign_in(const struct pfs_auth_search *s, const char *secret, const ch
     if (!tenant || !client)
         return pfs_fail(PFS_EACCES, "%s needs $AZURE_TENANT_ID and $AZURE_CLIENT_ID",
                         secret ? "a client secret" : "$AZURE_FEDERATED_TOKEN_FILE");
-    url = pfs_path("%s%s%s%s/oauth2/v2.0/token", strstr(authority, "://") ? "" : "https://",
-                   authority, authority[len - 1] == '/' ? "" : "/", tenant);
+    url = pfs_path("%s%s/%s/oauth2/v2.0/token", strstr(authority, "://") ? "" : "https://",
+                   pfs_endpoint_trim(authority).s, tenant);
     return pfs_auth_token_get(s, &(struct pfs_token_request){.url = url.s, .form = form}, keys);
 }
 
@@ -164,7 +164,7 @@ static int from_managed_identity(const struct pfs_auth_search *s, struct pfs_aut
         header = pfs_path("X-IDENTITY-HEADER: %s", password);
     } else {
         url = pfs_path("%s/metadata/identity/oauth2/token?api-version=2018-02-01",
-                       metadata ? metadata : METADATA);
+                       pfs_endpoint_trim(metadata ? metadata : METADATA).s);
     }
     url = pfs_path("%s&resource=%s%s%s", url.s, RESOURCE, client ? "&client_id=" : "", encoded);
     return pfs_auth_token_get(s, &request, keys);

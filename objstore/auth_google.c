@@ -16,8 +16,8 @@
 #include "base/clock.h"
 #include "base/json.h"
 #include "base/path.h"
+#include "base/start_dir.h"
 #include "base/textfile.h"
-#include "base/user_dir.h"
 #include "objstore/auth_keys.h"
 #include "objstore/auth_token.h"
 #include "objstore/store_variables.h"
@@ -155,7 +155,7 @@ static int read_subject(const struct pfs_auth_search *s, const json_t *source, s
     const char *path = pfs_json_string(source, "file");
 
     if (*path)
-        return pfs_textfile_read(path, out) ? PFS_EACCES : 0;
+        return pfs_textfile_read(pfs_absolute(path).s, out) ? PFS_EACCES : 0;
     if (*pfs_json_string(source, "url") && !json_object_get(source, "environment_id"))
         return fetch_subject(s, source, out);
     return pfs_fail(PFS_EACCES, "its credential_source must be a file or a URL; pagefs supports "
@@ -257,7 +257,7 @@ static int from_file(const struct pfs_auth_search *s, const char *path, bool is_
     int err;
 
     pfs_buf_init(&text, FILE_MAX);
-    err = pfs_textfile_read(path, &text);
+    err = pfs_textfile_read(pfs_absolute(path).s, &text);
     file = err ? NULL : json_loads((const char *)text.data, 0, NULL);
     pfs_textfile_wipe(&text);
     if (err == PFS_ENOENT && !is_required)
@@ -303,12 +303,7 @@ static int from_environment(const struct pfs_auth_search *s, struct pfs_auth_key
 
 static int from_gcloud(const struct pfs_auth_search *s, struct pfs_auth_keys *keys)
 {
-    const char *dir = pfs_store_variable("CLOUDSDK_CONFIG");
-    const struct pfs_path path =
-        dir ? pfs_path("%s/" GCLOUD_FILE, dir)
-            : pfs_path("%s/.config/gcloud/" GCLOUD_FILE, pfs_user_home().s);
-
-    return from_file(s, path.s, false, keys);
+    return from_file(s, pfs_path("%s/" GCLOUD_FILE, pfs_gcloud_dir().s).s, false, keys);
 }
 
 /* In a new pod, GKE's server accepts no requests for some seconds. Google's library gives it three

@@ -3,6 +3,7 @@
 #include <sys/wait.h>
 
 #include "base/cancel.h"
+#include "base/start_dir.h"
 #include "base/textfile.h"
 #include "base/user_dir.h"
 #include "objstore/auth_keys.h"
@@ -38,6 +39,7 @@ int pfs_auth_process(const char *command, uint64_t deadline_ns, struct pfs_auth_
 {
     const struct pfs_path home = pfs_path("HOME=%s", pfs_user_home().s); /* for a "~" in it */
     struct pfs_child child = {.args = PFS_ARGS("/usr/bin/env", home.s, "/bin/sh", "-c", command),
+                              .dir = pfs_start_dir_for_child(),
                               .deadline_ns = deadline_ns};
     int err = pfs_auth_run(&child);
 

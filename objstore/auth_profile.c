@@ -42,6 +42,21 @@ static int sign_in(const char *name, const struct pfs_aws_profile *profile)
     return PFS_ENOENT;
 }
 
+/* Amazon's tools sign in for such a profile, and ignore the long-term keys that it had before.
+ * Those belong to another identity. Keys with a session token are different: helpers write them
+ * into the profile after each sign-in. */
+static int check_not_superseded(const char *name, const struct pfs_aws_profile *profile,
+                                const struct pfs_auth_keys *keys)
+{
+    const char *setting =
+        pfs_aws_profile_get(profile, "sso_account_id") ? "sso_account_id" : "sso_role_name";
+
+    if (*keys->session_token || !pfs_aws_profile_get(profile, setting))
+        return 0;
+    return refuse(name, setting,
+                  "has long-term keys that Amazon's tools ignore, since it uses SSO");
+}
+
 static int find(struct pfs_http *http, const char *name, const struct pfs_aws_profile *profile,
                 const char *region, uint64_t deadline_ns, struct pfs_auth_keys *keys)
 {
@@ -58,12 +73,12 @@ static int find(struct pfs_http *http, const char *name, const struct pfs_aws_pr
     if (err == PFS_ENOENT)
         err = given(name, &profile->config, keys);
     if (err != PFS_ENOENT)
-        return err;
+        return err ? err : check_not_superseded(name, profile, keys);
     if (identity.token_file && !identity.role)
         return pfs_fail(PFS_EACCES, "profile '%s' has web_identity_token_file, but no role_arn",
                         name);
     if (identity.token_file)
-        return pfs_auth_web_identity(http, &identity, region, deadline_ns, keys);
+        return pfs_auth_web_identity(http, &identity, profile, region, deadline_ns, keys);
     err = sign_in(name, profile);
     return err == PFS_ENOENT && command ? pfs_auth_process(command, deadline_ns, keys) : err;
 }

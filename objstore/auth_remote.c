@@ -8,10 +8,12 @@
 #include "base/bytes.h"
 #include "base/cancel.h"
 #include "base/clock.h"
+#include "base/start_dir.h"
 #include "base/textfile.h"
 #include "base/timetext.h"
 #include "objstore/auth_keys.h"
 #include "objstore/aws_host.h"
+#include "objstore/endpoint_text.h"
 #include "objstore/sign.h"
 #include "objstore/store_variables.h"
 #include "objstore/xml.h"
@@ -58,7 +60,7 @@ int pfs_auth_read_token(const char *path, char *out, size_t size)
     int err;
 
     pfs_buf_init(&text, BODY_MAX);
-    err = pfs_textfile_read(path, &text);
+    err = pfs_textfile_read(pfs_absolute(path).s, &text);
     if (err)
         err = pfs_fail(PFS_EACCES, "the token cannot be read: %s", pfs_err_message());
     else
@@ -93,44 +95,90 @@ static int sts_form(const struct pfs_web_identity *identity, const char *token, 
     return n > 0 && (size_t)n < size ? 0 : pfs_fail(PFS_EACCES, "the token is too long");
 }
 
-int pfs_auth_web_identity(struct pfs_http *http, const struct pfs_web_identity *identity,
-                          const char *region, uint64_t deadline_ns, struct pfs_auth_keys *keys)
+/* *is_other: what has answered is no token service, which would have sent an ErrorResponse. */
+static int ask_sts(struct pfs_http *http, const char *endpoint, const char *form,
+                   uint64_t deadline_ns, struct pfs_auth_keys *keys, bool *is_other)
 {
-    const char *endpoint = pfs_store_variable("AWS_ENDPOINT_URL_STS");
-    char url[512], token[PFS_AUTH_TOKEN_MAX * 4], form[PFS_AUTH_TOKEN_MAX * 4 + 2048];
-    struct pfs_http_request request = {
-        .method = "POST", .url = url, .deadline_ns = deadline_ns, .cancel = pfs_cancel_flag()};
-    struct pfs_http_answer answer;
+    const struct pfs_path url = pfs_path("%s/", pfs_endpoint_trim(endpoint).s);
     struct pfs_buf body;
+    const struct pfs_http_request request = {
+        .method = "POST",
+        .url = url.s,
+        .headers = {"Content-Type: application/x-www-form-urlencoded"},
+        .n_headers = 1,
+        .body = form,
+        .body_len = strlen(form),
+        .into = &body,
+        .deadline_ns = deadline_ns,
+        .cancel = pfs_cancel_flag()};
+    struct pfs_http_answer answer;
     int err;
 
-    if (endpoint)
-        snprintf(url, sizeof(url), "%s/", endpoint);
-    else if (region)
-        snprintf(url, sizeof(url), "https://sts.%s.%s/", region, pfs_aws_domain(region));
-    else
-        snprintf(url, sizeof(url), "https://sts.amazonaws.com/");
-    err = pfs_auth_read_token(identity->token_file, token, sizeof(token));
-    if (!err)
-        err = sts_form(identity, token, form, sizeof(form));
-    if (err)
-        return err;
     pfs_buf_init(&body, BODY_MAX);
-    request.body = form;
-    request.body_len = strlen(form);
-    request.into = &body;
-    request.headers[request.n_headers++] = "Content-Type: application/x-www-form-urlencoded";
     memset(keys, 0, sizeof(*keys));
     err = pfs_http_exchange(http, &request, &answer);
-    if (!err && answer.status != 200)
-        err = pfs_fail(answer.status >= 500 || answer.status == 429 ? PFS_EIO : PFS_EACCES,
-                       "it returned %d: %.300s", answer.status, answer.error);
+    if (!err && answer.status != 200) {
+        const bool may_pass =
+            (answer.status >= 500 && answer.status != 501) || answer.status == 429;
+
+        *is_other = !may_pass && !strstr(answer.error, "<ErrorResponse");
+        err = pfs_fail(may_pass ? PFS_EIO : PFS_EACCES, "it returned %d: %.300s", answer.status,
+                       answer.error);
+    }
     if (!err)
         err = pfs_xml_parse(body.data, body.len, on_sts, keys);
     if (!err && (!keys->access_key_id[0] || !keys->secret_access_key[0]))
         err = pfs_fail(PFS_EACCES, "its answer has no keys");
     pfs_buf_release(&body);
-    return err ? pfs_context(err, "keys for the web identity from %s", url) : 0;
+    return err ? pfs_context(err, "keys for the web identity from %s", url.s) : 0;
+}
+
+/* The endpoint of the token service in the order of Amazon's SDKs, or NULL. *is_general: it is the
+ * endpoint of all services. */
+static const char *named_sts(const struct pfs_aws_profile *profile, bool *is_general)
+{
+    const struct {
+        const char *endpoint;
+        bool is_general;
+    } order[] = {
+        {pfs_store_variable("AWS_ENDPOINT_URL_STS"), false},
+        {pfs_store_variable("AWS_ENDPOINT_URL"), true},
+        {pfs_aws_section_get(&profile->services, "sts.endpoint_url"), false},
+        {pfs_aws_section_get(&profile->config, "endpoint_url"), true},
+    };
+
+    for (size_t i = 0; i < sizeof(order) / sizeof(*order); i++) {
+        *is_general = order[i].is_general;
+        if (order[i].endpoint && *order[i].endpoint)
+            return order[i].endpoint;
+    }
+    return NULL;
+}
+
+/* The endpoint of all services may be one that has only S3, such as a private link to Amazon's.
+ * Then Amazon's token service is asked, as it is without any endpoint. */
+int pfs_auth_web_identity(struct pfs_http *http, const struct pfs_web_identity *identity,
+                          const struct pfs_aws_profile *profile, const char *region,
+                          uint64_t deadline_ns, struct pfs_auth_keys *keys)
+{
+    const struct pfs_path amazons =
+        region ? pfs_path("https://sts.%s.%s", region, pfs_aws_domain(region))
+               : pfs_path("https://sts.amazonaws.com");
+    char token[PFS_AUTH_TOKEN_MAX * 4], form[PFS_AUTH_TOKEN_MAX * 4 + 2048];
+    bool is_general, is_other = false;
+    const char *named = named_sts(profile, &is_general);
+    int err = pfs_auth_read_token(identity->token_file, token, sizeof(token));
+
+    if (!err)
+        err = sts_form(identity, token, form, sizeof(form));
+    if (!err)
+        err = ask_sts(http, named ? named : amazons.s, form, deadline_ns, keys, &is_other);
+    if (!named || !is_general || !is_other)
+        return err;
+    const struct pfs_path first = pfs_path("%s", pfs_err_message());
+
+    err = ask_sts(http, amazons.s, form, deadline_ns, keys, &is_other);
+    return err ? pfs_context(err, "%.400s; then", first.s) : 0;
 }
 
 /* --- containers ------------------------------------------------------------------------------- */
@@ -260,14 +308,15 @@ int pfs_auth_metadata(struct pfs_http *http, uint64_t deadline_ns, struct pfs_au
 {
     static const char path[] = "/latest/meta-data/iam/security-credentials/";
     const char *off = pfs_store_variable("AWS_EC2_METADATA_DISABLED");
-    const char *base = pfs_store_variable("AWS_EC2_METADATA_SERVICE_ENDPOINT");
+    const char *named = pfs_store_variable("AWS_EC2_METADATA_SERVICE_ENDPOINT");
+    const struct pfs_path endpoint = pfs_endpoint_trim(named ? named : METADATA_URL);
+    const char *base = endpoint.s;
     char url[1024], header[1024];
     struct pfs_buf body;
     int err;
 
     if (off && strcasecmp(off, "true") == 0)
         return PFS_ENOENT;
-    base = base ? base : METADATA_URL;
     deadline_ns = pfs_min64(deadline_ns, pfs_mono_ns() + METADATA_NS);
     pfs_buf_init(&body, BODY_MAX);
     snprintf(url, sizeof(url), "%.400s/latest/api/token", base);

@@ -4,6 +4,7 @@
 #define PFS_OBJSTORE_AUTH_REMOTE_H
 
 #include "objstore/auth.h"
+#include "objstore/aws_config.h"
 
 /* An identity issued elsewhere (a token), and the role that it wants to assume. */
 struct pfs_web_identity {
@@ -14,10 +15,11 @@ struct pfs_web_identity {
 /* Read a token from a file, without the blanks around it. */
 int pfs_auth_read_token(const char *path, char *out, size_t size) PFS_MUST_USE;
 
-/* Exchange the token for keys. region: NULL if not set. */
+/* Exchange the token for keys, at the token service that the environment or the profile names.
+ * region: NULL if not set. */
 int pfs_auth_web_identity(struct pfs_http *http, const struct pfs_web_identity *identity,
-                          const char *region, uint64_t deadline_ns,
-                          struct pfs_auth_keys *keys) PFS_MUST_USE;
+                          const struct pfs_aws_profile *profile, const char *region,
+                          uint64_t deadline_ns, struct pfs_auth_keys *keys) PFS_MUST_USE;
 
 /* Get keys from Amazon's services for containers (ECS, EKS), or from the one that
  * $AWS_CONTAINER_CREDENTIALS_… names. PFS_ENOENT, without a message: this isn't such a

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/settings.h"
+#include "base/start_dir.h"
 #include "base/textfile.h"
 #include "base/user_dir.h"
 #include "objstore/store_variables.h"
@@ -194,7 +195,7 @@ static int read_section(const char *variable, const char *file, const char *kind
     if (!path)
         return 0;
     pfs_buf_init(&text, FILE_MAX_BYTES);
-    err = pfs_textfile_read(path, &text);
+    err = pfs_textfile_read(pfs_absolute(path).s, &text);
     if (!err)
         err = pfs_aws_section_parse(path, (const char *)text.data, kind, name, out);
     pfs_textfile_wipe(&text);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/path.h"
+#include "base/start_dir.h"
 #include "base/textfile.h"
 #include "base/user_dir.h"
 #include "objstore/aws_config.h"
@@ -126,7 +127,7 @@ static int read_cli_file(struct environment *e)
     int err;
 
     pfs_buf_init(&text, CONFIG_MAX);
-    err = pfs_textfile_read(path.s, &text);
+    err = pfs_textfile_read(pfs_absolute(path.s).s, &text);
     if (!err)
         err = pfs_aws_section_parse(path.s, (const char *)text.data, "", "storage", &section);
     if (!err && read_settings(&section, e))

@@ -9,6 +9,8 @@
 #include "base/parallel.h"
 #include "base/timetext.h"
 #include "objstore/bucket_impl.h"
+#include "objstore/ca_bundle.h"
+#include "objstore/endpoint_text.h"
 
 #define TIMEOUT_NS (60 * PFS_NS_PER_S)
 #define HEAD_TRIES 3
@@ -353,10 +355,28 @@ static void bucket_destroy(struct pfs_objstore *store)
     free(b);
 }
 
+/* Check the path of an endpoint, which has no slash at its end, and return how much of it goes in
+ * front of each request's path. Azure's emulator has the account there. */
+static int check_path(const struct pfs_bucket *b, const char *path, int *len)
+{
+    *len = (int)strlen(path);
+    if (!*path || b->dialect == &pfs_azure_dialect)
+        return 0;
+    if (b->dialect ==
+        &pfs_google_dialect) { /* its libraries name their JSON API, on the same host */
+        *len = 0;
+        return strcmp(path, "/storage/v1") == 0 ? 0 : pfs_fail(PFS_EINVAL, "must not have a path");
+    }
+    if (strcmp(strrchr(path, '/') + 1, b->url.bucket) == 0)
+        return pfs_fail(PFS_EINVAL, "leave out the bucket's name, which pagefs adds itself");
+    return 0;
+}
+
 int pfs_bucket_set_endpoint(struct pfs_bucket *b, const char *endpoint)
 {
-    const char *scheme = strncmp(endpoint, "https://", 8) == 0 ? "https://" : "http://";
-    const char *host, *path;
+    const char *scheme = strncasecmp(endpoint, "https://", 8) == 0 ? "https://" : "http://";
+    struct pfs_path host;
+    const char *path;
     int host_len, path_len;
 
     /* These may have a token or a key, so they aren't shown. */
@@ -365,24 +385,24 @@ int pfs_bucket_set_endpoint(struct pfs_bucket *b, const char *endpoint)
     if (strchr(endpoint, ';'))
         return pfs_fail(PFS_EINVAL, "an endpoint must not have a ';'. A connection string of Azure "
                                     "belongs in $AZURE_STORAGE_CONNECTION_STRING");
-    if (strncmp(endpoint, scheme, strlen(scheme)) != 0)
+    if (strncasecmp(endpoint, scheme, strlen(scheme)) != 0)
         return pfs_fail(PFS_EINVAL, "endpoint=%s: must begin with http:// or https://", endpoint);
-    host = endpoint + strlen(scheme);
-    host_len = (int)strcspn(host, "/");
-    path = host + host_len;
-    path_len = (int)strlen(path);
-    path_len -= path_len > 0 && path[path_len - 1] == '/';
-    if (path_len > 0 && b->dialect != &pfs_azure_dialect) /* whose emulator has the account there */
-        return pfs_fail(PFS_EINVAL, "endpoint=%s: must not have a path", endpoint);
+    host = pfs_endpoint_trim(endpoint + strlen(scheme));
+    host_len = (int)strcspn(host.s, "/");
+    path = host.s + host_len;
+    if (check_path(b, path, &path_len))
+        return pfs_context(PFS_EINVAL, "endpoint=%s", endpoint);
     if (host_len == 0 || host_len > 180)
         return pfs_fail(PFS_EINVAL, "endpoint=%s: it has no host", endpoint);
+    if (strlen(endpoint) >= sizeof(b->endpoint))
+        return pfs_fail(PFS_EINVAL, "the endpoint is too long");
     snprintf(b->host, sizeof(b->host), "%.63s%s%.*s", b->is_virtual ? b->url.bucket : "",
-             b->is_virtual ? "." : "", host_len, host);
+             b->is_virtual ? "." : "", host_len, host.s);
     snprintf(b->base, sizeof(b->base), "%s%s", scheme, b->host);
-    snprintf(b->endpoint, sizeof(b->endpoint), "%s%.*s", scheme, host_len + path_len, host);
+    snprintf(b->endpoint, sizeof(b->endpoint), "%s%.*s", scheme, host_len + path_len, host.s);
     b->store.endpoint = b->endpoint;
-    if (!b->is_virtual)
-        snprintf(b->root, sizeof(b->root), "%.*s/%s", path_len, path, b->url.bucket);
+    snprintf(b->root, sizeof(b->root), "%.*s%s%s", path_len, path, b->is_virtual ? "" : "/",
+             b->is_virtual ? "" : b->url.bucket);
     return 0;
 }
 
@@ -435,6 +455,8 @@ int pfs_obj_bucket_open(const char *url, struct pfs_obj_options *options, struct
     if (!err)
         err = pfs_http_create(b->base, b->options.ca, b->options.max_send, b->options.max_receive,
                               &b->http);
+    if (!err && !b->options.ca)
+        err = pfs_http_also_trust(b->http, pfs_ca_bundle_find(pfs_cloud_of(url), &b->options).s);
     if (!err)
         err = pfs_auth_create(b->dialect->find_keys, &b->options, b->http, &b->auth);
     if (!err && b->options.as_of_ns && (err = pfs_s3_go_back(b, b->options.as_of_ns)))

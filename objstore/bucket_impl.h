@@ -30,6 +30,7 @@ struct pfs_bucket {
     bool takes_tokens; /* the endpoint is the cloud's own, or the one that the environment names */
     _Atomic int64_t skew_ns;   /* the server's clock minus ours */
     _Atomic bool quoted_etags; /* a condition on an etag last worked with quotes around it */
+    _Atomic bool has_answered; /* at least once */
     _Atomic uint64_t puts, gets, heads, lists, deletes, retries, sent, received;
     struct pfs_s3_past *past; /* with as_of=; else NULL */
 };

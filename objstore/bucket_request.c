@@ -23,15 +23,16 @@
 #include "objstore/bucket_impl.h"
 #include "objstore/xml.h"
 
-#define PAUSE_FIRST_NS (50 * UINT64_C(1000000))
-#define PAUSE_MOST_NS  (2 * PFS_NS_PER_S)
-#define PAUSE_SLICE_NS (20 * UINT64_C(1000000))
-#define DAMAGED_TRIES  2
-#define SILENT_NS      (3 * PFS_NS_PER_S) /* a call that takes longer is a problem, */
-#define BYTE_NS        1000               /* with this much more for each byte that it sends */
-#define SKEWED_TRIES   2
-#define EXPIRED_TRIES  1
-#define SKEW_NS        (60 * PFS_NS_PER_S)
+#define PAUSE_FIRST_NS  (50 * UINT64_C(1000000))
+#define PAUSE_MOST_NS   (2 * PFS_NS_PER_S)
+#define PAUSE_SLICE_NS  (20 * UINT64_C(1000000))
+#define DAMAGED_TRIES   2
+#define SILENT_NS       (3 * PFS_NS_PER_S) /* a call that takes longer is a problem, */
+#define BYTE_NS         1000               /* with this much more for each byte that it sends */
+#define UNTRUSTED_TRIES 2
+#define SKEWED_TRIES    2
+#define EXPIRED_TRIES   1
+#define SKEW_NS         (60 * PFS_NS_PER_S)
 
 /* --- one attempt ------------------------------------------------------------------------------ */
 
@@ -179,6 +180,8 @@ static int attempt(struct pfs_bucket *b, const struct pfs_bucket_request *r,
         ++*r->counter;
     b->sent += r->body_len;
     err = pfs_http_exchange(b->http, &d->http, &reply->http);
+    if (!err)
+        b->has_answered = true;
     if (b->dialect->has_generations)
         strcpy(reply->http.etag, reply->http.generation);
     if (err == PFS_ENOMEM && !is_object(r, &reply->http))
@@ -288,9 +291,19 @@ static void say_why(const struct pfs_bucket_reply *reply, int err, char *why, si
                  reply->message);
 }
 
+/* A certificate that was never accepted won't be on the next attempt either. If the store has
+ * answered before, its certificate may only be in the middle of a renewal. */
+static bool was_never_trusted(const struct pfs_bucket *b)
+{
+    return !b->has_answered && pfs_http_distrusts(b->http);
+}
+
 /* A store from which nothing has ever come may not be one. */
 static struct pfs_path endpoint_hint(const struct pfs_bucket *b, int err)
 {
+    if (err && pfs_http_distrusts(b->http))
+        return pfs_path("; if a private authority has signed it, name that authority's certificate "
+                        "with ca=FILE (for a mount: store_ca=FILE)");
     if (!err || b->received > 0)
         return (struct pfs_path){""};
     return pfs_path("; is that the right endpoint? It is set by endpoint= (for a mount: "
@@ -364,6 +377,10 @@ int pfs_bucket_call(struct pfs_bucket *b, const struct pfs_obj_call *call,
         if (!err)
             err = attempt(b, r, &keys, d, &limit, call->cancel, reply);
         n++;
+        if (err == PFS_EIO && n >= UNTRUSTED_TRIES && was_never_trusted(b)) {
+            err = give_up(b, reply, err, n);
+            break;
+        }
         if (err && err != PFS_EIO)
             break;
         verdict = err ? LATER : judge(b, reply, head, d->sign.time_ns, &keys, &tries);

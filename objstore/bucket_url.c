@@ -154,16 +154,18 @@ int pfs_bucket_url_parse(const char *url, struct pfs_bucket_url *out)
 
 bool pfs_endpoint_is_in(const char *endpoint, const char *domain)
 {
-    const char *host;
+    const char *host, *rest;
     size_t len;
 
-    if (!begins_with(endpoint, "https://"))
+    if (strncasecmp(endpoint, "https://", strlen("https://")) != 0)
         return false;
     host = endpoint + strlen("https://");
-    len = strspn(host, LOWER_AND_DIGITS ".-");
-    if (host[len] && host[len] != '/')
+    len = strspn(host, LOWER_AND_DIGITS ".-ABCDEFGHIJKLMNOPQRSTUVWXYZ");
+    rest = host + len + (begins_with(host + len, ":443") ? strlen(":443") : 0);
+    if (*rest && *rest != '/')
         return false;
-    return len > strlen(domain) && begins_with(host + len - strlen(domain), domain);
+    return len > strlen(domain) &&
+           strncasecmp(host + len - strlen(domain), domain, strlen(domain)) == 0;
 }
 
 struct pfs_path pfs_google_named_endpoint(void)

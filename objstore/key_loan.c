@@ -113,7 +113,8 @@ static int get_keys(const struct pfs_bucket *b, struct pfs_auth_keys *out)
     for (;;) {
         const int err = pfs_auth_get(b->auth, deadline_ns, pfs_cancel_flag(), out);
 
-        if (err != PFS_EIO || pfs_mono_ns() + PFS_NS_PER_S >= deadline_ns)
+        if (err != PFS_EIO || pfs_http_distrusts(b->http) ||
+            pfs_mono_ns() + PFS_NS_PER_S >= deadline_ns)
             return err;
         if (pfs_cancel_sleep(PFS_NS_PER_S))
             return PFS_ECANCELED;

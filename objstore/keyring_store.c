@@ -25,17 +25,20 @@ static int first_object(struct pfs_objstore *plain, char *found)
     return err > 0 ? 0 : err;
 }
 
-/* Uses get instead of head, because its errors say more. */
+/* Uses get instead of head, because its errors say more. This is the first request to a store, so
+ * it meets any failed login, whose message shouldn't name the key ring. */
 static int has_ring(struct pfs_objstore *store, const struct pfs_obj_call *call, bool *yes)
 {
+    struct pfs_obj_info info;
     struct pfs_buf byte;
     int err;
 
     pfs_buf_init(&byte, 1);
-    err = pfs_obj_get(store, call, PFS_KEYRING_NAME, 0, 1, &byte, NULL);
+    err = store->ops->get(store, call ? call : &(struct pfs_obj_call){0}, PFS_KEYRING_NAME, 0, 1,
+                          &byte, &info);
     pfs_buf_release(&byte);
     *yes = !err;
-    return err == PFS_ENOENT ? 0 : err;
+    return !err || err == PFS_ENOENT ? 0 : pfs_context(err, "%s", store->url);
 }
 
 int pfs_objstore_check_plain(struct pfs_objstore *store, const struct pfs_obj_call *call)

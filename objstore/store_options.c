@@ -6,7 +6,9 @@
 #include <string.h>
 
 #include "base/amount.h"
+#include "base/start_dir.h"
 #include "base/timetext.h"
+#include "objstore/option_files.h"
 
 #define S3     (1u << PFS_CLOUD_S3)
 #define AZURE  (1u << PFS_CLOUD_AZURE)
@@ -126,7 +128,7 @@ static int set(struct pfs_obj_options *o, const char *key, const char *value)
         return pfs_fail(PFS_EINVAL, "style=%s: must be path or virtual", value);
     at = place(o, i);
     free(*at);
-    *at = strdup(value);
+    *at = strdup(pfs_obj_option_names_file(key, value) ? pfs_absolute(value).s : value);
     return *at ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
 }
 

@@ -4,6 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/start_dir.h"
+#include "base/user_dir.h"
+
 enum variable_use { SETTING, KEYS };
 
 /* Where a variable's value is of use. */
@@ -35,6 +38,7 @@ static const struct store_variable {
     {"AWS_ROLE_ARN", PFS_CLOUD_S3, SETTING, HERE},
     {"AWS_ROLE_SESSION_NAME", PFS_CLOUD_S3, SETTING, HERE},
     {"AWS_ENDPOINT_URL_STS", PFS_CLOUD_S3, SETTING, HERE},
+    {"AWS_CA_BUNDLE", PFS_CLOUD_S3, SETTING, HERE},
     {"AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", PFS_CLOUD_S3, SETTING, HERE},
     {"AWS_CONTAINER_CREDENTIALS_FULL_URI", PFS_CLOUD_S3, SETTING, HERE},
     {"AWS_CONTAINER_AUTHORIZATION_TOKEN", PFS_CLOUD_S3, SETTING, HERE},
@@ -64,7 +68,11 @@ static const struct store_variable {
     {"GOOGLE_OAUTH_ACCESS_TOKEN", PFS_CLOUD_GOOGLE, KEYS, HERE},
     {"GOOGLE_APPLICATION_CREDENTIALS", PFS_CLOUD_GOOGLE, KEYS, HERE},
     {"CLOUDSDK_CONFIG", PFS_CLOUD_GOOGLE, SETTING, HERE},
+    {"CLOUDSDK_ACTIVE_CONFIG_NAME", PFS_CLOUD_GOOGLE, SETTING, HERE},
+    {"CLOUDSDK_CORE_CUSTOM_CA_CERTS_FILE", PFS_CLOUD_GOOGLE, SETTING, HERE},
     {"GCE_METADATA_HOST", PFS_CLOUD_GOOGLE, SETTING, HERE},
+    {"REQUESTS_CA_BUNDLE", PFS_CLOUD_NONE, SETTING, HERE},
+    {"CURL_CA_BUNDLE", PFS_CLOUD_NONE, SETTING, HERE},
     {"HOME", PFS_CLOUD_NONE, SETTING, HERE},
     {0},
 };
@@ -78,6 +86,13 @@ const char *pfs_store_variable(const char *name)
         v++;
     assert(v->name);
     return value && *value ? value : NULL;
+}
+
+struct pfs_path pfs_gcloud_dir(void)
+{
+    const char *dir = pfs_store_variable("CLOUDSDK_CONFIG");
+
+    return pfs_absolute(dir ? dir : pfs_path("%s/.config/gcloud", pfs_user_home().s).s);
 }
 
 bool pfs_store_variables_choose_keys(enum pfs_cloud cloud)

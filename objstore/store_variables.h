@@ -8,6 +8,9 @@
 /* The value of a variable, which must be in the table; NULL if it is empty or not set. */
 const char *pfs_store_variable(const char *name);
 
+/* The directory of gcloud's configuration. */
+struct pfs_path pfs_gcloud_dir(void);
+
 /* Whether the environment has keys for this cloud, or chooses an identity. */
 bool pfs_store_variables_choose_keys(enum pfs_cloud cloud);
 

@@ -20,6 +20,7 @@
 #include "fs/layout/home.h"
 #include "fs/registry/registry.h"
 #include "objstore/key_loan.h"
+#include "objstore/option_files.h"
 #include "objstore/store_options.h"
 #include "tools/cli/check_objects.h"
 #include "tools/cli/clone_expire.h"
@@ -28,8 +29,7 @@
 #include "tools/cli/clone_options.h"
 #include "tools/cli/cmd.h"
 
-#define OPTIONS_MAX 8192
-#define LOST        4 /* an exit code */
+#define LOST 4 /* an exit code */
 
 struct clone_order {
     char **argv;
@@ -67,15 +67,22 @@ static int send_request(void *ctx, const char *options)
     return pfs_client_ask_new(c->volume, request, c->reply);
 }
 
+static void wipe_options(char *options)
+{
+    if (options)
+        explicit_bzero(options, strlen(options));
+    free(options);
+}
+
 /* A variable may have named a file. */
 static int send_with_full_paths(void *ctx, const char *options)
 {
-    char all[OPTIONS_MAX];
-    int err = cmd_clone_full_options(options, all, sizeof(all));
+    char *all;
+    int err = pfs_obj_options_absolute(options, &all);
 
     if (!err)
         err = send_request(ctx, all);
-    explicit_bzero(all, sizeof(all));
+    wipe_options(all);
     return err;
 }
 
@@ -96,8 +103,8 @@ static int ask_mount(const struct clone_order *o, const char *volume, const char
 {
     const struct pfs_path path = cmd_clone_full_path(to);
     struct mount_clone clone = {o, volume, path.s, reply};
-    char all[OPTIONS_MAX];
-    int err = cmd_clone_full_options(o->options ? o->options : "", all, sizeof(all));
+    char *all;
+    int err = pfs_obj_options_absolute(o->options ? o->options : "", &all);
 
     if (!err && (!*path.s || pfs_path_check(path.s)))
         err = pfs_fail(PFS_EINVAL, "%s: the path is too long, or this directory is gone", to);
@@ -105,7 +112,7 @@ static int ask_mount(const struct clone_order *o, const char *volume, const char
         err = pfs_key_loan(to, all, send_request, &clone);
     else if (!err)
         err = pfs_key_loan_explicit(to, all, send_with_full_paths, &clone);
-    explicit_bzero(all, sizeof(all));
+    wipe_options(all);
     return err;
 }
 
@@ -158,8 +165,10 @@ static int written_here(const char *url, const char *options, char **out)
     free(full);
     if (err || is_past || !*found.mountpoint.s)
         return err;
-    if (pfs_client_mounted(found.dir.s, holder, sizeof(holder), &mounted) || !mounted)
-        return 0;
+    /* If that is unknown, a clone of the objects alone might silently lack the last commits. */
+    err = pfs_client_mounted(found.dir.s, holder, sizeof(holder), &mounted);
+    if (err || !mounted)
+        return err == PFS_ENOENT || err == PFS_EACCES ? 0 : err;
     *out = strdup(found.dir.s);
     return *out ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
 }

@@ -88,8 +88,10 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     if (json)
         checks = json_array();
     err = pfs_objstore_check_plain(store, NULL);
-    if (err)
+    if (err == PFS_EPERM)
         on_step(checks, "it is not encrypted, or its key was given", err, pfs_err_message());
+    else if (err)
+        on_step(checks, "it can be reached, and accepts the credentials", err, pfs_err_message());
     else
         err = pfs_obj_probe(store, quick, on_step, checks, &measured);
     pfs_obj_stats(store, &stats);

@@ -28,6 +28,7 @@
 #include "base/options.h"
 #include "base/path.h"
 #include "base/process.h"
+#include "base/start_dir.h"
 #include "fs/client/locate.h"
 #include "fs/layout/home.h"
 #include "fs/mount/handover.h"
@@ -328,6 +329,8 @@ static int prepare(struct command *c)
     if (!err)
         err = pfs_mountpoint_resolve(c->mountpoint, c->opt.volume,
                                      pfs_mount_options_source(&c->opt), &c->opt.mountpoint);
+    if (!err)
+        pfs_start_dir_note_mount(c->opt.mountpoint);
     if (err || !c->opt.log_file)
         return err;
     pfs_log_add_time();

@@ -12,6 +12,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#include "base/start_dir.h"
 #include "base/waiting.h"
 #include "fs/client/local_dir.h"
 #include "fs/client/mount_probe.h"
@@ -54,19 +55,11 @@ struct by_place {
     char *volume;     /* of the last matching mount, which is on top */
 };
 
-static bool lies_below(const char *path, const char *dir)
-{
-    size_t len = strlen(dir);
-
-    return strncmp(path, dir, len) == 0 &&
-           (path[len] == '\0' || path[len] == '/' || strcmp(dir, "/") == 0);
-}
-
 static int note_place(void *ctx, const struct pfs_mount_entry *entry)
 {
     struct by_place *p = ctx;
-    bool fits =
-        p->device[0] ? strcmp(entry->device, p->device) == 0 : lies_below(p->path, entry->dir);
+    bool fits = p->device[0] ? strcmp(entry->device, p->device) == 0
+                             : pfs_path_is_within(p->path, entry->dir);
 
     /* A later mount of the same device is a bind mount, which may show only a part of it. */
     if (!fits || strcmp(entry->type, PFS_MOUNT_TYPE) != 0 || (p->device[0] && p->volume))
@@ -103,7 +96,7 @@ static int note_url(void *ctx, const struct pfs_mount_entry *entry)
 {
     struct by_place *p = ctx;
 
-    if (lies_below(p->path, entry->dir))
+    if (pfs_path_is_within(p->path, entry->dir))
         snprintf(p->volume, PATH_MAX, "%s", pfs_served_is_url(entry->source) ? entry->source : "");
     return 0;
 }

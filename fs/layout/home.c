@@ -19,6 +19,7 @@
 #include "base/user_dir.h"
 #include "fs/store/sealed.h"
 #include "objstore/conditions.h"
+#include "objstore/option_files.h"
 #include "objstore/store_options.h"
 
 #define NAME    "home"
@@ -144,7 +145,7 @@ int pfs_home_all_options(const struct pfs_home *home, const char *given, char **
 
 char *pfs_home_plain_options(const char *options)
 {
-    char *plain = options ? calloc(1, strlen(options) + 1) : NULL;
+    char *plain = options ? calloc(1, strlen(options) + 1) : NULL, *absolute;
 
     for (; plain && *options; options += *options == ',') {
         const size_t len = strcspn(options, ",");
@@ -159,6 +160,11 @@ char *pfs_home_plain_options(const char *options)
     if (plain && !*plain) {
         free(plain);
         plain = NULL;
+    }
+    /* They are used again in other directories. A path that can't be made absolute stays. */
+    if (plain && pfs_obj_options_absolute(plain, &absolute) == 0) {
+        free(plain);
+        plain = absolute;
     }
     return plain;
 }

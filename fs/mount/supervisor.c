@@ -23,6 +23,7 @@
 #include "base/log.h"
 #include "base/path.h"
 #include "base/problems.h"
+#include "base/start_dir.h"
 #include "fs/mount/handover.h"
 #include "fs/mount/handover_dir.h"
 #include "fs/mount/store_trial.h"
@@ -302,7 +303,7 @@ static int sign_handover(bool to_syslog)
     h->knows_scratch = h->knows_direct = true;
     h->to_syslog = to_syslog;
     (void)!getcwd(h->cwd, sizeof(h->cwd));
-    if (strncmp(h->cwd, h->mountpoint, strlen(h->mountpoint)) == 0) /* chdir() would wait for us */
+    if (pfs_path_is_within(h->cwd, h->mountpoint)) /* chdir() would wait for us */
         strcpy(h->cwd, "/");
     return realpath("/proc/self/exe", h->program) ? 0 : pfs_fail_errno(errno, "/proc/self/exe");
 }

@@ -1,10 +1,12 @@
 #include "fs/node/client_conf.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "base/settings.h"
+#include "base/start_dir.h"
 #include "fs/serve/served_url.h"
 #include "net/zones.h"
 
@@ -24,7 +26,8 @@ static int take_line(void *ctx, const char *name, char *value)
         return pfs_fail(PFS_EINVAL,
                         "a line must be cluster, ca, cert, key, secret or zone = VALUE");
     if (!(err = pfs_settings_value(value, &value)))
-        *slot = pfs_path("%s", value);
+        *slot = slot == &conf->cluster || slot == &conf->zone ? pfs_path("%s", value)
+                                                              : pfs_absolute(value);
     return err;
 }
 
@@ -35,9 +38,9 @@ int pfs_client_conf_read(struct pfs_client_conf *out)
     int err;
 
     *out = (struct pfs_client_conf){0};
-    if (file != given && access(file, F_OK) != 0)
+    if (file != given && access(file, F_OK) != 0 && errno != EIO)
         return 0;
-    if ((err = pfs_settings_read(NULL, file, take_line, out)))
+    if ((err = pfs_settings_read(NULL, pfs_absolute(file).s, take_line, out)))
         return err;
     if (*out->cluster.s && !pfs_served_is_url(out->cluster.s))
         return pfs_fail(PFS_EINVAL, "%s: the cluster must be pagefs://HOST:PORT[+...]", file);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/amount.h"
+#include "base/start_dir.h"
 #include "base/text_builder.h"
 #include "base/timetext.h"
 #include "consensus/members.h"
@@ -397,7 +398,7 @@ static int apply_row(struct pfs_mount_options *opt, const struct row *r, const c
     case LABEL:
         return hand_on(opt, name, value);
     case TEXT:
-        return replace(field, value);
+        return replace(field, pfs_options_is_path(name, value) ? pfs_absolute(value).s : value);
     case SIZE:
         return parse_size(name, value, field);
     case DURATION:

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "base/start_dir.h"
 #include "base/textfile.h"
 #include "fs/layout/home.h"
 #include "fs/serve/served_volume.h"
@@ -88,6 +89,8 @@ int pfs_mounts_walk(pfs_mounts_cb *cb, void *ctx)
     while (!err && getline(&line, &cap, f) > 0)
         if (pfs_mounts_parse(line, &entry))
             err = cb(ctx, &entry);
+    if (!err && ferror(f))
+        err = pfs_fail_errno(errno, "%s", path);
     free(line);
     fclose(f);
     return err;
@@ -358,13 +361,6 @@ static int take_away_dead(const char *dir, const char *source)
     return 0;
 }
 
-static bool is_inside(const char *path, const char *dir)
-{
-    const size_t len = strlen(dir);
-
-    return strncmp(path, dir, len) == 0 && (path[len] == '\0' || path[len] == '/' || len == 1);
-}
-
 static int check_mountpoint(const char *dir, const char *volume)
 {
     struct topmost top;
@@ -379,11 +375,11 @@ static int check_mountpoint(const char *dir, const char *volume)
                         "mountpoint %s is in use: %s (%s) is mounted there; unmount it first "
                         "(umount %s) or choose another directory",
                         dir, top.source, top.type, dir);
-    if (is_inside(volume, dir))
+    if (pfs_path_is_within(volume, dir))
         return pfs_fail(PFS_EINVAL,
                         "mountpoint %s would hide the volume %s; choose another directory", dir,
                         volume);
-    if (is_inside(dir, volume))
+    if (pfs_path_is_within(dir, volume))
         return pfs_fail(PFS_EINVAL,
                         "mountpoint %s is inside %s, which is to be mounted on it; choose another "
                         "directory",

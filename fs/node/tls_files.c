@@ -9,20 +9,16 @@
 #include "base/log.h"
 #include "base/path.h"
 #include "base/settings.h"
+#include "base/start_dir.h"
 #include "net/address.h"
 
 #define NAME "tls"
 
-/* Store the file's absolute path: the next mount may have another working directory. Symbolic links
- * stay in it: Kubernetes renews files by changing one, and removes its old target. */
+/* Store the file's absolute path: the next mount may have another working directory. */
 static int take(char **slot, const char *path)
 {
-    char here[PATH_MAX], *full = strstr(path, "../") ? realpath(path, NULL) : NULL;
+    char *full = strdup(pfs_absolute(path).s);
 
-    if (!full && *path != '/' && access(path, F_OK) == 0 && getcwd(here, sizeof(here)))
-        full = strdup(pfs_path("%s/%s", here, path).s);
-    if (!full)
-        full = strdup(path);
     if (!full)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     free(*slot);

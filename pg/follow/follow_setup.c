@@ -8,8 +8,10 @@
 #include "base/interrupt.h"
 #include "base/json.h"
 #include "base/notice.h"
+#include "base/start_dir.h"
 #include "fs/api/follower_report.h"
 #include "fs/client/compute_mount.h"
+#include "fs/node/options_list.h"
 #include "pg/cluster/collations.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/passwords.h"
@@ -42,6 +44,13 @@ static void set_if_given(char setting[PATH_MAX], const char *text)
         pfs_set_text(setting, PATH_MAX, text);
 }
 
+/* The agent reads the settings in another directory. */
+static void set_path_if_given(char setting[PATH_MAX], const char *path)
+{
+    if (path)
+        pfs_set_text(setting, PATH_MAX, pfs_absolute(path).s);
+}
+
 static int take_options(struct pfs_follow *f, const struct pfs_follow_order *o)
 {
     if (f->kind != PFS_FOLLOW_LOGICAL &&
@@ -68,10 +77,11 @@ static int take_options(struct pfs_follow *f, const struct pfs_follow_order *o)
         f->settings.other_timeline = 0;
         f->settings.is_timeline_chosen = o->timeline != 0;
     }
-    set_if_given(f->settings.mount_options, o->mount_options);
+    if (o->mount_options)
+        set_if_given(f->settings.mount_options, pfs_options_absolute(o->mount_options).s);
     set_if_given(f->settings.restore_command, o->restore_command);
-    set_if_given(f->settings.bindir, o->pg.bindir);
-    set_if_given(f->settings.backup_config, o->source ? getenv("PGBACKREST_CONFIG") : NULL);
+    set_path_if_given(f->settings.bindir, o->pg.bindir);
+    set_path_if_given(f->settings.backup_config, o->source ? getenv("PGBACKREST_CONFIG") : NULL);
     if (o->unbounded)
         f->settings.unbounded = true;
     if (o->resync && !o->is_automatic) /* it may have been upgraded */
@@ -102,6 +112,7 @@ static int take_order(struct pfs_follow *f, const struct pfs_follow_order *o)
                         f->dir.s, pfs_follow_kinds[f->kind]);
     /* They are saved only after a mount has accepted them. */
     if (changes(f->settings.mount_options, o->mount_options) &&
+        changes(f->settings.mount_options, pfs_options_absolute(o->mount_options).s) &&
         pfs_compute_clear(f->dir.s) == PFS_EBUSY)
         return pfs_fail(PFS_EBUSY,
                         "%s is already mounted, so its options can't change: first run "

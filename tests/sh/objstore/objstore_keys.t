@@ -98,6 +98,19 @@ ok '... which counts more than the environment' check -o profile=process
 unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY
 
 
+# Amazon's tools prefer SSO to the keys that a profile had before.
+sso() {
+    printf '%s\n' '[profile sso]' sso_session=x sso_account_id=1 sso_role_name=r >"$T/sso.config"
+    printf '%s\n' '[sso]' aws_access_key_id=good aws_secret_access_key=secret "$1" >"$T/sso.keys"
+    with AWS_CONFIG_FILE="$T/sso.config" AWS_SHARED_CREDENTIALS_FILE="$T/sso.keys" AWS_PROFILE=sso
+}
+tells 1 'long-term keys.*SSO.*export-credentials' "an SSO profile's old keys aren't used" sso ''
+ok '... but the temporary keys that a helper has put there are' sso 'aws_session_token = good'
+
+run with AWS_ACCESS_KEY_ID=bad AWS_SECRET_ACCESS_KEY=secret
+like "$out" 'FAILED +it can be reached, and accepts the credentials' 'a failed login is called that'
+unlike "$out" 'encrypted|keyring' '... and has nothing to do with encryption'
+
 # Files as people write them.
 {
     printf '\xEF\xBB\xBF'

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -295,6 +296,102 @@ static void test_bucket_dialects__a_web_page_is_no_removal(void **state)
 
 #define ON(cloud, test) cmocka_unit_test_setup_teardown(test, open_##cloud, close_store)
 
+/* --- Amazon's token service ------------------------------------------------------------------- */
+
+#define STS_KEYS                                                                                   \
+    "<R><Credentials><AccessKeyId>a</AccessKeyId><SecretAccessKey>b</SecretAccessKey>"             \
+    "</Credentials></R>"
+
+/* Read an object with a web identity and this configuration file, by the whole script. */
+static int head_as_web_identity(const char *config)
+{
+    char file[] = "/tmp/pagefs-sts.XXXXXX";
+    const int fd = mkstemp(file);
+    struct pfs_objstore *store;
+    struct pfs_obj_info info;
+    int err;
+
+    assert_true(dprintf(fd, "[default]\nregion = here\n%s", config) > 0);
+    close(fd);
+    unsetenv("AWS_ACCESS_KEY_ID");
+    unsetenv("AWS_SECRET_ACCESS_KEY");
+    unsetenv("AWS_PROFILE");
+    setenv("AWS_CONFIG_FILE", file, 1);
+    setenv("AWS_SHARED_CREDENTIALS_FILE", "/dev/null", 1);
+    setenv("AWS_WEB_IDENTITY_TOKEN_FILE", file, 1);
+    setenv("AWS_ROLE_ARN", "role", 1);
+    assert_int_equal(pfs_objstore_open("s3://data/p", "region=here", &store), 0);
+    err = pfs_obj_head(store, NULL, "root", &info);
+    pfs_objstore_close(store);
+    unlink(file);
+    assert_null(next->request);
+    return err;
+}
+
+static void test_bucket_dialects__where_the_token_service_is(void **state)
+{
+    static const char services[] = "endpoint_url = http://profile\nservices = s\n"
+                                   "[services s]\nsts =\n  endpoint_url = http://service\n";
+    const struct step head = {"HEAD", 200, "", "1"};
+
+    (void)state;
+    unsetenv("AWS_ENDPOINT_URL");
+    unsetenv("AWS_ENDPOINT_URL_STS");
+    SCRIPT({"POST https://sts.here.amazonaws.com/ ", 200, STS_KEYS, NULL}, head);
+    assert_int_equal(head_as_web_identity(""), 0);
+    SCRIPT({"POST http://profile/ ", 200, STS_KEYS, NULL}, head);
+    assert_int_equal(head_as_web_identity("endpoint_url = http://profile\n"), 0);
+    SCRIPT({"POST http://service/ ", 200, STS_KEYS, NULL}, head);
+    assert_int_equal(head_as_web_identity(services), 0);
+    setenv("AWS_ENDPOINT_URL", "http://all/", 1);
+    SCRIPT({"POST http://all/ ", 200, STS_KEYS, NULL}, head);
+    assert_int_equal(head_as_web_identity(services), 0);
+
+    /* An endpoint that has only S3 leaves the question to Amazon. A refusal is final. */
+    SCRIPT({"POST http://all/ ", 405, ERROR("MethodNotAllowed"), NULL},
+           {"POST https://sts.here.amazonaws.com/ ", 200, STS_KEYS, NULL}, head);
+    assert_int_equal(head_as_web_identity(""), 0);
+    SCRIPT({"POST http://all/ ", 403, "<ErrorResponse>" ERROR("AccessDenied"), NULL});
+    assert_int_equal(head_as_web_identity(""), PFS_EACCES);
+
+    setenv("AWS_ENDPOINT_URL_STS", "http://own", 1);
+    SCRIPT({"POST http://own/ ", 405, ERROR("MethodNotAllowed"), NULL});
+    assert_int_equal(head_as_web_identity(services), PFS_EACCES);
+}
+
+/* --- endpoints -------------------------------------------------------------------------------- */
+
+static void test_bucket_dialects__spellings_of_endpoints(void **state)
+{
+    static const struct {
+        const char *url, *options, *request; /* NULL: it is refused */
+    } cases[] = {
+        {"s3://data/p", "endpoint=HTTPS://host//", "HEAD https://host/data/p/root"},
+        {"s3://data/p", "endpoint=http://host/v1/s3/", "HEAD http://host/v1/s3/data/p/root"},
+        {"s3://data/p", "endpoint=http://host/s3,style=virtual", "HEAD http://data.host/s3/p/root"},
+        {"s3://data/p", "endpoint=http://host/data", NULL},
+        {"s3://data/p", "endpoint=host:9000", NULL},
+        {"gs://data/p", "endpoint=http://host/storage/v1/", "HEAD http://host/data/p/root"},
+        {"gs://data/p", "endpoint=http://host/other", NULL},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
+        const struct pfs_path options =
+            pfs_path("%s,access_key_id=a,secret_access_key=b", cases[i].options);
+        struct pfs_objstore *store;
+        struct pfs_obj_info info;
+        const int err = pfs_objstore_open(cases[i].url, options.s, &store);
+
+        assert_int_equal(err, cases[i].request ? 0 : PFS_EINVAL);
+        if (err)
+            continue;
+        SCRIPT({cases[i].request, 200, "", "1"});
+        assert_int_equal(pfs_obj_head(store, NULL, "root", &info), 0);
+        pfs_objstore_close(store);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -307,6 +404,8 @@ int main(void)
         ON(google, test_bucket_dialects__googles_lists_have_generations),
         ON(azure, test_bucket_dialects__a_web_page_is_no_removal),
         cmocka_unit_test(test_bucket_dialects__a_scan_lists_azure_once),
+        cmocka_unit_test(test_bucket_dialects__where_the_token_service_is),
+        cmocka_unit_test(test_bucket_dialects__spellings_of_endpoints),
     };
 
     /* Also if it is run by hand. */

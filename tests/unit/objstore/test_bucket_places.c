@@ -69,10 +69,12 @@ static void test_bucket_places__domains(void **state)
         "http://a.cloud.example",          "https://acloud.example",
         "https://a.cloud.example.other",   "https://a.cloud.example@other",
         "https://a.cloud.example:1@other", "https://other/a.cloud.example",
-        "https://other#a.cloud.example"};
+        "https://other#a.cloud.example",   "https://a.cloud.example:443@other",
+        "https://a.cloud.example:4430"};
 
     (void)state;
     assert_true(pfs_endpoint_is_in("https://a.b.cloud.example/", ".cloud.example"));
+    assert_true(pfs_endpoint_is_in("HTTPS://A.Cloud.example:443", ".cloud.example"));
     for (size_t i = 0; i < sizeof(others) / sizeof(*others); i++)
         assert_false(pfs_endpoint_is_in(others[i], ".cloud.example"));
 }
