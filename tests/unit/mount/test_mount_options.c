@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "base/start_dir.h"
 #include "fs/node/mount_options.h"
 #include "fs/node/mountpoint.h"
 
@@ -223,9 +224,9 @@ static void test_mount_options__blanks_and_quotes(void **state)
     add(opt, "ro, branch = main ,log=\" /a, b \",cert=/a b,key=\\ x\\ ,idle=5\r\n");
     assert_true(opt->readonly);
     assert_string_equal(opt->branch, "main");
-    assert_string_equal(opt->log_file, " /a, b ");
+    assert_string_equal(opt->log_file, pfs_absolute(" /a, b ").s);
     assert_string_equal(opt->cert, "/a b");
-    assert_string_equal(opt->key, " x ");
+    assert_string_equal(opt->key, pfs_absolute(" x ").s);
     assert_int_equal(opt->idle_s, 5);
     add(opt, "branch=dev\r");
     assert_string_equal(opt->branch, "dev");
