@@ -34,3 +34,17 @@ in_bucket() {
     umount "$T/reader.m"
     return "$status"
 }
+
+store_goes_away() { echo '503 1 PUT' >"$T/harm"; }
+store_returns() { rm "$T/harm"; }
+
+# small_disk MiB: mounts $T/disk, with so much free. It is larger than that, so that production's
+# sixteenth has room for several segments of journal.
+small_disk() {
+    mkdir "$T/disk"
+    mount -t tmpfs -o "size=$(($1 + 400))M" disk "$T/disk" || skip_all 'needs a tmpfs'
+    fallocate -l 400M "$T/disk/.others"
+}
+
+# writers_wait MOUNT: and not just for a moment, in which a merge gives up its space.
+writers_wait() { pagefs status "$1" | grep -Eq 'PROBLEM +for ([3-9]|[0-9]{2,}) s.*writers wait'; }

@@ -10,8 +10,7 @@ need_mounts
 bucket_up
 m=$T/m disk=$T/disk
 copy=$m/.pagefs/branches/copy
-mkdir "$disk"
-mount -t tmpfs -o size=320M disk "$disk" || skip_all 'no tmpfs'
+small_disk 340
 head -c 250M /dev/urandom >"$T/data"
 
 # fresh NAME [OPTIONS]: mounts a new volume, with its local directory on the small disk.
@@ -26,10 +25,7 @@ load() {
     writer=$!
     adopt "$writer"
 }
-writers_wait() { pagefs status "$m" | grep -q 'PROBLEM .*writers wait'; }
 has_no_problem() { ! pagefs status "$m" | grep -q 'PROBLEM .*disk is full'; }
-store_goes_away() { echo '503 1 PUT' >"$T/harm"; }
-store_returns() { rm "$T/harm"; }
 is_in_bucket() { in_bucket "$1" | cmp - "$T/data"; }
 
 # ---- production waits for its own upload ---------------------------------------------------------
@@ -41,7 +37,7 @@ mkdir "$copy" && commit "$copy/orders" 2
 quietly pagefs sync "$m"
 store_goes_away
 load "$m/table"
-ok 'a writer that fills the disk waits, and the status says so' wait_for 60 writers_wait
+ok 'a writer that fills the disk waits, and the status says so' wait_for 60 writers_wait "$m"
 says '503$' '... and so does monitoring' curl -sw '%{http_code}' "$metrics/health"
 says '^1$' '... files can be read' timeout 20 dd if="$m/orders" iflag=direct bs=4k status=none
 says 'table' '... and listed' timeout 20 ls -l "$m"
@@ -56,7 +52,7 @@ ok '... the bucket has all of it' is_in_bucket main/table
 
 store_goes_away
 load "$m/second"
-wait_for 60 writers_wait
+wait_for 60 writers_wait "$m"
 end_process KILL "$(json_of .pid pagefs status "$m")"
 store_returns
 ok "a waiting writer outlives the mount's process" wait "$writer"
@@ -64,7 +60,7 @@ ok '... with its data' cmp "$m/second" "$T/data"
 
 store_goes_away
 load "$m/third"
-wait_for 60 writers_wait
+wait_for 60 writers_wait "$m"
 kill "$writer"
 ok 'a waiting writer can be killed' wait_for 20 ended "$writer"
 store_returns
@@ -79,14 +75,31 @@ mkdir "$copy"
 quietly pagefs sync "$m"
 store_goes_away
 load "$copy/table"
-ok 'without the store, a copy waits' wait_for 60 writers_wait
-ok '... but production commits' timeout 20 dd if="$T/data" of="$m/table" bs=1M count=2 conv=fsync
-ok '... and can be restored' timeout 30 pagefs branch restore -V "$m" main --to good
+ok 'without the store, a copy waits' wait_for 60 writers_wait "$m"
+ok '... but production can be restored' timeout 30 pagefs branch restore -V "$m" main --to good
+ok '... and commits' timeout 20 dd if="$T/data" of="$m/table" bs=1M count=2 conv=fsync
 ok '... the copy has no error meanwhile' test ! -s "$T/load.err"
 store_returns
 ok '... and goes on with the store' wait "$writer"
 ok '... with its data' cmp "$copy/table" "$T/data"
 umount_vol "$m"
+
+fresh threads threads=4
+mkdir "$copy"
+quietly pagefs sync "$m"
+store_goes_away
+writers=()
+for i in 1 2 3 4; do
+    LC_ALL=C dd if="$T/data" of="$copy/$i" bs=1M status=none 2>>"$T/refused" &
+    writers+=($!)
+    adopt $!
+done
+two_are_refused() { test "$(grep -c 'No space left' "$T/refused")" = 2; }
+ok 'only half of the threads wait for copies' wait_for 60 two_are_refused
+ok '... the others serve production' timeout 20 dd if="$T/data" of="$m/table" count=1 conv=fsync
+end_process KILL "${writers[@]}"
+store_returns
+lose disk/a "$m"
 
 # ---- what no upload can free ---------------------------------------------------------------------
 
@@ -106,11 +119,12 @@ fills_up() {
     grep 'No space left' "$T/load.err"
 }
 ok 'if other programs have taken all the space, a write fails' wait_for 120 fills_up
+ok '... but a name can be made, so that no directory stays locked' timeout 20 mkdir "$m/directory"
 rm "$disk/foreign"
 
 store_goes_away
 load "$m/table"
-wait_for 60 writers_wait
+wait_for 60 writers_wait "$m"
 cd / && kill "${daemon_of[$m]}"
 ok 'a signal to the mount ends the wait' wait_for 30 ended "$writer"
 store_returns
