@@ -42,8 +42,8 @@ const struct pfs_problem_help pfs_problem_help[PFS_PROBLEM_LIMIT] = {
     [PFS_PROBLEM_UNSEEN] =
         {"unseen",
          "Leave full_page_writes on, or mount as root in the host's pid namespace (hostPID)."},
-    [PFS_PROBLEM_SPACE] =
-        {"space", "Writes fail. Remove files, or keep less: pagefs retention -t 1h; pagefs gc"},
+    [PFS_PROBLEM_SPACE] = {"space", "Writes fail, or wait for uploads. Remove files, or keep less: "
+                                    "pagefs retention -t 1h; pagefs gc"},
     [PFS_PROBLEM_COPIES] =
         {"copies", "Stop no other safekeeper. Start or replace this one: pagefs safekeeper list"},
     [PFS_PROBLEM_HISTORY] =

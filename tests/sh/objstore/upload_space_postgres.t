@@ -10,7 +10,7 @@ need_mounts
 need_postgres
 need pagefs-safekeeper
 bucket_up
-m=$T/m disk=$T/disk port=$(free_port) copy_port=$(free_port) keeper=127.0.0.1:$(free_port)
+m=$T/m port=$(free_port) copy_port=$(free_port) keeper=127.0.0.1:$(free_port)
 copy=$m/.pagefs/branches/copy
 small_disk 400
 spawn pagefs-safekeeper --id 1 --data-dir "$T/sk" --listen "$keeper" --reserve 16M --trim
