@@ -75,6 +75,22 @@ quietly pagefs sync "$m"
 ok 'after a crash, the next mount publishes the rest' in_bucket ../snapshots/loaded/orders
 umount_vol "$m"
 
+new_volume taken
+on a "$m" -o branch=main,store_max_send=1M || bail 'no mount'
+commit "$m/orders" 0 && mkdir "$copy" && noise "$copy/table" 120
+quietly pagefs snapshot create -V "$m" loaded --of copy
+quietly pagefs branch restore -V "$m" main --to main
+goes_first 9 || bail 'no upload'
+kill9_daemon "$T/a" && umount_vol "$m"
+ok 'another machine takes over a restore that has overtaken a copy' \
+    on b "$m" -o branch=main,takeover
+outputs '... with its commits' $'0\n9' cat "$m/orders"
+umount_vol "$m"
+on a "$m" -o branch=main || bail 'no mount'
+outputs "... and the first one rescues the copy's writes" $((120 << 20)) \
+    stat -c %s "$m"/.pagefs/branches/unsent-copy-*/table
+lose a "$m"
+
 # ---- the age is that of the data -----------------------------------------------------------------
 
 new_volume age
