@@ -276,6 +276,11 @@ static void tell_result(struct clone_order *o, const char *from, const json_t *r
                 "is a complete generation, the last one is kept: see DAMAGE in pagefs(7)\n",
                 pfs_shown(from), *snapshot ? "snapshot" : "branch",
                 *snapshot ? snapshot : pfs_json_string(reply, "lost_branch"));
+    if (pfs_json_bool(reply, "went_back"))
+        fprintf(stderr,
+                "the backup of %s has gone back in time, or was replaced: it lacked the last "
+                "clone. The new clone is valid, but earlier generations may be gone\n",
+                pfs_shown(from));
     if (resent && !o->json && !o->quiet)
         fprintf(stderr,
                 "objects that were lost, damaged or cold, and were sent again: %" PRIu64 "\n",

@@ -15,6 +15,7 @@
 #include "fs/node/tls_files.h"
 #include "fs/registry/registry.h"
 #include "fs/remote/home_place.h"
+#include "fs/remote/remote.h"
 #include "fs/repair/recover.h"
 #include "fs/volume/lost_data.h"
 #include "fs/volume/volume_dir.h"
@@ -200,6 +201,8 @@ static int recover_store(const struct order *o, struct pfs_objstore *store, cons
         fputs("The disk of a pageserver or a mount may have more: add --local DIR with its local "
               "directory, or a copy of that.\n",
               stderr);
+    if (!err && out->whole && home->url)
+        pfs_remote_warn_of_rollback(dir, store);
     if (out->whole && how->as == PFS_RECOVER_MOVED)
         fprintf(stderr,
                 "Nothing was taken over or fenced: %s is a volume of its own already. If it is a "

@@ -41,6 +41,7 @@ void pfs_json_set_clone(json_t *j, const struct pfs_clone_stats *stats)
     pfs_json_set_bool(j, "incomplete", stats->is_incomplete);
     pfs_json_set_text(j, "lost_branch", stats->lost_in.branch);
     pfs_json_set_text(j, "lost_snapshot", stats->lost_in.snapshot);
+    pfs_json_set_bool(j, "went_back", stats->went_back);
     pfs_json_set_uint(j, "resent", stats->resent);
     pfs_json_set_uint(j, "lost_earlier", stats->lost_earlier);
 }

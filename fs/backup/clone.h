@@ -21,6 +21,7 @@ struct pfs_clone_stats {
     uint64_t
         held; /* the generation that was held, since this clone doesn't descend from it; or 0 */
     uint64_t held_complete; /* if that is incomplete, the last one that is: it was held, too */
+    bool went_back;         /* the store lacks the last clone that this source had made there */
     unsigned branches;
     uint64_t layers, layers_copied; /* all, and those that had to be copied */
     uint64_t bytes, bytes_copied;   /* of layers */

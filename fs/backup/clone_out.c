@@ -8,6 +8,7 @@
 #include "base/json.h"
 #include "fs/backup/clone.h"
 #include "fs/backup/clone_heal.h"
+#include "fs/backup/clone_receipt.h"
 #include "fs/backup/manifest_cache.h"
 #include "fs/layout/home.h"
 #include "fs/layout/writer.h"
@@ -196,8 +197,10 @@ static int keep_earlier(struct clone_run *x)
     enum pfs_lineage lineage = PFS_LINEAGE_UNKNOWN;
     int err = pfs_clone_state_read(x->to, &x->root, &x->earlier);
 
-    if (!err)
-        err = pfs_clone_state_compare(&x->earlier, &x->source, &lineage);
+    if (err)
+        return err;
+    x->stats->went_back = pfs_clone_receipt_number(&x->source, x->to->place) > x->root.generation;
+    err = pfs_clone_state_compare(&x->earlier, &x->source, &lineage);
     if (!err && !(x->flags & PFS_CLONE_FORCE))
         err = check_replaceable(x->to, &x->earlier, &x->source, lineage);
     if (!err)
@@ -334,7 +337,7 @@ static int confirm(struct clone_run *x, const struct pfs_root *root, const json_
     if (!err && all.is_being_removed)
         err = pfs_clone_check_expiry(x->to, root, &x->earlier, &x->objects);
     free(all.at);
-    if (!err && x->objects.n > 0)
+    if (!err) /* even a first clone: the store may have lost objects before it got the root */
         err = pfs_clone_heal(&x->source, x->to, x->stats);
     if (!err && also)
         err = pfs_expiry_note_needed(x->to, also, root->generation);

@@ -34,6 +34,7 @@ int pfs_clone_receipt_leave(const struct pfs_clone_source *source, uint64_t plac
 
     if (!doc)
         return pfs_fail(PFS_ENOMEM, "out of memory");
+    pfs_json_set_uint(doc, "number", root->generation);
     pfs_json_set_uint(doc, "time_ns", pfs_wall_ns());
     for (unsigned i = 0; i < root->n_branches; i++)
         json_object_set_new(json_object_get(doc, "layers"),
@@ -56,6 +57,18 @@ bool pfs_clone_receipt_is_for(const struct pfs_clone_source *source, uint64_t pl
     err = pfs_json_get_hex64(doc, "state", &noted);
     json_decref(doc);
     return !err && noted == state;
+}
+
+uint64_t pfs_clone_receipt_number(const struct pfs_clone_source *source, uint64_t place)
+{
+    uint64_t number;
+    json_t *doc;
+
+    if (read_receipt(source, receipt_name(place).s, &doc))
+        return 0;
+    number = pfs_json_uint(doc, "number");
+    json_decref(doc);
+    return number;
 }
 
 struct reach {

@@ -1,13 +1,15 @@
 /* A clone leaves a receipt in its source, with a hash of the state that it has made. A source that
  * is rolled back to an earlier time loses it. That still shows when the history has expired which
- * would prove the divergence. A receipt also tells the source which of its layers a backup has, so
- * that it doesn't rewrite them only because they are read (fs/store/read_debt.h).
+ * would prove the divergence. If the backup is rolled back instead, the receipt has a higher number
+ * than the backup's last clone. A receipt also tells the source which of its layers a backup has,
+ * so that it doesn't rewrite them only because they are read (fs/store/read_debt.h).
  *
  * A receipt is sealed JSON, named after the backup's place: the object .generations/sent-ID of a
  * volume in a store, and otherwise the file sent-ID.
  *
  *     state     hex
- *     time_ns         when the clone was made; older versions wrote neither this nor the next
+ *     number          of the clone; older versions omit it, and may omit the next two
+ *     time_ns         when the clone was made
  *     layers          by a branch's id: the LSN (hex) up to which the clone has it in layers
  *
  * Threads: any. */
@@ -27,6 +29,9 @@ int pfs_clone_receipt_leave(const struct pfs_clone_source *source, uint64_t plac
 /* False also if it can't be read. */
 bool pfs_clone_receipt_is_for(const struct pfs_clone_source *source, uint64_t place,
                               uint64_t state);
+
+/* The number of the last clone that this source has made at a place; 0: not known. */
+uint64_t pfs_clone_receipt_number(const struct pfs_clone_source *source, uint64_t place);
 
 /* The highest LSN up to which a backup has a branch in layers, by the receipts that haven't lapsed
  * at now_ns. 0: there is none; PFS_LSN_MAX: they can't be read now. io is the volume's directory;

@@ -95,6 +95,10 @@ static int add_home(const char *path, struct pfs_node *node, json_t *j)
     if (err)
         return err == PFS_ENOENT ? 0 : err;
     to = describe_home(&home, pfs_remote_left_behind(remote));
+    if (pfs_remote_went_back(remote)) {
+        json_object_set_new(to, "went_back", json_true());
+        json_object_set_new(to, "settled", json_false());
+    }
     if (pfs_remote_elsewhere(remote, writer, sizeof(writer)))
         json_object_set_new(to, "writer", pfs_json_text(writer));
     json_object_set_new(to, "branches", branches_in_store(node));

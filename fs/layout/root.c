@@ -9,6 +9,7 @@
 
 #include "base/array.h"
 #include "base/bytes.h"
+#include "base/checksum.h"
 #include "base/json.h"
 #include "fs/layout/hot_layers.h"
 #include "fs/store/sealed.h"
@@ -28,6 +29,20 @@ pfs_lsn pfs_root_branch_end(const struct pfs_root_branch *b)
 bool pfs_root_has_refs(const struct pfs_root *root, const char *tag)
 {
     return strcmp(tag, root->refs) == 0 || (*root->base && strcmp(tag, root->base) == 0);
+}
+
+uint64_t pfs_root_hash_without_journal(const struct pfs_root *root)
+{
+    uint64_t hash = pfs_hash(root->refs, strlen(root->refs), root->writer_id ^ root->generation);
+
+    hash = pfs_hash(root->binding.ids, root->binding.n_ids * sizeof(*root->binding.ids), hash);
+    for (unsigned i = 0; i < root->n_branches; i++) {
+        const struct pfs_root_branch *b = &root->branches[i];
+
+        hash = pfs_hash(b->manifest, strlen(b->manifest), hash ^ b->id);
+        hash = pfs_hash(&b->generation, sizeof(b->generation), hash);
+    }
+    return hash;
 }
 
 struct pfs_root_branch *pfs_root_find(const struct pfs_root *root, uint32_t id)
@@ -169,6 +184,8 @@ int pfs_root_text(const struct pfs_root *root, char **text, size_t *len)
         err |= set_if_known(doc, "default", root->default_branch);
     if (doc && *root->base)
         err |= json_object_set_new(doc, "base", json_string(root->base));
+    if (doc && root->writers.last_id)
+        err |= json_object_set_new(doc, "writers", pfs_root_writers_to_json(&root->writers));
     if (doc && root->binding.n_ids)
         err |= json_object_set_new(doc, "place", pfs_binding_to_json(&root->binding));
     if (!doc || err)
@@ -309,6 +326,8 @@ static int get_fields(const json_t *doc, struct pfs_root *root)
     root->default_branch = (uint32_t)pfs_json_uint(doc, "default");
     if (!err)
         err = pfs_binding_from_json(json_object_get(doc, "place"), &root->binding);
+    if (!err)
+        err = pfs_root_writers_from_json(json_object_get(doc, "writers"), &root->writers);
     if (!err && writer && !(root->writer = json_dumps(writer, JSON_COMPACT | JSON_SORT_KEYS)))
         err = wrong("writer");
     return err ? err : get_branches(json_object_get(doc, "branches"), root);

@@ -14,6 +14,9 @@
  *                                       then make it look mounted to older programs
  *         writer, written_ns            the writer (host, pid, mount), and when it last said so;
  *                                       `leaving`: it was unmounted, and is uploading the rest
+ *         writers                       who has written up to which root (root_writers.h): last
+ *                                       (hex), and earlier, an array of id (hex), sequence and ns.
+ *                                       Older programs omit it
  *         refs                          tag of the catalog
  *         base                          if that is a change: tag of the whole catalog before it.
  *                                       Only such a root has version 2
@@ -52,6 +55,7 @@
 
 #include "base/err.h"
 #include "fs/layout/binding.h"
+#include "fs/layout/root_writers.h"
 #include "objstore/objstore.h"
 #include "wal/lsn.h"
 
@@ -88,6 +92,7 @@ struct pfs_root {
     uint64_t writer_id;
     char *writer; /* heap: JSON; NULL: not given */
     uint64_t written_ns;
+    struct pfs_root_writers writers;
     char refs[PFS_TAG_MAX];
     char base[PFS_TAG_MAX]; /* "": refs is a whole catalog */
     uint64_t catalog;
@@ -101,6 +106,8 @@ struct pfs_root {
 pfs_lsn pfs_root_branch_end(const struct pfs_root_branch *branch);
 /* Whether the object refs-TAG is part of the root's catalog. */
 bool pfs_root_has_refs(const struct pfs_root *root, const char *tag);
+/* A hash of a root's contents that ignores its sequence, its times and its pieces of journal. */
+uint64_t pfs_root_hash_without_journal(const struct pfs_root *root);
 /* Find a branch; NULL if it isn't there. */
 struct pfs_root_branch *pfs_root_find(const struct pfs_root *root, uint32_t id);
 /* Append a branch; ids must ascend. Takes over its pieces, even after an error. Errors:

@@ -225,27 +225,36 @@ static int look(struct pfs_objstore *store, const struct pfs_obj_call *call,
     return ours ? 0 : pfs_fail(PFS_ECHANGED, "%s: another process got there first", store->url);
 }
 
+int pfs_root_resume(const struct pfs_writer *self, struct pfs_root *root)
+{
+    char *writer = strdup(self->writer);
+
+    if (!writer)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    free(root->writer);
+    root->writer = writer;
+    root->writer_id = self->writer_id;
+    return 0;
+}
+
 int pfs_root_claim(struct pfs_objstore *store, const struct pfs_obj_call *call,
                    const struct pfs_writer *self, struct pfs_root *root,
                    char etag[PFS_OBJ_ETAG_MAX])
 {
     const uint64_t replaced = root->sequence;
-    char *writer, copy[PFS_TAG_MAX];
+    char copy[PFS_TAG_MAX];
     int err;
 
     assert(self->writer_id != 0);
     if (*etag && strcmp(root->uuid, self->uuid) != 0)
         return pfs_fail(PFS_EEXIST, "%s holds a volume already, %s", store->url, root->uuid);
     err = pfs_root_check_free(store, root, self);
+    if (!err)
+        err = pfs_root_resume(self, root);
     if (err)
         return err;
-    writer = strdup(self->writer);
-    if (!writer)
-        return pfs_fail(PFS_ENOMEM, "out of memory");
-    free(root->writer);
-    root->writer = writer;
     snprintf(root->uuid, sizeof(root->uuid), "%s", self->uuid);
-    root->writer_id = self->writer_id;
+    root->writers = pfs_root_writers_next(root, self->writer_id);
     root->generation++;
     root->sequence += 2; /* the fenced writer may be about to store a copy of the next root */
     if (self->vouches)

@@ -58,6 +58,10 @@ struct pfs_path pfs_writer_say_newest(const struct pfs_root *root, uint32_t bran
 int pfs_root_check_free(const struct pfs_objstore *store, const struct pfs_root *root,
                         const struct pfs_writer *self) PFS_MUST_USE;
 
+/* Make this process the owner of a root that its directory has stored before, in the same
+ * generation. Nothing is written. Errors: PFS_ENOMEM. */
+int pfs_root_resume(const struct pfs_writer *self, struct pfs_root *root) PFS_MUST_USE;
+
 /* Claim the root for this process. *root and etag are those that were read, and are updated. If
  * there is no root yet (etag ""), nothing is written; *root becomes the first one, to be stored
  * later. Errors: PFS_EEXIST it belongs to another volume; PFS_EBUSY there is another writer,

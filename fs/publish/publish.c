@@ -231,11 +231,13 @@ struct pfs_obj_call pfs_pub_call(struct pfs_publisher *p)
 int pfs_publisher_create(const struct pfs_publisher_config *config, struct pfs_publisher **out)
 {
     struct pfs_publisher *p = calloc(1, sizeof(*p));
+    struct pfs_root intact;
     int err;
 
     if (!p)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     p->config = *config;
+    p->writer_id = config->root->writer_id;
     p->settled = config->settled;
     if (!p->config.interval_ns)
         p->config.interval_ns = INTERVAL_NS;
@@ -252,7 +254,9 @@ int pfs_publisher_create(const struct pfs_publisher_config *config, struct pfs_p
     p->stats.generation = p->root.generation;
     p->stats.sequence = p->first_sequence = p->root.sequence;
     p->stats.catalog = p->root.catalog;
-    p->config.root = NULL;
+    if (!err && config->intact && (err = pfs_root_copy(config->intact, &intact)) == 0)
+        pfs_pub_begin_resend(p, &intact);
+    p->config.root = p->config.intact = NULL;
     p->config.etag = NULL;
     if (err)
         pfs_publisher_destroy(p);
@@ -287,6 +291,7 @@ void pfs_publisher_destroy(struct pfs_publisher *p)
     }
     if (p->is_overdue)
         pfs_problem_clear(pfs_volume_problems(p->config.volume), PFS_PROBLEM_UPLOAD, p);
+    pfs_pub_end_resend(p);
     free_garbage(p->garbage);
     free_garbage(p->dropped);
     pfs_root_release(&p->root);

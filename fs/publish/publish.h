@@ -9,7 +9,8 @@
  *
  * A root refers to the catalog at one moment, to all the journal that this catalog needs, and to
  * layers of an earlier moment. So everything in the catalog can be read. A publisher that finds
- * another writer in the root is fenced: the volume then accepts no more changes.
+ * another writer in the root is fenced: the volume then accepts no more changes. One that finds an
+ * earlier root, or that a new root's objects are missing, uploads again what the store has lost.
  *
  * Threads: create, once, start, stop and destroy one at a time; the others any. */
 #ifndef PFS_PUBLISH_PUBLISH_H
@@ -29,9 +30,12 @@ struct pfs_publisher_config {
     struct pfs_objstore *store;  /* borrowed */
     const struct pfs_root *root; /* the current one, with us as its owner; borrowed for create */
     const char *etag;            /* of the root; "": there is none yet */
-    enum pfs_hold hold;          /* holds journal until it is uploaded */
-    bool alone;                  /* the copy is a volume without safekeepers */
-    bool rewinds;                /* with alone: its branches are marked as rewound */
+    /* NULL, unless the store has lost `root` or some of its objects: an earlier root whose objects
+     * all exist. The rest is then uploaded again. Borrowed for create. */
+    const struct pfs_root *intact;
+    enum pfs_hold hold; /* holds journal until it is uploaded */
+    bool alone;         /* the copy is a volume without safekeepers */
+    bool rewinds;       /* with alone: its branches are marked as rewound */
     /* For a clone: the volume descends from the root's state, so the manifests there that haven't
      * changed are kept. Otherwise new ones tell the two states apart (clone_lineage.c). */
     bool descends;
@@ -100,7 +104,9 @@ struct pfs_publisher_stats {
     uint64_t garbage;             /* number of objects to be removed */
     unsigned branches;            /* to which the root refers */
     bool fenced;
-    bool recovered;  /* with fenced: the volume has gone on with other journals (binding.h) */
+    /* With fenced: the volume has gone on from an older root, or with other journals (binding.h).
+     * So this machine may have the only copy of some commits, even with safekeepers. */
+    bool diverged;
     char error[256]; /* of the last attempt; "": none */
 };
 /* Also begins or ends the problem that production's upload is overdue. */

@@ -154,6 +154,23 @@ static pfs_lsn sync_known_branch(struct pfs_publisher *p, const struct pub_branc
     return head;
 }
 
+/* Whether the store still has the last root that was published, or a later one of ours. */
+static bool is_store_current(struct pfs_publisher *p)
+{
+    const struct pfs_obj_call call = pfs_pub_call(p);
+    struct pfs_publisher_stats stats;
+    char etag[PFS_OBJ_ETAG_MAX];
+    struct pfs_root root;
+    bool yes;
+
+    pfs_publisher_stats(p, &stats);
+    if (p->resends || pfs_root_get(p->config.store, &call, &root, etag))
+        return false;
+    yes = root.writer_id == p->writer_id && root.sequence >= stats.sequence;
+    pfs_root_release(&root);
+    return yes;
+}
+
 /* A round may wait long for a copy that its catalog needs, but its interim roots show this branch.
  * Returns false if the caller must run rounds itself, which also report any error. */
 static bool await_background(struct pfs_publisher *p, uint32_t id)
@@ -165,6 +182,8 @@ static bool await_background(struct pfs_publisher *p, uint32_t id)
 
     if (!head)
         return false;
+    if (b->end >= head) /* no new root will show whether the store has gone back */
+        return is_store_current(p);
     pfs_task_wake(p->tasks[PUB_JOURNAL]);
     for (pfs_lsn end; (end = b->end) < head;) {
         pfs_pub_show_progress(began_ns, head - end);
@@ -235,7 +254,7 @@ int pfs_publish_catalog(struct pfs_publisher *p)
     bool shown;
 
     pthread_mutex_lock(&p->round_mu);
-    shown = p->root.catalog >= generation ||
+    shown = (p->root.catalog >= generation && !p->resends) ||
             (pfs_pub_round(p, PUB_ALL, false) == 0 && p->root.catalog >= generation);
     pthread_mutex_unlock(&p->round_mu);
     return shown ? 0 : pfs_publish_all(p); /* it refers to journal that is only in layers */

@@ -4,28 +4,12 @@
  * previous copy is removed like other garbage. */
 #include <string.h>
 
-#include "base/checksum.h"
 #include "fs/publish/publish_impl.h"
-
-/* Hash everything that a copy must contain. */
-static uint64_t hash_root(const struct pfs_root *root)
-{
-    uint64_t hash = pfs_hash(root->refs, strlen(root->refs), root->writer_id ^ root->generation);
-
-    hash = pfs_hash(root->binding.ids, root->binding.n_ids * sizeof(*root->binding.ids), hash);
-    for (unsigned i = 0; i < root->n_branches; i++) {
-        const struct pfs_root_branch *b = &root->branches[i];
-
-        hash = pfs_hash(b->manifest, strlen(b->manifest), hash ^ b->id);
-        hash = pfs_hash(&b->generation, sizeof(b->generation), hash);
-    }
-    return hash;
-}
 
 int pfs_pub_copy_root(struct pfs_publisher *p, const struct pfs_root *next)
 {
     const struct pfs_obj_call call = pfs_pub_call(p);
-    const uint64_t hash = hash_root(next);
+    const uint64_t hash = pfs_root_hash_without_journal(next);
     char old[PFS_OBJ_NAME_ROOM], tag[PFS_TAG_MAX];
     int err = 0;
 

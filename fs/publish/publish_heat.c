@@ -114,6 +114,12 @@ static uint64_t limit_bytes(struct pfs_publisher *p, const struct look *look)
     return limit;
 }
 
+/* If the store has gone back in time, a local layer may be the only copy. */
+static bool may_have_gone_back(struct pfs_publisher *p)
+{
+    return p->resends || pfs_pub_check_writer(p) != 0;
+}
+
 void pfs_pub_take_heat(struct pfs_publisher *p)
 {
     struct look look = {0};
@@ -137,7 +143,7 @@ void pfs_pub_take_heat(struct pfs_publisher *p)
         pfs_mirror_look_end(p->config.volume, store);
     }
     limit = limit_bytes(p, &look);
-    if (p->config.local_bytes && look.n > 0 && look.bytes > limit) {
+    if (p->config.local_bytes && look.n > 0 && look.bytes > limit && !may_have_gone_back(p)) {
         qsort(look.at, look.n, sizeof(*look.at), cmp_heat);
         for (size_t i = 0; i < look.n && look.bytes > limit; i++) {
             evict(p, &look.at[i]);

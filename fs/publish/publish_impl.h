@@ -12,6 +12,8 @@
  *     publish_production.c  a catalog with only production's changes, while copies lag
  *     publish_draft.c    what the next root says
  *     publish_root.c     rounds, and the root
+ *     publish_confirm.c  which root the store has, and whether it counts
+ *     publish_resend.c   uploading again what the store has lost
  *     publish_copy.c     a copy of the root, in case it is lost
  *     publish_heat.c     which layers are read most: to keep locally, and to prefetch elsewhere
  *     publish_garbage.c  unreferenced objects
@@ -105,11 +107,16 @@ struct pub_chores {
 
 struct pfs_publisher {
     struct pfs_publisher_config config;
+    uint64_t writer_id; /* ours */
 
     pthread_mutex_t round_mu;
     struct pfs_root root; /* the current root; guarded by round_mu, like all fields up to garbage */
     char etag[PFS_OBJ_ETAG_MAX];
-    bool unsure;  /* an attempt to replace the root may have taken effect */
+    bool unsure; /* an attempt to replace the root may have taken effect */
+    /* The store has gone back in time (publish_resend.c). `etag` is that of the root in the store,
+     * but only the objects of `intact` are known to exist. */
+    atomic_bool resends;
+    struct pfs_root intact;
     bool leaving; /* the next root must say that we are leaving */
     /* It refers to an older catalog, because the new one isn't covered completely yet. */
     bool behind;
@@ -297,9 +304,29 @@ bool pfs_pub_is_whole(const struct pfs_root *root, const struct pub_branch *b);
  * everything written. The caller holds round_mu. Errors: PFS_EFENCED; PFS_EBUSY another round may
  * succeed. */
 int pfs_pub_round(struct pfs_publisher *p, uint32_t whole, bool leave) PFS_MUST_USE;
-/* Record that this root of another writer has replaced ours. Returns PFS_EFENCED. The caller holds
- * round_mu. */
+
+/* --- publish_confirm.c; the caller holds round_mu --- */
+
+/* The store has taken this new root. Make it the current one, if the store still has its objects.
+ * Takes over *next. Errors: PFS_EBUSY some are missing, and will be uploaded again. */
+int pfs_pub_confirm_root(struct pfs_publisher *p, struct pfs_root *next,
+                         const char *etag) PFS_MUST_USE;
+/* Read the store's root. Another writer may have replaced ours, or we did and never received the
+ * response, or the store has gone back. Errors: PFS_EFENCED; those of pfs_pub_confirm_root(). */
+int pfs_pub_read_root(struct pfs_publisher *p) PFS_MUST_USE;
+/* Record that this root of another writer has replaced ours. Returns PFS_EFENCED. */
 int pfs_pub_fenced(struct pfs_publisher *p, const struct pfs_root *now) PFS_MUST_USE;
+
+/* --- publish_resend.c; the caller holds round_mu --- */
+
+/* Begin to upload again what was stored after this root, which is taken over; and end that. */
+void pfs_pub_begin_resend(struct pfs_publisher *p, struct pfs_root *intact);
+void pfs_pub_end_resend(struct pfs_publisher *p);
+/* Find out which objects are missing, and upload layers and manifests again. The next round does
+ * that for journal and catalog. Errors: PFS_ECORRUPT this machine lacks the data, too. */
+int pfs_pub_resend_layers(struct pfs_publisher *p) PFS_MUST_USE;
+/* Whether a draft has the new catalog, and shows each branch as far as it was published before. */
+bool pfs_pub_shows_all_again(const struct pfs_publisher *p, const struct pfs_root *next);
 
 /* --- publish_copy.c --- */
 

@@ -17,7 +17,7 @@ static int compare_refs(struct pfs_publisher *p, const struct pfs_catalog *c, bo
     size_t len;
     int err;
 
-    *same = p->root.refs[0] && c->generation == p->root.catalog;
+    *same = p->root.refs[0] && c->generation == p->root.catalog && !p->resends;
     if (!*same || p->config.hold != PFS_HOLD_CLONE || p->compared)
         return 0;
     err = pfs_catalog_text(c, &text, &len);

@@ -24,89 +24,6 @@
 
 #define BEGIN_ANEW 1 /* the result of a round that was given up for a newer catalog */
 
-/* --- the current root ------------------------------------------------------------------------- */
-
-int pfs_pub_fenced(struct pfs_publisher *p, const struct pfs_root *now)
-{
-    char writer[512];
-
-    pthread_mutex_lock(&p->mu);
-    p->stats.fenced = true;
-    p->stats.recovered = now->binding.incarnation != p->root.binding.incarnation;
-    pthread_mutex_unlock(&p->mu);
-    if (p->config.hold == PFS_HOLD_HOME)
-        return pfs_writer_put_out(p->hands_over ? NULL : p->config.volume, p->config.store, now);
-    pfs_writer_say(now, writer, sizeof(writer));
-    return pfs_fail(PFS_EFENCED,
-                    "%s: this clone isn't valid, because another was made there meanwhile by %s",
-                    p->config.store->url, writer);
-}
-
-/* A new root was stored: update everything that depends on it. Takes over *next. */
-static int adopt(struct pfs_publisher *p, struct pfs_root *next)
-{
-    struct pfs_root old = p->root;
-    int err = 0;
-
-    assert(next->generation == old.generation && strcmp(next->uuid, old.uuid) == 0);
-    p->root = *next;
-    for (unsigned i = 0; i < next->n_branches; i++) {
-        struct pub_branch *b = pfs_pub_branch(p, next->branches[i].id);
-
-        b->end = pfs_root_branch_end(&next->branches[i]);
-        pfs_pub_drop_pieces(p, b, next->branches[i].flushed);
-    }
-    for (unsigned i = 0; i < old.n_branches && !err; i++) {
-        char prefix[64];
-
-        snprintf(prefix, sizeof(prefix), "branches/%u/", (unsigned)old.branches[i].id);
-        if (!pfs_root_find(next, old.branches[i].id)) /* the branch was deleted */
-            err = pfs_pub_drop_all(p, prefix);
-    }
-    pfs_pub_drop_refs(p, &old);
-    pfs_root_release(&old);
-    if (p->config.replaced)
-        p->config.replaced(p->config.replaced_ctx, &p->root);
-    return err;
-}
-
-/* Whether the root is ours. Each writer that takes over a root increments its generation. But if
- * there was no root, several writers may have begun with the first generation; then the owner
- * decides. */
-static bool is_ours(const struct pfs_publisher *p, const struct pfs_root *now)
-{
-    return now->generation == p->root.generation && strcmp(now->uuid, p->root.uuid) == 0 &&
-           (p->etag[0] || now->writer_id == p->root.writer_id);
-}
-
-/* Another writer has replaced the root, or we did and never received the response. */
-static int look_again(struct pfs_publisher *p)
-{
-    const struct pfs_obj_call call = pfs_pub_call(p);
-    char etag[PFS_OBJ_ETAG_MAX];
-    struct pfs_root now;
-    int err = pfs_root_get(p->config.store, &call, &now, etag);
-
-    if (err == PFS_ENOENT && !p->etag[0]) { /* the first root: it wasn't stored after all */
-        p->unsure = false;
-        return 0;
-    }
-    if (err)
-        return err;
-    if (!is_ours(p, &now)) {
-        err = pfs_pub_fenced(p, &now);
-        pfs_root_release(&now);
-        return err;
-    }
-    p->unsure = false;
-    if (strcmp(etag, p->etag) == 0) {
-        pfs_root_release(&now);
-        return 0;
-    }
-    memcpy(p->etag, etag, sizeof(p->etag));
-    return adopt(p, &now);
-}
-
 /* --- after a round ---------------------------------------------------------------------------- */
 
 /* Tell the branch's store what was uploaded. */
@@ -142,10 +59,12 @@ static void note_success(struct pfs_publisher *p)
 
 /* --- rounds ----------------------------------------------------------------------------------- */
 
-static int replace(struct pfs_publisher *p, struct pfs_root *next, bool *replaced)
+/* Store the next root. The caller releases *next, which may be empty afterwards. */
+static int replace(struct pfs_publisher *p, struct pfs_root *next)
 {
     const struct pfs_obj_call call = pfs_pub_call(p);
     char etag[PFS_OBJ_ETAG_MAX];
+    struct pfs_root stored;
     uint64_t began_ns;
     int err = PFS_FAILPOINT("publish-begins");
 
@@ -159,7 +78,7 @@ static int replace(struct pfs_publisher *p, struct pfs_root *next, bool *replace
         err = pfs_root_put(p->config.store, &call, next, etag);
     if (err == PFS_ECHANGED) {
         p->unsure = true;
-        err = look_again(p);
+        err = pfs_pub_read_root(p);
         return err ? err : pfs_fail(PFS_EBUSY, "%s: the root was replaced", p->config.store->url);
     }
     if (!err)
@@ -167,31 +86,30 @@ static int replace(struct pfs_publisher *p, struct pfs_root *next, bool *replace
     p->unsure = err != 0;
     if (err)
         return err;
-    memcpy(p->etag, etag, sizeof(etag));
     p->stored_ns = pfs_mono_ns();
     p->root_ns = p->stored_ns - began_ns;
-    *replaced = true;
-    return adopt(p, next);
+    stored = *next;
+    *next = (struct pfs_root){0};
+    return pfs_pub_confirm_root(p, &stored, etag);
 }
 
-/* Find out what has become of an attempt whose outcome is unknown. */
+/* Find out what has become of an attempt whose outcome is unknown, or of a store that has gone
+ * back: another machine may have mounted its older state. */
 static int check_root(struct pfs_publisher *p)
 {
     if (p->stats.fenced)
         return pfs_fail(PFS_EFENCED, "another mount writes to the volume now");
-    return p->unsure ? look_again(p) : 0;
+    return p->unsure || p->resends ? pfs_pub_read_root(p) : 0;
 }
 
 static int put_interim_root(struct pfs_publisher *p, const struct pfs_catalog *c)
 {
     struct pfs_root next = {0};
-    bool replaced = false;
     int err = pfs_pub_draft_interim(p, c, &next);
 
     if (!err && pfs_pub_has_news(p, &next))
-        err = replace(p, &next, &replaced);
-    if (!replaced)
-        pfs_root_release(&next);
+        err = replace(p, &next);
+    pfs_root_release(&next);
     if (!err)
         note_success(p);
     return err;
@@ -202,20 +120,19 @@ static int put_partial_root(struct pfs_publisher *p, const struct pfs_catalog *c
 {
     struct pfs_catalog partial;
     struct pfs_root next = {0};
-    bool is_ready = false, replaced = false;
+    bool is_ready = false;
     int err = pfs_pub_partial_catalog(p, c, &partial);
 
     if (!err && partial.n_branches > 0)
         err = pfs_pub_draft_partial(p, &partial, &next, &is_ready);
     if (!err && is_ready)
-        err = replace(p, &next, &replaced);
-    if (replaced) {
+        err = replace(p, &next);
+    if (!err && is_ready) {
         pfs_pub_note_names(p, &partial);
         note_success(p);
-    } else {
-        pfs_root_release(&next);
     }
-    *is_done = replaced || partial.n_branches == 0;
+    *is_done = is_ready || partial.n_branches == 0;
+    pfs_root_release(&next);
     pfs_catalog_release(&partial);
     return err;
 }
@@ -247,9 +164,12 @@ static int send_journals(struct pfs_publisher *p, const struct pfs_catalog *c, u
     bool enough, production_is_done = false;
     int err = pfs_pub_plan_needs(p, c, whole);
 
-    if (!err && must_announce_leaving(p))
+    if (!err && !p->resends && must_announce_leaving(p))
         err = put_interim_root(p, c);
     while (!err && (err = pfs_pub_send_slice(p, c, &enough)) == 0 && !enough) {
+        show_progress(p, began_ns);
+        if (p->resends) /* an interim root would name objects that are missing */
+            continue;
         err = put_interim_root(p, c);
         if (!err && !production_is_done)
             err = put_partial_root(p, c, &production_is_done);
@@ -257,7 +177,6 @@ static int send_journals(struct pfs_publisher *p, const struct pfs_catalog *c, u
             break;
         if (pfs_pub_lacks_room(p)) /* writers may be waiting */
             pfs_pub_take_heat(p);
-        show_progress(p, began_ns);
         if (pfs_pub_production_has_changed(p, c))
             return BEGIN_ANEW;
     }
@@ -317,7 +236,7 @@ static int check_ours(struct pfs_publisher *p)
 {
     int err = pfs_pub_check_writer(p);
 
-    return err == PFS_ECHANGED ? look_again(p) : err;
+    return err == PFS_ECHANGED || err == PFS_ENOENT ? pfs_pub_read_root(p) : err;
 }
 
 /* Use the manifests that were uploaded. */
@@ -348,36 +267,53 @@ static int make_round(struct pfs_publisher *p, uint32_t whole, bool leave, struc
     plan_manifests(p);
     c = pfs_volume_catalog(p->config.volume);
     err = send_parts(p, c, whole, &next, &out->old_names);
-    leave = leave && !err && p->etag[0] /* the first root must have an owner: see is_ours() */ &&
-            all_whole(p, &next);
+    leave =
+        leave && !err && p->etag[0] /* the first root must have an owner */ && all_whole(p, &next);
     if (leave)
         next.writer_id = 0;
-    if (!err && (leave || pfs_pub_has_news(p, &next)))
-        err = replace(p, &next, &out->replaced);
-    else if (!err && whole != PUB_NONE)
+    if (!err && p->resends && !pfs_pub_shows_all_again(p, &next))
+        err = pfs_fail(PFS_EBUSY, "it is written faster than it can be uploaded again");
+    if (!err && (leave || pfs_pub_has_news(p, &next))) {
+        err = replace(p, &next);
+        out->replaced = !err;
+    } else if (!err && whole != PUB_NONE) {
         err = check_ours(p);
+    }
     if (!err && !out->old_names)
         pfs_pub_note_names(p, c);
     else if (!err) /* the catalog waits for a copy's layers, or for a damaged copy */
         err = put_partial_root(p, c, &(bool){false});
     pfs_volume_catalog_put(p->config.volume, c);
-    if (!out->replaced)
-        pfs_root_release(&next);
+    pfs_root_release(&next);
     return err;
 }
 
-int pfs_pub_round(struct pfs_publisher *p, uint32_t whole, bool leave)
+static int try_round(struct pfs_publisher *p, uint32_t whole, bool leave)
 {
     struct pub_garbage *dropped;
     struct outcome outcome = {0};
     int err = check_root(p);
 
+    if (!err && p->resends) {
+        whole = PUB_ALL;
+        err = pfs_pub_resend_layers(p);
+    }
     dropped = pfs_pub_take_dropped(p);
     if (!err)
         do
             err = make_round(p, whole, leave, &outcome);
         while (err == BEGIN_ANEW);
     pfs_pub_put_dropped(p, dropped, outcome.replaced && !outcome.old_names);
+    return err;
+}
+
+int pfs_pub_round(struct pfs_publisher *p, uint32_t whole, bool leave)
+{
+    int err = try_round(p, whole, leave);
+
+    if (p->resends && (!err || err == PFS_EBUSY)) /* it has found that the store has gone back */
+        err = try_round(p, whole, leave);
+    assert(err || !p->resends);
     if (!err) {
         note_success(p);
         p->settled = true;

@@ -89,7 +89,7 @@ static bool is_unfinished(struct pfs_publisher *p)
     for (const struct pub_branch *b = pfs_pub_branches(p); b; b = b->next)
         if (pfs_pub_is_damaged(p, b) || (b->busy && (b->lag > 0 || !pfs_pub_is_whole(&p->root, b))))
             return true;
-    return p->behind;
+    return p->behind || p->unsure;
 }
 
 static bool is_fenced(struct pfs_publisher *p)

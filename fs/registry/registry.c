@@ -109,6 +109,30 @@ static int make_anew(struct pfs_registry *r)
     return err;
 }
 
+/* Take a stored list that isn't newer than the copy. Errors: PFS_ECHANGED another process has
+ * replaced it meanwhile. */
+static int take_older(struct pfs_registry *r, struct pfs_volume_list *list, const char *etag)
+{
+    char old_etag[PFS_OBJ_ETAG_MAX];
+    bool is_changed;
+    int err = pfs_registry_revive(&r->list, list, &is_changed);
+
+    if (err)
+        return err;
+    if (!is_changed && list->sequence == r->list.sequence) {
+        swap_copy(r, list, etag);
+        return 0;
+    }
+    pfs_log_warn("registry", "%s/" LIST " has gone back in time; see ROLLBACKS in pagefs(7)",
+                 r->store->url);
+    strcpy(old_etag, r->etag);
+    strcpy(r->etag, etag);
+    err = pfs_registry_replace(r, list);
+    if (err) /* the copy must not pass for the stored list */
+        strcpy(r->etag, old_etag);
+    return err;
+}
+
 int pfs_registry_load(struct pfs_registry *r, bool *is_new)
 {
     const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
@@ -131,7 +155,9 @@ int pfs_registry_load(struct pfs_registry *r, bool *is_new)
     if (!err)
         err = pfs_volume_list_parse(pfs_path("%s/" LIST, r->store->url).s, text.data, text.len,
                                     &list);
-    if (!err)
+    if (!err && *r->etag && list.sequence <= r->list.sequence)
+        err = take_older(r, &list, info.etag);
+    else if (!err)
         swap_copy(r, &list, info.etag);
     free(list.entries);
     pfs_buf_release(&text);
@@ -155,6 +181,8 @@ int pfs_registry_refresh(struct pfs_registry *r)
     if (err || !is_needed)
         return err;
     err = pfs_registry_load(r, &is_new);
+    if (err == PFS_ECHANGED) /* another process has mended the list first */
+        err = pfs_registry_load(r, &is_new);
     pfs_registry_end_turn(r, !err);
     return err;
 }

@@ -21,6 +21,7 @@
  * 4. A purge begins only when its time has come by the clocks of both this machine and the store.
  * 5. A list that is missing is made anew, in one step, from the copy and from what lies below the
  *    prefix. So no process ever reads one that lacks volumes for that reason.
+ * 6. A list that is older than the copy gets the copy's live volumes back (registry_rollback.c).
  *
  * A registry object has a copy of the list. Functions that read "the copy" send no request.
  * Errors of all others, besides those named: those of the store; PFS_ECORRUPT, PFS_EVERSION.

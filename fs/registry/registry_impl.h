@@ -50,6 +50,11 @@ void pfs_registry_end_turn(struct pfs_registry *r, bool is_fresh);
 /* Add to a draft of the copy what pfs_registry_scan() would. The caller has the turn. */
 int pfs_registry_add_all(struct pfs_registry *r, struct pfs_volume_list *draft) PFS_MUST_USE;
 
+/* Make the volumes that are live in the copy live in a stored list, too (registry_rollback.c).
+ * stored->entries may be reallocated. Errors: PFS_ENOMEM. */
+int pfs_registry_revive(const struct pfs_volume_list *copy, struct pfs_volume_list *stored,
+                        bool *is_changed) PFS_MUST_USE;
+
 /* --- the marks of deletions (registry_deletion.c) --------------------------------------------- */
 
 /* Store the mark of a deleted entry, unless it is there; or remove it. */

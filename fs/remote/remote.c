@@ -58,6 +58,8 @@ static int ask_for_root(struct pfs_remote *r)
     plain = pfs_objstore_check_plain(r->store, &call); /* an encrypted root can't be read either */
     if (plain)
         return plain;
+    if (err == PFS_ENOENT && pfs_remote_reads_without_root(r))
+        return 0;
     return err == PFS_ENOENT ? holds_none(r) : pfs_fail(err, "%s", why);
 }
 
@@ -348,6 +350,7 @@ void pfs_remote_close(struct pfs_remote *r)
     if (r->store && !r->config.store)
         pfs_objstore_close(r->store);
     pfs_root_release(&r->root);
+    pfs_root_release(&r->intact);
     pfs_home_release(&r->home);
     pthread_mutex_destroy(&r->mu);
     pthread_mutex_destroy(&r->warm_mu);

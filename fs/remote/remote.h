@@ -5,7 +5,8 @@
  *     open     read the root from the store; create the directory if necessary
  *     volume   open the volume in the directory. For writing, this makes us its only writer; if
  *              somebody else has written since we did, the directory is out of date and is emptied,
- *              but for writes that were never uploaded (fs/volume/unsent.h)
+ *              but for writes that were never uploaded (fs/volume/unsent.h). That never happens
+ *              if the store has gone back in time (remote_rollback.c)
  *     (the volume, with `remote_branches`)
  *     start    the publisher keeps the store up to date
  *     stop     called before the volume is closed: uploads the rest, and gives up the ownership
@@ -97,7 +98,8 @@ struct pfs_members pfs_remote_former_members(const struct pfs_remote *r);
 uint32_t pfs_remote_incarnation(struct pfs_remote *r);
 
 /* Open the volume, like pfs_volume_dir_open_held(). Errors: its errors, and PFS_EBUSY another mount
- * writes to the volume, and takeover wasn't requested; PFS_EFENCED (standby) another was faster. */
+ * writes to the volume, and takeover wasn't requested; PFS_EFENCED (standby) another was faster;
+ * PFS_ESTALE the store has gone back in time, and the user must choose a state. */
 int pfs_remote_volume(struct pfs_remote *r, unsigned wait_ms, int lock_fd,
                       struct pfs_volume_dir **out) PFS_MUST_USE;
 
@@ -132,6 +134,12 @@ int pfs_remote_newer_members(struct pfs_remote *r, uint64_t *catalog,
 
 /* Whether the volume has continued without unsent data of this machine. */
 bool pfs_remote_left_behind(const struct pfs_remote *r);
+
+/* For a reader: whether the store has gone back in time, and lacks what this machine uploaded. */
+bool pfs_remote_went_back(const struct pfs_remote *r);
+
+/* Log a warning if the store lacks roots that were uploaded from this local directory. */
+void pfs_remote_warn_of_rollback(const char *dir, struct pfs_objstore *store);
 
 /* For a reader whose history follows the branches' journals (a standby): use the newest root
  * and its catalog, report the branches that were written since the last call, and advance the

@@ -62,15 +62,20 @@ bool pfs_remote_is_past(const struct pfs_remote *r, const struct pfs_root *root)
     return pfs_remote_wrote_last(&r->home, root) && r->catalog < root->catalog;
 }
 
-/* Create a temporary directory for a reader, so that it disturbs nobody. */
+/* Create a temporary directory for a reader, so that it disturbs nobody, unless the local directory
+ * has newer data than the store. */
 static int make_own_dir(struct pfs_remote *r)
 {
+    const bool has_dir = !r->store->is_past && is_volume(r->dir);
+    bool is_newer = has_dir && !r->home.settled && pfs_remote_wrote_last(&r->home, &r->root);
     char *dir;
     int err;
 
-    if (!r->store->is_past && !r->home.settled && is_volume(r->dir) &&
-        pfs_remote_wrote_last(&r->home, &r->root))
-        return 0; /* the local data is newer than the store */
+    if (r->went_back) /* it has no root */
+        return 0;
+    err = has_dir ? pfs_remote_check_to_read(r, &is_newer) : 0;
+    if (err || is_newer)
+        return err;
     err = pfs_scratch_dir_make(r->config.dir, &dir);
     if (err)
         return err;
@@ -172,6 +177,32 @@ static bool is_same_leaver(const struct pfs_root *root, uint64_t generation)
     return root->generation == generation && pfs_writer_is_leaving(root);
 }
 
+/* Try to replace the root that was read. *ours: the directory has the volume's newest state. */
+static int try_to_take_root(struct pfs_remote *r, const struct pfs_obj_call *call,
+                            const struct pfs_writer *self, bool *ours)
+{
+    enum pfs_store_state state = PFS_STORE_CURRENT;
+    struct pfs_root last;
+    int err = pfs_remote_check_to_write(r, call, &r->root, &last, &state);
+    const struct pfs_root *newest = state == PFS_STORE_BEHIND ? &last : &r->root;
+
+    if (!err) {
+        r->past |= pfs_remote_is_past(r, newest);
+        *ours = pfs_remote_wrote_last(&r->home, newest) && !r->past && state != PFS_STORE_RECOVERED;
+        r->home.settled &= state == PFS_STORE_CURRENT;
+    }
+    if (!err && !*ours) {
+        state = PFS_STORE_CURRENT; /* the directory is set aside, so nothing is uploaded from it */
+        err = r->config.resumes ? pfs_fail(PFS_EFENCED, "another mount has taken over") : forget(r);
+    }
+    if (!err)
+        err = pfs_remote_bind(r);
+    if (!err)
+        err = pfs_remote_claim_root(r, call, self, state, &last, &r->root, r->etag);
+    pfs_root_release(&last);
+    return err;
+}
+
 /* Replace the root. The previous writer may replace it, too, until it is fenced. */
 static int take_root(struct pfs_remote *r, const struct pfs_writer *self, bool *ours)
 {
@@ -184,15 +215,7 @@ static int take_root(struct pfs_remote *r, const struct pfs_writer *self, bool *
     while (!err) {
         const uint64_t sequence = r->root.sequence;
 
-        r->past |= pfs_remote_is_past(r, &r->root);
-        *ours = pfs_remote_wrote_last(&r->home, &r->root) && !r->past;
-        if (!*ours)
-            err = r->config.resumes ? pfs_fail(PFS_EFENCED, "another mount has taken over")
-                                    : forget(r);
-        if (!err)
-            err = pfs_remote_bind(r);
-        if (!err)
-            err = pfs_root_claim(r->store, &call, self, &r->root, r->etag);
+        err = try_to_take_root(r, &call, self, ours);
         if (err == PFS_ECHANGED ? ++changed == OWN_TRIES
                                 : err != PFS_EBUSY || !wait_for_writer(r, began_ns))
             break;
@@ -204,7 +227,7 @@ static int take_root(struct pfs_remote *r, const struct pfs_writer *self, bool *
         if (!err && r->root.sequence != sequence && pfs_writer_is_leaving(&r->root))
             began_ns = pfs_mono_ns(); /* its upload makes progress */
     }
-    r->owned = !err;
+    r->owned = !err && !r->intact.generation;
     return err ? err : PFS_FAILPOINT("home-owned");
 }
 
@@ -246,6 +269,8 @@ static int claim(struct pfs_remote *r, struct pfs_volume_dir *volume_dir)
     r->remote_branches.had_unsent = !r->home.settled;
     free(r->home.unsent);
     r->home.unsent = NULL;
+    if (r->owned)
+        pfs_remote_remember(r, &r->root);
     return pfs_home_write(r->io, &r->home);
 }
 

@@ -80,7 +80,7 @@ static bool may_change_place(const struct pfs_remote *r)
 {
     if (r->offline)
         return false;
-    if (r->home.settled) /* the directory is only a cache */
+    if (r->home.settled) /* remote_rollback.c checks that this store has everything, too */
         return true;
     /* Safekeepers have its writes, and remote_place.c tells the store from a copy. */
     if (pfs_home_has_safekeepers(r->dir))
@@ -119,6 +119,7 @@ int pfs_remote_adopt_place(struct pfs_remote *r)
                         "correct the endpoint or the account, or use another directory",
                         r->dir, r->place.name);
     strcpy(r->home.place, r->place.name);
+    r->has_moved = relation == PFS_HOME_ELSEWHERE;
     if (relation != PFS_HOME_ELSEWHERE)
         return r->place.is_in_options && !names_place(r, r->home.options) ? store_new_options(r)
                                                                           : 0;

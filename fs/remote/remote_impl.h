@@ -7,7 +7,8 @@
  *     remote_follow.c    readers that stay up to date
  *     remote_home.c      whether the local directory is that of the store
  *     remote_offline.c   mounts while the store doesn't answer
- *     remote_place.c     whether the objects are where the volume's journals belong */
+ *     remote_place.c     whether the objects are where the volume's journals belong
+ *     remote_rollback.c  whether the store has gone back in time */
 #ifndef PFS_REMOTE_REMOTE_IMPL_H
 #define PFS_REMOTE_REMOTE_IMPL_H
 
@@ -17,6 +18,7 @@
 #include "base/workers.h"
 #include "fs/layout/home.h"
 #include "fs/layout/lease.h"
+#include "fs/layout/writer.h"
 #include "fs/remote/remote.h"
 #include "fs/remote/warm.h"
 #include "fs/volume/remote_branches.h"
@@ -34,6 +36,14 @@ struct pfs_remote {
     bool fresh;       /* the directory was created from the current root */
     uint64_t catalog; /* for writers: generation of the directory's catalog when it was opened */
     bool past;        /* the directory was older than what was uploaded from it */
+    bool has_moved;   /* the store has another address than the one that the directory had */
+    bool went_back;   /* for readers: the store lacks what was uploaded from the directory */
+    /* For a writer whose store has lost data: the last root whose objects all exist; else zeros. */
+    struct pfs_root intact;
+    /* Only for the thread that runs the publisher's round: the hash of the file `last_root`, and
+     * whether the last attempt to write it has failed. */
+    uint64_t remembered;
+    bool cannot_remember;
     struct pfs_objstore *store;
     struct pfs_obj_cache *cache; /* NULL: not available, which only costs speed */
     uint64_t cache_bytes;        /* maximum of the cache, and again of the local layers */
@@ -117,6 +127,36 @@ int pfs_remote_reach(struct pfs_remote *r) PFS_MUST_USE;
 /* The mount is ending (`ending` is set): ask the store a last time. If there is no publisher
  * afterwards, there will be none. */
 void pfs_remote_stop_asking(struct pfs_remote *r);
+
+/* Remember a root that this directory's writer has stored, and whose objects exist. A failure is
+ * only logged, since the upload may be what frees the disk. */
+void pfs_remote_remember(struct pfs_remote *r, const struct pfs_root *root);
+
+/* For a reader: check whether the store has gone back. If so, set r->went_back and *reads_dir, and
+ * make r->root the root that belongs to the state which is read. */
+int pfs_remote_check_to_read(struct pfs_remote *r, bool *reads_dir) PFS_MUST_USE;
+
+/* The store has no root. Returns true, and sets r->root and r->went_back, if this is a reader of a
+ * directory that has unsent writes, which may be all that is left of the volume. */
+bool pfs_remote_reads_without_root(struct pfs_remote *r);
+
+enum pfs_store_state {
+    PFS_STORE_CURRENT,
+    PFS_STORE_BEHIND,        /* it has an earlier root, and nobody else has written since */
+    PFS_STORE_LACKS_OBJECTS, /* it has our newest root, but not all of its objects */
+    PFS_STORE_RECOVERED,     /* it lacks roots of ours, and the user has accepted that */
+};
+/* The same for a writer that has read the root `stored`. The caller releases *last, also after an
+ * error. Errors: PFS_ESTALE only the user can choose a state; those of the store and the disk. */
+int pfs_remote_check_to_write(struct pfs_remote *r, const struct pfs_obj_call *call,
+                              const struct pfs_root *stored, struct pfs_root *last,
+                              enum pfs_store_state *out) PFS_MUST_USE;
+/* Then claim that root, as pfs_root_claim() does. But if the store has lost something, write
+ * nothing yet: make *root the newer of the two roots, and r->intact the other. */
+int pfs_remote_claim_root(struct pfs_remote *r, const struct pfs_obj_call *call,
+                          const struct pfs_writer *self, enum pfs_store_state state,
+                          struct pfs_root *last, struct pfs_root *root,
+                          char etag[PFS_OBJ_ETAG_MAX]) PFS_MUST_USE;
 
 /* Bind r->root to this place before it is claimed, if need be. Errors: PFS_EAGAIN it has the
  * journals of another place. */

@@ -68,11 +68,29 @@ static bool goes_on(struct pfs_remote *r, const struct pfs_root *root)
     return yes;
 }
 
-/* Claim the volume, unless another machine has written to it. */
-static int take_up(struct pfs_remote *r, const struct pfs_obj_call *call)
+/* Claim the root that was read, unless another machine has written to the volume. */
+static int claim(struct pfs_remote *r, const struct pfs_obj_call *call, struct pfs_root *root,
+                 char etag[PFS_OBJ_ETAG_MAX])
 {
     const struct pfs_writer self = {
         .uuid = r->uuid, .writer_id = r->home.writer_id, .writer = r->writer};
+    enum pfs_store_state state = PFS_STORE_CURRENT;
+    struct pfs_root last;
+    int err = pfs_remote_check_to_write(r, call, root, &last, &state);
+    const struct pfs_root *newest = state == PFS_STORE_BEHIND ? &last : root;
+
+    if (err == PFS_ESTALE)
+        pfs_log_error("remote", "%s", pfs_err_message());
+    if (!err && pfs_remote_wrote_last(&r->home, newest) && goes_on(r, newest))
+        err = pfs_remote_claim_root(r, call, &self, state, &last, root, etag);
+    else if (!err || err == PFS_ESTALE)
+        err = pfs_writer_put_out(r->volume, r->store, root);
+    pfs_root_release(&last);
+    return err;
+}
+
+static int take_up(struct pfs_remote *r, const struct pfs_obj_call *call)
+{
     char etag[PFS_OBJ_ETAG_MAX];
     struct pfs_root root;
     int err = pfs_home_check_store(&r->home, r->store, call);
@@ -81,9 +99,7 @@ static int take_up(struct pfs_remote *r, const struct pfs_obj_call *call)
         err = pfs_root_get(r->store, call, &root, etag);
     if (err)
         return err;
-    err = pfs_remote_wrote_last(&r->home, &root) && goes_on(r, &root)
-              ? pfs_root_claim(r->store, call, &self, &root, etag)
-              : pfs_writer_put_out(r->volume, r->store, &root);
+    err = claim(r, call, &root, etag);
     r->fenced = err == PFS_EFENCED;
     if (err) {
         pfs_root_release(&root);
@@ -94,6 +110,8 @@ static int take_up(struct pfs_remote *r, const struct pfs_obj_call *call)
     r->root = root;
     memcpy(r->etag, etag, sizeof(etag));
     pthread_mutex_unlock(&r->mu);
+    if (!r->intact.generation)
+        pfs_remote_remember(r, &root);
     r->home.generation = root.generation;
     if (pfs_remote_note_writing(r)) /* the owner in the root says the same */
         pfs_log_warn("remote", "%s/home: %s", r->dir, pfs_err_message());

@@ -35,6 +35,7 @@ static void on_root(void *ctx, const struct pfs_root *root)
     struct pfs_remote *r = ctx;
     struct pfs_root copy;
 
+    pfs_remote_remember(r, root);
     tell_published(r, root);
     if (pfs_root_copy(root, &copy))
         return; /* then slightly older data is fetched */
@@ -71,6 +72,7 @@ int pfs_remote_publish(struct pfs_remote *r)
                                                 .store = r->store,
                                                 .root = &r->root,
                                                 .etag = r->etag,
+                                                .intact = r->intact.generation ? &r->intact : NULL,
                                                 .hold = PFS_HOLD_HOME,
                                                 .vouches = r->vouches,
                                                 .settled = r->home.settled,
@@ -83,11 +85,16 @@ int pfs_remote_publish(struct pfs_remote *r)
                                                 .replaced_ctx = r};
     int err;
 
-    tell_published(r, &r->root);
+    if (!config.intact)
+        tell_published(r, &r->root);
     pthread_rwlock_wrlock(&r->publisher_lock);
     err = pfs_publisher_create(&config, &r->publisher);
     r->owned &= err != 0;
     pthread_rwlock_unlock(&r->publisher_lock);
+    /* The store's root may not name this machine, so another one could mount the older state. Only
+     * a mount that programs already use, or that may do without the store, doesn't wait. */
+    if (!err && config.intact && !r->config.offline && !r->config.resumes)
+        err = pfs_publish_sync(r->publisher, 0);
     if (!err)
         err = publish_safekeepers(r, r->volume);
     if (!err && r->config.interval_ns != UINT64_MAX)
@@ -165,10 +172,10 @@ static int note_unsent(struct pfs_remote *r, int err)
                         r->store->url, r->dir, why.s);
     if (r->publisher)
         pfs_publisher_stats(r->publisher, &stats);
-    /* After a recovery, the safekeepers may lack what is here, so it mustn't look disposable. */
-    if (!stats.recovered)
+    /* If nobody else may have what is here, the directory mustn't look disposable. */
+    if (!stats.diverged)
         r->home.generation = 0;
-    if (r->hands_over && !stats.recovered) {
+    if (r->hands_over && !stats.diverged) {
         pfs_log_info("remote", "%s, which uploads the rest from the safekeepers", why.s);
         return 0;
     }

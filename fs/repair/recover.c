@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/backoff.h"
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/failpoint.h"
@@ -194,6 +195,8 @@ static void begin_next(struct recovery *r)
     if (!r->old.generation || r->copied) {
         next->generation += UNSEEN_WRITERS;
         next->vouched = next->sequence += UNSEEN_ROOTS;
+    } else { /* only the real root tells how far its writer got */
+        next->writers = pfs_root_writers_next(&r->old, pfs_random_id() | 1);
     }
     next->written_ns = pfs_wall_ns();
     strcpy(next->uuid, r->volume.uuid_text);

@@ -29,8 +29,11 @@ struct pfs_unsent_name {
 int pfs_unsent_set_aside(struct pfs_io *io, uint32_t branch,
                          struct pfs_unsent_name *out) PFS_MUST_USE;
 
+/* Check that dir/name exists. Errors: PFS_ENOENT it doesn't; others if that can't be found out. */
+int pfs_unsent_find(const char *dir, const char *name) PFS_MUST_USE;
+
 /* Call cb, which may be NULL, with the path of each directory that is set aside in a volume's
- * directory. Returns their number. */
+ * directory. Returns their number. One that can't be read counts, since it may have writes. */
 typedef void pfs_unsent_cb(void *ctx, const char *name);
 unsigned pfs_unsent_dirs(const char *volume_dir, pfs_unsent_cb *cb, void *ctx);
 

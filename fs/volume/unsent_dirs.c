@@ -1,7 +1,8 @@
 /* The directories in which unsent writes are set aside (unsent.h). */
-#include <dirent.h>
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/failpoint.h"
@@ -68,24 +69,54 @@ int pfs_unsent_set_aside(struct pfs_io *io, uint32_t branch, struct pfs_unsent_n
     return err ? err : PFS_FAILPOINT("unsent-set-aside");
 }
 
+int pfs_unsent_find(const char *dir, const char *name)
+{
+    const struct pfs_path path = pfs_path("%s/%s", dir, name);
+
+    if (access(path.s, F_OK) == 0)
+        return 0;
+    return errno == ENOENT || errno == ENOTDIR ? PFS_ENOENT : pfs_fail_errno(errno, "%s", path.s);
+}
+
+struct listing {
+    struct pfs_path all;
+    pfs_unsent_cb *cb;
+    void *ctx;
+    unsigned n;
+};
+
+static void count(struct listing *l, const char *path)
+{
+    l->n++;
+    if (l->cb)
+        l->cb(l->ctx, path);
+}
+
+static int count_if_complete(void *ctx, const char *name)
+{
+    struct listing *l = ctx;
+    const struct pfs_path path = pfs_path("%s/%s", l->all.s, name);
+
+    /* Without that file, it was interrupted before it got data, or while it was removed. */
+    if (pfs_unsent_find(path.s, "volume") != PFS_ENOENT)
+        count(l, path.s);
+    return 0;
+}
+
 unsigned pfs_unsent_dirs(const char *volume_dir, pfs_unsent_cb *cb, void *ctx)
 {
-    const struct pfs_path all = pfs_path("%s/" PFS_UNSENT_DIR, volume_dir);
-    DIR *dir = opendir(all.s);
-    unsigned n = 0;
+    struct listing l = {pfs_path("%s/" PFS_UNSENT_DIR, volume_dir), cb, ctx, 0};
+    struct pfs_io *io;
+    int err;
 
-    if (!dir)
+    if (pfs_unsent_find(volume_dir, PFS_UNSENT_DIR) == PFS_ENOENT)
         return 0;
-    for (const struct dirent *e; (e = readdir(dir)) != NULL;) {
-        const struct pfs_path path = pfs_path("%s/%s", all.s, e->d_name);
-
-        /* Without that file, it was interrupted before it got data, or while it was removed. */
-        if (e->d_name[0] == '.' || !pfs_exists(path.s, "volume"))
-            continue;
-        n++;
-        if (cb)
-            cb(ctx, path.s);
+    err = pfs_io_posix_create(l.all.s, &io);
+    if (!err) {
+        err = io->ops->list(io, ".", count_if_complete, &l);
+        io->ops->destroy(io);
     }
-    closedir(dir);
-    return n;
+    if (err)
+        count(&l, l.all.s);
+    return l.n;
 }

@@ -12,9 +12,11 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "base/checksum.h"
 #include "base/failpoint.h"
 #include "base/human_text.h"
 #include "base/path.h"
+#include "fs/store/branch_copy.h"
 #include "fs/store/marks.h"
 #include "fs/volume/unsent.h"
 #include "fs/volume/unsent_journal.h"
@@ -53,6 +55,16 @@ static bool is_in_volume(struct pfs_volume *vol, const struct pfs_branch_ref *ol
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
     const struct pfs_branch_ref *ref = pfs_catalog_branch(c, old->id);
     const bool yes = ref && ref->made && ref->created_ns == old->created_ns;
+
+    pfs_volume_catalog_put(vol, c);
+    return yes;
+}
+
+/* Whether the volume may have had the branch, and has deleted it. Ids are never reused. */
+static bool may_be_deleted(struct pfs_volume *vol, const struct pfs_branch_ref *old)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(vol);
+    const bool yes = old->id < c->next_id && !pfs_catalog_branch(c, old->id);
 
     pfs_volume_catalog_put(vol, c);
     return yes;
@@ -125,6 +137,72 @@ static int find_common(struct rescue *r, const struct old_branch *b, struct pfs_
     return 0;
 }
 
+/* Find the last time mark at or before lsn in the layers of a branch that was set aside. out->lsn
+ * is 0 if that can't be told, since their history begins later or a layer is gone. */
+static int find_old_mark(const struct rescue *r, const struct pfs_manifest *manifest, pfs_lsn lsn,
+                         struct pfs_version_digest *out)
+{
+    const struct pfs_key key = pfs_key(PFS_KEY_MARK, PFS_MARK_TIME, 0);
+    const struct pfs_remote_branches *remote = r->vol->config.remote_branches;
+    const struct pfs_layer_places places = {.files = pfs_volume_dir_io(r->dir),
+                                            .objects = remote ? remote->io : NULL,
+                                            .scratch = pfs_volume_dir_io(r->dir),
+                                            .cache = r->vol->cache};
+    struct pfs_branch_copy copy;
+    int err;
+
+    *out = (struct pfs_version_digest){0};
+    if (lsn < manifest->horizon)
+        return 0;
+    err = pfs_branch_copy_open(manifest, &places, &copy);
+    if (!err)
+        err = pfs_branch_copy_find(&copy, &key, lsn, out);
+    pfs_branch_copy_release(&copy);
+    return err == PFS_ECORRUPT || err == PFS_ENOENT ? 0 : err;
+}
+
+static int has_mark(struct pfs_store *store, pfs_lsn lsn, const struct pfs_version_digest *mark,
+                    bool *yes)
+{
+    const struct pfs_key key = pfs_key(PFS_KEY_MARK, PFS_MARK_TIME, 0);
+    struct pfs_buf value;
+    pfs_lsn at;
+    int err;
+
+    pfs_buf_init(&value, PFS_RECORD_MAX);
+    err = pfs_store_get(store, &key, lsn, &value, &at);
+    *yes = !err && at == mark->lsn && pfs_checksum(value.data, value.len) == mark->checksum;
+    pfs_buf_release(&value);
+    return err == PFS_ENOENT ? 0 : err;
+}
+
+/* Check that the volume has the writes that precede the journal. It may not if its store has gone
+ * back in time. Replaying the journal would then build on another state, and finding nothing in the
+ * journal would pass for an all-clear. */
+static int check_earlier_writes(const struct rescue *r, const struct old_branch *b,
+                                struct pfs_store *store)
+{
+    struct pfs_version_digest mark = {0};
+    struct pfs_manifest manifest;
+    pfs_lsn base;
+    bool has_them;
+    int err = pfs_manifest_read(b->journal.io, pfs_path("branches/%u", b->ref->id).s, &manifest);
+
+    if (err) /* without a manifest, it was still being fetched or created */
+        return err == PFS_ENOENT ? 0 : err;
+    base = b->journal.first ? pfs_min64(b->journal.first, manifest.flushed) : manifest.flushed;
+    has_them = base <= b->ref->start || (store && base <= pfs_store_head(store));
+    if (has_them && base > b->ref->start && base >= pfs_store_horizon(store))
+        err = find_old_mark(r, &manifest, base, &mark);
+    if (!err && mark.lsn)
+        err = has_mark(store, base, &mark, &has_them);
+    pfs_manifest_release(&manifest);
+    if (err || has_them)
+        return err;
+    return pfs_fail(PFS_ERANGE, "the volume has gone back to before its journal begins, so it can "
+                                "only be saved as a volume of its own; see ROLLBACKS in pagefs(7)");
+}
+
 /* Set out->branch to 0 if there is nothing to rescue. */
 static int find_start(struct rescue *r, struct old_branch *b, struct pfs_point *out)
 {
@@ -134,6 +212,8 @@ static int find_start(struct rescue *r, struct old_branch *b, struct pfs_point *
     if (err)
         return err;
     err = pfs_unsent_journal_compare(&b->journal, store);
+    if (!err && (store ? b->journal.common == b->journal.first : !may_be_deleted(r->vol, b->ref)))
+        err = check_earlier_writes(r, b, store);
     b->is_compared = !err;
     if (!err && has_unsent(b)) {
         if (b->ref->parent && b->journal.common == b->ref->start)
@@ -250,9 +330,12 @@ static int rescue_branch(struct rescue *r, struct old_branch *b)
     b->journal.id.size = r->vol->config.segment_bytes;
     memcpy(b->journal.id.uuid, pfs_volume_dir_info(r->dir)->uuid, sizeof(b->journal.id.uuid));
     b->is_in_volume = is_in_volume(r->vol, b->ref);
-    b->is_compared = !pfs_exists(pfs_volume_dir_path(r->dir), dir.s); /* then all was uploaded */
+    err = pfs_unsent_find(pfs_volume_dir_path(r->dir), dir.s);
+    b->is_compared = err == PFS_ENOENT; /* then all was uploaded */
     if (b->is_compared || is_throwaway(r, b->ref))
         return 0;
+    if (err)
+        return err;
     err = find_start(r, b, &from);
     if (b->is_compared && has_unsent(b) && find_id(r->vol, new_name(b).s)) {
         err = 0;

@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 
 #include "fs/client/create_in_store.h"
@@ -67,6 +68,9 @@ static void set_up(void)
         snprintf(os->machines[i].name, sizeof(os->machines[i].name), "m%c", '0' + i);
         choose_speed(i);
     }
+    bucket->has_rollbacks = strcmp(world->name, "rollback") == 0;
+    if (bucket->has_rollbacks) /* the second machine comes only in the end */
+        end_of_mounts = FIRST_MOUNT + 1;
 }
 
 /* --- processes -------------------------------------------------------------------------------- */
@@ -129,6 +133,20 @@ static void crash(unsigned machine)
         start_mount(machine, false);
 }
 
+/* The store goes back at the step at which the mount stands still, which may also crash then. */
+static void spring_trap(unsigned machine)
+{
+    const bool rolls_back = bucket->rolls_back_at_trap;
+
+    bucket->rolls_back_at_trap = false;
+    if (rolls_back)
+        bucket_roll_back();
+    if (rolls_back && !os_one_in(4))
+        os->machines[machine].stalled_ns = 0;
+    else
+        crash(machine);
+}
+
 /* Let time pass, and do what is due. A process that stands still has reached its trap, unless it
  * waits for an audit. */
 static void tick(void)
@@ -141,7 +159,7 @@ static void tick(void)
         if (os->machines[i].ended)
             os_kill(i);
         else if (os->machines[i].stalled_ns == NEVER)
-            crash(i);
+            spring_trap(i);
         if (world->hosts[i].mend_ns && world->hosts[i].mend_ns <= os->now_ns) {
             faults_mend(i);
             bucket->hosts[i].mended_ns = os->now_ns;
@@ -208,6 +226,19 @@ static void mount_elsewhere(void)
         set_trap(machine);
 }
 
+/* A snapshot of a store that lacks objects could never be mounted. */
+static void snapshot_or_roll_back(void)
+{
+    if (os_one_in(3) && !bucket->rolled_back_ns) {
+        bucket_take_snapshot();
+    } else if (!os->machines[FIRST_MOUNT].pid) {
+        bucket_roll_back();
+    } else {
+        bucket->rolls_back_at_trap = true;
+        set_trap(FIRST_MOUNT);
+    }
+}
+
 static void cause_event(void)
 {
     enum { MOUNT, CRASH, STALL_LINK, LOSE_REPLY, CHANGE_SPEED, AUDIT, KINDS };
@@ -231,14 +262,34 @@ static void cause_event(void)
         choose_speed(machine);
         break;
     default:
-        bucket->wants_audit = true;
+        bucket->wants_audit = !bucket->rolled_back_ns;
     }
+    if (bucket->has_rollbacks && os_one_in(2))
+        snapshot_or_roll_back();
+}
+
+static void run_process(unsigned machine, void (*run)(void))
+{
+    os_spawn(machine, run);
+    await_end(machine);
+}
+
+/* The last mount has stored a root since the snapshot, so the two machines diverge. */
+static void diverge(void)
+{
+    bucket_roll_back();
+    end_of_mounts++;
+    run_process(FIRST_MOUNT + 1, bucket_mount_and_leave);
+    run_process(FIRST_MOUNT, bucket_expect_refusal);
+    run_process(FIRST_MOUNT, bucket_read_own_directory);
 }
 
 void bucket_run(void)
 {
     set_up();
     run_alone(make_volume);
+    if (bucket->has_rollbacks)
+        bucket_take_snapshot();
     for (unsigned i = 0; i < EVENTS; i++) {
         const uint64_t next_ns = os->now_ns + os_span(SEC, 16 * SEC);
 
@@ -253,6 +304,7 @@ void bucket_run(void)
         await_end(i);
     for (unsigned i = FIRST_MOUNT; i < end_of_mounts; i++) {
         os->machines[i].loses_reply_in = 0;
+        os->machines[i].trap = 0;
         start_mount(i, true);
         await_end(i);
         if (!world->hosts[i].succeeded)
@@ -260,4 +312,6 @@ void bucket_run(void)
     }
     bucket->all_returned = true;
     run_alone(bucket_run_auditor);
+    if (bucket->has_rollbacks)
+        diverge();
 }

@@ -5,6 +5,7 @@
  *   cluster_bucket_users.c  the mounts, and what their users do
  *   cluster_bucket_file.c   the one file of each branch, and its states
  *   cluster_bucket_audit.c  compares a volume with what the users were told
+ *   cluster_bucket_rollback.c  the scenario "rollback", in which the store also goes back in time
  *
  * Each write or truncation makes a new state, an entry in the tree of cluster_model.h. Whenever a
  * mount reports something new as saved, all mounts are paused, and the auditor reads the volume on
@@ -80,6 +81,9 @@ struct bucket_world {
     unsigned n_branches, n_names, n_snapshots;
     struct contents saved;
     uint32_t segment_bytes;
+    bool has_rollbacks;      /* the scenario is "rollback" */
+    bool rolls_back_at_trap; /* instead of a crash */
+    uint64_t rolled_back_ns; /* since when the store may lack what was saved; 0: it doesn't */
     bool wants_audit;
     bool all_returned; /* each machine has come back, and has uploaded what it had */
 };
@@ -92,12 +96,24 @@ void bucket_run_auditor(void);
 /* Open this machine's node. Only once in a process. */
 int bucket_open(const char *options, enum pfs_node_role role, struct pfs_node **out);
 
+/* The same for a reader of its local directory. */
+int bucket_open_dir(struct pfs_node **out);
+
+/* For the director: copy the store's objects, and put that copy in their place. */
+void bucket_take_snapshot(void);
+void bucket_roll_back(void);
+/* The main functions of the processes with which the scenario "rollback" ends. */
+void bucket_mount_and_leave(void);
+void bucket_expect_refusal(void);
+void bucket_read_own_directory(void);
+
 /* The model's index of a branch, and the number in its name. */
 unsigned bucket_branch(const struct pfs_branch_ref *ref);
 unsigned bucket_name(const struct pfs_branch_ref *ref);
 struct pfs_path bucket_snapshot_name(unsigned number, enum snapshot_stage stage);
-/* A mount has reported this as saved. If any of it is new, returns only after an audit. */
-void bucket_note_saved(const struct contents *covered, const char *how);
+/* A mount has reported this as saved. If any of it is new, returns only after an audit.
+ * asked_ns: when the mount was asked to look at the store; 0: it wasn't. */
+void bucket_note_saved(const struct contents *covered, const char *how, uint64_t asked_ns);
 /* Read all branches, and check the rule "unsent" for a machine's writes (0: for all machines). */
 int bucket_check_unsent(struct pfs_node *node, unsigned machine);
 

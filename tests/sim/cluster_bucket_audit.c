@@ -37,7 +37,7 @@ static bool includes(const struct branch_contents *all, const struct branch_cont
     return all->exists && all->name >= part->name && model_contains(all->state, part->state);
 }
 
-void bucket_note_saved(const struct contents *covered, const char *how)
+void bucket_note_saved(const struct contents *covered, const char *how, uint64_t asked_ns)
 {
     bool is_new = false;
 
@@ -60,8 +60,11 @@ void bucket_note_saved(const struct contents *covered, const char *how)
             bucket->saved.snapshots[i] = covered->snapshots[i];
             is_new = true;
         }
-    if (!is_new)
+    if (bucket->rolled_back_ns && asked_ns <= bucket->rolled_back_ns)
+        return; /* the mount can't know yet that the store has gone back */
+    if (!is_new && !bucket->rolled_back_ns)
         return;
+    bucket->rolled_back_ns = 0;
     os_say("%s reports more as saved", how);
     bucket->wants_audit = true;
     os_trap();

@@ -17,7 +17,9 @@ static struct {
     bool is_closing;         /* the key of os_wake() */
 } mount;
 
-int bucket_open(const char *options, enum pfs_node_role role, struct pfs_node **out)
+/* url may be NULL. */
+static int open_node(const char *url, const char *options, enum pfs_node_role role,
+                     struct pfs_node **out)
 {
     static struct pfs_mount_options opt;
     static struct pfs_trees_config trees;
@@ -28,14 +30,24 @@ int bucket_open(const char *options, enum pfs_node_role role, struct pfs_node **
     node_options(&opt, options);
     trees = (struct pfs_trees_config){.atime = opt.atime, .idle_s = opt.idle_s};
     opt.mountpoint = strdup("/mnt");
-    opt.home = strdup(STORE_URL);
+    opt.home = url ? strdup(url) : NULL;
     opt.volume = strdup(pfs_path(OS_ROOT "%s/volume", name).s);
     opt.cache_dir = strdup(pfs_path(OS_ROOT "%s/cache", name).s);
-    opt.cache_bytes = 4 << 20;
+    opt.cache_bytes = (bucket->has_rollbacks ? 256 : 4) << 20; /* what is evicted can be lost */
     (void)mkdir(name, 0700);
     err = pfs_mount_options_check(&opt);
     return err ? err
                : pfs_node_open(&(struct pfs_node_config){.opt = &opt, .trees = &trees}, role, out);
+}
+
+int bucket_open(const char *options, enum pfs_node_role role, struct pfs_node **out)
+{
+    return open_node(STORE_URL, options, role, out);
+}
+
+int bucket_open_dir(struct pfs_node **out)
+{
+    return open_node(NULL, "ro", PFS_NODE_READER, out);
 }
 
 /* Something that began at since_ns has failed, which needs a reason. */
@@ -273,7 +285,7 @@ static void read_lag(void)
     json_t *status = get_status();
 
     if (pfs_json_uint(json_object_get(status, "home"), "lag_bytes") == 0)
-        bucket_note_saved(&covered, "a status");
+        bucket_note_saved(&covered, "a status", 0);
     json_decref(status);
 }
 
@@ -299,7 +311,7 @@ static void sync_to_bucket(bool all)
     if (err)
         check_failure(err, since_ns, "patience", "a sync");
     else
-        bucket_note_saved(&covered, "a sync");
+        bucket_note_saved(&covered, "a sync", since_ns);
 }
 
 static void *watch_uploads(void *unused)
@@ -383,8 +395,11 @@ static void inherit_writes(void)
     struct pfs_remote_stats stats;
 
     (void)pfs_remote_stats(mount.node->remote, &stats);
-    if (stats.published.generation != mount.host->generation + 1)
+    if (!bucket->has_rollbacks && stats.published.generation != mount.host->generation + 1)
         mount.host->acked = (struct contents){0};
+    /* A mount that uploads again keeps the generation, but a power cut may have dropped writes. */
+    for (uint32_t i = 1; bucket->has_rollbacks && i <= world->model.n_entries; i++)
+        bucket->states[i].generation = 0;
     mount.host->generation = stats.published.generation;
     mount.written = mount.host->acked;
     note_catalog();
@@ -423,7 +438,7 @@ static int unmount(void)
     if (err)
         check_failure(err, since_ns, "patience", "a close");
     else
-        bucket_note_saved(&mount.written, "a close");
+        bucket_note_saved(&mount.written, "a close", since_ns);
     return err;
 }
 

@@ -296,8 +296,10 @@ void world_run(uint64_t seed, const char *scenario)
 {
     json_object_seed(1);
     os_begin(seed);
-    if (scenario ? strcmp(scenario, "bucket") == 0 : seed % 12 == 4) { /* never a trial's seed */
-        world->name = "bucket";
+    if (!scenario && seed % 12 == 4) /* never a trial's seed */
+        scenario = seed % 24 == 4 ? "bucket" : "rollback";
+    if (scenario && (strcmp(scenario, "bucket") == 0 || strcmp(scenario, "rollback") == 0)) {
+        world->name = strcmp(scenario, "bucket") == 0 ? "bucket" : "rollback";
         bucket_run();
         return;
     }

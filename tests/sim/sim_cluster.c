@@ -7,7 +7,7 @@
  *   SEED=n                     replay this one, and print its trace
  *   DETAIL=ms                  ... with each step in the half second from this time on
  *   SEEDS, SIM_SECONDS         how many to run from SEED_BASE on, or for how much CPU time
- *   SCENARIO=name              "bucket", or one of cluster_world.c or cluster_trials.c
+ *   SCENARIO=name              "bucket", "rollback", or one of cluster_world.c or cluster_trials.c
  *   SURVEY=1                   go on after failures, with one line for each
  *   EXCEPT="rule…"             go on within a run if one of these is broken */
 #include <inttypes.h>
@@ -53,9 +53,9 @@ static const struct run once_failed[] = {
 /* After those come the seeds from 1 on. Every third is a trial, so the long list has each once. */
 #define SHORT_SEEDS 2
 #define FULL_SEEDS  (3 * TRIALS)
-/* Last come these of the scenario "bucket". */
-#define SHORT_BUCKET_SEEDS 1
-#define FULL_BUCKET_SEEDS  16
+/* Last come these of the scenarios "bucket" and "rollback", in turn. */
+#define SHORT_BUCKET_SEEDS 2
+#define FULL_BUCKET_SEEDS  32
 
 static struct {
     uint64_t seeds, failures, steps, switches, stalls, simulated_ns, counts[COUNTS];
@@ -255,7 +255,8 @@ static bool choose_run(uint64_t i, struct run *out)
         if (!scenario && i >= seeds) {
             i -= seeds;
             seeds = is_full ? FULL_BUCKET_SEEDS : SHORT_BUCKET_SEEDS;
-            scenario = "bucket";
+            *out = (struct run){number("SEED_BASE", 1) + i / 2, i % 2 ? "rollback" : "bucket"};
+            return i < seeds;
         }
     }
     *out = (struct run){number("SEED", number("SEED_BASE", 1)) + i, scenario};

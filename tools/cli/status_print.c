@@ -295,6 +295,9 @@ static void print_cluster(const json_t *j)
 
 static const char *unmounted(const json_t *h)
 {
+    if (pfs_json_bool(h, "went_back"))
+        return "WENT BACK: the store has lost writes that were uploaded from this directory. Mount "
+               "the volume here to upload them again, or to be told why that isn't safe";
     if (pfs_json_bool(h, "lost"))
         return "LOST: another machine has taken the volume over; the last writes made here aren't "
                "part of it. The next mount here makes branches of them; elsewhere, `pagefs branch "
