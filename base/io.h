@@ -61,6 +61,8 @@ struct pfs_io_ops {
     /* Whether the name is a symbolic link. May be NULL: there are none. */
     bool (*is_link)(struct pfs_io *io, const char *name);
     void (*destroy)(struct pfs_io *io);
+    /* Free the disk space of a range, which then may read as zeros. A hint; may be NULL. */
+    void (*discard)(struct pfs_file *file, uint64_t off, uint64_t len);
 };
 
 struct pfs_io {

@@ -178,6 +178,12 @@ static int posix_truncate(struct pfs_file *base, uint64_t len)
                : pfs_fail_errno(errno, "%s: cannot truncate it", file->name);
 }
 
+static void posix_discard(struct pfs_file *base, uint64_t off, uint64_t len)
+{
+    (void)!fallocate(file_of(base)->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)off,
+                     (off_t)len);
+}
+
 static uint64_t posix_filled(struct pfs_file *base)
 {
     const int fd = file_of(base)->fd;
@@ -319,6 +325,7 @@ static const struct pfs_io_ops posix_ops = {
     .written = posix_written,
     .is_link = posix_is_link,
     .destroy = posix_destroy,
+    .discard = posix_discard,
 };
 
 static int create(const char *path, int flags, struct pfs_io **out)

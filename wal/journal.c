@@ -414,6 +414,25 @@ void pfs_journal_rest(struct pfs_journal *j)
     pfs_journal_drop_ready(j);
 }
 
+void pfs_journal_shrink(struct pfs_journal *j, pfs_lsn lsn)
+{
+    const pfs_lsn start = pfs_segment_start(&j->id, j->end);
+    const uint64_t size = pfs_segment_size(&j->id);
+    const uint64_t from = (pfs_max64(lsn, start) - start) / PFS_BLOCK_BYTES * PFS_BLOCK_BYTES;
+    const uint64_t to = pfs_round_up(j->end - start, PFS_BLOCK_BYTES);
+    struct pfs_file *file;
+
+    assert(lsn <= pfs_journal_durable(j) && !j->replica);
+    pfs_journal_rest(j);
+    if (pfs_segment_pool_get(j->pool, start, false, &file) || !file->ops->discard)
+        return;
+    if (from > 0)
+        file->ops->discard(file, PFS_SEGMENT_HEADER, from);
+    if (to < size)
+        file->ops->discard(file, PFS_SEGMENT_HEADER + to, size - to);
+    j->reserved = 0;
+}
+
 bool pfs_journal_drop_spares(struct pfs_journal *j)
 {
     return pfs_segment_pool_drop_spares(j->pool);

@@ -142,6 +142,10 @@ int pfs_journal_prepare(struct pfs_journal *journal, bool *wanted_out) PFS_MUST_
 void pfs_journal_drop_ready(struct pfs_journal *journal);
 /* The same, and prepare new ones only when that is worth it again (PFS_JOURNAL_AHEAD). */
 void pfs_journal_rest(struct pfs_journal *journal);
+/* For a journal that is no longer written: remove the prepared segments, and free the disk space of
+ * the last one, except from lsn to the end of its records. The rest then reads as zeros, as in a
+ * journal that was fetched. Threads: any, while nobody appends or trims. */
+void pfs_journal_shrink(struct pfs_journal *journal, pfs_lsn lsn);
 
 struct pfs_journal_stats {
     pfs_lsn start, end, durable;

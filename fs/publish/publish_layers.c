@@ -476,6 +476,7 @@ static int send_empty_manifest(struct pfs_publisher *p, uint32_t id)
     m->flushed = m->durable = m->horizon = m->start;
     m->flushed_prev = m->durable_prev = 0;
     m->sample = (struct pfs_garbage_sample){0};
+    m->stamp = 0;
     err = finish_part(p, &part);
     end_part(&part);
     return err;

@@ -37,12 +37,26 @@ static void keep_better(struct search *s, struct rec_way *way)
         s->best = *way;
 }
 
+/* The stamp that the branch's manifest needs, because its parent was pruned (store_prune.h). An
+ * older manifest, or the journal alone, may need pages that the parent no longer has. */
+static uint64_t least_stamp(const struct search *s)
+{
+    pfs_lsn fork = s->ref->fork;
+    const struct rec_branch *parent =
+        pfs_rec_find(s->r, pfs_catalog_origin(&s->r->catalog, s->ref->parent, &fork));
+
+    return parent ? pfs_closed_forks_stamp(&parent->closed, s->ref->id) : 0;
+}
+
 /* --- from a manifest -------------------------------------------------------------------------- */
 
 /* Set way->layers and way->ref.flushed by the runs below the first that lacks a layer. Errors:
  * PFS_ENOENT these show no state that is kept. */
 static int check_runs(struct search *s, const struct pfs_manifest *m, struct rec_way *way)
 {
+    if (m->stamp < least_stamp(s))
+        return PFS_ENOENT;
+    way->closed = m->closed;
     for (unsigned k = 0; k < m->n_runs; k++) {
         const struct pfs_manifest_run *run = &m->runs[k];
         int err = 0;
@@ -145,7 +159,7 @@ static int try_journal(struct search *s)
 
     if (err)
         return err;
-    if (way.ref.n_pieces > 0)
+    if (way.ref.n_pieces > 0 && least_stamp(s) == 0)
         keep_better(s, &way);
     else
         free(way.ref.pieces);
@@ -276,15 +290,18 @@ static int find_best(struct search *s)
 static int use_other_copies(struct search *s)
 {
     struct recovery *r = s->r;
-    int err;
+    int err = 0;
 
     if (!r->salvage)
         return 0;
     s->seen = pfs_max64(s->seen, s->range.end);
     if (!s->best.found)
         s->best.ref = (struct pfs_root_branch){.id = s->ref->id, .flushed = s->ref->start};
-    err = pfs_rec_extend(r, &s->range, &s->best);
-    s->best.found |= s->best.ref.n_pieces > 0 || (s->range.end && s->range.first <= s->ref->start);
+    if (s->best.found || least_stamp(s) == 0) {
+        err = pfs_rec_extend(r, &s->range, &s->best);
+        s->best.found |=
+            s->best.ref.n_pieces > 0 || (s->range.end && s->range.first <= s->ref->start);
+    }
     for (unsigned i = 0; i < r->n_disks && !err; i++)
         err = try_disk(s, r->disks[i]);
     return err;
@@ -365,6 +382,7 @@ int pfs_rec_branch(struct recovery *r, const struct pfs_branch_ref *ref, bool *f
     }
     report(&s);
     s.b->origin = s.best.origin;
+    s.b->closed = s.best.closed;
     old = pfs_root_find(&r->old, ref->id);
     r->other_layers |= !old || strcmp(old->manifest, s.best.ref.manifest) != 0;
     s.best.ref.newest_ns = 0; /* the branch may end elsewhere now */

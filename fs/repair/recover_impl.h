@@ -71,7 +71,8 @@ struct rec_branch {
     unsigned n_layers;
     struct rec_piece *pieces; /* heap, sorted by beginning */
     unsigned n_pieces;
-    struct rec_origin origin; /* of the way that was chosen */
+    struct rec_origin origin;       /* of the way that was chosen */
+    struct pfs_closed_forks closed; /* likewise */
 };
 
 struct recovery {
@@ -110,8 +111,9 @@ struct recovery {
 
 /* How far a branch has come. */
 struct rec_way {
-    struct pfs_root_branch ref; /* manifest "": it gets a new one, */
-    struct rec_origin origin;   /* with its runs up to ref.flushed */
+    struct pfs_root_branch ref;     /* manifest "": it gets a new one, */
+    struct rec_origin origin;       /* with its runs up to ref.flushed */
+    struct pfs_closed_forks closed; /* of its manifest */
     uint64_t lost_blocks;
     uint64_t when_ns, layers;
     uint64_t tail; /* checksum of its last record; 0: not known */

@@ -269,12 +269,24 @@ static int check_older_versions(const struct rewrite *w, const struct pfs_gap *g
     }
 }
 
+/* Whether the donor may have been pruned of pages that descendants still read here. */
+static bool is_pruned_further(const struct pfs_layer_repair *how)
+{
+    const struct pfs_closed_forks *theirs = &how->donor->manifest->closed;
+
+    for (const struct pfs_closed_fork *f = theirs->at; f < theirs->at + theirs->n; f++)
+        if (f->stamp > pfs_closed_forks_stamp(&how->own->manifest->closed, f->child))
+            return true;
+    return false;
+}
+
 static int check_history(const struct rewrite *w, const struct pfs_gap *gap)
 {
     const struct pfs_layer_repair *how = w->how;
     const bool is_same = how->common >= pfs_max64(gap->upto, how->donor->kept.horizon);
 
-    if (is_same && pfs_retain_includes(&how->donor->kept, &how->own->kept))
+    if (is_same && pfs_retain_includes(&how->donor->kept, &how->own->kept) &&
+        !is_pruned_further(how))
         return 0;
     if (!gap->is_damaged && has_given_up_layer(w, gap))
         return check_older_versions(w, gap);
@@ -299,9 +311,30 @@ static int check_base(const struct rewrite *w, const struct pfs_key *key)
     return unusable("its pages are changes to versions that have expired");
 }
 
+/* If that delta depends on an ancestor's version, a merge here may have made the page whole, and
+ * the ancestor may have been pruned of it since (store_prune.h). */
+static int check_inherited_base(const struct rewrite *w, const struct pfs_key *key)
+{
+    struct pfs_version_digest ours = {.lsn = w->run->from + 1, .kind = PFS_KIND_DELTA};
+    int err = 0;
+
+    if (w->how->donor->manifest->stamp >= w->how->own->manifest->stamp)
+        return 0;
+    while (!err && ours.lsn && ours.kind == PFS_KIND_DELTA)
+        err = pfs_branch_copy_find(w->how->own, key, ours.lsn - 1, &ours);
+    if (err || ours.lsn)
+        return err;
+    return unusable("its pages are changes to versions that a deleted branch may have dropped");
+}
+
 static int end_key(const struct trial *t)
 {
-    return t->last.kind == PFS_KIND_DELTA ? check_base(t->w, &t->last.key) : 0;
+    int err;
+
+    if (t->last.kind != PFS_KIND_DELTA)
+        return 0;
+    err = check_base(t->w, &t->last.key);
+    return err ? err : check_inherited_base(t->w, &t->last.key);
 }
 
 static int try_version(void *ctx, const struct pfs_version *v)

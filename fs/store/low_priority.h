@@ -1,4 +1,4 @@
-/* Threads that use only CPU and disk time that others don't need. Private to fs/store. */
+/* Threads that use only CPU and disk time that others don't need. */
 #ifndef PFS_STORE_LOW_PRIORITY_H
 #define PFS_STORE_LOW_PRIORITY_H
 

@@ -69,7 +69,19 @@ uint64_t pfs_manifest_version(const struct pfs_manifest *m)
             version = pfs_hash(layer, sizeof(layer), version);
         }
     version = pfs_garbage_sample_hash(&m->sample, version);
+    if (m->stamp)
+        version = pfs_hash(&m->stamp, sizeof(m->stamp), version);
+    for (unsigned i = 0; i < m->closed.n; i++)
+        version = pfs_hash(&m->closed.at[i].stamp, sizeof(uint64_t), version);
     return version ? version : 1;
+}
+
+uint64_t pfs_closed_forks_stamp(const struct pfs_closed_forks *closed, uint32_t child)
+{
+    for (unsigned i = 0; i < closed->n; i++)
+        if (closed->at[i].child == child)
+            return closed->at[i].stamp;
+    return 0;
 }
 
 pfs_lsn pfs_manifest_begin(const struct pfs_manifest *m)

@@ -1,7 +1,7 @@
 /* The manifest of a branch determines its layers, from where its journal must be replayed, and how
  * far back its history can be read. Layers that it doesn't list are garbage.
  *
- * Version 3 of the format: sealed JSON (sealed.h); 64-bit numbers are 16 hex digits ("hex"), keys
+ * Version 4 of the format: sealed JSON (sealed.h); 64-bit numbers are 16 hex digits ("hex"), keys
  * are TT:AAAAAAAAAAAAAAAA:BBBBBBBBBBBBBBBB in hex digits.
  *
  *     uuid_high, uuid_low   hex     of the volume
@@ -15,6 +15,10 @@
  *     next_ino, next_layer  number
  *     given_up              array of hex: the checksums of the last layers whose damaged blocks a
  *                           merge has given up; omitted if there are none
+ *     stamp                 number  see store_prune.h; omitted if it is 0
+ *     closed                array of the children whose forks are closed; omitted if it is empty:
+ *         child, stamp      number  the child's manifest must have at least this stamp
+ *         lsn               hex     of the fork
  *     runs                  array, oldest first, covering (start, flushed] without a gap, or from
  *                           an earlier LSN on if there are copies (store_inherit.c):
  *         from, to          hex     LSNs
@@ -33,9 +37,9 @@
  *         probes            array of key, from and to (hex), and bytes (number)
  *
  * A layer's LSN range is that of its run. After a crash, a merge continues after the last key of
- * its last layer; readers ignore it. Version 2, which is still written if there are no copies, had
- * none. Instead of start, horizon, runs and merge, version 1 had "layers", each of which was a run
- * with from and to, and without keys. */
+ * its last layer; readers ignore it. Version 3 had no closed forks, and version 2 no copies either;
+ * the oldest version that fits is written. Instead of start, horizon, runs and merge, version 1 had
+ * "layers", each of which was a run with from and to, and without keys. */
 #ifndef PFS_STORE_MANIFEST_H
 #define PFS_STORE_MANIFEST_H
 
@@ -46,7 +50,8 @@
 #include "fs/store/layer.h"
 #include "wal/lsn.h"
 
-#define PFS_MANIFEST_VERSION 3
+#define PFS_MANIFEST_VERSION 4
+#define PFS_CLOSED_FORKS_MAX 32
 #define PFS_GIVEN_UP_MAX     32
 #define PFS_PROBES_MAX       64
 
@@ -79,6 +84,21 @@ struct pfs_garbage_sample {
     struct pfs_probe probes[PFS_PROBES_MAX];
 };
 
+/* A child of a deleted branch whose state at the fork may lack pages (store_prune.h). */
+struct pfs_closed_fork {
+    uint32_t child;
+    pfs_lsn lsn;
+    uint64_t stamp;
+};
+
+struct pfs_closed_forks {
+    unsigned n;
+    struct pfs_closed_fork at[PFS_CLOSED_FORKS_MAX];
+};
+
+/* The stamp that a child's manifest must have at least; 0: any will do. */
+uint64_t pfs_closed_forks_stamp(const struct pfs_closed_forks *closed, uint32_t child);
+
 struct pfs_manifest {
     uint8_t uuid[16];
     uint32_t branch_id;
@@ -95,6 +115,8 @@ struct pfs_manifest {
     struct pfs_manifest_run *runs;  /* heap */
     struct pfs_manifest_run *merge; /* heap, or NULL: no merge is running */
     struct pfs_garbage_sample sample;
+    uint64_t stamp;
+    struct pfs_closed_forks closed;
 };
 
 /* Read or write DIR/manifest; a written one is durable on return. Errors: PFS_ENOENT, PFS_ECORRUPT,
@@ -126,8 +148,8 @@ int pfs_manifest_merged(const struct pfs_manifest *m, struct pfs_manifest *next,
                         unsigned *first_out, unsigned *count_out) PFS_MUST_USE;
 void pfs_manifest_adopt(struct pfs_manifest *m, const struct pfs_manifest *next);
 
-/* A number that changes whenever the manifest lists other layers or has another sample; never 0.
- * A running merge doesn't count. */
+/* A number that changes whenever the manifest lists other layers, or has another sample, stamp or
+ * closed fork; never 0. A running merge doesn't count. */
 uint64_t pfs_manifest_version(const struct pfs_manifest *m);
 
 /* Mix a sample into a hash. Without a sample, the hash stays as it is. */

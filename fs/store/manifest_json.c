@@ -126,10 +126,25 @@ static void put_sample(struct writer *w, const struct pfs_garbage_sample *sample
     end_nested(w, "}");
 }
 
+static void put_closed(struct writer *w, const struct pfs_closed_forks *closed)
+{
+    begin_nested(w, "closed", "[");
+    for (const struct pfs_closed_fork *f = closed->at; f < closed->at + closed->n; f++) {
+        begin_nested(w, NULL, "{");
+        put_number(w, "child", f->child);
+        put_hex(w, "lsn", f->lsn);
+        put_number(w, "stamp", f->stamp);
+        end_nested(w, "}");
+    }
+    end_nested(w, "]");
+}
+
 static void put_manifest(struct writer *w, const struct pfs_manifest *m)
 {
     begin_nested(w, NULL, "{");
     put_number(w, "branch", m->branch_id);
+    if (m->closed.n > 0)
+        put_closed(w, &m->closed);
     put_hex(w, "durable", m->durable);
     if (m->durable_prev)
         put_hex(w, "durable_prev", m->durable_prev);
@@ -152,16 +167,20 @@ static void put_manifest(struct writer *w, const struct pfs_manifest *m)
     end_nested(w, "]");
     if (m->sample.n > 0)
         put_sample(w, &m->sample);
+    if (m->stamp)
+        put_number(w, "stamp", m->stamp);
     put_hex(w, "start", m->start);
     put_hex(w, "uuid_high", pfs_get64(m->uuid));
     put_hex(w, "uuid_low", pfs_get64(m->uuid + 8));
     end_nested(w, "}");
 }
 
-/* Older programs can read a manifest without copies. */
+/* Older programs can read a manifest without closed forks, and the oldest one without copies. */
 static unsigned version(const struct pfs_manifest *m)
 {
-    return pfs_manifest_begin(m) < m->start || pfs_manifest_copies(m) ? PFS_MANIFEST_VERSION : 2;
+    if (m->closed.n > 0)
+        return PFS_MANIFEST_VERSION;
+    return pfs_manifest_begin(m) < m->start || pfs_manifest_copies(m) ? 3 : 2;
 }
 
 static int to_text(const char *name, const struct pfs_manifest *m, char **text_out, size_t *len_out)
@@ -378,6 +397,26 @@ static void sample_from_json(struct pfs_manifest *m, const json_t *doc)
     m->sample = sample;
 }
 
+static int closed_from_json(struct pfs_closed_forks *closed, const json_t *all)
+{
+    if (all && (!json_is_array(all) || json_array_size(all) > PFS_CLOSED_FORKS_MAX))
+        return pfs_fail(PFS_ECORRUPT, "'closed' isn't a list of at most %d forks",
+                        PFS_CLOSED_FORKS_MAX);
+    for (; closed->n < json_array_size(all); closed->n++) {
+        const json_t *doc = json_array_get(all, closed->n);
+        struct pfs_closed_fork *fork = &closed->at[closed->n];
+        uint64_t child;
+        int err;
+
+        if ((err = pfs_json_get_uint(doc, "child", &child)) ||
+            (err = pfs_json_get_hex64(doc, "lsn", &fork->lsn)) ||
+            (err = pfs_json_get_uint(doc, "stamp", &fork->stamp)))
+            return err;
+        fork->child = (uint32_t)child;
+    }
+    return 0;
+}
+
 static int from_json(struct pfs_manifest *m, const json_t *doc)
 {
     const json_t *runs = json_object_get(doc, "runs"), *merge = json_object_get(doc, "merge");
@@ -398,6 +437,9 @@ static int from_json(struct pfs_manifest *m, const json_t *doc)
         return err;
     if (!json_is_array(runs))
         return pfs_fail(PFS_ECORRUPT, "'runs' is missing");
+    if ((json_object_get(doc, "stamp") && (err = pfs_json_get_uint(doc, "stamp", &m->stamp))) ||
+        (err = closed_from_json(&m->closed, json_object_get(doc, "closed"))))
+        return err;
     given_up_from_json(m, json_object_get(doc, "given_up"));
     sample_from_json(m, json_object_get(doc, "sample"));
     err = runs_from_json(m, runs);

@@ -7,7 +7,8 @@
 
 int pfs_retain_copy(const struct pfs_retain *from, struct pfs_retain *to)
 {
-    *to = (struct pfs_retain){.horizon = from->horizon, .ceiling = from->ceiling};
+    *to = (struct pfs_retain){
+        .horizon = from->horizon, .ceiling = from->ceiling, .descendants = from->descendants};
     if (pfs_array_grow(&to->pins, 0, from->n_pins, sizeof(*to->pins)))
         return PFS_ENOMEM;
     if (from->n_pins)

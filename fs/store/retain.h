@@ -17,11 +17,15 @@
 #include "wal/key.h"
 #include "wal/lsn.h"
 
+struct pfs_descendants;
+
 struct pfs_retain {
     pfs_lsn horizon; /* every LSN at or above this can be read */
     pfs_lsn ceiling; /* but none above this; 0: there is none */
     pfs_lsn *pins;   /* ascending, without duplicates; heap */
     size_t n_pins;
+    /* Only while a deleted branch is pruned (store_prune.h); borrowed, also by a copy. */
+    struct pfs_descendants *descendants;
 };
 
 /* Ownership: the caller releases `to`. Errors: PFS_ENOMEM. */

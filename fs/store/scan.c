@@ -4,6 +4,7 @@
 #include "fs/store/store_impl.h"
 
 #define STEPS_MAX 4 /* versions skipped one by one before seeking past the others */
+#define OUTDATED  1 /* add_line(): the scan must begin again */
 
 /* One source of the scan. It is positioned at the newest visible version of a key, or past the
  * scan's last key. */
@@ -167,7 +168,7 @@ static int add_line(struct pfs_scan *scan, struct pfs_store *store, uint8_t key_
             err = add_store(scan, pfs_source_set_get(sources), walk.lsn);
     }
     pfs_walk_end(&walk);
-    return err;
+    return !err && pfs_walk_is_outdated(&walk) ? OUTDATED : err;
 }
 
 static int begin(struct pfs_store *store, const struct pfs_key *from, const struct pfs_key *to,
@@ -190,7 +191,7 @@ static int begin(struct pfs_store *store, const struct pfs_key *from, const stru
         pfs_scan_end(scan);
     else
         *out = scan;
-    return err;
+    return err == OUTDATED ? begin(store, from, to, how, lsn, out) : err;
 }
 
 int pfs_scan_begin(struct pfs_store *store, const struct pfs_key *from, const struct pfs_key *to,

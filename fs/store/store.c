@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "fs/store/store_impl.h"
+#include "fs/store/store_prune.h"
 
 #define MEMTABLE_BYTES ((size_t)24 << 20)
 #define FLUSH_BYTES    (UINT64_C(256) << 20)
@@ -190,6 +191,7 @@ int pfs_store_view_open(struct pfs_store *parent, pfs_lsn lsn, struct pfs_store 
                                           .parent = parent,
                                           .fork = lsn,
                                           .start = lsn,
+                                          .liveness = parent->config.liveness,
                                           .cache = parent->cache};
     memcpy(s->config.uuid, parent->config.uuid, sizeof(s->config.uuid));
     s->role = PFS_STORE_READER;
@@ -197,6 +199,7 @@ int pfs_store_view_open(struct pfs_store *parent, pfs_lsn lsn, struct pfs_store 
     s->io = parent->io;
     s->cache = parent->cache;
     s->is_view = true;
+    s->lacks_pages = !pfs_store_is_complete(parent, lsn);
     s->head = s->flushed = lsn;
     init_locks(s);
     *out = s;

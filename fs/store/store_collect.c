@@ -142,7 +142,9 @@ static int install(struct collection *x)
     if (!replaced)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     s->replaced = replaced;
-    err = pfs_store_reopen_run(s, &x->next, x->job.runs[x->job.n_runs - 1], &run);
+    err = x->job.retain.descendants ? pfs_descendants_check(x->job.retain.descendants) : 0;
+    if (!err)
+        err = pfs_store_reopen_run(s, &x->next, x->job.runs[x->job.n_runs - 1], &run);
     if (err)
         return err;
     pfs_merge_lock_manifest(s);
@@ -154,6 +156,8 @@ static int install(struct collection *x)
         *at = old;
     } else {
         x->next = old; /* to be released by the caller */
+        if (x->job.retain.descendants)
+            pfs_prunings++;
         pfs_merge_swap_in(s, run, (unsigned)(at - s->manifest.runs), 1);
     }
     pfs_merge_unlock_manifest(s);
@@ -213,6 +217,10 @@ static int collect_part(struct pfs_store *s, pfs_lsn to, struct pfs_collection *
     while (sources->runs[at]->to != to)
         at++;
     err = pfs_merge_job_init(&x.job, s, sources, 0, at + 1);
+    if (!err && p->rule) {
+        pfs_retain_release(&x.job.retain);
+        err = pfs_retain_copy(p->rule, &x.job.retain);
+    }
     pfs_merge_lock_manifest(s);
     old = *run_of(&s->manifest, to); /* only the holder of compact_mu changes its layers */
     x.fresh = s->manifest.next_layer;

@@ -227,6 +227,15 @@ static int flush_oldest(struct pfs_store *s)
     return 0;
 }
 
+pfs_lsn pfs_store_journal_needed_from(const struct pfs_store *s)
+{
+    pfs_lsn lsn = s->n_retired ? pfs_memtable_start(s->retired[0]->mt) : s->flushed;
+
+    for (unsigned i = 0; i < PFS_HOLD_LIMIT; i++)
+        lsn = pfs_min64(lsn, s->holds[i]);
+    return lsn;
+}
+
 int pfs_store_trim(struct pfs_store *s)
 {
     pfs_lsn keep, first;
@@ -241,9 +250,7 @@ int pfs_store_trim(struct pfs_store *s)
     s->n_retired -= n;
     if (s->n_retired)
         memmove(s->retired, s->retired + n, s->n_retired * sizeof(struct pfs_memtable_ref *));
-    keep = s->n_retired ? pfs_memtable_start(s->retired[0]->mt) : s->flushed;
-    for (unsigned i = 0; i < PFS_HOLD_LIMIT; i++)
-        keep = pfs_min64(keep, s->holds[i]);
+    keep = pfs_store_journal_needed_from(s);
     first = pfs_store_files_begin(s);
     err = PFS_FAILPOINT("journal-trim-begins");
     if (!err)

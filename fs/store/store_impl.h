@@ -44,6 +44,7 @@ struct pfs_collection {
     bool any, more;       /* more: that run has further layers */
     bool lacked;          /* there was no room for what stays of some layer */
     bool spares_cold;     /* download a layer only if a sample of it shows garbage */
+    const struct pfs_retain *rule; /* borrowed; NULL: the store's */
 };
 
 struct pfs_store {
@@ -52,7 +53,8 @@ struct pfs_store {
     char *dir;
     char *journal_dir;
     char *layers_dir;
-    bool is_view; /* shows only config.parent at config.fork, and has no data of its own */
+    bool is_view;     /* shows only config.parent at config.fork, and has no data of its own */
+    bool lacks_pages; /* it is the view of a closed fork (store_prune.h) */
     struct pfs_io *io;
     struct pfs_block_cache *cache;
     _Atomic(enum pfs_store_role) role;
@@ -151,6 +153,10 @@ struct pfs_store {
         atomic_bool is_urgent;      /* they do, or most of the layers are garbage */
     } garbage;
 
+    /* store_prune.h: the closed forks up to a zero, which include those of the manifest. */
+    _Atomic pfs_lsn closed_forks[PFS_CLOSED_FORKS_MAX];
+    uint64_t stamped_layout; /* guarded by manifest_mu; 0: it wasn't stamped since it was opened */
+
     _Atomic pfs_lsn inherit_from; /* copy what ancestors wrote from here on; 0: nothing */
 
     _Atomic uint64_t touched[PFS_TOUCHED_MAX];
@@ -221,6 +227,7 @@ struct pfs_walk {
      * versions that only the ancestor keeps. */
     bool exact;
     const struct pfs_sweep *sweep; /* the long read that this search is part of, or NULL */
+    uint64_t prunings;             /* for pfs_walk_is_outdated() */
 };
 
 /* Begin at this store. Takes only a reference on its source set. */
@@ -234,6 +241,27 @@ bool pfs_walk_up(struct pfs_walk *walk);
  * ceiling. */
 int pfs_walk_check(const struct pfs_walk *w, uint8_t key_type) PFS_MUST_USE;
 void pfs_walk_end(struct pfs_walk *walk);
+
+/* Incremented before pruned layers are installed. That is rare, so all volumes share it. */
+extern _Atomic uint64_t pfs_prunings;
+/* Whether a search for pages must be repeated, because a store was pruned meanwhile: it may have
+ * combined a descendant's old layers with the ancestor's new ones. */
+static inline bool pfs_walk_is_outdated(const struct pfs_walk *walk)
+{
+    return walk->prunings != pfs_prunings;
+}
+
+/* Whether a read of a page at lsn gets down to this ancestor, or may after a repair. */
+int pfs_store_reads_from(struct pfs_store *store, const struct pfs_key *key, pfs_lsn lsn,
+                         const struct pfs_store *ancestor, bool *out) PFS_MUST_USE;
+/* Whether a page at lsn is a delta that is based on nothing, as opposed to a damaged version. */
+bool pfs_store_lacks_base(struct pfs_store *store, const struct pfs_key *key, pfs_lsn lsn);
+/* Whether v, the page at lsn, is such a delta and is hidden there: pruning has left it behind.
+ * Keeps the thread's message. */
+bool pfs_store_is_remnant(struct pfs_store *store, const struct pfs_version *v, pfs_lsn lsn);
+/* After reading the manifest: take its closed forks, and check its stamp (store_prune.c). Errors:
+ * PFS_ECORRUPT the parent needs a later one. */
+int pfs_store_load_forks(struct pfs_store *store) PFS_MUST_USE;
 
 /* Limit lsn to what is committed. Call this before taking the source set. */
 pfs_lsn pfs_store_clamp(const struct pfs_store *store, pfs_lsn lsn);
@@ -256,6 +284,8 @@ bool pfs_store_memtable_full(const struct pfs_store *store);
 
 /* Write the oldest frozen memtable to a layer. *more_out: there are more. */
 int pfs_store_flush_one(struct pfs_store *store, bool *more_out) PFS_MUST_USE;
+/* From where memtables and holds need the journal. The caller holds flush_mu. */
+pfs_lsn pfs_store_journal_needed_from(const struct pfs_store *store);
 /* Delete journal that no memtable needs. */
 int pfs_store_trim(struct pfs_store *store) PFS_MUST_USE;
 

@@ -7,7 +7,8 @@
  * a large old branch isn't copied, and all branches above the copy profit from it.
  *
  * A copy has the newest version of each key at the fork. It is used at the fork and later; earlier
- * states are still read from the ancestors, which keep what they have. */
+ * states are still read from the ancestors. These keep what they have until they are deleted and
+ * pruned (store_prune.h). */
 #include <stdlib.h>
 
 #include "base/array.h"
@@ -125,7 +126,7 @@ struct source {
 };
 
 /* Get the newest version of a page, as a whole page. *skip: it isn't visible any more, so it was
- * collected, or needn't be copied. */
+ * collected, or needn't be copied. That includes a delta whose base was pruned (store_prune.h). */
 static int get_page(struct source *from, struct pfs_version *v, bool *skip)
 {
     int err = 0;
@@ -136,6 +137,8 @@ static int get_page(struct source *from, struct pfs_version *v, bool *skip)
         return err;
     from->data.len = 0;
     err = pfs_store_newest(from->store, &v->key, from->lsn, &from->data, v);
+    if (err == PFS_ECORRUPT && pfs_store_lacks_base(from->store, &v->key, from->lsn))
+        err = PFS_ENOENT;
     if (err == PFS_ENOENT || (!err && v->lsn <= from->job->from)) {
         *skip = true;
         return 0;

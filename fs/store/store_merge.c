@@ -394,7 +394,9 @@ struct pfs_merge_config pfs_merge_job_config(struct pfs_merge_job *j)
                                      .extents = {pfs_merge_job_extent, j},
                                      .accepts_loss = j->gives_up || pfs_store_accepts_loss(j->s, j),
                                      .gives_up = pfs_merge_job_gives_up,
-                                     .hidden = j->live ? pfs_merge_job_hidden : NULL,
+                                     .hidden = j->retain.descendants ? pfs_merge_job_unread
+                                               : j->live             ? pfs_merge_job_hidden
+                                                                     : NULL,
                                      .below = pfs_merge_job_below,
                                      .tick = tick,
                                      .ctx = j};

@@ -113,6 +113,9 @@ bool pfs_store_damage_retry_due(struct pfs_store *s, const struct pfs_source_set
 /* Whether background merges have waited long enough for a repair of a job's runs. Threads: any. */
 bool pfs_store_accepts_loss(const struct pfs_store *s, const struct pfs_merge_job *j);
 
+/* Check that their layers are as they were stamped (store_prune.h). Errors: PFS_EBUSY. */
+int pfs_descendants_check(const struct pfs_descendants *descendants) PFS_MUST_USE;
+
 /* A hash of a rule, never 0; different rules hardly ever have the same. */
 uint64_t pfs_retain_hash(const struct pfs_retain *r);
 
@@ -132,6 +135,9 @@ int pfs_store_feed_versions(struct pfs_store *s, const struct pfs_source_set *so
  * job. */
 int pfs_merge_job_hidden(void *ctx, const struct pfs_version *v, pfs_lsn to, bool newest,
                          bool *hidden) PFS_MUST_USE;
+/* The same for a rule with descendants: also if none of them reads it (store_prune.c). */
+int pfs_merge_job_unread(void *ctx, const struct pfs_version *v, pfs_lsn to, bool newest,
+                         bool *unread) PFS_MUST_USE;
 int pfs_merge_job_extent(void *ctx, pfs_lsn from, uint64_t *ino, uint64_t *pages) PFS_MUST_USE;
 int pfs_merge_job_below(void *ctx, const struct pfs_key *key, pfs_lsn lsn, void *page) PFS_MUST_USE;
 

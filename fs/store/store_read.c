@@ -83,6 +83,7 @@ void pfs_walk_begin(struct pfs_walk *w, struct pfs_store *s, pfs_lsn lsn)
 {
     /* Read the head before the source set: see store_impl.h. */
     w->store = s;
+    w->prunings = pfs_prunings;
     w->touched = 0;
     w->delta_bytes = 0;
     w->served_lsn = 0;
@@ -258,7 +259,7 @@ int pfs_store_kept_versions(struct pfs_store *s, const struct pfs_key *key, pfs_
     int err = 0;
 
     pfs_walk_begin(&walk, s, PFS_LSN_MAX);
-    walk.exact = true;
+    walk.exact = key->type != PFS_KEY_PAGE; /* of a page, only a copy may be left */
     while (!err && v.lsn > from && !(err = find(&walk, key, v.lsn - 1, &f))) {
         v = (struct pfs_version){*key, f.lsn, f.kind, f.depth, f.len, NULL};
         found_release(&f);
@@ -266,6 +267,55 @@ int pfs_store_kept_versions(struct pfs_store *s, const struct pfs_key *key, pfs_
     }
     pfs_walk_end(&walk);
     return err == PFS_ENOENT ? 0 : err;
+}
+
+/* Follow a page's deltas down, without reading them, until the walk is at a whole version, or at
+ * `limit` or one of its ancestors. *kind_out is that of the last version found, or 0. */
+static int skip_deltas(struct pfs_walk *w, const struct pfs_key *key, const struct pfs_store *limit,
+                       uint8_t *kind_out)
+{
+    *kind_out = 0;
+    while (!limit || w->store->config.branch_id > limit->config.branch_id) {
+        struct found f = {0};
+        const int err = find_here(w, key, w->lsn, &f);
+
+        if (err == PFS_ENOENT && pfs_walk_up(w))
+            continue;
+        if (err)
+            return err == PFS_ENOENT ? 0 : err;
+        found_release(&f);
+        *kind_out = f.kind;
+        if (f.kind != PFS_KIND_DELTA)
+            break;
+        w->lsn = f.lsn - 1;
+    }
+    return 0;
+}
+
+int pfs_store_reads_from(struct pfs_store *s, const struct pfs_key *key, pfs_lsn lsn,
+                         const struct pfs_store *ancestor, bool *out)
+{
+    struct pfs_walk walk;
+    uint8_t kind;
+    int err;
+
+    pfs_walk_begin(&walk, s, lsn);
+    err = skip_deltas(&walk, key, ancestor, &kind);
+    *out = walk.store == ancestor || kind == PFS_KIND_LOST; /* a repair may bring back a delta */
+    pfs_walk_end(&walk);
+    return err;
+}
+
+bool pfs_store_lacks_base(struct pfs_store *s, const struct pfs_key *key, pfs_lsn lsn)
+{
+    struct pfs_walk walk;
+    uint8_t kind;
+    int err;
+
+    pfs_walk_begin(&walk, s, lsn);
+    err = skip_deltas(&walk, key, NULL, &kind);
+    pfs_walk_end(&walk);
+    return !err && kind == PFS_KIND_DELTA;
 }
 
 /* Needed because a branch may have any number of ancestors. */
@@ -433,6 +483,8 @@ static int read_page(struct pfs_store *s, const struct pfs_sweep *sweep, uint64_
     }
     count_touched(s, &walk);
     pfs_walk_end(&walk);
+    if (pfs_walk_is_outdated(&walk))
+        return read_page(s, sweep, ino, block, lsn, page, version_out);
     if (err)
         return pfs_context(err, "%s: inode %" PRIu64 " page %" PRIu64 " at LSN %s", walk.store->dir,
                            ino, block, pfs_lsn_print(lsn).s);
@@ -479,6 +531,7 @@ bool pfs_store_delta_base(struct pfs_store *s, uint64_t ino, uint64_t block, voi
     usable = usable && (!f.whole || pfs_store_delta_moves(s));
     usable = usable && version_out->depth < PFS_DELTA_DEPTH_MAX &&
              build_page(&walk, &key, &f, page) == 0 && may_continue(&walk);
+    usable = usable && !pfs_walk_is_outdated(&walk);
     found_release(&f);
     pfs_walk_end(&walk);
     pfs_impatient(false);
@@ -500,6 +553,7 @@ int pfs_store_newest(struct pfs_store *s, const struct pfs_key *key, pfs_lsn lsn
                      struct pfs_buf *data, struct pfs_version *out)
 {
     const uint32_t page_size = s->config.page_size;
+    const size_t len_before = data->len;
     struct pfs_walk walk;
     struct found f;
     int err;
@@ -518,6 +572,8 @@ int pfs_store_newest(struct pfs_store *s, const struct pfs_key *key, pfs_lsn lsn
         if (!err)
             err = built ? build_page(&walk, key, &f, data->data + data->len)
                         : found_payload(walk.store, &f, data->data + data->len);
+        if (err == PFS_ECORRUPT && built && pfs_store_is_remnant(s, out, lsn))
+            err = PFS_ENOENT;
         if (!err && key->type == PFS_KEY_PAGE)
             note_read(s, &walk, lsn, &f);
         if (!err) {
@@ -528,5 +584,8 @@ int pfs_store_newest(struct pfs_store *s, const struct pfs_key *key, pfs_lsn lsn
     }
     count_touched(s, &walk);
     pfs_walk_end(&walk);
-    return err;
+    if (!pfs_walk_is_outdated(&walk))
+        return err;
+    data->len = len_before;
+    return pfs_store_newest(s, key, lsn, data, out);
 }

@@ -312,7 +312,7 @@ static int read_manifest(struct pfs_store *s)
     s->next_ino = s->manifest.next_ino;
     s->flushed = s->head = s->manifest.flushed;
     s->horizon = s->manifest.horizon;
-    return 0;
+    return pfs_store_load_forks(s);
 }
 
 /* No writer leaves this much journal to replay: it was copied here to rebuild all layers. Its index

@@ -63,7 +63,8 @@ pfs_lsn pfs_store_last_kept(const struct pfs_store *s)
 
 int pfs_walk_check(const struct pfs_walk *w, uint8_t key_type)
 {
-    if (pfs_above_ceiling(w->store->ceiling, key_type, w->lsn))
+    if (pfs_above_ceiling(w->store->ceiling, key_type, w->lsn) ||
+        (w->store->lacks_pages && key_type == PFS_KEY_PAGE))
         return pfs_fail(PFS_ESTALE, "branch %u was deleted", w->store->config.branch_id);
     return 0;
 }

@@ -280,7 +280,8 @@ static int estimate(struct survey *x, unsigned worth_percent, unsigned *percent_
 {
     int err = 0;
 
-    if (!x->job.s->config.remote_io) /* local blocks are cheap to read again */
+    /* Local blocks are cheap to read again, and probes know nothing of descendants. */
+    if (!x->job.s->config.remote_io || x->job.retain.descendants)
         return draw(x, percent_out);
     *percent_out = 100;
     if (is_usable(x))

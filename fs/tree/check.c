@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 
 #include "base/array.h"
+#include "fs/store/store_prune.h"
 
 #define STEPS_PER_PROGRESS 4096
 
@@ -163,7 +164,7 @@ static int run(struct check *c)
     if (err || is_empty(c)) /* empty: it was never mounted */
         return err;
     err = check_xattrs(c);
-    if (!err)
+    if (!err && pfs_store_is_complete(c->store, c->lsn)) /* else its descendants check the pages */
         err = check_pages(c);
     if (!err)
         check_links(c);

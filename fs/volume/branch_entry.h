@@ -49,6 +49,8 @@ struct pfs_branch_entry {
     /* This process has opened it as its writer, and found no record. So no earlier process has kept
      * a state of it for a reader, other than the one at its start. */
     bool began_here;
+    bool is_held_for_pruning; /* one of its looks is long, but can be stopped (volume_prune.c) */
+    uint64_t sampled_version; /* guarded by pruning.mu: with this plan, pruning wasn't worth it */
     /* While its writers wait at a quota. Only for the background task (quota_reclaim.c). */
     struct {
         bool is_on;

@@ -7,6 +7,7 @@
 #include "base/timetext.h"
 #include "fs/store/layers.h"
 #include "fs/store/marks.h"
+#include "fs/store/store_prune.h"
 #include "fs/volume/volume_impl.h"
 
 static bool is_open(struct pfs_volume *vol, uint32_t id)
@@ -110,6 +111,8 @@ static int take_pin(struct pfs_volume *vol, uint32_t branch, pfs_lsn lsn, struct
     pin->lsn = lsn == PFS_LSN_MAX ? pfs_store_last_kept(pin->entry->store) : lsn;
     pthread_mutex_lock(&vol->mu);
     kept = pin->lsn <= pfs_store_head(pin->entry->store) && pfs_rule_keeps(pin->entry, pin->lsn);
+    /* The last state of a deleted branch is asked for its marks and sizes, which need no pages. */
+    kept &= lsn == PFS_LSN_MAX || pfs_store_is_complete(pin->entry->store, pin->lsn);
     if (kept) {
         pin->next = vol->pins;
         vol->pins = pin;
@@ -143,7 +146,7 @@ int pfs_pin_check_whole(struct pfs_volume *vol, const struct pfs_pin *pin)
     pthread_mutex_lock(&vol->mu);
     ceiling = pin->entry->rule.ceiling;
     pthread_mutex_unlock(&vol->mu);
-    if (ceiling && pin->lsn > ceiling)
+    if ((ceiling && pin->lsn > ceiling) || !pfs_store_is_complete(pin->entry->store, pin->lsn))
         return pfs_fail(PFS_ENOENT, "the branch was deleted in the meantime");
     return 0;
 }

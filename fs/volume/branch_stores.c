@@ -43,6 +43,14 @@ static void end_look(struct pfs_volume *vol, struct pfs_branch_entry *entry)
     pthread_cond_broadcast(&vol->settled);
 }
 
+/* Wait for a change of the entry, such as the end of a look. The caller holds mu. */
+static void wait_for_look(struct pfs_volume *vol, const struct pfs_branch_entry *entry)
+{
+    if (entry->is_held_for_pruning)
+        vol->pruning.stop = true;
+    pthread_cond_wait(&vol->settled, &vol->mu);
+}
+
 /* --- getting a store -------------------------------------------------------------------------- */
 
 /* Whether a look can do without this closed store: `have` is NULL, or covers everything in it. */
@@ -361,7 +369,7 @@ int pfs_entry_alone(struct pfs_volume *vol, uint32_t id,
     /* Nothing references the entry, so it may be removed while we wait. */
     while ((entry = pfs_entry_find_or_add(vol, id)) != NULL &&
            (entry->looks > 0 || entry->alone || entry->state == PFS_ENTRY_BUSY))
-        pthread_cond_wait(&vol->settled, &vol->mu);
+        wait_for_look(vol, entry);
     if (!entry)
         err = pfs_fail(PFS_ENOMEM, "out of memory");
     else if (entry->refs > 0 || entry->deleting)
@@ -394,7 +402,7 @@ void pfs_entry_free_deleted(struct pfs_volume *vol, uint32_t id)
     pthread_mutex_lock(&vol->mu);
     entry = pfs_entry_find(vol, id);
     while (entry->looks > 0 || entry->alone) /* no new ones can begin */
-        pthread_cond_wait(&vol->settled, &vol->mu);
+        wait_for_look(vol, entry);
     /* Without references, an entry is busy only while it is being closed. */
     wait_settled(vol, entry);
     open = entry->state == PFS_ENTRY_OPEN;

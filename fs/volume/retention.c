@@ -5,8 +5,10 @@
  * more. Below the horizon, only states are kept that a snapshot, a fork or a reader needs. */
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/epoch.h"
@@ -319,12 +321,39 @@ static int gc_branch(struct pfs_volume *vol, const struct pfs_catalog *c,
     return err ? pfs_context(err, "branch %s", *ref->name ? ref->name : "(nameless)") : 0;
 }
 
+/* Add what pruning frees of a deleted branch to its result. */
+static int prune_branch(struct pfs_volume *vol, enum gc_mode mode, struct pfs_gc_branch *of)
+{
+    const bool roughly = mode == GC_SURVEY && of->layer_bytes >= SURVEY_BYTES;
+    uint64_t bytes;
+    const int err = mode == GC_COLLECT
+                        ? pfs_volume_prune(vol, of->branch, &bytes)
+                        : pfs_volume_prune_estimate(vol, of->branch, roughly, &bytes);
+
+    of->reclaimed_bytes =
+        mode == GC_COLLECT ? of->reclaimed_bytes + bytes : pfs_max64(of->reclaimed_bytes, bytes);
+    if (err == PFS_EBUSY)
+        pfs_log_warn("volume", "the unread pages of deleted branch %u stay for now: %s", of->branch,
+                     pfs_err_message());
+    return err && err != PFS_EBUSY ? pfs_context(err, "branch (nameless)") : 0;
+}
+
+/* Damage is reported after the other branches were collected: `why` gets the first message. A
+ * branch that was deleted meanwhile is no error. */
+static int defer_damage(int err, char *why, size_t why_bytes)
+{
+    if (err == PFS_ECORRUPT && !*why)
+        snprintf(why, why_bytes, "%s", pfs_err_message());
+    return err == PFS_ECORRUPT || err == PFS_ENOENT ? 0 : err;
+}
+
 static int gc_volume(struct pfs_volume *vol, enum gc_mode mode, pfs_gc_cb *cb, void *ctx)
 {
     const bool dry_run = mode != GC_COLLECT;
     const struct pfs_catalog *c;
     struct gc_progress progress = {.began_ns = pfs_mono_ns()};
-    struct pfs_gc_branch of;
+    struct pfs_gc_branch *results = NULL;
+    unsigned n_results = 0;
     char why[512] = "";
     int err = 0;
 
@@ -341,14 +370,20 @@ static int gc_volume(struct pfs_volume *vol, enum gc_mode mode, pfs_gc_cb *cb, v
         progress.number = i + 1;
         progress.count = c->n_branches;
         report(&progress, 0, 1);
-        err = gc_branch(vol, c, &c->branches[i], mode, &progress, &of);
-        if (!err && cb)
-            cb(ctx, &of);
-        if (err == PFS_ECORRUPT && !*why) /* reported after the other branches were collected */
-            snprintf(why, sizeof(why), "%s", pfs_err_message());
-        if (err == PFS_ECORRUPT || err == PFS_ENOENT) /* the latter: it was deleted meanwhile */
-            err = 0;
+        err = pfs_array_grow(&results, n_results, 1, sizeof(*results));
+        if (!err)
+            err = gc_branch(vol, c, &c->branches[i], mode, &progress, &results[n_results]);
+        n_results += !err;
+        err = defer_damage(err, why, sizeof(why));
     }
+    /* Only now have the horizons of all descendants moved. */
+    pfs_waiting_set_work(progress.began_ns, "gc of what deleted branches keep for their children");
+    for (unsigned i = n_results; i-- > 0 && !err;)
+        if (!*results[i].name)
+            err = defer_damage(prune_branch(vol, mode, &results[i]), why, sizeof(why));
+    for (unsigned i = 0; i < n_results && cb; i++)
+        cb(ctx, &results[i]);
+    free(results);
     pfs_waiting_set_work(0, "");
     if (!err && *why)
         err = pfs_fail(PFS_ECORRUPT, "%s", why);

@@ -195,6 +195,7 @@ static void destroy(struct pfs_volume *vol)
     pthread_mutex_destroy(&vol->edit_mu);
     pthread_mutex_destroy(&vol->past.mu);
     pthread_mutex_destroy(&vol->retain_mu);
+    pthread_mutex_destroy(&vol->pruning.mu);
     pthread_mutex_destroy(&vol->mu);
     pthread_cond_destroy(&vol->settled);
     free(vol);
@@ -212,6 +213,7 @@ static void init(struct pfs_volume *vol, const struct pfs_volume_config *config)
     pthread_mutex_init(&vol->edit_mu, NULL);
     pthread_mutex_init(&vol->past.mu, NULL);
     pthread_mutex_init(&vol->retain_mu, NULL);
+    pthread_mutex_init(&vol->pruning.mu, NULL);
     pthread_mutex_init(&vol->mu, NULL);
     pthread_cond_init(&vol->settled, NULL);
 }
@@ -244,8 +246,11 @@ int pfs_volume_open(const struct pfs_volume_config *config, struct pfs_volume **
     if (!err && config->trees)
         err = pfs_trees_init(vol);
     if (!err && config->background && vol->role->manages)
+        err = pfs_volume_pruning_start(vol);
+    if (!err && config->background && vol->role->manages)
         err = pfs_volume_chores_start(vol);
     if (err) {
+        pfs_task_stop(&vol->pruning.task);
         pfs_idle_trees_stop(vol);
         destroy(vol);
         return err;
@@ -267,6 +272,7 @@ static void free_all(struct pfs_volume *vol)
 void pfs_volume_stop(struct pfs_volume *vol)
 {
     pfs_volume_chores_stop(vol);
+    pfs_task_stop(&vol->pruning.task);
     pfs_idle_trees_stop(vol);
     pfs_volume_set_hooks(vol, NULL);
 }

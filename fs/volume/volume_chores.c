@@ -121,7 +121,7 @@ int pfs_volume_do_timed_chores(struct pfs_volume *vol, uint64_t *due_ns)
 /* Whether the open branch is in use, and not only as an ancestor. The caller holds mu. */
 static bool is_used(const struct pfs_branch_entry *entry)
 {
-    return entry->refs > entry->children;
+    return entry->refs - entry->looks > entry->children;
 }
 
 /* Whether the open branch is in use, and its reads may search too many stores. The caller holds
@@ -220,6 +220,7 @@ static uint64_t move_horizons(struct pfs_volume *vol)
         vol->moved_ns = pfs_mono_ns();
         pfs_volume_clock_watch(vol);
         vol->movable_ns = pfs_min64(pfs_volume_move_horizons(vol), complete ? PFS_NEVER : 0);
+        pfs_task_wake(&vol->pruning.task);
     }
     return pfs_max64(vol->movable_ns, vol->moved_ns + every_ns);
 }

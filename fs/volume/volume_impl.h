@@ -1,6 +1,6 @@
 /* Internals of a volume. Private to fs/volume.
  *
- * Lock order: change_mu, clock_mu, edit_mu or retain_mu, mu; then the stores' own.
+ * Lock order: pruning.mu or change_mu, clock_mu, edit_mu or retain_mu, mu; then the stores' own.
  *
  * - change_mu serializes the changes that take branches away from their users, and is held while
  *   they wait for these users.
@@ -137,6 +137,13 @@ struct pfs_volume {
     char unsaved[512]; /* guarded by mu: what was lost when a store was closed; "": nothing */
     int unsaved_err;   /* guarded by mu: why */
 
+    struct {                /* volume_prune.c */
+        pthread_mutex_t mu; /* held while one branch is pruned */
+        atomic_bool stop;   /* somebody waits for one of its looks */
+        struct pfs_task task;
+        uint64_t pause_ns, due_ns; /* only for that task: the pause after a round, and its end */
+    } pruning;
+
     struct pfs_task watchers[PFS_WATCHERS]; /* mirror.h */
     struct pfs_task chores;                 /* volume_chores.c */
     /* Only for that task. Monotonic: when it last moved horizons, when they can next move, and when
@@ -205,12 +212,27 @@ void pfs_rule_note_if_new(struct pfs_volume *vol, const struct pfs_branch_ref *r
                           struct pfs_store *store);
 /* Whether the rule keeps the state at lsn. The caller holds mu. */
 bool pfs_rule_keeps(const struct pfs_branch_entry *entry, pfs_lsn lsn);
+/* Whether a deleted branch is kept up to its head, because a branch that went back in time has yet
+ * to read from there which timelines Postgres has used. */
+bool pfs_rule_keeps_head(const struct pfs_catalog *c, uint32_t id);
 /* Where a branch's retention begins now, even if readers hold its horizon back; 0: not known. */
 pfs_lsn pfs_rule_wanted_horizon(struct pfs_volume *vol, const struct pfs_catalog *c,
                                 struct pfs_branch_entry *entry);
 /* Advance the horizons of open branches. Returns the monotonic time before which none of them can
  * move again, unless the volume changes. */
 uint64_t pfs_volume_move_horizons(struct pfs_volume *vol);
+
+/* Remove the pages of a deleted branch that its descendants can't read (volume_prune.c). This opens
+ * them, but doesn't move their horizons. The caller holds no locks. Errors: PFS_EBUSY they keep
+ * changing; those of collecting and uploading. */
+int pfs_volume_prune(struct pfs_volume *vol, uint32_t id, uint64_t *freed_bytes) PFS_MUST_USE;
+/* Estimate what a collection and that would free together; 0 if nothing can be pruned. */
+int pfs_volume_prune_estimate(struct pfs_volume *vol, uint32_t id, bool roughly,
+                              uint64_t *bytes_out) PFS_MUST_USE;
+/* Prune the open branches where that is worth it. Returns the monotonic time at which to try again
+ * if nothing changes. A task does this whenever horizons have moved. */
+uint64_t pfs_volume_prune_open(struct pfs_volume *vol);
+int pfs_volume_pruning_start(struct pfs_volume *vol) PFS_MUST_USE;
 
 /* Start the clock for retention and expiry (volume_clock.c). */
 void pfs_volume_clock_start(struct pfs_volume *vol);

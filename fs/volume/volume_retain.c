@@ -7,6 +7,7 @@
  * and the creation of the pin. */
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "fs/store/store_prune.h"
 #include "fs/volume/catalog_impl.h"
 #include "fs/volume/volume_impl.h"
 
@@ -85,10 +86,16 @@ static bool awaits_empty_state(const struct pfs_volume *vol, const struct pfs_br
     return entry->began_here && !entry->parent && pfs_volume_awaits_readers(vol);
 }
 
+bool pfs_rule_keeps_head(const struct pfs_catalog *c, uint32_t id)
+{
+    for (unsigned i = 0; i < c->n_branches; i++)
+        if (c->branches[i].rewound && c->branches[i].before == id)
+            return true;
+    return false;
+}
+
 /* The ceiling of a rule that has its pins (retain.h). A deleted branch is needed up to the last of
- * these; and up to its head while a branch that went back in time has yet to read from there which
- * timelines Postgres has used. What is above an earlier ceiling may be gone, so it never rises. The
- * caller holds mu. */
+ * these. What is above an earlier ceiling may be gone, so it never rises. The caller holds mu. */
 static pfs_lsn find_ceiling(const struct pfs_volume *vol, const struct pfs_branch_entry *entry,
                             const struct pfs_retain *rule)
 {
@@ -98,9 +105,8 @@ static pfs_lsn find_ceiling(const struct pfs_volume *vol, const struct pfs_branc
 
     if (!ref || *ref->name || vol->role->served)
         return 0;
-    for (unsigned i = 0; i < c->n_branches; i++)
-        if (c->branches[i].rewound && c->branches[i].before == entry->id)
-            return entry->rule.ceiling;
+    if (pfs_rule_keeps_head(c, entry->id))
+        return entry->rule.ceiling;
     ceiling = ref->start;
     for (size_t i = 0; i < rule->n_pins; i++)
         if (!entry->rule.ceiling || rule->pins[i] <= entry->rule.ceiling)
@@ -194,6 +200,9 @@ bool pfs_rule_keeps(const struct pfs_branch_entry *entry, pfs_lsn lsn)
         else
             hi = mid;
     }
-    return lsn >= entry->rule.horizon || lsn == entry->rule.ceiling ||
-           (lo < entry->rule.n_pins && entry->rule.pins[lo] == lsn);
+    if (lsn == entry->rule.ceiling || (lo < entry->rule.n_pins && entry->rule.pins[lo] == lsn))
+        return true;
+    /* A pruned branch has only its pins, even if a copy of its manifest has a lower horizon. */
+    return lsn >= entry->rule.horizon && (!pfs_store_has_closed_forks(entry->store) ||
+                                          (entry->rule.ceiling && lsn > entry->rule.ceiling));
 }

@@ -23,6 +23,7 @@ struct crash_options {
 struct crash_result {
     char failure[1024]; /* empty: none */
     uint64_t lives, ops, calls, flushes, merges, delta_bases, history_reads;
+    uint64_t closed_forks; /* looks at them, which were refused */
     uint64_t damages, damages_told, damages_harmless, damages_tails;
 };
 

@@ -8,6 +8,7 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
+#include "fs/tree/tree_liveness.h"
 #include "fs/volume/catalog_file.h"
 #include "tests/sim/simclock.h"
 #include "tests/sim/simdisk_impl.h"
@@ -169,6 +170,7 @@ static void open_volume(struct lines *l)
     struct pfs_volume_config config = {.memtable_bytes = (size_t)1 << 20,
                                        .cache_bytes = (size_t)64 << 10,
                                        .flush_journal_bytes = l->flush_bytes,
+                                       .liveness = l->options->seed % 4 ? &pfs_tree_liveness : NULL,
                                        .segment_bytes = l->segment_bytes};
 
     if (pfs_volume_dir_open_io(l->io, PFS_VOLUME_WRITE, &l->volume_dir))

@@ -6,7 +6,8 @@
  *     the others; a branch or snapshot keeps showing what its point showed (contracts 6 to 8);
  *   - the catalog is as before the operation that was interrupted, or as after it, nothing else;
  *   - what collection leaves is what the retention rule says: the states past the horizon, and
- *     those of snapshots and forks. */
+ *     those of snapshots and forks. The fork of a deleted branch may be closed, and then is
+ *     refused; it never shows other data. */
 #ifndef PFS_TESTS_SIM_LINES_H
 #define PFS_TESTS_SIM_LINES_H
 

@@ -137,12 +137,10 @@ static bool drop(struct lines *l)
     return true;
 }
 
-static bool reset(struct lines *l)
+static bool reset_to(struct lines *l, struct line *line, struct line *of, bool discard)
 {
-    struct line *line = some_line(l), *of = rng_one_in(&l->rng, 2) ? line : some_line(l);
     struct pfs_point point = point_of(l, of, some_lsn(l, of));
     char name[32], retired_name[32];
-    bool discard = rng_one_in(&l->rng, 3);
     int err;
 
     if (l->n == LINES_MAX || simdisk_is_off(l->io))
@@ -161,6 +159,21 @@ static bool reset(struct lines *l)
     snprintf(line->name, sizeof(line->name), "%s", discard ? "" : retired_name);
     (void)line_fork(l, of, point.lsn, id_of(l, name), name);
     return true;
+}
+
+static bool reset(struct lines *l)
+{
+    struct line *line = some_line(l), *of = rng_one_in(&l->rng, 2) ? line : some_line(l);
+
+    return reset_to(l, line, of, rng_one_in(&l->rng, 3));
+}
+
+/* Go back in a branch's own history, and leave a deleted ancestor behind. */
+static bool restore(struct lines *l)
+{
+    struct line *line = some_line(l);
+
+    return reset_to(l, line, line, true);
 }
 
 static bool rename_one(struct lines *l)
@@ -298,11 +311,27 @@ static bool collect(struct lines *l)
     return ok;
 }
 
+/* Keep no history, so that deleted branches are left with what their descendants read. */
+static bool prune(struct lines *l)
+{
+    bool ok;
+
+    lines_trace(l, "collect all history");
+    ok = went_well(l, "keep", pfs_volume_set_retention(l->volume, 0, 0)) &&
+         went_well(l, "gc", pfs_volume_gc(l->volume, false, NULL, NULL));
+    lines_learn(l);
+    for (unsigned i = 0; i < l->n && ok && !simdisk_is_off(l->io); i++)
+        if (l->lines[i].open)
+            crash_check_tree(&l->lines[i].c);
+    return ok;
+}
+
 bool lines_change(struct lines *l)
 {
     static bool (*const changes[])(struct lines *) = {
-        create,        create, drop,  reset,   rename_one, take_snapshot, take_snapshot,
-        drop_snapshot, flush,  flush, compact, collect,    shorten,
+        create,        create,        drop,    reset,   rename_one, take_snapshot,
+        take_snapshot, drop_snapshot, flush,   flush,   compact,    collect,
+        shorten,       restore,       restore, restore, prune,      prune,
     };
 
     l->result->ops++;
@@ -405,11 +434,22 @@ void lines_compare(struct lines *l)
 
 /* --- looking ---------------------------------------------------------------------------------- */
 
+/* Whether a state that a branch has inherited was written by a branch that is deleted. */
+static bool is_of_deleted(struct lines *l, uint32_t id, pfs_lsn lsn)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(l->volume);
+    const bool is_deleted = !*pfs_catalog_branch(c, pfs_catalog_origin(c, id, &lsn))->name;
+
+    pfs_volume_catalog_put(l->volume, c);
+    return is_deleted;
+}
+
 void lines_look(struct lines *l)
 {
     struct snapshot *s = rng_one_in(&l->rng, 2) ? some_snapshot(l, true) : NULL;
     struct line *line = s ? line_of(l, s->branch) : some_line(l);
-    pfs_lsn lsn = s ? s->lsn : some_lsn(l, line);
+    const bool at_fork = !s && line->parent && rng_one_in(&l->rng, 3);
+    pfs_lsn lsn = s ? s->lsn : at_fork ? line->fork : some_lsn(l, line);
     const struct mstate *state = s ? s->state : line->c.states[line_state(l, line, lsn)];
     struct pfs_store *store;
     struct verify v;
@@ -417,6 +457,11 @@ void lines_look(struct lines *l)
 
     if (err && simdisk_is_off(l->io))
         return;
+    if (err == PFS_ERANGE && at_fork && line->c.retain.horizon > lsn &&
+        is_of_deleted(l, line->id, lsn)) {
+        l->result->closed_forks++;
+        return;
+    }
     if (err)
         lines_fail(l, "%s at %s can't be looked at: %s", s ? s->name : line->name,
                    pfs_lsn_print(lsn).s, pfs_err_message());

@@ -7,6 +7,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "fs/tree/ivalue.h"
+#include "fs/tree/lost_pages.h"
 #include "fs/tree/name.h"
 #include "tests/sim/simdisk_impl.h"
 #include "tests/sim/verify.h"
@@ -50,6 +51,12 @@ static int read_page(struct checking *c, uint64_t ino, const struct pfs_ivalue *
     uint64_t start = block * page_size, cut;
     int err = pfs_store_read_page(c->store, ino, block, c->lsn, page, &version);
 
+    /* A delta that a truncation hides may have lost its base to pruning. */
+    if (err == PFS_ECORRUPT && pfs_store_parent(c->store) &&
+        pfs_page_is_hidden(c->store, c->lsn, ino, v, block)) {
+        memset(page, 0, page_size);
+        return 0;
+    }
     if (err || version.lsn == 0)
         return err;
     if (version.lsn > c->lsn)

@@ -1,0 +1,247 @@
+/* Pruning a deleted branch in object storage: whenever the machine is lost, the store has a child
+ * that fits its parent. So does each backup, and what `recover` makes. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include <cmocka.h>
+
+#include "base/log.h"
+#include "base/path.h"
+#include "fs/backup/clone.h"
+#include "fs/layout/root.h"
+#include "fs/repair/recover.h"
+#include "fs/tree/tree_liveness.h"
+#include "fs/volume/volume_impl.h"
+#include "tests/lib/branch_files.h"
+#include "tests/lib/faultstore.h"
+#include "tests/lib/history_fixture.h"
+#include "tests/lib/remote_machine.h"
+
+#define MIDDLE 2
+#define MAIN   3
+#define N      FILE_PAGES
+
+/* Three branches, of which two are deleted. The store has them before main has copied the middle
+ * one's file, and before main's horizon has moved. */
+struct fixture {
+    char top[64];
+    struct pfs_objstore *store;
+    struct machine a, b;
+    struct branch_files now, earlier;
+    char earlier_point[64];
+};
+
+static void must(int err)
+{
+    if (err)
+        fail_msg("%s: %s", pfs_err_name(err), pfs_err_message());
+}
+
+static struct pfs_objstore *make_store(const struct fixture *f, const char *name)
+{
+    const struct pfs_path dir = pfs_path("%s/%s", f->top, name);
+    struct pfs_objstore *store = NULL;
+
+    assert_int_equal(mkdir(dir.s, 0700), 0);
+    must(pfs_objstore_open(dir.s, NULL, &store));
+    return store;
+}
+
+static void start(struct fixture *f, struct machine *m, const char *name,
+                  struct pfs_objstore *store)
+{
+    const struct pfs_path cache = pfs_path("%s/%s.cache", f->top, name);
+    struct pfs_remote_config how = {.url = store->url,
+                                    .cache_dir = cache.s,
+                                    .cache_bytes = 1 << 20,
+                                    .interval_ns = UINT64_MAX,
+                                    .takeover = true};
+
+    snprintf(m->dir, sizeof(m->dir), "%s/%s", f->top, name);
+    m->how.liveness = &pfs_tree_liveness;
+    how.store = m->store = faultstore_create(store, 1);
+    must(machine_start(m, &how));
+}
+
+static int settle(const struct machine *m, uint32_t id)
+{
+    struct pfs_remote_branches *remote_branches = pfs_remote_branches(m->remote);
+
+    return remote_branches->settle(remote_branches, id);
+}
+
+static void copy_middle(struct pfs_volume *vol)
+{
+    struct pfs_store *store;
+
+    must(pfs_volume_branch(vol, MAIN, &store));
+    pfs_store_shorten_chain(store, 2);
+    must(pfs_store_compact(store, PFS_COMPACT_NORMAL, NULL, NULL));
+    pfs_volume_put(vol, store);
+}
+
+static void begin(struct fixture *f)
+{
+    struct pfs_store *store;
+    struct hist x;
+
+    *f = (struct fixture){.top = "/tmp/pagefs-prune.XXXXXX"};
+    assert_non_null(mkdtemp(f->top));
+    f->store = make_store(f, "store");
+    machine_make_volume(f->store, false);
+    start(f, &f->a, "a", f->store);
+    x = (struct hist){.volume = f->a.volume};
+    files_change(x.volume, "main", &f->now, FILES_WRITE, 0, 0, N / 2);
+    files_change(x.volume, "main", &f->now, FILES_WRITE, 1, 0, N / 2);
+    must(hist_reset(&x, "main", "main", NULL));
+    files_change(x.volume, "main", &f->now, FILES_WRITE, 2, 0, N / 2);
+    must(hist_reset(&x, "main", "main", NULL));
+    files_change(x.volume, "main", &f->now, FILES_PATCH, 1, 0, 1);
+    f->earlier = f->now;
+    snprintf(f->earlier_point, sizeof(f->earlier_point), "main@%s",
+             pfs_lsn_print(hist_head(&x, MAIN)).s);
+    files_change(x.volume, "main", &f->now, FILES_REMOVE, 0, 0, 0);
+    for (uint32_t id = 1; id <= MAIN; id++) {
+        must(pfs_volume_branch(x.volume, id, &store));
+        must(pfs_store_flush(store));
+        pfs_volume_put(x.volume, store);
+        must(settle(&f->a, id));
+    }
+}
+
+static void end(struct fixture *f)
+{
+    pfs_objstore_close(f->a.store);
+    pfs_objstore_close(f->store);
+    assert_int_equal(system(pfs_path("rm -rf %s", f->top).s), 0);
+}
+
+/* Another machine reads from a store. An earlier state may be gone, but is never wrong. Returns the
+ * pages that the deleted branches have there. */
+static unsigned expect_elsewhere(struct fixture *f, const char *name, struct pfs_objstore *store)
+{
+    struct pfs_point point;
+    unsigned n_pages;
+
+    start(f, &f->b, name, store);
+    files_expect(f->b.volume, "main", &f->now);
+    if (pfs_point_resolve(f->b.volume, f->earlier_point, &point) == 0)
+        files_expect(f->b.volume, f->earlier_point, &f->earlier);
+    n_pages = files_stored_pages(f->b.volume, 1) + files_stored_pages(f->b.volume, MIDDLE);
+    machine_leave(&f->b);
+    pfs_objstore_close(f->b.store);
+    return n_pages;
+}
+
+struct countdown {
+    struct pfs_objstore *store;
+    unsigned n_requests;
+};
+
+static void cut_at_zero(void *ctx, const char *what, const char *name)
+{
+    struct countdown *c = ctx;
+
+    (void)what, (void)name;
+    if (c->n_requests > 0 && --c->n_requests == 0)
+        faultstore_cut(c->store, true);
+}
+
+/* The background uploads branches in any order. Here the parents come first, and main never. */
+static void test_remote_prune__the_machine_is_lost_at_any_request(void **state)
+{
+    bool is_done = false;
+
+    (void)state;
+    for (unsigned n = 1; !is_done; n++) {
+        struct fixture f;
+        struct countdown countdown = {.n_requests = n};
+        unsigned n_pages;
+
+        begin(&f);
+        copy_middle(f.a.volume);
+        countdown.store = f.a.store;
+        faultstore_on_request(f.a.store, cut_at_zero, &countdown);
+        is_done = pfs_volume_gc(f.a.volume, false, NULL, NULL) == 0;
+        is_done &= settle(&f.a, 1) == 0 && settle(&f.a, MIDDLE) == 0 && countdown.n_requests > 0;
+        files_expect(f.a.volume, "main", &f.now);
+        machine_crash(&f.a);
+        n_pages = expect_elsewhere(&f, "b", f.store);
+        if (is_done)
+            assert_int_equal(n_pages, N / 2);
+        end(&f);
+    }
+}
+
+/* Main's layers are the same in both backups, but its horizon isn't. */
+static void test_remote_prune__a_later_backup(void **state)
+{
+    struct pfs_clone_stats stats;
+    struct pfs_objstore *backup;
+    struct fixture f;
+    uint64_t freed_bytes;
+
+    (void)state;
+    begin(&f);
+    backup = make_store(&f, "backup");
+    must(pfs_clone_out(f.a.volume, backup, PFS_CLONE_MOVE, NULL, NULL, NULL, &stats));
+    (void)pfs_volume_move_horizons(f.a.volume);
+    must(pfs_volume_prune(f.a.volume, 1, &freed_bytes));
+    must(pfs_clone_out(f.a.volume, backup, PFS_CLONE_MOVE, NULL, NULL, NULL, &stats));
+    machine_leave(&f.a);
+    assert_int_equal(expect_elsewhere(&f, "b", backup), N);
+    pfs_objstore_close(backup);
+    end(&f);
+}
+
+static void note_lost(void *ctx, const char *text)
+{
+    *(bool *)ctx |= strstr(text, "branch main is lost") != NULL;
+}
+
+/* Main's older manifest is still there, but lacks the copy. */
+static void test_remote_prune__recovery_takes_no_older_child(void **state)
+{
+    bool is_lost = false;
+    const struct pfs_recover how = {.segment_bytes = MACHINE_SEGMENT,
+                                    .takeover = true,
+                                    .dry_run = true,
+                                    .lost = note_lost,
+                                    .ctx = &is_lost};
+    char etag[PFS_OBJ_ETAG_MAX], name[PFS_OBJ_NAME_ROOM];
+    struct pfs_recovered recovered;
+    struct pfs_root root;
+    struct fixture f;
+
+    (void)state;
+    begin(&f);
+    copy_middle(f.a.volume);
+    must(pfs_volume_gc(f.a.volume, false, NULL, NULL));
+    must(settle(&f.a, MIDDLE));
+    machine_crash(&f.a);
+    must(pfs_root_get(f.store, NULL, &root, etag));
+    pfs_object_manifest(name, MAIN, pfs_root_find(&root, MAIN)->manifest);
+    pfs_root_release(&root);
+    must(pfs_obj_remove(f.store, NULL, (const char *[]){name}, 1));
+    (void)!pfs_recover_store(f.store, &how, &recovered);
+    assert_true(is_lost);
+    end(&f);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_remote_prune__the_machine_is_lost_at_any_request),
+        cmocka_unit_test(test_remote_prune__a_later_backup),
+        cmocka_unit_test(test_remote_prune__recovery_takes_no_older_child),
+    };
+
+    pfs_log_set_level((enum pfs_log_level) - 1);
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
