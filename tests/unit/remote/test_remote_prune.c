@@ -179,7 +179,7 @@ static void test_remote_prune__the_machine_is_lost_at_any_request(void **state)
     }
 }
 
-/* Main's layers are the same in both backups, but its horizon isn't. */
+/* Main's layers stay the same, but the backup and the store need its new horizon and stamp. */
 static void test_remote_prune__a_later_backup(void **state)
 {
     struct pfs_clone_stats stats;
@@ -194,8 +194,10 @@ static void test_remote_prune__a_later_backup(void **state)
     (void)pfs_volume_move_horizons(f.a.volume);
     must(pfs_volume_prune(f.a.volume, 1, &freed_bytes));
     must(pfs_clone_out(f.a.volume, backup, PFS_CLONE_MOVE, NULL, NULL, NULL, &stats));
+    must(settle(&f.a, 1));
     machine_leave(&f.a);
     assert_int_equal(expect_elsewhere(&f, "b", backup), N);
+    assert_int_equal(expect_elsewhere(&f, "c", f.store), N);
     pfs_objstore_close(backup);
     end(&f);
 }
