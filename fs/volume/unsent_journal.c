@@ -79,7 +79,10 @@ static int find_first_record(struct pfs_unsent_journal *j)
     if (!bytes)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     err = search_segment(j, oldest, bytes);
-    if (err == PFS_ENOENT)
+    /* A branch that was fetched up to the end of a segment has none until its first write. */
+    if (err == PFS_ENOENT && j->durable == oldest)
+        j->end = oldest;
+    else if (err == PFS_ENOENT)
         err = pfs_context(PFS_ECORRUPT, "its journal is missing");
     while (!err && !j->first)
         err = search_segment(j, oldest += pfs_segment_size(&j->id), bytes);

@@ -455,6 +455,8 @@ void bucket_run_mount(void)
         mount.node = NULL;
         if (err == PFS_EBUSY && !this_host()->takeover)
             os_say("can't mount: %s", pfs_err_message());
+        else if (err == PFS_ENOTSUP && bucket->rolled_back_ns >= since_ns)
+            os_say("the test of the store's conditional writes has lost its object");
         else
             check_failure(err, since_ns, "error", "mounting");
         return;

@@ -46,6 +46,7 @@ static const struct run once_failed[] = {
     {12, "bucket"},   /* a rescue took the gap after a spare segment for damage */
     {54, "bucket"},   /* after a second takeover, rescued writes were in a branch that expires */
     {6, "bucket"},    /* a new branch had its final name in the bucket before its data */
+    {2, "bucket"},    /* a rescue took a fetched branch without a segment for damaged */
     {13, "bucket"},   /* after a crash, the status showed no lag for unopened branches */
 };
 #define ONCE_FAILED (sizeof(once_failed) / sizeof(once_failed[0]))
