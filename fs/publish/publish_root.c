@@ -281,7 +281,7 @@ static int make_round(struct pfs_publisher *p, uint32_t whole, bool leave, struc
     }
     if (!err && !out->old_names)
         pfs_pub_note_names(p, c);
-    else if (!err) /* the catalog waits for a copy's layers, or for a damaged copy */
+    else if (!err && !p->resends) /* the catalog waits for a copy's layers, or for a damaged copy */
         err = put_partial_root(p, c, &(bool){false});
     pfs_volume_catalog_put(p->config.volume, c);
     pfs_root_release(&next);

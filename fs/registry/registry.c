@@ -115,8 +115,19 @@ static int take_older(struct pfs_registry *r, struct pfs_volume_list *list, cons
 {
     char old_etag[PFS_OBJ_ETAG_MAX];
     bool is_changed;
-    int err = pfs_registry_revive(&r->list, list, &is_changed);
+    int err = 0;
 
+    /* An old mark would make a live volume count as deleted, if the list were ever rebuilt. */
+    for (unsigned i = 0; i < list->n && !err; i++) {
+        const struct pfs_registry_entry *known =
+            pfs_volume_list_by_uuid(&r->list, list->entries[i].uuid);
+
+        if (list->entries[i].state == PFS_REGISTRY_DELETED && known &&
+            known->state == PFS_REGISTRY_LIVE)
+            err = pfs_deletion_unmark(r, &list->entries[i]);
+    }
+    if (!err)
+        err = pfs_registry_revive(&r->list, list, &is_changed);
     if (err)
         return err;
     if (!is_changed && list->sequence == r->list.sequence) {

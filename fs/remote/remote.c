@@ -34,6 +34,11 @@ static int holds_none(struct pfs_remote *r)
     char *hint;
     int err;
 
+    if (r->home.generation)
+        return pfs_root_none(r->store, pfs_path(". What this machine had of it is in %s; see "
+                                                "ROLLBACKS in pagefs(7)",
+                                                r->dir)
+                                           .s);
     if (asprintf(&hint, "; make one with: mkfs.pagefs %s%s%s%s", options ? "-o " : "",
                  options ? options : "", options ? " " : "", r->home.url) < 0)
         return pfs_fail(PFS_ENOMEM, "out of memory");
@@ -185,6 +190,7 @@ int pfs_remote_open(const struct pfs_remote_config *config, struct pfs_remote **
     r->opened_ns = pfs_mono_ns();
     pthread_mutex_init(&r->mu, NULL);
     pthread_mutex_init(&r->warm_mu, NULL);
+    pthread_mutex_init(&r->remember_mu, NULL);
     pthread_mutex_init(&r->reach_mu, NULL);
     pthread_rwlock_init(&r->publisher_lock, NULL);
     pfs_remote_init_branches(r);
@@ -354,6 +360,7 @@ void pfs_remote_close(struct pfs_remote *r)
     pfs_home_release(&r->home);
     pthread_mutex_destroy(&r->mu);
     pthread_mutex_destroy(&r->warm_mu);
+    pthread_mutex_destroy(&r->remember_mu);
     pthread_mutex_destroy(&r->reach_mu);
     pthread_rwlock_destroy(&r->publisher_lock);
     free(r->writer);

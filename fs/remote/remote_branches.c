@@ -112,7 +112,8 @@ static bool has_all(struct pfs_remote_branches *remote_branches, uint32_t id,
         yes && r->publisher && pfs_publisher_sent(r->publisher, id, there.manifest, closed->layers);
     pthread_rwlock_unlock(&r->publisher_lock);
     free(there.pieces);
-    return yes;
+    /* Once the branch has left this disk, only the remembered root tells how far it went. */
+    return yes && pfs_remote_remember_journal(r) == 0;
 }
 
 /* Whether the local journal consists of whole records that follow each other. Then a difference

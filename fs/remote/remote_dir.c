@@ -183,7 +183,7 @@ static int try_to_take_root(struct pfs_remote *r, const struct pfs_obj_call *cal
 {
     enum pfs_store_state state = PFS_STORE_CURRENT;
     struct pfs_root last;
-    int err = pfs_remote_check_to_write(r, call, &r->root, &last, &state);
+    int err = pfs_remote_check_to_write(r, call, &r->root, r->etag, &last, &state);
     const struct pfs_root *newest = state == PFS_STORE_BEHIND ? &last : &r->root;
 
     if (!err) {

@@ -40,9 +40,10 @@ struct pfs_remote {
     bool went_back;   /* for readers: the store lacks what was uploaded from the directory */
     /* For a writer whose store has lost data: the last root whose objects all exist; else zeros. */
     struct pfs_root intact;
-    /* Only for the thread that runs the publisher's round: the hash of the file `last_root`, and
-     * whether the last attempt to write it has failed. */
-    uint64_t remembered;
+    /* A leaf lock, held while the file `last_root` is written. It guards the hash and the sequence
+     * of the root in that file, and whether the last attempt to write it has failed. */
+    pthread_mutex_t remember_mu;
+    uint64_t remembered, remembered_sequence;
     bool cannot_remember;
     struct pfs_objstore *store;
     struct pfs_obj_cache *cache; /* NULL: not available, which only costs speed */
@@ -132,12 +133,18 @@ void pfs_remote_stop_asking(struct pfs_remote *r);
  * only logged, since the upload may be what frees the disk. */
 void pfs_remote_remember(struct pfs_remote *r, const struct pfs_root *root);
 
+/* Remember the current root even if it has only added journal. Threads: any. */
+int pfs_remote_remember_journal(struct pfs_remote *r) PFS_MUST_USE;
+
+/* Replace r->root and r->etag by what the store has now. */
+int pfs_remote_read_root_again(struct pfs_remote *r) PFS_MUST_USE;
+
 /* For a reader: check whether the store has gone back. If so, set r->went_back and *reads_dir, and
  * make r->root the root that belongs to the state which is read. */
 int pfs_remote_check_to_read(struct pfs_remote *r, bool *reads_dir) PFS_MUST_USE;
 
-/* The store has no root. Returns true, and sets r->root and r->went_back, if this is a reader of a
- * directory that has unsent writes, which may be all that is left of the volume. */
+/* The store has no root. Returns true, and sets r->root and r->went_back, if it has lost the whole
+ * volume, and this is a reader of the local directory, which is all that is left. */
 bool pfs_remote_reads_without_root(struct pfs_remote *r);
 
 enum pfs_store_state {
@@ -147,10 +154,11 @@ enum pfs_store_state {
     PFS_STORE_RECOVERED,     /* it lacks roots of ours, and the user has accepted that */
 };
 /* The same for a writer that has read the root `stored`. The caller releases *last, also after an
- * error. Errors: PFS_ESTALE only the user can choose a state; those of the store and the disk. */
+ * error. Errors: PFS_ESTALE only the user can choose a state; PFS_ECHANGED that root has been
+ * replaced; those of the store and the disk. */
 int pfs_remote_check_to_write(struct pfs_remote *r, const struct pfs_obj_call *call,
-                              const struct pfs_root *stored, struct pfs_root *last,
-                              enum pfs_store_state *out) PFS_MUST_USE;
+                              const struct pfs_root *stored, const char *etag,
+                              struct pfs_root *last, enum pfs_store_state *out) PFS_MUST_USE;
 /* Then claim that root, as pfs_root_claim() does. But if the store has lost something, write
  * nothing yet: make *root the newer of the two roots, and r->intact the other. */
 int pfs_remote_claim_root(struct pfs_remote *r, const struct pfs_obj_call *call,

@@ -76,7 +76,7 @@ static int claim(struct pfs_remote *r, const struct pfs_obj_call *call, struct p
         .uuid = r->uuid, .writer_id = r->home.writer_id, .writer = r->writer};
     enum pfs_store_state state = PFS_STORE_CURRENT;
     struct pfs_root last;
-    int err = pfs_remote_check_to_write(r, call, root, &last, &state);
+    int err = pfs_remote_check_to_write(r, call, root, etag, &last, &state);
     const struct pfs_root *newest = state == PFS_STORE_BEHIND ? &last : root;
 
     if (err == PFS_ESTALE)

@@ -191,7 +191,7 @@ static int check_foreign(struct pfs_remote *r, const uint8_t uuid[16],
     return detach(r, how);
 }
 
-static int read_root_again(struct pfs_remote *r)
+int pfs_remote_read_root_again(struct pfs_remote *r)
 {
     const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
     struct pfs_root root;
@@ -251,7 +251,7 @@ int pfs_remote_check_place(struct pfs_remote *r, const struct pfs_members *given
         if (members.n == 0 && (given->n == 0 || probe(r, &same) || !same))
             return 0;
         err = members.n ? check_foreign(r, uuid, &members, &how) : pfs_binding_add_name(r->store);
-        if ((err && err != PFS_ECHANGED) || (err = read_root_again(r)))
+        if ((err && err != PFS_ECHANGED) || (err = pfs_remote_read_root_again(r)))
             return err;
     }
     return pfs_remote_is_in_place(r)

@@ -181,9 +181,11 @@ static int note_unsent(struct pfs_remote *r, int err)
     }
     return pfs_fail(err,
                     "%s: the last writes made here weren't uploaded, and unless safekeepers have "
-                    "them, they aren't part of the volume: %s. They stay in %s; the next mount "
-                    "here makes branches of them, and so does `pagefs branch rescue`",
-                    r->store->url, why.s, r->dir);
+                    "them, they aren't part of the volume: %s. They stay in %s; %s",
+                    r->store->url, why.s, r->dir,
+                    stats.diverged ? "keep it, and see ROLLBACKS in pagefs(7)"
+                                   : "the next mount here makes branches of them, and so does "
+                                     "`pagefs branch rescue`");
 }
 
 /* A pageserver removes the directory of a volume that it has closed. */

@@ -2,8 +2,8 @@
  * directory may then have the only copy of some commits, so it must not be treated as a cache.
  *
  * The file `last_root` is a copy of the newest root that this directory's writer has stored. It is
- * written before anything leaves this disk because of that root, unless only journal was added:
- * that stays here until it is in layers, which take another root.
+ * written before anything leaves this disk because of that root. A root that only adds journal is
+ * skipped, since that journal stays here until a root has it in layers, or its branch is archived.
  *
  *     the store's root   a writer                                 a reader
  *     continues it       goes on as usual                         reads as usual
@@ -25,16 +25,13 @@
 
 /* --- the file --------------------------------------------------------------------------------- */
 
-void pfs_remote_remember(struct pfs_remote *r, const struct pfs_root *root)
+/* The caller holds remember_mu. */
+static int write_last_root(struct pfs_remote *r, const struct pfs_root *root)
 {
-    const uint64_t hash = pfs_root_hash_without_journal(root);
     char *text;
     size_t len;
-    int err;
+    int err = pfs_root_text(root, &text, &len);
 
-    if (hash == r->remembered)
-        return;
-    err = pfs_root_text(root, &text, &len);
     if (!err) {
         err = pfs_io_replace_file(r->io, ".", LAST_ROOT, text, len);
         free(text);
@@ -42,8 +39,34 @@ void pfs_remote_remember(struct pfs_remote *r, const struct pfs_root *root)
     if (err && !r->cannot_remember)
         pfs_log_warn("remote", "%s/" LAST_ROOT " can't be updated: %s", r->dir, pfs_err_message());
     r->cannot_remember = err != 0;
-    if (!err)
-        r->remembered = hash;
+    if (!err) {
+        r->remembered = pfs_root_hash_without_journal(root);
+        r->remembered_sequence = root->sequence;
+    }
+    return err;
+}
+
+void pfs_remote_remember(struct pfs_remote *r, const struct pfs_root *root)
+{
+    pthread_mutex_lock(&r->remember_mu);
+    if (pfs_root_hash_without_journal(root) != r->remembered)
+        (void)write_last_root(r, root);
+    pthread_mutex_unlock(&r->remember_mu);
+}
+
+int pfs_remote_remember_journal(struct pfs_remote *r)
+{
+    struct pfs_root root;
+    int err = pfs_remote_copy_root(r, &root);
+
+    if (err)
+        return err;
+    pthread_mutex_lock(&r->remember_mu);
+    if (root.sequence > r->remembered_sequence)
+        err = write_last_root(r, &root);
+    pthread_mutex_unlock(&r->remember_mu);
+    pfs_root_release(&root);
+    return err;
 }
 
 /* *out is all zeros if there is no file, because the directory is new or an older program's. */
@@ -91,11 +114,16 @@ static enum pfs_root_relation compare(const struct pfs_remote *r, const struct p
     return relation;
 }
 
-/* `pagefs recover` has given the volume new journals, so the user has chosen this state. */
+/* Whether the user has chosen the store's state with `pagefs recover`: that has made this root,
+ * which then describes no writer, or has given the volume new journals. */
 static bool was_recovered(const struct pfs_remote *r, const struct pfs_root *stored,
                           const struct pfs_root *last)
 {
-    return stored->binding.incarnation != last->binding.incarnation &&
+    if (pfs_root_compare(stored, last) == PFS_ROOT_BEHIND) /* it is from before our last root */
+        return false;
+    if (stored->writers.last_id && !stored->writer)
+        return true;
+    return last->generation && stored->binding.incarnation != last->binding.incarnation &&
            !pfs_writer_is_clone(stored) && pfs_home_has_safekeepers(r->dir);
 }
 
@@ -119,10 +147,15 @@ int pfs_remote_check_to_read(struct pfs_remote *r, bool *reads_dir)
 {
     enum pfs_root_relation relation;
     struct pfs_root last;
-    const int err = read_last_root(r->dir, &last);
+    int err = read_last_root(r->dir, &last);
 
-    if (err)
+    /* A mount may have stored further roots, and remembered them, since ours was read. */
+    if (!err && compare(r, &r->root, &last) != PFS_ROOT_CONTINUES)
+        err = pfs_remote_read_root_again(r);
+    if (err) {
+        pfs_root_release(&last);
         return err;
+    }
     relation = compare(r, &r->root, &last);
     r->went_back = relation != PFS_ROOT_CONTINUES && !was_recovered(r, &r->root, &last);
     if (r->went_back) {
@@ -141,10 +174,14 @@ int pfs_remote_check_to_read(struct pfs_remote *r, bool *reads_dir)
 
 bool pfs_remote_reads_without_root(struct pfs_remote *r)
 {
-    if (!r->config.readonly || r->config.url || r->home.settled ||
+    struct pfs_obj_info info;
+
+    if (!r->config.readonly || r->config.url ||
+        pfs_obj_head(r->store, NULL, PFS_OBJECT_VOLUME, &info) != PFS_ENOENT ||
         read_last_root(r->dir, &r->root) || !r->root.generation)
         return false;
-    pfs_log_warn("remote", "%s has no root. Reading the state in %s; see ROLLBACKS in pagefs(7)",
+    pfs_log_warn("remote",
+                 "%s holds no volume. Reading the state in %s; see ROLLBACKS in pagefs(7)",
                  r->store->url, r->dir);
     r->went_back = true;
     return true;
@@ -207,18 +244,35 @@ static int check_own_root(struct pfs_remote *r, const struct pfs_obj_call *call,
     return err == PFS_ENOENT ? 0 : err;
 }
 
+/* The root was read before the directory was locked, so a mount that was still ending here may have
+ * stored further ones. Errors: PFS_ECHANGED. */
+static int check_unchanged(struct pfs_remote *r, const struct pfs_obj_call *call, const char *etag)
+{
+    struct pfs_obj_info info;
+    const int err = pfs_obj_head(r->store, call, PFS_OBJECT_ROOT, &info);
+
+    if (err || strcmp(info.etag, etag) == 0)
+        return err;
+    return pfs_fail(PFS_ECHANGED, "%s: its root keeps being replaced", r->store->url);
+}
+
 int pfs_remote_check_to_write(struct pfs_remote *r, const struct pfs_obj_call *call,
-                              const struct pfs_root *stored, struct pfs_root *last,
-                              enum pfs_store_state *out)
+                              const struct pfs_root *stored, const char *etag,
+                              struct pfs_root *last, enum pfs_store_state *out)
 {
     enum pfs_root_relation relation;
-    const int err = read_last_root(r->dir, last);
+    int err = read_last_root(r->dir, last);
 
     if (err)
         return err;
     relation = compare(r, stored, last);
-    if (relation == PFS_ROOT_CONTINUES)
-        return check_own_root(r, call, stored, last, out);
+    if (relation == PFS_ROOT_CONTINUES) {
+        err = check_own_root(r, call, stored, last, out);
+        return err || *out == PFS_STORE_CURRENT ? err : check_unchanged(r, call, etag);
+    }
+    err = check_unchanged(r, call, etag);
+    if (err)
+        return err;
     if (was_recovered(r, stored, last))
         *out = PFS_STORE_RECOVERED;
     else if (may_upload_again(r, relation))

@@ -195,9 +195,10 @@ static void begin_next(struct recovery *r)
     if (!r->old.generation || r->copied) {
         next->generation += UNSEEN_WRITERS;
         next->vouched = next->sequence += UNSEEN_ROOTS;
-    } else { /* only the real root tells how far its writer got */
-        next->writers = pfs_root_writers_next(&r->old, pfs_random_id() | 1);
     }
+    /* A copy of the root is as new as the last root that a local directory remembers. */
+    if (r->old.generation)
+        next->writers = pfs_root_writers_next(&r->old, pfs_random_id() | 1);
     next->written_ns = pfs_wall_ns();
     strcpy(next->uuid, r->volume.uuid_text);
     next->binding = r->old.binding;

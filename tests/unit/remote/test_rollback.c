@@ -12,6 +12,7 @@
 
 #include "base/log.h"
 #include "fs/remote/remote_impl.h"
+#include "fs/repair/recover.h"
 #include "tests/lib/faultstore.h"
 #include "tests/lib/history_fixture.h"
 #include "tests/lib/remote_machine.h"
@@ -295,6 +296,56 @@ static void test_rollback__data_that_is_nowhere_stops_the_upload(void **state)
     expect_in_store(f, "main", 3);
 }
 
+static void test_rollback__the_last_journal_of_an_archived_branch_is_missed(void **state)
+{
+    struct fixture *f = *state;
+
+    write_more(&f->a);
+    hist_write(hist_of(&f->a), hist_id(hist_of(&f->a), "dev"), KEYS, 5);
+    assert_int_equal(send_all(&f->a), 0);
+    take_snapshot(f);
+    hist_write(hist_of(&f->a), hist_id(hist_of(&f->a), "dev"), KEYS, 6);
+    assert_int_equal(pfs_branch_archive(f->a.volume, "dev"), 0);
+    machine_crash(&f->a);
+    roll_back(f);
+    assert_int_equal(start(f, &f->a), PFS_ECORRUPT);
+    hist_said("lost data of branch dev");
+}
+
+static void test_rollback__a_recovery_from_an_older_copy_of_the_root_removes_nothing(void **state)
+{
+    struct fixture *f = *state;
+    const struct pfs_recover how = {.takeover = true, .segment_bytes = MACHINE_SEGMENT};
+    struct pfs_recovered out;
+
+    write_more(&f->a);
+    machine_leave(&f->a);
+    roll_back(f);
+    run(f, "rm store/root");
+    assert_int_equal(pfs_recover_store(f->store, &how, &out), 0);
+    assert_true(out.done);
+    assert_int_equal(start(f, &f->a), 0);
+    assert_int_equal(pfs_unsent_dirs(f->a.dir, NULL, NULL), 1);
+}
+
+/* The next mount reads the root while the last one still uploads, and then waits for its lock. */
+static void test_rollback__a_mount_that_follows_at_once_sees_none(void **state)
+{
+    struct fixture *f = *state;
+    const struct pfs_remote_config how = {
+        .url = f->store->url, .store = f->store, .dir = f->a.dir, .cache_dir = f->b.dir};
+    struct pfs_volume_dir *dir;
+    struct pfs_remote *next;
+
+    assert_int_equal(pfs_remote_open(&how, &next), 0);
+    write_more(&f->a);
+    machine_leave(&f->a);
+    assert_int_equal(pfs_remote_volume(next, 0, -1, &dir), 0);
+    assert_int_equal(next->intact.generation, 0);
+    pfs_volume_dir_close(dir);
+    pfs_remote_close(next);
+}
+
 /* Machine b continues from the snapshot, and gets much further than machine a did. */
 static void diverge(struct fixture *f)
 {
@@ -390,6 +441,9 @@ int main(void)
         TEST(an_interrupted_upload_is_repeated),
         TEST(a_mount_without_the_store_uploads_again_later),
         TEST(data_that_is_nowhere_stops_the_upload),
+        TEST(the_last_journal_of_an_archived_branch_is_missed),
+        TEST(a_recovery_from_an_older_copy_of_the_root_removes_nothing),
+        TEST(a_mount_that_follows_at_once_sees_none),
         TEST(a_store_that_has_diverged_is_refused),
         TEST(a_mount_is_fenced_by_a_writer_of_its_own_generation),
         TEST(the_directory_of_an_older_program_is_kept),
