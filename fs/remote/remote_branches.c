@@ -153,45 +153,52 @@ static bool same_records(const struct pfs_piece_ref *piece, const unsigned char 
     return true;
 }
 
-/* Whether the local journal contains this piece. The piece is fetched only if the checksums
- * differ. */
-static bool has_piece(struct pfs_remote *r, uint32_t branch, const struct pfs_piece_ref *piece,
-                      struct pfs_store *store)
+/* Find out whether the local journal contains this piece, which is fetched only if the checksums
+ * differ. Damage on either side shows no difference, and is left to those who read it. */
+static int has_piece(struct pfs_remote *r, uint32_t branch, const struct pfs_piece_ref *piece,
+                     struct pfs_store *store, bool *yes)
 {
     const size_t len = (size_t)(piece->to - piece->from);
     char name[PFS_OBJ_NAME_ROOM];
     struct pfs_buf here, there, object;
-    bool same = true;
+    int err;
 
+    *yes = true;
     pfs_object_piece(name, branch, piece);
     pfs_buf_init(&here, PFS_SEGMENT_SIZE);
     pfs_buf_init(&there, PFS_SEGMENT_SIZE);
     pfs_buf_init(&object, PFS_PIECE_MAX);
-    if (pfs_buf_reserve(&here, len) == 0 &&
-        pfs_store_read_journal(store, piece->from, piece->to, here.data) == 0 &&
-        pfs_checksum(here.data, len) != piece->checksum &&
-        pfs_obj_get(r->store, NULL, name, 0, UINT64_MAX, &object, NULL) == 0 &&
-        pfs_piece_decode(name, pfs_store_segments(store), piece, object.data, object.len, &there) ==
-            0)
-        same = same_records(piece, here.data, there.data);
+    err = pfs_buf_reserve(&here, len);
+    if (!err && pfs_store_read_journal(store, piece->from, piece->to, here.data) == 0 &&
+        pfs_checksum(here.data, len) != piece->checksum) {
+        err = pfs_obj_get(r->store, NULL, name, 0, UINT64_MAX, &object, NULL);
+        if (!err)
+            err = pfs_piece_decode(name, pfs_store_segments(store), piece, object.data, object.len,
+                                   &there);
+        if (!err)
+            *yes = same_records(piece, here.data, there.data);
+    }
     pfs_buf_release(&here);
     pfs_buf_release(&there);
     pfs_buf_release(&object);
-    return same;
+    return err == PFS_ENOENT || err == PFS_ECORRUPT ? 0 : err;
 }
 
-bool pfs_remote_goes_on(struct pfs_remote *r, const struct pfs_root_branch *there,
-                        struct pfs_store *store)
+int pfs_remote_goes_on(struct pfs_remote *r, const struct pfs_root_branch *there,
+                       struct pfs_store *store, bool *yes)
 {
     const struct pfs_piece_ref *last = there->n_pieces ? &there->pieces[there->n_pieces - 1] : NULL;
     const struct pfs_segment_id *whose = pfs_store_segments(store);
     const pfs_lsn first = pfs_store_journal_first(store);
+    int err;
 
-    if (pfs_store_head(store) < pfs_root_branch_end(there))
-        return false;
-    /* Journal that is only in layers can't be compared. */
-    return !last || first > last->from || has_piece(r, there->id, last, store) ||
-           !is_journal(store, pfs_max64(first, pfs_segment_start(whose, last->from)));
+    *yes = pfs_store_head(store) >= pfs_root_branch_end(there);
+    if (!*yes || !last || first > last->from) /* journal that is only in layers can't be compared */
+        return 0;
+    err = has_piece(r, there->id, last, store, yes);
+    if (!err && !*yes)
+        *yes = !is_journal(store, pfs_max64(first, pfs_segment_start(whose, last->from)));
+    return err;
 }
 
 static pfs_lsn needs(struct pfs_remote_branches *remote_branches, uint32_t id)
@@ -207,17 +214,18 @@ static pfs_lsn needs(struct pfs_remote_branches *remote_branches, uint32_t id)
     return from;
 }
 
-static bool goes_on(struct pfs_remote_branches *remote_branches, uint32_t id,
-                    struct pfs_store *store)
+static int goes_on(struct pfs_remote_branches *remote_branches, uint32_t id,
+                   struct pfs_store *store, bool *yes)
 {
     struct pfs_root_branch there;
-    bool yes;
+    int err = find_branch(pfs_remote_of(remote_branches), id, &there);
 
-    if (find_branch(pfs_remote_of(remote_branches), id, &there))
-        return true;
-    yes = pfs_remote_goes_on(pfs_remote_of(remote_branches), &there, store);
+    *yes = true;
+    if (err) /* the store lacks the branch, or an offline mount compares it later */
+        return err == PFS_ENOMEM ? err : 0;
+    err = pfs_remote_goes_on(pfs_remote_of(remote_branches), &there, store, yes);
     free(there.pieces);
-    return yes;
+    return err;
 }
 
 static int no_writer(const struct pfs_remote *r)

@@ -109,11 +109,11 @@ void pfs_remote_unpublish(struct pfs_remote *r);
  * backup or its disk has lost writes. Branches are checked when they are opened. */
 bool pfs_remote_is_past(const struct pfs_remote *r, const struct pfs_root *root);
 
-/* Whether a local branch continues what the root has of it. Compares only the last piece of
- * journal, because records are chained: if it is the same, so are earlier ones. */
+/* Find out whether a local branch continues what the root has of it. Compares only the last piece
+ * of journal, because records are chained: if it is the same, so are earlier ones. */
 struct pfs_store;
-bool pfs_remote_goes_on(struct pfs_remote *r, const struct pfs_root_branch *there,
-                        struct pfs_store *store);
+int pfs_remote_goes_on(struct pfs_remote *r, const struct pfs_root_branch *there,
+                       struct pfs_store *store, bool *yes) PFS_MUST_USE;
 
 /* Whether this directory's mount was the last one to write to the volume. */
 bool pfs_remote_wrote_last(const struct pfs_home *home, const struct pfs_root *root);

@@ -48,24 +48,26 @@ int pfs_remote_go_offline(struct pfs_remote *r, int err)
     return 0;
 }
 
-/* Whether the branches opened here while offline continue what the store has. */
-static bool goes_on(struct pfs_remote *r, const struct pfs_root *root)
+/* Check that the branches opened here while offline continue what the store has. Errors: PFS_ESTALE
+ * they don't; those of the store. */
+static int check_goes_on(struct pfs_remote *r, const struct pfs_root *root)
 {
     struct pfs_store *store;
     bool yes = !pfs_remote_is_past(r, root);
+    int err = 0;
 
-    for (unsigned i = 0; i < root->n_branches && yes; i++) {
+    for (unsigned i = 0; i < root->n_branches && yes && !err; i++) {
         if (pfs_mirror_look(r->volume, root->branches[i].id, NULL, &store) || !store)
             continue; /* it is checked when it is opened again */
-        yes = pfs_remote_goes_on(r, &root->branches[i], store);
+        err = pfs_remote_goes_on(r, &root->branches[i], store, &yes);
         pfs_mirror_look_end(r->volume, store);
     }
-    if (!yes)
-        pfs_log_error("remote",
-                      "%s is older than what was uploaded from it: it was restored from a copy, or "
-                      "its disk has lost writes. What was written since isn't part of the volume",
-                      r->dir);
-    return yes;
+    if (err || yes)
+        return err;
+    return pfs_fail(PFS_ESTALE,
+                    "%s is older than what was uploaded from it: it was restored from a copy, or "
+                    "its disk has lost writes. What was written since isn't part of the volume",
+                    r->dir);
 }
 
 /* Claim the root that was read, unless another machine has written to the volume. */
@@ -78,13 +80,17 @@ static int claim(struct pfs_remote *r, const struct pfs_obj_call *call, struct p
     struct pfs_root last;
     int err = pfs_remote_check_to_write(r, call, root, etag, &last, &state);
     const struct pfs_root *newest = state == PFS_STORE_BEHIND ? &last : root;
+    const bool is_taken_over =
+        !err && (state == PFS_STORE_RECOVERED || !pfs_remote_wrote_last(&r->home, newest));
 
+    if (!err && !is_taken_over)
+        err = check_goes_on(r, newest);
     if (err == PFS_ESTALE)
         pfs_log_error("remote", "%s", pfs_err_message());
-    if (!err && pfs_remote_wrote_last(&r->home, newest) && goes_on(r, newest))
-        err = pfs_remote_claim_root(r, call, &self, state, &last, root, etag);
-    else if (!err || err == PFS_ESTALE)
+    if (is_taken_over || err == PFS_ESTALE)
         err = pfs_writer_put_out(r->volume, r->store, root);
+    else if (!err)
+        err = pfs_remote_claim_root(r, call, &self, state, &last, root, etag);
     pfs_root_release(&last);
     return err;
 }

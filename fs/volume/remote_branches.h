@@ -30,10 +30,10 @@ struct pfs_remote_branches {
                     const struct pfs_mirrored *closed);
     /* The LSN from which goes_on() reads the local journal, which must be kept until then. */
     pfs_lsn (*needs)(struct pfs_remote_branches *remote_branches, uint32_t branch);
-    /* Whether the local branch continues what the store has of it. False: the local directory is
-     * older, or has diverged. Threads: any. */
-    bool (*goes_on)(struct pfs_remote_branches *remote_branches, uint32_t branch,
-                    struct pfs_store *store);
+    /* Find out whether the local branch continues what the store has of it. False: the local
+     * directory is older, or has diverged. Errors: those of the store. Threads: any. */
+    int (*goes_on)(struct pfs_remote_branches *remote_branches, uint32_t branch,
+                   struct pfs_store *store, bool *yes);
     /* Upload everything written to a branch, including layers. Errors: PFS_EROFS this process isn't
      * a writer; PFS_EFENCED; those of the store. Threads: any, without locks. */
     int (*settle)(struct pfs_remote_branches *remote_branches, uint32_t branch);

@@ -34,11 +34,16 @@ static int catch_up(struct pfs_volume *vol, const struct pfs_store_config *confi
 {
     struct pfs_remote_branches *remote_branches = vol->config.remote_branches;
     struct pfs_unsent_name aside;
+    bool goes_on;
     int err;
 
-    if (!remote_branches || vol->log || !vol->role->writes ||
-        remote_branches->goes_on(remote_branches, config->branch_id, *store))
+    if (!remote_branches || vol->log || !vol->role->writes)
         return 0;
+    err = remote_branches->goes_on(remote_branches, config->branch_id, *store, &goes_on);
+    if (err)
+        pfs_store_abandon(*store);
+    if (err || goes_on)
+        return err;
     pfs_log_warn("volume",
                  "%s ends at LSN %s and differs from what was sent from here up to %s: fetching it "
                  "again. Was it restored from a copy, or did the disk lose writes?",

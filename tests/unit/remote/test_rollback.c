@@ -417,6 +417,38 @@ static void test_rollback__the_directory_of_an_older_program_is_kept(void **stat
     hist_check(hist_of(&f->a), MAIN, KEYS, 3);
 }
 
+/* --- what can't be found out ------------------------------------------------------------------ */
+
+/* The disk has gone back instead, and was then written to without the store. */
+static void test_rollback__a_journal_that_cant_be_compared_isnt_continued(void **state)
+{
+    struct fixture *f = *state;
+    struct pfs_store *store;
+
+    assert_int_equal(hist_create(hist_of(&f->a), "dev", "main"), 0);
+    hist_write(hist_of(&f->a), 2, KEYS, 2);
+    machine_leave(&f->a);
+    run(f, "cp -a a earlier");
+    assert_int_equal(start(f, &f->a), 0);
+    hist_write(hist_of(&f->a), 2, KEYS, 3);
+    machine_leave(&f->a);
+    run(f, "mv a later && mv earlier a");
+    f->offline = true;
+    faultstore_cut(f->a.store, true);
+    assert_int_equal(start(f, &f->a), 0);
+    for (unsigned i = 0; i < 4; i++)
+        hist_write(hist_of(&f->a), 2, KEYS, 4);
+    machine_leave(&f->a);
+    run(f, "cp later/home a");
+
+    faultstore_cut(f->a.store, false);
+    assert_int_equal(start(f, &f->a), 0);
+    faultstore_cut(f->a.store, true);
+    assert_int_equal(pfs_volume_branch(f->a.volume, 2, &store), PFS_EIO);
+    faultstore_cut(f->a.store, false);
+    hist_check(hist_of(&f->a), 2, KEYS, 3);
+}
+
 /* A pageserver removes a directory that has none. */
 static void test_rollback__writes_that_were_set_aside_count_if_they_cant_be_read(void **state)
 {
@@ -447,6 +479,7 @@ int main(void)
         TEST(a_store_that_has_diverged_is_refused),
         TEST(a_mount_is_fenced_by_a_writer_of_its_own_generation),
         TEST(the_directory_of_an_older_program_is_kept),
+        TEST(a_journal_that_cant_be_compared_isnt_continued),
         TEST(writes_that_were_set_aside_count_if_they_cant_be_read),
     };
 
