@@ -44,6 +44,16 @@ bool pfs_store_is_complete(const struct pfs_store *s, pfs_lsn lsn)
     return true;
 }
 
+struct pfs_closed_forks pfs_store_recorded_forks(struct pfs_store *s)
+{
+    struct pfs_closed_forks closed;
+
+    pfs_merge_lock_manifest(s);
+    closed = s->manifest.closed;
+    pfs_merge_unlock_manifest(s);
+    return closed;
+}
+
 int pfs_store_record_fork(struct pfs_store *s, const struct pfs_closed_fork *fork)
 {
     struct pfs_closed_forks *closed = &s->manifest.closed, before;

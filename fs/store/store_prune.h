@@ -62,6 +62,8 @@ bool pfs_store_has_closed_forks(const struct pfs_store *store);
 /* False if the state at lsn is a closed fork, of this store or of the ancestor that wrote it. */
 bool pfs_store_is_complete(const struct pfs_store *store, pfs_lsn lsn);
 
+/* The children that the manifest records, of which there can be PFS_CLOSED_FORKS_MAX. */
+struct pfs_closed_forks pfs_store_recorded_forks(struct pfs_store *store);
 /* Record in the manifest that a child with this stamp has left its fork behind. Durable on return.
  * Errors: PFS_ENOSPC; those of writing the manifest. */
 int pfs_store_record_fork(struct pfs_store *store, const struct pfs_closed_fork *fork) PFS_MUST_USE;

@@ -217,6 +217,17 @@ static int plan_child(struct plan *plan, const struct pfs_branch_ref *ref, struc
     return err;
 }
 
+/* Whether a branch's manifest has room for all of its children in the plan. */
+static bool can_record_children(const struct plan *plan, struct pfs_branch_entry *entry)
+{
+    const struct pfs_closed_forks recorded = pfs_store_recorded_forks(entry->store);
+    unsigned n = recorded.n;
+
+    for (const struct step *s = plan->steps; s < plan->steps + plan->n_steps; s++)
+        n += s->parent == entry->id && pfs_closed_forks_stamp(&recorded, s->id) == 0;
+    return n <= PFS_CLOSED_FORKS_MAX;
+}
+
 /* Add the descendants at a pin of a deleted branch to the plan, if the pin can be closed. */
 static int plan_fork(struct plan *plan, struct pfs_branch_entry *entry, pfs_lsn fork,
                      pfs_lsn first_fork, bool *is_closed)
@@ -236,7 +247,7 @@ static int plan_fork(struct plan *plan, struct pfs_branch_entry *entry, pfs_lsn 
         if (is_forked_at(c, ref, entry->id, fork))
             err = plan_child(plan, ref, step, is_closed);
     }
-    *is_closed &= plan->n_steps > n_before;
+    *is_closed &= plan->n_steps > n_before && can_record_children(plan, entry);
     if (!*is_closed)
         plan->n_steps = n_before;
     return err;
