@@ -225,7 +225,7 @@ static void test_objstore_dir__opening(void **state)
     assert_int_equal(pfs_objstore_open("s3://bucket/a/../b", NULL, &store), PFS_EINVAL);
     assert_int_equal(pfs_objstore_open("s3://bucket", "endpoint=host", &store), PFS_EINVAL);
     assert_int_equal(pfs_objstore_open("s3://bucket", "endpoint=http://", &store), PFS_EINVAL);
-    assert_int_equal(pfs_objstore_open("s3://bucket", "endpoint=http://h/path", &store),
+    assert_int_equal(pfs_objstore_open("s3://bucket", "endpoint=http://h/path?query", &store),
                      PFS_EINVAL);
     assert_int_equal(pfs_objstore_open("s3://bucket/a", "endpoint=http://h/", &store), 0);
     pfs_objstore_close(store);
