@@ -107,7 +107,31 @@ static bool is_there(const struct recovery *r, uint32_t branch, pfs_lsn lsn)
     return ref && pfs_root_branch_end(ref) >= lsn;
 }
 
-/* Parents come before their children. */
+/* Whether a branch has dropped pages that its last state may show (store_prune.h). */
+static bool is_pruned(const struct recovery *r, uint32_t id)
+{
+    const struct rec_branch *b = pfs_rec_find(r, id);
+
+    return b && b->closed.n > 0;
+}
+
+/* Whether a branch begins at a state that was pruned without regard to it. */
+static bool lacks_its_fork(const struct recovery *r, const struct pfs_branch_ref *ref)
+{
+    pfs_lsn fork = ref->fork;
+    const struct rec_branch *parent =
+        pfs_rec_find(r, pfs_catalog_origin(&r->catalog, ref->parent, &fork));
+
+    if (!parent || pfs_closed_forks_stamp(&parent->closed, ref->id) > 0)
+        return false;
+    for (unsigned i = 0; i < parent->closed.n; i++)
+        if (parent->closed.at[i].lsn == fork)
+            return true;
+    return false;
+}
+
+/* Parents come before their children. An older catalog may have branches that were deleted since,
+ * and whose pages were freed. */
 static int recover_branches(struct recovery *r)
 {
     struct pfs_catalog *c = &r->catalog;
@@ -117,6 +141,8 @@ static int recover_branches(struct recovery *r)
         const struct pfs_branch_ref *ref = &c->branches[i];
         bool found = !ref->parent || is_there(r, ref->parent, ref->fork);
 
+        if (found && lacks_its_fork(r, ref))
+            found = !*ref->name && pfs_catalog_reach(c, ref->id) == 0;
         if (!found) {
             pfs_rec_lost(r, "branch %s is lost, because the state it was made from is lost",
                          pfs_rec_name(ref));
@@ -128,6 +154,12 @@ static int recover_branches(struct recovery *r)
                              "branch %s is lost: layers or a manifest are missing or damaged, and "
                              "the beginning of its journal isn't there",
                              pfs_rec_name(ref));
+        }
+        if (found && *ref->name && is_pruned(r, ref->id)) {
+            pfs_rec_lost(r, "branch %s is lost: it was deleted, and its pages were freed",
+                         ref->name);
+            pfs_catalog_edit_branch(c, ref->id)->name[0] = '\0';
+            r->other_catalog = true;
         }
         if (found)
             i++;
@@ -144,7 +176,7 @@ static void drop_snapshots(struct recovery *r)
     for (unsigned i = c->n_snapshots; i-- > 0;) {
         const struct pfs_snapshot_ref *s = &c->snapshots[i];
 
-        if (is_there(r, s->branch, s->lsn))
+        if (is_there(r, s->branch, s->lsn) && !is_pruned(r, s->branch))
             continue;
         pfs_rec_lost(r, "snapshot %s is lost, because the state at LSN %s is lost", s->name,
                      pfs_lsn_print(s->lsn).s);
@@ -159,7 +191,8 @@ static void fall_back(struct recovery *r, const struct pfs_catalog *before,
     const struct pfs_branch_ref *old = was;
     struct pfs_branch_ref *now;
 
-    while (old && !(now = pfs_catalog_edit_branch(&r->catalog, old->id)))
+    while (old && (!(now = pfs_catalog_edit_branch(&r->catalog, old->id)) ||
+                   is_pruned(r, old->id) || lacks_its_fork(r, now)))
         old = pfs_catalog_branch(before, old->parent);
     if (!old || old == was)
         return;
@@ -176,6 +209,21 @@ static void keep_names(struct recovery *r, const struct pfs_catalog *before)
     for (unsigned i = 0; i < before->n_branches; i++)
         if (before->branches[i].succeeds)
             fall_back(r, before, &before->branches[i]);
+}
+
+/* If the default branch is lost and no ancestor could replace it, the oldest other branch does. */
+static void keep_default(struct recovery *r)
+{
+    struct pfs_catalog *c = &r->catalog;
+    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, c->default_branch);
+
+    for (unsigned i = 0; i < c->n_branches && (!ref || !*ref->name); i++) {
+        ref = &c->branches[i];
+        if (!*ref->name)
+            continue;
+        c->default_branch = ref->id;
+        pfs_rec_lost(r, "the default branch is lost, so %s is the default now", ref->name);
+    }
 }
 
 /* Remove deleted branches that were kept only for others which are lost. */
@@ -207,6 +255,7 @@ int pfs_rec_prune(struct recovery *r)
     if (!err) {
         drop_snapshots(r);
         keep_names(r, &before);
+        keep_default(r);
         drop_nameless(r);
         if (r->catalog.n_branches == 0)
             err = pfs_fail(PFS_ENOENT, "%s: nothing of the volume can be recovered", r->store->url);

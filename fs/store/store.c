@@ -8,6 +8,7 @@
 #include "base/blocking.h"
 #include "base/bytes.h"
 #include "base/log.h"
+#include "fs/store/low_priority.h"
 #include "fs/store/store_impl.h"
 #include "fs/store/store_prune.h"
 
@@ -269,9 +270,11 @@ struct pfs_source_set *pfs_store_sources(struct pfs_store *s)
 {
     struct pfs_source_set *sources;
 
+    pfs_low_priority_pause(); /* every read takes this lock */
     pthread_mutex_lock(&s->sources_mu);
     sources = pfs_source_set_get(s->sources);
     pthread_mutex_unlock(&s->sources_mu);
+    pfs_low_priority_resume();
     return sources;
 }
 

@@ -253,7 +253,8 @@ static inline bool pfs_walk_is_outdated(const struct pfs_walk *walk)
 
 /* Whether a read of a page at lsn gets down to this ancestor, or may after a repair. */
 int pfs_store_reads_from(struct pfs_store *store, const struct pfs_key *key, pfs_lsn lsn,
-                         const struct pfs_store *ancestor, bool *out) PFS_MUST_USE;
+                         const struct pfs_store *ancestor, bool ignores_copies,
+                         bool *out) PFS_MUST_USE;
 /* Whether a page at lsn is a delta that is based on nothing, as opposed to a damaged version. */
 bool pfs_store_lacks_base(struct pfs_store *store, const struct pfs_key *key, pfs_lsn lsn);
 /* Whether v, the page at lsn, is such a delta and is hidden there: pruning has left it behind.

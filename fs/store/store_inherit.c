@@ -246,6 +246,22 @@ static uint64_t size_from(struct pfs_store *s, pfs_lsn from)
     return bytes;
 }
 
+/* An ancestor may have made a copy of its own since `from` was chosen. The new copy must include
+ * all of that, because the originals may have been pruned. */
+static int extend_to_link(struct pfs_store *s, pfs_lsn *from)
+{
+    struct link *chain;
+    unsigned n, i = 0;
+    const int err = chain_of(s, &chain, &n);
+
+    while (!err && i < n && chain[i].from > *from)
+        i++;
+    if (!err && i + 1 < n)
+        *from = chain[i].from;
+    free(chain);
+    return err;
+}
+
 int pfs_inherit(struct pfs_store *s, bool *more_out)
 {
     struct pfs_merge_job j;
@@ -257,6 +273,8 @@ int pfs_inherit(struct pfs_store *s, bool *more_out)
         s->inherit_from = 0;
         return 0;
     }
+    if (!begun && (err = extend_to_link(s, &from)))
+        return err;
     pfs_low_priority_pause(); /* the busier the machine, the more reads pay for the long chain */
     err = pfs_merge_job_begin(&j, s, from, to);
     j.bytes = j.raw_bytes = size_from(s, from);

@@ -3,10 +3,14 @@
 #include <assert.h>
 
 #include "base/bytes.h"
+#include "base/cancel.h"
 #include "base/checksum.h"
+#include "base/clock.h"
 #include "base/failpoint.h"
 #include "fs/store/liveness.h"
 #include "fs/store/store_merge.h"
+
+#define LOCK_POLL_NS (PFS_NS_PER_S / 100)
 
 _Atomic uint64_t pfs_prunings;
 
@@ -54,22 +58,29 @@ struct pfs_closed_forks pfs_store_recorded_forks(struct pfs_store *s)
     return closed;
 }
 
-int pfs_store_record_fork(struct pfs_store *s, const struct pfs_closed_fork *fork)
+int pfs_store_record_forks(struct pfs_store *s, const struct pfs_closed_forks *forks)
 {
     struct pfs_closed_forks *closed = &s->manifest.closed, before;
-    unsigned i = 0;
+    bool has_changed = false;
     int err = 0;
 
-    assert(!pfs_store_is_complete(s, fork->lsn));
     pfs_merge_lock_manifest(s);
     before = *closed;
-    while (i < closed->n && closed->at[i].child != fork->child)
-        i++;
-    if (i == PFS_CLOSED_FORKS_MAX) {
-        err = too_many_forks(s);
-    } else if (i == closed->n || closed->at[i].stamp != fork->stamp) {
-        closed->n += i == closed->n;
-        closed->at[i] = *fork;
+    for (const struct pfs_closed_fork *f = forks->at; f < forks->at + forks->n && !err; f++) {
+        unsigned i = 0;
+
+        assert(!pfs_store_is_complete(s, f->lsn));
+        while (i < closed->n && closed->at[i].child != f->child)
+            i++;
+        if (i == PFS_CLOSED_FORKS_MAX) {
+            err = too_many_forks(s);
+        } else if (i == closed->n || closed->at[i].stamp != f->stamp) {
+            closed->n += i == closed->n;
+            closed->at[i] = *f;
+            has_changed = true;
+        }
+    }
+    if (!err && has_changed) {
         s->stamped_layout = 0; /* its parent must not accept an earlier manifest either */
         err = pfs_merge_write_manifest(s);
         pfs_store_changed(s);
@@ -161,6 +172,12 @@ int pfs_descendants_check(const struct pfs_descendants *descendants)
 
 /* --- which pages are read --------------------------------------------------------------------- */
 
+bool pfs_store_is_copying(struct pfs_store *s)
+{
+    /* A request ends after the manifest has the beginning of its copy, so it is read first. */
+    return s->inherit_from != 0 || pfs_inherit_begun(s);
+}
+
 void pfs_descendants_release(struct pfs_descendants *descendants)
 {
     for (unsigned i = 0; i < descendants->n; i++) {
@@ -228,7 +245,7 @@ bool pfs_store_is_remnant(struct pfs_store *s, const struct pfs_version *v, pfs_
 
 /* Whether a descendant's oldest state shows a version of an ancestor, or a delta based on it. After
  * damage that is assumed. */
-static int is_read_by(struct pfs_descendant *d, const struct pfs_store *ancestor,
+static int is_read_by(struct pfs_descendant *d, const struct pfs_merge_job *j,
                       const struct pfs_version *v, bool *is_read)
 {
     bool is_hidden;
@@ -237,7 +254,8 @@ static int is_read_by(struct pfs_descendant *d, const struct pfs_store *ancestor
     *is_read = false;
     if (err || is_hidden)
         return err;
-    err = pfs_store_reads_from(d->store, &v->key, d->oldest, ancestor, is_read);
+    err = pfs_store_reads_from(d->store, &v->key, d->oldest, j->s,
+                               j->retain.descendants->ignores_copies, is_read);
     *is_read |= err != 0;
     return err == PFS_ECORRUPT ? 0 : err;
 }
@@ -256,10 +274,15 @@ static int is_needed_at(const struct pfs_merge_job *j, pfs_lsn pin, const struct
 
         is_closed |= d->fork == pin;
         if (d->fork == pin && d->oldest)
-            err = is_read_by(d, j->s, v, is_needed);
+            err = is_read_by(d, j, v, is_needed);
     }
     *is_needed |= !is_closed;
     return err;
+}
+
+static int stopped(void)
+{
+    return pfs_fail(PFS_EBUSY, "pruning was stopped");
 }
 
 int pfs_merge_job_unread(void *ctx, const struct pfs_version *v, pfs_lsn to, bool newest,
@@ -272,7 +295,7 @@ int pfs_merge_job_unread(void *ctx, const struct pfs_version *v, pfs_lsn to, boo
 
     assert(rule->ceiling && rule->horizon >= rule->ceiling); /* so only pins are kept */
     if (*rule->descendants->stop)
-        return pfs_fail(PFS_EBUSY, "pruning was stopped");
+        return stopped();
     for (size_t i = 0; i < rule->n_pins && !is_needed && !err; i++)
         if (v->lsn <= rule->pins[i] && rule->pins[i] < to && rule->pins[i] <= rule->ceiling)
             err = is_needed_at(j, rule->pins[i], v, &is_needed);
@@ -291,8 +314,13 @@ int pfs_store_prune(struct pfs_store *s, const struct pfs_retain *rule, bool spa
 
     for (unsigned i = 0; i < rule->descendants->n; i++)
         assert(!pfs_store_is_complete(s, rule->descendants->at[i].fork));
+    /* A merge may have the lock for long, and deletions of the descendants wait for this call. */
+    while (pthread_mutex_trylock(&s->compact_mu) != 0) {
+        err = *rule->descendants->stop ? stopped() : pfs_cancel_sleep(LOCK_POLL_NS);
+        if (err)
+            return err;
+    }
     pfs_layer_ignore_reads(true);
-    pthread_mutex_lock(&s->compact_mu);
     if (s->manifest.merge)
         err = pfs_fail(PFS_EBUSY, "%s: a merge is unfinished", s->dir);
     while (!err && p.to)

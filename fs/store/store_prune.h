@@ -14,6 +14,10 @@
  * does, and no merge changes this. A descendant that was deleted too is treated in the same way,
  * through its own forks. Keys other than pages are small, and all of them stay.
  *
+ * A copy (store_inherit.c) makes its originals unneeded only if no read can go around that copy. A
+ * branch that has copied its parent goes around what the parent copies later. So copies are ignored
+ * while a descendant is making one, or has a child that isn't looked at itself.
+ *
  * The answer depends on the descendants' layers, and not only on their history, since a merge may
  * have made a delta whole. So an older copy of a descendant must never be used with a pruned store:
  *
@@ -50,7 +54,10 @@ struct pfs_descendants {
     struct pfs_descendant *at;
     unsigned n;
     const atomic_bool *stop; /* if this becomes true, the work fails with PFS_EBUSY */
+    bool ignores_copies;     /* must be decided after the stores were stamped */
 };
+/* Whether the store has begun to copy from its ancestors, or was asked to. */
+bool pfs_store_is_copying(struct pfs_store *store);
 /* Free what the lookups have allocated. The stores must still be open. */
 void pfs_descendants_release(struct pfs_descendants *descendants);
 
@@ -64,9 +71,11 @@ bool pfs_store_is_complete(const struct pfs_store *store, pfs_lsn lsn);
 
 /* The children that the manifest records, of which there can be PFS_CLOSED_FORKS_MAX. */
 struct pfs_closed_forks pfs_store_recorded_forks(struct pfs_store *store);
-/* Record in the manifest that a child with this stamp has left its fork behind. Durable on return.
+/* Record in the manifest that children with these stamps have left their forks behind. All children
+ * at a fork are recorded in one step, so any other one there was deleted. Durable on return.
  * Errors: PFS_ENOSPC; those of writing the manifest. */
-int pfs_store_record_fork(struct pfs_store *store, const struct pfs_closed_fork *fork) PFS_MUST_USE;
+int pfs_store_record_forks(struct pfs_store *store,
+                           const struct pfs_closed_forks *forks) PFS_MUST_USE;
 
 /* A hash of the layers that a read at `oldest` may search; of all layers of a deleted branch. */
 uint64_t pfs_store_layout(struct pfs_store *store, pfs_lsn oldest);

@@ -293,13 +293,14 @@ static int skip_deltas(struct pfs_walk *w, const struct pfs_key *key, const stru
 }
 
 int pfs_store_reads_from(struct pfs_store *s, const struct pfs_key *key, pfs_lsn lsn,
-                         const struct pfs_store *ancestor, bool *out)
+                         const struct pfs_store *ancestor, bool ignores_copies, bool *out)
 {
     struct pfs_walk walk;
     uint8_t kind;
     int err;
 
     pfs_walk_begin(&walk, s, lsn);
+    walk.exact = ignores_copies;
     err = skip_deltas(&walk, key, ancestor, &kind);
     *out = walk.store == ancestor || kind == PFS_KIND_LOST; /* a repair may bring back a delta */
     pfs_walk_end(&walk);

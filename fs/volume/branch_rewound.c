@@ -2,6 +2,7 @@
  * the observer of their trees has prepared their files for that. */
 #include "base/failpoint.h"
 #include "base/log.h"
+#include "fs/store/store_prune.h"
 #include "fs/tree/observer.h"
 #include "fs/volume/volume_impl.h"
 
@@ -70,6 +71,7 @@ struct renewal {
     struct pfs_volume *vol;
     const struct pfs_trees_config *trees;
     uint32_t branch;
+    const struct pfs_store *store;
 };
 
 /* Whether branch `id` has had the name that `ref` has now. */
@@ -101,6 +103,9 @@ static bool each_fork(void *ctx, pfs_fork_cb *cb, void *arg)
          b = pfs_catalog_branch(c, b->parent)) {
         if (!had_name(c, own, b->parent) || (b->replaced && fork.took_name))
             continue;
+        /* The retention has passed a pruned fork. It was settled when the name was taken there. */
+        if (fork.took_name && b != own && !pfs_store_is_complete(r->store, b->fork))
+            break;
         fork.shared = open_state(r->vol, b->parent, b->fork);
         fork.other = open_state(r->vol, b->parent, PFS_LSN_MAX);
         goes_on = cb(arg, &fork);
@@ -131,11 +136,11 @@ static void tell_invalidated(void *ctx, const char *name)
 bool pfs_rewound_prepare(struct pfs_volume *vol, uint32_t id, struct pfs_tree *tree)
 {
     const struct pfs_trees_config *trees = vol->config.trees;
+    struct pfs_store *store = pfs_tree_store(tree);
     struct pfs_rewind rewind = {.renewed = tell_renewed,
                                 .invalidated = tell_invalidated,
                                 .each_fork = each_fork,
-                                .ctx = &(struct renewal){vol, trees, id}};
-    struct pfs_store *store = pfs_tree_store(tree);
+                                .ctx = &(struct renewal){vol, trees, id, store}};
     struct pfs_branch_ref ref;
     bool must_recover = false;
     pfs_lsn head;

@@ -11,6 +11,7 @@
  *
  * Stores are held by looks, parents before children, and never while waiting for an upload. A
  * deletion that meets one of these looks stops the work, which begins again later. */
+#include <assert.h>
 #include <stdlib.h>
 
 #include "base/array.h"
@@ -302,6 +303,7 @@ static int upload(const struct plan *plan, uint32_t id)
 /* Close the forks of the planned children of a branch, which have their stamps. */
 static int close_forks(const struct plan *plan, struct pfs_branch_entry *entry)
 {
+    struct pfs_closed_forks forks = {0};
     int err = 0;
 
     for (const struct step *s = plan->steps; s < plan->steps + plan->n_steps && !err; s++) {
@@ -312,11 +314,10 @@ static int close_forks(const struct plan *plan, struct pfs_branch_entry *entry)
                   ? pfs_fail(PFS_EBUSY, "the state at LSN %s is in use", pfs_lsn_print(s->fork).s)
                   : pfs_store_close_fork(entry->store, s->fork);
         pthread_mutex_unlock(&plan->vol->mu);
-        if (!err)
-            err = pfs_store_record_fork(entry->store,
-                                        &(struct pfs_closed_fork){s->id, s->fork, s->stamp});
+        assert(forks.n < PFS_CLOSED_FORKS_MAX); /* can_record_children() */
+        forks.at[forks.n++] = (struct pfs_closed_fork){s->id, s->fork, s->stamp};
     }
-    return err;
+    return err || forks.n == 0 ? err : pfs_store_record_forks(entry->store, &forks);
 }
 
 /* step is NULL for the branch that is pruned. */
@@ -347,6 +348,32 @@ static int commit(struct plan *plan)
 
 typedef int plan_work(struct plan *plan, struct pfs_branch_entry *entry, void *ctx);
 
+static bool is_planned(const struct plan *plan, uint32_t id)
+{
+    for (unsigned i = 0; i < plan->n_steps; i++)
+        if (plan->steps[i].id == id)
+            return true;
+    return false;
+}
+
+/* Whether a branch of the plan now has a child outside of it, which may have copies. */
+static bool has_other_children(const struct plan *plan)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(plan->vol);
+    bool found = false;
+
+    for (unsigned i = 0; i < c->n_branches && !found; i++) {
+        const struct pfs_branch_ref *ref = &c->branches[i];
+        pfs_lsn fork = ref->fork;
+
+        found = ref->made && ref->id > plan->id && !is_planned(plan, ref->id) &&
+                is_planned(plan, pfs_catalog_origin(c, ref->parent, &fork)) &&
+                !has_no_states(c, ref);
+    }
+    pfs_volume_catalog_put(plan->vol, c);
+    return found;
+}
+
 /* Hold the stores of a plan, and call `work` while the plan's rule has them as its descendants. */
 static int with_descendants(struct plan *plan, plan_work *work, void *ctx)
 {
@@ -366,9 +393,11 @@ static int with_descendants(struct plan *plan, plan_work *work, void *ctx)
                                                                 .fork = s->first_fork,
                                                                 .oldest = s->oldest,
                                                                 .layout = s->layout};
+        descendants.ignores_copies |= pfs_store_is_copying(held[descendants.n]->store);
         descendants.n++;
     }
     if (!err) {
+        descendants.ignores_copies |= has_other_children(plan);
         plan->rule.descendants = &descendants;
         pfs_low_priority_resume();
         err = work(plan, entry, ctx);
@@ -475,6 +504,7 @@ static uint64_t plan_version(const struct plan *plan, struct pfs_store *store, u
 {
     uint64_t version = pfs_store_layout(store, 0) + percent;
 
+    version = pfs_hash(&plan->rule.descendants->ignores_copies, sizeof(bool), version);
     version = pfs_hash(plan->rule.pins, plan->rule.n_pins * sizeof(pfs_lsn), version);
     for (unsigned i = 0; i < plan->n_steps; i++)
         version = pfs_hash(&plan->steps[i].layout, sizeof(uint64_t), version);

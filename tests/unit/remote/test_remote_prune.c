@@ -33,7 +33,7 @@ struct fixture {
     char top[64];
     struct pfs_objstore *store;
     struct machine a, b;
-    struct branch_files now, earlier;
+    struct branch_files now, earlier, at_fork;
     char earlier_point[64];
 };
 
@@ -86,7 +86,7 @@ static void copy_middle(struct pfs_volume *vol)
     pfs_volume_put(vol, store);
 }
 
-static void begin(struct fixture *f)
+static void begin_with(struct fixture *f, const char *sibling)
 {
     struct pfs_store *store;
     struct hist x;
@@ -101,7 +101,12 @@ static void begin(struct fixture *f)
     files_change(x.volume, "main", &f->now, FILES_WRITE, 1, 0, N / 2);
     must(hist_reset(&x, "main", "main", NULL));
     files_change(x.volume, "main", &f->now, FILES_WRITE, 2, 0, N / 2);
+    f->at_fork = f->now;
     must(hist_reset(&x, "main", "main", NULL));
+    if (sibling)
+        must(pfs_branch_create(x.volume, sibling,
+                               &(struct pfs_point){.branch = MIDDLE, .lsn = hist_head(&x, MIDDLE)},
+                               NULL));
     files_change(x.volume, "main", &f->now, FILES_PATCH, 1, 0, 1);
     f->earlier = f->now;
     snprintf(f->earlier_point, sizeof(f->earlier_point), "main@%s",
@@ -113,6 +118,11 @@ static void begin(struct fixture *f)
         pfs_volume_put(x.volume, store);
         must(settle(&f->a, id));
     }
+}
+
+static void begin(struct fixture *f)
+{
+    begin_with(f, NULL);
 }
 
 static void end(struct fixture *f)
@@ -202,6 +212,22 @@ static void test_remote_prune__a_later_backup(void **state)
     end(&f);
 }
 
+static void lose_main_after_gc(struct fixture *f)
+{
+    char etag[PFS_OBJ_ETAG_MAX], name[PFS_OBJ_NAME_ROOM];
+    struct pfs_root root;
+
+    copy_middle(f->a.volume);
+    must(pfs_volume_gc(f->a.volume, false, NULL, NULL));
+    must(settle(&f->a, 1));
+    must(settle(&f->a, MIDDLE));
+    machine_crash(&f->a);
+    must(pfs_root_get(f->store, NULL, &root, etag));
+    pfs_object_manifest(name, MAIN, pfs_root_find(&root, MAIN)->manifest);
+    pfs_root_release(&root);
+    must(pfs_obj_remove(f->store, NULL, (const char *[]){name}, 1));
+}
+
 static void note_lost(void *ctx, const char *text)
 {
     *(bool *)ctx |= strstr(text, "branch main is lost") != NULL;
@@ -216,23 +242,56 @@ static void test_remote_prune__recovery_takes_no_older_child(void **state)
                                     .dry_run = true,
                                     .lost = note_lost,
                                     .ctx = &is_lost};
-    char etag[PFS_OBJ_ETAG_MAX], name[PFS_OBJ_NAME_ROOM];
     struct pfs_recovered recovered;
-    struct pfs_root root;
     struct fixture f;
 
     (void)state;
     begin(&f);
-    copy_middle(f.a.volume);
-    must(pfs_volume_gc(f.a.volume, false, NULL, NULL));
-    must(settle(&f.a, MIDDLE));
-    machine_crash(&f.a);
-    must(pfs_root_get(f.store, NULL, &root, etag));
-    pfs_object_manifest(name, MAIN, pfs_root_find(&root, MAIN)->manifest);
-    pfs_root_release(&root);
-    must(pfs_obj_remove(f.store, NULL, (const char *[]){name}, 1));
+    lose_main_after_gc(&f);
     (void)!pfs_recover_store(f.store, &how, &recovered);
     assert_true(is_lost);
+    end(&f);
+}
+
+/* The deleted branches lack pages, so none of them may take the place of main. */
+static void test_remote_prune__recovery_gives_no_name_to_a_pruned_branch(void **state)
+{
+    const struct pfs_recover how = {
+        .segment_bytes = MACHINE_SEGMENT, .takeover = true, .accept_loss = true};
+    struct pfs_recovered recovered;
+    struct fixture f;
+
+    (void)state;
+    begin(&f);
+    lose_main_after_gc(&f);
+    assert_int_equal(pfs_recover_store(f.store, &how, &recovered), PFS_ENOENT);
+    hist_said("nothing of the volume can be recovered");
+    end(&f);
+}
+
+static void test_remote_prune__recovery_keeps_another_child(void **state)
+{
+    const struct pfs_recover how = {
+        .segment_bytes = MACHINE_SEGMENT, .takeover = true, .accept_loss = true};
+    struct pfs_recovered recovered;
+    struct branch_files other;
+    struct pfs_point point;
+    struct fixture f;
+
+    (void)state;
+    begin_with(&f, "other");
+    other = f.at_fork;
+    files_change(f.a.volume, "other", &other, FILES_REMOVE, 0, 0, 0);
+    files_change(f.a.volume, "other", &other, FILES_REMOVE, 2, 0, 0);
+    must(settle(&f.a, MAIN + 1));
+    lose_main_after_gc(&f);
+    assert_int_equal(system(pfs_path("rm -r %s/store/branches/%u", f.top, MAIN).s), 0);
+    must(pfs_recover_store(f.store, &how, &recovered));
+    start(&f, &f.b, "b", f.store);
+    files_expect(f.b.volume, "other", &other);
+    assert_int_equal(pfs_point_resolve(f.b.volume, "main", &point), PFS_ENOENT);
+    machine_leave(&f.b);
+    pfs_objstore_close(f.b.store);
     end(&f);
 }
 
@@ -242,6 +301,8 @@ int main(void)
         cmocka_unit_test(test_remote_prune__the_machine_is_lost_at_any_request),
         cmocka_unit_test(test_remote_prune__a_later_backup),
         cmocka_unit_test(test_remote_prune__recovery_takes_no_older_child),
+        cmocka_unit_test(test_remote_prune__recovery_gives_no_name_to_a_pruned_branch),
+        cmocka_unit_test(test_remote_prune__recovery_keeps_another_child),
     };
 
     pfs_log_set_level((enum pfs_log_level) - 1);
