@@ -10,6 +10,7 @@
 #include "base/notice.h"
 #include "fs/layout/root.h"
 #include "fs/node/mountpoint.h"
+#include "fs/remote/remote.h"
 #include "objstore/store_variables.h"
 
 #define ASK_NS (10 * PFS_NS_PER_S)
@@ -25,6 +26,7 @@ struct dir_search {
     struct pfs_path best_place; /* as far as it is recorded */
     struct pfs_path rival;      /* a directory of another place that fits as well; or "" */
     struct pfs_path stranded;   /* one with this URL at another place, with unsent writes; or "" */
+    struct pfs_path settled;    /* one that has uploaded all of its writes there; or "" */
 };
 
 enum pfs_local_dir_fit pfs_local_dir_judge(const struct pfs_local_dir_facts *f)
@@ -193,6 +195,8 @@ static void consider(struct dir_search *s, const char *dir, const struct pfs_hom
 
     if (fit == PFS_DIR_OTHER && !*mountpoint && !home->settled && !pfs_volume_is_mounted(dir))
         s->stranded = pfs_path("%s", dir);
+    if (fit == PFS_DIR_OTHER && !*mountpoint && home->settled && home->generation)
+        s->settled = pfs_path("%s", dir);
     if (fit == PFS_DIR_OTHER || fit < s->fit)
         return;
     if (fit == PFS_DIR_ASSUMED) /* any two mounts of other users may be two places */
@@ -291,6 +295,26 @@ static int name_new_dir(struct dir_search *s)
     return 0;
 }
 
+/* The caller's place may be a replica that has taken over before it had everything. It may just as
+ * well be a copy, so the volume isn't refused. */
+static void warn_if_behind(const struct dir_search *s, const char *dir)
+{
+    struct pfs_home home;
+    struct pfs_root root;
+
+    if (pfs_home_find(dir, &home))
+        return;
+    if (read_root(s, &home, &root) == 0) {
+        if (pfs_remote_dir_is_ahead(dir, &root))
+            pfs_notice("at this endpoint, %s lacks writes that this machine has uploaded to "
+                       "another one. Unless it is meant to be a copy, it has gone back in time. "
+                       "Those writes are in %s; see ROLLBACKS in pagefs(7)",
+                       s->url, dir);
+        pfs_root_release(&root);
+    }
+    pfs_home_release(&home);
+}
+
 int pfs_local_dir_find(const char *url, const char *options, bool with_mounts,
                        struct pfs_local_dir *out)
 {
@@ -311,6 +335,8 @@ int pfs_local_dir_find(const char *url, const char *options, bool with_mounts,
             url, s.best.dir.s, s.rival.s);
     if (s.fit == PFS_DIR_OTHER)
         err = name_new_dir(&s);
+    if (!err && s.fit == PFS_DIR_OTHER && s.place.is_named && *s.settled.s)
+        warn_if_behind(&s, s.settled.s);
     if (*s.stranded.s)
         pfs_notice("%s has unsent writes for %s at another endpoint or account. If that is the "
                    "same store, mount it once with -o local=%s,store_endpoint=URL",

@@ -138,7 +138,10 @@ bool pfs_remote_left_behind(const struct pfs_remote *r);
 /* For a reader: whether the store has gone back in time, and lacks what this machine uploaded. */
 bool pfs_remote_went_back(const struct pfs_remote *r);
 
-/* Log a warning if the store lacks roots that were uploaded from this local directory. */
+/* Whether a store with this root is known to lack roots that a local directory has uploaded. */
+struct pfs_root;
+bool pfs_remote_dir_is_ahead(const char *dir, const struct pfs_root *stored);
+/* Log a warning if that is so, or can't be found out. */
 void pfs_remote_warn_of_rollback(const char *dir, struct pfs_objstore *store);
 
 /* For a reader whose history follows the branches' journals (a standby): use the newest root

@@ -192,6 +192,17 @@ bool pfs_remote_went_back(const struct pfs_remote *r)
     return r && r->went_back;
 }
 
+bool pfs_remote_dir_is_ahead(const char *dir, const struct pfs_root *stored)
+{
+    struct pfs_root last;
+    const bool is_ahead = read_last_root(dir, &last) == 0 && last.generation &&
+                          strcmp(last.uuid, stored->uuid) == 0 &&
+                          pfs_root_compare(stored, &last) != PFS_ROOT_CONTINUES;
+
+    pfs_root_release(&last);
+    return is_ahead;
+}
+
 void pfs_remote_warn_of_rollback(const char *dir, struct pfs_objstore *store)
 {
     char etag[PFS_OBJ_ETAG_MAX];
@@ -200,8 +211,7 @@ void pfs_remote_warn_of_rollback(const char *dir, struct pfs_objstore *store)
     if (read_last_root(dir, &last) || (last.generation && pfs_root_get(store, NULL, &stored, etag)))
         pfs_log_warn("remote", "it is unknown whether %s has gone back in time: %s", store->url,
                      pfs_err_message());
-    else if (last.generation && strcmp(last.uuid, stored.uuid) == 0 &&
-             pfs_root_compare(&stored, &last) != PFS_ROOT_CONTINUES)
+    else if (pfs_remote_dir_is_ahead(dir, &stored))
         pfs_log_warn("remote", "%s. That is still in %s; see ROLLBACKS in pagefs(7)",
                      describe(store, &last).s, dir);
     pfs_root_release(&last);

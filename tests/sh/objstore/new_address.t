@@ -42,10 +42,14 @@ outputs '... until the user says that it is not' unsent \
     remount "$(grep -om1 'local=[^,]*' <<<"$err"),$moved"
 outputs '... once' unsent remount "$moved"
 
+copy_to_staging() {
+    while read -r name; do
+        curl -sf -o blob "$azure/production/$name" &&
+            curl -sf -H Expect: -T blob "$azure/staging/$name"
+    done < <(sed -n 's,^PUT /production/\([^ ]*\) .*,\1,p' azure.log | sort -u)
+}
 crash az://data/d "store_endpoint=$azure/production"
-while read -r name; do
-    curl -sf -o blob "$azure/production/$name" && curl -sf -H Expect: -T blob "$azure/staging/$name"
-done < <(sed -n 's,^PUT /production/\([^ ]*\) .*,\1,p' azure.log | sort -u)
+copy_to_staging
 for time in first second; do
     fails 0 'has unsent writes' "a copy of the objects is mounted for the $time time" \
         mount_url "$url" m "store_endpoint=$azure/staging,takeover"
@@ -53,6 +57,13 @@ for time in first second; do
     pagefs umount m
 done
 outputs '... which it keeps' unsent remount "store_endpoint=$azure/production"
+
+crash az://data/f "store_endpoint=$azure/production"
+copy_to_staging
+quietly remount "store_endpoint=$azure/production" || bail 'no upload'
+fails 0 'lacks writes.*gone back in time' 'a lagging replica at another endpoint is reported' \
+    mount_url "$url" m "store_endpoint=$azure/staging,takeover"
+pagefs umount m
 
 mkdir .aws
 unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY
