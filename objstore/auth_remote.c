@@ -125,12 +125,23 @@ static int ask_sts(struct pfs_http *http, const char *endpoint, const char *form
         err = pfs_fail(may_pass ? PFS_EIO : PFS_EACCES, "it returned %d: %.300s", answer.status,
                        answer.error);
     }
-    if (!err)
+    if (!err) {
         err = pfs_xml_parse(body.data, body.len, on_sts, keys);
-    if (!err && (!keys->access_key_id[0] || !keys->secret_access_key[0]))
-        err = pfs_fail(PFS_EACCES, "its answer has no keys");
+        if (!err && (!keys->access_key_id[0] || !keys->secret_access_key[0]))
+            err = pfs_fail(PFS_EACCES, "its answer has no keys");
+        *is_other = err != 0;
+    }
     pfs_buf_release(&body);
     return err ? pfs_context(err, "keys for the web identity from %s", url.s) : 0;
+}
+
+static bool ignores_endpoints(const struct pfs_aws_profile *profile)
+{
+    const char *value = pfs_store_variable("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS");
+
+    if (!value)
+        value = pfs_aws_section_get(&profile->config, "ignore_configured_endpoint_urls");
+    return value && strcasecmp(value, "true") == 0;
 }
 
 /* The endpoint of the token service in the order of Amazon's SDKs, or NULL. *is_general: it is the
@@ -146,8 +157,10 @@ static const char *named_sts(const struct pfs_aws_profile *profile, bool *is_gen
         {pfs_aws_section_get(&profile->services, "sts.endpoint_url"), false},
         {pfs_aws_section_get(&profile->config, "endpoint_url"), true},
     };
+    /* The first one has always counted for pagefs, so it can't be switched off. */
+    const size_t n = ignores_endpoints(profile) ? 1 : sizeof(order) / sizeof(*order);
 
-    for (size_t i = 0; i < sizeof(order) / sizeof(*order); i++) {
+    for (size_t i = 0; i < n; i++) {
         *is_general = order[i].is_general;
         if (order[i].endpoint && *order[i].endpoint)
             return order[i].endpoint;

@@ -373,9 +373,14 @@ static int answer(struct pfs_answerer *a, uint32_t branch, const struct pfs_call
  * another pageserver instead of giving EIO to Postgres. */
 static int unless_disk_failed(const struct pfs_answerer *a, int err)
 {
-    const char *dir = pfs_volume_dir_path(pfs_volume_get_dir(a->config->volume));
+    const struct pfs_volume_dir *dir = pfs_volume_get_dir(a->config->volume);
 
-    return (err == PFS_EIO || err == PFS_EROFS) && pfs_disk_probe(dir) ? PFS_EAGAIN : err;
+    if (err != PFS_EIO && err != PFS_EROFS)
+        return err;
+    /* The probe writes, so it says nothing about a directory that is only read. */
+    if (!pfs_volume_remote_branches(a->config->volume) && !pfs_volume_dir_is_writable(dir))
+        return err;
+    return pfs_disk_probe(pfs_volume_dir_path(dir)) ? PFS_EAGAIN : err;
 }
 
 int pfs_answerer_call(struct pfs_answerer *a, uint32_t branch, const void *data, size_t len)

@@ -557,6 +557,11 @@ int pfs_volume_dir_fd(struct pfs_volume_dir *v)
     return pfs_io_posix_dirfd(v->io);
 }
 
+bool pfs_volume_dir_is_writable(const struct pfs_volume_dir *v)
+{
+    return v->mode == PFS_VOLUME_WRITE;
+}
+
 const char *pfs_volume_dir_path(const struct pfs_volume_dir *v)
 {
     return v->path;

@@ -120,6 +120,7 @@ void pfs_volume_dir_share_reserve(struct pfs_volume_dir *v, struct pfs_reserve *
 /* Let the process have as many open files as it may. Opening a volume does this, too. */
 void pfs_volume_dir_raise_file_limit(void);
 int pfs_volume_dir_fd(struct pfs_volume_dir *volume_dir);
+bool pfs_volume_dir_is_writable(const struct pfs_volume_dir *volume_dir);
 const char *pfs_volume_dir_path(const struct pfs_volume_dir *volume_dir);
 
 /* Read the catalog from disk. Ownership: the caller releases *out. Errors: those of

@@ -351,6 +351,11 @@ static void test_bucket_dialects__where_the_token_service_is(void **state)
     SCRIPT({"POST http://all/ ", 405, ERROR("MethodNotAllowed"), NULL},
            {"POST https://sts.here.amazonaws.com/ ", 200, STS_KEYS, NULL}, head);
     assert_int_equal(head_as_web_identity(""), 0);
+    SCRIPT({"POST http://all/ ", 200, "<html/>", NULL},
+           {"POST https://sts.here.amazonaws.com/ ", 200, STS_KEYS, NULL}, head);
+    assert_int_equal(head_as_web_identity(""), 0);
+    SCRIPT({"POST https://sts.here.amazonaws.com/ ", 200, STS_KEYS, NULL}, head);
+    assert_int_equal(head_as_web_identity("ignore_configured_endpoint_urls = true\n"), 0);
     SCRIPT({"POST http://all/ ", 403, "<ErrorResponse>" ERROR("AccessDenied"), NULL});
     assert_int_equal(head_as_web_identity(""), PFS_EACCES);
 
