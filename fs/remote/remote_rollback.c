@@ -4,6 +4,9 @@
  * The file `last_root` is a copy of the newest root that this directory's writer has stored. It is
  * written before anything leaves this disk because of that root. A root that only adds journal is
  * skipped, since that journal stays here until a root has it in layers, or its branch is archived.
+ * In the latter case the root goes to `last_journal_root`. That file can show that the store is
+ * behind, but not that it has diverged: `pagefs recover` starts from a copy of the root, and such a
+ * root has no copy in the store.
  *
  *     the store's root   a writer                                 a reader
  *     continues it       goes on as usual                         reads as usual
@@ -21,26 +24,29 @@
 #include "fs/remote/home_place.h"
 #include "fs/remote/remote_impl.h"
 
-#define LAST_ROOT "last_root"
+#define LAST_ROOT         "last_root"
+#define LAST_JOURNAL_ROOT "last_journal_root"
 
 /* --- the file --------------------------------------------------------------------------------- */
 
 /* The caller holds remember_mu. */
 static int write_last_root(struct pfs_remote *r, const struct pfs_root *root)
 {
+    const uint64_t hash = pfs_root_hash_without_journal(root);
+    const char *name = hash == r->remembered ? LAST_JOURNAL_ROOT : LAST_ROOT;
     char *text;
     size_t len;
     int err = pfs_root_text(root, &text, &len);
 
     if (!err) {
-        err = pfs_io_replace_file(r->io, ".", LAST_ROOT, text, len);
+        err = pfs_io_replace_file(r->io, ".", name, text, len);
         free(text);
     }
     if (err && !r->cannot_remember)
-        pfs_log_warn("remote", "%s/" LAST_ROOT " can't be updated: %s", r->dir, pfs_err_message());
+        pfs_log_warn("remote", "%s/%s can't be updated: %s", r->dir, name, pfs_err_message());
     r->cannot_remember = err != 0;
     if (!err) {
-        r->remembered = pfs_root_hash_without_journal(root);
+        r->remembered = hash;
         r->remembered_sequence = root->sequence;
     }
     return err;
@@ -70,7 +76,7 @@ int pfs_remote_remember_journal(struct pfs_remote *r)
 }
 
 /* *out is all zeros if there is no file, because the directory is new or an older program's. */
-static int read_last_root(const char *dir, struct pfs_root *out)
+static int read_root_file(const char *dir, const char *name, struct pfs_root *out)
 {
     struct pfs_io *io;
     void *text;
@@ -79,18 +85,37 @@ static int read_last_root(const char *dir, struct pfs_root *out)
 
     *out = (struct pfs_root){0};
     if (!err) {
-        err = pfs_io_read_file(io, LAST_ROOT, PFS_ROOT_TEXT_MAX, &text, &len);
+        err = pfs_io_read_file(io, name, PFS_ROOT_TEXT_MAX, &text, &len);
         io->ops->destroy(io);
     }
     if (err)
         return err == PFS_ENOENT ? 0 : err;
-    err = pfs_root_parse(LAST_ROOT, text, len, out);
+    err = pfs_root_parse(name, text, len, out);
     free(text);
     if (err == PFS_ECORRUPT)
         return pfs_context(err,
-                           "%s/" LAST_ROOT " is damaged, so it is unknown whether the store has "
+                           "%s/%s is damaged, so it is unknown whether the store has "
                            "gone back in time. If you know that it hasn't, remove that file",
-                           dir);
+                           dir, name);
+    return err;
+}
+
+/* Get the remembered root with which the store's root is to be compared. */
+static int read_last_root(const char *dir, const struct pfs_root *stored, struct pfs_root *out)
+{
+    struct pfs_root later = {0};
+    int err = read_root_file(dir, LAST_ROOT, out);
+
+    if (!err)
+        err = read_root_file(dir, LAST_JOURNAL_ROOT, &later);
+    if (!err && later.sequence > out->sequence &&
+        pfs_root_hash_without_journal(&later) == pfs_root_hash_without_journal(out) &&
+        pfs_root_compare(stored, &later) != PFS_ROOT_DIVERGED) {
+        pfs_root_release(out);
+        *out = later;
+    } else {
+        pfs_root_release(&later);
+    }
     return err;
 }
 
@@ -147,7 +172,7 @@ int pfs_remote_check_to_read(struct pfs_remote *r, bool *reads_dir)
 {
     enum pfs_root_relation relation;
     struct pfs_root last;
-    int err = read_last_root(r->dir, &last);
+    int err = read_last_root(r->dir, &r->root, &last);
 
     /* A mount may have stored further roots, and remembered them, since ours was read. */
     if (!err && compare(r, &r->root, &last) != PFS_ROOT_CONTINUES)
@@ -178,7 +203,7 @@ bool pfs_remote_reads_without_root(struct pfs_remote *r)
 
     if (!r->config.readonly || r->config.url ||
         pfs_obj_head(r->store, NULL, PFS_OBJECT_VOLUME, &info) != PFS_ENOENT ||
-        read_last_root(r->dir, &r->root) || !r->root.generation)
+        read_root_file(r->dir, LAST_ROOT, &r->root) || !r->root.generation)
         return false;
     pfs_log_warn("remote",
                  "%s holds no volume. Reading the state in %s; see ROLLBACKS in pagefs(7)",
@@ -195,7 +220,7 @@ bool pfs_remote_went_back(const struct pfs_remote *r)
 bool pfs_remote_dir_is_ahead(const char *dir, const struct pfs_root *stored)
 {
     struct pfs_root last;
-    const bool is_ahead = read_last_root(dir, &last) == 0 && last.generation &&
+    const bool is_ahead = read_last_root(dir, stored, &last) == 0 && last.generation &&
                           strcmp(last.uuid, stored->uuid) == 0 &&
                           pfs_root_compare(stored, &last) != PFS_ROOT_CONTINUES;
 
@@ -208,7 +233,8 @@ void pfs_remote_warn_of_rollback(const char *dir, struct pfs_objstore *store)
     char etag[PFS_OBJ_ETAG_MAX];
     struct pfs_root last, stored = {0};
 
-    if (read_last_root(dir, &last) || (last.generation && pfs_root_get(store, NULL, &stored, etag)))
+    if (read_root_file(dir, LAST_ROOT, &last) ||
+        (last.generation && pfs_root_get(store, NULL, &stored, etag)))
         pfs_log_warn("remote", "it is unknown whether %s has gone back in time: %s", store->url,
                      pfs_err_message());
     else if (pfs_remote_dir_is_ahead(dir, &stored))
@@ -271,7 +297,7 @@ int pfs_remote_check_to_write(struct pfs_remote *r, const struct pfs_obj_call *c
                               struct pfs_root *last, enum pfs_store_state *out)
 {
     enum pfs_root_relation relation;
-    int err = read_last_root(r->dir, last);
+    int err = read_last_root(r->dir, stored, last);
 
     if (err)
         return err;

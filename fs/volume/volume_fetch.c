@@ -45,9 +45,21 @@ int pfs_volume_dir_fetch_io(struct pfs_io *io, const uint8_t uuid[16],
 
 static int refuse_entry(void *ctx, const char *name)
 {
-    static const char *const ours[] = {
-        "lost+found", "lock",    "branches", "refs",     "refs.new",  "volume.new",   "tls",
-        "control",    "reserve", "home",     "home.new", "last_root", "last_root.new"};
+    static const char *const ours[] = {"lost+found",
+                                       "lock",
+                                       "branches",
+                                       "refs",
+                                       "refs.new",
+                                       "volume.new",
+                                       "tls",
+                                       "control",
+                                       "reserve",
+                                       "home",
+                                       "home.new",
+                                       "last_root",
+                                       "last_root.new",
+                                       "last_journal_root",
+                                       "last_journal_root.new"};
 
     for (size_t i = 0; i < sizeof(ours) / sizeof(ours[0]); i++)
         if (strcmp(name, ours[i]) == 0)

@@ -328,6 +328,29 @@ static void test_rollback__a_recovery_from_an_older_copy_of_the_root_removes_not
     assert_int_equal(pfs_unsent_dirs(f->a.dir, NULL, NULL), 1);
 }
 
+/* The directory remembers a root that only adds journal, and so has no copy. */
+static void test_rollback__a_recovery_that_finds_everything_is_none(void **state)
+{
+    struct fixture *f = *state;
+    const struct pfs_recover how = {.writer_id = f->a.remote->home.writer_id,
+                                    .segment_bytes = MACHINE_SEGMENT};
+    struct pfs_recovered out;
+
+    for (uint64_t value = 2; value <= 3; value++) { /* the first piece changes more in a root */
+        hist_write(hist_of(&f->a), MAIN, KEYS, value);
+        assert_int_equal(send_all(&f->a), 0);
+    }
+    assert_int_equal(pfs_remote_remember_journal(f->a.remote), 0);
+    machine_crash(&f->a);
+    run(f, "rm store/root");
+    assert_int_equal(pfs_recover_store(f->store, &how, &out), 0);
+    assert_true(out.goes_on);
+    assert_int_equal(start(f, &f->b), 0);
+    machine_leave(&f->b);
+    assert_int_equal(start(f, &f->a), 0);
+    hist_check(hist_of(&f->a), MAIN, KEYS, 3);
+}
+
 /* The next mount reads the root while the last one still uploads, and then waits for its lock. */
 static void test_rollback__a_mount_that_follows_at_once_sees_none(void **state)
 {
@@ -475,6 +498,7 @@ int main(void)
         TEST(data_that_is_nowhere_stops_the_upload),
         TEST(the_last_journal_of_an_archived_branch_is_missed),
         TEST(a_recovery_from_an_older_copy_of_the_root_removes_nothing),
+        TEST(a_recovery_that_finds_everything_is_none),
         TEST(a_mount_that_follows_at_once_sees_none),
         TEST(a_store_that_has_diverged_is_refused),
         TEST(a_mount_is_fenced_by_a_writer_of_its_own_generation),
