@@ -215,14 +215,18 @@ static void keep_names(struct recovery *r, const struct pfs_catalog *before)
 static void keep_default(struct recovery *r)
 {
     struct pfs_catalog *c = &r->catalog;
-    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, c->default_branch);
+    const struct pfs_branch_ref *current = pfs_catalog_branch(c, c->default_branch);
 
-    for (unsigned i = 0; i < c->n_branches && (!ref || !*ref->name); i++) {
-        ref = &c->branches[i];
+    if (current && *current->name)
+        return;
+    for (unsigned i = 0; i < c->n_branches; i++) {
+        const struct pfs_branch_ref *ref = &c->branches[i];
+
         if (!*ref->name)
             continue;
         c->default_branch = ref->id;
         pfs_rec_lost(r, "the default branch is lost, so %s is the default now", ref->name);
+        return;
     }
 }
 
