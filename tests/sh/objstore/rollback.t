@@ -14,7 +14,7 @@ options=branch=main,flush_journal=4,journal_upload_interval=1h
 bench() { quietly "$PGBIN/pgbench" -p "$port" "$@"; }
 digest="select count(*), (select md5(string_agg(abalance::text, ',' order by aid))
     from pgbench_accounts) from pgbench_history"
-snapshot() { rm -rf "$T/$2" && cp -al "$T/$1" "$T/$2"; }                        # STORE COPY
+snapshot() { rm -rf "${T:?}/$2" && cp -al "$T/$1" "$T/$2"; }                    # STORE COPY
 restore() { find "$T/$1" -mindepth 1 -delete && cp -al "$T/$2/." "$T/$1"; }     # STORE COPY
 mount_as() { mount.pagefs "$s" "$m" -o "$options,local=$T/$1,cache_dir=$T/cache${2-}"; }
 # The rows that a machine with an empty disk finds in a store.

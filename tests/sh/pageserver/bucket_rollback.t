@@ -4,6 +4,7 @@
 # journal. The pageserver uploads again what is lost, and keeps the volumes that the older list of
 # volumes lacks or calls deleted.
 . "$(dirname "$0")/../lib.sh"
+. "$(dirname "$0")/../quorum.sh"
 . "$(dirname "$0")/../served.sh"
 need_mounts
 need jq
