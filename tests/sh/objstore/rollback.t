@@ -60,8 +60,8 @@ ok '... and leaves the store alone' cmp "$T/store/root" "$T/theirs/root"
 mv "$T/a" "$T/a.kept"
 on a "$m" -o "$options" || bail 'no mount'
 outputs "with a new directory, it continues with the store's state" theirs cat "$m/note"
-fails 1 'gone back to before its journal' '... in which layers are not rescued as a branch' \
-    pagefs branch rescue -V "$m" "$T/a.kept"
+fails 1 'gone back to before its journal.*saved as a volume of its own' \
+    '... in which layers are not rescued as a branch' pagefs branch rescue -V "$m" "$T/a.kept"
 quietly pagefs umount "$m"
 mkdir "$T/saved"
 ok 'the kept directory is saved as a volume of its own' pagefs clone "$T/a.kept" "file://$T/saved"
