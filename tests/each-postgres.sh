@@ -17,8 +17,7 @@ for release in $releases; do
     echo "== Postgres $name"
     rm -rf "$logs" && mkdir -p "$logs"
     SECONDS=0 verdict=passed
-    PGBIN=$bin TEST_LOGS=$logs TEST_WAY=postgres-$release "$@" ||
-        verdict="FAILED (see $logs)" code=1
+    PGBIN=$bin TEST_LOGS=$logs "$@" || verdict="FAILED (see $logs)" code=1
     results+=("Postgres $name: $verdict; $(cat "$logs"/*.log | awk '
         /^(ok |1\.\.0 ).*# SKIP/ { skipped++; next } /^ok / { good++ } /^not ok / { bad++ }
         END { printf "%d checks ok, %d not ok, %d skipped", good, bad, skipped }'), $SECONDS s")

@@ -85,8 +85,11 @@ MODEL_TESTS   := $(OUT)/tests/sim/sim_consensus_plants tests/sh/safekeeper/conse
 # Some that take long begin first, so that no core is idle at the end.
 LONG_UNITS    := $(filter $(addprefix %/test_,store_served remote_torture store_compact),$(UNIT_BIN))
 TEST_PROGRAMS := $(LONG_UNITS) $(filter-out $(MODEL_TESTS) $(LONG_UNITS),$(SIM_BIN) $(UNIT_BIN)) $(FUZZ_BIN)
-LONG_TESTS := $(wildcard $(addprefix tests/sh/*/,guides.t pageserver_faults.t remote_faults.t))
-SH_TESTS   := $(LONG_TESTS) $(filter-out $(LONG_TESTS),$(sort $(wildcard tests/sh/*/*.t)))
+LONG_TESTS := $(addprefix %/,guides.t guides_year.t dev_size.t plateau.t repairs.t major_faults.t \
+    major_ha.t follow_logical.t follow_ddl.t follow_random.t oracle.t pageserver_faults.t \
+    remote_faults.t sim_cluster)
+long_first = $(filter $(LONG_TESTS),$(1)) $(filter-out $(LONG_TESTS),$(1))
+SH_TESTS   := $(call long_first,$(sort $(wildcard tests/sh/*/*.t)))
 # The shell tests that have the line `# $(1)`, a regular expression.
 marked = $(shell grep -lxE '\# $(1)' $(SH_TESTS))
 
@@ -237,8 +240,8 @@ SANITIZED := $(filter-out $(NOT_SANITIZED),$(SAN_SH_TESTS) $(TEST_PROGRAMS))
 check-san-run: sh-programs $(filter-out %.t,$(call chosen,$(SANITIZED)))
 	$(call run_tests,$(SANITIZED))
 
-# ---- for .ci/run, which chooses among all of them (tests/ci/plan.py) ---------------------------
-.PHONY: fetch-servers list-tests build-listed run-listed
+# ---- for CI and releases, which choose among all of them (tests/ci) ----------------------------
+.PHONY: fetch-servers list-suites run-listed check-release
 
 # Some tests need these besides the packages.
 fetch-servers:
@@ -251,25 +254,21 @@ SOAK_TESTS := $(filter-out %/installation.t %/mask_redmine.t %/mask_apps.t %/und
     %/undo_unseen.t %/undo_blind.t %/dev_week.t \
     %/rehearse_roundcube.t %/scale.t, \
     $(wildcard tests/soak/*.t))
-list-tests:
-	@printf 'plain %s\n' $(patsubst $(OUT)/%,%,$(full_tests) $(integration_tests) $(MODEL_TESTS))
-	@printf 'plain %s\n' $(SOAK_TESTS)
-	@printf 'uring %s\n' $(URING_TESTS)
-	@printf '$(SAN) %s\n' $(SANITIZED:$(OUT)/%=%)
+PLAIN_TESTS = $(call long_first,$(SOAK_TESTS) $(MODEL_TESTS) $(integration_tests) $(full_tests))
+# A line for each suite: its name, then its tests (tests/ci/suites.py). The other suites use 15.
+list-suites:
+	@echo quick $(quick_tests:$(OUT)/%=%)
+	@echo plain $(PLAIN_TESTS:$(OUT)/%=%)
+	@echo uring $(URING_TESTS)
+	@echo $(SAN) $(SANITIZED:$(OUT)/%=%)
+	@printf 'postgres-%s $(call long_first,$(POSTGRES_TESTS))\n' $(filter-out 15,$(POSTGRES_VERSIONS))
 
 LISTED_FILES := $(foreach test,$(LISTED),$(if $(filter %.t,$(test)),,$(OUT)/)$(test))
-build-listed: $(if $(filter %.t,$(LISTED)),sh-programs) $(filter-out %.t,$(LISTED_FILES))
-run-listed: build-listed
+run-listed: $(if $(filter %.t,$(LISTED)),sh-programs) $(filter-out %.t,$(LISTED_FILES))
 	$(call run_tests,$(LISTED_FILES))
 
-# ---- before a release --------------------------------------------------------------------------
-.PHONY: check-release list-platforms
-
-check-release: ## all that a version must pass, in hours; goes on where it stopped (as root; PARTS=, SINCE=)
-	@python3 -B tests/ci/release.py $(if $(SINCE),--since '$(SINCE)') $(PARTS)
-
-list-platforms:
-	@printf '%s\n' '$(DEBIAN_SUITES)' '$(POSTGRES_VERSIONS)' '$(POSTGRES_TESTS)'
+check-release: ## all that a version must pass; continues where it stopped (as root; PARTS= chooses some)
+	@python3 -B tests/ci/release.py $(PARTS)
 
 # ---- lint, fuzzing and long runs ---------------------------------------------------------------
 .PHONY: lint lint-style format fuzz fuzz-run soak plateau soak-masks soak-undo soak-served soak-scale
@@ -305,10 +304,9 @@ fuzz-run: $(FUZZ_BIN)
 	done
 
 soak = SOAK_TESTS='$(1)' SOAK_MINUTES=$(SOAK_MINUTES) $(TEST_ENV) tests/soak.sh
-soak: all tests $(SIM_BIN) ## simulations and crash tests with new seeds for SOAK_MINUTES; all tiers, plants, sanitizers
+soak: all tests $(SIM_BIN) ## simulations and crash tests with new seeds for SOAK_MINUTES; all tiers and sanitizers
 	$(call soak,plateau served_faults lazy_redo lazy_served lazy_s3) $(SIM_BIN) $(SH_TESTS)
 	@$(MAKE) --no-print-directory check-full TIERS='full integration'
-	@$(MAKE) --no-print-directory check-plants
 	@$(MAKE) --no-print-directory check-san
 
 plateau: all ## no disk keeps growing under steady writing, nor in a busy installation

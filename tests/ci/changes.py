@@ -1,9 +1,13 @@
-"""What has changed since CI last passed, and which tests and analyses that calls for."""
+"""Find the files that have changed since a commit, and the tests and analyses that they affect."""
 
 import re
 import subprocess
+from collections.abc import Iterable
+from functools import cache
+from os.path import basename, dirname
 
-from record import TOP, output
+import suites
+from suites import output
 
 # The folders of tests/sh and tests/unit that test a path, by its longest beginning in this table.
 TESTED_BY = {
@@ -61,48 +65,89 @@ TESTED_BY = {
 }
 
 
-def folders_that_test(file):
-    parts = file.split("/")
-    if parts[:2] == ["tests", "sh"] and len(parts) == 4 and not file.endswith(".t"):
-        return [parts[2]]
-    if parts[:2] == ["tests", "sh"] and len(parts) == 3:
-        users = [test for test in TOP.glob("tests/sh/*/*.t") if f"/{parts[2]}" in test.read_text()]
-        return sorted({test.parent.name for test in users})
-    matches = [beginning for beginning in TESTED_BY if file.startswith(beginning)]
-    return TESTED_BY[max(matches, key=len)].split() if matches else []
-
-
-def sources_to_analyse(changed, includes):
-    """The C files that have changed, or include a changed header, however indirectly."""
-    if {".clang-tidy", "tests/lint/analysis.sh"} & set(changed):
-        changed = includes
-    affected = set(changed) & set(includes)
-    while more := {file for file in includes if includes[file] & affected} - affected:
-        affected |= more
-    return sorted(file for file in affected if file.endswith(".c"))
-
-
-def all_files():
+def all_files() -> list[str]:
     return output("git", "ls-files", "--cached", "--others", "--exclude-standard")
 
 
-def changed_since(base):
-    """Newest first. Where the base isn't known, as in a shallow clone, all have changed."""
-    known = subprocess.run(["git", "merge-base", "--is-ancestor", base, "HEAD"], cwd=TOP)
-    if known.returncode != 0:
+def changed_since(commit: str) -> list[str]:
+    """Includes deleted files. If the commit is unknown, as in a shallow clone, all have changed."""
+    find = ["git", "cat-file", "-e", commit + "^{commit}"]
+    if subprocess.call(find, cwd=suites.TOP, stderr=subprocess.DEVNULL) != 0:
         return all_files()
-    files = output("git", "ls-files", "--others", "--exclude-standard")
-    files += output("git", "diff", "--name-only", "HEAD")
-    files += output("git", "log", "--format=", "--name-only", "--cc", f"{base}..HEAD")
-    return [file for file in dict.fromkeys(files) if (TOP / file).is_file()]
+    return (output("git", "diff", "--name-only", "--no-renames", commit)
+            + output("git", "ls-files", "--others", "--exclude-standard"))
 
 
-def read_includes():
-    files = [file for file in all_files() if file[-2:] in (".c", ".h") and (TOP / file).is_file()]
-    return {file: set(re.findall(r'^#include "(.*)"', (TOP / file).read_text(), re.M))
-            for file in files}
+def read(file: str) -> str:
+    path = suites.TOP / file
+    return path.read_text(errors="replace") if path.is_file() else ""
 
 
-def is_script(file):
-    with open(TOP / file, "rb") as f:
-        return file.endswith((".sh", ".bash", ".shellcheckrc")) or f.readline() == b"#!/bin/bash\n"
+def is_script(file: str) -> bool:
+    return file.endswith((".sh", ".bash", ".shellcheckrc")) or read(file).startswith("#!/bin/bash")
+
+
+@cache
+def read_includes() -> dict[str, set[str]]:
+    """For each C file, the files that it includes or embeds."""
+    return {file: set(re.findall(r'"([\w/]+/\w+\.(?:h|sql))"', text))
+            for file in all_files() if file.endswith((".c", ".h")) and (text := read(file))}
+
+
+@cache
+def read_test_helpers() -> dict[str, set[str]]:
+    """For each script of the tests, the scripts, tools and data files of the tests that it names."""
+    files = [file for file in all_files() if re.match("tests/(sh|soak|tools)/", file)]
+    helpers: dict[str, set[str]] = {}
+    for file in files:
+        helpers.setdefault(basename(file).removesuffix(".c"), set()).add(file)
+    return {file: {helper for name in re.findall(r"/([\w.-]+)", read(file))
+                   for helper in helpers.get(name, ())}
+            for file in files if file.endswith((".t", ".sh"))}
+
+
+def with_dependents(files: Iterable[str], uses: dict[str, set[str]]) -> set[str]:
+    """These files, and all files that use one of them, directly or indirectly."""
+    found = set(files)
+    while more := {file for file in uses if uses[file] & found} - found:
+        found |= more
+    return found
+
+
+def sources_to_analyse(changed: list[str], includes: dict[str, set[str]]) -> list[str]:
+    """The C files that have changed, or that include a changed header."""
+    if {".clang-tidy", "tests/lint/analysis.sh"} & set(changed):
+        changed = list(includes)
+    affected = with_dependents(changed, includes) & set(includes)
+    return sorted(file for file in affected if file.endswith(".c"))
+
+
+def folders_that_test(file: str) -> set[str]:
+    matches = [beginning for beginning in TESTED_BY if file.startswith(beginning)]
+    names = TESTED_BY[max(matches, key=len)].split() if matches else []
+    return {f"tests/{kind}/{name}" for name in names for kind in ("sh", "unit")}
+
+
+def affected_tests(changed: list[str], tests: Iterable[str]) -> list[str]:
+    """Those of the tests that the changed files can affect, in this order:
+
+    1. tests that have changed themselves,
+    2. the tests of the changed modules,
+    3. tests that use a changed file, and the tests of modules that include its header.
+    """
+    own = {file.removesuffix(".c") for file in changed}
+    folders = {folder for file in changed for folder in folders_that_test(file)}
+
+    interfaces = {re.sub(r"\.c$", ".h", file) for file in changed}
+    users = {file for file, included in read_includes().items() if included & interfaces}
+    users |= with_dependents(changed, read_test_helpers())
+    users_folders = {folder for file in users for folder in folders_that_test(file)}
+
+    def distance(test: str) -> int:
+        if test in own:
+            return 1
+        if dirname(test) in folders:
+            return 2
+        return 3 if {test, test + ".c"} & users or dirname(test) in users_folders else 0
+
+    return sorted(filter(distance, tests), key=distance)

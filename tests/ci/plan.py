@@ -1,181 +1,188 @@
 #!/usr/bin/env python3
-"""Choose what .ci/run does besides `make check`: tests of what has changed, and those whose last
-pass is the oldest (docs/design/testing.md). It prints assignments for bash.
+"""Choose what .ci/run does besides `make check`: the tests and planted faults of what has changed,
+and the next tests in the rotation (docs/design/testing.md). It prints assignments for bash.
 
-    plan.py [BUDGET]   the tests that fit into so many CPU seconds, explained on standard error
-    plan.py --setup    what is needed before that: the sanitizer, the seed, the files to analyse
+    plan.py --setup    the sanitizer, the version of Postgres, the seed, and the files to analyse
+    plan.py [BUDGET]   the tests for so many CPU seconds, explained on standard error
 
-CI_BASE chooses another commit than that of .ci/passed.
+The second form also writes build/rotation, which replaces .ci/rotation if the run succeeds.
 """
 
 import os
-import re
 import shlex
 import sys
 import textwrap
 import zlib
+from dataclasses import dataclass, field
+from os.path import basename
 
 import changes
-from record import NEVER, RECORD, SANITIZERS, TOP, list_runs, parse_record, passed_at
+from suites import SANITIZERS, TOP, list_suites, output
 
-# All costs are in CPU seconds of the reference (speed.py).
-USUAL_BUDGET = 1200
-LEAST_BUDGET = 200  # so that the tests take turns even on a machine that has no time left
-COST_OF_ANALYSIS = 0.6  # of one file
-COST_OF_ALL_SCRIPTS = 240  # which shellcheck reads if their library has changed
-SHELL_LIBRARY = {f"tests/sh/{name}.sh" for name in ("lib", "checks", "postgres")}
-TESTS_PER_CORE = 3  # run at once, so even a test that only waits takes that part of a core
-# Guesses, until a run has passed once.
-COST_OF_NEW_SHELL_TEST = 25
-COST_OF_NEW_PROGRAM = 4
-# What has to be compiled beforehand isn't in a test's own time.
-COST_OF_PROGRAM_BUILD = 1
-COST_OF_PRODUCT_BUILD = 150
+sys.path.insert(0, str(TOP / "tests/plants"))
+from table import Plant, find_test, read_tables  # noqa: E402
 
+ROTATION = TOP / ".ci/rotation"
+HEADING = "# Where CI continues. Written by .ci/run; tests/ci/plan.py describes the lines."
 
-# ---- decisions -------------------------------------------------------------------------------
-
-
-def choose_sanitizer(record):
-    """There is time to build with only one, so they alternate."""
-
-    def last_used(sanitizer):
-        return max((passed_at(record, key) for key in record if key[0] == sanitizer), default="")
-
-    return min(SANITIZERS, key=last_used)
+# Budgets and costs are in CPU seconds.
+USUAL_BUDGET = 800
+LEAST_BUDGET = 200  # so that the rotation advances even on a machine that has no time left
+COST_OF_ANALYSIS = 0.6  # for one C file
+# For each step of .ci/run: its share of the budget, and the average cost of one of its tests.
+STEPS = {
+    "plain": (0.55, 25),
+    "sanitized": (0.2, 7),
+    "postgres": (0.1, 25),
+    "uring": (0.01, 3),
+    "plants": (0.14, 10),
+}
 
 
-def stalest_first(runs, record):
-    """Those that have never passed come first; among them, tests come before planted faults."""
-    return sorted(runs, key=lambda run: (passed_at(record, run.key), run.way == "plant", run.path))
+@dataclass
+class Rotation:
+    """The content of .ci/rotation, whose lines are:
 
-
-def runs_for_changes(changed, runs, costs):
-    """The runs that test these files, which come newest first, the most urgent first.
-
-    Tests that have changed themselves come before all others. Then the folders take turns, each
-    with its cheapest test, so that a large change has some tests in each of its folders.
+    passed COMMIT   changes up to this commit have been tested
+    SUITE TEST      the suite continues after this test; the least recently used suite comes first
+    plant NAME      the file or the test of this planted fault has changed, but it hasn't run yet
     """
-    runs = [run for run in runs if run.way != "plant"]
-    runs = sorted(runs, key=lambda run: (run.way != "plain", costs[run], run.path))
-    tests = {file.removesuffix(".c") for file in changed}
-    own = [run for run in runs if run.way == "plain" and run.path in tests]
-    folders = dict.fromkeys(name for file in changed for name in changes.folders_that_test(file))
-    queues = [[run for run in runs if run.path.split("/")[-2] == folder] for folder in folders]
-    spent = []
-    for position, queue in enumerate(queues):
-        total = 0
-        for run in queue:
-            total += costs[run]
-            spent.append((total * (position + 2), run))  # newer folders get more of the time
-    return list(dict.fromkeys(own + [run for _, run in sorted(spent, key=lambda pair: pair[0])]))
+
+    passed: str = ""
+    last_test: dict[str, str] = field(default_factory=dict)
+    waiting_plants: list[str] = field(default_factory=list)
+
+    @classmethod
+    def parse(cls, text: str) -> "Rotation":
+        rotation = cls()
+        for key, value in (line.split() for line in text.splitlines() if line[:1].isalpha()):
+            if key == "passed":
+                rotation.passed = value
+            elif key == "plant":
+                rotation.waiting_plants.append(value)
+            else:
+                rotation.last_test[key] = value
+        return rotation
+
+    def format(self) -> str:
+        lines = [HEADING, f"passed {self.passed}"]
+        lines += [f"{suite} {test}" for suite, test in self.last_test.items()]
+        lines += [f"plant {name}" for name in self.waiting_plants]
+        return "\n".join(lines) + "\n"
+
+    def least_recent(self, suites: list[str]) -> str:
+        used = list(self.last_test)
+        return min(suites, key=lambda suite: used.index(suite) if suite in used else -1)
+
+    def queue(self, suite: str, tests: list[str]) -> list[str]:
+        """All tests of the suite, beginning with the one whose turn it is."""
+        last = position(self.last_test.get(suite, ""))
+        return sorted(tests, key=lambda test: (position(test) <= last, position(test)))
+
+    def advance(self, suite: str, test: str) -> None:
+        self.last_test.pop(suite, None)
+        self.last_test[suite] = basename(test)
 
 
-def fit(runs, budget, costs):
-    """Take the runs in their order, passing over each one that costs more than is left."""
-    taken = []
-    for run in runs:
-        if costs[run] <= budget:
-            taken.append(run)
-            budget -= costs[run]
-    return taken
+def position(test: str) -> tuple[int, str]:
+    """Tests are ordered by a hash of their names, so each run gets a mix of areas and lengths."""
+    return zlib.crc32(basename(test).encode()), basename(test)
 
 
-def choose(stalest, urgent, budget, costs):
-    """The runs for the changes, and those whose turn it is.
-
-    The stalest run is taken whatever it costs, or an expensive one would be passed over for good.
-    The changes get up to half of the rest. For example, with a budget of 1000 and a stalest run of
-    400, they get 300. If they need only 100, then 500 are left for the next stalest.
-    """
-    first, *others = stalest
-    budget -= costs[first]
-    for_changes = fit([run for run in urgent if run != first], budget / 2, costs)
-    budget -= sum(costs[run] for run in for_changes)
-    in_turn = fit([run for run in others if run not in for_changes], budget, costs)
-    return for_changes, [first] + in_turn
+def count_for(step: str, budget: float) -> int:
+    share, cost = STEPS[step]
+    return max(1, int(max(budget, LEAST_BUDGET) * share / cost))
 
 
-# ---- costs -----------------------------------------------------------------------------------
+def choose(queue: list[str], affected: list[str], count: int) -> tuple[list[str], list[str]]:
+    """The tests for the changes, which get up to half of the count, and the next in the queue."""
+    for_changes = affected[:count // 2]
+    others = [test for test in queue if test not in for_changes]
+    return for_changes, others[:count - len(for_changes)] or queue[-1:]
 
 
-def cost_of(run, record):
-    test = run.test or run.path
-    if test.endswith(".t"):
-        guess = COST_OF_NEW_SHELL_TEST
-        commands_before = re.findall(r"^# before: ", (TOP / test).read_text(), re.M)
-        build = COST_OF_PRODUCT_BUILD * len(commands_before)
-    else:
-        guess = COST_OF_NEW_PROGRAM
-        build = COST_OF_PRODUCT_BUILD if test.endswith("_plants") else COST_OF_PROGRAM_BUILD
-    last = record.get(run.key)
-    own = max(last.cpu_seconds, last.seconds / TESTS_PER_CORE) if last else guess
-    # A plant's test also runs without it, though only once for all of its plants.
-    return build + own * (1.5 if run.way == "plant" else 1)
+def due_plants(plants: list[Plant], waiting: list[str], changed: list[str]) -> list[str]:
+    """The plants that an earlier run had no time for, then those whose file or test has changed."""
+    files = {file.removesuffix(".c") for file in changed}
+    existing = {plant.full_name for plant in plants}
+    new = [p.full_name for p in plants if {p.file.removesuffix(".c"), find_test(p.test)} & files]
+    return [name for name in dict.fromkeys(waiting + new) if name in existing]
 
 
-def cost_of_analysis(changed):
-    sources = changes.sources_to_analyse(changed, changes.read_includes())
-    scripts = COST_OF_ALL_SCRIPTS if SHELL_LIBRARY & set(changed) else 0
-    return len(sources) * COST_OF_ANALYSIS + scripts
+def suites_in_turn(rotation: Rotation, suites: dict[str, list[str]]) -> dict[str, str]:
+    """The suite of each step. A run has time for one sanitizer and one version of Postgres."""
+    chosen = {
+        "plain": "plain",
+        "sanitized": rotation.least_recent(list(SANITIZERS)),
+        "postgres": rotation.least_recent([s for s in suites if s.startswith("postgres-")]),
+    }
+    if os.access("/sys/module/fuse/parameters/enable_uring", os.W_OK):
+        chosen["uring"] = "uring"
+    return chosen
 
 
-# ---- the plan --------------------------------------------------------------------------------
+def explain(title: str, tests: list[str], most: int = 1000) -> None:
+    text = f"{title} ({len(tests)}): {' '.join(map(basename, tests[:most]))}"
+    text += " and more" if len(tests) > most else ""
+    if tests:
+        lines = textwrap.fill(text, 100, subsequent_indent="    ", break_on_hyphens=False)
+        print(lines, file=sys.stderr)
 
 
-def explain(title, runs, most=1000):
-    names = [run.name + ("" if run.way == "plain" else f"[{run.way}]") for run in runs]
-    text = f"{title} ({len(names)}): {' '.join(names[:most]) or 'none'}"
-    text += " and more" if len(names) > most else ""
-    lines = textwrap.fill(text, 100, subsequent_indent="    ", break_on_hyphens=False)
-    print(lines, file=sys.stderr)
-
-
-def assign(name, words):
+def assign(name: str, *words: str) -> None:
     print(f"{name}={shlex.quote(' '.join(words))}")
 
 
-def print_setup(record, changed):
-    assign("sanitizer", [choose_sanitizer(record)])
-    # A checkout always has the same seed, and each new record brings another.
-    assign("seed", [str(1 + zlib.crc32(RECORD.read_bytes()) % 1000000)])
-    assign("sources", changes.sources_to_analyse(changed, changes.read_includes()))
-    assign("scripts", [file for file in changed if changes.is_script(file)])
+def print_setup(rotation: Rotation, changed: list[str]) -> None:
+    chosen = suites_in_turn(rotation, list_suites())
+    assign("sanitizer", chosen["sanitized"])
+    assign("postgres_version", chosen["postgres"].removeprefix("postgres-"))
+    # A checkout always has the same seed, and the seed changes when the rotation advances.
+    assign("seed", str(1 + zlib.crc32(ROTATION.read_bytes()) % 1000000))
+    assign("sources", *changes.sources_to_analyse(changed, changes.read_includes()))
+    assign("scripts", *filter(changes.is_script, changed))
 
 
-def print_tests(record, changed, budget):
-    variables = {"plain": "plain", "uring": "uring", "plant": "plants"}
-    variables[choose_sanitizer(record)] = "sanitized"
-    if not os.access("/sys/module/fuse/parameters/enable_uring", os.W_OK):
-        print("FUSE over io_uring can't be switched on here, so it isn't tested.", file=sys.stderr)
-        del variables["uring"]
-    runs = [run for run in list_runs() if run.way in variables]
-    costs = {run: cost_of(run, record) for run in runs}
-    stalest = stalest_first(runs, record)
-    urgent = runs_for_changes(changed, runs, costs)
-
+def print_tests(rotation: Rotation, changed: list[str], budget: float) -> None:
+    """Also advances the rotation past these tests."""
     print(f"To repeat this choice: CI_BUDGET={budget} .ci/run", file=sys.stderr)
-    budget = max(budget - cost_of_analysis(changed), LEAST_BUDGET)
-    for_changes, in_turn = choose(stalest, urgent, budget, costs)
-    chosen = for_changes + in_turn
-    explain(f"For the {len(changed)} files that have changed", for_changes)
-    explain("No time for these", [run for run in urgent if run not in chosen], most=40)
-    explain(f"The stalest, last passed {passed_at(record, in_turn[0].key) or 'never'}", in_turn)
+    budget -= COST_OF_ANALYSIS * len(changes.sources_to_analyse(changed, changes.read_includes()))
+    suites = list_suites()
+    chosen = suites_in_turn(rotation, suites)
+    if "uring" not in chosen:
+        print("FUSE over io_uring can't be switched on here, so it isn't tested.", file=sys.stderr)
 
-    # The long ones begin first, so that no core is idle at the end.
-    chosen.sort(key=lambda run: -record.get(run.key, NEVER).seconds)
-    for way, variable in variables.items():
-        assign(variable, [run.path for run in chosen if run.way == way])
+    for step, suite in chosen.items():
+        queue = rotation.queue(suite, suites[suite])
+        affected = changes.affected_tests(changed, queue)
+        for_changes, in_turn = choose(queue, affected, count_for(step, budget))
+        taken = for_changes + in_turn
+        explain(f"{suite}, for the changes", for_changes)
+        explain(f"{suite}, affected but left out", [t for t in affected if t not in taken], most=20)
+        explain(f"{suite}, in turn", in_turn)
+        # A suite lists its longest tests first, so that no core is idle at the end.
+        assign(step, *(test for test in suites[suite] if test in taken))
+        rotation.advance(suite, in_turn[-1])
+
+    due = due_plants(read_tables(), rotation.waiting_plants, changed)
+    count = count_for("plants", budget)
+    rotation.waiting_plants = due[count:]
+    explain("Planted faults", due[:count])
+    explain("Planted faults that wait for the next run", rotation.waiting_plants, most=20)
+    assign("plants", *due[:count])
 
 
-def main(argument=str(USUAL_BUDGET)):
-    record = parse_record(RECORD.read_text())
-    base = os.environ.get("CI_BASE") or (TOP / ".ci/passed").read_text().strip()
-    changed = changes.changed_since(base)
+def main(argument: str = str(USUAL_BUDGET)) -> None:
+    rotation = Rotation.parse(ROTATION.read_text())
+    changed = changes.changed_since(rotation.passed)
     if argument == "--setup":
-        print_setup(record, changed)
+        print_setup(rotation, changed)
     elif argument.isdigit():
-        print_tests(record, changed, int(argument))
+        print_tests(rotation, changed, int(argument))
+        # The parent of HEAD stays in the history if the file is added by `git commit --amend`.
+        rotation.passed = output("git", "rev-list", "--first-parent", "-2", "HEAD")[-1]
+        (TOP / "build").mkdir(exist_ok=True)
+        (TOP / "build/rotation").write_text(rotation.format())
     else:
         raise SystemExit(__doc__)
 

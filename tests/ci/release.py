@@ -1,12 +1,9 @@
 #!/usr/bin/env python3
 """Run everything that must pass before a version is released. `make check-release` calls it.
 
-    release.py [--status] [--since COMMIT] [PART...]
-
-It tests a clone of HEAD, and notes each pass at once, so a later call does only what is left.
-A pass belongs to a candidate: the last commit that changed more than tests and documentation.
-The results are kept in tests/ci/candidates. Once they are committed, any checkout can go on.
-The exit status is 0 only if each of the parts has passed whole.
+It tests a clone of HEAD, and records each result at once in build/release, so a later call runs
+only what is left. A pass from an earlier commit counts unless a change since then can affect that
+test. The exit status is 0 only if all chosen parts have passed.
 """
 
 import argparse
@@ -16,171 +13,173 @@ import subprocess
 import sys
 import time
 from dataclasses import dataclass
+from fnmatch import fnmatch
+from os.path import basename
 
-from record import SANITIZERS, TOP, list_runs, output
+import changes
+from suites import TOP, list_suites, output
 
 STATE = TOP / "build/release"
-CLONE = STATE / "src"
-RESULTS_DIR = "tests/ci/candidates"
-NOT_THE_PRODUCT = [":!tests", ":!docs", ":!man", ":!.ci", ":!*.md"]
+LAST_RELEASE = "d15eff9"
 USUAL_POSTGRES = "15"  # as in .ci/run
-BENCH_POSTGRES = "18"
 # Variables that would make a target run only some of its tests, or in another way.
-NARROWING = ("TESTS", "TIER", "STEPS", "PLANTS", "GOALS", "ONLY", "SEED", "SAN", "PGBIN", "BENCH_",
-             "POINTS", "STARTS", "ROUNDS", "SIM_SECONDS", "KNOWN_GOOD", "MAKEFLAGS", "MAKELEVEL")
+NARROWING = ("TESTS", "TIER", "STEPS", "GOALS", "ONLY", "SEED", "SAN", "PGBIN", "POINTS", "STARTS",
+             "ROUNDS", "SIM_SECONDS", "MAKEFLAGS", "MAKELEVEL")
 WHOLE = "whole"
 
 
 @dataclass(frozen=True)
 class Part:
-    """A shell command. If it has `tests`, then $LEFT has those that are still to pass, and their
-    results have the part's name as their way (tests/run-one). Otherwise it passes as a whole."""
+    """A shell command. If the part has `tests`, the command runs those in $LEFT, and tests/run-one
+    records their results. Otherwise the command's exit status is the only result."""
 
     name: str
     command: str
-    tests: tuple = (WHOLE,)
+    tests: tuple[str, ...] = (WHOLE,)
+    files: str = ""  # patterns; a change to such a file repeats the whole part
+    only_if_changed: bool = False  # it runs only if `files` have changed since the last release
     may_skip: str = ""  # a regular expression for the reasons of the skips that are expected
 
 
-def with_postgres(version, command):
-    """The command with the newest minor release, even if an older one is installed."""
-    return f"bin=$(tests/fetch-postgres.sh {version}) && PGBIN=$bin {command}"
+def list_parts() -> list[Part]:
+    suites = {name: tuple(tests) for name, tests in list_suites().items()}
+    majors = sorted(name for name in suites if name.removeprefix("postgres-").isdigit())
+    quick_with_asan = tuple(test for test in suites["address,undefined"] if test in suites["quick"])
+    installers = "tools/check-libraries.sh tools/install-packages.sh tests/platforms/bare-debian.sh"
 
-
-def list_parts():
-    """Those come first that CI never runs, since they are the likeliest to need a new candidate."""
-    runs = list_runs()
-    listed = 'make run-listed LISTED="$LEFT"'
-    suites, versions, postgres_tests = (
-        tuple(line.split()) for line in output("env", "MAKEFLAGS=", "make", "-s", "list-platforms"))
-
-    def rotating(way, command):
-        tests = tuple(run.path for run in runs if run.way == way)
-        return Part(way, with_postgres(USUAL_POSTGRES, command), tests)
+    def run_left(variables: str = "", postgres: str = USUAL_POSTGRES) -> str:
+        return (f"bin=$(tests/fetch-postgres.sh {postgres}) && "
+                f'PGBIN=$bin {variables} make run-listed LISTED="$LEFT"')
 
     return [
-        *(Part(f"debian-{suite}", f"make check-debian DEBIAN_SUITES={suite}") for suite in suites),
-        # Not each version has each feature. `check` and `plain` run these tests on the usual one.
-        *(Part(f"postgres-{v}", f'make check-postgres POSTGRES_VERSIONS={v} TESTS="$LEFT"',
-               postgres_tests, may_skip="Postgres( |$)") for v in versions if v != USUAL_POSTGRES),
+        Part("check", run_left(), suites["quick"], files="*"),
+        Part("plain", run_left("TIER=full SOAK_MINUTES=2"), suites["plain"]),
+        # Not every version of Postgres has every feature.
+        *(Part(name, run_left(postgres=name.removeprefix("postgres-")), suites[name],
+               may_skip="Postgres( |$)") for name in (majors[0], majors[-1])),
+        Part("asan", run_left("SAN=address,undefined CFLAGS='-O1 -g1' WERROR="), quick_with_asan),
+        Part("debian-12", "make check-debian DEBIAN_SUITES=bookworm",
+             files=f"Makefile tools/quickstart.sh {installers}"),
         Part("packages", "make deb && make install-packages PACKAGES=rpm && "
-                         "make rpm RPMBUILD_FLAGS=--nodeps"),
-        Part("tarballs", "make check-platforms"),
-        Part("old-libraries", "make check-old-libraries", may_skip="uring"),
-        Part("kubernetes", "make check-kubernetes"),
-        Part("lint", "make lint"),
-        Part("check", with_postgres(USUAL_POSTGRES, "make check")),
-        rotating("plain", f"TIER=full SOAK_MINUTES=2 {listed}"),
-        rotating("uring", f"tests/with-uring {listed}"),
-        *(rotating(s, f"{listed} SAN={s} CFLAGS='-O1 -g1' WERROR=") for s in SANITIZERS),
-        rotating("plant", 'make check-plants PLANTS="$LEFT"'),
-        Part("bench", with_postgres(BENCH_POSTGRES, "make bench")),
+                         "make rpm RPMBUILD_FLAGS=--nodeps", files="Makefile packaging/*"),
+        Part("debian-13", "make check-debian DEBIAN_SUITES=trixie", only_if_changed=True,
+             files=installers),
+        Part("tarballs", "make check-platforms", only_if_changed=True,
+             files="packaging/portable/* tools/debian-tree.sh tests/platforms/*"),
+        Part("old-libraries", "make check-old-libraries", only_if_changed=True, may_skip="uring",
+             files="tools/check-libraries.sh tests/platforms/old-libraries.sh fs/*/fuse_api.h"),
+        Part("kubernetes", "make check-kubernetes", only_if_changed=True,
+             files="tools/csi/* tools/pagefs-csi.c packaging/helm/* packaging/Containerfile "
+                   "examples/kubernetes/* tests/kubernetes/*"),
     ]
 
 
 # ---- what is left ------------------------------------------------------------------------------
 
 
-def passes(part, results):
-    """The candidate on which each test of the part has passed.
+def passing_commits(part: Part) -> dict[str, str]:
+    """The commit on which each test has last passed, by the test's name.
 
-    `results` has the text of each candidate's results, the oldest first. The latest result of a
-    test counts, so a failure cancels an earlier pass.
+    In the part's file of results, a line with a commit precedes the results of each run. The latest
+    result of a test counts, so a failure cancels an earlier pass.
     """
-    latest = {}
-    for candidate, text in results.items():
-        for line in text.splitlines():
-            fields = line.split("\t")
-            if len(fields) == 6 and fields[2] == part.name:  # a crash can leave half a line
-                latest[fields[1]] = candidate if fields[3] == "passed" else None
-    found = {test: latest.get(os.path.basename(test)) for test in part.tests}
-    return {test: candidate for test, candidate in found.items() if candidate}
+    passes = {WHOLE: LAST_RELEASE} if part.only_if_changed else {}
+    file = STATE / f"{part.name}.tsv"
+    commit = ""
+    for line in file.read_text().splitlines() if file.exists() else []:
+        match line.split("\t"):
+            case ["commit", commit]:
+                pass
+            case [_, name, "passed", _, _]:
+                passes[name] = commit
+            case [_, name, *_]:
+                passes.pop(name, None)
+    return passes
 
 
-def left_of(part, results):
-    passed = passes(part, results)
-    return [test for test in part.tests if test not in passed]
+def left_of(part: Part) -> list[str]:
+    passes = passing_commits(part)
+    valid: set[str] = set()
+    for commit in set(passes.values()):
+        changed = changes.changed_since(commit)
+        # The results of one version never count for the next.
+        patterns = part.files.split() + ([] if part.only_if_changed else ["base/program_version.h"])
+        if not any(fnmatch(file, pattern) for file in changed for pattern in patterns):
+            passed = {test for test in part.tests if passes.get(basename(test)) == commit}
+            valid |= passed - set(changes.affected_tests(changed, passed))
+    return [test for test in part.tests if test not in valid]
 
 
-def describe(part, results):
-    passed = passes(part, results)
-    candidates = [candidate[:8] for candidate in results if candidate in passed.values()]
-    verdict = "passed" if len(passed) == len(part.tests) else "OPEN"
-    count = "" if part.tests == (WHOLE,) else f"{len(passed)} of {len(part.tests)}"
-    return f"{part.name:20}{verdict:8}{count:14}{' '.join(candidates)}".rstrip()
-
-
-# ---- candidates --------------------------------------------------------------------------------
-
-
-def list_candidates(since):
-    """The candidate of that commit and all later ones, the oldest first."""
-    if subprocess.call(["git", "merge-base", "--is-ancestor", since, "HEAD"], cwd=TOP):
-        sys.exit(f"{since} isn't in the history of HEAD, so its passes can't count.")
-    first = output("git", "rev-list", "-1", since, "--", *NOT_THE_PRODUCT)
-    return first + output("git", "rev-list", "--reverse", f"{since}..HEAD", "--", *NOT_THE_PRODUCT)
-
-
-def results_file(candidate):
-    return TOP / RESULTS_DIR / f"{candidate}.tsv"
-
-
-def read_results(candidates):
-    return {c: results_file(c).read_text() for c in candidates if results_file(c).exists()}
+def describe(part: Part) -> str:
+    left = left_of(part)
+    if not left:
+        unchanged = passing_commits(part).get(WHOLE) == LAST_RELEASE
+        verdict = "its files are unchanged since the last release" if unchanged else "passed"
+    elif left == [WHOLE]:
+        verdict = "OPEN"
+    else:
+        names = " ".join(map(basename, left[:5])) + (" ..." if len(left) > 5 else "")
+        verdict = f"OPEN, {len(left)} of {len(part.tests)} left: {names}"
+    return f"{part.name:15}{verdict}"
 
 
 # ---- running -----------------------------------------------------------------------------------
 
 
-def update_clone():
-    if output("git", "status", "--porcelain", "--", f":!{RESULTS_DIR}"):
+def update_clone() -> str:
+    """Returns the commit that is tested."""
+    if output("git", "status", "--porcelain", "--", ":!.ci/rotation"):
         sys.exit("Only what is committed can be tested. Commit or stash your changes first.")
-    subprocess.run(["git", "init", "-q", CLONE], check=True)
-    subprocess.run(["git", "fetch", "-q", TOP, "HEAD"], cwd=CLONE, check=True)
-    subprocess.run(["git", "checkout", "-qf", "FETCH_HEAD"], cwd=CLONE, check=True)
+    clone = str(STATE / "src")
+    output("git", "init", "-q", clone)
+    output("git", "-C", clone, "fetch", "-q", str(TOP), "HEAD")
+    output("git", "-C", clone, "checkout", "-qf", "FETCH_HEAD")
+    return output("git", "-C", clone, "rev-parse", "HEAD")[0]
 
 
-def run_in_clone(name, command, **variables):
-    """Whether it succeeds."""
+def run_in_clone(name: str, command: str, **variables: str) -> bool:
+    """Returns whether the command has succeeded."""
     log = STATE / f"{name}.log"
     inherited = {key: value for key, value in os.environ.items() if not key.startswith(NARROWING)}
+    # Full debugging information only slows the builds.
+    environment = inherited | {"CFLAGS": "-O2 -g1"} | variables
     print(f"{time.strftime('%T')} {name}: its output goes to {log}", flush=True)
     with open(log, "a") as file:
-        return not subprocess.call(command, shell=True, cwd=CLONE, env=inherited | variables,
+        return not subprocess.call(command, shell=True, cwd=STATE / "src", env=environment,
                                    stdin=subprocess.DEVNULL, stdout=file, stderr=file)
 
 
-def run_part(part, left, candidate):
+def run_part(part: Part, left: list[str], commit: str) -> None:
     skips = {"REQUIRE_ALL": "1", "MAY_SKIP": part.may_skip}
-    if part.tests != (WHOLE,):
-        run_in_clone(part.name, part.command, **skips, LEFT=" ".join(left),
-                     RESULTS=str(results_file(candidate)))
-        return
     began = time.monotonic()
-    succeeded = run_in_clone(part.name, part.command, **skips)
-    with open(results_file(candidate), "a") as file:
-        print(time.strftime("%FT%T%z"), WHOLE, part.name, "passed" if succeeded else "failed",
-              round(time.monotonic() - began), 0, sep="\t", file=file)
+    with open(STATE / f"{part.name}.tsv", "a") as results:
+        # An interrupted run may have left half a line.
+        print(f"\ncommit\t{commit}", file=results, flush=True)
+        if left == [WHOLE]:
+            result = "passed" if run_in_clone(part.name, part.command, **skips) else "failed"
+            seconds = round(time.monotonic() - began)
+            print(time.strftime("%FT%T%z"), WHOLE, result, seconds, 0, sep="\t", file=results)
+        else:
+            run_in_clone(part.name, part.command, **skips, LEFT=" ".join(left),
+                         RESULTS=results.name)
+    print(f"{describe(part)} ({(time.monotonic() - began) / 60:.0f} min)", flush=True)
 
 
-def run_parts(chosen, candidates):
+def run_parts(chosen: list[Part]) -> None:
     """A part that fails doesn't stop the others."""
-    update_clone()
-    (TOP / RESULTS_DIR).mkdir(parents=True, exist_ok=True)
-    if not run_in_clone("setup", "make install-test-deps && make fetch-servers"):
-        sys.exit("What the tests need couldn't be installed. That takes root; see the log above.")
-    for part in chosen:
-        left = left_of(part, read_results(candidates))
-        if left:
-            run_part(part, left, candidates[-1])
-            print(describe(part, read_results(candidates)), flush=True)
+    commit = update_clone()
+    # Decide now, while the checkout equals the clone.
+    work = [(part, left) for part in chosen if (left := left_of(part))]
+    if work and not run_in_clone("setup", "make install-test-deps && make fetch-servers"):
+        sys.exit("What the tests need couldn't be installed. That needs root; see the log above.")
+    for part, left in work:
+        run_part(part, left, commit)
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+def main() -> bool:
+    """Returns whether anything is left."""
+    parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--status", action="store_true", help="only show what has passed")
-    parser.add_argument("--since", default="HEAD", metavar="COMMIT",
-                        help="also accept passes of the candidates from this commit on")
     parser.add_argument("parts", nargs="*", metavar="PART", help="only these, in this order")
     given = parser.parse_args()
 
@@ -189,7 +188,6 @@ def main():
         if name not in parts:
             parser.error(f"there is no part {name}, only: {' '.join(parts)}")
     chosen = [parts[name] for name in given.parts or parts]
-    candidates = list_candidates(given.since)
 
     if not given.status:
         STATE.mkdir(parents=True, exist_ok=True)
@@ -198,19 +196,16 @@ def main():
                 fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except BlockingIOError:
                 sys.exit("Another check is running here. --status shows how far it has come.")
-            run_parts(chosen, candidates)
+            run_parts(chosen)
+        print()
 
-    results = read_results(candidates)
-    print(f"\nThe candidate is {candidates[-1][:8]}.")
     for part in parts.values():
-        print(describe(part, results))
-    if output("git", "status", "--porcelain", "--", RESULTS_DIR):
-        print(f"Commit {RESULTS_DIR}, so that other checkouts have these results.")
-    return any(left_of(part, results) for part in chosen)
+        print(describe(part))
+    return any(map(left_of, chosen))
 
 
 if __name__ == "__main__":
     try:
         sys.exit(main())
     except KeyboardInterrupt:
-        sys.exit("Interrupted. The same command goes on from here.")
+        sys.exit("Interrupted. The same command continues from here.")

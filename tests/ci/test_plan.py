@@ -2,71 +2,63 @@
 
 import unittest
 from collections import Counter
+from os.path import basename
 
 import changes
 import plan
-import record
-from record import SANITIZERS, TOP, Pass, Run
+from plan import Plant, Rotation
+from suites import SANITIZERS, TOP, list_suites
 
-
-class Record(unittest.TestCase):
-    a, b = Run("plain", "tests/sh/cli/a.t"), Run("thread", "tests/sh/cli/a.t")
-    old = Pass("2021-01-01T10:00", 5, 3)
-
-    def after(self, result):
-        before = {self.a.key: self.old, ("plain", "deleted.t"): self.old}
-        after = record.updated(before, result.replace(" ", "\t"), [self.a, self.b], 2)
-        return record.parse_record(record.format_record(after))
-
-    def test_a_pass_brings_its_time_and_cost(self):
-        self.assertEqual(self.after("2021-01-02T01:30:59+0200 a.t thread passed 9.700 4.2"),
-                         {self.a.key: self.old, self.b.key: Pass("2021-01-01T23:30", 10, 8)})
-
-    def test_nothing_else_counts(self):
-        for result in ("2021-01-02T00:00:00+0000 a.t plain failed 1 1",
-                       "2021-01-02T00:00:00+0000 a.t plain skipped 1 1",
-                       "2021-01-02T00:00:00+0000 a.t postgres-17 passed 1 1",
-                       "2021-01-02T00:00:00+0000 a.t plain passed 1 1\n"
-                       "2021-01-03T00:00:00+0000 a.t plain failed 1 1",
-                       "2020-12-31T00:00:00+0000 a.t plain passed 1 1"):
-            self.assertEqual(self.after(result), {self.a.key: self.old}, result)
-
-    def test_a_wrong_clock_takes_no_turn_away(self):
-        passes = {self.a.key: self.old, self.b.key: Pass("2999-01-01T00:00", 1, 1)}
-        self.assertEqual(plan.stalest_first([self.a, self.b], passes), [self.b, self.a])
+SUITES = list_suites()
 
 
 class Turns(unittest.TestCase):
-    runs = record.list_runs()
-
     def test_each_shell_test_is_quick_or_takes_turns(self):
-        listed = {run.path for run in self.runs if run.way == "plain"}
-        for path in TOP.glob("tests/sh/*/*.t"):
-            if "\n# tier: quick\n" not in path.read_text():
-                self.assertIn(str(path.relative_to(TOP)), listed)
+        for path in TOP.glob("tests/sh/**/*.t"):
+            self.assertIn(str(path.relative_to(TOP)), SUITES["quick"] + SUITES["plain"])
 
-    def test_no_two_runs_share_a_row(self):
-        rows = Counter(run.key for run in self.runs)
-        self.assertEqual([key for key in rows if rows[key] > 1], [])
+    def test_no_two_tests_share_a_name(self):
+        names = Counter(map(basename, set(sum(SUITES.values(), []))))
+        self.assertEqual([name for name in names if names[name] > 1], [])
 
-    def test_all_get_their_turn_however_expensive_and_whatever_changes(self):
-        runs = [Run("plain", f"{n}.t") for n in range(30)]
-        costs = {run: 10 * n for n, run in enumerate(runs)}
-        passes = {}
-        for day in range(len(runs)):
-            chosen = plan.choose(plan.stalest_first(runs, passes), runs[:9], 100, costs)
-            passes |= {run.key: Pass(f"1{day:02}", 0, 0) for run in sum(chosen, [])}
-        self.assertEqual(len(passes), len(runs))
+    def test_all_get_their_turn_whatever_changes(self):
+        tests, rotation, runs = [f"x/{n}.t" for n in range(30)], Rotation("a"), Counter()
+        for _ in range(28):
+            for_changes, in_turn = plan.choose(rotation.queue("plain", tests), tests[:9], 4)
+            runs.update(for_changes + in_turn)
+            rotation.advance("plain", in_turn[-1])
+            rotation = Rotation.parse(rotation.format())
+        self.assertEqual([runs[test] for test in tests], [28] * 2 + [2] * 28)
+
+    def test_a_deleted_test_keeps_the_place(self):
+        rotation = Rotation()
+        a, b, c = rotation.queue("plain", ["a.t", "b.t", "c.t"])
+        rotation.advance("plain", b)
+        self.assertEqual(rotation.queue("plain", [a, c]), [c, a])
 
     def test_changes_get_half_of_the_budget(self):
-        costs = dict(a=400, b=600, c=500, d=1, x=301, y=100)
-        self.assertEqual(plan.choose("aybcdx", "axy", 1000, costs), (["y"], ["a", "c"]))
+        self.assertEqual(plan.choose([*"aybcx"], [*"yxc"], 4), (["y", "x"], ["a", "b"]))
+        self.assertEqual(plan.choose([*"aybcx"], [], 4), ([], [*"aybc"]))
 
-    def test_sanitizers_alternate(self):
-        for earlier, later in SANITIZERS, reversed(SANITIZERS):
-            passes = {(later, "a"): Pass("11", 0, 0), (earlier, "a"): Pass("12", 0, 0),
-                      (later, "b"): Pass("13", 0, 0)}
-            self.assertEqual(plan.choose_sanitizer(passes), earlier)
+    def test_sanitizers_alternate_and_each_postgres_gets_its_turn(self):
+        rotation, used = Rotation("a"), []
+        for _ in SUITES:
+            for suite in plan.suites_in_turn(rotation, SUITES).values():
+                rotation.advance(suite, "a.t")
+                used.append(suite)
+            rotation = Rotation.parse(rotation.format())
+        self.assertEqual([suite for suite in used if suite in SANITIZERS][:4], [*SANITIZERS] * 2)
+        self.assertLessEqual(set(SUITES) - set(used), {"quick", "uring"})
+
+    def test_a_plant_is_due_when_its_file_or_its_test_changes(self):
+        plants = [Plant(name, f"wal/{name}.c", test, table="t")
+                  for name, test in (("a", "test_journal"), ("b", "test_lsn"))]
+        for waiting, changed, due in (([], "wal/c.c", []),
+                                      ([], "wal/a.c", ["t/a"]),
+                                      ([], "tests/unit/wal/test_lsn.c", ["t/b"]),
+                                      (["t/b", "t/deleted"], "wal/a.c", ["t/b", "t/a"])):
+            stored = Rotation.parse(Rotation("a", {}, waiting).format())
+            self.assertEqual(plan.due_plants(plants, stored.waiting_plants, [changed]), due)
 
 
 class Changes(unittest.TestCase):
@@ -78,18 +70,21 @@ class Changes(unittest.TestCase):
         for file in changes.read_includes():
             self.assertTrue(file.startswith("tests/") or changes.folders_that_test(file), file)
 
-    def test_changed_tests_come_first_and_folders_take_turns(self):
-        a, b, c, d, e = (Run("plain", f"tests/sh/{path}.t")
-                         for path in ("redo/a", "redo/b", "follow/c", "posix/d", "posix/e"))
-        costs = {a: 10, b: 11, c: 10, d: 90, e: 1}
-        changed = ["pg/redo/x.c", "pg/logical/y.sql", d.path]
-        chosen = plan.runs_for_changes(changed, [a, b, c, d, e], costs)
-        self.assertEqual(chosen, [d, a, c, b])
-        self.assertEqual(plan.fit(chosen, 20, costs), [a, c])
+    def affected(self, *changed):
+        return [basename(test) for test in changes.affected_tests(list(changed), SUITES["plain"])]
+
+    def test_changed_tests_come_first(self):
+        tests = self.affected("pg/redo/skeleton.c", "tests/sh/objstore/rollback.t")
+        self.assertEqual(tests[0], "rollback.t")
+        self.assertIn("oracle.t", tests)
+        self.assertNotIn("cutover.t", tests)
+
+    def test_a_change_affects_the_modules_that_use_it(self):
+        self.assertIn("gateway_api.t", self.affected("pg/history/schema_diff.c"))
 
     def test_commands_and_shared_scripts_have_the_tests_that_use_them(self):
-        for file in "tools/cmd_dev_list.c", "tests/sh/dev_lib.sh":
-            self.assertIn("dev", changes.folders_that_test(file))
+        for file in "tools/cmd_dev_list.c", "tests/sh/dev_lib.sh", "tests/sh/checks.sh":
+            self.assertIn("dev_prune.t", self.affected(file))
 
     def test_analysis_follows_headers(self):
         includes = {"a.c": {"a.h"}, "a.h": {"b.h"}, "b.h": set(), "c.c": set()}

@@ -5,8 +5,8 @@
     check.py TABLE/NAME   exactly this one
     check.py --lint       only check that the tables still fit the source
 
-`make check-plants` calls it. A test counts only if it passes without the fault; KNOWN_GOOD=1 takes
-that for granted, unless a plant sets variables for its test. The result is printed as TAP.
+`make check-plants` calls it. A test counts only if it passes without the fault. The result is
+printed as TAP.
 """
 
 import os
@@ -44,14 +44,6 @@ def fails_anyway(test_and_variables):
             return str(error)
 
 
-def note_caught(plant, seconds):
-    """Add a result, as tests/run-one does. Even a trial that waits costs its share of the cores."""
-    cost = seconds * min(1, os.cpu_count() / JOBS)
-    with open(TOP / os.environ["TEST_RESULTS"], "a") as results:
-        fields = time.strftime("%FT%T%z"), plant.name, "plant", "passed", seconds, f"{cost:.1f}"
-        print(*fields, sep="\t", file=results)
-
-
 def judge(plant, failure_without):
     """Whether the plant is caught, and what to say about it."""
     if failure_without:
@@ -65,7 +57,6 @@ def judge(plant, failure_without):
     if not failure:
         return False, f"{plant.test} doesn't notice it"
     seconds = round(time.monotonic() - began)
-    note_caught(plant, seconds)
     return True, f"{plant.test} in {seconds} s: {failure.removeprefix('not ok ')}"
 
 
@@ -74,13 +65,12 @@ def check(plants):
     subprocess.run(MAKE + [f"-j{os.cpu_count()}"] + goals, cwd=TOP, check=True)
     tests = sorted({find_test(plant.test) for plant in plants})
     subprocess.run(["tests/prepare"] + tests, cwd=TOP, check=True)
-    known_good = os.environ.get("KNOWN_GOOD")
-    runs = sorted({(p.test, p.variables) for p in plants if p.variables or not known_good})
+    runs = sorted({(p.test, p.variables) for p in plants})
     missed = 0
     print(f"1..{len(plants)}", flush=True)
     with ThreadPoolExecutor(JOBS) as pool:
         without = dict(zip(runs, pool.map(fails_anyway, runs)))
-        verdicts = pool.map(lambda p: judge(p, without.get((p.test, p.variables))), plants)
+        verdicts = pool.map(lambda p: judge(p, without[p.test, p.variables]), plants)
         for number, (plant, (caught, text)) in enumerate(zip(plants, verdicts), 1):
             print(f"{'ok' if caught else 'not ok'} {number} - {plant.name}: {text}", flush=True)
             missed += not caught
@@ -90,7 +80,7 @@ def check(plants):
 
 def is_chosen(plant, words):
     """A word of the form TABLE/NAME means exactly that plant."""
-    full_name = f"{plant.table}/{plant.name}"
+    full_name = plant.full_name
     parts = [word for word in words if not re.fullmatch(rf"{plant.table}/[\w-]+", word)]
     return not words or full_name in words or any(w in f"{full_name} {plant.file}" for w in parts)
 

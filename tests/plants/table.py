@@ -31,6 +31,10 @@ class Plant:
     table: str = ""
     changes: list = field(default_factory=list)  # of [old text, new text]
 
+    @property
+    def full_name(self):
+        return f"{self.table}/{self.name}"
+
     def places(self, source):
         """The start, end and replacement of each change, from the last one to the first."""
         found = []

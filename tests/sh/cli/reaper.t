@@ -18,5 +18,5 @@ ok 'a process that is about to end is waited for' run_test 'sleep 0.3 &'
 prints 137 'ok 1$' 'a test that is killed fails' run_test 'kill -KILL $$'
 planned=2 run run_test true
 outputs 'only a whole pass is recorded as one' $'failed\npassed\nfailed\nfailed' \
-    cut -f4 "$T/results"
+    cut -f3 "$T/results"
 done_testing

@@ -1,7 +1,7 @@
 #!/bin/bash
 # tier: full
 # What keeps pg undo from writing wrong rows. Each scenario is one undo, in which every row meets
-# another guard. tests/plants/undo.plants removes these one by one.
+# another guard.
 #
 #     ONLY=NAME runs one scenario
 # shellcheck disable=SC2317 # scenarios are called by name
