@@ -9,9 +9,8 @@
 #include "fs/client/locate.h"
 #include "pg/history/bisect.h"
 #include "tools/cli/moment.h"
+#include "tools/cli/server_options.h"
 #include "tools/cli/target.h"
-#include "tools/cmd_list.h"
-#include "tools/cmd_pg.h"
 #include "tools/cmd_pg_log.h"
 
 struct arguments {

@@ -45,4 +45,6 @@ int cmd_db_request(const char *op, const struct cmd_db_fields *fields,
 /* The URL in an answer, borrowed. NULL, with a message, if it has none that scripts can rely on. */
 const char *cmd_db_url(const json_t *reply);
 
+extern const struct cmd cmd_db_run, cmd_db_rehearse;
+
 #endif

@@ -15,7 +15,6 @@
 #include "tools/cli/gateway_client.h"
 #include "tools/cli/rehearsal_command.h"
 #include "tools/cmd_db.h"
-#include "tools/cmd_list.h"
 
 #define LEASE_NS (15 * 60 * PFS_NS_PER_S)
 #define RENEWALS 5 /* within one lease */
@@ -218,7 +217,8 @@ static int with_database(const json_t *create, uint64_t lease_ns, struct cmd_reh
              set_authority(&files))
         code = cmd_fail(argv, CMD_RUN_FAILED);
     else
-        code = r ? rehearse(r, reply, &lease, argv) : cmd_run_command(argv, NULL, renew, &lease);
+        code =
+            r ? rehearse(r, reply, &lease, argv) : cmd_run_command(argv, NULL, NULL, renew, &lease);
     json_decref(reply);
     for (unsigned i = 0; i < files.n; i++)
         (void)unlink(files.paths[i].s);

@@ -9,6 +9,7 @@
 #include "base/notice.h"
 #include "pg/dev/dev_settings.h"
 #include "pg/dev/dev_setup.h"
+#include "tools/cmd_pg.h"
 #include "tools/dev/dev_space.h"
 #include "tools/dev_init_options.h"
 

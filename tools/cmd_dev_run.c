@@ -16,8 +16,8 @@
 #include "pg/history/schema_dump.h"
 #include "pg/policy/lazy_start.h"
 #include "tools/cli/rehearsal_command.h"
+#include "tools/cli/server_options.h"
 #include "tools/cmd_dev.h"
-#include "tools/cmd_pg.h"
 #include "tools/dev/dev_cleanup.h"
 #include "tools/dev/dev_origin.h"
 
@@ -135,7 +135,7 @@ static int run_on_copy(struct dev_call *c, struct cmd_rehearsal *r, char **argv,
         dprintf(locks->copy_fd, "%d", (int)getpid());
     }
     cmd_run_catch_signals();
-    return r ? rehearse(r, copy, argv) : cmd_run_command(argv, NULL, NULL, NULL);
+    return r ? rehearse(r, copy, argv) : cmd_run_command(argv, NULL, NULL, NULL, NULL);
 }
 
 static int run(const struct cmd *cmd, int argc, char **argv)

@@ -3,8 +3,8 @@
 
 #include "base/notice.h"
 #include "net/address.h"
+#include "tools/cli/server_options.h"
 #include "tools/cmd_dev.h"
-#include "tools/cmd_pg.h"
 #include "tools/dev/dev_address.h"
 #include "tools/dev/dev_foreground.h"
 

@@ -12,7 +12,7 @@
 #include "pg/follow/follow.h"
 #include "pg/history/verify_follower.h"
 #include "pg/undo/undo.h"
-#include "tools/cmd_pg.h"
+#include "tools/cli/server_options.h"
 
 static int follow(struct pfs_follow *f, const struct pfs_follow_order *order, bool foreground)
 {

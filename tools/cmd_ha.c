@@ -10,7 +10,7 @@
 #include "base/json.h"
 #include "fs/node/mountpoint.h"
 #include "pg/replica/renewal_due.h"
-#include "tools/cmd_pg.h"
+#include "tools/cli/server_options.h"
 
 #define TIMEOUT_MS     5000
 #define TIMEOUT_MIN_MS 2000 /* an idle writer is heard once a second */

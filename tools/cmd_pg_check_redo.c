@@ -7,7 +7,7 @@
 #include "fs/client/locate.h"
 #include "pg/history/redo_check.h"
 #include "tools/cli/moment.h"
-#include "tools/cmd_pg.h"
+#include "tools/cli/server_options.h"
 
 enum { IS_PLAIN = 3, DIFFERS };
 

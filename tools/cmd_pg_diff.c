@@ -6,8 +6,8 @@
 #include "fs/client/locate.h"
 #include "tools/cli/moment.h"
 #include "tools/cli/pg_diff_print.h"
+#include "tools/cli/server_options.h"
 #include "tools/cli/target.h"
-#include "tools/cmd_pg.h"
 
 static int compare(const char *volume, char *const typed[2], struct pfs_pg_options *o,
                    struct pfs_pg_diff_request *request, struct cmd_diff_printer *printer)

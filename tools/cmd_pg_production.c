@@ -4,7 +4,7 @@
 #include "base/human_text.h"
 #include "pg/policy/production.h"
 #include "tools/cli/cmd.h"
-#include "tools/cmd_pg.h"
+#include "tools/cli/server_options.h"
 
 #define EXIT_PROBLEM 4
 

@@ -8,8 +8,8 @@
 #include "fs/client/locate.h"
 #include "pg/history/recover_object.h"
 #include "tools/cli/moment.h"
+#include "tools/cli/server_options.h"
 #include "tools/cli/target.h"
-#include "tools/cmd_pg.h"
 
 #define NAME_MAX_BYTES 63
 

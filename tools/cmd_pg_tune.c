@@ -6,9 +6,9 @@
 #include "fs/client/client.h"
 #include "pg/policy/tune.h"
 #include "pg/policy/workload.h"
+#include "tools/cli/server_options.h"
 #include "tools/cli/table.h"
 #include "tools/cli/target.h"
-#include "tools/cmd_pg.h"
 
 static bool is_in(const json_t *setting, const char *state)
 {

@@ -15,10 +15,10 @@
 #include "fs/client/client.h"
 #include "fs/client/locate.h"
 #include "pg/undo/undo.h"
+#include "tools/cli/server_options.h"
 #include "tools/cli/target.h"
 #include "tools/cli/undo_advice.h"
 #include "tools/cli/undo_print.h"
-#include "tools/cmd_pg.h"
 #include "tools/cmd_pg_log.h"
 
 static int read_on_conflict(struct pfs_pg_undo *u, const char *value)

@@ -11,8 +11,8 @@
 #include "fs/client/client.h"
 #include "fs/client/locate.h"
 #include "pg/upgrade/upgrade.h"
+#include "tools/cli/server_options.h"
 #include "tools/cli/target.h"
-#include "tools/cmd_pg.h"
 #include "tools/cmd_pg_log.h"
 #include "wal/lsn.h"
 

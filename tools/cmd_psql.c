@@ -19,8 +19,8 @@
 #include "pg/copy/temp_copy.h"
 #include "tools/cli/cmd.h"
 #include "tools/cli/moment.h"
+#include "tools/cli/server_options.h"
 #include "tools/cli/target.h"
-#include "tools/cmd_pg.h"
 
 #define PSQL_FAILED 125 /* psql's own exit codes are 0 to 3 */
 #define RENEW_S     60

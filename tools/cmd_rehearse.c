@@ -10,8 +10,8 @@
 #include "pg/rehearse/production_settings.h"
 #include "tools/cli/moment.h"
 #include "tools/cli/rehearsal_command.h"
+#include "tools/cli/server_options.h"
 #include "tools/cli/target.h"
-#include "tools/cmd_pg.h"
 
 static const char list_databases[] =
     "select min(datname), string_agg(datname, ', ' order by datname), count(*) from pg_database "

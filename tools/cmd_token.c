@@ -8,9 +8,9 @@
 #include "pg/gateway/gateway.h"
 #include "pg/gateway/http_request.h"
 #include "pg/gateway/token_store.h"
+#include "tools/cli/cmd.h"
 #include "tools/cli/gateway_client.h"
 #include "tools/cli/table.h"
-#include "tools/cmd_list.h"
 
 struct token_call {
     const char *op;

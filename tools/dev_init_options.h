@@ -2,8 +2,8 @@
 #ifndef PFS_TOOLS_DEV_INIT_OPTIONS_H
 #define PFS_TOOLS_DEV_INIT_OPTIONS_H
 
+#include "tools/cli/server_options.h"
 #include "tools/cmd_dev.h"
-#include "tools/cmd_pg.h"
 
 /* Add the command line to the remembered options. */
 int dev_options_remember(struct pfs_dev_options *options,

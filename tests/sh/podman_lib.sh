@@ -5,7 +5,7 @@ if test -z "${OWN_NAMESPACES-}" && unshare -nm true 2>/dev/null; then
     OWN_NAMESPACES=yes exec unshare -nm --propagation private "$0"
 fi
 # shellcheck source=tests/sh/lib.sh
-. "$(dirname "$0")/../lib.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 need_postgres
 need ip iptables curl podman podman-compose runc
 test -n "${OWN_NAMESPACES-}" || skip_all 'needs namespaces'

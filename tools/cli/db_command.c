@@ -104,12 +104,13 @@ int cmd_run_set_variables(const char *name, const char *url)
 
 /* --- the command ------------------------------------------------------------------------------ */
 
-int cmd_run_command(char **argv, struct pfs_guard *guard, void (*tick)(void *ctx), void *ctx)
+int cmd_run_command(char **argv, const char *(*prepare)(void *ctx), void *prepare_ctx,
+                    void (*tick)(void *ctx), void *ctx)
 {
     struct pfs_child child = {.args = (const char *const *)(argv + optind),
                               .keeps_files = true,
-                              .prepare = guard ? pfs_guard_enter : NULL,
-                              .ctx = guard};
+                              .prepare = prepare,
+                              .ctx = prepare_ctx};
     const int err = pfs_child_start(&child);
 
     if (err)

@@ -4,7 +4,7 @@
 
 #include <stdatomic.h>
 
-#include "pg/guard/connection_guard.h"
+#include "base/err.h"
 #include "tools/cli/cmd.h"
 
 /* As with env(1) and timeout(1). */
@@ -24,9 +24,10 @@ void cmd_run_catch_signals(void);
 int cmd_run_set_variables(const char *name, const char *url) PFS_MUST_USE;
 
 /* Run the command at argv[optind], and meanwhile call `tick` now and then, unless that is NULL.
- * guard: one that has started, or NULL.
+ * `prepare` runs in the child process, as described for struct pfs_child; it may be NULL.
  * Returns its exit code, or minus the signal that has ended it. */
-int cmd_run_command(char **argv, struct pfs_guard *guard, void (*tick)(void *ctx), void *ctx);
+int cmd_run_command(char **argv, const char *(*prepare)(void *ctx), void *prepare_ctx,
+                    void (*tick)(void *ctx), void *ctx);
 /* Our own exit code for such a result. Call it last: after a Ctrl-C it doesn't return. */
 int cmd_run_exit_code(int code);
 

@@ -74,7 +74,7 @@ static int run_aside(const struct cmd_rehearsal_copy *copy, struct pfs_guard *gu
 
     if (out < 0 || dup2(STDERR_FILENO, STDOUT_FILENO) < 0)
         return pfs_fail_errno(errno, "standard output");
-    *code = cmd_run_command(argv, guard, copy->tick, copy->ctx);
+    *code = cmd_run_command(argv, guard ? pfs_guard_enter : NULL, guard, copy->tick, copy->ctx);
     (void)dup2(out, STDOUT_FILENO);
     close(out);
     return 0;

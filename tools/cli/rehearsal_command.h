@@ -3,6 +3,7 @@
 #define PFS_TOOLS_CLI_REHEARSAL_COMMAND_H
 
 #include "base/json.h"
+#include "pg/guard/connection_guard.h"
 #include "pg/rehearse/verdict.h"
 #include "tools/cli/db_command.h"
 
