@@ -59,36 +59,36 @@ CONFIG := $(notdir $(firstword $(CC)))-$(or $(subst $(comma),-,$(SAN)),$(if $(CO
 BUILD  ?= build
 OUT    := $(BUILD)/$(CONFIG)
 BIN    := $(OUT)/bin
-LIB    := $(OUT)/libpagefs.a
-# What tests share; of it a test gets the files that it needs.
-TESTLIB := $(OUT)/libtest.a
-# The parts of pagefs-csi, and the code that is generated for its messages.
-CSILIB := $(OUT)/libcsi.a
-GEN    := $(OUT)/gen
+# The filesystem and everything below it, which needs no libpq; and pg/ with apps/.
+FS_LIB  := $(OUT)/libfs.a
+APP_LIB := $(OUT)/libapps.a
+# What tests share, divided in the same way.
+FS_TESTLIB  := $(OUT)/libtest-fs.a
+APP_TESTLIB := $(OUT)/libtest-apps.a
+# The code that is generated for the messages of pagefs-csi.
+GEN := $(OUT)/gen
 
 # ---- sources -----------------------------------------------------------------------------------
-ROOMS    := base wal net consensus consensus/link consensus/client consensus/safekeeper objstore \
-    fs/store fs/tree fs/volume pg/files pg/redo \
-    fs/layout fs/publish fs/registry fs/repair fs/remote fs/backup fs/serve \
-    fs/node fs/api fs/mount fs/client \
-    pg/wire pg/cluster pg/policy pg/replica pg/instance pg/copy pg/import pg/logical pg/follow \
-    pg/wake pg/ha pg/upgrade pg/history pg/undo pg/roles pg/mask pg/dev pg/guard pg/rehearse \
-    pg/gateway pg/cutover
-LIB_SRC  := $(sort $(wildcard $(ROOMS:%=%/*.c)))
+# $(call below,FOLDERS,PATTERN): the matching files, down to three levels of subfolders.
+below = $(sort $(wildcard $(foreach depth,/ /*/ /*/*/ /*/*/*/,$(1:%=%$(depth)$(2)))))
+
+FS_DIRS  := base wal net consensus objstore fs
+FS_SRC   := $(call below,$(FS_DIRS),*.c)
+APP_SRC  := $(call below,pg apps,*.c)
 PROGRAMS := $(patsubst tools/%.c,%,$(wildcard tools/pagefs.c tools/mount.pagefs.c tools/pagefs-*.c))
-CSI_SRC  := $(sort $(wildcard tools/csi/*.c))
-PROTOS   := $(patsubst tools/csi/%.proto,$(GEN)/%.pb-c,$(wildcard tools/csi/*.proto))
-CMD_SRC  := $(sort $(filter-out $(PROGRAMS:%=tools/%.c) $(CSI_SRC),$(wildcard tools/*.c tools/*/*.c)))
+FS_PROGRAMS := pagefs-pageserver pagefs-safekeeper
+PROTOS   := $(patsubst apps/csi/%.proto,$(GEN)/%.pb-c,$(wildcard apps/csi/*.proto))
+CMD_SRC  := $(filter-out $(PROGRAMS:%=tools/%.c),$(call below,tools,*.c))
 MAN      := $(sort $(wildcard man/*.[1-9]))
 
-TESTLIB_SRC := $(sort $(wildcard tests/lib/*.c))
+TESTLIB_SRC := $(call below,tests/lib,*.c)
 SIM_SRC     := $(sort $(wildcard tests/sim/sim_*.c))
 CLUSTER_SRC := $(sort $(wildcard tests/sim/cluster_*.c))
 SIMLIB_SRC  := $(filter-out $(SIM_SRC) $(CLUSTER_SRC),$(sort $(wildcard tests/sim/*.c)))
-UNIT_SRC    := $(sort $(wildcard tests/unit/*/test_*.c))
+UNIT_SRC    := $(call below,tests/unit,test_*.c)
 FUZZ_SRC    := $(sort $(wildcard tests/fuzz/fuzz_*.c))
 TOOL_SRC    := $(sort $(wildcard tests/tools/*.c))
-ALL_SRC     := $(LIB_SRC) $(PROGRAMS:%=tools/%.c) $(CMD_SRC) $(CSI_SRC) $(TESTLIB_SRC) $(SIM_SRC) \
+ALL_SRC     := $(FS_SRC) $(APP_SRC) $(PROGRAMS:%=tools/%.c) $(CMD_SRC) $(TESTLIB_SRC) $(SIM_SRC) \
     $(SIMLIB_SRC) $(CLUSTER_SRC) $(UNIT_SRC) $(FUZZ_SRC) $(TOOL_SRC)
 
 obj = $(patsubst %.c,$(OUT)/obj/%.o,$(1))
@@ -105,8 +105,8 @@ BINS     := $(PROGRAMS:%=$(BIN)/%) $(if $(filter pagefs,$(PROGRAMS)),$(NAMES:%=$
 # ---- flags -------------------------------------------------------------------------------------
 # `make check-old-libraries` tests the minimums.
 PKGS := 'fuse3 >= 3.10' 'libcurl >= 7.76' 'libssl >= 3.0' 'libcrypto >= 3.0' \
-    'libxxhash >= 0.8' 'jansson >= 2.11' libzstd liblz4 libmicrohttpd expat libpq ncursesw gnutls \
-    libnghttp2 libprotobuf-c
+    'libxxhash >= 0.8' 'jansson >= 2.11' libzstd liblz4 libmicrohttpd expat gnutls libnghttp2
+APP_PKGS := libpq ncursesw libprotobuf-c
 GLIBC := 2.34
 # Without this one, FUSE over io_uring is left out (fs/mount/uring.c).
 URING := $(shell pkg-config --exists 'liburing >= 2.3' 2>/dev/null && echo liburing)
@@ -114,6 +114,8 @@ URING := $(shell pkg-config --exists 'liburing >= 2.3' 2>/dev/null && echo libur
 ask = $(eval $(1) := $(shell pkg-config $(2) $(3) 2>/dev/null))$($(1))
 PKG_CFLAGS = $(call ask,PKG_CFLAGS,--cflags-only-I,$(PKGS) $(URING))
 PKG_LIBS   = $(call ask,PKG_LIBS,--libs,$(PKGS) $(URING))
+APP_CFLAGS = $(call ask,APP_CFLAGS,--cflags-only-I,$(APP_PKGS))
+APP_LIBS   = $(call ask,APP_LIBS,--libs,$(APP_PKGS))
 TEST_LIBS  = $(call ask,TEST_LIBS,--libs,cmocka)
 
 CFLAGS   ?= -O2 -g
@@ -147,47 +149,59 @@ $(OUT)/flags: FORCE
 	@tools/check-libraries.sh $(GLIBC) $(PKGS)
 	@$(call say_in,$(CC) $(ALL_CFLAGS))
 
+$(OUT)/app-flags: FORCE
+	@tools/check-libraries.sh $(GLIBC) $(APP_PKGS)
+	@$(call say_in,$(APP_CFLAGS))
+
 $(OUT)/sources: FORCE
-	@$(call say_in,$(LIB_SRC) $(TESTLIB_SRC) $(CSI_SRC))
+	@$(call say_in,$(FS_SRC) $(APP_SRC) $(TESTLIB_SRC))
 
 $(OUT)/obj/%.o: %.c $(OUT)/flags
 	@mkdir -p $(@D)
 	$(call say,CC,$<)
-	$(Q)$(CC) $(ALL_CFLAGS) $(GEN_CFLAGS) $(TEST_CFLAGS) -MMD -MP -c -o $@ $<
+	$(Q)$(CC) $(ALL_CFLAGS) $(OWN_CFLAGS) $(TEST_CFLAGS) -MMD -MP -c -o $@ $<
 
-$(GEN)/%.pb-c.c $(GEN)/%.pb-c.h: tools/csi/%.proto
+$(GEN)/%.pb-c.c $(GEN)/%.pb-c.h: apps/csi/%.proto
 	@mkdir -p $(@D)
 	$(call say,PROTOC,$<)
-	$(Q)protoc-c -Itools/csi --c_out=$(GEN) $<
+	$(Q)protoc-c -Iapps/csi --c_out=$(GEN) $<
 
 $(GEN)/%.o: $(GEN)/%.c $(OUT)/flags
 	$(call say,CC,$(<F))
-	$(Q)$(CC) $(ALL_CFLAGS) -c -o $@ $<
+	$(Q)$(CC) $(ALL_CFLAGS) $(OWN_CFLAGS) -c -o $@ $<
 
-CSI_TESTS := $(wildcard tests/unit/csi/test_*.c tests/fuzz/fuzz_csi_*.c)
-CSI_USERS := $(call obj,tools/pagefs-csi.c $(CSI_SRC) $(CSI_TESTS))
+CSI_USERS := $(call obj,$(filter tools/pagefs-csi.c apps/csi/% tests/unit/apps/csi/% \
+    tests/fuzz/fuzz_csi_%,$(ALL_SRC)))
 $(CSI_USERS): $(PROTOS:%=%.h)
-$(CSI_USERS): private GEN_CFLAGS = -isystem $(GEN)
-$(BIN)/pagefs-csi $(call bin,$(CSI_TESTS)): $(CSILIB)
+
+APP_OBJECTS := $(call obj,$(APP_SRC) $(CMD_SRC) $(filter tests/lib/pg/%,$(TESTLIB_SRC))) $(CSI_USERS)
+$(APP_OBJECTS) $(PROTOS:%=%.o): $(OUT)/app-flags
+$(APP_OBJECTS) $(PROTOS:%=%.o): private OWN_CFLAGS = $(APP_CFLAGS) -isystem $(GEN)
 
 # The compiler doesn't list the files that a source embeds (base/embed.h).
-EMBEDDED := $(shell grep -oE '"pg/[a-z_/]+\.(sql|sh)"' pg/*/*.c | tr -d '"')
+EMBEDDED := $(shell grep -oE '"(fs|pg|apps|tools)/[a-z_/]+\.(sql|sh)"' /dev/null \
+    $(FS_SRC) $(APP_SRC) $(CMD_SRC) | tr -d '"')
 $(foreach pair,$(EMBEDDED),$(eval $(OUT)/obj/$(subst .c:,.o: ,$(pair))))
-$(call obj,tools/cmd_web.c tools/pagefs-gateway.c): $(wildcard tools/web/*)
-$(call obj,tools/cluster_init/host_script.c): tools/cluster_init/installer.sh
+$(call obj,tools/web/cmd_web.c tools/pagefs-gateway.c): $(wildcard tools/web/static/*)
 
-$(LIB): $(call obj,$(LIB_SRC))
-$(TESTLIB): $(call obj,$(TESTLIB_SRC))
-$(CSILIB): $(call obj,$(CSI_SRC)) $(PROTOS:%=%.o)
-$(LIB) $(TESTLIB) $(CSILIB): $(OUT)/sources
+$(FS_LIB): $(call obj,$(FS_SRC))
+$(APP_LIB): $(call obj,$(APP_SRC)) $(PROTOS:%=%.o)
+$(FS_TESTLIB): $(call obj,$(filter-out tests/lib/pg/%,$(TESTLIB_SRC)))
+$(APP_TESTLIB): $(call obj,$(filter tests/lib/pg/%,$(TESTLIB_SRC)))
+ARCHIVES := $(APP_TESTLIB) $(FS_TESTLIB) $(APP_LIB) $(FS_LIB)
+$(ARCHIVES): $(OUT)/sources
 	$(call say,AR,$@)
 	$(Q)rm -f $@ && $(AR) rcs $@ $(filter %.o,$^)
 
+# A program is linked with the objects and archives among its prerequisites, and their libraries.
+LINKED = $(filter %.o,$^) $(filter $^,$(ARCHIVES)) $(if $(filter $(APP_LIB),$^),$(APP_LIBS)) $(PKG_LIBS)
+
 $(BIN)/pagefs: $(call obj,$(CMD_SRC))
-$(PROGRAMS:%=$(BIN)/%): $(BIN)/%: $(OUT)/obj/tools/%.o $(LIB)
+$(addprefix $(BIN)/,$(filter-out $(FS_PROGRAMS),$(PROGRAMS))): $(APP_LIB)
+$(PROGRAMS:%=$(BIN)/%): $(BIN)/%: $(OUT)/obj/tools/%.o $(FS_LIB)
 	@mkdir -p $(@D)
 	$(call say,LINK,$@)
-	$(Q)$(LINK) -o $@ $(filter %.o $(CSILIB),$^) $(LIB) $(PKG_LIBS)
+	$(Q)$(LINK) -o $@ $(LINKED)
 
 $(NAMES:%=$(BIN)/%): $(BIN)/pagefs
 	$(Q)ln -sf pagefs $@
@@ -262,7 +276,7 @@ install: all ## install below PREFIX (/usr/local); DESTDIR stages
 	$(call fill_in,completion/pagefs.fish,$(FISHDIR)/pagefs.fish)
 	install -m 644 packaging/monitoring/* packaging/failover/* packaging/container/*.yaml $(DATADIR)
 	install -m 644 packaging/pgbouncer.ini $(DATADIR)
-	install -m 755 packaging/container/all-in-one.sh tools/web/pagefs-db.sh $(DATADIR)
+	install -m 755 packaging/container/all-in-one.sh tools/web/static/pagefs-db.sh $(DATADIR)
 	install -D -m 755 packaging/pagefs-generator $(UNITDIR)-generators/pagefs-generator
 	$(foreach u,$(UNITS),$(call fill_in,$(u),$(UNITDIR)/$(u)) &&) true
 	install -d $(USERUNITDIR)

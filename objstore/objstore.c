@@ -6,7 +6,7 @@
 
 #include "objstore/bucket_url.h"
 #include "objstore/bundle.h"
-#include "objstore/keyring_store.h"
+#include "objstore/crypt/keyring_store.h"
 #include "objstore/objstore_impl.h"
 
 bool pfs_objstore_is_url(const char *text)

@@ -4,9 +4,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "objstore/aws_host.h"
-#include "objstore/bucket_impl.h"
-#include "objstore/crypt.h"
+#include "objstore/auth/aws_host.h"
+#include "objstore/cloud/bucket_impl.h"
+#include "objstore/crypt/crypt.h"
 #include "objstore/store_variables.h"
 
 #define LOOPBACK "127.0.0.1"

@@ -23,25 +23,27 @@ FAST_LINKER := $(shell command -v ld.gold >/dev/null && echo -fuse-ld=gold)
 # The many programs with a planted fault are built only where they run.
 tests: $(UNIT_BIN) $(filter-out %_plants,$(SIM_BIN)) $(FUZZ_BIN) $(TOOL_BIN) ## build the test programs
 
-$(UNIT_BIN) $(SIM_BIN) $(TOOL_BIN): $(OUT)/%: $(OUT)/obj/%.o $(TESTLIB) $(LIB)
+FS_UNIT_BIN := $(filter $(foreach dir,$(FS_DIRS),$(OUT)/tests/unit/$(dir)/%),$(UNIT_BIN))
+$(filter-out $(FS_UNIT_BIN),$(UNIT_BIN)) $(OUT)/tests/sim/sim_failover: $(APP_TESTLIB) $(APP_LIB)
+$(UNIT_BIN) $(SIM_BIN) $(TOOL_BIN): $(OUT)/%: $(OUT)/obj/%.o $(FS_TESTLIB) $(FS_LIB)
 	@mkdir -p $(@D)
 	$(call say,LINK,$@)
-	$(Q)$(LINK) $(WRAPS) -o $@ $(filter %.o $(CSILIB),$^) $(TESTLIB) $(LIB) $(PKG_LIBS) $(TEST_LIBS)
+	$(Q)$(LINK) $(WRAPS) -o $@ $(LINKED) $(TEST_LIBS)
 
 $(filter-out %/sim_cluster,$(SIM_BIN)): $(call obj,$(SIMLIB_SRC))
 $(OUT)/tests/unit/base/test_blocking: private WRAPS = \
     -Wl,--wrap=clock_gettime,--wrap=nanosleep,--wrap=preadv2
 $(OUT)/tests/unit/objstore/test_bucket_dialects: private WRAPS = \
     -Wl,--wrap=clock_gettime,--wrap=pfs_http_exchange
-$(OUT)/tests/unit/serve/test_pageserver_client: private WRAPS = -Wl,--wrap=connect
-$(OUT)/tests/unit/pg/test_pg_sandbox: private WRAPS = -Wl,--wrap=pfs_pg_open_cwd
+$(OUT)/tests/unit/fs/serve/test_pageserver_client: private WRAPS = -Wl,--wrap=connect
+$(OUT)/tests/unit/pg/cluster/test_pg_sandbox: private WRAPS = -Wl,--wrap=pfs_pg_open_cwd
 wraps_in = $(shell sed -n 's/^WRAP.[^,]*, \(\w*\),.*/-Wl,--wrap=\1/p' $(1))
-$(addprefix $(OUT)/tests/unit/follow/,test_follow_source test_follow_stall): private WRAPS = \
-    $(call wraps_in,tests/lib/sql_mock.c tests/unit/follow/$(@F).c)
-$(OUT)/tests/unit/follow/test_subscriber_%: private WRAPS = \
-    $(call wraps_in,tests/lib/sql_mock.c tests/lib/subscriber_fixture.c)
-$(OUT)/tests/unit/remote/test_repair: private WRAPS = -Wl,--wrap=clock_gettime
-$(OUT)/tests/unit/store/test_reserve: private WRAPS = -Wl,--wrap=pfs_reserve_merge_ends
+$(addprefix $(OUT)/tests/unit/apps/follow/,test_follow_source test_follow_stall): private WRAPS = \
+    $(call wraps_in,tests/lib/pg/sql_mock.c tests/unit/apps/follow/$(@F).c)
+$(OUT)/tests/unit/pg/logical/test_subscriber_%: private WRAPS = \
+    $(call wraps_in,tests/lib/pg/sql_mock.c tests/lib/pg/subscriber_fixture.c)
+$(OUT)/tests/unit/fs/repair/test_repair: private WRAPS = -Wl,--wrap=clock_gettime
+$(OUT)/tests/unit/fs/store/test_reserve: private WRAPS = -Wl,--wrap=pfs_reserve_merge_ends
 $(filter $(addprefix %/test_,catalog_crash store_collect disk_acceptor),$(UNIT_BIN)): \
     $(call obj,$(filter tests/sim/simdisk%,$(SIMLIB_SRC)))
 
@@ -55,15 +57,15 @@ CLUSTERS  := $(filter $(OUT)/tests/sim/plants/cluster-%,$(PLANT_BIN))
 
 $(OUT)/tests/sim/sim_consensus_plants: $(PLANT_BIN) | $(OUT)/tests/sim/sim_consensus
 $(TAKEOVERS): $(call obj,tests/sim/sim_takeover.c)
-$(FAILOVERS): $(call obj,tests/sim/sim_failover.c)
+$(FAILOVERS): $(call obj,tests/sim/sim_failover.c) $(APP_LIB)
 $(filter-out $(TAKEOVERS) $(FAILOVERS) $(CLUSTERS),$(PLANT_BIN)): $(call obj,tests/sim/sim_consensus.c)
 $(filter-out $(CLUSTERS),$(PLANT_BIN)): $(call obj,$(SIMLIB_SRC))
-$(PLANT_BIN): $(TESTLIB) $(LIB) tests/sim/plants tests/sim/plant.sh
+$(PLANT_BIN): $(FS_TESTLIB) $(FS_LIB) tests/sim/plants tests/sim/plant.sh
 	@mkdir -p $(@D)
 	$(call say,PLANT,$(@F))
 	$(Q)tests/sim/plant.sh $(@F) > $@.c
 	$(Q)$(CC) $(ALL_CFLAGS) -c -o $@.o $@.c
-	$(Q)$(LINK) $(WRAPS) -o $@ $@.o $(filter %.o,$^) $(TESTLIB) $(LIB) $(PKG_LIBS) $(TEST_LIBS)
+	$(Q)$(LINK) $(WRAPS) -o $@ $@.o $(LINKED) $(TEST_LIBS)
 
 # In sim_cluster, the product calls a simulated operating system (tests/sim/cluster_os.h).
 $(OUT)/tests/sim/sim_cluster $(CLUSTERS): $(call obj,tests/sim/sim_cluster.c $(CLUSTER_SRC))
@@ -71,17 +73,16 @@ $(OUT)/tests/sim/sim_cluster $(CLUSTERS): private WRAPS = -Wl,--export-dynamic-s
     $(call wraps_in,$(CLUSTER_SRC))
 
 $(FUZZ_BIN): $(OUT)/%: $(OUT)/obj/%.o $(if $(FUZZING),,$(OUT)/obj/tests/fuzz/driver.o) \
-    $(call obj,tests/lib/memio.c) $(LIB)
+    $(call obj,tests/lib/memio.c) $(APP_LIB) $(FS_LIB)
 	@mkdir -p $(@D)
 	$(call say,LINK,$@)
-	$(Q)$(if $(FUZZING),$(CC) $(CFLAGS) -pthread $(SAN_LINK),$(LINK)) -o $@ \
-	    $(filter %.o $(CSILIB),$^) $(LIB) $(PKG_LIBS)
+	$(Q)$(if $(FUZZING),$(CC) $(CFLAGS) -pthread $(SAN_LINK),$(LINK)) -o $@ $(LINKED)
 
 # ---- tiers -------------------------------------------------------------------------------------
-.PHONY: unit sim fuzz-replay sh sh-programs check check-full check-integration run-tiers coverage coverage-run
+.PHONY: unit check-fs sim fuzz-replay sh sh-programs check check-full check-integration run-tiers coverage coverage-run
 
 # These run no program that is shipped: a model, and programs with planted faults.
-MODEL_TESTS   := $(OUT)/tests/sim/sim_consensus_plants tests/sh/safekeeper/consensus_model.t
+MODEL_TESTS   := $(OUT)/tests/sim/sim_consensus_plants tests/sh/fs/safekeeper/consensus_model.t
 # Some that take long begin first, so that no core is idle at the end.
 LONG_UNITS    := $(filter $(addprefix %/test_,store_served remote_torture store_compact),$(UNIT_BIN))
 TEST_PROGRAMS := $(LONG_UNITS) $(filter-out $(MODEL_TESTS) $(LONG_UNITS),$(SIM_BIN) $(UNIT_BIN)) $(FUZZ_BIN)
@@ -89,7 +90,7 @@ LONG_TESTS := $(addprefix %/,guides.t guides_year.t dev_size.t plateau.t repairs
     major_ha.t follow_logical.t follow_ddl.t follow_random.t oracle.t pageserver_faults.t \
     remote_faults.t sim_cluster)
 long_first = $(filter $(LONG_TESTS),$(1)) $(filter-out $(LONG_TESTS),$(1))
-SH_TESTS   := $(call long_first,$(sort $(wildcard tests/sh/*/*.t)))
+SH_TESTS   := $(call long_first,$(sort $(wildcard tests/sh/*/*/*.t)))
 # The shell tests that have the line `# $(1)`, a regular expression.
 marked = $(shell grep -lxE '\# $(1)' $(SH_TESTS))
 
@@ -108,6 +109,9 @@ run_tests = $(Q)$(TEST_ENV) tests/run $(call chosen,$(1))
 
 unit: $(call chosen,$(UNIT_BIN)) ## unit tests
 	$(call run_tests,$(UNIT_BIN))
+
+check-fs: $(FS_PROGRAMS:%=$(BIN)/%) $(call chosen,$(FS_UNIT_BIN)) ## build and unit-test fs/ and all below it; needs no libpq
+	$(call run_tests,$(FS_UNIT_BIN))
 
 sim: $(call chosen,$(SIM_BIN)) ## simulations with seeds (SEED=n replays one; TIER=full runs more)
 	$(call run_tests,$(SIM_BIN))
@@ -159,7 +163,7 @@ check-models: $(MODEL_TESTS) ## Spin's search of the consensus; simulations must
 check-plants: ## each fault of tests/plants must fail its test (as root; PLANTS=words chooses some)
 	$(Q)$(TEST_ENV) OUT='$(OUT)' python3 -B tests/plants/check.py $(PLANTS)
 
-URING_TESTS := $(wildcard $(addprefix tests/sh/*/, \
+URING_TESTS := $(wildcard $(addprefix tests/sh/*/*/, \
     uring.t killed_notifying.t posix_data.t posix_linux.t whole_writes.t))
 check-uring: sh-programs ## some shell tests by FUSE over io_uring, which it switches on meanwhile
 	$(Q)tests/with-uring env $(TEST_ENV) tests/run $(URING_TESTS)
@@ -170,9 +174,9 @@ check-s3-full: all $(TOOL_BIN) ## the tests of object storage on a cluster: 3 di
 
 # The newest minor release of each, and one from before heap records referred to visibility maps.
 POSTGRES_VERSIONS := 13 14 15 16 17 18 19 17.2
-# Those that a row of docs/guides/postgres-features.md relies on, and the others about pg/, but none
+# Those that a row of docs/guides/postgres-features.md relies on, and the others with Postgres, but none
 # that takes long and doesn't depend on the version.
-POSTGRES_TESTS = $(sort $(shell grep -l '^ *\# feature: ' $(SH_TESTS)) $(wildcard $(addprefix tests/sh/*/, \
+POSTGRES_TESTS = $(sort $(shell grep -l '^ *\# feature: ' $(SH_TESTS)) $(wildcard $(addprefix tests/sh/*/*/, \
     copy_sandbox.t import.t marks.t on_request.t pg_wal_reader.t postgres_branch.t \
     postgres_copies.t postgres_timeline.t psql.t replica.t team.t exact_points_edges.t \
     pg_diff.t pg_diff_places.t pg_log.t pg_names.t pg_undo.t pg_undo_later.t gateway_port.t \
@@ -181,7 +185,7 @@ POSTGRES_TESTS = $(sort $(shell grep -l '^ *\# feature: ' $(SH_TESTS)) $(wildcar
     follow_logical.t follow_position.t follow_tables.t follow_random.t cutover.t \
     pg_undo_invariants.t pg_undo_derived.t rehearse.t rehearse_outcome.t gateway_mask.t \
     replica_renewal.t pg_tune_workload.t follow_not_null.t)))
-check-postgres: all $(TOOL_BIN) ## the tests of pg/ on each of POSTGRES_VERSIONS, which it fetches
+check-postgres: all $(TOOL_BIN) ## the tests that depend on Postgres, on each of POSTGRES_VERSIONS, which it fetches
 	$(Q)$(TEST_ENV) tests/each-postgres.sh '$(POSTGRES_VERSIONS)' \
 	    tests/run \
 	    $(or $(call chosen,$(POSTGRES_TESTS)),$(error no test of Postgres has $(TESTS) in its name))
@@ -275,7 +279,7 @@ check-release: ## all that a version must pass; continues where it stopped (as r
 .PHONY: soak-dev
 
 lint-style: ## include order, style, manual pages, links, the tables of planted faults
-	tests/lint/includes.sh
+	tests/lint/includes.py
 	tests/lint/style.sh
 	tests/lint/docs.sh
 	@for name in $(SIM_PLANTS); do tests/sim/plant.sh $$name >/dev/null || exit; done
@@ -289,7 +293,7 @@ lint: lint-style ## that, and the static analysis of C and of shell scripts
 	tests/lint/analysis.sh
 
 format: ## lay out the C sources with clang-format 14 (FILES=... for some of them)
-	clang-format -i $(or $(FILES),$(wildcard $(ROOMS:%=%/*.[ch]) tools/*.[ch] tools/*/*.[ch] tests/*/*.[ch] tests/unit/*/*.c))
+	clang-format -i $(or $(FILES),$(call below,$(FS_DIRS) pg apps tools tests tests/unit,*.[ch]))
 
 fuzz: ## fuzz each target for FUZZ_SECONDS with libFuzzer (clang)
 	@$(MAKE) --no-print-directory CC=clang SAN=fuzzer,address,undefined fuzz-run

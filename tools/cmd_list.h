@@ -7,7 +7,7 @@
 #ifndef PFS_TOOLS_CMD_LIST_H
 #define PFS_TOOLS_CMD_LIST_H
 
-#include "tools/cli/cmd.h"
+#include "apps/cli/cmd.h"
 
 #define CMD_LIST(SECTION, ONE, GROUP)                                                              \
     SECTION("Volumes", "volume")                                                                   \

@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "apps/dev/dev_project.h"
 #include "fs/node/mountpoint.h"
-#include "tools/dev/dev_project.h"
 
 static const struct first_steps in_project = {
     "Here, these work on the database of what git has checked out",

@@ -41,13 +41,13 @@
 #include "fs/node/mount_options.h"
 #include "fs/node/mountpoint.h"
 #include "fs/node/wait_notice.h"
+#include "fs/postgres/redo/redo_ahead.h"
+#include "fs/postgres/redo/redo_worker.h"
 #include "fs/serve/served_volume.h"
 #include "fs/volume/scratch_dir.h"
 #include "objstore/bucket_url.h"
 #include "objstore/objstore.h"
 #include "pg/instance/timeline_recovery.h"
-#include "pg/redo/redo_ahead.h"
-#include "pg/redo/redo_worker.h"
 
 #define EXIT_USAGE     1
 #define EXIT_SYSTEM    2

@@ -1,21 +1,21 @@
 /* pagefs-csi: the driver by which Kubernetes gets volumes of pagefs (Container Storage Interface).
- * This file reads the command line; the work is done by the parts in tools/csi. */
+ * This file reads the command line; the work is done by the parts in apps/csi. */
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
+#include "apps/csi/csi_certificates.h"
+#include "apps/csi/csi_controller.h"
+#include "apps/csi/csi_driver.h"
+#include "apps/csi/csi_inline.h"
+#include "apps/csi/csi_mounts.h"
+#include "apps/csi/csi_node.h"
 #include "base/log.h"
 #include "base/options.h"
 #include "base/path.h"
 #include "base/process.h"
 #include "fs/client/prefix_options.h"
-#include "tools/csi/csi_certificates.h"
-#include "tools/csi/csi_controller.h"
-#include "tools/csi/csi_driver.h"
-#include "tools/csi/csi_inline.h"
-#include "tools/csi/csi_mounts.h"
-#include "tools/csi/csi_node.h"
 
 #define EXIT_USAGE  2
 #define STATE_DIR   "/var/lib/pagefs/csi"

@@ -4,16 +4,16 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "apps/gateway/gateway_server.h"
+#include "apps/gateway/openapi.h"
 #include "base/cpu_limit.h"
 #include "base/log.h"
 #include "base/options.h"
 #include "base/process.h"
 #include "fs/client/prefix_options.h"
 #include "net/address.h"
-#include "pg/gateway/gateway_server.h"
-#include "pg/gateway/openapi.h"
 #include "pg/replica/renewal_due.h"
-#include "tools/web_files.h"
+#include "tools/web/web_files.h"
 
 #define EXIT_USAGE 2
 #define LISTEN     "127.0.0.1:8433"

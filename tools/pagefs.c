@@ -10,6 +10,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "apps/cli/cmd.h"
+#include "apps/cli/op_command.h"
+#include "apps/dev/dev_checkout.h"
 #include "base/daemon.h"
 #include "base/hide_secrets.h"
 #include "base/human_text.h"
@@ -21,10 +24,7 @@
 #include "base/timetext.h"
 #include "fs/node/wait_notice.h"
 #include "objstore/bucket_url.h"
-#include "tools/cli/cmd.h"
-#include "tools/cli/op_command.h"
 #include "tools/cmd_list.h"
-#include "tools/dev/dev_checkout.h"
 #include "tools/first_steps.h"
 
 #define COMMANDS_MAX 256

@@ -4,7 +4,8 @@
  *   -------  ---------  ---------------------------------------------------------------------
  *   0        1          the volume's own journal
  *   1        1 << 18    branches
- *   1 << 18  1 << 20    no branch: a mount gives these numbers to views (fs/volume/branches.h)
+ *   1 << 18  1 << 20    no branch: a mount gives these numbers to views
+ *                       (fs/volume/branch/branches.h)
  *   1 << 20  511 << 20  branches with *wide* ids, which pagefs 0.4 and older refuse
  *
  * Tables with an entry for each branch are indexed by its *slot*, so they don't grow with the age

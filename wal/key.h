@@ -9,7 +9,7 @@
  *   X     inode    name's slot    extended attribute: name, value
  *   P     inode    block number   page
  *   M     kind     see marks.h    mark: time and Postgres LSN here; a directory that has a
- *                                 postmaster.pid (fs/store/marks.h)
+ *                                 postmaster.pid (fs/store/marks/marks.h)
  *   V     file     0              one of the volume's own files, in branch 0 only
  *                                 (fs/volume/volume_log.h)
  *

@@ -23,7 +23,7 @@
 #define MANY_SYNCS 256
 
 /* With less free space than this, no segment is prepared ahead of time. Spare segments take at most
- * 1/SPARE_PART of the free space: others need it more (fs/store/reserve.h). */
+ * 1/SPARE_PART of the free space: others need it more (fs/store/space/reserve.h). */
 #define AHEAD_FROM ((uint64_t)128 << 20)
 #define SPARE_PART 16
 

@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-#include "pg/files/xact_log.h"
+#include "fs/postgres/wal/xact_log.h"
 
 struct pfs_commit_filter {
     const char *database, *table; /* NULL: any */

@@ -6,7 +6,7 @@
 
 #include "fs/serve/pageserver_client.h"
 #include "fs/store/store_mirror.h"
-#include "fs/volume/branch_names.h"
+#include "fs/volume/branch/branch_names.h"
 #include "fs/volume/mirror.h"
 
 int pfs_forward_ask(struct pfs_served_volume *served, struct pfs_volume *vol, const json_t *request,

@@ -59,7 +59,7 @@ enum pfs_effect {
 
 #define PFS_ANY_ROLE (-1) /* every certificate that the pageserver accepts */
 
-/* The rights of a gateway's token (pg/gateway/token.h). */
+/* The rights of a gateway's token (apps/gateway/token.h). */
 enum pfs_token_right {
     PFS_TOKEN_LIST = 1 << 0,
     PFS_TOKEN_CONNECT = 1 << 1,
@@ -75,7 +75,7 @@ enum pfs_token_right {
     PFS_TOKEN_VALID = 1 << 11, /* every token has it */
 };
 
-struct pfs_gateway_call; /* pg/gateway/gateway.h */
+struct pfs_gateway_call; /* apps/gateway/gateway.h */
 struct pfs_node_table;
 
 /* Lists of fields are separated by blanks. */

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/json.h"
-#include "pg/files/crc32c.h"
+#include "fs/postgres/crc32c.h"
 
 static const struct {
     const char *name;

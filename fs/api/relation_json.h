@@ -3,7 +3,7 @@
 #define PFS_API_RELATION_JSON_H
 
 #include "base/json.h"
-#include "pg/files/pg_names.h"
+#include "fs/postgres/names/pg_names.h"
 
 /* Set "database", "schema" and "table", as far as they are known. */
 void pfs_json_set_table(json_t *j, const struct pfs_pg_relation *relation);

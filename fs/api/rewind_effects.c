@@ -4,8 +4,8 @@
 
 #include "base/json.h"
 #include "base/log.h"
-#include "pg/files/logical_slots.h"
-#include "pg/files/timeline.h"
+#include "fs/postgres/logical_slots.h"
+#include "fs/postgres/timeline.h"
 
 /* Look at the clusters in a state. Returns whether all could be read: a restore has to go on
  * anyway, since it may be the way out of the damage. */

@@ -15,7 +15,7 @@
 #include "fs/serve/ingest.h"
 #include "fs/store/stats_json.h"
 #include "fs/tree/scratch.h"
-#include "fs/volume/unsent.h"
+#include "fs/volume/unsent/unsent.h"
 #include "net/cert_expiry.h"
 
 #define HOME(field)    PFS_METRIC_AT(struct pfs_remote_stats, field)

@@ -15,8 +15,8 @@
 #include "fs/backup/clone_lineage.h"
 #include "fs/layout/fetch.h"
 #include "fs/layout/lease.h"
-#include "fs/store/block_cache.h"
-#include "fs/store/layer_damage.h"
+#include "fs/store/layer/block_cache.h"
+#include "fs/store/layer/layer_damage.h"
 #include "fs/volume/volume_dir.h"
 #include "objstore/objio.h"
 

@@ -11,7 +11,7 @@
 #include "fs/layout/fetch.h"
 #include "fs/layout/generations.h"
 #include "fs/layout/writer.h"
-#include "fs/store/marks.h"
+#include "fs/store/marks/marks.h"
 #include "fs/store/sealed.h"
 #include "fs/volume/mirror.h"
 #include "objstore/store_place.h"

@@ -1,8 +1,8 @@
 /* Tells whether a volume descends from the state that its backup has, and keeps that state.
  *
  * Copies of a volume that have diverged use the same LSNs for different records. But each puts a
- * time mark (fs/store/marks.h) into its first record, so a branch continues a state if it has the
- * same last mark there, and no mark's record straddles the state's end. Each clone notes these
+ * time mark (fs/store/marks/marks.h) into its first record, so a branch continues a state if it has
+ * the same last mark there, and no mark's record straddles the state's end. Each clone notes these
  * marks in .generations/last:
  *
  *     state          hex   a hash of the root's contents, to which the rest applies

@@ -2,7 +2,7 @@
  * is rolled back to an earlier time loses it. That still shows when the history has expired which
  * would prove the divergence. If the backup is rolled back instead, the receipt has a higher number
  * than the backup's last clone. A receipt also tells the source which of its layers a backup has,
- * so that it doesn't rewrite them only because they are read (fs/store/read_debt.h).
+ * so that it doesn't rewrite them only because they are read (fs/store/merge/read_debt.h).
  *
  * A receipt is sealed JSON, named after the backup's place: the object .generations/sent-ID of a
  * volume in a store, and otherwise the file sent-ID.

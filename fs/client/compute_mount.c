@@ -19,9 +19,9 @@
 #include "fs/client/client.h"
 #include "fs/client/mount_launch.h"
 #include "fs/node/mountpoint.h"
+#include "fs/postgres/fenced_servers.h"
 #include "fs/tree/tree.h"
 #include "fs/volume/scratch_dir.h"
-#include "pg/files/fenced_servers.h"
 
 #define END_S 3
 

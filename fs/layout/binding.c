@@ -13,7 +13,7 @@
 #include "fs/layout/home.h"
 #include "fs/layout/root.h"
 #include "fs/store/sealed.h"
-#include "objstore/keyring_store.h"
+#include "objstore/crypt/keyring_store.h"
 
 #define PROBE_NS  (10 * PFS_NS_PER_S)
 #define ADD_TRIES 20

@@ -8,7 +8,7 @@
 
 #include "base/path.h"
 #include "fs/layout/root.h"
-#include "fs/volume/catalog.h"
+#include "fs/volume/catalog/catalog.h"
 
 #define PFS_CLONE_STATE_NOTE "last"
 

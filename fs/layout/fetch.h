@@ -4,7 +4,7 @@
 
 #include "fs/layout/root.h"
 #include "fs/store/manifest.h"
-#include "fs/volume/catalog.h"
+#include "fs/volume/catalog/catalog.h"
 
 /* Fetch a text object to which the root refers. Initializes `out`; the caller releases it, except
  * after an error. Errors: PFS_ENOENT the object is missing. */

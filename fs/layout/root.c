@@ -13,7 +13,7 @@
 #include "base/json.h"
 #include "fs/layout/hot_layers.h"
 #include "fs/store/sealed.h"
-#include "fs/volume/catalog.h"
+#include "fs/volume/catalog/catalog.h"
 #include "objstore/bundle.h"
 
 #define MAGIC   "pagefs-root"

@@ -41,7 +41,7 @@
  *     sealing                           a recovery has begun to seal journals (recover_detach.c)
  *     readers/ID-SEQUENCE               leases of readers (lease.h)
  *     .generations/                     earlier states of a backup (generations.h)
- *     keyring                           of an encrypted store (objstore/keyring_store.h)
+ *     keyring                           of an encrypted store (objstore/crypt/keyring_store.h)
  *
  * All objects except `root` are immutable, and are stored before the root refers to them. They are
  * removed only after a new root no longer does. So after any interruption, everything to which the

@@ -18,13 +18,13 @@
 #include "fs/mount/server_chores.h"
 #include "fs/mount/supervisor.h"
 #include "fs/mount/uring.h"
-#include "fs/store/reserve.h"
+#include "fs/postgres/fenced_servers.h"
+#include "fs/postgres/redo/page_versions.h"
+#include "fs/postgres/redo/summary_task.h"
+#include "fs/store/space/reserve.h"
 #include "fs/store/stats_json.h"
 #include "fs/tree/scratch.h"
-#include "fs/volume/branch_names.h"
-#include "pg/files/fenced_servers.h"
-#include "pg/redo/page_versions.h"
-#include "pg/redo/summary_task.h"
+#include "fs/volume/branch/branch_names.h"
 
 /* --- the root --------------------------------------------------------------------------------- */
 

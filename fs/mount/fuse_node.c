@@ -15,7 +15,7 @@
 #include "fs/mount/space_wait.h"
 #include "fs/store/store_mirror.h"
 #include "fs/tree/provisional.h"
-#include "fs/volume/branch_names.h"
+#include "fs/volume/branch/branch_names.h"
 
 #define SHARED_S 0.5
 

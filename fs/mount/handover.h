@@ -27,7 +27,7 @@
 
 #include "fs/node/mount_options.h"
 #include "fs/node/resume_journals.h"
-#include "fs/volume/branches.h"
+#include "fs/volume/branch/branches.h"
 
 #define PFS_HANDOVER_FORMAT  1
 #define PFS_HANDOVER_SCRATCH 2 /* asked instead while has_scratch: the layout is the same */

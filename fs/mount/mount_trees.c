@@ -6,8 +6,8 @@
 #include "base/log.h"
 #include "fs/mount/caller.h"
 #include "fs/mount/resume.h"
+#include "fs/postgres/pgfiles.h"
 #include "fs/tree/scratch.h"
-#include "pg/files/pgfiles.h"
 
 #define RENEWED_MAX ((size_t)64 << 20)
 

@@ -7,7 +7,7 @@
 
 #include "base/buf.h"
 #include "fs/node/mount_options.h"
-#include "fs/volume/branches.h"
+#include "fs/volume/branch/branches.h"
 
 /* A name that the volume itself has created, changed (ino) or removed in a branch that was reset to
  * an earlier state. Its NUL-terminated text follows. */

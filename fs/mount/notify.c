@@ -13,8 +13,8 @@
 #include "fs/mount/resume.h"
 #include "fs/tree/provisional.h"
 #include "fs/tree/scratch.h"
-#include "fs/volume/branch_names.h"
-#include "fs/volume/catalog_change.h"
+#include "fs/volume/branch/branch_names.h"
+#include "fs/volume/catalog/catalog_change.h"
 
 #define STALE_MAX ((size_t)64 << 20)
 

@@ -14,9 +14,9 @@
 #include "fs/mount/redo_tokens.h"
 #include "fs/mount/statx.h"
 #include "fs/mount/synthetic.h"
-#include "fs/store/layers.h"
-#include "fs/store/reserve.h"
-#include "fs/store/room.h"
+#include "fs/store/layer/layers.h"
+#include "fs/store/space/reserve.h"
+#include "fs/store/space/room.h"
 
 static void reply_stat(fuse_req_t req, const struct stat *st, struct timespec made,
                        double timeout_s)

@@ -9,7 +9,7 @@
 #include "fs/mount/request_slot.h"
 #include "fs/mount/synthetic.h"
 #include "fs/node/mountpoint.h"
-#include "fs/volume/branch_names.h"
+#include "fs/volume/branch/branch_names.h"
 
 static struct pfs_cred cred_of(fuse_req_t req)
 {

@@ -12,8 +12,8 @@
 #include "base/log.h"
 #include "fs/mount/fuse_node.h"
 #include "fs/mount/fuse_wire.h"
+#include "fs/postgres/temp_files.h"
 #include "fs/tree/scratch_file.h"
-#include "pg/files/temp_files.h"
 
 /* Part of the kernel's ABI, but in <linux/fuse.h> only since 6.9. */
 struct backing_map {

@@ -17,15 +17,15 @@
 #include "fs/mount/fuse_wire.h"
 #include "fs/mount/handover.h"
 #include "fs/mount/parking.h"
+#include "fs/postgres/data_page.h"
+#include "fs/postgres/pgfiles.h"
+#include "fs/postgres/redo/lazy_recovery.h"
+#include "fs/postgres/redo/page_redo.h"
+#include "fs/postgres/redo/page_versions.h"
+#include "fs/postgres/redo/summary_cache.h"
+#include "fs/postgres/redo/summary_task.h"
 #include "fs/store/stats_json.h"
 #include "fs/tree/named_files.h"
-#include "pg/files/data_page.h"
-#include "pg/files/pgfiles.h"
-#include "pg/redo/lazy_recovery.h"
-#include "pg/redo/page_redo.h"
-#include "pg/redo/page_versions.h"
-#include "pg/redo/summary_cache.h"
-#include "pg/redo/summary_task.h"
 
 #define THREADS_MIN 16 /* fewer are needed for production, and have few notes (parking.c) */
 #define PATIENCE_S  60 /* for the kernel and a starting server */

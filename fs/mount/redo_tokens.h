@@ -1,4 +1,4 @@
-/* Connects requests to the lazy recoveries of Postgres (pg/redo/lazy_recovery.h).
+/* Connects requests to the lazy recoveries of Postgres (fs/postgres/redo/lazy_recovery.h).
  *
  * A recovery belongs to an open file, its *token*, which all processes of the server inherit. So it
  * lasts at most until the kernel releases that file, and by then the server is gone. A supervised
@@ -13,7 +13,8 @@
 
 #include "fs/mount/mount.h"
 
-/* Answer one of the ioctls in pg/redo/redo_channel.h. Returns false if it is another one. */
+/* Answer one of the ioctls in fs/postgres/redo/redo_channel.h. Returns false if it is another
+ * one. */
 bool pfs_redo_ioctl(fuse_req_t req, fuse_ino_t nodeid, uint64_t fh, unsigned cmd, const void *in,
                     size_t in_size);
 /* Take over a token that an earlier process had marked. open is NULL if it

@@ -13,8 +13,8 @@
 #include "fs/mount/request_slot.h"
 #include "fs/mount/supervisor.h"
 #include "fs/node/safekeepers.h"
-#include "fs/volume/branch_names.h"
-#include "fs/volume/catalog_file.h"
+#include "fs/volume/branch/branch_names.h"
+#include "fs/volume/catalog/catalog_file.h"
 
 #define RETIRED PFS_LSN_MAX /* `from` of a kept journal without a term: its branch was retired */
 

@@ -34,7 +34,7 @@ int pfs_resume_numbers(struct pfs_mount *m, uint32_t *root) PFS_MUST_USE;
 void pfs_resume_handles(struct pfs_mount *m);
 
 /* The branch has given its name to another. Keep that for the next process, which must not let
- * users who are still in it write there (fs/volume/branch_names.h). */
+ * users who are still in it write there (fs/volume/branch/branch_names.h). */
 void pfs_resume_keep_retired(struct pfs_mount *m, uint32_t branch);
 
 #endif

@@ -15,8 +15,8 @@
 #include "fs/mount/caller.h"
 #include "fs/mount/fuse_node.h"
 #include "fs/mount/supervisor.h"
-#include "pg/files/pidfiles.h"
-#include "pg/files/timeline.h"
+#include "fs/postgres/pidfiles.h"
+#include "fs/postgres/timeline.h"
 
 #define CHECK_NS    (10 * PFS_NS_PER_S)
 #define COMMAND_NS  (60 * PFS_NS_PER_S)

@@ -31,8 +31,8 @@
 #include "fs/mount/supervisor.h"
 #include "fs/node/mountpoint.h"
 #include "fs/node/stop_signals.h"
+#include "fs/postgres/fenced_servers.h"
 #include "fs/tree/scratch.h"
-#include "pg/files/fenced_servers.h"
 
 /* The kernel reads ahead 128 KiB unless told otherwise. Several requests at once keep the mount
  * busy while the reader copies. Data from elsewhere has a read-ahead of its own, and costs more if

@@ -10,8 +10,8 @@
 #include "fs/mount/caller.h"
 #include "fs/mount/fuse_node.h"
 #include "fs/mount/fuse_wire.h"
-#include "fs/store/reserve.h"
-#include "fs/volume/upload_space.h"
+#include "fs/store/space/reserve.h"
+#include "fs/volume/space/upload_space.h"
 #include "fs/volume/volume_dir.h"
 
 #define NAP_NS  (PFS_NS_PER_S / 20)

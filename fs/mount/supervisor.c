@@ -28,9 +28,9 @@
 #include "fs/mount/handover_dir.h"
 #include "fs/mount/store_trial.h"
 #include "fs/mount/successor.h"
+#include "fs/postgres/fenced_servers.h"
 #include "fs/serve/served_volume.h"
 #include "objstore/objstore.h"
-#include "pg/files/fenced_servers.h"
 
 #define VARIABLE     "PAGEFS_RESUME" /* the numbers of the descriptors that a later worker gets */
 #define READY        'R'

@@ -10,7 +10,7 @@
 #include "base/log.h"
 #include "fs/mount/caller.h"
 #include "fs/node/mountpoint.h"
-#include "fs/volume/branch_names.h"
+#include "fs/volume/branch/branch_names.h"
 
 /* A branch that was never opened is shown as its parent was at the fork. Its first opening may
  * change that, which must be seen soon after. */

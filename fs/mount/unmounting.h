@@ -1,4 +1,4 @@
-/* Makes umount(8) call our helper (tools/cmd_umount.c).
+/* Makes umount(8) call our helper (tools/commands/cmd_umount.c).
  *
  * umount(8) looks for /sbin/umount.TYPE, but the type that statfs(2) returns is only "fuse", and a
  * helper for that type would apply to all FUSE filesystems. However, umount(8) first reads

@@ -4,10 +4,10 @@
 #include <sys/stat.h>
 
 #include "base/bytes.h"
-#include "fs/store/block_cache.h"
+#include "fs/store/layer/block_cache.h"
 #include "fs/store/memtable.h"
-#include "fs/store/reserve.h"
-#include "fs/volume/room_grants.h"
+#include "fs/store/space/reserve.h"
+#include "fs/volume/space/room_grants.h"
 
 #define CACHE_BYTES ((size_t)128 << 20)
 #define INDEX_BYTES ((size_t)128 << 20)

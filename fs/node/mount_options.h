@@ -81,15 +81,15 @@ struct pfs_mount_options {
     enum pfs_cache_mode cache;
     enum pfs_atime atime;
     enum pfs_allow allow;
-    unsigned threads;           /* maximum number of threads that answer requests */
-    unsigned spin_us;           /* how long an idle reader polls before it sleeps; 0: not at all */
-    bool no_awake;              /* let idle CPUs halt (cpu_latency.h) */
-    bool no_priority;           /* never raise the threads that answer (base/priority.h) */
-    bool no_uring;              /* use /dev/fuse even if the kernel offers io_uring (uring.h) */
-    bool no_scratch;            /* journal temporary files like all others (fs/tree/scratch.h) */
-    size_t scratch_bytes;       /* the most that they may take; 0: only the disk limits it */
-    bool no_redo_ahead;         /* never run Postgres in the background (pg/redo/redo_ahead.h) */
-    size_t redo_cache_bytes;    /* for pg/redo/page_versions.h; 0: default */
+    unsigned threads;     /* maximum number of threads that answer requests */
+    unsigned spin_us;     /* how long an idle reader polls before it sleeps; 0: not at all */
+    bool no_awake;        /* let idle CPUs halt (cpu_latency.h) */
+    bool no_priority;     /* never raise the threads that answer (base/priority.h) */
+    bool no_uring;        /* use /dev/fuse even if the kernel offers io_uring (uring.h) */
+    bool no_scratch;      /* journal temporary files like all others (fs/tree/scratch.h) */
+    size_t scratch_bytes; /* the most that they may take; 0: only the disk limits it */
+    bool no_redo_ahead;   /* never run Postgres in the background (fs/postgres/redo/redo_ahead.h) */
+    size_t redo_cache_bytes;    /* for fs/postgres/redo/page_versions.h; 0: default */
     unsigned idle_s;            /* close a branch or view after it was unused for so long */
     size_t memtable_bytes;      /* 0: the store's default; also for the next two */
     size_t block_cache_bytes;   /* decompressed layer blocks */

@@ -18,10 +18,10 @@
 #include "fs/node/standby.h"
 #include "fs/node/takeover_notice.h"
 #include "fs/node/unsettled_branches.h"
+#include "fs/postgres/pg_points.h"
 #include "fs/serve/calls.h"
 #include "fs/serve/ingest.h"
 #include "fs/tree/tree_liveness.h"
-#include "pg/files/pg_points.h"
 
 /* How long to wait for a daemon that has been unmounted and still syncs. */
 #define DEPARTING_WAIT_MS 10000

@@ -16,7 +16,7 @@
 #include "fs/layout/home.h"
 #include "fs/node/due_work.h"
 #include "fs/volume/scratch_dir.h"
-#include "fs/volume/unsent.h"
+#include "fs/volume/unsent/unsent.h"
 
 #define LOOK_MAX_NS (5 * PFS_NS_PER_S)  /* between two looks at whether it is used */
 #define OPENING_NS  (10 * PFS_NS_PER_S) /* an opening that takes longer is a problem */

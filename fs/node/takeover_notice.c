@@ -2,7 +2,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
-#include "fs/volume/unsent.h"
+#include "fs/volume/unsent/unsent.h"
 
 static void tell(const struct pfs_node *node, enum pfs_log_level level, struct pfs_path text)
 {

@@ -12,8 +12,8 @@
 #include "base/log.h"
 #include "fs/layout/hot_layers.h"
 #include "fs/publish/publish_impl.h"
-#include "fs/store/reserve.h"
-#include "fs/volume/upload_space.h"
+#include "fs/store/space/reserve.h"
+#include "fs/volume/space/upload_space.h"
 #include "fs/volume/volume_dir.h"
 
 #define COOLING 8 /* each time a layer loses 1/COOLING of its heat */

@@ -28,7 +28,7 @@
 #include <pthread.h>
 
 #include "fs/publish/publish.h"
-#include "fs/volume/catalog_file.h"
+#include "fs/volume/catalog/catalog_file.h"
 
 /* A layer in the store. */
 struct pub_layer {

@@ -19,7 +19,7 @@
 #include "base/log.h"
 #include "fs/layout/journal_piece.h"
 #include "fs/publish/publish_impl.h"
-#include "fs/store/marks.h"
+#include "fs/store/marks/marks.h"
 
 #define JOIN_BYTES (UINT64_C(4) << 20) /* longer pieces aren't joined */
 

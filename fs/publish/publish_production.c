@@ -26,7 +26,7 @@
 #include "base/checksum.h"
 #include "fs/layout/fetch.h"
 #include "fs/publish/publish_impl.h"
-#include "fs/volume/catalog_check.h"
+#include "fs/volume/catalog/catalog_check.h"
 
 /* --- composing a partial catalog -------------------------------------------------------------- */
 

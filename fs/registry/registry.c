@@ -14,7 +14,7 @@
 #include "fs/layout/root.h"
 #include "fs/store/sealed.h"
 #include "objstore/conditions.h"
-#include "objstore/keyring_store.h"
+#include "objstore/crypt/keyring_store.h"
 
 #define LIST        "volumes"
 #define FILE_SCHEME "file://"

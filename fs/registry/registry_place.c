@@ -12,7 +12,7 @@
 
 #include "base/cancel.h"
 #include "fs/layout/fetch.h"
-#include "objstore/keyring_store.h"
+#include "objstore/crypt/keyring_store.h"
 
 #define TOMBSTONE      "purged"
 #define TOMBSTONE_TEXT "The pagefs volume that was here was deleted. No other may be made here.\n"

@@ -15,7 +15,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "fs/layout/fetch.h"
-#include "objstore/crypt.h"
+#include "objstore/crypt/crypt.h"
 #include "objstore/objio.h"
 
 /* If the store doesn't answer for this long, the mount continues without it. */

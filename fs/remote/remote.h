@@ -5,8 +5,8 @@
  *     open     read the root from the store; create the directory if necessary
  *     volume   open the volume in the directory. For writing, this makes us its only writer; if
  *              somebody else has written since we did, the directory is out of date and is emptied,
- *              but for writes that were never uploaded (fs/volume/unsent.h). That never happens
- *              if the store has gone back in time (remote_rollback.c)
+ *              but for writes that were never uploaded (fs/volume/unsent/unsent.h). That never
+ *              happens if the store has gone back in time (remote_rollback.c)
  *     (the volume, with `remote_branches`)
  *     start    the publisher keeps the store up to date
  *     stop     called before the volume is closed: uploads the rest, and gives up the ownership

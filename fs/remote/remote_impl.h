@@ -22,7 +22,7 @@
 #include "fs/remote/remote.h"
 #include "fs/remote/warm.h"
 #include "fs/volume/remote_branches.h"
-#include "fs/volume/unsent.h"
+#include "fs/volume/unsent/unsent.h"
 #include "objstore/cache.h"
 
 struct pfs_remote {

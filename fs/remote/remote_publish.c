@@ -8,7 +8,7 @@
 #include "base/log.h"
 #include "fs/layout/fetch.h"
 #include "fs/remote/remote_impl.h"
-#include "fs/store/reserve.h"
+#include "fs/store/space/reserve.h"
 
 #define GARBAGE_S 600
 

@@ -6,7 +6,7 @@
 #include "base/failpoint.h"
 #include "base/path.h"
 #include "fs/registry/registry_impl.h"
-#include "fs/store/layer_damage.h"
+#include "fs/store/layer/layer_damage.h"
 #include "fs/store/manifest.h"
 #include "fs/volume/volume_dir.h"
 #include "objstore/objio.h"

@@ -18,10 +18,10 @@
 #include "fs/layout/generations.h"
 #include "fs/layout/writer.h"
 #include "fs/repair/object_check_impl.h"
-#include "fs/store/block_cache.h"
-#include "fs/store/layer.h"
-#include "fs/store/layer_damage.h"
-#include "fs/volume/catalog.h"
+#include "fs/store/layer/block_cache.h"
+#include "fs/store/layer/layer.h"
+#include "fs/store/layer/layer_damage.h"
+#include "fs/volume/catalog/catalog.h"
 #include "objstore/objio.h"
 
 #define THREADS     4

@@ -6,7 +6,7 @@
 #include "base/path.h"
 #include "fs/layout/journal_piece.h"
 #include "fs/repair/object_check_impl.h"
-#include "fs/store/layer_damage.h"
+#include "fs/store/layer/layer_damage.h"
 #include "objstore/objio.h"
 
 #define OBJECT_MAX ((size_t)1 << 30)

@@ -14,7 +14,7 @@
 #include "fs/layout/fetch.h"
 #include "fs/layout/writer.h"
 #include "fs/repair/recover_impl.h"
-#include "fs/store/block_cache.h"
+#include "fs/store/layer/block_cache.h"
 #include "objstore/conditions.h"
 #include "objstore/objio.h"
 

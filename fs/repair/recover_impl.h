@@ -17,7 +17,7 @@
 #include "fs/repair/object_check.h"
 #include "fs/repair/recover.h"
 #include "fs/store/manifest.h"
-#include "fs/volume/catalog.h"
+#include "fs/volume/catalog/catalog.h"
 #include "fs/volume/volume_dir.h"
 #include "wal/segment.h"
 

@@ -3,7 +3,7 @@
 
 #include "base/path.h"
 #include "fs/repair/recover_impl.h"
-#include "fs/store/layer_damage.h"
+#include "fs/store/layer/layer_damage.h"
 #include "objstore/objio.h"
 
 static int cmp_layer(const void *a, const void *b)

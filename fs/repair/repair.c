@@ -10,7 +10,7 @@
 #include "fs/layout/fetch.h"
 #include "fs/layout/generations.h"
 #include "fs/repair/repair_journal.h"
-#include "fs/store/layer_repair.h"
+#include "fs/store/layer/layer_repair.h"
 #include "objstore/objio.h"
 
 #define CACHE_BYTES ((size_t)8 << 20)

@@ -1,5 +1,5 @@
-/* Repairs a branch by key and LSN (fs/store/layer_repair.h): damaged blocks, missing layers and the
- * lost versions that merges have left. The donors are, in this order:
+/* Repairs a branch by key and LSN (fs/store/layer/layer_repair.h): damaged blocks, missing layers
+ * and the lost versions that merges have left. The donors are, in this order:
  *
  *     the backup and each of its generations, newest first
  *     the local directories of pageservers and mounts

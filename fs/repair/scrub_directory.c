@@ -22,7 +22,7 @@
 #include "base/paced_io.h"
 #include "base/path.h"
 #include "fs/repair/scrub.h"
-#include "fs/store/layer_damage.h"
+#include "fs/store/layer/layer_damage.h"
 #include "fs/store/manifest.h"
 #include "fs/store/sealed.h"
 #include "fs/volume/volume_dir.h"

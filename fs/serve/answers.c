@@ -10,7 +10,7 @@
 #include "base/problems.h"
 #include "consensus/message.h"
 #include "fs/serve/room_calls.h"
-#include "fs/volume/branch_names.h"
+#include "fs/volume/branch/branch_names.h"
 #include "fs/volume/volume_dir.h"
 
 /* --- reads from a store ----------------------------------------------------------------------- */

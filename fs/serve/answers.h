@@ -6,7 +6,7 @@
 #include "fs/serve/kept_states.h"
 #include "fs/serve/pageserver.h"
 #include "fs/store/store.h"
-#include "fs/volume/room_grants.h"
+#include "fs/volume/space/room_grants.h"
 
 /* Answers the calls of one client. Threads: one at a time. */
 struct pfs_answerer {

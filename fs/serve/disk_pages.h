@@ -11,7 +11,7 @@
 #include <jansson.h>
 
 #include "base/metrics.h"
-#include "fs/store/layers.h"
+#include "fs/store/layer/layers.h"
 
 struct pfs_disk_pages_config {
     const char *dir; /* borrowed for the call; the file is DIR/served/objects */

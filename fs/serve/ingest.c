@@ -11,7 +11,7 @@
 #include "base/log.h"
 #include "base/problems.h"
 #include "fs/store/stats_json.h"
-#include "fs/volume/catalog_change.h"
+#include "fs/volume/catalog/catalog_change.h"
 #include "fs/volume/mirror.h"
 #include "fs/volume/volume_follow.h"
 

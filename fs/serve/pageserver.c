@@ -10,7 +10,7 @@
 #include "fs/serve/catalog_push.h"
 #include "fs/serve/kept_states.h"
 #include "fs/serve/listener.h"
-#include "fs/volume/room_grants.h"
+#include "fs/volume/space/room_grants.h"
 #include "fs/volume/volume_dir.h"
 
 /* --- connections ------------------------------------------------------------------------------ */

@@ -1,4 +1,4 @@
-/* The call ROOM (calls.h), by which mounts get room on the owner's disk (fs/store/room.h).
+/* The call ROOM (calls.h), by which mounts get room on the owner's disk (fs/store/space/room.h).
  *
  *   field of the call   of struct pfs_room_request
  *   lsn_from, to.a      since, number
@@ -14,7 +14,7 @@
 
 #include "base/workers.h"
 #include "fs/serve/calls.h"
-#include "fs/volume/room_grants.h"
+#include "fs/volume/space/room_grants.h"
 
 /* Answer the call. Errors: those of pfs_room_grants_ask(). */
 int pfs_room_answer(struct pfs_room_grants *grants, uint32_t branch, const struct pfs_call *call,

@@ -1,13 +1,13 @@
-/* Replaces the layers of a branch (fs/store/layers.h) by a pageserver, which has all versions up to
- * an LSN, including those of the branch's ancestors. So a mount that reads through a pageserver
- * needs no stores of ancestors, and makes only one call per key. */
+/* Replaces the layers of a branch (fs/store/layer/layers.h) by a pageserver, which has all versions
+ * up to an LSN, including those of the branch's ancestors. So a mount that reads through a
+ * pageserver needs no stores of ancestors, and makes only one call per key. */
 #ifndef PFS_SERVE_SERVED_LAYERS_H
 #define PFS_SERVE_SERVED_LAYERS_H
 
 #include "fs/serve/calls.h"
 #include "fs/serve/page_fetch.h"
 #include "fs/serve/state_lease.h"
-#include "fs/store/layers.h"
+#include "fs/store/layer/layers.h"
 
 #define PFS_SERVED_ERAS 256
 

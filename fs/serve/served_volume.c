@@ -18,7 +18,7 @@
 #include "consensus/message.h"
 #include "fs/serve/room_calls.h"
 #include "fs/serve/served_layers.h"
-#include "fs/volume/catalog_change.h"
+#include "fs/volume/catalog/catalog_change.h"
 #include "fs/volume/scratch_dir.h"
 #include "fs/volume/volume_dir.h"
 #include "net/tls.h"

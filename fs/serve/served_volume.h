@@ -7,7 +7,7 @@
 #include "fs/serve/disk_pages.h"
 #include "fs/serve/pageserver_client.h"
 #include "fs/serve/served_url.h"
-#include "fs/store/layers.h"
+#include "fs/store/layer/layers.h"
 #include "fs/volume/volume.h"
 
 struct pfs_served_volume; /* NULL: the volume isn't served; accepted by close and stop */

@@ -11,7 +11,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "consensus/message.h"
-#include "fs/volume/served_pins.h"
+#include "fs/volume/branch/served_pins.h"
 
 #define RENEW_NS  (PFS_SERVED_KEEP_S * PFS_NS_PER_S / 4)
 #define CHANGE_NS (PFS_NS_PER_S / 4) /* the pageserver hears of a new pin after this at most */

@@ -7,7 +7,7 @@
 #include "base/array.h"
 #include "base/checksum.h"
 #include "base/path.h"
-#include "fs/store/marks.h"
+#include "fs/store/marks/marks.h"
 #include "fs/store/memtable_write.h"
 
 #define NO_FILE "missing" /* a name that the scratch directory never has */

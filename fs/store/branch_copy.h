@@ -4,9 +4,9 @@
 #ifndef PFS_STORE_BRANCH_COPY_H
 #define PFS_STORE_BRANCH_COPY_H
 
+#include "fs/store/layer/run.h"
 #include "fs/store/manifest.h"
-#include "fs/store/retain.h"
-#include "fs/store/run.h"
+#include "fs/store/merge/retain.h"
 #include "wal/segment.h"
 
 /* Where the layers of a copy are. All is borrowed. */

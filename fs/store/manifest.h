@@ -47,7 +47,7 @@
 
 #include "base/err.h"
 #include "base/io.h"
-#include "fs/store/layer.h"
+#include "fs/store/layer/layer.h"
 #include "wal/lsn.h"
 
 #define PFS_MANIFEST_VERSION 4

@@ -2,7 +2,7 @@
 #ifndef PFS_STORE_MEMTABLE_WRITE_H
 #define PFS_STORE_MEMTABLE_WRITE_H
 
-#include "fs/store/layer.h"
+#include "fs/store/layer/layer.h"
 #include "fs/store/memtable.h"
 
 /* Gets the data of a version, which must stay valid until the next call. */

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/bytes.h"
-#include "fs/store/marks.h"
+#include "fs/store/marks/marks.h"
 
 #define UNIT    8 /* bytes; all records are padded to a multiple */
 #define STRETCH 2048

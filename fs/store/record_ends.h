@@ -16,7 +16,7 @@
 #include <stddef.h>
 
 #include "base/err.h"
-#include "fs/store/layer.h"
+#include "fs/store/layer/layer.h"
 #include "fs/store/memtable.h"
 
 /* The key of all stretches. */

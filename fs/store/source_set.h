@@ -8,7 +8,7 @@
 #include <stdatomic.h>
 
 #include "base/err.h"
-#include "fs/store/layers.h"
+#include "fs/store/layer/layers.h"
 #include "fs/store/memtable.h"
 
 /* A reference-counted memtable, which several source sets may contain. */

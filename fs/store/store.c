@@ -8,9 +8,9 @@
 #include "base/blocking.h"
 #include "base/bytes.h"
 #include "base/log.h"
-#include "fs/store/low_priority.h"
+#include "fs/store/merge/low_priority.h"
+#include "fs/store/merge/store_prune.h"
 #include "fs/store/store_impl.h"
-#include "fs/store/store_prune.h"
 
 #define MEMTABLE_BYTES ((size_t)24 << 20)
 #define FLUSH_BYTES    (UINT64_C(256) << 20)

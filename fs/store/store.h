@@ -177,8 +177,8 @@ int pfs_store_commit(struct pfs_store *store, enum pfs_op op, const struct pfs_e
                      unsigned n_entries, pfs_lsn *lsn_out) PFS_MUST_USE;
 
 /* Report that all of Postgres's WAL below pg_lsn was written by commits that have returned; the
- * next time mark records it (fs/store/marks.h). Lower values than before are ignored. Threads:
- * any. */
+ * next time mark records it (fs/store/marks/marks.h). Lower values than before are ignored.
+ * Threads: any. */
 void pfs_store_note_pg_lsn(struct pfs_store *store, uint64_t pg_lsn);
 
 /* Return when everything below lsn is durable. One fdatasync serves all waiting threads. Errors:

@@ -17,13 +17,13 @@
 #include <stdatomic.h>
 
 #include "base/workers.h"
-#include "fs/store/block_cache.h"
-#include "fs/store/low_priority.h"
+#include "fs/store/layer/block_cache.h"
 #include "fs/store/manifest.h"
-#include "fs/store/marks.h"
-#include "fs/store/reserve.h"
-#include "fs/store/retain.h"
+#include "fs/store/marks/marks.h"
+#include "fs/store/merge/low_priority.h"
+#include "fs/store/merge/retain.h"
 #include "fs/store/source_set.h"
+#include "fs/store/space/reserve.h"
 #include "fs/store/store.h"
 #include "fs/store/store_mirror.h"
 #include "wal/journal.h"

@@ -4,7 +4,7 @@
 #define PFS_STORE_STORE_MIRROR_H
 
 #include "base/buf.h"
-#include "fs/store/layer_damage.h"
+#include "fs/store/layer/layer_damage.h"
 #include "fs/store/manifest.h"
 #include "fs/store/store.h"
 #include "wal/segment.h"

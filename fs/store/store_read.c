@@ -6,8 +6,8 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "fs/store/delta.h"
-#include "fs/store/kept_versions.h"
-#include "fs/store/read_debt.h"
+#include "fs/store/merge/kept_versions.h"
+#include "fs/store/merge/read_debt.h"
 #include "fs/store/store_impl.h"
 
 /* A version that was found, in a memtable or in layers. */

@@ -1,7 +1,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "fs/store/layer_indexes.h"
+#include "fs/store/layer/layer_indexes.h"
 #include "fs/store/store_impl.h"
 
 #define AT(field)                PFS_METRIC_AT(struct pfs_store_stats, field)

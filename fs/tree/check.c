@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 
 #include "base/array.h"
-#include "fs/store/store_prune.h"
+#include "fs/store/merge/store_prune.h"
 
 #define STEPS_PER_PROGRESS 4096
 

@@ -6,7 +6,7 @@
 #include "base/array.h"
 #include "base/bytes.h"
 #include "base/cancel.h"
-#include "fs/store/kept_versions.h"
+#include "fs/store/merge/kept_versions.h"
 #include "fs/tree/ivalue.h"
 #include "fs/tree/key_walk.h"
 #include "fs/tree/name.h"

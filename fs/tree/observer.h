@@ -1,5 +1,5 @@
 /* An observer follows what happens in a tree on behalf of an application whose files it knows. The
- * tree knows none; pg/files/pgfiles.h has the observer that mounts use. It may use the private
+ * tree knows none; fs/postgres/pgfiles.h has the observer that mounts use. It may use the private
  * headers of fs/tree, and keep what it learns about an inode in `observed` (inode.h). */
 #ifndef PFS_TREE_OBSERVER_H
 #define PFS_TREE_OBSERVER_H
@@ -24,7 +24,7 @@ typedef bool pfs_fork_cb(void *arg, const struct pfs_fork *fork);
 /* A branch's name now stands for an older state than before. */
 struct pfs_rewind {
     struct pfs_tree *before; /* the newer state that was replaced; or NULL */
-    uint32_t timeline;       /* as kept in the catalog (fs/volume/catalog.h) */
+    uint32_t timeline;       /* as kept in the catalog (fs/volume/catalog/catalog.h) */
     pfs_renewed_cb *renewed;
     /* Called with the name of each thing that had to be made unusable. */
     void (*invalidated)(void *ctx, const char *name);
@@ -41,7 +41,7 @@ struct pfs_tree_observer {
     void (*written)(struct pfs_tree *tree, struct pfs_inode *inode, const void *buf, size_t size,
                     uint64_t off);
     /* A record is about to create this name in dir. Returns whether *entry, a mark
-     * (fs/store/marks.h), is to be a part of that record. */
+     * (fs/store/marks/marks.h), is to be a part of that record. */
     bool (*mark)(struct pfs_tree *tree, uint64_t dir, const char *name, struct pfs_entry *entry);
     /* Whether a file that is about to be created is of use only to the running application, so that
      * its data needs no history (scratch.h). The caller holds no lock. */

@@ -14,7 +14,7 @@
 #include "base/bytes.h"
 #include "base/failpoint.h"
 #include "base/log.h"
-#include "fs/store/reserve.h"
+#include "fs/store/space/reserve.h"
 #include "fs/tree/scratch_impl.h"
 
 #define DIR_NAME   "pagefs-scratch"    /* it is removed, so it must be no name of a user's */

@@ -13,7 +13,7 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "base/thread.h"
-#include "fs/store/reserve.h"
+#include "fs/store/space/reserve.h"
 #include "fs/tree/scratch_impl.h"
 
 #define BALLAST      "ballast"

@@ -1,5 +1,5 @@
 /* The past states of a branch as trees, for code that knows an application's files and searches
- * them: pg/files/pg_points.h finds the points of Postgres in this way. Threads: any. */
+ * them: fs/postgres/pg_points.h finds the points of Postgres in this way. Threads: any. */
 #ifndef PFS_VOLUME_HISTORY_H
 #define PFS_VOLUME_HISTORY_H
 

@@ -10,7 +10,7 @@
 #include "base/epoch.h"
 #include "base/log.h"
 #include "base/timetext.h"
-#include "fs/store/marks.h"
+#include "fs/store/marks/marks.h"
 #include "fs/volume/volume_impl.h"
 
 #define FORMS                                                                                      \

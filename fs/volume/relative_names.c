@@ -7,7 +7,7 @@
 #include "base/blocking.h"
 #include "base/clock.h"
 #include "base/proc_stat.h"
-#include "fs/volume/branches.h"
+#include "fs/volume/branch/branches.h"
 
 void pfs_relative_init(struct pfs_relative_names *r)
 {

@@ -3,7 +3,7 @@
 #ifndef PFS_VOLUME_RESERVED_H
 #define PFS_VOLUME_RESERVED_H
 
-#include "fs/volume/catalog.h"
+#include "fs/volume/catalog/catalog.h"
 
 /* Refuse the default branch, protected ones, and those that hold their past because a restore,
  * promotion or fail-over has replaced them. Errors: PFS_EACCES; the message says which it is. */

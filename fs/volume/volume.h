@@ -12,8 +12,8 @@
 
 #include "base/err.h"
 #include "fs/store/store.h"
-#include "fs/volume/branches.h"
-#include "fs/volume/catalog.h"
+#include "fs/volume/branch/branches.h"
+#include "fs/volume/catalog/catalog.h"
 #include "fs/volume/history.h"
 #include "fs/volume/remote_branches.h"
 #include "fs/volume/volume_dir.h"
@@ -128,7 +128,7 @@ struct pfs_remote_branches *pfs_volume_remote_branches(struct pfs_volume *vol);
  * compute hasn't acquired it. Like all outside users, this waits while the branch is being taken
  * away (branch_change.h). The first open of a new branch creates its directory. Its first record is
  * written when a tree is opened on it, and removes inherited postmaster.pid files
- * (pg/files/pidfiles.h). Errors: PFS_ENOENT no such id; those of pfs_store_open(). */
+ * (fs/postgres/pidfiles.h). Errors: PFS_ENOENT no such id; those of pfs_store_open(). */
 int pfs_volume_branch(struct pfs_volume *vol, uint32_t id, struct pfs_store **out) PFS_MUST_USE;
 /* Get a read-only store of the branch's state at lsn, which stays readable until it is released.
  * Errors: PFS_ENOENT; PFS_ERANGE it isn't written yet, or no longer kept: the message has the valid
@@ -242,7 +242,7 @@ int pfs_branch_succeed(struct pfs_volume *vol, uint32_t old, uint32_t heir,
 
 /* If a branch's name now stands for an older state than before, the branch is marked as `rewound`
  * until its tree is first opened (branches.h). Then its Postgres clusters are prepared for that,
- * durably (pg/files/timeline.h). */
+ * durably (fs/postgres/timeline.h). */
 /* Mark all branches like this, because their last writes are lost. */
 int pfs_branches_rewound(struct pfs_volume *vol) PFS_MUST_USE;
 
@@ -265,7 +265,7 @@ enum pfs_branch_set {
 };
 /* The bytes that a branch's live files may take; 0: there is no limit, or no such branch. */
 uint64_t pfs_branch_capacity(struct pfs_volume *vol, uint32_t id);
-/* How much of this disk's room a branch must leave to production (fs/store/reserve.h). */
+/* How much of this disk's room a branch must leave to production (fs/store/space/reserve.h). */
 uint64_t pfs_branch_headroom(struct pfs_volume *vol, uint32_t id);
 /* Give and take rights of a user or @group (grants.h). */
 int pfs_volume_grant(struct pfs_volume *vol, const char *who, unsigned give,

@@ -5,7 +5,7 @@
 #include "base/cancel.h"
 #include "base/clock.h"
 #include "base/log.h"
-#include "fs/volume/branch_change.h"
+#include "fs/volume/branch/branch_change.h"
 
 #define TRIES 3
 

@@ -8,8 +8,8 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "fs/store/block_cache.h"
-#include "fs/volume/catalog_impl.h"
+#include "fs/store/layer/block_cache.h"
+#include "fs/volume/catalog/catalog_impl.h"
 #include "fs/volume/volume_impl.h"
 
 /* As many keys are remembered as the catalog has entries, within these limits. */

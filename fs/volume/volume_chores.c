@@ -7,8 +7,8 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/problems.h"
-#include "fs/store/reserve.h"
-#include "fs/volume/branch_impl.h"
+#include "fs/store/space/reserve.h"
+#include "fs/volume/branch/branch_impl.h"
 #include "fs/volume/volume_impl.h"
 
 #define TICK_NS      PFS_NS_PER_S

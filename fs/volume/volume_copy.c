@@ -1,5 +1,5 @@
 /* The catalog of a volume that another process manages: this is a copy, which follows that one. */
-#include "fs/volume/catalog_impl.h"
+#include "fs/volume/catalog/catalog_impl.h"
 #include "fs/volume/mirror.h"
 #include "fs/volume/volume_impl.h"
 

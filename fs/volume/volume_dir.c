@@ -19,10 +19,10 @@
 #include "base/durable.h"
 #include "base/uuid.h"
 #include "base/waiting.h"
-#include "fs/store/reserve.h"
 #include "fs/store/sealed.h"
-#include "fs/volume/catalog_file.h"
-#include "fs/volume/catalog_impl.h"
+#include "fs/store/space/reserve.h"
+#include "fs/volume/catalog/catalog_file.h"
+#include "fs/volume/catalog/catalog_impl.h"
 #include "wal/segment.h"
 
 #define MAGIC          "pagefs-volume"

@@ -20,7 +20,7 @@
 #include "base/err.h"
 #include "base/io.h"
 #include "fs/store/store.h"
-#include "fs/volume/catalog.h"
+#include "fs/volume/catalog/catalog.h"
 
 #define PFS_PAGE_SIZE_DEFAULT 8192
 #define PFS_PAGE_SIZE_MIN     4096

@@ -23,10 +23,10 @@
 #include <stdatomic.h>
 
 #include "base/workers.h"
-#include "fs/store/block_cache.h"
+#include "fs/store/layer/block_cache.h"
 #include "fs/store/memtable.h"
-#include "fs/volume/branch_entry.h"
-#include "fs/volume/catalog_file.h"
+#include "fs/volume/branch/branch_entry.h"
+#include "fs/volume/catalog/catalog_file.h"
 #include "fs/volume/volume.h"
 #include "fs/volume/volume_log.h"
 #include "fs/volume/volume_roles.h"

@@ -7,7 +7,7 @@
 #include "base/buf.h"
 #include "base/bytes.h"
 #include "fs/store/sealed.h"
-#include "fs/volume/catalog_change.h"
+#include "fs/volume/catalog/catalog_change.h"
 #include "wal/journal.h"
 #include "wal/reader.h"
 

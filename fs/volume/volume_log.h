@@ -24,7 +24,7 @@
 #include <stdbool.h>
 
 #include "base/io.h"
-#include "fs/volume/catalog.h"
+#include "fs/volume/catalog/catalog.h"
 #include "wal/replica.h"
 
 struct pfs_volume_log;

@@ -3,7 +3,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/log.h"
-#include "fs/volume/unsent.h"
+#include "fs/volume/unsent/unsent.h"
 #include "fs/volume/volume_impl.h"
 
 /* Record in the catalog that the branch's directory exists: if it is missing later, that is damage.

@@ -6,8 +6,8 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
-#include "fs/store/reserve.h"
-#include "fs/volume/catalog_impl.h"
+#include "fs/store/space/reserve.h"
+#include "fs/volume/catalog/catalog_impl.h"
 #include "fs/volume/volume_impl.h"
 
 /* --- writing ---------------------------------------------------------------------------------- */

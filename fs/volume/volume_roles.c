@@ -1,7 +1,7 @@
 #include "fs/volume/volume_roles.h"
 
 #include "base/blocking.h"
-#include "fs/volume/branch_names.h"
+#include "fs/volume/branch/branch_names.h"
 #include "fs/volume/volume_impl.h"
 
 /* --- the role of a store ---------------------------------------------------------------------- */

@@ -2,7 +2,7 @@
 #ifndef PFS_VOLUME_VOLUME_ROLES_H
 #define PFS_VOLUME_VOLUME_ROLES_H
 
-#include "fs/volume/branch_entry.h"
+#include "fs/volume/branch/branch_entry.h"
 #include "fs/volume/volume.h"
 
 struct pfs_role_ops {

@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "fs/store/layer.h"
-#include "fs/volume/catalog_impl.h"
+#include "fs/store/layer/layer.h"
+#include "fs/volume/catalog/catalog_impl.h"
 #include "fs/volume/volume_impl.h"
 
 #define ROW(type, field, name, unit, help)                                                         \

@@ -10,8 +10,8 @@
 
 #include "base/err.h"
 #include "base/path.h"
+#include "fs/postgres/pg_control.h"
 #include "pg/cluster/sandbox.h"
-#include "pg/files/pg_control.h"
 
 /* After a major upgrade, the new name of postgresql.conf in Debian's old cluster. Debian's tools no
  * longer see that cluster, but copies of earlier states still use its configuration. */

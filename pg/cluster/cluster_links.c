@@ -9,11 +9,11 @@
 #include <unistd.h>
 
 #include "base/path.h"
+#include "fs/postgres/exclusive_backup.h"
+#include "fs/postgres/pg_recovery.h"
 #include "fs/tree/tree.h"
 #include "pg/cluster/cluster.h"
 #include "pg/cluster/owner.h"
-#include "pg/files/exclusive_backup.h"
-#include "pg/files/pg_recovery.h"
 
 /* Find the length of a path's first part that leads to the root of its branch; the rest is the same
  * in every branch. 0: the path isn't on a mount of that device. The path has no links. */

@@ -6,8 +6,8 @@
 
 #include "base/embed.h"
 #include "base/notice.h"
+#include "fs/postgres/crc32c.h"
 #include "pg/cluster/sql_bulk.h"
-#include "pg/files/crc32c.h"
 
 PFS_EMBED(pfs_collations_sql, "pg/cluster/collations.sql");
 

@@ -6,8 +6,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "fs/postgres/wal/pg_segments.h"
 #include "pg/cluster/owner.h"
-#include "pg/files/pg_segments.h"
 
 #define FILE_BYTES_MAX ((size_t)64 << 20)
 

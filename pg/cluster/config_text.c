@@ -5,8 +5,8 @@
 #include <sys/stat.h>
 
 #include "base/notice.h"
+#include "fs/postgres/crc32c.h"
 #include "pg/cluster/owner.h"
-#include "pg/files/crc32c.h"
 
 #define DEPTH_MAX 10 /* as in Postgres */
 #define SPACE     " \t\r"

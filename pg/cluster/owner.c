@@ -19,7 +19,7 @@
 #include "base/child.h"
 #include "base/clock.h"
 #include "base/path.h"
-#include "pg/files/markers.h"
+#include "fs/postgres/markers.h"
 
 #define GROUPS_MAX 1024
 #define NO_GROUP   65534

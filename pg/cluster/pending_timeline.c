@@ -3,9 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/postgres/timeline.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/server.h"
-#include "pg/files/timeline.h"
 
 bool pfs_pg_timeline_has_settings(const char *data)
 {

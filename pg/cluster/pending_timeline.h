@@ -1,5 +1,5 @@
 /* A cluster that was set back to an older state, and is prepared to begin a new timeline
- * (pg/files/timeline.h). */
+ * (fs/postgres/timeline.h). */
 #ifndef PFS_PG_CLUSTER_PENDING_TIMELINE_H
 #define PFS_PG_CLUSTER_PENDING_TIMELINE_H
 

@@ -5,7 +5,7 @@
 #include <jansson.h>
 
 #include "base/path.h"
-#include "fs/volume/purpose.h"
+#include "fs/volume/catalog/purpose.h"
 #include "pg/cluster/server.h"
 
 struct pfs_pg_place {

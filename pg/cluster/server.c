@@ -22,10 +22,10 @@
 #include "base/path.h"
 #include "base/proc_stat.h"
 #include "base/progress.h"
+#include "fs/postgres/redo/redo_channel.h"
 #include "pg/cluster/isolation.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/startup_error.h"
-#include "pg/redo/redo_channel.h"
 
 #define COLLECTOR_MS 10000 /* for the logging collector of a server that has failed to start */
 

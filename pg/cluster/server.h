@@ -12,9 +12,9 @@
 #include "base/child.h"
 #include "base/err.h"
 #include "base/path.h"
+#include "fs/postgres/markers.h"
 #include "pg/cluster/cluster.h"
 #include "pg/cluster/spec.h"
-#include "pg/files/markers.h"
 
 #define PFS_PG_SETTINGS_MAX 96
 

@@ -8,8 +8,8 @@
 #include <unistd.h>
 
 #include "base/path.h"
+#include "fs/postgres/markers.h"
 #include "pg/cluster/owner.h"
-#include "pg/files/markers.h"
 
 #define ASIDE PFS_PG_UNLOGGED_DIR /* each file's name is its path, with ':' for '/' */
 

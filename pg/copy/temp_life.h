@@ -1,7 +1,7 @@
 /* The life of a branch that pagefs makes for itself, for a command, a gateway or a follower.
  *
- * 1. It is created with its purpose (fs/volume/purpose.h) and an expiry time, in one request. So it
- *    goes even if its maker is killed.
+ * 1. It is created with its purpose (fs/volume/catalog/purpose.h) and an expiry time, in one
+ *    request. So it goes even if its maker is killed.
  * 2. Its user renews it for as long as it is needed.
  * 3. It is deleted; or retired, if files may still be open or it may have children.
  *
@@ -12,7 +12,7 @@
 #include <jansson.h>
 #include <stdint.h>
 
-#include "fs/volume/purpose.h"
+#include "fs/volume/catalog/purpose.h"
 
 struct pfs_temp_name {
     char s[32];

@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "fs/postgres/markers.h"
 #include "pg/cluster/owner.h"
-#include "pg/files/markers.h"
 
 #define ID_FORMAT "%016" PRIx64 /* as in the file */
 

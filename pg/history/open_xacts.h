@@ -2,7 +2,7 @@
 #ifndef PFS_PG_HISTORY_OPEN_XACTS_H
 #define PFS_PG_HISTORY_OPEN_XACTS_H
 
-#include "pg/files/xid_set.h"
+#include "fs/postgres/wal/xid_set.h"
 #include "pg/history/side.h"
 
 /* Fill an empty set with those of the side's database, with their subtransactions. It may also get

@@ -5,9 +5,9 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "fs/postgres/pg_heap_page.h"
+#include "fs/postgres/redo/control_image.h"
 #include "pg/cluster/owner.h"
-#include "pg/files/pg_heap_page.h"
-#include "pg/redo/control_image.h"
 
 #define FILE_XACTS (4 * 32 * (uint32_t)PFS_REDO_PAGE)
 

@@ -1,12 +1,12 @@
 /* Checks the hints that lazy redo has set. It is a part of the oracle, and so shares no code with
- * pg/redo/row_hints.c. Threads: one at a time. */
+ * fs/postgres/redo/row_hints.c. Threads: one at a time. */
 #ifndef PFS_PG_HISTORY_REDO_HINTS_H
 #define PFS_PG_HISTORY_REDO_HINTS_H
 
 #include <stddef.h>
 
 #include "base/err.h"
-#include "pg/files/data_page.h"
+#include "fs/postgres/data_page.h"
 
 struct pfs_hint_check {
     const char *data; /* borrowed: the cluster that Postgres alone has recovered */

@@ -4,9 +4,9 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "pg/files/pg_heap_page.h"
-#include "pg/files/pg_page_image.h"
-#include "pg/files/pg_row_write.h"
+#include "fs/postgres/pg_heap_page.h"
+#include "fs/postgres/wal/pg_page_image.h"
+#include "fs/postgres/wal/pg_row_write.h"
 
 #define HEADER_BYTES     PFS_PG_ROW_HEADER_BYTES
 #define COLUMNS_MASK     0x07FF

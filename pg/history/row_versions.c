@@ -11,11 +11,11 @@
 #include "base/json.h"
 #include "fs/api/api.h"
 #include "fs/client/client.h"
+#include "fs/postgres/pg_heap_page.h"
+#include "fs/postgres/wal/pg_page_image.h"
+#include "fs/postgres/wal/pg_row_write.h"
+#include "fs/postgres/wal/pg_xact_record.h"
 #include "pg/cluster/owner.h"
-#include "pg/files/pg_heap_page.h"
-#include "pg/files/pg_page_image.h"
-#include "pg/files/pg_row_write.h"
-#include "pg/files/pg_xact_record.h"
 #include "pg/history/table_storage.h"
 
 #define MEMORY_MAX_BYTES ((size_t)160 << 20)

@@ -7,7 +7,7 @@
 #ifndef PFS_PG_HISTORY_ROW_VERSIONS_H
 #define PFS_PG_HISTORY_ROW_VERSIONS_H
 
-#include "pg/files/xid_set.h"
+#include "fs/postgres/wal/xid_set.h"
 #include "pg/history/row_layout.h"
 #include "pg/history/side.h"
 

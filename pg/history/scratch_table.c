@@ -11,8 +11,8 @@
 
 #include "base/bytes.h"
 #include "base/json.h"
+#include "fs/postgres/data_page.h"
 #include "pg/cluster/owner.h"
-#include "pg/files/data_page.h"
 #include "pg/history/table_storage.h"
 
 #define PENDING_BYTES ((size_t)256 << 10) /* a multiple of any page's size */

@@ -6,8 +6,8 @@
 #include "base/bytes.h"
 #include "base/embed.h"
 #include "base/json.h"
-#include "pg/files/pg_page_image.h"
-#include "pg/files/pg_row_write.h"
+#include "fs/postgres/wal/pg_page_image.h"
+#include "fs/postgres/wal/pg_row_write.h"
 
 PFS_EMBED(table_storage_sql, "pg/history/table_storage.sql");
 

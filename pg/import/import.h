@@ -6,10 +6,10 @@
 #include <stdatomic.h>
 #include <stdio.h>
 
+#include "fs/postgres/markers.h"
+#include "fs/postgres/wal/pg_wal_reader.h"
 #include "pg/cluster/sql.h"
 #include "pg/copy/temp_branch.h"
-#include "pg/files/markers.h"
-#include "pg/files/pg_wal_reader.h"
 #include "pg/import/transfer.h"
 #include "pg/policy/outage.h"
 

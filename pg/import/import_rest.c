@@ -13,10 +13,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "fs/postgres/wal/pg_segments.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
 #include "pg/cluster/unlogged.h"
-#include "pg/files/pg_segments.h"
 #include "pg/import/import.h"
 
 #define LIST        "files" /* in the private directory */

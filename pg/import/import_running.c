@@ -17,11 +17,11 @@
 #include "base/notice.h"
 #include "base/path.h"
 #include "base/progress.h"
+#include "fs/postgres/pg_recovery.h"
 #include "pg/cluster/collations.h"
 #include "pg/cluster/commits.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
-#include "pg/files/pg_recovery.h"
 #include "pg/import/import.h"
 #include "pg/instance/instance.h"
 

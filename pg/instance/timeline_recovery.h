@@ -1,4 +1,4 @@
-/* Recovers Postgres clusters whose branch was set back to an older state (pg/files/timeline.h).
+/* Recovers Postgres clusters whose branch was set back to an older state (fs/postgres/timeline.h).
  * They would recover at their next start, but such a server is reported as ready long before it
  * accepts connections. So the recovery is done at once if the volume is mounted and programs of the
  * cluster's version are installed. */

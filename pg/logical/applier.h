@@ -3,7 +3,7 @@
 #ifndef PFS_PG_LOGICAL_APPLIER_H
 #define PFS_PG_LOGICAL_APPLIER_H
 
-#include "pg/files/skipped_changes.h"
+#include "fs/postgres/skipped_changes.h"
 #include "pg/logical/statement_batch.h"
 #include "pg/logical/subscriber_impl.h"
 

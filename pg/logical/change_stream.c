@@ -11,8 +11,8 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/json_fields.h"
+#include "fs/postgres/timeline_history.h"
 #include "pg/cluster/sql_states.h"
-#include "pg/files/timeline_history.h"
 #include "pg/logical/subscriber_impl.h"
 
 #define START_TRIES   100 /* while the previous sender ends */

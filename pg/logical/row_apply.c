@@ -1,7 +1,7 @@
 /* Decides for each changed row whether it is applied, and how.
  *
  * Invariant: if a change isn't applied, its table is in the ledger's gaps or in pagefs.gaps, and
- * its transaction's WAL names that table (pg/files/skipped_changes.h). */
+ * its transaction's WAL names that table (fs/postgres/skipped_changes.h). */
 #include <stdlib.h>
 #include <string.h>
 

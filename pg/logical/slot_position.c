@@ -7,8 +7,8 @@
 
 #include "base/bytes.h"
 #include "base/durable.h"
+#include "fs/postgres/markers.h"
 #include "pg/cluster/owner.h"
-#include "pg/files/markers.h"
 
 int pfs_slot_position_load(const struct pfs_pg_cluster *c, struct pfs_slot_position *out)
 {

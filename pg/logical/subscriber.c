@@ -13,8 +13,8 @@
 #include "base/json_fields.h"
 #include "base/notice.h"
 #include "base/timetext.h"
+#include "fs/postgres/skipped_changes.h"
 #include "pg/cluster/owner.h"
-#include "pg/files/skipped_changes.h"
 #include "pg/logical/subscriber_impl.h"
 #include "pg/policy/follower_gaps.h"
 

@@ -10,7 +10,7 @@
 #define PFS_PG_POLICY_FOLLOWER_GAPS_H
 
 #include "base/path.h"
-#include "pg/files/follower_mark.h"
+#include "fs/postgres/follower_mark.h"
 
 #define PFS_PG_GAPS_ALL "*rdo"
 

@@ -10,10 +10,10 @@
 #include "base/clock.h"
 #include "base/notice.h"
 #include "fs/client/compute_mount.h"
+#include "fs/postgres/crc32c.h"
+#include "fs/postgres/timeline.h"
 #include "net/address.h"
 #include "pg/cluster/owner.h"
-#include "pg/files/crc32c.h"
-#include "pg/files/timeline.h"
 #include "pg/policy/follower_gaps.h"
 
 #define ANSWER_MS 10000

@@ -7,9 +7,9 @@
 #ifndef PFS_PG_POLICY_IMPORT_SOURCE_H
 #define PFS_PG_POLICY_IMPORT_SOURCE_H
 
+#include "fs/postgres/follower_mark.h"
+#include "fs/postgres/markers.h"
 #include "pg/cluster/sql.h"
-#include "pg/files/follower_mark.h"
-#include "pg/files/markers.h"
 #include "pg/policy/plan.h"
 
 /* The text of the file. data: the source's directory, or "" if it is elsewhere. session: with its

@@ -12,9 +12,9 @@
 #include "base/beneath.h"
 #include "base/bytes.h"
 #include "base/notice.h"
+#include "fs/postgres/markers.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
-#include "pg/files/markers.h"
 #include "pg/policy/warm_keeper.h"
 
 #define KEEPER_NAME  "pagefs-warm"

@@ -9,8 +9,8 @@
 
 #include <stdint.h>
 
+#include "fs/postgres/markers.h"
 #include "pg/cluster/server.h"
-#include "pg/files/markers.h"
 #include "pg/policy/warm_wish.h"
 
 #define PFS_PG_WARM_BYTES (UINT64_C(256) << 10) /* the default limit */

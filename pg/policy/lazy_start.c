@@ -12,11 +12,11 @@
 #include "base/beneath.h"
 #include "base/clock.h"
 #include "base/progress.h"
+#include "fs/postgres/redo/redo_worker.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/pending_timeline.h"
 #include "pg/policy/quick_recovery.h"
 #include "pg/policy/subscriptions.h"
-#include "pg/redo/redo_worker.h"
 
 #define WAL_MIN_BYTES (16 << 20) /* less is replayed about as fast as a redo process starts */
 #define DRAIN_AFTER_S 10         /* busy CPUs are left to the first queries */

@@ -2,8 +2,8 @@
 #ifndef PFS_PG_POLICY_LAZY_START_H
 #define PFS_PG_POLICY_LAZY_START_H
 
+#include "fs/postgres/redo/redo_channel.h"
 #include "pg/cluster/server.h"
-#include "pg/redo/redo_channel.h"
 
 /* A setting, and a variable for when it isn't given. "on" is the default. With "always", little WAL
  * is recovered lazily, too. With "require", a start also fails if that isn't possible. */

@@ -8,8 +8,8 @@
 #include "base/beneath.h"
 #include "base/bytes.h"
 #include "base/cpu_limit.h"
+#include "fs/postgres/redo_pages.h"
 #include "pg/cluster/owner.h"
-#include "pg/files/redo_pages.h"
 #include "pg/policy/copy_settings.h"
 
 #define BUDGET_PART        16 /* of the memory: an undo runs five servers, beside production */

@@ -9,9 +9,9 @@
 #include <unistd.h>
 
 #include "base/embed.h"
+#include "fs/postgres/markers.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/pending_timeline.h"
-#include "pg/files/markers.h"
 
 #define SUBSCRIPTION_OID 6100
 #define EXTENSION_OID    3079

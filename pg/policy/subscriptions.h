@@ -9,8 +9,8 @@
 #ifndef PFS_PG_POLICY_SUBSCRIPTIONS_H
 #define PFS_PG_POLICY_SUBSCRIPTIONS_H
 
+#include "fs/postgres/markers.h"
 #include "pg/cluster/server.h"
-#include "pg/files/markers.h"
 
 enum pfs_pg_subscription_kind { PFS_PG_BUILT_IN = 1, PFS_PG_PGLOGICAL = 2 };
 

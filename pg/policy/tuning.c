@@ -20,7 +20,7 @@ enum kind {
 
 #define READS_AHEAD "cold bitmap scans read many pages at once"
 
-/* docs/guides/tuning.md and pagefs(7) list these, and tests/sh/postgres/pg_tune.t compares them.
+/* docs/guides/tuning.md and pagefs(7) list these, and tests/sh/pg/servers/pg_tune.t compares them.
  * Each has a row in tests/bench/tuning.sh, which shows what it gains. */
 static const struct row {
     const char *name, *value, *built_in;

@@ -5,11 +5,11 @@
 
 #include "base/bytes.h"
 #include "fs/client/compute_mount.h"
+#include "fs/postgres/data_page.h"
+#include "fs/postgres/map_repair.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/server.h"
 #include "pg/cluster/unlogged.h"
-#include "pg/files/data_page.h"
-#include "pg/files/map_repair.h"
 
 #define RECORDS_PER_LOOK 1024 /* for an interrupt */
 

@@ -1,4 +1,5 @@
-/* Carries out the repair of pg/files/map_repair.h in a data directory, before a server starts. */
+/* Carries out the repair of fs/postgres/map_repair.h in a data directory, before a server
+ * starts. */
 #ifndef PFS_PG_POLICY_VISIBILITY_MAPS_H
 #define PFS_PG_POLICY_VISIBILITY_MAPS_H
 

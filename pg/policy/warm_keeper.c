@@ -6,7 +6,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
-#include "pg/files/pg_segments.h"
+#include "fs/postgres/wal/pg_segments.h"
 #include "pg/policy/keep_warm.h"
 
 #define BUSY_MS  30 /* between two looks while the WAL grows */

@@ -15,7 +15,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "pg/files/pg_record_parts.h"
+#include "fs/postgres/wal/pg_record_parts.h"
 
 struct pfs_pg_pace {
     /* Set by the caller. The rest is zeros at first. */

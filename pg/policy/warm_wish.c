@@ -6,8 +6,8 @@
 
 #include "base/json.h"
 #include "fs/client/client.h"
+#include "fs/postgres/markers.h"
 #include "pg/cluster/owner.h"
-#include "pg/files/markers.h"
 
 enum entry_state {
     UNUSABLE, /* it is another cluster's, or can't be read */

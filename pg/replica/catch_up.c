@@ -15,9 +15,9 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/progress.h"
+#include "fs/postgres/wal/pg_segments.h"
+#include "fs/postgres/wal/pg_wal_reader.h"
 #include "pg/cluster/owner.h"
-#include "pg/files/pg_segments.h"
-#include "pg/files/pg_wal_reader.h"
 #include "pg/replica/pg_replica.h"
 #include "wal/lsn.h"
 

@@ -8,8 +8,8 @@
 
 #include <stdint.h>
 
+#include "fs/postgres/timeline.h"
 #include "pg/cluster/sql.h"
-#include "pg/files/timeline.h"
 
 #define PFS_PG_MARK_REPLICA PFS_REPLICA_NAME /* the name of the branch that it stands by for */
 #define PFS_PG_MARK_SEAL    PFS_SEAL_NAME    /* the id of its heir (pg/replica/failover.h) */

@@ -10,11 +10,11 @@
 #include "base/textfile.h"
 #include "fs/client/compute_mount.h"
 #include "fs/node/client_conf.h"
+#include "fs/postgres/markers.h"
 #include "pg/cluster/config_text.h"
 #include "pg/cluster/config_values.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/passwords.h"
-#include "pg/files/markers.h"
 
 /* "PASSWORD BRANCH". A copy that gets agents of its own thus gets another password. */
 #define PASSWORD_FILE PFS_HA_PASSWORD_FILE

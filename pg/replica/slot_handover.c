@@ -12,10 +12,10 @@
 #include "base/bytes.h"
 #include "base/failpoint.h"
 #include "base/log.h"
+#include "fs/postgres/logical_slots.h"
+#include "fs/postgres/markers.h"
+#include "fs/postgres/wal/pg_segments.h"
 #include "pg/cluster/owner.h"
-#include "pg/files/logical_slots.h"
-#include "pg/files/markers.h"
-#include "pg/files/pg_segments.h"
 #include "pg/replica/pg_replica.h"
 
 #define EARLY       PFS_PG_SLOTS_STAGE "/early" /* segments copied while the primary ran */

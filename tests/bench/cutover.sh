@@ -7,7 +7,7 @@
 # Rows have 100 bytes, and large objects 10 kB. All that isn't streamed has to be copied.
 . "$(dirname "$0")/../sh/lib.sh"
 . "$(dirname "$0")/../sh/follow.sh"
-. "$(dirname "$0")/../sh/follow/cutover.sh"
+. "$(dirname "$0")/../sh/apps/follow/cutover.sh"
 
 rows() { echo "select n, repeat('x', 100) from generate_series(1, $1) n"; }
 production "${logical[@]}" 'archive_mode = off' 'max_slot_wal_keep_size = 2GB'

@@ -5,63 +5,55 @@ import subprocess
 from collections.abc import Iterable
 from functools import cache
 from os.path import basename, dirname
+from pathlib import Path
 
 import suites
 from suites import output
 
-# The folders of tests/sh and tests/unit that test a path, by its longest beginning in this table.
+# The folders of tests/unit and tests/sh mirror those of the product. This table names further
+# folders of tests for the files below a folder.
 TESTED_BY = {
-    "base": "base",
-    "wal": "wal power",
-    "net": "net cli",
-    "consensus": "consensus safekeeper",
-    "objstore": "objstore",
-    "fs/store": "store branches mount",
-    "fs/tree": "tree posix",
-    "fs/volume": "volume branches",
-    "fs/layout": "remote objstore",
-    "fs/publish": "remote objstore",
-    "fs/registry": "remote pageserver",
-    "fs/repair": "remote objstore",
-    "fs/remote": "remote objstore",
-    "fs/backup": "remote objstore",
-    "fs/serve": "serve pageserver",
-    "fs/node": "node pageserver",
-    "fs/mount": "mount posix",
-    "fs": "cli",
-    "pg/files": "pg history",
-    "pg/cluster/sql_lexer": "pg postgres rehearse history",
-    "pg/redo": "redo",
-    "pg/history": "history",
-    "pg/undo": "history",
-    "pg/logical": "follow",
-    "pg/follow": "follow",
-    "pg/replica": "failover",
-    "pg/ha": "failover",
-    "pg/cutover": "follow",
-    "pg/upgrade": "upgrade",
-    "pg/roles": "gateway",
-    "pg/mask": "gateway",
-    "pg/gateway": "gateway",
-    "pg/wire": "wire gateway dev rehearse",
-    "pg/wake": "gateway dev",
-    "pg/dev": "dev",
-    "pg/guard": "rehearse",
-    "pg/rehearse": "rehearse",
-    "pg": "pg postgres",
-    "tools/csi": "csi",
-    "tools/dev": "dev",
-    "tools/dev_cluster": "pageserver",
-    "tools/cmd_dev": "dev",
-    "tools/cmd_dev_cluster": "pageserver",
-    "tools/cmd_rehearse": "rehearse",
-    "tools/cli/rehearsal": "rehearse",
-    "tools": "cli",
-    "packaging": "docs csi",
-    "examples": "docs",
-    "docs/guides": "docs",
-    "man": "docs",
-    "tests/released": "upgrade",
+    "wal": "fs/power",
+    "net": "tools/cli",
+    "consensus": "fs/safekeeper",
+    "objstore": "fs/objstore",
+    "fs/store": "fs/branches fs/mount",
+    "fs/tree": "fs/posix",
+    "fs/volume": "fs/branches",
+    "fs/postgres/redo": "fs/redo",
+    "fs/layout": "fs/objstore",
+    "fs/publish": "fs/objstore",
+    "fs/registry": "fs/pageserver",
+    "fs/repair": "fs/objstore",
+    "fs/remote": "fs/objstore",
+    "fs/backup": "fs/objstore",
+    "fs/serve": "fs/pageserver",
+    "fs/node": "fs/pageserver",
+    "fs/api": "tools/cli",
+    "fs/mount": "fs/posix",
+    "fs/client": "tools/cli",
+    "pg": "pg/servers",
+    "pg/copy": "pg/replica",
+    "pg/history": "apps/mistakes apps/undo",
+    "pg/logical": "apps/follow",
+    "pg/roles": "apps/gateway",
+    "apps/cli": "tools/cli",
+    "apps/servers": "pg/servers pg/replica pg/import",
+    "tools": "tools/cli",
+    "tools/commands": "fs/branches fs/mount fs/objstore fs/pageserver",
+    "tools/cluster_init": "fs/pageserver",
+    "tools/dev_cluster": "fs/pageserver",
+    "tools/mount.pagefs.c": "fs/mount",
+    "tools/pagefs-csi.c": "apps/csi",
+    "tools/pagefs-gateway.c": "apps/gateway",
+    "tools/pagefs-pageserver.c": "fs/pageserver",
+    "tools/pagefs-safekeeper.c": "fs/safekeeper",
+    "packaging": "product/docs apps/csi",
+    "packaging/dev": "apps/dev",
+    "examples": "product/docs",
+    "docs/guides": "product/docs",
+    "man": "product/docs",
+    "tests/released": "product/releases",
 }
 
 
@@ -123,8 +115,8 @@ def sources_to_analyse(changed: list[str], includes: dict[str, set[str]]) -> lis
 
 
 def folders_that_test(file: str) -> set[str]:
-    matches = [beginning for beginning in TESTED_BY if file.startswith(beginning)]
-    names = TESTED_BY[max(matches, key=len)].split() if matches else []
+    paths = [file, *map(str, Path(file).parents)]
+    names = paths + [name for path in paths for name in TESTED_BY.get(path, "").split()]
     return {f"tests/{kind}/{name}" for name in names for kind in ("sh", "unit")}
 
 

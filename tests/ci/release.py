@@ -69,7 +69,7 @@ def list_parts() -> list[Part]:
         Part("old-libraries", "make check-old-libraries", only_if_changed=True, may_skip="uring",
              files="tools/check-libraries.sh tests/platforms/old-libraries.sh fs/*/fuse_api.h"),
         Part("kubernetes", "make check-kubernetes", only_if_changed=True,
-             files="tools/csi/* tools/pagefs-csi.c packaging/helm/* packaging/Containerfile "
+             files="apps/csi/* tools/pagefs-csi.c packaging/helm/* packaging/Containerfile "
                    "examples/kubernetes/* tests/kubernetes/*"),
     ]
 

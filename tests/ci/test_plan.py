@@ -64,17 +64,19 @@ class Turns(unittest.TestCase):
 class Changes(unittest.TestCase):
     def test_each_folder_has_tests(self):
         for folder, tests in changes.TESTED_BY.items():
-            self.assertTrue(list(TOP.glob(folder + "*")), folder)
+            self.assertTrue((TOP / folder).exists(), folder)
             for name in tests.split():
                 self.assertTrue(list(TOP.glob(f"tests/*/{name}/")), name)
         for file in changes.read_includes():
-            self.assertTrue(file.startswith("tests/") or changes.folders_that_test(file), file)
+            has_tests = any((TOP / folder).is_dir() and list((TOP / folder).glob("*.[ct]"))
+                            for folder in changes.folders_that_test(file))
+            self.assertTrue(file.startswith("tests/") or has_tests, file)
 
     def affected(self, *changed):
         return [basename(test) for test in changes.affected_tests(list(changed), SUITES["plain"])]
 
     def test_changed_tests_come_first(self):
-        tests = self.affected("pg/redo/skeleton.c", "tests/sh/objstore/rollback.t")
+        tests = self.affected("fs/postgres/redo/skeleton.c", "tests/sh/fs/objstore/rollback.t")
         self.assertEqual(tests[0], "rollback.t")
         self.assertIn("oracle.t", tests)
         self.assertNotIn("cutover.t", tests)
@@ -83,7 +85,7 @@ class Changes(unittest.TestCase):
         self.assertIn("gateway_api.t", self.affected("pg/history/schema_diff.c"))
 
     def test_commands_and_shared_scripts_have_the_tests_that_use_them(self):
-        for file in "tools/cmd_dev_list.c", "tests/sh/dev_lib.sh", "tests/sh/checks.sh":
+        for file in "apps/dev/commands/cmd_dev.c", "tests/sh/dev_lib.sh", "tests/sh/checks.sh":
             self.assertIn("dev_prune.t", self.affected(file))
 
     def test_analysis_follows_headers(self):

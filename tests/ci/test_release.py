@@ -43,7 +43,7 @@ class Release(unittest.TestCase):
             echo install-test-deps fetch-servers: >Makefile""")
         released = suites.output("git", "rev-parse", "HEAD")[0]
         self.enterContext(patch.object(release, "LAST_RELEASE", released))
-        self.enterContext(patch.object(changes, "TESTED_BY", {"main": "x"}))
+        self.enterContext(patch.object(changes, "TESTED_BY", {"main.c": "x"}))
         self.commit("touch README.md")
 
     def commit(self, change):

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/volume/catalog_impl.h"
+#include "fs/volume/catalog/catalog_impl.h"
 #include "tests/fuzz/mend_sealed.h"
 #include "tests/lib/memio.h"
 

@@ -5,10 +5,10 @@
 #include <nghttp2/nghttp2.h>
 #include <string.h>
 
+#include "apps/csi/csi_driver.h"
 #include "base/bytes.h"
 #include "net/grpc_conn.h"
 #include "net/grpc_message.h"
-#include "tools/csi/csi_driver.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -2,9 +2,9 @@
  * accepted is written again and reads the same. */
 #include <assert.h>
 
+#include "apps/csi/csi_claim_impl.h"
 #include "fs/registry/records.h"
 #include "tests/fuzz/mend_sealed.h"
-#include "tools/csi/csi_claim_impl.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -6,10 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "apps/gateway/gateway.h"
+#include "apps/gateway/http_request.h"
 #include "base/buf.h"
 #include "fs/api/scope.h"
-#include "pg/gateway/gateway.h"
-#include "pg/gateway/http_request.h"
 
 #define NOW UINT64_C(1767441600000000000)
 

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/checksum.h"
-#include "fs/store/layer_format.h"
+#include "fs/store/layer/layer_format.h"
 #include "tests/lib/layer_mend.h"
 #include "tests/lib/memio.h"
 

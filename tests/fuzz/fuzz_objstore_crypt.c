@@ -11,7 +11,7 @@
 
 #include "base/bytes.h"
 #include "base/checksum.h"
-#include "objstore/crypt_object.h"
+#include "objstore/crypt/crypt_object.h"
 
 #define NAME "a/name"
 

@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "objstore/aws_config.h"
-#include "objstore/s3_versions.h"
-#include "objstore/xml.h"
+#include "objstore/auth/aws_config.h"
+#include "objstore/cloud/s3_versions.h"
+#include "objstore/cloud/xml.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

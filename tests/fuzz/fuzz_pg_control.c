@@ -4,9 +4,9 @@
 #include <assert.h>
 #include <string.h>
 
-#include "pg/files/crc32c.h"
-#include "pg/files/logical_slots.h"
-#include "pg/files/pg_control.h"
+#include "fs/postgres/crc32c.h"
+#include "fs/postgres/logical_slots.h"
+#include "fs/postgres/pg_control.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

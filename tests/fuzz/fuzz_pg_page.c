@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "pg/files/pg_names_impl.h"
+#include "fs/postgres/names/pg_names_impl.h"
 
 #define PAGE 1024u
 #define HEAD 21u

@@ -8,8 +8,8 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "pg/files/crc32c.h"
-#include "pg/files/xact_tally.h"
+#include "fs/postgres/crc32c.h"
+#include "fs/postgres/wal/xact_tally.h"
 
 #define HEADER_BYTES 24
 

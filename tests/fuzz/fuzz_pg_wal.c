@@ -13,10 +13,10 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
-#include "pg/files/crc32c.h"
-#include "pg/files/pg_recovery.h"
-#include "pg/files/pg_wal_reader.h"
-#include "pg/files/pg_xact_record.h"
+#include "fs/postgres/crc32c.h"
+#include "fs/postgres/pg_recovery.h"
+#include "fs/postgres/wal/pg_wal_reader.h"
+#include "fs/postgres/wal/pg_xact_record.h"
 
 #define SEGMENT     (1u << 20)
 #define PAGE        1024u

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "apps/rehearse/statement_text.h"
 #include "pg/cluster/sql_lexer.h"
-#include "pg/rehearse/statement_text.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "fs/store/marks.h"
+#include "fs/store/marks/marks.h"
 #include "fs/volume/volume_dir.h"
 
 #define INO 100

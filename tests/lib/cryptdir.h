@@ -2,8 +2,8 @@
 #ifndef PFS_TESTS_LIB_CRYPTDIR_H
 #define PFS_TESTS_LIB_CRYPTDIR_H
 
-#include "objstore/crypt.h"
-#include "objstore/crypt_object.h"
+#include "objstore/crypt/crypt.h"
+#include "objstore/crypt/crypt_object.h"
 
 #define BLOCK PFS_CRYPT_BLOCK
 #define FRAME PFS_CRYPT_FRAME

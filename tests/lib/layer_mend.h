@@ -4,7 +4,7 @@
 #define PFS_TESTS_LIB_LAYER_MEND_H
 
 #include "base/checksum.h"
-#include "fs/store/layer_format.h"
+#include "fs/store/layer/layer_format.h"
 
 /* Put right every checksum whose bytes are where the layer says they are. */
 static inline void layer_mend(unsigned char *p, size_t size)

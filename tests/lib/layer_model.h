@@ -2,7 +2,7 @@
 #ifndef PFS_TESTS_LIB_LAYER_MODEL_H
 #define PFS_TESTS_LIB_LAYER_MODEL_H
 
-#include "fs/store/layer.h"
+#include "fs/store/layer/layer.h"
 
 /* The next number of a generator (SplitMix64); any state will do. */
 uint64_t model_random(uint64_t *state);

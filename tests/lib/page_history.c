@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "fs/store/layer_impl.h"
+#include "fs/store/layer/layer_impl.h"
 #include "fs/store/store_impl.h"
 #include "tests/lib/memio.h"
 

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "pg/files/crc32c.h"
+#include "fs/postgres/crc32c.h"
 #include "tests/lib/golden.h"
 
 size_t pg_sample_read(unsigned version, const char *name, void *buf, size_t size)

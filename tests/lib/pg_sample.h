@@ -6,7 +6,7 @@
 
 #include <stdio.h>
 
-#include "pg/files/pg_wal_reader.h"
+#include "fs/postgres/wal/pg_wal_reader.h"
 
 /* A file of a version's sample, which must exist. Returns its length. */
 size_t pg_sample_read(unsigned version, const char *name, void *buf, size_t size);

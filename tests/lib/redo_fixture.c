@@ -11,10 +11,10 @@
 #include <cmocka.h>
 
 #include "base/bytes.h"
+#include "fs/postgres/cluster_state.h"
+#include "fs/postgres/pgfiles.h"
+#include "fs/postgres/redo/summary_cache.h"
 #include "fs/tree/tree_liveness.h"
-#include "pg/files/cluster_state.h"
-#include "pg/files/pgfiles.h"
-#include "pg/redo/summary_cache.h"
 #include "tests/lib/pg_sample.h"
 
 static const struct pfs_cred owner = {.uid = 100, .gid = 200};

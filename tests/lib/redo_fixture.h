@@ -9,10 +9,10 @@
 
 #include <pthread.h>
 
+#include "fs/postgres/redo/lazy_files.h"
+#include "fs/postgres/redo/redo_channel.h"
+#include "fs/postgres/redo/wal_writer.h"
 #include "fs/volume/volume.h"
-#include "pg/redo/lazy_files.h"
-#include "pg/redo/redo_channel.h"
-#include "pg/redo/wal_writer.h"
 #include "tests/lib/redo_records.h"
 
 #define REDO_SEGMENT  (UINT32_C(1) << 20) /* the WAL begins with the second one */

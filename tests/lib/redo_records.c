@@ -3,8 +3,8 @@
 #include <stdlib.h>
 
 #include "base/bytes.h"
-#include "pg/redo/record_kinds.h"
-#include "pg/redo/wal_writer.h"
+#include "fs/postgres/redo/record_kinds.h"
+#include "fs/postgres/redo/wal_writer.h"
 
 enum { HAS_IMAGE = 0x10, IS_NEW = 0x40, IMAGE_HAS_HOLE = 0x01, IMAGE_BYTES = 32 };
 

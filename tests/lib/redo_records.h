@@ -2,8 +2,8 @@
 #ifndef PFS_TESTS_LIB_REDO_RECORDS_H
 #define PFS_TESTS_LIB_REDO_RECORDS_H
 
-#include "pg/files/data_page.h"
-#include "pg/files/pg_record_types.h"
+#include "fs/postgres/data_page.h"
+#include "fs/postgres/wal/pg_record_types.h"
 
 /* Rows name only the fields that matter. */
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers"

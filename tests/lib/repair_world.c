@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 #include "fs/repair/repair.h"
-#include "fs/store/store_merge.h"
+#include "fs/store/merge/store_merge.h"
 #include "tests/lib/memio.h"
 
 #define DIR "branches/1"

@@ -11,11 +11,11 @@
 
 #include <cmocka.h>
 
-#include "fs/store/layer.h"
+#include "fs/postgres/pgfiles.h"
+#include "fs/store/layer/layer.h"
 #include "fs/tree/name.h"
 #include "fs/tree/tree_liveness.h"
 #include "fs/volume/volume_dir.h"
-#include "pg/files/pgfiles.h"
 #include "tests/lib/memio.h"
 
 #define SEED UINT64_C(42)

@@ -3,11 +3,9 @@
 set -eu
 cd "$(dirname "$0")/../.."
 
-shopt -s nullglob
+shopt -s nullglob globstar
 files=("$@")
-test $# -gt 0 ||
-    files=({base,wal,net,consensus,objstore,tools}/*.c {consensus,fs,pg,tests,tools}/*/*.c
-        tests/unit/*/*.c)
+test $# -gt 0 || files=({base,wal,net,consensus,objstore,fs,pg,apps,tools,tests}/**/*.c)
 mapfile -t product < <(printf '%s\n' "${files[@]}" | grep -v ^tests/)
 flags=$(pkg-config --cflags fuse3 libcurl openssl libzstd jansson libpq)
 jobs=$(nproc)
@@ -19,7 +17,7 @@ fi
 
 generated=$(mktemp -d)
 trap 'rm -r "$generated"' EXIT
-protoc-c -Itools/csi --c_out="$generated" tools/csi/*.proto
+protoc-c -Iapps/csi --c_out="$generated" apps/csi/*.proto
 flags+=" -isystem $generated"
 
 # It also says how much it found in the headers of others.

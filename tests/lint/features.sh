@@ -7,7 +7,7 @@ cd "$(dirname "$0")/../.."
 
 page=docs/guides/postgres-features.md
 rows=$(sed -nE '/^\|---/,$ s/^\| ([^|]*[^ |]) \|.*/\1/p' "$page" | tr -d '`' | sort)
-marks=$(sed -nE 's/^ *# feature: //p' tests/sh/*/*.t | tr -d '`' | sort -u)
+marks=$(sed -nE 's/^ *# feature: //p' tests/sh/*/*/*.t | tr -d '`' | sort -u)
 faults=$(
     awk -F '|' '/^\|/ && NF != 8 { print "this row does not have six cells:" $2 }' "$page"
     uniq -d <<<"$rows" | sed 's/^/there are two rows: /'

@@ -2,6 +2,7 @@
 # pagefs(5) names each request, and each field that the code puts into the JSON of a command, also
 # those that are rarely there. json_manual.t compares what commands print with their entry.
 set -eu
+shopt -s globstar
 cd "$(dirname "$0")/../.."
 
 # Words in the calls that make JSON, and the requests of rows like {"branch.list", list, ...}.
@@ -13,8 +14,10 @@ from_code() {
         }
         print "$1\n" while $ARGV =~ m{^fs/api/} &&
             /^    \{"([a-z]+(?:\.[a-z_]+)?)", (?:\w+, \.|\w+,$|\.stream)/gm;
-    ' tools/cmd_*.c tools/{cli,cluster_init,dev_cluster}/*.c fs/{node,api,mount,client}/*.c \
-        pg/{cluster,policy,replica,instance,copy,import,wake,ha}/*.c \
+    ' {apps,tools}/**/cmd_*.c tools/{commands,cluster_init,dev_cluster}/*.c \
+        apps/{cli,servers,ha}/*.c apps/{gateway,mistakes,rehearse,undo}/commands/*.c \
+        fs/{node,api,mount,client}/**/*.c \
+        pg/{cluster,policy,replica,instance,copy,import,wake}/*.c \
         consensus/client/{quorum_status,report}.c \
         consensus/safekeeper/safekeeper_report.c | sort -u
 }

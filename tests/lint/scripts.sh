@@ -6,7 +6,7 @@ cd "$(dirname "$0")/../.."
 # What is in pieces is checked whole, from the piece that sources the others.
 shopt -s nullglob
 scripts=(.ci/run tests/{run,run-one,with-uring} {tools,tests}/*.sh packaging/*/*.bash)
-scripts+=(tests/sh/*/*.t tests/sh/docs/packages.sh packaging/{container,dev}/*.sh)
+scripts+=(tests/sh/*/*/*.t tests/sh/product/docs/packages.sh packaging/{container,dev}/*.sh)
 scripts+=(tests/bench/{run,measure,failovers}.sh examples/*/*.sh tests/lint/*.sh)
 scripts+=(tests/sim/*.sh tests/soak/*.t tools/cluster_init/installer.sh)
 scripts+=(tests/kubernetes/{check.t,cluster.sh,images.sh,postgres/entrypoint.sh})
@@ -27,7 +27,7 @@ fi
 # Functions are called by name (ok, wait_for), which it takes for dead code.
 check=(shellcheck -a -s bash -e SC2317)
 "${check[@]}" tests/sh/lib.sh
-shellcheck tools/web/pagefs-db.sh # as POSIX sh
+shellcheck tools/web/static/pagefs-db.sh # as POSIX sh
 
 # Reading lib.sh again for each test would take four fifths of the time. So tests are checked in a
 # copy of the tree, where lib.sh only sets and reads the same variables.

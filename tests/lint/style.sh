@@ -1,6 +1,7 @@
 #!/bin/bash
 # What a machine can tell of the style. All faults are shown, then it fails.
 set -u
+shopt -s globstar
 shopt -s lastpipe # fault counts at the end of a pipe
 cd "$(dirname "$0")/../.." || exit
 export LC_ALL=C.UTF-8 # columns are characters
@@ -52,41 +53,47 @@ done | fault 'no newline at the end of the file'
 
 # A shell evaluates names that users control, and takes back the real user. The one exception runs
 # credential_process, a command that the user has configured.
-printf '%s\n' "${c[@]}" | grep -vE '^(tests/|objstore/auth_process\.c$)' |
+printf '%s\n' "${c[@]}" | grep -vE '^(tests/|objstore/auth/auth_process\.c$)' |
     xargs grep -nE '\b(popen|system|wordexp)\(|"([a-z/]*/)?(ba|da|z)?sh"' |
     fault 'the product runs a shell'
 printf '%s\n' "${c[@]}" |
-    grep -vE '^(tests/|(pg/cluster/owner|fs/mount/passthrough|pg/redo/redo_ahead)\.c$)' |
+    grep -vE '^tests/|/(owner|passthrough|redo_ahead)\.c$' |
     xargs grep -nE '\b(SYS_)?set(e|re|res|fs)?[ug]id\b[(,]' |
     fault "only owner.c acts as another user; also passthrough.c, and the mount's redo worker"
 printf '%s\n' "${c[@]}" | grep -vE '^(tests/|base/thread\.c$)' | xargs grep -nw pthread_create |
     fault 'only thread.c starts threads, so that all have names'
+
+# The code of commands, as opposed to libraries.
+commands='^tools/|^apps/(cli|servers|csi|\w+/commands)/|/dev_(database|foreground|serve)\.c'
 
 # One mechanism for each of these. A process may still replace itself by another program.
 mapfile -t product < <(printf '%s\n' "${c[@]}" | grep -v '^tests/')
 grep -nE '\b(getopt(_long)?(_only)?\(|optarg\b)' "${product[@]}" | grep -v '^base/options\.' |
     fault 'only base/options.c reads options'
 grep -nE '\b(posix_spawnp?|vfork|f?exec[lv]p?e?(at)?)\(' "${product[@]}" |
-    grep -vE '^(base/child|fs/mount/supervisor|tools/cmd_takeover)\.c:' |
+    grep -vE '^(base/child|fs/mount/supervisor|tools/commands/cmd_takeover)\.c:' |
     fault 'only base/child.c starts programs'
 grep -nw pfs_pg_server_spawn "${product[@]}" | grep -vE '^pg/(cluster/server|instance/instance)\.' |
     fault 'only instance.c starts Postgres servers'
-grep -nE '\bkill\(.*SIG(INT|QUIT)' pg/*/*.c | fault 'only server.c stops Postgres servers'
+mapfile -t with_postgres < <(list {fs/postgres,pg,apps}/'*.[ch]' | grep -vE "$commands")
+grep -nE '\bkill\(.*SIG(INT|QUIT)' "${with_postgres[@]}" |
+    fault 'only server.c stops Postgres servers'
 grep -n 'PFS_ARGS("mount.pagefs"' "${product[@]}" | fault 'only mount_launch.c launches mounts'
 grep -nE '(strstr|strncmp)\(pfs_err_message' "${product[@]}" | grep -v '^base/peer_error\.c' |
     fault "don't decide by a message: give the error a reason"
 grep -nE '\b(printf|puts|putchar|perror)\(|\(std(out|err),|, std(out|err)\)' "${product[@]}" |
-    grep -vE '^(base|tools)/' | fault "libraries don't print: see base/notice.h"
+    grep -vE "^base/|$commands" | fault "libraries don't print: see base/notice.h"
 # Two features must not choose the same name. The exceptions are settings, and files elsewhere.
-grep -nE '["/]pagefs\.[a-z.-]+"' pg/*/*.[ch] |
-    grep -vE '^pg/files/markers\.h|pagefs\.(allow|isolated|masking|instance|conf|log)"' |
-    fault 'files in a data directory that are missing from pg/files/markers.h'
-markers=$(grep -oP '^#define \w+ +"\K[^"]+' pg/files/markers.h | sort)
+grep -nE '["/]pagefs\.[a-z.-]+"' "${with_postgres[@]}" |
+    grep -vE '^fs/postgres/markers\.h|pagefs\.(allow|isolated|masking|instance|conf|log)"' |
+    fault 'files in a data directory that are missing from fs/postgres/markers.h'
+markers=$(grep -oP '^#define \w+ +"\K[^"]+' fs/postgres/markers.h | sort)
 uniq -d <<<"$markers" | fault 'names of more than one file in a data directory'
 comm -23 - <(grep '^\.It Pa' man/pagefs.5 | tr ' ' '\n' | sort) <<<"$markers" |
     fault 'files in a data directory that pagefs(5) lacks'
-grep -LxE '# tier: (quick|full|integration|models)' tests/sh/*/*.t | fault 'tests without a tier'
-grep -LE '^(static )?const struct cmd ' tools/cmd_*.c | fault 'files cmd_*.c without a command'
+grep -LxE '# tier: (quick|full|integration|models)' tests/sh/*/*/*.t | fault 'tests without a tier'
+grep -LE '^(static )?const struct cmd ' {apps,tools}/**/cmd_*.c |
+    fault 'files cmd_*.c without a command'
 
 printf '%s\n' "${c[@]##*/}" | sort | uniq -d | fault 'names of more than one file'
 grep -hoE '^(struct|enum|union) pfs_\w+ \{' "${c[@]}" /dev/null | sort | uniq -d |

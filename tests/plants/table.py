@@ -84,7 +84,7 @@ def read_tables():
 @cache
 def find_test(name):
     """The path of a shell test, or of a test program below the build's directory."""
-    for pattern in ("sh/*/{}", "unit/*/{}.c", "sim/{}.c", "fuzz/{}.c"):
+    for pattern in ("sh/**/{}", "unit/**/{}.c", "sim/{}.c", "fuzz/{}.c"):
         for path in TOP.glob("tests/" + pattern.format(name)):
             return str(path.relative_to(TOP)).removesuffix(".c")
     raise BadPlant(f"there is no test {name}")

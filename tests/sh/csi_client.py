@@ -17,7 +17,7 @@ import subprocess
 import sys
 import threading
 
-PROTOS = pathlib.Path(__file__).resolve().parents[2] / "tools/csi"
+PROTOS = pathlib.Path(__file__).resolve().parents[2] / "apps/csi"
 BAD_USAGE = 64
 
 

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Helpers of the shell tests: processes, volumes and mounts, ports. A test begins with
 #
-#     . "$(dirname "$0")/../lib.sh"
+#     . "$(dirname "$0")/../../lib.sh"
 #     need_mounts                    (and need_postgres, need sqlite3 ...)
 #
 # and ends with `done_testing`; without that line `prove` calls it failed, however it ended.

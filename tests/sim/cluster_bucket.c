@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 
 #include "fs/client/create_in_store.h"
-#include "fs/volume/catalog_file.h"
+#include "fs/volume/catalog/catalog_file.h"
 
 #define EVENTS      24
 #define TICK_NS     (500 * MS)

@@ -4,7 +4,7 @@
 
 #include "base/bytes.h"
 #include "fs/remote/remote_impl.h"
-#include "fs/volume/branches.h"
+#include "fs/volume/branch/branches.h"
 #include "tests/sim/cluster_bucket.h"
 
 unsigned bucket_branch(const struct pfs_branch_ref *ref)

@@ -7,7 +7,7 @@
 
 #include "base/bytes.h"
 #include "base/epoch.h"
-#include "fs/volume/branches.h"
+#include "fs/volume/branch/branches.h"
 #include "tests/sim/cluster_bucket.h"
 
 #define FILE_NAME  "f"

@@ -6,8 +6,8 @@
 #include "base/json.h"
 #include "base/thread.h"
 #include "fs/api/api.h"
-#include "fs/volume/branches.h"
-#include "fs/volume/unsent.h"
+#include "fs/volume/branch/branches.h"
+#include "fs/volume/unsent/unsent.h"
 #include "tests/sim/cluster_bucket.h"
 
 static struct {

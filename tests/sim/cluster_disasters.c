@@ -15,7 +15,7 @@
 #include "base/epoch.h"
 #include "base/path.h"
 #include "fs/repair/recover.h"
-#include "fs/volume/branches.h"
+#include "fs/volume/branch/branches.h"
 #include "tests/sim/cluster_world.h"
 
 enum { WRITER = FIRST_CLIENT, OTHER, OPERATOR };

@@ -8,8 +8,8 @@
 #include "base/epoch.h"
 #include "base/problems.h"
 #include "base/thread.h"
-#include "fs/volume/branch_names.h"
-#include "fs/volume/branches.h"
+#include "fs/volume/branch/branch_names.h"
+#include "fs/volume/branch/branches.h"
 #include "tests/sim/cluster_world.h"
 
 #define FILE_NAME       "f"

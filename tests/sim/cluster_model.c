@@ -6,7 +6,7 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
-#include "fs/volume/room_ledger.h"
+#include "fs/volume/space/room_ledger.h"
 #include "tests/sim/cluster_world.h"
 
 #define REDIAL_NS (8 * SEC) /* after a fault, connections are back within this time */

@@ -8,8 +8,8 @@
 #include "base/path.h"
 #include "fs/api/api.h"
 #include "fs/node/node_impl.h"
-#include "fs/volume/branch_names.h"
-#include "fs/volume/branches.h"
+#include "fs/volume/branch/branch_names.h"
+#include "fs/volume/branch/branches.h"
 #include "tests/sim/cluster_world.h"
 
 static struct {

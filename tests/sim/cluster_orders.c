@@ -5,7 +5,7 @@
 #include "base/bytes.h"
 #include "base/epoch.h"
 #include "base/path.h"
-#include "fs/volume/branches.h"
+#include "fs/volume/branch/branches.h"
 #include "tests/sim/cluster_world.h"
 
 #define BULK_NAME  "bulk"

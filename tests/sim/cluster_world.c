@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "fs/volume/catalog_file.h"
+#include "fs/volume/catalog/catalog_file.h"
 #include "tests/sim/cluster_world.h"
 
 #define TICK_NS     (250 * MS)

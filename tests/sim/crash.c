@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/log.h"
-#include "fs/store/layer.h"
+#include "fs/store/layer/layer.h"
 #include "fs/tree/tree_liveness.h"
 #include "tests/sim/crash_impl.h"
 #include "tests/sim/simclock.h"

@@ -4,7 +4,7 @@
 
 #include <setjmp.h>
 
-#include "fs/store/retain.h"
+#include "fs/store/merge/retain.h"
 #include "tests/sim/crash.h"
 #include "tests/sim/op.h"
 #include "tests/sim/verify.h"

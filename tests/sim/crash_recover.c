@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/postgres/pgfiles.h"
 #include "fs/store/store_impl.h"
-#include "pg/files/pgfiles.h"
 #include "tests/sim/crash_impl.h"
 
 /* Is an earlier state than s what the journal may hold? A record that found no space may have left

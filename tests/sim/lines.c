@@ -9,7 +9,7 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "fs/tree/tree_liveness.h"
-#include "fs/volume/catalog_file.h"
+#include "fs/volume/catalog/catalog_file.h"
 #include "tests/sim/simclock.h"
 #include "tests/sim/simdisk_impl.h"
 

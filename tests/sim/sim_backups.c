@@ -23,7 +23,7 @@
 #include "base/log.h"
 #include "fs/backup/clone.h"
 #include "fs/node/due_work.h"
-#include "fs/store/layer_impl.h"
+#include "fs/store/layer/layer_impl.h"
 #include "fs/store/store_impl.h"
 #include "fs/tree/tree_liveness.h"
 #include "tests/lib/copies.h"

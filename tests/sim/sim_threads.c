@@ -19,8 +19,8 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "fs/postgres/pgfiles.h"
 #include "fs/tree/tree.h"
-#include "pg/files/pgfiles.h"
 #include "tests/sim/seeds.h"
 #include "tests/sim/simclock.h"
 #include "tests/sim/simdisk.h"

@@ -1,3 +1,3 @@
 #!/bin/bash
 # The faults of lazy redo, on a served volume.
-VOLUME=served exec bash "$(dirname "$0")/../sh/redo/lazy_faults.t"
+VOLUME=served exec bash "$(dirname "$0")/../sh/fs/redo/lazy_faults.t"

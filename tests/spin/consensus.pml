@@ -1,6 +1,6 @@
 /* The consensus of consensus/, small: three acceptors, two proposers, which may die and come again,
  * T terms, a journal of L bytes. All that can happen, in any order, is tried by spin
- * (tests/sh/safekeeper/consensus_model.t).
+ * (tests/sh/fs/safekeeper/consensus_model.t).
  *
  * One process makes one step after the other; a step is what a node does with one message. A
  * message may be late: it then says what its sender said some time ago. Where that makes a

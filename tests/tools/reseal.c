@@ -15,7 +15,7 @@
 
 #include "base/bytes.h"
 #include "base/checksum.h"
-#include "fs/store/layer_format.h"
+#include "fs/store/layer/layer_format.h"
 
 static unsigned char bytes[1 << 20];
 

@@ -1,4 +1,4 @@
-/* Who is at the other end of a connection. tests/sh/safekeeper/safekeeper.t has other users. */
+/* Who is at the other end of a connection. tests/sh/fs/safekeeper/safekeeper.t has other users. */
 #include <netinet/in.h>
 #include <setjmp.h>
 #include <stdarg.h>

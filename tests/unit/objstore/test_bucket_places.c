@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "fs/client/local_dir.h"
-#include "objstore/azure_account.h"
+#include "objstore/auth/azure_account.h"
 #include "objstore/bucket_url.h"
 
 #define AZURE(account) "https://" account ".blob.core.windows.net"

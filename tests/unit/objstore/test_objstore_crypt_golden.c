@@ -11,8 +11,8 @@
 #include <cmocka.h>
 
 #include "base/checksum.h"
-#include "objstore/crypt_object.h"
-#include "objstore/hkdf.h"
+#include "objstore/crypt/crypt_object.h"
+#include "objstore/crypt/hkdf.h"
 #include "tests/lib/golden.h"
 
 #define OBJECT "crypt_object_v1.bin"

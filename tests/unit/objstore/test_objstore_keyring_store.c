@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "objstore/keyring_store.h"
+#include "objstore/crypt/keyring_store.h"
 
 struct fixture {
     char dir[64], store_dir[80], file[80];

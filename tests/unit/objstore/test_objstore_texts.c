@@ -11,12 +11,12 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
-#include "objstore/auth_remote.h"
-#include "objstore/aws_config.h"
-#include "objstore/aws_host.h"
-#include "objstore/s3_versions.h"
+#include "objstore/auth/auth_remote.h"
+#include "objstore/auth/aws_config.h"
+#include "objstore/auth/aws_host.h"
+#include "objstore/cloud/s3_versions.h"
+#include "objstore/cloud/xml.h"
 #include "objstore/store_options.h"
-#include "objstore/xml.h"
 
 /* --- options ---------------------------------------------------------------------------------- */
 

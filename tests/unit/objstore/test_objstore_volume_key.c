@@ -13,7 +13,7 @@
 #include <cmocka.h>
 
 #include "base/checksum.h"
-#include "objstore/volume_key.h"
+#include "objstore/crypt/volume_key.h"
 
 /* As little as is allowed: what scrypt costs is not what is tested. */
 static const struct pfs_kek_cost cheap = {.log2_n = PFS_KEK_LOG2_N_MIN, .r = 1, .p = 1};

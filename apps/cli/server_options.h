@@ -1,0 +1,43 @@
+/* The command-line options of the commands that start, stop or import Postgres servers. */
+#ifndef PFS_APPS_CLI_SERVER_OPTIONS_H
+#define PFS_APPS_CLI_SERVER_OPTIONS_H
+
+#include "apps/cli/cmd.h"
+#include "pg/cluster/server.h"
+
+struct pfs_pg_import;
+
+struct cmd_pg_options {
+    struct pfs_pg_options pg; /* the caller releases its settings */
+    const char *volume, *mode, *name, *listen, *idle, *locale, *database, *role;
+    struct pfs_path excluded_schemas, excluded_extensions; /* with commas */
+    bool json, script, switch_over, logical, replace, force, keep_going;
+
+    /* For replicas. */
+    const char *renew_after;
+    bool ends_idle, watch;
+
+    /* For `dev init`. */
+    bool superuser, forget;
+    bool operand_is_optional;
+    bool has_failures; /* set by an import with keep_going */
+    int (*adjust)(const struct pfs_pg_import *im, bool is_loaded); /* see import.h */
+    void *adjust_ctx;
+    const struct pfs_pg_settings *load_settings; /* for the server that loads a dump; or NULL */
+};
+
+/* Parse the options. Returns an exit code, or -1 to continue. */
+int cmd_pg_read_options(const struct cmd *cmd, int argc, char **argv, unsigned operands,
+                        struct cmd_pg_options *o);
+/* For a row of options: add NAME=VALUE to a struct pfs_pg_settings. */
+int cmd_pg_take_setting(void *settings, const char *text);
+#define CMD_PG_SET(to)                                                                             \
+    CMD_ROW("set", 0, "NAME=VALUE", "a Postgres setting, such as config_file=PATH; repeatable",    \
+            .take = cmd_pg_take_setting, .ctx = (to))
+#define CMD_URL_DATABASE(to)                                                                       \
+    CMD_ROW("database", 'd', "NAME", "the database in the URL (default: the largest)", .text = (to))
+#define CMD_URL_ROLE(to)                                                                           \
+    CMD_ROW("role", 'U', "NAME", "the role in the URL (default: the owner of most tables)",        \
+            .text = (to))
+
+#endif

@@ -1,0 +1,98 @@
+/* Claims and snapshots, apart from gRPC. Both are "items", and have the same life:
+ *
+ *     (no record) ──▶ creating ──▶ ready ──▶ deleting ──▶ (no record)
+ *                        └──────────────────────▲
+ *
+ * The record is written before anything is made, and removed last, each time on the condition that
+ * nobody else has changed it. So any process can complete what another has begun, also while that
+ * one is still at it. Only an item that is ready exists for CSI.
+ *
+ * Any other branch or snapshot is a static item: it has no record, and is never deleted.
+ * Errors of all functions: those of csi_record.h. Threads: any, with a session each. */
+#ifndef PFS_APPS_CSI_CSI_CLAIM_H
+#define PFS_APPS_CSI_CSI_CLAIM_H
+
+#include "apps/csi/csi_record.h"
+
+#define CSI_NAME_MAX  256 /* bytes; CSI promises 128 */
+#define CSI_POINT_MAX 255
+
+enum csi_state { CSI_STATIC, CSI_CREATING, CSI_READY, CSI_DELETING };
+
+/* What a class says (csi_class.h). All zero: the defaults. */
+struct csi_class {
+    uint64_t retention_ns;
+    uint64_t history_percent; /* of the capacity */
+    uint64_t page_size;
+    char point[CSI_POINT_MAX + 1]; /* what follows the '@', as in "-5min" */
+};
+
+struct csi_item {
+    struct csi_id id;
+    enum csi_state state;
+    char name[CSI_NAME_MAX + 1];
+    struct csi_id source;    /* its text is "" if it has none */
+    uint64_t capacity_bytes; /* the claim's size, or that of a snapshot's source; 0: no limit */
+    uint64_t created_ns;
+    struct csi_class class;
+    char point[CSI_POINT_MAX + 1]; /* of the source, in words that always mean the same; "": now */
+    json_t *note;                  /* of an inline volume, which isn't listed; otherwise NULL */
+    uint64_t version;              /* of its record */
+};
+
+/* It may be all zero, or have been released. Every function that fills one in leaves it so after
+ * an error. */
+void csi_item_release(struct csi_item *item);
+
+struct csi_wish {
+    const char *name;
+    bool is_snapshot;
+    const char *source;                   /* an id, or NULL */
+    uint64_t required_bytes, limit_bytes; /* 0: not given. It is at least as large as its source */
+    struct csi_class class;
+    const json_t *note;
+    /* May be NULL. Called only for an item that is new: it may replace the class's point. */
+    int (*choose_point)(void *ctx, char point[CSI_POINT_MAX + 1]);
+    void *ctx;
+};
+
+/* Make an item, or complete or find the one of this name. Errors: PFS_EEXIST that one doesn't fit
+ * the wish; PFS_ENOENT the source; PFS_ERANGE the size, or the point isn't kept; PFS_EINVAL;
+ * PFS_ENOSPC, PFS_EDQUOT. These leave nothing behind; after others, repeat the call or delete. */
+int csi_item_create(struct csi_session *s, const struct csi_wish *wish,
+                    struct csi_item *out) PFS_MUST_USE;
+
+/* Find an item that is ready or static. Errors: PFS_ENOENT. */
+int csi_item_find(struct csi_session *s, const char *id, struct csi_item *out) PFS_MUST_USE;
+
+/* Ask the volume about a branch or snapshot. The caller releases *out, which is the answer to
+ * branch.lineage, or the element of snapshot.list. Errors: PFS_ENOENT. */
+int csi_ref_describe(struct csi_session *s, const struct csi_id *id, json_t **out) PFS_MUST_USE;
+/* The same for the claim that was created with this name. */
+int csi_claim_find_named(struct csi_session *s, const char *name,
+                         struct csi_item *out) PFS_MUST_USE;
+
+/* The field of a described branch that has its size as a claim: its capacity, or else its quota. */
+const char *csi_ref_size_field(const json_t *ref);
+
+/* Delete an item in any state. Its branch stays as long as others need it. One that is static or
+ * doesn't exist is no error. Errors: PFS_EBUSY it has a writer, is protected or held, and stays. */
+int csi_item_delete(struct csi_session *s, const char *id) PFS_MUST_USE;
+/* The same for the claim that was created with this name. */
+int csi_claim_delete_named(struct csi_session *s, const char *name) PFS_MUST_USE;
+
+/* Complete the deletions that others have begun, and remove what is no longer needed. An item that
+ * fails is logged. */
+int csi_sweep(struct csi_session *s) PFS_MUST_USE;
+
+/* Raise a claim's size to at least required_bytes; *capacity_bytes is what it has then.
+ * Errors: PFS_ENOENT; PFS_ERANGE it is above limit_bytes already. */
+int csi_claim_expand(struct csi_session *s, const char *id, uint64_t required_bytes,
+                     uint64_t limit_bytes, uint64_t *capacity_bytes) PFS_MUST_USE;
+
+/* Visit the items of a kind (CSI_CLAIMS, CSI_SNAPSHOTS) in any state, as csi_record_each() does. */
+typedef int csi_item_fn(void *ctx, const struct csi_item *item);
+int csi_item_each(struct csi_session *s, const char *kind, const char *after, csi_item_fn *visit,
+                  void *ctx) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,84 @@
+/* What the parts of pagefs-csi share: its options, and how a part joins the program.
+ * docs/design/csi.md has the design. */
+#ifndef PFS_APPS_CSI_CSI_DRIVER_H
+#define PFS_APPS_CSI_CSI_DRIVER_H
+
+#include <csi.pb-c.h> /* generated from csi.proto */
+#include <stdio.h>
+
+#include "apps/csi/kube_api.h"
+#include "net/grpc.h"
+
+#define CSI_DRIVER_NAME     "csi.pagefs.io"
+#define CSI_ISSUE_MAX       32
+#define CSI_INLINE_FROM_MAX 64
+
+enum csi_role {
+    CSI_ROLE_CONTROLLER = 1,
+    CSI_ROLE_NODE = 2,
+    CSI_ROLE_MOUNTS = 4,
+    CSI_ROLE_ALL = 7,
+    CSI_ROLE_CERTIFICATES = 8, /* always a process of its own */
+};
+
+/* It doesn't change once the parts have started. */
+struct csi_driver {
+    unsigned roles;       /* one enum csi_role */
+    const char *endpoint; /* the path of the socket; NULL in the roles that have none */
+    const char *volumes;  /* "pagefs://HOSTS", without a slash; may be NULL in those roles */
+    const char *node_id;
+
+    const char *state_dir;     /* absolute; what is kept about this node's mounts */
+    const char *mount_options; /* for all mounts, separated by commas; or NULL */
+
+    const char *authority, *issue[CSI_ISSUE_MAX + 1]; /* of the role certificates */
+
+    /* Patterns of the ids from which any pod may have an inline volume; NULL ends them. */
+    const char *inline_from[CSI_INLINE_FROM_MAX + 1];
+
+    struct kube_api *kube; /* NULL outside of Kubernetes */
+};
+
+/* A part of the program. Every function may be NULL. Parts start in the order of their list in
+ * tools/pagefs-csi.c, before the socket is opened, and stop in reverse after the last call. */
+struct csi_part {
+    unsigned roles; /* in which it runs */
+    /* *ctx is what the handlers and the other functions get; it is the driver unless start() sets
+     * it. SIGTERM and SIGINT are blocked in all threads. */
+    int (*start)(struct csi_driver *driver, void **ctx);
+    void (*stop)(void *ctx);
+    const struct pfs_grpc_method *methods; /* or NULL */
+
+    /* For Probe and /health: false, or true and a line that says why. Must not block. */
+    bool (*unhealthy)(void *ctx, char *why, size_t size);
+    /* Print its metrics (base/metrics.h), with the prefix CSI_METRICS. Must not block. */
+    void (*metrics)(void *ctx, FILE *f);
+};
+
+#define CSI_METRICS "pagefs_csi_"
+
+/* The path and request of a row of methods: {CSI_METHOD(Node, NodeGetInfo, node_get_info), run}. */
+#define CSI_METHOD(service, Name, name)                                                            \
+    "/csi.v1." #service "/" #Name, &csi__v1__##name##_request__descriptor
+
+/* The value of a key in a map, or NULL: CSI_VALUE(request, parameters, "point"). */
+#define CSI_VALUE(message, map, key) csi_value((message)->map, (message)->n_##map, (key))
+const char *csi_value(Csi__V1__Pair *const *pairs, size_t n, const char *key);
+
+/* --- the running program ---------------------------------------------------------------------- */
+
+/* Start those of the parts (NULL ends the list) that have the driver's role, then listen at its
+ * endpoint and, unless that is NULL, at the address for metrics. Call this once for each process,
+ * and csi_driver_stop() also if it fails. */
+int csi_driver_start(struct csi_driver *driver, const struct csi_part *const *parts,
+                     const char *metrics) PFS_MUST_USE;
+/* Cancel all calls, and stop the parts. Returns false, and leaves the parts running, if a handler
+ * hasn't returned after some seconds. */
+bool csi_driver_stop(void);
+
+/* Whether any part is unhealthy, and why. */
+bool csi_driver_unhealthy(char *why, size_t size);
+
+extern const struct csi_part csi_identity_part, csi_registration_part;
+
+#endif

@@ -1,0 +1,49 @@
+/* Which publication may write a branch. A record of the kind CSI_HOLDERS says so:
+ *
+ *     {"holder": {"place": …, "node": …, "pod": {…}}, "former": [{"place": …, "uid": …}, …]}
+ *
+ * A place stands for a node and a target path. A publication is in the record from before it mounts
+ * until it is unpublished: as the holder or, once another has found its pod gone, as a former one.
+ * Its mount has the pod's uid as its name, and takes over only from those of former holders.
+ *
+ * Invariants
+ * 1. A holder whose pod lives isn't replaced, even while it has no mount.
+ * 2. A writer is fenced only if the API server has said that this very writer's pod is gone. That
+ *    stays true, so it doesn't matter how long anybody stalls before the mount is made.
+ * 3. A pod that is gone replaces no holder.
+ *
+ * Of a holder about which no API server can be asked, only the safekeepers know whether it is still
+ * there. It is replaced after they have let the next one mount. So is one whose pod has ended but
+ * still exists: its mount may be saving what the pod hasn't synced.
+ * Errors of all functions: those of csi_record.h. Threads: any, with a session each. */
+#ifndef PFS_APPS_CSI_CSI_HOLDER_H
+#define PFS_APPS_CSI_CSI_HOLDER_H
+
+#include "apps/csi/csi_driver.h"
+#include "apps/csi/csi_record.h"
+#include "base/path.h"
+
+struct csi_holder {
+    const struct csi_driver *driver;
+    struct csi_session *session;
+    const char *id; /* of the claim */
+    const char *target;
+    const json_t *pod; /* csi_pod.h; or NULL */
+};
+
+/* Call this before mounting. *options: those for the mount, each with a comma before it. *is_new:
+ * it wasn't the holder before.
+ * Errors: PFS_EBUSY another one holds the branch, or the pod is gone; those of csi_pod_fate(). */
+int csi_holder_enter(const struct csi_holder *me, struct pfs_path *options,
+                     bool *is_new) PFS_MUST_USE;
+
+/* Call this after mounting, before the mount is used. Errors: the same. */
+int csi_holder_confirm(const struct csi_holder *me) PFS_MUST_USE;
+
+/* Call this when the mount has ended. It needs no pod. That it isn't in the record is no error. */
+int csi_holder_leave(const struct csi_holder *me) PFS_MUST_USE;
+
+/* How often this process has replaced a holder whose pod was gone. */
+uint64_t csi_holders_replaced(void);
+
+#endif

@@ -1,0 +1,45 @@
+/* The ids of CSI, and the names in pagefs that they consist of.
+ *
+ *     VOLUME/BRANCH     a volume of CSI, here called a claim
+ *     VOLUME@SNAPSHOT   a snapshot
+ *
+ * What the driver makes is called KEY.RANDOM: a volume whose branch is main, or else the branch or
+ * snapshot. KEY is the name that CSI gave it, or is derived from that, and finds its record. RANDOM
+ * keeps it apart from all that others have made, and from an earlier one of the same name. */
+#ifndef PFS_APPS_CSI_CSI_ID_H
+#define PFS_APPS_CSI_CSI_ID_H
+
+#include <stdbool.h>
+
+#include "base/err.h"
+
+#define CSI_VOLUME_MAX 63  /* bytes, as in pagefs */
+#define CSI_REF_MAX    255 /* likewise */
+#define CSI_KEY_MAX    54
+
+struct csi_id {
+    char text[CSI_VOLUME_MAX + 1 + CSI_REF_MAX + 1];
+    char volume[CSI_VOLUME_MAX + 1];
+    char name[CSI_REF_MAX + 1]; /* of the branch or snapshot */
+    bool is_snapshot;
+};
+
+struct csi_key {
+    char s[CSI_KEY_MAX + 1];
+};
+
+/* Errors: PFS_ENOENT nothing can have this id. */
+int csi_id_parse(const char *text, struct csi_id *out) PFS_MUST_USE;
+
+/* The key for a name, which may be any text. */
+struct csi_key csi_key_of_name(const char *name);
+/* The key that an id has if the driver has made it. Returns false if it can't have. */
+bool csi_key_of_id(const struct csi_id *id, struct csi_key *out);
+
+/* Make a new id, in this volume; NULL: with a volume of its own. */
+void csi_id_make(const struct csi_key *key, const char *volume, bool is_snapshot,
+                 struct csi_id *out);
+/* Whether it is the branch with which a volume begins. */
+bool csi_id_is_main(const struct csi_id *id);
+
+#endif

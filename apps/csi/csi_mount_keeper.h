@@ -1,0 +1,14 @@
+/* The keeper: a thread for each mount of the node sees to it that the mount is served, and by a
+ * supervisor of the newest keeper. docs/design/mount.md has the rules. */
+#ifndef PFS_APPS_CSI_CSI_MOUNT_KEEPER_H
+#define PFS_APPS_CSI_CSI_MOUNT_KEEPER_H
+
+#include "apps/csi/csi_driver.h"
+
+/* As in struct csi_part. Once for each process, after csi_mount_root_open(). */
+int csi_keeper_start(const struct csi_driver *driver) PFS_MUST_USE;
+void csi_keeper_stop(void);
+bool csi_keeper_unhealthy(char *why, size_t size);
+void csi_keeper_metrics(FILE *f);
+
+#endif

@@ -1,0 +1,28 @@
+/* What a keeper does to one mount. Any step may be cut short by a kill, and is then finished or
+ * undone by the next keeper. Waiting ends when the thread is canceled (base/cancel.h).
+ * Threads: any. */
+#ifndef PFS_APPS_CSI_CSI_MOUNT_STEPS_H
+#define PFS_APPS_CSI_CSI_MOUNT_STEPS_H
+
+#include "apps/csi/csi_mounts.h"
+
+/* csi_mount_start() and csi_mount_end(), in a keeper. shared: options that come before the mount's
+ * own, or NULL. */
+int csi_step_start(const struct csi_mount *mount, const char *shared) PFS_MUST_USE;
+int csi_step_end(const char *target) PFS_MUST_USE;
+
+/* --- for a caller that has the mount's turn --------------------------------------------------- */
+
+/* Deal with a mount that has no supervisor: continue it if it is paused; if it is dead, can never
+ * be continued, or the caller gives up on that, stop its servers and mount again in its place;
+ * forget it if nothing is left of it.
+ * Errors: PFS_EFENCED it stays dead; PFS_EAGAIN somebody else is at it; those of mounting. */
+int csi_step_revive(const char *dir, const json_t *record, bool gives_up) PFS_MUST_USE;
+
+/* End it, and remove its directory. record may be NULL. */
+int csi_step_finish(const char *dir, const json_t *record) PFS_MUST_USE;
+
+/* How many dead mounts this process has mounted again. */
+uint64_t csi_step_repairs(void);
+
+#endif

@@ -1,0 +1,61 @@
+/* A worktree's address: one port, with one password for each role, that leads to the database of
+ * what is checked out. A process of its own serves it (dev_serve.c). */
+#ifndef PFS_APPS_DEV_ADDRESS_DEV_ADDRESS_H
+#define PFS_APPS_DEV_ADDRESS_DEV_ADDRESS_H
+
+#include "apps/dev/dev_database.h"
+
+#define DEV_LISTENER_FD 3 /* of that process */
+
+/* This worktree's address; or NULL. */
+struct pfs_dev_address *dev_address(const struct dev_project *p);
+/* Where it listens, as HOST:PORT. */
+struct pfs_path dev_address_text(const struct pfs_dev_address *address);
+/* Whether it listens on all addresses of this machine. */
+bool dev_address_is_wildcard(const struct pfs_dev_address *address);
+/* The host for clients on this machine. */
+const char *dev_address_host(const struct pfs_dev_address *address);
+/* The password that it has generated for a role. */
+int dev_address_password(const struct pfs_dev_address *address, const char *role,
+                         struct pfs_pg_password *out) PFS_MUST_USE;
+/* The other worktrees, of any project, whose address has its port. The caller releases them. */
+struct pfs_text_list dev_address_rivals(const struct pfs_dev_address *address) PFS_MUST_USE;
+/* The name of the lock that its process holds. */
+struct pfs_path dev_address_lock(const char *worktree);
+/* Whether that process is of release 0.6, which left the lock's file empty. It knows neither
+ * pagefs.conf nor roles' own passwords, and can't move sessions. */
+bool dev_address_is_of_0_6(const struct dev_project *p, const char *worktree);
+
+/* Give this worktree an address, unless it has one, and change what is given. listen: HOST, PORT or
+ * HOST:PORT; or NULL. idle_ns may be 0. port: the described one, or NULL; it counts when it is new
+ * or has changed, unless `listen` has a port. After an error the address is as before. */
+int dev_address_set(struct dev_project *p, const struct pfs_dev_entry *port, const char *listen,
+                    uint64_t idle_ns) PFS_MUST_USE;
+/* Start its process unless that runs, let db's role in, and replace db->url by the address. */
+int dev_address_url(struct dev_project *p, struct dev_database *db) PFS_MUST_USE;
+
+/* Start the process of any project's address, unless it runs. */
+int dev_address_start(const char *project_dir, const struct pfs_dev_address *address) PFS_MUST_USE;
+/* Start those of all projects, without mounting them. */
+int dev_address_start_all(void) PFS_MUST_USE;
+/* End the process of a worktree's address. */
+int dev_address_stop(const struct dev_project *p, const char *worktree) PFS_MUST_USE;
+/* End those of all worktrees, stop all servers, and unmount the volume. */
+int dev_stop_all(const struct dev_project *p) PFS_MUST_USE;
+
+/* --- dev_passfile.c --------------------------------------------------------------------------- */
+
+/* If $PAGEFS_DEV_PASSFILE names a file, overwrite it with the generated passwords of the server's
+ * roles, in the format of .pgpass. */
+int dev_passfile_write(const struct pfs_dev_address *address,
+                       const struct pfs_pg_started *at) PFS_MUST_USE;
+
+/* --- dev_serve.c ------------------------------------------------------------------------------ */
+
+/* Serve the working directory's address, until a signal arrives or the worktree is gone. */
+int dev_serve(void) PFS_MUST_USE;
+/* In a child of that process: find the server of what is checked out, and print the route.
+ * wakes: create and start it if necessary. */
+int dev_resolve(bool wakes) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,84 @@
+/* A worktree's address checks passwords itself, and then logs in by the server's socket. These are
+ * the rules that let it. They name each role, since pg_ident.conf has no "all" before Postgres 16.
+ * The users in them gain nothing: they are a superuser of the server already, or root. */
+#include <pwd.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "apps/dev/dev_database.h"
+#include "base/textfile.h"
+#include "pg/cluster/owner.h"
+#include "pg/cluster/sql.h"
+
+#define RULES_MAX (16 << 20) /* bytes of one file */
+
+/* Quoted as in these files. Left out are names that would be read as a regular expression, as a
+ * reference to one, or as two lines. */
+static const char roles_sql[] =
+    "select '\"' || replace(rolname, '\"', '\"\"') || '\"' from pg_roles "
+    "where (rolname !~ '^pg_' or rolname = $1) "
+    "and rolname !~ E'^/|\\\\\\\\1|[\\n\\r]' order by oid";
+
+typedef struct pfs_path rules_cb(const struct pfs_pg_cluster *c, const char *quoted_role);
+
+static struct pfs_path ident_rules(const struct pfs_pg_cluster *c, const char *role)
+{
+    const struct passwd *me = getpwuid(geteuid());
+
+    return pfs_path("pagefs_dev \"%s\" %s\npagefs_dev \"%s\" %s\n", c->user, role,
+                    me ? me->pw_name : c->user, role);
+}
+
+static struct pfs_path hba_rules(const struct pfs_pg_cluster *c, const char *role)
+{
+    (void)c;
+    return pfs_path("local all,replication %s peer map=pagefs_dev\n", role);
+}
+
+/* Put the missing rules at the top of a file. The session has the result of roles_sql. */
+static int add_rules(const struct pfs_pg_cluster *c, const struct pfs_pg_session *roles,
+                     const char *file, rules_cb *rules_for, bool *is_changed)
+{
+    struct pfs_buf old, text;
+    int err;
+
+    pfs_buf_init(&old, RULES_MAX);
+    pfs_buf_init(&text, RULES_MAX);
+    err = pfs_textfile_read_in(c->data, file, &old);
+    for (int i = 0; !err && i < pfs_pg_sql_rows(roles); i++) {
+        const struct pfs_path rules = rules_for(c, pfs_pg_sql_value(roles, i, 0));
+
+        if (!strstr((char *)old.data, rules.s))
+            err = pfs_buf_add(&text, rules.s, strlen(rules.s));
+    }
+    if (!err && text.len > 0) {
+        *is_changed = true;
+        err = pfs_buf_add(&text, old.data, strlen((char *)old.data) + 1);
+        if (!err)
+            err = pfs_pg_replace_as_owner(c, file, (char *)text.data);
+    }
+    pfs_buf_release(&old);
+    pfs_buf_release(&text);
+    return err;
+}
+
+int dev_login_by_socket(const struct pfs_pg_started *at, const char *role)
+{
+    const struct pfs_pg_cluster *c = &at->cluster;
+    struct pfs_pg_session *s;
+    bool is_changed = false;
+    int err = pfs_pg_sql_open_as(c, at->server.sockets, pfs_path("%u", at->server.port).s, c->user,
+                                 NULL, "template1", &s);
+
+    if (!err)
+        err = pfs_pg_sql(s, roles_sql, role, NULL, 0);
+    if (!err)
+        err = add_rules(c, s, "pg_ident.conf", ident_rules, &is_changed);
+    if (!err)
+        err = add_rules(c, s, "pg_hba.conf", hba_rules, &is_changed);
+    /* The postmaster has the signal on return, and takes it before the next connection. */
+    if (!err && is_changed)
+        err = pfs_pg_sql(s, "select pg_reload_conf()", NULL, NULL, 0);
+    pfs_pg_sql_close(&s);
+    return err;
+}

@@ -1,0 +1,36 @@
+/* Asks a client for a role's password. Two are right: the one in pg_authid, and one that the caller
+ * has derived. The method is MD5 if the first is stored that way, and otherwise SCRAM. */
+#ifndef PFS_APPS_DEV_ADDRESS_PASSWORD_CHECK_H
+#define PFS_APPS_DEV_ADDRESS_PASSWORD_CHECK_H
+
+#include "apps/dev/address/backend_client.h"
+#include "apps/dev/address/scram_server.h"
+
+struct pfs_password_check {
+    char role[64];                       /* set by the caller */
+    struct pfs_pg_verifier own, derived; /* as in pg_authid; own may be "" */
+    struct pfs_pg_password nonce;
+    char md5_salt[5]; /* "": the method is SCRAM */
+    bool is_challenged;
+    struct pfs_scram scram;
+};
+
+/* Read the role's own password, unless it has expired. Blocks. False: b->error says why. */
+bool pfs_password_look_up(struct pfs_password_check *p, struct pfs_backend *b,
+                          const struct sockaddr_un *server, const char *superuser);
+/* Then derive the other one from the secret, which takes milliseconds. False: OpenSSL failed. */
+bool pfs_password_derive(struct pfs_password_check *p, struct pfs_pg_password secret) PFS_MUST_USE;
+/* Then send the request. */
+void pfs_password_ask(const struct pfs_password_check *p, struct pfs_pg_end *client);
+
+enum pfs_password_result {
+    PFS_PASSWORD_PENDING,
+    PFS_PASSWORD_RIGHT, /* the client now waits for AuthenticationOk */
+    PFS_PASSWORD_WRONG,
+    PFS_PASSWORD_MALFORMED,
+};
+/* Take the client's message from `in` if it is complete, and answer it. */
+enum pfs_password_result pfs_password_take(struct pfs_password_check *p, struct pfs_conn_buf *in,
+                                           struct pfs_pg_end *client);
+
+#endif

@@ -1,0 +1,124 @@
+/* What the switchboard's files share. A connection goes through these stages:
+ *
+ *     stage      waits for                                  then
+ *     GREETING   StartupMessage                             LOOKUP; CANCEL after a CancelRequest
+ *     CANCEL     the server to hang up
+ *     LOOKUP     a server, and the role's password from it  PASSWORD
+ *     PASSWORD   the client's proof                         DETACHED
+ *     DETACHED   a reason to have a server, and a server    ATTACHED
+ *     ATTACHED   the route to lead elsewhere                DETACHED; LOST if its state is unknown
+ *     LOST       a statement, to answer it with an error
+ *
+ * Our own requests to a server may wait for another client's locks, so they run as a *job* in a
+ * thread. Meanwhile the event loop only gathers that client's bytes.
+ *
+ * Functions that handle a connection return false to have it closed. */
+#ifndef PFS_APPS_DEV_ADDRESS_SWITCHBOARD_IMPL_H
+#define PFS_APPS_DEV_ADDRESS_SWITCHBOARD_IMPL_H
+
+#include <pthread.h>
+
+#include "apps/dev/address/password_check.h"
+#include "apps/dev/address/session_state.h"
+#include "apps/dev/address/switchboard.h"
+#include "pg/wire/conversation.h"
+#include "pg/wire/relay.h"
+
+#define PFS_DEV_CONN_LOGIN_S 60 /* as in Postgres */
+
+enum pfs_dev_conn_stage {
+    PFS_DEV_CONN_GREETING,
+    PFS_DEV_CONN_CANCEL,
+    PFS_DEV_CONN_LOOKUP,
+    PFS_DEV_CONN_PASSWORD,
+    PFS_DEV_CONN_DETACHED,
+    PFS_DEV_CONN_ATTACHED,
+    PFS_DEV_CONN_LOST,
+};
+
+struct pfs_dev_conn;
+
+struct pfs_dev_conn_job {
+    bool (*run)(struct pfs_dev_conn *c);                        /* in the thread */
+    bool (*finish)(struct pfs_dev_conn *c, bool has_succeeded); /* in the event loop */
+    unsigned timeout_s;
+};
+
+struct pfs_dev_conn {
+    struct pfs_pg_link link;
+    struct pfs_switchboard *board;
+    enum pfs_dev_conn_stage stage;
+    uint64_t deadline_ns; /* to log in, or to leave its server */
+    bool needs_route;     /* it waits for the owner */
+
+    const struct pfs_dev_conn_job *job; /* NULL: none runs */
+    pthread_t thread;
+    atomic_bool job_is_done;
+    bool job_has_succeeded;
+    struct pfs_backend backend; /* the job's connection */
+
+    /* Its login. */
+    struct pfs_conn_buf startup;
+    struct pfs_password_check password;
+    struct pfs_path refusal;
+    bool is_replication;
+    bool is_admitted; /* it has been told that it is logged in */
+    bool has_retried; /* the owner was asked to let its role in */
+
+    /* Its server. The client keeps the first one's key for cancelling. */
+    struct pfs_switchboard_route route;
+    struct sockaddr_un socket;
+    struct pfs_conn_buf client_key, server_key;
+    struct pfs_conversation conversation;
+    uint64_t observed_bytes; /* of the client's, counted as link.server.sent_bytes is */
+    bool is_leaving;
+    bool server_is_stopping;
+
+    /* What it takes to the next one. */
+    struct pfs_session_hints hints;
+    struct pfs_session_state state;
+    bool is_listening;
+    uint64_t retry_ns; /* when it next asks for a server in order to listen */
+
+    char error[PFS_PG_REFUSAL_MAX]; /* the answer to its next request; or "" */
+    bool is_skipping;               /* that was sent, and the request's end is still to come */
+    struct pfs_pg_framer skipped;
+};
+
+struct pfs_switchboard {
+    struct pfs_switchboard_config config;
+    struct pfs_pg_relay relay;
+    struct pfs_tls *tls;
+    struct pfs_switchboard_route route;
+    bool in_doubt;
+    const char
+        *failure; /* while the owner's answer is applied: what those get whom it doesn't help */
+    atomic_bool needs_visit;
+    uint64_t sweep_ns;
+};
+
+/* --- switchboard.c ---------------------------------------------------------------------------- */
+
+/* See rule 1. */
+bool pfs_switchboard_route_holds(struct pfs_switchboard *b);
+/* Set its route and socket, if there is a server for it. Otherwise set needs_route. */
+bool pfs_dev_conn_find_server(struct pfs_dev_conn *c);
+/* Whether the server on its route still takes connections. */
+bool pfs_dev_conn_server_is_up(const struct pfs_dev_conn *c);
+/* Start a job, which takes over the connection fd unless that is -1. */
+bool pfs_dev_conn_start(struct pfs_dev_conn *c, const struct pfs_dev_conn_job *job, int fd);
+/* Send a last error, and return false. */
+bool pfs_dev_conn_refuse(struct pfs_dev_conn *c, const char *sqlstate, const char *text);
+
+/* --- switchboard_login.c, switchboard_detached.c and switchboard_attached.c ------------------- */
+
+/* Do what can be done in the stages up to PASSWORD; in DETACHED and LOST; in ATTACHED. */
+bool pfs_dev_conn_step_login(struct pfs_dev_conn *c);
+bool pfs_dev_conn_step_detached(struct pfs_dev_conn *c);
+bool pfs_dev_conn_step_attached(struct pfs_dev_conn *c);
+/* Pass on a server's bytes. */
+bool pfs_dev_conn_relay(struct pfs_dev_conn *c, const unsigned char *bytes, size_t len);
+/* Set the error for a session that couldn't move, or not with all that it had. */
+void pfs_dev_conn_note_loss(struct pfs_dev_conn *c, const char *why);
+
+#endif

@@ -1,0 +1,47 @@
+/* Gives a running server the roles, databases and extensions of a description. It adds and alters,
+ * never drops, and writes nothing if nothing differs. dev_settings.h does the same for settings. */
+#ifndef PFS_APPS_DEV_CONFIG_DEV_APPLY_H
+#define PFS_APPS_DEV_CONFIG_DEV_APPLY_H
+
+#include "apps/dev/config/dev_description.h"
+#include "pg/cluster/sql.h"
+
+struct pfs_dev_server {
+    const struct pfs_pg_cluster *cluster;
+    const char *sockets; /* a directory; only the cluster's owner can use the socket */
+    unsigned port;
+    /* It has no clients, and its branch is discarded after an error or a crash. Only such a server
+     * gets the databases that begin with a dump or scripts, so none is ever left half loaded. */
+    bool is_draft;
+};
+
+/* Errors name the entry. What was applied before that entry stays. */
+int pfs_dev_apply(const struct pfs_dev_server *server,
+                  const struct pfs_dev_description *d) PFS_MUST_USE;
+/* Find out whether it lacks a database that only a draft can get. */
+int pfs_dev_needs_draft(const struct pfs_dev_server *server, const struct pfs_dev_description *d,
+                        bool *needs) PFS_MUST_USE;
+
+/* Open a session as the cluster's owner. */
+int pfs_dev_connect(const struct pfs_dev_server *server, const char *database,
+                    struct pfs_pg_session **out) PFS_MUST_USE;
+/* Run the statement that a query generates, if it returns one. args: its parameters, up to NULL. */
+int pfs_dev_run_generated(struct pfs_pg_session *s, const char *query,
+                          const char *const *args) PFS_MUST_USE;
+
+/* --- its parts -------------------------------------------------------------------------------- */
+
+/* dev_roles.c: create and alter the roles; give them their memberships. */
+int pfs_dev_apply_roles(const struct pfs_dev_server *server, struct pfs_pg_session *s,
+                        const struct pfs_dev_description *d) PFS_MUST_USE;
+int pfs_dev_apply_memberships(struct pfs_pg_session *s,
+                              const struct pfs_dev_description *d) PFS_MUST_USE;
+/* Make a role a member of the one that owns most tables of a database. */
+int pfs_dev_share_tables(const struct pfs_dev_server *server, const char *database,
+                         const char *role) PFS_MUST_USE;
+
+/* dev_load.c: load a new database's dump, and run its scripts, as its owner. */
+int pfs_dev_load(const struct pfs_dev_server *draft, const struct pfs_dev_description *d,
+                 const char *database, const char *owner) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,66 @@
+/* The choices that suit a branch's data: its programs, and the names in its URL. They are stored in
+ * the branch's root, so copies inherit them, and a reset brings those of the new data. */
+#ifndef PFS_APPS_DEV_CONFIG_DEV_CHOICES_H
+#define PFS_APPS_DEV_CONFIG_DEV_CHOICES_H
+
+#include "apps/dev/text_list.h"
+#include "base/path.h"
+#include "pg/cluster/passwords.h"
+
+#define PFS_DEV_CHOICES_FILE "dev.json"
+
+/* The options that `dev init` remembers for the next import. "": it wasn't given. */
+struct pfs_dev_options {
+    char bindir[PATH_MAX];
+    char database[PATH_MAX];
+    char role[PATH_MAX];
+    char locale[PATH_MAX];
+    char excluded_schemas[PATH_MAX];    /* separated by commas */
+    char excluded_extensions[PATH_MAX]; /* likewise */
+    bool superuser;
+    bool keep_going;
+    struct pfs_text_list settings; /* NAME=VALUE, with each name once */
+};
+
+enum pfs_dev_source {
+    PFS_DEV_SOURCE_UNRECORDED, /* by release 0.5, which always loaded a dump */
+    PFS_DEV_SOURCE_DUMP,
+    PFS_DEV_SOURCE_EMPTY, /* `dev init` without a dump */
+};
+
+struct pfs_dev_choices {
+    /* Passwords are derived from it. "": no import is complete, or the file can't be read. */
+    char secret[sizeof(struct pfs_pg_password)];
+    char bindir[PATH_MAX];   /* of Postgres' programs; "": search for them */
+    char database[PATH_MAX]; /* in the URL; "": the first login guesses it */
+    char role[PATH_MAX];     /* likewise */
+    enum pfs_dev_source source;
+    char *conf;       /* the text of the pagefs.conf that the data got last; or NULL */
+    bool has_options; /* see pfs_dev_choices_options() */
+    struct pfs_dev_options options;
+    struct json_t *stored; /* private: the file's content */
+};
+
+/* Read the choices in a branch's root directory. If the file is missing or damaged, *out is zeroed.
+ * Release it in any case. Errors: PFS_ENOMEM. */
+int pfs_dev_choices_read(const char *root, struct pfs_dev_choices *out) PFS_MUST_USE;
+/* Store them durably. They must have a secret. */
+int pfs_dev_choices_save(const char *root, const struct pfs_dev_choices *c) PFS_MUST_USE;
+/* Free all that they hold. */
+void pfs_dev_choices_release(struct pfs_dev_choices *c);
+
+/* Set c->conf to a copy of the text, which may be NULL. Errors: PFS_ENOMEM. */
+int pfs_dev_choices_set_conf(struct pfs_dev_choices *c, const char *text) PFS_MUST_USE;
+
+/* Whether the data has come from a dump. */
+bool pfs_dev_choices_have_dump(const struct pfs_dev_choices *c);
+
+/* The options of an import, to read or change. Release 0.5 stored none, but its import's choices
+ * are exactly what the user had said, so they become the options. */
+struct pfs_dev_options *pfs_dev_choices_options(struct pfs_dev_choices *c);
+/* Add a setting, NAME=VALUE, or replace the one of that name. Errors: PFS_ENOMEM. */
+int pfs_dev_options_set(struct pfs_dev_options *o, const char *setting) PFS_MUST_USE;
+/* Forget all options. */
+void pfs_dev_options_clear(struct pfs_dev_options *o);
+
+#endif

@@ -1,0 +1,44 @@
+/* Gathers a description (apps/dev/config/dev_description.h) from its sources. Later ones win:
+ *
+ *     1. the options that `dev init` has remembered
+ *     2. pagefs.conf at the top of the worktree
+ *     3. the user's own file, if $PAGEFS_DEV_CONF names one, as it does in the container
+ *
+ * The worktree's file is about what is checked out. Each branch's choices keep the text that it got
+ * last, which takes that place while something else is checked out. */
+#ifndef PFS_APPS_DEV_CONFIG_DEV_DESCRIBE_H
+#define PFS_APPS_DEV_CONFIG_DEV_DESCRIBE_H
+
+#include "apps/dev/config/dev_description.h"
+#include "apps/dev/dev_project.h"
+
+struct dev_described {
+    struct pfs_dev_description all;
+    char *text;      /* of source 2; NULL: there is no such file */
+    bool has_file;   /* source 2 or 3 exists */
+    bool is_trusted; /* the user has asked for all of it to be applied */
+};
+
+/* Read only the files. The project must have been found, but needn't exist. Release *out in any
+ * case. Errors: PFS_EINVAL a file has a mistake; those of reading it. */
+int dev_describe_worktree(const struct dev_project *p, struct dev_described *out) PFS_MUST_USE;
+/* The same with all sources, for a branch of the open project that has these choices.
+ * trusts: the user has asked for the worktree's file to be applied. */
+int dev_describe_branch(struct dev_project *p, const char *branch,
+                        const struct pfs_dev_choices *choices, bool trusts,
+                        struct dev_described *out) PFS_MUST_USE;
+/* The same with the text that the branch got last, even if it is checked out. */
+int dev_describe_applied(const struct dev_project *p, const char *branch,
+                         const struct pfs_dev_choices *choices,
+                         struct dev_described *out) PFS_MUST_USE;
+void dev_described_release(struct dev_described *d);
+
+/* Find an owner and programs for a new cluster: those in bindir unless that is NULL, and of the
+ * described version, if there is one. Errors: PFS_ENOENT. */
+int dev_described_programs(const struct dev_described *d, const char *bindir,
+                           struct pfs_pg_cluster *out) PFS_MUST_USE;
+
+/* The worktree's top directory; outside git, the project's. "" in a bare repository. */
+struct pfs_path dev_worktree_top(const struct dev_project *p);
+
+#endif

@@ -1,0 +1,52 @@
+/* Creates, replaces, renames and removes the branches of an open project. As in dev_volume.h, each
+ * change invalidates what was borrowed from p->catalog, so no argument may point into it. */
+#ifndef PFS_APPS_DEV_DEV_BRANCH_H
+#define PFS_APPS_DEV_DEV_BRANCH_H
+
+#include "apps/dev/dev_volume.h"
+
+/* A branch's root directory. */
+struct pfs_path dev_root(const struct dev_project *p, const char *branch);
+/* Whether the volume has a branch of this name. */
+bool dev_branch_exists(const struct dev_project *p, const char *branch);
+/* Copy its entry out of the catalog. Errors: PFS_ENOENT; *out is zeroed. */
+int dev_branch_get(const struct dev_project *p, const char *branch,
+                   struct pfs_dev_branch *out) PFS_MUST_USE;
+/* The branch that an existing database was given when it was last made, reset or upgraded. */
+const struct pfs_dev_branch *dev_branch_begun(const struct dev_project *p, const char *branch);
+
+/* The point with which a branch began. */
+struct pfs_path dev_fork_point(const struct pfs_dev_branch *b);
+/* Whether an import has ever been completed. */
+bool dev_has_import(const struct dev_project *p);
+/* Check that a point in history has a complete import. Errors: PFS_ENOENT. */
+int dev_check_origin(const struct dev_project *p, const char *point) PFS_MUST_USE;
+/* The point at which a database had a state, even if it was reset since. when: what the user has
+ * written after the @. Errors: PFS_ERANGE that state is no longer kept. */
+int dev_past_point(const struct dev_project *p, const char *branch, const char *when,
+                   struct pfs_path *point) PFS_MUST_USE;
+/* The same for a point as cmd_point_plain() gives it, in place. */
+int dev_point_across_resets(const struct dev_project *p, struct pfs_path *point) PFS_MUST_USE;
+
+/* Create a database at a point, with a port of its own. */
+int dev_branch_create(struct dev_project *p, const char *branch, const char *from) PFS_MUST_USE;
+/* Delete a branch's snapshots, of which each undo leaves one. Its server may be running. */
+int dev_branch_drop_snapshots(struct dev_project *p, const char *branch) PFS_MUST_USE;
+
+/* --- these stop the branch's server first ----------------------------------------------------- */
+
+/* Give a branch the state at a point, and keep the old one under the name *kept. */
+int dev_branch_replace(struct dev_project *p, const char *branch, const char *from,
+                       struct pfs_path *kept) PFS_MUST_USE;
+/* The same, but a newer branch takes its place. That avoids a recovery, which would empty unlogged
+ * tables. */
+int dev_branch_adopt(struct dev_project *p, const char *branch, const char *newer,
+                     struct pfs_path *kept) PFS_MUST_USE;
+/* Give it another name. A branch that has this name is set aside. */
+int dev_branch_rename(struct dev_project *p, const char *branch, const char *to) PFS_MUST_USE;
+/* Free its name: fix becomes fix~1, or fix~2 if that is taken. */
+int dev_branch_set_aside(struct dev_project *p, const char *branch) PFS_MUST_USE;
+/* Delete it with its snapshots. If others were made from it, it is retired, and goes with them. */
+int dev_branch_remove(struct dev_project *p, const char *branch) PFS_MUST_USE;
+
+#endif

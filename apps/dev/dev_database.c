@@ -1,0 +1,291 @@
+#include "apps/dev/dev_database.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "apps/dev/address/dev_vacate.h"
+#include "base/clock.h"
+#include "base/json_fields.h"
+#include "fs/postgres/markers.h"
+#include "net/cert_make.h"
+#include "pg/cluster/owner.h"
+#include "pg/instance/branch_servers.h"
+#include "pg/policy/listening.h"
+
+#define SETTLE_S 120 /* for a server that is starting or stopping */
+
+int dev_choices_require(const struct dev_project *p, const char *branch,
+                        struct pfs_dev_choices *out)
+{
+    const struct pfs_path root = dev_root(p, branch);
+    const int err = pfs_dev_choices_read(root.s, out);
+
+    if (err || *out->secret)
+        return err;
+    return pfs_fail(PFS_EINVAL, "%s/%s can't be read: run `pagefs dev reset`", root.s,
+                    PFS_DEV_CHOICES_FILE);
+}
+
+/* Root's own directory may be closed to the cluster's owner. A socket's path is limited to 107
+ * bytes, and Postgres parses the setting as a list. */
+const char *dev_socket_dir(void)
+{
+    const char *dir = geteuid() == 0 ? NULL : getenv("TMPDIR");
+
+    return dir && *dir == '/' && strlen(dir) < 90 && !strpbrk(dir, ",\"") ? dir : "/tmp";
+}
+
+void dev_forget_environment(void)
+{
+    static const char *const names[] = {"PGHOST",     "PGHOSTADDR", "PGPORT",    "PGUSER",
+                                        "PGDATABASE", "PGSERVICE",  "PGSSLMODE", "PGCHANNELBINDING",
+                                        "PGOPTIONS",  NULL};
+
+    for (const char *const *name = names; *name; name++)
+        unsetenv(*name);
+}
+
+/* --- the server ------------------------------------------------------------------------------- */
+
+void dev_server_status(const struct dev_project *p, const char *branch, struct pfs_pg_server *out)
+{
+    pfs_pg_server_look(pfs_path("%s/data", dev_root(p, branch).s).s, out);
+}
+
+int dev_server_stop(const struct dev_project *p, const char *branch)
+{
+    struct pfs_pg_server server;
+
+    dev_server_status(p, branch, &server);
+    dev_vacate(p, server.pid);
+    return server.pid ? pfs_pg_servers_stop(dev_root(p, branch).s, "/data", &server, SIGINT) : 0;
+}
+
+/* An address doesn't wait for an idle server to stop, so that may still be shutting down. */
+static void wait_until_settled(const struct dev_project *p, const char *branch,
+                               struct pfs_pg_server *out)
+{
+    const uint64_t deadline_ns = pfs_mono_ns() + SETTLE_S * PFS_NS_PER_S;
+
+    dev_server_status(p, branch, out);
+    while (out->pid && !out->ready && !out->lost && pfs_mono_ns() < deadline_ns) {
+        pfs_pg_pause();
+        dev_server_status(p, branch, out);
+    }
+}
+
+/* A package manager may have removed the programs, or put newer ones in their place. */
+int dev_cluster_find(const struct dev_project *p, const char *branch, const char *bindir,
+                     struct pfs_pg_cluster *c)
+{
+    const int err = pfs_pg_cluster_find(dev_root(p, branch).s, "data", c);
+
+    if (err)
+        return err;
+    if (*bindir && pfs_pg_cluster_programs(c, bindir) == 0)
+        return 0;
+    if (pfs_pg_cluster_programs(c, NULL) == 0)
+        return 0;
+    return pfs_fail(
+        PFS_ENOENT,
+        "the data is that of Postgres %s, whose programs aren't found. Install them again, "
+        "or unpack them and run `pagefs dev upgrade --old-pg-bindir DIR`",
+        c->version);
+}
+
+/* Its clients may verify the certificate that the user has configured. */
+static bool has_own_tls(struct pfs_pg_cluster *c, const struct pfs_pg_settings *given)
+{
+    char ssl[8];
+
+    if (pfs_pg_cluster_find_config(c, given, true))
+        return false;
+    return pfs_pg_cluster_setting(c, "ssl", ssl, sizeof(ssl)) == 0 && strcmp(ssl, "on") == 0;
+}
+
+/* Some drivers insist on TLS. A Postgres that was built without it wouldn't start with ssl=on. */
+static int offer_tls(const struct pfs_pg_cluster *c, struct pfs_pg_settings *settings)
+{
+    struct pfs_cert_pem pem;
+    char library[64];
+    int err;
+
+    if (atoi(c->version) < 12) /* it can't tell */
+        return 0;
+    err = pfs_pg_cluster_ask(c, library, sizeof(library), "postgres", "-D", c->data, "-c",
+                             "config_file=/dev/null", "-C", "ssl_library", NULL);
+    if (err || !*library)
+        return err;
+    err = pfs_cert_make_self_signed(&pem);
+    if (err)
+        return err;
+    err = pfs_pg_replace_as_owner(c, PFS_PG_TLS_FILE, pfs_path("%s%s", pem.cert, pem.key).s);
+    pfs_cert_pem_release(&pem);
+    if (err)
+        return err;
+    return pfs_pg_settings_add_list(
+        settings,
+        PFS_ARGS("ssl=on", ("ssl_cert_file=" PFS_PG_TLS_FILE), ("ssl_key_file=" PFS_PG_TLS_FILE),
+                 "ssl_ca_file=", "ssl_crl_file=", "ssl_dh_params_file="));
+}
+
+/* Whether it has a server that works. Otherwise out->pid is 0. */
+static bool is_running(const struct dev_project *p, const char *branch, struct pfs_pg_server *out)
+{
+    wait_until_settled(p, branch, out);
+    if (out->lost)
+        out->pid = 0;
+    return out->pid != 0;
+}
+
+int dev_server_start_with(const struct dev_project *p, const char *branch,
+                          const struct pfs_pg_cluster *c, const char *setting,
+                          struct pfs_pg_started *out)
+{
+    struct pfs_pg_cluster found = *c;
+    struct pfs_pg_options o = {.pgdata = "data", .bindir = found.bindir, .copy = true};
+    int err;
+
+    out->cluster = found;
+    if (is_running(p, branch, &out->server))
+        return 0;
+    err = dev_server_stop(p, branch); /* one that has lost its mount */
+    if (!err)
+        err = pfs_pg_settings_add_list(
+            &o.settings, PFS_ARGS(("listen_addresses=" DEV_HOST),
+                                  pfs_path("unix_socket_directories=%s", dev_socket_dir()).s,
+                                  "unix_socket_permissions=0700", setting));
+    if (!err && !has_own_tls(&found, &o.settings))
+        err = offer_tls(&found, &o.settings);
+    if (!err)
+        err = pfs_pg_branch_start(&p->place, branch, &o, out);
+    pfs_pg_release_port(); /* a restart must get the same one */
+    if (!err)
+        fputs(out->notices.s, stderr);
+    pfs_pg_settings_release(&o.settings);
+    return err;
+}
+
+int dev_server_start(const struct dev_project *p, const char *branch, const char *bindir,
+                     struct pfs_pg_started *out)
+{
+    struct pfs_pg_cluster found;
+    const int err = dev_cluster_find(p, branch, bindir, &found);
+
+    return err ? err : dev_server_start_with(p, branch, &found, NULL, out);
+}
+
+bool dev_server_is_pinned(const struct dev_project *p, const char *branch)
+{
+    const struct pfs_dev_record *record = dev_record_named(p, branch);
+    struct pfs_pg_server server;
+
+    dev_server_status(p, branch, &server);
+    if (!server.ready)
+        return false;
+    return !record || record->on_demand.pid != (uint64_t)server.pid;
+}
+
+/* --- the database ----------------------------------------------------------------------------- */
+
+/* Note whether this worktree's address may stop the server when it is idle. */
+static void record_server(const struct dev_project *p, const struct dev_database *db,
+                          bool is_pinned, struct pfs_dev_on_demand *out)
+{
+    *out = (struct pfs_dev_on_demand){0};
+    if (is_pinned)
+        return;
+    PFS_SET_TEXT(out->worktree, p->worktree);
+    PFS_SET_TEXT(out->branch, db->branch.s);
+    out->pid = (uint64_t)db->at.server.pid;
+}
+
+/* A name that had to be guessed is stored, so that the URL stays the same. */
+static int log_in(const struct dev_project *p, struct dev_database *db,
+                  const struct pfs_dev_description *d, struct pfs_dev_choices *choices)
+{
+    if (!*db->database.s)
+        db->database = pfs_path("%s", pfs_dev_described_database(d));
+    if (!*db->role.s)
+        db->role = pfs_path("%s", pfs_dev_described_role(d, db->database.s));
+    const bool guesses_database = !*db->database.s && !*choices->database;
+    const bool guesses_role = !*db->role.s && !*choices->role;
+    int err = dev_login(&db->at, choices, d, db);
+
+    if (guesses_database)
+        PFS_SET_TEXT(choices->database, db->database.s);
+    if (guesses_role)
+        PFS_SET_TEXT(choices->role, db->role.s);
+    if (!err && (guesses_database || guesses_role))
+        err = pfs_dev_choices_save(dev_root(p, db->branch.s).s, choices);
+    return err;
+}
+
+int dev_database_names(const struct dev_project *p, const char *branch,
+                       const struct pfs_dev_choices *choices, struct pfs_path *database,
+                       struct pfs_path *role)
+{
+    struct dev_described described;
+    const int err = dev_describe_applied(p, branch, choices, &described);
+    const char *first = pfs_dev_described_database(&described.all);
+    const char *owner = pfs_dev_described_role(&described.all, first);
+
+    if (*first || *choices->database)
+        *database = pfs_path("%s", *first ? first : choices->database);
+    if (role)
+        *role = pfs_path("%s", *owner ? owner : choices->role);
+    dev_described_release(&described);
+    return err;
+}
+
+static int remember_file(const struct dev_project *p, const char *branch, const char *text,
+                         struct pfs_dev_choices *choices)
+{
+    int err;
+
+    if (strcmp(text ? text : "", choices->conf ? choices->conf : "") == 0)
+        return 0;
+    err = pfs_dev_choices_set_conf(choices, text);
+    return err ? err : pfs_dev_choices_save(dev_root(p, branch).s, choices);
+}
+
+/* A server that runs is left alone, unless the user asks. So the file may be edited meanwhile. */
+static int provide_server(struct dev_project *p, struct dev_database *db,
+                          struct pfs_dev_choices *choices, struct dev_described *described)
+{
+    const char *branch = db->branch.s;
+    int err = dev_cluster_find(p, branch, choices->bindir, &db->at.cluster);
+
+    if (err)
+        return err;
+    if (is_running(p, branch, &db->at.server) && !db->applies)
+        return dev_describe_applied(p, branch, choices, described);
+    err = dev_describe_branch(p, branch, choices, db->applies, described);
+    if (!err)
+        err = dev_server_conform(p, db, described);
+    return err ? err : remember_file(p, branch, described->text, choices);
+}
+
+int dev_database_start(struct dev_project *p, struct dev_database *db)
+{
+    const char *branch = db->branch.s;
+    const bool is_pinned = db->pins || dev_server_is_pinned(p, branch);
+    struct pfs_dev_record *record = dev_record_named(p, branch); /* a kept state has none */
+    struct dev_described described = {0};
+    struct pfs_dev_choices choices;
+    int err = dev_choices_require(p, branch, &choices);
+
+    db->first_name = pfs_path("%s", record && *record->first_name ? record->first_name : branch);
+    db->at.server.pid = 0;
+    dev_forget_environment();
+    if (!err)
+        err = provide_server(p, db, &choices, &described);
+    if (db->at.server.pid && record)
+        record_server(p, db, is_pinned, &record->on_demand);
+    if (!err)
+        err = log_in(p, db, &described.all, &choices);
+    dev_described_release(&described);
+    pfs_dev_choices_release(&choices);
+    return err;
+}

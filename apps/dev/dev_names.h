@@ -1,0 +1,23 @@
+/* The names of databases, and of their branches in the volume. A database is named after its git
+ * branch, but git allows names that a volume doesn't:
+ *
+ *     database            branch
+ *     fix/login           fix%2Flogin   the characters / @ : and % are always escaped
+ *     imported            %69mported    the import has that name
+ *     caf\xe9             caf%E9        it isn't UTF-8
+ *     a very long name    its beginning, an underscore and a hash */
+#ifndef PFS_APPS_DEV_DEV_NAMES_H
+#define PFS_APPS_DEV_DEV_NAMES_H
+
+#include "base/path.h"
+
+#define PFS_DEV_IMPORTED "imported" /* the default branch */
+/* While a dump is loaded, and after that has failed, this snapshot has the last complete import. */
+#define PFS_DEV_LAST_IMPORT PFS_DEV_IMPORTED "~last"
+
+/* The volume's branch for a database's name. This thread's error stays as it is. */
+struct pfs_path pfs_dev_branch_of(const char *name);
+/* The reverse. A name that was shortened stays so, and leads to the same branch. */
+struct pfs_path pfs_dev_name_of(const char *branch);
+
+#endif

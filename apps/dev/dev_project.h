@@ -1,0 +1,80 @@
+/* A developer's databases for one git repository, or for one directory outside git:
+ *
+ *     DATA/pagefs/dev/NAME-HASH/volume         the hash is that of the repository's path
+ *                              /mount          where it is mounted while it is needed
+ *                              /log            of that mount
+ *                              /project.json   its state (apps/dev/dev_state.h)
+ *                              /NAME.lock      locked by a process for as long as it does NAME
+ *
+ * The default branch has the import, and never runs a server, so it can always be replaced. The
+ * other branches are described in apps/dev/dev_catalog.h. */
+#ifndef PFS_APPS_DEV_DEV_PROJECT_H
+#define PFS_APPS_DEV_DEV_PROJECT_H
+
+#include "apps/dev/dev_catalog.h"
+#include "apps/dev/dev_names.h"
+#include "apps/dev/git/git_repo.h"
+#include "pg/cluster/pg_place.h"
+
+#define DEV_HOST         "127.0.0.1"
+#define DEV_DIR_VARIABLE "PAGEFS_DEV_DIR" /* names the project's directory, in place of the hash */
+
+struct dev_project {
+    struct pfs_path dir, volume, mount;
+    struct pfs_git git;
+    char worktree[PFS_DEV_WORKTREE_BYTES]; /* this one's key in the state */
+
+    /* While it is open. */
+    int lock_fd;
+    struct pfs_pg_place place;
+    struct pfs_dev_catalog catalog;
+    struct pfs_dev_state state;
+    struct pfs_git_branches git_branches; /* after dev_follow_git() */
+};
+
+/* The directory of all projects. */
+struct pfs_path dev_projects_dir(void);
+
+/* Only find the working directory's project, which needn't exist. */
+int dev_project_find(struct dev_project *p) PFS_MUST_USE;
+/* Find it, wait for other commands on it, and mount it. Close it in any case.
+ * Errors: PFS_ENOENT there is none, and `creates` is false. */
+int dev_project_open(struct dev_project *p, bool creates) PFS_MUST_USE;
+/* Only read the state and the catalog of the project in `dir`, without locking or mounting it.
+ * Close it in any case. */
+int dev_project_peek(struct dev_project *p, const char *dir) PFS_MUST_USE;
+/* Whether this process has it locked. */
+bool dev_project_is_open(const struct dev_project *p);
+/* Store its state, if that has changed. */
+int dev_project_save(struct dev_project *p) PFS_MUST_USE;
+/* Save it, and let other commands in. Returns err, and says what to do if the disk is full. May be
+ * called again. */
+int dev_project_close(struct dev_project *p, int err);
+
+/* Give each database in the catalog a record, unless it has one. dev_follow_git() and each change
+ * of the volume do this, and the two functions below rely on it. Errors: PFS_ENOMEM. */
+int dev_project_add_records(struct dev_project *p) PFS_MUST_USE;
+/* A database's record. NULL if there is no such branch, or it isn't a database. */
+struct pfs_dev_record *dev_record_of(const struct dev_project *p,
+                                     const struct pfs_dev_branch *branch);
+struct pfs_dev_record *dev_record_named(const struct dev_project *p, const char *branch);
+
+/* Whether the disk has too little room for a server to work. */
+bool dev_disk_is_full(const struct dev_project *p);
+#define DEV_FULL_DISK                                                                              \
+    "the disk is full, and history takes space: `pagefs dev prune --history` frees it"
+
+/* Hold a lock until *fd is closed or this process ends. Errors: PFS_EBUSY another one has it. */
+int dev_lock_take(const char *dir, const char *name, int *fd) PFS_MUST_USE;
+/* The process that holds one: 0 if none does, and -1 if it is unknown. Asking gives up a lock that
+ * this process has itself. */
+pid_t dev_lock_holder(const char *dir, const char *name);
+
+/* Whether a `dev init` is loading a dump. It holds this lock, but not the project's. */
+#define DEV_LOAD_LOCK "load"
+bool dev_is_loading(const struct dev_project *p);
+
+/* Held with the project's lock while a user's scripts run, which may call us. Nobody waits then. */
+#define DEV_SCRIPTS_LOCK "scripts"
+
+#endif

@@ -1,0 +1,45 @@
+/* Decides how databases follow their git branches. Nothing here does I/O.
+ *
+ * A database is *tied* to the git branch that has a record of it (git_repo.h). git moves the record
+ * with a rename and removes it with the branch, so it counts for more than the name. */
+#ifndef PFS_APPS_DEV_DEV_RULES_H
+#define PFS_APPS_DEV_DEV_RULES_H
+
+#include <stdbool.h>
+
+/* These numbers are stored. */
+enum pfs_dev_tie {
+    PFS_DEV_UNTIED = 0,   /* no git branch is known to have had it */
+    PFS_DEV_TIED = 1,     /* one has a record of it */
+    PFS_DEV_ORPHANED = 2, /* that branch was deleted */
+};
+
+struct pfs_dev_facts {
+    enum pfs_dev_tie tie;      /* as the last command has left it */
+    bool same_name_exists;     /* a git branch has the database's name */
+    bool same_name_has_record; /* and a record of this database */
+    bool other_has_record;     /* a git branch of another name has one */
+    bool goes_by_identity;     /* in this project, the same name doesn't make the same branch */
+    bool tie_failed;           /* a git branch has had it, but the repository is read-only */
+};
+
+enum pfs_dev_action {
+    PFS_DEV_LEAVE,
+    PFS_DEV_MARK_TIED, /* git has the record already */
+    PFS_DEV_TIE,       /* give the git branch of the same name a record */
+    PFS_DEV_RENAME,    /* to the name of the other git branch */
+    PFS_DEV_ORPHAN,    /* stop its server, and mark it as orphaned */
+    PFS_DEV_SET_ASIDE, /* the same, and free its name */
+};
+
+/* What has to be done about a database. For that of the git branch fix:
+ *
+ *     after                                   the record is with   action
+ *     git branch -c fix copy                  fix and copy         LEAVE
+ *     git branch -m fix login                 login                RENAME
+ *     git branch -D fix                       no branch            ORPHAN
+ *     git branch -D fix; git switch -c fix    no branch            SET_ASIDE
+ *     the same, without `dev up`              no branch            TIE */
+enum pfs_dev_action pfs_dev_action_for(const struct pfs_dev_facts *facts);
+
+#endif

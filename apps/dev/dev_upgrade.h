@@ -1,0 +1,16 @@
+/* Carries a project's databases over to a newer major version of Postgres. */
+#ifndef PFS_APPS_DEV_DEV_UPGRADE_H
+#define PFS_APPS_DEV_DEV_UPGRADE_H
+
+#include "apps/dev/dev_project.h"
+
+/* Upgrade the import and each database that is older than the programs in bindir. old_bindir: where
+ * theirs are. Either may be NULL, to look for them. The names of those that were upgraded are added
+ * to `done`. After an error each is wholly old or new, and this can be repeated. */
+int dev_upgrade(struct dev_project *p, const char *bindir, const char *old_bindir,
+                struct pfs_text_list *done) PFS_MUST_USE;
+
+/* Remove the branch on which an upgrade has worked, with its server. Succeeds if there is none. */
+int dev_upgrade_remove_work(struct dev_project *p) PFS_MUST_USE;
+
+#endif

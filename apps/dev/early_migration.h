@@ -1,0 +1,37 @@
+/* People run a migration before they commit it, so a database may be ahead of its commit. This
+ * finds such a migration among the changes of a schema. Nothing here does I/O.
+ *
+ * Changes that follow each other within a second are one *run* of a migration tool. A run belongs
+ * to later commits if their diff names at least half of its tables. Code spells a table as its
+ * framework does, so only the last word counts, without a plural's ending: shop_categories is named
+ * by "class Category". A wrong yes only costs the new database some recent rows. */
+#ifndef PFS_APPS_DEV_EARLY_MIGRATION_H
+#define PFS_APPS_DEV_EARLY_MIGRATION_H
+
+#include <stdint.h>
+
+#include "apps/dev/text_list.h"
+
+struct pfs_schema_change {
+    uint64_t time_ns;
+    char name[64];
+    bool is_part; /* an index or a sequence, whose name Postgres may have made up */
+    bool is_creation;
+};
+
+struct pfs_schema_changes {
+    struct pfs_schema_change *items; /* the oldest first */
+    size_t n;
+};
+
+/* The lines of two diffs: the one that has led to the database's commit, and the one after it. */
+struct pfs_commit_diffs {
+    struct pfs_text_list earlier, later;
+};
+
+/* A moment just before the first run that belongs to the later diff; 0 if none does. That diff only
+ * uses a new table if the earlier one has its full name. */
+uint64_t pfs_before_early_migration(const struct pfs_schema_changes *changes,
+                                    const struct pfs_commit_diffs *diffs);
+
+#endif

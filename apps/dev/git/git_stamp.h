@@ -1,0 +1,28 @@
+/* Tells with a few system calls that a worktree still has the same thing checked out, and that no
+ * branch was renamed or deleted. What has changed, if anything, only git can tell. */
+#ifndef PFS_APPS_DEV_GIT_GIT_STAMP_H
+#define PFS_APPS_DEV_GIT_GIT_STAMP_H
+
+#include <sys/stat.h>
+
+#include "apps/dev/git/git_repo.h"
+
+#define PFS_GIT_STAMP_FILES 6
+
+/* Zeroed at first. */
+struct pfs_git_stamp {
+    struct pfs_git_stamped {
+        struct pfs_path path;
+        struct stat st; /* zeros: it is missing */
+        int fd;         /* open unless it is missing */
+    } files[PFS_GIT_STAMP_FILES];
+};
+
+/* Note the present state, in place of the last one. */
+void pfs_git_stamp_take(struct pfs_git_stamp *s, const struct pfs_git *git);
+/* Whether that state still holds. False if none was noted, or it can't be found out. */
+bool pfs_git_stamp_holds(const struct pfs_git_stamp *s);
+/* Forget it. */
+void pfs_git_stamp_release(struct pfs_git_stamp *s);
+
+#endif

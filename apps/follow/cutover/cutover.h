@@ -1,0 +1,47 @@
+/* A logical follower takes its source's place. docs/design/following.md has the steps, and why no
+ * commit is left behind. Findings and progress go to standard error. Threads: as for side.h. */
+#ifndef PFS_APPS_FOLLOW_CUTOVER_CUTOVER_H
+#define PFS_APPS_FOLLOW_CUTOVER_CUTOVER_H
+
+#include "apps/follow/follow.h"
+
+/* What the user may choose to do without. */
+#define PFS_CUTOVER_KINDS "passwords,databases,definitions,replication,jobs"
+
+/* What the user asks for. Texts may be NULL. */
+struct pfs_cutover_order {
+    const char *without;   /* some of PFS_CUTOVER_KINDS, with commas */
+    const char *passwords; /* a file with lines ROLE:PASSWORD */
+    const char *branch;    /* a new one that keeps the result of a rehearsal */
+    bool fences;           /* make the source read-only, and end its sessions */
+    bool skips_rehearsal;
+    uint64_t wait_ns; /* for the source's clients to leave */
+    uint64_t port;    /* 0: the source's */
+    struct pfs_pg_settings settings;
+};
+
+/* Do on a branch what a cut-over would do, while the source runs and is followed.
+ * *copy_ms: how long it has taken to bring over what isn't streamed.
+ * Errors: PFS_ENOENT something would be missing; PFS_ECHANGED the follower differs. */
+int pfs_cutover_rehearse(struct pfs_follow *f, const struct pfs_cutover_order *o,
+                         uint64_t *copy_ms) PFS_MUST_USE;
+
+struct pfs_cutover_result {
+    struct pfs_pg_cluster cluster;
+    struct pfs_pg_server server;
+    uint64_t pause_ms; /* since the source's clients have left; 0: an earlier run saw that */
+};
+/* Take over, or complete a run that was killed. After an error the source is still production,
+ * unless f->has_taken_over.
+ * Errors: those above; PFS_EBUSY the source has clients; PFS_ECHANGED it was written to. */
+int pfs_cutover_run(struct pfs_follow *f, const struct pfs_cutover_order *o,
+                    struct pfs_cutover_result *out) PFS_MUST_USE;
+
+/* Afterwards: check that the source still has nothing that the cut-over lacked.
+ * Errors: PFS_ECHANGED it has, and the message says where; others if that can't be found out. */
+int pfs_cutover_audit(const struct pfs_follow *f) PFS_MUST_USE;
+
+/* Check a value for `without`. Errors: PFS_EINVAL. */
+int pfs_cutover_check_kinds(const char *kinds) PFS_MUST_USE;
+
+#endif

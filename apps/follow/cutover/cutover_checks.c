@@ -1,0 +1,218 @@
+/* What a cut-over finds out before it changes anything. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "apps/follow/cutover/cutover_impl.h"
+#include "base/embed.h"
+#include "base/human_text.h"
+#include "base/notice.h"
+#include "base/textfile.h"
+#include "fs/api/follower_report.h"
+#include "pg/cluster/collations.h"
+#include "pg/logical/subscriber.h"
+
+#define PASSWORDS_MAX_BYTES ((size_t)16 << 20)
+
+PFS_EMBED(cutover_carry_sql, "apps/follow/cutover/carry.sql");
+PFS_EMBED(cutover_left_behind_sql, "apps/follow/cutover/left_behind.sql");
+
+/* --- findings --------------------------------------------------------------------------------- */
+
+static bool is_listed(const char *list, const char *word)
+{
+    return list && strstr(pfs_path(",%s,", list).s, pfs_path(",%s,", word).s);
+}
+
+int pfs_cutover_check_kinds(const char *kinds)
+{
+    struct pfs_path list = pfs_path("%s", kinds);
+
+    for (char *kind, *rest = list.s; (kind = strsep(&rest, ","));)
+        if (!is_listed(PFS_CUTOVER_KINDS, kind))
+            return pfs_fail(PFS_EINVAL, "'%s' isn't one of " PFS_CUTOVER_KINDS, pfs_shown(kind));
+    return 0;
+}
+
+void pfs_cutover_tell(struct pfs_cutover *c, const struct pfs_pg_session *s)
+{
+    for (int i = 0; i < pfs_pg_sql_rows(s); i++) {
+        const char *kind = pfs_pg_sql_value(s, i, 0), *text = pfs_pg_sql_value(s, i, 1);
+
+        if (json_object_get(c->told, text))
+            continue;
+        json_object_set_new_nocheck(c->told, text, json_true());
+        if (strcmp(kind, "note") == 0) {
+            pfs_notice("warning: %s", pfs_shown(text));
+        } else if (is_listed(c->order->without, kind)) {
+            pfs_notice("left behind (%s): %s", kind, pfs_shown(text));
+        } else {
+            pfs_notice("missing (%s): %s", kind, pfs_shown(text));
+            c->n_missing++;
+        }
+    }
+}
+
+int pfs_cutover_verdict(const struct pfs_cutover *c)
+{
+    if (!c->n_missing)
+        return 0;
+    return pfs_fail(PFS_ENOENT, "the new server would lack what is listed as missing above. Fix "
+                                "that, or accept any kind but data with --without KIND");
+}
+
+int pfs_cutover_survey(struct pfs_cutover *c, struct pfs_pg_session *local, bool is_final)
+{
+    int err = pfs_pg_sql_runf(c->source, "%s %s", pfs_scope_sql, cutover_left_behind_sql);
+
+    if (err)
+        return err;
+    pfs_cutover_tell(c, c->source);
+    err =
+        pfs_pg_sql_runf(c->source, "select has_table_privilege('pg_authid', 'select'), "
+                                   "jsonb_object_agg(extname, extversion), "
+                                   "txid_snapshot_xmax(txid_current_snapshot()) from pg_extension");
+    if (!err)
+        err = pfs_pg_sql_run(
+            local, "select * from pg_temp.findings($1, $2, $3, $4, $5)", 5,
+            PFS_ARGS(is_final ? "t" : "f", c->passwords, pfs_pg_sql_value(c->source, 0, 0),
+                     pfs_pg_sql_value(c->source, 0, 1), pfs_pg_sql_value(c->source, 0, 2)));
+    if (!err)
+        pfs_cutover_tell(c, local);
+    return err;
+}
+
+/* --- preparing -------------------------------------------------------------------------------- */
+
+static int parse_passwords(const char *path, json_t *by_role)
+{
+    struct pfs_buf text;
+
+    pfs_buf_init(&text, PASSWORDS_MAX_BYTES);
+    int err = pfs_textfile_read(path, &text);
+    char *rest = (char *)text.data;
+
+    for (unsigned number = 1; !err && rest; number++) {
+        char *password = strsep(&rest, "\n");
+
+        if (!*password)
+            continue;
+        const char *role = strsep(&password, ":");
+
+        if (!password || json_object_set_new(by_role, role, json_string(password)) != 0)
+            err = pfs_fail(PFS_EINVAL, "%s:%u: expected ROLE:PASSWORD, in UTF-8", path, number);
+    }
+    pfs_textfile_wipe(&text);
+    return err;
+}
+
+static int read_passwords(struct pfs_cutover *c)
+{
+    json_t *by_role = json_object();
+    const int err = c->order->passwords ? parse_passwords(c->order->passwords, by_role) : 0;
+
+    c->passwords = json_dumps(by_role, JSON_COMPACT);
+    json_decref(by_role);
+    return c->passwords ? err : pfs_fail(PFS_ENOMEM, "out of memory");
+}
+
+static int check_kind(const struct pfs_follow *f)
+{
+    if (f->kind == PFS_FOLLOW_STREAMING)
+        return pfs_fail(PFS_ENOTSUP,
+                        "this is for logical followers. A streaming one has the whole cluster: "
+                        "shut its source down, and run `pagefs pg promote -V %s %s`",
+                        pfs_shell_word(f->dir.s).s, pfs_shell_word(f->branch.s).s);
+    if (f->kind == PFS_FOLLOW_ARCHIVE)
+        return pfs_fail(PFS_ENOTSUP, "an archive may lack the last commits, so its follower can't "
+                                     "take over: follow the server itself");
+    return 0;
+}
+
+/* An agent that is stopped drops a slot that has lost its limit. */
+static int check_slot(const struct pfs_cutover *c)
+{
+    struct pfs_follow_slot slot;
+    const int err = pfs_follow_keep_slot(c->f, c->source, &slot);
+
+    if (err || !slot.is_unbounded || c->f->settings.unbounded)
+        return err;
+    return pfs_fail(PFS_EPERM, "the slot stays after a cut-over, and could fill the source's disk: "
+                               "set max_slot_wal_keep_size there");
+}
+
+/* A run that was killed has left the follower paused. */
+static int ensure_following(struct pfs_follow *f)
+{
+    const struct pfs_follow_report report = pfs_follow_report_read(f->place.volume);
+
+    if (pfs_follow_has_agent(f) && *report.problem)
+        return pfs_fail(PFS_EAGAIN, "it isn't following now: %s", report.problem);
+    if (pfs_follow_has_agent(f))
+        return 0;
+    pfs_notice("resuming the follower");
+    const int err = pfs_follow_resume(f);
+
+    return err ? err : pfs_follow_lock(f);
+}
+
+int pfs_cutover_connect(const struct pfs_cutover *c, const char *dir, struct pfs_pg_session **out)
+{
+    const int err = pfs_subscriber_connect(&c->scope, dir, PFS_FOLLOWER_PORT,
+                                           pfs_pg_sql_database(c->source), out);
+
+    return err ? err : pfs_pg_sql_run(*out, cutover_carry_sql, 0, NULL);
+}
+
+static int check_contents(struct pfs_cutover *c)
+{
+    struct pfs_pg_session *local = NULL;
+    int err = pfs_cutover_connect(c, c->f->server_dir.s, &local);
+
+    if (!err && pfs_pg_collations_check(c->f->settings.collations))
+        pfs_notice("warning: %s", pfs_err_message());
+    if (!err)
+        err = pfs_cutover_survey(c, local, false);
+    if (!err)
+        err = pfs_cutover_draft_config(c, local);
+    if (!err)
+        err = pfs_cutover_verdict(c);
+    if (!err)
+        err = pfs_pg_sql_runf(local, "call pg_temp.complete_statistics()");
+    pfs_pg_sql_close(&local);
+    return err;
+}
+
+int pfs_cutover_prepare(struct pfs_follow *f, const struct pfs_cutover_order *o,
+                        struct pfs_cutover *c)
+{
+    *c = (struct pfs_cutover){.f = f, .order = o, .told = json_object()};
+    c->scope = pfs_follow_scope(f, &c->cluster);
+    pfs_follow_clear_environment();
+    int err = read_passwords(c);
+
+    if (!err)
+        err = pfs_follow_mount(f);
+    if (!err)
+        err = check_kind(f);
+    if (!err)
+        err = pfs_follow_cluster(f, &c->cluster);
+    if (!err)
+        err = pfs_follow_connect(f, &c->source);
+    if (!err)
+        err = pfs_logical_prepare(&c->scope, c->source);
+    if (!err)
+        err = check_slot(c);
+    if (!err && o->fences)
+        err = pfs_cutover_check_fence(c);
+    if (!err)
+        err = ensure_following(f);
+    return err ? err : check_contents(c);
+}
+
+void pfs_cutover_release(struct pfs_cutover *c)
+{
+    pfs_pg_sql_close(&c->source);
+    pfs_pg_sql_close(&c->spare);
+    json_decref(c->told);
+    free(c->passwords);
+}

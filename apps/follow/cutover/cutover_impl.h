@@ -1,0 +1,76 @@
+/* What the files of a cut-over share. It keeps two files in DIR.follow:
+ *
+ *     checksums                 of what isn't streamed, as it was brought over; JSON, by name
+ *     server/production.conf    the lines to add to the cluster's postgresql.conf */
+#ifndef PFS_APPS_FOLLOW_CUTOVER_CUTOVER_IMPL_H
+#define PFS_APPS_FOLLOW_CUTOVER_CUTOVER_IMPL_H
+
+#include "apps/follow/cutover/cutover.h"
+
+struct pfs_cutover {
+    struct pfs_follow *f;
+    const struct pfs_cutover_order *order;
+    struct pfs_pg_cluster cluster; /* the follower's */
+    struct pfs_logical_scope scope;
+    struct pfs_pg_session *source;
+    struct pfs_pg_session *spare; /* an idle session there, for lifting the fence; or NULL */
+    char *passwords;              /* the user's, as a JSON object by role */
+    json_t *told;                 /* its keys: the findings that were printed */
+    unsigned n_missing;           /* those of them that forbid the cut-over */
+    uint64_t quiet_ms;            /* when the source's clients were gone; or 0 */
+    uint64_t audited_ms;          /* when the source was found unchanged */
+};
+
+/* --- cutover_checks.c ------------------------------------------------------------------------- */
+
+/* Connect to the source, and check all that needs no branch. Release *c in any case. */
+int pfs_cutover_prepare(struct pfs_follow *f, const struct pfs_cutover_order *o,
+                        struct pfs_cutover *c) PFS_MUST_USE;
+void pfs_cutover_release(struct pfs_cutover *c);
+/* Open a session that has carry.sql, with the follower or a copy whose socket is in `dir`. */
+int pfs_cutover_connect(const struct pfs_cutover *c, const char *dir,
+                        struct pfs_pg_session **out) PFS_MUST_USE;
+/* Print the findings in a session's result, whose rows are KIND and TEXT. A finding of the kind
+ * "note" is a warning. Any other counts as missing, unless the user does without its kind. */
+void pfs_cutover_tell(struct pfs_cutover *c, const struct pfs_pg_session *s);
+/* Print the findings about the source, and the follower's gaps. is_final: also the gaps that
+ * catching up would close. */
+int pfs_cutover_survey(struct pfs_cutover *c, struct pfs_pg_session *local,
+                       bool is_final) PFS_MUST_USE;
+/* Errors: PFS_ENOENT something counts as missing. */
+int pfs_cutover_verdict(const struct pfs_cutover *c) PFS_MUST_USE;
+
+/* --- cutover_config.c ------------------------------------------------------------------------- */
+
+/* Write production.conf from the source's settings and the user's, and check it. */
+int pfs_cutover_draft_config(struct pfs_cutover *c, struct pfs_pg_session *local) PFS_MUST_USE;
+/* Append it to the configuration of the follower or a copy. */
+int pfs_cutover_install_config(const struct pfs_follow *f,
+                               const struct pfs_pg_cluster *to) PFS_MUST_USE;
+
+/* --- cutover_rehearsal.c ---------------------------------------------------------------------- */
+
+/* pfs_cutover_rehearse(), after the checks. */
+int pfs_cutover_try(struct pfs_cutover *c, uint64_t *copy_ms) PFS_MUST_USE;
+
+/* --- cutover_source.c ------------------------------------------------------------------------- */
+
+/* Wait until the source's database has no clients. Errors: PFS_EBUSY. */
+int pfs_cutover_await_clients(struct pfs_cutover *c) PFS_MUST_USE;
+/* Check that the role could fence the source. Errors: PFS_EACCES. */
+int pfs_cutover_check_fence(const struct pfs_cutover *c) PFS_MUST_USE;
+/* Make that database read-only, and end its sessions. */
+int pfs_cutover_fence(struct pfs_cutover *c) PFS_MUST_USE;
+/* Reverse that, if this run or an earlier one has done it. */
+int pfs_cutover_unfence(struct pfs_cutover *c) PFS_MUST_USE;
+
+/* --- unstreamed.c ----------------------------------------------------------------------------- */
+
+/* Bring over what isn't streamed, compare it again, and add the source's checksums to an object.
+ * What a follower must not have, such as passwords, is left in an open transaction. */
+int pfs_unstreamed_carry(struct pfs_cutover *c, struct pfs_pg_session *local,
+                         json_t *checksums) PFS_MUST_USE;
+/* Only add the checksums. */
+int pfs_unstreamed_checksums(struct pfs_pg_session *source, json_t *checksums) PFS_MUST_USE;
+
+#endif

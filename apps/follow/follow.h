@@ -1,0 +1,203 @@
+/* A follower: the default branch of a volume replicates a Postgres server that runs elsewhere.
+ * docs/design/following.md has the reasons. Beside its mount point DIR there are:
+ *
+ *     DIR.pagefs/               the volume, unless the user has mounted one on DIR
+ *     DIR.follow/settings       struct pfs_follow_settings, as JSON
+ *     DIR.follow/taken-over     the same file after a cut-over, so that no agent starts
+ *     DIR.follow/lock           byte 0 is locked by a command, byte 1 by the agent
+ *     DIR.follow/log            the agent's, unless it runs in the foreground
+ *     DIR.follow/server/        the server's socket, configuration and log, and the password
+ *     DIR.follow/wal/           during a base backup, the WAL since its start (wal_spool.h)
+ *     DIR.follow/backup/        a later base backup, until it is compared with the branch
+ *
+ * So no copy of the branch can reach the source. Only root runs this. Threads: one. */
+#ifndef PFS_APPS_FOLLOW_FOLLOW_H
+#define PFS_APPS_FOLLOW_FOLLOW_H
+
+#include "apps/follow/wal_spool.h"
+#include "base/json_fields.h"
+#include "fs/postgres/follower_mark.h"
+#include "pg/cluster/pg_place.h"
+#include "pg/import/import.h"
+#include "pg/instance/branch_start.h"
+#include "pg/logical/source_reader.h"
+
+#define PFS_FOLLOW_RATE   (50 << 20)
+#define PFS_FOLLOWER_PORT "5432" /* only a part of its socket's name */
+#define PFS_FOLLOW_FENCED                                                                          \
+    "a cut-over may have left the source read-only: run ALTER DATABASE ... RESET "                 \
+    "default_transaction_read_only there, and reconnect its clients"
+
+enum pfs_follow_kind { PFS_FOLLOW_STREAMING, PFS_FOLLOW_LOGICAL, PFS_FOLLOW_ARCHIVE };
+extern const char *const pfs_follow_kinds[3];
+
+/* Zeros if nothing is followed yet. */
+struct pfs_follow_settings {
+    char source[PATH_MAX]; /* a connection string without its password, or where the backups are */
+    char shown[PATH_MAX];  /* the same for people */
+    char name[64];         /* of all that it creates on the source */
+    char system[32];       /* the source's identifier */
+    char schema[64];       /* the hash of the source's tables that pagefs 0.4 has stored */
+    char collations[PATH_MAX]; /* how the source sorts (pg/cluster/collations.h) */
+    bool copied;               /* there was a first copy */
+    bool is_copying;           /* the agent has begun another one */
+    bool is_rewound;           /* the source has gone back in time since the last one */
+    uint64_t resync_ns,
+        resync_delay_ns; /* the agent's last copy, and how long the next must wait */
+
+    /* Of an archive: the timeline to follow, or 0; and the newest that is known not to be it. */
+    uint64_t timeline, other_timeline;
+    bool is_timeline_chosen; /* by the user, over all that the archive has now */
+
+    /* Of a cut-over (apps/follow/cutover). */
+    bool has_fenced;            /* it has made the source read-only */
+    bool is_production;         /* it is complete */
+    uint64_t final_lsn;         /* it has the source's commits up to here */
+    char final_definitions[64]; /* and the schema with this fingerprint */
+    char database[64];
+
+    /* As the user gave them. */
+    char restore_command[PATH_MAX], backup_config[PATH_MAX], bindir[PATH_MAX];
+    char mount_options[PATH_MAX];
+    char excluded_schemas[PATH_MAX], excluded_extensions[PATH_MAX]; /* with commas */
+    bool unbounded, event_trigger, never_resyncs;
+    uint64_t max_rate; /* in bytes a second; 0: PFS_FOLLOW_RATE */
+    struct pfs_pg_settings set;
+};
+
+struct pfs_follow {
+    struct pfs_path dir, state, server_dir;
+    int lock_fd;
+    struct pfs_follow_settings settings;
+    enum pfs_follow_kind kind;
+    bool has_taken_over; /* it never follows again */
+
+    /* Set by pfs_follow_mount(). */
+    struct pfs_pg_place place;
+    struct pfs_path branch, root, data;
+    uint32_t branch_id;
+    bool has_mounted; /* it wasn't mounted before */
+
+    struct pfs_wal_spool *spool; /* from a base backup until the standby streams; or NULL */
+};
+
+/* What the user asks for. Texts may be NULL. */
+struct pfs_follow_order {
+    const char *source, *restore_command, *mount_options;
+    const char *excluded_schemas, *excluded_extensions;
+    bool logical, unbounded, resync, event_trigger, auto_resync, no_auto_resync;
+    uint64_t timeline, max_rate;
+    struct pfs_pg_options pg;
+
+    bool is_automatic; /* the agent asks for a resync, and not the user */
+    pfs_lsn fork;      /* then: going back to this position will do; or 0 */
+};
+
+/* --- follow.c --------------------------------------------------------------------------------- */
+
+/* Lock the follower on this mount point, and read its settings. Close it in any case.
+ * Errors: PFS_ENOENT there is none, unless `creates`; PFS_EBUSY another command has it. */
+int pfs_follow_open(const char *dir, bool creates, struct pfs_follow *f) PFS_MUST_USE;
+void pfs_follow_close(struct pfs_follow *f);
+/* The mount point of a volume if this branch of it is a follower; or "". */
+struct pfs_path pfs_follow_of(const struct pfs_pg_place *p, const char *branch);
+/* The directory of Postgres' programs that the user has chosen; or NULL. */
+const char *pfs_follow_bindir(const struct pfs_follow *f);
+/* Save its settings durably. */
+int pfs_follow_save(const struct pfs_follow *f) PFS_MUST_USE;
+/* The same for another file in DIR.follow. Errors: also PFS_ENOMEM if the text is NULL. */
+int pfs_follow_store(const struct pfs_follow *f, const char *name, const char *text) PFS_MUST_USE;
+/* Save its settings, and record in one durable step that it has taken over. */
+int pfs_follow_take_over(struct pfs_follow *f) PFS_MUST_USE;
+/* Errors: PFS_EPERM it has taken over. */
+int pfs_follow_check_not_over(const struct pfs_follow *f) PFS_MUST_USE;
+/* Find its volume, which is created and mounted if need be. */
+int pfs_follow_mount(struct pfs_follow *f) PFS_MUST_USE;
+/* Its cluster, with the programs. */
+int pfs_follow_cluster(const struct pfs_follow *f, struct pfs_pg_cluster *c) PFS_MUST_USE;
+/* Overwrite the cluster's mark; or only note in it that the branch no longer follows. */
+int pfs_follow_write_mark(const struct pfs_pg_cluster *c,
+                          const struct pfs_follow_mark *mark) PFS_MUST_USE;
+int pfs_follow_unmark(const struct pfs_follow *f) PFS_MUST_USE;
+/* End its agent and its server, if they run. */
+int pfs_follow_pause(const struct pfs_follow *f) PFS_MUST_USE;
+/* Whether its agent runs. */
+bool pfs_follow_has_agent(const struct pfs_follow *f);
+/* Take the command's lock again, or give it up. */
+int pfs_follow_lock(const struct pfs_follow *f) PFS_MUST_USE;
+int pfs_follow_unlock(const struct pfs_follow *f) PFS_MUST_USE;
+/* Exchange the command's lock for the agent's. */
+int pfs_follow_become_agent(const struct pfs_follow *f) PFS_MUST_USE;
+/* Start an agent in the background, and wait until it follows. Gives up the lock. */
+int pfs_follow_resume(struct pfs_follow *f) PFS_MUST_USE;
+/* Its unit of systemd. */
+struct pfs_path pfs_follow_unit(const struct pfs_follow *f);
+/* What it follows, for pg/logical. The result borrows both arguments. */
+struct pfs_logical_scope pfs_follow_scope(const struct pfs_follow *f,
+                                          const struct pfs_pg_cluster *c);
+/* Remove a directory with its contents. Returns whether it is gone. */
+bool pfs_follow_remove_tree(const char *dir);
+/* Make its branch an ordinary one, and remove the report in the volume's status. */
+int pfs_follow_release_branch(const struct pfs_follow *f) PFS_MUST_USE;
+/* The same, and remove DIR.follow. */
+int pfs_follow_remove(const struct pfs_follow *f) PFS_MUST_USE;
+
+/* --- follow_source.c: all that is done on the source ------------------------------------------ */
+
+/* Remove libpq's variables from the environment. A stored connection string is complete, but they
+ * would still act on it: PGPASSWORD wins over its password file, and PGHOSTADDR over its host. Call
+ * this after connecting to the URLs that the user has given, and before using a stored one. */
+void pfs_follow_clear_environment(void);
+/* Check that a session is with the cluster that `c` follows. Errors: PFS_ECHANGED it isn't. */
+int pfs_follow_check_cluster(const struct pfs_follow *f, const struct pfs_pg_cluster *c,
+                             struct pfs_pg_session *s) PFS_MUST_USE;
+/* Check that a session is in the database that a logical follower has copied.
+ * Errors: PFS_EINVAL it isn't. */
+int pfs_follow_check_database(const struct pfs_follow *f, struct pfs_pg_session *s) PFS_MUST_USE;
+/* Connect, and check that it is the server that was followed before. */
+int pfs_follow_connect(const struct pfs_follow *f, struct pfs_pg_session **out) PFS_MUST_USE;
+/* If a logical follower has several hosts, have its connections go to the one that is primary. */
+void pfs_follow_seek_primary(struct pfs_follow *f);
+/* Check that following can work and does no harm, and say what it will create. Notes "system". */
+int pfs_follow_check(struct pfs_follow *f, const struct pfs_pg_import *im) PFS_MUST_USE;
+
+struct pfs_follow_slot {
+    bool is_permanent; /* a standby streams with one; otherwise with a temporary slot */
+    bool is_unbounded; /* nothing limits the WAL that a slot keeps */
+};
+/* Check the source's settings again. For streaming, also have a permanent slot if, and only if, it
+ * can't fill the source's disk. Errors: PFS_EPERM following could harm the source. */
+int pfs_follow_keep_slot(const struct pfs_follow *f, struct pfs_pg_session *s,
+                         struct pfs_follow_slot *out) PFS_MUST_USE;
+/* Note how the source sorts. Returns 1 if that has changed the settings. */
+int pfs_follow_note_collations(struct pfs_follow *f, struct pfs_pg_session *s) PFS_MUST_USE;
+/* Let standbys synchronize the logical slot, if the source can and nobody reads the slot now. */
+int pfs_follow_allow_failover(const struct pfs_follow *f, const struct pfs_pg_cluster *c,
+                              struct pfs_pg_session *s) PFS_MUST_USE;
+/* The source sends such a slot's changes only after the standbys in synchronized_standby_slots have
+ * them. Returns the slots of those that aren't connected; "" also if it can't be asked. */
+struct pfs_path pfs_follow_missing_standbys(const struct pfs_follow *f);
+
+/* --- follow_copy.c ---------------------------------------------------------------------------- */
+
+/* Copy the source, to which the import is connected, while no agent runs. */
+int pfs_follow_copy(struct pfs_follow *f, const struct pfs_follow_order *o,
+                    const struct pfs_pg_import *im) PFS_MUST_USE;
+
+/* --- follow_setup.c --------------------------------------------------------------------------- */
+
+/* Take the order into the settings, end a running agent, and copy the source if there is no copy
+ * yet or the order asks for a new one. A copy that fails leaves nothing on the source. */
+int pfs_follow_set_up(struct pfs_follow *f, const struct pfs_follow_order *order) PFS_MUST_USE;
+/* Stop following for good. force: even if the source can't be cleaned up. */
+int pfs_follow_end(struct pfs_follow *f, bool force) PFS_MUST_USE;
+/* Make a streaming follower the original, if it has all commits of its stopped source. */
+int pfs_follow_promote(struct pfs_follow *f, const struct pfs_pg_options *o,
+                       struct pfs_pg_started *out) PFS_MUST_USE;
+
+/* --- follow_agent.c --------------------------------------------------------------------------- */
+
+/* Keep mount and server running, and report, until this process is interrupted. */
+int pfs_follow_agent(struct pfs_follow *f) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,52 @@
+/* Decides how far a follower is, from the positions that its agent sees in each turn.
+ *
+ * The agent sets a *goal*: the end of the source's WAL, with a time by which all commits lie before
+ * that position. Once the follower has the position, it has all commits until that time. */
+#ifndef PFS_APPS_FOLLOW_FOLLOW_PROGRESS_H
+#define PFS_APPS_FOLLOW_FOLLOW_PROGRESS_H
+
+#include "apps/follow/follow.h"
+
+struct pfs_follow_position {
+    uint64_t time_ns; /* by the source's clock */
+    pfs_lsn lsn;
+    uint32_t timeline; /* 0: the source is a standby, or the follower doesn't stream */
+};
+
+/* Zeros at first. */
+struct pfs_follow_progress {
+    struct pfs_follow_position seen;    /* on the source, in the last turn: what it has flushed */
+    struct pfs_follow_position goal;    /* lsn 0: none is set */
+    struct pfs_follow_position reached; /* by the follower */
+    uint64_t goal_ns, fresh_ns; /* by our clock: when this goal was set, and the last one reached */
+    bool has_seen_primary;
+    bool has_requested_flush; /* for this goal */
+};
+
+enum pfs_follow_source_state {
+    PFS_FOLLOW_SOURCE_IS_FINE,
+    PFS_FOLLOW_SOURCE_MUST_FLUSH, /* or the goal won't be reached soon */
+    PFS_FOLLOW_SOURCE_IS_REWOUND, /* it lacks WAL that the follower has */
+};
+
+/* Take in the source's position. inserted: the end of its last record, flushed or not. */
+enum pfs_follow_source_state pfs_follow_see_source(struct pfs_follow_progress *p,
+                                                   struct pfs_follow_position seen,
+                                                   pfs_lsn inserted, uint64_t now_ns);
+
+struct pfs_follow_step {
+    uint64_t as_of_ns; /* the follower has all commits until this time; 0: nothing is known */
+    bool has_reached_goal;
+    bool is_following; /* it is known to get WAL */
+};
+
+/* Take in the follower's position. Its time is that of its last commit; its lsn is 0 if a logical
+ * follower hasn't completed a round. */
+struct pfs_follow_step pfs_follow_see_follower(struct pfs_follow_progress *p,
+                                               enum pfs_follow_kind kind, bool has_archive,
+                                               struct pfs_follow_position at);
+
+/* How long the agent must wait after the copy that it begins now, until it makes another. */
+uint64_t pfs_follow_next_delay_ns(const struct pfs_follow_settings *settings, uint64_t now_ns);
+
+#endif

@@ -1,0 +1,44 @@
+/* What the operations db.* share: holding a database within the caller's scope, and answering. */
+#ifndef PFS_APPS_GATEWAY_DATABASE_DATABASE_CALL_H
+#define PFS_APPS_GATEWAY_DATABASE_DATABASE_CALL_H
+
+#include "apps/gateway/database/database_impl.h"
+
+#define PFS_DB_NAME_MAX 200 /* leaves room for the name of an earlier branch */
+
+/* An operation on one database. */
+struct pfs_db_call {
+    const struct pfs_db_caller *caller;
+    const json_t *request;
+    const char *name;
+    struct pfs_db *db;
+    struct pfs_db_view view;
+    enum pfs_db_intent intent;
+    bool is_missing;      /* or outside the subtree */
+    struct pfs_path role; /* of the source, for the URL; "": the database's own */
+    struct pfs_path warning;
+};
+
+/* Begin a call, which holds nothing yet. */
+struct pfs_db_call pfs_db_call_begin(const struct pfs_db_caller *caller, const json_t *request,
+                                     enum pfs_db_intent intent);
+/* Put its database back. Returns the error for the client. */
+int pfs_db_call_end(struct pfs_db_call *c, int err) PFS_MUST_USE;
+
+/* Hold its database, which has a branch and a record, or is a replica set, or is new. */
+int pfs_db_call_hold(struct pfs_databases *d, struct pfs_db_call *c) PFS_MUST_USE;
+/* Hold one that exists, and that the caller may change. A URL lets it write, so that counts. */
+int pfs_db_call_hold_own(struct pfs_databases *d, struct pfs_db_call *c) PFS_MUST_USE;
+/* The same, unless it is a replica set, which has no data and no password of its own. */
+int pfs_db_call_hold_copy(struct pfs_databases *d, struct pfs_db_call *c) PFS_MUST_USE;
+/* Whether it holds a replica set. */
+bool pfs_db_call_has_set(const struct pfs_db_call *c);
+
+/* Check that the caller may see, or change, the database's branch. entry may be NULL. */
+int pfs_db_call_check_branch(const struct pfs_db_call *c, bool change, json_t **entry) PFS_MUST_USE;
+/* The cluster's database that the call is about. */
+const char *pfs_db_call_database(const struct pfs_db_call *c);
+/* Describe the database in the answer, with or without its URL. */
+int pfs_db_call_answer(const struct pfs_db_call *c, bool url, json_t *answer) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,77 @@
+/* A call to the gateway: a token, a volume, and one row of a table of operations. The HTTP API
+ * (http_api.h) and `pagefs token` only find out who asks, and carry the request here.
+ *
+ * Before an operation runs, the token has been checked for the row's right and for the volume. Its
+ * subtree is checked by the process that has the volume's catalog (fs/api/scope.h).
+ * Threads: any. */
+#ifndef PFS_APPS_GATEWAY_GATEWAY_H
+#define PFS_APPS_GATEWAY_GATEWAY_H
+
+#include "apps/gateway/gateway_volumes.h"
+
+#define PFS_GATEWAY_STATE_DIR "/var/lib/pagefs/gateway"
+#define PFS_GATEWAY_LIST_MAX  1000 /* elements kept of a list of unlimited length: the last ones */
+
+struct pfs_databases;
+
+struct pfs_gateway {
+    const char *state_dir;
+    struct pfs_gateway_volumes volumes;
+    struct pfs_databases *databases; /* NULL in a command */
+    bool hides_traffic;              /* from tokens with a subtree */
+};
+
+struct pfs_gateway_call {
+    /* Set by the caller. Without a gateway, so is volume.dir, and this process's rights apply. */
+    struct pfs_gateway *gateway;
+    const struct pfs_token *token;
+    const char *volume_name; /* from the URL; "": the only one that the token can see */
+    const char *host;        /* the gateway's name, for URLs */
+
+    /* Set by pfs_call_enter(). */
+    struct pfs_gateway_volume volume;
+    json_t *scope; /* for the field "within"; NULL: nothing is out of bounds */
+};
+
+/* The gateway's own rows (token_ops.c), and those that need no gateway. */
+extern const struct pfs_operation pfs_token_operations[], pfs_caller_operations[];
+/* All tables of a gateway, up to a NULL. */
+const struct pfs_operation *const *pfs_gateway_tables(void);
+
+/* Check the token, and carry out a request whose fields were checked. Ownership: the caller
+ * releases *answer, which is NULL after an error. Errors: PFS_EACCES; PFS_ENOENT the volume; those
+ * of the operation. */
+int pfs_call_run(struct pfs_gateway_call *call, const struct pfs_operation *op,
+                 const json_t *request, json_t **answer) PFS_MUST_USE;
+
+/* --- for operations --------------------------------------------------------------------------- */
+
+/* Turn to a volume, as has been done already unless the row says no_volume. Errors: PFS_ENOENT. */
+int pfs_call_enter(struct pfs_gateway_call *call, const char *volume_name) PFS_MUST_USE;
+/* Send a request of fs/api to that volume, within the token's scope. */
+int pfs_call_ask(struct pfs_gateway_call *call, const json_t *request, json_t **reply) PFS_MUST_USE;
+/* The names of the volumes that the token can see. Ownership: the caller releases the array. */
+int pfs_call_volumes(const struct pfs_gateway_call *call, json_t **names) PFS_MUST_USE;
+
+/* --- tokens and databases (gateway_databases.c) ----------------------------------------------- */
+
+/* As pfs_call_ask(), for a request that takes a branch away.
+ * Errors: PFS_EBUSY it is a database's. */
+int pfs_call_take_branch(struct pfs_gateway_call *call, const json_t *request,
+                         json_t **reply) PFS_MUST_USE;
+
+/* The branch's name for the name of a branch or a database. */
+struct pfs_path pfs_gateway_branch_name(const char *name);
+/* The first LSN of a branch at which it is masked, for a scope; 0: no mask is known. branch:
+ * as for pfs_databases_floor(). */
+uint64_t pfs_gateway_floor(struct pfs_gateway *gateway, const char *uuid, uint32_t id,
+                           const char *branch);
+
+/* For `replaced` and `find_volume` of databases.h; ctx is the gateway. */
+void pfs_gateway_follow_reset(void *ctx, const char *uuid, uint32_t old_id, uint64_t old_floor,
+                              uint32_t new_id);
+int pfs_gateway_find_volume(void *ctx, const char *name, struct pfs_path *dir) PFS_MUST_USE;
+/* For `is_needed` of gateway_mounts.h. */
+bool pfs_gateway_needs_volume(void *ctx, const char *name);
+
+#endif

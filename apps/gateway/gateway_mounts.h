@@ -1,0 +1,48 @@
+/* The mounts that a gateway makes of the volumes of pageservers, each on DIR/NAME. A mount is a
+ * process of its own, which outlives the gateway.
+ *
+ * 1. A mount is bound to one volume's uuid, and the pageservers refuse its requests once that is
+ *    deleted. So they are asked for a name only if it has no mount, or one that has noticed this.
+ * 2. A mount is removed when it has had no user for some time, and nothing runs on it.
+ *
+ * Threads: any. */
+#ifndef PFS_APPS_GATEWAY_GATEWAY_MOUNTS_H
+#define PFS_APPS_GATEWAY_GATEWAY_MOUNTS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/err.h"
+
+struct pfs_gateway_mounts;
+struct pfs_gateway_mount;
+
+/* All is borrowed. */
+struct pfs_gateway_mounts_config {
+    const char *url;     /* pagefs://HOSTS */
+    const char *options; /* or NULL */
+    const char *dir;     /* an absolute path without links */
+    uint64_t idle_ns;
+    /* Whether anything but its users needs a volume's mount. New users wait during this call. */
+    bool (*is_needed)(void *ctx, const char *name);
+    void *ctx;
+};
+
+/* Create the table, with the mounts that an earlier gateway has left. */
+int pfs_gateway_mounts_create(const struct pfs_gateway_mounts_config *config,
+                              struct pfs_gateway_mounts **out) PFS_MUST_USE;
+/* Begin and end to remove idle mounts, in a thread. For the second, all may be NULL. */
+int pfs_gateway_mounts_watch(struct pfs_gateway_mounts *all) PFS_MUST_USE;
+void pfs_gateway_mounts_unwatch(struct pfs_gateway_mounts *all);
+/* Free the table, which has no users; the mounts stay. all may be NULL. */
+void pfs_gateway_mounts_destroy(struct pfs_gateway_mounts *all);
+
+/* Become a user of a volume's mount, which is made if need be. Ownership: the caller puts *out back
+ * and frees *dir, the volume's directory. Errors: PFS_ENOENT no volume has that name; PFS_EIO;
+ * PFS_ECANCELED. */
+int pfs_gateway_mount_get(struct pfs_gateway_mounts *all, const char *name,
+                          struct pfs_gateway_mount **out, char **dir) PFS_MUST_USE;
+/* m may be NULL. */
+void pfs_gateway_mount_put(struct pfs_gateway_mount *m);
+
+#endif

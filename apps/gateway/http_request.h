@@ -1,0 +1,47 @@
+/* From the bytes of an HTTP request to a checked request of the table of operations, and from an
+ * error to a status. Nothing here does I/O. */
+#ifndef PFS_APPS_GATEWAY_HTTP_REQUEST_H
+#define PFS_APPS_GATEWAY_HTTP_REQUEST_H
+
+#include "apps/gateway/token.h"
+
+#define PFS_HTTP_BODY_MAX ((size_t)256 << 10)
+#define PFS_HTTP_MASK_MAX ((size_t)8 << 20) /* for a body that may have a mask */
+#define PFS_HTTP_KEY_MAX  128               /* bytes of an Idempotency-Key */
+
+/* A path is [/VOLUME][/v1]/NAME. */
+struct pfs_http_route {
+    char volume[PFS_GATEWAY_NAME_MAX + 1]; /* or "" */
+    bool is_api;                           /* it has /v1 */
+    const char *name;                      /* borrowed from the path; may be "" */
+};
+
+/* Split a decoded path. Errors: PFS_ENOENT. */
+int pfs_http_route_parse(const char *path, struct pfs_http_route *out) PFS_MUST_USE;
+
+/* The operations of the API: the rows of these tables, up to a NULL, and then those of fs/api, as
+ * far as they name a token's right. By number from 0, or the first of a name; NULL: there is
+ * none. */
+const struct pfs_operation *pfs_http_operation_at(const struct pfs_operation *const *tables,
+                                                  unsigned number);
+const struct pfs_operation *pfs_http_operation_find(const struct pfs_operation *const *tables,
+                                                    const char *name);
+/* Whether a token may send this field of the row. */
+bool pfs_http_takes_field(const struct pfs_operation *op, const char *field);
+/* Whether sending a request twice has no other effect than sending it once. */
+bool pfs_http_is_repeatable(const struct pfs_operation *op);
+
+/* Make a request from a body. Spans, sizes and expiry times may be text, and become numbers.
+ * Ownership: the caller releases *request, which is NULL after an error. Errors: PFS_EINVAL. */
+int pfs_http_request_read(const struct pfs_operation *op, const void *body, size_t len,
+                          uint64_t now_ns, json_t **request) PFS_MUST_USE;
+
+/* The token in the value of an Authorization header, borrowed; "" if there is none. */
+const char *pfs_http_bearer(const char *value);
+/* Check an Idempotency-Key. Errors: PFS_EINVAL. */
+int pfs_http_check_key(const char *key) PFS_MUST_USE;
+
+/* The status that stands for an error of an operation, or for 0. */
+unsigned pfs_http_status(int err);
+
+#endif

@@ -1,0 +1,62 @@
+/* The gateway's one Postgres port. It reads a client's startup packet, has the server of that user
+ * woken, and passes the packet and all further bytes on. Postgres checks the password. Of a user
+ * name with a dot, the server gets only the part after the first dot.
+ * Clients need TLS, unless they come from this machine. One thread serves all connections.
+ *
+ * A connection is a guest until its server has accepted the password. port_guests.h has the limits
+ * on guests. */
+#ifndef PFS_APPS_GATEWAY_PORT_H
+#define PFS_APPS_GATEWAY_PORT_H
+
+#include <stdio.h>
+#include <sys/types.h>
+
+#include "apps/gateway/port_session.h"
+#include "base/path.h"
+#include "net/tls.h"
+
+/* What the port needs to know of databases. All are called by the port's thread, and none may
+ * block. A route is one connection's hold on one database. */
+struct pfs_port_servers {
+    /* Find the database of a login role, and have its server woken. Errors: PFS_ENOENT, which is
+     * answered like a wrong password; PFS_EAGAIN too many servers run; any other: it isn't ready.
+     * The client gets the message of these, though it hasn't logged in.
+     * min_lsn: its pagefs.min_lsn, or "". */
+    int (*route)(void *ctx, const char *user, const char *min_lsn, void **route);
+    /* Returns 1 and the path of the server's socket, or 0 if the port is to ask again in a few
+     * milliseconds, or an error as above. It also asks again if nothing listens there. */
+    int (*poll)(void *route, struct pfs_path *socket);
+    /* The server has accepted the password. Only from here on does the route count as use. */
+    void (*logged_in)(void *route);
+    /* The connection has ended. Called once for each route. */
+    void (*release)(void *route);
+    /* Find the socket of the running server that has this backend. */
+    bool (*find_backend)(void *ctx, pid_t pid, struct pfs_path *socket);
+    /* When the session of a route that has its server is to end. NULL: all stay. */
+    enum pfs_session_end (*session_end)(void *route);
+};
+
+/* For a ctx that is a struct pfs_databases (port_databases.c). */
+extern const struct pfs_port_servers pfs_port_databases;
+
+struct pfs_port_config {
+    int listener;        /* borrowed */
+    struct pfs_tls *tls; /* borrowed; from pfs_tls_load() without a CA file */
+    const struct pfs_port_servers *servers;
+    void *ctx;
+    /* Clients that have logged in; 0: 10,000. Fewer if the limit on open files says so. */
+    unsigned sessions_max;
+    uint64_t queue_ns; /* how long a server may wait its turn before it starts */
+};
+
+struct pfs_port;
+
+/* Start the port's thread, with the caller's signal mask. */
+int pfs_port_start(const struct pfs_port_config *config, struct pfs_port **out) PFS_MUST_USE;
+/* Close all connections, release their routes, and end the thread. port may be NULL. */
+void pfs_port_stop(struct pfs_port *port);
+
+/* Print the port's metrics for Prometheus. Threads: any. */
+void pfs_port_print_metrics(struct pfs_port *port, FILE *f);
+
+#endif

@@ -1,0 +1,151 @@
+/* A *replica set* is a database without a branch or a server of its own: record.replicas isn't 0.
+ * Awake, it has standbys of a running branch, its *source*. Asleep, it is only a record.
+ *
+ * 1. A replica is a temporary database (database_impl.h) that one thread holds for all its life. It
+ *    is started once. Whatever goes wrong with it, it is deleted, and a fresh one takes its place.
+ * 2. The set's own thread carries out replica_rules.h. It never waits for a server or a volume.
+ * 3. Another thread asks the primary where its WAL ends. All lag is measured against that.
+ * 4. A client that has left an old replica must not go back in time. So new sessions go only to
+ *    replicas that have all that the primary had at that moment, the set's *handover*.
+ *
+ * The table's mutex, mu, guards all fields unless they say otherwise. Times are monotonic. */
+#ifndef PFS_APPS_GATEWAY_REPLICA_REPLICA_SET_H
+#define PFS_APPS_GATEWAY_REPLICA_REPLICA_SET_H
+
+#include "apps/gateway/database/database_impl.h"
+#include "apps/gateway/replica/replica_rules.h"
+#include "base/clock.h"
+
+#define PFS_SET_MEMBERS_MAX (3 * PFS_DB_REPLICAS_MAX) /* with those that drain */
+/* Of the primary's max_wal_senders, this many are left to its own standbys and backups. */
+#define PFS_SENDERS_RESERVED 4
+
+struct pfs_db_replica {
+    struct pfs_db_replica_set *set; /* NULL: it has ended, and its last session frees it */
+    struct pfs_db *db;              /* NULL until its thread has one */
+    struct pfs_db_replica_state state;
+    uint32_t source_id, timeline; /* of its primary; constant */
+    bool is_due;
+    uint64_t replayed_lsn;
+    uint64_t fresh_ns; /* it has all that the primary had then; 0: unknown */
+    uint64_t added_ns, drained_ns, chosen_ns;
+    int probe_fd; /* a duplicate of the socket on which its thread asks the standby; or -1 */
+
+    /* Only for its own thread and its feed. */
+    struct pfs_pg_cluster cluster;
+    struct pfs_db_replica_feed *feed;
+    struct pfs_pg_session *wal_hold; /* keeps the primary's WAL until the standby streams */
+};
+
+/* What is known of the primary. */
+struct pfs_db_replica_source {
+    struct pfs_path volume, conninfo;
+    uint32_t id, timeline; /* the id is that of its branch */
+    unsigned max_senders;
+};
+
+struct pfs_db_replica_set {
+    struct pfs_db *db;
+    struct pfs_path from; /* the source's name; constant */
+    pthread_cond_t hurry; /* ends the pauses of its threads */
+    bool is_ending;
+    uint64_t awaited_ns; /* when a client or a call has last waited for a replica */
+
+    struct pfs_db_replica_source source;
+    struct pfs_pg_wal_samples samples;
+    uint64_t answers_since_ns; /* 0: the primary doesn't answer */
+    uint64_t answered_ns;
+    int probe_fd; /* a duplicate of the socket on which it is asked; or -1 */
+
+    struct pfs_db_replica *members[PFS_SET_MEMBERS_MAX];
+    unsigned n;
+    struct pfs_path database; /* the one that clients may use, once a replica has found it */
+    uint64_t opened_ns;       /* when a replica last began to serve while no other did */
+    uint64_t handover_ns;
+    unsigned failures; /* of starts, in a row */
+    uint64_t retry_ns; /* none is started before then */
+};
+
+/* --- replica_set.c: under mu ------------------------------------------------------------------ */
+
+/* Give a database its db->set, unless it has one. That may be ending: call this again later. */
+int pfs_db_replicas_wake(struct pfs_db *db) PFS_MUST_USE;
+/* Wait until the next probe is due, which is soon while somebody waits. */
+void pfs_db_replicas_pause(struct pfs_db_replica_set *set);
+/* Keep the thread's error for `pagefs db list`, and log it if it is news. */
+void pfs_db_replicas_note_failure(struct pfs_db_replica_set *set, int err);
+/* Move a replica on to a later phase. */
+void pfs_db_replica_enter(struct pfs_db_replica *r, enum pfs_db_replica_phase phase);
+/* Whether it follows the present primary within the limit on lag. */
+bool pfs_db_replica_is_current(const struct pfs_db_replica *r);
+/* How many are in a phase; how many can take a session. set may be NULL. */
+unsigned pfs_db_replicas_count(const struct pfs_db_replica_set *set,
+                               enum pfs_db_replica_phase phase);
+unsigned pfs_db_replicas_count_ready(const struct pfs_db_replica_set *set);
+/* Whether two databases are replica sets of the same branch. */
+bool pfs_db_replicas_share_source(const struct pfs_db *a, const struct pfs_db *b);
+
+/* --- replica_source.c ------------------------------------------------------------------------- */
+
+/* The thread of rule 3. It ends with the set. */
+void *pfs_db_replica_source_main(void *set);
+/* Get the connection string for a replica's stream, and the volume.
+ * Errors: PFS_EAGAIN the primary doesn't answer; PFS_ESTALE it was replaced. */
+int pfs_db_replica_source_of(struct pfs_db_replica *r,
+                             struct pfs_db_replica_source *out) PFS_MUST_USE;
+
+/* --- replica_member.c, replica_standby.c, replica_login.c ------------------------------------- */
+
+/* The thread of rule 1. At its end it takes the replica out of its set. */
+void *pfs_db_replica_main(void *replica);
+
+/* Add a standby's settings that the operator may override. */
+int pfs_db_replica_add_defaults(struct pfs_pg_settings *s) PFS_MUST_USE;
+/* Just before its start, once it has a sandbox: complete its settings, and start its feed. */
+int pfs_db_replica_attach(struct pfs_db_replica *r, const struct pfs_pg_cluster *c,
+                          struct pfs_pg_settings *s) PFS_MUST_USE;
+
+/* Open a superuser's session in the database `wanted`; if that is "", in the only one that initdb
+ * hasn't made, or else in postgres. Ownership: the caller closes *out in any case. */
+int pfs_db_replica_open_database(const struct pfs_db_login *l, const char *wanted,
+                                 struct pfs_pg_session **out) PFS_MUST_USE;
+/* Check that clients may log in there as this role. Errors: PFS_EACCES; PFS_EIO. */
+int pfs_db_replica_check_role(struct pfs_pg_session *s, const char *role) PFS_MUST_USE;
+
+/* --- replica_route.c: under mu ---------------------------------------------------------------- */
+
+/* One client's place in a set. Zeroed at first. */
+struct pfs_db_replica_seat {
+    struct pfs_db_replica *replica; /* NULL while it waits */
+    uint64_t min_lsn, min_fresh_ns;
+    uint64_t since_ns;
+};
+
+/* Note what the client needs. min_lsn: its pagefs.min_lsn, or "". Errors: PFS_EINVAL. */
+int pfs_db_replica_seat_init(struct pfs_db_replica_seat *seat, const struct pfs_db *db,
+                             const char *min_lsn) PFS_MUST_USE;
+/* Returns 1 if it has a replica, 0 if it has to wait, or an error for the client. */
+int pfs_db_replica_seat_find(struct pfs_db_replica_seat *seat, struct pfs_db *db) PFS_MUST_USE;
+/* When its session is to end. */
+enum pfs_session_end pfs_db_replica_seat_end(const struct pfs_db_replica_seat *seat);
+/* Give up its replica, if it has one. */
+void pfs_db_replica_seat_leave(struct pfs_db_replica_seat *seat);
+
+/* --- replica_ops.c: for the holder ------------------------------------------------------------ */
+
+/* Make a new database a replica set, or check that an existing set is the one that is asked for.
+ * The request has the number, the lag and the settings. After an error a new one is gone. */
+int pfs_db_replicas_create(struct pfs_db *db, const struct pfs_db_caller *caller,
+                           const struct pfs_db_plan *plan, const json_t *request) PFS_MUST_USE;
+/* Change those three. Other settings take effect by a renewal. */
+int pfs_db_replicas_change(struct pfs_db *db, const json_t *request) PFS_MUST_USE;
+/* Wake it, and wait until a replica is ready. */
+int pfs_db_replicas_start(struct pfs_db *db) PFS_MUST_USE;
+/* Delete its replicas; delete it with them. */
+void pfs_db_replicas_stop(struct pfs_db *db);
+int pfs_db_replicas_remove(struct pfs_db *db) PFS_MUST_USE;
+/* Under mu: whether its time is up; add the fields of a set to an answer. */
+bool pfs_db_replicas_have_expired(const struct pfs_db *db);
+void pfs_db_replicas_describe(const struct pfs_db *db, json_t *j);
+
+#endif

@@ -1,0 +1,16 @@
+/* The settings with which a database's server starts. Threads: the database's holder. */
+#ifndef PFS_APPS_GATEWAY_START_SETTINGS_H
+#define PFS_APPS_GATEWAY_START_SETTINGS_H
+
+#include "apps/gateway/database/database_impl.h"
+#include "pg/instance/instance.h"
+
+/* Add the settings of the gateway, its operator and the database to s. */
+int pfs_db_choose_settings(const struct pfs_db *db, enum pfs_db_purpose purpose,
+                           const struct pfs_pg_cluster *c, const char *hba_file,
+                           struct pfs_pg_settings *s) PFS_MUST_USE;
+
+/* For a configured instance: lower the limits that the database no longer raises. */
+int pfs_db_restore_limits(const struct pfs_db *db, struct pfs_pg_instance *i) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,65 @@
+/* What the agent of `pagefs ha` knows about the branch's writer and about its own host, and how it
+ * finds that out. Private to the agent (ha_agent.c), which acts on it. Threads: the agent's. */
+#ifndef PFS_APPS_HA_AGENT_FACTS_H
+#define PFS_APPS_HA_AGENT_FACTS_H
+
+#include "apps/ha/ha_watch.h"
+#include "apps/ha/standby_renewal.h"
+#include "pg/cluster/sql.h"
+#include "pg/replica/failover.h"
+
+#define PFS_AGENT_RETRY_MS 500 /* after a failure; doubles with each further one */
+
+struct pfs_agent {
+    struct pfs_ha *ha;
+    struct pfs_ha_watch watch;
+    struct pfs_failover_facts f;
+    struct pfs_ha_renewal renewal;
+
+    struct pfs_writer_news writer; /* of the named branch */
+    uint64_t missed_ms;            /* since when it is missed; 0: it isn't */
+    uint64_t yield_ms;             /* until then, others are to take over */
+    uint64_t dropped_ms;           /* older reports may tell of our own mount */
+    uint64_t retry_ms, pause_ms;   /* when a standby may be tried again; the last pause */
+    uint32_t copied;               /* the last replica that this agent made */
+
+    struct pfs_pg_child child;
+    struct pfs_pg_server server;
+    struct pfs_pg_session *conn, *hold;
+    uint64_t rejoin_ms; /* until then, conn keeps WAL for the other standbys; or 0 */
+    pid_t warming;      /* a `pagefs pg keep-warm` that is to be reaped, or 0 */
+    uint64_t probed_ms, commits_ms;
+    uint64_t delay_ms, lag_bytes; /* recovery_min_apply_delay; WAL received, but not replayed */
+    bool holds_back;              /* it waits for that delay, and will ask for more WAL only then */
+    bool streams, follows;        /* the standby replays WAL; it was told of the current primary */
+    char replayed[32];
+    unsigned stalled, failures;
+    bool has_granted;     /* this primary has seen to the role for standbys; */
+    uint64_t grant_ms;    /* if not, when it tries again */
+    bool in_maintenance;  /* see maintenance.h */
+    uint64_t programs_ms; /* when it has last looked for installed versions */
+
+    int status_fd, maintenance_fd;
+    struct pfs_path problem;
+    struct pfs_path refusal; /* why Postgres refuses the configuration; or "" */
+    enum pfs_ha_role shown;
+    bool counted; /* this server's takeover */
+};
+
+/* Log the last error, unless it is the same as before, and slow down. */
+void pfs_agent_note_failure(struct pfs_agent *a);
+/* After a failed start: find out whether the configuration is to blame. The error stays. */
+void pfs_agent_check_configuration(struct pfs_agent *a);
+/* Whether recovering on the branch itself is faster than waiting for this host's standby. */
+bool pfs_agent_is_delayed(const struct pfs_agent *a);
+/* Find out whether the named branch has a writer, or is vacant. Errors: PFS_EAGAIN the
+ * pageserver can't tell which branch has the name. */
+int pfs_agent_look_at_writer(struct pfs_agent *a);
+/* Find out what this host's mount and server are doing. */
+void pfs_agent_look_at_host(struct pfs_agent *a);
+/* The role that the facts give this host. */
+enum pfs_ha_role pfs_agent_role_now(const struct pfs_agent *a);
+/* Show the facts to `pagefs ha status` and to health checks. */
+void pfs_agent_publish(struct pfs_agent *a);
+
+#endif

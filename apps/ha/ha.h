@@ -1,0 +1,83 @@
+/* One host's part in keeping a branch's server running. */
+#ifndef PFS_APPS_HA_HA_H
+#define PFS_APPS_HA_HA_H
+
+#include "consensus/link/conn.h"
+#include "fs/client/compute_mount.h"
+#include "fs/serve/served_volume.h"
+#include "fs/volume/catalog/catalog.h"
+#include "pg/cluster/server.h"
+
+#define PFS_HA_INITDB_OPTIONS 16
+
+struct pfs_ha {
+    /* From the command line. */
+    const char *url, *branch, *pgdata, *bindir, *primary, *health;
+    struct pfs_path dir, options, node;
+    struct pfs_pg_settings settings;
+    uint64_t timeout_ms, renew_after_ns;
+    bool cold, original, initdb, manual_access, end_idle_sessions;
+    const char *initdb_options[PFS_HA_INITDB_OPTIONS + 1];
+
+    struct pfs_served_volume *pageservers;
+    struct pfs_tls *tls;
+    struct pfs_catalog catalog;     /* as of the last request */
+    struct pfs_compute own;         /* on dir */
+    struct pfs_pg_cluster cluster;  /* in own */
+    enum pfs_pg_instance_role role; /* of the server on it */
+};
+
+/* ha_host.c. Connect to the pageservers. Call pfs_ha_release() in any case. */
+int pfs_ha_connect(struct pfs_ha *ha) PFS_MUST_USE;
+void pfs_ha_release(struct pfs_ha *ha);
+/* How long the safekeepers get for their reports. */
+struct pfs_report_wait pfs_ha_report_wait(const struct pfs_ha *ha);
+/* Get the current catalog, and the id of the branch. Waits while no pageserver answers. */
+int pfs_ha_look(struct pfs_ha *ha, uint32_t *named) PFS_MUST_USE;
+/* Mount the branch itself, or a new replica of it. After an error nothing is mounted. */
+int pfs_ha_take(struct pfs_ha *ha) PFS_MUST_USE;
+int pfs_ha_copy(struct pfs_ha *ha) PFS_MUST_USE;
+/* As pfs_ha_copy(), but with the configuration files of the old replica, which must be synced. That
+ * stays, as the host's branch for renewals. */
+int pfs_ha_renew(struct pfs_ha *ha) PFS_MUST_USE;
+/* The names of this host's replica, unless it is delayed, and of its branch for renewals. */
+struct pfs_path pfs_ha_standby_name(const struct pfs_ha *ha);
+struct pfs_path pfs_ha_renewal_name(const struct pfs_ha *ha);
+/* The replica with this host's name, as of the last look; or NULL. */
+const struct pfs_branch_ref *pfs_ha_replica(const struct pfs_ha *ha);
+/* Delete this host's replica and its branch for renewals. keep: only rename the replica. */
+int pfs_ha_discard(struct pfs_ha *ha, bool keep) PFS_MUST_USE;
+/* The host whose replica of a branch has this name; or NULL. */
+const char *pfs_ha_node_of(const char *branch, const char *replica, bool *is_delayed);
+/* Whether this is the name of any host's replica of a branch, or of its branch for renewals. */
+bool pfs_ha_is_agents_branch(const char *branch, const char *name);
+/* Whether a branch is the replica of any host, and not that of a delayed standby. */
+bool pfs_ha_is_replica(const struct pfs_ha *ha, const struct pfs_branch_ref *ref);
+
+/* ha_agent.c. It locks the file pfs_runtime_path("ha", dir), and keeps its status there as
+ * JSON. Other commands send it these signals. */
+#define PFS_HA_STEP_DOWN SIGUSR1
+#define PFS_HA_STEP_UP   SIGUSR2
+int pfs_ha_agent(struct pfs_ha *ha) PFS_MUST_USE;
+
+/* ha_control.c. Replace *status, which may be NULL, by the agent's current one; the caller frees
+ * it. Errors: PFS_ENOENT no agent runs. */
+int pfs_ha_status(const struct pfs_ha *ha, json_t **status) PFS_MUST_USE;
+/* What such a status says: the host has this role; another host has become the primary. */
+bool pfs_ha_has_role(const json_t *status, const char *role);
+bool pfs_ha_has_handed_over(const json_t *status);
+/* Have the primary on this host step down, or, with `here`, this host take over. Waits until that
+ * is done. *out: likewise the agent's status. Errors: PFS_EAGAIN it isn't possible now. */
+int pfs_ha_switch_over(const struct pfs_ha *ha, bool here, json_t **out) PFS_MUST_USE;
+
+/* ha_restart.c. On the primary's host: restart all servers with the present configuration.
+ * *out: the agent's status, as above. Errors: PFS_EINVAL this isn't the primary, or Postgres
+ * refuses the configuration; PFS_EAGAIN a server hasn't come back. */
+int pfs_ha_restart(const struct pfs_ha *ha, json_t **out) PFS_MUST_USE;
+
+/* ha_patroni.c. Mount a new replica on dir, or the branch if it has no writer, in a process that
+ * stays. Carry out a succession for the replica on dir. */
+int pfs_ha_mount(struct pfs_ha *ha) PFS_MUST_USE;
+int pfs_ha_claim(struct pfs_ha *ha) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,14 @@
+/* A fail-over by hand, in the three steps of pg/policy/outage.h. */
+#ifndef PFS_APPS_HA_PROMOTION_H
+#define PFS_APPS_HA_PROMOTION_H
+
+#include "pg/instance/branch_start.h"
+
+/* Let the replica on a branch take its primary's place, and start it as the primary. If that fails
+ * before the replica has got the name, the old primary is started again. *out is set if the new one
+ * runs; after an error it does so without the port and the settings of the options, or accepts no
+ * commits. */
+int pfs_pg_promote(struct pfs_pg_place *p, const char *name, const struct pfs_pg_options *o,
+                   struct pfs_pg_started *out) PFS_MUST_USE;
+
+#endif

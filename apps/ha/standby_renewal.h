@@ -1,0 +1,58 @@
+/* When the agent of `pagefs ha` renews its standby (pg/replica/renewal_due.h).
+ *
+ *     RESTING     now and then, a job measures the standby
+ *     DUE         it waits for the standby's clients; a job then gets a permit, and rehearses
+ *     PERMITTED   it waits for them again, but only while the primary's checkpoint is recent
+ *     REPLACING   the agent has dropped the standby, and makes another as it does after any loss
+ *
+ * So a renewal adds no step to pg/replica/failover.h. If the primary fails while there is no
+ * standby, a host recovers on the branch itself, which the permit makes quick (renewal_permit.h).
+ * Private to the agent. Threads: the agent's. */
+#ifndef PFS_APPS_HA_STANDBY_RENEWAL_H
+#define PFS_APPS_HA_STANDBY_RENEWAL_H
+
+#include "apps/ha/renewal_jobs.h"
+
+struct pfs_agent;
+
+enum pfs_ha_renewal_step {
+    PFS_HA_RENEWAL_RESTING,
+    PFS_HA_RENEWAL_DUE,
+    PFS_HA_RENEWAL_PERMITTED,
+    PFS_HA_RENEWAL_REPLACING,
+};
+
+struct pfs_ha_renewal {
+    enum pfs_ha_renewal_step step;
+    uint64_t step_ms;  /* when that began */
+    uint64_t next_ms;  /* nothing is tried before */
+    unsigned failures; /* in a row */
+    struct pfs_agent_job job;
+    struct pfs_ha_renewal_work work; /* the job's, while there is one */
+    unsigned tries;                  /* to make a replica, since the standby was dropped */
+    uint64_t tidy_ms;                /* when to look for leftovers; UINT64_MAX: there are none */
+    uint64_t tidy_pause_ms;          /* grows with each try */
+    uint64_t polled_ms;              /* when a primary has last looked for requests */
+    uint64_t sessions;               /* that the standby had counted at the last look */
+
+    /* For the status. */
+    struct pfs_path obstacle; /* why a standby that is due isn't renewed; or "" */
+    uint64_t count;
+};
+
+/* Call this in each turn, with current facts. It waits for nothing but the host's own server.
+ * Returns whether the standby is to be dropped now. */
+bool pfs_ha_renewal_turn(struct pfs_agent *a);
+
+/* Whether the fresh standby must wait, because the primary's host has fallen silent. Connecting to
+ * it would keep the agent busy at the time when it should take over. */
+bool pfs_ha_renewal_is_on_hold(const struct pfs_agent *a);
+
+/* Whether the next replica is a renewal's. Only the first try is: the old standby's configuration
+ * may be what has made it fail. */
+bool pfs_ha_renewal_take_try(struct pfs_agent *a);
+
+/* Call this after the host's mount has ended. */
+void pfs_ha_renewal_release(struct pfs_ha_renewal *r);
+
+#endif

@@ -1,0 +1,38 @@
+/* Masks a copy of a cluster: applies a user's rules or script, and then removes what else would
+ * show the unmasked data to a role that is no superuser:
+ *
+ *     other databases          dropped; postgres and template1 are made anew, with extensions
+ *     materialized views       refreshed
+ *     planner statistics       deleted, and collected again
+ *     pg_stat_statements, logs their files are removed
+ *
+ * The files still have old rows, in free space and in the WAL. Only a superuser could read those,
+ * so no database at or below a mask has one. */
+#ifndef PFS_APPS_MASK_MASK_H
+#define PFS_APPS_MASK_MASK_H
+
+#include "pg/roles/database_role.h"
+
+struct pfs_mask {
+    const char *text;    /* rules if it begins with '#' (mask_rules.sql), and else SQL */
+    struct pfs_path key; /* of the rules' hashes */
+    const char *known;   /* the columns that a script was written for, as a JSON array; or "" */
+
+    /* Results. */
+    char *columns;           /* for `known`, if that was empty; or NULL. The caller frees it */
+    struct pfs_path warning; /* what the mask's author should look at; or "" */
+};
+
+/* Run the mask as the role, in this database, clean up, and check the result (mask_check.sql).
+ * The server must have no autovacuum.
+ * Errors: PFS_EINVAL the mask has failed, with Postgres' message; PFS_EIO. */
+int pfs_mask_run(const struct pfs_db_login *l, const char *database,
+                 struct pfs_mask *mask) PFS_MUST_USE;
+
+/* Write rules for all columns of a database. Ownership: the caller frees *text. */
+int pfs_mask_draft(const struct pfs_db_login *l, const char *database, char **text) PFS_MUST_USE;
+
+/* When that server has ended: remove the files, and make all durable. */
+int pfs_mask_finish(const struct pfs_pg_cluster *c) PFS_MUST_USE;
+
+#endif

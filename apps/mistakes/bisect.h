@@ -1,0 +1,21 @@
+/* Finds a transaction with which the answer of a query has changed.
+ *
+ * The search (bisect_search.h) looks for a commit after which the answer is no longer that of the
+ * beginning. The query is then asked just before that commit, too. So a transaction is named only
+ * if the answer was seen to differ between the two points that differ by it alone.
+ * Threads: as in side.h. */
+#ifndef PFS_APPS_MISTAKES_BISECT_H
+#define PFS_APPS_MISTAKES_BISECT_H
+
+#include "apps/mistakes/bisect_answer.h"
+#include "base/progress.h"
+
+/* since, until: points, as cmd_point() gives them.
+ * Ownership: the caller releases *out, which is described in pagefs(5), and NULL after an error.
+ *            Its "transaction" is null if the answer is the same at both ends.
+ * Errors:    PFS_EINVAL the answer changes without a commit; those of pfs_bisect_ask(), and of the
+ *            operation pg.log. */
+int pfs_bisect(const struct pfs_bisect_question *q, const char *since, const char *until,
+               struct pfs_progress *progress, json_t **out) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,15 @@
+/* Adds up transactions by minute and table, for `pg log --summary`. A summary is a JSON object,
+ * which is empty at first. */
+#ifndef PFS_APPS_MISTAKES_COMMANDS_LOG_SUMMARY_H
+#define PFS_APPS_MISTAKES_COMMANDS_LOG_SUMMARY_H
+
+#include <jansson.h>
+#include <stdbool.h>
+
+/* Add an element of the answer to pg.log. */
+void cmd_log_summary_add(json_t *summary, const json_t *transaction);
+
+/* Print a table; or, if `answer` isn't NULL, that as JSON, with the field "summary" added. */
+void cmd_log_summary_print(json_t *summary, json_t *answer, bool script);
+
+#endif

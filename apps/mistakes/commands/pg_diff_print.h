@@ -1,0 +1,35 @@
+/* Prints what `pagefs pg diff` finds, as it comes: for people, as CSV or as JSON. */
+#ifndef PFS_APPS_MISTAKES_COMMANDS_PG_DIFF_PRINT_H
+#define PFS_APPS_MISTAKES_COMMANDS_PG_DIFF_PRINT_H
+
+#include "apps/cli/table.h"
+#include "apps/mistakes/pg_diff.h"
+#include "base/progress.h"
+
+enum cmd_diff_format { CMD_DIFF_TABLE, CMD_DIFF_CSV, CMD_DIFF_JSON, CMD_DIFF_SQL };
+
+struct cmd_diff_printer {
+    enum cmd_diff_format format;
+    bool with_rows;
+    bool for_spreadsheet; /* CSV in which an apostrophe keeps texts from being formulas */
+
+    /* Private. */
+    struct pfs_progress progress;
+    char database[256];
+    bool has_title; /* the database's name was printed */
+    uint64_t n_changes;
+    char *header;     /* the last one of CSV */
+    bool has_formula; /* a cell of CSV looks like one */
+    bool in_rows;     /* rows of the current table have come */
+    enum { CMD_DIFF_NOTHING, CMD_DIFF_OBJECTS, CMD_DIFF_TABLES } listing; /* what `lines` has */
+    struct cmd_table lines;
+    json_t *rows; /* texts for people that wait to be aligned, the first of which are titles */
+    size_t rows_bytes;
+};
+
+/* Begin; the result is for pfs_pg_diff(). */
+struct pfs_pg_diff_report cmd_diff_print_begin(struct cmd_diff_printer *p);
+/* Print the rest. If the comparison isn't complete, JSON is left unfinished. */
+void cmd_diff_print_end(struct cmd_diff_printer *p, bool complete);
+
+#endif

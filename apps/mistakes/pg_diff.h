@@ -1,0 +1,44 @@
+/* Compares the databases of two sides, and reports what differs, or writes SQL for it. */
+#ifndef PFS_APPS_MISTAKES_PG_DIFF_H
+#define PFS_APPS_MISTAKES_PG_DIFF_H
+
+#include "pg/history/changed_rows.h"
+
+#define PFS_PG_DIFF_TABLES_MAX 64
+
+struct pfs_pg_table_change {
+    const char *name;
+    const char *old_name; /* NULL unless it was renamed */
+    uint64_t inserted, updated, deleted;
+    bool unlogged;       /* it can't be compared */
+    bool columns_differ; /* see pfs_pg_changed_rows() */
+};
+
+/* All texts are borrowed, and UTF-8 unless the database has no encoding. Calls come in this order
+ * for each database. A nonzero result of `row` ends the comparison. */
+struct pfs_pg_diff_report {
+    void *ctx;
+    void (*database)(void *ctx, const char *name);
+    /* A definition is NULL on a side that lacks the object. */
+    void (*object)(void *ctx, const char *kind, const char *name, const char *const definitions[2]);
+    /* Only if tables were named: the rows of each, before its sums. */
+    int (*row)(void *ctx, const struct pfs_pg_table *table, const struct pfs_pg_row_change *change);
+    void (*table)(void *ctx, const struct pfs_pg_table_change *change);
+    /* "42, true" as for setval(); "" on a side that lacks it. */
+    void (*sequence)(void *ctx, const char *name, const char *old_state, const char *new_state);
+    /* Now and then, with the name of a table; NULL at the end. */
+    void (*progress)(void *ctx, const char *what);
+};
+
+struct pfs_pg_diff_request {
+    const char *database;                           /* NULL: all but templates */
+    const char *tables[PFS_PG_DIFF_TABLES_MAX + 1]; /* up to NULL. Then the schema is left out */
+    FILE *sql; /* write SQL here instead of reporting; nothing is written after an error */
+};
+
+/* The sides must have been started, and needn't have sessions. With SQL, the first is changed.
+ * Errors: PFS_ENOENT no such database or table; PFS_ENOTSUP SQL can't express something. */
+int pfs_pg_diff(struct pfs_pg_side sides[2], const struct pfs_pg_diff_request *request,
+                const struct pfs_pg_diff_report *report) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,232 @@
+#include "apps/rehearse/commands/rehearsal_command.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "apps/rehearse/commands/rehearsal_json.h"
+#include "apps/rehearse/commands/rehearsal_print.h"
+#include "apps/rehearse/rehearsal.h"
+#include "base/notice.h"
+
+void cmd_rehearsal_drop_options(struct pfs_option *options, const struct cmd_rehearsal *r)
+{
+    while (options->name && options->span != &r->limits.lock_ns)
+        options++;
+    *options = (struct pfs_option){0};
+}
+
+int cmd_rehearsal_prepare(struct cmd_rehearsal *r, char **argv)
+{
+    r->guard.is_strict = r->limits.is_strict;
+    if (pfs_guard_prepare(&r->guard, (const char *const *)(argv + optind)))
+        return cmd_fail(argv, CMD_RUN_FAILED);
+    return -1;
+}
+
+void cmd_rehearsal_lacks_baseline(struct cmd_rehearsal_copy *copy)
+{
+    copy->no_baseline = pfs_path("there is no second copy to compare with: %s", pfs_err_message());
+}
+
+json_t *cmd_traffic_unknown(const char *why)
+{
+    return json_pack("{s:o}", "unknown", pfs_json_text(why));
+}
+
+static bool goes_on(void *ctx)
+{
+    const struct cmd_rehearsal_copy *copy = ctx;
+
+    if (copy->tick)
+        copy->tick(copy->ctx);
+    return !cmd_run_caught;
+}
+
+/* The command reaches us on loopback, without TLS and with a plain password. */
+static int set_environment(const struct cmd_rehearsal_copy *copy, const struct pfs_rehearsal *r)
+{
+    static const char *const demands[] = {"PGREQUIRESSL",
+                                          "PGREQUIREAUTH",
+                                          "PGCHANNELBINDING",
+                                          "PGSSLNEGOTIATION",
+                                          "PGSSLROOTCERT",
+                                          "PGGSSENCMODE",
+                                          NULL};
+
+    for (const char *const *name = demands; *name; name++)
+        unsetenv(*name);
+    /* Rails would hand the migration to a process that runs already, with its old settings. */
+    if (setenv("DISABLE_SPRING", "1", 1))
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    /* With an inherited mode, or ~/.postgresql/root.crt, a driver would verify our certificate. */
+    setenv("PGSSLMODE", "disable", 1);
+    return cmd_run_set_variables(copy->name, pfs_rehearsal_url(r).s);
+}
+
+/* Standard output is for the report. */
+static int run_aside(const struct cmd_rehearsal_copy *copy, struct pfs_guard *guard, char **argv,
+                     int *code)
+{
+    const int out = fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, 0);
+
+    if (out < 0 || dup2(STDERR_FILENO, STDOUT_FILENO) < 0)
+        return pfs_fail_errno(errno, "standard output");
+    *code = cmd_run_command(argv, guard ? pfs_guard_enter : NULL, guard, copy->tick, copy->ctx);
+    (void)dup2(out, STDOUT_FILENO);
+    close(out);
+    return 0;
+}
+
+static struct pfs_path machine_of(const struct cmd_rehearsal_copy *copy)
+{
+    char host[256] = "";
+    double load = 0;
+
+    if (copy->machine)
+        return pfs_path("%s", copy->machine);
+    (void)gethostname(host, sizeof(host) - 1);
+    (void)getloadavg(&load, 1);
+    return pfs_path("this machine (%s, %ld CPUs, load average %.1f)", host,
+                    sysconf(_SC_NPROCESSORS_ONLN), load);
+}
+
+/* Returns the exit code. */
+static int print_report(const struct cmd_rehearsal *options,
+                        const struct pfs_rehearsal_report *report, char **argv)
+{
+    const int verdict = (int)report->verdict;
+
+    (void)signal(SIGPIPE, SIG_IGN); /* the copy has yet to be deleted */
+    if (options->json)
+        return cmd_print_json(argv, cmd_rehearsal_json(report), false) ? CMD_RUN_FAILED : verdict;
+    cmd_print_rehearsal(stdout, report, options->markdown);
+    if (fflush(stdout) == 0)
+        return verdict;
+    (void)pfs_fail_errno(errno, "writing the report");
+    return cmd_fail(argv, CMD_RUN_FAILED);
+}
+
+static int judge_and_print(const struct cmd_rehearsal *options,
+                           const struct pfs_rehearsal_facts *facts, char **argv)
+{
+    struct pfs_rehearsal_report report;
+    int code;
+
+    if (pfs_rehearsal_judge(facts, &options->limits, &report))
+        return cmd_fail(argv, CMD_RUN_FAILED);
+    code = print_report(options, &report, argv);
+    pfs_rehearsal_report_release(&report);
+    /* After a Ctrl-C we end by that signal, too, so that a calling script stops. */
+    return facts->signal == SIGINT ? -SIGINT : code;
+}
+
+/* A command that has connected chose such an exit status itself. */
+static bool could_not_start(int code, const struct pfs_rehearsal_facts *facts)
+{
+    return code >= CMD_RUN_FAILED && code <= CMD_RUN_NOT_FOUND && facts->connections == 0 &&
+           !facts->blocked;
+}
+
+/* A refusal that isn't fatal is only a finding if it may be why nothing has reached the copy. */
+static int add_refusals(const struct pfs_guard *guard, struct pfs_rehearsal_facts *facts)
+{
+    struct pfs_blocked_connection **last = &facts->blocked;
+    struct pfs_memory_pool *pool = &facts->pool;
+
+    if (*guard->unguarded.s)
+        facts->unguarded = pfs_memory_pool_utf8(pool, guard->unguarded.s);
+    for (size_t i = 0; i < guard->n_refusals; i++) {
+        const struct pfs_guard_refusal *refusal = &guard->refusals[i];
+        struct pfs_blocked_connection *b;
+
+        if (!refusal->is_fatal && facts->connections > 0)
+            continue;
+        b = pfs_memory_pool_alloc(pool, sizeof(*b));
+        if (!b)
+            return pfs_fail(PFS_ENOMEM, "out of memory");
+        b->program = pfs_memory_pool_utf8(pool, refusal->program.s);
+        b->address = pfs_memory_pool_utf8(pool, refusal->address.s);
+        b->reason = pfs_memory_pool_utf8(pool, refusal->reason.s);
+        b->advice = pfs_memory_pool_utf8(pool, refusal->advice.s);
+        *last = b;
+        last = &b->next;
+    }
+    return 0;
+}
+
+/* Such programs fail with a message that doesn't point to us. */
+static void mention_setuid(const struct pfs_rehearsal_facts *facts)
+{
+    const bool is_unexplained = facts->exit_status && !facts->connections && !facts->blocked;
+
+    if (is_unexplained && !facts->unguarded && geteuid() != 0)
+        pfs_notice("if the command needs sudo, a snap or another setuid program, rehearse as root, "
+                   "or turn off the guard on its connections with --allow-connect all");
+}
+
+/* Takes r. Returns a code as cmd_run_command() does. */
+static int run_and_report(struct cmd_rehearsal *options, const struct cmd_rehearsal_copy *copy,
+                          struct pfs_rehearsal *r, char **argv)
+{
+    struct pfs_rehearsal_facts facts;
+    int code = 0, err = set_environment(copy, r);
+
+    if (!err)
+        err = pfs_rehearsal_start(r);
+    if (!err)
+        err = pfs_guard_start(&options->guard, pfs_rehearsal_url(r).s);
+    if (!err)
+        err = run_aside(copy, &options->guard, argv, &code);
+    pfs_guard_stop(&options->guard);
+    if (err)
+        code = cmd_fail(argv, CMD_RUN_FAILED);
+    facts = pfs_rehearsal_finish(r);
+    if (!err && (err = add_refusals(&options->guard, &facts)))
+        code = cmd_fail(argv, CMD_RUN_FAILED);
+    if (!err && !could_not_start(code, &facts)) {
+        facts.machine = pfs_memory_pool_utf8(&facts.pool, machine_of(copy).s);
+        facts.exit_status = code < 0 ? 0 : code;
+        facts.signal = code < 0 ? -code : 0;
+        mention_setuid(&facts);
+        code = judge_and_print(options, &facts, argv);
+    }
+    pfs_rehearsal_facts_release(&facts);
+    return code;
+}
+
+int cmd_rehearse_on(struct cmd_rehearsal *options, const struct cmd_rehearsal_copy *copy,
+                    char **argv)
+{
+    struct pfs_production_traffic traffic;
+    const struct pfs_rehearsal_config config = {
+        .conninfo = copy->conninfo,
+        .baseline = *copy->baseline.s ? copy->baseline.s : NULL,
+        .no_baseline = copy->no_baseline.s,
+        .needs_baseline = options->limits.is_strict,
+        .copy = copy->traits,
+        .warm = options->warm,
+        .ignore = options->ignore,
+        .hides_values = options->hides_values || copy->traits.is_masked,
+        .refuses_foreign_servers = !copy->traits.is_isolated && !options->allows_foreign_servers,
+        .traffic = &traffic,
+        .go_on = goes_on,
+        .ctx = (void *)copy};
+    struct pfs_rehearsal *r;
+    int code;
+
+    if (options->limits.is_strict && !config.baseline) {
+        (void)pfs_fail(PFS_EIO, "--strict can't decide, since %s", config.no_baseline);
+        return cmd_fail(argv, CMD_RUN_FAILED);
+    }
+    if (pfs_production_traffic_decode(copy->traffic, &traffic))
+        return cmd_fail(argv, CMD_RUN_FAILED);
+    if (pfs_rehearsal_create(&config, &r))
+        code = cmd_run_caught ? -cmd_run_caught : cmd_fail(argv, CMD_RUN_FAILED);
+    else
+        code = run_and_report(options, copy, r, argv);
+    pfs_memory_pool_release(&traffic.pool);
+    return code;
+}

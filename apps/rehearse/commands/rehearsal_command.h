@@ -1,0 +1,96 @@
+/* What `pagefs rehearse`, `db rehearse` and `dev rehearse` share: all but making the copy. */
+#ifndef PFS_APPS_REHEARSE_COMMANDS_REHEARSAL_COMMAND_H
+#define PFS_APPS_REHEARSE_COMMANDS_REHEARSAL_COMMAND_H
+
+#include "apps/cli/db_command.h"
+#include "apps/rehearse/guard/connection_guard.h"
+#include "apps/rehearse/verdict.h"
+#include "base/json.h"
+
+struct cmd_rehearsal {
+    struct pfs_rehearsal_limits limits;
+    const char *warm, *ignore;
+    bool json, markdown, hides_values, allows_foreign_servers;
+    struct pfs_guard guard;
+};
+
+#define CMD_REHEARSAL_DEFAULTS                                                                     \
+    {                                                                                              \
+        .limits = {                                                                                \
+            UINT64_C(1000000000),                                                                  \
+            PFS_NO_LIMIT,                                                                          \
+            PFS_NO_LIMIT,                                                                          \
+            PFS_NO_LIMIT,                                                                          \
+            PFS_NO_LIMIT,                                                                          \
+            false                                                                                  \
+        }                                                                                          \
+    }
+
+#define CMD_REHEARSAL_OPTIONS(r)                                                                   \
+    CMD_ROW("max-lock", 0, "SPAN", "limit: a table's writers or readers are blocked; default: 1s", \
+            .span = &(r)->limits.lock_ns),                                                         \
+        CMD_ROW("max-time", 0, "SPAN", "limit: the time of all transactions",                      \
+                .span = &(r)->limits.time_ns),                                                     \
+        CMD_ROW("max-wal", 0, "SIZE", "limit: the WAL that they write",                            \
+                .size = &(r)->limits.wal_bytes),                                                   \
+        CMD_ROW("max-rows", 0, "N", "limit: rows of a table that one of them updates or deletes",  \
+                .number = &(r)->limits.rows, .max = INT64_MAX - 1),                                \
+        CMD_ROW("max-destroyed", 0, "N",                                                           \
+                "limit: rows that a table loses, or values of a dropped column",                   \
+                .number = &(r)->limits.destroyed, .max = INT64_MAX - 1),                           \
+        CMD_ROW("strict", 0, NULL, "fail on every hazard that the migration doesn't acknowledge",  \
+                .flag = &(r)->limits.is_strict),                                                   \
+        CMD_ROW("warm", 0, "REGEX", "first read only the tables whose SCHEMA.NAME matches",        \
+                .text = &(r)->warm),                                                               \
+        CMD_ROW("ignore", 0, "REGEX", "leave out the tables that match, such as the tool's own",   \
+                .text = &(r)->ignore),                                                             \
+        CMD_ROW("hide-values", 0, NULL, "report no literals and no error messages",                \
+                .flag = &(r)->hides_values),                                                       \
+        CMD_ROW("foreign-servers", 0, NULL, "go on even if the copy could reach them",             \
+                .flag = &(r)->allows_foreign_servers),                                             \
+        CMD_ROW("allow-connect", 0, "ADDRESS",                                                     \
+                "let the command reach this HOST:PORT or socket, too, or \"all\"; repeatable",     \
+                .texts = (r)->guard.allowed, .max = PFS_GUARD_ALLOWED_MAX),                        \
+        CMD_ROW("markdown", 0, NULL, "print Markdown", .flag = &(r)->markdown),                    \
+        CMD_JSON(&(r)->json)
+
+/* End a table of options before those rows, for a command that doesn't rehearse. */
+void cmd_rehearsal_drop_options(struct pfs_option *options, const struct cmd_rehearsal *r);
+
+#define CMD_REHEARSAL_HELP                                                                         \
+    "Run a migration on a fresh copy, and report its locks, times, rewrites and losses.\n"         \
+    "The command must connect by DATABASE_URL, or by PGHOST, PGPORT, PGUSER,\n"                    \
+    "PGPASSWORD and PGDATABASE. Its output goes to standard error. The copy is deleted.\n"         \
+    "Connections to other Postgres servers are stopped, and fail the rehearsal.\n"
+
+#define CMD_REHEARSAL_EXIT_CODES                                                                   \
+    "0 within the limits; 1 a limit is exceeded, or --strict finds a hazard; 2 the command has "   \
+    "failed, or sent nothing; 125 "                                                                \
+    "there is no copy or no full report, or wrong usage; 126 the command can't be run; 127 it "    \
+    "isn't found"
+
+/* Check the command at argv[optind], before a copy is made or the environment changes. Returns -1
+ * to go on, and then the caller releases r->guard; or else the exit code. */
+int cmd_rehearsal_prepare(struct cmd_rehearsal *r, char **argv);
+
+/* A copy whose server is ready, and has recovered completely. */
+struct cmd_rehearsal_copy {
+    const char *name, *conninfo;
+    struct pfs_path baseline;    /* the same for a copy of that copy */
+    struct pfs_path no_baseline; /* or else why there is none */
+    const char *machine;         /* on which it runs; NULL: this one */
+    const json_t *traffic;       /* the answer of pg.traffic, or of cmd_traffic_unknown() */
+    void (*tick)(void *ctx);     /* called now and then; may be NULL */
+    void *ctx;
+    struct pfs_copy_traits traits;
+};
+
+/* Note that making the baseline has just failed. Only a strict rehearsal depends on it. */
+void cmd_rehearsal_lacks_baseline(struct cmd_rehearsal_copy *copy);
+/* What to pass as traffic if there is only a reason. The caller releases it. */
+json_t *cmd_traffic_unknown(const char *why);
+
+/* Like cmd_run_command(), after cmd_run_catch_signals(), and print the report. */
+int cmd_rehearse_on(struct cmd_rehearsal *r, const struct cmd_rehearsal_copy *copy, char **argv);
+
+#endif

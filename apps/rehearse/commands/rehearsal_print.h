@@ -1,0 +1,12 @@
+/* Prints a rehearsal's report for people. */
+#ifndef PFS_APPS_REHEARSE_COMMANDS_REHEARSAL_PRINT_H
+#define PFS_APPS_REHEARSE_COMMANDS_REHEARSAL_PRINT_H
+
+#include <stdio.h>
+
+#include "apps/rehearse/verdict.h"
+
+/* As text, or as GitHub's and GitLab's Markdown. */
+void cmd_print_rehearsal(FILE *f, const struct pfs_rehearsal_report *report, bool markdown);
+
+#endif

@@ -1,0 +1,43 @@
+/* Compares the migrated copy with its baseline: a second copy, which still has the state from
+ * before the migration, with the same oids. Threads: the caller's; no other runs any more. */
+#ifndef PFS_APPS_REHEARSE_COMPARISON_H
+#define PFS_APPS_REHEARSE_COMPARISON_H
+
+#include "apps/rehearse/rehearsal_impl.h"
+#include "pg/cluster/sql_bulk.h"
+
+enum pfs_compared_side { PFS_BASELINE, PFS_MIGRATED, PFS_COMPARED_SIDES };
+
+struct pfs_comparison {
+    struct pfs_rehearsal *r;
+    struct pfs_pg_session *sql[PFS_COMPARED_SIDES]; /* as the migration's role */
+    char *catalog;                                  /* the baseline's, as JSON */
+};
+
+/* Add all differences to the facts, or else say there why that wasn't possible. */
+void pfs_rehearsal_compare(struct pfs_rehearsal *r);
+
+/* --- for its parts ---------------------------------------------------------------------------- */
+
+/* Open another session, with the role's own settings but our time limits. The caller closes it.
+ * role: NULL for the migration's, which a gateway may name differently on each side. */
+int pfs_comparison_connect(const struct pfs_comparison *c, enum pfs_compared_side side,
+                           const char *role, struct pfs_pg_session **out) PFS_MUST_USE;
+/* Run a query that follows counterparts.sql, with $2 unless arg is NULL. The caller releases the
+ * rows, which are for pfs_pg_kept(). */
+int pfs_comparison_ask(const struct pfs_comparison *c, const char *query, const char *arg,
+                       json_t **rows) PFS_MUST_USE;
+/* The table whose oid is the first value of a row. NULL: it is ignored, or a migration tool's. */
+struct pfs_existing_table *pfs_comparison_table(const struct pfs_comparison *c, const json_t *rows,
+                                                size_t row);
+/* Errors: PFS_ECANCELED a signal has come. */
+int pfs_comparison_go_on(const struct pfs_comparison *c) PFS_MUST_USE;
+
+/* schema_gaps.c */
+int pfs_compare_schemas(const struct pfs_comparison *c) PFS_MUST_USE;
+/* overwritten_values.c */
+int pfs_compare_values(const struct pfs_comparison *c) PFS_MUST_USE;
+/* application_trials.c. It advances sequences, so it comes last. */
+int pfs_try_application(const struct pfs_comparison *c) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,305 @@
+/* What a rehearsal has observed, as plain values:
+ *
+ *     facts ─┬─ tables ─── columns
+ *            ├─ overwrites, missing objects, index gaps, failed trials
+ *            └─ transactions ─┬─ locks                   each on one table
+ *                             └─ statements ─── effects  the same
+ *
+ * All lists are linked by `next`, in the order of observation. All texts are UTF-8. */
+#ifndef PFS_APPS_REHEARSE_FACTS_H
+#define PFS_APPS_REHEARSE_FACTS_H
+
+#include "apps/rehearse/intentions.h"
+#include "apps/rehearse/lock_spans.h"
+#include "apps/rehearse/memory_pool.h"
+
+/* A number that may be unknown, as it is at first. */
+struct pfs_count {
+    bool is_known;
+    uint64_t n;
+};
+
+static inline struct pfs_count pfs_counted(uint64_t n)
+{
+    return (struct pfs_count){true, n};
+}
+
+struct pfs_costs {
+    uint64_t time_ns, wal_bytes;
+    int64_t growth_bytes; /* of tables and their indexes */
+};
+
+/* --- tables ----------------------------------------------------------------------------------- */
+
+struct pfs_column_facts {
+    struct pfs_column_facts *next;
+    unsigned number;
+    const char *name;
+    struct pfs_count values; /* that weren't null at the start */
+    bool is_dropped;         /* at the end, from a table that is still there */
+    bool is_preserved;       /* the column that has its name at the end has all its values */
+};
+
+struct pfs_table_link {
+    struct pfs_table_link *next;
+    const struct pfs_table_facts *table;
+};
+
+struct pfs_table_facts {
+    struct pfs_table_facts *next;
+    uint32_t oid;
+
+    /* When it was first surveyed. */
+    const char *name, *owner;
+    const char *known_as;  /* to production: the name without the mark of a successor */
+    const char *bare_name; /* without its schema and quotes */
+    uint64_t bytes;
+    bool is_materialized, is_unlogged, is_partitioned, has_default_partition, has_exclusion;
+    bool is_cold;      /* it has storage, but wasn't read, so nothing in it is counted */
+    bool is_successor; /* it is new, and has taken another's name */
+    struct pfs_count rows;
+    struct pfs_count production_writes; /* transactions, within production.span_ns */
+    struct pfs_column_facts *columns;
+
+    /* Its topmost parent, or NULL. A partition that is detached still counts for that table. */
+    const struct pfs_table_facts *partition_of;
+    bool is_attached_later; /* it had no parent when it was first surveyed */
+
+    /* Between whole tables, at the start. */
+    struct pfs_table_link *referenced;   /* by its foreign keys */
+    struct pfs_table_link *written_next; /* later in the same transaction of production */
+
+    /* At the end. */
+    bool is_dropped, has_new_file;
+    bool is_preserved;  /* all of its columns are */
+    bool is_unreadable; /* counting its rows has failed */
+    struct pfs_count rows_left;
+    const char *publication, *published_column; /* a new column that this sends; or NULL */
+    const char *untried; /* why not all of the application's statements were tried; or NULL */
+};
+
+/* The table under which limits apply: t, or its partitioned table. t may be NULL. */
+static inline const struct pfs_table_facts *pfs_whole_table(const struct pfs_table_facts *t)
+{
+    return t && t->partition_of ? t->partition_of : t;
+}
+
+/* From so many rows on, a table isn't small, and production's writers are bound to meet one. */
+#define PFS_MANY_ROWS 10000
+
+/* The work of reading a table, in rows. Wide rows count several times. */
+uint64_t pfs_table_weight(const struct pfs_table_facts *t);
+/* Whether history shows that production hasn't written to it lately. */
+bool pfs_table_is_unwritten(const struct pfs_table_facts *t);
+/* Whether it is one in which a migration tool notes its progress. */
+bool pfs_table_is_bookkeeping(const struct pfs_table_facts *t);
+
+/* The weakest lock that keeps anybody waiting for a table; what a lock on it blocks, in words. */
+enum pfs_lock_level pfs_table_first_blocking(const struct pfs_table_facts *t);
+const char *pfs_table_lock_blocks(const struct pfs_table_facts *t, enum pfs_lock_level level);
+
+/* --- statements ------------------------------------------------------------------------------- */
+
+enum pfs_storage_change {
+    PFS_STORAGE_KEPT,
+    PFS_STORAGE_REWRITTEN, /* it has a new file; see pfs_losses_storage_change() */
+    PFS_STORAGE_TRUNCATED,
+    PFS_STORAGE_DROPPED,
+};
+
+/* The parts of an effect. The first six are Postgres' counters for a table. */
+enum pfs_effect_part {
+    PFS_EFFECT_SCANS,
+    PFS_EFFECT_ROWS_SCANNED,
+    PFS_EFFECT_INDEX_ROWS, /* entries that were read from its indexes */
+    PFS_EFFECT_INSERTED,
+    PFS_EFFECT_UPDATED,
+    PFS_EFFECT_DELETED,
+    PFS_EFFECT_COUNTERS,
+    PFS_EFFECT_LOCK = PFS_EFFECT_COUNTERS,
+    PFS_EFFECT_STORAGE,
+    PFS_EFFECT_DROPPED_COLUMNS,
+    PFS_EFFECT_PARTS,
+};
+
+struct pfs_dropped_column {
+    struct pfs_dropped_column *next;
+    const struct pfs_column_facts *column;
+};
+
+/* What one statement has done to one table. */
+struct pfs_effect {
+    struct pfs_effect *next;
+    const struct pfs_table_facts *table; /* NULL: all new and ignored ones together */
+    enum pfs_lock_level lock;            /* if stronger than what the transaction held */
+    enum pfs_storage_change storage;
+    uint64_t counts[PFS_EFFECT_COUNTERS];
+    struct pfs_dropped_column *dropped_columns;
+
+    /* The parts that were observed, in that order, which is also the report's. */
+    enum pfs_effect_part parts[PFS_EFFECT_PARTS];
+    unsigned n_parts;
+};
+
+struct pfs_statement_facts {
+    struct pfs_statement_facts *next;
+    uint64_t number; /* from 1, across all connections */
+    const char *sql;
+    const char *command; /* its command tag without numbers; NULL: it hasn't succeeded */
+    uint64_t start_ns;   /* within the transaction */
+    struct pfs_costs costs;
+    bool is_sampled;         /* it may have released locks before they were read */
+    bool may_have_committed; /* or even have ended transactions */
+    uint64_t commits;        /* how many, if it is a routine that has succeeded */
+    const char *sqlstate;    /* NULL: neither it nor its commit has failed */
+    const char *message;     /* of that error; NULL: it is hidden */
+    struct pfs_effect *effects;
+    struct pfs_count lock_timeout_ms; /* 0: none. Known if it has taken a lock that blocks */
+};
+
+/* Add a part to an effect's list, unless it is there. */
+void pfs_effect_note(struct pfs_effect *e, enum pfs_effect_part part);
+/* A statement's effect on a table, which is empty if it had none. */
+const struct pfs_effect *pfs_effect_on(const struct pfs_statement_facts *s,
+                                       const struct pfs_table_facts *table);
+
+/* --- transactions ----------------------------------------------------------------------------- */
+
+/* The strongest lock of a transaction on a table. Each time is the longest without a break. */
+struct pfs_lock_facts {
+    struct pfs_lock_facts *next;
+    const struct pfs_table_facts *table;
+    enum pfs_lock_level level;
+    uint64_t statement; /* the number of the first that blocked, or else of the one that took it */
+    uint64_t held_ns, blocks_writes_ns, blocks_reads_ns;
+};
+
+enum pfs_transaction_outcome {
+    PFS_TRANSACTION_COMMITTED,
+    PFS_TRANSACTION_ROLLED_BACK,
+    PFS_TRANSACTION_PREPARED,
+    PFS_TRANSACTION_UNFINISHED, /* its connection has ended */
+};
+
+struct pfs_transaction_facts {
+    struct pfs_transaction_facts *next;
+    uint64_t connection;
+    enum pfs_transaction_outcome outcome;
+    struct pfs_costs costs; /* its time includes the pauses between statements */
+    struct pfs_lock_facts *locks;
+    struct pfs_statement_facts *statements; /* at least one */
+};
+
+/* --- differences from the baseline ------------------------------------------------------------ */
+
+/* Values of one column that weren't null at the start, and aren't the same at the end. */
+struct pfs_overwrite {
+    struct pfs_overwrite *next;
+    const struct pfs_table_facts *table;
+    const char *unknown; /* why the table wasn't compared, and the rest isn't set; or NULL */
+    const char *column;
+    const char *type_change;  /* "from integer to text", or "" */
+    uint64_t changed, nulled; /* in rows that have kept their key; the first includes the second */
+    uint64_t unmatched; /* where no key tells: all that are missing, also those of lost rows */
+    bool has_key;       /* the table has */
+};
+
+/* Something that is gone, though no DROP has named it. */
+struct pfs_missing_object {
+    struct pfs_missing_object *next;
+    const struct pfs_table_facts *table; /* NULL: it is about a function */
+    const char *kind, *name;             /* see catalog.sql */
+    bool is_indexed;                     /* of statistics: an index has that column */
+};
+
+enum pfs_index_gap_kind {
+    PFS_INDEX_INVALID,      /* though the migration has created it, or meant to */
+    PFS_INDEX_LAST_DROPPED, /* no other index of a large table begins with the same key */
+    PFS_INDEX_UNANALYZED,   /* it begins with a large table's new column, which has no statistics */
+};
+
+struct pfs_index_gap {
+    struct pfs_index_gap *next;
+    enum pfs_index_gap_kind kind;
+    const struct pfs_table_facts *table;
+    const char *index, *first_key;
+};
+
+/* A statement of the running application that worked before, and fails now. */
+struct pfs_failed_trial {
+    struct pfs_failed_trial *next;
+    const struct pfs_table_facts *table; /* NULL: the object is a new table, or the database */
+    const char *object;
+    const char *role; /* NULL: it needs no trial, and fails for all */
+    const char *action, *sqlstate;
+    const char *message; /* NULL: it is hidden */
+};
+
+/* --- the whole -------------------------------------------------------------------------------- */
+
+/* What only the maker of a copy knows about it. */
+struct pfs_copy_traits {
+    const char *superuser; /* if every role may log in without a password, one of these; or NULL */
+    bool is_isolated;      /* its server can't connect to anything */
+    bool is_masked;
+    bool is_logical;              /* it has production's rows, but not its files */
+    bool production_skips_images; /* it is known to run without full_page_writes */
+};
+
+/* The stretch of production's history in which its writes were counted. */
+struct pfs_production_span {
+    const char *unknown; /* why there is none; or NULL */
+    uint64_t span_ns, until_ns;
+    bool has_details; /* which rows were written, and in which order; older versions only count */
+};
+
+/* An address, other than the copy's, that the command has tried to reach. */
+struct pfs_blocked_connection {
+    struct pfs_blocked_connection *next;
+    const char *program, *address;
+    const char *reason; /* what that address is, such as "the server of DATABASE_URL" */
+    const char *advice; /* which setting to change */
+};
+
+struct pfs_rehearsal_facts {
+    const char *database, *postgres, *shared_buffers;
+    int version;
+    const char *role;
+    bool is_superuser, writes_images, has_publications, has_subscriptions;
+    uint64_t deadlock_timeout_ms;
+    struct pfs_copy_traits copy;
+    bool hides_values;
+    bool has_exact_counts; /* of rows and scans */
+    struct pfs_production_span production;
+
+    uint64_t connections, other_connections; /* to this database, and to others */
+    struct pfs_table_facts *tables;          /* those that were touched, and their parents */
+    struct pfs_transaction_facts *transactions;
+    struct pfs_intentions intentions;
+    const char *incomplete; /* why something couldn't be observed; or NULL */
+
+    struct pfs_overwrite *overwrites;
+    struct pfs_missing_object *missing_objects;
+    struct pfs_index_gap *index_gaps;
+    struct pfs_failed_trial *failed_trials;
+    const char *uncompared; /* why these lists may be too short; or NULL */
+    bool tries_only_reads;  /* a trigger could reach another system */
+
+    /* Set by whoever has run the migration's command. */
+    const char *machine;
+    int exit_status, signal; /* 0: it has succeeded; it wasn't killed */
+    struct pfs_blocked_connection *blocked;
+    const char *unguarded; /* why its connections couldn't be stopped; or NULL */
+
+    struct pfs_memory_pool pool; /* has all of the above */
+};
+
+/* Free all that the facts point to. */
+void pfs_rehearsal_facts_release(struct pfs_rehearsal_facts *facts);
+
+/* The words that reports use. */
+const char *pfs_transaction_outcome_name(enum pfs_transaction_outcome outcome);
+const char *pfs_storage_change_name(enum pfs_storage_change change);
+const char *pfs_effect_counter_name(enum pfs_effect_part counter);
+
+#endif

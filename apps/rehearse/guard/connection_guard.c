@@ -1,0 +1,320 @@
+#include "apps/rehearse/guard/connection_guard.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "apps/rehearse/guard/connect_filter.h"
+#include "apps/rehearse/guard/destination.h"
+#include "apps/rehearse/guard/guard_rules.h"
+#include "apps/rehearse/guard/server_arguments.h"
+#include "base/beneath.h"
+#include "base/notice.h"
+#include "base/proc_stat.h"
+#include "base/thread.h"
+
+#define SETTINGS_SHOWN 4
+
+/* One call of connect(). */
+struct attempt {
+    struct pfs_destination to;
+    struct pfs_connect_facts facts;
+    struct pfs_path program;
+    const char *origin;       /* of the known server that fits best; or NULL */
+    bool is_exact;            /* it is that server for certain */
+    struct pfs_path settings; /* that have this address, with commas */
+};
+
+/* --- before the command runs ------------------------------------------------------------------ */
+
+static int check_allowed(struct pfs_guard *g, const char *address)
+{
+    const struct pfs_server_names names = pfs_server_names_from_address(address);
+    struct pfs_server_name name;
+    const bool is_tcp = pfs_server_names_at(&names, 0, &name) && *name.host && name.port;
+
+    if (strcmp(address, "all") == 0)
+        g->unguarded = pfs_path("--allow-connect all was given");
+    else if (*address != '/' && *address != '@' && (!is_tcp || strchr(address, ',')))
+        return pfs_fail(PFS_EINVAL, "--allow-connect takes HOST:PORT, a socket's path, or \"all\"");
+    return 0;
+}
+
+static int refuse_argument(void *ctx, const struct pfs_server_name *name, bool is_url)
+{
+    const struct pfs_guard *g = ctx;
+    const struct pfs_path address = pfs_server_name_text(name);
+
+    for (const char *const *allowed = g->allowed; *allowed; allowed++)
+        if (pfs_destination_is_same(*allowed, address.s))
+            return 0;
+    return pfs_fail(PFS_EPERM,
+                    "the command wasn't run: it names the server at %s, which isn't the copy. %s. "
+                    "If it is meant to use that server as well, add --allow-connect %s",
+                    address.s,
+                    is_url ? "The copy's URL will be in DATABASE_URL: keep your shell from "
+                             "expanding that too early, as in sh -c 'psql \"$DATABASE_URL\" ...'"
+                           : "Leave out the host and the port: PGHOST and PGPORT will lead to the "
+                             "copy",
+                    pfs_shell_word(address.s).s);
+}
+
+static int check_kernel(struct pfs_guard *g)
+{
+    const int err = pfs_connect_filter_check();
+
+    if (err != PFS_EPERM)
+        return err;
+    g->unguarded = pfs_path("%s", pfs_err_message());
+    if (g->is_strict)
+        return pfs_fail(PFS_EPERM,
+                        "--strict can't keep the command from other servers: %s. To run it "
+                        "anyway, add --allow-connect all",
+                        g->unguarded.s);
+    pfs_notice("warning: nothing will keep the command from other servers: %s", g->unguarded.s);
+    return 0;
+}
+
+int pfs_guard_prepare(struct pfs_guard *g, const char *const *args)
+{
+    int err = 0;
+
+    for (const char *const *allowed = g->allowed; !err && *allowed; allowed++)
+        err = check_allowed(g, *allowed);
+    if (err || *g->unguarded.s)
+        return err;
+    err = pfs_server_arguments_each(args, refuse_argument, g);
+    if (!err)
+        err = check_kernel(g);
+    if (!err)
+        pfs_known_servers_collect(&g->known);
+    return err;
+}
+
+void pfs_guard_add_server(struct pfs_guard *g, const char *address, const char *origin)
+{
+    struct pfs_server_names names;
+
+    if (!pfs_server_names_from_url(address, &names) &&
+        !pfs_server_names_from_conninfo(address, true, &names)) {
+        const char *colon = strrchr(address, ':'); /* an IPv6 address has no brackets here */
+
+        if (!colon)
+            return;
+        names = pfs_server_names_of(pfs_path("%.*s", (int)(colon - address), address).s, colon + 1);
+    }
+    pfs_known_servers_add(&g->known, &names, origin, false);
+}
+
+/* --- the facts of an attempt ------------------------------------------------------------------ */
+
+static bool is_allowed(const struct pfs_guard *g, const struct pfs_destination *to)
+{
+    bool found = pfs_destination_compare(to, g->copy.s) == PFS_DESTINATION_MATCHES;
+
+    for (const char *const *allowed = g->allowed; !found && *allowed; allowed++)
+        found = pfs_destination_compare(to, *allowed) == PFS_DESTINATION_MATCHES;
+    return found;
+}
+
+static void find_known(const struct pfs_guard *g, struct attempt *a)
+{
+    unsigned shown = 0;
+
+    for (size_t i = 0; i < g->known.n; i++) {
+        const struct pfs_named_server *server = &g->known.all[i];
+        const enum pfs_destination_match match =
+            pfs_destination_compare(&a->to, pfs_server_name_text(&server->name).s);
+
+        if (match != PFS_DESTINATION_DIFFERS && !a->is_exact)
+            a->origin = server->origin;
+        if (match != PFS_DESTINATION_MATCHES)
+            continue;
+        a->is_exact = true;
+        if (server->is_setting && shown++ < SETTINGS_SHOWN)
+            a->settings = pfs_path("%s%s%s", a->settings.s, shown > 1 ? ", " : "", server->origin);
+    }
+    a->facts.is_known = a->origin != NULL;
+}
+
+/* Package managers fetch from git by ssh, which is ordinary use of the network. */
+static bool fetches_from_git(pid_t thread)
+{
+    static const char service[] = "git-upload-pack";
+    const int fd = open(pfs_path("/proc/%d/cmdline", (int)thread).s, O_RDONLY | O_CLOEXEC);
+    char args[4096];
+    const ssize_t len = fd < 0 ? 0 : read(fd, args, sizeof(args));
+
+    pfs_close_quietly(fd);
+    return len > 0 && memmem(args, (size_t)len, service, strlen(service));
+}
+
+static void find_program(pid_t thread, struct attempt *a)
+{
+    struct pfs_proc_stat stat;
+
+    (void)pfs_proc_stat_read(thread, &stat);
+    a->program = pfs_path("%s", *stat.name ? stat.name : "The command");
+    a->facts.is_remote_shell =
+        pfs_word_is_among(stat.name, "ssh kubectl") && !fetches_from_git(thread);
+}
+
+static void gather_facts(const struct pfs_guard *g, const struct pfs_connect_call *call,
+                         struct attempt *a)
+{
+    a->to = pfs_destination_of(&call->address);
+    a->facts = (struct pfs_connect_facts){.is_strict = g->is_strict,
+                                          .is_unreadable = !call->is_readable,
+                                          .is_datagram = call->is_datagram,
+                                          .is_allowed = is_allowed(g, &a->to),
+                                          .port = a->to.port,
+                                          .path = *a->to.path ? a->to.path : NULL};
+    if (a->facts.is_allowed || a->facts.is_datagram) /* the rest takes time */
+        return;
+    find_program(call->thread, a);
+    find_known(g, a);
+    if (a->to.port && pfs_destination_is_local(&a->to))
+        a->facts.owner = pfs_port_owner_find(a->to.port, g->command);
+}
+
+/* --- refusals --------------------------------------------------------------------------------- */
+
+static struct pfs_path reason_for(const struct attempt *a, enum pfs_connect_ruling ruling)
+{
+    static const char *const reasons[] = {
+        [PFS_CONNECT_LOCAL_SERVER] = "a Postgres server on this machine",
+        [PFS_CONNECT_PAGEFS] = "where pagefs serves other databases",
+        [PFS_CONNECT_USUAL_PORT] = "a usual port of Postgres or a pooler",
+        [PFS_CONNECT_HANDOFF] = "which runs commands that pagefs can't guard",
+        [PFS_CONNECT_NETWORK] = "which --strict doesn't allow",
+        [PFS_CONNECT_UNREADABLE] = "which the kernel doesn't let pagefs read"};
+
+    if (ruling == PFS_CONNECT_KNOWN_SERVER)
+        return pfs_path("the %s of %s", a->is_exact ? "server" : "port", a->origin);
+    return pfs_path("%s", reasons[ruling]);
+}
+
+static struct pfs_path advice_for(const struct attempt *a, enum pfs_connect_ruling ruling)
+{
+    const struct pfs_path option =
+        pfs_path("--allow-connect %s", pfs_shell_word(pfs_destination_text(&a->to).s).s);
+
+    if (ruling == PFS_CONNECT_UNREADABLE)
+        return pfs_path("Rehearse as root, or turn the guard off with --allow-connect all.");
+    if (ruling == PFS_CONNECT_NETWORK)
+        return pfs_path("If the command needs that address, add %s.", option.s);
+    if (ruling == PFS_CONNECT_HANDOFF)
+        return pfs_path("Run the migration tool directly. Or make sure that it uses the "
+                        "rehearsal's DATABASE_URL there, and add %s.",
+                        option.s);
+    return pfs_path("Have the tool use DATABASE_URL, or PGHOST and PGPORT, from its environment, "
+                    "instead of the address that is set in %s. If it is meant to change that "
+                    "server, as with a shadow database, add %s.",
+                    *a->settings.s ? a->settings.s : "its configuration or defaults", option.s);
+}
+
+static void note_refusal(struct pfs_guard *g, const struct attempt *a,
+                         enum pfs_connect_ruling ruling)
+{
+    const struct pfs_guard_refusal r = {
+        .program = a->program,
+        .address = a->facts.is_unreadable ? pfs_path("an address") : pfs_destination_text(&a->to),
+        .reason = reason_for(a, ruling),
+        .advice = advice_for(a, ruling),
+        .is_fatal = pfs_guard_is_fatal(ruling)};
+    unsigned alike = 0;
+
+    for (size_t i = 0; i < g->n_refusals; i++) {
+        if (g->refusals[i].is_fatal != r.is_fatal)
+            continue;
+        if (++alike == PFS_GUARD_REFUSALS_MAX || strcmp(g->refusals[i].address.s, r.address.s) == 0)
+            return;
+    }
+    g->refusals[g->n_refusals++] = r;
+    /* At once, since a tool may keep trying for a long time. */
+    pfs_notice("pagefs has stopped a connection to %s, %s.%s%s", r.address.s, r.reason.s,
+               r.is_fatal ? "" : " ", r.is_fatal ? "" : r.advice.s);
+}
+
+/* --- the thread ------------------------------------------------------------------------------- */
+
+static void *guard_main(void *guard)
+{
+    struct pfs_guard *g = guard;
+    const int listener = pfs_connect_filter_accept(g->channel[0], &g->command);
+    struct pfs_connect_call call;
+
+    while (listener >= 0 && pfs_connect_filter_next(listener, g->channel[0], &call)) {
+        struct attempt a = {0};
+        enum pfs_connect_ruling ruling;
+
+        gather_facts(g, &call, &a);
+        ruling = pfs_guard_rule(&a.facts);
+        if (ruling != PFS_CONNECT_PASSES)
+            note_refusal(g, &a, ruling);
+        (void)pfs_connect_filter_answer(listener, &call, ruling == PFS_CONNECT_PASSES);
+    }
+    pfs_close_quietly(listener);
+    return NULL;
+}
+
+static void close_channel(const struct pfs_guard *g)
+{
+    close(g->channel[0]);
+    close(g->channel[1]);
+}
+
+int pfs_guard_start(struct pfs_guard *g, const char *url)
+{
+    struct pfs_server_names names;
+    struct pfs_server_name copy;
+    sigset_t all, before;
+    int err;
+
+    if (*g->unguarded.s)
+        return 0;
+    if (!pfs_server_names_from_url(url, &names) || !pfs_server_names_at(&names, 0, &copy))
+        return pfs_fail(PFS_EINVAL, "the copy's URL has no address");
+    g->copy = pfs_server_name_text(&copy);
+    g->refusals = calloc((size_t)2 * PFS_GUARD_REFUSALS_MAX, sizeof(*g->refusals));
+    if (!g->refusals || g->known.has_failed)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, g->channel) != 0)
+        return pfs_fail_errno(errno, "creating a socket");
+    sigfillset(&all); /* signals are for the caller's thread */
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+    err = pfs_thread_start(&g->thread, "guard", guard_main, g);
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    if (err)
+        close_channel(g);
+    g->is_running = !err;
+    return err;
+}
+
+const char *pfs_guard_enter(void *guard)
+{
+    const struct pfs_guard *g = guard;
+
+    if (*g->unguarded.s || pfs_connect_filter_install(g->channel[1]))
+        return NULL;
+    return "filtering its connections";
+}
+
+void pfs_guard_stop(struct pfs_guard *g)
+{
+    if (!g->is_running)
+        return;
+    shutdown(g->channel[1], SHUT_WR);
+    pthread_join(g->thread, NULL);
+    close_channel(g);
+    g->is_running = false;
+}
+
+void pfs_guard_release(struct pfs_guard *g)
+{
+    free(g->known.all);
+    free(g->refusals);
+}

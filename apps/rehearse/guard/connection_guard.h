@@ -1,0 +1,56 @@
+/* Keeps a command from all Postgres servers but one (docs/design/connection-guard.md). It prevents
+ * accidents, and doesn't confine an attacker. Threads: one calls these; it starts another. */
+#ifndef PFS_APPS_REHEARSE_GUARD_CONNECTION_GUARD_H
+#define PFS_APPS_REHEARSE_GUARD_CONNECTION_GUARD_H
+
+#include <pthread.h>
+
+#include "apps/rehearse/guard/known_servers.h"
+
+#define PFS_GUARD_ALLOWED_MAX  16
+#define PFS_GUARD_REFUSALS_MAX 16 /* addresses that are reported, fatal ones and others each */
+
+/* The first attempt to reach an address. The texts are for the user. */
+struct pfs_guard_refusal {
+    struct pfs_path program, address, reason, advice;
+    bool is_fatal; /* see pfs_guard_is_fatal() */
+};
+
+/* Zeroed at first. */
+struct pfs_guard {
+    /* Set by the caller. An address is HOST:PORT, a socket's path, or "all". */
+    const char *allowed[PFS_GUARD_ALLOWED_MAX + 1];
+    bool is_strict;
+
+    /* Results. The thread has the refusals until pfs_guard_stop(). */
+    struct pfs_path unguarded; /* why no connection will be stopped; or "" */
+    struct pfs_guard_refusal *refusals;
+    size_t n_refusals;
+
+    /* Private. */
+    struct pfs_known_servers known;
+    struct pfs_path copy;
+    int channel[2]; /* the thread's end, and the command's */
+    pid_t command;
+    pthread_t thread;
+    bool is_running;
+};
+
+/* Check the command's arguments and the kernel, and note the servers in the environment, which
+ * must still be the user's. After an error there is nothing to release.
+ * Errors: PFS_EINVAL an allowed address is malformed; PFS_EPERM an argument names a server, or the
+ *         guard is strict and can't work here; PFS_EIO. */
+int pfs_guard_prepare(struct pfs_guard *g, const char *const *args) PFS_MUST_USE;
+/* Note one more server, by its URL, connection string or HOST:PORT. Other texts are ignored. */
+void pfs_guard_add_server(struct pfs_guard *g, const char *address, const char *origin);
+
+/* Begin to answer for one command, which may reach the server at this URL. */
+int pfs_guard_start(struct pfs_guard *g, const char *url) PFS_MUST_USE;
+/* The `prepare` of that command's struct pfs_child. */
+const char *pfs_guard_enter(void *guard);
+/* Stop, if it has started. Processes that the command has left can't connect any more. */
+void pfs_guard_stop(struct pfs_guard *g);
+/* Free what it holds. */
+void pfs_guard_release(struct pfs_guard *g);
+
+#endif

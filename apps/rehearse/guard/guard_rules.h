@@ -1,0 +1,38 @@
+/* Decides whether a rehearsal's command may make a connection. Pure functions. */
+#ifndef PFS_APPS_REHEARSE_GUARD_GUARD_RULES_H
+#define PFS_APPS_REHEARSE_GUARD_GUARD_RULES_H
+
+#include <stdbool.h>
+
+#include "apps/rehearse/guard/port_owner.h"
+
+struct pfs_connect_facts {
+    bool is_strict;
+    bool is_unreadable; /* the address is unknown */
+    bool is_datagram;
+    bool is_allowed;      /* it is the copy, or the user has allowed it */
+    bool is_known;        /* it may be one of the known servers */
+    bool is_remote_shell; /* the caller runs commands on other machines */
+    unsigned port;        /* 0: it isn't IP */
+    const char *path;     /* of a Unix socket; or NULL */
+    enum pfs_port_owner owner;
+};
+
+/* With all but the first, the connection is refused. */
+enum pfs_connect_ruling {
+    PFS_CONNECT_PASSES,
+    PFS_CONNECT_KNOWN_SERVER,
+    PFS_CONNECT_LOCAL_SERVER,
+    PFS_CONNECT_PAGEFS,
+    PFS_CONNECT_USUAL_PORT,
+    PFS_CONNECT_HANDOFF, /* to something that would run commands outside the guard */
+    PFS_CONNECT_NETWORK, /* anything else, under --strict */
+    PFS_CONNECT_UNREADABLE,
+};
+
+/* The first rule that applies. */
+enum pfs_connect_ruling pfs_guard_rule(const struct pfs_connect_facts *f);
+/* Whether the attempt fails the rehearsal, even if the command does its work without it. */
+bool pfs_guard_is_fatal(enum pfs_connect_ruling ruling);
+
+#endif

@@ -1,0 +1,44 @@
+/* Finds the Postgres servers that a text names. It accepts more than libpq does, since other
+ * drivers have their own forms of URL. A result never has a password. Threads: any. */
+#ifndef PFS_APPS_REHEARSE_GUARD_SERVER_NAMES_H
+#define PFS_APPS_REHEARSE_GUARD_SERVER_NAMES_H
+
+#include <stdbool.h>
+
+#include "base/path.h"
+
+#define PFS_SOCKET_PREFIX ".s.PGSQL."
+
+/* As in libpq, both are lists with commas, and either may be "". */
+struct pfs_server_names {
+    char hosts[1024], ports[128];
+};
+
+struct pfs_server_name {
+    char host[256]; /* a name, an IP address, or a socket's directory; "": not given */
+    unsigned port;  /* 0: not given */
+};
+
+/* Read the URL with which the text begins, up to a blank or a quote. False: it isn't Postgres'. */
+bool pfs_server_names_from_url(const char *text, struct pfs_server_names *out);
+/* Read KEY=VALUE pairs, separated by blanks or, as in .NET, semicolons. Unless the caller expects
+ * a connection string there, they count only with a database or a user. */
+bool pfs_server_names_from_conninfo(const char *text, bool is_expected,
+                                    struct pfs_server_names *out);
+/* Read HOST[:PORT][,...], where an IPv6 address is in brackets. */
+struct pfs_server_names pfs_server_names_from_address(const char *text);
+/* Take the two lists as they are. */
+struct pfs_server_names pfs_server_names_of(const char *hosts, const char *ports);
+
+/* Server i. False: there are no more, or it has a placeholder, such as $PGPORT. */
+bool pfs_server_names_at(const struct pfs_server_names *names, unsigned i,
+                         struct pfs_server_name *out);
+/* The same server, with localhost and 5432 for what isn't given. */
+struct pfs_server_name pfs_server_name_complete(struct pfs_server_name name);
+/* HOST:PORT, or the path of its socket. */
+struct pfs_path pfs_server_name_text(const struct pfs_server_name *name);
+
+/* Whether a list of words with single blanks between them has this one, in any case. */
+bool pfs_word_is_among(const char *word, const char *list);
+
+#endif

@@ -1,0 +1,37 @@
+/* What a migration says that it means to do: the names that it drops, and the hazards that it
+ * acknowledges. Both are read from its statements before any value is hidden.
+ *
+ *     ALTER TABLE users DROP CONSTRAINT users_phone_key
+ *     SET pagefs.allow = 'data-loss users.phone: moved to contacts in May'
+ *
+ * Every Postgres accepts that SET and ignores it, and every tool can send it. A comment wouldn't
+ * do, since many tools remove comments. Threads: one at a time. */
+#ifndef PFS_APPS_REHEARSE_INTENTIONS_H
+#define PFS_APPS_REHEARSE_INTENTIONS_H
+
+#include "apps/rehearse/memory_pool.h"
+#include "apps/rehearse/name_map.h"
+
+struct pfs_acknowledgement {
+    struct pfs_acknowledgement *next;
+    const char *rule, *object, *reason; /* each may be "" */
+};
+
+/* Zeros at first. The owner releases the map. */
+struct pfs_intentions {
+    struct pfs_acknowledgement *acknowledgements;
+    unsigned n_drops;                  /* statements that have DROP */
+    struct pfs_name_map dropped_names; /* all names in them, as keys "NUMBER NAME" */
+};
+
+/* Add what one statement says. The list is in `pool`, which also notes any lack of memory. */
+void pfs_intentions_read(struct pfs_intentions *in, struct pfs_memory_pool *pool, const char *sql,
+                         bool escapes);
+
+/* Whether one statement has DROP, this name, and the table's unless that is "". */
+bool pfs_intentions_drop(const struct pfs_intentions *in, const char *name, const char *table);
+/* Whether it is for this hazard. It may leave out the schema public. */
+bool pfs_acknowledgement_covers(const struct pfs_acknowledgement *a, const char *rule,
+                                const char *object);
+
+#endif

@@ -1,0 +1,44 @@
+/* Works out what a migration has destroyed. The tables at its end say what is missing; the
+ * statements only name the cause. A pure function of the facts. */
+#ifndef PFS_APPS_REHEARSE_LOSSES_H
+#define PFS_APPS_REHEARSE_LOSSES_H
+
+#include "apps/rehearse/facts.h"
+#include "fs/postgres/names/oid_map.h"
+
+#define PFS_LOSS_UNCOUNTED INT64_MAX /* it exceeds any limit that is set */
+
+enum pfs_loss_kind { PFS_LOSS_DROP, PFS_LOSS_TRUNCATE, PFS_LOSS_DELETE, PFS_LOSS_COLUMN };
+
+/* The losses of one kind, in a table and all its partitions. */
+struct pfs_loss {
+    struct pfs_loss *next;
+    struct pfs_loss *next_in_table; /* of the same whole table */
+    enum pfs_loss_kind kind;
+    const struct pfs_table_facts *whole;
+    const struct pfs_table_facts *table; /* the only one that has it, or else the whole table */
+    uint64_t n_tables;
+    const char *column; /* "" for the other kinds */
+    uint64_t count;     /* of rows or values */
+    uint64_t total;     /* what the limit applies to: for rows, the sum of all three kinds */
+    const struct pfs_statement_facts *statement; /* the last that has caused it; or NULL */
+};
+
+struct pfs_losses {
+    struct pfs_loss *first;
+    const char *incomplete;       /* why a loss may be missing; or NULL */
+    struct pfs_oid_map histories; /* private */
+    struct pfs_memory_pool pool;
+};
+
+/* Ownership: the result points into the facts; release it also after an error.
+ * Errors:    PFS_ENOMEM. */
+int pfs_losses_find(const struct pfs_rehearsal_facts *facts, struct pfs_losses *out) PFS_MUST_USE;
+void pfs_losses_release(struct pfs_losses *losses);
+
+/* An effect's change, in hindsight: a routine's new file is observed as a rewrite, but may have
+ * turned out to be a truncation. */
+enum pfs_storage_change pfs_losses_storage_change(const struct pfs_losses *losses,
+                                                  const struct pfs_effect *e);
+
+#endif

@@ -1,0 +1,35 @@
+/* What production's history says about its recent writes: the answer of pg.traffic. */
+#ifndef PFS_APPS_REHEARSE_PRODUCTION_TRAFFIC_H
+#define PFS_APPS_REHEARSE_PRODUCTION_TRAFFIC_H
+
+#include "apps/rehearse/facts.h"
+#include "base/err.h"
+#include "base/json.h"
+
+struct pfs_id_list {
+    uint32_t *ids;
+    size_t n;
+};
+
+struct pfs_production_writes {
+    uint32_t database_oid, oid;
+    uint64_t transactions;                  /* that have written to this table */
+    struct pfs_id_list inserters, updaters; /* the xids of the latest ones */
+    struct pfs_id_list later_tables;        /* oids: what any of them has written afterwards */
+};
+
+/* If the span is unknown, the rest isn't used. */
+struct pfs_production_traffic {
+    struct pfs_production_span span;
+    const char *system_id; /* of its cluster */
+    struct pfs_production_writes *tables;
+    size_t n_tables;
+    struct pfs_memory_pool pool;
+};
+
+/* Ownership: the texts point into the answer. The caller releases the pool, unless this fails.
+ * Errors:    PFS_ENOMEM. */
+int pfs_production_traffic_decode(const json_t *answer,
+                                  struct pfs_production_traffic *out) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,38 @@
+/* Observes what a migration does to a copy of a database (docs/design/rehearsal.md). It needs only
+ * connection strings, and no privilege. Threads: one calls these; it starts others. */
+#ifndef PFS_APPS_REHEARSE_REHEARSAL_H
+#define PFS_APPS_REHEARSE_REHEARSAL_H
+
+#include "apps/rehearse/production_traffic.h"
+#include "base/path.h"
+
+struct pfs_rehearsal;
+
+struct pfs_rehearsal_config {
+    const char *conninfo;    /* of the copy */
+    const char *baseline;    /* the same for a second copy of that state, which stays as it is */
+    const char *no_baseline; /* or else why there is none */
+    bool needs_baseline;     /* it is worth a long wait */
+    struct pfs_copy_traits copy;
+    const char *warm;             /* a regular expression: the tables to read first; NULL: all */
+    const char *ignore;           /* the same: those that aren't observed; NULL: none */
+    bool hides_values;            /* keep no literal and no error message */
+    bool refuses_foreign_servers; /* the copy could reach them, and the user hasn't allowed that */
+    const struct pfs_production_traffic *traffic;
+    bool (*go_on)(void *ctx); /* called now and then while the tables are read */
+    void *ctx;
+};
+
+/* Read the copy's tables, and listen on loopback. The config is borrowed until the end.
+ * Errors: PFS_EIO; PFS_ECANCELED; PFS_EPERM it has a foreign server. *out is NULL then. */
+int pfs_rehearsal_create(const struct pfs_rehearsal_config *config,
+                         struct pfs_rehearsal **out) PFS_MUST_USE;
+/* Where the migration is to connect. */
+struct pfs_path pfs_rehearsal_url(const struct pfs_rehearsal *r);
+/* Begin to accept connections. The environment must not change from now on. */
+int pfs_rehearsal_start(struct pfs_rehearsal *r) PFS_MUST_USE;
+/* End all connections, survey what is left of the tables, and free r. Returns the facts, which the
+ * caller releases. */
+struct pfs_rehearsal_facts pfs_rehearsal_finish(struct pfs_rehearsal *r);
+
+#endif

@@ -1,0 +1,109 @@
+/* Judges a rehearsal: a pure function from its facts and the limits to findings. */
+#ifndef PFS_APPS_REHEARSE_VERDICT_H
+#define PFS_APPS_REHEARSE_VERDICT_H
+
+#include "apps/rehearse/losses.h"
+#include "base/human_text.h"
+
+#define PFS_NO_LIMIT UINT64_MAX
+
+struct pfs_rehearsal_limits {
+    uint64_t lock_ns;   /* for which one table's writers or readers are blocked */
+    uint64_t time_ns;   /* of all transactions */
+    uint64_t wal_bytes; /* the same */
+    uint64_t rows;      /* that one transaction updates or deletes in one table */
+    uint64_t destroyed; /* rows that one table loses, or values of one dropped column */
+    bool is_strict;     /* a hazard is an error, unless the migration acknowledges it */
+};
+
+/* These are the command's exit codes. */
+enum pfs_rehearsal_verdict {
+    PFS_REHEARSAL_PASSED,
+    PFS_REHEARSAL_EXCEEDED,
+    PFS_REHEARSAL_FAILED,
+    PFS_REHEARSAL_INCOMPLETE = 125,
+};
+
+/* Only an error keeps a rehearsal from passing. */
+enum pfs_finding_severity { PFS_SEVERITY_ERROR, PFS_SEVERITY_WARNING, PFS_SEVERITY_NOTE };
+
+enum pfs_finding_kind {
+    PFS_FINDING_BLOCKED,         /* the command has tried to reach another server */
+    PFS_FINDING_INCOMPLETE,      /* something couldn't be observed */
+    PFS_FINDING_FAILED,          /* the migration wasn't applied in full */
+    PFS_FINDING_DESTROYED,       /* amount: rows or values */
+    PFS_FINDING_OVERWRITTEN,     /* amount: values */
+    PFS_FINDING_APPLICATION,     /* what still runs would fail */
+    PFS_FINDING_DISAPPEARED,     /* a part of the schema */
+    PFS_FINDING_INDEX,           /* one that the planner can't use */
+    PFS_FINDING_LOCK,            /* amount: ns for which writers are blocked */
+    PFS_FINDING_ROWS,            /* amount: rows that one transaction locks */
+    PFS_FINDING_TIME,            /* amount: ns */
+    PFS_FINDING_WAL,             /* amount: bytes */
+    PFS_FINDING_ERROR,           /* one that the command has ignored */
+    PFS_FINDING_WAIT,            /* what can happen while it waits for a lock */
+    PFS_FINDING_ACKNOWLEDGEMENT, /* one that fits no finding */
+};
+
+/* A finding that breaks one of these is a hazard. */
+enum pfs_hazard_rule {
+    PFS_RULE_NONE,
+    PFS_RULE_DATA_LOSS,
+    PFS_RULE_OVERWRITTEN,
+    PFS_RULE_BREAKS_APPLICATION,
+    PFS_RULE_DISAPPEARED,
+    PFS_RULE_MISSING_INDEX,
+    PFS_RULE_LONG_LOCK,
+    PFS_RULE_MANY_ROWS,
+    PFS_RULE_LOCK_TIMEOUT,
+    PFS_RULE_LOCK_ORDER,
+};
+
+struct pfs_finding {
+    enum pfs_finding_kind kind;
+    enum pfs_finding_severity severity;
+    uint64_t amount;
+    const char *text;
+
+    /* Each may be NULL. */
+    const struct pfs_table_facts *table;
+    const struct pfs_statement_facts *statement;
+    const char *advice;
+
+    enum pfs_hazard_rule rule;
+    const char *object; /* what it is about, as an acknowledgement names it; or NULL */
+    const struct pfs_acknowledgement *acknowledged;
+    uint64_t repeats; /* of findings like it, which aren't worse and are left out */
+};
+
+struct pfs_rehearsal_report {
+    const struct pfs_rehearsal_facts *facts;
+    enum pfs_rehearsal_verdict verdict;
+    bool is_strict;
+    const char *incomplete; /* why the verdict is that; or NULL */
+    uint64_t n_statements;
+    struct pfs_costs costs; /* of all transactions */
+    struct pfs_losses losses;
+
+    struct pfs_finding *findings; /* the worst first: by severity, kind and amount */
+    size_t n_findings;
+    const char **caveats; /* sentences on what the report doesn't know */
+    size_t n_caveats;
+    struct pfs_memory_pool pool; /* has the texts */
+};
+
+/* Ownership: the report points into the facts; the caller releases it, unless this fails.
+ * Errors:    PFS_ENOMEM. */
+int pfs_rehearsal_judge(const struct pfs_rehearsal_facts *facts,
+                        const struct pfs_rehearsal_limits *limits,
+                        struct pfs_rehearsal_report *out) PFS_MUST_USE;
+void pfs_rehearsal_report_release(struct pfs_rehearsal_report *report);
+
+/* "error", "warning" or "note". */
+const char *pfs_finding_severity_name(enum pfs_finding_severity severity);
+/* Such as "data-loss"; NULL for PFS_RULE_NONE. */
+const char *pfs_hazard_rule_name(enum pfs_hazard_rule rule);
+/* A duration with three digits at most: "0.4 ms", "12 ms", "8.2 s", "140 s". */
+struct pfs_text pfs_rehearsal_span(uint64_t ns);
+
+#endif

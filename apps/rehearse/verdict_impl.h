@@ -1,0 +1,40 @@
+/* What the parts of verdict.h share. */
+#ifndef PFS_APPS_REHEARSE_VERDICT_IMPL_H
+#define PFS_APPS_REHEARSE_VERDICT_IMPL_H
+
+#include <string.h>
+
+#include "apps/rehearse/verdict.h"
+#include "base/path.h"
+
+struct pfs_judge {
+    const struct pfs_rehearsal_facts *facts;
+    const struct pfs_rehearsal_limits *limits;
+    struct pfs_rehearsal_report *report;
+    bool lacks_memory;
+
+    /* The last statement that failed by itself, or else the first that was left uncommitted. */
+    const struct pfs_statement_facts *last_failure;
+};
+
+/* findings.c: insert a finding at its rank, with copies of its texts. The default object is its
+ * whole table. The second function is for one that has a rule, and no limit. */
+void pfs_judge_add(struct pfs_judge *j, struct pfs_finding finding, struct pfs_path text);
+void pfs_judge_add_hazard(struct pfs_judge *j, struct pfs_finding finding, struct pfs_path text);
+/* After all others: the acknowledgements that no finding has used. */
+void pfs_judge_acknowledgements(struct pfs_judge *j);
+/* An error of the server, for a finding. message may be NULL. */
+struct pfs_path pfs_judge_error_text(const char *sqlstate, const char *message);
+
+/* verdict_outcome.c: what the migration has left. */
+void pfs_judge_outcome(struct pfs_judge *j);
+/* verdict_waits.c: how a transaction has asked for its locks. */
+void pfs_judge_waits(struct pfs_judge *j, const struct pfs_transaction_facts *t);
+/* Whether others may queue behind a statement while it waits for a lock. */
+bool pfs_judge_may_block(const struct pfs_statement_facts *s);
+/* verdict_locks.c: the tables and rows that a transaction has locked. */
+void pfs_judge_locks(struct pfs_judge *j, const struct pfs_transaction_facts *t);
+/* caveats.c: what the report doesn't know. */
+void pfs_judge_caveats(struct pfs_judge *j);
+
+#endif

@@ -1,0 +1,190 @@
+/* pagefs import and export: bring a cluster into a volume, and copy one out as it was at a
+ * point. */
+#include <stdlib.h>
+
+#include "apps/cli/moment.h"
+#include "apps/servers/cmd_pg.h"
+#include "base/daemon.h"
+#include "base/interrupt.h"
+#include "base/notice.h"
+#include "fs/client/locate.h"
+#include "pg/history/redo_check.h"
+#include "pg/import/export.h"
+#include "pg/import/import.h"
+#include "pg/policy/subscriptions.h"
+
+/* Call `work` with a temporary branch at a point, which may be NULL. Returns the exit code. */
+static int on_temp_branch(char **argv, const char *volume, const char *point,
+                          int (*work)(void *ctx, const struct pfs_temp_branch *branch,
+                                      const char *target),
+                          void *ctx)
+{
+    struct pfs_temp_branch branch;
+    struct pfs_path plain;
+    int code;
+
+    pfs_catch_interrupts();
+    if ((point && cmd_point(volume, point, "", false, &plain)) ||
+        pfs_temp_branch_make(volume, point ? plain.s : NULL, pfs_interrupted, pfs_daemon_tell,
+                             &branch)) {
+        (void)!pfs_check_interrupt();
+        return cmd_fail(argv, CMD_FAILED);
+    }
+    code = work(ctx, &branch, argv[optind + 1]) ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
+    return pfs_temp_branch_end(&branch, pfs_interrupted) ? cmd_fail(argv, CMD_FAILED) : code;
+}
+
+/* --- import ----------------------------------------------------------------------------------- */
+
+static int import_to(void *ctx, const struct pfs_temp_branch *place, const char *given)
+{
+    const struct pfs_path volume = pfs_shell_word(given);
+    struct pfs_pg_import *im = ctx;
+    struct pfs_path name;
+    const int err = pfs_pg_import_run(im, place, &name);
+
+    if (!err && pfs_pg_version_is_unknown(im->transfer.to.data, ""))
+        pfs_notice("warning: %s", pfs_err_message());
+    if (!err && im->switches)
+        printf("the cluster runs on %s now; the original's files are no longer needed\n",
+               im->transfer.to.data);
+    else if (!err && im->restore)
+        printf("imported into the directory data of branch %s\nquery it: pagefs psql -V %s %s\n",
+               name.s, volume.s, pfs_shell_word(name.s).s);
+    else if (!err)
+        printf("imported into the directory data of branch %s, with the original's settings\n"
+               "start it in place of the original: pagefs pg start -V %s %s\n"
+               "or beside it: pagefs pg start -V %s %s --copy\n",
+               name.s, volume.s, pfs_shell_word(name.s).s, volume.s, pfs_shell_word(name.s).s);
+    return err;
+}
+
+static struct pfs_pg_import import_for(const struct cmd_pg_options *o)
+{
+    return (struct pfs_pg_import){
+        .switches = o->switch_over,
+        .replaces = o->replace,
+        .forces = o->force,
+        .keeps_going = o->keep_going,
+        .excluded_schemas = *o->excluded_schemas.s ? o->excluded_schemas.s : NULL,
+        .excluded_extensions = *o->excluded_extensions.s ? o->excluded_extensions.s : NULL,
+        .locale = o->locale,
+        .adjust = o->adjust,
+        .adjust_ctx = o->adjust_ctx,
+        .settings = o->load_settings,
+        .configuration = &o->pg.settings,
+        .restore = o->logical ? pfs_pg_import_dump : NULL,
+        .advice = stdout};
+}
+
+int cmd_import_quietly(struct cmd_pg_options *o, const char *source, const char *volume)
+{
+    struct pfs_pg_import im = import_for(o);
+    struct pfs_temp_branch place;
+    struct pfs_path branch;
+    char *found = NULL;
+    int err = pfs_pg_import_find(&im, source, volume, &o->pg, &found);
+
+    pfs_catch_interrupts();
+    if (!err)
+        err = pfs_temp_branch_make(found, NULL, pfs_interrupted, pfs_daemon_tell, &place);
+    if (!err) {
+        const int failed = pfs_pg_import_run(&im, &place, &branch);
+        const struct pfs_error why = pfs_err_save();
+
+        err = pfs_temp_branch_end(&place, pfs_interrupted);
+        err = failed ? pfs_err_restore(failed, &why) : err;
+    }
+    o->has_failures = im.has_failures;
+    pfs_pg_import_release(&im);
+    free(found);
+    return err > 0 ? pfs_check_interrupt() : err;
+}
+
+static int run_import(const struct cmd *cmd, int argc, char **argv)
+{
+    struct cmd_pg_options o = {0};
+    char *volume = NULL;
+    int code = cmd_pg_read_options(cmd, argc, argv, 2, &o);
+    struct pfs_path source;
+    struct pfs_pg_import im = import_for(&o);
+
+    if (code < 0)
+        code = pfs_pg_import_find(&im, cmd_hide_argument(argv[optind], &source), argv[optind + 1],
+                                  &o.pg, &volume)
+                   ? cmd_fail(argv, CMD_FAILED)
+                   : on_temp_branch(argv, volume, NULL, import_to, &im);
+    if (code == CMD_OK && im.has_failures)
+        code = CMD_IMPORT_INCOMPLETE;
+    pfs_pg_import_release(&im);
+    pfs_pg_settings_release(&o.pg.settings);
+    free(volume);
+    return code;
+}
+
+const struct cmd cmd_import = {
+    .name = "import",
+    .summary = "bring an existing cluster into a volume",
+    .usage = "DATADIR|CONNINFO|DUMP VOLUME [--switch-over] [--logical] [--replace]",
+    .help = "Copy a Postgres cluster, stopped or running, with its tablespaces, WAL and\n"
+            "configuration into the default branch of VOLUME, which is created if it doesn't\n"
+            "exist. CONNINFO, such as 'host=db1 user=postgres', must name a role with\n"
+            "REPLICATION. After an interruption, run the same command again to resume.\n"
+            "A DUMP is what pg_dump or pg_dumpall has written, in any format, or a script for\n"
+            "psql. It may be compressed, or in a zip or tar file; - is standard input.\n",
+    .exit_codes = "0 imported, 1 it failed, 2 wrong usage, 4 imported with --keep-going, but some "
+                  "statements failed",
+    .shared_options = "switch-over logical replace force exclude-schema exclude-extension locale "
+                      "keep-going pg-bindir set",
+    .takes_url = true,
+    .run = run_import,
+};
+
+/* --- export ----------------------------------------------------------------------------------- */
+
+static int export_to(void *options, const struct pfs_temp_branch *branch, const char *target)
+{
+    struct pfs_pg_cluster c;
+    int err = pfs_redo_check_past(branch->volume, branch->branch, branch->root, options);
+
+    if (!err)
+        err = pfs_pg_export(branch, options, target, &c);
+    if (!err)
+        printf("exported to %s; it has the original's settings, such as port and archive_command\n"
+               "start it: sudo -u %s %s/pg_ctl start -D %s\n",
+               c.data, c.user, pfs_shell_word(c.bindir).s, pfs_shell_word(c.data).s);
+    if (!err && pfs_pg_subscriptions_are_disconnected(c.data))
+        puts("its subscriptions are disconnected; to replace the original, export with --original");
+    else if (!err && !((const struct pfs_pg_options *)options)->copy)
+        puts("any subscriptions in it use the original's slots; to run both, export with --copy");
+    return err;
+}
+
+static int run_export(const struct cmd *cmd, int argc, char **argv)
+{
+    struct cmd_pg_options o = {0};
+    char *volume = NULL;
+    int code = cmd_pg_read_options(cmd, argc, argv, 2, &o);
+
+    if (code < 0)
+        code = pfs_find_volume(o.volume, &volume)
+                   ? cmd_fail(argv, CMD_FAILED)
+                   : on_temp_branch(argv, volume, argv[optind], export_to, &o.pg);
+    pfs_pg_settings_release(&o.pg.settings);
+    free(volume);
+    return code;
+}
+
+const struct cmd cmd_export = {
+    .name = "export",
+    .points_are_operands = true,
+    .summary = "copy a cluster out of a volume, to an ordinary directory",
+    .usage = "POINT DIR [OPTION...]",
+    .help = "Copy the Postgres cluster of a branch, a snapshot or a past state to DIR/data,\n"
+            "and its tablespaces to DIR/tablespaces. Its server may keep running; the copy\n"
+            "then recovers when it is first started. After an interruption, run the same\n"
+            "command again to resume.\n",
+    .shared_options = "volume pgdata pg-bindir copy original",
+    .takes_url = true,
+    .run = run_export,
+};

@@ -1,0 +1,215 @@
+/* pagefs psql: creates a temporary branch at a point in history, runs a temporary Postgres server
+ * and psql on it, and removes everything. The server ends with this process, however that ends; a
+ * branch that is left behind expires. */
+#include <errno.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "apps/cli/cmd.h"
+#include "apps/cli/moment.h"
+#include "apps/cli/server_options.h"
+#include "apps/cli/target.h"
+#include "base/child.h"
+#include "base/daemon.h"
+#include "base/interrupt.h"
+#include "base/path.h"
+#include "fs/client/locate.h"
+#include "pg/cluster/isolation.h"
+#include "pg/cluster/roles.h"
+#include "pg/cluster/sql.h"
+#include "pg/copy/temp_copy.h"
+
+#define PSQL_FAILED 125 /* psql's own exit codes are 0 to 3 */
+#define RENEW_S     60
+
+struct session {
+    struct pfs_temp_branch place;
+    struct pfs_pg_cluster cluster;
+    struct pfs_pg_child server;
+    struct pfs_pg_role role;  /* as whom psql connects by default */
+    struct pfs_path database; /* and to which */
+    const char *own_database; /* a project's; or NULL */
+    char **psql_argv;         /* [0] is reserved for the program's name */
+};
+
+/* --- signals: blocked, and handled at suitable moments ---------------------------------------- */
+
+static sigset_t taken;
+static int ending; /* the signal that ends this process; 0: none yet */
+
+static void take_signals(void)
+{
+    pfs_interrupt_signals(&taken);
+    sigaddset(&taken, SIGCHLD);
+    sigprocmask(SIG_BLOCK, &taken, NULL);
+}
+
+static bool interrupted(void)
+{
+    const struct timespec now = {0};
+    int signal;
+
+    while ((signal = sigtimedwait(&taken, NULL, &now)) > 0)
+        if (signal != SIGCHLD)
+            ending = signal;
+    return ending != 0;
+}
+
+/* --- psql ------------------------------------------------------------------------------------- */
+
+/* In psql's process. */
+static const char *set_environment(void *session)
+{
+    /* Variables that would make psql connect elsewhere, or expect something of the server that this
+     * one doesn't offer. */
+    static const char *const elsewhere[] = {"PGHOSTADDR",
+                                            "PGSERVICE",
+                                            "PGSSLMODE",
+                                            "PGREQUIRESSL",
+                                            "PGREQUIREPEER",
+                                            "PGREQUIREAUTH",
+                                            "PGCHANNELBINDING",
+                                            "PGSSLNEGOTIATION",
+                                            "PGGSSENCMODE",
+                                            "PGTARGETSESSIONATTRS",
+                                            NULL};
+    const struct session *s = session;
+
+    for (unsigned i = 0; elsewhere[i]; i++)
+        unsetenv(elsewhere[i]);
+    setenv("PGHOST", s->place.own, 1);
+    setenv("PGPORT", PFS_PG_TEMP_PORT, 1);
+    if (*s->role.name)
+        setenv("PGUSER", s->role.name, 0);
+    setenv("PGDATABASE", s->database.s, 0);
+    return NULL;
+}
+
+/* Forward a signal to psql. A terminal's Ctrl-C reaches psql anyway; one sent by another process
+ * doesn't. */
+static void hand_on(pid_t psql, const siginfo_t *info)
+{
+    if (info->si_signo == SIGINT && info->si_code == SI_KERNEL)
+        return;
+    if (info->si_signo != SIGINT)
+        ending = info->si_signo;
+    kill(psql, info->si_signo == SIGINT ? SIGINT : SIGTERM);
+}
+
+/* Returns its exit code, or -1 if it can't be started. */
+static int run_psql(struct session *s)
+{
+    const struct timespec renew = {.tv_sec = RENEW_S};
+    struct pfs_path program = pfs_path("%s/psql", s->cluster.bindir);
+    struct pfs_child psql = {.args = (const char *const *)s->psql_argv,
+                             .program = access(program.s, X_OK) == 0 ? NULL : "psql",
+                             .keeps_files = true,
+                             .death_signal = SIGTERM,
+                             .prepare = set_environment,
+                             .ctx = s};
+    siginfo_t info;
+    int status, signal;
+
+    s->role = pfs_pg_role_choose(&s->cluster, false);
+    s->database = s->own_database ? pfs_path("%s", s->own_database)
+                                  : pfs_pg_sql_default_database(&s->cluster);
+    s->psql_argv[0] = program.s;
+    if (pfs_child_start(&psql))
+        return -1;
+    while (waitpid(psql.pid, &status, WNOHANG) != psql.pid) {
+        signal = sigtimedwait(&taken, &info, &renew);
+        if (signal < 0 && errno == EAGAIN)
+            pfs_temp_branch_renew(&s->place);
+        else if (signal > 0 && signal != SIGCHLD)
+            hand_on(psql.pid, &info);
+    }
+    return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
+}
+
+/* --- the command ------------------------------------------------------------------------------ */
+
+static int session(char **argv, const char *volume, const char *point, char **psql_argv,
+                   struct pfs_pg_options *o)
+{
+    struct session s = {.psql_argv = psql_argv};
+    struct pfs_path plain;
+    int code, err;
+
+    err = cmd_point(volume, point, "", false, &plain);
+    point = plain.s;
+    if (!err)
+        err = cmd_target_complete(
+            volume, (struct cmd_target){&point, &s.own_database, .bindir = &o->bindir});
+    take_signals();
+    if (!err)
+        err = pfs_temp_branch_make(volume, point, interrupted, pfs_daemon_tell, &s.place);
+    if (err)
+        return err > 0 ? 128 + ending : cmd_fail(argv, PSQL_FAILED);
+    err = pfs_pg_temp_start(&s.place, o, interrupted, &s.cluster, &s.server);
+    code = err == 0 ? run_psql(&s) : PSQL_FAILED;
+    if (err < 0 || code < 0)
+        code = cmd_fail(argv, PSQL_FAILED);
+    if (pfs_pg_temp_end(&s.server))
+        cmd_fail(argv, code);
+    /* A branch that is left behind expires. But if our own mount fails, the volume may stay in use,
+     * or lack what others have written through that mount. */
+    const bool has_own_mount = s.place.mount_pid != 0;
+
+    if (pfs_temp_branch_end(&s.place, interrupted))
+        code = cmd_fail(argv, has_own_mount && code == 0 ? PSQL_FAILED : code);
+    return ending ? 128 + ending : code;
+}
+
+static int run(const struct cmd *cmd, int argc, char **argv)
+{
+    struct pfs_pg_options o = {.only_queried = true};
+    const char *given = NULL;
+    bool isolated = false;
+    const struct pfs_option options[] = {
+        CMD_VOLUME(&given),
+        CMD_PGDATA(&o.pgdata),
+        CMD_PG_BINDIR(&o.bindir),
+        {"isolated", 0, NULL, "the server can't connect to anything, as for `pagefs pg start`",
+         .flag = &isolated},
+        CMD_PG_SET(&o.settings),
+        {0},
+    };
+    int code = cmd_options_and_operands(cmd, argc, argv, options, 1, argc,
+                                        "POINT is missing: main@-5min, for example");
+    char *volume;
+    int err;
+
+    if (code < 0 && isolated && cmd_pg_take_setting(&o.settings, PFS_PG_ISOLATED "=on"))
+        code = cmd_fail(argv, PSQL_FAILED);
+    err = code < 0 ? pfs_find_volume(given, &volume) : 0;
+    if (err) {
+        code = cmd_no_volume(cmd, argv, err);
+    } else if (code < 0) {
+        code = session(argv, volume, argv[optind], argv + optind, &o);
+        free(volume);
+    }
+    pfs_pg_settings_release(&o.settings);
+    return code;
+}
+
+const struct cmd cmd_psql = {
+    .name = "psql",
+    .points_are_operands = true,
+    .summary = "query a database as it was at a point in history",
+    .usage = "[OPTION...] POINT [ARGUMENT OF PSQL...]",
+    .help = "Create a temporary branch at POINT, start a private Postgres server on it, run\n"
+            "psql, and remove everything again. The original database isn't disturbed.\n"
+            "Changes made in psql are lost. Unlogged tables are empty.\n"
+            "\n"
+            "    pagefs psql main@-5min -c 'select count(*) from orders'\n",
+    .exit_codes = "psql's own; 125 psql was not reached, the volume wasn't saved, or wrong usage; "
+                  "128 plus the signal that ended it",
+    .usage_code = PSQL_FAILED,
+    .failed_code = PSQL_FAILED,
+    .options_first = true,
+    .takes_url = true,
+    .run = run,
+};

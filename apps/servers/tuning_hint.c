@@ -1,0 +1,165 @@
+/* Reading a mount's files or asking a server can take any time, and a thread that waits for a mount
+ * keeps its process from ending. So a child process looks, and nobody waits for it to end. */
+#include "apps/servers/tuning_hint.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/human_text.h"
+#include "base/json.h"
+#include "fs/client/locate.h"
+#include "pg/policy/keep_warm.h"
+#include "pg/policy/tune.h"
+
+#define PATIENCE_MS 2000
+
+/* --- in the child ----------------------------------------------------------------------------- */
+
+struct look {
+    struct pfs_pg_place place;
+    const json_t *status, *branch;
+    struct pfs_path root;
+};
+
+static struct pfs_path command(const struct look *l, const char *relative)
+{
+    return pfs_path("pagefs pg tune %s%s%s -V %s",
+                    pfs_shell_word(pfs_json_string(l->branch, "name")).s, *relative ? " -D " : "",
+                    *relative ? pfs_shell_word(relative).s : "",
+                    pfs_shell_word(pfs_json_string(l->status, "mountpoint")).s);
+}
+
+/* A cluster that this user can't look at is left out. */
+static int look_at(void *ctx, const char *relative)
+{
+    const struct look *l = ctx;
+    const char *name = pfs_json_string(l->branch, "name");
+    const bool is_default = pfs_json_bool(l->branch, "default");
+    const struct pfs_pg_options o = {.pgdata = relative};
+    struct pfs_pg_tune t;
+    const json_t *one;
+    unsigned slow;
+    size_t i;
+
+    if (pfs_pg_version_is_unknown(l->root.s, relative)) {
+        printf("\nLIMITED    on %s: %s\n", name, pfs_err_message());
+        fflush(stdout);
+    }
+    pfs_pg_server_look(pfs_path("%s/%s", l->root.s, relative).s, &t.server);
+    if ((!is_default && !t.server.pid) || pfs_pg_tune_look(&l->place, l->status, name, &o, &t))
+        return 0;
+    json_array_foreach(t.settings, i, one) {
+        if (strcmp(pfs_json_string(one, "state"), "unsafe") != 0)
+            continue;
+        printf("\nUNSAFE     %s is off on %s: %s\n", pfs_json_string(one, "name"), name,
+               pfs_shown(pfs_json_string(one, "reason")));
+        printf("           %s --apply\n", pfs_shown(command(l, relative).s));
+    }
+    slow = is_default ? pfs_pg_tune_count(&t, "slow") : 0;
+    if (slow)
+        printf("\npostgres   %u setting%s would make it faster: %s\n", slow, slow == 1 ? "" : "s",
+               pfs_shown(command(l, relative).s));
+    if (pfs_pg_warm_backend(&t.cluster, &t.server) ||
+        (pfs_exists(t.cluster.data, PFS_PG_FOLLOWER_MARK) &&
+         pfs_exists(t.cluster.data, "standby.signal") && pfs_pg_warm_limit(&t.cluster, name)))
+        printf("\npostgres   branch %s is kept warm\n", name);
+    fflush(stdout);
+    pfs_pg_tune_release(&t);
+    return 0;
+}
+
+/* A look counts as use: it keeps a branch open, and one of a served volume from other machines. A
+ * branch with a server has open files, and is in use anyway. */
+static bool is_worth_a_look(const json_t *status, const json_t *branch)
+{
+    return pfs_json_uint(json_object_get(branch, "tree"), "open_handles") > 0 ||
+           (pfs_json_bool(branch, "default") && !json_object_get(status, "pageservers"));
+}
+
+/* The status lists the open branches. Asking for the list of all would open each of them. */
+static void look(const json_t *status)
+{
+    const json_t *open = json_object_get(status, "branches");
+    struct look l = {.status = status, .place.list = json_pack("{s:O}", "branches", open)};
+
+    if (pfs_find_volume(pfs_json_string(status, "volume"), &l.place.volume) == 0 &&
+        !pfs_pg_place_is_elsewhere(&l.place) && pfs_find_mount(l.place.volume, &l.place.mount) == 0)
+        for (size_t i = 0; (l.branch = json_array_get(open, i)); i++)
+            if (is_worth_a_look(status, l.branch) &&
+                pfs_pg_place_root(&l.place, pfs_json_string(l.branch, "name"), &l.root) == 0)
+                (void)!pfs_pg_cluster_each(l.root.s, NULL, look_at, &l);
+    pfs_pg_place_close(&l.place);
+}
+
+/* It must not hold our streams or our directory: a reader of the streams would wait for it. Nor our
+ * terminal, since it may run programs as the owner of a cluster. */
+static _Noreturn void run_child(const json_t *status, int out)
+{
+    const int null = open("/dev/null", O_RDWR | O_CLOEXEC);
+
+    if (null >= 0 && dup2(out, STDOUT_FILENO) >= 0 && dup2(null, STDIN_FILENO) >= 0 &&
+        dup2(null, STDERR_FILENO) >= 0 && chdir("/") == 0 && setsid() > 0) {
+        closefrom(STDERR_FILENO + 1);
+        look(status);
+    }
+    _exit(0);
+}
+
+/* --- in the parent ---------------------------------------------------------------------------- */
+
+/* With these problems the mount's files don't answer. */
+static bool is_waiting(const json_t *status)
+{
+    const json_t *problem;
+    size_t i;
+
+    json_array_foreach(json_object_get(status, "problems"), i, problem) {
+        const char *kind = pfs_json_string(problem, "kind");
+
+        if (!strcmp(kind, "quorum") || !strcmp(kind, "pageserver") || !strcmp(kind, "store"))
+            return true;
+    }
+    return false;
+}
+
+/* Print what the child says. False: it hasn't finished in time. */
+static bool pass_on(int fd)
+{
+    const uint64_t until_ms = pfs_mono_ms() + PATIENCE_MS;
+    char text[4096];
+
+    for (uint64_t now_ms; (now_ms = pfs_mono_ms()) < until_ms;) {
+        ssize_t n;
+
+        if (poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, (int)(until_ms - now_ms)) <= 0)
+            continue;
+        n = read(fd, text, sizeof(text));
+        if (n <= 0)
+            return true;
+        fwrite(text, 1, (size_t)n, stdout);
+    }
+    return false;
+}
+
+void cmd_tuning_hint(const json_t *status)
+{
+    int ends[2];
+    pid_t child;
+
+    if (!pfs_json_bool(status, "mounted") || is_waiting(status) || fflush(stdout) != 0 ||
+        pipe2(ends, O_CLOEXEC) != 0)
+        return;
+    child = fork();
+    if (child == 0)
+        run_child(status, ends[1]);
+    close(ends[1]);
+    if (child > 0 && !pass_on(ends[0])) {
+        kill(child, SIGKILL);
+        printf("\npostgres   its settings couldn't be checked in time: see pagefs pg tune\n");
+    }
+    close(ends[0]);
+}

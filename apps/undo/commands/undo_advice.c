@@ -1,0 +1,262 @@
+#include "apps/undo/commands/undo_advice.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/json.h"
+#include "base/quote.h"
+
+#define DOUBTS_SHOWN 3
+
+/* An option that gets another value. */
+struct new_value {
+    const char *option;
+    const char *typed; /* where argv has the old one; or NULL */
+    const char *value; /* NULL: it stays as it is */
+};
+
+/* A column's name may have control characters. */
+static void put_word(FILE *to, const char *word)
+{
+    const struct pfs_path quoted = pfs_shell_word(word);
+
+    fputc(' ', to);
+    for (const char *p = quoted.s; *p; p++)
+        fputc((unsigned char)*p < ' ' && *p != '\n' && *p != '\t' ? '?' : *p, to);
+}
+
+static struct pfs_path without_password(const char *url)
+{
+    const char *user = strstr(url, "://"), *at = strrchr(url, '@');
+    const char *colon = user ? strchr(user + 3, ':') : NULL;
+
+    if (strstr(url, "password"))
+        return pfs_path("URL");
+    return colon && at && colon < at ? pfs_path("%.*s%s", (int)(colon - url), url, at)
+                                     : pfs_path("%s", url);
+}
+
+static void put_option_word(FILE *to, const char *word, const struct new_value *values, size_t n)
+{
+    for (const struct new_value *v = values; v < values + n; v++) {
+        const uintptr_t offset = (uintptr_t)v->typed - (uintptr_t)word;
+
+        if (v->typed && v->value && offset <= strlen(word)) {
+            put_word(to, pfs_path("%.*s%s", (int)offset, word, v->value).s);
+            return;
+        }
+    }
+    if (strcmp(word, "--") != 0)
+        put_word(to, word);
+}
+
+/* Times could mean other transactions by now, so they are replaced by points. */
+static void put_options(FILE *to, const struct cmd_undo_line *line, const struct pfs_pg_undo *u,
+                        const char *ways, bool drops_batch)
+{
+    const struct pfs_path url = without_password(u->on ? u->on : "");
+    const struct new_value values[] = {
+        {"--since", line->since, line->since ? line->first_point : NULL},
+        {"--until", line->until, line->since ? line->last_point : NULL},
+        {"--on", line->on, u->on ? url.s : NULL},
+        {"--on-conflict", line->on_conflict, *ways ? ways : NULL}};
+    const size_t n = sizeof(values) / sizeof(*values);
+
+    for (int i = 1; i < line->first_operand; i++) {
+        if (drops_batch && strncmp(line->argv[i], "--ba", 4) == 0)
+            i += !strchr(line->argv[i], '=');
+        else
+            put_option_word(to, line->argv[i], values, n);
+    }
+    for (size_t i = 0; i < n; i++) {
+        if (values[i].value && !values[i].typed) {
+            put_word(to, values[i].option);
+            put_word(to, values[i].value);
+        }
+    }
+}
+
+static bool is_for(const json_t *remedy, const char *option)
+{
+    return strcmp(pfs_json_string(remedy, "option"), option) == 0;
+}
+
+static bool has_remedy(const json_t *remedies, const char *option)
+{
+    for (size_t i = 0; i < json_array_size(remedies); i++)
+        if (is_for(json_array_get(remedies, i), option))
+            return true;
+    return false;
+}
+
+/* The value of --on-conflict, with the words that the remedies add. */
+static struct pfs_path all_ways(const char *typed, const json_t *remedies)
+{
+    struct pfs_path ways = pfs_path("%s", typed && strcmp(typed, "stop") != 0 ? typed : "");
+    const json_t *r;
+
+    for (size_t i = 0; (r = json_array_get(remedies, i)); i++)
+        if (is_for(r, "on-conflict") && !strstr(ways.s, pfs_json_string(r, "value")))
+            ways = pfs_path("%s%s%s", ways.s, *ways.s ? "," : "", pfs_json_string(r, "value"));
+    return ways;
+}
+
+/* All but those for --on-conflict. */
+static void put_remedies(FILE *to, const json_t *remedies)
+{
+    const json_t *r;
+
+    for (size_t i = 0; (r = json_array_get(remedies, i)); i++) {
+        if (is_for(r, "on-conflict"))
+            continue;
+        fprintf(to, " --%s", pfs_json_string(r, "option"));
+        if (is_for(r, "with")) /* may be longer than a path */
+            fprintf(to, " %s", pfs_json_string(r, "value"));
+        else if (json_is_string(json_object_get(r, "value")))
+            put_word(to, pfs_json_string(r, "value"));
+    }
+}
+
+static void put_command(FILE *to, const struct cmd_undo_line *line, const struct pfs_pg_undo *u,
+                        const json_t *remedies, bool is_unbatched)
+{
+    const struct pfs_path ways = all_ways(line->on_conflict, remedies);
+    /* renumber doesn't work in batches, nor does skip if rows refer to each other. */
+    const bool drops_batch = is_unbatched || strstr(ways.s, "renumber") || strstr(ways.s, "skip");
+
+    fputs("pagefs pg undo", to);
+    for (char **xid = line->argv + line->first_operand; *xid; xid++)
+        if (!line->last_xid || strtoull(*xid, NULL, 10) <= line->last_xid)
+            put_word(to, *xid);
+    put_options(to, line, u, ways.s, drops_batch);
+    put_remedies(to, remedies);
+    fputc('\n', to);
+}
+
+static void explain_ways(FILE *to, const char *ways)
+{
+    static const char *const meanings[][2] = {
+        {"keep", "later writes stay, and derived numbers are recomputed"},
+        {"renumber", "rows that have taken old keys count as other rows, and get new keys"},
+        {"merge", "where its history isn't known, a row with the same key counts as the same row"},
+        {"overwrite",
+         "rows that the mistake added are deleted, even if edited; unknown values get defaults"},
+        {"skip", "rows stay as they are that later work would have deleted or added anyway"}};
+
+    for (size_t i = 0; i < sizeof(meanings) / sizeof(*meanings); i++)
+        if (strstr(ways, meanings[i][0]))
+            fprintf(to, "With %s, %s.\n", meanings[i][0], meanings[i][1]);
+}
+
+static bool has_conflict(const json_t *result, const char *kind)
+{
+    const json_t *c;
+
+    for (size_t i = 0; (c = json_array_get(json_object_get(result, "conflicts"), i)); i++)
+        if (strcmp(pfs_json_string(c, "kind"), kind) == 0)
+            return true;
+    return false;
+}
+
+static void put_line(FILE *to, const char *prefix, const char *text)
+{
+    char safe[4096];
+
+    pfs_quote(text, false, safe, sizeof(safe));
+    fprintf(to, "%s%s\n", prefix, safe);
+}
+
+static void put_choices(FILE *to, const json_t *choices)
+{
+    const json_t *c;
+
+    for (size_t i = 0; (c = json_array_get(choices, i)); i++) {
+        fprintf(to, "  %s", pfs_json_string(c, "options"));
+        put_line(to, ": ", pfs_json_string(c, "meaning"));
+    }
+}
+
+/* plan_doubts.sql explains the names. */
+static void put_answers(FILE *to, const char *name)
+{
+    const struct pfs_path column = pfs_shell_word(name + strcspn(name, ":") + 1);
+
+    if (strncmp(name, "number:", 7) == 0)
+        put_line(to, "  ", pfs_path("--counter %s or --absolute %s", column.s, column.s).s);
+    else if (strncmp(name, "key:", 4) == 0)
+        put_line(to, "  ",
+                 pfs_path("--reference %s=TABLE or --unrelated %s", column.s, column.s).s);
+    else
+        put_line(to, "  --ignore ", pfs_shell_word(name).s);
+}
+
+/* The command isn't indented like a recommended one, since it doesn't work as it is. */
+static void ask(FILE *to, const struct cmd_undo_line *line, const struct pfs_pg_undo *u,
+                const json_t *result)
+{
+    const json_t *doubts = json_object_get(result, "doubts"), *d;
+
+    if (has_conflict(result, "constraint"))
+        fputs("To repair all rows, first delete or change the later rows in their way.\n", to);
+    if (has_conflict(result, "model"))
+        fputs("If the values in a conflict match only by chance, add --unrelated TABLE.COLUMN.\n",
+              to);
+    fputs("No command is safe to recommend. The choices are:\n", to);
+    put_choices(to, json_object_get(result, "choices"));
+    for (size_t i = 0; i < DOUBTS_SHOWN && (d = json_array_get(doubts, i)); i++)
+        put_answers(to, pfs_json_string(d, "name"));
+    fputs("Add yours to: ", to);
+    put_command(to, line, u, json_object_get(result, "remedies"),
+                json_array_size(json_object_get(result, "choices")) > 0);
+}
+
+static void recommend(FILE *to, const struct cmd_undo_line *line, const struct pfs_pg_undo *u,
+                      const json_t *result)
+{
+    const json_t *remedies = json_object_get(result, "remedies");
+    const json_t *choices = json_object_get(result, "choices");
+
+    if (json_array_size(choices))
+        fputs("Later transactions depend on it:\n", to);
+    put_choices(to, choices);
+    explain_ways(to, all_ways(NULL, remedies).s);
+    if (has_remedy(remedies, "absolute"))
+        fputs("With --absolute, a later number stays. Check that it wasn't computed from the wrong "
+              "one.\n",
+              to);
+    if (has_remedy(remedies, "unrelated"))
+        fputs("With --unrelated, a column stays as it is. Check each: a reference would then lead "
+              "to the wrong row.\n",
+              to);
+    if (pfs_json_bool(result, "unbatched"))
+        fputs("Without --batch, writers of these rows wait until the end.\n", to);
+    fputs("Recommended:\n    ", to);
+    put_command(to, line, u, remedies, pfs_json_bool(result, "unbatched"));
+}
+
+/* This is no whole command, since the user hasn't asked for any change yet. */
+static void suggest_turns(FILE *to, const struct cmd_undo_line *line, const json_t *remedies)
+{
+    const struct pfs_path ways = all_ways(line->on_conflict, remedies);
+
+    fputs("--apply", to);
+    put_remedies(to, remedies);
+    if (has_remedy(remedies, "on-conflict"))
+        fprintf(to, " --on-conflict %s", ways.s);
+    fputs(" takes them back one after another.\n", to);
+}
+
+void cmd_undo_advise(FILE *to, const struct cmd_undo_line *line, const struct pfs_pg_undo *u,
+                     const json_t *result)
+{
+    const json_t *remedies = json_object_get(result, "remedies");
+    const bool is_rehearsed = pfs_json_bool(result, "rehearsed");
+
+    if (is_rehearsed && has_remedy(remedies, "one-by-one") && (u->script || u->dry_run))
+        suggest_turns(to, line, remedies);
+    else if (is_rehearsed)
+        recommend(to, line, u, result);
+    else if (json_array_size(json_object_get(result, "choices")) ||
+             json_array_size(json_object_get(result, "doubts")))
+        ask(to, line, u, result);
+}

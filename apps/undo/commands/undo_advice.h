@@ -1,0 +1,20 @@
+/* After `pg undo` has refused: prints the command line with the options that settle the refusal. */
+#ifndef PFS_APPS_UNDO_COMMANDS_UNDO_ADVICE_H
+#define PFS_APPS_UNDO_COMMANDS_UNDO_ADVICE_H
+
+#include "apps/undo/undo.h"
+
+/* The command line, after its options were parsed. */
+struct cmd_undo_line {
+    char **argv;
+    int first_operand;
+    const char *on_conflict, *on, *since, *until; /* where argv has these values; or NULL */
+    const char *first_point, *last_point;         /* with --since: around the transactions */
+    uint64_t last_xid;                            /* unless 0, higher operands are done */
+};
+
+/* Print the choices in a result of pfs_pg_undo(), and last that command. */
+void cmd_undo_advise(FILE *to, const struct cmd_undo_line *line, const struct pfs_pg_undo *u,
+                     const json_t *result);
+
+#endif

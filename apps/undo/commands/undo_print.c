@@ -1,0 +1,289 @@
+#include "apps/undo/commands/undo_print.h"
+
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <unistd.h>
+
+#include "apps/cli/table.h"
+#include "base/json.h"
+#include "base/path.h"
+#include "base/quote.h"
+
+#define SCREEN_LINES    23 /* and one for the prompt */
+#define REASONS_SHOWN   4
+#define CONFLICTS_SHOWN 3 /* on a terminal */
+
+/* What is left for the details. */
+struct undo_screen {
+    unsigned free_lines;
+    bool is_cut;
+};
+
+/* Lines wrap only on a terminal. */
+static unsigned screen_width(void)
+{
+    struct winsize size;
+
+    if (ioctl(STDERR_FILENO, TIOCGWINSZ, &size) != 0)
+        return INT_MAX;
+    return size.ws_col >= 20 ? size.ws_col : 80;
+}
+
+unsigned cmd_undo_count_lines(const char *text)
+{
+    const unsigned width = screen_width();
+    unsigned lines = 0;
+
+    while (*text) {
+        const size_t len = strcspn(text, "\n");
+
+        lines += len ? (unsigned)((len + width - 1) / width) : 1;
+        text += len + (text[len] != '\0');
+    }
+    return lines;
+}
+
+/* screen: NULL if there is no limit. */
+static void say(struct undo_screen *screen, const char *prefix, const char *text)
+{
+    char safe[4096];
+
+    pfs_quote(text, false, safe, sizeof(safe));
+    if (screen) {
+        const unsigned lines = cmd_undo_count_lines(pfs_path("%s%s", prefix, safe).s);
+
+        screen->is_cut |= lines > screen->free_lines;
+        if (screen->is_cut)
+            return;
+        screen->free_lines -= lines;
+    }
+    fprintf(stderr, "%s%s\n", prefix, safe);
+}
+
+static void print_texts(struct undo_screen *screen, const json_t *list, const char *prefix)
+{
+    for (size_t i = 0; i < json_array_size(list); i++)
+        say(screen, prefix, json_string_value(json_array_get(list, i)));
+}
+
+static struct pfs_path rows_text(uint64_t n)
+{
+    return pfs_path("%" PRIu64 " %s", n, n == 1 ? "row" : "rows");
+}
+
+/* --- conflicts -------------------------------------------------------------------------------- */
+
+static void print_reasons(struct undo_screen *screen, const json_t *result)
+{
+    const json_t *conflicts = json_object_get(result, "conflicts"), *c;
+    json_t *counts = json_object();
+    size_t shown = 0;
+
+    for (size_t i = 0; (c = json_array_get(conflicts, i)); i++) {
+        const struct pfs_path key =
+            pfs_path("%s: %s", pfs_json_string(c, "table"), pfs_json_string(c, "reason"));
+
+        pfs_json_set_uint(counts, key.s, pfs_json_uint(counts, key.s) + 1);
+    }
+    for (void *i = json_object_iter(counts); i && shown < REASONS_SHOWN;
+         i = json_object_iter_next(counts, i), shown++) {
+        const uint64_t n = pfs_json_uint(counts, json_object_iter_key(i));
+        const char *at_least =
+            json_array_size(conflicts) >= PFS_PG_UNDO_CONFLICTS_MAX ? "at least " : "";
+
+        say(screen, "  ",
+            pfs_path("%s%s of %s", at_least, rows_text(n).s, json_object_iter_key(i)).s);
+    }
+    if (json_object_size(counts) > shown)
+        say(screen, "  ",
+            pfs_path("and for %zu other reasons", json_object_size(counts) - shown).s);
+    json_decref(counts);
+    for (size_t i = 0; (c = json_array_get(json_object_get(result, "doubts"), i)); i++)
+        say(screen, "  ", pfs_json_string(c, "message"));
+}
+
+static void print_first_conflicts(struct undo_screen *screen, const json_t *conflicts)
+{
+    const json_t *c;
+
+    for (size_t i = 0; i < CONFLICTS_SHOWN && (c = json_array_get(conflicts, i)); i++)
+        say(screen, "Conflict: ",
+            pfs_path("%s %s", pfs_json_string(c, "table"), pfs_json_string(c, "label")).s);
+    screen->is_cut |= json_array_size(conflicts) > CONFLICTS_SHOWN;
+}
+
+static void print_conflicts(const json_t *conflicts)
+{
+    static const struct cmd_column columns[] = {{"TABLE", cmd_table_text_of, "table"},
+                                                {"CONFLICT", cmd_table_text_of, "reason"},
+                                                {"ROW", cmd_table_text_of, "key"},
+                                                {"COLUMNS", cmd_table_text_of, "columns"},
+                                                {0}};
+
+    cmd_table_list(conflicts, columns, false);
+}
+
+/* --- columns that were written again ---------------------------------------------------------- */
+
+static bool has_rule(const json_t *column, const char *rule)
+{
+    return strcmp(pfs_json_string(column, "rule"), rule) == 0;
+}
+
+/* What the options would write in the example; or "". */
+static struct pfs_path outcome_of(const json_t *c)
+{
+    const char *kept = pfs_json_string(c, "kept"), *counted = pfs_json_string(c, "counted");
+    const char *why = pfs_json_string(c, "why");
+
+    if (has_rule(c, "derived"))
+        return pfs_path("keep recomputes it (%s)", why);
+    if (*counted && has_rule(c, "unproven"))
+        return pfs_path("--counter writes %s, and --absolute %s", counted, kept);
+    if (*counted && has_rule(c, "counter"))
+        return pfs_path("--counter writes %s (%s), and --absolute %s", counted, why, kept);
+    if (*counted && has_rule(c, "setting"))
+        return pfs_path("--absolute writes %s (%s), and --counter %s", kept, why, counted);
+    if (*kept && *why)
+        return pfs_path("keep writes %s (%s)", kept, why);
+    if (*kept)
+        return pfs_path("keep writes %s, and overwrite %s", kept, pfs_json_string(c, "restored"));
+    return pfs_path("%s", why);
+}
+
+static void print_column(struct undo_screen *screen, const json_t *c)
+{
+    const char *example = pfs_json_string(c, "example");
+
+    say(screen, "Written again: ",
+        pfs_path("%s.%s, in %s%s%s", pfs_json_string(c, "table"), pfs_json_string(c, "column"),
+                 rows_text(pfs_json_uint(c, "rows")).s, *example ? "; for example: " : "", example)
+            .s);
+}
+
+/* Either the columns about which the user is asked, or the others. */
+static void print_outcomes(struct undo_screen *screen, const json_t *columns, bool unproven)
+{
+    const json_t *c;
+
+    for (size_t i = 0; (c = json_array_get(columns, i)); i++) {
+        const struct pfs_path outcome = outcome_of(c);
+
+        if (has_rule(c, "unproven") != unproven)
+            continue;
+        print_column(screen, c);
+        if (*outcome.s)
+            say(screen, "    ", outcome.s);
+    }
+}
+
+/* --- the whole -------------------------------------------------------------------------------- */
+
+static void print_tables(const json_t *tables)
+{
+    static const struct cmd_column columns[] = {{"TABLE", cmd_table_text_of, "table"},
+                                                {">INSERTED", cmd_table_number_of, "inserted"},
+                                                {">UPDATED", cmd_table_number_of, "updated"},
+                                                {">DELETED", cmd_table_number_of, "deleted"},
+                                                {">SKIPPED", cmd_table_number_of, "skipped"},
+                                                {0}};
+
+    cmd_table_list(tables, columns, false);
+}
+
+static uint64_t total_of(const json_t *tables, const char *field)
+{
+    uint64_t total = 0;
+
+    for (size_t i = 0; i < json_array_size(tables); i++)
+        total += pfs_json_uint(json_array_get(tables, i), field);
+    return total;
+}
+
+static void print_applied(const json_t *result, uint64_t excepted)
+{
+    const json_t *tables = json_object_get(result, "tables");
+    const uint64_t skipped = total_of(tables, "skipped");
+    const bool has_written =
+        total_of(tables, "inserted") || total_of(tables, "updated") || total_of(tables, "deleted");
+
+    print_tables(tables);
+    if (skipped)
+        printf("Took back %s of transaction %" PRIu64, has_written ? "only a part" : "no row",
+               pfs_json_uint(result, "xid"));
+    else
+        printf("Took transaction %" PRIu64 " back", pfs_json_uint(result, "xid"));
+    if (pfs_json_uint(result, "transactions") > 1)
+        printf(", and %" PRIu64 " more", pfs_json_uint(result, "transactions") - 1);
+    if (skipped)
+        printf(": %s%" PRIu64 " skipped %s", has_written ? "all except for " : "", skipped,
+               skipped == 1 ? "row" : "rows");
+    if (excepted)
+        printf("; --except has left %" PRIu64 " in place", excepted);
+    printf(". The snapshot %s has the state before that.\n", pfs_json_string(result, "snapshot"));
+}
+
+/* The most important comes first, since the rest may not fit. */
+void cmd_undo_print_refusal(const json_t *result, unsigned other_lines, bool is_brief)
+{
+    const json_t *refusals = json_object_get(result, "refusals");
+    const json_t *conflicts = json_object_get(result, "conflicts");
+    const json_t *columns = json_object_get(result, "columns");
+    struct undo_screen room = {
+        .free_lines = other_lines + 2 < SCREEN_LINES ? SCREEN_LINES - 1 - other_lines : 1};
+    struct undo_screen *screen = &room;
+
+    print_reasons(screen, result);
+    if (is_brief)
+        return;
+    print_outcomes(screen, columns, true);
+    print_texts(screen, json_object_get(result, "notes"), "Note: ");
+    if (json_array_size(refusals) > 1)
+        print_texts(screen, refusals, "Refused: ");
+    print_outcomes(screen, columns, false);
+    if (isatty(STDOUT_FILENO))
+        print_first_conflicts(screen, conflicts);
+    else
+        print_conflicts(conflicts);
+    fflush(stdout);
+    if (room.is_cut)
+        fputs("With --json, the command lists all details.\n", stderr);
+}
+
+void cmd_undo_print_result(const struct pfs_pg_undo *u, const json_t *result)
+{
+    const json_t *columns = json_object_get(result, "columns");
+
+    print_texts(NULL, json_object_get(result, "notes"), "Note: ");
+    print_conflicts(json_object_get(result, "conflicts"));
+    fflush(stdout);
+    for (size_t i = 0; i < json_array_size(columns); i++)
+        print_column(NULL, json_array_get(columns, i));
+    if (pfs_json_bool(result, "applied")) {
+        print_applied(result, pfs_xid_set_count(&u->excepted));
+    } else if (u->dry_run) {
+        print_tables(json_object_get(result, "tables"));
+        puts("The rehearsal has succeeded. Nothing was changed; --apply does that.");
+    }
+    fflush(stdout);
+}
+
+void cmd_undo_print_model(const json_t *result)
+{
+    static const struct cmd_column columns[] = {{"TABLE", cmd_table_text_of, "table"},
+                                                {"COLUMNS", cmd_table_text_of, "columns"},
+                                                {"KIND", cmd_table_text_of, "kind"},
+                                                {"PARENT", cmd_table_text_of, "parent"},
+                                                {"GRADE", cmd_table_text_of, "grade"},
+                                                {"EVIDENCE", cmd_table_text_of, "evidence"},
+                                                {0}};
+    const json_t *model = json_object_get(result, "model");
+
+    print_texts(NULL, json_object_get(result, "notes"), "Note: ");
+    cmd_table_list(model, columns, false);
+    if (json_array_size(model) == 0)
+        puts("The rows of these tables show nothing beyond the schema.");
+}

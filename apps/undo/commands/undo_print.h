@@ -1,0 +1,18 @@
+/* Prints the result of pfs_pg_undo() for people: tables to standard output, and the rest to
+ * standard error. */
+#ifndef PFS_APPS_UNDO_COMMANDS_UNDO_PRINT_H
+#define PFS_APPS_UNDO_COMMANDS_UNDO_PRINT_H
+
+#include "apps/undo/undo.h"
+
+/* The number of lines that a text takes on standard error. */
+unsigned cmd_undo_count_lines(const char *text);
+/* Why it was refused. That fits a screen together with `other_lines`. Standard output gets all
+ * conflicts, unless it is a terminal. is_brief: only the reasons, on standard error. */
+void cmd_undo_print_refusal(const json_t *result, unsigned other_lines, bool is_brief);
+/* What was done, or rehearsed. */
+void cmd_undo_print_result(const struct pfs_pg_undo *u, const json_t *result);
+/* What --model shows. */
+void cmd_undo_print_model(const json_t *result);
+
+#endif

@@ -1,0 +1,291 @@
+/* The stages of an undo, and the job that they fill in.
+ *
+ *     stage    input                               output
+ *     changes  the WAL, and the sides              steps; each row before and after the mistakes;
+ *                                                  what later work did to these rows and to parents
+ *     model    samples of the touched tables       undeclared facts; what was always true
+ *     plan     all that, options, today's rows     for each row a write or a conflict; advice
+ *     script   the plan's SQL, and its input       one text, printed or run on a server
+ *
+ * After a refusal, undo_remedies.c runs them again with the advised options, until a rehearsal
+ * succeeds.
+ *
+ * The plan is all SQL, since it must decide under the locks of the transaction that writes. */
+#ifndef PFS_APPS_UNDO_UNDO_STAGES_H
+#define PFS_APPS_UNDO_UNDO_STAGES_H
+
+#include "apps/undo/undo.h"
+#include "pg/history/changed_rows.h"
+#include "pg/history/live_server.h"
+#include "pg/history/row_versions.h"
+
+/* A result of changes_survey.sql, which explains the kinds. Texts have the database's encoding. */
+struct pfs_undo_step {
+    char *kind, *words, *pages;
+    uint32_t oid, later_oid; /* of a table, before the transactions and after them */
+};
+
+enum {
+    PFS_UNDO_BEFORE,
+    PFS_UNDO_AFTER,
+    PFS_UNDO_NOW,
+    PFS_UNDO_TRIAL, /* a second copy of the side after them, on which a migration is reversed */
+    PFS_UNDO_BASES, /* two, which changes_parents.c uses in turns */
+    PFS_UNDO_SIDES = PFS_UNDO_BASES + 2
+};
+
+/* The script is a temporary file of pieces. Each is one of these bytes, its SQL, and a '\0'. */
+enum pfs_undo_piece {
+    PFS_UNDO_PLAIN = 'p',
+    PFS_UNDO_TOOLS = 't',  /* it defines the functions */
+    PFS_UNDO_MODEL = 'm',  /* job->model follows it */
+    PFS_UNDO_ROWS = 'r',   /* a batch may end after it */
+    PFS_UNDO_PROOFS = 'w', /* what is known of later writes follows it */
+    PFS_UNDO_SETTLE = 's', /* the rows are written after it */
+};
+
+/* What dependents.sql has found out about the transactions. The sets are sorted. */
+struct pfs_undo_verdicts {
+    struct pfs_xid_set staying;    /* mistakes that can't be taken back whole */
+    struct pfs_xid_set follow_ups; /* of the other mistakes */
+};
+
+/* What an attempt tells the next one, besides its result. Zeros at first. */
+struct pfs_undo_findings {
+    bool is_logical; /* the undo is meant for the source of a logical follower */
+    bool was_live;   /* it has got as far as the real run */
+    struct pfs_path branch;
+    char database[64]; /* as it is called today; or "" */
+    struct pfs_undo_verdicts verdicts;
+};
+
+struct pfs_undo_job {
+    const struct pfs_pg_undo *u;
+    json_t *result;
+    json_t *transaction; /* the reply to pg.transaction or pg.transactions */
+    char *files;         /* that field of it, as text */
+    json_t *typed;       /* see pfs_undo_typed() */
+    json_t *truncations; /* the reply to pg.log for those among the mistakes; read on demand */
+    uint32_t database;
+    struct pfs_xid_set xids, own; /* the mistakes; and with their subtransactions */
+    struct pfs_xid_set window;    /* those, and all that committed between them */
+    struct pfs_xid_set open;      /* at the last mistake's commit; see open_xacts.h */
+    struct pfs_xid_set writers;   /* a row that has one of these xmins holds no later work */
+    struct pfs_pg_side sides[PFS_UNDO_SIDES];
+    struct pfs_live_server live; /* has no session unless the script is applied */
+    char horizon[16]; /* on a follower's source, all lower XIDs ended before the rehearsal */
+    uint64_t now_xid; /* the first that today's side doesn't know */
+    char encoding[32];
+    size_t n_steps;
+    struct pfs_undo_step *steps;
+    char *definitions;                    /* of dropped tables and views; or NULL */
+    struct pfs_undo_migration *migration; /* instead, for all other DDL; or NULL */
+
+    struct pfs_row_versions later; /* of the changed rows, after the last commit */
+    json_t *later_request;         /* NULL: they aren't followed */
+    json_t *restored;              /* {oid: {number: true}}: the columns that get old values */
+    json_t *changes;               /* {oid: its entry in the result's `tables`} */
+    uint64_t n_changes;            /* with those of earlier batches */
+    json_t *later_pages;           /* the reply to pg.pages for all other work; read on demand */
+    char *model;                   /* the statement that gives the script its facts */
+    bool needs_history;            /* some checks of these facts need the earlier sides */
+    struct pfs_undo_parents *parents;
+    char *ties;   /* of the rehearsal, as JSON; or NULL */
+    char *doubts; /* of the rehearsal, as statements for printed SQL; or NULL */
+
+    FILE *script;
+    char run[17];          /* a hash of what is taken back */
+    uint64_t resumed_rows; /* earlier batches have written so many, and the script lacks them */
+    bool was_live;         /* the rehearsal has passed, and the real run has begun */
+    uint64_t committed_batches; /* on the branch's server */
+};
+
+/* --- undo.c ----------------------------------------------------------------------------------- */
+
+/* As pfs_pg_undo(), but its remedies are only the next step, and aren't rehearsed. */
+int pfs_undo_attempt(const struct pfs_pg_undo *u, struct pfs_undo_findings *findings,
+                     json_t *result) PFS_MUST_USE;
+/* A new request about the cluster, with its branch in the field `key`. */
+json_t *pfs_undo_request(const struct pfs_undo_job *job, const char *op, const char *key);
+/* Add a transaction to a set, with the epoch of the mistakes. */
+int pfs_undo_add_xid(const struct pfs_undo_job *job, struct pfs_xid_set *set,
+                     uint64_t xid) PFS_MUST_USE;
+/* The words of an option in hexadecimal, since they needn't be valid in the database's encoding.
+ * Each is followed by a space. NULL only for "where". */
+const char *pfs_undo_typed(const struct pfs_undo_job *job, const char *option);
+/* Whether --ignore has this name, which may lack the schema; see plan_doubts.sql. */
+bool pfs_undo_is_ignored(const struct pfs_undo_job *job, const char *name);
+/* Add a note to the result. */
+void pfs_undo_note(struct pfs_undo_job *job, const char *text);
+/* Add to the result that the transactions can be taken back one by one. */
+void pfs_undo_advise_separately(struct pfs_undo_job *job);
+/* Connect a side to the mistakes' database, whatever it is called there. */
+int pfs_undo_connect(const struct pfs_undo_job *job, struct pfs_pg_side *side) PFS_MUST_USE;
+/* Free all but its sides, its transaction and its result. */
+void pfs_undo_release(struct pfs_undo_job *job);
+
+/* --- undo_transactions.c ---------------------------------------------------------------------- */
+
+/* Fill in the transaction, its files, its database, and the sets of XIDs. */
+int pfs_undo_find_transactions(struct pfs_undo_job *job) PFS_MUST_USE;
+
+/* --- undo_turns.c ----------------------------------------------------------------------------- */
+
+/* Apply u->turns one by one to a throwaway branch. `result` is that of the last one tried. */
+int pfs_undo_rehearse_turns(const struct pfs_pg_undo *u, const struct pfs_undo_findings *found,
+                            json_t *result) PFS_MUST_USE;
+
+/* --- changes_survey.c ------------------------------------------------------------------------- */
+
+/* Connect to the sides, and fill in the encoding, the steps, and the definitions or the migration.
+ * Errors: PFS_ENOTSUP, with all reasons. */
+int pfs_undo_survey(struct pfs_undo_job *job) PFS_MUST_USE;
+/* Connect to a side, and give it the functions of the survey. */
+int pfs_undo_equip(const struct pfs_undo_job *job, struct pfs_pg_side *side) PFS_MUST_USE;
+/* Add the steps that are a session's result. Errors: PFS_ENOTSUP there is a refusal among them. */
+int pfs_undo_take_steps(struct pfs_undo_job *job, const struct pfs_pg_session *s) PFS_MUST_USE;
+/* The first step of a kind after `after`, which may be NULL; or NULL. */
+const struct pfs_undo_step *pfs_undo_step(const struct pfs_undo_job *job, const char *kind,
+                                          const struct pfs_undo_step *after);
+/* Whether there is one for this table. */
+bool pfs_undo_has_step(const struct pfs_undo_job *job, const char *kind, uint32_t oid);
+
+/* --- changes_migration.c ---------------------------------------------------------------------- */
+
+/* Start the trial, give it the earlier tables and columns, and add the steps for them. */
+int pfs_undo_migration_begin(struct pfs_undo_job *job) PFS_MUST_USE;
+/* Write to the script the statements that the trial has had since the last call. */
+int pfs_undo_migration_put(struct pfs_undo_job *job) PFS_MUST_USE;
+/* Give the trial the rest of the earlier schema, and write that, too. Its rows are lost. */
+int pfs_undo_migration_finish(struct pfs_undo_job *job) PFS_MUST_USE;
+/* Check the schema after the rehearsal. Errors: PFS_ENOTSUP later work would be lost. */
+int pfs_undo_migration_check(struct pfs_undo_job *job) PFS_MUST_USE;
+/* m may be NULL. */
+void pfs_undo_migration_destroy(struct pfs_undo_migration *m);
+
+/* --- changes_later.c -------------------------------------------------------------------------- */
+
+/* Judge the DDL since the mistakes, and begin to follow their rows. Errors: PFS_ENOTSUP. */
+int pfs_undo_later_begin(struct pfs_undo_job *job) PFS_MUST_USE;
+/* Follow them to the end of the WAL. If that fails there is a note, and more conflicts. */
+int pfs_undo_later_read(struct pfs_undo_job *job) PFS_MUST_USE;
+/* Fill an empty set with the transactions that were open at a side's point, and have committed. */
+int pfs_undo_find_overlapping(const struct pfs_undo_job *job, const struct pfs_pg_side *side,
+                              struct pfs_xid_set *out) PFS_MUST_USE;
+/* Get the `files` of pg.pages for all other work since the first mistake; NULL if there is none. */
+int pfs_undo_later_files(struct pfs_undo_job *job, const json_t **out) PFS_MUST_USE;
+/* Write a statement with some of the versions from *next on, and advance that. */
+void pfs_undo_later_put(const struct pfs_undo_job *job, size_t *next, FILE *to);
+
+/* --- changes_table.c -------------------------------------------------------------------------- */
+
+/* Report each row that the mistakes have changed in the table of a step; `before` describes it.
+ * is_other_row: the two versions merely share their key. What else the plan must know about the
+ * table is written to job->script. Errors: PFS_ENOTSUP. */
+int pfs_undo_table_changes(struct pfs_undo_job *job, const struct pfs_undo_step *step,
+                           const struct pfs_pg_table *before, pfs_pg_row_cb *cb,
+                           void *ctx) PFS_MUST_USE;
+/* Read the writes of the mistakes, and of the transactions between them, up to a point or NULL. */
+int pfs_undo_read_window(const struct pfs_undo_job *job, const char *point,
+                         struct pfs_row_versions *v) PFS_MUST_USE;
+
+/* --- changes_parents.c ------------------------------------------------------------------------ */
+
+/* List the keys that rows have lost in the tables that job->restored may refer to. */
+int pfs_undo_parents_begin(struct pfs_undo_job *job) PFS_MUST_USE;
+/* Extend the list to the end of the WAL. flush: include the server's newest commits. */
+int pfs_undo_parents_read(struct pfs_undo_job *job, bool flush) PFS_MUST_USE;
+/* Tell the plan on a logical follower's source which keys that list covers. */
+int pfs_undo_parents_announce(struct pfs_undo_job *job, struct pfs_pg_session *source) PFS_MUST_USE;
+/* As pfs_lost_keys_next(). */
+int pfs_undo_parents_next(struct pfs_undo_job *job, off_t *offset, char **out) PFS_MUST_USE;
+/* p may be NULL. */
+void pfs_undo_parents_destroy(struct pfs_undo_parents *p);
+
+/* --- changes_spared.c ------------------------------------------------------------------------- */
+
+/* Refuse because of other work in a table between the migrations. Returns PFS_ENOTSUP. */
+int pfs_undo_refuse_shared(struct pfs_undo_job *job, const char *table) PFS_MUST_USE;
+/* Do that if such work may have filled a column that they added, whose values would be lost. */
+int pfs_undo_check_new_columns(struct pfs_undo_job *job) PFS_MUST_USE;
+/* As pfs_pg_changed_rows() for the earlier side and the trial, but without the other work between
+ * the migrations. Returns 1, before any change, if they can only be taken back one by one. */
+int pfs_undo_compare_spared(struct pfs_undo_job *job, struct pfs_pg_side sides[2],
+                            const struct pfs_pg_table *const tables[2], pfs_pg_row_cb *cb,
+                            void *ctx) PFS_MUST_USE;
+
+/* --- changes_replay.c ------------------------------------------------------------------------- */
+
+/* As pfs_pg_changed_rows(), but only what the mistakes did, and only the rows for --where. */
+int pfs_undo_replay(struct pfs_undo_job *job, const struct pfs_pg_table *t, pfs_pg_row_cb *cb,
+                    void *ctx) PFS_MUST_USE;
+/* Give the earlier side what other work has made of a table's rows, for undo_make_spared().
+ * drops: {a column's number: the point before it was dropped}; each point is replaced by what that
+ * function needs. Returns 1 if the mistakes have written rows there, too. */
+int pfs_undo_replay_others(struct pfs_undo_job *job, const struct pfs_pg_table *t,
+                           json_t *drops) PFS_MUST_USE;
+/* Add the transactions and subtransactions of the mistakes whose writes in a table have made a
+ * condition true; see pfs_pg_undo_choose(). */
+int pfs_undo_replay_writers(struct pfs_undo_job *job, uint32_t oid, const char *condition,
+                            struct pfs_xid_set *out) PFS_MUST_USE;
+/* --- undo_model.c ----------------------------------------------------------------------------- */
+
+/* Once job->changes is known: set job->model, and add the steps for it. */
+int pfs_undo_model(struct pfs_undo_job *job) PFS_MUST_USE;
+
+/* --- undo_invariants.c ------------------------------------------------------------------------ */
+
+/* Find what was always true. The three sides must have data_model.sql; invariant_propose() explains
+ * the texts. Ownership: the caller frees *out, which is the argument of undo_add_invariants(). */
+int pfs_undo_find_invariants(struct pfs_undo_job *job, const char *facts, const char *changes,
+                             const char *later, char **out) PFS_MUST_USE;
+
+/* --- undo_dependents.c ------------------------------------------------------------------------ */
+
+/* In a rehearsal, after the rows: ask the earlier sides, and set job->ties and job->doubts. */
+int pfs_undo_list_ties(struct pfs_undo_job *job) PFS_MUST_USE;
+/* After that was refused: fill in empty verdicts, and add the choices of whole transactions to the
+ * result. Errors: PFS_ENOMEM, PFS_ENOTSUP there is too much later work. */
+int pfs_undo_find_dependents(struct pfs_undo_job *job, struct pfs_undo_verdicts *out) PFS_MUST_USE;
+/* A sorted set as the value of --with or --except. Ownership: the caller's. */
+json_t *pfs_undo_xid_list(const struct pfs_xid_set *xids);
+
+/* --- undo_check.c ----------------------------------------------------------------------------- */
+
+/* Run --check-command on the rehearsal's result. Errors: PFS_ENOTSUP it has failed. */
+int pfs_undo_run_check_command(struct pfs_undo_job *job) PFS_MUST_USE;
+
+/* --- undo_source.c ---------------------------------------------------------------------------- */
+
+/* Check the role and the server, and wait until the follower has all its commits. */
+int pfs_undo_source_begin(struct pfs_undo_job *job) PFS_MUST_USE;
+/* For a logical follower. Errors: PFS_ENOTSUP the transactions have changed its schema. */
+int pfs_undo_source_refuse_ddl(const struct pfs_undo_job *job) PFS_MUST_USE;
+/* Errors: PFS_ENOTSUP a logical follower may lack changes that would have to be taken back. */
+int pfs_undo_source_check_whole(struct pfs_undo_job *job) PFS_MUST_USE;
+/* After the rehearsal: check the session that will run the script. */
+int pfs_undo_source_prepare(struct pfs_undo_job *job, struct pfs_pg_session *sql) PFS_MUST_USE;
+
+/* --- script_write.c, script_rows.c, script_play.c --------------------------------------------- */
+
+/* The texts of script_settings.sql, plan_rights.sql, plan_names.sql and plan_formulas.sql. */
+extern const char *const pfs_undo_settings_sql, *const pfs_undo_rights_sql;
+extern const char *const pfs_undo_names_sql, *const pfs_undo_formulas_sql;
+
+/* Give today's side the functions of plan_marks.sql, and set job->run and job->resumed_rows. */
+int pfs_undo_find_progress(struct pfs_undo_job *job) PFS_MUST_USE;
+/* Begin job->script with the plan's SQL, the options, and the earlier schema. */
+int pfs_undo_script_begin(struct pfs_undo_job *job) PFS_MUST_USE;
+/* Add the changes of each table, and fill in job->changes and job->restored. */
+int pfs_undo_script_rows(struct pfs_undo_job *job) PFS_MUST_USE;
+/* Add what follows the rows. Errors: PFS_ENOTSUP. */
+int pfs_undo_script_end(struct pfs_undo_job *job) PFS_MUST_USE;
+/* End a piece, and begin the next. */
+int pfs_undo_next_piece(struct pfs_undo_job *job, enum pfs_undo_piece kind) PFS_MUST_USE;
+/* Move job->writers to the script. */
+int pfs_undo_put_writers(struct pfs_undo_job *job) PFS_MUST_USE;
+/* Run it in a session, or print it if that is NULL. Errors: PFS_ECHANGED conflicts; PFS_EUNKNOWN a
+ * commit of the branch's server wasn't confirmed. */
+int pfs_undo_play(struct pfs_undo_job *job, struct pfs_pg_session *sql) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,30 @@
+/* Collects updated rows, and writes them column by column for undo_updates() in plan_input.sql.
+ * Postgres then parses only the columns that it needs, and unchanged values are sent once. */
+#ifndef PFS_APPS_UNDO_UPDATE_CHUNKS_H
+#define PFS_APPS_UNDO_UPDATE_CHUNKS_H
+
+#include "base/buf.h"
+#include "pg/history/changed_rows.h"
+
+/* Set n_columns, and leave the rest zeros. */
+struct pfs_update_chunks {
+    unsigned n_columns;
+    size_t n_rows;
+    const char **values; /* of each row before, and then after; equal ones are the same pointer */
+    char *texts;
+    size_t texts_bytes;
+    size_t row_bytes; /* about what the rows would take as literals */
+};
+
+/* Copy a change. Returns 1 if it is no plain update, or too large. Errors: PFS_ENOMEM. */
+int pfs_update_chunks_add(struct pfs_update_chunks *c,
+                          const struct pfs_pg_row_change *change) PFS_MUST_USE;
+/* The values of a row, before the update or after it. */
+const char *const *pfs_update_chunks_row(const struct pfs_update_chunks *c, size_t row, bool after);
+/* Write the chunks, separated by commas. scratch is overwritten. Errors: PFS_ENOMEM. */
+int pfs_update_chunks_put(const struct pfs_update_chunks *c, struct pfs_buf *scratch,
+                          FILE *f) PFS_MUST_USE;
+/* Drop the rows; n_columns stays. */
+void pfs_update_chunks_release(struct pfs_update_chunks *c);
+
+#endif

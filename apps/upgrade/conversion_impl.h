@@ -1,0 +1,41 @@
+/* Shared by the files that implement conversion.h. Below the data directory, PFS_PG_UPGRADE_DIR has
+ *
+ *     new/          the new cluster
+ *     old/          what that has replaced
+ *     auto.conf     postgresql.auto.conf, which would override the next file
+ *     VERSION.conf  the user's configuration, and after it what keeps a server private */
+#ifndef PFS_APPS_UPGRADE_CONVERSION_IMPL_H
+#define PFS_APPS_UPGRADE_CONVERSION_IMPL_H
+
+#include "apps/upgrade/conversion.h"
+
+#define PFS_CONVERSION_PORT "50432" /* only a part of the socket's name */
+
+struct pfs_converter {
+    struct pfs_pg_conversion *how;
+    struct pfs_path work;
+    struct pfs_pg_cluster old, new;
+    char superuser[64];            /* the one that initdb has made */
+    struct pfs_pg_settings initdb; /* its options */
+    uint64_t n_tables;             /* in all databases */
+    char max_locks[24];            /* per transaction, so that the tools can lock all of those */
+};
+
+/* conversion_config.c. Remove the settings that the new version no longer has. */
+int pfs_conversion_drop_obsolete(const struct pfs_converter *v) PFS_MUST_USE;
+/* Write VERSION.conf for the old or the new cluster, and make it c->config. */
+int pfs_conversion_configure(const struct pfs_converter *v, struct pfs_pg_cluster *c) PFS_MUST_USE;
+/* Add max_locks to both files. */
+int pfs_conversion_raise_locks(const struct pfs_converter *v) PFS_MUST_USE;
+
+/* conversion.c. Start a private server, with one more setting unless that is NULL. Stop the one
+ * that runs on a cluster, if any, and return `err` if that is an error. */
+int pfs_conversion_start(const struct pfs_pg_cluster *c, const char *setting) PFS_MUST_USE;
+int pfs_conversion_stop(const struct pfs_pg_cluster *c, int err) PFS_MUST_USE;
+
+/* conversion_tools.c. Create an empty new cluster, and fill it in either way. */
+int pfs_conversion_initdb(const struct pfs_converter *v) PFS_MUST_USE;
+int pfs_conversion_link(const struct pfs_converter *v) PFS_MUST_USE;
+int pfs_conversion_dump(const struct pfs_converter *v) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,32 @@
+/* Moves a cluster of Debian's tools to another major version: 15/shop becomes 18/shop, with the
+ * same port, data directory and systemd settings.
+ *
+ * The next version is activated before the data changes, and the other one is retired afterwards.
+ * So a machine that boots in between starts the right server, while the wrong one refuses the data.
+ * Debian's tools must not see a retired cluster, since pg_dropcluster, or purging its package,
+ * would delete the data directory that is in use. */
+#ifndef PFS_APPS_UPGRADE_DEBIAN_CLUSTER_H
+#define PFS_APPS_UPGRADE_DEBIAN_CLUSTER_H
+
+#include "pg/cluster/cluster.h"
+
+/* In all of these, `c` is the cluster as it was found, with Debian's configuration. */
+
+/* The path of postgresql.conf that it has in a version. */
+struct pfs_path pfs_pg_debian_config_in(const struct pfs_pg_cluster *c, const char *version);
+
+/* Check that its name is free in that version. Errors: PFS_EEXIST; PFS_EPERM this needs root. */
+int pfs_pg_debian_check_free(const struct pfs_pg_cluster *c, const char *version) PFS_MUST_USE;
+
+/* Copy its configuration to a new directory, and adapt the names in it to that version. */
+int pfs_pg_debian_draft(const struct pfs_pg_cluster *c, const char *version,
+                        const char *dir) PFS_MUST_USE;
+
+/* Make it known in that version, too: with such a draft, or, if that is NULL, as it was retired. */
+int pfs_pg_debian_activate(const struct pfs_pg_cluster *c, const char *version,
+                           const char *draft) PFS_MUST_USE;
+
+/* Retire it in all versions but this one. May be repeated. */
+int pfs_pg_debian_retire_others(const struct pfs_pg_cluster *c, const char *version) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,312 @@
+#include "apps/upgrade/obstacles.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/human_text.h"
+#include "base/json.h"
+#include "base/json_fields.h"
+#include "pg/cluster/config_values.h"
+#include "pg/cluster/run_tool.h"
+
+/* From this old version on, pg_upgrade keeps logical slots and the state of subscriptions. */
+#define KEEPS_LOGICAL 17
+
+static const struct {
+    const char *name, *what, *advice;
+} kinds[PFS_OBSTACLES] = {
+    [PFS_OBSTACLE_ARCHIVE] =
+        {"archive", "WAL is archived",
+         "Two major versions can't share an archive, since their files may have "
+         "the same names. Choose a new location, or run pgBackRest's "
+         "stanza-upgrade, right afterwards, and take a new base backup"},
+    [PFS_OBSTACLE_SLOTS] = {"slots", "Replication slots would be lost",
+                            "Drop those that nobody needs. For the others, stop writing, let their "
+                            "consumers catch up, and create them again afterwards"},
+    [PFS_OBSTACLE_SUBSCRIPTIONS] = {"subscriptions",
+                                    "Subscriptions would be disabled, and lose their positions",
+                                    "Let them catch up while their publishers don't write. "
+                                    "Afterwards, ENABLE each, and REFRESH PUBLICATION WITH "
+                                    "(copy_data = false)"},
+    [PFS_OBSTACLE_STANDBYS] = {"standbys", "Standbys would be left behind",
+                               "Only running replicas on this mount, and those of `pagefs ha`, are "
+                               "replaced. Make the others anew afterwards"},
+    [PFS_OBSTACLE_HOSTS] =
+        {"hosts", "Hosts don't report a package of the new version",
+         "Install it there. Their agents must be of this pagefs, and run without "
+         "--pg-bindir"},
+    [PFS_OBSTACLE_REPLICAS] = {"replicas", "Replicas have a configuration of their own",
+                               "New replicas get the primary's files, and the old ones' command "
+                               "lines. Make these changes again afterwards"},
+    [PFS_OBSTACLE_CLUSTERS] = {"clusters", "The branch has other clusters",
+                               "A rollback sets all files of the branch back, so those lose their "
+                               "commits, too"},
+    [PFS_OBSTACLE_COLLATIONS] = {"collations",
+                                 "Indexes were built with another version of a collation",
+                                 "They may miss rows and admit duplicates. Before clients return, "
+                                 "REINDEX those databases, and refresh their collations' versions"},
+};
+
+const char *pfs_pg_obstacle_name(enum pfs_pg_obstacle kind)
+{
+    return kinds[kind].name;
+}
+
+struct pfs_path pfs_pg_obstacle_text(const struct pfs_pg_obstacles *o, enum pfs_pg_obstacle kind)
+{
+    return pfs_path("%s (%s). %s.", kinds[kind].what, pfs_shown(o->found[kind]),
+                    kinds[kind].advice);
+}
+
+static void add(struct pfs_pg_obstacles *o, enum pfs_pg_obstacle kind, const char *name)
+{
+    const char *before = o->found[kind];
+
+    if (!strstr(pfs_path(" %s,", before).s, pfs_path(" %s,", name).s))
+        PFS_SET_TEXT(o->found[kind], pfs_path("%s%s%s", before, *before ? ", " : "", name).s);
+}
+
+static int add_rows(struct pfs_pg_obstacles *o, enum pfs_pg_obstacle kind, struct pfs_pg_session *s,
+                    const char *sql)
+{
+    const int err = pfs_pg_sql(s, sql, NULL, NULL, 0);
+
+    for (int i = 0; !err && i < pfs_pg_sql_rows(s); i++)
+        add(o, kind, pfs_pg_sql_value(s, i, 0));
+    return err;
+}
+
+/* --- the deployment --------------------------------------------------------------------------- */
+
+static int look_at_archive(struct pfs_pg_obstacles *o, const struct pfs_pg_deployment *d)
+{
+    const bool is_default = strcmp(pfs_pg_place_default(&d->place), d->branch) == 0;
+    const bool is_original = d->server.pid ? d->server.spec.role == PFS_PG_ORIGINAL : is_default;
+    json_t *values;
+    int err;
+
+    if (!is_original)
+        return 0;
+    err = pfs_pg_values_read(&d->cluster, &d->given, &values);
+    if (!err && !pfs_pg_value_is_off(pfs_pg_value(values, "archive_mode", "off")))
+        add(o, PFS_OBSTACLE_ARCHIVE, pfs_pg_value_source(values, "archive_mode"));
+    json_decref(values);
+    return err;
+}
+
+/* pagefs sets these on each replica. */
+static bool is_for_streaming(const char *name)
+{
+    return strstr(
+        " primary_conninfo primary_slot_name wal_receiver_create_temp_slot "
+        "wal_retrieve_retry_interval recovery_end_command log_directory stats_temp_directory ",
+        pfs_path(" %s ", name).s);
+}
+
+static bool has_own_rules(const struct pfs_pg_cluster *replica, const char *primary_data)
+{
+    char line[8];
+
+    return pfs_exists(primary_data, "pg_hba.conf") &&
+           !pfs_pg_tool_last_line(replica,
+                                  PFS_ARGS("cmp", "-s", pfs_path("%s/pg_hba.conf", replica->data).s,
+                                           pfs_path("%s/pg_hba.conf", primary_data).s),
+                                  line, sizeof(line));
+}
+
+static int look_at_replica(struct pfs_pg_obstacles *o, const struct pfs_pg_deployment *d,
+                           const struct pfs_pg_local_replica *replica)
+{
+    struct pfs_pg_cluster c = d->cluster;
+    json_t *own = NULL, *primarys = NULL, *unused;
+    const char *name;
+    int err;
+
+    PFS_SET_TEXT(c.data, replica->server.data.s);
+    err = pfs_pg_cluster_find_config(&c, &replica->server.settings, true);
+    if (!err)
+        err = pfs_pg_values_read(&d->cluster, NULL, &primarys);
+    if (!err)
+        err = pfs_pg_values_read(&c, NULL, &own);
+    json_object_foreach(own, name, unused) {
+        if (!is_for_streaming(name) &&
+            strcmp(pfs_pg_value(own, name, ""), pfs_pg_value(primarys, name, "")) != 0)
+            add(o, PFS_OBSTACLE_REPLICAS, pfs_path("%s on %s", name, replica->branch.s).s);
+    }
+    if (has_own_rules(&c, d->cluster.data))
+        add(o, PFS_OBSTACLE_REPLICAS, pfs_path("pg_hba.conf on %s", replica->branch.s).s);
+    json_decref(primarys);
+    json_decref(own);
+    return err;
+}
+
+struct cluster_search {
+    struct pfs_pg_obstacles *obstacles;
+    const char *ours;
+};
+
+static int add_other_cluster(void *ctx, const char *relative)
+{
+    const struct cluster_search *s = ctx;
+
+    if (strcmp(relative, s->ours + strspn(s->ours, "/")) != 0)
+        add(s->obstacles, PFS_OBSTACLE_CLUSTERS, relative);
+    return 0;
+}
+
+/* Origins that Postgres hasn't named belong to extensions such as pglogical. */
+static int add_replication(struct pfs_pg_obstacles *o, struct pfs_pg_session *s, bool keeps_logical)
+{
+    int err = add_rows(o, PFS_OBSTACLE_SLOTS, s,
+                       pfs_path("select slot_name from pg_replication_slots where not temporary%s",
+                                keeps_logical ? " and slot_type = 'physical'" : "")
+                           .s);
+
+    if (!err && !keeps_logical)
+        err = add_rows(o, PFS_OBSTACLE_SUBSCRIPTIONS, s, "select subname from pg_subscription");
+    if (!err)
+        err = add_rows(o, PFS_OBSTACLE_SUBSCRIPTIONS, s,
+                       "select roname from pg_replication_origin where roname !~ '^(pg_|pagefs)'");
+    return err;
+}
+
+/* A sender for physical replication has no database. */
+static const char standbys_sql[] =
+    "select coalesce(nullif(application_name, ''), host(client_addr), 'unnamed') "
+    "from pg_stat_activity where backend_type = 'walsender' and datid is null";
+
+/* pg_upgrade keeps a slot only if its consumer has confirmed all changes by the shutdown. */
+static const char idle_slots_sql[] =
+    "select slot_name from pg_replication_slots where not active and not temporary";
+
+static int look_at_server(struct pfs_pg_obstacles *o, const struct pfs_pg_deployment *d,
+                          bool goes_back)
+{
+    struct pfs_pg_session *s;
+    int err = pfs_pg_deployment_connect(d, &s);
+
+    if (err)
+        return pfs_context(err,
+                           "this needs a superuser's login, which PGUSER and PGPASSWORD can give");
+    if (!pfs_pg_sql_is_superuser(s))
+        err = pfs_fail(PFS_EACCES, "the role %s isn't a superuser: name one in PGUSER",
+                       pfs_pg_sql_user(s));
+    if (!err)
+        err = pfs_pg_sql(s, standbys_sql, NULL, NULL, 0);
+    for (int i = 0; !err && i < pfs_pg_sql_rows(s); i++)
+        if (!pfs_pg_deployment_renews(d, pfs_pg_sql_value(s, i, 0)))
+            add(o, PFS_OBSTACLE_STANDBYS, pfs_pg_sql_value(s, i, 0));
+    if (!err)
+        err = add_rows(o, PFS_OBSTACLE_SLOTS, s, idle_slots_sql);
+    if (!err && goes_back)
+        err = add_replication(o, s, false);
+    pfs_pg_sql_close(&s);
+    return err;
+}
+
+int pfs_pg_obstacles_of_deployment(struct pfs_pg_obstacles *o, const struct pfs_pg_deployment *d,
+                                   const char *version)
+{
+    const json_t *all = json_object_get(d->place.list, "branches"), *branch;
+    const bool goes_back = atoi(version) < atoi(d->cluster.version);
+    int err = look_at_archive(o, d);
+
+    for (size_t i = 0; (branch = json_array_get(all, i)); i++) {
+        const char *name = pfs_json_string(branch, "name");
+
+        if (pfs_pg_deployment_is_replica(d, branch) && !pfs_pg_deployment_renews(d, name))
+            add(o, PFS_OBSTACLE_STANDBYS, name);
+    }
+    for (unsigned i = 0; i < d->standbys.n; i++)
+        if (!pfs_ha_standby_has_version(&d->standbys.all[i], version))
+            add(o, PFS_OBSTACLE_HOSTS, d->standbys.all[i].node);
+    for (size_t i = 0; !err && i < d->n_replicas; i++)
+        err = look_at_replica(o, d, &d->replicas[i]);
+    if (!err)
+        err = pfs_pg_cluster_each(d->root.s, NULL, add_other_cluster,
+                                  &(struct cluster_search){o, d->pgdata.s});
+    return err || !d->server.pid ? err : look_at_server(o, d, goes_back);
+}
+
+/* --- the cluster ------------------------------------------------------------------------------ */
+
+/* pg_upgrade refuses them without a name. */
+static int check_none_prepared(struct pfs_pg_session *s)
+{
+    const int err = pfs_pg_sql(s,
+                               "select format('%L in database %I', gid, database) from "
+                               "pg_prepared_xacts order by prepared",
+                               NULL, NULL, 0);
+
+    if (err || pfs_pg_sql_rows(s) == 0)
+        return err;
+    return pfs_fail(PFS_EBUSY,
+                    "prepared transactions such as %s can't be upgraded: stop what makes them, and "
+                    "end those in pg_prepared_xacts with COMMIT PREPARED or ROLLBACK PREPARED",
+                    pfs_shown(pfs_pg_sql_value(s, 0, 0)));
+}
+
+int pfs_pg_obstacles_of_cluster(struct pfs_pg_obstacles *o, struct pfs_pg_session *s)
+{
+    const int err = check_none_prepared(s);
+
+    return err ? err : add_replication(o, s, pfs_pg_sql_version(s) >= KEEPS_LOGICAL);
+}
+
+/* The collations that indexes use: a name, the recorded version, and the library's. pg_upgrade
+ * records the new version for those that initdb makes, so Postgres itself would never warn of them.
+ * A database's own collation has a version since Postgres 15. */
+static int list_collations(struct pfs_pg_session *s)
+{
+    static const char named[] =
+        "with used as (select unnest(indcollation) from pg_index) "
+        "select format('%s in %I', oid::regcollation, current_database()), collversion, "
+        "    pg_collation_actual_version(oid) "
+        "from pg_collation where oid in (table used) and collprovider <> 'd'";
+    static const char own[] =
+        " union all select format('the default in %I', datname), datcollversion, "
+        "    pg_database_collation_actual_version(oid) from pg_database "
+        "where datname = current_database() and 'default'::regcollation in (table used)";
+
+    return pfs_pg_sql(s, pfs_path("%s%s", named, pfs_pg_sql_version(s) >= 15 ? own : "").s, NULL,
+                      NULL, 0);
+}
+
+int pfs_pg_obstacles_note_collations(json_t *versions, struct pfs_pg_session *s)
+{
+    int err = list_collations(s);
+
+    for (int i = 0; !err && i < pfs_pg_sql_rows(s); i++)
+        if (json_object_set_new_nocheck(versions, pfs_pg_sql_value(s, i, 0),
+                                        json_string(pfs_pg_sql_value(s, i, 1))))
+            err = pfs_fail(PFS_ENOMEM, "out of memory");
+    return err;
+}
+
+int pfs_pg_obstacles_of_collations(struct pfs_pg_obstacles *o, const json_t *versions,
+                                   struct pfs_pg_session *s)
+{
+    const int err = list_collations(s);
+
+    for (int i = 0; !err && i < pfs_pg_sql_rows(s); i++) {
+        const char *name = pfs_pg_sql_value(s, i, 0);
+        const char *before = pfs_json_string(versions, name), *now = pfs_pg_sql_value(s, i, 2);
+
+        if (*before && *now && strcmp(before, now) != 0)
+            add(o, PFS_OBSTACLE_COLLATIONS, name);
+    }
+    return err;
+}
+
+int pfs_pg_obstacles_check(const struct pfs_pg_obstacles *o)
+{
+    struct pfs_path names = {""};
+
+    for (enum pfs_pg_obstacle kind = 0; kind < PFS_OBSTACLES; kind++)
+        if (*o->found[kind] && !o->is_ignored[kind])
+            names = pfs_path("%s,%s", names.s, kinds[kind].name);
+    if (!*names.s)
+        return 0;
+    return pfs_fail(PFS_EINVAL, "see to what is listed above, or accept it with --ignore %s",
+                    names.s + 1);
+}

@@ -1,0 +1,45 @@
+/* What a major upgrade would break, although pg_upgrade succeeds. Each kind stops the upgrade,
+ * until the user has removed it or names it with --ignore. */
+#ifndef PFS_APPS_UPGRADE_OBSTACLES_H
+#define PFS_APPS_UPGRADE_OBSTACLES_H
+
+#include "apps/upgrade/deployment.h"
+
+enum pfs_pg_obstacle {
+    PFS_OBSTACLE_ARCHIVE,
+    PFS_OBSTACLE_SLOTS,
+    PFS_OBSTACLE_SUBSCRIPTIONS,
+    PFS_OBSTACLE_STANDBYS,
+    PFS_OBSTACLE_HOSTS,
+    PFS_OBSTACLE_REPLICAS,
+    PFS_OBSTACLE_CLUSTERS,
+    PFS_OBSTACLE_COLLATIONS,
+    PFS_OBSTACLES,
+};
+
+struct pfs_pg_obstacles {
+    bool is_ignored[PFS_OBSTACLES];
+    char found[PFS_OBSTACLES][512]; /* the names of what is affected, with commas; "": nothing */
+};
+
+/* A kind's name, and a text on what was found of it and what to do. */
+const char *pfs_pg_obstacle_name(enum pfs_pg_obstacle kind);
+struct pfs_path pfs_pg_obstacle_text(const struct pfs_pg_obstacles *o, enum pfs_pg_obstacle kind);
+
+/* Look at the configuration, the running server and the other hosts. version: the one to change to,
+ * which is older for a rollback. */
+int pfs_pg_obstacles_of_deployment(struct pfs_pg_obstacles *o, const struct pfs_pg_deployment *d,
+                                   const char *version) PFS_MUST_USE;
+/* Look into the cluster, by a session with a copy of it.
+ * Errors: PFS_EBUSY it has prepared transactions. */
+int pfs_pg_obstacles_of_cluster(struct pfs_pg_obstacles *o, struct pfs_pg_session *s) PFS_MUST_USE;
+/* Note the versions of the collations that an old database's indexes use, in an object; and compare
+ * them with those that the new programs have for it. */
+int pfs_pg_obstacles_note_collations(json_t *versions, struct pfs_pg_session *s) PFS_MUST_USE;
+int pfs_pg_obstacles_of_collations(struct pfs_pg_obstacles *o, const json_t *versions,
+                                   struct pfs_pg_session *s) PFS_MUST_USE;
+
+/* Errors: PFS_EINVAL one was found that isn't ignored. */
+int pfs_pg_obstacles_check(const struct pfs_pg_obstacles *o) PFS_MUST_USE;
+
+#endif

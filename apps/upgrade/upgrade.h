@@ -1,0 +1,47 @@
+/* Upgrades the cluster on a branch to a new major version of Postgres, and takes that back.
+ * docs/design/major-upgrade.md explains the steps. Progress goes to notices. */
+#ifndef PFS_APPS_UPGRADE_UPGRADE_H
+#define PFS_APPS_UPGRADE_UPGRADE_H
+
+#include "apps/upgrade/obstacles.h"
+
+/* The caller sets the first group of fields and obstacles.is_ignored, and leaves the rest zeros. */
+struct pfs_pg_upgrade {
+    const char *volume, *branch;
+    struct pfs_pg_options current; /* about the cluster as it is */
+    const char *version, *bindir;  /* of the programs to change to; NULL: the newest installed */
+
+    struct pfs_pg_deployment deployment;
+    struct pfs_pg_cluster programs;
+    struct pfs_pg_obstacles obstacles;
+    struct pfs_path previous; /* the branch that a rollback returns to */
+    pfs_lsn converted_at;     /* the last checkpoint of the new cluster, before its first start */
+    json_t *collations;       /* their versions in the old cluster */
+    int lock_fd;
+
+    /* Results. */
+    uint64_t expected_ns, downtime_ns;
+    bool has_changed;     /* the branch has the other version now, even after an error */
+    bool is_undecided;    /* after an error: it may have either version */
+    struct pfs_path kept; /* the new name of the branch that was replaced */
+    uint64_t kept_until_ns;
+};
+
+/* Find the cluster, and keep other upgrades on this volume out. Call pfs_pg_upgrade_close() in any
+ * case. Errors: PFS_EBUSY; those of pfs_pg_deployment_find(). */
+int pfs_pg_upgrade_open(struct pfs_pg_upgrade *u) PFS_MUST_USE;
+void pfs_pg_upgrade_close(struct pfs_pg_upgrade *u);
+
+/* Upgrade a copy, while the server keeps running. That sets the programs, the obstacles and the
+ * expected downtime. Errors: PFS_EEXIST it has that version already; whatever would fail. */
+int pfs_pg_upgrade_rehearse(struct pfs_pg_upgrade *u) PFS_MUST_USE;
+/* After a rehearsal: the real one. Unless has_changed, the old server runs again after an error. */
+int pfs_pg_upgrade_run(struct pfs_pg_upgrade *u) PFS_MUST_USE;
+
+/* Find the state before the last upgrade, its programs, and the obstacles. Errors: PFS_ENOENT there
+ * is none. */
+int pfs_pg_rollback_check(struct pfs_pg_upgrade *u) PFS_MUST_USE;
+/* After that: return to it. The upgraded cluster is kept as a branch. */
+int pfs_pg_rollback_run(struct pfs_pg_upgrade *u) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,10 @@
+/* The request pg.du: space by table. Its row is in op_inspect.c. */
+#ifndef PFS_FS_API_OPERATIONS_OP_PG_DU_H
+#define PFS_FS_API_OPERATIONS_OP_PG_DU_H
+
+#include "fs/api/api.h"
+
+/* The `run` of that row. */
+int pfs_op_pg_du(struct pfs_node *node, const json_t *request, json_t *answer) PFS_MUST_USE;
+
+#endif

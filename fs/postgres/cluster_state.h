@@ -1,0 +1,84 @@
+/* A cluster as it is in one past state of a branch: its control file, its WAL, and what it has
+ * noted about transactions. Threads: one at a time. */
+#ifndef PFS_FS_POSTGRES_CLUSTER_STATE_H
+#define PFS_FS_POSTGRES_CLUSTER_STATE_H
+
+#include "fs/postgres/follower_mark.h"
+#include "fs/postgres/wal/pg_wal_reader.h"
+#include "fs/volume/history.h"
+
+/* A cluster through the history. One that is made anew in the same directory is another. */
+struct pfs_pg_lifetime {
+    struct pfs_history history;
+    uint64_t data;      /* the inode of its directory */
+    uint64_t system_id; /* 0: whichever it has */
+};
+
+struct pfs_pg_cluster_state {
+    const struct pfs_pg_lifetime *of;
+    bool lacks_wal; /* a server runs, whose pg_wal is outside the branch */
+    bool exists;    /* with the WAL of its last checkpoint. If not, nothing below is valid. */
+    bool runs;      /* a server is writing it, or was when it crashed */
+    struct pfs_pg_control control;
+    uint64_t next_xid;            /* at its last checkpoint, with the epoch; 0: not known */
+    struct pfs_pg_wal_source wal; /* of the newest timeline */
+
+    struct pfs_tree *tree;
+    uint64_t wal_dir;
+    uint32_t newest_timeline, block_bytes;
+    struct pfs_handle *file; /* of the segment that was read last; or NULL */
+    uint64_t file_ino;
+    pfs_lsn file_lsn;
+};
+
+/* Call pfs_pg_cluster_state_close() in any case, and don't move *out until then. Borrows `of`.
+ * Errors: those of pfs_history_open() and of reading. It is no error if the files aren't a
+ * cluster's, or the state is no longer kept. */
+int pfs_pg_cluster_state_open(const struct pfs_pg_lifetime *of, pfs_lsn lsn,
+                              struct pfs_pg_cluster_state *out) PFS_MUST_USE;
+/* May be repeated, and be called for zeros. */
+void pfs_pg_cluster_state_close(struct pfs_pg_cluster_state *s);
+
+/* Call this before decoding the contents of its WAL records or catalogs. Errors: those of
+ * pfs_pg_version_check() and of reading. */
+int pfs_pg_cluster_state_check_version(const struct pfs_pg_cluster_state *s) PFS_MUST_USE;
+
+/* Find where the WAL of the cluster in a tree's directory ends, and its latest timeline. Both are 0
+ * if the tree has no cluster with this identifier there. */
+int pfs_pg_wal_end_in(struct pfs_tree *tree, uint64_t data, uint64_t system_id, pfs_lsn *end,
+                      uint32_t *timeline) PFS_MUST_USE;
+
+/* pfs_pg_wal_read() for the WAL that the recovery of the cluster in a tree's directory would
+ * replay, if it has any, and pages of this size. */
+int pfs_pg_wal_read_in(struct pfs_tree *tree, uint64_t data, uint32_t block_bytes,
+                       pfs_pg_record_cb *cb, void *ctx) PFS_MUST_USE;
+
+/* Find the inode of the segment that has this LSN. Errors: PFS_ENOENT. */
+int pfs_pg_cluster_state_segment(struct pfs_pg_cluster_state *s, pfs_lsn lsn,
+                                 uint64_t *ino) PFS_MUST_USE;
+
+/* Whether its commits come from a server outside the volume: it is a follower, or a standby that
+ * isn't a replica of another branch. *mark is zeros unless `pagefs follow` has run it. */
+int pfs_pg_cluster_state_follows(struct pfs_pg_cluster_state *s, bool *follows,
+                                 struct pfs_follow_mark *mark) PFS_MUST_USE;
+
+/* Whether it is a logical follower that is being copied (pg/policy/follower_gaps.h). */
+int pfs_pg_cluster_state_is_copying(struct pfs_pg_cluster_state *s, bool *out) PFS_MUST_USE;
+
+/* Check a transaction's number that a user has given. A logical follower and its copies have their
+ * own numbers, in an epoch of their own, which must be given. Errors: PFS_ERANGE. */
+int pfs_pg_cluster_state_check_xid(struct pfs_pg_cluster_state *s, uint64_t xid) PFS_MUST_USE;
+
+/* Whether the files say that a transaction has ended. They do at the latest when a checkpoint that
+ * began after its end is complete. */
+int pfs_pg_cluster_state_has_ended(struct pfs_pg_cluster_state *s, uint64_t xid,
+                                   bool *out) PFS_MUST_USE;
+
+/* Follow a path from a directory, without links. *out is 0 if it leads nowhere. */
+int pfs_pg_find_path(struct pfs_tree *tree, uint64_t from, const char *path,
+                     uint64_t *out) PFS_MUST_USE;
+/* Find a data directory's pg_wal. It may be a link to another directory of the branch, with a path
+ * that begins at the volume's mount point. *out is 0 if it isn't in the branch. */
+int pfs_pg_find_wal(struct pfs_tree *tree, uint64_t data, uint64_t *out) PFS_MUST_USE;
+
+#endif

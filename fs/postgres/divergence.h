@@ -1,0 +1,19 @@
+/* Tells whether a cluster that takes another's place has WAL that contradicts the other's.
+ *
+ * A copy continues its original's timeline, and so does the original: two streams of WAL have the
+ * same timeline and LSNs. The history of the next timeline would claim that the original's archive
+ * and standbys hold its past, and pg_rewind or a recovery would mix the two. Naming the real fork
+ * there isn't enough, since Postgres falls back to an ancestor's segments when a timeline lacks
+ * one. So that history disowns all earlier WAL (disown_wal.sh), and Postgres and its tools refuse
+ * whatever was taken from the original. */
+#ifndef PFS_FS_POSTGRES_DIVERGENCE_H
+#define PFS_FS_POSTGRES_DIVERGENCE_H
+
+#include "fs/tree/observer.h"
+
+/* Whether both sides have written WAL since they forked. What can't be read counts as written.
+ * data: the cluster's directory in the tree. */
+bool pfs_pg_has_diverged(struct pfs_tree *tree, uint64_t data, uint64_t system_id,
+                         const struct pfs_rewind *rewind);
+
+#endif

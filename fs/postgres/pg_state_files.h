@@ -1,0 +1,55 @@
+/* Tells what the files in the last state of a history are to the clusters there. Catalogs are read
+ * when the first name is asked for. Files that can't be understood are no error: they just have no
+ * name. Threads: one at a time. */
+#ifndef PFS_FS_POSTGRES_PG_STATE_FILES_H
+#define PFS_FS_POSTGRES_PG_STATE_FILES_H
+
+#include "fs/postgres/names/oid_map.h"
+#include "fs/postgres/names/pg_names.h"
+
+struct pfs_pg_state_cluster {
+    struct pfs_pg_wal_history wal; /* last.exists is false if its WAL isn't there */
+    struct pfs_pg_names *names;
+    bool has_read_names;
+};
+
+/* A directory with the files of relations. */
+struct pfs_pg_state_dir {
+    struct pfs_pg_state_cluster *cluster;
+    uint32_t tablespace, database;
+};
+
+struct pfs_pg_state_files {
+    struct pfs_history history;
+    struct pfs_tree *tree;       /* NULL: the branch is empty */
+    struct pfs_oid_map clusters; /* by the inode of the data directory */
+    struct pfs_oid_map dirs;     /* by inode */
+    bool has_dirs;
+};
+
+/* Call pfs_pg_state_files_destroy() in any case. Errors: PFS_ECANCELED, PFS_ENOMEM; those of
+ * reading. */
+int pfs_pg_state_files_create(const struct pfs_history *h,
+                              struct pfs_pg_state_files **out) PFS_MUST_USE;
+/* files may be NULL. */
+void pfs_pg_state_files_destroy(struct pfs_pg_state_files *files);
+
+/* Whether a server may have changed pages in its memory that it hasn't written yet. */
+int pfs_pg_state_files_lag(struct pfs_pg_state_files *files, bool *out) PFS_MUST_USE;
+
+/* Add the directories that the clusters have in a tree, which may be an older state's. Those of the
+ * last state are added by the first call of any function below. */
+int pfs_pg_state_files_add_dirs(struct pfs_pg_state_files *files,
+                                struct pfs_tree *tree) PFS_MUST_USE;
+/* Find such a directory. *out is NULL if it is none. */
+int pfs_pg_state_files_dir(struct pfs_pg_state_files *files, uint64_t ino,
+                           const struct pfs_pg_state_dir **out) PFS_MUST_USE;
+
+/* Find the relation of a file in it; or by its path from the root. out->oid is 0 if there is none,
+ * or it isn't known. By path, it also is if much WAL has been written since the last checkpoint. */
+int pfs_pg_state_files_find(const struct pfs_pg_state_dir *dir, uint32_t file_number,
+                            struct pfs_pg_relation *out) PFS_MUST_USE;
+int pfs_pg_state_files_name(struct pfs_pg_state_files *files, const char *path,
+                            struct pfs_pg_relation *out) PFS_MUST_USE;
+
+#endif

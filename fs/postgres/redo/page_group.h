@@ -1,0 +1,49 @@
+/* The group of pages that is being redone. Its pages have *slots*, and the masks a bit for each.
+ * Private to page_redo.c, which reads and stores them, and page_replay.c, which applies records. */
+#ifndef PFS_FS_POSTGRES_REDO_PAGE_GROUP_H
+#define PFS_FS_POSTGRES_REDO_PAGE_GROUP_H
+
+#include "fs/postgres/redo/page_redo.h"
+#include "fs/postgres/redo/page_versions.h"
+
+struct pfs_page_redo {
+    struct pfs_redo_index *x;
+    int worker_fd;
+    uint64_t program;
+    bool has_checksums;
+    struct pfs_buf message;
+    struct pfs_buf fetched; /* the record that was last read from the WAL */
+    pfs_lsn fetched_lsn;
+
+    const struct pfs_lazy_file *file;
+    uint32_t first;   /* the block in slot 0, within the fork */
+    uint64_t changed; /* from what is stored */
+    uint64_t in_message, unshared;
+    uint64_t bases[PFS_GROUP_BLOCKS]; /* as in a version's key */
+    struct pfs_version_turn turn;
+    unsigned char pages[PFS_GROUP_BLOCKS][PFS_REDO_PAGE];
+};
+
+static inline uint64_t pfs_slot_bit(unsigned slot)
+{
+    return UINT64_C(1) << slot;
+}
+
+static inline const struct pfs_redo_page *pfs_slot_page(const struct pfs_page_redo *p,
+                                                        unsigned slot)
+{
+    return pfs_redo_index_page(&p->file->relation->forks[p->file->fork], p->first + slot);
+}
+
+static inline bool pfs_slot_is_intact(const struct pfs_page_redo *p, unsigned slot)
+{
+    return !p->has_checksums || pfs_data_page_is_sealed(p->pages[slot], p->first + slot);
+}
+
+/* Begin to give these slots the records that they lack. Each has its stored page, unless the WAL
+ * replaces that. After a success the worker is busy, and the caller may use the other slots until
+ * it calls the second function. Errors: those of pfs_page_redo_run(). */
+int pfs_page_replay_begin(struct pfs_page_redo *p, uint64_t slots) PFS_MUST_USE;
+int pfs_page_replay_end(struct pfs_page_redo *p) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,37 @@
+/* All that lazy redo knows about the types of WAL records. */
+#ifndef PFS_FS_POSTGRES_REDO_RECORD_KINDS_H
+#define PFS_FS_POSTGRES_REDO_RECORD_KINDS_H
+
+#include "fs/postgres/wal/pg_record_types.h"
+
+enum { PFS_TAG_LONG_DATA = 254, PFS_TAG_SHORT_DATA }; /* begin the header of the main data */
+
+enum pfs_record_treatment {
+    PFS_RECORD_REFUSED, /* the whole recovery must be plain */
+    PFS_RECORD_PINNED,  /* the server replays it at its own LSN, and all others of its relation */
+    PFS_RECORD_MOVABLE, /* the server replays it in its order, at any LSN */
+    PFS_RECORD_LAZY,    /* it can be replayed for each of its pages alone */
+};
+
+/* Whether the oracle has covered the version of Postgres whose WAL pages have this magic. */
+bool pfs_record_version_is_covered(uint16_t magic);
+
+/* How a record of such a version is recovered. A type that the version, record->magic, isn't known
+ * to have is refused. A record with flags or pages that its type isn't known to have is pinned. */
+enum pfs_record_treatment pfs_record_treatment(const struct pfs_pg_record *record,
+                                               const struct pfs_pg_record_parts *parts);
+
+/* Whether the record clears this page's bits in the visibility map, which it needn't refer to. */
+bool pfs_record_clears_visible(unsigned type, const struct pfs_pg_record_parts *parts,
+                               const struct pfs_pg_block_ref *page);
+
+/* Whether the record changes rows of a table, so that the next VACUUM will visit its pages. */
+bool pfs_record_changes_rows(unsigned type);
+
+/* The later of two transactions; 0 stands for none. */
+static inline uint32_t pfs_record_newer_xid(uint32_t a, uint32_t b)
+{
+    return b && (!a || (int32_t)(b - a) > 0) ? b : a;
+}
+
+#endif

@@ -1,0 +1,81 @@
+/* How a command, a mount and a redo worker talk. All are on one machine.
+ *
+ * The command opens a file of the cluster, the *token*, and asks for lazy redo by an ioctl on it.
+ * The mount connects to the command's socket and sends an offer. The command hands the connection
+ * to a worker, which from then on answers the mount's messages. The server inherits the token.
+ *
+ * A message is a 4-byte type, a 4-byte length, and that many bytes. A negative type is an error,
+ * with its text. A change that an older program would misread needs new numbers for the ioctls:
+ * programs of different versions then use plain recovery. */
+#ifndef PFS_FS_POSTGRES_REDO_REDO_CHANNEL_H
+#define PFS_FS_POSTGRES_REDO_REDO_CHANNEL_H
+
+#include <sys/ioctl.h>
+#include <sys/types.h>
+#include <sys/un.h>
+
+#include "base/buf.h"
+#include "fs/postgres/redo/control_image.h"
+
+struct pfs_redo_wish {
+    uint64_t data_st_ino;   /* of the data directory */
+    uint64_t wal_min_bytes; /* with less WAL, or its equal in pages, recovery is plain */
+    uint64_t secret;        /* returned in the offer: anybody can connect to the socket */
+    int32_t thread;         /* the caller: the mount must know it by the same number */
+    /* Pages are redone before anybody needs them: on idle CPUs at once, and after this time on
+     * busy ones, too. 0: never. */
+    uint32_t drain_after_s;
+    uint32_t address_bytes;
+    struct sockaddr_un address; /* abstract */
+};
+
+#define PFS_IOCTL_REDO_ASK _IOW(0xF7, 1, struct pfs_redo_wish)
+/* The calling process is about to become the server. If this fails, its recovery is plain. */
+#define PFS_IOCTL_REDO_CLAIM _IO(0xF7, 2)
+/* Succeeds if a claim has. */
+#define PFS_IOCTL_REDO_WAS_CLAIMED _IO(0xF7, 3)
+/* Succeeds if no page has been redone. */
+#define PFS_IOCTL_REDO_IS_UNUSED _IO(0xF7, 4)
+/* For any file of the branch. Fails with EBUSY until the mount has let go of a closed token. */
+#define PFS_IOCTL_REDO_IS_OVER _IO(0xF7, 5)
+
+enum pfs_redo_message {
+    PFS_REDO_ANSWER,
+    PFS_REDO_OFFER,  /* a struct pfs_redo_offer */
+    PFS_REDO_SERVER, /* see pfs_redo_introduce() */
+    PFS_REDO_PAGES,  /* see below; the answer has the redone pages, without their checksums */
+    PFS_REDO_GOODBYE,
+};
+
+struct pfs_redo_offer {
+    uint64_t secret;
+    pfs_lsn state;       /* of the branch, before the mount changed anything */
+    uint32_t blocks_max; /* beyond any block that a record refers to */
+    uint32_t magic;      /* of the WAL's pages */
+    struct pfs_control_image control;
+};
+
+/* For each page of one fork: this; its stored content; and for each record the 8-byte LSN of its
+ * end and what pfs_page_record_isolate() has made of it. Pages of a map come one at a time. */
+struct pfs_redo_job {
+    uint32_t fork, block, n_records;
+};
+
+#define PFS_REDO_JOBS_MAX    64
+#define PFS_REDO_MESSAGE_MAX (16 << 20)
+
+/* Let the calls below look at base/cancel.h while they wait. False, with errno, if that fails. */
+bool pfs_redo_make_cancelable(int fd);
+
+/* Errors: PFS_EIO the connection has ended; PFS_ECANCELED, after which it is unusable. */
+int pfs_redo_send(int fd, int type, const void *bytes, size_t len) PFS_MUST_USE;
+/* Send an error with this thread's message. */
+int pfs_redo_send_error(int fd, int err) PFS_MUST_USE;
+/* Replace the contents of `out`, and return the type. Errors also: the one that was sent. */
+int pfs_redo_receive(int fd, struct pfs_buf *out) PFS_MUST_USE;
+
+/* Wait until the worker is ready. It stops the server, if that isn't 0, should the connection end
+ * without a goodbye. Workers with the same *program give the same results; older ones say 0. */
+int pfs_redo_introduce(int fd, pid_t server, uint64_t *program) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,17 @@
+/* The redo worker answers a mount's messages (redo_channel.h) with the help of a redo process,
+ * which it restarts if that fails. It never touches the mount's files. */
+#ifndef PFS_FS_POSTGRES_REDO_REDO_WORKER_H
+#define PFS_FS_POSTGRES_REDO_REDO_WORKER_H
+
+#include "fs/postgres/redo/redo_process.h"
+
+#define PFS_REDO_WORKER_NAME "pagefs-redo"
+
+/* Be a worker until the connection ends, in a process that has no other use. */
+void pfs_redo_worker_serve(const struct pfs_redo_setup *setup);
+
+/* Start a worker with this process's rights and namespaces. It isn't our child, and ends with the
+ * connection, of which it gets a copy. */
+int pfs_redo_worker_fork(const struct pfs_redo_setup *setup, int mount_fd) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,28 @@
+/* The WAL that a lazily recovering server replays: the real one without the records of lazy
+ * relations. Movable records are packed to the front, the others keep their LSNs, and the gaps are
+ * skipped. Its last record has the place and the length of the real one, so both WALs end at the
+ * same LSN. Threads: any, once it is built. */
+#ifndef PFS_FS_POSTGRES_REDO_SKELETON_H
+#define PFS_FS_POSTGRES_REDO_SKELETON_H
+
+#include "fs/postgres/map_repair.h"
+#include "fs/postgres/redo/redo_index.h"
+
+struct pfs_skeleton {
+    pfs_lsn first_page, last_page;
+    struct pfs_buf bytes; /* the pages, without the zeros at their ends */
+    struct pfs_skeleton_page {
+        uint32_t at, len_bytes;
+    } * pages;
+    struct pfs_map_repair repair; /* what its records need */
+};
+
+/* Call this when it is settled which relations are eager. Release it in any case, or zeros.
+ * Errors: PFS_ENOMEM; those of reading. */
+int pfs_skeleton_build(struct pfs_redo_index *x, struct pfs_skeleton *out) PFS_MUST_USE;
+void pfs_skeleton_release(struct pfs_skeleton *s);
+
+/* Copy the page at an LSN from first_page to last_page. */
+void pfs_skeleton_read(const struct pfs_skeleton *s, pfs_lsn lsn, unsigned char *page);
+
+#endif

@@ -1,0 +1,33 @@
+/* The summaries of WAL that a mount keeps, in one unnamed file on the volume's disk.
+ *
+ * 1. A summary is used only for WAL with the stamp that it was made from (crashed_cluster.h).
+ * 2. The file grows to at most a sixteenth of the disk's room, and unused summaries leave it when
+ *    that shrinks. One that doesn't fit stays in memory while it is in use.
+ * 3. Copies that start together take turns at making summaries, and so share the work.
+ *
+ * Threads: any. */
+#ifndef PFS_FS_POSTGRES_REDO_SUMMARY_CACHE_H
+#define PFS_FS_POSTGRES_REDO_SUMMARY_CACHE_H
+
+#include "fs/postgres/redo/wal_summary.h"
+
+/* Find or make the summary of the WAL from `from` on. *out is NULL if the WAL ends there.
+ * Errors: those of pfs_wal_summarize(). */
+int pfs_summary_cache_get(const struct pfs_crashed_cluster *cluster, pfs_lsn from,
+                          struct pfs_wal_summary **out) PFS_MUST_USE;
+void pfs_summary_cache_put(struct pfs_wal_summary *s);
+
+/* Drop what has been unused for so long, or exceeds rule 2. Returns whether anything is left. */
+bool pfs_summary_cache_trim(struct pfs_volume *volume, uint64_t unused_ns);
+
+/* Whether more summaries can be made in advance, without displacing others. */
+bool pfs_summary_cache_has_room(struct pfs_volume *volume);
+
+struct pfs_summary_stats {
+    uint64_t disk_bytes;
+    uint64_t summarized_bytes; /* of WAL, since the process began */
+};
+/* Current counters. */
+struct pfs_summary_stats pfs_summary_cache_stats(void);
+
+#endif

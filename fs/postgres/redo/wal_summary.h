@@ -1,0 +1,115 @@
+/* A summary of some megabytes of WAL: what lazy redo needs of them, sorted for its use. It doesn't
+ * depend on the WAL around it, or on the cluster's other files, so all states with these records
+ * share one (summary_cache.h). It never outlives its process, and so has no stable format.
+ *
+ * It has three lists of entries, each cut into zstd frames with checksums.
+ * Threads: any, each with a reader of its own. */
+#ifndef PFS_FS_POSTGRES_REDO_WAL_SUMMARY_H
+#define PFS_FS_POSTGRES_REDO_WAL_SUMMARY_H
+
+#include <stdatomic.h>
+#include <zstd.h>
+
+#include "fs/postgres/redo/crashed_cluster.h"
+#include "fs/postgres/wal/pg_record_parts.h"
+
+enum pfs_summary_list {
+    PFS_SUMMARY_EFFECTS,  /* on relations, in the order of the WAL */
+    PFS_SUMMARY_PAGELESS, /* the records that refer to no page, likewise */
+    PFS_SUMMARY_PAGES,    /* each page's records since it was last replaced or truncated, by page */
+    PFS_SUMMARY_LISTS,
+};
+
+enum pfs_redo_effect {
+    PFS_EFFECT_PAGE,       /* it has records; one entry stands for all until another effect */
+    PFS_EFFECT_EAGER,      /* the relation has a record that can't be redone lazily */
+    PFS_EFFECT_CREATE,     /* a fork */
+    PFS_EFFECT_TRUNCATE,   /* a fork, to `block` blocks */
+    PFS_EFFECT_DROP,       /* the relation */
+    PFS_EFFECT_DATABASE,   /* it is created or dropped */
+    PFS_EFFECT_PREPARE,    /* the transaction with the number in `block` */
+    PFS_EFFECT_RESOLVE,    /* that is committed or rolled back */
+    PFS_EFFECT_CHECKPOINT, /* the record is one */
+};
+
+struct pfs_redo_page_id {
+    struct pfs_pg_file_id file;
+    uint32_t fork, block;
+};
+
+/* In a list, the kept bytes follow it, and then padding to a multiple of 8. A page's effect stands
+ * for its records since it was last replaced: it has the LSN of the last one, the sum of their
+ * hashes, and their number as its length. */
+struct pfs_redo_entry {
+    pfs_lsn lsn;
+    uint64_t hash; /* of the record and its LSN; only for a page */
+    uint32_t len_bytes;
+    uint32_t kept_bytes; /* the record, without its link and checksum; 0: it is only in the WAL */
+    struct pfs_redo_page_id page;
+    unsigned effect : 4;
+    unsigned changes_rows : 1; /* see record_kinds.h */
+    unsigned extends : 1;      /* the page exists afterwards */
+    unsigned replaces : 1;     /* the page's earlier content doesn't matter */
+    unsigned ignores_lsn : 1;  /* it is applied even to a page with a later LSN */
+    unsigned is_isolated : 1;  /* the kept bytes are those of pfs_page_record_isolate() */
+    unsigned is_image : 1;     /* redo only restores the record's image of the page */
+    unsigned is_of_heap : 1;   /* the page is a table's */
+};
+
+struct pfs_summary_frame {
+    struct pfs_redo_page_id first, last;
+    uint32_t at, len_bytes, raw_bytes;
+};
+
+struct pfs_wal_summary {
+    pfs_lsn from;              /* where its walk began */
+    pfs_lsn before;            /* the record before the first */
+    struct pfs_pg_record last; /* without its bytes; zeros if the WAL ends at `from` */
+    uint32_t newest_xid;       /* 0: no record has one */
+    struct pfs_summary_frame *frames[PFS_SUMMARY_LISTS];
+    size_t n_frames[PFS_SUMMARY_LISTS];
+
+    struct pfs_buf bytes; /* the frames, unless they have moved to this place in a file */
+    int fd;
+    uint64_t offset;
+    atomic_bool is_damaged;
+};
+
+/* Summarize the records from `from` on that end in the same span (crashed_cluster.h) as the first.
+ * Call pfs_wal_summary_release() in any case.
+ * Errors: PFS_ENOTSUP a record rules lazy redo out; PFS_ENOMEM; PFS_ECANCELED; those of reading. */
+int pfs_wal_summarize(const struct pfs_crashed_cluster *c, pfs_lsn from,
+                      struct pfs_wal_summary *out) PFS_MUST_USE;
+void pfs_wal_summary_release(struct pfs_wal_summary *s);
+
+/* The order of pages, for qsort(). */
+int pfs_redo_page_id_compare(const void *a, const void *b);
+/* The size of an entry with what follows it. */
+size_t pfs_redo_entry_bytes(const struct pfs_redo_entry *e);
+/* Compress these entries as the next frame of a list. Errors: PFS_ENOMEM. */
+int pfs_wal_summary_add_frame(struct pfs_wal_summary *s, enum pfs_summary_list list,
+                              const struct pfs_buf *entries, ZSTD_CCtx *zstd) PFS_MUST_USE;
+
+#define PFS_READER_FRAMES 256u
+
+/* Zeros at first. A page has its records in many summaries, and its neighbour in the same frames of
+ * those. So a reader keeps a frame of each. */
+struct pfs_summary_reader {
+    ZSTD_DCtx *zstd;
+    struct pfs_buf stored;
+    unsigned place; /* in `loaded`, for the next read; the caller sets it */
+    struct pfs_loaded_frame {
+        const struct pfs_summary_frame *frame;
+        struct pfs_buf raw;
+    } loaded[PFS_READER_FRAMES];
+};
+void pfs_summary_reader_release(struct pfs_summary_reader *r);
+
+/* Call cb for each entry of a list, or only for those of a page; `page` may be NULL. A nonzero
+ * result of cb ends that, and is returned. Errors: PFS_ECORRUPT, PFS_ENOMEM. */
+typedef int pfs_redo_entry_cb(void *ctx, const struct pfs_redo_entry *e, const unsigned char *kept);
+int pfs_wal_summary_read(struct pfs_wal_summary *s, struct pfs_summary_reader *r,
+                         enum pfs_summary_list list, const struct pfs_redo_page_id *page,
+                         pfs_redo_entry_cb *cb, void *ctx) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,207 @@
+/* The types of WAL records of Postgres 14 to 19, by the names that its headers give them. A type is
+ * a resource manager and the upper four bits of a record's info, as in struct pfs_pg_record. */
+#ifndef PFS_FS_POSTGRES_WAL_PG_RECORD_TYPES_H
+#define PFS_FS_POSTGRES_WAL_PG_RECORD_TYPES_H
+
+#include "fs/postgres/wal/pg_record_parts.h"
+
+#define PFS_RM_MASK 0xFF00u
+
+enum {
+    RM_XLOG = 0x0000,
+    XLOG_CHECKPOINT_SHUTDOWN = RM_XLOG | 0x00,
+    XLOG_CHECKPOINT_ONLINE = RM_XLOG | 0x10,
+    XLOG_NOOP = RM_XLOG | 0x20,
+    XLOG_NEXTOID = RM_XLOG | 0x30,
+    XLOG_SWITCH = RM_XLOG | 0x40,
+    XLOG_BACKUP_END = RM_XLOG | 0x50,
+    XLOG_PARAMETER_CHANGE = RM_XLOG | 0x60,
+    XLOG_RESTORE_POINT = RM_XLOG | 0x70,
+    XLOG_FPW_CHANGE = RM_XLOG | 0x80,
+    XLOG_END_OF_RECOVERY = RM_XLOG | 0x90,
+    XLOG_FPI_FOR_HINT = RM_XLOG | 0xA0,
+    XLOG_FPI = RM_XLOG | 0xB0,
+    XLOG_ASSIGN_LSN = RM_XLOG | 0xC0, /* since Postgres 19 */
+    XLOG_OVERWRITE_CONTRECORD = RM_XLOG | 0xD0,
+    XLOG_CHECKPOINT_REDO = RM_XLOG | 0xE0,
+    XLOG_LOGICAL_DECODING_STATUS_CHANGE = RM_XLOG | 0xF0, /* since Postgres 19 */
+
+    RM_XACT = 0x0100,
+    XLOG_XACT_COMMIT = RM_XACT | 0x00,
+    XLOG_XACT_PREPARE = RM_XACT | 0x10,
+    XLOG_XACT_ABORT = RM_XACT | 0x20,
+    XLOG_XACT_COMMIT_PREPARED = RM_XACT | 0x30,
+    XLOG_XACT_ABORT_PREPARED = RM_XACT | 0x40,
+    XLOG_XACT_ASSIGNMENT = RM_XACT | 0x50,
+    XLOG_XACT_INVALIDATIONS = RM_XACT | 0x60,
+    XLOG_XACT_HAS_INFO = 0x80, /* a flag of commits and aborts */
+
+    RM_SMGR = 0x0200,
+    XLOG_SMGR_CREATE = RM_SMGR | 0x10,   /* a struct pfs_pg_file_id, and the fork */
+    XLOG_SMGR_TRUNCATE = RM_SMGR | 0x20, /* a struct pfs_pg_truncation */
+
+    RM_CLOG = 0x0300,
+    CLOG_ZEROPAGE = RM_CLOG | 0x00,
+    CLOG_TRUNCATE = RM_CLOG | 0x10,
+
+    RM_DBASE = 0x0400,                             /* each record begins with the database */
+    XLOG_DBASE_CREATE_FILE_COPY = RM_DBASE | 0x00, /* and its tablespace; then the source's */
+    XLOG_DBASE_CREATE_WAL_LOG = RM_DBASE | 0x10,   /* in Postgres 14, this is the DROP */
+    XLOG_DBASE_DROP = RM_DBASE | 0x20,
+
+    RM_TBLSPC = 0x0500,
+    XLOG_TBLSPC_CREATE = RM_TBLSPC | 0x00,
+    XLOG_TBLSPC_DROP = RM_TBLSPC | 0x10,
+
+    RM_MULTIXACT = 0x0600,
+    XLOG_MULTIXACT_ZERO_OFF_PAGE = RM_MULTIXACT | 0x00,
+    XLOG_MULTIXACT_ZERO_MEM_PAGE = RM_MULTIXACT | 0x10,
+    XLOG_MULTIXACT_CREATE_ID = RM_MULTIXACT | 0x20,
+    XLOG_MULTIXACT_TRUNCATE_ID = RM_MULTIXACT | 0x30,
+
+    RM_RELMAP = 0x0700,
+    XLOG_RELMAP_UPDATE = RM_RELMAP | 0x00,
+
+    RM_STANDBY = 0x0800,
+    XLOG_STANDBY_LOCK = RM_STANDBY | 0x00,
+    XLOG_RUNNING_XACTS = RM_STANDBY | 0x10,
+    XLOG_INVALIDATIONS = RM_STANDBY | 0x20,
+
+    RM_HEAP2 = 0x0900,
+    XLOG_HEAP2_REWRITE = RM_HEAP2 | 0x00,
+    XLOG_HEAP2_PRUNE_ON_ACCESS = RM_HEAP2 | 0x10,      /* before Postgres 17: PRUNE */
+    XLOG_HEAP2_PRUNE_VACUUM_SCAN = RM_HEAP2 | 0x20,    /* VACUUM */
+    XLOG_HEAP2_PRUNE_VACUUM_CLEANUP = RM_HEAP2 | 0x30, /* FREEZE_PAGE */
+    XLOG_HEAP2_VISIBLE = RM_HEAP2 | 0x40,              /* since Postgres 19, pruning does this */
+    XLOG_HEAP2_MULTI_INSERT = RM_HEAP2 | 0x50,
+    XLOG_HEAP2_LOCK_UPDATED = RM_HEAP2 | 0x60,
+    XLOG_HEAP2_NEW_CID = RM_HEAP2 | 0x70,
+
+    RM_HEAP = 0x0A00,
+    XLOG_HEAP_INSERT = RM_HEAP | 0x00,
+    XLOG_HEAP_DELETE = RM_HEAP | 0x10,
+    XLOG_HEAP_UPDATE = RM_HEAP | 0x20,
+    XLOG_HEAP_TRUNCATE = RM_HEAP | 0x30,
+    XLOG_HEAP_HOT_UPDATE = RM_HEAP | 0x40,
+    XLOG_HEAP_CONFIRM = RM_HEAP | 0x50,
+    XLOG_HEAP_LOCK = RM_HEAP | 0x60,
+    XLOG_HEAP_INPLACE = RM_HEAP | 0x70,
+    XLOG_HEAP_INIT_PAGE = 0x80, /* a flag of both managers */
+
+    RM_BTREE = 0x0B00,
+    XLOG_BTREE_INSERT_LEAF = RM_BTREE | 0x00,
+    XLOG_BTREE_INSERT_UPPER = RM_BTREE | 0x10,
+    XLOG_BTREE_INSERT_META = RM_BTREE | 0x20,
+    XLOG_BTREE_SPLIT_L = RM_BTREE | 0x30,
+    XLOG_BTREE_SPLIT_R = RM_BTREE | 0x40,
+    XLOG_BTREE_INSERT_POST = RM_BTREE | 0x50,
+    XLOG_BTREE_DEDUP = RM_BTREE | 0x60,
+    XLOG_BTREE_DELETE = RM_BTREE | 0x70,
+    XLOG_BTREE_UNLINK_PAGE = RM_BTREE | 0x80,
+    XLOG_BTREE_UNLINK_PAGE_META = RM_BTREE | 0x90,
+    XLOG_BTREE_NEWROOT = RM_BTREE | 0xA0,
+    XLOG_BTREE_MARK_PAGE_HALFDEAD = RM_BTREE | 0xB0,
+    XLOG_BTREE_VACUUM = RM_BTREE | 0xC0,
+    XLOG_BTREE_REUSE_PAGE = RM_BTREE | 0xD0,
+    XLOG_BTREE_META_CLEANUP = RM_BTREE | 0xE0,
+
+    RM_HASH = 0x0C00,
+    XLOG_HASH_INIT_META_PAGE = RM_HASH | 0x00,
+    XLOG_HASH_INIT_BITMAP_PAGE = RM_HASH | 0x10,
+    XLOG_HASH_INSERT = RM_HASH | 0x20,
+    XLOG_HASH_ADD_OVFL_PAGE = RM_HASH | 0x30,
+    XLOG_HASH_SPLIT_ALLOCATE_PAGE = RM_HASH | 0x40,
+    XLOG_HASH_SPLIT_PAGE = RM_HASH | 0x50,
+    XLOG_HASH_SPLIT_COMPLETE = RM_HASH | 0x60,
+    XLOG_HASH_MOVE_PAGE_CONTENTS = RM_HASH | 0x70,
+    XLOG_HASH_SQUEEZE_PAGE = RM_HASH | 0x80,
+    XLOG_HASH_DELETE = RM_HASH | 0x90,
+    XLOG_HASH_SPLIT_CLEANUP = RM_HASH | 0xA0,
+    XLOG_HASH_UPDATE_META_PAGE = RM_HASH | 0xB0,
+    XLOG_HASH_VACUUM_ONE_PAGE = RM_HASH | 0xC0,
+
+    RM_GIN = 0x0D00,
+    XLOG_GIN_CREATE_PTREE = RM_GIN | 0x10,
+    XLOG_GIN_INSERT = RM_GIN | 0x20,
+    XLOG_GIN_SPLIT = RM_GIN | 0x30,
+    XLOG_GIN_VACUUM_PAGE = RM_GIN | 0x40,
+    XLOG_GIN_DELETE_PAGE = RM_GIN | 0x50,
+    XLOG_GIN_UPDATE_META_PAGE = RM_GIN | 0x60,
+    XLOG_GIN_INSERT_LISTPAGE = RM_GIN | 0x70,
+    XLOG_GIN_DELETE_LISTPAGE = RM_GIN | 0x80,
+    XLOG_GIN_VACUUM_DATA_LEAF_PAGE = RM_GIN | 0x90,
+
+    RM_GIST = 0x0E00,
+    XLOG_GIST_PAGE_UPDATE = RM_GIST | 0x00,
+    XLOG_GIST_DELETE = RM_GIST | 0x10,
+    XLOG_GIST_PAGE_REUSE = RM_GIST | 0x20,
+    XLOG_GIST_PAGE_SPLIT = RM_GIST | 0x30,
+    XLOG_GIST_PAGE_DELETE = RM_GIST | 0x60,
+    XLOG_GIST_ASSIGN_LSN = RM_GIST | 0x70, /* before Postgres 19 */
+
+    RM_SEQ = 0x0F00,
+    XLOG_SEQ_LOG = RM_SEQ | 0x00,
+
+    RM_SPGIST = 0x1000,
+    XLOG_SPGIST_ADD_LEAF = RM_SPGIST | 0x10,
+    XLOG_SPGIST_MOVE_LEAFS = RM_SPGIST | 0x20,
+    XLOG_SPGIST_ADD_NODE = RM_SPGIST | 0x30,
+    XLOG_SPGIST_SPLIT_TUPLE = RM_SPGIST | 0x40,
+    XLOG_SPGIST_PICKSPLIT = RM_SPGIST | 0x50,
+    XLOG_SPGIST_VACUUM_LEAF = RM_SPGIST | 0x60,
+    XLOG_SPGIST_VACUUM_ROOT = RM_SPGIST | 0x70,
+    XLOG_SPGIST_VACUUM_REDIRECT = RM_SPGIST | 0x80,
+
+    RM_BRIN = 0x1100,
+    XLOG_BRIN_CREATE_INDEX = RM_BRIN | 0x00,
+    XLOG_BRIN_INSERT = RM_BRIN | 0x10,
+    XLOG_BRIN_UPDATE = RM_BRIN | 0x20,
+    XLOG_BRIN_SAMEPAGE_UPDATE = RM_BRIN | 0x30,
+    XLOG_BRIN_REVMAP_EXTEND = RM_BRIN | 0x40,
+    XLOG_BRIN_DESUMMARIZE = RM_BRIN | 0x50,
+    XLOG_BRIN_INIT_PAGE = 0x80, /* a flag */
+
+    RM_COMMIT_TS = 0x1200,
+    COMMIT_TS_ZEROPAGE = RM_COMMIT_TS | 0x00,
+    COMMIT_TS_TRUNCATE = RM_COMMIT_TS | 0x10,
+
+    RM_REPLORIGIN = 0x1300,
+    XLOG_REPLORIGIN_SET = RM_REPLORIGIN | 0x00,
+    XLOG_REPLORIGIN_DROP = RM_REPLORIGIN | 0x10,
+
+    RM_GENERIC = 0x1400, /* has only one type */
+
+    RM_LOGICALMSG = 0x1500,
+    XLOG_LOGICAL_MESSAGE = RM_LOGICALMSG | 0x00,
+};
+
+/* In the first byte of a multi-insert: its page is all-frozen, as after COPY FREEZE. */
+#define XLH_INSERT_ALL_FROZEN_SET 0x20
+
+static inline bool pfs_pg_type_is_of_heap(unsigned type)
+{
+    return (type & PFS_RM_MASK) == RM_HEAP || (type & PFS_RM_MASK) == RM_HEAP2;
+}
+
+static inline bool pfs_pg_type_is_pruning(unsigned type)
+{
+    return type == XLOG_HEAP2_PRUNE_ON_ACCESS || type == XLOG_HEAP2_PRUNE_VACUUM_SCAN ||
+           type == XLOG_HEAP2_PRUNE_VACUUM_CLEANUP;
+}
+
+enum { SMGR_TRUNCATE_HEAP = 1, SMGR_TRUNCATE_VM = 2, SMGR_TRUNCATE_FSM = 4 };
+#define SMGR_TRUNCATE_ALL 7u
+
+struct pfs_pg_truncation {
+    uint32_t blocks; /* that the main fork keeps */
+    struct pfs_pg_file_id file;
+    uint32_t forks; /* SMGR_TRUNCATE_ bits */
+};
+
+/* Tells relations apart, whatever their tablespace. */
+static inline uint64_t pfs_pg_relation_key(const struct pfs_pg_file_id *file)
+{
+    return (uint64_t)file->database << 32 | file->number;
+}
+
+#endif

@@ -1,0 +1,41 @@
+/* All WAL that a cluster has written in a branch's history, as one source. A segment that has since
+ * been recycled is read from the last state that needed it, so it takes one search of the history
+ * for each checkpoint that a walk passes. LSNs of states are pagefs's, all others Postgres'.
+ * Threads: one at a time. */
+#ifndef PFS_FS_POSTGRES_WAL_WAL_HISTORY_H
+#define PFS_FS_POSTGRES_WAL_WAL_HISTORY_H
+
+#include "fs/postgres/cluster_state.h"
+
+struct pfs_pg_wal_history {
+    struct pfs_pg_lifetime life;  /* the cluster exists at history.last */
+    struct pfs_pg_wal_source wal; /* reading it may also fail with PFS_ECANCELED */
+    struct pfs_pg_cluster_state last;
+    struct pfs_pg_cluster_state older; /* has the segments in [older_from, older_to) */
+    pfs_lsn older_from, older_to;
+};
+
+/* Begin with the cluster that a directory has in the state `at`, and follow it until the history
+ * ends, or the cluster is removed. out->last.exists is false if there is none. Call
+ * pfs_pg_wal_history_close() in any case, and don't move *out until then. */
+int pfs_pg_wal_history_open(const struct pfs_history *h, uint64_t data, pfs_lsn at,
+                            struct pfs_pg_wal_history *out) PFS_MUST_USE;
+void pfs_pg_wal_history_close(struct pfs_pg_wal_history *w);
+
+/* Find the first state that passes a test, as all later ones do. Where the cluster doesn't exist
+ * yet, none does. *out is 0 if not even the last one does. */
+typedef int pfs_pg_state_test(struct pfs_pg_cluster_state *s, uint64_t what, bool *passes);
+int pfs_pg_wal_history_first(struct pfs_pg_wal_history *w, pfs_pg_state_test *test, uint64_t what,
+                             pfs_lsn *out) PFS_MUST_USE;
+
+/* Such a test: whether a recovery of the state would replay the record that ends at `end`. */
+int pfs_pg_wal_history_has(struct pfs_pg_cluster_state *s, uint64_t end, bool *has) PFS_MUST_USE;
+/* Another: whether that recovery would begin at this LSN or later. */
+int pfs_pg_wal_history_is_past(struct pfs_pg_cluster_state *s, uint64_t lsn,
+                               bool *is_past) PFS_MUST_USE;
+
+/* Open the last state of the cluster before `state`, or that one itself if it is the first. */
+int pfs_pg_wal_history_before(struct pfs_pg_wal_history *w, pfs_lsn state,
+                              struct pfs_pg_cluster_state *out) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,31 @@
+/* Finds where a point lies in a cluster's WAL: between two records. */
+#ifndef PFS_FS_POSTGRES_WAL_WAL_PLACES_H
+#define PFS_FS_POSTGRES_WAL_WAL_PLACES_H
+
+#include "fs/postgres/wal/wal_history.h"
+
+/* The end of a message. */
+#define PFS_PG_TOO_OLD                                                                             \
+    "is older than the history that is kept, or than the cluster's time in this volume"
+
+/* Postgres' LSNs; 0 where there is no such record. */
+struct pfs_pg_wal_place {
+    pfs_lsn in_end;           /* the end of the last record that a state must have */
+    pfs_lsn out_lsn, out_end; /* the first record that it must not have */
+    pfs_lsn record;           /* the commit or the restore point that was asked for */
+};
+
+/* - A time lies before the first commit with a later one, as in Postgres' own recovery. The
+ *   history must begin shortly before it.
+ * - An LSN lies behind the last record that ends at or before it.
+ * - A transaction's number may lack the epoch, and may be a subtransaction's.
+ * - The point before a transaction that drops a database lies before all that it has done.
+ * - Of several restore points with one name, the latest is meant.
+ * Errors: PFS_ERANGE the WAL hasn't the target; PFS_ECANCELED; those of reading. */
+int pfs_pg_wal_place_find(struct pfs_pg_wal_history *w, const struct pfs_target *target,
+                          struct pfs_pg_wal_place *out) PFS_MUST_USE;
+/* The same for PFS_TARGET_SOURCE_TIME. is_logical: the cluster subscribes to its source. */
+int pfs_pg_wal_place_at_source(struct pfs_pg_wal_history *w, const struct pfs_target *target,
+                               bool is_logical, struct pfs_pg_wal_place *out) PFS_MUST_USE;
+
+#endif

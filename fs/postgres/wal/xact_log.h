@@ -1,0 +1,52 @@
+/* Lists the transactions that a cluster has committed, with what each did. Threads: any. */
+#ifndef PFS_FS_POSTGRES_WAL_XACT_LOG_H
+#define PFS_FS_POSTGRES_WAL_XACT_LOG_H
+
+#include "fs/postgres/names/pg_names.h"
+#include "fs/postgres/skipped_changes.h"
+#include "fs/postgres/wal/pg_heap_record.h"
+#include "fs/postgres/wal/pg_xact_record.h"
+#include "fs/postgres/wal/wal_range.h"
+
+/* Which commits. They are consecutive in the WAL: as for points, the first commit that reaches a
+ * time decides, though others may have taken theirs a moment earlier. */
+struct pfs_pg_log_span {
+    pfs_lsn since, until; /* their records begin in [since, until) */
+    uint64_t since_ns, until_ns;
+    bool only_commits; /* don't find out what they did */
+};
+
+struct pfs_pg_table_rows {
+    struct pfs_pg_relation relation; /* its oid is 0 if it isn't known */
+    struct pfs_pg_file_id file;      /* one of its files */
+    struct pfs_pg_row_counts rows;
+    uint64_t first_change; /* lower for the tables that the transaction changed earlier */
+};
+
+struct pfs_pg_commit {
+    uint64_t xid;                   /* with its epoch */
+    const struct pfs_pg_xact *xact; /* its record, which lists the subtransactions */
+    uint64_t time_ns;
+    pfs_lsn lsn;
+    pfs_lsn source_lsn;    /* on a logical follower: where it ends in the source's WAL; or 0 */
+    bool is_partial;       /* it began before the kept WAL does, and may have done more */
+    bool changes_catalogs; /* other than statistics */
+    bool is_unreadable;    /* it changes catalogs that can't be read, so `ddl` lacks that */
+    uint32_t database_oid; /* 0: it isn't known, or only what all databases share was changed */
+    char database[PFS_PG_NAME_BYTES];
+    size_t n_tables, n_ddl;
+    struct pfs_pg_table_rows *tables; /* users' tables in which it changed rows, by oid */
+    struct pfs_pg_ddl *ddl;
+    struct pfs_pg_skipped skipped;    /* by a logical follower */
+    const struct pfs_pg_names *names; /* as it has left them; or NULL */
+};
+
+/* The commit is borrowed. A nonzero result ends the list and is returned. */
+typedef int pfs_pg_commit_cb(void *ctx, const struct pfs_pg_commit *commit);
+
+/* Call cb for each commit, in their order. Errors: PFS_ENOTSUP the catalogs can't be read;
+ * PFS_ECORRUPT; PFS_ENOMEM; those of pfs_pg_wal_range_walk(). */
+int pfs_pg_xact_log(struct pfs_pg_wal_range *range, const struct pfs_pg_log_span *span,
+                    pfs_pg_commit_cb *cb, void *ctx) PFS_MUST_USE;
+
+#endif

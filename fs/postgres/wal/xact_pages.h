@@ -1,0 +1,67 @@
+/* Finds the pages in which some transactions have changed rows. Threads: any. */
+#ifndef PFS_FS_POSTGRES_WAL_XACT_PAGES_H
+#define PFS_FS_POSTGRES_WAL_XACT_PAGES_H
+
+#include "fs/postgres/skipped_changes.h"
+#include "fs/postgres/wal/pg_heap_record.h"
+#include "fs/postgres/wal/wal_range.h"
+#include "fs/postgres/wal/xid_set.h"
+
+#define PFS_PG_RUNS_MAX 100000
+
+/* Zeros are an empty one. */
+struct pfs_pg_touched {
+    struct pfs_xid_set xids;
+    size_t n_files, n_runs;
+    struct pfs_pg_touched_file {
+        struct pfs_pg_file_id id;
+        bool is_created, is_dropped;
+        struct pfs_pg_row_counts rows; /* of any heap, also TOAST, catalogs and copies */
+        size_t last_run;               /* private */
+    } * files;                         /* sorted by id */
+    struct pfs_pg_block_run {
+        struct pfs_pg_file_id id;
+        uint32_t first, last;
+    } * runs; /* sorted by id and block; about PFS_PG_RUNS_MAX at most, or one for each file */
+    uint32_t gap_blocks; /* not 0: runs include up to so many untouched pages in a row */
+    struct pfs_pg_skipped skipped;
+
+    /* Of pfs_pg_touched_by_commit(). The first of `xids` is the transaction itself. */
+    uint64_t time_ns;
+    pfs_lsn commit;
+    pfs_lsn alone; /* its first change after which no other transaction ended before it; or 0 */
+    uint32_t database;
+    bool is_replicated; /* a logical follower has applied it */
+};
+
+/* Leaves it empty. */
+void pfs_pg_touched_release(struct pfs_pg_touched *t);
+
+/* Find where a walk must begin to see all that a transaction and later ones did.
+ * Errors: PFS_ERANGE it began before the kept WAL does. */
+int pfs_pg_find_beginning(struct pfs_pg_wal_range *range, uint64_t xid, pfs_lsn *out) PFS_MUST_USE;
+
+/* Find what t->xids did in the range, whether they committed or not. Errors: PFS_ERANGE one began
+ * before the kept WAL does; those of pfs_pg_wal_range_walk(). */
+int pfs_pg_touched_find(struct pfs_pg_wal_range *range, struct pfs_pg_touched *t) PFS_MUST_USE;
+
+/* Find where the commit of a transaction, or of its parent, is. Errors: PFS_ERANGE the range has
+ * none; the message says why. */
+int pfs_pg_find_commit(struct pfs_pg_wal_range *range, uint64_t xid, pfs_lsn *out) PFS_MUST_USE;
+
+/* Fill an empty *t for that commit's transaction, with the subtransactions that it has kept. */
+int pfs_pg_touched_by_commit(struct pfs_pg_wal_range *range, uint64_t xid,
+                             struct pfs_pg_touched *t) PFS_MUST_USE;
+
+/* Several transactions, and the others that committed between them. */
+struct pfs_pg_window {
+    struct pfs_pg_touched chosen, others; /* `commit` is that of the last chosen one */
+    uint64_t first_xid, last_xid;         /* in the order of their commits */
+};
+
+/* Fill an empty *w; release both its parts in any case. xids: sorted, and not empty.
+ * Errors: PFS_ERANGE one of them has no commit in the range. */
+int pfs_pg_touched_by_commits(struct pfs_pg_wal_range *range, const struct pfs_xid_set *xids,
+                              struct pfs_pg_window *w) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,42 @@
+/* Counts, for the transactions that a walk of the WAL has seen begin and not end, the rows that
+ * each has changed in each file. A subtransaction counts by itself until its parent commits.
+ * Threads: one at a time. */
+#ifndef PFS_FS_POSTGRES_WAL_XACT_TALLY_H
+#define PFS_FS_POSTGRES_WAL_XACT_TALLY_H
+
+#include "fs/postgres/wal/pg_heap_record.h"
+
+struct pfs_pg_file_tally {
+    struct pfs_pg_file_id file;
+    struct pfs_pg_row_counts rows;
+    /* If the file was made for a new relation: the rows that were inserted before the next deletion
+     * anywhere. A rewrite makes a relation, copies the rows there, and ends by deleting it from the
+     * catalogs. A new file for an old relation is told by the update of pg_class that follows. */
+    uint64_t first_rows;
+    uint64_t first_change; /* its number among all that were added, from 1 */
+};
+
+/* Zeros are an empty one. */
+struct pfs_pg_tally {
+    struct pfs_pg_tally_entry *entries; /* the first is unused, so that 0 means none */
+    uint32_t *buckets;
+    uint32_t capacity; /* of both: a power of two */
+    uint32_t n, unused;
+    uint32_t last_head; /* of the transaction that was last counted for; or 0 */
+    uint64_t n_changes;
+};
+
+/* Leaves it empty. */
+void pfs_pg_tally_release(struct pfs_pg_tally *t);
+
+/* Errors: PFS_ENOMEM, also for more than some four million open subtransactions. */
+int pfs_pg_tally_add(struct pfs_pg_tally *t, uint32_t xid,
+                     const struct pfs_pg_heap_change *change) PFS_MUST_USE;
+
+/* Remove one of a transaction's files. False: none is left. */
+bool pfs_pg_tally_take(struct pfs_pg_tally *t, uint32_t xid, struct pfs_pg_file_tally *out);
+
+/* Give all that a subtransaction has done to its parent. */
+void pfs_pg_tally_merge(struct pfs_pg_tally *t, uint32_t subxid, uint32_t xid);
+
+#endif

@@ -1,0 +1,131 @@
+/* What a branch has below its memtables at one moment: all of its own versions up to where these
+ * begin. Reads and scans access it only through this interface.
+ *
+ * The usual implementation has runs of layers (layers_in_runs.c), as local files or remote objects.
+ * Code that flushes, merges and collects them works with the runs directly. */
+#ifndef PFS_FS_STORE_LAYER_LAYERS_H
+#define PFS_FS_STORE_LAYER_LAYERS_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+
+#include "fs/store/layer/run.h"
+#include "fs/store/memtable.h"
+
+/* Immutable. Shared by the source sets that refer to it. */
+struct pfs_layers {
+    const struct pfs_layers_ops *ops;
+    atomic_uint refs;
+    /* The memtables above have every version after this LSN, and are searched first. Set by a
+     * served store before it shows the layers to readers; 0: not known. */
+    pfs_lsn floor;
+};
+
+/* A version that was found. End its use with ops->let_go. */
+struct pfs_layers_found {
+    struct pfs_version at; /* data is borrowed until let_go */
+    /* The data are the whole page, even if it is a delta: nothing below is needed. */
+    bool whole;
+    const struct pfs_sweep *sweep; /* set by the caller of find; may be NULL */
+    struct pfs_layer_cursor cursor;
+    void *memory; /* memory that belongs to it */
+};
+
+/* The versions in a range of LSNs, in the order of version.h. */
+struct pfs_layers_stream {
+    const struct pfs_layers_stream_ops *ops;
+    bool valid;            /* false: past the last one */
+    struct pfs_version at; /* borrowed until the stream moves */
+};
+
+struct pfs_layers_stream_ops {
+    /* Move to the first version at or after (key, lsn); move to the next one. */
+    int (*seek)(struct pfs_layers_stream *stream, const struct pfs_key *key, pfs_lsn lsn);
+    int (*next)(struct pfs_layers_stream *stream);
+    void (*end)(struct pfs_layers_stream *stream); /* frees the stream */
+};
+
+/* Receives a stream, and takes it over. */
+typedef int pfs_layers_stream_cb(void *ctx, struct pfs_layers_stream *stream);
+
+struct pfs_layers_ops {
+    /* Find the newest version of the key at or below lsn. Adds the number of layers read to
+     * *touched. PFS_ENOENT, without a message: there is none. */
+    int (*find)(const struct pfs_layers *layers, const struct pfs_key *key, pfs_lsn lsn,
+                struct pfs_layers_found *found, unsigned *touched);
+    /* Replace a found version by the next older one of the same key. After an error, let_go must
+     * not be called. */
+    int (*find_older)(const struct pfs_layers *layers, struct pfs_layers_found *found,
+                      unsigned *touched);
+    void (*let_go)(struct pfs_layers_found *found);
+    /* Add streams that together contain the versions in (from, to]: at least the newest of each
+     * key, and a key's newer versions in earlier streams. Nothing after the key `last` will be
+     * read. */
+    int (*scan)(const struct pfs_layers *layers, pfs_lsn from, pfs_lsn to,
+                const struct pfs_key *last, pfs_layers_stream_cb *add, void *ctx);
+    /* Lower lsn to the end of a record. NULL: the layers contain the ends of records
+     * (record_ends.h). */
+    int (*round)(const struct pfs_layers *layers, pfs_lsn lsn, pfs_lsn *out);
+    void (*release)(struct pfs_layers *layers);
+};
+
+static inline struct pfs_layers *pfs_layers_get(struct pfs_layers *layers)
+{
+    atomic_fetch_add(&layers->refs, 1);
+    return layers;
+}
+
+static inline void pfs_layers_put(struct pfs_layers *layers)
+{
+    if (atomic_fetch_sub(&layers->refs, 1) == 1)
+        layers->ops->release(layers);
+}
+
+/* Create layers from runs, newest first; takes a reference on each. NULL: out of memory. */
+struct pfs_layers *pfs_layers_of_runs(struct pfs_run *const *runs, unsigned n_runs);
+/* The runs of such layers; none for other implementations. */
+struct pfs_run **pfs_layers_runs(struct pfs_layers *layers, unsigned *n_out);
+
+/* The layers of a branch as provided by a pageserver (fs/serve), which creates them. */
+struct pfs_layers_state {
+    /* Everything up to `end`, including the branch's ancestors; release with pfs_layers_put(). */
+    struct pfs_layers *layers;
+    pfs_lsn end;       /* the end of a record */
+    uint64_t end_prev; /* checksum of that record */
+    pfs_lsn horizon;
+    uint64_t next_ino;
+    pfs_lsn published; /* safekeepers may drop the journal below, see pfs_store_note_elsewhere() */
+    unsigned backlog;  /* its number of runs while it is merging some; otherwise 0 */
+};
+/* Copies of a served volume's pages on this machine's disk (fs/serve/disk_pages.h). Whoever reads
+ * one has the pageserver's checksum for it, so any bytes may be put at any time. No call waits for
+ * the disk; what it can't keep up with is left out. Threads: any. */
+struct pfs_page_copies {
+    /* Replace the copies of n successive pages, at most 64. */
+    void (*put)(struct pfs_page_copies *copies, uint32_t branch, const struct pfs_key *first,
+                unsigned n, const void *pages);
+    /* Apply deltas, which follow each other, to a page's copy, if there is one. */
+    void (*patch)(struct pfs_page_copies *copies, uint32_t branch, const struct pfs_key *key,
+                  const void *deltas, uint32_t len);
+    /* Whether so much waits for the disk that the caller should pause. */
+    bool (*is_busy)(struct pfs_page_copies *copies);
+    atomic_bool in_use;
+};
+struct pfs_layers_server {
+    /* Get the server's state of the branch at lsn; PFS_LSN_MAX: its newest. `all`: include
+     * everything committed before the call, which may take a wait. The server keeps the state while
+     * its layers are held. Waits while no server answers. Errors: PFS_ENOENT no such
+     * branch; PFS_ERANGE the state is no longer kept; PFS_ECANCELED. Threads: any. */
+    int (*state)(struct pfs_layers_server *server, uint32_t branch, pfs_lsn lsn, bool all,
+                 struct pfs_layers_state *out);
+    /* An older state has been pinned or released here. Never waits. May be NULL. */
+    void (*pins_changed)(struct pfs_layers_server *server);
+    /* A writer is about to drop a memtable, which has all of the branch's versions from its start
+     * to `end`. They are committed. Never waits. May be NULL. */
+    void (*retiring)(struct pfs_layers_server *server, uint32_t branch,
+                     const struct pfs_memtable *mt, pfs_lsn end);
+    struct pfs_room_source *room;   /* grants room on its disk (room.h); NULL: there is no limit */
+    struct pfs_page_copies *copies; /* or NULL */
+};
+
+#endif

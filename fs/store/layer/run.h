@@ -1,0 +1,63 @@
+/* A run: layers with disjoint key ranges that cover the same LSNs, (from, to]. A flush creates a
+ * run of one layer, a merge creates one from several runs. Finding a key in a run takes at most one
+ * layer. Immutable; shared by the source sets that refer to it. Private to fs/store. */
+#ifndef PFS_FS_STORE_LAYER_RUN_H
+#define PFS_FS_STORE_LAYER_RUN_H
+
+#include <stdatomic.h>
+
+#include "fs/store/layer/layer.h"
+
+struct pfs_run_layer {
+    uint64_t number; /* determines the file's name */
+    struct pfs_key first, last;
+    struct pfs_lost_range lost;
+    struct pfs_layer *layer;
+};
+
+struct pfs_run {
+    atomic_uint refs;
+    _Atomic uint64_t read_debt;     /* see read_debt.h */
+    _Atomic uint64_t versions_seen; /* in memtables, when that was last updated */
+    pfs_lsn from, to;
+    uint64_t raw_bytes, versions, size_bytes; /* totals of its layers, in a store's run */
+    bool has_lost;                            /* one of its layers has lost pages */
+    unsigned n;                               /* 0: everything in it was collected */
+    struct pfs_run_layer layers[];
+};
+
+/* Create a run with room for n layers, no layers yet, and one reference. NULL: out of memory. */
+struct pfs_run *pfs_run_create(pfs_lsn from, pfs_lsn to, unsigned n);
+struct pfs_run *pfs_run_get(struct pfs_run *run); /* takes a reference */
+/* Drops a reference; the last one closes the layers. */
+void pfs_run_put(struct pfs_run *run);
+
+/* The only layer that may have the key, or NULL. */
+struct pfs_layer *pfs_run_find(const struct pfs_run *run, const struct pfs_key *key);
+
+/* Set the totals, once all layers are there. Reads and writes ask for them often. */
+void pfs_run_add_up(struct pfs_run *run);
+
+/* A position in a run, like a pfs_layer_cursor in a layer. */
+struct pfs_run_cursor {
+    const struct pfs_run *run; /* borrowed */
+    unsigned i;                /* index of the layer that `in` is in */
+    bool uncached;
+    const struct pfs_extents *extents; /* for `in`; may be set before the first seek */
+    struct pfs_layer_cursor in;
+};
+
+/* uncached: bypass the block cache, for reading a run from beginning to end. */
+void pfs_run_cursor_init(struct pfs_run_cursor *cur, const struct pfs_run *run, bool uncached);
+static inline bool pfs_run_cursor_valid(const struct pfs_run_cursor *cur)
+{
+    return cur->in.valid;
+}
+/* Move to the first version at or after (key, lsn); move to the next one. Errors: those of layer
+ * cursors. */
+int pfs_run_cursor_seek(struct pfs_run_cursor *cur, const struct pfs_key *key,
+                        pfs_lsn lsn) PFS_MUST_USE;
+int pfs_run_cursor_next(struct pfs_run_cursor *cur) PFS_MUST_USE;
+void pfs_run_cursor_release(struct pfs_run_cursor *cur);
+
+#endif

@@ -1,0 +1,56 @@
+/* Corrects the times of time marks (marks.h) for a clock that was wrong for a while. Such a clock
+ * is set twice: when it becomes wrong, and when it is corrected. So the history of a branch
+ * consists of stretches in which the clock ran undisturbed:
+ *
+ *     what the clock says   10:00 10:01 | 3 days ago | 10:03 10:04 | in a month | 10:06
+ *     clock was set by                 -3d          +3d          +30d         -30d
+ *     error                   0             -3d          0            +30d        0
+ *
+ * The clock counts as right in the newest stretch. If the steps since an earlier stretch add up to
+ * about zero, it was right then, too, and wrong in between. Steps that are never reverted are taken
+ * as real: a virtual machine was suspended overnight, or a clock that had always been ahead was
+ * corrected.
+ *
+ * Marks say when the clock was set, and by how much. Marks of earlier releases, and the first one
+ * after opening a branch, say so only if it was set back, and less exactly, because time has passed
+ * since the previous mark. If the clock was set ahead, there is a gap between two marks, and the
+ * times after a later step back fall into it. */
+#ifndef PFS_FS_STORE_MARKS_CLOCK_STEPS_H
+#define PFS_FS_STORE_MARKS_CLOCK_STEPS_H
+
+#include "fs/store/marks/marks.h"
+
+/* Smaller corrections happen all the time, and don't matter. */
+#define PFS_CLOCK_STEP_NS (10 * PFS_NS_PER_S)
+
+struct pfs_clock_stretch {
+    pfs_lsn from, to;          /* contains the marks in (from, to] */
+    int64_t first_ns, last_ns; /* the clock at its beginning, and at its last mark */
+    int64_t set_ns;            /* how much the clock was set at its beginning */
+    bool exact;                /* set_ns is exact; otherwise it includes some elapsed time */
+    bool perhaps;              /* the clock may not have been set: maybe only time has passed */
+    /* Number of inexact steps between the last right stretch and this one. */
+    unsigned loose;
+    int64_t wrong_ns; /* how much the clock was ahead */
+};
+
+struct pfs_clock_steps {
+    struct pfs_store *store;
+    struct pfs_clock_stretch *v; /* newest first */
+    unsigned n;
+    /* wrong_ns is known for this many; the last of these is right, or there are no more. */
+    unsigned n_known;
+};
+
+/* Reads nothing yet. The store, or view, should show the branch's head, because the newest time
+ * counts as right. It is borrowed until release. */
+void pfs_clock_steps_init(struct pfs_clock_steps *steps, struct pfs_store *store);
+/* Free the stretches read so far. */
+void pfs_clock_steps_release(struct pfs_clock_steps *steps);
+
+/* Get the i-th stretch, starting with the newest (0); valid until the next call. PFS_ENOENT: there
+ * are no more. */
+int pfs_clock_steps_get(struct pfs_clock_steps *steps, unsigned i,
+                        const struct pfs_clock_stretch **out) PFS_MUST_USE;
+
+#endif

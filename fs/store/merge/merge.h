@@ -1,0 +1,71 @@
+/* Merges several runs: passes their versions in order to a sink, without those that are no longer
+ * needed. Memory is bounded, whatever the size of the runs. Private to fs/store.
+ *
+ * A version is dropped if no LSN in [its own, that of the key's next newer version) must be kept,
+ * so the newest is never dropped by this rule; or if its data is hidden at all of these LSNs
+ * (liveness.h). A DELETE without older versions has no effect, and is dropped, too, if it is at or
+ * below the horizon and the merge includes the oldest history. */
+#ifndef PFS_FS_STORE_MERGE_MERGE_H
+#define PFS_FS_STORE_MERGE_MERGE_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+
+#include "fs/store/layer/layer_damage.h"
+#include "fs/store/layer/run.h"
+#include "fs/store/merge/retain.h"
+
+struct pfs_merge_config {
+    struct pfs_run *const *runs; /* newest first, adjacent */
+    unsigned n_runs;
+    uint32_t page_size;
+    bool moves; /* new deltas may contain them */
+    const struct pfs_retain *retain;
+    bool bottom; /* there are no versions older than those of the runs */
+    bool resume; /* process only keys after `after` */
+    struct pfs_key after;
+    const struct pfs_key *first, *end; /* process only the keys in [first, end); or both NULL */
+    bool is_lookup;          /* those are few: read through the cache, and fail at any damage */
+    const atomic_bool *stop; /* if this becomes true, stop with PFS_EBUSY; may be NULL */
+
+    /* Damaged blocks become lost versions (layer_damage.h). If one has to be kept, that is an error
+     * unless accepts_loss is set. */
+    struct pfs_extents extents;
+    bool accepts_loss;
+    void (*gives_up)(void *ctx, const struct pfs_layer *layer); /* for each such one; or NULL */
+
+    /* Whether a page version, whose next newer one is at `to`, is hidden wherever it must be kept.
+     * newest: it is the newest one in the runs. NULL: nothing is hidden. */
+    int (*hidden)(void *ctx, const struct pfs_version *v, pfs_lsn to, bool newest,
+                  bool *hidden_out);
+    /* See repack.h. */
+    int (*below)(void *ctx, const struct pfs_key *key, pfs_lsn lsn, void *page);
+    int (*sink)(void *ctx, const struct pfs_version *v);
+    void (*tick)(void *ctx); /* called before each version that is read; may be NULL */
+    void *ctx;
+};
+
+/* The LSNs of one or more runs. */
+struct pfs_run_span {
+    pfs_lsn from, to;
+};
+
+struct pfs_merge_stats {
+    uint64_t bytes_in, bytes_out; /* of keys and values */
+    uint64_t dead_chains;      /* collected deltas of hidden pages whose bases are in older runs */
+    bool has_lost;             /* versions to keep were in a damaged block */
+    struct pfs_run_span stuck; /* the run that has stopped it (layer_damage.h); or zeros */
+};
+
+/* Errors: those of reading the runs (PFS_ECORRUPT with file and offset), and of the callbacks. */
+int pfs_merge(const struct pfs_merge_config *config, struct pfs_merge_stats *stats) PFS_MUST_USE;
+
+/* Collect garbage in a single run, the last of `runs`, between two keys, without merging it with
+ * others. The sink gets the versions to keep, and no more bytes than they have there (repack.h).
+ * The other runs, all newer, only tell which versions are replaced, and which ones their deltas are
+ * based on. stats are those of the last run. With is_lookup, the result is only an estimate,
+ * which assumes that the newer runs have already dropped their deltas of hidden pages. */
+int pfs_merge_collect(const struct pfs_merge_config *config, const struct pfs_key *first,
+                      const struct pfs_key *last, struct pfs_merge_stats *stats) PFS_MUST_USE;
+
+#endif

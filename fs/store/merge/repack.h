@@ -1,0 +1,45 @@
+/* Decides in which form a merge stores the versions of a page. One in PFS_REPACK_CHAIN is whole,
+ * and the others are deltas against the previous one. If the base of a delta is dropped, the page
+ * is made whole.
+ *
+ * Two more rules limit the chain of the newest merged version. It has no more deltas than the
+ * version's depth, which stays the same, because deltas in a newer run, or yet to be written, may
+ * be based on it (delta.h). And it fits into one block of a layer, so that the head is read with
+ * one request. Deltas based on a version in an older run stay deltas, so that a merge of small runs
+ * has a small result. So do deltas based on a lost version. Private to fs/store. */
+#ifndef PFS_FS_STORE_MERGE_REPACK_H
+#define PFS_FS_STORE_MERGE_REPACK_H
+
+#include <stdbool.h>
+
+#include "base/err.h"
+#include "fs/store/version.h"
+
+#define PFS_REPACK_CHAIN 16
+
+struct pfs_repack;
+
+struct pfs_repack_config {
+    uint32_t page_size;
+    bool moves; /* new deltas may contain them */
+    /* For a full disk: the output is never longer than the input. Versions keep their form, except
+     * that a delta is made whole if the dropped versions that it is based on take more room. If
+     * they don't, they stay. `below` isn't called. */
+    bool only_shrink;
+    /* Receives each version; its data are valid during the call. */
+    int (*emit)(void *ctx, const struct pfs_version *v);
+    /* Reads the page as it is at lsn below everything that is merged. */
+    int (*below)(void *ctx, const struct pfs_key *key, pfs_lsn lsn, void *page);
+    void *ctx;
+};
+
+/* Errors of all functions: PFS_ENOMEM; PFS_ECORRUPT; those of emit and below. */
+int pfs_repack_create(const struct pfs_repack_config *config, struct pfs_repack **out) PFS_MUST_USE;
+void pfs_repack_destroy(struct pfs_repack *r);
+
+/* Add the next version of a page, newest first. It is dropped unless `keep` is set. */
+int pfs_repack_add(struct pfs_repack *r, const struct pfs_version *v, bool keep) PFS_MUST_USE;
+/* The page has no more versions. */
+int pfs_repack_end(struct pfs_repack *r) PFS_MUST_USE;
+
+#endif

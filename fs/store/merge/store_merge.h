@@ -1,0 +1,144 @@
+/* A merge of runs, as carried out by the store. Private to fs/store/store*.c. */
+#ifndef PFS_FS_STORE_MERGE_STORE_MERGE_H
+#define PFS_FS_STORE_MERGE_STORE_MERGE_H
+
+#include "fs/store/merge/merge.h"
+#include "fs/store/store_impl.h"
+
+struct pfs_merge_job {
+    struct pfs_store *s;
+    bool exact;                     /* everything must be merged with the current rule */
+    bool gives_up;                  /* damaged blocks, without waiting for a repair */
+    struct pfs_source_set *sources; /* only the inputs, without memtables or journal */
+    struct pfs_run *const *runs;    /* of the source set, newest first */
+    unsigned n_runs;                /* 0: copy what ancestors wrote (store_inherit.c) */
+    uint64_t bytes, raw_bytes;      /* size of the inputs, compressed if it is known, and raw */
+    pfs_lsn from, to;
+    uint64_t layer_bytes; /* raw size at which another layer is started */
+    struct pfs_retain retain;
+
+    /* Its result so far: manifest.merge, unless it is nested in another merge. */
+    struct pfs_manifest_run *made;
+    bool is_nested;
+    bool is_for_reads;  /* the store can do without it */
+    unsigned seen_runs; /* how many the store had when newer runs were last looked at */
+
+    struct pfs_layer_writer *writer; /* of the current layer */
+    struct pfs_manifest_layer layer;
+    char name[256];
+    struct pfs_key last; /* key of the last written version */
+
+    void *live; /* state of config.liveness, or NULL */
+    bool live_any;
+    uint64_t live_ino;
+    uint64_t unreadable_ino; /* the last inode whose own versions are damaged; or 0 */
+    /* For finding newer versions, or NULL; renewed, so that it doesn't keep journal. */
+    struct pfs_source_set *now;
+    uint64_t now_ns; /* when it was taken */
+
+    struct pfs_merge_stats stats;
+    pfs_compact_progress *progress;
+    void *progress_ctx;
+};
+
+/* Prepare merging runs[first .. first + count) of the source set, which is always released. The
+ * caller releases the job, also after an error. */
+int pfs_merge_job_init(struct pfs_merge_job *j, struct pfs_store *s, struct pfs_source_set *sources,
+                       unsigned first, unsigned count) PFS_MUST_USE;
+/* The same without inputs, for making a copy of what ancestors wrote in (from, to]. */
+int pfs_merge_job_begin(struct pfs_merge_job *j, struct pfs_store *s, pfs_lsn from,
+                        pfs_lsn to) PFS_MUST_USE;
+void pfs_merge_job_release(struct pfs_merge_job *j);
+
+/* Estimate the size of the layers that the merge would create, by reading everything. */
+int pfs_merge_job_expect(struct pfs_merge_job *j, uint64_t *bytes_out) PFS_MUST_USE;
+
+/* Merge, and make the result visible to readers. The caller holds compact_mu. */
+int pfs_merge_job_carry_out(struct pfs_merge_job *j) PFS_MUST_USE;
+
+/* Like pfs_store_compact_layers(), but unasked, so a damaged block waits for its repair. */
+int pfs_store_reclaim_layers(struct pfs_store *s) PFS_MUST_USE;
+
+/* Make the small merges that are due among the runs that are newer than those of a running merge.
+ * The caller is that merge (store_compact.c). */
+void pfs_merge_newer_runs(struct pfs_merge_job *outer);
+
+/* Copies of what ancestors wrote (store_inherit.c). Whether a copy was begun and must be completed
+ * before any merge; make the copy that was begun or requested, if there is one (*more_out). The
+ * caller holds compact_mu. */
+bool pfs_inherit_begun(struct pfs_store *s);
+int pfs_inherit(struct pfs_store *s, bool *more_out) PFS_MUST_USE;
+/* Pass the versions to be copied to config->sink, in order. */
+int pfs_inherit_copy(struct pfs_merge_job *j, const struct pfs_merge_config *config) PFS_MUST_USE;
+
+/* The configuration for merge.h, without a sink. */
+struct pfs_merge_config pfs_merge_job_config(struct pfs_merge_job *j);
+
+/* Discard the interrupted merge, and then its layers. Errors: those of writing the manifest;
+ * nothing has changed. */
+int pfs_merge_discard(struct pfs_store *s) PFS_MUST_USE;
+
+/* Lock manifest_mu so that others don't wait for a thread of low priority. */
+void pfs_merge_lock_manifest(struct pfs_store *s);
+void pfs_merge_unlock_manifest(struct pfs_store *s);
+/* For how many new layers the manifest is written once. It lists all layers, so writing it for each
+ * would cost the square of their number. The caller holds manifest_mu. */
+unsigned pfs_merge_stride(const struct pfs_store *s);
+/* The bytes for which a commit is delayed if there are many runs. None unless a merge is running:
+ * runs also pile up for lack of room, and then no delay helps. Threads: any. */
+uint64_t pfs_merge_paced_bytes(const struct pfs_store *s, const struct pfs_entry *entries,
+                               unsigned n_entries);
+/* Write a manifest that removes layers. If the disk is full, this uses the reserve. The caller
+ * holds manifest_mu. */
+int pfs_merge_write_manifest(struct pfs_store *s) PFS_MUST_USE;
+/* Replace runs[first .. first + count) of the previous manifest by this run for readers.
+ * s->replaced must have room for them. The caller holds manifest_mu. */
+void pfs_merge_swap_in(struct pfs_store *s, struct pfs_run *run, unsigned first, unsigned count);
+
+/* Estimate which part of a layer a collection would free, in percent, from a few of its blocks
+ * (store_sample.c). The layer belongs to the job's last run. */
+int pfs_merge_job_sample_layer(struct pfs_merge_job *j, const struct pfs_run_layer *layer,
+                               unsigned *percent_out) PFS_MUST_USE;
+
+/* Damage that a merge has met (store_damage.c). The caller holds compact_mu. Note that it keeps
+ * a job's runs from being merged; or that they were merged. */
+void pfs_store_note_damage(struct pfs_store *s, const struct pfs_merge_job *j);
+void pfs_store_note_merged(struct pfs_store *s, const struct pfs_merge_job *j);
+/* A callback of merge.h; ctx is the job. */
+void pfs_merge_job_gives_up(void *ctx, const struct pfs_layer *layer);
+/* Whether it is time to try those runs again, and which of the source set they are. Threads:
+ * any. */
+bool pfs_store_damage_retry_due(struct pfs_store *s, const struct pfs_source_set *sources,
+                                unsigned *first, unsigned *count);
+/* Whether background merges have waited long enough for a repair of a job's runs. Threads: any. */
+bool pfs_store_accepts_loss(const struct pfs_store *s, const struct pfs_merge_job *j);
+
+/* Check that their layers are as they were stamped (store_prune.h). Errors: PFS_EBUSY. */
+int pfs_descendants_check(const struct pfs_descendants *descendants) PFS_MUST_USE;
+
+/* A hash of a rule, never 0; different rules hardly ever have the same. */
+uint64_t pfs_retain_hash(const struct pfs_retain *r);
+
+/* Pass the versions that a source set has of one key in (from, to] to `take`, newest first, until
+ * it returns an error or PFS_FEED_STOP. Older runs aren't touched. */
+#define PFS_FEED_STOP 1
+struct pfs_version_feed {
+    struct pfs_key key;
+    pfs_lsn from, to;
+    int (*take)(void *ctx, const struct pfs_version *v);
+    void *ctx;
+};
+int pfs_store_feed_versions(struct pfs_store *s, const struct pfs_source_set *sources,
+                            const struct pfs_version_feed *feed) PFS_MUST_USE;
+
+/* Callbacks of merge.h that need other parts of the store (store_merge_context.c); ctx is the
+ * job. */
+int pfs_merge_job_hidden(void *ctx, const struct pfs_version *v, pfs_lsn to, bool newest,
+                         bool *hidden) PFS_MUST_USE;
+/* The same for a rule with descendants: also if none of them reads it (store_prune.c). */
+int pfs_merge_job_unread(void *ctx, const struct pfs_version *v, pfs_lsn to, bool newest,
+                         bool *unread) PFS_MUST_USE;
+int pfs_merge_job_extent(void *ctx, pfs_lsn from, uint64_t *ino, uint64_t *pages) PFS_MUST_USE;
+int pfs_merge_job_below(void *ctx, const struct pfs_key *key, pfs_lsn lsn, void *page) PFS_MUST_USE;
+
+#endif

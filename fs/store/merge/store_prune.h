@@ -1,0 +1,99 @@
+/* Pruning removes the pages of a deleted branch that none of its descendants can read any more.
+ *
+ * A deleted branch keeps the state at each fork. Once the children's history has moved past a fork,
+ * nobody can ask for that state itself, and the fork is *closed*. A page there is then needed only
+ * while a read in a descendant still gets down to it:
+ *
+ *     deleted branch     child, up to its oldest state     the deleted branch's page
+ *     page 1             nothing                           stays
+ *     page 2             a delta                           stays, as the delta's base
+ *     page 3             a whole page, or a copy of it     goes
+ *     page 4             truncates or deletes the file     goes
+ *
+ * It is enough to look at the oldest state of each descendant: what that doesn't read, no later one
+ * does, and no merge changes this. A descendant that was deleted too is treated in the same way,
+ * through its own forks. Keys other than pages are small, and all of them stay.
+ *
+ * A copy (store_inherit.c) makes its originals unneeded only if no read can go around that copy. A
+ * branch that has copied its parent goes around what the parent copies later. So copies are ignored
+ * while a descendant is making one, or has a child that isn't looked at itself.
+ *
+ * The answer depends on the descendants' layers, and not only on their history, since a merge may
+ * have made a delta whole. So an older copy of a descendant must never be used with a pruned store:
+ *
+ * 1. Before a store is pruned, each descendant's manifest gets a new *stamp*, and its parent's
+ *    manifest records that stamp with the closed fork. A branch with an older stamp isn't opened.
+ * 2. No pruned layer is installed if the descendants' layers have changed since they were stamped.
+ * 3. A read that has begun before a pruned layer was installed is repeated.
+ *
+ * fs/volume/retention/volume_prune.c finds the descendants, and uploads them in the right order.
+ * Threads: any, but only one at a time prunes or stamps the stores of a volume. */
+#ifndef PFS_FS_STORE_MERGE_STORE_PRUNE_H
+#define PFS_FS_STORE_MERGE_STORE_PRUNE_H
+
+#include "fs/store/manifest.h"
+#include "fs/store/merge/retain.h"
+#include "fs/store/store.h"
+
+/* A store between a closed fork and the states that are read through it. */
+struct pfs_descendant {
+    struct pfs_store *store; /* borrowed */
+    pfs_lsn fork;            /* of the store that is pruned */
+    pfs_lsn oldest;          /* its oldest state; 0: it is only read through its closed forks */
+    uint64_t layout;         /* pfs_store_layout() when it was stamped */
+
+    /* Private: the last inode that was looked up at `oldest`. Zeros at first. */
+    uint64_t ino;
+    enum { PFS_INODE_UNKNOWN, PFS_INODE_DELETED, PFS_INODE_EXISTS } inode;
+    void *live;
+};
+
+/* For a rule (retain.h): a pin that is the fork of some of these keeps only the pages that they
+ * read. All other pins keep their whole state. */
+struct pfs_descendants {
+    struct pfs_descendant *at;
+    unsigned n;
+    const atomic_bool *stop; /* if this becomes true, the work fails with PFS_EBUSY */
+    bool ignores_copies;     /* must be decided after the stores were stamped */
+};
+/* Whether the store has begun to copy from its ancestors, or was asked to. */
+bool pfs_store_is_copying(struct pfs_store *store);
+/* Free what the lookups have allocated. The stores must still be open. */
+void pfs_descendants_release(struct pfs_descendants *descendants);
+
+/* --- closed forks ----------------------------------------------------------------------------- */
+
+/* Close a fork in memory. Never waits for the disk. Errors: PFS_ENOSPC there are too many. */
+int pfs_store_close_fork(struct pfs_store *store, pfs_lsn fork) PFS_MUST_USE;
+bool pfs_store_has_closed_forks(const struct pfs_store *store);
+/* False if the state at lsn is a closed fork, of this store or of the ancestor that wrote it. */
+bool pfs_store_is_complete(const struct pfs_store *store, pfs_lsn lsn);
+
+/* The children that the manifest records, of which there can be PFS_CLOSED_FORKS_MAX. */
+struct pfs_closed_forks pfs_store_recorded_forks(struct pfs_store *store);
+/* Record in the manifest that children with these stamps have left their forks behind. All children
+ * at a fork are recorded in one step, so any other one there was deleted. Durable on return.
+ * Errors: PFS_ENOSPC; those of writing the manifest. */
+int pfs_store_record_forks(struct pfs_store *store,
+                           const struct pfs_closed_forks *forks) PFS_MUST_USE;
+
+/* A hash of the layers that a read at `oldest` may search; of all layers of a deleted branch. */
+uint64_t pfs_store_layout(struct pfs_store *store, pfs_lsn oldest);
+/* Give the manifest a new stamp, unless the last one was for the same state and layers. `oldest` is
+ * flushed, and not above the horizon. Durable on return. Errors: those of writing the manifest. */
+int pfs_store_stamp(struct pfs_store *store, pfs_lsn oldest, uint64_t *stamp_out,
+                    uint64_t *layout_out) PFS_MUST_USE;
+
+/* --- freeing space ---------------------------------------------------------------------------- */
+
+/* Collect a deleted branch's layers by a rule that has descendants. With `spares_cold`, a layer is
+ * downloaded only if a sample of it shows garbage. Errors: PFS_EBUSY it was stopped, a merge is
+ * unfinished, or a descendant's layers have changed; PFS_ENOSPC some garbage remains; those of
+ * reading and writing. No error loses data. */
+int pfs_store_prune(struct pfs_store *store, const struct pfs_retain *rule,
+                    bool spares_cold) PFS_MUST_USE;
+
+/* Flush a deleted branch, and free the disk space of its journal as far as nobody holds that. */
+int pfs_store_shed_journal(struct pfs_store *store) PFS_MUST_USE;
+
+#endif

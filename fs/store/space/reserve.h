@@ -1,0 +1,121 @@
+/* Keeps some disk space free from ordinary writes, so that operations that free space always work:
+ * deleting and truncating files, deleting branches and snapshots, moving horizons, flushing, and
+ * collecting history.
+ *
+ * Invariant: an ordinary write is accepted only while the disk has more free space than
+ *
+ *     the journal of all stores that isn't in layers yet, because a flush writes it again before
+ *     the journal is deleted;
+ *   + the reserve (pfs_reserve_bytes()): one journal segment for the records of operations that
+ *     free space, one layer that a collection writes before it deletes an old one, manifests and
+ *     the catalog.
+ *
+ * The file VOLUME/reserve protects up to 64 MiB of the reserve from other programs on the disk. An
+ * operation that frees space takes from it if the disk is full. Losing the file only loses this
+ * protection. Volumes that share a reserve have one file, .reserve, beside their directories. */
+#ifndef PFS_FS_STORE_SPACE_RESERVE_H
+#define PFS_FS_STORE_SPACE_RESERVE_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+
+#include "base/io.h"
+#include "base/workers.h"
+#include "fs/store/space/disk_accounts.h"
+#include "wal/lsn.h"
+
+/* A store whose journal counts. Embedded in the store, which must leave before it is freed. */
+struct pfs_reserve_store {
+    struct pfs_reserve_store *next;
+    const _Atomic pfs_lsn *head, *flushed;
+    struct pfs_task *upkeep; /* nudged when the room shrinks; may be NULL */
+    /* A follower removes journal files in two steps (store_stream.c), and their space is free only
+     * after the second: how often it has removed names, and after how many it has closed files. */
+    atomic_uint removals, closed;
+};
+
+struct pfs_room_grants;
+
+/* Shared by all stores of a volume, or of all volumes in one directory. */
+struct pfs_reserve {
+    struct pfs_io *parent; /* borrowed: that directory; NULL: the reserve is one volume's */
+    struct pfs_disk_accounts
+        promised; /* journal that writers may add (fs/volume/space/room_grants.h) */
+    struct pfs_disk_accounts copies; /* local layers that object storage has, too */
+    pthread_mutex_t grantors_mu;
+    struct pfs_room_grants *grantors; /* guarded by grantors_mu: those of the open volumes */
+
+    pthread_mutex_t mu;
+    struct pfs_reserve_store *stores; /* guarded by mu */
+    _Atomic uint64_t room;            /* the last result of pfs_reserve_room() */
+    atomic_bool scarce;               /* that result is low */
+    _Atomic uint64_t nudged_room;     /* the most room since the stores were last nudged */
+    atomic_bool making;               /* a thread is creating the file */
+    unsigned merges;                  /* guarded by mu: number of running merges */
+    pthread_cond_t merges_over;       /* with mu */
+    /* Written under mu: writers need the space that merges take. */
+    atomic_bool claimed;
+
+    _Atomic uint64_t ballast_bytes;
+    pthread_mutex_t recall_mu; /* guards the two below, and is held during the call */
+    void (*recall)(void *ctx);
+    void *recall_ctx;
+};
+
+/* Initialize without stores. All stores must have left before destroy. */
+void pfs_reserve_init(struct pfs_reserve *r);
+void pfs_reserve_destroy(struct pfs_reserve *r);
+
+/* Start or stop counting a store's journal. Threads: any. */
+void pfs_reserve_join(struct pfs_reserve *r, struct pfs_reserve_store *store);
+void pfs_reserve_leave(struct pfs_reserve *r, struct pfs_reserve_store *store);
+/* Have all stores check whether they should give up disk space or memory. Threads: any. */
+void pfs_reserve_nudge_stores(struct pfs_reserve *r);
+/* Whether a store has removed files whose space isn't free yet. Its upkeep task then frees it soon.
+ * Threads: any. */
+bool pfs_reserve_is_freeing(struct pfs_reserve *r);
+
+/* The size of the reserve on a disk of this size, and the maximum size of a layer there, before
+ * compression. */
+uint64_t pfs_reserve_bytes(uint64_t total_bytes);
+uint64_t pfs_reserve_layer_bytes(uint64_t total_bytes);
+/* The headroom: the last part of the room, which copies leave to production. */
+uint64_t pfs_reserve_headroom_bytes(struct pfs_io *io);
+
+/* How much space ordinary writes may still take. 0 if the longest record may not fit; UINT64_MAX if
+ * it isn't known. Threads: any. */
+uint64_t pfs_reserve_room(struct pfs_reserve *r, struct pfs_io *io);
+
+/* A merge needs space temporarily, and frees more in the end. While running, it checks whether
+ * writers have claimed that space, and then stops at once without a result. It ends only when all
+ * that it took is free again. */
+void pfs_reserve_merge_begins(struct pfs_reserve *r);
+void pfs_reserve_merge_ends(struct pfs_reserve *r);
+/* Stop running merges, and wait for that. Returns false if there were none. The caller holds no
+ * lock of a store. */
+bool pfs_reserve_claim(struct pfs_reserve *r);
+/* The same without waiting. */
+bool pfs_reserve_stop_merges(struct pfs_reserve *r);
+
+/* Ballast is disk space that is held for the volume's writers while something grows that can't be
+ * refused (fs/tree/scratch_watch.h). It counts as room. `recall` stops that growth, frees the
+ * ballast, and then sets it to 0; NULL: there is no such function any more. */
+void pfs_reserve_on_recall(struct pfs_reserve *r, void (*recall)(void *ctx), void *ctx);
+void pfs_reserve_set_ballast(struct pfs_reserve *r, uint64_t bytes);
+/* Recall the ballast for a caller that got PFS_ENOSPC. Returns whether it should try again, because
+ * any thread has freed ballast since this one last asked. */
+bool pfs_reserve_recall(struct pfs_reserve *r);
+
+/* Create or complete the file, unless the disk has little free space. Returns whether it is
+ * complete now. */
+bool pfs_reserve_make(struct pfs_reserve *r, struct pfs_io *io);
+/* Remove the file, if there is one. */
+void pfs_reserve_remove(struct pfs_reserve *r, struct pfs_io *io);
+/* Release at most this much of the file's space for a caller that got PFS_ENOSPC, and no more,
+ * because others may take what is free. Returns false if that much isn't there, or wouldn't
+ * suffice. This thread's message is preserved. r may be NULL. */
+bool pfs_reserve_release(struct pfs_reserve *r, struct pfs_io *io, uint64_t needs);
+#define PFS_RESERVE_STEP (UINT64_C(2) << 20) /* for a manifest, the catalog, or some records */
+
+#endif

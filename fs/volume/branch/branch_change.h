@@ -1,0 +1,60 @@
+/* Changes that take branches away from their users: to delete them, to give their names to others,
+ * or to remove them from this disk. Private to fs/volume.
+ *
+ *   begin    one change at a time; names can't change meanwhile
+ *   shut     new users of the branches wait from now on. When earlier requests have ended and no
+ *            file is open, the trees of the branches and of their views are closed. The owner of a
+ *            served volume then holds their journals (wal/replica.h) until the end
+ *   mark     branches to be deleted become invisible to internal users, too
+ *   commit   the catalog is replaced
+ *   end      deleted branches are removed, the others are available again, and waiting users
+ *            continue with the new state
+ *
+ * A change can be ended after each step, and must be ended. */
+#ifndef PFS_FS_VOLUME_BRANCH_BRANCH_CHANGE_H
+#define PFS_FS_VOLUME_BRANCH_BRANCH_CHANGE_H
+
+#include "fs/volume/volume_impl.h"
+
+struct pfs_taken_branch {
+    uint32_t id;
+    const char *name; /* for messages; borrowed */
+    bool held;
+};
+
+struct pfs_branch_change {
+    struct pfs_taken_branch *taken;
+    unsigned n_taken;
+    bool shut;
+    uint32_t *deleting; /* ids, children first */
+    unsigned n_deleting;
+    /* The catalog may or may not have been replaced: this mount must not write to them. */
+    bool in_doubt;
+};
+
+/* Waits for other changes. The caller must hold no locks, and must not be a request that uses
+ * anything which may be taken away. */
+void pfs_branch_change_begin(struct pfs_volume *vol, struct pfs_branch_change *change);
+/* Add a branch to the change. */
+int pfs_branch_change_take(struct pfs_branch_change *change, uint32_t id,
+                           const char *name) PFS_MUST_USE;
+/* Shut all added branches together; call this only once, or the change could wait for a request
+ * that waits for the first of them. goes: they are removed completely, instead of only giving their
+ * names away. Errors: PFS_EBUSY; the message says who uses them. PFS_EAGAIN without a quorum it
+ * can't be found out whether other machines do; PFS_ECANCELED. */
+int pfs_branch_change_shut(struct pfs_volume *vol, struct pfs_branch_change *change,
+                           bool goes) PFS_MUST_USE;
+/* The shut branches are to be deleted: release what is pinned of them for other machines
+ * (pfs_volume_serves()), and give the last calls that use them a moment to end. */
+void pfs_branch_change_revoke(struct pfs_volume *vol, const struct pfs_branch_change *change);
+/* The caller holds edit_mu. Errors: PFS_EBUSY. */
+int pfs_branch_change_mark_deleted(struct pfs_volume *vol, struct pfs_branch_change *change,
+                                   uint32_t id) PFS_MUST_USE;
+/* Replace the catalog by the draft, or discard the draft if err is set. Returns the error. */
+int pfs_branch_change_commit(struct pfs_volume *vol, struct pfs_branch_change *change,
+                             struct pfs_catalog *draft, int err) PFS_MUST_USE;
+/* End the change after a commit, or after a failure with err, whose message is preserved. Returns
+ * err. */
+int pfs_branch_change_end(struct pfs_volume *vol, struct pfs_branch_change *change, int err);
+
+#endif

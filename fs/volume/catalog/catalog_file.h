@@ -1,0 +1,46 @@
+/* How a catalog is stored: as a chain, which is a whole catalog and the changes after it
+ * (catalog_change.h). When the changes are as long as the catalog, a new chain begins. So a change
+ * costs the same however large the catalog is, and reading takes at most twice as long.
+ *
+ * A small catalog is always stored whole, which every program can read. VOLUME/refs is then just
+ * that text, and is replaced by rename(2). For a large one the file is:
+ *
+ *     pagefs-refs 3 chain <length> <XXH3-64 of length>\n       16 hex digits each
+ *     <the chain, of that length>
+ *
+ * A change is appended and synced. Then the first line is overwritten and synced, which commits it.
+ * So a torn append lies past the length and is ignored, while a change that is damaged or cut off
+ * is an error. The first line is only written while the chain ends where the file does; if it is
+ * torn, the file's length counts. */
+#ifndef PFS_FS_VOLUME_CATALOG_CATALOG_FILE_H
+#define PFS_FS_VOLUME_CATALOG_CATALOG_FILE_H
+
+#include "fs/volume/catalog/catalog_change.h"
+
+/* A catalog is large if it has more branches and snapshots than this, or than the variable says. */
+#define PFS_CATALOG_SMALL          256
+#define PFS_CATALOG_SMALL_VARIABLE "PAGEFS_SMALL_CATALOG"
+bool pfs_catalog_is_large(const struct pfs_catalog *c);
+
+/* What the writer of a chain knows about it. All 0: the next text must be a whole catalog. */
+struct pfs_catalog_chain {
+    uint64_t generation; /* at its end */
+    size_t len;          /* bytes */
+    size_t room;         /* bytes of changes that may follow */
+};
+
+/* Whether the next text may be a change, if it is at most chain->room long. */
+bool pfs_catalog_chain_goes_on(const struct pfs_catalog_chain *chain, const struct pfs_catalog *c);
+/* Record that a text of either kind was stored, which leads to c. */
+void pfs_catalog_chain_add(struct pfs_catalog_chain *chain, const struct pfs_catalog *c,
+                           const char *text, size_t len);
+
+/* Store such a text in VOLUME/refs, which contains `chain`. Durable on return. After an error it
+ * isn't known which catalog is on disk, and the next text must be a whole one. */
+int pfs_catalog_store(struct pfs_io *io, const struct pfs_catalog_chain *chain,
+                      const struct pfs_catalog *c, const char *text, size_t len) PFS_MUST_USE;
+/* Make a change durable that the last writer has committed, but may not have synced. The next one
+ * calls this before it relies on the catalog. Damage is left for pfs_catalog_read() to report. */
+int pfs_catalog_sync(struct pfs_io *io) PFS_MUST_USE;
+
+#endif

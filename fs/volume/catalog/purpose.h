@@ -1,0 +1,61 @@
+/* What a branch is for, and what follows from that. The catalog records it, so no name is parsed
+ * and no restore reverts it. Older programs drop the record; the branch is then a user's. */
+#ifndef PFS_FS_VOLUME_CATALOG_PURPOSE_H
+#define PFS_FS_VOLUME_CATALOG_PURPOSE_H
+
+#include <stdbool.h>
+
+#include "base/err.h"
+
+struct pfs_branch_ref;
+
+enum pfs_purpose {
+    PFS_FOR_USER,
+    PFS_FOR_FOLLOWER, /* replicates a server outside the volume */
+    PFS_FOR_STANDBY,  /* replicates its upstream branch, whose commits may wait for it */
+    PFS_FOR_KEPT,     /* an earlier state, whose name another branch has now */
+    PFS_FOR_SCRATCH,  /* a command of the volume's owner works on it: psql, diff, undo */
+    PFS_FOR_STAGING,  /* a gateway works on it for a caller */
+    PFS_FOR_CACHE,    /* a recovered state, from which copies start faster */
+    PFS_FOR_MASKED,   /* a gateway's database that has a mask, or descends from a masked state */
+    PFS_FOR_UNSENT,   /* writes that a machine hadn't uploaded when it was replaced (unsent.h) */
+    PFS_PURPOSES,
+};
+
+/* Whose space a branch shares. Apart from copies, a class is stopped by the volume's quota only
+ * when it reaches that alone, and branch_quota_bytes doesn't apply to it. */
+enum pfs_quota_class {
+    PFS_CLASS_COPY,
+    PFS_CLASS_REPAIR,
+    PFS_CLASS_STANDBY,    /* only if its primary is production */
+    PFS_CLASS_PRODUCTION, /* the default branch and protected ones, whatever their purpose */
+    PFS_CLASSES,
+};
+
+struct pfs_purpose_rules {
+    const char *name;
+    enum pfs_quota_class quota_class;
+    bool is_counted;    /* by max_branches */
+    bool is_listed;     /* on a gateway's page */
+    bool blocks_parent; /* from being deleted; otherwise the parent stays without a name */
+    bool needs_owner;   /* the role compute can't create it */
+    const char *pinned; /* why its name must keep leading to it; NULL: it needn't */
+};
+
+/* The table. */
+const struct pfs_purpose_rules *pfs_purpose_rules(enum pfs_purpose purpose);
+/* The rules for a branch. One that was made by a grant has a user's. */
+const struct pfs_purpose_rules *pfs_purpose_of(const struct pfs_branch_ref *ref);
+/* Find a purpose by its name. NULL, or one that only a later version knows, gives a user's. */
+enum pfs_purpose pfs_purpose_named(const char *name);
+/* The purpose of a branch after it has taken the name of another. */
+enum pfs_purpose pfs_purpose_with_name(enum pfs_purpose giver, enum pfs_purpose taker);
+/* Check that a branch may be renamed, restored, reset or replaced. Errors: PFS_EBUSY. */
+int pfs_purpose_check_unpinned(const struct pfs_branch_ref *ref) PFS_MUST_USE;
+/* Check that a branch isn't a masked database, whose name only its gateway may give to another
+ * state or take away. Errors: PFS_EBUSY. */
+int pfs_purpose_check_not_masked(const struct pfs_branch_ref *ref) PFS_MUST_USE;
+/* Check that a branch may get this purpose without force. Errors: PFS_EBUSY. */
+int pfs_purpose_check_change(const struct pfs_branch_ref *ref, enum pfs_purpose to) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,55 @@
+/* What the owner of a volume has promised to the writers of its branches, and how much more it can
+ * promise (fs/store/space/room.h). Only arithmetic: no disk, no clock, no threads. */
+#ifndef PFS_FS_VOLUME_SPACE_ROOM_LEDGER_H
+#define PFS_FS_VOLUME_SPACE_ROOM_LEDGER_H
+
+#include <stddef.h>
+
+#include "base/err.h"
+#include "fs/store/space/disk_accounts.h"
+#include "fs/store/space/room.h"
+
+struct pfs_promise {
+    uint32_t branch;
+    pfs_lsn applied;   /* the journal below is on the owner's disk; there may be more */
+    pfs_lsn committed; /* the journal below will be applied; there may be more */
+    pfs_lsn until;     /* no writer holds more */
+    pfs_lsn saved;     /* `until` as the owner would find it after a restart */
+    pfs_lsn since;     /* of the newest request, like number */
+    uint64_t number;
+};
+
+/* All zeros at first. The caller frees `at`. */
+struct pfs_room_ledger {
+    struct pfs_promise *at;
+    size_t n;
+    struct pfs_disk_balance elsewhere; /* what the other volumes on the disk have promised */
+};
+
+/* Find the promise to a branch, or add an empty one at this LSN. *out is valid until the next one
+ * is added or removed. Errors: PFS_ENOMEM. */
+int pfs_room_ledger_get(struct pfs_room_ledger *l, uint32_t branch, pfs_lsn lsn,
+                        struct pfs_promise **out) PFS_MUST_USE;
+/* Remove the promises whose journal is all applied. */
+void pfs_room_ledger_tidy(struct pfs_room_ledger *l);
+
+/* The journal that may still come for its own branches, and their number. */
+struct pfs_disk_balance pfs_room_ledger_balance(const struct pfs_room_ledger *l);
+
+/* Find another branch whose committed journal isn't all applied. NULL: there is none. */
+struct pfs_promise *pfs_room_ledger_lagging(const struct pfs_room_ledger *l, uint32_t branch);
+
+/* How much of room_bytes, the disk's room for ordinary writes, isn't promised to other branches. */
+uint64_t pfs_room_ledger_left(const struct pfs_room_ledger *l, uint32_t branch,
+                              uint64_t room_bytes);
+
+/* Decide on a request; sets out->until and out->full. room_bytes was measured after each `applied`
+ * was. */
+void pfs_room_ledger_offer(const struct pfs_room_ledger *l, const struct pfs_promise *p,
+                           const struct pfs_room_request *request, uint64_t room_bytes,
+                           struct pfs_room *out);
+/* Note a request, and the LSN with which it is answered. */
+void pfs_room_ledger_note(struct pfs_promise *p, const struct pfs_room_request *request,
+                          pfs_lsn until);
+
+#endif

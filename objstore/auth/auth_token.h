@@ -1,0 +1,36 @@
+/* Gets OAuth 2.0 access tokens from the services of Azure and Google. Private to objstore. */
+#ifndef PFS_OBJSTORE_AUTH_AUTH_TOKEN_H
+#define PFS_OBJSTORE_AUTH_AUTH_TOKEN_H
+
+#include "objstore/auth/auth.h"
+
+#define PFS_TOKEN_HEADERS_MAX 8
+
+/* A POST if it has a form or JSON, else a GET. */
+struct pfs_token_request {
+    const char *url;
+    const char *const *form; /* names and values in turn, then NULL */
+    const char *json;
+    const char *headers[PFS_TOKEN_HEADERS_MAX]; /* "name: value"; unused ones are NULL */
+    /* The service belongs to this machine, if there is one at all. No proxy is used. */
+    bool is_metadata;
+    /* A service that is starting looks like one that isn't there. So the first search repeats the
+     * request for this long while it gets no connection, or the status 404. */
+    uint64_t retry_unreachable_ns, retry_not_found_ns;
+};
+
+/* Send the request, and append the body of its answer and a zero. Errors: PFS_EIO it may work
+ * later; PFS_EACCES it was refused; PFS_ENOENT there is no such metadata service. */
+int pfs_auth_token_fetch(const struct pfs_auth_search *search,
+                         const struct pfs_token_request *request, struct pfs_buf *out) PFS_MUST_USE;
+/* The same, and take the token and its lifetime from the answer. */
+int pfs_auth_token_get(const struct pfs_auth_search *search,
+                       const struct pfs_token_request *request,
+                       struct pfs_auth_keys *keys) PFS_MUST_USE;
+
+/* Take them from this JSON, which was requested at asked_ns (wall clock). Errors: PFS_EIO it has no
+ * token; PFS_EACCES. */
+int pfs_auth_token_parse(const char *text, uint64_t asked_ns,
+                         struct pfs_auth_keys *keys) PFS_MUST_USE;
+
+#endif

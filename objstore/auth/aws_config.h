@@ -1,0 +1,49 @@
+/* Reads Amazon's two configuration files: ~/.aws/credentials and ~/.aws/config, or those named by
+ * $AWS_SHARED_CREDENTIALS_FILE and $AWS_CONFIG_FILE. Private to objstore.
+ *
+ *     [default]                      [NAME] in credentials
+ *     [profile NAME]                 in config; NAME may be in quotes
+ *     key = value                    or key: value; keys in any letter case, the last one counts
+ *     key =
+ *       other = value                indented deeper than its key: "key.other"
+ *     services = NAME                the section [services NAME] counts, too
+ *     # comment                      or ; comment. Behind a value only after a blank, as in
+ *                                    Amazon's SDKs, and not behind that of credential_process
+ *
+ * A line that can't be parsed is an error, which names the line: ignoring it could mean to act
+ * under somebody else's identity. */
+#ifndef PFS_OBJSTORE_AUTH_AWS_CONFIG_H
+#define PFS_OBJSTORE_AUTH_AWS_CONFIG_H
+
+#include <stdbool.h>
+
+#include "base/buf.h"
+#include "base/err.h"
+
+struct pfs_aws_section {
+    bool found;
+    struct pfs_buf settings; /* "key\0value\0", and so on */
+};
+
+struct pfs_aws_profile {
+    struct pfs_aws_section credentials, config; /* the profile's section in either file */
+    struct pfs_aws_section services;            /* the section that `services` names */
+};
+
+/* A missing file counts as empty. Ownership: the caller releases *out, also after an error. Errors:
+ * PFS_EACCES a file can't be read; PFS_EINVAL a file can't be parsed; PFS_ENOMEM. */
+int pfs_aws_profile_read(const char *name, struct pfs_aws_profile *out) PFS_MUST_USE;
+void pfs_aws_profile_release(struct pfs_aws_profile *profile);
+/* A setting of the profile, or NULL. Settings for S3 ("s3.KEY") come first, then the credentials
+ * file. */
+const char *pfs_aws_profile_get(const struct pfs_aws_profile *profile, const char *key);
+
+/* Collect the sections "[kind name]" of a file's text; with kind "", and always for the profile
+ * "default", also "[name]". path is for messages. The caller releases *out, also after an error. */
+int pfs_aws_section_parse(const char *path, const char *text, const char *kind, const char *name,
+                          struct pfs_aws_section *out) PFS_MUST_USE;
+void pfs_aws_section_release(struct pfs_aws_section *section);
+/* NULL if it isn't set. */
+const char *pfs_aws_section_get(const struct pfs_aws_section *section, const char *key);
+
+#endif

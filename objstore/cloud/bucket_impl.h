@@ -1,0 +1,174 @@
+/* Internals of a store that is reached by HTTP. Private to objstore. Retries, ranges, conditions
+ * and the renewal of keys are the same for all clouds; a dialect has what differs. */
+#ifndef PFS_OBJSTORE_CLOUD_BUCKET_IMPL_H
+#define PFS_OBJSTORE_CLOUD_BUCKET_IMPL_H
+
+#include "net/http_client.h"
+#include "objstore/auth/auth.h"
+#include "objstore/auth/sign.h"
+#include "objstore/bucket_url.h"
+#include "objstore/objstore_impl.h"
+
+#define PFS_BUCKET_PATH_MAX (PFS_OBJ_NAME_MAX * 2 + 80)
+
+struct pfs_bucket {
+    struct pfs_objstore store;
+    struct pfs_objstore_ops ops;
+    const struct pfs_dialect *dialect;
+    struct pfs_obj_options options; /* owned */
+    struct pfs_http *http;
+    struct pfs_auth *auth;
+    struct pfs_bucket_url url;
+    char endpoint[200];       /* as given, or the cloud's: without the bucket */
+    char named_endpoint[200]; /* as the user has chosen it; "": it is the default */
+    char base[512];           /* "https://host:port" */
+    char host[256];           /* value of the Host header */
+    char root[440];           /* prefix of each path: "", "/bucket" or "/account/bucket" */
+    char region[64];          /* of S3 */
+    bool names_region;        /* that isn't just the default */
+    bool is_virtual;          /* the bucket is in the host's name */
+    bool takes_tokens; /* the endpoint is the cloud's own, or the one that the environment names */
+    _Atomic int64_t skew_ns;   /* the server's clock minus ours */
+    _Atomic bool quoted_etags; /* a condition on an etag last worked with quotes around it */
+    _Atomic bool has_answered; /* at least once */
+    _Atomic uint64_t puts, gets, heads, lists, deletes, retries, sent, received;
+    struct pfs_s3_past *past; /* with as_of=; else NULL */
+};
+
+/* One call, with as many attempts as it takes. */
+struct pfs_bucket_request {
+    const char *method;
+    const char *name;  /* of an object; NULL: the request is for the bucket */
+    const char *query; /* encoded, parameters in order, each with '='; "" if none */
+    const void *body;
+    size_t body_len;
+    struct pfs_buf *into;
+    const char *if_match, *if_none_match, *range; /* headers, or NULL */
+    bool creates;              /* creates an object: send storage class, encryption and checksum */
+    _Atomic uint64_t *counter; /* counts the attempts */
+    /* Whether a 2xx response is valid; if not, the request is repeated. NULL: it always is. */
+    int (*check)(void *ctx, const struct pfs_http_answer *answer);
+    void *ctx;
+};
+
+struct pfs_bucket_reply {
+    struct pfs_http_answer http;
+    char code[80];      /* error code of a response other than 2xx; "" if it has none */
+    char message[512];  /* its message */
+    char region[64];    /* the bucket's region, if the response names it */
+    unsigned meaning;   /* of the code: PFS_CODE_… */
+    const char *advice; /* for that code, or NULL */
+    bool unknown;       /* a failed attempt may have taken effect */
+};
+
+/* The strings of a request while it is being sent. */
+struct pfs_bucket_draft {
+    char path[PFS_BUCKET_PATH_MAX * 3];
+    char url[PFS_BUCKET_PATH_MAX * 12 + PFS_AUTH_BEARER_MAX];
+    char sha256[65], xxh3[17], md5[32]; /* of the body */
+    char signature[1024];               /* value of the Authorization header, if keys sign */
+    char authorization[PFS_AUTH_BEARER_MAX + 32];
+    char lines[PFS_SIGN_HEADERS_MAX][PFS_AUTH_TOKEN_MAX + 64]; /* "name: value" */
+    struct pfs_sign_request sign;
+    struct pfs_http_request http;
+};
+
+/* What an error code may mean. */
+enum {
+    PFS_CODE_SKEWED = 1 << 0,  /* the clocks differ */
+    PFS_CODE_EXPIRED = 1 << 1, /* other keys may work */
+    PFS_CODE_SPOILED = 1 << 2, /* the body that arrived isn't the one that was sent */
+    PFS_CODE_DAMAGED = 1 << 3, /* either damage, or something that will never succeed */
+    PFS_CODE_UNMET = 1 << 4,   /* a condition doesn't hold, although the status isn't 412 */
+    PFS_CODE_DENIED = 1 << 5,  /* it isn't allowed, although the status isn't 403 */
+    PFS_CODE_NO_OBJECT = 1 << 6,
+    PFS_CODE_NO_BUCKET = 1 << 7,
+    PFS_CODE_FULL = 1 << 8,
+};
+
+struct pfs_error_code {
+    const char *name;
+    unsigned meaning;
+    const char *advice; /* added to a refusal, or NULL */
+};
+
+struct pfs_dialect {
+    const char *store, *bucket, *endpoint_variable; /* for messages */
+    const char *version_parameter;                  /* of a request for an earlier version */
+    bool guesses_quotes;                            /* its stores differ in how they take an etag */
+    bool has_generations;                           /* which stand in for etags */
+    const struct pfs_error_code *codes;             /* up to the first without a name */
+    /* Choose the endpoint by b->url, b->options and the environment, and set it. */
+    int (*locate)(struct pfs_bucket *b);
+    pfs_auth_find *find_keys;
+    /* Add the request's headers. If the keys sign, also set d->signature. */
+    int (*draw_up)(const struct pfs_bucket *b, const struct pfs_bucket_request *request,
+                   const struct pfs_auth_keys *keys, struct pfs_bucket_draft *d);
+    int (*list)(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *prefix,
+                const char *after, pfs_obj_list_cb *cb, void *ctx);
+    int (*remove)(struct pfs_objstore *store, const struct pfs_obj_call *call,
+                  const char *const *names, unsigned n);
+};
+
+extern const struct pfs_dialect pfs_s3_dialect, pfs_azure_dialect, pfs_google_dialect;
+
+static inline struct pfs_bucket *pfs_bucket_of(struct pfs_objstore *store)
+{
+    return (struct pfs_bucket *)(void *)store;
+}
+
+/* Set the dialect and the address by the URL, b->options and the environment. Errors: PFS_ENOENT
+ * nothing names Azure's account; PFS_EINVAL; PFS_EACCES a configuration file can't be read. */
+int pfs_bucket_locate(struct pfs_bucket *b, const char *url) PFS_MUST_USE;
+/* Set where requests go. Errors: PFS_EINVAL. */
+int pfs_bucket_set_endpoint(struct pfs_bucket *b, const char *endpoint) PFS_MUST_USE;
+/* Add those of the headers that have a value, to be sent and signed. They are sorted by name, and
+ * their values are borrowed until the request is signed. Errors: PFS_EINVAL. */
+int pfs_bucket_add_headers(struct pfs_bucket_draft *d, const struct pfs_sign_header *headers,
+                           size_t n) PFS_MUST_USE;
+/* Computed once for all attempts, and only if a signature needs it. */
+const char *pfs_bucket_body_sha256(const struct pfs_bucket_request *r, struct pfs_bucket_draft *d);
+
+/* Returns 0 if the server has answered with 2xx, or with a status that retrying doesn't change: see
+ * reply->http.status. Errors: PFS_EIO the deadline has passed; PFS_EACCES no keys; PFS_ECANCELED;
+ * PFS_ENOMEM. reply->unknown is always set. */
+int pfs_bucket_call(struct pfs_bucket *b, const struct pfs_obj_call *call,
+                    const struct pfs_bucket_request *request,
+                    struct pfs_bucket_reply *reply) PFS_MUST_USE;
+/* Convert a status other than 2xx to an error with a message. Not for HEAD, whose response has no
+ * body with the reason. */
+int pfs_bucket_fail(const struct pfs_bucket *b, const struct pfs_bucket_reply *reply);
+/* Adjust the error of a call that changes something: PFS_EUNKNOWN, with the same message, if an
+ * attempt may have taken effect. PFS_ECANCELED stays. */
+int pfs_bucket_unsure(const struct pfs_bucket_reply *reply, int err) PFS_MUST_USE;
+
+/* Convert a time of the server's clock to ours. 0 stays 0. */
+uint64_t pfs_bucket_our_time(const struct pfs_bucket *b, uint64_t theirs_ns);
+
+/* Set what an element of a list's entry says, such as "Size". Others are ignored. */
+void pfs_s3_set_listed(struct pfs_obj_info *info, const char *field, const char *text);
+void pfs_azure_set_listed(struct pfs_obj_info *info, const char *property, const char *text);
+/* Decode a key of a list; `out` may be `text`. Keys are requested in URL encoding, or anybody who
+ * can put an object could spoil the list with a character that XML doesn't allow. */
+int pfs_s3_decode_key(const char *text, char *out, size_t size) PFS_MUST_USE;
+
+/* Turn the store into a view of an earlier time (s3_as_of.c). After an error it can only be
+ * destroyed. Errors: PFS_ENOENT it had no objects; PFS_EINVAL; those of pfs_s3_list_versions(). */
+int pfs_s3_go_back(struct pfs_bucket *b, uint64_t time_ns) PFS_MUST_USE;
+/* A get with a query: "", or one for a version, of which the range must then have some bytes. */
+int pfs_bucket_get_version(struct pfs_objstore *store, const struct pfs_obj_call *call,
+                           const char *name, const char *query, uint64_t off, uint64_t len,
+                           struct pfs_buf *out, struct pfs_obj_info *info) PFS_MUST_USE;
+
+/* Members of struct pfs_objstore_ops, with the errors that objstore.h names. */
+int pfs_s3_list(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *prefix,
+                const char *after, pfs_obj_list_cb *cb, void *ctx);
+int pfs_azure_list(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *prefix,
+                   const char *after, pfs_obj_list_cb *cb, void *ctx);
+/* As above: with a request for each object, several at a time, or with one for each 1,000. */
+int pfs_bucket_remove_each(struct pfs_objstore *store, const struct pfs_obj_call *call,
+                           const char *const *names, unsigned n);
+int pfs_s3_remove(struct pfs_objstore *store, const struct pfs_obj_call *call,
+                  const char *const *names, unsigned n);
+
+#endif

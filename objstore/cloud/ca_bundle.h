@@ -1,0 +1,20 @@
+/* Finds the certificates of private authorities that a cloud's own tools would trust. Private to
+ * objstore. The first of these counts:
+ *
+ *   S3       $AWS_CA_BUNDLE, the profile's ca_bundle, $REQUESTS_CA_BUNDLE
+ *   Azure    $REQUESTS_CA_BUNDLE, $CURL_CA_BUNDLE
+ *   Google   $CLOUDSDK_CORE_CUSTOM_CA_CERTS_FILE, gcloud's property core/custom_ca_certs_file,
+ *            $REQUESTS_CA_BUNDLE
+ *
+ * Sources: _get_verify_value() in botocore; the Python library requests, which az and Google's
+ * libraries use; gcloud's properties. */
+#ifndef PFS_OBJSTORE_CLOUD_CA_BUNDLE_H
+#define PFS_OBJSTORE_CLOUD_CA_BUNDLE_H
+
+#include "objstore/store_options.h"
+
+/* The absolute path of a file or directory, or "". A configuration file that can't be read names
+ * none: the store may need no such certificate, and says so if it does. */
+struct pfs_path pfs_ca_bundle_find(enum pfs_cloud cloud, const struct pfs_obj_options *options);
+
+#endif

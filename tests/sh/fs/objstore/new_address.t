@@ -1,0 +1,79 @@
+#!/bin/bash
+# tier: full
+# before: tests/released/build.sh 005550c
+# The address of a store is changed between a crash and the next mount, which may be an upgrade.
+. "$(dirname "$0")/../../clouds.sh"
+need_mounts
+need_namespace
+old=$("$top/tests/released/build.sh" 005550c) || skip_all 'needs the git history'
+need_two_places
+cd "$T" || exit
+export AWS_ACCESS_KEY_ID=good AWS_SECRET_ACCESS_KEY=s3cret AZURE_STORAGE_KEY=$account_key
+
+# crash URL [OPTIONS]: a new volume is left with unsent writes.
+crash() {
+    url=$1
+    at production mkfs.pagefs -q "$url" &&
+        at production mount_url "$url" m "journal_upload_interval=3600${2+,$2}" || bail 'no mount'
+    write_name m unsent
+    kill9_daemon "$(readlink m/.pagefs/local)"
+    umount m
+}
+remount() { mount_url "$url" m "$@" && cat m/name && pagefs umount m; }
+
+PATH=$old:$PATH crash s3://plain/a
+host=localhost outputs 'localhost is 127.0.0.1' unsent at production remount
+
+PATH=$old:$PATH crash s3://plain/b "store_endpoint=http://127.0.0.1:$s3_port"
+outputs 'another name in the options' unsent remount "store_endpoint=http://127.1:$s3_port"
+outputs '... which commands then use' unsent pagefs cat -V "$url" main:name
+outputs '... also without a crash' unsent remount "store_endpoint=http://127.0.1:$s3_port"
+outputs '... after which the URL still means one store' unsent pagefs cat -V "$url" main:name
+
+port=$(free_port)
+serve proxy "$port" "$top/tests/tools/faultproxy.py" "$port" "127.0.0.1:$s3_port" "$T/harm"
+proxy=$!
+crash s3://plain/c "store_endpoint=http://127.0.0.1:$port"
+end_process TERM "$proxy"
+moved=store_endpoint=http://127.0.0.1:$s3_port
+refuses 'has unsent writes.*-o local=' 'the old address is silent, so this may be a copy' \
+    remount "$moved"
+outputs '... until the user says that it is not' unsent \
+    remount "$(grep -om1 'local=[^,]*' <<<"$err"),$moved"
+outputs '... once' unsent remount "$moved"
+
+copy_to_staging() {
+    while read -r name; do
+        curl -sf -o blob "$azure/production/$name" &&
+            curl -sf -H Expect: -T blob "$azure/staging/$name"
+    done < <(sed -n 's,^PUT /production/\([^ ]*\) .*,\1,p' azure.log | sort -u)
+}
+crash az://data/d "store_endpoint=$azure/production"
+copy_to_staging
+for time in first second; do
+    fails 0 'has unsent writes' "a copy of the objects is mounted for the $time time" \
+        mount_url "$url" m "store_endpoint=$azure/staging,takeover"
+    ok "... without the original's writes" test ! -e m/name
+    pagefs umount m
+done
+outputs '... which it keeps' unsent remount "store_endpoint=$azure/production"
+
+crash az://data/f "store_endpoint=$azure/production"
+copy_to_staging
+quietly remount "store_endpoint=$azure/production" || bail 'no upload'
+fails 0 'lacks writes.*gone back in time' 'a lagging replica at another endpoint is reported' \
+    mount_url "$url" m "store_endpoint=$azure/staging,takeover"
+pagefs umount m
+
+mkdir .aws
+unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY
+profile() {
+    printf '%s\n' '[profile own]' "endpoint_url=http://$1:$s3_port" aws_access_key_id=good \
+        aws_secret_access_key=s3cret >.aws/config
+}
+profile 127.0.0.1
+PATH=$old:$PATH crash s3://plain/e store_profile=own
+profile 127.1
+outputs 'another name in a profile' unsent remount store_profile=own
+outputs "... which commands needn't repeat" unsent pagefs cat -V "$url" main:name
+done_testing

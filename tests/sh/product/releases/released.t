@@ -1,0 +1,96 @@
+#!/bin/bash
+# tier: quick
+# What released versions stored opens whole, and what they offered is still there: see
+# tests/released/make.sh.
+. "$(dirname "$0")/../../lib.sh"
+need_mounts
+need jq zstd getfattr ip unshare
+released=$(cd "$(dirname "$0")/../../../released" && pwd)
+# The stored volume knows its safekeepers by their addresses: in a network of our own they are free.
+if test -z "${RELEASED_NETWORK-}"; then
+    tap_done=yes
+    rm -rf "$T"
+    trap - EXIT
+    RELEASED_NETWORK=yes exec unshare --net bash "$0"
+fi
+ip link set lo up
+# shellcheck source=/dev/null
+. "$released/lib.sh"
+
+# same NAME FILE COMMAND…: it prints what is in FILE.
+same() {
+    local name=$1 wanted=$2
+    shift 2
+    ok "$name" diff "$wanted" <("$@")
+}
+
+# unknown_options FILE: those of its mount options that don't exist, whatever else is wrong.
+unknown_options() {
+    local option said
+    while read -r option; do
+        said=$(mount.pagefs "$T/none" "$T/nowhere" -o "$option" 2>&1)
+        [[ -n $said && $said != *'unknown option'* ]] || echo "$option"
+    done <"$1"
+}
+
+is "$(printf '%s\n' "$released"/*/ | wc -l)" "$(grep -c '^## [0-9]' "$top/CHANGELOG.md")" \
+    'each release of the changelog is here'
+
+commands >"$T/commands"
+for kept in "$released"/*/; do
+    kept=${kept%/}
+    n=version-${kept##*/} W=$T/${kept##*/}
+    mkdir -p "$W/m"
+    tar --zstd -xf "$kept/stored.tar.zst" -C "$W" || bail "$n can be unpacked"
+
+    # Before it is mounted, since that changes it.
+    json_fields "$W/directory" | cat - "$T/commands" >"$W/interface"
+    not_ok "$n: commands and JSON" grep -vxFf "$W/interface" "$kept/interface.txt"
+    outputs "$n: mount options" '' unknown_options "$kept/mount_options.txt"
+
+    ok "$n: the volume is whole" pagefs check "$W/directory"
+    ok "$n: a volume in a directory is mounted" mount_vol "$W/directory" "$W/m"
+    same '... and has everything' "$kept/content.txt" all_content "$W/m"
+    echo more >"$W/m/branches/main/more"
+    umount_vol "$W/m"
+    ok '... and is whole after a change' pagefs check "$W/directory"
+
+    ok "$n: one in object storage is mounted" mount.pagefs "file://$W/objects" "$W/m" \
+        -o "local=$W/local,cache_dir=$W/cache,log=$W/objects.log"
+    same '... and has everything' "$kept/content.txt" all_content "$W/m"
+    ok '... and is left' pagefs umount "$W/m"
+
+    members='' keepers=()
+    for i in 1 2 3; do
+        spawn pagefs-safekeeper --id "$i" --data-dir "$W/sk$i" --listen "127.0.0.1:$((5450 + i))"
+        keepers+=("$!")
+        members+=${members:+ }127.0.0.1:$((5450 + i))
+    done
+    ok "$n: one on safekeepers is mounted" mount_vol "$W/quorum" "$W/m" \
+        -o "branch=main,safekeepers=${members// /+}"
+    same '... and has everything' "$kept/quorum.txt" content "$W/m"
+    umount_vol "$W/m"
+    uuid=$(pagefs status --json -V "$W/quorum" | jq -r .uuid)
+    rm -rf "$W/quorum"
+    ok '... and on another machine' pagefs takeover -o "branch=main,safekeepers=${members// /+}" \
+        -o "volume-uuid=$uuid" "$W/quorum" "$W/m"
+    same '... and has everything' "$kept/quorum.txt" content "$W/m"
+    ok '... and is left' pagefs umount "$W/m"
+
+    if test -e "$kept/served.txt"; then
+        # Since 0.4, a volume knows that it was stored somewhere else.
+        ! grep -q '"place"' "$W/served/root" ||
+            ok "$n: a served one is moved" pagefs recover --move --takeover "file://$W/served"
+        spawn pagefs-pageserver "file://$W/served" --listen 127.0.0.1:5455 \
+            -o "takeover,safekeepers=${members// /+},local=$W/ps"
+        server=$!
+        ok "$n: a served one is served" wait_for 60 grep 'is served at' "$T/spawn.$server.log"
+        ok '... and mounted' mount.pagefs pagefs://127.0.0.1:5455 "$W/m" \
+            -o "local=$W/state,log=$W/served.log"
+        same '... and has everything' "$kept/served.txt" all_content "$W/m"
+        ok '... and is left' pagefs umount "$W/m"
+        end_process TERM "$server"
+    fi
+    end_process TERM "${keepers[@]}"
+done
+done_testing

@@ -1,0 +1,21 @@
+/* `pagefs clone --expire` and `--remove-generation`, and what a clone says of its own expiry. */
+#ifndef PFS_TOOLS_COMMANDS_CLONE_EXPIRE_H
+#define PFS_TOOLS_COMMANDS_CLONE_EXPIRE_H
+
+#include "fs/backup/expiry.h"
+
+struct cmd_expire_order {
+    char **argv;
+    const char *url, *options; /* of a volume's or a prefix's backup */
+    struct pfs_expiry how;
+    bool json, quiet;
+};
+
+/* Returns the exit code. */
+int cmd_clone_expire(const struct cmd_expire_order *order);
+
+/* Tell on standard error what the expiry at the end of a clone has done; if quiet, only what is
+ * wrong. `what` names the backup. */
+void cmd_clone_tell_expiry(const char *what, const json_t *report, bool quiet);
+
+#endif
