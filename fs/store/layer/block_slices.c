@@ -66,7 +66,7 @@ bool pfs_slices_cut(const unsigned char *raw, uint32_t len, struct pfs_slices *o
 
 static void encode_directory(const struct pfs_slices *slices, unsigned char *out)
 {
-    out[0] = PFS_LAYER_SLICED;
+    out[0] = PFS_LAYER_SLICED_MARKER;
     out[1] = (unsigned char)slices->n;
     out[2] = (unsigned char)slices->dictionary;
     out[3] = slices->gives_dictionary;
@@ -121,7 +121,7 @@ bool pfs_slices_decode(const unsigned char *stored, size_t len, struct pfs_slice
 {
     uint32_t raw_at = 0, entries = 0;
 
-    if (len < HEAD_BYTES || stored[0] != PFS_LAYER_SLICED || stored[3] > 1)
+    if (len < HEAD_BYTES || stored[0] != PFS_LAYER_SLICED_MARKER || stored[3] > 1)
         return false;
     out->n = stored[1];
     out->dictionary = stored[2];

@@ -140,7 +140,7 @@
 #define PFS_LAYER_FOOTER_BYTES      144
 #define PFS_LAYER_LOST_BYTES        16
 
-#define PFS_LAYER_SLICED           0xff
+#define PFS_LAYER_SLICED_MARKER    0xff
 #define PFS_LAYER_SLICES_MAX       8
 #define PFS_LAYER_DICTIONARIES_MAX 15
 

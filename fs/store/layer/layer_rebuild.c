@@ -94,8 +94,8 @@ static int unpack(struct rebuild *r, size_t *len, size_t *raw_len)
 /* r->stored has len bytes, which begin with a block. */
 static int add_block(struct rebuild *r, size_t len)
 {
-    const bool packed =
-        len >= 4 && (pfs_get32(r->stored) == ZSTD_MAGICNUMBER || r->stored[0] == PFS_LAYER_SLICED);
+    const bool packed = len >= 4 && (pfs_get32(r->stored) == ZSTD_MAGICNUMBER ||
+                                     r->stored[0] == PFS_LAYER_SLICED_MARKER);
     const unsigned char *raw = packed ? r->raw : r->stored;
     unsigned char e[PFS_LAYER_INDEX_ENTRY_BYTES] = {0};
     size_t raw_len = len;

@@ -324,6 +324,26 @@ static void test_layer__writer_stays_failed(void **state)
     model_release(&m);
 }
 
+static void test_layer__only_slicing_needs_version_3(void **state)
+{
+    static const uint32_t version_of_style[PFS_LAYER_STYLES] = {2, 3, 2, 3};
+    enum { VERSION_AT = 8 };
+    struct fixture *f = *state;
+
+    for (unsigned style = 0; style < PFS_LAYER_STYLES; style++) {
+        const char name[] = {(char)('a' + style), '\0'};
+        struct pfs_layer_info info = model_info();
+        struct pfs_layer_writer *w;
+        size_t len;
+
+        assert_int_equal(pfs_layer_writer_create(f->io, name, &info, style, &w), 0);
+        assert_int_equal(pfs_layer_writer_finish(w, &info), 0);
+        pfs_layer_writer_destroy(w);
+        assert_int_equal(pfs_get32(memio_bytes(f->io, name, &len) + VERSION_AT),
+                         version_of_style[style]);
+    }
+}
+
 static int read_all(struct fixture *f, const struct model *m, const struct pfs_layer_info *info)
 {
     struct pfs_layer *layer;
@@ -422,6 +442,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_layer__filter_is_rarely_wrong, setup, teardown),
         cmocka_unit_test_setup_teardown(test_layer__writer_reports_failing_io, setup, teardown),
         cmocka_unit_test_setup_teardown(test_layer__writer_stays_failed, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_layer__only_slicing_needs_version_3, setup, teardown),
         cmocka_unit_test_setup_teardown(test_layer__reader_reports_failing_io, setup, teardown),
         cmocka_unit_test_setup_teardown(test_layer__many_threads_read_one, setup, teardown),
     };
