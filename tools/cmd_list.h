@@ -90,4 +90,7 @@
 CMD_LIST(CMD_NO_SECTION, CMD_DECLARE_ONE, CMD_DECLARE_GROUP)
 extern const struct cmd cmd_cert_show; /* for the group cert */
 
+/* Commands that only pagefs itself runs. Help and completion don't list them. */
+extern const struct cmd *const cmd_dev_internal[];
+
 #endif

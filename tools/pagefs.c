@@ -186,6 +186,10 @@ static const struct cmd *find(int argc, char **argv, int *words)
 {
     const struct entry *e = commands;
 
+    /* These come first, since their names begin with the name of a listed command. */
+    for (const struct cmd *const *internal = cmd_dev_internal; *internal; internal++)
+        if ((*words = match(*internal, argc, argv)) > 0)
+            return *internal;
     while (e->cmd && (*words = match(e->cmd, argc, argv)) == 0)
         e++;
     return e->cmd;

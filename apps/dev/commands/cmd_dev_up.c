@@ -76,8 +76,7 @@ static int up_and_close(void *call)
 static int run(const struct cmd *cmd, int argc, char **argv)
 {
     struct dev_call c = {.idle_ns = UINT64_MAX};
-    bool all = false, serves = false, resolves = false, wakes = false;
-    bool in_foreground = false, is_untrusted = false, checks = false;
+    bool all = false, in_foreground = false, is_untrusted = false, checks = false;
     const struct pfs_option options[] = {
         {"listen", 'l', "[HOST][:PORT]",
          "for a container: the bridge's address, such as 172.17.0.1, or 0.0.0.0 for all (default: "
@@ -95,10 +94,6 @@ static int run(const struct cmd *cmd, int argc, char **argv)
          .flag = &is_untrusted},
         {"check", 0, NULL, "only check that a client of the address could commit", .flag = &checks},
         CMD_JSON(&c.json),
-        /* The process behind an address, and its children. */
-        {"serve", .flag = &serves},
-        {"resolve", .flag = &resolves},
-        {"wake", .flag = &wakes},
         {0},
     };
     const int code = cmd_options_and_operands(cmd, argc, argv, options, 0, 0, NULL);
@@ -112,10 +107,6 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         return cmd_usage_error(cmd, argv, "--foreground and --json exclude each other");
     if (c.idle_ns == 0)
         return cmd_usage_error(cmd, argv, "--idle must be more than 0");
-    if (resolves || wakes)
-        return dev_resolve(wakes) ? CMD_FAILED : CMD_OK;
-    if (serves)
-        return dev_serve() ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
     if (all)
         return dev_address_start_all() ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
     if (checks)
