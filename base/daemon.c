@@ -12,6 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/detach.h"
 #include "base/err.h"
 #include "base/log.h"
 
@@ -86,24 +87,6 @@ static int redirect_log(struct pfs_daemon *d)
     return 0;
 }
 
-/* Close descriptors that a shell or test harness left open, or its pipes would never end. */
-static void close_inherited(struct pfs_daemon *d, int keep_fd)
-{
-    const int keep[] = {d->report_fd, d->log_fd, keep_fd};
-    const int max = (int)sysconf(_SC_OPEN_MAX);
-    int from = STDERR_FILENO + 1, to;
-
-    while (from < max) {
-        to = max;
-        for (size_t i = 0; i < sizeof(keep) / sizeof(keep[0]); i++)
-            if (keep[i] >= from && keep[i] < to)
-                to = keep[i];
-        if (to > from)
-            close_range((unsigned)from, (unsigned)to - 1, 0);
-        from = to + 1;
-    }
-}
-
 int pfs_daemon_start(struct pfs_daemon *d, int log_fd, int keep_fd)
 {
     int fds[2];
@@ -111,21 +94,22 @@ int pfs_daemon_start(struct pfs_daemon *d, int log_fd, int keep_fd)
 
     if (pipe2(fds, O_CLOEXEC) != 0)
         return pfs_fail_errno(errno, "pipe");
-    fflush(NULL);
-    child = fork();
+    /* The streams and the directory are given up when the mount is ready. */
+    child = pfs_detach(
+        &(struct pfs_detach){.what = "fork",
+                             .inherit = PFS_INHERIT_STREAMS | PFS_INHERIT_DIR | PFS_INHERIT_SIGNALS,
+                             .keep_fds = (const int[]){fds[1], log_fd, keep_fd},
+                             .n_keep_fds = 3});
     if (child < 0) {
         close(fds[0]);
         close(fds[1]);
-        return pfs_fail_errno(errno, "fork");
+        return child;
     }
     if (child > 0) {
         close(fds[1]);
         wait_for_report(d, child, fds[0]);
     }
-    close(fds[0]);
-    setsid();
     *d = (struct pfs_daemon){.report_fd = fds[1], .log_fd = log_fd};
-    close_inherited(d, keep_fd);
     return redirect_log(d);
 }
 

@@ -1,5 +1,4 @@
 /* Talks to the agent of this host: reads its status, and has it step down or take over. */
-#include <errno.h>
 #include <fcntl.h>
 #include <string.h>
 #include <sys/wait.h>
@@ -7,6 +6,7 @@
 
 #include "apps/ha/ha.h"
 #include "base/clock.h"
+#include "base/detach.h"
 #include "base/json.h"
 #include "base/peer_error.h"
 #include "base/progress.h"
@@ -107,21 +107,19 @@ static int wait_for_switch(const struct pfs_ha *ha, bool here, json_t **status)
 static int check_storage(const struct pfs_ha *ha, const char *branch)
 {
     const uint64_t until_ms = pfs_mono_ms() + STORAGE_MS;
-    const pid_t child = fork();
+    const pid_t child = pfs_detach(
+        &(struct pfs_detach){.what = "fork",
+                             .inherit = PFS_INHERIT_FILES | PFS_INHERIT_DIR | PFS_INHERIT_SIGNALS,
+                             .parentage = PFS_DETACH_TIED_CHILD});
     int status = -1;
     uint32_t id;
 
-    if (child == 0) {
-        const int null = open("/dev/null", O_WRONLY | O_CLOEXEC);
-
-        dup2(null, STDOUT_FILENO); /* whoever reads our output must not wait for it */
-        dup2(null, STDERR_FILENO);
+    if (child == 0)
         _exit(
             pfs_pg_branch_named(pfs_path("%s/" PFS_HIDDEN_NAME "/" PFS_LOCAL_NAME "/", ha->dir.s).s,
                                 branch, &id) != 0);
-    }
     if (child < 0)
-        return pfs_fail_errno(errno, "fork");
+        return child;
     while (waitpid(child, &status, WNOHANG) == 0 && pfs_mono_ms() < until_ms)
         pfs_pg_pause();
     if (status == -1)

@@ -11,6 +11,7 @@
 #include "apps/ha/ha.h"
 #include "apps/ha/writer_news.h"
 #include "base/clock.h"
+#include "base/detach.h"
 #include "fs/client/locate.h"
 #include "pg/replica/pg_replica.h"
 #include "pg/replica/succession.h"
@@ -87,7 +88,6 @@ static void keep_mounted(struct pfs_ha *ha, int fd)
     const int log = open(LOG, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640);
     int err;
 
-    setsid();
     dup2(log, STDOUT_FILENO);
     dup2(log, STDERR_FILENO);
     err = mount_one(ha);
@@ -106,14 +106,19 @@ int pfs_ha_mount(struct pfs_ha *ha)
 {
     char said[2048] = "";
     int ends[2];
+    pid_t child;
 
     if (pipe2(ends, O_CLOEXEC) != 0)
         return pfs_fail_errno(errno, "a pipe");
-    if (fork() == 0)
+    child = pfs_detach(&(struct pfs_detach){.what = "starting the process that keeps the mount",
+                                            .inherit = PFS_INHERIT_ALL});
+    if (child == 0)
         keep_mounted(ha, ends[1]);
     close(ends[1]);
     (void)!read(ends[0], said, sizeof(said) - 1);
     close(ends[0]);
+    if (child < 0)
+        return child;
     return *said == '\n' ? 0
                          : pfs_fail(PFS_EIO, "%s (the log is " LOG ")",
                                     *said ? said : "its process has died");

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/child.h"
+#include "base/detach.h"
 #include "base/proc_stat.h"
 
 #define GUARD_POLL_MS 500
@@ -54,14 +55,12 @@ static void signal_all(const struct pfs_server_pause *p, int signal)
 /* Wait until `agent` has died or is stopped, and continue the processes that the pipe names. */
 static _Noreturn void guard(pid_t agent, int fd)
 {
-    struct pollfd hung_up = {.fd = STDIN_FILENO};
+    struct pollfd hung_up = {.fd = fd};
     pid_t pid;
 
-    dup2(fd, STDIN_FILENO);
-    closefrom(STDOUT_FILENO);
     while (poll(&hung_up, 1, GUARD_POLL_MS) <= 0 && runs(agent, &pid))
         continue;
-    while (read(STDIN_FILENO, &pid, sizeof(pid)) == sizeof(pid))
+    while (read(fd, &pid, sizeof(pid)) == sizeof(pid))
         kill(pid, SIGCONT);
     _exit(0);
 }
@@ -69,21 +68,20 @@ static _Noreturn void guard(pid_t agent, int fd)
 static int start_guard(struct pfs_server_pause *p)
 {
     const pid_t agent = getpid();
-    int errnum;
     pid_t pid;
 
     if (pipe2(p->fds, O_CLOEXEC | O_NONBLOCK) != 0)
         return pfs_fail_errno(errno, "pipe");
-    pid = fork();
+    /* Signals for our whole process group must not reach the guard. */
+    pid = pfs_detach(&(struct pfs_detach){
+        .what = "fork", .inherit = PFS_INHERIT_SIGNALS, .keep_fds = &p->fds[0], .n_keep_fds = 1});
     if (pid == 0)
         guard(agent, p->fds[0]);
     if (pid < 0) {
-        errnum = errno;
         close(p->fds[0]);
         close(p->fds[1]);
-        return pfs_fail_errno(errnum, "fork");
+        return pid;
     }
-    setpgid(pid, pid); /* signals for our whole group must not reach it */
     p->guard = pid;
     return 0;
 }

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/detach.h"
 #include "base/human_text.h"
 #include "base/json.h"
 #include "fs/client/locate.h"
@@ -99,11 +100,8 @@ static void look(const json_t *status)
  * terminal, since it may run programs as the owner of a cluster. */
 static _Noreturn void run_child(const json_t *status, int out)
 {
-    const int null = open("/dev/null", O_RDWR | O_CLOEXEC);
-
-    if (null >= 0 && dup2(out, STDOUT_FILENO) >= 0 && dup2(null, STDIN_FILENO) >= 0 &&
-        dup2(null, STDERR_FILENO) >= 0 && chdir("/") == 0 && setsid() > 0) {
-        closefrom(STDERR_FILENO + 1);
+    if (dup2(out, STDOUT_FILENO) >= 0) {
+        close(out);
         look(status);
     }
     _exit(0);
@@ -153,7 +151,10 @@ void cmd_tuning_hint(const json_t *status)
     if (!pfs_json_bool(status, "mounted") || is_waiting(status) || fflush(stdout) != 0 ||
         pipe2(ends, O_CLOEXEC) != 0)
         return;
-    child = fork();
+    child = pfs_detach(&(struct pfs_detach){.what = "checking the settings",
+                                            .inherit = PFS_INHERIT_SIGNALS,
+                                            .keep_fds = &ends[1],
+                                            .n_keep_fds = 1});
     if (child == 0)
         run_child(status, ends[1]);
     close(ends[1]);

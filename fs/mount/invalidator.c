@@ -17,6 +17,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/detach.h"
 #include "base/log.h"
 #include "base/thread.h"
 #include "fs/mount/handover.h"
@@ -64,8 +65,6 @@ static void close_both(struct descriptors *fds)
 
 /* --- the child -------------------------------------------------------------------------------- */
 
-enum { CHILD_CHANNEL = 3, CHILD_LIFELINE };
-
 static pthread_mutex_t mu = PTHREAD_MUTEX_INITIALIZER;
 static struct descriptors in_use = {-1, -1}; /* during a notification; changed under mu */
 
@@ -88,11 +87,12 @@ static void fail_requests(int fuse_fd)
 /* The lifeline's lock is free when no process is left that could answer a request. */
 static void *await_death(void *arg)
 {
+    const int *lifeline = arg;
     int fuse_fd;
 
-    while (flock(CHILD_LIFELINE, LOCK_SH) != 0)
+    while (flock(*lifeline, LOCK_SH) != 0)
         if (errno != EINTR)
-            return arg;
+            return NULL;
     pthread_mutex_lock(&mu);
     if (in_use.fuse < 0)
         _exit(0);
@@ -104,7 +104,7 @@ static void *await_death(void *arg)
     _exit(0);
 }
 
-static void notify_next(void)
+static void notify_next(int channel)
 {
     struct notification n;
     union fd_message with;
@@ -113,7 +113,7 @@ static void notify_next(void)
         .msg_iov = &iov, .msg_iovlen = 1, .msg_control = &with, .msg_controllen = sizeof(with)};
     int result;
 
-    if (recvmsg(CHILD_CHANNEL, &msg, 0) <= 0 || !CMSG_FIRSTHDR(&msg))
+    if (recvmsg(channel, &msg, 0) <= 0 || !CMSG_FIRSTHDR(&msg))
         _exit(0);
     pthread_mutex_lock(&mu);
     memcpy(&in_use, with.bytes + CMSG_LEN(0), with.head.cmsg_len - CMSG_LEN(0));
@@ -122,7 +122,7 @@ static void notify_next(void)
     pthread_mutex_lock(&mu);
     close_both(&in_use);
     pthread_mutex_unlock(&mu);
-    (void)!send(CHILD_CHANNEL, &result, sizeof(result), MSG_NOSIGNAL);
+    (void)!send(channel, &result, sizeof(result), MSG_NOSIGNAL);
 }
 
 /* Whoever looks for the mount by its name or its arguments, or kills it so, must not find this. */
@@ -148,20 +148,13 @@ static _Noreturn void run_child(int channel, int lifeline)
 
     sigfillset(&all);
     sigprocmask(SIG_SETMASK, &all, NULL);
-    setsid();
-    (void)!chdir("/");
     if (pfs_handover) /* the mapping would hold the lifeline's lock */
         munmap(pfs_handover, (size_t)lseek(lifeline, 0, SEEK_END));
-    lifeline = fcntl(lifeline, F_DUPFD, CHILD_LIFELINE);
-    if (dup2(channel, CHILD_CHANNEL) < 0 || dup2(lifeline, CHILD_LIFELINE) < 0)
-        _exit(1);
-    close_range(0, CHILD_CHANNEL - 1, 0);
-    close_range(CHILD_LIFELINE + 1, ~0U, 0);
     take_own_name();
-    if (pfs_thread_start(NULL, "lifeline", await_death, NULL) != 0)
+    if (pfs_thread_start(NULL, "lifeline", await_death, &lifeline) != 0)
         _exit(1);
     for (;;)
-        notify_next();
+        notify_next(channel);
 }
 
 /* --- the mount's side ------------------------------------------------------------------------- */
@@ -183,16 +176,24 @@ static int open_again(int fd)
 /* The lifeline is a locked file that all processes share which do or will answer requests. */
 int pfs_invalidator_start(void)
 {
+    const char *what = "starting the process that notifies the kernel";
     int lifeline = pfs_supervisor_memory(), ends[2] = {-1, -1}, other, err = 0;
 
     if (lifeline < 0)
         lifeline = own_lifeline = memfd_create("pagefs-lifeline", MFD_CLOEXEC);
     other = lifeline < 0 || flock(lifeline, LOCK_EX) != 0 ? -1 : open_again(lifeline);
-    if (other < 0 || socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0 ||
-        (child = fork()) < 0)
-        err = pfs_fail_errno(errno, "starting the process that notifies the kernel");
-    else if (child == 0)
-        run_child(ends[1], other);
+    if (other < 0 || socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) {
+        err = pfs_fail_errno(errno, "%s", what);
+    } else {
+        child = pfs_detach(&(struct pfs_detach){.what = what,
+                                                .inherit = PFS_INHERIT_SIGNALS,
+                                                .keep_fds = (const int[]){ends[1], other},
+                                                .n_keep_fds = 2});
+        if (child == 0)
+            run_child(ends[1], other);
+        if (child < 0)
+            err = child;
+    }
     to_child = ends[0];
     close_both(&(struct descriptors){ends[1], other});
     if (err)

@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "base/beneath.h"
+#include "base/detach.h"
 #include "base/thread.h"
 #include "net/address.h"
 #include "pg/cluster/owner.h"
@@ -185,36 +186,9 @@ struct relay_job {
     struct pollfd fds[1 + PFS_PG_ISOLATED_SOCKETS]; /* the server's pidfd, then the sockets */
 };
 
-/* Other descriptors would keep the mount busy, or the caller's pipes open. */
-static void close_others(const struct relay_job *j)
-{
-    int last = 0;
-
-    for (nfds_t i = 0; i < j->n; i++)
-        last = j->fds[i].fd > last ? j->fds[i].fd : last;
-    closefrom(last + 1);
-    for (int fd = 0; fd < last; fd++) {
-        bool is_ours = false;
-
-        for (nfds_t i = 0; i < j->n; i++)
-            is_ours |= j->fds[i].fd == fd;
-        if (!is_ours)
-            close(fd);
-    }
-}
-
 static _Noreturn void relay_main(struct relay_job j)
 {
-    sigset_t none;
-
-    setsid();
-    (void)!chdir("/");
     (void)prctl(PR_SET_NAME, "pagefs-relay");
-    close_others(&j);
-    for (int number = 1; number < NSIG; number++)
-        signal(number, number == SIGCHLD ? SIG_IGN : SIG_DFL);
-    sigemptyset(&none);
-    sigprocmask(SIG_SETMASK, &none, NULL);
     while (poll(j.fds, j.n, -1) >= 0 && !j.fds[0].revents) {
         for (nfds_t i = 1; i < j.n; i++) {
             const int client = j.fds[i].revents ? accept(j.fds[i].fd, NULL, NULL) : -1;
@@ -233,11 +207,19 @@ static _Noreturn void relay_main(struct relay_job j)
 
 static int fork_relay(const struct pfs_pg_cluster *c)
 {
-    const pid_t child = fork();
+    const struct relay_job *j = (const struct relay_job *)c;
+    int fds[1 + PFS_PG_ISOLATED_SOCKETS];
+    pid_t child;
 
+    for (nfds_t i = 0; i < j->n; i++)
+        fds[i] = j->fds[i].fd;
+    child = pfs_detach(&(struct pfs_detach){.what = "starting the relay for the copy's port",
+                                            .keep_fds = fds,
+                                            .n_keep_fds = j->n,
+                                            .ignored_signal = SIGCHLD});
     if (child == 0)
-        relay_main(*(const struct relay_job *)c);
-    return child < 0 ? pfs_fail_errno(errno, "starting the relay for the copy's port") : 0;
+        relay_main(*j);
+    return child < 0 ? child : 0;
 }
 
 int pfs_pg_isolated_port_start(const struct pfs_pg_cluster *c, const struct pfs_pg_isolated_port *r,

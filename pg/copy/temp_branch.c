@@ -16,6 +16,7 @@
 
 #include "base/child.h"
 #include "base/clock.h"
+#include "base/detach.h"
 #include "base/json.h"
 #include "base/path.h"
 #include "base/progress.h"
@@ -223,11 +224,11 @@ static int ask_or_end(const struct pfs_temp_branch *t, json_t *request, bool (*i
 
     if (pipe2(ends, O_CLOEXEC) != 0)
         return pfs_fail_errno(errno, "a pipe");
-    fflush(NULL);
-    child = fork();
+    /* A Ctrl-C must not reach the child. */
+    child = pfs_detach(&(struct pfs_detach){.what = "asking the mount",
+                                            .inherit = PFS_INHERIT_ALL,
+                                            .parentage = PFS_DETACH_TIED_CHILD});
     if (child == 0) {
-        setsid(); /* a Ctrl-C must not reach it */
-        prctl(PR_SET_PDEATHSIG, SIGKILL);
         pfs_wait_notice_start(&notice, t->tell);
         answer.err = pfs_temp_send(t->volume, request, &reply);
         if (t->tell && pfs_json_bool(reply, "approximate"))

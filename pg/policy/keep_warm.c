@@ -11,6 +11,7 @@
 
 #include "base/beneath.h"
 #include "base/bytes.h"
+#include "base/detach.h"
 #include "base/notice.h"
 #include "fs/postgres/markers.h"
 #include "pg/cluster/owner.h"
@@ -18,7 +19,6 @@
 #include "pg/policy/warm_keeper.h"
 
 #define KEEPER_NAME  "pagefs-warm"
-#define REPORT_FD    3
 #define FIRST_STEPS  2 /* each catches up with what was written during the last checkpoint */
 #define RETRY_MIN_MS 500
 #define RETRY_MAX_MS 30000
@@ -87,6 +87,7 @@ struct job {
     struct pfs_pg_cluster cluster; /* first, since that is what the child is given */
     struct pfs_pg_server server;
     uint64_t limit_bytes;
+    int lock; /* from pfs_pg_server_lock() */
 };
 
 /* How the keeper's first steps went. */
@@ -138,21 +139,6 @@ static void keep(const struct job *j, struct pfs_pg_keeper *k)
     }
 }
 
-/* Other descriptors would keep the mount busy, or the caller's pipes open. */
-static void leave_caller(int report_fd)
-{
-    const int null = open("/dev/null", O_RDWR);
-
-    setsid();
-    (void)!chdir("/");
-    for (int fd = 0; fd < REPORT_FD; fd++)
-        dup2(null, fd);
-    dup2(report_fd, REPORT_FD);
-    closefrom(REPORT_FD + 1);
-    for (int number = 1; number < NSIG; number++)
-        signal(number, number == SIGPIPE ? SIG_IGN : SIG_DFL);
-}
-
 /* It shares the command's lock until it has left its id, so the next command finds it, even if
  * this one is killed. */
 static _Noreturn void keeper_main(const struct job *j, int report_fd)
@@ -162,11 +148,11 @@ static _Noreturn void keeper_main(const struct job *j, int report_fd)
 
     (void)prctl(PR_SET_NAME, KEEPER_NAME);
     r.err = write_pids(j, 0);
-    leave_caller(report_fd);
+    close(j->lock);
     if (r.err || (r.err = begin_session(j, &k)))
         snprintf(r.why, sizeof(r.why), "%s", pfs_err_message());
-    (void)!write(REPORT_FD, &r, sizeof(r));
-    close(REPORT_FD);
+    (void)!write(report_fd, &r, sizeof(r));
+    close(report_fd);
     if (!r.err)
         keep(j, &k);
     pfs_pg_sql_close(&k.session);
@@ -175,16 +161,20 @@ static _Noreturn void keeper_main(const struct job *j, int report_fd)
 
 static int fork_keeper(const struct pfs_pg_cluster *c)
 {
+    const struct job *j = (const struct job *)c;
     struct report r;
     int ends[2], err;
     pid_t child;
 
     if (pipe2(ends, O_CLOEXEC) != 0)
         return pfs_fail_errno(errno, "creating a pipe");
-    fflush(NULL);
-    if ((child = fork()) == 0)
-        keeper_main((const struct job *)c, ends[1]);
-    err = child < 0 ? pfs_fail_errno(errno, "starting its keeper") : 0;
+    child = pfs_detach(&(struct pfs_detach){.what = "starting its keeper",
+                                            .keep_fds = (const int[]){ends[1], j->lock},
+                                            .n_keep_fds = 2,
+                                            .ignored_signal = SIGPIPE});
+    if (child == 0)
+        keeper_main(j, ends[1]);
+    err = child < 0 ? child : 0;
     close(ends[1]);
     if (!err && read(ends[0], &r, sizeof(r)) != sizeof(r))
         err = pfs_fail(PFS_ECANCELED, "its keeper was stopped, maybe by another such command");
@@ -213,14 +203,14 @@ int pfs_pg_warm_on(const struct pfs_pg_cluster *c, const char *branch, uint64_t 
                    struct pfs_pg_server *server)
 {
     struct job j = {.cluster = *c};
-    int lock, err = end_keeper(c, &lock, &j.server);
+    int err = end_keeper(c, &j.lock, &j.server);
 
     j.limit_bytes = choose_limit(c, branch, *limit_bytes);
     if (!err && j.server.pid)
         err = pfs_pg_owner_run(&j.cluster, fork_keeper);
     if (!err)
         err = pfs_pg_warm_save(c, branch, limit_bytes);
-    pfs_close_quietly(lock);
+    pfs_close_quietly(j.lock);
     *server = j.server;
     return err;
 }

@@ -7,12 +7,12 @@
 #include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/array.h"
 #include "base/bytes.h"
 #include "base/checksum.h"
+#include "base/detach.h"
 #include "fs/postgres/redo/page_record.h"
 
 #define NICE  5
@@ -265,38 +265,20 @@ void pfs_redo_worker_serve(const struct pfs_redo_setup *setup)
 
 /* Other descriptors would keep the token open, or the caller's pipes. SIGTERM is ignored, since a
  * server that is stopped along with the worker needs it for its last checkpoint. */
-static bool detach(int mount_fd)
-{
-    sigset_t none;
-
-    (void)setsid();
-    for (int number = 1; number < NSIG; number++)
-        signal(number, number == SIGTERM ? SIG_IGN : SIG_DFL);
-    sigemptyset(&none);
-    sigprocmask(SIG_SETMASK, &none, NULL);
-    if (dup2(mount_fd, PFS_REDO_WORKER_FD) < 0 || chdir("/") != 0)
-        return false;
-    closefrom(PFS_REDO_WORKER_FD + 1);
-    for (int fd = 0; fd < PFS_REDO_WORKER_FD; fd++) {
-        close(fd);
-        if (open("/dev/null", O_RDWR) != fd)
-            return false;
-    }
-    return true;
-}
-
 int pfs_redo_worker_fork(const struct pfs_redo_setup *setup, int mount_fd)
 {
-    const pid_t child = fork();
+    const pid_t worker = pfs_detach(&(struct pfs_detach){.what = "starting the redo worker",
+                                                         .keep_fds = &mount_fd,
+                                                         .n_keep_fds = 1,
+                                                         .ignored_signal = SIGTERM,
+                                                         .parentage = PFS_DETACH_ORPHAN});
 
-    if (child < 0)
-        return pfs_fail_errno(errno, "starting the redo worker");
-    if (child == 0) {
-        if (detach(mount_fd) && fork() == 0)
-            pfs_redo_worker_serve(setup);
-        _exit(0);
-    }
-    while (waitpid(child, NULL, 0) < 0 && errno == EINTR)
-        continue;
-    return 0;
+    if (worker != 0)
+        return worker < 0 ? worker : 0;
+    if (dup2(mount_fd, PFS_REDO_WORKER_FD) < 0)
+        _exit(1);
+    if (mount_fd != PFS_REDO_WORKER_FD)
+        close(mount_fd);
+    pfs_redo_worker_serve(setup);
+    _exit(0);
 }
