@@ -43,6 +43,24 @@ int pfs_create_at(int dirfd, const char *name, int flags)
     return fd;
 }
 
+int pfs_create_with_access(int dirfd, const char *name, int flags,
+                           const struct pfs_file_access *access)
+{
+    const int dir = pfs_beneath_parent(dirfd, &name);
+    const int fd =
+        dir < 0 ? -1 : openat(dir, name, flags | O_CREAT | O_EXCL | O_CLOEXEC, access->mode);
+
+    pfs_close_quietly(dir);
+    if (fd < 0)
+        return -1;
+    if ((access->ignores_umask && fchmod(fd, access->mode) != 0) ||
+        (access->sets_owner && fchown(fd, access->uid, access->gid) != 0)) {
+        pfs_close_quietly(fd);
+        return -1;
+    }
+    return fd;
+}
+
 int pfs_mkdir_at(int dirfd, const char *name)
 {
     const int dir = pfs_beneath_parent(dirfd, &name);

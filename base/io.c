@@ -3,8 +3,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/failpoint.h"
-
 int pfs_io_read_file(struct pfs_io *io, const char *name, size_t max, void **data_out,
                      size_t *len_out)
 {
@@ -38,38 +36,6 @@ int pfs_io_read_file(struct pfs_io *io, const char *name, size_t max, void **dat
     *len_out = size;
 out:
     io->ops->close(file);
-    return err;
-}
-
-int pfs_io_replace_file(struct pfs_io *io, const char *dir, const char *name, const void *data,
-                        size_t len)
-{
-    struct iovec iov = {.iov_base = (void *)(uintptr_t)data, .iov_len = len};
-    struct pfs_file *file;
-    char tmp[512], why[1024];
-    int err;
-
-    snprintf(tmp, sizeof(tmp), "%s.new", name);
-    snprintf(why, sizeof(why), "%s", pfs_err_message()); /* callers may still print this message */
-    err = io->ops->unlink(io, tmp);
-    if (err && err != PFS_ENOENT)
-        return err;
-    (void)pfs_fail(0, "%s", why); /* restore it: a missing temporary file is no error */
-    err = io->ops->open(io, tmp, PFS_IO_RDWR | PFS_IO_CREATE, &file);
-    if (err)
-        return err;
-    err = io->ops->pwritev(file, &iov, 1, 0);
-    if (!err)
-        err = io->ops->sync(file);
-    io->ops->close(file);
-    if (!err)
-        err = PFS_FAILPOINT_FILE(name, "written");
-    if (!err)
-        err = io->ops->rename(io, tmp, name);
-    if (!err)
-        err = PFS_FAILPOINT_FILE(name, "renamed");
-    if (!err)
-        err = io->ops->sync_dir(io, dir);
     return err;
 }
 

@@ -14,6 +14,7 @@
 
 #include "base/err.h"
 
+struct pfs_file_access;
 struct pfs_io;
 struct pfs_file; /* an open file of any implementation */
 
@@ -80,17 +81,16 @@ struct pfs_file {
 int pfs_io_posix_create(const char *path, struct pfs_io **out) PFS_MUST_USE;
 /* The same for a directory whose name pagefs has chosen: the end of `path` must be no link. */
 int pfs_io_posix_create_nofollow(const char *path, struct pfs_io **out) PFS_MUST_USE;
+/* Like pfs_io_posix_create(), but new files get the mode and owner in *access, which is borrowed.
+ * The directory needn't be readable, so its descriptor can't be locked. */
+int pfs_io_posix_create_with_access(const char *path, const struct pfs_file_access *access,
+                                    struct pfs_io **out) PFS_MUST_USE;
 /* The descriptor of that directory, for locks and sockets. The io object keeps owning it. */
 int pfs_io_posix_dirfd(struct pfs_io *io);
 
 /* Read a whole file of at most max bytes. Ownership: *data_out is the caller's, to free(). */
 int pfs_io_read_file(struct pfs_io *io, const char *name, size_t max, void **data_out,
                      size_t *len_out) PFS_MUST_USE;
-
-/* Replace the file `name` in directory `dir` atomically: after a crash it has either the old or the
- * new content. Durable on return. */
-int pfs_io_replace_file(struct pfs_io *io, const char *dir, const char *name, const void *data,
-                        size_t len) PFS_MUST_USE;
 
 /* Remove a file, or a directory with its contents. If that is interrupted, a part of them is left.
  * A link is removed, not what it leads to. Not durable by itself. Errors: PFS_ENOENT. */

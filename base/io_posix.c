@@ -19,7 +19,8 @@
 struct posix_io {
     struct pfs_io base;
     int dirfd;
-    char *path; /* for messages */
+    char *path;                           /* for messages */
+    const struct pfs_file_access *access; /* of new files; NULL means as in pfs_create_at() */
 };
 
 struct posix_file {
@@ -52,8 +53,12 @@ static int posix_open(struct pfs_io *io, const char *name, int flags, struct pfs
         return pfs_fail(PFS_ENOMEM, "%s/%s: out of memory", p->path, name);
     }
     file->base.ops = &posix_ops;
-    file->fd = flags & PFS_IO_CREATE ? pfs_create_at(p->dirfd, name, oflags | O_EXCL)
-                                     : pfs_beneath_open(p->dirfd, name, oflags);
+    if (!(flags & PFS_IO_CREATE))
+        file->fd = pfs_beneath_open(p->dirfd, name, oflags);
+    else if (p->access)
+        file->fd = pfs_create_with_access(p->dirfd, name, oflags, p->access);
+    else
+        file->fd = pfs_create_at(p->dirfd, name, oflags | O_EXCL);
     if (file->fd < 0) {
         int err = pfs_beneath_fail(errno, "cannot open %s", file->name);
 
@@ -328,13 +333,15 @@ static const struct pfs_io_ops posix_ops = {
     .discard = posix_discard,
 };
 
-static int create(const char *path, int flags, struct pfs_io **out)
+static int create(const char *path, int flags, const struct pfs_file_access *access,
+                  struct pfs_io **out)
 {
     struct posix_io *p = calloc(1, sizeof(*p));
 
     if (!p)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     p->base.ops = &posix_ops;
+    p->access = access;
     p->path = strdup(path);
     p->dirfd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC | flags);
     if (p->dirfd < 0 || !p->path) {
@@ -352,12 +359,18 @@ static int create(const char *path, int flags, struct pfs_io **out)
 
 int pfs_io_posix_create(const char *path, struct pfs_io **out)
 {
-    return create(path, 0, out);
+    return create(path, 0, NULL, out);
 }
 
 int pfs_io_posix_create_nofollow(const char *path, struct pfs_io **out)
 {
-    return create(path, O_NOFOLLOW, out);
+    return create(path, O_NOFOLLOW, NULL, out);
+}
+
+int pfs_io_posix_create_with_access(const char *path, const struct pfs_file_access *access,
+                                    struct pfs_io **out)
+{
+    return create(path, O_PATH, access, out);
 }
 
 int pfs_io_posix_dirfd(struct pfs_io *io)

@@ -2,7 +2,6 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <limits.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
@@ -16,6 +15,8 @@
 
 #include "base/buf.h"
 #include "base/durable.h"
+#include "base/path.h"
+#include "base/replace_file.h"
 #include "net/cert.h"
 
 #define NAME_MAX_LEN 48
@@ -57,29 +58,12 @@ static int check_absent(const char *dir, const char *name)
     return 0;
 }
 
-/* Write to a file of another name first, so that the file is never incomplete. */
 static int write_file(const char *dir, const char *name, const char *suffix, mode_t mode,
                       const char *text)
 {
-    const ssize_t len = (ssize_t)strlen(text);
-    char path[PATH_MAX], other[PATH_MAX + 8];
-    int fd, err = file_path(dir, name, suffix, path);
+    const struct pfs_replace_options options = {.access = {.mode = mode, .ignores_umask = true}};
 
-    if (err)
-        return err;
-    snprintf(other, sizeof(other), "%s.new", path);
-    (void)unlink(other);
-    fd = open(other, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
-    if (fd < 0)
-        return pfs_fail_errno(errno, "%s", other);
-    if (fchmod(fd, mode) != 0 || write(fd, text, (size_t)len) != len || fsync(fd) != 0)
-        err = pfs_fail_errno(errno ? errno : ENOSPC, "%s", other);
-    close(fd);
-    if (!err && rename(other, path) != 0)
-        err = pfs_fail_errno(errno, "%s", path);
-    if (err)
-        (void)unlink(other);
-    return err;
+    return pfs_replace_file(dir, pfs_path("%s%s", name, suffix).s, text, &options);
 }
 
 static char *text_of(BIO *bio)
@@ -126,8 +110,6 @@ static int write_pem(const char *dir, const char *name, struct pfs_cert_pem *pem
     if (!err)
         err = write_file(dir, name, ".pem", 0644, pem->cert);
     pfs_cert_pem_release(pem);
-    if (!err && pfs_sync_dir(dir) != 0)
-        err = pfs_fail_errno(errno, "%s", dir);
     return err;
 }
 

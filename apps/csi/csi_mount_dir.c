@@ -13,6 +13,7 @@
 #include "base/cancel.h"
 #include "base/checksum.h"
 #include "base/clock.h"
+#include "base/replace_file.h"
 #include "fs/layout/home.h"
 #include "fs/node/mountpoint.h"
 #include "fs/volume/scratch_dir.h"
@@ -79,11 +80,10 @@ int csi_mount_record_read(const char *dir, json_t **out)
 
 int csi_mount_record_write(const char *dir, const json_t *record)
 {
-    const struct pfs_path path = pfs_path("%s/record", dir), next = pfs_path("%s.new", path.s);
+    /* No sync is needed: a power cut ends the mount, and an incomplete record counts as none. */
+    const struct pfs_replace_options options = {.access.mode = 0666, .skips_sync = true};
 
-    return json_dump_file(record, next.s, 0) == 0 && rename(next.s, path.s) == 0
-               ? 0
-               : pfs_fail_errno(errno, "%s", path.s);
+    return pfs_replace_json_file(dir, "record", record, 0, &options);
 }
 
 static int try_turn(const char *dir, int *fd)

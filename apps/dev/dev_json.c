@@ -1,12 +1,6 @@
 #include "apps/dev/dev_json.h"
 
-#include <errno.h>
-#include <fcntl.h>
-#include <unistd.h>
-
-#include "base/beneath.h"
-#include "base/durable.h"
-#include "base/path.h"
+#include "base/replace_file.h"
 
 int pfs_dev_json_read_reply(const struct pfs_json_field *fields, const json_t *reply, void *out)
 {
@@ -51,30 +45,9 @@ json_t *pfs_dev_json_copy(const json_t *object)
     return json_is_object(object) ? json_deep_copy(object) : json_object();
 }
 
-/* Returns -1 with errno after an error. */
-static int write_synced(const char *path, const json_t *json)
-{
-    const int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    int result;
-
-    if (fd < 0)
-        return -1;
-    result = json_dumpfd(json, fd, JSON_INDENT(2));
-    if (result == 0)
-        result = fsync(fd);
-    pfs_close_quietly(fd);
-    return result;
-}
-
 int pfs_dev_json_write(const char *dir, const char *name, const json_t *json)
 {
-    const struct pfs_path path = pfs_path("%s/%s", dir, name);
-    const struct pfs_path draft = pfs_path("%s.new", path.s);
-    int result = write_synced(draft.s, json);
+    const struct pfs_replace_options options = {.access.mode = 0600};
 
-    if (result == 0)
-        result = rename(draft.s, path.s);
-    if (result == 0)
-        result = pfs_sync_dir(dir);
-    return result == 0 ? 0 : pfs_fail_errno(errno, "%s", path.s);
+    return pfs_replace_json_file(dir, name, json, JSON_INDENT(2), &options);
 }

@@ -16,6 +16,7 @@
 #include "base/json.h"
 #include "base/notice.h"
 #include "base/progress.h"
+#include "base/replace_file.h"
 #include "fs/api/follower_report.h"
 #include "fs/client/compute_mount.h"
 #include "fs/client/mount_launch.h"

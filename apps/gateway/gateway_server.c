@@ -16,6 +16,7 @@
 #include "base/io.h"
 #include "base/log.h"
 #include "base/metrics.h"
+#include "base/replace_file.h"
 #include "net/address.h"
 #include "net/cert.h"
 #include "net/cert_make.h"

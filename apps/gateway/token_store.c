@@ -14,6 +14,7 @@
 #include "base/io.h"
 #include "base/log.h"
 #include "base/path.h"
+#include "base/replace_file.h"
 
 #define FILE_MAX 65536
 

@@ -8,6 +8,7 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
+#include "base/replace_file.h"
 #include "consensus/control_file.h"
 #include "wal/rawlog.h"
 

@@ -8,6 +8,7 @@
 #include <sys/random.h>
 
 #include "base/checksum.h"
+#include "base/replace_file.h"
 
 #define NAME     "identity"
 #define FORMAT   "pagefs safekeeper"

@@ -9,6 +9,7 @@
 #include "base/json_fields.h"
 #include "base/path.h"
 #include "base/problems.h"
+#include "base/replace_file.h"
 #include "fs/node/node.h"
 
 #define NAME     "follower"
@@ -37,18 +38,17 @@ static const struct pfs_json_field fields[] = {FIELD(kind),
 
 void pfs_follow_report_write(const char *volume, const struct pfs_follow_report *report)
 {
-    const struct pfs_path path = pfs_path("%s/" NAME, volume), draft = pfs_path("%s.new", path.s);
-    FILE *f;
+    /* The agent rewrites the report continually, so it needs no sync, and a failure no retry. */
+    const struct pfs_replace_options options = {.access.mode = 0666, .skips_sync = true};
+    json_t *j;
 
-    (void)unlink(report ? draft.s : path.s);
-    if (report && (f = fopen(draft.s, "wxe"))) {
-        json_t *j = pfs_json_fields_write(fields, report);
-        const bool is_written = json_dumpf(j, f, 0) == 0;
-
-        json_decref(j);
-        if (fclose(f) == 0 && is_written)
-            (void)rename(draft.s, path.s);
+    if (!report) {
+        (void)unlink(pfs_path("%s/" NAME, volume).s);
+        return;
     }
+    j = pfs_json_fields_write(fields, report);
+    (void)!pfs_replace_json_file(volume, NAME, j, 0, &options);
+    json_decref(j);
 }
 
 /* The file isn't synced, so a crash may have emptied it. It then reads as a stale report. */

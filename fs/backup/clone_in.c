@@ -11,6 +11,7 @@
 #include "base/failpoint.h"
 #include "base/parallel.h"
 #include "base/path.h"
+#include "base/replace_file.h"
 #include "fs/backup/clone.h"
 #include "fs/backup/clone_lineage.h"
 #include "fs/layout/fetch.h"

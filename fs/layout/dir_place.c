@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "base/path.h"
+#include "base/replace_file.h"
 #include "fs/layout/home.h"
 
 #define DIR  "branches/0"

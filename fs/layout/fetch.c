@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/failpoint.h"
+#include "base/replace_file.h"
 #include "fs/layout/journal_piece.h"
 
 int pfs_fetch_text(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *name,

@@ -1,5 +1,6 @@
 /* A pageserver checks whether it could open a volume: whether it reaches the safekeepers and the
  * store, and can write to its disk. If it can't, it says so to the others (peers.h). */
+#include "base/replace_file.h"
 #include "fs/node/node_table_impl.h"
 
 #include "base/cancel.h"

@@ -5,6 +5,7 @@
 
 #include "base/json.h"
 #include "base/log.h"
+#include "base/replace_file.h"
 #include "consensus/client/follower.h"
 #include "consensus/client/safekeeper_reports.h"
 #include "fs/layout/dir_place.h"

@@ -8,6 +8,7 @@
 #include "base/io.h"
 #include "base/log.h"
 #include "base/path.h"
+#include "base/replace_file.h"
 #include "base/settings.h"
 #include "base/start_dir.h"
 #include "net/address.h"

@@ -1,4 +1,5 @@
 /* The files or objects of a volume below a prefix: looking at them, and removing them. */
+#include "base/replace_file.h"
 #include "fs/registry/registry_impl.h"
 
 #include <errno.h>

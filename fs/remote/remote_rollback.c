@@ -20,6 +20,7 @@
 
 #include "base/human_text.h"
 #include "base/log.h"
+#include "base/replace_file.h"
 #include "fs/layout/new_objects.h"
 #include "fs/remote/home_place.h"
 #include "fs/remote/remote_impl.h"

@@ -5,6 +5,7 @@
 
 #include "base/failpoint.h"
 #include "base/path.h"
+#include "base/replace_file.h"
 #include "fs/registry/registry_impl.h"
 #include "fs/store/layer/layer_damage.h"
 #include "fs/store/manifest.h"

@@ -14,6 +14,7 @@
 #include "base/io.h"
 #include "base/log.h"
 #include "base/problems.h"
+#include "base/replace_file.h"
 #include "base/workers.h"
 #include "consensus/message.h"
 #include "fs/serve/room_calls.h"

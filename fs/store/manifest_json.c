@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "base/replace_file.h"
 #include "base/text_builder.h"
 #include "fs/store/manifest.h"
 #include "fs/store/sealed.h"

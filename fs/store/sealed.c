@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/checksum.h"
+#include "base/replace_file.h"
 
 /* The document as text on the heap, or NULL. json_dumps() can't be used, because when memory is
  * short it leaves out keys and reports success. */

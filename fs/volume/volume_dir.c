@@ -17,6 +17,7 @@
 #include "base/clock.h"
 #include "base/create_at.h"
 #include "base/durable.h"
+#include "base/replace_file.h"
 #include "base/uuid.h"
 #include "base/waiting.h"
 #include "fs/store/sealed.h"

@@ -8,6 +8,7 @@
 #include "base/beneath.h"
 #include "base/create_at.h"
 #include "base/durable.h"
+#include "base/replace_file.h"
 #include "fs/volume/volume_dir.h"
 #include "fs/volume/volume_log.h"
 

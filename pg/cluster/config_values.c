@@ -1,8 +1,6 @@
 #include "pg/cluster/config_values.h"
 
 #include <ctype.h>
-#include <errno.h>
-#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -237,18 +235,6 @@ static void copy_others(char *text, const char *name, const char *old, FILE *to)
     }
 }
 
-static int replace(const struct pfs_pg_cluster *c, const char *text)
-{
-    int fd, err = pfs_pg_replace_as_owner(c, AUTO_CONF, text);
-
-    if (err || (err = pfs_pg_open_as_owner(c->data, AUTO_CONF, O_RDONLY, &fd)))
-        return err;
-    if (fsync(fd) != 0)
-        err = pfs_fail_errno(errno, "syncing %s/" AUTO_CONF, c->data);
-    close(fd);
-    return err;
-}
-
 int pfs_pg_values_change(const struct pfs_pg_cluster *c, const char *name, const char *old,
                          const char *value)
 {
@@ -271,7 +257,7 @@ int pfs_pg_values_change(const struct pfs_pg_cluster *c, const char *name, const
     if (!to || fclose(to) != 0)
         err = pfs_fail(PFS_ENOMEM, "out of memory");
     else
-        err = value || len != before.len ? replace(c, after) : 0;
+        err = value || len != before.len ? pfs_pg_replace_durably_as_owner(c, AUTO_CONF, after) : 0;
     pfs_buf_release(&before);
     free(after);
     return err;

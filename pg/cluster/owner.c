@@ -19,6 +19,7 @@
 #include "base/child.h"
 #include "base/clock.h"
 #include "base/path.h"
+#include "base/replace_file.h"
 #include "fs/postgres/markers.h"
 
 #define GROUPS_MAX 1024
@@ -267,14 +268,13 @@ int pfs_pg_open_cwd(pid_t pid)
     return fd;
 }
 
-/* Like Postgres, let the group read a new file if it may read the directory: it makes backups. But
- * Postgres refuses a private key that others can read. */
-static void share_with_group(int fd, const char *name, const struct stat *dir)
+/* Like Postgres, let the group read a new file if it may read the directory: it makes backups. */
+static void share_with_group(int fd, const struct stat *dir)
 {
     struct stat st;
 
-    if ((dir->st_mode & S_IRGRP) && strcmp(name, PFS_PG_KEY_DRAFT) != 0 && fstat(fd, &st) == 0 &&
-        st.st_mode == (S_IFREG | 0600) && st.st_size == 0 && st.st_nlink == 1)
+    if ((dir->st_mode & S_IRGRP) && fstat(fd, &st) == 0 && st.st_mode == (S_IFREG | 0600) &&
+        st.st_size == 0 && st.st_nlink == 1)
         (void)fchmod(fd, 0640);
 }
 
@@ -293,7 +293,7 @@ static int open_as_owner_of(int dir_fd, const char *dir, const char *name, int f
     pfs_pg_owner_begin(&owner);
     *fd = openat(dir_fd, name, flags | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600);
     if (*fd >= 0 && (flags & O_CREAT))
-        share_with_group(*fd, name, &st);
+        share_with_group(*fd, &st);
     pfs_pg_owner_end();
     return *fd < 0 ? pfs_fail_errno(errno, "%s/%s", dir, name) : 0;
 }
@@ -350,19 +350,37 @@ int pfs_pg_append_as_owner(const struct pfs_pg_cluster *c, const char *name, con
     return err;
 }
 
-int pfs_pg_replace_as_owner(const struct pfs_pg_cluster *c, const char *name, const char *text)
+static int replace(const struct pfs_pg_cluster *c, const char *name, const char *text, bool syncs)
 {
-    const char *draft = strstr(text, "PRIVATE KEY-----") ? PFS_PG_KEY_DRAFT : PFS_PG_DRAFT;
-    int err = pfs_pg_remove_as_owner(c, draft);
+    const bool is_key = strstr(text, "PRIVATE KEY-----") != NULL;
+    struct pfs_replace_options options = {.access.mode = 0600,
+                                          .skips_sync = !syncs,
+                                          .draft = is_key ? PFS_PG_KEY_DRAFT : PFS_PG_DRAFT};
+    struct stat dir;
+    int err = pfs_path_check(text);
 
-    if (!err)
-        err = pfs_pg_append_as_owner(c, draft, text);
+    if (err)
+        return err;
     pfs_pg_owner_begin(c);
-    if (!err &&
-        rename(pfs_path("%s/%s", c->data, draft).s, pfs_path("%s/%s", c->data, name).s) != 0)
-        err = pfs_fail_errno(errno, "replacing %s/%s", c->data, name);
+    /* As in share_with_group(), but Postgres refuses a private key that others can read. */
+    if (!is_key && stat(c->data, &dir) == 0 && (dir.st_mode & S_IRGRP))
+        options.access = (struct pfs_file_access){.mode = 0640, .ignores_umask = true};
+    err = pfs_replace_file(c->data, name, text, &options);
     pfs_pg_owner_end();
     return err;
+}
+
+/* No sync is needed on pagefs, where changes become durable in order: a crash leaves the old or the
+ * new file, and the server's next commit covers the new one. */
+int pfs_pg_replace_as_owner(const struct pfs_pg_cluster *c, const char *name, const char *text)
+{
+    return replace(c, name, text, false);
+}
+
+int pfs_pg_replace_durably_as_owner(const struct pfs_pg_cluster *c, const char *name,
+                                    const char *text)
+{
+    return replace(c, name, text, true);
 }
 
 int pfs_pg_remove_as_owner(const struct pfs_pg_cluster *c, const char *name)

@@ -54,5 +54,8 @@ int pfs_pg_append_as_owner(const struct pfs_pg_cluster *c, const char *name,
 int pfs_pg_replace_as_owner(const struct pfs_pg_cluster *c, const char *name,
                             const char *text) PFS_MUST_USE;
 int pfs_pg_remove_as_owner(const struct pfs_pg_cluster *c, const char *name) PFS_MUST_USE;
+/* Those three sync nothing. This replaces a file at the top of the data directory durably. */
+int pfs_pg_replace_durably_as_owner(const struct pfs_pg_cluster *c, const char *name,
+                                    const char *text) PFS_MUST_USE;
 
 #endif

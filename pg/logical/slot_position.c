@@ -1,12 +1,10 @@
 #include "pg/logical/slot_position.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/bytes.h"
-#include "base/durable.h"
 #include "fs/postgres/markers.h"
 #include "pg/cluster/owner.h"
 
@@ -29,13 +27,8 @@ int pfs_slot_position_store(const struct pfs_pg_cluster *c, const struct pfs_slo
 {
     const struct pfs_path text = pfs_path("%" PRIu32 " %" PRIX64 " %" PRIX64 " %s\n", p->timeline,
                                           p->confirmed, p->commit, p->commit_time);
-    int err = pfs_pg_replace_as_owner(c, PFS_PG_POSITION_FILE, text.s);
 
-    pfs_pg_owner_begin(c);
-    if (!err && pfs_sync_file(c->data, PFS_PG_POSITION_FILE) != 0)
-        err = pfs_fail_errno(errno, "syncing %s/" PFS_PG_POSITION_FILE, c->data);
-    pfs_pg_owner_end();
-    return err;
+    return pfs_pg_replace_durably_as_owner(c, PFS_PG_POSITION_FILE, text.s);
 }
 
 int pfs_slot_refuse_rewound(pfs_lsn commit)

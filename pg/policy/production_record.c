@@ -1,13 +1,12 @@
 /* The record of production: a JSON object with the fields below. */
 #include <errno.h>
 #include <fcntl.h>
-#include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/durable.h"
 #include "base/json_fields.h"
+#include "base/replace_file.h"
 #include "pg/policy/production.h"
 
 #define FIELD(member) PFS_JSON_FIELD(struct pfs_production_record, member)
@@ -33,28 +32,14 @@ int pfs_production_read(const struct pfs_mount_facts *m, struct pfs_production_r
 }
 
 /* Root may write it for the mount of another user, who has to read it. */
-static bool fill(int fd, const struct pfs_production_record *record)
+static int replace(const char *dir, const char *name, const struct pfs_production_record *record)
 {
+    const struct pfs_replace_options options = {.access = {.mode = 0644, .ignores_umask = true},
+                                                .has_concurrent_writers = true};
     json_t *j = pfs_json_fields_write(fields, record);
-    const bool is_written = json_dumpfd(j, fd, 0) == 0;
+    const int err = pfs_replace_json_file(dir, name, j, 0, &options);
 
     json_decref(j);
-    return is_written && fchmod(fd, 0644) == 0 && fsync(fd) == 0;
-}
-
-static int replace(const char *file, const struct pfs_production_record *record)
-{
-    struct pfs_path draft = pfs_path("%s.XXXXXX", file);
-    const int fd = mkostemp(draft.s, O_CLOEXEC);
-    int err = 0;
-
-    if (fd < 0)
-        return pfs_fail_errno(errno, "%s", file);
-    if (!fill(fd, record) || rename(draft.s, file) != 0) {
-        err = pfs_fail_errno(errno, "%s", file);
-        (void)unlink(draft.s);
-    }
-    close(fd);
     return err;
 }
 
@@ -62,14 +47,12 @@ int pfs_production_write(const struct pfs_mount_facts *m,
                          const struct pfs_production_record *record)
 {
     const char *file = m->production_file.s;
-    const struct pfs_path dir = pfs_path("%.*s/", (int)(strrchr(file, '/') - file), file);
-    int err = 0;
+    const char *slash = strrchr(file, '/');
+    const struct pfs_path dir = pfs_path("%.*s", slash == file ? 1 : (int)(slash - file), file);
 
     if (record->exists)
-        err = replace(file, record);
-    else if (unlink(file) != 0 && errno != ENOENT)
-        err = pfs_fail_errno(errno, "%s", file);
-    if (!err && pfs_sync_dir(dir.s) != 0)
-        err = pfs_fail_errno(errno, "%s", dir.s);
-    return err;
+        return replace(dir.s, slash + 1, record);
+    if (unlink(file) != 0 && errno != ENOENT)
+        return pfs_fail_errno(errno, "%s", file);
+    return pfs_sync_dir(dir.s) != 0 ? pfs_fail_errno(errno, "%s", dir.s) : 0;
 }

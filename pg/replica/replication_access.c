@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "base/replace_file.h"
 #include "base/textfile.h"
 #include "fs/client/compute_mount.h"
 #include "fs/node/client_conf.h"
@@ -245,17 +246,14 @@ int pfs_pg_access_grant(const struct pfs_pg_cluster *c, struct pfs_pg_session *c
 /* Only root can change the directory. A standby that runs may read the file at any moment. */
 static int write_passfile(const struct pfs_pg_cluster *c, const char *path, const char *password)
 {
-    const struct pfs_path draft = pfs_path("%s.new", path);
-    int fd, err = 0;
+    const struct pfs_replace_options options = {
+        .access = {.mode = 0600, .sets_owner = true, .uid = c->uid, .gid = c->gid},
+        .skips_sync = true, /* the runtime directory doesn't outlast a reboot */
+    };
+    const struct pfs_path line = pfs_path("*:*:*:" PFS_REPLICATION_ROLE ":%s\n", password);
+    struct pfs_path dir = pfs_path("%s", path), name = dir;
 
-    (void)unlink(draft.s);
-    fd = open(draft.s, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (fd < 0 || dprintf(fd, "*:*:*:" PFS_REPLICATION_ROLE ":%s\n", password) < 0 ||
-        fchown(fd, c->uid, c->gid) != 0 || rename(draft.s, path) != 0)
-        err = pfs_fail_errno(errno, "%s", path);
-    if (fd >= 0)
-        close(fd);
-    return err;
+    return pfs_replace_file(dirname(dir.s), basename(name.s), line.s, &options);
 }
 
 int pfs_pg_access_login(const struct pfs_pg_cluster *c, const char *root, const char *branch,

@@ -81,6 +81,13 @@ mapfile -t with_postgres < <(list {fs/postgres,pg,apps}/'*.[ch]' | grep -vE "$co
 grep -nE '\bkill\(.*SIG(INT|QUIT)' "${with_postgres[@]}" |
     fault 'only server.c stops Postgres servers'
 grep -n 'PFS_ARGS("mount.pagefs"' "${product[@]}" | fault 'only mount_launch.c launches mounts'
+# The exceptions move existing files, or put links, sockets, directories, objects or WAL in place.
+movers='beneath|io_posix|dir_store|rawlog|segment_pool|handover_dir|spare_fds|node_table_volume'
+movers+='|registry_format|unsent_dirs|cluster_links|unlogged|import_backup|transfer|pg_replica'
+movers+='|slot_handover|follow|wal_spool|first_cluster|conversion'
+grep -nE '\b(pfs_beneath_)?rename(at2?)?\(([^2)]|$)' "${product[@]}" |
+    grep -vE "^[^:]*/(replace_file|$movers)\.[ch]:" |
+    fault 'only base/replace_file.c replaces a file by renaming a draft'
 grep -nE '(strstr|strncmp)\(pfs_err_message' "${product[@]}" | grep -v '^base/peer_error\.c' |
     fault "don't decide by a message: give the error a reason"
 grep -nE '\b(printf|puts|putchar|perror)\(|\(std(out|err),|, std(out|err)\)' "${product[@]}" |

@@ -11,7 +11,7 @@ TABLE = TOP / "tests/plants/sync.plants"
 PRODUCT = ("base", "wal", "net", "consensus", "objstore", "fs", "pg", "apps", "tools")
 SYNC = re.compile(r"""(?: ops->sync(?:_dir)? | \b(?: f(?:data)?sync | syncfs | msync
     | pfs_(?!subscriber_|pg_send_)\w+(?<!wants)_sync | pfs_segment_pool_sync_range | pfs_sync_\w+
-    | pfs_mkdir_durably | sk_root_sync | sync_(?:parent|path|replica) ) )\(""", re.X)
+    | pfs_\w+_durably\w* | sk_root_sync | sync_(?:parent|path|replica) ) )\(""", re.X)
 COMMENT_OR_STRING = re.compile(r"""/\*.*?\*/|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'""", re.S)
 EXCEPTION = re.compile(r"^# Not planted: (\S+): (.*)", re.M)
 

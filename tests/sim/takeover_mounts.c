@@ -7,6 +7,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/replace_file.h"
 #include "fs/store/store_impl.h"
 #include "tests/lib/memio.h"
 #include "tests/sim/takeover_impl.h"

@@ -10,6 +10,7 @@
 #include "base/child.h"
 #include "base/durable.h"
 #include "base/io.h"
+#include "base/replace_file.h"
 #include "base/settings.h"
 #include "base/textfile.h"
 #include "net/cert.h"

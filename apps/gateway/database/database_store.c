@@ -11,6 +11,7 @@
 #include "apps/gateway/token.h"
 #include "base/bytes.h"
 #include "base/hex.h"
+#include "base/replace_file.h"
 #include "pg/cluster/url_part.h"
 
 #define DIR_NAME   "db"

@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/failpoint.h"
+#include "base/replace_file.h"
 #include "fs/store/sealed.h"
 #include "fs/volume/catalog/catalog_impl.h"
 

@@ -8,6 +8,7 @@
 #include "base/failpoint.h"
 #include "base/human_text.h"
 #include "base/path.h"
+#include "base/replace_file.h"
 #include "fs/volume/unsent/unsent.h"
 
 static int make_dir(struct pfs_io *io, struct pfs_unsent_name *out)

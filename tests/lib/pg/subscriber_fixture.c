@@ -235,13 +235,15 @@ WRAP(int, pfs_pg_replace_as_owner, const struct pfs_pg_cluster *c, const char *n
     return sql_mock_act("write %s", name);
 }
 
-WRAP(int, pfs_sync_file, const char *dir, const char *name)
+WRAP(int, pfs_pg_replace_durably_as_owner, const struct pfs_pg_cluster *c, const char *name,
+     const char *text)
 {
-    assert(dir);
-    if (sql_mock_act("sync %s", name)) {
-        errno = EIO;
-        return -1;
-    }
+    const int err = __wrap_pfs_pg_replace_as_owner(c, name, text);
+
+    if (err)
+        return err;
+    if (sql_mock_act("sync %s", name))
+        return pfs_fail_errno(EIO, "syncing %s", name);
     fx.stored = servers.written;
     return 0;
 }

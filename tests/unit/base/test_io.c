@@ -16,6 +16,7 @@
 
 #include "base/create_at.h"
 #include "base/io.h"
+#include "base/replace_file.h"
 #include "tests/lib/memio.h"
 #include "tests/lib/skip.h"
 
