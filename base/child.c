@@ -15,6 +15,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/cancel.h"
 #include "base/clock.h"
 #include "base/path.h"
 
@@ -209,17 +210,17 @@ int pfs_child_start(struct pfs_child *c)
 
 static int wait_for_end(struct pfs_child *c)
 {
-    while ((c->deadline_ns || c->interrupted) && waitpid(c->pid, &c->status, WNOHANG) == 0) {
+    while ((c->deadline_ns || c->cancelable) && waitpid(c->pid, &c->status, WNOHANG) == 0) {
         if (c->deadline_ns && pfs_mono_ns() >= c->deadline_ns) {
             kill(c->group == PFS_CHILD_OUR_GROUP ? c->pid : -c->pid, SIGKILL);
             reap(c);
             return pfs_fail(PFS_EIO, "it didn't end in time, and was killed");
         }
-        if (c->interrupted && c->interrupted())
+        if (c->cancelable && pfs_is_canceled())
             kill(c->pid, SIGTERM);
         (void)poll(NULL, 0, PFS_CHILD_POLL_MS);
     }
-    if (!c->deadline_ns && !c->interrupted)
+    if (!c->deadline_ns && !c->cancelable)
         reap(c);
     return 0;
 }

@@ -47,9 +47,9 @@ struct pfs_child {
     void *ctx;
 
     /* For pfs_child_wait(). */
-    uint64_t deadline_ns;      /* of pfs_mono_ns(); then it is killed. 0: none */
-    bool (*interrupted)(void); /* asked now and then; if true, it gets SIGTERM. May be NULL */
-    size_t capture_max;        /* bytes kept of each captured stream; 0: 16 MiB */
+    uint64_t deadline_ns; /* of pfs_mono_ns(); then it is killed. 0: none */
+    bool cancelable;      /* it gets SIGTERM if the waiting thread is canceled (base/cancel.h) */
+    size_t capture_max;   /* bytes kept of each captured stream; 0: 16 MiB */
 
     /* Results. */
     pid_t pid;

@@ -11,6 +11,7 @@ struct work {
     void *ctx;
     unsigned n;
     const atomic_bool *canceled_by;
+    unsigned ignored_sources;
     pthread_mutex_t mu;
     unsigned next; /* guarded by mu, like all below */
     int err;
@@ -22,6 +23,7 @@ static void *work(void *arg)
     struct work *c = arg;
 
     pfs_cancel_by(c->canceled_by);
+    pfs_cancel_restore(c->ignored_sources);
     pthread_mutex_lock(&c->mu);
     while (!c->err && c->next < c->n) {
         const unsigned i = c->next++;
@@ -45,6 +47,7 @@ int pfs_parallel(unsigned threads, unsigned n, int (*one)(void *ctx, unsigned i)
                      .ctx = ctx,
                      .n = n,
                      .canceled_by = pfs_cancel_flag(),
+                     .ignored_sources = pfs_cancel_ignore(0),
                      .mu = PTHREAD_MUTEX_INITIALIZER};
     pthread_t others[PFS_PARALLEL_MAX];
     unsigned started = 0;

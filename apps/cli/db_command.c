@@ -8,8 +8,8 @@
 #include <string.h>
 #include <sys/wait.h>
 
+#include "base/cancel.h"
 #include "base/child.h"
-#include "base/interrupt.h"
 #include "base/quote.h"
 
 #define LOOK_MS 200
@@ -49,7 +49,7 @@ void cmd_run_catch_signals(void)
         if (sigaction(passed_on[i], NULL, &old) == 0 && old.sa_handler != SIG_IGN)
             (void)sigaction(passed_on[i], &action, NULL);
     (void)sigaction(SIGCHLD, &action, NULL);
-    pfs_interrupt_signals(&interrupts);
+    pfs_cancel_signal_set(&interrupts);
     sigprocmask(SIG_UNBLOCK, &interrupts, NULL);
 }
 

@@ -16,7 +16,7 @@ enum { CMD_RUN_FAILED = 125, CMD_RUN_CANT = 126, CMD_RUN_NOT_FOUND = 127 };
 extern atomic_int cmd_run_caught;  /* a signal that came while no command ran */
 extern atomic_bool cmd_run_cancel; /* set by that, and by the command's end; it ends a request */
 
-/* From now on, signals go to the command, also after pfs_catch_interrupts(). Those that are
+/* From now on, signals go to the command, also after pfs_cancel_on_signals(). Those that are
  * ignored, as under nohup, stay so. */
 void cmd_run_catch_signals(void);
 

@@ -7,8 +7,8 @@
 #include "apps/dev/address/client_worktree.h"
 #include "apps/dev/dev_database.h"
 #include "apps/dev/dev_upgrade.h"
+#include "base/cancel.h"
 #include "base/clock.h"
-#include "base/interrupt.h"
 #include "base/notice.h"
 #include "pg/cluster/run_tool.h"
 
@@ -79,7 +79,7 @@ static int turn_history_off(struct dev_project *p)
     p->state.history_is_off = true;
     if (dev_project_save(p)) /* the disk may be too full for that */
         pfs_notice("warning: if this is killed, history stays off: %s", pfs_err_message());
-    pfs_catch_interrupts();
+    pfs_cancel_on_signals();
     return dev_volume_set_retention(p, (struct pfs_dev_retention){0});
 }
 

@@ -9,8 +9,8 @@
 
 #include "apps/dev/dev_database.h"
 #include "apps/upgrade/conversion.h"
+#include "base/cancel.h"
 #include "base/clock.h"
-#include "base/interrupt.h"
 #include "base/json_fields.h"
 #include "base/notice.h"
 #include "pg/import/import.h"
@@ -114,7 +114,7 @@ static int replace_by_upgrade(const struct upgrade *u, const char *branch, bool 
     pfs_dev_choices_release(&choices);
     const struct pfs_error why = pfs_err_save();
 
-    pfs_forget_interrupt();
+    pfs_cancel_forget_signal();
     if (dev_upgrade_remove_work(p))
         pfs_notice("warning: %s", pfs_err_message());
     return pfs_err_restore(err, &why);

@@ -9,9 +9,9 @@
 #include <unistd.h>
 
 #include "base/beneath.h"
+#include "base/cancel.h"
 #include "base/clock.h"
 #include "base/durable.h"
-#include "base/interrupt.h"
 #include "base/io.h"
 #include "base/json.h"
 #include "base/notice.h"
@@ -424,7 +424,7 @@ int pfs_follow_resume(struct pfs_follow *f)
     if ((err = pfs_follow_unlock(f)) || (err = start_agent(f)))
         return err;
     pfs_progress_start(&progress, true);
-    while (!err && !follows && !(err = pfs_check_interrupt())) {
+    while (!err && !follows && !(err = pfs_canceled())) {
         const struct pfs_follow_report report = pfs_follow_report_read(f->place.volume);
         const bool is_new = report.checked_ns > began_ns;
         const char *problem = is_new ? report.problem : "";

@@ -13,10 +13,10 @@
 #include "apps/follow/follow_stall.h"
 #include "base/beneath.h"
 #include "base/bytes.h"
+#include "base/cancel.h"
 #include "base/clock.h"
 #include "base/embed.h"
 #include "base/human_text.h"
-#include "base/interrupt.h"
 #include "base/log.h"
 #include "base/log_file.h"
 #include "fs/api/follower_report.h"
@@ -507,7 +507,7 @@ int pfs_follow_agent(struct pfs_follow *f)
         a.turn_ns = pfs_wall_ns();
         if ((err = turn(&a)) == PFS_ESTALE)
             err = heal(&a);
-        if (err == PFS_ECANCELED || pfs_interrupted())
+        if (err == PFS_ECANCELED || pfs_is_canceled())
             break;
         if ((err == PFS_ECHANGED || err == PFS_EPERM) && a.slot.is_unbounded &&
             (a.mark.is_logical || f->settings.unbounded))
@@ -519,12 +519,12 @@ int pfs_follow_agent(struct pfs_follow *f)
         if (a.stall.verdict && a.stall.is_starved) /* another of its hosts may be the right one */
             leave_source(&a);
         (void)poll(NULL, 0, TURN_MS);
-        if (pfs_interrupted())
+        if (pfs_is_canceled())
             break;
     }
     stop_server(&a, SIGINT);
     leave_source(&a);
-    pfs_forget_interrupt();
+    pfs_cancel_forget_signal();
     if (f->kind == PFS_FOLLOW_LOGICAL && !f->settings.unbounded)
         give_up_slot(&a, true);
     return 0;

@@ -6,8 +6,8 @@
 
 #include "base/beneath.h"
 #include "base/bytes.h"
+#include "base/cancel.h"
 #include "base/cpu_limit.h"
-#include "base/interrupt.h"
 #include "pg/cluster/config_values.h"
 #include "pg/cluster/owner.h"
 #include "pg/instance/instance.h"
@@ -139,11 +139,14 @@ static int start(const struct pfs_follow *f, const char *const *last, struct pfs
                      "log_checkpoints=off", "log_statement=none", "wal_init_zero=off",
                      "wal_recycle=off", "bgwriter_delay=10ms", "bgwriter_lru_maxpages=1000",
                      is_logical ? "max_worker_processes=0" : NULL)};
+    /* The follower's data is kept, so its preparation must not stop halfway. */
+    const unsigned ignored = pfs_cancel_ignore(PFS_CANCEL_ALL);
     int err;
 
     if (!(err = add_given(f, s, &given)) && !(err = pfs_pg_settings_add_list(&given, last)) &&
         !(err = pfs_pg_cluster_lock_tablespaces(&s->cluster)))
         err = pfs_pg_instance_start(&i, f->server_dir.s, &s->child);
+    pfs_cancel_restore(ignored);
     pfs_pg_instance_release(&i);
     pfs_pg_settings_release(&given);
     return err;
@@ -172,11 +175,11 @@ int pfs_follow_server_run(const struct pfs_follow *f, struct pfs_follow_server *
     int err = pfs_follow_server_start(f, (struct pfs_follow_feed){0}, s);
 
     if (!err)
-        err = pfs_pg_server_wait(&s->cluster, &s->child, pfs_interrupted, &running);
+        err = pfs_pg_server_wait(&s->cluster, &s->child, &running);
     s->child.log_fd = -1;
     if (err < 0)
         s->child.pid = 0; /* it has exited */
-    return err > 0 ? pfs_check_interrupt() : err;
+    return err > 0 ? pfs_canceled() : err;
 }
 
 void pfs_follow_server_stop(struct pfs_follow_server *s, int signal)

@@ -4,9 +4,9 @@
 #include <unistd.h>
 
 #include "apps/follow/follow.h"
+#include "base/cancel.h"
 #include "base/clock.h"
 #include "base/human_text.h"
-#include "base/interrupt.h"
 #include "base/json.h"
 #include "base/notice.h"
 #include "base/start_dir.h"
@@ -352,8 +352,8 @@ int pfs_follow_set_up(struct pfs_follow *f, const struct pfs_follow_order *order
     pfs_pg_import_release(&im);
     if (!err)
         return 0;
-    err = pfs_interrupted() ? PFS_ECANCELED : err;
-    pfs_forget_interrupt();
+    err = pfs_is_canceled() ? PFS_ECANCELED : err;
+    pfs_cancel_forget_signal();
     abandon_copy(f, has_begun);
     return pfs_err_restore(err, &why);
 }

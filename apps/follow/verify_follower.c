@@ -7,10 +7,10 @@
 
 #include "apps/follow/slot_wait.h"
 #include "base/backoff.h"
+#include "base/cancel.h"
 #include "base/clock.h"
 #include "base/embed.h"
 #include "base/human_text.h"
-#include "base/interrupt.h"
 #include "base/json.h"
 #include "base/notice.h"
 #include "base/progress.h"
@@ -94,7 +94,7 @@ static int await_arrival(struct comparison *c)
 
     if (!err && c->f->kind == PFS_FOLLOW_ARCHIVE) /* without that right, it only takes longer */
         (void)!pfs_pg_sql_runf(c->source, "select pg_switch_wal()");
-    while (!err && !(err = pfs_check_interrupt())) {
+    while (!err && !(err = pfs_canceled())) {
         const struct pfs_follow_report report = pfs_follow_report_read(c->f->place.volume);
 
         if (report.as_of_ns >= now_ns)
@@ -394,8 +394,8 @@ int pfs_follower_verify(const struct pfs_follow *f, const char *url, uint64_t by
         return pfs_fail(PFS_EINVAL, "name production, as in `pagefs follow --verify URL %s`",
                         f->dir.s);
     if ((err = pfs_follow_cluster(f, &cluster)) ||
-        (err = pfs_temp_branch_make(f->place.volume, NULL, pfs_interrupted, NULL, &private)))
-        return err < 0 ? err : pfs_check_interrupt();
+        (err = pfs_temp_branch_make(f->place.volume, NULL, NULL, &private)))
+        return err < 0 ? err : pfs_canceled();
     err = pfs_temp_branch_let_in(&private, cluster.uid, cluster.gid);
     if (!err)
         err = open_source(&c, url, private.own, &source, &conninfo);
@@ -407,7 +407,7 @@ int pfs_follower_verify(const struct pfs_follow *f, const char *url, uint64_t by
     }
     pfs_pg_sql_close(&source);
     const struct pfs_error why = pfs_err_save();
-    const int left = pfs_temp_branch_end(&private, pfs_interrupted);
+    const int left = pfs_temp_branch_end(&private);
 
     return err ? pfs_err_restore(err, &why) : left;
 }

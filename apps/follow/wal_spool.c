@@ -12,6 +12,7 @@
 #include "base/backoff.h"
 #include "base/beneath.h"
 #include "base/bytes.h"
+#include "base/cancel.h"
 #include "base/clock.h"
 #include "base/notice.h"
 #include "base/thread.h"
@@ -87,6 +88,7 @@ static void *receive(void *spool)
     uint64_t confirmed_ms = 0;
     int err = 0;
 
+    pfs_cancel_restore(0); /* a Ctrl-C ends this thread, too */
     while (err >= 0 && !s->stops) {
         struct pfs_pg_wal_message m = {0};
 

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/cancel.h"
 #include "base/io.h"
 #include "base/log.h"
 #include "fs/node/mountpoint.h"
@@ -81,7 +82,12 @@ static int run_initdb(const struct pfs_ha *ha, const struct pfs_pg_cluster *c)
                                                    c->data};
 
     memcpy(args + 8, ha->initdb_options, sizeof(ha->initdb_options));
-    return pfs_pg_run_tool(c, args);
+    /* An agent that is told to stop completes the cluster first. */
+    const unsigned ignored = pfs_cancel_ignore(PFS_CANCEL_ALL);
+    const int err = pfs_pg_run_tool(c, args);
+
+    pfs_cancel_restore(ignored);
+    return err;
 }
 
 static int admit_other_hosts(const struct pfs_pg_cluster *c)

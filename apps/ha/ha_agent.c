@@ -89,6 +89,8 @@ static int start(struct pfs_agent *a)
                                 .cluster = c,
                                 .root = ha->dir.s,
                                 .given = &ha->settings};
+    /* An agent that is told to stop completes the start, and then steps down in order. */
+    const unsigned ignored = pfs_cancel_ignore(PFS_CANCEL_ALL);
     int err = pfs_pg_cluster_find_config(c, &ha->settings, false);
 
     /* Also for a standby, which is promoted without a restart. The server is needed in any case. */
@@ -102,6 +104,7 @@ static int start(struct pfs_agent *a)
     a->watch.reads = false;
     if (!err)
         err = pfs_pg_instance_spawn(&i, c->data, &a->child);
+    pfs_cancel_restore(ignored);
     pfs_pg_instance_release(&i);
     a->watch.server = a->child.pid = err ? 0 : a->child.pid;
     a->f.lost = err != 0;
@@ -329,7 +332,10 @@ static void grant_access(struct pfs_agent *a)
     if (a->has_granted || ha->manual_access || !a->conn || a->watch.cut_off ||
         pfs_agent_role_now(a) != PFS_HA_PRIMARY || pfs_mono_ms() < a->grant_ms)
         return;
+    const unsigned ignored = pfs_cancel_ignore(PFS_CANCEL_ALL);
+
     a->has_granted = pfs_pg_access_grant(&ha->cluster, a->conn, ha->dir.s, ha->branch) == 0;
+    pfs_cancel_restore(ignored);
     if (a->has_granted)
         return;
     pfs_log_warn("ha", "standbys may be unable to connect: %s", pfs_err_message());

@@ -13,7 +13,7 @@
 #include "apps/ha/maintenance.h"
 #include "apps/ha/renewal_permit.h"
 #include "apps/ha/standby_hosts.h"
-#include "base/interrupt.h"
+#include "base/cancel.h"
 #include "base/json.h"
 #include "base/notice.h"
 #include "fs/client/locate.h"
@@ -79,17 +79,17 @@ static int check_on_copy(const struct restart *r)
     struct pfs_pg_settings given = {0};
     struct pfs_temp_branch temp;
     struct pfs_error why;
-    int err = pfs_temp_branch_make(r->place.volume, r->branch.s, pfs_interrupted, NULL, &temp);
+    int err = pfs_temp_branch_make(r->place.volume, r->branch.s, NULL, &temp);
 
     if (err)
-        return err < 0 ? err : pfs_check_interrupt();
+        return err < 0 ? err : pfs_canceled();
     strcpy(copy.data, pfs_path("%s%s", temp.root, r->pgdata.s).s);
     err = pfs_pg_outage_given(&r->running, &given);
     if (!err)
         err = pfs_ha_check_configuration(&copy, &given);
     pfs_pg_settings_release(&given);
     why = pfs_err_save();
-    if (pfs_temp_branch_end(&temp, pfs_interrupted))
+    if (pfs_temp_branch_end(&temp))
         pfs_notice("%s", pfs_err_message());
     return pfs_err_restore(err, &why);
 }
@@ -258,7 +258,7 @@ int pfs_ha_restart(const struct pfs_ha *ha, json_t **out)
     struct restart r = {.ha = ha};
     int err = pfs_ha_status(ha, out);
 
-    pfs_catch_interrupts();
+    pfs_cancel_on_signals();
     r.branch = pfs_path("%s", pfs_json_string(*out, "branch"));
     if (!err)
         err = pfs_ha_maintenance_check(*out);

@@ -1,9 +1,9 @@
 #include "apps/ha/ha_watch.h"
 
 #include "base/bytes.h"
+#include "base/cancel.h"
 #include "base/child.h"
 #include "base/clock.h"
-#include "base/interrupt.h"
 #include "base/log.h"
 #include "base/metrics.h"
 #include "base/process.h"
@@ -21,7 +21,7 @@ static sigset_t taken;
 
 void pfs_ha_watch_signals(void)
 {
-    pfs_interrupt_signals(&taken);
+    pfs_cancel_signal_set(&taken);
     sigaddset(&taken, PFS_HA_STEP_DOWN);
     sigaddset(&taken, PFS_HA_STEP_UP);
     pthread_sigmask(SIG_BLOCK, &taken, NULL);

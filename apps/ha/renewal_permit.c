@@ -9,7 +9,6 @@
 #include "base/cancel.h"
 #include "base/clock.h"
 #include "base/failpoint.h"
-#include "base/interrupt.h"
 #include "base/progress.h"
 #include "fs/node/mountpoint.h"
 #include "pg/cluster/commits.h"
@@ -231,7 +230,7 @@ int pfs_ha_permits_suspend(struct pfs_pg_session *primary)
             break;
         pfs_progress_waiting(&progress, "the renewal of a standby");
         (void)poll(NULL, 0, LOOK_MS);
-        err = pfs_check_interrupt();
+        err = pfs_canceled();
     }
     pfs_progress_clear(&progress);
     return err;

@@ -37,7 +37,7 @@ int pfs_ha_permit_answer(const struct pfs_agent_view *primary,
 bool pfs_ha_permit_is_request(const char *application_name);
 
 /* For restarts and upgrades: have requests refused while this superuser's session lasts, and wait
- * for a renewal that has begun. Errors: PFS_ECANCELED (base/interrupt.h); those of SQL. */
+ * for a renewal that has begun. Errors: PFS_ECANCELED (base/cancel.h); those of SQL. */
 int pfs_ha_permits_suspend(struct pfs_pg_session *primary) PFS_MUST_USE;
 
 #endif

@@ -3,8 +3,8 @@
 #include <poll.h>
 #include <string.h>
 
+#include "base/cancel.h"
 #include "base/clock.h"
-#include "base/interrupt.h"
 #include "base/json.h"
 #include "base/json_fields.h"
 #include "base/progress.h"
@@ -120,7 +120,7 @@ int pfs_ha_standby_await_new(const struct pfs_pg_place *p, struct pfs_pg_session
                            "on that host says why",
                            old->node);
         else
-            err = pfs_check_interrupt();
+            err = pfs_canceled();
     }
     pfs_progress_clear(&progress);
     return err;

@@ -42,24 +42,19 @@ static int prepare_files(const struct pfs_agent_view *v, const struct pfs_pg_clu
     return err;
 }
 
-static bool is_canceled(void)
-{
-    return pfs_canceled() != 0;
-}
-
 static int await_ready(const struct pfs_pg_cluster *trial, struct pfs_pg_child *child,
                        struct pfs_pg_server *server)
 {
     int result;
 
     pfs_cancel_at(pfs_mono_ns() + START_S * PFS_NS_PER_S);
-    result = pfs_pg_server_wait(trial, child, is_canceled, server);
+    result = pfs_pg_server_wait(trial, child, server);
     pfs_cancel_at(0);
     if (result < 0) /* it has exited */
         child->pid = 0;
     if (result <= 0)
         return result;
-    if (is_canceled())
+    if (pfs_canceled())
         return PFS_ECANCELED;
     return pfs_fail(PFS_EAGAIN,
                     "it admits no clients after %d s; the primary may have an open transaction "

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "apps/mistakes/bisect_search.h"
-#include "base/interrupt.h"
+#include "base/cancel.h"
 #include "base/json.h"
 #include "fs/client/client.h"
 
@@ -75,7 +75,7 @@ static int list_commits(void *ctx, pfs_lsn from, pfs_lsn to, struct pfs_bisect_c
         err = pfs_lsn_parse(pfs_json_string(listed(reply, *n), "pg_lsn"), &out[*n].lsn);
     }
     json_decref(reply);
-    return err ? err : pfs_check_interrupt();
+    return err ? err : pfs_canceled();
 }
 
 /* This also tells, before a server is started, whether the WAL can be read, and may be. */

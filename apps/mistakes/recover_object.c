@@ -7,8 +7,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/cancel.h"
 #include "base/embed.h"
-#include "base/interrupt.h"
 #include "base/json.h"
 #include "pg/cluster/owner.h"
 #include "pg/history/live_server.h"
@@ -193,12 +193,12 @@ static int run_program(const struct pfs_pg_cluster *c, const char *const *args, 
                               .out = out,
                               .err = PFS_CHILD_CAPTURE,
                               .death_signal = SIGTERM,
-                              .interrupted = pfs_pg_sides_interrupted};
+                              .cancelable = true};
     int err = pfs_pg_owner_start(c, NULL, &child);
 
     if (err || (err = pfs_child_wait(&child)))
         return err;
-    if (!(err = pfs_check_interrupt()) && child.status != 0)
+    if (!(err = pfs_canceled()) && child.status != 0)
         err = pfs_fail_lines(PFS_EIO, pfs_path("%s has failed:", args[0]).s, child.err_text);
     pfs_child_release(&child);
     return err;

@@ -1,6 +1,6 @@
 /* Brings a table, a schema or a database back under another name. It is renamed on a temporary
  * server, and then goes through pg_dump and pg_restore to the branch's server.
- * Call pfs_catch_interrupts() first. Threads: only the main one. */
+ * Call pfs_cancel_on_signals() first. Threads: only the main one. */
 #ifndef PFS_APPS_MISTAKES_RECOVER_OBJECT_H
 #define PFS_APPS_MISTAKES_RECOVER_OBJECT_H
 

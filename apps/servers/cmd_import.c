@@ -4,8 +4,8 @@
 
 #include "apps/cli/moment.h"
 #include "apps/servers/cmd_pg.h"
+#include "base/cancel.h"
 #include "base/daemon.h"
-#include "base/interrupt.h"
 #include "base/notice.h"
 #include "fs/client/locate.h"
 #include "pg/history/redo_check.h"
@@ -23,15 +23,14 @@ static int on_temp_branch(char **argv, const char *volume, const char *point,
     struct pfs_path plain;
     int code;
 
-    pfs_catch_interrupts();
+    pfs_cancel_on_signals();
     if ((point && cmd_point(volume, point, "", false, &plain)) ||
-        pfs_temp_branch_make(volume, point ? plain.s : NULL, pfs_interrupted, pfs_daemon_tell,
-                             &branch)) {
-        (void)!pfs_check_interrupt();
+        pfs_temp_branch_make(volume, point ? plain.s : NULL, pfs_daemon_tell, &branch)) {
+        (void)!pfs_canceled();
         return cmd_fail(argv, CMD_FAILED);
     }
     code = work(ctx, &branch, argv[optind + 1]) ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
-    return pfs_temp_branch_end(&branch, pfs_interrupted) ? cmd_fail(argv, CMD_FAILED) : code;
+    return pfs_temp_branch_end(&branch) ? cmd_fail(argv, CMD_FAILED) : code;
 }
 
 /* --- import ----------------------------------------------------------------------------------- */
@@ -85,20 +84,20 @@ int cmd_import_quietly(struct cmd_pg_options *o, const char *source, const char 
     char *found = NULL;
     int err = pfs_pg_import_find(&im, source, volume, &o->pg, &found);
 
-    pfs_catch_interrupts();
+    pfs_cancel_on_signals();
     if (!err)
-        err = pfs_temp_branch_make(found, NULL, pfs_interrupted, pfs_daemon_tell, &place);
+        err = pfs_temp_branch_make(found, NULL, pfs_daemon_tell, &place);
     if (!err) {
         const int failed = pfs_pg_import_run(&im, &place, &branch);
         const struct pfs_error why = pfs_err_save();
 
-        err = pfs_temp_branch_end(&place, pfs_interrupted);
+        err = pfs_temp_branch_end(&place);
         err = failed ? pfs_err_restore(failed, &why) : err;
     }
     o->has_failures = im.has_failures;
     pfs_pg_import_release(&im);
     free(found);
-    return err > 0 ? pfs_check_interrupt() : err;
+    return err > 0 ? pfs_canceled() : err;
 }
 
 static int run_import(const struct cmd *cmd, int argc, char **argv)

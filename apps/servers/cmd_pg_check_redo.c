@@ -5,7 +5,7 @@
 
 #include "apps/cli/moment.h"
 #include "apps/cli/server_options.h"
-#include "base/interrupt.h"
+#include "base/cancel.h"
 #include "fs/client/locate.h"
 #include "pg/history/redo_check.h"
 
@@ -17,7 +17,7 @@ static int check(char **argv, const char *volume, const struct pfs_pg_options *o
     struct pfs_path point;
     int err = cmd_point(volume, argv[optind], "", false, &point);
 
-    pfs_catch_interrupts();
+    pfs_cancel_on_signals();
     if (err || (err = pfs_redo_check(volume, point.s, o, &result)))
         return cmd_fail(argv, err == PFS_ENOTSUP ? IS_PLAIN : CMD_FAILED);
     if (result.differences == 0) {

@@ -12,9 +12,9 @@
 #include "apps/cli/moment.h"
 #include "apps/cli/server_options.h"
 #include "apps/cli/target.h"
+#include "base/cancel.h"
 #include "base/child.h"
 #include "base/daemon.h"
-#include "base/interrupt.h"
 #include "base/path.h"
 #include "fs/client/locate.h"
 #include "pg/cluster/isolation.h"
@@ -38,24 +38,13 @@ struct session {
 /* --- signals: blocked, and handled at suitable moments ---------------------------------------- */
 
 static sigset_t taken;
-static int ending; /* the signal that ends this process; 0: none yet */
 
 static void take_signals(void)
 {
-    pfs_interrupt_signals(&taken);
+    pfs_cancel_on_signals();
+    pfs_cancel_signal_set(&taken);
     sigaddset(&taken, SIGCHLD);
     sigprocmask(SIG_BLOCK, &taken, NULL);
-}
-
-static bool interrupted(void)
-{
-    const struct timespec now = {0};
-    int signal;
-
-    while ((signal = sigtimedwait(&taken, NULL, &now)) > 0)
-        if (signal != SIGCHLD)
-            ending = signal;
-    return ending != 0;
 }
 
 /* --- psql ------------------------------------------------------------------------------------- */
@@ -89,13 +78,13 @@ static const char *set_environment(void *session)
 }
 
 /* Forward a signal to psql. A terminal's Ctrl-C reaches psql anyway; one sent by another process
- * doesn't. */
-static void hand_on(pid_t psql, const siginfo_t *info)
+ * doesn't. *ending is set to a signal that ends this process, too. */
+static void hand_on(pid_t psql, const siginfo_t *info, int *ending)
 {
     if (info->si_signo == SIGINT && info->si_code == SI_KERNEL)
         return;
     if (info->si_signo != SIGINT)
-        ending = info->si_signo;
+        *ending = info->si_signo;
     kill(psql, info->si_signo == SIGINT ? SIGINT : SIGTERM);
 }
 
@@ -111,12 +100,14 @@ static int run_psql(struct session *s)
                              .prepare = set_environment,
                              .ctx = s};
     siginfo_t info;
-    int status, signal;
+    int status, signal, ending = 0;
 
     s->role = pfs_pg_role_choose(&s->cluster, false);
     s->database = s->own_database ? pfs_path("%s", s->own_database)
                                   : pfs_pg_sql_default_database(&s->cluster);
     s->psql_argv[0] = program.s;
+    if (pfs_is_canceled())
+        return 128 + pfs_cancel_last_signal();
     if (pfs_child_start(&psql))
         return -1;
     while (waitpid(psql.pid, &status, WNOHANG) != psql.pid) {
@@ -124,7 +115,11 @@ static int run_psql(struct session *s)
         if (signal < 0 && errno == EAGAIN)
             pfs_temp_branch_renew(&s->place);
         else if (signal > 0 && signal != SIGCHLD)
-            hand_on(psql.pid, &info);
+            hand_on(psql.pid, &info, &ending);
+    }
+    if (ending) {
+        (void)raise(ending); /* it is blocked, and limits the waits of the cleanup */
+        return 128 + ending;
     }
     return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
 }
@@ -145,10 +140,10 @@ static int session(char **argv, const char *volume, const char *point, char **ps
             volume, (struct cmd_target){&point, &s.own_database, .bindir = &o->bindir});
     take_signals();
     if (!err)
-        err = pfs_temp_branch_make(volume, point, interrupted, pfs_daemon_tell, &s.place);
+        err = pfs_temp_branch_make(volume, point, pfs_daemon_tell, &s.place);
     if (err)
-        return err > 0 ? 128 + ending : cmd_fail(argv, PSQL_FAILED);
-    err = pfs_pg_temp_start(&s.place, o, interrupted, &s.cluster, &s.server);
+        return err > 0 ? 128 + pfs_cancel_last_signal() : cmd_fail(argv, PSQL_FAILED);
+    err = pfs_pg_temp_start(&s.place, o, &s.cluster, &s.server);
     code = err == 0 ? run_psql(&s) : PSQL_FAILED;
     if (err < 0 || code < 0)
         code = cmd_fail(argv, PSQL_FAILED);
@@ -158,9 +153,9 @@ static int session(char **argv, const char *volume, const char *point, char **ps
      * or lack what others have written through that mount. */
     const bool has_own_mount = s.place.mount_pid != 0;
 
-    if (pfs_temp_branch_end(&s.place, interrupted))
+    if (pfs_temp_branch_end(&s.place))
         code = cmd_fail(argv, has_own_mount && code == 0 ? PSQL_FAILED : code);
-    return ending ? 128 + ending : code;
+    return pfs_cancel_last_signal() ? 128 + pfs_cancel_last_signal() : code;
 }
 
 static int run(const struct cmd *cmd, int argc, char **argv)

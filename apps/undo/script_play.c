@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "apps/undo/undo_stages.h"
+#include "base/cancel.h"
 #include "base/json.h"
 #include "pg/history/mask_guard.h"
 
@@ -28,7 +29,7 @@ struct undo_player {
 static int send_sql(struct undo_player *p, const char *text)
 {
     FILE *out = p->job->u->script;
-    const int err = pfs_pg_sides_tick();
+    const int err = pfs_canceled();
 
     if (err || !*text)
         return err;

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "apps/undo/undo_stages.h"
+#include "base/cancel.h"
 #include "base/embed.h"
 #include "base/json.h"
 
@@ -47,8 +48,7 @@ int pfs_undo_next_piece(struct pfs_undo_job *job, enum pfs_undo_piece kind)
 {
     fputc('\0', job->script);
     fputc(kind, job->script);
-    return ferror(job->script) ? pfs_fail_errno(errno, "a temporary file in /tmp")
-                               : pfs_pg_sides_tick();
+    return ferror(job->script) ? pfs_fail_errno(errno, "a temporary file in /tmp") : pfs_canceled();
 }
 
 static void put_steps(struct pfs_undo_job *job, const char *kind)

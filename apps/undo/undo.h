@@ -3,7 +3,7 @@
  * Temporary servers run before the first commit, after the last, and on the branch as it is now.
  * The first two give one SQL script: the plan in plan_*.sql, followed by the data. It is printed,
  * or rehearsed on the third and then sent to the branch's server.
- * Call pfs_catch_interrupts() first. Threads: only the main one. */
+ * Call pfs_cancel_on_signals() first. Threads: only the main one. */
 #ifndef PFS_APPS_UNDO_UNDO_H
 #define PFS_APPS_UNDO_UNDO_H
 

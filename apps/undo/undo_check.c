@@ -4,8 +4,8 @@
 #include <unistd.h>
 
 #include "apps/undo/undo_stages.h"
+#include "base/cancel.h"
 #include "base/child.h"
-#include "base/interrupt.h"
 
 static struct pfs_path url_part(const char *text)
 {
@@ -43,14 +43,14 @@ int pfs_undo_run_check_command(struct pfs_undo_job *job)
                                 .death_signal = SIGTERM,
                                 .prepare = point_to_side,
                                 .ctx = &job->sides[PFS_UNDO_NOW],
-                                .interrupted = pfs_pg_sides_interrupted};
+                                .cancelable = true};
 
     pfs_progress_clear(job->u->progress);
     int err = pfs_child_run(&command);
 
     if (err)
         return pfs_context(err, "--check-command");
-    err = pfs_check_interrupt();
+    err = pfs_canceled();
     if (!err && command.status != 0)
         err = pfs_fail(PFS_ENOTSUP, "--check-command has failed on the rehearsal's result");
     pfs_child_release(&command);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "apps/undo/undo_stages.h"
+#include "base/cancel.h"
 #include "base/embed.h"
 #include "base/json.h"
 #include "fs/client/client.h"
@@ -238,7 +239,7 @@ static int give_transaction(struct dependents_search *s, uint64_t part)
             pfs_xid_set_json(&parts));
     pfs_xid_set_release(&parts);
     json_decref(reply);
-    return err ? err : pfs_pg_sides_tick();
+    return err ? err : pfs_canceled();
 }
 
 static int give_transactions(struct dependents_search *s)

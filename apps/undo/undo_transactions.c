@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "apps/undo/undo_stages.h"
+#include "base/cancel.h"
 #include "base/json.h"
 #include "fs/api/control_socket.h"
 #include "fs/client/client.h"
@@ -155,7 +156,7 @@ static int add_whole(struct pfs_undo_job *job, uint64_t xid, struct pfs_xid_set 
         err = pfs_xid_set_add_json(seen, json_object_get(reply, "subxids"), xid);
     pfs_xid_set_sort(seen);
     json_decref(reply);
-    return err ? err : pfs_pg_sides_tick();
+    return err ? err : pfs_canceled();
 }
 
 int pfs_pg_undo_choose(const struct pfs_pg_undo *u, const char *table, const char *condition,

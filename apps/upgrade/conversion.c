@@ -9,8 +9,8 @@
 
 #include "apps/upgrade/conversion_impl.h"
 #include "apps/upgrade/statistics.h"
+#include "base/cancel.h"
 #include "base/clock.h"
-#include "base/interrupt.h"
 #include "base/json_fields.h"
 #include "base/notice.h"
 #include "pg/cluster/owner.h"
@@ -37,9 +37,9 @@ int pfs_conversion_start(const struct pfs_pg_cluster *c, const char *setting)
     pfs_pg_settings_release(&settings);
     if (err)
         return err;
-    err = pfs_pg_server_wait(c, &child, pfs_interrupted, &server);
+    err = pfs_pg_server_wait(c, &child, &server);
     if (err > 0 && (err = pfs_pg_server_end(child.pid, SIGINT, 10)) == 0)
-        return pfs_check_interrupt();
+        return pfs_canceled();
     return err ? pfs_context(err, "with Postgres %s", c->version) : 0;
 }
 
@@ -104,7 +104,7 @@ static int prepare_old(struct pfs_converter *v)
     if (!err)
         err = pfs_conversion_configure(v, &v->old);
     if (!err)
-        pfs_pg_visibility_maps_fill(&v->old, pfs_interrupted);
+        pfs_pg_visibility_maps_fill(&v->old);
     return err;
 }
 

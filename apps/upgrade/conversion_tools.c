@@ -6,7 +6,7 @@
 
 #include "apps/upgrade/conversion_impl.h"
 #include "base/bytes.h"
-#include "base/interrupt.h"
+#include "base/cancel.h"
 #include "base/notice.h"
 #include "base/progress.h"
 #include "pg/cluster/owner.h"
@@ -91,7 +91,7 @@ static void await_pg_upgrade(const struct pfs_converter *v, pid_t pid)
 
     pfs_progress_start(&progress, true);
     while (!pfs_child_has_ended(pid)) {
-        if (pfs_interrupted()) {
+        if (pfs_is_canceled()) {
             quit_if_ready(&v->old);
             quit_if_ready(&v->new);
         }

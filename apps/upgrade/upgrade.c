@@ -11,9 +11,9 @@
 #include "apps/upgrade/next_cluster.h"
 #include "apps/upgrade/statistics.h"
 #include "apps/upgrade/upgrade_record.h"
+#include "base/cancel.h"
 #include "base/clock.h"
 #include "base/failpoint.h"
-#include "base/interrupt.h"
 #include "base/json.h"
 #include "base/json_fields.h"
 #include "base/notice.h"
@@ -43,7 +43,7 @@ int pfs_pg_upgrade_open(struct pfs_pg_upgrade *u)
     struct pfs_pg_deployment *d = &u->deployment;
     int err = pfs_pg_deployment_find(d, u->volume, u->branch, &u->current);
 
-    pfs_catch_interrupts();
+    pfs_cancel_on_signals();
     if (!err)
         err = lock(u);
     if (!err && d->is_debians) /* a command that was killed may have left two */
@@ -157,7 +157,7 @@ static int exchange(struct pfs_pg_upgrade *u, const char *from, prepare_fn *prep
     if (!err)
         err = prepare(u, &w);
     pfs_pg_outage_begin();
-    pfs_forget_interrupt();
+    pfs_cancel_forget_signal();
     if (!err) {
         err = pfs_pg_work_branch_adopt(d, &w);
         u->is_undecided = err == PFS_EAGAIN;
@@ -199,7 +199,7 @@ static int change_version(struct pfs_pg_upgrade *u, const char *from, prepare_fn
     int err;
 
     checkpoint(d);
-    if ((err = pfs_check_interrupt()))
+    if ((err = pfs_canceled()))
         return err;
     if (d->server.pid)
         pfs_notice("stopping Postgres %s on %s", d->cluster.version, d->branch);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/cancel.h"
 #include "base/clock.h"
 #include "base/waiting.h"
 #include "fs/api/control_client.h"
@@ -257,6 +258,8 @@ static bool is_for_another_process(const struct pfs_client *c, const char *name)
 int pfs_client_call(struct pfs_client *c, const json_t *request, unsigned timeout_s, json_t **reply)
 {
     struct awaited awaited = {.volume = c->volume, .op = pfs_json_string(request, "op")};
+    /* Commands clean up with requests after a Ctrl-C, and must know the outcome of a change. */
+    const unsigned ignored = pfs_cancel_ignore(c->list ? 0 : PFS_CANCEL_SIGNALS);
     bool held = true;
     int err;
 
@@ -273,6 +276,7 @@ int pfs_client_call(struct pfs_client *c, const json_t *request, unsigned timeou
     pfs_client_close(awaited.asker);
     if (!err && !held)
         err = ask_unmounted(c, request, reply);
+    pfs_cancel_restore(ignored);
     if (err) {
         json_decref(*reply);
         *reply = NULL;

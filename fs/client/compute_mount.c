@@ -75,7 +75,7 @@ static int wait_until_mounted(struct pfs_compute *m, pid_t pid)
     while (!pfs_mountpoint_device(m->dir.s, m->device, sizeof(m->device))) {
         if (pfs_child_has_ended(pid))
             return pfs_fail(PFS_EIO, "mount.pagefs failed; its log says why");
-        if (pfs_canceled())
+        if (pfs_canceled_except(PFS_CANCEL_SIGNALS))
             return PFS_ECANCELED;
         (void)poll(NULL, 0, PFS_CHILD_POLL_MS);
     }

@@ -79,7 +79,7 @@ static int await_child(const char *dir, int pipe_fd, unsigned timeout_ms)
     const uint64_t until_ms = pfs_mono_ms() + timeout_ms;
 
     while (poll(&(struct pollfd){.fd = pipe_fd, .events = POLLIN}, 1, LOOK_MS) <= 0) {
-        if (pfs_canceled())
+        if (pfs_canceled_except(PFS_CANCEL_SIGNALS))
             return PFS_ECANCELED;
         if (pfs_mono_ms() >= until_ms)
             return pfs_fail(PFS_EAGAIN, "the mount on %s doesn't answer", dir);

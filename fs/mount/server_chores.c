@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/cancel.h"
 #include "base/child.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -31,11 +32,6 @@ static struct {
 } chores;
 static pthread_mutex_t mu = PTHREAD_MUTEX_INITIALIZER;
 
-static bool is_stopping(void)
-{
-    return chores.is_stopping;
-}
-
 /* Run `pagefs pg VERB [OPTION]` on this mount, and parse what it prints, if anything. */
 static int run_command(const char *verb, const char *option, json_t **answer)
 {
@@ -49,13 +45,15 @@ static int run_command(const char *verb, const char *option, json_t **answer)
         .err = PFS_CHILD_CAPTURE,
         .death_signal = SIGKILL,
         .deadline_ns = pfs_mono_ns() + COMMAND_NS,
-        .interrupted = is_stopping};
+        .cancelable = true};
     int err;
 
     *answer = NULL;
     if (!pfs_program_find("pagefs", program, sizeof(program)))
         return pfs_fail_errno(ENOENT, "running pagefs");
+    pfs_cancel_by(&chores.is_stopping);
     err = pfs_child_run(&child);
+    pfs_cancel_by(NULL);
     if (err)
         return pfs_context(err, "pagefs pg %s", verb);
     *answer = json_loads(child.out_text, 0, NULL);
@@ -105,7 +103,7 @@ static uint64_t check_production(void *arg)
 
     (void)arg;
     json_decref(answer);
-    if (!is_stopping())
+    if (!chores.is_stopping)
         publish(&health);
     return pfs_mono_ns() + CHECK_NS;
 }
@@ -138,7 +136,7 @@ static uint64_t trim_logs(void *arg)
     json_t *answer;
 
     (void)arg;
-    if (run_command("trim-logs", NULL, &answer) && !is_stopping())
+    if (run_command("trim-logs", NULL, &answer) && !chores.is_stopping)
         pfs_log_warn("mount", "a server's log keeps growing: %s", pfs_err_message());
     json_decref(answer);
     return PFS_NEVER;

@@ -88,7 +88,7 @@ static int ask(struct pfs_pageservers *ps, const struct pfs_known_server *s,
     while (!err && !*answered && pfs_mono_ms() < until_ms) {
         err = pfs_wait_for(&ps->end, pooled->conn, 1000);
         if (!err && pfs_call_changes(q->call))
-            err = pfs_canceled();
+            err = pfs_canceled_except(PFS_CANCEL_SIGNALS);
         if (!err)
             err = receive(pooled->conn, number, q->reply, answered);
         if (!err && !*answered && !q->reads && ps->owner != owner && s != &ps->servers[ps->owner])
@@ -358,7 +358,7 @@ int pfs_pageservers_call(struct pfs_caller *caller, uint32_t branch, const struc
         err = pfs_wait_for(&ps->end, NULL, PAUSE_MS);
         /* A change that was interrupted must not happen later. No store depends on these calls. */
         if (!err && (call->kind == PFS_CALL_REQUEST || call->kind == PFS_CALL_KEEP))
-            err = pfs_canceled();
+            err = pfs_canceled_except(PFS_CANCEL_SIGNALS);
         if (err)
             break;
     }

@@ -26,7 +26,7 @@ int pfs_wait_for(const struct pfs_wait_end *end, struct pfs_conn *conn, unsigned
     const uint32_t events = conn ? pfs_conn_events(conn) : 0;
     struct pollfd fds[2] = {{.fd = end->fd, .events = POLLIN},
                             {.fd = conn ? pfs_conn_fd(conn) : -1, .events = (short)events}};
-    int err = pfs_canceled();
+    int err = pfs_canceled_except(PFS_CANCEL_SIGNALS);
 
     if (err)
         return err;

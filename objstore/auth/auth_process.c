@@ -10,13 +10,6 @@
 
 #define PRINTED_MAX 65536
 
-static bool is_canceled(void)
-{
-    const atomic_bool *flag = pfs_cancel_flag();
-
-    return flag && *flag;
-}
-
 int pfs_auth_run(struct pfs_child *child)
 {
     int err;
@@ -24,9 +17,13 @@ int pfs_auth_run(struct pfs_child *child)
     child->in = PFS_CHILD_NULL;
     child->out = child->err = PFS_CHILD_CAPTURE;
     child->group = PFS_CHILD_OWN_GROUP;
-    child->interrupted = is_canceled;
+    child->cancelable = true;
     child->capture_max = PRINTED_MAX;
+    /* Other requests need these keys, too, so one caller's deadline must not end the program. */
+    const unsigned ignored = pfs_cancel_ignore(PFS_CANCEL_ALL & ~PFS_CANCEL_FLAG);
+
     err = pfs_child_run(child);
+    pfs_cancel_restore(ignored);
     if (err || child->status <= 0) /* if the status is unknown, what it has printed decides */
         return err;
     return pfs_fail(PFS_EACCES, "it failed (%s %d): %.600s",

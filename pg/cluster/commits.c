@@ -6,8 +6,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/cancel.h"
 #include "base/clock.h"
-#include "base/interrupt.h"
 #include "base/peer_error.h"
 #include "base/progress.h"
 
@@ -161,7 +161,7 @@ int pfs_pg_commits_await(const struct pfs_pg_cluster *c, const struct pfs_pg_ser
         return err;
     pfs_progress_start(&progress, true);
     while ((err = pfs_pg_commits_check(s)) == PFS_EAGAIN && pfs_mono_ms() < until_ms &&
-           !pfs_interrupted()) {
+           !pfs_is_canceled()) {
         pfs_progress_waiting(&progress, "the synchronous standbys");
         (void)poll(NULL, 0, LOOK_MS);
     }

@@ -2,7 +2,7 @@
  * That gives them their environment and their log, and lets systemd know. */
 #include <string.h>
 
-#include "base/interrupt.h"
+#include "base/cancel.h"
 #include "base/path.h"
 #include "pg/cluster/run_tool.h"
 #include "pg/cluster/server.h"
@@ -30,7 +30,7 @@ int pfs_pg_debian_start(const struct pfs_pg_cluster *c, struct pfs_pg_server *se
     for (pfs_pg_server_look(c->data, server); !err && server->pid && !server->ready;
          pfs_pg_server_look(c->data, server)) {
         pfs_pg_pause();
-        err = pfs_check_interrupt();
+        err = pfs_canceled();
     }
     return err || server->pid
                ? err

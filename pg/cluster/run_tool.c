@@ -8,8 +8,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/cancel.h"
 #include "base/child.h"
-#include "base/interrupt.h"
 #include "base/path.h"
 #include "pg/cluster/owner.h"
 
@@ -37,8 +37,8 @@ static int outcome(const struct pfs_child *child, int err)
 {
     const char *name = strcmp(child->args[0], PFS_SELF) == 0 ? "pagefs" : child->args[0];
 
-    if (pfs_interrupted())
-        return pfs_check_interrupt();
+    if (pfs_canceled())
+        return PFS_ECANCELED;
     /* A directory of root's PATH that the owner can't search makes it EACCES. */
     if (err == PFS_ENOENT || err == PFS_EACCES)
         return pfs_fail(PFS_ENOENT, "%s is needed, but isn't installed", name);
@@ -49,7 +49,7 @@ static int outcome(const struct pfs_child *child, int err)
 
 int pfs_pg_run_tool(const struct pfs_pg_cluster *c, const char *const *args)
 {
-    struct pfs_child child = {.args = args, .out = STDERR_FILENO, .interrupted = pfs_interrupted};
+    struct pfs_child child = {.args = args, .out = STDERR_FILENO, .cancelable = true};
 
     return outcome(&child, run(c, &child));
 }
@@ -63,17 +63,16 @@ int pfs_pg_tool_start(const struct pfs_pg_cluster *c, struct pfs_child *child)
 
 int pfs_pg_tool_wait(struct pfs_child *child)
 {
-    child->interrupted = pfs_interrupted;
+    child->cancelable = true;
     return outcome(child, pfs_child_wait(child));
 }
 
 int pfs_pg_run_pipe(const struct pfs_pg_cluster *c, int in, const char *const *first,
                     const char *const *second, char **output)
 {
-    struct pfs_child from = {.args = first, .in = in, .interrupted = pfs_interrupted};
-    struct pfs_child to = {.args = second,
-                           .out = output ? PFS_CHILD_CAPTURE : PFS_CHILD_NULL,
-                           .interrupted = pfs_interrupted};
+    struct pfs_child from = {.args = first, .in = in, .cancelable = true};
+    struct pfs_child to = {
+        .args = second, .out = output ? PFS_CHILD_CAPTURE : PFS_CHILD_NULL, .cancelable = true};
     int ends[2], err, first_err;
 
     if (pipe2(ends, O_CLOEXEC) != 0)

@@ -10,7 +10,7 @@
 
 /* Run a program and wait for it; all its output goes to our standard error. With a cluster it runs
  * as its owner, and is looked for among its programs first. It doesn't outlive this process.
- * Errors: PFS_EIO it failed; PFS_ENOENT it isn't installed; PFS_ECANCELED (base/interrupt.h). */
+ * Errors: PFS_EIO it failed; PFS_ENOENT it isn't installed; PFS_ECANCELED (base/cancel.h). */
 int pfs_pg_run_tool(const struct pfs_pg_cluster *c, const char *const *args) PFS_MUST_USE;
 
 /* The same in two steps, with the streams that the caller has set. */

@@ -14,9 +14,9 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/cancel.h"
 #include "base/child.h"
 #include "base/clock.h"
-#include "base/interrupt.h"
 #include "base/json.h"
 #include "base/log_file.h"
 #include "base/path.h"
@@ -269,7 +269,7 @@ int pfs_pg_server_lock(const struct pfs_pg_cluster *c, int *fd)
         pfs_progress_waiting(&progress,
                              "another command that is starting this server, or keeping it warm");
         pfs_pg_pause();
-        err = pfs_interrupted() ? pfs_fail(PFS_ECANCELED, "interrupted") : 0;
+        err = pfs_canceled();
     }
     pfs_progress_clear(&progress);
     return err;
@@ -412,8 +412,7 @@ bool pfs_pg_server_is_ready(const char *data, const struct pfs_pg_child *child,
 }
 
 static int wait_for(const struct pfs_pg_cluster *c, const struct pfs_pg_child *child,
-                    bool (*interrupted)(void), struct pfs_progress *progress,
-                    struct pfs_pg_server *out)
+                    struct pfs_progress *progress, struct pfs_pg_server *out)
 {
     bool has_asked = false;
     int status, err;
@@ -434,7 +433,7 @@ static int wait_for(const struct pfs_pg_cluster *c, const struct pfs_pg_child *c
         }
         if (waitpid(child->pid, &status, WNOHANG) == child->pid)
             return pfs_pg_startup_error(c, child, COLLECTOR_MS, "Postgres did not start; it said:");
-        if (interrupted && interrupted())
+        if (pfs_is_canceled())
             return 1;
         pfs_progress_waiting(progress, "Postgres to start and recover");
         pfs_pg_pause();
@@ -442,15 +441,25 @@ static int wait_for(const struct pfs_pg_cluster *c, const struct pfs_pg_child *c
 }
 
 int pfs_pg_server_wait(const struct pfs_pg_cluster *c, const struct pfs_pg_child *child,
-                       bool (*interrupted)(void), struct pfs_pg_server *out)
+                       struct pfs_pg_server *out)
 {
     struct pfs_progress progress;
     int err;
 
     pfs_progress_start(&progress, true);
-    err = wait_for(c, child, interrupted, &progress, out);
+    err = wait_for(c, child, &progress, out);
     pfs_progress_clear(&progress);
     close(child->log_fd);
+    return err;
+}
+
+int pfs_pg_server_wait_fully(const struct pfs_pg_cluster *c, const struct pfs_pg_child *child,
+                             struct pfs_pg_server *out)
+{
+    const unsigned ignored = pfs_cancel_ignore(PFS_CANCEL_ALL);
+    const int err = pfs_pg_server_wait(c, child, out);
+
+    pfs_cancel_restore(ignored);
     return err;
 }
 

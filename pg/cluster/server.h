@@ -74,7 +74,7 @@ json_t *pfs_pg_server_all_lost(void) PFS_MUST_USE;
 
 /* Wait for other commands on this cluster, and keep them out until the caller closes *fd, which it
  * does in any case. Two would both find that no server runs, and one would clean what the other has
- * started. Errors: PFS_ECANCELED (base/interrupt.h). */
+ * started. Errors: PFS_ECANCELED (base/cancel.h). */
 int pfs_pg_server_lock(const struct pfs_pg_cluster *c, int *fd) PFS_MUST_USE;
 
 /* After a reboot or in a new container, another server's process may have the pid that is left in
@@ -106,10 +106,13 @@ int pfs_pg_server_trim_log(const struct pfs_pg_cluster *c, const char *log_dir) 
 bool pfs_pg_server_is_ready(const char *data, const struct pfs_pg_child *child,
                             struct pfs_pg_server *out);
 
-/* Wait until the server is ready; may be called once. Returns 1 if `interrupted` (may be NULL) says
- * so. Errors: PFS_EIO it has exited; the message has the last lines of its output. */
+/* Wait until the server is ready; may be called once. Returns 1 if this thread is canceled.
+ * Errors: PFS_EIO it has exited; the message has the last lines of its output. */
 int pfs_pg_server_wait(const struct pfs_pg_cluster *c, const struct pfs_pg_child *child,
-                       bool (*interrupted)(void), struct pfs_pg_server *out) PFS_MUST_USE;
+                       struct pfs_pg_server *out) PFS_MUST_USE;
+/* The same, but cancellation doesn't end the wait. */
+int pfs_pg_server_wait_fully(const struct pfs_pg_cluster *c, const struct pfs_pg_child *child,
+                             struct pfs_pg_server *out) PFS_MUST_USE;
 
 /* Tell a server to shut down, and don't wait. signal: SIGTERM (smart), SIGINT (fast) or SIGQUIT
  * (immediate), which also ends a paused one. Succeeds if it has ended, or pid is 0. */

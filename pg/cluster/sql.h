@@ -78,7 +78,7 @@ int pfs_pg_sql_socket(const struct pfs_pg_session *s);
 /* The database for a user who names none: postgres, unless the cluster's server refuses that. */
 struct pfs_path pfs_pg_sql_default_database(const struct pfs_pg_cluster *c);
 
-/* --- long statements and large results: a Ctrl-C cancels these (base/interrupt.h) ------------- */
+/* --- long statements and large results: a Ctrl-C cancels these (base/cancel.h) ---------------- */
 
 /* Run a statement with n parameters, of which any may be NULL. Without parameters it may be
  * several statements; the result is that of the last. Errors: PFS_EIO; PFS_ECANCELED. */

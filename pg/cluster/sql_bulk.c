@@ -4,8 +4,8 @@
 #include <stdarg.h>
 #include <stdlib.h>
 
+#include "base/cancel.h"
 #include "base/clock.h"
-#include "base/interrupt.h"
 #include "pg/cluster/sql_impl.h"
 
 /* --- long statements and large results -------------------------------------------------------- */
@@ -18,9 +18,9 @@ static int go_on(struct pfs_pg_session *s)
         s->tick_ns = pfs_mono_ns() + PFS_NS_PER_S;
         s->tick(s->tick_ctx);
     }
-    if (pfs_interrupted())
+    if (pfs_is_canceled())
         pfs_pg_sql_cancel(s);
-    return pfs_check_interrupt();
+    return pfs_canceled();
 }
 
 static int receive(struct pfs_pg_session *s, int wait_ms)

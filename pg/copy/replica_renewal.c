@@ -6,8 +6,8 @@
 #include <sys/file.h>
 
 #include "base/beneath.h"
+#include "base/cancel.h"
 #include "base/failpoint.h"
-#include "base/interrupt.h"
 #include "base/json.h"
 #include "base/notice.h"
 #include "fs/client/client.h"
@@ -54,7 +54,7 @@ static int take_turn(const struct pfs_pg_place *p, int *fd)
     if (*fd < 0)
         return pfs_fail_errno(errno, "%s", dir.s);
     for (; flock(*fd, LOCK_EX | LOCK_NB) != 0; pfs_pg_pause())
-        if (pfs_mono_ms() > until_ms || pfs_interrupted())
+        if (pfs_mono_ms() > until_ms || pfs_is_canceled())
             return pfs_fail(PFS_EBUSY, "a replica on this mount is being renewed: try again later");
     return 0;
 }
@@ -127,7 +127,7 @@ static int check_ready(const struct renewal *r)
 
     do {
         pfs_pg_pause();
-        if ((err = pfs_check_interrupt()) || (err = pfs_pg_renewal_check_server(r->session)))
+        if ((err = pfs_canceled()) || (err = pfs_pg_renewal_check_server(r->session)))
             return err;
         err = pfs_pg_renewal_check_clients(r->session, r->ends_idle);
     } while (err == PFS_EBUSY && pfs_mono_ms() < until_ms);
@@ -380,7 +380,7 @@ int pfs_pg_replica_renew(struct pfs_pg_place *p, const struct pfs_pg_running_rep
         .place = p, .old = replica, .ends_idle = ends_idle || replica->wish.ends_idle};
     int turn = -1, err;
 
-    pfs_catch_interrupts();
+    pfs_cancel_on_signals();
     err = prepare(&r);
     if (!err)
         err = take_turn(p, &turn);
@@ -438,5 +438,5 @@ int pfs_pg_replicas_renew_due(const char *volume)
     json_decref(branches);
     pfs_pg_place_close(&p);
     sigprocmask(SIG_SETMASK, &blocked, NULL); /* Ctrl-C ends the caller again */
-    return pfs_check_interrupt();
+    return pfs_canceled();
 }

@@ -14,6 +14,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/cancel.h"
 #include "base/child.h"
 #include "base/clock.h"
 #include "base/detach.h"
@@ -69,7 +70,7 @@ static void listen_to(pfs_tell_fn *tell, FILE *log, char *last, size_t size)
 }
 
 /* Returns 1 if interrupted. */
-static int wait_for_mount(struct pfs_temp_branch *t, FILE *log, bool (*interrupted)(void))
+static int wait_for_mount(struct pfs_temp_branch *t, FILE *log)
 {
     char seen[PATH_MAX], last[2048] = "no error message";
     struct stat st;
@@ -85,14 +86,14 @@ static int wait_for_mount(struct pfs_temp_branch *t, FILE *log, bool (*interrupt
             return pfs_fail(PFS_EIO, "%s is not mounted, and mounting it failed: %s", t->volume,
                             last);
         }
-        if (interrupted())
+        if (pfs_is_canceled())
             return 1;
         (void)poll(NULL, 0, PFS_CHILD_POLL_MS);
     }
     return 0;
 }
 
-static int mount_it(struct pfs_temp_branch *t, bool (*interrupted)(void))
+static int mount_it(struct pfs_temp_branch *t)
 {
     FILE *log;
     int fd, err;
@@ -112,23 +113,23 @@ static int mount_it(struct pfs_temp_branch *t, bool (*interrupted)(void))
     err = start_mount(t, fd);
     close(fd);
     if (!err)
-        err = wait_for_mount(t, log, interrupted);
+        err = wait_for_mount(t, log);
     fclose(log);
     return err;
 }
 
 /* The mount limits its own waits, and an upload may take any time. Sets t->mount_pid to 0 when it
  * has ended. */
-static int await_end(struct pfs_temp_branch *t, bool (*interrupted)(void), int *status)
+static int await_end(struct pfs_temp_branch *t, int *status)
 {
     const uint64_t patient_until_ns =
-        pfs_mono_ns() + (interrupted() ? END_SECONDS : ASK_SECONDS) * PFS_NS_PER_S;
+        pfs_mono_ns() + (pfs_is_canceled() ? END_SECONDS : ASK_SECONDS) * PFS_NS_PER_S;
     struct pfs_progress progress;
     pid_t ended;
 
     pfs_progress_start(&progress, true);
     while ((ended = waitpid(t->mount_pid, status, WNOHANG)) == 0) {
-        if (pfs_mono_ns() > patient_until_ns && interrupted())
+        if (pfs_mono_ns() > patient_until_ns && pfs_is_canceled())
             break;
         pfs_progress_waiting(&progress, "the mount to save what was written");
         (void)poll(NULL, 0, PFS_CHILD_POLL_MS);
@@ -144,14 +145,14 @@ static int await_end(struct pfs_temp_branch *t, bool (*interrupted)(void), int *
 }
 
 /* Only the mount's exit status tells whether everything has reached the disk or the bucket. */
-static int end_mount(struct pfs_temp_branch *t, bool (*interrupted)(void))
+static int end_mount(struct pfs_temp_branch *t)
 {
     char last[2048] = "no error message";
     FILE *log;
     int status, err;
 
     kill(t->mount_pid, SIGTERM);
-    err = await_end(t, interrupted, &status);
+    err = await_end(t, &status);
     if (err || status == 0)
         return err;
     if (WIFSIGNALED(status)) {
@@ -166,21 +167,21 @@ static int end_mount(struct pfs_temp_branch *t, bool (*interrupted)(void))
 
 /* Look for the pageservers first: that fails sooner than a mount, and says what to do. Afterwards
  * requests go to our mount, which has to let go of the branch before it is deleted. */
-static int mount_served(struct pfs_temp_branch *t, bool (*interrupted)(void))
+static int mount_served(struct pfs_temp_branch *t)
 {
     struct pfs_client *client;
     int err = pfs_client_open(t->volume, &client);
 
     pfs_client_close(client);
     if (!err)
-        err = mount_it(t, interrupted);
+        err = mount_it(t);
     if (!err && !(err = pfs_find_volume(t->mount, &t->local)))
         t->volume = t->local;
     return err;
 }
 
 /* Find the directory that contains `branches`, on the existing mount or a new one of our own. */
-static int reach(struct pfs_temp_branch *t, bool (*interrupted)(void), char *dir, size_t size)
+static int reach(struct pfs_temp_branch *t, char *dir, size_t size)
 {
     char holder[512], *found;
     bool mounted;
@@ -189,8 +190,7 @@ static int reach(struct pfs_temp_branch *t, bool (*interrupted)(void), char *dir
     if (err)
         return err;
     if (!mounted) {
-        err =
-            pfs_served_is_url(t->volume) ? mount_served(t, interrupted) : mount_it(t, interrupted);
+        err = pfs_served_is_url(t->volume) ? mount_served(t) : mount_it(t);
         snprintf(dir, size, "%s", t->mount);
         return err;
     }
@@ -212,7 +212,7 @@ struct answer {
 /* Send a request from a child process, which can be killed if the mount doesn't answer because it
  * waits for its safekeepers. Frees the request. Returns 1 if interrupted; the mount may still carry
  * it out. */
-static int ask_or_end(const struct pfs_temp_branch *t, json_t *request, bool (*interrupted)(void))
+static int ask_or_end(const struct pfs_temp_branch *t, json_t *request)
 {
     struct answer answer = {.err = PFS_EIO, .why = "asking the mount failed"};
     const uint64_t long_ns = pfs_mono_ns() + ASK_SECONDS * PFS_NS_PER_S;
@@ -238,7 +238,7 @@ static int ask_or_end(const struct pfs_temp_branch *t, json_t *request, bool (*i
     }
     close(ends[1]);
     while (child > 0 && !ended && waitpid(child, NULL, WNOHANG) == 0) {
-        ended = pfs_mono_ns() > long_ns && interrupted();
+        ended = pfs_mono_ns() > long_ns && pfs_is_canceled();
         (void)poll(NULL, 0, PFS_CHILD_POLL_MS);
     }
     if (ended)
@@ -252,18 +252,17 @@ static int ask_or_end(const struct pfs_temp_branch *t, json_t *request, bool (*i
     return answer.err ? pfs_fail(answer.err, "%s", answer.why) : 0;
 }
 
-static int make_branch(struct pfs_temp_branch *t, const char *point, bool (*interrupted)(void))
+static int make_branch(struct pfs_temp_branch *t, const char *point)
 {
     const struct pfs_temp_name name = pfs_temp_name(PFS_FOR_SCRATCH);
     int err;
 
     assert(!*t->branch);
     t->renewed_ns = pfs_mono_ns();
-    err = ask_or_end(t, pfs_temp_request(name.s, point, PFS_FOR_SCRATCH, pfs_wall_ns() + LIFE_NS),
-                     interrupted);
+    err = ask_or_end(t, pfs_temp_request(name.s, point, PFS_FOR_SCRATCH, pfs_wall_ns() + LIFE_NS));
     if (!err)
         snprintf(t->branch, sizeof(t->branch), "%s", name.s);
-    return err && interrupted() ? 1 : err;
+    return err && pfs_is_canceled() ? 1 : err;
 }
 
 int pfs_temp_branch_let_in(const struct pfs_temp_branch *t, uid_t uid, gid_t gid)
@@ -288,14 +287,13 @@ void pfs_temp_branch_renew(struct pfs_temp_branch *t)
     }
 }
 
-static int delete_branch(const struct pfs_temp_branch *t, bool (*interrupted)(void))
+static int delete_branch(const struct pfs_temp_branch *t)
 {
     const uint64_t deadline = pfs_mono_ns() + BUSY_SECONDS * PFS_NS_PER_S;
     int err;
 
     for (;;) {
-        err = ask_or_end(t, json_pack("{s:s, s:s}", "op", "branch.delete", "name", t->branch),
-                         interrupted);
+        err = ask_or_end(t, json_pack("{s:s, s:s}", "op", "branch.delete", "name", t->branch));
         if (err != PFS_EBUSY || pfs_mono_ns() > deadline)
             break;
         (void)poll(NULL, 0, PFS_CHILD_POLL_MS);
@@ -330,13 +328,13 @@ static int remove_all(int parent, const char *name, dev_t device)
     return err ? err : unlinkat(parent, name, AT_REMOVEDIR);
 }
 
-int pfs_temp_branch_end(struct pfs_temp_branch *t, bool (*interrupted)(void))
+int pfs_temp_branch_end(struct pfs_temp_branch *t)
 {
-    int err = *t->branch ? delete_branch(t, interrupted) : 0, end_err = 0;
+    int err = *t->branch ? delete_branch(t) : 0, end_err = 0;
     struct stat st;
 
     if (t->mount_pid)
-        end_err = end_mount(t, interrupted);
+        end_err = end_mount(t);
     if (end_err)
         err = end_err;
     if (!t->mount_pid && (stat(t->dir, &st) != 0 || remove_all(AT_FDCWD, t->dir, st.st_dev) != 0) &&
@@ -347,8 +345,8 @@ int pfs_temp_branch_end(struct pfs_temp_branch *t, bool (*interrupted)(void))
     return err;
 }
 
-int pfs_temp_branch_make(const char *volume, const char *point, bool (*interrupted)(void),
-                         pfs_tell_fn *tell, struct pfs_temp_branch *t)
+int pfs_temp_branch_make(const char *volume, const char *point, pfs_tell_fn *tell,
+                         struct pfs_temp_branch *t)
 {
     char dir[PATH_MAX], why[2048];
     int err;
@@ -359,14 +357,14 @@ int pfs_temp_branch_make(const char *volume, const char *point, bool (*interrupt
     snprintf(t->own, sizeof(t->own), "%s/s", t->dir);
     err = chmod(t->dir, 0711) || mkdir(t->own, 0700) ? pfs_fail_errno(errno, "%s", t->own) : 0;
     if (!err)
-        err = reach(t, interrupted, dir, sizeof(dir));
+        err = reach(t, dir, sizeof(dir));
     if (!err && point)
-        err = make_branch(t, point, interrupted);
+        err = make_branch(t, point);
     if (!err) {
         snprintf(t->root, sizeof(t->root), "%.3000s/branches/%s", dir, t->branch);
         return 0;
     }
     snprintf(why, sizeof(why), "%s", pfs_err_message());
-    (void)!pfs_temp_branch_end(t, interrupted);
+    (void)!pfs_temp_branch_end(t);
     return err > 0 ? err : pfs_fail(err, "%s", why);
 }

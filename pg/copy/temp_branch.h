@@ -26,18 +26,18 @@ struct pfs_temp_branch {
 };
 
 /* Create a branch from a point in history (NULL: none), and mount the volume if necessary. `tell`
- * learns what the mount is waiting for. Returns 1 if `interrupted` says so. In that case and
+ * learns what the mount is waiting for. Returns 1 if the thread is canceled. In that case and
  * after an error, everything is removed again. Errors: those of branch.create and of the mount. */
-int pfs_temp_branch_make(const char *volume, const char *point, bool (*interrupted)(void),
-                         pfs_tell_fn *tell, struct pfs_temp_branch *out) PFS_MUST_USE;
+int pfs_temp_branch_make(const char *volume, const char *point, pfs_tell_fn *tell,
+                         struct pfs_temp_branch *out) PFS_MUST_USE;
 /* Make the cluster's owner the owner of the private directory. */
 int pfs_temp_branch_let_in(const struct pfs_temp_branch *t, uid_t uid, gid_t gid) PFS_MUST_USE;
 /* Keep the branch from expiring. Cheap, and never waits; call it every few minutes. */
 void pfs_temp_branch_renew(struct pfs_temp_branch *t);
 /* Delete the branch, end the mount, and remove the directory with its contents. Continues after a
- * failure, or if `interrupted` says so while the mount doesn't answer; the message says what is
- * left. Waits for a mount of our own until it has saved everything, or `interrupted` says so.
+ * failure, or if the thread is canceled while the mount doesn't answer; the message says what is
+ * left. Waits for a mount of our own until it has saved everything, or the thread is canceled.
  * Errors: PFS_EIO that mount couldn't; PFS_ECANCELED; those of branch.delete. */
-int pfs_temp_branch_end(struct pfs_temp_branch *t, bool (*interrupted)(void)) PFS_MUST_USE;
+int pfs_temp_branch_end(struct pfs_temp_branch *t) PFS_MUST_USE;
 
 #endif

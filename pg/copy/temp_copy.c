@@ -32,8 +32,7 @@ static int write_hba(const char *path)
 
 /* The settings give up safety after a crash, because the branch is deleted anyway. */
 int pfs_pg_temp_spawn(const struct pfs_temp_branch *branch, const struct pfs_pg_options *o,
-                      bool (*interrupted)(void), struct pfs_pg_cluster *c,
-                      struct pfs_pg_child *server)
+                      struct pfs_pg_cluster *c, struct pfs_pg_child *server)
 {
     const struct pfs_path hba = pfs_path("%s/hba", branch->dir);
     const struct pfs_path hba_file = pfs_path("hba_file=%s", hba.s);
@@ -47,7 +46,6 @@ int pfs_pg_temp_spawn(const struct pfs_temp_branch *branch, const struct pfs_pg_
                         "synchronous_commit=off", "full_page_writes=off", "autovacuum=off",
                         "restart_after_crash=off", "checkpoint_timeout=1d", "ssl=off",
                         "max_logical_replication_workers=0", sockets.s, hba_file.s),
-        .interrupted = interrupted,
         .recovery_bytes = pfs_pg_recovery_budget(),
         .only_queried = o->only_queried,
         .only_recovers = o->only_recovers,
@@ -62,14 +60,13 @@ int pfs_pg_temp_spawn(const struct pfs_temp_branch *branch, const struct pfs_pg_
 }
 
 int pfs_pg_temp_start(const struct pfs_temp_branch *branch, const struct pfs_pg_options *o,
-                      bool (*interrupted)(void), struct pfs_pg_cluster *c,
-                      struct pfs_pg_child *server)
+                      struct pfs_pg_cluster *c, struct pfs_pg_child *server)
 {
     struct pfs_pg_server running;
-    int err = pfs_pg_temp_spawn(branch, o, interrupted, c, server);
+    int err = pfs_pg_temp_spawn(branch, o, c, server);
 
     if (!err)
-        err = pfs_pg_server_wait(c, server, interrupted, &running);
+        err = pfs_pg_server_wait(c, server, &running);
     if (err < 0)
         server->pid = 0; /* it has exited */
     return err == PFS_ECANCELED ? 1 : err;

@@ -12,15 +12,13 @@ int pfs_pg_temp_find(const struct pfs_temp_branch *branch, const struct pfs_pg_o
                      struct pfs_pg_cluster *c) PFS_MUST_USE;
 
 /* Start a server that ends with this process, and wait until it is ready. Its socket is in the
- * branch's private directory, and it trusts whoever reaches that. Returns 1 if `interrupted` says
- * so. *server is zeros at first; end it in any case. */
+ * branch's private directory, and it trusts whoever reaches that. Returns 1 if the thread is
+ * canceled. *server is zeros at first; end it in any case. */
 int pfs_pg_temp_start(const struct pfs_temp_branch *branch, const struct pfs_pg_options *o,
-                      bool (*interrupted)(void), struct pfs_pg_cluster *c,
-                      struct pfs_pg_child *server) PFS_MUST_USE;
+                      struct pfs_pg_cluster *c, struct pfs_pg_child *server) PFS_MUST_USE;
 /* The same without waiting; pfs_pg_server_wait() must follow. */
 int pfs_pg_temp_spawn(const struct pfs_temp_branch *branch, const struct pfs_pg_options *o,
-                      bool (*interrupted)(void), struct pfs_pg_cluster *c,
-                      struct pfs_pg_child *server) PFS_MUST_USE;
+                      struct pfs_pg_cluster *c, struct pfs_pg_child *server) PFS_MUST_USE;
 int pfs_pg_temp_end(const struct pfs_pg_child *server) PFS_MUST_USE;
 
 #endif

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "base/interrupt.h"
+#include "base/cancel.h"
 #include "base/json.h"
 #include "fs/api/api.h"
 #include "fs/client/client.h"
@@ -187,7 +187,7 @@ static int on_file(void *ctx, json_t *file)
         err = add_segment(s, &f, segment, file);
     }
     json_decref(file);
-    return err ? err : pfs_check_interrupt();
+    return err ? err : pfs_canceled();
 }
 
 static int on_list(void *ctx, json_t *answer, const char *key)
@@ -260,7 +260,7 @@ static int ask_wal(struct page_search *s, struct pfs_client *client)
         err = add_touched(s, json_object_get(reply, "files"));
     json_decref(request);
     json_decref(reply);
-    return err ? err : pfs_check_interrupt();
+    return err ? err : pfs_canceled();
 }
 
 /* --- both ------------------------------------------------------------------------------------- */

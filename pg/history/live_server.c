@@ -4,10 +4,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/cancel.h"
 #include "base/clock.h"
 #include "base/daemon.h"
 #include "base/embed.h"
-#include "base/interrupt.h"
 #include "base/json.h"
 #include "fs/api/follower_report.h"
 #include "fs/client/client.h"
@@ -125,10 +125,10 @@ static int read_served_branch(const char *volume, const char *branch,
                               const struct pfs_pg_options *o, struct pfs_live_server *out)
 {
     struct pfs_temp_branch mount;
-    int err = pfs_temp_branch_make(volume, NULL, pfs_interrupted, pfs_daemon_tell, &mount);
+    int err = pfs_temp_branch_make(volume, NULL, pfs_daemon_tell, &mount);
 
     if (err)
-        return err > 0 ? pfs_check_interrupt() : err;
+        return err > 0 ? pfs_canceled() : err;
     err = read_branch(mount.volume, branch, o, out);
     if (!err && out->follows)
         err = pfs_fail(PFS_ENOENT, "%s follows a server; run this where `pagefs follow` runs",
@@ -136,7 +136,7 @@ static int read_served_branch(const char *volume, const char *branch,
     out->cluster.data[0] = '\0';
 
     const struct pfs_error why = pfs_err_save();
-    const int end_err = pfs_temp_branch_end(&mount, pfs_interrupted);
+    const int end_err = pfs_temp_branch_end(&mount);
 
     return err ? pfs_err_restore(err, &why) : end_err;
 }
@@ -216,7 +216,7 @@ static int await_arrival(const struct pfs_live_server *live, uint64_t time_ns)
     struct pfs_follow_mark mark;
     int err;
 
-    while (!(err = pfs_pg_sides_tick()) &&
+    while (!(err = pfs_canceled()) &&
            !(err = pfs_pg_source_mark(live->cluster.data, PFS_PG_FOLLOWER_MARK, &mark)) &&
            mark.as_of_ns < time_ns) {
         if (pfs_mono_ms() > until_ms)
@@ -275,7 +275,7 @@ static int await_probe(const struct pfs_live_server *live)
     int err;
 
     while (
-        !(err = pfs_pg_sides_tick()) &&
+        !(err = pfs_canceled()) &&
         !(err = pfs_pg_sql_run(live->sql, "select pg_current_wal_flush_lsn() - '0/0'", 0, NULL))) {
         const pfs_lsn flushed = number_at(live, 0);
 

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "base/beneath.h"
-#include "base/interrupt.h"
+#include "base/cancel.h"
 #include "base/notice.h"
 #include "fs/postgres/data_page.h"
 #include "pg/cluster/owner.h"
@@ -67,7 +67,7 @@ static void compare_page(const struct redo_pair *p, const char *name, uint64_t b
 static int compare_file(const struct redo_pair *p, const char *name)
 {
     unsigned char pages[WAYS][PFS_REDO_PAGE] = {0};
-    int fds[WAYS] = {-1, -1}, err = pfs_check_interrupt();
+    int fds[WAYS] = {-1, -1}, err = pfs_canceled();
 
     for (unsigned way = 0; way < WAYS && !err; way++)
         err = pfs_pg_open_as_owner(p->data[way], name, O_RDONLY, &fds[way]);
@@ -134,7 +134,7 @@ static int compare_dir(const struct redo_pair *p, unsigned way, const char *name
     struct dirent **entries = NULL;
     const int n =
         scandir(pfs_path("%s/%s", p->data[way], name).s, &entries, is_compared, alphasort);
-    int err = n < 0 ? pfs_fail_errno(errno, "%s", name) : pfs_pg_sides_tick();
+    int err = n < 0 ? pfs_fail_errno(errno, "%s", name) : pfs_canceled();
 
     for (int i = 0; i < n; i++) {
         if (!err)
@@ -175,7 +175,7 @@ static int shut_down(struct pfs_pg_side *side)
     struct pfs_pg_control control;
     int err = pfs_pg_server_stop(side->server.pid, SIGINT, 5);
 
-    while (err == PFS_EBUSY && !(err = pfs_pg_sides_tick()))
+    while (err == PFS_EBUSY && !(err = pfs_canceled()))
         err = pfs_pg_server_stop(side->server.pid, 0, 5);
     if (err)
         return err;
@@ -199,11 +199,10 @@ static int recover(struct pfs_pg_side *side, unsigned way, const struct pfs_pg_o
         err = pfs_pg_settings_add_list(
             &o.settings, PFS_ARGS("max_worker_processes=0", (PFS_PG_LAZY_REDO "=require")));
     if (!err)
-        err = pfs_pg_temp_start(&side->branch, &o, pfs_pg_sides_interrupted, &side->cluster,
-                                &side->server);
+        err = pfs_pg_temp_start(&side->branch, &o, &side->cluster, &side->server);
     pfs_pg_settings_release(&o.settings);
     if (err)
-        return err > 0 ? pfs_check_interrupt() : err;
+        return err > 0 ? pfs_canceled() : err;
     return shut_down(side);
 }
 
@@ -273,7 +272,7 @@ static int check_cluster(void *past, const char *relative)
     if ((err = pfs_pg_cluster_find(p->root, pgdata.s, &c)) ||
         (err = pfs_pg_read_as_owner(c.data, PFS_PG_LAZY_MARK, &marks)))
         return err;
-    pfs_catch_interrupts();
+    pfs_cancel_on_signals();
     p->options.pgdata = pgdata.s;
     while (!err && fscanf(marks, "%31s", line) == 1)
         if (!(err = pfs_lsn_parse(line, &state)))

@@ -8,6 +8,7 @@
 
 #include "base/array.h"
 #include "base/bytes.h"
+#include "base/cancel.h"
 #include "base/json.h"
 #include "fs/api/api.h"
 #include "fs/client/client.h"
@@ -446,7 +447,7 @@ static int follow_line(struct pfs_row_versions *v, const char *line, const char 
 static int on_lines(void *ctx, json_t *element)
 {
     const char *line = pfs_json_string(element, "lines"), *end;
-    int err = pfs_pg_sides_tick();
+    int err = pfs_canceled();
 
     for (; !err && (end = strchr(line, '\n')); line = end + 1)
         err = follow_line(ctx, line, end);

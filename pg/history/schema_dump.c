@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "base/cancel.h"
 #include "base/embed.h"
-#include "base/interrupt.h"
 #include "pg/cluster/owner.h"
 
 /* --- finding objects -------------------------------------------------------------------------- */
@@ -128,7 +128,7 @@ static int start_dump(struct pfs_pg_side *side, FILE *to, struct pfs_child *chil
                                 .out = fileno(to),
                                 .err = PFS_CHILD_CAPTURE,
                                 .death_signal = SIGTERM,
-                                .interrupted = pfs_pg_sides_interrupted};
+                                .cancelable = true};
     if (!err)
         err = pfs_pg_owner_start(&side->cluster, NULL, child);
     child->args = NULL; /* they end here */
@@ -142,7 +142,7 @@ static int finish_dump(struct pfs_pg_side *side, FILE *from, struct pfs_child *c
 
     if (err)
         return err;
-    if (!(err = pfs_check_interrupt()) && child->status != 0)
+    if (!(err = pfs_canceled()) && child->status != 0)
         err = pfs_fail_lines(PFS_EIO, "pg_dump failed:", child->err_text);
     pfs_child_release(child);
     rewind(from);

@@ -4,13 +4,14 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/cancel.h"
 #include "base/daemon.h"
-#include "base/interrupt.h"
 #include "pg/cluster/isolation.h"
 #include "pg/cluster/roles.h"
 
 /* The sides that are in use. Whichever is waited for, all their branches are renewed. */
 static struct pfs_pg_side *in_use[PFS_PG_SIDES_MAX];
+static pid_t renewing_pid;
 
 void pfs_pg_sides_renew(void *unused)
 {
@@ -20,16 +21,13 @@ void pfs_pg_sides_renew(void *unused)
             pfs_temp_branch_renew(&in_use[i]->branch);
 }
 
-bool pfs_pg_sides_interrupted(void)
+/* All long work checks for cancellation regularly, so the branches are renewed from that check. It
+ * never cancels. Forked children inherit the callback, but leave the renewal to their parent. */
+static bool renew_at_check(void *unused)
 {
-    pfs_pg_sides_renew(NULL);
-    return pfs_interrupted();
-}
-
-int pfs_pg_sides_tick(void)
-{
-    pfs_pg_sides_renew(NULL);
-    return pfs_check_interrupt();
+    if (getpid() == renewing_pid)
+        pfs_pg_sides_renew(unused);
+    return false;
 }
 
 static void replace_in_use(const struct pfs_pg_side *old, struct pfs_pg_side *with)
@@ -51,14 +49,16 @@ int pfs_pg_sides_branch(const char *volume, const char *const *points, unsigned 
     int err = 0;
 
     memset(sides, 0, n * sizeof(*sides));
+    renewing_pid = getpid();
+    pfs_cancel_if(renew_at_check, NULL);
     for (unsigned i = 0; i < n && !err; i++) {
-        err = pfs_temp_branch_make(i ? sides[0].branch.volume : volume, points[i], pfs_interrupted,
-                                   pfs_daemon_tell, &sides[i].branch);
+        err = pfs_temp_branch_make(i ? sides[0].branch.volume : volume, points[i], pfs_daemon_tell,
+                                   &sides[i].branch);
         sides[i].has_branch = !err;
         if (!err)
             replace_in_use(NULL, &sides[i]);
     }
-    return err > 0 ? pfs_check_interrupt() : err;
+    return err > 0 ? pfs_canceled() : err;
 }
 
 static bool may_isolate(void)
@@ -90,18 +90,16 @@ int pfs_pg_sides_recover(struct pfs_pg_side *sides, unsigned n, const struct pfs
     int err = add_settings(&ours.settings, &o->settings);
 
     for (struct pfs_pg_side *s = sides; s < sides + n && !err; s++)
-        if ((err = pfs_pg_temp_spawn(&s->branch, &ours, pfs_pg_sides_interrupted, &s->cluster,
-                                     &s->server)))
+        if ((err = pfs_pg_temp_spawn(&s->branch, &ours, &s->cluster, &s->server)))
             s->server.pid = 0;
     for (struct pfs_pg_side *s = sides; s < sides + n && s->server.pid; s++) {
         if (err)
             close(s->server.log_fd);
-        else if ((err = pfs_pg_server_wait(&s->cluster, &s->server, pfs_pg_sides_interrupted,
-                                           &running)) < 0)
+        else if ((err = pfs_pg_server_wait(&s->cluster, &s->server, &running)) < 0)
             s->server.pid = 0; /* it has exited */
     }
     pfs_pg_settings_release(&ours.settings);
-    return err > 0 ? pfs_check_interrupt() : err;
+    return err > 0 ? pfs_canceled() : err;
 }
 
 int pfs_pg_sides_start(const char *volume, const char *const *points, unsigned n,
@@ -206,7 +204,7 @@ int pfs_pg_sides_end(struct pfs_pg_side *sides, unsigned n, int err)
             s->server.pid = 0;
         } else if (s->has_branch) {
             replace_in_use(s, NULL);
-            failed = pfs_temp_branch_end(&s->branch, pfs_interrupted);
+            failed = pfs_temp_branch_end(&s->branch);
             s->has_branch = false;
         }
         if (failed && !err) {

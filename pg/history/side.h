@@ -2,7 +2,7 @@
  * its databases. It has no autovacuum and no fsync, and no network if this process may take that
  * away. The server ends with this process, however that ends, and the branch then expires.
  *
- * Call pfs_catch_interrupts() first: everything here then fails with PFS_ECANCELED after a Ctrl-C.
+ * Call pfs_cancel_on_signals() first: everything here then fails with PFS_ECANCELED after a Ctrl-C.
  * Threads: only the main one, since a server ends with the thread that has started it. */
 #ifndef PFS_PG_HISTORY_SIDE_H
 #define PFS_PG_HISTORY_SIDE_H
@@ -40,11 +40,8 @@ struct pfs_path pfs_pg_side_conninfo(const struct pfs_pg_side *side, const char 
  * PFS_PG_TEXT_SETTINGS; otherwise with the database's own search_path, for a user's query. */
 int pfs_pg_side_connect(struct pfs_pg_side *side, const char *database, bool exact) PFS_MUST_USE;
 
-/* Keep all branches from expiring during long work. Errors: PFS_ECANCELED after a Ctrl-C. */
-int pfs_pg_sides_tick(void) PFS_MUST_USE;
-/* The same in the forms that sessions and children call while they wait. */
+/* Keep all branches from expiring during long work. Each pfs_canceled() does this, too. */
 void pfs_pg_sides_renew(void *unused);
-bool pfs_pg_sides_interrupted(void);
 
 /* Remove everything. Returns err, with its message, unless that is 0; then its own first error. */
 int pfs_pg_sides_end(struct pfs_pg_side *sides, unsigned n, int err) PFS_MUST_USE;

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/array.h"
-#include "base/interrupt.h"
+#include "base/cancel.h"
 #include "pg/cluster/sql_lexer.h"
 
 #define STATEMENT_BYTES_MAX (1u << 30) /* as in Postgres */
@@ -106,7 +106,7 @@ static bool read_line(struct pfs_dump_script *s)
     if (s->has_crlf && has_crlf)
         memcpy(line + --s->line.len - 1, "\n", 2);
     if (s->n_lines % 4096 == 0)
-        s->err = pfs_check_interrupt();
+        s->err = pfs_canceled();
     return !s->err;
 }
 

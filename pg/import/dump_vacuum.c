@@ -1,6 +1,6 @@
 /* Analyzes and freezes a cluster that was just loaded. Otherwise each of its copies would do that
  * again: set hint bits at its first scan, vacuum, and so store its own version of every page. */
-#include "base/interrupt.h"
+#include "base/cancel.h"
 #include "pg/cluster/sql_bulk.h"
 #include "pg/import/dump.h"
 
@@ -23,7 +23,7 @@ static int await_earlier_sessions(struct pfs_pg_session *s, const char *kept_pid
     int err;
 
     while (!(err = pfs_pg_sql(s, end_other_sessions, kept_pid, NULL, 0)) &&
-           pfs_pg_sql_rows(s) > 0 && !(err = pfs_check_interrupt()))
+           pfs_pg_sql_rows(s) > 0 && !(err = pfs_canceled()))
         pfs_pg_pause();
     return err;
 }

@@ -50,9 +50,8 @@ static int settle_subscriptions(const struct pfs_pg_cluster *c, const struct pfs
     if (!err && (o->copy || o->original) && !(err = pfs_pg_copy_settings(&s, c, &o->settings)) &&
         !(err = pfs_pg_settings_add_list(&s, PFS_ARGS("shared_buffers=64MB", "fsync=off"))) &&
         !(err = pfs_pg_settings_append(&s, &o->settings)))
-        err = o->original
-                  ? pfs_pg_subscriptions_reconnect(c, &s, NULL)
-                  : pfs_pg_subscriptions_disconnect(c, &s, pfs_pg_subscription_kinds(&s), NULL);
+        err = o->original ? pfs_pg_subscriptions_reconnect(c, &s)
+                          : pfs_pg_subscriptions_disconnect(c, &s, pfs_pg_subscription_kinds(&s));
     pfs_pg_settings_release(&s);
     return err;
 }

@@ -7,7 +7,6 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/embed.h"
-#include "base/interrupt.h"
 #include "base/notice.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
@@ -196,7 +195,7 @@ static int start_and_fill(struct pfs_dump *d)
     if (!err && im->settings)
         err = pfs_pg_settings_append(&settings, im->settings);
     if (!err && !(err = pfs_pg_instance_spawn_private(c, &settings, &child)) &&
-        !(err = pfs_pg_server_wait(c, &child, NULL, &server))) {
+        !(err = pfs_pg_server_wait_fully(c, &child, &server))) {
         err = fill(d);
         if (pfs_pg_server_end(child.pid, err ? SIGQUIT : SIGINT, STOP_S) && !err)
             err = PFS_EBUSY;

@@ -12,8 +12,8 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "base/cancel.h"
 #include "base/human_text.h"
-#include "base/interrupt.h"
 #include "base/notice.h"
 #include "base/path.h"
 #include "base/progress.h"
@@ -278,7 +278,7 @@ static int wait_a_moment(const struct pfs_pg_import *im, pid_t *standby)
 
     (void)poll(NULL, 0, LOOK_MS);
     if (waitpid(*standby, NULL, WNOHANG) == 0)
-        return pfs_check_interrupt();
+        return pfs_canceled();
     *standby = 0;
     if (pfs_pg_import_meets_tablespace(copy) &&
         pfs_pg_remove_as_owner(copy, "standby.signal") == 0) /* it takes a new base backup */

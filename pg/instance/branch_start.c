@@ -5,8 +5,8 @@
 #include <unistd.h>
 
 #include "base/beneath.h"
+#include "base/cancel.h"
 #include "base/clock.h"
-#include "base/interrupt.h"
 #include "base/json.h"
 #include "base/notice.h"
 #include "fs/client/client.h"
@@ -218,26 +218,24 @@ static int choose_sockets(struct start *s)
 
 /* --- its start -------------------------------------------------------------------------------- */
 
-static _Thread_local uint64_t give_up_ms;
-
-static bool is_given_up(void)
-{
-    return pfs_interrupted() || pfs_mono_ms() > give_up_ms;
-}
-
 /* If the user interrupts this, or it takes too long, the server is stopped again. */
 static int run(struct start *s)
 {
     const struct pfs_pg_cluster *c = &s->started.cluster;
+    const uint64_t limit_ns = s->options->limit_ms * (PFS_NS_PER_S / 1000);
+    const uint64_t deadline_ns = limit_ns ? pfs_mono_ns() + limit_ns : 0;
     struct pfs_pg_child child;
-    int err;
+    int err = pfs_pg_instance_spawn(&s->instance, c->data, &child);
 
-    give_up_ms = s->options->limit_ms ? pfs_mono_ms() + s->options->limit_ms : UINT64_MAX;
-    if ((err = pfs_pg_instance_spawn(&s->instance, c->data, &child)) ||
-        (err = pfs_pg_server_wait(c, &child, is_given_up, &s->started.server)) <= 0)
+    if (err)
+        return err;
+    pfs_cancel_at(deadline_ns);
+    err = pfs_pg_server_wait(c, &child, &s->started.server);
+    pfs_cancel_at(0);
+    if (err <= 0)
         return err;
     err = pfs_pg_server_stop(child.pid, SIGINT, 60);
-    if (!err && !pfs_interrupted())
+    if (!err && !pfs_is_canceled())
         return pfs_fail(PFS_EBUSY, "it accepted no connections within %u s",
                         (unsigned)(s->options->limit_ms / 1000));
     return err ? err : pfs_fail(PFS_ECANCELED, "interrupted: the server was stopped again");
@@ -431,9 +429,8 @@ int pfs_pg_branch_start(const struct pfs_pg_place *p, const char *name,
                                           .root = s.root.s,
                                           .given = &given->settings,
                                           .port = given->port,
-                                          .may_be_lazy = true,
-                                          .interrupted = pfs_interrupted};
-    pfs_catch_interrupts();
+                                          .may_be_lazy = true};
+    pfs_cancel_on_signals();
     if ((err = find_all(&s)))
         return err;
     if (!(err = pfs_pg_server_lock(c, &lock)) && !(err = check_none_runs(c)))
@@ -556,7 +553,7 @@ int pfs_pg_branch_start_replica(struct pfs_pg_place *p, const char *of, const ch
         return PFS_ENOENT;
     for (unsigned n = 2; !given && pfs_pg_place_branch(p, name.s); n++)
         name = pfs_path("%s-replica-%u", of, n);
-    pfs_catch_interrupts();
+    pfs_cancel_on_signals();
     if ((err = create_child(p, of, name.s)))
         return err;
     if (!(err = prepare_child(p, of, name.s, o)) && !(err = pfs_pg_branch_start(p, name.s, o, out)))

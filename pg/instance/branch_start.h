@@ -17,7 +17,7 @@ struct pfs_pg_started {
     struct pfs_path notices; /* lines for the user */
 };
 
-/* Start it, and wait until it is ready. From now on interrupts are caught (base/interrupt.h). *out
+/* Start it, and wait until it is ready. From now on interrupts are caught (base/cancel.h). *out
  * is set only on success.
  * Errors: PFS_EEXIST one runs there already; PFS_EPERM none may; PFS_ECANCELED; those of its
  *         cluster, and of pfs_pg_server_wait(). */

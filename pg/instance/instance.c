@@ -8,6 +8,7 @@
 
 #include "base/beneath.h"
 #include "base/bytes.h"
+#include "base/cancel.h"
 #include "base/notice.h"
 #include "pg/cluster/isolation.h"
 #include "pg/cluster/owner.h"
@@ -131,7 +132,6 @@ static int isolate(const struct pfs_pg_instance *i)
 static int ask_for_lazy_redo(struct pfs_pg_instance *i)
 {
     i->lazy = (struct pfs_pg_lazy_start){.given = i->given,
-                                         .interrupted = i->interrupted,
                                          .is_kept = i->spec.manager != PFS_PG_BY_COMMAND};
     return pfs_pg_lazy_ask(&i->lazy, i->cluster);
 }
@@ -171,7 +171,7 @@ static int add_buffers(struct pfs_pg_instance *i)
     if (i->cluster->sandbox.is_token)
         i->recovery_bytes = 0;
     else
-        i->recovery_bytes = pfs_pg_recovery_prepare(i->cluster, i->budget_bytes, i->interrupted);
+        i->recovery_bytes = pfs_pg_recovery_prepare(i->cluster, i->budget_bytes);
     return pfs_pg_settings_add(&i->settings, "shared_buffers=%uMB",
                                (unsigned)((PFS_PG_SMALL_BUFFERS + i->recovery_bytes) >> 20));
 }
@@ -219,7 +219,7 @@ static int disconnect_inherited(const struct pfs_pg_instance *i, const char *mar
 
     if (!kinds || i->only_recovers || pfs_exists(c->data, "standby.signal"))
         return 0;
-    err = pfs_pg_subscriptions_disconnect(c, &i->settings, kinds, i->interrupted);
+    err = pfs_pg_subscriptions_disconnect(c, &i->settings, kinds);
     if (err || i->spec.manager == PFS_PG_BY_COMMAND)
         return err;
     return pfs_pg_mark_write(c, PFS_PG_MARK_COPY, pfs_path("%u", done | kinds).s);
@@ -241,12 +241,12 @@ int pfs_pg_instance_configure(struct pfs_pg_instance *i)
     if (!err)
         err = add_settings(i);
     if (!err && !c->sandbox.is_token) /* otherwise the mount, which has read the WAL, does it */
-        pfs_pg_visibility_maps_fill(c, i->interrupted);
+        pfs_pg_visibility_maps_fill(c);
     if (err || plan->subscriptions == PFS_PG_SUBSCRIPTIONS_STAY)
         return err;
     return plan->subscriptions == PFS_PG_SUBSCRIPTIONS_DISCONNECT
                ? disconnect_inherited(i, mark.s)
-               : pfs_pg_subscriptions_reconnect(c, &i->settings, i->interrupted);
+               : pfs_pg_subscriptions_reconnect(c, &i->settings);
 }
 
 /* --- 3: the process --------------------------------------------------------------------------- */
@@ -272,7 +272,7 @@ static int await_lazy_server(const struct pfs_pg_instance *i, struct pfs_pg_chil
     if (err)
         return err;
     child->log_fd = open(pfs_path("/proc/self/fd/%d", first.log_fd).s, O_RDONLY | O_CLOEXEC);
-    err = pfs_pg_server_wait(i->cluster, &first, i->interrupted, &server);
+    err = pfs_pg_server_wait(i->cluster, &first, &server);
     if (err >= 0)
         return 0;
     child->pid = 0; /* it has exited */
@@ -299,7 +299,7 @@ static int fall_back(struct pfs_pg_instance *i)
     tell_of_failure(i);
     if ((err = pfs_pg_lazy_withdraw(&i->lazy, i->cluster)))
         return err;
-    pfs_pg_visibility_maps_fill(i->cluster, i->interrupted);
+    pfs_pg_visibility_maps_fill(i->cluster);
     pfs_pg_settings_release(&i->settings);
     return add_settings(i);
 }
@@ -365,9 +365,11 @@ int pfs_pg_instance_start_outside(const struct pfs_pg_outage *o, const struct pf
     struct pfs_pg_settings s = {0};
     struct pfs_pg_server server;
     struct pfs_pg_child child;
+    const unsigned ignored = pfs_cancel_ignore(PFS_CANCEL_ALL);
     int err;
 
-    pfs_pg_visibility_maps_fill(c, NULL);
+    pfs_pg_visibility_maps_fill(c);
+    pfs_cancel_restore(ignored);
     if (*pfs_pg_debian_name(c).s)
         return pfs_pg_debian_start(c, &server);
     err = pfs_pg_settings_append(&s, &o->settings);
@@ -376,7 +378,7 @@ int pfs_pg_instance_start_outside(const struct pfs_pg_outage *o, const struct pf
     if (!err)
         err = pfs_pg_server_spawn(c, &s, c->data, false, &child);
     pfs_pg_settings_release(&s);
-    return err ? err : pfs_pg_server_wait(c, &child, NULL, &server);
+    return err ? err : pfs_pg_server_wait_fully(c, &child, &server);
 }
 
 void pfs_pg_instance_release(struct pfs_pg_instance *i)

@@ -18,7 +18,6 @@ struct pfs_pg_instance {
     const struct pfs_pg_confinement *confinement; /* it must be confined and isolated; or NULL */
     unsigned port;                                /* 0: the configured one */
     bool sockets_only;                            /* a copy doesn't even listen on loopback */
-    bool (*interrupted)(void);                    /* may be NULL */
     /* For a private copy (quick_recovery.h): the buffers that its recovery may have beyond the
      * small ones; step 2 lowers this to what it takes. Whether nobody reads its files. */
     uint64_t recovery_bytes;

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/beneath.h"
+#include "base/cancel.h"
 #include "base/child.h"
 #include "base/failpoint.h"
 #include "base/json.h"
@@ -199,11 +200,13 @@ static int reconnect(void *root, const char *relative)
     if (pfs_pg_server_look(data.s, &server) || server.pid ||
         !pfs_pg_subscriptions_are_disconnected(data.s) || !is_known_as_default(root))
         return 0;
+    const unsigned ignored = pfs_cancel_ignore(PFS_CANCEL_ALL);
+
     if (pfs_pg_cluster_open(root, relative, NULL, &c) || pfs_pg_cluster_attach(&c) ||
-        pfs_pg_cluster_find_config(&c, &none, false) ||
-        pfs_pg_subscriptions_reconnect(&c, &none, NULL))
+        pfs_pg_cluster_find_config(&c, &none, false) || pfs_pg_subscriptions_reconnect(&c, &none))
         pfs_notice("The subscriptions in %s stay disconnected until `pagefs pg start`: %s", data.s,
                    pfs_err_message());
+    pfs_cancel_restore(ignored);
     return 0;
 }
 

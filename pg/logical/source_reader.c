@@ -8,9 +8,9 @@
 #include <unistd.h>
 
 #include "base/backoff.h"
+#include "base/cancel.h"
 #include "base/clock.h"
 #include "base/embed.h"
-#include "base/interrupt.h"
 #include "pg/cluster/dump_archive.h"
 #include "pg/cluster/owner.h"
 
@@ -205,10 +205,10 @@ static int run_dump(const struct pfs_logical_scope *scope, const char *const *ar
                               .out = fileno(out),
                               .err = PFS_CHILD_CAPTURE,
                               .death_signal = SIGTERM,
-                              .interrupted = pfs_interrupted};
+                              .cancelable = true};
     int err = pfs_pg_owner_start(scope->cluster, "PGTZ=UTC", &child);
 
-    for (unsigned ms = LOOK_MS; !err && !pfs_child_has_ended(child.pid) && !pfs_interrupted();
+    for (unsigned ms = LOOK_MS; !err && !pfs_child_has_ended(child.pid) && !pfs_is_canceled();
          ms += LOOK_MS) {
         (void)poll(NULL, 0, LOOK_MS);
         if (scope->tick && ms % 1000 == 0)
@@ -216,7 +216,7 @@ static int run_dump(const struct pfs_logical_scope *scope, const char *const *ar
     }
     if (err || (err = pfs_child_wait(&child)))
         return err;
-    if (!(err = pfs_check_interrupt()) && child.status != 0)
+    if (!(err = pfs_canceled()) && child.status != 0)
         err = pfs_fail(PFS_EIO, "%s", child.err_text);
     pfs_child_release(&child);
     rewind(out);

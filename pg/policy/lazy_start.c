@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/beneath.h"
+#include "base/cancel.h"
 #include "base/clock.h"
 #include "base/progress.h"
 #include "fs/postgres/redo/redo_worker.h"
@@ -96,7 +97,7 @@ static int await_offer(struct pfs_pg_lazy_start *l, uint64_t secret)
     pfs_progress_start(&progress, true);
     while (!type && poll(&mount, 1, LOOK_MS) <= 0) {
         pfs_progress_waiting(&progress, "the mount to read the WAL");
-        if (l->interrupted && l->interrupted())
+        if (pfs_is_canceled())
             type = pfs_fail(PFS_ECANCELED, "interrupted");
     }
     pfs_progress_clear(&progress);
@@ -147,7 +148,12 @@ static int fork_worker(const struct pfs_pg_cluster *c)
 {
     const struct worker_order *order = (const struct worker_order *)c;
 
-    return pfs_redo_worker_fork(&order->setup, order->mount_fd);
+    /* The worker outlives this command, and must not inherit its sources of cancellation. */
+    const unsigned ignored = pfs_cancel_ignore(PFS_CANCEL_SIGNALS | PFS_CANCEL_CALLBACK);
+    const int err = pfs_redo_worker_fork(&order->setup, order->mount_fd);
+
+    pfs_cancel_restore(ignored);
+    return err;
 }
 
 /* Whether hints are logged decides which LSN a redo gives to a page that becomes all-visible. */
@@ -217,12 +223,12 @@ static int remove_mark(const struct pfs_pg_lazy_start *l, const struct pfs_pg_cl
 }
 
 /* The kernel releases the token some time after the server's last process has closed it. */
-static int await_release(const struct pfs_pg_lazy_start *l, int file_fd)
+static int await_release(int file_fd)
 {
     const uint64_t until_ms = pfs_mono_ms() + RELEASE_MS;
 
     while (ioctl(file_fd, PFS_IOCTL_REDO_IS_OVER) != 0 && errno == EBUSY) {
-        if (l->interrupted && l->interrupted())
+        if (pfs_is_canceled())
             return pfs_fail(PFS_ECANCELED, "interrupted");
         if (pfs_mono_ms() > until_ms)
             return pfs_fail(PFS_EBUSY, "processes of the server that has failed are still running: "
@@ -243,7 +249,7 @@ int pfs_pg_lazy_withdraw(const struct pfs_pg_lazy_start *l, struct pfs_pg_cluste
     close(c->sandbox.pin);
     c->sandbox.pin = pin;
     c->sandbox.is_token = false;
-    err = await_release(l, pin);
+    err = await_release(pin);
     return !err && l->is_kept && is_unused ? remove_mark(l, c) : err;
 }
 

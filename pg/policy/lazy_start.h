@@ -13,8 +13,7 @@
 /* The caller sets the first group of fields. Zeros need no release. */
 struct pfs_pg_lazy_start {
     const struct pfs_pg_settings *given;
-    bool (*interrupted)(void); /* may be NULL */
-    bool is_kept;              /* the branch outlives its server */
+    bool is_kept; /* the branch outlives its server */
 
     bool is_required;
     off_t earlier_marks_bytes; /* in PFS_PG_LAZY_MARK */

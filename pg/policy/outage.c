@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/interrupt.h"
+#include "base/cancel.h"
 #include "base/path.h"
 #include "pg/cluster/run_tool.h"
 #include "pg/cluster/sql.h"
@@ -173,7 +173,7 @@ static void handle_ignored(void (*handler)(int))
 
 void pfs_pg_outage_begin(void)
 {
-    pfs_interrupt_signals(&ignored);
+    pfs_cancel_signal_set(&ignored);
     handle_ignored(SIG_IGN);
     sigprocmask(SIG_UNBLOCK, &ignored, NULL); /* blocked ones would stay pending */
 }

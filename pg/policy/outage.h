@@ -41,7 +41,7 @@ int pfs_pg_outage_check_config(const struct pfs_pg_cluster *c,
  * terminal. */
 void pfs_pg_outage_begin(void);
 
-/* A server runs again: these signals count again, as in pfs_catch_interrupts(). */
+/* A server runs again: these signals count again, as in pfs_cancel_on_signals(). */
 void pfs_pg_outage_end(void);
 
 #endif

@@ -7,6 +7,7 @@
 
 #include "base/beneath.h"
 #include "base/bytes.h"
+#include "base/cancel.h"
 #include "base/cpu_limit.h"
 #include "fs/postgres/redo_pages.h"
 #include "pg/cluster/owner.h"
@@ -21,7 +22,6 @@
 
 struct redo_survey {
     const char *data;
-    bool (*interrupted)(void);
     uint64_t steps;
     bool is_canceled;
     uint64_t block_bytes, pages_max;
@@ -39,8 +39,8 @@ uint64_t pfs_pg_recovery_budget(void)
 
 static bool is_canceled(struct redo_survey *s)
 {
-    if (s->interrupted && ++s->steps % STEPS_PER_LOOK == 0)
-        s->is_canceled |= s->interrupted();
+    if (++s->steps % STEPS_PER_LOOK == 0)
+        s->is_canceled |= pfs_is_canceled();
     return s->is_canceled;
 }
 
@@ -79,10 +79,9 @@ static void prefetch(void *survey, const struct pfs_pg_file_id *file, uint32_t b
                             POSIX_FADV_WILLNEED);
 }
 
-uint64_t pfs_pg_recovery_prepare(const struct pfs_pg_cluster *c, uint64_t budget_bytes,
-                                 bool (*interrupted)(void))
+uint64_t pfs_pg_recovery_prepare(const struct pfs_pg_cluster *c, uint64_t budget_bytes)
 {
-    struct redo_survey s = {.data = c->data, .interrupted = interrupted, .fd = -1};
+    struct redo_survey s = {.data = c->data, .fd = -1};
     struct pfs_pg_control control;
     uint64_t needed_bytes;
 

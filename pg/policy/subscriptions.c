@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/cancel.h"
 #include "base/embed.h"
 #include "fs/postgres/markers.h"
 #include "pg/cluster/owner.h"
@@ -103,7 +104,6 @@ PFS_EMBED(pfs_advance_sequences, "pg/policy/advance_sequences.sql");
 struct job {
     const struct pfs_pg_cluster *cluster;
     const struct pfs_pg_settings *settings;
-    bool (*interrupted)(void);
     const char *failure; /* the title of Postgres's message */
 };
 
@@ -117,7 +117,7 @@ static int outcome(const struct job *j, const struct pfs_child *child)
 
     if (child->status <= 0 && strstr(child->out_text, DONE))
         return 0;
-    if (j->interrupted && j->interrupted())
+    if (pfs_is_canceled())
         return pfs_fail(PFS_ECANCELED, "interrupted");
     return pfs_fail_lines(PFS_EIO, j->failure, tail);
 }
@@ -157,7 +157,7 @@ static int run_single(const struct job *j, const char *database, const char *sql
                               .fourth = c->sandbox.pin,
                               .group = PFS_CHILD_OWN_SESSION,
                               .death_signal = SIGKILL, /* during recovery it ignores others */
-                              .interrupted = j->interrupted};
+                              .cancelable = true};
     unsigned n = 6;
     int err;
 
@@ -320,9 +320,9 @@ static bool has_servers(const struct pfs_pg_cluster *c)
 }
 
 int pfs_pg_subscriptions_disconnect(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
-                                    unsigned kinds, bool (*interrupted)(void))
+                                    unsigned kinds)
 {
-    const struct job j = {c, s, interrupted,
+    const struct job j = {c, s,
                           "the original's subscriptions could not be disconnected; Postgres said:"};
     const bool built_in = (kinds & PFS_PG_BUILT_IN) && may_have_built_in(c);
     const bool pglogical = kinds & PFS_PG_PGLOGICAL;
@@ -348,10 +348,9 @@ bool pfs_pg_subscriptions_are_disconnected(const char *data)
 }
 
 /* The mark goes first: if this is cut short, a start as a copy disconnects them again. */
-int pfs_pg_subscriptions_reconnect(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
-                                   bool (*interrupted)(void))
+int pfs_pg_subscriptions_reconnect(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s)
 {
-    const struct job j = {c, s, interrupted,
+    const struct job j = {c, s,
                           "the subscriptions could not be reconnected (to do without them, "
                           "remove " PFS_PG_DISCONNECTED
                           "* from the data directory); Postgres said:"};

@@ -19,18 +19,18 @@ unsigned pfs_pg_subscription_kinds(const struct pfs_pg_settings *s);
 
 /* Disconnect all subscriptions of these kinds in a detached cluster, on which no server runs. No
  * program is run for a cluster that has never had one. May be repeated after a crash.
- * s: the settings of its server. interrupted may be NULL.
+ * s: the settings of its server.
  * Errors: PFS_EIO, with Postgres's message; PFS_ECANCELED. */
 int pfs_pg_subscriptions_disconnect(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
-                                    unsigned kinds, bool (*interrupted)(void)) PFS_MUST_USE;
+                                    unsigned kinds) PFS_MUST_USE;
 
 /* Whether the cluster may have subscriptions that were disconnected. */
 bool pfs_pg_subscriptions_are_disconnected(const char *data);
 
 /* Make the cluster an original again: reconnect those that are still disconnected. Errors: those
  * above. */
-int pfs_pg_subscriptions_reconnect(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
-                                   bool (*interrupted)(void)) PFS_MUST_USE;
+int pfs_pg_subscriptions_reconnect(const struct pfs_pg_cluster *c,
+                                   const struct pfs_pg_settings *s) PFS_MUST_USE;
 
 /* Whether the stored file of pg_subscription may have rows. */
 bool pfs_pg_subscriptions_are_stored(const struct pfs_pg_cluster *c);

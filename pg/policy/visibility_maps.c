@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "base/cancel.h"
 #include "fs/client/compute_mount.h"
 #include "fs/postgres/data_page.h"
 #include "fs/postgres/map_repair.h"
@@ -15,7 +16,6 @@
 
 struct map_filling {
     const struct pfs_pg_cluster *cluster;
-    bool (*interrupted)(void);
     uint64_t records;
     struct pfs_map_repair repair;
     const struct pfs_map_page *page;
@@ -25,7 +25,7 @@ static int note_record(void *filling, const struct pfs_pg_record *record)
 {
     struct map_filling *f = filling;
 
-    if (f->interrupted && ++f->records % RECORDS_PER_LOOK == 0 && f->interrupted())
+    if (++f->records % RECORDS_PER_LOOK == 0 && pfs_is_canceled())
         return PFS_ECANCELED;
     return pfs_map_repair_note_record(&f->repair, record);
 }
@@ -81,9 +81,9 @@ static int fill_page(void *filling, const struct pfs_map_page *page)
     return 0;
 }
 
-void pfs_pg_visibility_maps_fill(const struct pfs_pg_cluster *c, bool (*interrupted)(void))
+void pfs_pg_visibility_maps_fill(const struct pfs_pg_cluster *c)
 {
-    struct map_filling f = {.cluster = c, .interrupted = interrupted};
+    struct map_filling f = {.cluster = c};
     struct pfs_pg_control control;
     struct pfs_pg_server server;
 

@@ -6,7 +6,7 @@
 #include "pg/cluster/cluster.h"
 
 /* Add the pages that the recovery of a stopped cluster would miss. Whatever fails is left out:
- * Postgres then reports it. interrupted may be NULL. */
-void pfs_pg_visibility_maps_fill(const struct pfs_pg_cluster *c, bool (*interrupted)(void));
+ * Postgres then reports it. It stops early if the thread is canceled. */
+void pfs_pg_visibility_maps_fill(const struct pfs_pg_cluster *c);
 
 #endif

@@ -2,8 +2,8 @@
 
 #include <string.h>
 
+#include "base/cancel.h"
 #include "base/clock.h"
-#include "base/interrupt.h"
 
 static const struct {
     const char *condition, *reason;
@@ -77,7 +77,7 @@ int pfs_pg_renewal_check_unused(struct pfs_pg_session *replica, uint64_t span_ms
     if (!err)
         err = count_transactions(replica, &before);
     for (; !err && pfs_mono_ms() < until_ms; pfs_pg_pause())
-        err = pfs_check_interrupt();
+        err = pfs_canceled();
     if (!err)
         err = count_transactions(replica, &after);
     if (!err)

@@ -8,8 +8,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/cancel.h"
 #include "base/clock.h"
-#include "base/interrupt.h"
 #include "base/notice.h"
 #include "net/address.h"
 #include "pg/cluster/sql.h"
@@ -76,7 +76,7 @@ static void pass_on(struct pfs_pg_proxy *proxy, const struct pfs_pg_cluster *c,
     uint64_t look_ns = 0;
     unsigned long arrivals = 0;
 
-    while (!pfs_interrupted()) {
+    while (!pfs_is_canceled()) {
         uint64_t now;
 
         pfs_pg_proxy_step(proxy, server->port, LOOK_MS);
@@ -98,8 +98,8 @@ static void pass_on(struct pfs_pg_proxy *proxy, const struct pfs_pg_cluster *c,
  * lets it finish. */
 static int stop(pid_t pid)
 {
-    if (!pfs_interrupted() && pfs_pg_server_shut_down(pid, SIGTERM) == 0)
-        while (!pfs_interrupted() && pfs_pg_activity_look(pid, 0).n[PFS_PG_PROCESS_BUSY])
+    if (!pfs_is_canceled() && pfs_pg_server_shut_down(pid, SIGTERM) == 0)
+        while (!pfs_is_canceled() && pfs_pg_activity_look(pid, 0).n[PFS_PG_PROCESS_BUSY])
             pfs_pg_pause();
     return pfs_pg_server_stop(pid, SIGINT, 3600);
 }
@@ -148,7 +148,7 @@ static int wait_for_clients(const struct pfs_pg_on_request *r, int fd, struct pf
     const uint64_t began_ns = pfs_mono_ns();
     int err = 0;
 
-    while (!err && !pfs_interrupted()) {
+    while (!err && !pfs_is_canceled()) {
         pfs_pg_proxy_step(proxy, 0, LOOK_MS);
         if (pfs_pg_proxy_clients(proxy))
             err = serve(r, fd, proxy);
@@ -178,7 +178,7 @@ int pfs_pg_on_request(const struct pfs_pg_on_request *r)
         return err;
     hold_back_silent_clients(fd);
     r->options->manager = PFS_PG_BY_ON_REQUEST;
-    pfs_catch_interrupts();
+    pfs_cancel_on_signals();
     err = wait_for_clients(r, fd, proxy);
     pfs_pg_proxy_destroy(proxy);
     return err;

@@ -88,6 +88,11 @@ movers+='|slot_handover|follow|wal_spool|first_cluster|conversion'
 grep -nE '\b(pfs_beneath_)?rename(at2?)?\(([^2)]|$)' "${product[@]}" |
     grep -vE "^[^:]*/(replace_file|$movers)\.[ch]:" |
     fault 'only base/replace_file.c replaces a file by renaming a draft'
+# The exceptions are the main loops of servers, and code that passes signals on to a child.
+grep -nE '\b(sig(timed)?wait(info)?|sigpending|signalfd)\(|sig_atomic_t|\(\*interrupted\)' \
+    "${product[@]}" | grep -vE '^(base/(cancel|daemon)|tools/pagefs-\w+)\.c:' |
+    grep -vE '/(supervisor|stop_signals|ha_watch|csi_mount_keeper|cmd_psql|cmd_web)\.c:' |
+    fault 'only base/cancel.c cancels work: call pfs_canceled()'
 grep -nE '(strstr|strncmp)\(pfs_err_message' "${product[@]}" | grep -v '^base/peer_error\.c' |
     fault "don't decide by a message: give the error a reason"
 grep -nE '\b(printf|puts|putchar|perror)\(|\(std(out|err),|, std(out|err)\)' "${product[@]}" |

@@ -14,9 +14,9 @@
 #include "apps/cli/target.h"
 #include "apps/dev/dev_checkout.h"
 #include "base/bytes.h"
+#include "base/cancel.h"
 #include "base/child.h"
 #include "base/clock.h"
-#include "base/interrupt.h"
 #include "base/json.h"
 #include "base/notice.h"
 #include "base/timetext.h"
@@ -518,7 +518,7 @@ static int serve(struct web *w)
     /* Adding a variable later would move the environment, while other threads read it. */
     if (setenv("TZ", ":/etc/localtime", 0))
         return pfs_fail_errno(errno, "TZ");
-    pfs_interrupt_signals(&ends);
+    pfs_cancel_signal_set(&ends);
     pthread_sigmask(SIG_BLOCK, &ends, NULL);
     if ((err = make_token(w, given)) || (err = pfs_http_api_start(&config, &api)))
         return err;

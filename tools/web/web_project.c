@@ -5,7 +5,7 @@
 #include "apps/dev/address/dev_address.h"
 #include "apps/dev/commands/cmd_dev.h"
 #include "apps/dev/dev_space.h"
-#include "base/interrupt.h"
+#include "base/cancel.h"
 #include "base/json.h"
 #include "pg/cluster/sql_bulk.h"
 #include "pg/history/side.h"
@@ -160,7 +160,7 @@ static int answer_query(struct dev_call *c, const json_t *request, json_t *answe
     err = dev_project_close(&c->project, err); /* clients needn't wait */
     if (err)
         return err;
-    pfs_catch_interrupts();
+    pfs_cancel_on_signals();
     return *when ? query_past(c, point.s, &q) : query_present(&c->db, &q);
 }
 

@@ -12,7 +12,7 @@
 
 #include "apps/dev/address/dev_address.h"
 #include "base/beneath.h"
-#include "base/interrupt.h"
+#include "base/cancel.h"
 #include "base/notice.h"
 #include "pg/cluster/commits.h"
 #include "pg/import/import.h"
@@ -104,7 +104,7 @@ static void copy_log(const char *dir, const char *name, off_t *copied)
         return;
     if (fstat(fd, &st) == 0 && st.st_size < *copied) /* it has begun anew */
         *copied = 0;
-    while (!pfs_interrupted() && (len = pread(fd, text, sizeof(text), *copied)) > 0) {
+    while (!pfs_is_canceled() && (len = pread(fd, text, sizeof(text), *copied)) > 0) {
         fwrite(text, 1, (size_t)len, stderr);
         *copied += len;
     }
@@ -199,7 +199,7 @@ static int watch(struct watching *w)
 {
     int err = 0;
 
-    while (!err && !pfs_interrupted()) {
+    while (!err && !pfs_is_canceled()) {
         err = tick(w);
         (void)poll(NULL, 0, TICK_MS);
         while (waitpid(-1, NULL, WNOHANG) > 0) /* the first server and address are our children */
@@ -233,9 +233,9 @@ static int shut_down(int failed)
     sigset_t signals;
     int err;
 
-    pfs_interrupt_signals(&signals);
+    pfs_cancel_signal_set(&signals);
     sigprocmask(SIG_BLOCK, &signals, NULL);
-    pfs_forget_interrupt();
+    pfs_cancel_forget_signal();
     err = dev_project_open(&p, false);
     if (!err)
         err = stop_worktree(&p);
@@ -256,7 +256,7 @@ int dev_foreground(int (*up)(void *ctx), void *ctx)
         return pfs_fail(PFS_EBUSY, "another `pagefs dev up --foreground` serves this worktree");
     const bool was_mounted = pfs_exists(p->mount.s, "branches");
 
-    pfs_catch_interrupts();
+    pfs_cancel_on_signals();
     signal(SIGPIPE, SIG_IGN); /* a Ctrl-C also ends the reader of our output */
     err = up(ctx);
     if (err) /* leave things as they were */

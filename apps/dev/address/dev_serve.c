@@ -20,8 +20,8 @@
 #include "apps/dev/git/dev_git.h"
 #include "apps/dev/git/git_stamp.h"
 #include "base/beneath.h"
+#include "base/cancel.h"
 #include "base/clock.h"
-#include "base/interrupt.h"
 #include "base/log_file.h"
 #include "base/notice.h"
 #include "base/process.h"
@@ -276,7 +276,7 @@ static void serve(struct serving *s)
 {
     uint64_t tick_ms = 0;
 
-    while (!pfs_interrupted()) {
+    while (!pfs_is_canceled()) {
         pfs_switchboard_step(s->board, s->child.pid ? PFS_CHILD_POLL_MS : TICK_MS);
         if (pfs_switchboard_state(s->board).sessions)
             s->used_ns = pfs_mono_ns();
@@ -351,7 +351,7 @@ int dev_serve(void)
          *name; name++)
         unsetenv(*name);
     pfs_process_raise_file_limit();
-    pfs_catch_interrupts();
+    pfs_cancel_on_signals();
     dev_vacate_listen();
     err = read_address(&s, &config);
     if (!err)

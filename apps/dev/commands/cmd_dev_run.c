@@ -12,8 +12,8 @@
 #include "apps/rehearse/commands/rehearsal_command.h"
 #include "base/backoff.h"
 #include "base/beneath.h"
+#include "base/cancel.h"
 #include "base/human_text.h"
-#include "base/interrupt.h"
 #include "base/json.h"
 #include "base/notice.h"
 #include "pg/cluster/isolation.h"
@@ -117,13 +117,13 @@ static int run_on_copy(struct dev_call *c, struct cmd_rehearsal *r, char **argv,
         setenv(PFS_PG_LAZY_REDO_VARIABLE, "off", 1);
     if (r && !r->allows_foreign_servers)
         c->db.setting = PFS_PG_NO_LIBPQ "=on";
-    pfs_catch_interrupts();
+    pfs_cancel_on_signals();
     err = make_copy(c, &locks->copy_fd);
     if (!err && r)
         make_baseline(c, &copy, &locks->baseline_fd);
     err = dev_project_close(&c->project, err);
     if (!err)
-        err = pfs_check_interrupt();
+        err = pfs_canceled();
     if (!err)
         err = cmd_run_set_variables(c->name, c->db.url.s);
     if (err)
@@ -166,7 +166,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         close(locks.baseline_fd);
     if (locks.copy_fd >= 0) { /* without the locks, entering the project removes the copies */
         close(locks.copy_fd);
-        pfs_forget_interrupt();
+        pfs_cancel_forget_signal();
         if (dev_project_close(&c.project, dev_project_enter(&c.project)))
             pfs_notice("%s stays until the next command: %s", name.s, pfs_err_message());
     }
@@ -225,7 +225,7 @@ static int diff(struct dev_call *c)
     const struct pfs_path begin = dev_fork_point(dev_branch_begun(p, branch.name));
 
     (void)dev_project_close(p, 0); /* clients needn't wait */
-    pfs_catch_interrupts();
+    pfs_cancel_on_signals();
     err = compare(p->volume.s, PFS_ARGS(begin.s, c->db.branch.s), &c->db, &c->schema_diff);
     if (!err && !c->json)
         cmd_print_schema_text(c->schema_diff);
@@ -255,7 +255,7 @@ static int forward(char **argv, const char *const *ours, char *const *theirs)
         args[n++] = *ours++;
     while (*theirs && n < ARGS_MAX)
         args[n++] = *theirs++;
-    pfs_catch_interrupts();
+    pfs_cancel_on_signals();
     err = *theirs ? pfs_fail(PFS_EINVAL, "too many arguments") : pfs_child_run(&child);
     if (err)
         return cmd_fail(argv, CMD_FAILED);

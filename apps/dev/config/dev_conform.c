@@ -5,8 +5,8 @@
 #include "apps/dev/config/dev_settings.h"
 #include "apps/dev/dev_database.h"
 #include "base/beneath.h"
+#include "base/cancel.h"
 #include "base/clock.h"
-#include "base/interrupt.h"
 #include "base/notice.h"
 
 #define DRAFT    "~load" /* the branch on which a new database is loaded */
@@ -181,7 +181,7 @@ static int load_on_draft(const struct conforming *c)
     const struct pfs_error why = pfs_err_save();
 
     if (err)
-        pfs_forget_interrupt();
+        pfs_cancel_forget_signal();
     if (remove_draft(p))
         pfs_notice("warning: %s", pfs_err_message());
     failed = start(c);

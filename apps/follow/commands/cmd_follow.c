@@ -8,9 +8,9 @@
 #include "apps/follow/follow.h"
 #include "apps/follow/verify_follower.h"
 #include "apps/undo/undo.h"
+#include "base/cancel.h"
 #include "base/clock.h"
 #include "base/human_text.h"
-#include "base/interrupt.h"
 #include "base/json.h"
 #include "base/notice.h"
 
@@ -148,7 +148,7 @@ static int run_follow(const struct cmd *cmd, int argc, char **argv)
         on = cmd_hide_argument(on, &production);
         o.source = cmd_hide_argument(argc - optind == 2 ? argv[optind] : NULL, &source);
         o.restore_command = cmd_hide_argument(o.restore_command, &command);
-        pfs_catch_interrupts();
+        pfs_cancel_on_signals();
         code = pfs_follow_open(argv[argc - 1], o.source && !pause && !verifies, &f) ||
                        pfs_follow_check_not_over(&f) ||
                        (pause      ? pfs_follow_pause(&f)
@@ -262,7 +262,7 @@ static int run_cutover(const struct cmd *cmd, int argc, char **argv)
         code = cmd_usage_error(
             cmd, argv, "--keep needs --rehearse, which can't be combined with --no-rehearsal");
     if (code < 0) {
-        pfs_catch_interrupts();
+        pfs_cancel_on_signals();
         int err = pfs_follow_open(argv[optind], false, &f);
 
         if (!err)

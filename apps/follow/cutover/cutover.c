@@ -4,10 +4,10 @@
 
 #include "apps/follow/cutover/cutover_impl.h"
 #include "apps/follow/follow_server.h"
+#include "base/cancel.h"
 #include "base/clock.h"
 #include "base/failpoint.h"
 #include "base/human_text.h"
-#include "base/interrupt.h"
 #include "base/notice.h"
 #include "pg/cluster/commits.h"
 #include "pg/cluster/owner.h"
@@ -138,7 +138,7 @@ static int take_over(struct pfs_cutover *c)
     if (!err && pfs_mono_ms() - c->audited_ms > STALL_MS)
         err = pfs_cutover_audit(c->f);
     if (!err)
-        err = pfs_check_interrupt();
+        err = pfs_canceled();
     return err ? err : pfs_follow_take_over(c->f);
 }
 
@@ -147,7 +147,7 @@ static int back_out(struct pfs_cutover *c, bool has_paused, int err)
 {
     const struct pfs_error why = pfs_err_save();
 
-    pfs_forget_interrupt();
+    pfs_cancel_forget_signal();
     pfs_pg_sql_close(&c->source); /* it may be in a transaction */
     if (pfs_cutover_unfence(c))
         pfs_notice("warning: " PFS_FOLLOW_FENCED " (%s)", pfs_err_message());

@@ -340,11 +340,6 @@ static bool has_ended(void *databases)
     return canceled;
 }
 
-static bool is_canceled(void)
-{
-    return pfs_canceled() != 0;
-}
-
 static int spawn(struct pfs_db *db, const struct pfs_db_view *view, const char *root,
                  enum pfs_db_purpose purpose, struct pfs_pg_cluster *c, struct pfs_pg_child *child)
 {
@@ -368,7 +363,6 @@ static int spawn(struct pfs_db *db, const struct pfs_db_view *view, const char *
                                 .root = root,
                                 .given = &given,
                                 .confinement = &confinement,
-                                .interrupted = is_canceled,
                                 .may_be_lazy = purpose == PFS_DB_TO_PREPARE,
                                 .recovery_bytes = borrow_buffers(db, pfs_pg_recovery_budget())};
     int err;
@@ -441,7 +435,7 @@ static int start(struct pfs_db *db, const struct pfs_db_view *view, enum pfs_db_
     if (!err && db->replica)
         err = pfs_pg_replica_prepare(c, db->record.from);
     if (!err && !(err = spawn(db, view, root.s, purpose, c, &child)))
-        err = pfs_pg_server_wait(c, &child, NULL, &server);
+        err = pfs_pg_server_wait_fully(c, &child, &server);
     pfs_close_quietly(lock);
     return err;
 }

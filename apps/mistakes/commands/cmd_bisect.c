@@ -8,8 +8,8 @@
 #include "apps/cli/target.h"
 #include "apps/mistakes/bisect.h"
 #include "apps/mistakes/commands/cmd_pg_log.h"
+#include "base/cancel.h"
 #include "base/human_text.h"
-#include "base/interrupt.h"
 #include "base/json.h"
 #include "fs/client/locate.h"
 
@@ -132,7 +132,7 @@ static int bisect(char **argv, const struct arguments *a, const char *volume)
                                                                                  : "now",
                                                                     &until))
         return cmd_fail(argv, CMD_FAILED);
-    pfs_catch_interrupts();
+    pfs_cancel_on_signals();
     pfs_progress_start(&progress, true);
     if (pfs_bisect(&q, since.s, until.s, &progress, &result))
         return cmd_fail(argv, CMD_FAILED);

@@ -6,7 +6,7 @@
 #include "apps/cli/server_options.h"
 #include "apps/cli/target.h"
 #include "apps/mistakes/commands/pg_diff_print.h"
-#include "base/interrupt.h"
+#include "base/cancel.h"
 #include "fs/client/locate.h"
 
 static int compare(const char *volume, char *const typed[2], struct pfs_pg_options *o,
@@ -23,7 +23,7 @@ static int compare(const char *volume, char *const typed[2], struct pfs_pg_optio
     err = cmd_target_complete(volume, (struct cmd_target){&later, .bindir = &o->bindir});
     if (err)
         return err;
-    pfs_catch_interrupts();
+    pfs_cancel_on_signals();
     signal(SIGPIPE, SIG_IGN); /* there is something to clean up after `| head` */
     printer->with_rows = request->tables[0] != NULL;
     request->sql = printer->format == CMD_DIFF_SQL ? stdout : NULL;

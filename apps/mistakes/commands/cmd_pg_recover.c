@@ -6,8 +6,8 @@
 #include "apps/cli/server_options.h"
 #include "apps/cli/target.h"
 #include "apps/mistakes/recover_object.h"
+#include "base/cancel.h"
 #include "base/human_text.h"
-#include "base/interrupt.h"
 #include "base/json.h"
 #include "fs/client/locate.h"
 
@@ -59,7 +59,7 @@ static int recover(char **argv, struct pfs_object_recovery r, bool json)
     if (err)
         return cmd_fail(argv, CMD_FAILED);
     result = json_object();
-    pfs_catch_interrupts();
+    pfs_cancel_on_signals();
     err = pfs_recover_object(&r, result);
     if (!err && json)
         return cmd_print_json(argv, result, false);

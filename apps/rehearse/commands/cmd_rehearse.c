@@ -6,7 +6,7 @@
 #include "apps/cli/target.h"
 #include "apps/rehearse/commands/rehearsal_command.h"
 #include "apps/rehearse/production_settings.h"
-#include "base/interrupt.h"
+#include "base/cancel.h"
 #include "fs/api/follower_report.h"
 #include "fs/client/client.h"
 #include "fs/client/locate.h"
@@ -130,7 +130,7 @@ static int rehearse(struct call *c, char **argv)
         copy.baseline = conninfo_of(c, &c->baseline);
     pfs_pg_sql_close(&c->side.sql);
     cmd_run_catch_signals();
-    if (pfs_check_interrupt())
+    if (pfs_canceled())
         return cmd_fail(argv, CMD_RUN_FAILED);
     return cmd_rehearse_on(&c->rehearsal, &copy, argv);
 }
@@ -164,14 +164,14 @@ static int with_copy(struct call *c, const char *volume, char **argv)
         return code;
     pfs_guard_add_server(&c->rehearsal.guard, pfs_follow_report_read(volume).source,
                          "the follower's source");
-    pfs_catch_interrupts();
+    pfs_cancel_on_signals();
     c->traffic = find_traffic(c, volume); /* first, so that the copy has the rows that it names */
     if (find_point(volume, c->from, &point) || start_copy(c, volume, point.s))
         code = cmd_fail(argv, CMD_RUN_FAILED);
     else
         code = rehearse(c, argv);
     pfs_guard_release(&c->rehearsal.guard);
-    pfs_forget_interrupt();
+    pfs_cancel_forget_signal();
     json_decref(c->traffic);
     if (pfs_pg_sides_end(&c->side, 1, pfs_pg_sides_end(&c->baseline, 1, 0)))
         cmd_fail(argv, code);

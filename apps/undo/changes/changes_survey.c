@@ -5,8 +5,8 @@
 
 #include "apps/undo/undo_stages.h"
 #include "base/array.h"
+#include "base/cancel.h"
 #include "base/embed.h"
-#include "base/interrupt.h"
 #include "base/json.h"
 #include "pg/cluster/owner.h"
 
@@ -159,13 +159,13 @@ static int run_pg_dump(struct pfs_undo_job *job, const char *const *args)
                              .err = PFS_CHILD_CAPTURE,
                              .capture_max = DEFINITIONS_MAX,
                              .death_signal = SIGTERM,
-                             .interrupted = pfs_pg_sides_interrupted};
+                             .cancelable = true};
     int err = pfs_pg_owner_start(&job->sides[0].cluster, NULL, &dump);
 
     if (err || (err = pfs_child_wait(&dump)))
         return err;
-    if (pfs_interrupted())
-        err = pfs_check_interrupt();
+    if (pfs_canceled())
+        err = PFS_ECANCELED;
     else if (dump.status != 0)
         err = pfs_fail_lines(PFS_EIO, "pg_dump failed:", dump.err_text);
     else if (strlen(dump.out_text) + 1 >= DEFINITIONS_MAX)

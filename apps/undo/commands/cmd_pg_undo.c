@@ -13,8 +13,8 @@
 #include "apps/undo/commands/undo_print.h"
 #include "apps/undo/undo.h"
 #include "base/array.h"
+#include "base/cancel.h"
 #include "base/human_text.h"
-#include "base/interrupt.h"
 #include "base/json.h"
 #include "base/quote.h"
 #include "fs/api/api.h"
@@ -140,7 +140,7 @@ static int narrow(struct pfs_pg_undo *u, struct undo_choice *c)
     int err;
 
     pfs_xid_set_sort(&u->xids);
-    pfs_catch_interrupts();
+    pfs_cancel_on_signals();
     pfs_progress_start(u->progress = &progress, true);
     err = pfs_pg_undo_choose(u, c->touching[0], c->making, &chosen);
     u->progress = NULL;
@@ -288,7 +288,7 @@ static int undo(char **argv, struct pfs_pg_undo *u, const struct undo_choice *c,
         return cmd_fail(argv, CMD_FAILED);
     }
     result = json_object();
-    pfs_catch_interrupts();
+    pfs_cancel_on_signals();
     signal(SIGPIPE, SIG_IGN); /* psql may end first, and we have to clean up */
     pfs_progress_start(u->progress = &progress, true);
     code = pfs_pg_undo(u, result) ? CMD_FAILED : CMD_OK;

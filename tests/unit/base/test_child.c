@@ -15,6 +15,7 @@
 
 #include <cmocka.h>
 
+#include "base/cancel.h"
 #include "base/child.h"
 #include "base/clock.h"
 
@@ -135,17 +136,14 @@ static void test_child__a_deadline_kills_its_group(void **state)
     assert_no_child_is_left();
 }
 
-static bool yes(void)
-{
-    return true;
-}
-
 static void test_child__an_interruption_ends_it(void **state)
 {
-    struct pfs_child child = {.args = FOR_LONG, .group = PFS_CHILD_OWN_GROUP, .interrupted = yes};
+    struct pfs_child child = {.args = FOR_LONG, .group = PFS_CHILD_OWN_GROUP, .cancelable = true};
 
     (void)state;
+    pfs_cancel_at(1);
     assert_int_equal(pfs_child_run(&child), 0);
+    pfs_cancel_at(0);
     assert_true(WIFSIGNALED(child.status) && WTERMSIG(child.status) == SIGTERM);
 }
 
