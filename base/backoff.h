@@ -1,17 +1,18 @@
-/* How long to pause before trying again, and random numbers that keep retries and peers apart. */
+/* Exponential backoff for retries, and random numbers for jitter and for unique ids. */
 #ifndef PFS_BASE_BACKOFF_H
 #define PFS_BASE_BACKOFF_H
 
 #include <stdint.h>
 #include <sys/random.h>
 
-/* `first`, doubled for each earlier retry, but at most `max`. Both have the same unit. */
+/* Return `first`, doubled for each earlier retry, but at most `max`. `first` and `max` have the
+ * same unit. */
 static inline uint64_t pfs_backoff(unsigned retries, uint64_t first, uint64_t max)
 {
     return retries < 64 && first <= max >> retries ? first << retries : max;
 }
 
-/* A random number below limit, which isn't 0. Not for secrets. Makes a system call. */
+/* A random number below `limit`, which must not be 0. Not for secrets. Makes a system call. */
 static inline uint64_t pfs_random_below(uint64_t limit)
 {
     uint64_t value = 0;

@@ -16,8 +16,9 @@ void pfs_blocking_expect(pfs_blocking_cb *cb, void *ctx);
 /* Call this before anything that may take longer than a few microseconds. */
 void pfs_blocking(void);
 
-/* While this is on, the thread's reads of files, objects and served pages use only what is in
- * memory, or comes from a local disk at once. Otherwise they fail with PFS_EAGAIN. */
+/* Make this thread *impatient*, or patient again. An impatient thread's reads of files, objects and
+ * served pages succeed only if the data is in memory, or comes from a local disk at once. Reads
+ * that would take longer fail with PFS_EAGAIN. */
 void pfs_impatient(bool on);
 bool pfs_is_impatient(void);
 

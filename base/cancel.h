@@ -21,10 +21,11 @@
 /* Cancel this thread's work as soon as *flag is set. The flag is borrowed; NULL unregisters it. */
 void pfs_cancel_by(const atomic_bool *flag);
 
-/* Also cancel it from this moment on (pfs_mono_ns()); 0: no longer. */
+/* Also cancel this thread's work once pfs_mono_ns() reaches `ns`. 0 removes the deadline. */
 void pfs_cancel_at(uint64_t ns);
 
-/* Also cancel it if this returns true at a check; NULL: no longer. */
+/* Also cancel this thread's work if `gives_up` returns true when cancellation is checked. NULL
+ * removes the callback. */
 void pfs_cancel_if(bool (*gives_up)(void *ctx), void *ctx);
 
 /* Also cancel it when one of the signals below arrives. They are blocked, and no longer end the

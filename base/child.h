@@ -14,32 +14,34 @@
 #include "base/err.h"
 
 #define PFS_ARGS(...) ((const char *const[]){__VA_ARGS__, NULL})
-#define PFS_SELF      "/proc/self/exe" /* as a program: pagefs */
+#define PFS_SELF      "/proc/self/exe" /* the path by which pagefs runs itself */
 
-/* Where a standard stream goes, unless it is given as a descriptor from 2 on. */
+/* Special values for `in`, `out` and `err` below. A value of 2 or more is a file descriptor. */
 enum {
     PFS_CHILD_OURS = 0,
     PFS_CHILD_NULL = -1,    /* /dev/null */
-    PFS_CHILD_CAPTURE = -2, /* output only: into a text */
+    PFS_CHILD_CAPTURE = -2, /* output only: captured in a string */
 };
 
 enum pfs_child_group {
     PFS_CHILD_OUR_GROUP,
-    PFS_CHILD_OWN_GROUP,   /* a Ctrl-C doesn't reach it, and a time limit kills its children, too */
-    PFS_CHILD_OWN_SESSION, /* likewise, and it has no terminal */
+    /* Ctrl-C doesn't reach the child, and a timeout also kills the child's own children. */
+    PFS_CHILD_OWN_GROUP,
+    PFS_CHILD_OWN_SESSION, /* like PFS_CHILD_OWN_GROUP, and the child has no terminal */
 };
 
 /* Only `args` must be set. */
 struct pfs_child {
-    const char *const *args; /* up to NULL */
+    const char *const *args; /* NULL-terminated */
     const char *program;     /* NULL: args[0]. Without a slash it is looked for in PATH */
-    const char *const *env;  /* NULL: ours */
+    const char *const *env;  /* NULL: inherit our environment */
     const char *dir;         /* its working directory; NULL: ours */
     int in, out, err;
-    int fourth;       /* becomes its descriptor 3; 0: none */
-    bool keeps_files; /* it gets the descriptors that we got: its arguments may name /dev/fd/N */
+    int fourth; /* becomes the child's descriptor 3; 0: none */
+    /* Pass on the descriptors that we inherited, so that arguments may name /dev/fd/N. */
+    bool keeps_files;
     enum pfs_child_group group;
-    int death_signal; /* sent to it when the thread that has started it ends; 0: none */
+    int death_signal; /* sent to the child when the thread that started it exits; 0: none */
 
     /* Called in the child, with its streams in place. Returns NULL, or a string literal that says
      * what has failed, with errno. Other threads may have held locks, so it must not log. */
@@ -47,14 +49,14 @@ struct pfs_child {
     void *ctx;
 
     /* For pfs_child_wait(). */
-    uint64_t deadline_ns; /* of pfs_mono_ns(); then it is killed. 0: none */
+    uint64_t deadline_ns; /* when the child is killed, by pfs_mono_ns(); 0: never */
     bool cancelable;      /* it gets SIGTERM if the waiting thread is canceled (base/cancel.h) */
     size_t capture_max;   /* bytes kept of each captured stream; 0: 16 MiB */
 
     /* Results. */
     pid_t pid;
     int status;                /* as from waitpid(); -1: unknown, as SIGCHLD is ignored */
-    char *out_text, *err_text; /* of the captured streams, until pfs_child_release() */
+    char *out_text, *err_text; /* the captured output, valid until pfs_child_release() */
     int captured[2];           /* private */
 };
 
@@ -63,18 +65,22 @@ struct pfs_child {
  * process is left then. */
 int pfs_child_start(struct pfs_child *child) PFS_MUST_USE;
 
-/* Wait until it has ended, and set the other results. That it has failed is no error.
- * Errors: PFS_EIO the deadline has passed; PFS_ENOMEM. There is nothing to release then. */
+/* Wait until the child has exited, and set the other result fields. Succeeds even if the child has
+ * failed.
+ * Errors: PFS_EIO the deadline has passed; PFS_ENOMEM. After an error there is nothing to
+ * release. */
 int pfs_child_wait(struct pfs_child *child) PFS_MUST_USE;
 
-/* Both. */
+/* Call pfs_child_start(), then pfs_child_wait(). */
 int pfs_child_run(struct pfs_child *child) PFS_MUST_USE;
 
-#define PFS_CHILD_POLL_MS 5 /* between two looks at a child that isn't waited for */
+#define PFS_CHILD_POLL_MS 5 /* interval for polling whether a child has exited */
 
-/* Whether a child has ended. It keeps its pid until it is waited for. */
+/* Whether a child has exited. The child isn't reaped, so its pid stays reserved until it is waited
+ * for. */
 bool pfs_child_has_ended(pid_t pid);
-/* Send a signal to a child, and wait for it. Errors: PFS_EBUSY it hasn't ended in time. */
+/* Send a signal to a child, and wait for it to exit. Errors: PFS_EBUSY it hasn't exited within
+ * `seconds`. */
 int pfs_child_stop(pid_t pid, int signal, unsigned seconds) PFS_MUST_USE;
 
 /* Wipe and free the captured texts. */

@@ -20,20 +20,20 @@
 
 struct pfs_cpu_latency {
     int fd;      /* -1: off */
-    int held_fd; /* an eventfd: `held` was set */
+    int held_fd; /* an eventfd, signaled when `held` is set */
     _Atomic uint64_t window_ns;
     atomic_uint requests; /* in this window */
     atomic_bool held;
 };
 
-/* wanted false: never ask for fast wake-ups. */
+/* If `wanted` is false, fast wake-ups are never requested. */
 void pfs_cpu_latency_init(struct pfs_cpu_latency *a, bool wanted);
 void pfs_cpu_latency_release(struct pfs_cpu_latency *a);
 
 /* Count a request. */
 void pfs_cpu_latency_request(struct pfs_cpu_latency *a);
-/* Wait until fd is readable, a signal comes, or for a while. One thread has to call this all the
- * time: it notices when requests have ceased. */
+/* Wait until `fd` is readable or a signal arrives; may also return earlier. One thread must call
+ * this in a loop, because it gives up the fast wake-ups when requests have stopped. */
 void pfs_cpu_latency_watch(struct pfs_cpu_latency *a, int fd);
 
 #endif

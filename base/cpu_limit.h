@@ -1,5 +1,5 @@
-/* Finds out whether a cgroup holds this process back from the CPUs. The kernel applies neither
- * quotas nor weights to real-time threads. */
+/* Finds out whether a cgroup limits this process's CPU time or memory. CPU limits matter because
+ * the kernel applies neither quotas nor weights to real-time threads. */
 #ifndef PFS_BASE_CPU_LIMIT_H
 #define PFS_BASE_CPU_LIMIT_H
 
@@ -11,12 +11,13 @@
  * weight. False if that can't be found out, as in a container that sees only its own cgroup.
  * `root` is the directory that has proc and sys: "", except in tests. Threads: any. */
 bool pfs_cpu_is_unlimited(const char *root);
-/* Whether the caller certainly keeps no other thread from running at this moment. */
+/* Whether the caller can use a CPU now without delaying another thread: there are no more runnable
+ * threads than CPUs, and no cgroup limits the CPU time. */
 bool pfs_cpu_is_spare(const char *root);
 
 /* The machine's memory, or the lowest limit of the process's cgroups. root: as above. */
 uint64_t pfs_memory_limit_bytes(const char *root);
-/* The same for another process; 0: this one. */
+/* Like pfs_memory_limit_bytes(), for the process `pid`; 0 means this process. */
 uint64_t pfs_memory_limit_of(pid_t pid);
 
 #endif

@@ -14,8 +14,8 @@ struct pfs_daemon {
 
 /* Fork. Returns in the child only, or with an error in the caller if the fork fails. The parent
  * waits, prints the child's message (if any) to stderr, and exits with the child's code. A SIGINT
- * or SIGTERM to the parent also ends the child. The child has left the terminal's session and has
- * closed all inherited descriptors except stdin, stdout, stderr, log_fd and keep_fd (-1: none).
+ * or SIGTERM to the parent also terminates the child. The child has left the terminal's session and
+ * has closed all inherited descriptors except stdin, stdout, stderr, log_fd and keep_fd (-1: none).
  * From the start, its log goes to syslog or to log_fd. Call this before any thread is started. */
 int pfs_daemon_start(struct pfs_daemon *d, int log_fd, int keep_fd)
     __attribute__((warn_unused_result));

@@ -1,5 +1,6 @@
-/* glibc wraps these system calls only since 2.36. Their constants are in <linux/mount.h>, which
- * conflicts with <sys/mount.h> in some versions, so they have this file to themselves. */
+/* Wrappers for the system calls that create and attach detached mounts. glibc wraps them only since
+ * 2.36. Their constants are in <linux/mount.h>, which conflicts with <sys/mount.h> in some
+ * versions, so they have this file to themselves. */
 #include "base/detached_mount.h"
 
 #include <fcntl.h>

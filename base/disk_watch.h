@@ -10,7 +10,8 @@
 #include "base/workers.h"
 
 /* Update the directory's access time, and sync it. That needs no space, and leaves no file.
- * Errors: PFS_EIO the disk has failed. Otherwise the thread's message stays. Threads: any. */
+ * Errors: PFS_EIO the disk has failed. On success the thread's error message is unchanged. Threads:
+ * any. */
 int pfs_disk_probe(const char *dir) PFS_MUST_USE;
 
 /* Probes a directory every few seconds. A failure is final, like that of a sync. The caller sets
@@ -22,7 +23,7 @@ struct pfs_disk_watch {
     void *ctx;
 
     struct pfs_task task;
-    int err; /* only for the task while it is started, like `why` */
+    int err; /* while the task is started, only the task may access `err` and `why` */
     struct pfs_error why;
 };
 

@@ -12,7 +12,7 @@ int pfs_sync_dir(const char *path);
 /* Sync a file's content and its name. A link isn't followed. */
 int pfs_sync_file(const char *dir, const char *name);
 
-/* mkdir(), and the new name is durable on return. */
+/* Like mkdir(), but the new directory entry is durable on return. */
 int pfs_mkdir_durably(const char *path, mode_t mode);
 
 #endif

@@ -35,21 +35,22 @@ enum pfs_err {
     PFS_ELOOP = -24,       /* a rename would make a directory its own ancestor */
     PFS_EINTERNAL = -25,   /* an internal invariant is broken */
     PFS_EFENCED = -26,     /* a newer writer has taken over; permanent */
-    PFS_ECANCELED = -27,   /* canceled: the command was interrupted, or the program is to end */
-    PFS_ECHANGED = -28,    /* another process changed it first: a compare-and-swap was lost */
-    PFS_EUNKNOWN = -29,    /* it may or may not have taken effect: the caller has to check */
-    PFS_ESTALE = -30,      /* the file was deleted; its name may belong to another file by now */
-    PFS_EAGAIN = -31,      /* not yet: do what the function's comment says, then try again */
-    PFS_EDQUOT = -32,      /* a quota is used up; nothing was changed */
-    PFS_ERR_LIMIT = -33,   /* one past the last */
+    /* canceled: the command was interrupted, or the program is shutting down. */
+    PFS_ECANCELED = -27,
+    PFS_ECHANGED = -28,  /* another process changed it first: a compare-and-swap was lost */
+    PFS_EUNKNOWN = -29,  /* it may or may not have taken effect: the caller has to check */
+    PFS_ESTALE = -30,    /* the file was deleted; its name may belong to another file by now */
+    PFS_EAGAIN = -31,    /* not yet: do what the function's comment says, then try again */
+    PFS_EDQUOT = -32,    /* a quota is used up; nothing was changed */
+    PFS_ERR_LIMIT = -33, /* one past the last */
 };
 
 /* Why something failed, where callers act on that. peer_error.h has their names on the wire. */
 enum pfs_reason {
     PFS_REASON_NONE,
     PFS_REASON_UNKNOWN_OPERATION, /* the mount or pageserver is older than the request */
-    PFS_REASON_UNKNOWN_FIELD,     /* likewise */
-    PFS_REASON_MAY_NOT_MANAGE,    /* the certificate lacks that right */
+    PFS_REASON_UNKNOWN_FIELD,     /* the mount or pageserver is older than a field of the request */
+    PFS_REASON_MAY_NOT_MANAGE,    /* the certificate lacks the right to manage */
     PFS_REASON_NOT_OWNER,         /* the pageserver is a standby; subject: the owner, if known */
     PFS_REASON_NOT_A_PAGESERVER,  /* another program listens at that address */
     PFS_REASON_COMMITS_WAIT,      /* Postgres lacks synchronous standbys */
@@ -68,7 +69,8 @@ struct pfs_error {
 
 #define PFS_MUST_USE __attribute__((warn_unused_result))
 
-/* Short name ("ENOSPC"), plain text, and the errno a file operation answers. */
+/* An error's short name ("ENOSPC"), its description, and the errno that a file operation returns
+ * for it. */
 const char *pfs_err_name(int err);
 const char *pfs_err_text(int err);
 int pfs_err_errno(int err);
@@ -96,7 +98,8 @@ const char *pfs_err_message(void);
  *
  *     return pfs_because(PFS_REASON_NOT_OWNER, address, pfs_fail(PFS_EAGAIN, ...)); */
 int pfs_because(enum pfs_reason reason, const char *subject, int err);
-/* The reason of err, which is this thread's last error or 0; and its subject. */
+/* Return the reason and the subject of this thread's last error. `err` must be that error's code,
+ * or 0. */
 enum pfs_reason pfs_err_reason(int err);
 const char *pfs_err_subject(void);
 

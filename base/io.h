@@ -79,7 +79,8 @@ struct pfs_file {
 /* The implementation for real files, below the directory `path`, by the rules of base/beneath.h.
  * Errors: PFS_ENOENT, PFS_ENOTDIR, PFS_EACCES. */
 int pfs_io_posix_create(const char *path, struct pfs_io **out) PFS_MUST_USE;
-/* The same for a directory whose name pagefs has chosen: the end of `path` must be no link. */
+/* Like pfs_io_posix_create(), for a directory whose name pagefs has chosen: the last component of
+ * `path` must not be a symbolic link. */
 int pfs_io_posix_create_nofollow(const char *path, struct pfs_io **out) PFS_MUST_USE;
 /* Like pfs_io_posix_create(), but new files get the mode and owner in *access, which is borrowed.
  * The directory needn't be readable, so its descriptor can't be locked. */

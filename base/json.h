@@ -11,7 +11,7 @@
 const char *pfs_json_string(const json_t *object, const char *field);
 uint64_t pfs_json_uint(const json_t *object, const char *field);
 bool pfs_json_bool(const json_t *object, const char *field);
-/* The element of an array whose field "name" is this; or NULL. */
+/* The element of `array` whose field "name" equals `name`, or NULL. */
 const json_t *pfs_json_named(const json_t *array, const char *name);
 
 /* Set a field. The text is converted by pfs_json_text(); NULL becomes null. */

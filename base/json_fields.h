@@ -1,4 +1,5 @@
-/* Stores a struct as a JSON object, by a table of its members. Each has its own name as its key. */
+/* Converts between a struct and a JSON object, using a table of the struct's members. Each member's
+ * name is its JSON key. */
 #ifndef PFS_BASE_JSON_FIELDS_H
 #define PFS_BASE_JSON_FIELDS_H
 
@@ -28,7 +29,8 @@ void pfs_set_text(char *to, size_t size, const char *text);
 
 /* Set all members in the table. Those that the object lacks become false, 0 or "". */
 void pfs_json_fields_read(const struct pfs_json_field *fields, const json_t *object, void *out);
-/* The reverse; an empty text becomes null. Ownership: the caller's. */
+/* Create a JSON object from all members in the table; an empty string becomes null. Ownership: the
+ * caller owns the result. */
 json_t *pfs_json_fields_write(const struct pfs_json_field *fields, const void *in);
 
 #endif

@@ -1,4 +1,4 @@
-/* Who may have access to a file with a secret key. */
+/* Checks the permissions of a file that holds a secret key. */
 #ifndef PFS_BASE_KEY_FILE_H
 #define PFS_BASE_KEY_FILE_H
 
@@ -6,8 +6,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* Only its owner may have access. But root may give its own file to a process of another user by
- * letting the group read it: Kubernetes has no other way to hand over a Secret. */
+/* Whether only the file's owner has access. As an exception, a file of root may be group-readable
+ * if this process runs as another user: Kubernetes has no other way to hand over a Secret. */
 static inline bool pfs_key_file_is_private(const struct stat *st)
 {
     const mode_t allowed = st->st_uid == 0 && geteuid() != 0 ? S_IRGRP : 0;

@@ -10,13 +10,15 @@ enum pfs_log_level { PFS_LOG_ERROR, PFS_LOG_WARN, PFS_LOG_INFO, PFS_LOG_DEBUG };
 /* Lines above this level are dropped; the default is PFS_LOG_INFO. */
 void pfs_log_set_level(enum pfs_log_level level);
 
-/* End each line on stderr with its time, for a file to which nobody else adds one. */
+/* Append a timestamp to each line on stderr. Use this when stderr is a file and nothing else adds
+ * timestamps. */
 void pfs_log_add_time(void);
 
 /* Send all further lines to syslog, as daemons do once they have left the terminal. While no syslog
  * listens, they go to /var/log/pagefs.log, or for other users than root to ~/.pagefs.log. */
 void pfs_log_to_syslog(const char *ident);
-/* Where lines go at the moment, for people. */
+/* The log's current destination, for use in messages: "standard error", "syslog" or a file's
+ * path. */
 const char *pfs_log_place(void);
 
 /* mod is the module that logs ("wal", "pages", "mount"). The text contains no newline. */

@@ -11,7 +11,8 @@
  * is doing that; or -1 with errno set. It neither logs nor changes the thread's error message. */
 int pfs_log_file_trim(int fd);
 
-/* From now on, pfs_log() does that to standard error. Only for a file that pagefs has opened. */
+/* From now on, pfs_log() trims standard error with pfs_log_file_trim(). Use this only if standard
+ * error is a file that pagefs has opened. */
 void pfs_log_bound_stderr(void);
 
 #endif

@@ -1,5 +1,5 @@
-/* Libraries don't print. What they have to tell a user besides an error is a notice, and the
- * program says where notices go. Threads: any, once that is set. */
+/* Notices: messages for the user that aren't errors. Libraries never print; they issue notices, and
+ * the program chooses where notices go. Threads: any, once the destination is set. */
 #ifndef PFS_BASE_NOTICE_H
 #define PFS_BASE_NOTICE_H
 
@@ -8,7 +8,7 @@
 /* Print notices on this stream. By default they are warnings in the log. */
 void pfs_notices_to(FILE *stream);
 
-/* The text has no line end. This thread's error message stays as it is. */
+/* Issue a notice. The text has no trailing newline. This thread's error message is unchanged. */
 void pfs_notice(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 
 #endif

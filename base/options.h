@@ -22,34 +22,37 @@ struct pfs_option {
     const char *name;  /* "from" for --from; or NULL */
     char letter;       /* or 0 */
     const char *value; /* what --help calls its value; NULL if it has none */
-    const char *help;  /* is wrapped to fit; NULL: --help doesn't list the option */
+    const char *help;  /* wrapped automatically; NULL: --help doesn't list the option */
 
     /* One of these is set. It says of which kind the option is, and where its value goes. */
     bool *flag;         /* has no value on the command line; elsewhere yes or no */
     const char **text;  /* borrows the value; the last one counts */
-    const char **texts; /* up to `max` values, in a zeroed array with room for one more */
+    const char **texts; /* collects up to `max` values in a zeroed array of `max` + 1 elements */
     uint64_t *number;   /* from `min` to `max` */
     uint64_t *size;     /* in bytes: pfs_size_parse() */
     uint64_t *span;     /* in nanoseconds: pfs_parse_span() */
-    int (*take)(void *ctx, const char *value); /* its message must say which option is wrong */
-    bool version;                              /* another spelling of --version */
-    const char *field; /* of a request; the caller turns the row into one with `take` */
+    /* Custom parser; its error message must name the option. */
+    int (*take)(void *ctx, const char *value);
+    bool version; /* another spelling of --version */
+    /* The request field that the option sets; the caller converts such a row into one with
+     * `take`. */
+    const char *field;
 
     uint64_t min, max;
     void *ctx;
-    bool bare;   /* `take` has no value, and gets NULL */
-    bool clears; /* it makes a boolean `field` false */
+    bool bare;   /* the option has no value, and `take` gets NULL */
+    bool clears; /* the option sets the boolean `field` to false */
 };
 
-/* How a program or command presents itself. */
+/* The help texts and command-line conventions of a program or command. */
 struct pfs_usage {
     const char *program;    /* for --version */
     const char *title;      /* begins messages: "pagefs branch create" */
     const char *synopsis;   /* what follows the title in the first line of --help */
-    const char *help;       /* the lines between that and the options */
+    const char *help;       /* the text between the synopsis and the options */
     const char *exit_codes; /* the end of --help; NULL: the usual three */
     int code;               /* exit code for a wrong command line */
-    bool options_first;     /* what follows the first operand is left alone */
+    bool options_first;     /* stop parsing options at the first operand */
 };
 
 /* Read the options of a command line, as getopt_long() does; -h, --help and --version are always

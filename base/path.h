@@ -16,22 +16,25 @@ struct pfs_path {
     char s[PATH_MAX];
 };
 struct pfs_path pfs_path(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
-/* For other uses. Errors: PFS_ENAMETOOLONG the text contains that error value. */
+/* Check a text before any other use than those above. Errors: PFS_ENAMETOOLONG the text contains
+ * the error value of a path that didn't fit. */
 int pfs_path_check(const char *text) PFS_MUST_USE;
 
-/* When a file or directory was made, in microseconds since 1970. No tool that copies files can
- * preserve that. 0: it isn't there, or its filesystem doesn't tell. */
+/* The birth time of a file or directory, in microseconds since 1970. No tool that copies files can
+ * preserve it. Returns 0 if the file doesn't exist, or its filesystem doesn't report birth
+ * times. */
 uint64_t pfs_born_us(const char *path);
 
-/* A word as it has to be typed in a shell. */
+/* Quote a word for a shell, if necessary. */
 struct pfs_path pfs_shell_word(const char *word);
 
-/* Put a backslash before backslashes, and before this character. */
+/* Put a backslash before each backslash and each occurrence of `special`. */
 struct pfs_path pfs_escaped(const char *text, char special);
 
 /* Whether the directory has something of this name. */
 bool pfs_exists(const char *dir, const char *name);
-/* The same where a wrong "no" would do harm. Errors: it can't be found out. */
+/* Like pfs_exists(), for callers to which a false "no" would do harm: returns an error if it can't
+ * determine whether the name exists. */
 int pfs_look_for(const char *dir, const char *name, bool *found) PFS_MUST_USE;
 
 /* Find a program that was built or installed together with this one. */

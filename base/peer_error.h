@@ -1,4 +1,4 @@
-/* Errors between processes.
+/* Encodes and decodes errors that are sent between processes.
  *
  * In JSON, an error carries its reason. Released programs send only a message, as does the
  * pageserver's binary protocol, and they recognize some messages by their words. So the words below
@@ -20,7 +20,8 @@ int pfs_fail_not_owner(const char *owner);
 
 /* This thread's error as the object that pagefs(5) describes; NULL if there is no memory. */
 json_t *pfs_peer_error_json(int err);
-/* Make such an object this thread's error, and return its code. The oldest mounts send a string. */
+/* Set this thread's error from a JSON error object, and return its code. The oldest mounts send a
+ * string instead of an object. */
 int pfs_peer_error_take(const json_t *error);
 /* The same for an error that has arrived as a code and a message. */
 int pfs_peer_error_take_text(int err, const char *message);

@@ -1,12 +1,12 @@
 /* Lets the threads that answer requests run first while the CPUs are busy.
  *
- * A request wakes such an *urgent* thread, and its caller waits. Beside threads that want a CPU all
- * the time, the kernel may let it wait for the next tick: milliseconds, for a request that takes
- * microseconds. Urgent threads notice this *pressure* by their own waiting time in /proc. For the
- * next PFS_PRIORITY_HOLD_NS, a thread named "priority" then raises them: to SCHED_FIFO where the
- * process may do that, and otherwise to a short time slice, with which Linux 6.12 and later run a
- * thread sooner, but not longer. (A nice value wouldn't do: it counts only within the process's
- * cgroup or autogroup.) Without pressure that thread doesn't exist.
+ * A request wakes such an *urgent* thread, and its caller waits. If the urgent thread competes with
+ * CPU-bound threads, the kernel may let it wait for the next tick: milliseconds, for a request that
+ * takes microseconds. Urgent threads notice this *pressure* by their own waiting time in /proc. For
+ * the next PFS_PRIORITY_HOLD_NS, a thread named "priority" then raises their priority: to
+ * SCHED_FIFO where the process may do that, and otherwise to a short time slice, with which Linux
+ * 6.12 and later run a thread sooner, but not longer. (A nice value wouldn't do: it counts only
+ * within the process's cgroup or autogroup.) Without pressure that thread doesn't exist.
  *
  * Invariants. The first two rest only on the thread "priority", which outranks those that it
  * raises. While they are real-time, it calls nothing but the kernel, and takes one lock, whose
@@ -23,7 +23,7 @@
  * 5. Threads and processes that an urgent thread starts inherit nothing. Nobody gets ahead of
  *    others at the disk.
  *
- * Threads: any, but for start and stop. */
+ * Threads: any, except for start and stop. */
 #ifndef PFS_BASE_PRIORITY_H
 #define PFS_BASE_PRIORITY_H
 
@@ -41,14 +41,15 @@ enum pfs_priority {
     PFS_PRIORITY_REALTIME
 };
 
-/* Turn this on for the process, and off again. It stays off if the process was started with a nice
- * value or a scheduling policy. least: the level of urgent threads without pressure. That is
- * PFS_PRIORITY_NORMAL; or PFS_PRIORITY_SHORT_SLICE where they compete with the process's own work
- * for other callers, since some requests have been slow by the time that pressure is noticed. */
+/* Enable and disable priority boosting for the process. It stays disabled if the process was
+ * started with a nice value or a scheduling policy. `least` is the level of urgent threads without
+ * pressure, normally PFS_PRIORITY_NORMAL. Use PFS_PRIORITY_SHORT_SLICE if urgent threads compete
+ * with work that this process does for other callers, because pressure is noticed only after some
+ * requests have been slow. */
 void pfs_priority_start(enum pfs_priority least);
 void pfs_priority_stop(void);
 
-/* Make the calling thread an urgent one until it ends. Call this for each request; most calls make
+/* Make the calling thread an urgent one until it exits. Call this for each request; most calls make
  * no system call. */
 void pfs_priority_urgent(void);
 
@@ -73,14 +74,15 @@ struct pfs_priority_stats pfs_priority_stats(void);
 /* How long a thread has waited for a CPU, and how often it has got one, since it began. */
 struct pfs_cpu_waits {
     uint64_t ns, runs;
-    uint64_t at_ns; /* when that was read; monotonic */
+    uint64_t at_ns; /* when these counters were read; monotonic */
 };
-/* Whether the waits from *since to now show pressure. Advances *since once they suffice to tell. */
+/* Whether the waits between *since and `now` show pressure. Advances *since once there is enough
+ * data to decide. */
 bool pfs_priority_shows_pressure(struct pfs_cpu_waits *since, struct pfs_cpu_waits now);
 
-/* Charge the CPU time used in a period against half of so many CPUs. Returns whether there is no
- * debt left. Time that wasn't used isn't saved up, and the debt is never more than one period
- * at real time can cause. */
+/* Charge the CPU time used in one period against a budget of half a period for each of `cpus` CPUs.
+ * The excess is carried over in *debt_ns. Returns true if no debt is left. Unused budget isn't
+ * saved up, and the debt is capped at what one period at real-time priority can cause. */
 bool pfs_priority_charge(uint64_t *debt_ns, uint64_t used_ns, unsigned cpus);
 
 #endif

@@ -113,7 +113,8 @@ void pfs_problems_raise(struct pfs_problems *list, enum pfs_problem_kind kind, a
     pthread_mutex_unlock(&list->mu);
 }
 
-/* The link to a problem, or else the one at the end. NULL: it isn't there, and there is no room. */
+/* Return the list link that points to the problem, or else the link at the end of the list. Returns
+ * NULL if the problem isn't listed and the list is full. */
 static struct problem **find(struct pfs_problems *list, enum pfs_problem_kind kind,
                              const void *whose)
 {

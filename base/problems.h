@@ -1,6 +1,6 @@
-/* What is going wrong in the background right now, for `pagefs status` and for metrics. The log
- * says when a problem begins and ends; this list says which ones last. Threads: any; takes no other
- * lock. */
+/* The list of current problems in background work, for `pagefs status` and for metrics. The log
+ * says when a problem begins and ends; this list says which problems still exist. Threads: any;
+ * takes no other lock. */
 #ifndef PFS_BASE_PROBLEMS_H
 #define PFS_BASE_PROBLEMS_H
 
@@ -38,29 +38,32 @@ extern const struct pfs_problem_help {
     const char *name, *advice;
 } pfs_problem_help[PFS_PROBLEM_LIMIT];
 
-/* A node has a list, and hands it to its parts. Setting, clearing and walking accept NULL, a list
- * that stays empty. */
+/* Each node has one list, which it passes to its components. The functions that set, clear and
+ * iterate over problems accept NULL, and treat it as a list that stays empty. */
 struct pfs_problems;
 int pfs_problems_create(struct pfs_problems **out) PFS_MUST_USE;
 void pfs_problems_destroy(struct pfs_problems *list);
-/* End all problems, also those that are final, such as a failed journal. kept: a bit for each kind
- * that stays. */
+/* Clear all problems, including permanent ones such as a failed journal. `kept` is a bit mask of
+ * the kinds that aren't cleared. */
 void pfs_problems_clear_all(struct pfs_problems *list, unsigned kept);
 /* From now on, also set *flag, which is borrowed, when a problem of this kind begins. */
 void pfs_problems_raise(struct pfs_problems *list, enum pfs_problem_kind kind, atomic_bool *flag);
 
-/* Begin a problem, or change its text. It is identified by its kind and any address, and counts
- * once it has lasted for grace_ns. If there are very many, it is dropped. */
+/* Add a problem, or update its text. A problem is identified by `kind` and the arbitrary pointer
+ * `whose`. It is reported only once it has lasted for `grace_ns`. A new problem is dropped if there
+ * are too many of its kind. */
 void pfs_problem_set(struct pfs_problems *list, enum pfs_problem_kind kind, const void *whose,
                      uint64_t grace_ns, const char *fmt, ...) __attribute__((format(printf, 5, 6)));
-/* End it, if it exists. */
+/* Remove a problem, if it exists. */
 void pfs_problem_clear(struct pfs_problems *list, enum pfs_problem_kind kind, const void *whose);
-/* Whether it exists, even if it doesn't count yet. whose NULL: any of this kind. */
+/* Whether the problem exists, even if it is still in its grace period. If `whose` is NULL, any
+ * problem of this kind matches. */
 bool pfs_problem_exists(struct pfs_problems *list, enum pfs_problem_kind kind, const void *whose);
 /* Whether any problem of this kind has outlasted its grace period. */
 bool pfs_problem_counts(struct pfs_problems *list, enum pfs_problem_kind kind);
 
-/* Call cb for the oldest problem of each kind that has any, with their number. */
+/* Call `cb` once for each kind that has problems past their grace period, with the number of these
+ * problems, and the age and text of the oldest. */
 typedef void pfs_problem_cb(void *ctx, enum pfs_problem_kind kind, unsigned count,
                             uint64_t lasts_ns, const char *text);
 void pfs_problems_each(struct pfs_problems *list, pfs_problem_cb *cb, void *ctx);

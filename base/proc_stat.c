@@ -1,4 +1,4 @@
-/* The file is one line of fields, separated by single spaces:
+/* Parses /proc/PID/stat. The file is one line of fields, separated by single spaces:
  *
  *     4711 (a) b) S 4700 4711 ...
  *

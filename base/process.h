@@ -10,7 +10,7 @@
  *
  * Keeps OpenSSL from freeing its state at exit, when detached threads may still use it.
  *
- * Also makes writes to a broken pipe or connection fail with EPIPE instead of ending the process.
+ * Also makes writes to a broken pipe or connection fail with EPIPE instead of killing the process.
  * Programs started from this one get the default action back. Call this before starting threads. */
 void pfs_process_begin(void);
 

@@ -13,7 +13,7 @@ unsigned pfs_utf8_len(const char *p);
  * DEL, C1 (also as a single byte that isn't UTF-8), U+2028 and U+2029. */
 unsigned pfs_control_len(const char *p);
 
-/* Whether text contains any of these. */
+/* Whether `text` contains a control character or line break, as defined above. */
 bool pfs_has_control(const char *text);
 
 /* Copy text with control characters as \n, \t or \ooo, and, if `backslash` is set, with backslashes

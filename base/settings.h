@@ -22,7 +22,8 @@ typedef int pfs_settings_fn(void *ctx, const char *name, char *value);
 int pfs_settings_read(const char *dir, const char *name, pfs_settings_fn *take,
                       void *ctx) PFS_MUST_USE;
 
-/* Whether a given name is "data-dir", say: the letter case doesn't matter, and '_' may be '-'. */
+/* Whether `given` matches a setting's `name`, such as "data-dir". Letter case is ignored, and '_'
+ * matches '-'. */
 bool pfs_settings_is_named(const char *given, const char *name);
 
 /* Remove a trailing comment, in place, in a format that has no quotes. Returns the value. */

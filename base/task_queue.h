@@ -1,5 +1,5 @@
-/* The order in which the tasks of one lane start. No threads, no lock and no clock: workers.c has
- * these. Private to base/workers.c.
+/* Decides in which order the tasks of one lane (workers.h) start. The threads, the lock and the
+ * clock are in workers.c. Private to base/workers.c.
  *
  *     timers ──(deadline)──▶ its share's due tasks ──(the share's turn)──▶ running
  *                      └───▶ hurried tasks ─────────────────────────────────┘ */
@@ -14,20 +14,21 @@ struct pfs_task_list {
     unsigned n;
 };
 
-/* What one share of the workers has in one lane. */
+/* The state of one share (workers.h) in one lane. */
 struct pfs_lane_share {
     struct pfs_task_list due;
-    struct pfs_lane_share *next, *prev; /* in the order of turns, while it has due tasks */
-    unsigned counted;                   /* its runs that count */
+    struct pfs_lane_share *next, *prev; /* round-robin ring; linked while the share has due tasks */
+    unsigned counted; /* number of the share's running tasks that count against the limits */
 };
 
 struct pfs_lane_rules {
-    unsigned limit;       /* while so many runs count, no share starts a second one */
-    unsigned most;        /* while so many count, no share starts any */
-    uint64_t patience_ns; /* a run that has lasted so long no longer counts; 0: it always does */
+    unsigned limit; /* with this many counted runs in the lane, no share starts a second run */
+    unsigned most;  /* with this many counted runs, no share starts any run */
+    /* After this time a run no longer counts against the limits; 0: it always counts. */
+    uint64_t patience_ns;
 };
 
-/* All zeros at first, but for the rules. */
+/* Initialize with zeros, except for `rules`. */
 struct pfs_task_queue {
     struct pfs_lane_rules rules;
     struct pfs_task **timers; /* a binary heap by deadline */
@@ -36,17 +37,19 @@ struct pfs_task_queue {
     struct pfs_task_list hurried, counted;
 };
 
-/* Make room for so many tasks; 0 frees the memory. Errors: PFS_ENOMEM. */
+/* Ensure capacity for `tasks` tasks; 0 frees the memory. Errors: PFS_ENOMEM. */
 int pfs_task_queue_reserve(struct pfs_task_queue *q, unsigned tasks) PFS_MUST_USE;
 
-/* Put a task that doesn't run where its deadline belongs: behind those that are due already. */
+/* Queue a task that isn't running, according to its deadline. A due task is placed after the tasks
+ * that are already due. */
 void pfs_task_queue_add(struct pfs_task_queue *q, struct pfs_task *t, uint64_t now_ns);
-/* Take it out, if it is there. */
+/* Remove a task from the queue, if it is queued. */
 void pfs_task_queue_remove(struct pfs_task_queue *q, struct pfs_task *t);
 
-/* The task that may start now. If there is none, *look_ns is when that may change by itself. */
+/* Return the task that may start now. If there is none, returns NULL and sets *look_ns to the time
+ * at which to check again. */
 struct pfs_task *pfs_task_queue_next(struct pfs_task_queue *q, uint64_t now_ns, uint64_t *look_ns);
-/* That task starts, and later ends. */
+/* Record the start, and the end, of a run of the task that pfs_task_queue_next() returned. */
 void pfs_task_queue_begin(struct pfs_task_queue *q, struct pfs_task *t, uint64_t now_ns);
 void pfs_task_queue_end(struct pfs_task *t);
 

@@ -1,5 +1,5 @@
-/* Time zones by name, and the moment at which their clocks show a time. A zone is a value of TZ, or
- * "" for the user's own. Threads: these functions change TZ for a moment, so no other thread may
+/* Looks up time zones by name, and converts to and from their local time. A zone is a value of TZ,
+ * or "" for the user's own. Threads: these functions change TZ for a moment, so no other thread may
  * use the environment meanwhile. */
 #ifndef PFS_BASE_TIME_ZONE_H
 #define PFS_BASE_TIME_ZONE_H
@@ -15,11 +15,13 @@ int pfs_zone_find(const char *name, time_t now, struct pfs_path *zone) PFS_MUST_
 /* The zone that is always this many seconds ahead of UTC. */
 struct pfs_path pfs_zone_fixed(long offset_s);
 
-/* What the zone's clocks show at a moment. */
+/* Convert a Unix time to the zone's local time. */
 struct tm pfs_zone_clock(const char *zone, time_t moment);
 
-/* The moment at which the zone's clocks show what those of UTC show at `shown`. text: for messages.
- * Errors: PFS_EINVAL they show it twice or never. */
+/* Convert a local time in `zone` to Unix time. `shown` is the local date and time, encoded as if it
+ * were UTC. `text` is used in error messages.
+ * Errors: PFS_EINVAL the local time is ambiguous or doesn't exist, because the clocks were
+ * changed. */
 int pfs_zone_moment(const char *zone, time_t shown, const char *text, time_t *out) PFS_MUST_USE;
 
 #endif

@@ -1,5 +1,6 @@
-/* The parts of a time may come in any order, each at most once. Whatever isn't understood is an
- * error, except for the message that follows the stamp in a line of a log. */
+/* Parses the time formats of typed_time.h. The parts of a time may come in any order, each at most
+ * once. Unrecognized text is an error, except for the message that follows the timestamp in a log
+ * line. */
 #include "base/typed_time.h"
 
 #include <ctype.h>

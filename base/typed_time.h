@@ -1,4 +1,4 @@
-/* Times as people type them, or copy them from date(1), psql and logs:
+/* Parses times as people type them, or copy them from date(1), psql and logs:
  *
  *     now   -5min   5 minutes ago
  *     14:05   2pm   today 2:05pm   yesterday 14:00 local   2026-12-22 14:05:01.123456+01
@@ -15,22 +15,24 @@
 
 #include "base/err.h"
 
-/* Where a time is looked for if its year or its day is missing. */
+/* Whether a time without a year or a day is taken to be in the past or in the future. */
 enum pfs_time_side { PFS_TIME_PAST, PFS_TIME_FUTURE };
 
 struct pfs_typed_time {
     uint64_t ns;        /* since 1970 */
-    bool assumed_utc;   /* it has named no zone, and was taken for UTC */
-    bool assumed_local; /* ... for local time */
-    bool clock_only;    /* it has named no day */
+    bool assumed_utc;   /* the text named no zone, and UTC was assumed */
+    bool assumed_local; /* the text named no zone, and local time was assumed */
+    bool clock_only;    /* the text named no day */
 };
 
-/* Whether the text begins like a time. Other kinds of points don't, but a name may. */
+/* Whether the text begins like a time. Other ways to specify a point in history never do, except
+ * that a name may. */
 bool pfs_typed_time_is_meant(const char *text);
 
-/* Parse a time. A clock time alone is today's, and must be on `side` of now_ns.
- * Errors: PFS_EINVAL, also if the zone's clocks show it twice or never; PFS_ERANGE a clock time
- *         is on the wrong side. The message says what to type. */
+/* Parse a time. A time of day without a date means today, and must lie before or after `now_ns`, as
+ * `side` says.
+ * Errors: PFS_EINVAL, also if the local time is ambiguous or doesn't exist in its zone; PFS_ERANGE
+ * a time of day is on the wrong side of `now_ns`. The message says what to type. */
 int pfs_typed_time_parse(const char *text, uint64_t now_ns, enum pfs_time_side side,
                          struct pfs_typed_time *out) PFS_MUST_USE;
 

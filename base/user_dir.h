@@ -4,11 +4,12 @@
 
 #include "base/path.h"
 
-/* HOME, or else the directory that the list of users names; "" if there is neither. */
+/* HOME, or else the home directory in the passwd database; "" if there is neither. */
 struct pfs_path pfs_user_home(void);
 
-/* Where this user's programs keep something: at `system_path` for root, and at `below_home` for
- * others. Without HOME, a user who can write to `system_path`, or create it, keeps it there. */
+/* Choose where to store a per-user file: `system_path` for root, and `below_home`, relative to the
+ * home directory, for other users. If HOME isn't set, a user who can write to or create
+ * `system_path` gets that path, too. */
 struct pfs_path pfs_user_place(const char *system_path, const char *below_home);
 
 #endif

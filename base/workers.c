@@ -152,7 +152,8 @@ static void enqueue(struct pfs_lane_state *lane, struct pfs_task *t, uint64_t du
         pfs_task_queue_add(&lane->queue, t, pfs_mono_ns());
 }
 
-/* The deadline for which a thread must set its alarm; PFS_NEVER if a sleeper wakes in time. */
+/* The deadline for which a thread must set its alarm; PFS_NEVER if a sleeping thread will wake in
+ * time. */
 static uint64_t alarm_needed(struct pfs_lane_state *lane)
 {
     uint64_t look_ns;

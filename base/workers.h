@@ -32,14 +32,14 @@
 #define PFS_NEVER UINT64_MAX /* as a deadline */
 
 enum pfs_lane {
-    /* In the first three lanes, a run that lasts longer than a moment no longer counts against the
-     * limit. So these may wait for anything, but tasks that are due together don't each get a
-     * thread. Only for tasks of which a volume has a fixed number. */
+    /* In the first three lanes, a run stops counting against the lane's limit after a short time.
+     * So their tasks may block on anything, yet tasks that become due together don't each get a
+     * thread. Use these lanes only for tasks of which a volume has a fixed number. */
     PFS_LANE_VOLUME,
     PFS_LANE_PUBLISH, /* waits for object storage in most runs */
     PFS_LANE_INGEST,  /* applies journal; writers and readers wait for that */
     PFS_LANE_DISK,    /* waits only for local disks */
-    PFS_LANE_NETWORK, /* may wait for a quorum or a pageserver, without end */
+    PFS_LANE_NETWORK, /* may wait indefinitely for a quorum or a pageserver */
     PFS_LANE_RENEWAL, /* waits only for a pageserver */
     PFS_LANE_MERGE,   /* runs for long, may wait for object storage, and may lower its priority */
     PFS_LANE_UPLOAD,  /* has a layer in memory while it waits for object storage */
@@ -53,7 +53,8 @@ struct pfs_workers;
 
 /* Create a pool, which has no threads yet. Destroy it after all its tasks were stopped. */
 int pfs_workers_create(struct pfs_workers **out) PFS_MUST_USE;
-/* Create a share of a pool (NULL: the default one), which must outlive it. Destroy it likewise. */
+/* Create a share of a pool (NULL: the default pool). The pool must outlive the share. Destroy the
+ * share after all its tasks were stopped. */
 int pfs_workers_share(struct pfs_workers *pool, struct pfs_workers **out) PFS_MUST_USE;
 void pfs_workers_destroy(struct pfs_workers *workers);
 
@@ -71,15 +72,15 @@ struct pfs_task_config {
 struct pfs_task {
     atomic_bool started;
     atomic_bool stopping; /* a run can hand this to pfs_cancel_by() */
-    bool nudged;          /* for a run: pfs_task_nudge() was called since the previous one began */
+    bool nudged; /* for `run` to read: pfs_task_nudge() was called since the previous run began */
 
     /* Private; guarded by the lane's lock. */
     struct pfs_task_config config;
     struct pfs_lane_state *_Atomic lane;
     struct pfs_lane_share *share;
-    struct pfs_task_list *list; /* base/task_queue.h; NULL: it is in none */
+    struct pfs_task_list *list; /* the list that holds the task (base/task_queue.h), or NULL */
     struct pfs_task *next, *prev;
-    unsigned timer; /* 0: it isn't among the timers */
+    unsigned timer; /* index in the timer heap, plus 1; 0: not in the heap */
     uint64_t due_ns, began_ns;
     bool running, hurried;
     atomic_int nudges;

@@ -27,7 +27,7 @@ struct pfs_acceptor_state {
     pfs_term term;
     uint64_t leader; /* id of the proposer that this term belongs to; 0: none */
     pfs_lsn first;   /* where the journal begins; everything below was trimmed or never stored */
-    pfs_lsn commit;  /* as of the last time that something else had to be persisted */
+    pfs_lsn commit;  /* the commit LSN when the file was last written for another reason */
     struct pfs_config config;
     struct pfs_terms history; /* may extend past the journal's end: see terms.h */
 };
@@ -36,7 +36,7 @@ struct pfs_acceptor {
     struct pfs_acceptor_state state; /* state.commit is always the newest value known */
     pfs_lsn write;                   /* end of the journal */
     pfs_lsn flush;                   /* end of the durable part */
-    uint64_t epoch;                  /* of the journal: incremented when it is truncated */
+    uint64_t epoch;                  /* incremented whenever the journal is truncated */
     pfs_lsn leader_commit;           /* everything below is committed, says the leader */
     pfs_lsn fetch_end;               /* fetch journal from peers up to here; 0: nothing to fetch */
     pfs_lsn fetch_seen;              /* `write` at the last tick, to notice progress */
@@ -59,13 +59,13 @@ int pfs_acceptor_init(struct pfs_acceptor *a, const struct pfs_acceptor_state *s
 void pfs_acceptor_receive(struct pfs_acceptor *a, const struct pfs_message *m,
                           struct pfs_actions *out);
 
-/* Call this instead if there is no disk space for the journal in an APPEND. Tells the sender, and
- * does nothing else. */
+/* Call this instead of pfs_acceptor_receive() if there is no disk space for the journal in an
+ * APPEND. Tells the sender, and does nothing else. */
 void pfs_acceptor_full(struct pfs_acceptor *a, const struct pfs_message *m,
                        struct pfs_actions *out);
 
-/* Everything below lsn is durable elsewhere, says somebody other than the leader: drop as much of
- * it as is known to be committed here. */
+/* Drop the journal below `lsn`, as far as it is known here to be committed. Call this when a node
+ * other than the leader reports that everything below `lsn` is durable elsewhere. */
 void pfs_acceptor_trim(struct pfs_acceptor *a, pfs_lsn lsn, struct pfs_actions *out);
 
 /* A FLUSH has finished: the journal is durable up to lsn. Calls for an older epoch, and repeated

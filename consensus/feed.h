@@ -31,7 +31,7 @@ void pfs_feed_follow(struct pfs_feed *feed, const struct pfs_message *m);
  * caller adds the journal, and may lower `end` to the end of an earlier record. */
 bool pfs_feed_pull(const struct pfs_feed *feed, pfs_lsn first, pfs_lsn commit,
                    struct pfs_message *m);
-/* It was sent. */
+/* Record that the message from pfs_feed_pull() was sent. */
 void pfs_feed_sent(struct pfs_feed *feed, const struct pfs_message *m);
 
 #endif

@@ -37,20 +37,23 @@ enum pfs_learner_phase {
 struct pfs_learner_peer {
     struct pfs_peer_id node;
     bool welcomed; /* the fields below are known, and no other term was heard of since */
-    /* It had nothing to give, or took too long: not asked again before the next tick. */
+    /* The acceptor had no journal to send, or took too long. It isn't asked again before the next
+     * tick. */
     bool failed;
     bool surveyed; /* it answers surveys */
     bool in_term;  /* `flush` is known to be at or past the start of the term `adopted` */
     bool current;  /* it answered when the learner's configuration existed already */
     pfs_term term;
     pfs_term adopted; /* the last term whose history it has adopted */
-    pfs_lsn commit;   /* what it holds below this is committed, as it says or as was proven */
-    pfs_lsn flush;    /* end of its data on disk at its last answer, committed or not */
-    pfs_lsn first;    /* where its journal begins; 0: not known */
+    /* Its journal below this LSN is committed, as it has reported or the learner has proven. */
+    pfs_lsn commit;
+    pfs_lsn flush; /* end of its data on disk at its last answer, committed or not */
+    pfs_lsn first; /* where its journal begins; 0: not known */
 };
 
 struct pfs_learner {
-    /* A barrier changes the upper half with each configuration, to know later answers by it. */
+    /* A barrier changes the upper 32 bits of its id with each new configuration, to recognize
+     * answers to requests that were sent after the change. */
     uint64_t id;
     enum pfs_learner_phase phase;
     pfs_lsn have; /* end of the local journal, all of which is committed */
@@ -61,8 +64,8 @@ struct pfs_learner {
      * history, with a request for a vote that they can only refuse. */
     bool may_lead;
     pfs_lsn committed; /* everything below is committed; the result of a barrier */
-    pfs_lsn bound;     /* of a barrier: nothing above was committed when it began */
-    pfs_lsn proven;    /* a quorum has flushed this much in proven_term */
+    pfs_lsn bound;  /* barriers only: nothing above this LSN was committed when the barrier began */
+    pfs_lsn proven; /* a quorum has flushed this much in proven_term */
     pfs_term proven_term;
     unsigned waited;          /* number of ticks for which a quorum's answers haven't been enough */
     struct pfs_config config; /* the newest one known; generation 0: none */
@@ -96,7 +99,7 @@ void pfs_learner_receive(struct pfs_learner *l, const struct pfs_message *m,
 void pfs_learner_tick(struct pfs_learner *l, struct pfs_actions *out);
 
 /* Whether the learner can't go on before a leader has settled the journal's tail. If the journal
- * has none, the caller should have one elected. */
+ * has no leader, the caller should have one elected. */
 bool pfs_learner_needs_leader(const struct pfs_learner *l);
 
 /* Assert all invariants of a learner. Every step calls this. */

@@ -1,4 +1,4 @@
-/* Finds out what is committed without the leader's word. Two rules give a lower and an upper limit,
+/* Finds out what is committed without asking the leader. Two rules give a lower and an upper limit,
  * and a barrier is done when they meet.
  *
  * 1. What a quorum has flushed in one term, at or past that term's start, is committed, whether or

@@ -39,12 +39,12 @@ bool pfs_members_have(const struct pfs_members *members, struct pfs_peer_id node
 bool pfs_members_identical(const struct pfs_members *x, const struct pfs_members *y);
 /* The member at this address, or NULL. */
 const struct pfs_member *pfs_members_at(const struct pfs_members *members, const char *address);
-/* Whom to connect to while `now` changes to `next`, which may be empty: the members of both, as far
- * as they fit into one valid set. */
+/* The nodes to connect to while `now` changes to `next`, which may be empty: the members of both
+ * sets, as far as they fit into one valid set. */
 void pfs_members_both(const struct pfs_members *now, const struct pfs_members *next,
                       struct pfs_members *out);
 
-/* Copy the addresses of nodes that are also in `known` from there. */
+/* For each member that is also in `known`, copy its address from `known`. */
 void pfs_members_locate(struct pfs_members *members, const struct pfs_members *known);
 
 /* Whether the set keeps the limits, has no node twice, and every address is terminated. */

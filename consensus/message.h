@@ -75,8 +75,9 @@
 #include "consensus/config.h"
 
 #define PFS_LIVE_NOTHING     UINT32_MAX
-#define PFS_MESSAGE_DATA_MAX (UINT32_C(4) << 20)  /* journal bytes in one message */
-#define PFS_MESSAGE_SPAN_MAX (UINT32_C(32) << 20) /* of journal, including zeros at its end */
+#define PFS_MESSAGE_DATA_MAX (UINT32_C(4) << 20) /* journal bytes in one message */
+/* Longest LSN range of a message, including trailing zeros. */
+#define PFS_MESSAGE_SPAN_MAX (UINT32_C(32) << 20)
 
 enum pfs_message_type {
     PFS_MSG_HELLO = 1,

@@ -1,6 +1,7 @@
-/* Whether the leader of an acceptor's term is still there: what an acceptor says in a PRESENCE, and
- * what decides about a CLAIM (message.h). The code that runs an acceptor keeps this beside it, in
- * memory only. Like the state machines it is pure: all times are passed in.
+/* Decides whether the leader of an acceptor's term is still active. The result, called the
+ * *finding*, is sent in a PRESENCE, and determines whether a CLAIM is granted (message.h). The code
+ * that runs an acceptor keeps this state beside it, in memory only. Like the state machines it is
+ * pure: all times are passed in.
  *
  *   the leader                                             finding
  *   -----------------------------------------------------  ----------------------------------------
@@ -17,16 +18,16 @@
 
 #include "consensus/acceptor.h"
 
-#define PFS_PRESENCE_REDIAL_MS 500   /* a connection that breaks is made again in this time */
-#define PFS_PRESENCE_LATE_MS   2000  /* a leader that runs is heard more often */
-#define PFS_PRESENCE_HUNG_MS   10000 /* one that is silent for so long hangs, or is dead */
+#define PFS_PRESENCE_REDIAL_MS 500   /* time that a leader gets to reconnect */
+#define PFS_PRESENCE_LATE_MS   2000  /* a running leader is never silent for this long */
+#define PFS_PRESENCE_HUNG_MS   10000 /* a leader that is silent for this long is hung or dead */
 
 enum pfs_presence_state {
     PFS_PRESENCE_UNSEEN,
     PFS_PRESENCE_CANDIDATE, /* connected, and has our vote */
     PFS_PRESENCE_LEADING,   /* connected, and elected */
-    PFS_PRESENCE_LEFT,      /* it said so */
-    PFS_PRESENCE_LOST,      /* its connection has ended */
+    PFS_PRESENCE_LEFT,      /* the leader has announced that it leaves */
+    PFS_PRESENCE_LOST,      /* the leader's connection has closed */
 };
 
 /* Begins as zeros. */
@@ -38,21 +39,24 @@ struct pfs_presence {
 /* What the caller knows about time and about the leader's connection. */
 struct pfs_hearing {
     uint64_t now_ms;
-    uint64_t return_ms;  /* we have started: until then, an unseen leader may still find us */
-    uint64_t doubt_ms;   /* we stood still: until then, any leader may be connecting again */
-    uint64_t silence_ms; /* since the leader was heard, without the time in which we stood still */
-    bool brief;          /* it only holds the branch, or has said that it is ending */
+    /* After this process starts, a leader that wasn't seen yet has until this time to connect. */
+    uint64_t return_ms;
+    /* After this process has stalled, any leader has until this time to reconnect. */
+    uint64_t doubt_ms;
+    /* Time since the leader's last message, not counting stalls of this process. */
+    uint64_t silence_ms;
+    bool brief; /* the leader only holds the branch, or has announced that it is shutting down */
 };
 
-/* Call this after the acceptor has handled a message. Returns true if the leader has sent it, and
- * is thus connected by the connection on which it came. */
+/* Call this after the acceptor has handled a message. Returns true if the sender is the leader; the
+ * connection on which the message arrived is then the leader's connection. */
 bool pfs_presence_note(struct pfs_presence *p, const struct pfs_acceptor_state *state,
                        const struct pfs_message *m);
 /* Call this before the acceptor handles a message that came on the leader's connection: it may say
  * that the leader leaves, or no longer wants to be elected. */
 void pfs_presence_note_leave(struct pfs_presence *p, const struct pfs_acceptor_state *state,
                              const struct pfs_message *m);
-/* The leader's connection has ended. */
+/* Record that the leader's connection has closed. */
 void pfs_presence_lose(struct pfs_presence *p, uint64_t now_ms);
 
 /* The finding for a PROBE or CLAIM, to be put into its flags before the acceptor gets it:

@@ -15,7 +15,7 @@
  * term is fenced permanently.
  *
  * With `if_free`, it asks by PROBE and campaigns by CLAIM (proposer_probe.c). It requests a new
- * term only after a quorum has reached the one before, and has found its leader gone.
+ * term only after a quorum has reached the previous term, and has found that term's leader gone.
  *
  * - Votes and positions count only from members with the right incarnation (config.h).
  * - A newer configuration is adopted before an election is won (proposer_elect.c).
@@ -44,8 +44,8 @@ enum pfs_proposer_phase {
 struct pfs_peer {
     struct pfs_peer_id node;
     bool welcomed;       /* has answered HELLO or PROBE since ASK began */
-    uint32_t finding;    /* then, the flags of its PRESENCE, */
-    pfs_term term;       /* and its term */
+    uint32_t finding;    /* if `welcomed`: the flags of its PRESENCE */
+    pfs_term term;       /* if `welcomed`: the acceptor's term */
     bool granted;        /* has given us its vote in this term */
     bool adopted;        /* follows us in this term; the fields below are valid only then */
     bool rewound;        /* `next` was moved back since the last tick */
@@ -54,21 +54,22 @@ struct pfs_peer {
     pfs_lsn flush;       /* end of its durable journal; never decreases */
     pfs_lsn commit;      /* as last reported on the current connection */
     pfs_lsn next;        /* the LSN to send from next */
-    uint64_t stranger;   /* another incarnation of this node has answered: its number */
+    uint64_t stranger;   /* if another incarnation of this node has answered, that incarnation */
 };
 
 struct pfs_proposer {
     uint64_t id;
     enum pfs_proposer_phase phase;
-    pfs_term term; /* requested or led */
-    pfs_term seen; /* the highest seen anywhere */
+    pfs_term term; /* the term that we campaign for or lead */
+    pfs_term seen; /* the highest term seen anywhere */
     pfs_lsn first; /* where the local journal begins */
     bool complete; /* the local journal is complete: see pfs_proposer_start */
     bool bare;     /* there is no local journal: see pfs_proposer_start */
     bool if_free;  /* see pfs_proposer_start, also for the next two */
     pfs_term overruled;
     uint64_t silence_ms;
-    bool levels; /* CAMPAIGN: it only brings acceptors that lag to the term of the others */
+    /* CAMPAIGN: this campaign only raises lagging acceptors to the term of the others. */
+    bool levels;
     /* Before the election: end of the local journal that is known to be committed. */
     pfs_lsn have;
     pfs_lsn start;   /* LEAD: where this term began */
@@ -114,8 +115,10 @@ struct pfs_proposer_start {
     bool bare;
     /* Don't disturb a leader that is still there: stay in ASK until a quorum finds it gone. */
     bool if_free;
-    pfs_term overruled;  /* then: the leaders of this and earlier terms don't count */
-    uint64_t silence_ms; /* nor one that is connected, but silent for longer; 0: no limit */
+    pfs_term overruled; /* with `if_free`: ignore the leaders of this and earlier terms */
+    /* With `if_free`: ignore a connected leader that is silent for longer than this; 0: no
+     * limit. */
+    uint64_t silence_ms;
 };
 
 /* Initialize a proposer, and send HELLO. */
@@ -144,17 +147,18 @@ void pfs_proposer_disconnected(struct pfs_proposer *p, struct pfs_peer_id node);
  * others who read from the acceptors wait for it. */
 void pfs_proposer_tell_commit(struct pfs_proposer *p, struct pfs_actions *out);
 
-/* Announce that this proposer ends, by a HELLO, which a leader never sends otherwise. */
+/* Announce that this proposer is shutting down, by a HELLO, which a leader never sends
+ * otherwise. */
 void pfs_proposer_leave(struct pfs_proposer *p, struct pfs_actions *out);
 
 /* LEAD: the local journal was appended to, up to lsn, the end of a record. */
 void pfs_proposer_written(struct pfs_proposer *p, pfs_lsn lsn);
 
-/* LEAD: the next message for an acceptor, to be called when its connection has room. m is an APPEND
- * of [begin, end), to which the caller adds the journal. To keep the limits of message.h the caller
- * may lower m->end to the end of an earlier record. After sending, it reports the end with
- * pfs_proposer_sent(). Returns false if there is nothing to send. Each connection thus sets its own
- * pace: a slow acceptor neither delays the others nor fills the memory. */
+/* LEAD: the next message for an acceptor, to be called when its connection can accept more data. m
+ * is an APPEND of [begin, end), to which the caller adds the journal. To keep the limits of
+ * message.h the caller may lower m->end to the end of an earlier record. After sending, it reports
+ * the end with pfs_proposer_sent(). Returns false if there is nothing to send. Each connection thus
+ * sets its own pace: a slow acceptor neither delays the others nor fills the memory. */
 bool pfs_proposer_pull(const struct pfs_proposer *p, struct pfs_peer_id node,
                        struct pfs_message *m);
 void pfs_proposer_sent(struct pfs_proposer *p, struct pfs_peer_id node, pfs_lsn end);

@@ -27,7 +27,8 @@ void pfs_proposer_on_welcome(struct pfs_proposer *p, const struct pfs_message *m
                              struct pfs_actions *out);
 void pfs_proposer_on_vote(struct pfs_proposer *p, const struct pfs_message *m,
                           struct pfs_actions *out);
-/* Note that an acceptor has answered in ASK. Returns its peer, or NULL if it is none. */
+/* Note that an acceptor has answered in ASK. Returns its peer, or NULL if the sender isn't a
+ * peer. */
 struct pfs_peer *pfs_proposer_welcome(struct pfs_proposer *p, const struct pfs_message *m,
                                       struct pfs_actions *out);
 /* Request votes in this term. */

@@ -33,20 +33,20 @@ struct pfs_follows {
 };
 
 struct pfs_subscription {
-    pfs_lsn have;           /* the journal is here up to there */
-    pfs_lsn end;            /* the source may send up to there */
-    uint64_t window;        /* bytes that may be here and not consumed */
+    pfs_lsn have;           /* the journal was received up to this LSN */
+    pfs_lsn end;            /* the source may send up to this LSN */
+    uint64_t window;        /* limit on bytes received but not consumed */
     unsigned n_members;     /* number of safekeepers, connected or not */
     unsigned source;        /* PFS_SOURCE_NONE: none */
-    uint8_t connected;      /* one bit for each source, as in the next three */
-    uint8_t absent;         /* it doesn't have the branch */
-    uint8_t lacks;          /* it has dropped what comes next */
-    uint8_t fired;          /* its watch has reported, and isn't armed */
+    uint8_t connected;      /* bit mask of safekeepers, like the next three fields */
+    uint8_t absent;         /* safekeepers that don't have the branch */
+    uint8_t lacks;          /* safekeepers that have dropped the journal we need next */
+    uint8_t fired;          /* safekeepers whose watch has fired and isn't armed again */
     bool restarted;         /* the source was told to start again from `have` */
-    pfs_lsn first;          /* lowest LSN from which those that lack something have the journal */
+    pfs_lsn first;          /* the lowest LSN that any safekeeper in `lacks` still has */
     pfs_lsn source_commit;  /* the source's commit */
     pfs_lsn best, old_best; /* the highest commit of any safekeeper: now, and at the last tick */
-    pfs_lsn old_have;       /* at the last tick */
+    pfs_lsn old_have;       /* `have` at the last tick */
 };
 
 enum pfs_subscription_news {
@@ -69,13 +69,13 @@ enum pfs_subscription_news pfs_subscription_receive(struct pfs_subscription *s, 
 /* The journal that this source sent is damaged. It is treated as if it didn't have the branch. */
 void pfs_subscription_damaged(struct pfs_subscription *s, unsigned source, struct pfs_follows *out);
 
-/* Everything up to lsn was consumed: there is room for more. */
+/* Record that everything up to `lsn` was consumed, which opens the window for more. */
 void pfs_subscription_consumed(struct pfs_subscription *s, pfs_lsn lsn, struct pfs_follows *out);
 
 /* About a second has passed. coming: bytes keep arriving from the source, if only slowly. */
 void pfs_subscription_tick(struct pfs_subscription *s, bool coming, struct pfs_follows *out);
 
-/* Asserts all that is always true. Called by each step. */
+/* Assert all invariants of a subscription. Every step calls this. */
 void pfs_subscription_audit(const struct pfs_subscription *s);
 
 #endif

@@ -5,8 +5,9 @@
  * The answer is a VOTE for term 0, which is never granted, and says what every VOTE says: term,
  * configuration, commit, flush, and the history up to flush.
  *
- * If `begin` is past the acceptor's end, it also fetches the journal up to there from peers that
- * follow the same leader. That is safe whoever asks, as the leader would send the same bytes. */
+ * If `begin` is past the acceptor's end, the acceptor also fetches the journal up to there from
+ * peers that follow the same leader. That is safe whoever asks, as the leader would send the same
+ * bytes. */
 #ifndef PFS_CONSENSUS_SURVEY_H
 #define PFS_CONSENSUS_SURVEY_H
 

@@ -83,7 +83,7 @@ static inline size_t pfs_wire_len(const struct pfs_wire_header *header)
 }
 
 /* Decode a whole message: buf holds header, body and data. On success m has passed
- * pfs_message_check(), and points into room and buf. Errors: PFS_ECORRUPT, PFS_ENOMEM. */
+ * pfs_message_check(), and points into `room` and `buf`. Errors: PFS_ECORRUPT, PFS_ENOMEM. */
 int pfs_wire_decode(const unsigned char *buf, const struct pfs_wire_header *header,
                     struct pfs_wire_room *room, struct pfs_message *m) PFS_MUST_USE;
 

@@ -232,7 +232,7 @@ int pfs_dial_begin(const char *address, struct pfs_dial *d)
     if (!v6)
         d->n = 0; /* a name may have IPv6 addresses although this machine has no IPv6 */
     if (d->n == PFS_DIAL_MAX)
-        d->n--; /* leave room for one IPv4 address */
+        d->n--; /* keep a slot for one IPv4 address */
     take_family(d, &found, AF_INET, v6, port);
     if (d->fd < 0)
         d->fd = make_socket(AF_INET);

@@ -29,7 +29,7 @@ void pfs_address_tune(int fd);
 /* --- connecting ------------------------------------------------------------------------------- */
 
 #define PFS_DIAL_MAX     6    /* how many addresses of a name are tried */
-#define PFS_DIAL_TRY_MS  2500 /* per address, if there is another one */
+#define PFS_DIAL_TRY_MS  2500 /* timeout per address, if another is left to try */
 #define PFS_DIAL_POLL_MS 2    /* how often an event loop asks whether a name is resolved */
 
 /* A connection attempt. All addresses of a name are tried in turn on the same socket, so that it

@@ -1,5 +1,6 @@
-/* When the certificates of this process expire, for its status and its metrics. pfs_tls_load()
- * notes what it loads, and net/metrics_http.h shows it. Threads: any. */
+/* Tracks when the certificates of this process expire, for its status and its metrics.
+ * pfs_tls_load() records the certificates that it loads, and net/metrics_http.h exports their
+ * expiry times. Threads: any. */
 #ifndef PFS_NET_CERT_EXPIRY_H
 #define PFS_NET_CERT_EXPIRY_H
 
@@ -7,15 +8,16 @@
 #include <stdint.h>
 #include <stdio.h>
 
-#define PFS_CERT_WARN_DAYS 30 /* before the end; as in packaging/monitoring/alerts.yml */
+/* Warn this long before expiry; as in packaging/monitoring/alerts.yml. */
+#define PFS_CERT_WARN_DAYS 30
 
 enum pfs_cert_kind {
     PFS_CERT_OWN,
-    PFS_CERT_AUTHORITY, /* the one that has signed our own */
+    PFS_CERT_AUTHORITY, /* the CA that has signed our certificate */
 };
 
-/* Note the end of the certificate that is now in use from this file, in nanoseconds since 1970.
- * At most 16 files are kept; beyond that, those that expire first. */
+/* Record the expiry time, in nanoseconds since 1970, of the certificate that is now in use from
+ * this file. At most 16 files are tracked; if there are more, those that expire first are kept. */
 void pfs_cert_expiry_note(enum pfs_cert_kind kind, const char *file, uint64_t end_ns);
 /* The same for the first certificate in a file, if it has one. */
 void pfs_cert_expiry_note_file(enum pfs_cert_kind kind, const char *file);

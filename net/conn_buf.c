@@ -4,7 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define FIRST_BYTES 256 /* room for a heartbeat, of which thousands of channels have one at once */
+/* Just enough for a heartbeat: thousands of channels may each queue one at once. */
+#define FIRST_BYTES 256
 
 bool pfs_conn_buf_reserve(struct pfs_conn_buf *b, size_t n)
 {

@@ -19,8 +19,8 @@ static inline size_t pfs_conn_buf_len(const struct pfs_conn_buf *b)
     return b->end - b->begin;
 }
 
-/* Make room for n more bytes at the end; this may move the contents. Returns false if there is no
- * memory. */
+/* Ensure capacity for n more bytes at the end; this may move the contents. Returns false if there
+ * is no memory. */
 bool pfs_conn_buf_reserve(struct pfs_conn_buf *b, size_t n);
 /* Append n bytes. Returns false if there is no memory. */
 bool pfs_conn_buf_put(struct pfs_conn_buf *b, const void *data, size_t n);

@@ -1,4 +1,4 @@
-/* What the handler of a gRPC call sees. All calls are unary: one request, one reply.
+/* The interface for handlers of gRPC calls. All calls are unary: one request, one reply.
  *
  *     static int delete_volume(void *ctx, struct pfs_grpc_call *call, const void *message)
  *     {
@@ -50,7 +50,7 @@ struct pfs_grpc_method {
      * pfs_grpc_code_of() translates. The thread's error message goes to the client and to the log.
      * In the request, a missing string is "" and a missing message NULL. */
     int (*run)(void *ctx, struct pfs_grpc_call *call, const void *request);
-    bool changes; /* it is logged also when it succeeds */
+    bool changes; /* log successful calls, too */
 };
 
 /* Set the thread's error message and return the code. To keep the message that a failed function
@@ -67,9 +67,10 @@ const char *pfs_grpc_code_name(enum pfs_grpc_code code);
  * without this replies with an empty message. Errors: PFS_ENOMEM. */
 int pfs_grpc_reply(struct pfs_grpc_call *call, const ProtobufCMessage *reply) PFS_MUST_USE;
 
-/* Keep other calls away from something, such as "volume a/main", until the handler has returned.
- * A call may guard up to four things, and the same one again. The log names the first.
- * Returns 0, PFS_GRPC_ABORTED if another call guards it, or PFS_ENOMEM. */
+/* Lock a named resource, such as "volume a/main", against other calls until the handler has
+ * returned. A call may guard up to four resources, and may guard the same one repeatedly. The log
+ * names the call's first resource.
+ * Returns 0, PFS_GRPC_ABORTED if another call guards the resource, or PFS_ENOMEM. */
 int pfs_grpc_guard(struct pfs_grpc_call *call, const char *fmt, ...)
     __attribute__((format(printf, 2, 3))) PFS_MUST_USE;
 

@@ -10,7 +10,7 @@
 
 #define PFS_GRPC_GUARDS_MAX 4
 
-/* A method as it is served. */
+/* A registered method, with its handler's context and its metrics. */
 struct pfs_grpc_route {
     const struct pfs_grpc_method *method;
     void *ctx;
@@ -19,7 +19,7 @@ struct pfs_grpc_route {
 
 /* The calls of a server that have a thread. */
 struct pfs_grpc_calls {
-    pthread_mutex_t mu;                                /* a leaf */
+    pthread_mutex_t mu;                                /* a leaf lock */
     LIST_HEAD(pfs_grpc_call_list, pfs_grpc_call) list; /* changed under mu, by the server */
     atomic_uint n;
     int wake_fd; /* an eventfd, written when a call is done */
@@ -29,7 +29,8 @@ struct pfs_grpc_call {
     LIST_ENTRY(pfs_grpc_call) link;
     struct pfs_grpc_calls *calls;
     struct pfs_grpc_route *route;
-    struct pfs_grpc_stream *stream; /* the server thread's; NULL: nobody waits for the answer */
+    /* Used only by the server's thread; NULL: nobody waits for the answer. */
+    struct pfs_grpc_stream *stream;
     pthread_t thread;
     uint64_t began_ns, deadline_ns; /* UINT64_MAX: none */
     atomic_bool canceled, done;
@@ -51,8 +52,8 @@ struct pfs_grpc_call *pfs_grpc_call_begin(struct pfs_grpc_calls *calls,
                                           const struct pfs_grpc_request *request);
 /* Tell the handler to give up. If it does, the call ends with this code. */
 void pfs_grpc_call_cancel(struct pfs_grpc_call *call, enum pfs_grpc_code code);
-/* Answer and free the calls that are done, and end the wait of those whose deadline has passed.
- * Returns the next deadline, or UINT64_MAX. */
+/* Answer and free the calls that are done, and cancel those whose deadline has passed, answering
+ * them with DEADLINE_EXCEEDED. Returns the next deadline, or UINT64_MAX. */
 uint64_t pfs_grpc_calls_attend(struct pfs_grpc_calls *calls);
 
 #endif

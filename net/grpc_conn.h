@@ -1,5 +1,6 @@
 /* The server's side of one gRPC connection: HTTP/2 by nghttp2, and gRPC's framing on top. It knows
- * no sockets, threads or clocks. Threads: one at a time for all connections of a site.
+ * no sockets, threads or clocks. Threads: one at a time for all connections that share a
+ * `pfs_grpc_site`.
  *
  * A request is a POST to the method's path. Its body, like that of a reply, is
  *
@@ -32,7 +33,7 @@ struct pfs_grpc_request {
     size_t len;
 };
 
-/* What connections ask of their server. */
+/* The callbacks and state that a server provides to all its connections. */
 struct pfs_grpc_site {
     /* Write to the peer. Returns the number of bytes taken, which may be 0, or -1 if it is gone. */
     ssize_t (*send)(void *peer, const uint8_t *data, size_t len);
@@ -44,7 +45,7 @@ struct pfs_grpc_site {
     /* The stream of this tag has ended before its answer, and must not be used any more. */
     void (*abandon)(void *tag);
     void *ctx;
-    unsigned n_streams; /* counted by the connections */
+    unsigned n_streams; /* open streams; the connections update this count */
 };
 
 /* The site is borrowed. Errors: PFS_ENOMEM. */
@@ -57,7 +58,7 @@ void pfs_grpc_conn_destroy(struct pfs_grpc_conn *conn);
 bool pfs_grpc_conn_receive(struct pfs_grpc_conn *conn, const uint8_t *data, size_t len);
 /* Send what is due. Returns false if the connection has to be closed. */
 bool pfs_grpc_conn_send(struct pfs_grpc_conn *conn);
-/* Whether the peer didn't take all that the last pfs_grpc_conn_send() had for it. */
+/* Whether the last pfs_grpc_conn_send() left output that the peer didn't accept. */
 bool pfs_grpc_conn_is_blocked(const struct pfs_grpc_conn *conn);
 /* Tell the peer that no further calls are accepted. */
 void pfs_grpc_conn_go_away(struct pfs_grpc_conn *conn);

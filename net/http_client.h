@@ -14,14 +14,14 @@ struct pfs_http;
 
 #define PFS_HTTP_HEADERS_MAX 16
 
-/* A deadline that moves while a transfer advances. The attempts of one request share it, so
- * sending the same bytes again earns no further attempt. But one that has begun may go on for as
- * long as it moves. */
+/* A deadline that is extended whenever a transfer makes progress. All attempts of one request share
+ * it, and only an attempt that gets further than the earlier ones extends it. An attempt that has
+ * already begun may continue past the deadline for as long as it keeps transferring data. */
 struct pfs_http_progress {
     uint64_t patience_ns;
     uint64_t deadline_ns;    /* monotonic: patience_ns after the last progress */
     uint64_t furthest_bytes; /* the most that an attempt has sent and received */
-    unsigned timeouts;       /* attempts that have ended in silence */
+    unsigned timeouts;       /* number of attempts that have timed out */
 };
 
 struct pfs_http_request {
@@ -33,11 +33,12 @@ struct pfs_http_request {
     size_t body_len;
     /* The body of a 2xx response is appended here; NULL: it is dropped. */
     struct pfs_buf *into;
-    uint64_t deadline_ns;               /* monotonic */
-    struct pfs_http_progress *progress; /* or NULL; replaces that deadline, to within a second */
-    const atomic_bool *cancel;          /* or NULL */
-    bool direct;                        /* use no proxy, whatever the environment says */
-    bool patient;                       /* the server may be silent until the deadline */
+    uint64_t deadline_ns; /* monotonic */
+    /* If not NULL, replaces `deadline_ns`; accurate to a second. */
+    struct pfs_http_progress *progress;
+    const atomic_bool *cancel; /* or NULL */
+    bool direct;               /* use no proxy, whatever the environment says */
+    bool patient;              /* the server may be silent until the deadline */
 };
 
 /* Strings are "" if the response didn't have them. */
@@ -52,7 +53,7 @@ struct pfs_http_answer {
     char request_id[80];    /* of S3, Azure or Google */
     char bucket_region[64]; /* x-amz-bucket-region */
     char generation[32];    /* x-goog-generation */
-    char xxh3[32];          /* the object's metadata of that name */
+    char xxh3[32];          /* the object's "xxh3" metadata */
     char error[4096];       /* beginning of the body of a response other than 2xx */
     bool sent;              /* at least a part of the request may have reached the server */
     bool untrusted;         /* the server's certificate couldn't be verified */
@@ -63,9 +64,10 @@ static inline bool pfs_http_is_2xx(const struct pfs_http_answer *a)
     return a->status >= 200 && a->status <= 299;
 }
 
-/* place: where most requests go. All objects of the process with the same place and ca share their
- * connections. ca: a file of certificates, their PEM text, or NULL for the system's. max_send and
- * max_receive limit each request, in bytes per second; 0: no limit. */
+/* Create a client. `place` identifies the server to which most requests go. All clients in the
+ * process with the same `place` and `ca` share their connections. ca: a file of certificates, their
+ * PEM text, or NULL for the system's. max_send and max_receive limit each request, in bytes per
+ * second; 0: no limit. */
 int pfs_http_create(const char *place, const char *ca, uint64_t max_send, uint64_t max_receive,
                     struct pfs_http **out) PFS_MUST_USE;
 void pfs_http_destroy(struct pfs_http *http);

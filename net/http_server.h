@@ -1,6 +1,6 @@
-/* An HTTP server (libmicrohttpd), with or without TLS, that idle or slow connections can't silence:
- * a connection counts as idle (base/idle_sockets.h) until its whole request has arrived. Each
- * connection has a thread. */
+/* An HTTP server (libmicrohttpd), with or without TLS, from which idle or slow connections can't
+ * lock other clients out: a connection counts as idle (base/idle_sockets.h) until its whole request
+ * has arrived. Each connection has a thread. */
 #ifndef PFS_NET_HTTP_SERVER_H
 #define PFS_NET_HTTP_SERVER_H
 
@@ -18,14 +18,14 @@ struct pfs_http_site {
     /* Queues the response to a request. Threads: several at once. */
     enum MHD_Result (*answer)(void *ctx, struct MHD_Connection *c, const char *method,
                               const char *url);
-    /* Whether the request shows who has sent it. Others count as idle again while they take their
-     * response. NULL: none does. */
+    /* Whether the request is authenticated. The connection of an unauthenticated request counts as
+     * idle again while it receives its response. NULL: no request is authenticated. */
     bool (*is_trusted)(void *ctx, struct MHD_Connection *c);
     /* How many bytes of this request's body may be kept. NULL: bodies are ignored. */
     size_t (*body_max)(void *ctx, struct MHD_Connection *c);
     void *ctx;
-    unsigned timeout_s;       /* a connection ends if nothing moves for so long */
-    unsigned clients_max;     /* besides idle ones; 0: 64 */
+    unsigned timeout_s;       /* close a connection after this long without traffic */
+    unsigned clients_max;     /* limit on connections that aren't idle; 0: 64 */
     struct pfs_http_tls *tls; /* borrowed; NULL: plain HTTP */
 };
 

@@ -8,12 +8,15 @@
 struct pfs_metrics_http;
 
 struct pfs_metrics_source {
-    char *(*text)(void *ctx);                /* to be freed; NULL: out of memory */
-    const char *(*why_unhealthy)(void *ctx); /* a line, which is copied; NULL: all is well */
+    char *(*text)(void *ctx); /* returns the metrics, which the caller frees; NULL: out of memory */
+    /* For /health: returns a one-line reason, which is copied, or NULL if healthy. */
+    const char *(*why_unhealthy)(void *ctx);
     void *ctx;
-    /* The same for /ready, which also needs health; or NULL. */
+    /* Like `why_unhealthy`, for /ready, which also fails while the source is unhealthy. May be
+     * NULL. */
     const char *(*why_unready)(void *ctx);
-    /* The same for /health?of=process, which no single volume may fail; NULL: why_unhealthy. */
+    /* Like `why_unhealthy`, for /health?of=process, which must not fail because of a single volume.
+     * If NULL, `why_unhealthy` is used. */
     const char *(*why_unfit)(void *ctx);
 };
 

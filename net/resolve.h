@@ -13,9 +13,10 @@
 
 #include "base/err.h"
 
-#define PFS_RESOLVE_MAX      8    /* addresses per name */
-#define PFS_RESOLVE_WAIT_MS  2000 /* for the first answer for a name */
-#define PFS_RESOLVE_AGAIN_MS 200  /* for a later one, by those who can wait without blocking */
+#define PFS_RESOLVE_MAX     8    /* addresses per name */
+#define PFS_RESOLVE_WAIT_MS 2000 /* how long to wait for a name's first answer */
+/* How long event loops wait, without blocking, for a refreshed answer. */
+#define PFS_RESOLVE_AGAIN_MS 200
 
 struct pfs_resolved {
     unsigned n;
@@ -25,8 +26,9 @@ struct pfs_resolved {
 /* host: a name, or a numeric address. Threads: any. Errors: PFS_ENOENT there is no such name, or it
  * isn't resolved yet (try again); PFS_ENOMEM. */
 int pfs_resolve(const char *host, struct pfs_resolved *out) PFS_MUST_USE;
-/* Look the name up, unless that was done just now, and say whether pfs_resolve() had better be
- * called later: it would wait for the first answer, or return one that is just being replaced. */
+/* Start resolving the name, unless that was done just now. Returns true if the caller should
+ * postpone pfs_resolve(), which would block for the first answer, or return an answer that is being
+ * refreshed. */
 bool pfs_resolve_would_block(const char *host);
 
 #endif

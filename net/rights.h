@@ -1,4 +1,4 @@
-/* What the holder of a certificate may do. URIs in its subjectAltName say it:
+/* The access rights of a certificate's holder, given by URIs in its subjectAltName:
  *
  *     pagefs:safekeeper                 to be a safekeeper, which may fetch any branch from others
  *     pagefs:volume:VOLUME              everything with this volume: to be its owner
@@ -12,8 +12,8 @@
  * volume's own journal, branch 0: a mount of the volume's files, or its pageserver. It declares
  * branches deleted, lets safekeepers drop journal, and changes the volume's safekeepers.
  *
- * A program ignores the kinds of URIs that are newer than itself, so it refuses those who have
- * nothing else. The first release knows only the first two; compute is the newest. */
+ * A program ignores the kinds of URIs that are newer than itself, so it refuses a certificate that
+ * has only such URIs. The first release knows only the first two kinds; compute is the newest. */
 #ifndef PFS_NET_RIGHTS_H
 #define PFS_NET_RIGHTS_H
 
@@ -27,7 +27,7 @@
 #define PFS_ANY_BRANCH     UINT32_MAX
 #define PFS_GRANT_URI      80
 
-enum pfs_right {                   /* each includes those before */
+enum pfs_right {                   /* each right includes the lower ones */
                  PFS_MAY_READ = 1, /* the role reader */
                  PFS_MAY_WRITE,    /* compute */
                  PFS_MAY_MANAGE,   /* writer */
@@ -51,8 +51,8 @@ struct pfs_rights {
  * least one branch. */
 bool pfs_rights_allow(const struct pfs_rights *rights, enum pfs_right right,
                       const uint8_t volume[16], uint32_t branch);
-/* The same as an error: PFS_EACCES. The message names the right, and the command that makes a
- * certificate with it. */
+/* Like pfs_rights_allow(), but fails with PFS_EACCES if the right is missing. The message names the
+ * right, and the command that creates a certificate with it. */
 int pfs_rights_check(const struct pfs_rights *rights, enum pfs_right right,
                      const uint8_t volume[16], uint32_t branch) PFS_MUST_USE;
 
@@ -60,7 +60,7 @@ const char *pfs_right_role(enum pfs_right right); /* "owner", "writer", "compute
 
 /* Add what a URI allows. Unknown ones allow nothing. */
 void pfs_rights_add(struct pfs_rights *rights, const char *uri);
-/* Parse "VOLUME" or "VOLUME:BRANCH"; out->right is set. Errors: PFS_EINVAL. */
+/* Parse "VOLUME" or "VOLUME:BRANCH". The caller must have set out->right. Errors: PFS_EINVAL. */
 int pfs_grant_parse(const char *text, struct pfs_grant *out) PFS_MUST_USE;
 void pfs_grant_print(const struct pfs_grant *grant, char uri[PFS_GRANT_URI]);
 

@@ -1,5 +1,6 @@
-/* The poller knows a socket by its number, not by its address: one may be removed and freed just
- * after a wait has returned it. */
+/* The thread that wakes tasks when their sockets are ready. The poller identifies a socket by its
+ * number, not by a pointer, because a socket may be removed and freed just after a wait has
+ * returned it. */
 #include "net/task_sockets.h"
 
 #include <pthread.h>
@@ -17,7 +18,7 @@ static struct {
     atomic_bool ending;
 
     pthread_mutex_t mu;
-    struct pfs_task_socket **by_fd; /* guarded by mu, like room and each socket's `watched` */
+    struct pfs_task_socket **by_fd; /* guarded by mu, like `room` and each socket's `watched` */
     size_t room;
 } all = {.life_mu = PTHREAD_MUTEX_INITIALIZER, .mu = PTHREAD_MUTEX_INITIALIZER};
 

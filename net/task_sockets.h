@@ -20,8 +20,9 @@ struct pfs_task_socket {
 int pfs_task_socket_add(struct pfs_task_socket *s, int fd, struct pfs_task *task) PFS_MUST_USE;
 void pfs_task_socket_remove(struct pfs_task_socket *s);
 
-/* Wake the task once, when the socket has one of these events of epoll. It is never woken unless
- * it awaits one, but then may be without a reason. Returns false if the kernel refuses. */
+/* Wake the task once, when one of these epoll events occurs on the socket. The socket wakes the
+ * task only after this call, but the wake-up may be spurious. Returns false if the kernel
+ * refuses. */
 bool pfs_task_socket_await(struct pfs_task_socket *s, uint32_t events);
 
 #endif

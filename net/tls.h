@@ -8,10 +8,10 @@
 
 #include "net/rights.h"
 
-/* Shared by many connections; threads: any. Before each new connection, files that have changed are
- * loaded again. If they can't be used, or our certificate isn't accepted by our own CA file any
- * more, what was loaded before stays in use. The log says either. Existing connections keep what
- * they need. */
+/* The loaded certificates and key, shared by many connections; threads: any. Before each new
+ * connection, files that have changed are loaded again. If they can't be used, or our certificate
+ * isn't accepted by our own CA file any more, what was loaded before stays in use. Both outcomes
+ * are logged. Existing connections keep what they need. */
 struct pfs_tls;
 
 /* Load PEM files: one or more CA certificates; our own certificate, optionally followed by its
@@ -22,8 +22,9 @@ struct pfs_tls;
  * and may use TLS 1.2. */
 int pfs_tls_load(const char *ca_file, const char *cert_file, const char *key_file,
                  struct pfs_tls **out) PFS_MUST_USE;
-/* For such a server, with a new certificate that no client can verify. It has no files, so it must
- * not be given to pfs_tls_reload() or pfs_tls_check(). */
+/* Create a TLS context with a new self-signed certificate, which no client can verify, for a server
+ * whose clients show no certificate. It has no files, so it must not be given to pfs_tls_reload()
+ * or pfs_tls_check(). */
 int pfs_tls_create_self_signed(struct pfs_tls **out) PFS_MUST_USE;
 void pfs_tls_free(struct pfs_tls *tls);
 /* Load the files again if they have changed. Call this every few seconds, so that the log soon says

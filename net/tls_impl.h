@@ -21,7 +21,7 @@ struct pfs_tls_stream {
     /* Name or address that the other side's certificate must have; "" on the accepting side. */
     char host[PFS_HOST_MAX];
     const char *protocol; /* what the accepting side agrees to by ALPN; set after begin */
-    char why[320];        /* why its certificate was refused; "": it wasn't */
+    char why[320];        /* why the peer's certificate was refused; "": it wasn't */
 };
 
 enum pfs_tls_result {
@@ -43,7 +43,8 @@ enum pfs_tls_result pfs_tls_handshake(struct pfs_tls_stream *s);
 enum pfs_tls_result pfs_tls_read(struct pfs_tls_stream *s, void *buf, size_t max, size_t *n_out);
 /* Encrypt everything; more than PFS_TLS_RECORD bytes become several records. */
 enum pfs_tls_result pfs_tls_write(struct pfs_tls_stream *s, const void *data, size_t len);
-/* Tell the other side that nothing was cut off, if the handshake is complete. */
+/* Send the close_notify alert, if the handshake is complete, so that the peer knows that the stream
+ * wasn't truncated. */
 void pfs_tls_say_goodbye(struct pfs_tls_stream *s);
 /* Whether the handshake has agreed on s->protocol. */
 bool pfs_tls_has_protocol(const struct pfs_tls_stream *s);
@@ -53,9 +54,9 @@ void pfs_tls_why(const struct pfs_tls_stream *s, char *text, size_t size);
 /* The rights of the other side's certificate, after the handshake. */
 void pfs_tls_rights(const struct pfs_tls_stream *s, struct pfs_rights *out);
 
-/* For a stream that was begun with tls, after its handshake: whether our files were loaded again
- * since; and whether a new handshake would accept the other side's certificate. Errors:
- * PFS_EACCES. */
+/* Two checks for a stream that was begun with `tls` and has completed its handshake. The first
+ * returns whether our certificate files were reloaded since. The second checks whether a new
+ * handshake would still accept the peer's certificate. Errors: PFS_EACCES it wouldn't. */
 bool pfs_tls_was_reloaded(struct pfs_tls *tls, const struct pfs_tls_stream *s);
 int pfs_tls_verify_again(struct pfs_tls *tls, const struct pfs_tls_stream *s) PFS_MUST_USE;
 

@@ -1,5 +1,6 @@
-/* Zones: groups of machines that may fail together. A server is told its zone; one without has "".
- * These functions decide from plain values. Threads: any. */
+/* Spreads servers over zones, and predicts what the loss of a zone would do. A zone is a group of
+ * machines that may fail together. A server's zone is configured; "" means none. The decisions are
+ * pure functions of their arguments. Threads: any. */
 #ifndef PFS_NET_ZONES_H
 #define PFS_NET_ZONES_H
 
@@ -10,7 +11,7 @@
 
 #define PFS_ZONE_MAX      64 /* with its final NUL */
 #define PFS_ZONE_VARIABLE "PAGEFS_ZONE"
-#define PFS_ZONED_MAX     32 /* servers of one kind */
+#define PFS_ZONED_MAX     32 /* maximum number of servers of one kind */
 
 /* Check a zone's name, which may be whatever Kubernetes allows in a label. Errors: PFS_EINVAL. */
 int pfs_zone_check(const char *name) PFS_MUST_USE;
@@ -36,32 +37,35 @@ struct pfs_zoned_servers {
     struct pfs_zoned_server {
         const char *address, *zone;
         enum pfs_zoned_state state;
-        const char *why; /* it is silent, such as "has a full disk"; NULL: it is unavailable */
+        /* Why the server is silent, such as "has a full disk"; NULL: it is unavailable. */
+        const char *why;
     } at[PFS_ZONED_MAX];
 };
 
 enum pfs_zone_outcome {
-    PFS_ZONE_SURVIVES, /* whichever zone is lost, and wherever the servers without one are */
+    /* Service survives the loss of any one zone, wherever the servers without a zone are. */
+    PFS_ZONE_SURVIVES,
     PFS_ZONE_UNKNOWN,
-    PFS_ZONE_STOPS, /* with the loss of a certain zone, even if all silent servers work */
+    PFS_ZONE_STOPS, /* the loss of a certain zone stops service, even if all silent servers work */
 };
 
-/* It borrows from the servers. */
+/* The effect of losing a zone. The pointers are borrowed from the `pfs_zoned_servers`. */
 struct pfs_zone_verdict {
     const char *what; /* "commits" or "reads" */
     enum pfs_zone_outcome outcome;
-    unsigned n_fatal; /* PFS_ZONE_STOPS: the zones whose loss does that */
+    unsigned n_fatal; /* PFS_ZONE_STOPS: number of zones whose loss stops service */
     const char *fatal[2 * PFS_ZONED_MAX];
-    const struct pfs_zoned_server *doubt; /* PFS_ZONE_UNKNOWN: one that is silent, or has no zone */
+    /* PFS_ZONE_UNKNOWN: a server that is silent, or has no zone. */
+    const struct pfs_zoned_server *doubt;
 };
 
-/* Whether any of them has a zone. */
+/* Whether any of the servers has a zone. */
 bool pfs_zones_are_used(const struct pfs_zoned_servers *servers);
 
-/* Commits need a majority of the safekeepers. */
+/* Decide whether commits survive the loss of a zone. They need a majority of the safekeepers. */
 struct pfs_zone_verdict pfs_zones_judge_commits(const struct pfs_zoned_servers *safekeepers);
-/* Reads need a pageserver. If the lost zone has one, that may be the owner, and electing another
- * needs a majority of the safekeepers, too. */
+/* Decide whether reads survive the loss of a zone. They need a pageserver. A pageserver in the lost
+ * zone may be the owner, and electing another owner also needs a majority of the safekeepers. */
 struct pfs_zone_verdict pfs_zones_judge_reads(const struct pfs_zoned_servers *safekeepers,
                                               const struct pfs_zoned_servers *pageservers);
 /* Put a verdict into words, without a capital or a full stop. */

@@ -21,7 +21,7 @@ struct pfs_bucket_url {
     char prefix[PFS_OBJ_NAME_MAX + 2]; /* "" or "a/b/" */
 };
 
-/* Whose bucket the text names, if any. */
+/* The cloud that a bucket's URL belongs to; PFS_CLOUD_NONE if the text isn't such a URL. */
 enum pfs_cloud pfs_cloud_of(const char *url);
 /* Split the URL of a bucket. Errors: PFS_EINVAL. */
 int pfs_bucket_url_parse(const char *url, struct pfs_bucket_url *out) PFS_MUST_USE;

@@ -1,4 +1,4 @@
-/* A bundle: several small objects in one, as they were at one time.
+/* A bundle is one object that holds a snapshot of several small objects, its members.
  *
  *     0   8  magic "pfsbndl1", whose last character is the version
  *     8      members, each: its name and a NUL; its length, 8 bytes, little-endian; its bytes
@@ -21,23 +21,24 @@ struct pfs_bundle_member {
     size_t len;
 };
 
-/* Zeros: empty. */
+/* A zeroed struct is an empty bundle. */
 struct pfs_bundle {
     struct pfs_bundle_member *members; /* sorted by name */
     size_t n;
 };
 
-/* Add a copy of the data, unless there is such a member. Errors: PFS_ENOMEM. */
+/* Add a member with a copy of the data, unless a member has this name already. Errors:
+ * PFS_ENOMEM. */
 int pfs_bundle_add(struct pfs_bundle *b, const char *name, const void *data,
                    size_t len) PFS_MUST_USE;
 /* Add an object of a store. Errors: those of a get. */
 int pfs_bundle_add_object(struct pfs_bundle *b, struct pfs_objstore *store,
                           const char *name) PFS_MUST_USE;
-/* NULL: there is none. */
+/* Find a member by name. Returns NULL if there is none. */
 const struct pfs_bundle_member *pfs_bundle_find(const struct pfs_bundle *b, const char *name);
 void pfs_bundle_release(struct pfs_bundle *b);
 
-/* The object's name. */
+/* The name of the object that stores the bundle with this number. */
 struct pfs_path pfs_bundle_name(uint64_t number);
 
 /* Store or read a bundle; *out is empty after an error. Errors: PFS_ENOENT, PFS_ECORRUPT,
@@ -47,15 +48,16 @@ int pfs_bundle_put(struct pfs_objstore *store, uint64_t number,
 int pfs_bundle_get(struct pfs_objstore *store, uint64_t number,
                    struct pfs_bundle *out) PFS_MUST_USE;
 
-/* The number in the URL of a view, and the store's own URL. 0: it is no such URL. */
+/* Parse the URL of a view: return the bundle's number, and set *store_url to the URL of the
+ * underlying store. Returns 0 if `url` doesn't name a view. */
 uint64_t pfs_bundle_parse_url(const char *url, struct pfs_path *store_url);
 /* Open a view, which takes over the store, also after an error. */
 int pfs_bundle_view_open(struct pfs_objstore *store, uint64_t number,
                          struct pfs_objstore **out) PFS_MUST_USE;
-/* The number of the bundle that a view shows, and the store below it, which may be written to. Of
- * any other store: 0, and itself. */
+/* Return the number of the bundle that a view shows, and set *below to the underlying store, which
+ * is writable. If `store` isn't a view, return 0 and set *below to `store`. */
 uint64_t pfs_bundle_view_number(struct pfs_objstore *store, struct pfs_objstore **below);
-/* The store below a view; any other store itself. */
+/* The underlying store of a view, or `store` itself if it isn't a view. */
 const struct pfs_objstore *pfs_bundle_view_base(const struct pfs_objstore *store);
 
 #endif

@@ -1,4 +1,4 @@
-/* A store as it was when a bundle was made (bundle.h). */
+/* Implements a read-only view of a store as it was when a bundle was created (bundle.h). */
 #include <stdlib.h>
 #include <string.h>
 

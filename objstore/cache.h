@@ -33,15 +33,15 @@ struct pfs_obj_cache_stats {
     uint64_t size_bytes; /* the maximum */
 };
 
-/* Open the cache in dir, with room for size_bytes of chunks (rounded to MiB). Creates dir, but not
- * its parents. An existing cache is resized and keeps what fits, unless another process uses it:
- * then it keeps its size. A file that can't be written is only read.
+/* Open the cache in dir, with a capacity of `size_bytes` (rounded to MiB). Creates dir, but not its
+ * parents. An existing cache is resized and keeps what fits, unless another process uses it: then
+ * it keeps its size. A file that can't be written is only read.
  * Errors: PFS_ENOENT, PFS_ENOTDIR, PFS_EACCES, PFS_EROFS, PFS_ENOMEM; PFS_EINVAL the existing file
  * isn't a cache. */
 int pfs_obj_cache_open(const char *dir, uint64_t size_bytes,
                        struct pfs_obj_cache **out) PFS_MUST_USE;
-/* The same in dir/sub, but only if no other user can read the file, or has led this process to it.
- * Errors: the same; PFS_EACCES also if that isn't so. */
+/* Like pfs_obj_cache_open() in dir/sub, but checks that no other user can read the file, or has
+ * redirected the path to it. Errors: the same; PFS_EACCES also if that check fails. */
 int pfs_obj_cache_open_private(const char *dir, const char *sub, uint64_t size_bytes,
                                struct pfs_obj_cache **out) PFS_MUST_USE;
 void pfs_obj_cache_close(struct pfs_obj_cache *cache); /* may be NULL */
@@ -50,8 +50,9 @@ void pfs_obj_cache_close(struct pfs_obj_cache *cache); /* may be NULL */
  * undefined. */
 bool pfs_obj_cache_get(struct pfs_obj_cache *cache, const struct pfs_obj_key *key, uint32_t at,
                        uint32_t len, void *buf);
-/* A get in two steps, of which only the second writes. If a peek that succeeds sets *due, the chunk
- * should be credited with that use, which protects it from eviction. */
+/* pfs_obj_cache_get() in two steps, of which only the second writes to the file. If
+ * pfs_obj_cache_peek() succeeds and sets *due, the caller should record the hit with
+ * pfs_obj_cache_credit(), which protects the chunk from eviction. */
 bool pfs_obj_cache_peek(struct pfs_obj_cache *cache, const struct pfs_obj_key *key, uint32_t at,
                         uint32_t len, void *buf, bool *due);
 void pfs_obj_cache_credit(struct pfs_obj_cache *cache, const struct pfs_obj_key *key);
@@ -65,9 +66,11 @@ bool pfs_obj_cache_put(struct pfs_obj_cache *cache, const struct pfs_obj_key *ke
  * nothing while the disk is short of space. */
 void pfs_obj_cache_put_parts(struct pfs_obj_cache *cache, const struct pfs_obj_key *key,
                              uint32_t at, const void *data, uint32_t len);
-/* A bit for each part of a chunk that a get will probably find. soon: as pfs_obj_cache_expect(). */
+/* Return a bitmap of the chunk's parts that a get will probably find. With `soon`, the kernel also
+ * starts reading the chunk, as for pfs_obj_cache_expect(). */
 uint32_t pfs_obj_cache_parts(struct pfs_obj_cache *cache, const struct pfs_obj_key *key, bool soon);
-/* Empty the cache if others have used half of the space that pfs_obj_cache_put_parts() leaves. */
+/* Empty the cache if the disk is nearly full: other files have used up half of the space that
+ * pfs_obj_cache_put_parts() leaves free. */
 void pfs_obj_cache_give_way(struct pfs_obj_cache *cache);
 /* Remove a chunk. */
 void pfs_obj_cache_drop(struct pfs_obj_cache *cache, const struct pfs_obj_key *key);

@@ -4,8 +4,8 @@
  * within a set. A new chunk has frequency 0, and the next chunk with frequency 0 in clock order is
  * evicted first, so a scan that reads everything once evicts little but its own chunks. Each hit
  * raises the frequency, up to 3. If no chunk has frequency 0, all are lowered by 1. A chunk that
- * comes back soon after its eviction, which the ghost entries tell, starts with 1, so a new working
- * set takes over quickly.
+ * comes back soon after its eviction, which the ghost entries detect, starts with 1, so a new
+ * working set takes over quickly.
  *
  * The structures are stored in the file as they are, in this machine's byte order. Whatever is read
  * from there may be damaged. */
@@ -28,7 +28,7 @@ struct pfs_cache_entry {
     uint32_t len; /* bytes; 0: the slot was never used, or its chunk was removed */
     uint8_t frequency;
     uint8_t unused[3];
-    /* One per page, over key, len, page number and data; 0: the page is absent. */
+    /* One checksum per page, over key, len, page number and data; 0: the page is absent. */
     uint64_t sums[PFS_CACHE_PAGES];
 };
 
@@ -46,7 +46,7 @@ _Static_assert(sizeof(struct pfs_cache_set) == 2568, "no padding; less than a pa
 /* The chunk's entry, or NULL. */
 struct pfs_cache_entry *pfs_cache_set_find(struct pfs_cache_set *set,
                                            const struct pfs_obj_key *key);
-/* Make an entry with checksums for a chunk of len bytes, evicting the chunk that had its slot.
+/* Create an entry with checksums for a chunk of len bytes, evicting the chunk that had its slot.
  * may_grow: slots that were never used may be taken. Returns NULL if no slot is available. */
 struct pfs_cache_entry *pfs_cache_set_insert(struct pfs_cache_set *set,
                                              const struct pfs_obj_key *key, const void *data,

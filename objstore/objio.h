@@ -5,8 +5,9 @@
  * same chunk share a request. Sequential reads trigger read-ahead, in ranges that double up to 4
  * MiB, with up to 8 requests at a time.
  *
- * A request to a directory costs little but its bytes. So there, ios that share memory fetch only
- * what a read of less than a chunk needs, and cache the chunk when it is missed again. */
+ * If the store is a directory, a request costs little beyond the bytes that it reads. In that case,
+ * instances that share a memory budget (pfs_obj_io_share()) fetch only the requested bytes for a
+ * read of less than a chunk, and cache the chunk on its second miss. */
 #ifndef PFS_OBJSTORE_OBJIO_H
 #define PFS_OBJSTORE_OBJIO_H
 
@@ -18,8 +19,8 @@
 struct pfs_obj_io_stats {
     uint64_t hits;          /* chunks found in memory or in the cache */
     uint64_t requests;      /* gets, including read-ahead */
-    uint64_t fetched_bytes; /* by these requests */
-    uint64_t ahead_bytes;   /* of these, by read-ahead */
+    uint64_t fetched_bytes; /* bytes that `requests` have fetched */
+    uint64_t ahead_bytes;   /* the part of `fetched_bytes` that was read ahead */
 };
 
 /* open() makes no request, so a missing object is noticed only when it is read. size() makes one
@@ -40,15 +41,17 @@ int pfs_obj_io_create(struct pfs_objstore *store, struct pfs_obj_cache *cache,
 
 #define PFS_OBJ_MISSES 16384
 
-/* The memory of several ios: 128 MiB, beyond which only those may fetch ahead that have less than
- * an equal part. One that is idle soon has none. All zeros at first. */
+/* A memory budget of 128 MiB that several instances share. Once it is used up, an instance may read
+ * ahead only if it has less than an equal share. An idle instance soon frees its memory. Initialize
+ * with zeros. */
 struct pfs_obj_memory {
     _Atomic uint64_t chunks;
     atomic_uint holders;
     _Atomic uint32_t missed[PFS_OBJ_MISSES]; /* hashes of chunks that were read, but not cached */
 };
-/* io, here and below, comes from pfs_obj_io_create(). Before it is used: read ahead on these
- * workers, and within this memory. Both are borrowed, and may be NULL. */
+/* Make `io` read ahead on these workers, and within this memory budget. Both are borrowed, and may
+ * be NULL. Call this before `io` is used. Here and below, `io` must come from
+ * pfs_obj_io_create(). */
 void pfs_obj_io_share(struct pfs_io *io, struct pfs_workers *workers,
                       struct pfs_obj_memory *memory);
 

@@ -14,7 +14,7 @@
 #define PFS_PART_CHUNKS_MAX  64   /* 4 MiB: maximum of one request */
 #define PFS_OBJIO_CHUNKS     1024 /* 64 MiB: in all parts together */
 #define PFS_OBJIO_PARTS      128  /* few enough for a linear search */
-#define PFS_OBJIO_ALL_CHUNKS 2048 /* in all ios that share memory */
+#define PFS_OBJIO_ALL_CHUNKS 2048 /* in all instances that share a memory budget */
 #define PFS_OBJIO_FETCHERS   8
 #define PFS_OBJIO_STREAMS    32
 #define PFS_OBJIO_SPARE      8 /* buffers kept for reuse by long parts */
@@ -45,12 +45,12 @@ struct pfs_objio_part {
     enum pfs_objio_part_state state;
     bool listed;
     bool ahead;            /* fetched by read-ahead */
-    struct pfs_task *task; /* that fetches it ahead */
+    struct pfs_task *task; /* the read-ahead task that fetches the part */
     bool used_up;          /* a read has reached its end */
     bool stored;           /* all of it is in the cache */
     unsigned users;        /* reference count */
     uint64_t at_ns;        /* when it was last used */
-    int err;               /* the error if FAILED; 0: look again, in the cache */
+    int err;               /* the error if FAILED; 0: check the cache again */
     char why[512];         /* the message of err */
     struct pfs_buf
         data; /* Changes only while COMING. Shorter than n chunks if the object ends there. */
@@ -72,7 +72,7 @@ struct pfs_stream {
 struct pfs_objio_fetcher {
     struct pfs_task task;
     struct pfs_obj_io *io;
-    struct pfs_objio_part *part; /* guarded by io->mu; NULL: it is free */
+    struct pfs_objio_part *part; /* guarded by io->mu; NULL: the fetcher is idle */
 };
 
 struct pfs_obj_io {
@@ -93,7 +93,7 @@ struct pfs_obj_io {
     unsigned char *spare[PFS_OBJIO_SPARE];
     unsigned n_spare;
     struct pfs_stream streams[PFS_OBJIO_STREAMS];
-    uint64_t n_counted; /* chunks of parts and spare buffers, as `memory` has them */
+    uint64_t n_counted; /* chunks of parts and spare buffers that are charged to `memory` */
     struct pfs_objio_fetcher fetchers[PFS_OBJIO_FETCHERS];
 };
 
@@ -117,15 +117,17 @@ uint64_t pfs_objio_parts_behind(struct pfs_obj_io *io, const struct pfs_obj_key 
 bool pfs_objio_part_is_coming(struct pfs_obj_io *io, const struct pfs_obj_key *object,
                               uint64_t chunk);
 /* Start a part for read-ahead, COMING and with one reference. It has at most n chunks, the first of
- * which must be in no part. Returns NULL if there is no room. The caller holds io->mu. */
+ * which must be in no part. Returns NULL if no memory is available for it. The caller holds
+ * io->mu. */
 struct pfs_objio_part *pfs_objio_part_begin_ahead(struct pfs_obj_file *file, uint64_t first,
                                                   uint32_t n);
-/* Reduce a COMING part to these chunks. Threads that wait for the others look again. */
+/* Reduce a COMING part to these chunks. Threads that wait for its other chunks repeat their
+ * lookup. */
 void pfs_objio_part_shrink(struct pfs_obj_io *io, struct pfs_objio_part *part, uint64_t first,
                            uint32_t n);
 /* Fetch a part with one request and store it in the cache. It is then HERE or FAILED. */
 void pfs_objio_part_fetch(struct pfs_obj_io *io, struct pfs_objio_part *part);
-/* Nothing needs to be fetched: threads that wait for the part look again. */
+/* Abandon a part that needn't be fetched. Threads that wait for it repeat their lookup. */
 void pfs_objio_part_give_up(struct pfs_obj_io *io, struct pfs_objio_part *part);
 /* Drop a reference; used_up: its holder has read the part's last byte. */
 void pfs_objio_part_put(struct pfs_obj_io *io, struct pfs_objio_part *part, bool used_up);

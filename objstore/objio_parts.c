@@ -26,7 +26,7 @@ static void count(struct pfs_obj_io *io)
     io->n_counted = n;
 }
 
-/* Whether the shared memory has room for n more chunks of this io. */
+/* Whether the shared memory budget allows `io` to hold n more chunks. */
 static bool fits_with_others(const struct pfs_obj_io *io, uint32_t n)
 {
     return !io->memory || io->memory->chunks + n <= PFS_OBJIO_ALL_CHUNKS ||

@@ -43,10 +43,11 @@ struct pfs_obj_info {
     uint64_t size_bytes;
     /* Converted to this machine's clock, even if that is wrong; 0: not known. */
     uint64_t modified_ns;
-    /* Changes with each put of other bytes, and may with the same. "": the store doesn't tell it in
-     * this call. */
+    /* Changes with each put of different bytes, and may change with a put of the same bytes. "":
+     * the store doesn't report the etag in this call. */
     char etag[PFS_OBJ_ETAG_MAX];
-    /* Only in a list: its storage class can't be read until somebody restores it, as Glacier's. */
+    /* Set only by a list: the object is in an archive storage class, such as Glacier, and can't be
+     * read until it is restored. */
     bool is_cold;
 };
 
@@ -55,8 +56,8 @@ struct pfs_obj_call {
     /* Monotonic. 0: the store's timeout from now on; for a list, or a removal of many objects, that
      * long for each 1,000. */
     uint64_t deadline_ns;
-    /* Instead of a deadline: a bucket may take any time, but no longer than this without
-     * progress. */
+    /* An idle timeout, used instead of a deadline: a call to a bucket may take any time, but fails
+     * after this long without progress. */
     uint64_t patience_ns;
     /* NULL, or a flag: the call ends with PFS_ECANCELED soon after it is set. */
     const atomic_bool *cancel;
@@ -100,14 +101,16 @@ struct pfs_objstore {
      * time the store is opened, and different for any store in which a name means other bytes.
      * Roots record it (fs/layout/binding.h), so it must never be computed differently. */
     uint64_t place;
-    const char *endpoint; /* of a bucket, in the form of that option; NULL: it is a directory */
-    uint64_t born_us;     /* when the directory was made, which no copy inherits; 0: not known */
-    bool is_past;         /* it was opened with as_of= */
-    bool is_directory;    /* on this machine, and not encrypted */
-    bool seeks_slowly;    /* a list also pays for the names up to `after` */
-    uint64_t timeout_ns;  /* the option `timeout`, or its default */
-    uint64_t pace_ns;     /* how long after a put that name may refuse the next one */
-    struct pfs_problems *problems; /* lists calls that get no answer; borrowed, or NULL */
+    const char *endpoint; /* of a bucket, as the option endpoint= spells it; NULL for a directory */
+    uint64_t born_us;  /* the directory's birth time, which a copy doesn't inherit; 0: not known */
+    bool is_past;      /* it was opened with as_of= */
+    bool is_directory; /* on this machine, and not encrypted */
+    bool seeks_slowly; /* a list has to fetch and skip the names up to `after` */
+    uint64_t timeout_ns; /* the option `timeout`, or its default */
+    /* After a put, the store may refuse another put to the same name for this long. */
+    uint64_t pace_ns;
+    /* Where calls that get no answer are reported; borrowed, or NULL. */
+    struct pfs_problems *problems;
 };
 
 /* Open a bucket (bucket_url.h) or a directory (a path, or file://PATH). options is NULL or
@@ -128,8 +131,8 @@ struct pfs_objstore {
  * read its file; PFS_ENOMEM; for the key ring also those of a get, PFS_ECORRUPT, PFS_EVERSION,
  * PFS_EINTERNAL. */
 int pfs_objstore_open(const char *url, const char *options, struct pfs_objstore **out) PFS_MUST_USE;
-/* The same, with a list of problems (base/problems.h). That marks the store of a running volume,
- * which may replace a refused key (auth_azure.c). */
+/* Like pfs_objstore_open(), and report problems to this list (base/problems.h). Having a list also
+ * marks the store as that of a running volume, which may replace a refused key (auth_azure.c). */
 int pfs_objstore_open_watched(const char *url, const char *options, struct pfs_problems *problems,
                               struct pfs_objstore **out) PFS_MUST_USE;
 /* Call this before using a store that was opened without a key. Errors: PFS_EPERM the store has a
@@ -160,10 +163,11 @@ int pfs_obj_head(struct pfs_objstore *store, const struct pfs_obj_call *call, co
  * that. */
 int pfs_obj_list(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *prefix,
                  const char *after, pfs_obj_list_cb *cb, void *ctx) PFS_MUST_USE;
-/* Remove objects; missing ones are no error. After an error some of them may have been removed. */
+/* Remove objects; a missing object isn't an error. After an error some of them may have been
+ * removed. */
 int pfs_obj_remove(struct pfs_objstore *store, const struct pfs_obj_call *call,
                    const char *const *names, unsigned n) PFS_MUST_USE;
-/* Whether a removal has failed with this error because the keys may not delete. */
+/* Whether this error of a removal means that the keys lack the permission to delete. */
 bool pfs_obj_is_denied(int err);
 void pfs_obj_stats(struct pfs_objstore *store, struct pfs_obj_stats *out);
 

@@ -5,8 +5,9 @@
 #include "objstore/objstore.h"
 #include "objstore/store_options.h"
 
-/* *out has ops set; the caller sets its url. The caller releases the options in any case, but a
- * bucket may take their contents and leave zeros. */
+/* Open a directory or a bucket. *out has `ops` set; the caller sets its `url`. The caller always
+ * releases the options, but pfs_obj_bucket_open() may take over their contents and zero the
+ * struct. */
 int pfs_obj_dir_open(const char *path, const struct pfs_obj_options *options,
                      struct pfs_objstore **out) PFS_MUST_USE;
 int pfs_obj_bucket_open(const char *url, struct pfs_obj_options *options,

@@ -9,13 +9,13 @@
 typedef void pfs_obj_probe_cb(void *ctx, const char *what, int err, const char *detail);
 
 struct pfs_obj_measured {
-    double put_ms, get_ms;       /* of 8 KiB, sequentially: the median */
-    double put_mib_s, get_mib_s; /* of 8 MiB, eight in parallel */
+    double put_ms, get_ms;       /* median latency of sequential requests of 8 KiB */
+    double put_mib_s, get_mib_s; /* throughput of eight parallel requests of 8 MiB */
 };
 
 /* quick: test only that an object can be put, read and removed, and that conditions are honoured;
  * measure nothing.
- * Threads: starts eight. Errors: PFS_ENOTSUP a test failed (cb was told which); PFS_ENOMEM. If
+ * Threads: starts eight. Errors: PFS_ENOTSUP a test failed (reported to `cb`); PFS_ENOMEM. If
  * nothing works (no bucket, no keys), only the first test is reported. */
 int pfs_obj_probe(struct pfs_objstore *store, bool quick, pfs_obj_probe_cb *cb, void *ctx,
                   struct pfs_obj_measured *measured) PFS_MUST_USE;

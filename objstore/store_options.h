@@ -31,9 +31,9 @@ void pfs_obj_options_release(struct pfs_obj_options *o);
 /* Refuse an option of another cloud. Errors: PFS_EINVAL. */
 int pfs_obj_options_check(const struct pfs_obj_options *o, enum pfs_cloud cloud) PFS_MUST_USE;
 
-/* Whether an option is given that must be neither stored nor shown. */
+/* Whether any secret option is set. Secret options must be neither stored nor shown. */
 bool pfs_obj_options_have_secret(const struct pfs_obj_options *o);
-/* Whether the text is the name of such an option, or begins with that name and '='. */
+/* Whether the text is the name of a secret option, or begins with that name and '='. */
 bool pfs_obj_option_is_secret(const char *text);
 
 #endif

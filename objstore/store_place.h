@@ -1,6 +1,7 @@
-/* Which objects a URL means. Its text doesn't tell: az://data/shop exists in any number of storage
- * accounts and s3://data/shop at any number of endpoints, while one container has several URLs.
- * A *place* is the endpoint, which includes Azure's account, with the bucket and the prefix.
+/* Resolves a bucket's URL to the location of its objects. The URL alone is ambiguous:
+ * az://data/shop exists in any number of storage accounts and s3://data/shop at any number of
+ * endpoints, while one container has several URLs. A *place* is the endpoint, which includes
+ * Azure's account, with the bucket and the prefix.
  * Threads: any. */
 #ifndef PFS_OBJSTORE_STORE_PLACE_H
 #define PFS_OBJSTORE_STORE_PLACE_H
@@ -15,11 +16,12 @@ struct pfs_store_place {
     /* Such as "me.blob.core.windows.net/data/shop". Local directories record it, so it must never
      * be spelled differently. "": nothing names Azure's account. */
     char name[PFS_PLACE_NAME_MAX];
-    char endpoint[200]; /* as pfs_objstore has it */
+    char endpoint[200]; /* same as pfs_objstore.endpoint */
     /* pfs_objstore.place without encryption, for this and other spellings of the endpoint. */
     uint64_t hashes[PFS_PLACE_HASHES];
-    bool is_named;      /* its endpoint or account was chosen, and isn't just the default */
-    bool is_in_options; /* ... by the options, or by a profile that they name */
+    bool is_named; /* its endpoint or account was chosen, and isn't just the default */
+    /* The options, or a profile that they name, chose the endpoint or account. */
+    bool is_in_options;
 };
 
 /* Resolve a bucket's URL with these options (or NULL) and the environment, as opening it would. No
@@ -30,11 +32,11 @@ int pfs_store_place_resolve(const char *url, const char *options,
 /* Whether a store at this place, encrypted or not, has this pfs_objstore.place. */
 bool pfs_store_place_has_hash(const struct pfs_store_place *place, uint64_t hash);
 
-/* An endpoint as it is in a place's name, where its spelling makes no difference. Backups record
- * it. "" for NULL or "". */
+/* Normalize an endpoint to the form that a place's name uses, which is the same for all of its
+ * spellings. Backups record the result. Returns "" for NULL or "". */
 struct pfs_path pfs_store_endpoint_name(const char *endpoint);
 
-/* Whether two such names are both known, and differ. */
+/* Whether two normalized endpoints are both known, and differ. */
 bool pfs_store_endpoints_differ(const char *a, const char *b);
 
 #endif

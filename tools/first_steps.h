@@ -7,7 +7,8 @@ struct first_steps {
     const char *commands[12]; /* their names, up to NULL */
 };
 
-/* Look at the working directory. Nothing is mounted, started or asked over the network. */
+/* Choose the commands to suggest, by inspecting the working directory. This mounts nothing, starts
+ * nothing, and doesn't use the network. */
 const struct first_steps *first_steps_here(void);
 
 #endif

@@ -37,8 +37,8 @@ static void release(struct pfs_journal *j)
     free(j);
 }
 
-/* Make room for a record with n_entries entries. It starts small, since few records have many
- * entries, and a mount may have many journals. */
+/* Grow the append buffers to hold a record with `n_entries` entries. The buffers start small, since
+ * few records have many entries, and a mount may have many journals. */
 static int make_room(struct pfs_journal *j, unsigned n_entries)
 {
     unsigned room = j->room ? j->room : ROOM_MIN;

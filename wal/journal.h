@@ -60,13 +60,14 @@ struct pfs_journal_open {
 
 /* Open for appending at `end`. Without a replica, everything below `end` is made durable first. */
 int pfs_journal_open(const struct pfs_journal_open *how, struct pfs_journal **out) PFS_MUST_USE;
-/* Let the replica read a replicated journal, and give it what opening has added. */
+/* Attach a replicated journal to its replica, which may then read it. Also notifies the replica of
+ * any records that were appended while the journal was opened. */
 void pfs_journal_attach(struct pfs_journal *journal);
 void pfs_journal_close(struct pfs_journal *journal); /* doesn't sync */
 
 /* Extend a read-only journal whose files another writer has added to. Everything up to `end` must
- * be durable; prev is the checksum of the last record there. Threads: one at a time, beside
- * readers. */
+ * be durable; prev is the checksum of the last record there. Threads: one at a time, concurrently
+ * with readers. */
 int pfs_journal_extend(struct pfs_journal *journal, pfs_lsn end, uint64_t prev) PFS_MUST_USE;
 
 /* Append one record. Sets *end_out to the LSN after it, and each entry's pos. The payloads must
@@ -140,11 +141,12 @@ int pfs_journal_prepare(struct pfs_journal *journal, bool *wanted_out) PFS_MUST_
 /* Remove the prepared segments, because others need the space. Never waits for a sync. Threads:
  * any, while nobody appends. */
 void pfs_journal_drop_ready(struct pfs_journal *journal);
-/* The same, and prepare new ones only when that is worth it again (PFS_JOURNAL_AHEAD). */
+/* Like pfs_journal_drop_ready(), and prepare no new segments until enough has been written again
+ * (PFS_JOURNAL_AHEAD). */
 void pfs_journal_rest(struct pfs_journal *journal);
 /* For a journal that is no longer written: remove the prepared segments, and free the disk space of
- * the last one, except from lsn to the end of its records. The rest then reads as zeros, as in a
- * journal that was fetched. Threads: any, while nobody appends or trims. */
+ * the last segment, except for the range from `lsn` to the journal's end. The rest then reads as
+ * zeros, as in a journal that was fetched. Threads: any, while nobody appends or trims. */
 void pfs_journal_shrink(struct pfs_journal *journal, pfs_lsn lsn);
 
 struct pfs_journal_stats {

@@ -1,10 +1,11 @@
-/* Why everything after the log's end is erased: a complete record there may follow on from a record
- * that is yet to be written, because another leader may send the same bytes again. After a crash it
- * would be taken for a part of the journal, although the leader's journal continues differently.
- * The writer's own journal breaks that chain with an empty record (begin_life() in journal.c), but
- * nothing may be added here. So no record after the end may name the place where it stands.
- * pfs_rawlog_open() and pfs_rawlog_truncate() erase such records before anything else is written,
- * and delete the segments after the end instead of reusing them. */
+/* Stores a journal as raw bytes (rawlog.h). Everything after the log's end is erased, for this
+ * reason: a complete record there may follow on from a record that is yet to be written, because
+ * another leader may send the same bytes again. After a crash it would be taken for a part of the
+ * journal, although the leader's journal continues differently. The writer's own journal breaks
+ * that chain with an empty record (begin_life() in journal.c), but nothing may be added here. So no
+ * record after the end may carry an LSN that matches its position. pfs_rawlog_open() and
+ * pfs_rawlog_truncate() erase such records before anything else is written, and delete the segments
+ * after the end instead of reusing them. */
 #include "wal/rawlog.h"
 
 #include <assert.h>

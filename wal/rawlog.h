@@ -6,8 +6,8 @@
  *
  * Data is durable only after pfs_rawlog_sync(), or after calls whose comments say so. A failed
  * write or sync poisons the log; it must be opened, and thereby recovered, again. Threads: one at a
- * time, except that pfs_rawlog_sync() may run beside all of them, and pfs_rawlog_prepare() beside
- * all but itself. */
+ * time, except that pfs_rawlog_sync() may run concurrently with any call, and pfs_rawlog_prepare()
+ * with any call but itself. */
 #ifndef PFS_WAL_RAWLOG_H
 #define PFS_WAL_RAWLOG_H
 

@@ -78,7 +78,7 @@ struct pfs_entry {
     uint32_t len;      /* bytes of data */
     const void *data;  /* borrowed */
     uint64_t checksum; /* of data; set by encode and decode */
-    pfs_lsn pos;       /* where data stands in the journal; set by encode and decode */
+    pfs_lsn pos;       /* journal position of `data`; set by encode and decode */
 };
 
 struct pfs_record {
@@ -110,12 +110,12 @@ void pfs_record_encode(struct pfs_record *rec, struct pfs_entry *entries, unsign
 int pfs_record_decode_header(const void *buf, pfs_lsn lsn, struct pfs_record *rec) PFS_MUST_USE;
 
 /* Verify the whole record in buf (rec->len bytes, with the header already decoded into rec) and
- * decode its entries, whose data point into buf. entries has room for rec->n_entries. Errors:
- * PFS_ETORN. */
+ * decode its entries, whose data point into buf. `entries` must hold rec->n_entries elements.
+ * Errors: PFS_ETORN. */
 int pfs_record_decode(const void *buf, const struct pfs_record *rec,
                       struct pfs_entry *entries) PFS_MUST_USE;
 
-/* Make a work area large enough for the entries of rec. *entries has room for *cap of them, is NULL
+/* Grow a work area to hold the entries of `rec`. *entries has a capacity of *cap entries, is NULL
  * at first, and is freed by the caller. Errors: PFS_ENOMEM. */
 int pfs_record_entries_reserve(const struct pfs_record *rec, struct pfs_entry **entries,
                                unsigned *cap) PFS_MUST_USE;

@@ -19,7 +19,7 @@
 #include "wal/segment.h"
 
 struct pfs_journal;
-struct pfs_replica; /* of one branch's journal */
+struct pfs_replica; /* replicates one branch's journal */
 
 /* What to do if the journal has a writer. */
 enum pfs_acquire_mode {
@@ -36,7 +36,8 @@ struct pfs_acquire {
     /* Recovery may begin here, at the end of a record at or past `first`. Everything below is known
      * to be committed, and is held in layers. */
     pfs_lsn from;
-    /* Everything in the local journal below this is known to be committed. 0: its records tell. */
+    /* Everything in the local journal below this is known to be committed. 0: derive this LSN from
+     * the journal's records. */
     pfs_lsn known;
     /* The quorum has never acknowledged any of this journal: the local one is complete, and the
      * quorum takes it over. */
@@ -58,7 +59,7 @@ struct pfs_replication_ops {
      * the range): its journal begins at *end_out, 0 if that isn't known; PFS_EBUSY already
      * acquired here, or see how->mode (the message says where the writer is); PFS_ECANCELED
      * stopped; PFS_EIO, PFS_ENOSPC, PFS_ECORRUPT, PFS_ENOMEM.
-     * Ownership: the caller ends *out with ops->release. */
+     * Ownership: the caller frees *out with ops->release. */
     int (*acquire)(struct pfs_replication *all, const struct pfs_acquire *how,
                    struct pfs_replica **out, pfs_lsn *end_out);
     /* Become the leader of a journal that the safekeepers have, without its files and without
@@ -69,7 +70,7 @@ struct pfs_replication_ops {
      * PFS_ENOMEM. Threads: any. */
     int (*hold)(struct pfs_replication *all, const struct pfs_segment_id *id,
                 enum pfs_acquire_mode mode, pfs_lsn *end_out);
-    /* End a successful hold. Never waits. */
+    /* Release a journal after a successful `hold`. Never waits. */
     void (*let_go)(struct pfs_replication *all, uint32_t branch);
     /* Fetch committed journal without becoming its writer and without disturbing the current one.
      * On return the local files hold it from how->from to *end_out, the end of a record at or past
@@ -93,7 +94,7 @@ struct pfs_replication_ops {
      * safekeepers may delete their journals for good; those that can't be reached now are told at a
      * later call. Never waits. */
     void (*live)(struct pfs_replication *all, const uint32_t *ids, uint32_t n, uint32_t limit);
-    /* The same for one more branch that no longer exists. */
+    /* Like `live`, but report a single branch that no longer exists. */
     void (*deleted)(struct pfs_replication *all, uint32_t id);
 };
 

@@ -26,7 +26,7 @@
 #define PFS_SEGMENT_VERSION UINT32_C(1)
 #define PFS_SEGMENT_HEADER  UINT64_C(4096)
 #define PFS_SEGMENT_SIZE    (UINT64_C(16) << 20) /* journal bytes in a segment */
-#define PFS_SEGMENT_NAME    256                  /* room for a path */
+#define PFS_SEGMENT_NAME    256                  /* buffer size for a segment's path */
 
 /* LSN 0 means "none": a journal starts at its second segment's position. */
 #define PFS_LSN_FIRST PFS_SEGMENT_SIZE
@@ -71,7 +71,8 @@ int pfs_segment_check_header(const unsigned char buf[PFS_SEGMENT_HEADER],
                              const struct pfs_segment_id *id, pfs_lsn start,
                              const char *name) PFS_MUST_USE;
 
-/* Open a segment and check its size and header. Errors: those, PFS_ENOENT, PFS_EIO. */
+/* Open a segment and check its size and header. Errors: those of pfs_segment_check_header(),
+ * PFS_ENOENT, PFS_EIO. */
 int pfs_segment_open(struct pfs_io *io, const char *dir, const struct pfs_segment_id *id,
                      pfs_lsn start, int flags, struct pfs_file **out) PFS_MUST_USE;
 

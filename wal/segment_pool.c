@@ -419,7 +419,7 @@ size_t pfs_segment_fill_bytes(const struct pfs_segment_id *id, pfs_lsn lsn, uint
     return pfs_round_up(from, PFS_BLOCK_BYTES) < to ? (size_t)(end - to) : 0;
 }
 
-/* The number of spare segments that the disk has room for. */
+/* The number of spare segments that the free disk space allows. */
 static unsigned spares_wanted(struct pfs_segment_pool *p)
 {
     uint64_t have, total;

@@ -9,11 +9,11 @@
 
 #include "wal/segment.h"
 
-#define PFS_BLOCK_BYTES 4096 /* of the filesystem below */
+#define PFS_BLOCK_BYTES 4096 /* block size of the underlying filesystem */
 
-/* How many zeros to write behind the journal [lsn, lsn + len), which is in one segment. The first
- * write to a block fills it: otherwise the kernel would have to read it first, unless a reused
- * segment is still in its cache. */
+/* How many zeros to write after the journal range [lsn, lsn + len), which lies in one segment. The
+ * first write to a block is padded to fill the block: otherwise the kernel would have to read the
+ * block first, unless a reused segment is still in the page cache. */
 size_t pfs_segment_fill_bytes(const struct pfs_segment_id *id, pfs_lsn lsn, uint64_t len);
 
 struct pfs_segment_pool;
@@ -63,8 +63,9 @@ bool pfs_segment_pool_drop_spares(struct pfs_segment_pool *pool);
  * aren't reused, because their contents must never come back. Threads: only while nobody uses
  * them. */
 int pfs_segment_pool_cut(struct pfs_segment_pool *pool, pfs_lsn lsn) PFS_MUST_USE;
-/* The same for segments to which nothing was written, so a crash may bring them back. Never waits
- * for a sync: while a segment is being created, all of them stay. */
+/* Like pfs_segment_pool_cut(), but not durable. Use it for segments to which nothing was written,
+ * which may safely reappear after a crash. Never waits for a sync: while a segment is being
+ * created, nothing is deleted. */
 int pfs_segment_pool_drop(struct pfs_segment_pool *pool, pfs_lsn lsn) PFS_MUST_USE;
 
 /* Sync the segments that have these bytes; they must not be dropped meanwhile. */

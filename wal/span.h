@@ -27,9 +27,10 @@ int pfs_span_find(const struct pfs_segment_id *id, const void *buf, size_t len, 
                   pfs_lsn begin, pfs_lsn limit, struct pfs_span *out) PFS_MUST_USE;
 
 /* Verify every record of [begin, end). Its first data_len bytes are in buf, the others are zeros.
- * buf needs room for PFS_RECORD_MAX further bytes, into which zeros are written as far as a record
- * extends past data_len. *len_out is the end of the last record, or of the last pad's header.
- * entries has room for PFS_RECORD_ENTRIES_MAX, and is used as a work area. Errors: PFS_ECORRUPT. */
+ * `buf` needs space for PFS_RECORD_MAX further bytes, into which zeros are written as far as a
+ * record extends past data_len. *len_out is the end of the last record, or of the last pad's
+ * header. `entries` holds PFS_RECORD_ENTRIES_MAX elements, and is used as a work area. Errors:
+ * PFS_ECORRUPT. */
 int pfs_span_verify(const struct pfs_segment_id *id, void *buf, uint32_t data_len, pfs_lsn begin,
                     pfs_lsn end, struct pfs_entry *entries, size_t *len_out) PFS_MUST_USE;
 

@@ -27,14 +27,15 @@ struct cmd {
     const char *usage;      /* what follows the command's name on the command line */
     const char *help;       /* printed by --help below the usage */
     const char *exit_codes; /* for --help; NULL: those of enum cmd_exit */
-    /* If several commands share a table of options: the names of this one's, between blanks. */
+    /* If several commands share a table of options: the names of the options that this command
+     * accepts, between blanks. */
     const char *shared_options;
     int usage_code;  /* exit code for a wrong command line; 0: CMD_USAGE */
     int failed_code; /* exit code if the reply can't be written; 0: CMD_FAILED */
     /* May wait for a store or a pageserver, and reports that, like commands with an op. */
     bool asks_store;
     bool takes_url;           /* the volume may be pagefs://…, so it has --ca, --cert and --key */
-    bool points_are_operands; /* so -2m is an operand even behind an option */
+    bool points_are_operands; /* so -2m is an operand even after an option */
     bool options_first;       /* what follows the first operand is for another program */
     /* argv[0] is the command as the user called it. Returns the exit code. */
     int (*run)(const struct cmd *cmd, int argc, char **argv);
@@ -98,14 +99,15 @@ int cmd_no_volume(const struct cmd *cmd, char **argv, int err);
  * (locate.h). Returns -1, or an exit code after printing an error. */
 int cmd_volume(const struct cmd *cmd, int argc, char **argv, const char *option, const char **out);
 
-/* All of a command that takes only a volume: `work` gets a client of it. */
+/* Run a command whose only argument is a volume: open a client for the volume, and pass it to
+ * `work`. */
 int cmd_on_client(const struct cmd *cmd, int argc, char **argv, int (*work)(struct pfs_client *));
 
 /* Print "TITLE: <this thread's error message>" on stderr. Returns code. */
 int cmd_fail(char **argv, int code);
 
 /* Move an argument that may hold a password out of the process list, into *copy. Returns that copy,
- * or NULL if the argument is. */
+ * or NULL if `argument` is NULL. */
 const char *cmd_hide_argument(const char *argument, struct pfs_path *copy);
 
 /* Print doc on stdout, indented unless one_line is set, and free it. Returns the exit code. */

@@ -13,8 +13,9 @@ enum { CMD_RUN_FAILED = 125, CMD_RUN_CANT = 126, CMD_RUN_NOT_FOUND = 127 };
     "the command's, or 128 plus the signal that has ended it; 125 there is no database, or wrong " \
     "usage; 126 the command can't be run; 127 it isn't found"
 
-extern atomic_int cmd_run_caught;  /* a signal that came while no command ran */
-extern atomic_bool cmd_run_cancel; /* set by that, and by the command's end; it ends a request */
+extern atomic_int cmd_run_caught; /* a signal that came while no command ran */
+/* Set by such a signal, and when the command exits; cancels a request. */
+extern atomic_bool cmd_run_cancel;
 
 /* From now on, signals go to the command, also after pfs_cancel_on_signals(). Those that are
  * ignored, as under nohup, stay so. */
@@ -28,7 +29,8 @@ int cmd_run_set_variables(const char *name, const char *url) PFS_MUST_USE;
  * Returns its exit code, or minus the signal that has ended it. */
 int cmd_run_command(char **argv, const char *(*prepare)(void *ctx), void *prepare_ctx,
                     void (*tick)(void *ctx), void *ctx);
-/* Our own exit code for such a result. Call it last: after a Ctrl-C it doesn't return. */
+/* Convert a result of cmd_run_command() to this process's exit code. Call it last: after a Ctrl-C
+ * it doesn't return. */
 int cmd_run_exit_code(int code);
 
 /* Print parts of a schema, which may have control characters. */

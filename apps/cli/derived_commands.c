@@ -1,5 +1,5 @@
-/* Makes a command of each operation whose row has a summary: its name, operands, options, help and
- * output all follow from the row. */
+/* Generates a command for each operation whose row has a summary: its name, operands, options, help
+ * and output all follow from the row. */
 #include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>

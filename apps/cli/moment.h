@@ -11,12 +11,13 @@
  * asked before a time without a zone is taken for UTC. Errors: PFS_EINVAL; PFS_ECANCELED. */
 int pfs_parse_until(const char *text, uint64_t now_ns, uint64_t *ns_out) PFS_MUST_USE;
 
-/* Whether a branch or snapshot has this name, which may be 2026-12-22, yesterday or now. If in
- * doubt, one has. */
+/* Whether a branch or snapshot has this name, which may be 2026-12-22, yesterday or now. Returns
+ * true if that can't be determined. */
 bool cmd_is_name(const char *volume, const char *text);
 
-/* Translate a point, and announce its time if it has one. A time alone is one of `branch` ("": the
- * command's target, see target.h). Errors: PFS_EINVAL; PFS_ENOENT; PFS_ECANCELED. */
+/* Translate a point, and announce its time if it has one. A time without a branch refers to
+ * `branch` ("": the command's target, see target.h). Errors: PFS_EINVAL; PFS_ENOENT;
+ * PFS_ECANCELED. */
 int cmd_point(const char *volume, const char *text, const char *branch, bool changes,
               struct pfs_path *out) PFS_MUST_USE;
 /* The same without regard to `pagefs dev`: "" is the default branch. */

@@ -10,7 +10,7 @@
 #include "base/path.h"
 #include "fs/api/operation.h"
 
-/* What a command has to tell. */
+/* The input of a command's `print` function. */
 struct cmd_output {
     const json_t *request, *reply;
     bool script; /* -H */
@@ -18,7 +18,7 @@ struct cmd_output {
 
 struct cmd_op {
     const char *op;
-    const char *operands[PFS_FIELDS_MAX + 1];      /* their fields */
+    const char *operands[PFS_FIELDS_MAX + 1];      /* the request field that each operand sets */
     unsigned optional;                             /* how many of the last ones may be missing */
     struct pfs_option options[PFS_FIELDS_MAX + 1]; /* up to the first without a name */
     bool table;                                    /* prints tables, so -H is available */
@@ -27,22 +27,23 @@ struct cmd_op {
     const char *points_of; /* the field with the branch to which a time alone refers; or NULL */
     /* The field that is the command's target (target.h) if it is missing; or NULL. */
     const char *target;
-    /* Convert the parsed options to a request that the operation understands. NULL: they are one
-     * already. Returns 0, or an error with a message about the command line. */
+    /* Convert the parsed options to a request that the operation understands. NULL: no conversion
+     * is needed. Returns 0, or an error with a message about the command line. */
     int (*complete)(json_t *request);
     /* Prepare for the request, or refuse it if it would do harm. May be NULL. */
     int (*check)(const char *volume, const json_t *request);
     /* Do more after the request, and possibly add to the reply. NULL: nothing. */
     void (*then)(const char *volume, json_t *reply);
-    /* With the field .restart, if the operation takes a branch away: do `work` while nothing uses
-     * the branch. */
+    /* With the field .restart, if the operation deletes or replaces a branch: do `work` while
+     * nothing uses the branch. */
     int (*around)(const char *volume, const json_t *request, int (*work)(void *ctx), void *ctx);
     /* With the field .all: does the whole work for the volumes of these pageservers, and returns
      * the exit code. */
     int (*for_all)(const struct cmd_op *op, char **argv, const char *cluster, json_t *request,
                    bool json);
     const char *doing; /* is shown on a terminal while a long request runs; or NULL */
-    /* What people are told: this line, see cmd_op_sentence(), and then what `print` prints. */
+    /* The human-readable output: the line `says` (see cmd_op_sentence()), followed by the output of
+     * `print`. */
     const char *says;
     void (*print)(const struct cmd_output *o);
 };
@@ -76,7 +77,7 @@ struct pfs_path cmd_op_sentence(const struct cmd_op *op, const json_t *request,
  * the end of a record, and when the thing expires. */
 void cmd_print_made(const struct cmd_output *o);
 
-/* The commands that are derived from rows with a summary, by number from 0; NULL behind the last.
+/* The commands that are derived from rows with a summary, by number from 0; NULL after the last.
  * Required fields are operands, and the others options. Threads: one. */
 const struct cmd *cmd_derived(unsigned number);
 

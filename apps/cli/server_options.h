@@ -10,7 +10,7 @@ struct pfs_pg_import;
 struct cmd_pg_options {
     struct pfs_pg_options pg; /* the caller releases its settings */
     const char *volume, *mode, *name, *listen, *idle, *locale, *database, *role;
-    struct pfs_path excluded_schemas, excluded_extensions; /* with commas */
+    struct pfs_path excluded_schemas, excluded_extensions; /* separated by commas */
     bool json, script, switch_over, logical, replace, force, keep_going;
 
     /* For replicas. */

@@ -1,6 +1,6 @@
-/* What a command is about, where its command line doesn't say. Usually that is the volume's default
- * branch. In a project of `pagefs dev` it is the database that git has checked out, since there the
- * default branch only holds the import. */
+/* Determines a command's *target*: the branch that it works on if its command line names none.
+ * Usually that is the volume's default branch. In a project of `pagefs dev` it is the database that
+ * git has checked out, since there the default branch only holds the import. */
 #ifndef PFS_APPS_CLI_TARGET_H
 #define PFS_APPS_CLI_TARGET_H
 
@@ -12,8 +12,8 @@
 struct cmd_target {
     const char **point; /* a branch, or any point in history as it was typed; required */
     const char **database, **role, **bindir;
-    const char **branch; /* the one that the point is on */
-    bool needs_server;   /* the branch's own, which may be asleep */
+    const char **branch; /* the branch that the point is on */
+    bool needs_server;   /* the command needs the branch's own server, which may be asleep */
 };
 
 /* In a project, fill in the variables that are NULL, and spell a git branch's name as the volume
@@ -32,7 +32,7 @@ struct cmd_projects {
                  struct pfs_path *out);
 };
 void cmd_target_use(const struct cmd_projects *projects);
-/* Those functions if the volume is a project's; or NULL. */
+/* The functions from cmd_target_use() if the volume belongs to a project; or NULL. */
 const struct cmd_projects *cmd_project_of(const char *volume);
 
 #endif

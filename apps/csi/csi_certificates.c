@@ -38,7 +38,7 @@ static struct {
     pthread_t thread;
     atomic_bool stop;
     pthread_mutex_t mu;
-    char problem[512]; /* guarded by mu; "": all Secrets were good at the last look */
+    char problem[512]; /* guarded by mu; "": all Secrets were good at the last check */
 } issuer = {.mu = PTHREAD_MUTEX_INITIALIZER, .problem = "the Secrets haven't been looked at yet"};
 
 /* --- the options ------------------------------------------------------------------------------ */
@@ -328,7 +328,7 @@ static int start(struct csi_driver *driver, void **ctx)
     issuer.namespace = pfs_path("%.*s", (int)(slash - driver->authority), driver->authority);
     issuer.authority = slash + 1;
     issuer.dir = pfs_path("%s/authority", driver->state_dir);
-    (void)mkdir(driver->state_dir, 0700); /* if this fails, the first look says why */
+    (void)mkdir(driver->state_dir, 0700); /* if this fails, the first check reports why */
     return pfs_thread_start(&issuer.thread, "certificates", run, NULL);
 }
 

@@ -1,10 +1,11 @@
-/* The role certificates: keeps an authority, and the certificates of the chart's pods, in Secrets.
- * Helm can't make them, since it can't put rights (net/rights.h) into a certificate.
+/* The driver's role `certificates`: keeps a certificate authority, and the certificates of the
+ * chart's pods, in Secrets. Helm can't create them, since it can't put rights (net/rights.h) into a
+ * certificate.
  *
  * The Secrets are the only state, and belong to no release, so they outlast upgrades and
  * reinstallations. Each write is conditional, so several of these processes may run at once. A
  * certificate is replaced if it is missing, damaged, old, of another authority, or not what was
- * asked for. The authority is made if it is missing, and extended, but never replaced. */
+ * asked for. The authority is created if it is missing, and extended, but never replaced. */
 #ifndef PFS_APPS_CSI_CSI_CERTIFICATES_H
 #define PFS_APPS_CSI_CSI_CERTIFICATES_H
 

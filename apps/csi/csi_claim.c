@@ -1,4 +1,4 @@
-/* Creating items, and expanding claims. */
+/* Creates claims and snapshots, and expands claims. */
 #include "apps/csi/csi_claim_impl.h"
 
 #include <inttypes.h>

@@ -1,11 +1,11 @@
-/* Claims and snapshots, apart from gRPC. Both are "items", and have the same life:
+/* Claims and snapshots, independent of gRPC. Both are called *items*, and have the same life cycle:
  *
  *     (no record) ──▶ creating ──▶ ready ──▶ deleting ──▶ (no record)
  *                        └──────────────────────▲
  *
- * The record is written before anything is made, and removed last, each time on the condition that
- * nobody else has changed it. So any process can complete what another has begun, also while that
- * one is still at it. Only an item that is ready exists for CSI.
+ * The record is written before anything is created, and removed last, each time on the condition
+ * that nobody else has changed it. So any process can complete what another has begun, even while
+ * the other process is still working on it. Only an item that is ready exists for CSI.
  *
  * Any other branch or snapshot is a static item: it has no record, and is never deleted.
  * Errors of all functions: those of csi_record.h. Threads: any, with a session each. */
@@ -19,7 +19,7 @@
 
 enum csi_state { CSI_STATIC, CSI_CREATING, CSI_READY, CSI_DELETING };
 
-/* What a class says (csi_class.h). All zero: the defaults. */
+/* The parameters of a storage or snapshot class (csi_class.h). All zero: the defaults. */
 struct csi_class {
     uint64_t retention_ns;
     uint64_t history_percent; /* of the capacity */
@@ -35,20 +35,22 @@ struct csi_item {
     uint64_t capacity_bytes; /* the claim's size, or that of a snapshot's source; 0: no limit */
     uint64_t created_ns;
     struct csi_class class;
-    char point[CSI_POINT_MAX + 1]; /* of the source, in words that always mean the same; "": now */
-    json_t *note;                  /* of an inline volume, which isn't listed; otherwise NULL */
-    uint64_t version;              /* of its record */
+    /* The source's point, in a form that doesn't depend on the current time; "": now. */
+    char point[CSI_POINT_MAX + 1];
+    json_t *note;     /* of an inline volume, which isn't listed; otherwise NULL */
+    uint64_t version; /* of its record */
 };
 
-/* It may be all zero, or have been released. Every function that fills one in leaves it so after
- * an error. */
+/* Release an item, which may be zeroed or already released. Every function that fills in an item
+ * leaves it in such a state after an error. */
 void csi_item_release(struct csi_item *item);
 
 struct csi_wish {
     const char *name;
     bool is_snapshot;
-    const char *source;                   /* an id, or NULL */
-    uint64_t required_bytes, limit_bytes; /* 0: not given. It is at least as large as its source */
+    const char *source; /* an id, or NULL */
+    /* 0: not given. An item is at least as large as its source. */
+    uint64_t required_bytes, limit_bytes;
     struct csi_class class;
     const json_t *note;
     /* May be NULL. Called only for an item that is new: it may replace the class's point. */
@@ -56,9 +58,12 @@ struct csi_wish {
     void *ctx;
 };
 
-/* Make an item, or complete or find the one of this name. Errors: PFS_EEXIST that one doesn't fit
- * the wish; PFS_ENOENT the source; PFS_ERANGE the size, or the point isn't kept; PFS_EINVAL;
- * PFS_ENOSPC, PFS_EDQUOT. These leave nothing behind; after others, repeat the call or delete. */
+/* Create an item. If an item of this name exists, complete its creation if necessary, and return
+ * it.
+ * Errors: PFS_EEXIST the existing item doesn't match the request; PFS_ENOENT the source doesn't
+ * exist; PFS_ERANGE the size is out of range, or the point isn't kept; PFS_EINVAL; PFS_ENOSPC,
+ * PFS_EDQUOT. These errors leave nothing behind; after any other, repeat the call or delete the
+ * item. */
 int csi_item_create(struct csi_session *s, const struct csi_wish *wish,
                     struct csi_item *out) PFS_MUST_USE;
 
@@ -68,15 +73,15 @@ int csi_item_find(struct csi_session *s, const char *id, struct csi_item *out) P
 /* Ask the volume about a branch or snapshot. The caller releases *out, which is the answer to
  * branch.lineage, or the element of snapshot.list. Errors: PFS_ENOENT. */
 int csi_ref_describe(struct csi_session *s, const struct csi_id *id, json_t **out) PFS_MUST_USE;
-/* The same for the claim that was created with this name. */
+/* Find the claim that was created with this name, if it is ready. Errors: PFS_ENOENT. */
 int csi_claim_find_named(struct csi_session *s, const char *name,
                          struct csi_item *out) PFS_MUST_USE;
 
 /* The field of a described branch that has its size as a claim: its capacity, or else its quota. */
 const char *csi_ref_size_field(const json_t *ref);
 
-/* Delete an item in any state. Its branch stays as long as others need it. One that is static or
- * doesn't exist is no error. Errors: PFS_EBUSY it has a writer, is protected or held, and stays. */
+/* Delete an item in any state. Its branch stays as long as others need it. Succeeds if the item is
+ * static or doesn't exist. Errors: PFS_EBUSY it has a writer, is protected or held, and stays. */
 int csi_item_delete(struct csi_session *s, const char *id) PFS_MUST_USE;
 /* The same for the claim that was created with this name. */
 int csi_claim_delete_named(struct csi_session *s, const char *name) PFS_MUST_USE;

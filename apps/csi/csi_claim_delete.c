@@ -1,4 +1,4 @@
-/* Deleting items. */
+/* Deletes claims and snapshots. */
 #include "apps/csi/csi_claim_impl.h"
 
 #include <string.h>

@@ -21,7 +21,7 @@ struct csi_snapshot_reply {
     Csi__V1__Snapshot snapshot;
     Csi__V1__Timestamp time;
 };
-/* Fill them in. */
+/* Fill in the reply for an item. */
 void csi_volume_reply_init(struct csi_volume_reply *reply, struct csi_item *item);
 void csi_snapshot_reply_init(struct csi_snapshot_reply *reply, struct csi_item *item);
 

@@ -21,17 +21,18 @@ enum csi_role {
     CSI_ROLE_CERTIFICATES = 8, /* always a process of its own */
 };
 
-/* It doesn't change once the parts have started. */
+/* The driver's configuration. It doesn't change once the parts have started. */
 struct csi_driver {
     unsigned roles;       /* one enum csi_role */
     const char *endpoint; /* the path of the socket; NULL in the roles that have none */
-    const char *volumes;  /* "pagefs://HOSTS", without a slash; may be NULL in those roles */
+    /* "pagefs://HOSTS", without a slash; may be NULL in roles without a socket. */
+    const char *volumes;
     const char *node_id;
 
     const char *state_dir;     /* absolute; what is kept about this node's mounts */
     const char *mount_options; /* for all mounts, separated by commas; or NULL */
 
-    const char *authority, *issue[CSI_ISSUE_MAX + 1]; /* of the role certificates */
+    const char *authority, *issue[CSI_ISSUE_MAX + 1]; /* for CSI_ROLE_CERTIFICATES */
 
     /* Patterns of the ids from which any pod may have an inline volume; NULL ends them. */
     const char *inline_from[CSI_INLINE_FROM_MAX + 1];
@@ -42,7 +43,7 @@ struct csi_driver {
 /* A part of the program. Every function may be NULL. Parts start in the order of their list in
  * tools/pagefs-csi.c, before the socket is opened, and stop in reverse after the last call. */
 struct csi_part {
-    unsigned roles; /* in which it runs */
+    unsigned roles; /* the roles in which the part runs */
     /* *ctx is what the handlers and the other functions get; it is the driver unless start() sets
      * it. SIGTERM and SIGINT are blocked in all threads. */
     int (*start)(struct csi_driver *driver, void **ctx);

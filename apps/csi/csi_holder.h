@@ -3,8 +3,9 @@
  *     {"holder": {"place": …, "node": …, "pod": {…}}, "former": [{"place": …, "uid": …}, …]}
  *
  * A place stands for a node and a target path. A publication is in the record from before it mounts
- * until it is unpublished: as the holder or, once another has found its pod gone, as a former one.
- * Its mount has the pod's uid as its name, and takes over only from those of former holders.
+ * until it is unpublished: as the holder or, once another publication has found its pod gone, as a
+ * former holder. Its mount is named after the pod's uid, and takes over only from the mounts of
+ * former holders.
  *
  * Invariants
  * 1. A holder whose pod lives isn't replaced, even while it has no mount.
@@ -12,9 +13,10 @@
  *    stays true, so it doesn't matter how long anybody stalls before the mount is made.
  * 3. A pod that is gone replaces no holder.
  *
- * Of a holder about which no API server can be asked, only the safekeepers know whether it is still
- * there. It is replaced after they have let the next one mount. So is one whose pod has ended but
- * still exists: its mount may be saving what the pod hasn't synced.
+ * If no API server can be asked about a holder, only the safekeepers know whether it is still
+ * alive. Such a holder is replaced after the safekeepers have let the next publication mount. The
+ * same applies to a holder whose pod has terminated but still exists: its mount may be saving what
+ * the pod hasn't synced.
  * Errors of all functions: those of csi_record.h. Threads: any, with a session each. */
 #ifndef PFS_APPS_CSI_CSI_HOLDER_H
 #define PFS_APPS_CSI_CSI_HOLDER_H
@@ -31,16 +33,18 @@ struct csi_holder {
     const json_t *pod; /* csi_pod.h; or NULL */
 };
 
-/* Call this before mounting. *options: those for the mount, each with a comma before it. *is_new:
- * it wasn't the holder before.
- * Errors: PFS_EBUSY another one holds the branch, or the pod is gone; those of csi_pod_fate(). */
+/* Enter this publication in the record. Call this before mounting. *options receives the mount
+ * options, each preceded by a comma. *is_new: the publication wasn't the holder before.
+ * Errors: PFS_EBUSY another publication holds the branch, or the pod is gone; those of
+ * csi_pod_fate(). */
 int csi_holder_enter(const struct csi_holder *me, struct pfs_path *options,
                      bool *is_new) PFS_MUST_USE;
 
 /* Call this after mounting, before the mount is used. Errors: the same. */
 int csi_holder_confirm(const struct csi_holder *me) PFS_MUST_USE;
 
-/* Call this when the mount has ended. It needs no pod. That it isn't in the record is no error. */
+/* Remove this publication from the record, after unmounting. me->pod isn't needed. Succeeds if the
+ * publication isn't in the record. */
 int csi_holder_leave(const struct csi_holder *me) PFS_MUST_USE;
 
 /* How often this process has replaced a holder whose pod was gone. */

@@ -3,9 +3,11 @@
  *     VOLUME/BRANCH     a volume of CSI, here called a claim
  *     VOLUME@SNAPSHOT   a snapshot
  *
- * What the driver makes is called KEY.RANDOM: a volume whose branch is main, or else the branch or
- * snapshot. KEY is the name that CSI gave it, or is derived from that, and finds its record. RANDOM
- * keeps it apart from all that others have made, and from an earlier one of the same name. */
+ * The driver names what it creates KEY.RANDOM. For a claim with its own volume this is the volume's
+ * name, and the branch is main; otherwise it is the name of the branch or snapshot. KEY is the name
+ * that CSI gave the item, or is derived from that name, and is the key of the item's record. RANDOM
+ * distinguishes the item from anything that others have created, and from an earlier item of the
+ * same name. */
 #ifndef PFS_APPS_CSI_CSI_ID_H
 #define PFS_APPS_CSI_CSI_ID_H
 
@@ -33,10 +35,11 @@ int csi_id_parse(const char *text, struct csi_id *out) PFS_MUST_USE;
 
 /* The key for a name, which may be any text. */
 struct csi_key csi_key_of_name(const char *name);
-/* The key that an id has if the driver has made it. Returns false if it can't have. */
+/* Extract the key from an id that the driver has created. Returns false if the driver can't have
+ * created this id. */
 bool csi_key_of_id(const struct csi_id *id, struct csi_key *out);
 
-/* Make a new id, in this volume; NULL: with a volume of its own. */
+/* Generate a new id within `volume`. If `volume` is NULL, the id names a new volume. */
 void csi_id_make(const struct csi_key *key, const char *volume, bool is_snapshot,
                  struct csi_id *out);
 /* Whether it is the branch with which a volume begins. */

@@ -1,5 +1,5 @@
-/* Inline volumes: a branch that is made for a pod, and goes with it. It is a claim (csi_claim.h)
- * that isn't listed, and has its pod as its note.
+/* Inline volumes: a branch that is created for a pod, and deleted with the pod. It is a claim
+ * (csi_claim.h) that isn't listed, and has its pod as its note.
  *
  * Whoever may create a pod writes its attributes. So the source is either `claim`, which is looked
  * up in the pod's own namespace, or `from`, an id that one of driver->inline_from matches. `point`
@@ -11,7 +11,8 @@
 #include "apps/csi/csi_claim.h"
 #include "apps/csi/csi_driver.h"
 
-/* Make the branch for this request, or find it (*is_new). pod: csi_pod.h. The caller releases *out.
+/* Create the branch for this request, or find the existing one; *is_new says which. pod: see
+ * csi_pod.h. The caller releases *out.
  * Errors: PFS_EINVAL the attributes; PFS_EACCES that source isn't allowed; PFS_ENOENT it doesn't
  * exist; PFS_EBUSY the claim isn't bound yet; those of csi_item_create() and kube_api_get(). */
 int csi_inline_create(const struct csi_driver *driver, struct csi_session *s,
@@ -21,7 +22,8 @@ int csi_inline_create(const struct csi_driver *driver, struct csi_session *s,
 /* Delete the branch of the kubelet's id, if there is one. Errors: those of csi_item_delete(). */
 int csi_inline_delete(struct csi_session *s, const char *volume_id) PFS_MUST_USE;
 
-/* Now and then deletes the inline volumes whose pods are gone: a lost node unpublishes nothing. */
+/* Periodically deletes the inline volumes whose pods are gone, since a lost node never unpublishes
+ * its volumes. */
 extern const struct csi_part csi_inline_part;
 
 #endif

@@ -31,15 +31,16 @@ int csi_mount_dirs(int (*cb)(void *ctx, const char *dir), void *ctx);
 int csi_mount_record_read(const char *dir, json_t **out) PFS_MUST_USE;
 int csi_mount_record_write(const char *dir, const json_t *record) PFS_MUST_USE;
 
-/* Take the turn until *fd is closed. wait: make the directory if it is missing, and wait until the
- * thread is canceled. Errors: PFS_ECANCELED; otherwise PFS_EBUSY and PFS_ENOENT. */
+/* Lock a mount's directory ("take its turn") until *fd is closed. With `wait`, create the directory
+ * if it is missing, and wait for the lock unless the thread is canceled.
+ * Errors: with `wait`, PFS_ECANCELED; without it, PFS_EBUSY and PFS_ENOENT. */
 int csi_mount_turn(const char *dir, bool wait, int *fd) PFS_MUST_USE;
 
 /* What the table of mounts has on a directory. */
 struct csi_mount_stack {
     enum { CSI_TOP_NOTHING, CSI_TOP_PAGEFS, CSI_TOP_COVER, CSI_TOP_OTHER } top;
     bool has_cover;  /* on top or below */
-    char device[32]; /* of the top */
+    char device[32]; /* of the topmost mount */
 };
 int csi_mount_stack(const char *mountpoint, struct csi_mount_stack *out) PFS_MUST_USE;
 

@@ -1,5 +1,5 @@
-/* The keeper: a thread for each mount of the node sees to it that the mount is served, and by a
- * supervisor of the newest keeper. docs/design/mount.md has the rules. */
+/* The keeper: for each mount of the node, a thread ensures that the mount is served, and that its
+ * supervisor belongs to the newest keeper. docs/design/mount.md has the rules. */
 #ifndef PFS_APPS_CSI_CSI_MOUNT_KEEPER_H
 #define PFS_APPS_CSI_CSI_MOUNT_KEEPER_H
 

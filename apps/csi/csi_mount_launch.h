@@ -9,22 +9,24 @@
 #include "base/err.h"
 
 /* Start a supervisor for a record (csi_mount_dir.h), and wait until its worker answers requests.
- * continues: see fs/mount/successor.h; otherwise it mounts. The caller has the mount's turn.
+ * With `continues`, it takes over the existing mount (fs/mount/successor.h); otherwise it mounts.
+ * The caller holds the lock from csi_mount_turn().
  * Errors: those of the mount; PFS_EAGAIN limit_s has passed, unless it is 0; PFS_ECANCELED. The
  * supervisor is gone then; but see csi_supervisors_leave(). */
 int csi_supervisor_launch(const char *dir, const json_t *record, bool continues,
                           unsigned limit_s) PFS_MUST_USE;
-/* This process is about to end, so a supervisor that continues a mount may soon be its only holder:
- * from now on, cancellation leaves it running. */
+/* Call this when the process is about to exit. From then on, cancellation doesn't stop a supervisor
+ * that is taking over a mount, since that supervisor may soon be the mount's only holder. */
 void csi_supervisors_leave(void);
 
-/* Whether this is one of them, and runs. */
+/* Whether `pid` is a running supervisor that this keeper has started. */
 bool csi_supervisor_is_ours(pid_t pid);
-/* Kill it, if so. */
+/* Kill `pid` if it is one of this keeper's running supervisors. */
 void csi_supervisor_kill(pid_t pid);
-/* Whether this process runs the very program that would be started now. */
+/* Whether the process `pid` runs the same executable file that a new supervisor would. */
 bool csi_supervisor_is_current(pid_t pid);
-/* Send this signal, unless it is 0, to all that run. Returns how many do, and reaps the others. */
+/* Send this signal, unless it is 0, to all of this keeper's running supervisors. Returns their
+ * number, and reaps the supervisors that have exited. */
 unsigned csi_supervisors_signal(int signal);
 
 #endif

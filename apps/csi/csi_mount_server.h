@@ -1,4 +1,4 @@
-/* The socket at which a keeper of the role mounts answers the node's driver, in the form of a
+/* The socket at which a keeper in the role `mounts` answers the node's driver, in the form of a
  * mount's control socket (fs/api/control_socket.h):
  *
  *     {"op": "start", "target": …, "url": …, "options": …, "shared": …, "note": …}

@@ -1,6 +1,7 @@
-/* Holds spare descriptors (fs/mount/spare_fds.h) of all mounts of this node, so that their programs
- * only wait when a supervisor, or a keeper's whole container, is gone. If no keeper has run for
- * five minutes, it lets go: a program that waits for an answer can't even be killed.
+/* Holds spare descriptors (fs/mount/spare_fds.h) of all mounts of this node, so that programs which
+ * use the mounts block, instead of failing, when a supervisor, or a keeper's whole container, is
+ * gone. If no keeper has run for five minutes, the descriptors are closed: a program that waits for
+ * an answer can't even be killed.
  * Threads: any. */
 #ifndef PFS_APPS_CSI_CSI_MOUNT_SPARES_H
 #define PFS_APPS_CSI_CSI_MOUNT_SPARES_H
@@ -11,7 +12,7 @@
 int csi_spares_start(const char *who) PFS_MUST_USE;
 void csi_spares_stop(void);
 
-/* Hold those of this mount now, which otherwise happens within a second.
+/* Fetch this mount's spare descriptors now, which otherwise happens within a second.
  * Errors: those of pfs_spare_fetch(). */
 int csi_spares_hold(const char *dir);
 

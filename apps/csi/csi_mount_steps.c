@@ -74,7 +74,7 @@ static int refuse_other(int err, const char *mountpoint)
     return pfs_fail(err, "something else is mounted on %s: unmount that first", mountpoint);
 }
 
-/* EINVAL: the worker has just unmounted it, which the next look shows. */
+/* EINVAL: the worker has just unmounted it, which the next check shows. */
 static int detach_all(const char *mountpoint)
 {
     struct csi_mount_stack stack;

@@ -13,13 +13,14 @@ int csi_step_end(const char *target) PFS_MUST_USE;
 
 /* --- for a caller that has the mount's turn --------------------------------------------------- */
 
-/* Deal with a mount that has no supervisor: continue it if it is paused; if it is dead, can never
- * be continued, or the caller gives up on that, stop its servers and mount again in its place;
- * forget it if nothing is left of it.
- * Errors: PFS_EFENCED it stays dead; PFS_EAGAIN somebody else is at it; those of mounting. */
+/* Recover a mount that has no supervisor. A paused mount is continued. If the mount is dead, can
+ * never be continued, or `gives_up` is set, its servers are stopped and it is mounted again. If
+ * nothing is left of the mount, it is forgotten.
+ * Errors: PFS_EFENCED the mount stays dead; PFS_EAGAIN another process is working on it; those of
+ * mounting. */
 int csi_step_revive(const char *dir, const json_t *record, bool gives_up) PFS_MUST_USE;
 
-/* End it, and remove its directory. record may be NULL. */
+/* Unmount, and remove the mount's directory. record may be NULL. */
 int csi_step_finish(const char *dir, const json_t *record) PFS_MUST_USE;
 
 /* How many dead mounts this process has mounted again. */

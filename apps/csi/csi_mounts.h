@@ -1,5 +1,6 @@
-/* The mounts of this node, each known by its target path. They are made by a keeper: this process,
- * or in the role node the process of the role mounts. docs/design/mount.md has the design.
+/* The mounts of this node, each known by its target path. They are created by a keeper. The keeper
+ * is this process or, if this process has the role `node`, the process with the role `mounts`.
+ * docs/design/mount.md has the design.
  * Threads: any, once csi_mounts_part has started. */
 #ifndef PFS_APPS_CSI_CSI_MOUNTS_H
 #define PFS_APPS_CSI_CSI_MOUNTS_H
@@ -23,16 +24,17 @@ struct csi_mount {
 
     /* Results, in a mount that was found. */
     enum csi_mount_state state;
-    char why[1024]; /* what is wrong, also the first problem of one that serves; "": nothing */
+    char why[1024]; /* what is wrong; for a serving mount, its first problem; "": nothing */
     json_t *status; /* of `pagefs status --json`, if it was asked and has answered; or NULL */
     json_t *record; /* private: owns the texts */
 };
 
-/* Make the target directory, and mount there. If the target has a mount with this URL already,
+/* Create the target directory, and mount there. If the target has a mount with this URL already,
  * whatever its options and note, that one stays, and is repaired first if it is dead.
  * Errors: PFS_EBUSY another writer has the branch; PFS_EEXIST the target has another mount;
  * PFS_EFENCED; PFS_ENOENT no such volume or branch; PFS_EINVAL; PFS_EACCES; PFS_EIO;
- * PFS_EAGAIN no keeper runs; PFS_ECANCELED (base/cancel.h). After the last three it may exist. */
+ * PFS_EAGAIN no keeper runs; PFS_ECANCELED (base/cancel.h). After the last three errors, the mount
+ * may exist. */
 int csi_mount_start(const struct csi_mount *mount) PFS_MUST_USE;
 
 /* Look a mount up. This needs no keeper, and never touches the target. ask: also get its status,
@@ -41,15 +43,15 @@ int csi_mount_start(const struct csi_mount *mount) PFS_MUST_USE;
 int csi_mount_find(const char *target, bool ask, struct csi_mount *out) PFS_MUST_USE;
 void csi_mount_release(struct csi_mount *mount);
 
-/* Call cb for each mount, without asking it. A result other than 0 ends the walk, and is
+/* Call cb for each mount, without querying its status. A result other than 0 ends the walk, and is
  * returned. */
 int csi_mount_each(int (*cb)(void *ctx, const struct csi_mount *mount), void *ctx);
 
-/* Unmount, wait until the branch is free, and remove the target directory. That there is no such
- * mount is no error. Errors: PFS_EBUSY something else is mounted there; PFS_EAGAIN no keeper runs;
+/* Unmount, wait until the branch is free, and remove the target directory. Succeeds if there is no
+ * such mount. Errors: PFS_EBUSY something else is mounted there; PFS_EAGAIN no keeper runs;
  * PFS_ECANCELED. */
 int csi_mount_end(const char *target) PFS_MUST_USE;
 
-extern const struct csi_part csi_mounts_part; /* before the node's */
+extern const struct csi_part csi_mounts_part; /* must start before `csi_node_part` */
 
 #endif

@@ -1,11 +1,12 @@
-/* Publishing and unpublishing.
+/* Handles NodePublishVolume and NodeUnpublishVolume, in these steps:
  *
- *     publish     find or make the branch, enter the holder, mount, confirm the holder, fsGroup
- *     unpublish   end the mount, then leave the holder's record or delete the inline branch
+ *     publish     find or create the branch, enter the holder's record, mount, confirm the
+ *                 holder, apply fsGroup
+ *     unpublish   unmount, then leave the holder's record or delete the inline branch
  *
- * Each step can be repeated, and a repeated call takes them all again. The kubelet unpublishes
- * after an error only if its code says that the call may have happened. So after any other error,
- * a publish takes back its own steps, but not those of a call before a reboot. */
+ * Each step is idempotent, and a repeated call runs all steps again. After an error, the kubelet
+ * unpublishes only if the error's code says that the call may have taken effect. So after any other
+ * error, a publish rolls back its own steps, but not the steps of a call from before a reboot. */
 #include <string.h>
 
 #include "apps/csi/csi_holder.h"

@@ -2,7 +2,7 @@
  *
  * A pod is a JSON object with "namespace", "name", "uid" and "cluster". The last is the uid of the
  * namespace kube-system, or "" if that can't be read. It keeps clusters that share pageservers from
- * taking each other's pods for gone. Threads: any. */
+ * mistaking each other's pods for deleted ones. Threads: any. */
 #ifndef PFS_APPS_CSI_CSI_POD_H
 #define PFS_APPS_CSI_CSI_POD_H
 
@@ -29,7 +29,8 @@ static inline bool csi_pod_is_over(enum csi_fate fate)
 int csi_pod_of(const struct csi_driver *driver, const Csi__V1__NodePublishVolumeRequest *request,
                json_t **out) PFS_MUST_USE;
 
-/* Ask the API server. pod may be NULL. Errors: PFS_EIO it can't be found out now; PFS_ECANCELED. */
+/* Ask the API server for the pod's state. pod may be NULL. Errors: PFS_EIO it can't be found out
+ * now; PFS_ECANCELED. */
 int csi_pod_fate(const struct csi_driver *driver, const json_t *pod,
                  enum csi_fate *out) PFS_MUST_USE;
 

@@ -29,7 +29,7 @@ struct csi_session {
     char volume_name[CSI_VOLUME_MAX + 1];
 };
 
-/* The thread's error message stays as it is. */
+/* Close the session's connections. The thread's error message stays as it is. */
 void csi_session_release(struct csi_session *s);
 
 /* Send a request about a volume or, if that is NULL, about the prefix. Ownership: takes the
@@ -49,8 +49,8 @@ int csi_record_put(struct csi_session *s, const char *kind, const char *key, con
                    uint64_t *version) PFS_MUST_USE;
 
 /* Visit the records of a kind, in an order that never changes. group: only those whose keys begin
- * with this and a '/'; or NULL. after: those behind this key, which needn't exist; or NULL. `visit`
- * may use the session. A result other than 0 ends the walk and is returned. */
+ * with this and a '/'; or NULL. after: only those after this key, which needn't exist; or NULL.
+ * `visit` may use the session. A result other than 0 ends the walk and is returned. */
 typedef int csi_record_fn(void *ctx, const char *key, const json_t *value, uint64_t version);
 int csi_record_each(struct csi_session *s, const char *kind, const char *group, const char *after,
                     csi_record_fn *visit, void *ctx) PFS_MUST_USE;

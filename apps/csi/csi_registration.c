@@ -1,6 +1,6 @@
-/* Registration with the kubelet. It watches its directory plugins_registry, asks each new socket
- * there what it is, and then reports whether it has accepted the plugin. After a refusal it tries
- * again by itself. */
+/* Registration with the kubelet. The kubelet watches its directory plugins_registry, asks each new
+ * socket there what it is, and then reports whether it has accepted the plugin. After a refusal it
+ * tries again by itself. */
 #include <pthread.h>
 #include <registration.pb-c.h>
 

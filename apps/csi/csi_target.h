@@ -1,5 +1,5 @@
-/* The little that the driver does on a mount itself. A child process does it, so that no handler
- * hangs with the mount. Errors of both: PFS_EAGAIN the mount doesn't answer; PFS_EIO it fails, or
+/* The driver's own file operations on a mount. They run in a child process, so that a hung mount
+ * can't block a handler. Errors of both: PFS_EAGAIN the mount doesn't answer; PFS_EIO it fails, or
  * isn't there; PFS_ECANCELED. Threads: any. */
 #ifndef PFS_APPS_CSI_CSI_TARGET_H
 #define PFS_APPS_CSI_CSI_TARGET_H

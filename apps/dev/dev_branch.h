@@ -12,7 +12,7 @@ bool dev_branch_exists(const struct dev_project *p, const char *branch);
 /* Copy its entry out of the catalog. Errors: PFS_ENOENT; *out is zeroed. */
 int dev_branch_get(const struct dev_project *p, const char *branch,
                    struct pfs_dev_branch *out) PFS_MUST_USE;
-/* The branch that an existing database was given when it was last made, reset or upgraded. */
+/* The branch that an existing database was given when it was last created, reset or upgraded. */
 const struct pfs_dev_branch *dev_branch_begun(const struct dev_project *p, const char *branch);
 
 /* The point with which a branch began. */
@@ -38,15 +38,16 @@ int dev_branch_drop_snapshots(struct dev_project *p, const char *branch) PFS_MUS
 /* Give a branch the state at a point, and keep the old one under the name *kept. */
 int dev_branch_replace(struct dev_project *p, const char *branch, const char *from,
                        struct pfs_path *kept) PFS_MUST_USE;
-/* The same, but a newer branch takes its place. That avoids a recovery, which would empty unlogged
- * tables. */
+/* Like dev_branch_replace(), but the existing branch `newer` takes the branch's place. That avoids
+ * a recovery, which would empty unlogged tables. */
 int dev_branch_adopt(struct dev_project *p, const char *branch, const char *newer,
                      struct pfs_path *kept) PFS_MUST_USE;
-/* Give it another name. A branch that has this name is set aside. */
+/* Rename a branch. If another branch has the name `to`, it is set aside. */
 int dev_branch_rename(struct dev_project *p, const char *branch, const char *to) PFS_MUST_USE;
-/* Free its name: fix becomes fix~1, or fix~2 if that is taken. */
+/* Rename a branch to free its name: fix becomes fix~1, or fix~2 if that is taken. */
 int dev_branch_set_aside(struct dev_project *p, const char *branch) PFS_MUST_USE;
-/* Delete it with its snapshots. If others were made from it, it is retired, and goes with them. */
+/* Delete a branch with its snapshots. If other branches were created from it, it is retired
+ * instead, and deleted once they are gone. */
 int dev_branch_remove(struct dev_project *p, const char *branch) PFS_MUST_USE;
 
 #endif

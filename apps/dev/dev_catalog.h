@@ -24,7 +24,7 @@ struct pfs_dev_branch {
     uint64_t expires_ns; /* 0: never */
     uint64_t port;       /* reserved for its server; or 0 */
     bool is_default;
-    enum pfs_purpose purpose; /* PFS_PURPOSES: only a later release knows it */
+    enum pfs_purpose purpose; /* PFS_PURPOSES: a purpose that this release doesn't know */
 };
 
 struct pfs_dev_snapshot {
@@ -55,7 +55,7 @@ const struct pfs_dev_branch *pfs_dev_branch_by_id(const struct pfs_dev_catalog *
 
 /* Whether a branch, which may be NULL, is the present state of a database. */
 bool pfs_dev_is_database(const struct pfs_dev_branch *b);
-/* Whether it only remains because others were made from it. */
+/* Whether the branch was deleted, and remains only because other branches were created from it. */
 bool pfs_dev_is_retired(const struct pfs_dev_branch *b, uint64_t now_ns);
 
 /* The point that has the last complete import: a branch's or a snapshot's name. */

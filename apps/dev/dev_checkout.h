@@ -1,4 +1,4 @@
-/* Makes the commands outside `pagefs dev` mean the checked-out database (apps/cli/target.h):
+/* Makes the commands outside `pagefs dev` default to the checked-out database (apps/cli/target.h):
  *
  *     the command is run   the volume is            without a branch, it means
  *     in the repository    not named, or this one   what is checked out

@@ -21,18 +21,18 @@ void dev_forget_environment(void);
 /* Find a branch's cluster, with its programs: in bindir if they are there, and else anywhere. */
 int dev_cluster_find(const struct dev_project *p, const char *branch, const char *bindir,
                      struct pfs_pg_cluster *c) PFS_MUST_USE;
-/* Find out whether it has a server, and in which state. */
+/* Find out whether a branch has a server, and in which state. */
 void dev_server_status(const struct dev_project *p, const char *branch, struct pfs_pg_server *out);
-/* Start it, unless it runs. */
+/* Start a branch's server, unless it is running. */
 int dev_server_start(const struct dev_project *p, const char *branch, const char *bindir,
                      struct pfs_pg_started *out) PFS_MUST_USE;
 /* The same for a cluster that has been found. setting: NAME=VALUE for this start only; or NULL. */
 int dev_server_start_with(const struct dev_project *p, const char *branch,
                           const struct pfs_pg_cluster *c, const char *setting,
                           struct pfs_pg_started *out) PFS_MUST_USE;
-/* Stop it, if it has one. */
+/* Stop a branch's server, if it has one. */
 int dev_server_stop(const struct dev_project *p, const char *branch) PFS_MUST_USE;
-/* Whether it has one that runs until the user stops it. */
+/* Whether a branch has a server that runs until the user stops it. */
 bool dev_server_is_pinned(const struct dev_project *p, const char *branch);
 
 struct dev_database {
@@ -44,15 +44,15 @@ struct dev_database {
     const char *setting; /* NAME=VALUE for its server, if that has to be started; or NULL */
 
     /* Results. */
-    struct pfs_path first_name; /* of its branch; the password depends on it */
+    struct pfs_path first_name; /* its branch's original name, on which the password depends */
     struct pfs_pg_started at;   /* also if only the login has failed */
     struct pfs_path url;
     struct pfs_path password; /* "": the user has set one that we don't know */
     bool has_described_password;
 };
 
-/* Start its server unless it runs, as its description says, and see that the role can log in. With
- * db->applies, the catalog may change. */
+/* Start the database's server as its description says, unless it is running, and ensure that the
+ * role can log in. With db->applies, the catalog may change. */
 int dev_database_start(struct dev_project *p, struct dev_database *db) PFS_MUST_USE;
 /* The names in a branch's URL, without starting its server. *database stays if none is known.
  * role may be NULL. */
@@ -62,7 +62,8 @@ int dev_database_names(const struct dev_project *p, const char *branch,
 
 /* --- dev_conform.c ---------------------------------------------------------------------------- */
 
-/* Apply a description to the cluster in db->at, whose server may be running. It runs afterwards. */
+/* Apply a description to the cluster in db->at, whose server may be running. The server is running
+ * afterwards. */
 int dev_server_conform(struct dev_project *p, struct dev_database *db,
                        const struct dev_described *described) PFS_MUST_USE;
 /* A server as apps/dev/config/dev_apply.h takes it. Ownership: borrows from *at. */
@@ -70,8 +71,8 @@ struct pfs_dev_server dev_server_of(const struct pfs_pg_started *at);
 
 /* --- dev_login.c ------------------------------------------------------------------------------ */
 
-/* See that the role can log in, and make the URL. A name that db lacks is taken from the choices,
- * or else guessed from the data. */
+/* Ensure that the role can log in, and build the URL. A name that db lacks is taken from the
+ * choices, or else guessed from the data. */
 int dev_login(const struct pfs_pg_started *at, const struct pfs_dev_choices *choices,
               const struct pfs_dev_description *d, struct dev_database *db) PFS_MUST_USE;
 /* Let this user log in as a role by the server's socket, without a password. */

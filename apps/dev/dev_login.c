@@ -1,4 +1,5 @@
-/* The role with which a developer's application logs in. */
+/* Chooses the role with which a developer's application logs in, ensures that it can log in, and
+ * builds the URL. */
 #include <pwd.h>
 #include <string.h>
 #include <unistd.h>

@@ -17,7 +17,8 @@
 
 /* The volume's branch for a database's name. This thread's error stays as it is. */
 struct pfs_path pfs_dev_branch_of(const char *name);
-/* The reverse. A name that was shortened stays so, and leads to the same branch. */
+/* The database's name for a branch. A shortened name isn't restored, but maps back to the same
+ * branch. */
 struct pfs_path pfs_dev_name_of(const char *branch);
 
 #endif

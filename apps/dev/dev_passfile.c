@@ -1,5 +1,6 @@
-/* The postgres image asks for no password within its container, and people's scripts rely on that.
- * In ours, libpq finds the passwords in this file. */
+/* Writes a password file for libpq. The postgres image asks for no password within its container,
+ * and people's scripts rely on that. In our image, such scripts work because libpq finds the
+ * passwords in this file. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>

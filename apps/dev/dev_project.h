@@ -22,9 +22,9 @@
 struct dev_project {
     struct pfs_path dir, volume, mount;
     struct pfs_git git;
-    char worktree[PFS_DEV_WORKTREE_BYTES]; /* this one's key in the state */
+    char worktree[PFS_DEV_WORKTREE_BYTES]; /* the current worktree's key in the state */
 
-    /* While it is open. */
+    /* These fields are valid while the project is open. */
     int lock_fd;
     struct pfs_pg_place place;
     struct pfs_dev_catalog catalog;
@@ -37,18 +37,19 @@ struct pfs_path dev_projects_dir(void);
 
 /* Only find the working directory's project, which needn't exist. */
 int dev_project_find(struct dev_project *p) PFS_MUST_USE;
-/* Find it, wait for other commands on it, and mount it. Close it in any case.
+/* Find the project, wait for its lock, and mount its volume. The caller closes the project even
+ * after an error.
  * Errors: PFS_ENOENT there is none, and `creates` is false. */
 int dev_project_open(struct dev_project *p, bool creates) PFS_MUST_USE;
 /* Only read the state and the catalog of the project in `dir`, without locking or mounting it.
  * Close it in any case. */
 int dev_project_peek(struct dev_project *p, const char *dir) PFS_MUST_USE;
-/* Whether this process has it locked. */
+/* Whether this process holds the project's lock. */
 bool dev_project_is_open(const struct dev_project *p);
 /* Store its state, if that has changed. */
 int dev_project_save(struct dev_project *p) PFS_MUST_USE;
-/* Save it, and let other commands in. Returns err, and says what to do if the disk is full. May be
- * called again. */
+/* Save the project's state, and release its lock. Returns err, with advice if the disk is full. May
+ * be called more than once. */
 int dev_project_close(struct dev_project *p, int err);
 
 /* Give each database in the catalog a record, unless it has one. dev_follow_git() and each change
@@ -59,22 +60,24 @@ struct pfs_dev_record *dev_record_of(const struct dev_project *p,
                                      const struct pfs_dev_branch *branch);
 struct pfs_dev_record *dev_record_named(const struct dev_project *p, const char *branch);
 
-/* Whether the disk has too little room for a server to work. */
+/* Whether the disk has too little free space for a server to work. */
 bool dev_disk_is_full(const struct dev_project *p);
 #define DEV_FULL_DISK                                                                              \
     "the disk is full, and history takes space: `pagefs dev prune --history` frees it"
 
-/* Hold a lock until *fd is closed or this process ends. Errors: PFS_EBUSY another one has it. */
+/* Take a lock, which is held until *fd is closed or this process exits.
+ * Errors: PFS_EBUSY another process holds it. */
 int dev_lock_take(const char *dir, const char *name, int *fd) PFS_MUST_USE;
-/* The process that holds one: 0 if none does, and -1 if it is unknown. Asking gives up a lock that
- * this process has itself. */
+/* The process that holds a lock: 0 if none does, and -1 if it is unknown. If this process holds the
+ * lock itself, the call releases it. */
 pid_t dev_lock_holder(const char *dir, const char *name);
 
 /* Whether a `dev init` is loading a dump. It holds this lock, but not the project's. */
 #define DEV_LOAD_LOCK "load"
 bool dev_is_loading(const struct dev_project *p);
 
-/* Held with the project's lock while a user's scripts run, which may call us. Nobody waits then. */
+/* Held together with the project's lock while a user's scripts run. The scripts may call pagefs, so
+ * no command waits for the project's lock during that time. */
 #define DEV_SCRIPTS_LOCK "scripts"
 
 #endif

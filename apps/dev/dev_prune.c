@@ -1,4 +1,5 @@
-/* Say that main is checked out, the git branch fix was deleted, and both were reset once:
+/* Plans `pagefs dev prune`. Say that main is checked out, the git branch fix was deleted, and both
+ * were reset once:
  *
  *     branch                         prune     prune --history
  *     the import                     stays     loses its history

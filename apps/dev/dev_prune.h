@@ -25,7 +25,7 @@ struct pfs_dev_usage {
 };
 
 enum pfs_dev_kind {
-    PFS_DEV_KIND_NAMED,    /* the user has named it, and no git branch is known to have had it */
+    PFS_DEV_KIND_NAMED,    /* named by the user, and not known to have belonged to a git branch */
     PFS_DEV_KIND_BRANCH,   /* of a git branch */
     PFS_DEV_KIND_ORPHANED, /* of a git branch that was deleted */
     PFS_DEV_KIND_DETACHED, /* of a detached HEAD */
@@ -40,7 +40,7 @@ enum pfs_dev_kind pfs_dev_kind_of(const struct pfs_dev_usage *u);
 bool pfs_dev_is_abandoned(const struct pfs_dev_usage *u);
 
 struct pfs_dev_prune_options {
-    bool history; /* also free the past of the databases that stay */
+    bool history; /* also free the history of the remaining databases */
     bool dry_run;
 };
 
@@ -48,7 +48,7 @@ enum pfs_dev_prune_action {
     PFS_DEV_PRUNE_NOTHING,
     PFS_DEV_PRUNE_REPORT,         /* only say that it would be deleted */
     PFS_DEV_PRUNE_DELETE,         /* delete it, and say so */
-    PFS_DEV_PRUNE_DELETE_RETIRED, /* silently: to the user it is gone already */
+    PFS_DEV_PRUNE_DELETE_RETIRED, /* delete it silently: to the user it is gone already */
     PFS_DEV_PRUNE_SNAPSHOTS,      /* delete only its snapshots */
 };
 

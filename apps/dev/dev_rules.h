@@ -1,7 +1,8 @@
 /* Decides how databases follow their git branches. Nothing here does I/O.
  *
  * A database is *tied* to the git branch that has a record of it (git_repo.h). git moves the record
- * with a rename and removes it with the branch, so it counts for more than the name. */
+ * with a rename and removes it with the branch, so the record takes precedence over the branch's
+ * name. */
 #ifndef PFS_APPS_DEV_DEV_RULES_H
 #define PFS_APPS_DEV_DEV_RULES_H
 
@@ -9,18 +10,18 @@
 
 /* These numbers are stored. */
 enum pfs_dev_tie {
-    PFS_DEV_UNTIED = 0,   /* no git branch is known to have had it */
-    PFS_DEV_TIED = 1,     /* one has a record of it */
-    PFS_DEV_ORPHANED = 2, /* that branch was deleted */
+    PFS_DEV_UNTIED = 0,   /* the database isn't known to have belonged to a git branch */
+    PFS_DEV_TIED = 1,     /* a git branch has a record of the database */
+    PFS_DEV_ORPHANED = 2, /* the database's git branch was deleted */
 };
 
 struct pfs_dev_facts {
     enum pfs_dev_tie tie;      /* as the last command has left it */
     bool same_name_exists;     /* a git branch has the database's name */
-    bool same_name_has_record; /* and a record of this database */
-    bool other_has_record;     /* a git branch of another name has one */
-    bool goes_by_identity;     /* in this project, the same name doesn't make the same branch */
-    bool tie_failed;           /* a git branch has had it, but the repository is read-only */
+    bool same_name_has_record; /* that git branch has a record of this database */
+    bool other_has_record;     /* a git branch of another name has such a record */
+    bool goes_by_identity;     /* a git branch that reuses a name counts as a different branch */
+    bool tie_failed;           /* the record couldn't be written: the repository is read-only */
 };
 
 enum pfs_dev_action {
@@ -29,7 +30,7 @@ enum pfs_dev_action {
     PFS_DEV_TIE,       /* give the git branch of the same name a record */
     PFS_DEV_RENAME,    /* to the name of the other git branch */
     PFS_DEV_ORPHAN,    /* stop its server, and mark it as orphaned */
-    PFS_DEV_SET_ASIDE, /* the same, and free its name */
+    PFS_DEV_SET_ASIDE, /* as PFS_DEV_ORPHAN, and also free its name */
 };
 
 /* What has to be done about a database. For that of the git branch fix:

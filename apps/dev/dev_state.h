@@ -15,14 +15,15 @@
 
 #define PFS_DEV_STATE_FILE "project.json"
 
-/* A worktree's key: this for the repository's first one, and a hash of its name for the others. */
+/* A worktree's key is this text for the repository's main worktree, and a hash of the worktree's
+ * name for any other. */
 #define PFS_DEV_FIRST_WORKTREE "first"
 #define PFS_DEV_WORKTREE_BYTES 16
 
 /* A server that was started on demand, and that an address stops when it is idle. Any other server
  * is *pinned*: it runs until the user stops it. */
 struct pfs_dev_on_demand {
-    char worktree[PFS_DEV_WORKTREE_BYTES]; /* of that address */
+    char worktree[PFS_DEV_WORKTREE_BYTES]; /* the key of that address's worktree */
     char branch[PFS_REF_NAME_MAX + 1];
     uint64_t pid; /* 0: there is no such server */
 };
@@ -35,7 +36,7 @@ struct pfs_dev_reset {
 
 /* What is known about one database. */
 struct pfs_dev_record {
-    uint64_t line_id; /* identifies it: neither a reset nor a rename changes that */
+    uint64_t line_id; /* identifies the database, across resets and renames */
     enum pfs_dev_tie tie;
     bool tie_failed; /* it is untied because git's configuration couldn't be written */
     bool run;        /* it is the temporary copy of a `dev run` */
@@ -47,24 +48,26 @@ struct pfs_dev_record {
     char birth[128];   /* of its git branch (git_origin.h); or "" */
     uint64_t begun_id; /* the branch with which its data began, if a load has replaced that; or 0 */
     struct pfs_commit_log commits;
-    char origin[512]; /* for people, if it has begun with older data than its parent's */
+    /* A description for the user, if it began with older data than its parent's. */
+    char origin[512];
     struct pfs_dev_on_demand on_demand;
     struct pfs_dev_reset *resets;
     size_t n_resets;
     struct pfs_dev_record *next;
 };
 
-/* A worktree's address. */
+/* A worktree's *address*: the fixed host and port at which clients reach the database of whatever
+ * is checked out there. */
 struct pfs_dev_address {
     char worktree[PFS_DEV_WORKTREE_BYTES];
     char dir[PATH_MAX];     /* the worktree's top directory */
-    char git_dir[PATH_MAX]; /* and its files in the repository */
+    char git_dir[PATH_MAX]; /* the worktree's own directory in the repository */
     char host[PFS_HOST_MAX];
     uint64_t port;
-    uint64_t described_port; /* that of pagefs.conf when `dev up` last saw one; or 0 */
+    uint64_t described_port; /* the port that `dev up` last saw in pagefs.conf; or 0 */
     char secret[sizeof(struct pfs_pg_password)]; /* the roles' passwords are derived from it */
     uint64_t idle_ns;                            /* an unused server stops after this long */
-    struct pfs_text_list roles;                  /* those for which a URL was printed */
+    struct pfs_text_list roles;                  /* the roles for which a URL was printed */
 };
 
 /* How much history the volume keeps. */
@@ -74,7 +77,7 @@ struct pfs_dev_retention {
 
 /* A zeroed state is that of a new project. */
 struct pfs_dev_state {
-    char token[64]; /* of the records in git (git_repo.h); "" until one is needed */
+    char token[64]; /* names this project's records in git (git_repo.h); "" until it is needed */
     struct pfs_dev_record *records;
     struct pfs_dev_address *addresses;
     size_t n_addresses;
@@ -84,9 +87,10 @@ struct pfs_dev_state {
     /* `dev prune --history` has turned history off, and this retention has to be restored. */
     bool history_is_off;
     struct pfs_dev_retention retention;
-    char repository[PATH_MAX]; /* if the project's directory isn't named after that; or "" */
-    uint64_t history_bytes;    /* the bound that we have given the volume's history; 0: none */
-    struct json_t *stored;     /* private: the file's content */
+    /* The repository's path, if the project's directory isn't named after it; or "". */
+    char repository[PATH_MAX];
+    uint64_t history_bytes; /* the bound that we have given the volume's history; 0: none */
+    struct json_t *stored;  /* private: the file's content */
 };
 
 /* Free all that it holds, and zero it. */
@@ -120,7 +124,8 @@ void pfs_dev_address_remove(struct pfs_dev_state *s, size_t i);
 int pfs_dev_state_read(const char *dir, struct pfs_dev_state *out) PFS_MUST_USE;
 /* Whether a text would be read back as it is. One that isn't UTF-8 is stored with escapes. */
 bool pfs_dev_state_can_store(const char *text);
-/* Store it durably. If nothing has changed, nothing is written, so this works on a full disk. */
+/* Store the state durably. If nothing has changed, nothing is written, so this works on a full
+ * disk. */
 int pfs_dev_state_save(const char *dir, struct pfs_dev_state *s) PFS_MUST_USE;
 
 #endif

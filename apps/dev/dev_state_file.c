@@ -1,4 +1,5 @@
-/* project.json. Any key may be missing, and a project of release 0.5 has no such file.
+/* Reads and writes project.json. Any key may be missing, and a project of release 0.5 has no such
+ * file.
  *
  *     token, repository, history_bytes
  *     databases.LINE_ID    visit, git_dir, run, first_name, origin, begun_id, birth
@@ -10,8 +11,9 @@
  *                          roles.NAME        true
  *     retention            keep_ns, keep_bytes; only while history is off
  *
- * "addresses" stays when it is empty, since it tells that the project goes by identity. Each key is
- * spelt once, for both directions: in a table, where it is the member's name, or in a macro. */
+ * "addresses" stays when it is empty, since its presence encodes `goes_by_identity`. Each key is
+ * spelt once, for both reading and writing: in a table, where it is the member's name, or in a
+ * macro. */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>

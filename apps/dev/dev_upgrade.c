@@ -1,5 +1,6 @@
-/* A branch of each database is converted, and then takes its place. No rows are moved, so databases
- * go on sharing their pages, unless pg_upgrade fails and they have to be dumped. */
+/* Upgrades each database on a new branch, which then replaces the database's branch. No rows are
+ * moved, so databases go on sharing their pages, unless pg_upgrade fails and they have to be
+ * dumped. */
 #include "apps/dev/dev_upgrade.h"
 
 #include <errno.h>

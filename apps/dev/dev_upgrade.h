@@ -4,9 +4,10 @@
 
 #include "apps/dev/dev_project.h"
 
-/* Upgrade the import and each database that is older than the programs in bindir. old_bindir: where
- * theirs are. Either may be NULL, to look for them. The names of those that were upgraded are added
- * to `done`. After an error each is wholly old or new, and this can be repeated. */
+/* Upgrade the import and each database whose version is older than the programs in `bindir`.
+ * old_bindir: the programs of the old version. Either may be NULL, to search for the programs. The
+ * names of the upgraded databases are added to `done`. After an error, each database is entirely
+ * old or entirely new, and the call can be repeated. */
 int dev_upgrade(struct dev_project *p, const char *bindir, const char *old_bindir,
                 struct pfs_text_list *done) PFS_MUST_USE;
 

@@ -32,14 +32,14 @@ int dev_volume_delete(struct dev_project *p, const char *branch) PFS_MUST_USE;
 
 /* Reserve a port for a branch's server; 0: none. */
 int dev_volume_set_port(struct dev_project *p, const char *branch, unsigned port) PFS_MUST_USE;
-/* Keep only its present state. */
+/* Keep only a branch's present state, and no history. */
 int dev_volume_keep_no_history(struct dev_project *p, const char *branch) PFS_MUST_USE;
 /* Have the volume delete a branch after this time, once nothing depends on it. */
 int dev_volume_expire(struct dev_project *p, const char *branch, uint64_t time_ns) PFS_MUST_USE;
 /* The same, and give up its history and its port now. */
 int dev_volume_retire(struct dev_project *p, const char *branch, uint64_t time_ns) PFS_MUST_USE;
 
-/* Make a snapshot of a branch; delete one. */
+/* Create a snapshot of a branch; delete a snapshot. */
 int dev_volume_snapshot(struct dev_project *p, const char *name, const char *of) PFS_MUST_USE;
 int dev_volume_delete_snapshot(struct dev_project *p, const char *name) PFS_MUST_USE;
 

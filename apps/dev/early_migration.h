@@ -4,7 +4,7 @@
  * Changes that follow each other within a second are one *run* of a migration tool. A run belongs
  * to later commits if their diff names at least half of its tables. Code spells a table as its
  * framework does, so only the last word counts, without a plural's ending: shop_categories is named
- * by "class Category". A wrong yes only costs the new database some recent rows. */
+ * by "class Category". A false positive only costs the new database some recent rows. */
 #ifndef PFS_APPS_DEV_EARLY_MIGRATION_H
 #define PFS_APPS_DEV_EARLY_MIGRATION_H
 
@@ -29,8 +29,9 @@ struct pfs_commit_diffs {
     struct pfs_text_list earlier, later;
 };
 
-/* A moment just before the first run that belongs to the later diff; 0 if none does. That diff only
- * uses a new table if the earlier one has its full name. */
+/* Return a time just before the first run that belongs to the later diff; 0 if none does. The
+ * creation of a table isn't attributed to the later diff if the earlier diff contains the table's
+ * full name. */
 uint64_t pfs_before_early_migration(const struct pfs_schema_changes *changes,
                                     const struct pfs_commit_diffs *diffs);
 

@@ -34,32 +34,32 @@ extern const char *const pfs_follow_kinds[3];
 /* Zeros if nothing is followed yet. */
 struct pfs_follow_settings {
     char source[PATH_MAX]; /* a connection string without its password, or where the backups are */
-    char shown[PATH_MAX];  /* the same for people */
-    char name[64];         /* of all that it creates on the source */
+    char shown[PATH_MAX];  /* `source` as it is shown to users */
+    char name[64];         /* names all that the follower creates on the source */
     char system[32];       /* the source's identifier */
     char schema[64];       /* the hash of the source's tables that pagefs 0.4 has stored */
-    char collations[PATH_MAX]; /* how the source sorts (pg/cluster/collations.h) */
-    bool copied;               /* there was a first copy */
-    bool is_copying;           /* the agent has begun another one */
-    bool is_rewound;           /* the source has gone back in time since the last one */
-    uint64_t resync_ns,
-        resync_delay_ns; /* the agent's last copy, and how long the next must wait */
+    char collations[PATH_MAX];           /* how the source sorts (pg/cluster/collations.h) */
+    bool copied;                         /* the first copy of the source is complete */
+    bool is_copying;                     /* the agent has begun another copy */
+    bool is_rewound;                     /* the source has gone back in time since the last copy */
+    uint64_t resync_ns, resync_delay_ns; /* time of the last resync; minimum delay until the next */
 
-    /* Of an archive: the timeline to follow, or 0; and the newest that is known not to be it. */
+    /* For an archive. timeline: the timeline to follow, or 0. other_timeline: the newest timeline
+     * that is known not to be the one to follow. */
     uint64_t timeline, other_timeline;
-    bool is_timeline_chosen; /* by the user, over all that the archive has now */
+    bool is_timeline_chosen; /* the user chose `timeline` over all others now in the archive */
 
-    /* Of a cut-over (apps/follow/cutover). */
-    bool has_fenced;            /* it has made the source read-only */
-    bool is_production;         /* it is complete */
-    uint64_t final_lsn;         /* it has the source's commits up to here */
-    char final_definitions[64]; /* and the schema with this fingerprint */
+    /* The state of a cut-over (apps/follow/cutover). */
+    bool has_fenced;            /* the cut-over has made the source read-only */
+    bool is_production;         /* the cut-over is complete */
+    uint64_t final_lsn;         /* the follower has the source's commits up to here */
+    char final_definitions[64]; /* the schema's fingerprint at `final_lsn` */
     char database[64];
 
-    /* As the user gave them. */
+    /* Options, as the user gave them. */
     char restore_command[PATH_MAX], backup_config[PATH_MAX], bindir[PATH_MAX];
     char mount_options[PATH_MAX];
-    char excluded_schemas[PATH_MAX], excluded_extensions[PATH_MAX]; /* with commas */
+    char excluded_schemas[PATH_MAX], excluded_extensions[PATH_MAX]; /* comma-separated */
     bool unbounded, event_trigger, never_resyncs;
     uint64_t max_rate; /* in bytes a second; 0: PFS_FOLLOW_RATE */
     struct pfs_pg_settings set;
@@ -70,13 +70,13 @@ struct pfs_follow {
     int lock_fd;
     struct pfs_follow_settings settings;
     enum pfs_follow_kind kind;
-    bool has_taken_over; /* it never follows again */
+    bool has_taken_over; /* it has replaced its source, and never follows again */
 
     /* Set by pfs_follow_mount(). */
     struct pfs_pg_place place;
     struct pfs_path branch, root, data;
     uint32_t branch_id;
-    bool has_mounted; /* it wasn't mounted before */
+    bool has_mounted; /* the volume wasn't mounted before */
 
     struct pfs_wal_spool *spool; /* from a base backup until the standby streams; or NULL */
 };
@@ -90,7 +90,7 @@ struct pfs_follow_order {
     struct pfs_pg_options pg;
 
     bool is_automatic; /* the agent asks for a resync, and not the user */
-    pfs_lsn fork;      /* then: going back to this position will do; or 0 */
+    pfs_lsn fork;      /* with `is_automatic`: rewinding to this position is enough; or 0 */
 };
 
 /* --- follow.c --------------------------------------------------------------------------------- */
@@ -103,23 +103,24 @@ void pfs_follow_close(struct pfs_follow *f);
 struct pfs_path pfs_follow_of(const struct pfs_pg_place *p, const char *branch);
 /* The directory of Postgres' programs that the user has chosen; or NULL. */
 const char *pfs_follow_bindir(const struct pfs_follow *f);
-/* Save its settings durably. */
+/* Save the follower's settings durably. */
 int pfs_follow_save(const struct pfs_follow *f) PFS_MUST_USE;
 /* The same for another file in DIR.follow. Errors: also PFS_ENOMEM if the text is NULL. */
 int pfs_follow_store(const struct pfs_follow *f, const char *name, const char *text) PFS_MUST_USE;
 /* Save its settings, and record in one durable step that it has taken over. */
 int pfs_follow_take_over(struct pfs_follow *f) PFS_MUST_USE;
-/* Errors: PFS_EPERM it has taken over. */
+/* Check that the follower hasn't taken over from its source. Errors: PFS_EPERM it has. */
 int pfs_follow_check_not_over(const struct pfs_follow *f) PFS_MUST_USE;
-/* Find its volume, which is created and mounted if need be. */
+/* Find the follower's volume, which is created and mounted if need be. */
 int pfs_follow_mount(struct pfs_follow *f) PFS_MUST_USE;
-/* Its cluster, with the programs. */
+/* Find the follower's cluster and its programs. */
 int pfs_follow_cluster(const struct pfs_follow *f, struct pfs_pg_cluster *c) PFS_MUST_USE;
-/* Overwrite the cluster's mark; or only note in it that the branch no longer follows. */
+/* Overwrite the cluster's follower mark. pfs_follow_unmark() only records in the mark that the
+ * branch no longer follows. */
 int pfs_follow_write_mark(const struct pfs_pg_cluster *c,
                           const struct pfs_follow_mark *mark) PFS_MUST_USE;
 int pfs_follow_unmark(const struct pfs_follow *f) PFS_MUST_USE;
-/* End its agent and its server, if they run. */
+/* Stop the follower's agent and server, if they run. */
 int pfs_follow_pause(const struct pfs_follow *f) PFS_MUST_USE;
 /* Whether its agent runs. */
 bool pfs_follow_has_agent(const struct pfs_follow *f);
@@ -130,14 +131,14 @@ int pfs_follow_unlock(const struct pfs_follow *f) PFS_MUST_USE;
 int pfs_follow_become_agent(const struct pfs_follow *f) PFS_MUST_USE;
 /* Start an agent in the background, and wait until it follows. Gives up the lock. */
 int pfs_follow_resume(struct pfs_follow *f) PFS_MUST_USE;
-/* Its unit of systemd. */
+/* The name of the follower's systemd unit. */
 struct pfs_path pfs_follow_unit(const struct pfs_follow *f);
-/* What it follows, for pg/logical. The result borrows both arguments. */
+/* Describe what is followed, for pg/logical. The result borrows both arguments. */
 struct pfs_logical_scope pfs_follow_scope(const struct pfs_follow *f,
                                           const struct pfs_pg_cluster *c);
 /* Remove a directory with its contents. Returns whether it is gone. */
 bool pfs_follow_remove_tree(const char *dir);
-/* Make its branch an ordinary one, and remove the report in the volume's status. */
+/* Make the follower's branch an ordinary one, and remove the report in the volume's status. */
 int pfs_follow_release_branch(const struct pfs_follow *f) PFS_MUST_USE;
 /* The same, and remove DIR.follow. */
 int pfs_follow_remove(const struct pfs_follow *f) PFS_MUST_USE;
@@ -158,24 +159,26 @@ int pfs_follow_check_database(const struct pfs_follow *f, struct pfs_pg_session 
 int pfs_follow_connect(const struct pfs_follow *f, struct pfs_pg_session **out) PFS_MUST_USE;
 /* If a logical follower has several hosts, have its connections go to the one that is primary. */
 void pfs_follow_seek_primary(struct pfs_follow *f);
-/* Check that following can work and does no harm, and say what it will create. Notes "system". */
+/* Check that following can work and does no harm, and report what it will create on the source.
+ * Sets f->settings.system. */
 int pfs_follow_check(struct pfs_follow *f, const struct pfs_pg_import *im) PFS_MUST_USE;
 
 struct pfs_follow_slot {
-    bool is_permanent; /* a standby streams with one; otherwise with a temporary slot */
+    bool is_permanent; /* the standby streams from a permanent slot, not a temporary one */
     bool is_unbounded; /* nothing limits the WAL that a slot keeps */
 };
 /* Check the source's settings again. For streaming, also have a permanent slot if, and only if, it
  * can't fill the source's disk. Errors: PFS_EPERM following could harm the source. */
 int pfs_follow_keep_slot(const struct pfs_follow *f, struct pfs_pg_session *s,
                          struct pfs_follow_slot *out) PFS_MUST_USE;
-/* Note how the source sorts. Returns 1 if that has changed the settings. */
+/* Record the source's collation order in the settings. Returns 1 if that has changed them. */
 int pfs_follow_note_collations(struct pfs_follow *f, struct pfs_pg_session *s) PFS_MUST_USE;
 /* Let standbys synchronize the logical slot, if the source can and nobody reads the slot now. */
 int pfs_follow_allow_failover(const struct pfs_follow *f, const struct pfs_pg_cluster *c,
                               struct pfs_pg_session *s) PFS_MUST_USE;
-/* The source sends such a slot's changes only after the standbys in synchronized_standby_slots have
- * them. Returns the slots of those that aren't connected; "" also if it can't be asked. */
+/* The source sends a failover slot's changes only after the standbys in synchronized_standby_slots
+ * have them. Returns the slots of such standbys that aren't connected; "" also if the source can't
+ * be asked. */
 struct pfs_path pfs_follow_missing_standbys(const struct pfs_follow *f);
 
 /* --- follow_copy.c ---------------------------------------------------------------------------- */
@@ -186,8 +189,8 @@ int pfs_follow_copy(struct pfs_follow *f, const struct pfs_follow_order *o,
 
 /* --- follow_setup.c --------------------------------------------------------------------------- */
 
-/* Take the order into the settings, end a running agent, and copy the source if there is no copy
- * yet or the order asks for a new one. A copy that fails leaves nothing on the source. */
+/* Merge the user's request into the settings, stop a running agent, and copy the source if there is
+ * no copy yet or the request asks for a new one. A copy that fails leaves nothing on the source. */
 int pfs_follow_set_up(struct pfs_follow *f, const struct pfs_follow_order *order) PFS_MUST_USE;
 /* Stop following for good. force: even if the source can't be cleaned up. */
 int pfs_follow_end(struct pfs_follow *f, bool force) PFS_MUST_USE;

@@ -1,6 +1,6 @@
-/* The agent of a follower. Once a second, it brings back a mount or a server that has ended,
- * compares the follower with its source, and reports. A physical follower is replicated by
- * Postgres, a logical one by the agent's subscriber.
+/* The agent of a follower. Once a second, it restarts a mount or a server that has exited, compares
+ * the follower with its source, and reports. A physical follower is replicated by Postgres, a
+ * logical one by the agent's subscriber.
  *
  * Invariant: the branch has every commit that the source had logged by the time in its mark. */
 #include <fcntl.h>
@@ -32,7 +32,7 @@
 #define HELD_S      5      /* without news, after which it asks whether a standby is missing */
 #define UNREAD_MS   60000  /* after which a slot that nothing limits is given up */
 #define HINDERED_MS 300000 /* after which giving way to the source is a problem */
-#define NO_ROOM_MS  60000  /* between two attempts while the source's lock table has no room */
+#define NO_ROOM_MS  60000  /* retry interval while the source's lock table is too full */
 
 PFS_EMBED(pfs_source_position_sql, "apps/follow/source_position.sql");
 PFS_EMBED(pfs_standby_position_sql, "apps/follow/standby_position.sql");

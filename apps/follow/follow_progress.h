@@ -1,7 +1,9 @@
-/* Decides how far a follower is, from the positions that its agent sees in each turn.
+/* Computes how up to date a follower is, from the positions that its agent sees in each iteration
+ * of its loop.
  *
- * The agent sets a *goal*: the end of the source's WAL, with a time by which all commits lie before
- * that position. Once the follower has the position, it has all commits until that time. */
+ * The agent sets a *goal*: the end of the source's WAL, paired with a time such that all commits up
+ * to that time lie before that position. Once the follower reaches the position, it has all commits
+ * up to that time. */
 #ifndef PFS_APPS_FOLLOW_FOLLOW_PROGRESS_H
 #define PFS_APPS_FOLLOW_FOLLOW_PROGRESS_H
 
@@ -15,10 +17,12 @@ struct pfs_follow_position {
 
 /* Zeros at first. */
 struct pfs_follow_progress {
-    struct pfs_follow_position seen;    /* on the source, in the last turn: what it has flushed */
+    struct pfs_follow_position seen;    /* the source's flushed position in the last iteration */
     struct pfs_follow_position goal;    /* lsn 0: none is set */
     struct pfs_follow_position reached; /* by the follower */
-    uint64_t goal_ns, fresh_ns; /* by our clock: when this goal was set, and the last one reached */
+    /* By our clock: when the current goal was set, and when the last goal that was reached had been
+     * set. */
+    uint64_t goal_ns, fresh_ns;
     bool has_seen_primary;
     bool has_requested_flush; /* for this goal */
 };
@@ -29,7 +33,7 @@ enum pfs_follow_source_state {
     PFS_FOLLOW_SOURCE_IS_REWOUND, /* it lacks WAL that the follower has */
 };
 
-/* Take in the source's position. inserted: the end of its last record, flushed or not. */
+/* Record the source's position. inserted: the end of its last record, flushed or not. */
 enum pfs_follow_source_state pfs_follow_see_source(struct pfs_follow_progress *p,
                                                    struct pfs_follow_position seen,
                                                    pfs_lsn inserted, uint64_t now_ns);
@@ -40,7 +44,7 @@ struct pfs_follow_step {
     bool is_following; /* it is known to get WAL */
 };
 
-/* Take in the follower's position. Its time is that of its last commit; its lsn is 0 if a logical
+/* Record the follower's position. Its time is that of its last commit; its lsn is 0 if a logical
  * follower hasn't completed a round. */
 struct pfs_follow_step pfs_follow_see_follower(struct pfs_follow_progress *p,
                                                enum pfs_follow_kind kind, bool has_archive,

@@ -29,8 +29,8 @@ struct pfs_path pfs_follow_restore_command(const struct pfs_follow *f)
                     *config ? pfs_shell_word(config).s : "");
 }
 
-/* A streaming standby first looks in the spool. Only its source may lead it to a new timeline: one
- * in the archive may be that of a restore drill. */
+/* A streaming standby first checks the spool for WAL. Only its source may lead it to a new
+ * timeline: a timeline in the archive may come from a restore drill. */
 static struct pfs_path fetch_command(const struct pfs_follow *f, struct pfs_follow_feed feed)
 {
     const struct pfs_path given = pfs_follow_restore_command(f);

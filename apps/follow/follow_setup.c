@@ -1,4 +1,4 @@
-/* Begins following, begins again with a new copy, and ends it. */
+/* Sets up a follower, resynchronizes it with a new copy, and stops following. */
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>

@@ -5,28 +5,31 @@
 
 #include "apps/follow/follow_server.h"
 
-/* The agent's. Zeros at first. */
+/* The state of the diagnosis, kept by the agent. Initially zeroed. */
 struct pfs_follow_stall {
     /* Set by the agent in each turn. */
     bool is_starved; /* the standby has found no WAL, and pauses before it asks again */
     bool is_source_primary;
 
-    pfs_lsn at;     /* how far the standby has replayed */
-    unsigned turns; /* in which it was seen there, after all of its sources of WAL had failed */
-    int verdict;    /* holds until the next look, or until the standby goes on */
+    pfs_lsn at; /* how far the standby has replayed */
+    /* Iterations in which it was seen at `at`, after all its WAL sources had failed. */
+    unsigned turns;
+    int verdict; /* holds until the next check, or until the standby makes progress */
     struct pfs_error why;
     pfs_lsn fork;     /* with PFS_ESTALE: the source's history leaves the follower's here; or 0 */
     uint64_t doubted; /* the newest timeline in the archive that may or may not be production's */
 };
 
-/* Call this in each turn. It may change and save the settings "timeline" and "other_timeline".
- * Errors: PFS_ESTALE it needs a new copy, or has to go back; PFS_ECHANGED the source has gone back
- *         in time; PFS_EIO it may pass. */
+/* Call this in each iteration of the agent's loop. It may change and save the settings "timeline"
+ * and "other_timeline".
+ * Errors: PFS_ESTALE the follower needs a new copy, or has to be rewound; PFS_ECHANGED the source
+ * has gone back in time; PFS_EIO a problem that may be temporary. */
 int pfs_follow_stall_check(struct pfs_follow_stall *stall, struct pfs_follow *f,
                            const struct pfs_pg_cluster *c, struct pfs_pg_session *local,
                            pfs_lsn replayed) PFS_MUST_USE;
-/* Whether a streaming standby has ended because its source's history has left its own, which it
- * doesn't survive at its start. If so, this sets `fork` and the thread's error message. */
+/* Whether a streaming standby has exited because its source's timeline history has diverged from
+ * its own, which is fatal during startup. If so, this sets `fork` and the thread's error
+ * message. */
 bool pfs_follow_stall_has_forked(struct pfs_follow_stall *stall, struct pfs_follow *f,
                                  const struct pfs_pg_cluster *c);
 

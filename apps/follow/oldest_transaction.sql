@@ -1,4 +1,4 @@
--- The source's oldest open transaction, in any database: its number, what it is, and what ends it.
+-- The source's oldest open transaction, in any database: its id, a description, and how to end it.
 -- Without pg_read_all_stats, the start of another role's transaction is hidden.
 with oldest as (
     select number, (number % 4294967296)::text as xid

@@ -18,7 +18,7 @@ static int ask(struct pfs_slot_wait *w)
     return err ? err : pfs_pg_sql_run(w->sql, pfs_oldest_transaction_sql, 0, NULL);
 }
 
-/* On a busy source, the oldest transaction is another one at each look. */
+/* On a busy source, each poll finds a different oldest transaction. */
 static void describe(struct pfs_slot_wait *w)
 {
     const uint64_t before = w->oldest;

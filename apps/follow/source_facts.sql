@@ -1,4 +1,4 @@
--- What decides whether a server can be followed. Any role may ask.
+-- Returns the facts that decide whether a server can be followed. Any role may run it.
 select current_setting('wal_level'),
        coalesce(current_setting('max_slot_wal_keep_size', true), '-1'),
        current_setting('synchronous_standby_names'),

@@ -1,4 +1,4 @@
--- How far the source is: its time in microseconds, its flushed WAL and its timeline;
+-- The source's position: its time in microseconds, its flushed WAL and its timeline;
 -- and the end of its last record, flushed or not.
 -- A standby vouches only for the last commit that it has replayed.
 select (extract(epoch from case when standby then pg_last_xact_replay_timestamp()

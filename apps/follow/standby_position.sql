@@ -1,5 +1,6 @@
--- How far the follower's standby is, in the same terms; whether it waits for a restart, as it does
--- when the source has raised a limit such as max_connections; and whether it has found no WAL.
+-- The position of the follower's standby, in the terms of source_position.sql; whether it waits for
+-- a restart, as it does when the source has raised a limit such as max_connections; and whether it
+-- has found no WAL.
 select (extract(epoch from pg_last_xact_replay_timestamp()) * 1e6)::int8,
        replayed - '0/0',
        (select received_tli from pg_stat_wal_receiver

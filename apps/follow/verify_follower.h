@@ -12,8 +12,10 @@ struct pfs_follower_verdict {
     uint64_t n_differences, n_unchecked;
 };
 
-/* The follower must be mounted. url: a login that may read the source's tables; NULL: its own.
- * Errors: PFS_EAGAIN it has given way to a migration, or the follower doesn't catch up; PFS_EIO. */
+/* The follower must be mounted. url: a login that may read the source's tables; NULL: the
+ * follower's own login.
+ * Errors: PFS_EAGAIN the comparison has given way to a migration, or the follower doesn't catch up;
+ * PFS_EIO. */
 int pfs_follower_verify(const struct pfs_follow *f, const char *url, uint64_t bytes_per_s,
                         struct pfs_follower_verdict *v) PFS_MUST_USE;
 

@@ -1,5 +1,5 @@
 -- For each of the source's tables: why it can't be compared, its file, and the query for its
--- checksum. That pauses about once for each MiB, for as long as pagefs.rate allows for that much.
+-- checksum. That query sleeps about once for each MiB, to limit its speed to pagefs.rate.
 select name,
        case when t.shape->'is_readable' = 'false' then 'the role may not read it' end,
        t.shape->>'file',

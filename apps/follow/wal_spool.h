@@ -8,7 +8,8 @@
 
 struct pfs_wal_spool;
 
-/* Start its thread. owner: the user who connects. Stop it in any case. */
+/* Start the thread that receives the WAL. It connects as the owner of the cluster `owner`. Stop the
+ * spool even after an error. */
 int pfs_wal_spool_start(const struct pfs_pg_cluster *owner, const char *conninfo, const char *dir,
                         struct pfs_wal_spool **out) PFS_MUST_USE;
 /* Stop *spool, if there is one, remove its directory, and set it to NULL. */

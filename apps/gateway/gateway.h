@@ -10,7 +10,8 @@
 #include "apps/gateway/gateway_volumes.h"
 
 #define PFS_GATEWAY_STATE_DIR "/var/lib/pagefs/gateway"
-#define PFS_GATEWAY_LIST_MAX  1000 /* elements kept of a list of unlimited length: the last ones */
+/* An unbounded list is cut to this many elements, keeping the last. */
+#define PFS_GATEWAY_LIST_MAX 1000
 
 struct pfs_databases;
 
@@ -18,11 +19,12 @@ struct pfs_gateway {
     const char *state_dir;
     struct pfs_gateway_volumes volumes;
     struct pfs_databases *databases; /* NULL in a command */
-    bool hides_traffic;              /* from tokens with a subtree */
+    bool hides_traffic;              /* refuse pg.traffic to tokens with a subtree */
 };
 
 struct pfs_gateway_call {
-    /* Set by the caller. Without a gateway, so is volume.dir, and this process's rights apply. */
+    /* Set by the caller. If `gateway` is NULL, the caller also sets volume.dir, and this process's
+     * rights apply. */
     struct pfs_gateway *gateway;
     const struct pfs_token *token;
     const char *volume_name; /* from the URL; "": the only one that the token can see */
@@ -33,9 +35,9 @@ struct pfs_gateway_call {
     json_t *scope; /* for the field "within"; NULL: nothing is out of bounds */
 };
 
-/* The gateway's own rows (token_ops.c), and those that need no gateway. */
+/* The gateway's own operations (token_ops.c), and the operations that need no gateway. */
 extern const struct pfs_operation pfs_token_operations[], pfs_caller_operations[];
-/* All tables of a gateway, up to a NULL. */
+/* All of a gateway's tables of operations, NULL-terminated. */
 const struct pfs_operation *const *pfs_gateway_tables(void);
 
 /* Check the token, and carry out a request whose fields were checked. Ownership: the caller
@@ -46,7 +48,8 @@ int pfs_call_run(struct pfs_gateway_call *call, const struct pfs_operation *op,
 
 /* --- for operations --------------------------------------------------------------------------- */
 
-/* Turn to a volume, as has been done already unless the row says no_volume. Errors: PFS_ENOENT. */
+/* Select the call's volume. This is done before an operation runs, unless its row has `no_volume`.
+ * Errors: PFS_ENOENT. */
 int pfs_call_enter(struct pfs_gateway_call *call, const char *volume_name) PFS_MUST_USE;
 /* Send a request of fs/api to that volume, within the token's scope. */
 int pfs_call_ask(struct pfs_gateway_call *call, const json_t *request, json_t **reply) PFS_MUST_USE;
@@ -55,8 +58,8 @@ int pfs_call_volumes(const struct pfs_gateway_call *call, json_t **names) PFS_MU
 
 /* --- tokens and databases (gateway_databases.c) ----------------------------------------------- */
 
-/* As pfs_call_ask(), for a request that takes a branch away.
- * Errors: PFS_EBUSY it is a database's. */
+/* As pfs_call_ask(), for a request that deletes or replaces a branch.
+ * Errors: PFS_EBUSY the branch belongs to a database. */
 int pfs_call_take_branch(struct pfs_gateway_call *call, const json_t *request,
                          json_t **reply) PFS_MUST_USE;
 

@@ -1,4 +1,4 @@
-/* The certificate that a gateway makes for itself, in its state directory:
+/* The certificate that a gateway creates for itself, in its state directory:
  *
  *     tls/ca.pem, tls/ca.key              its own authority, which clients are told to trust
  *     tls/gateway.pem, tls/gateway.key    made anew if it lacks a host or expires within a month */
@@ -11,7 +11,7 @@
 #define PFS_GATEWAY_CERT "tls/gateway.pem"
 #define PFS_GATEWAY_KEY  "tls/gateway.key"
 
-/* Make or renew these files as needed. hosts: names and addresses, up to a NULL. Errors: those of
+/* Create or renew these files as needed. hosts: names and addresses, up to a NULL. Errors: those of
  * net/cert_make.h. */
 int pfs_gateway_cert_ensure(const char *state_dir, const char *const *hosts) PFS_MUST_USE;
 

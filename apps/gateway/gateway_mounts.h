@@ -1,8 +1,9 @@
-/* The mounts that a gateway makes of the volumes of pageservers, each on DIR/NAME. A mount is a
- * process of its own, which outlives the gateway.
+/* Mounts the volumes of pageservers for a gateway, each on DIR/NAME. A mount is a process of its
+ * own, which outlives the gateway.
  *
- * 1. A mount is bound to one volume's uuid, and the pageservers refuse its requests once that is
- *    deleted. So they are asked for a name only if it has no mount, or one that has noticed this.
+ * 1. A mount is bound to one volume's uuid, and the pageservers refuse its requests once the volume
+ *    is deleted. So a name is looked up on the pageservers only if it has no mount, or if its mount
+ *    has noticed the deletion.
  * 2. A mount is removed when it has had no user for some time, and nothing runs on it.
  *
  * Threads: any. */
@@ -17,7 +18,7 @@
 struct pfs_gateway_mounts;
 struct pfs_gateway_mount;
 
-/* All is borrowed. */
+/* All pointers are borrowed. */
 struct pfs_gateway_mounts_config {
     const char *url;     /* pagefs://HOSTS */
     const char *options; /* or NULL */
@@ -31,15 +32,15 @@ struct pfs_gateway_mounts_config {
 /* Create the table, with the mounts that an earlier gateway has left. */
 int pfs_gateway_mounts_create(const struct pfs_gateway_mounts_config *config,
                               struct pfs_gateway_mounts **out) PFS_MUST_USE;
-/* Begin and end to remove idle mounts, in a thread. For the second, all may be NULL. */
+/* Start and stop the thread that removes idle mounts. pfs_gateway_mounts_unwatch() accepts NULL. */
 int pfs_gateway_mounts_watch(struct pfs_gateway_mounts *all) PFS_MUST_USE;
 void pfs_gateway_mounts_unwatch(struct pfs_gateway_mounts *all);
 /* Free the table, which has no users; the mounts stay. all may be NULL. */
 void pfs_gateway_mounts_destroy(struct pfs_gateway_mounts *all);
 
-/* Become a user of a volume's mount, which is made if need be. Ownership: the caller puts *out back
- * and frees *dir, the volume's directory. Errors: PFS_ENOENT no volume has that name; PFS_EIO;
- * PFS_ECANCELED. */
+/* Take a reference to a volume's mount, and mount the volume if necessary. Ownership: the caller
+ * releases *out with pfs_gateway_mount_put(), and frees *dir, the volume's directory. Errors:
+ * PFS_ENOENT no volume has that name; PFS_EIO; PFS_ECANCELED. */
 int pfs_gateway_mount_get(struct pfs_gateway_mounts *all, const char *name,
                           struct pfs_gateway_mount **out, char **dir) PFS_MUST_USE;
 /* m may be NULL. */

@@ -1,12 +1,12 @@
-/* The HTTP adapter for the table of operations, and for the files of a page:
+/* The HTTP adapter for the table of operations, and for the files of a web page:
  *
  *     POST [/VOLUME]/v1/OPERATION       a JSON object of fields; "Authorization: Bearer TOKEN"
  *     GET  [/VOLUME]/v1/openapi.json    no token is needed for these
  *     GET  [/VOLUME]/FILE
  *     GET  /health
  *
- * A call passes, in this order: its origin, its token, the token's rate, its size, its fields, its
- * Idempotency-Key, and then the checks of gateway.h. It leaves one line in the log. */
+ * A call is checked in this order: its origin, its token, the token's rate, its size, its fields,
+ * its Idempotency-Key, and then the checks of gateway.h. It leaves one line in the log. */
 #ifndef PFS_APPS_GATEWAY_HTTP_API_H
 #define PFS_APPS_GATEWAY_HTTP_API_H
 
@@ -17,17 +17,17 @@
 #include "net/http_tls.h"
 
 #define PFS_HTTP_RATE        50  /* calls a second for each token, by default */
-#define PFS_HTTP_BURST_S     10  /* so many seconds' worth may come at once */
-#define PFS_HTTP_TOKEN_CALLS 64  /* under way for each token */
-#define PFS_HTTP_CALLS       256 /* and for all */
-#define PFS_HTTP_BAD_LOGINS  20  /* from one address at once; then one a second */
+#define PFS_HTTP_BURST_S     10  /* a burst may have this many seconds' worth of calls */
+#define PFS_HTTP_TOKEN_CALLS 64  /* concurrent calls for each token */
+#define PFS_HTTP_CALLS       256 /* concurrent calls in total */
+#define PFS_HTTP_BAD_LOGINS  20  /* a burst from one address; then one a second */
 
 struct pfs_http_file {
     const char *name; /* "": the page itself */
     const char *type, *text;
 };
 
-/* All is borrowed. */
+/* All pointers are borrowed. */
 struct pfs_http_api_config {
     const char *address;
     const struct pfs_http_file *files;      /* the last has no name; or NULL */
@@ -53,7 +53,7 @@ struct pfs_http_api;
  * pfs_http_server_start(). */
 int pfs_http_api_start(const struct pfs_http_api_config *config,
                        struct pfs_http_api **out) PFS_MUST_USE;
-/* Wait for the calls under way, and end. api may be NULL. */
+/* Wait for the calls under way, and stop the server. api may be NULL. */
 void pfs_http_api_stop(struct pfs_http_api *api);
 
 /* Its address, with the actual port. */

@@ -13,7 +13,8 @@
 
 struct pfs_limits_rule {
     unsigned per_s, burst;
-    unsigned calls_max, all_calls_max; /* under way, for one key and for all; below the buckets */
+    /* Concurrent calls, per key and in total; less than PFS_LIMITS_BUCKETS. */
+    unsigned calls_max, all_calls_max;
 };
 
 struct pfs_limits {
@@ -32,8 +33,8 @@ struct pfs_limits {
 void pfs_limits_init(struct pfs_limits *l, struct pfs_limits_rule rule);
 void pfs_limits_release(struct pfs_limits *l);
 
-/* Count a call, and return whether it may go on; then pfs_limits_end() must follow. Otherwise
- * *is_news says whether to log that, which is so once a minute. */
+/* Count a call, and return whether it may proceed; if so, pfs_limits_end() must follow. Otherwise
+ * *is_news says whether to log the refusal, which is true once a minute. */
 bool pfs_limits_begin(struct pfs_limits *l, const char key[PFS_LIMITS_KEY_LEN], uint64_t now_ns,
                       bool *is_news);
 void pfs_limits_end(struct pfs_limits *l, const char key[PFS_LIMITS_KEY_LEN]);

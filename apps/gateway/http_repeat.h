@@ -26,10 +26,10 @@ struct pfs_repeat {
     unsigned char key[32];
 };
 
-/* Begin a request, of which `what` says all. Returns 0 if it is to be carried out, and then
- * pfs_repeat_end() must follow; or 1 and the earlier answer, which the caller releases. Errors:
- * PFS_ECHANGED the key was used for another request; PFS_EUNKNOWN; PFS_EAGAIN too many are kept;
- * those of the disk. */
+/* Begin a request; `what` must describe it completely. Returns 0 if it is to be carried out, and
+ * then pfs_repeat_end() must follow; or 1 and the earlier answer, which the caller releases.
+ * Errors: PFS_ECHANGED the key was used for another request; PFS_EUNKNOWN; PFS_EAGAIN too many are
+ * kept; those of the disk. */
 int pfs_repeat_begin(struct pfs_repeat *r, const char *state_dir, const char *token,
                      const char *key, const json_t *what, json_t **answer) PFS_MUST_USE;
 /* Keep the answer. NULL: nothing was done, and a repeat is to try again. A failure is logged. */

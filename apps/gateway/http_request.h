@@ -1,5 +1,5 @@
-/* From the bytes of an HTTP request to a checked request of the table of operations, and from an
- * error to a status. Nothing here does I/O. */
+/* Parses an HTTP request into a validated request for the table of operations, and maps errors to
+ * HTTP status codes. Nothing here does I/O. */
 #ifndef PFS_APPS_GATEWAY_HTTP_REQUEST_H
 #define PFS_APPS_GATEWAY_HTTP_REQUEST_H
 
@@ -19,9 +19,9 @@ struct pfs_http_route {
 /* Split a decoded path. Errors: PFS_ENOENT. */
 int pfs_http_route_parse(const char *path, struct pfs_http_route *out) PFS_MUST_USE;
 
-/* The operations of the API: the rows of these tables, up to a NULL, and then those of fs/api, as
- * far as they name a token's right. By number from 0, or the first of a name; NULL: there is
- * none. */
+/* Find an operation of the API by its number, from 0, or the first with a name; NULL if there is
+ * none. The API consists of the rows of `tables` (NULL-terminated), followed by the rows of fs/api.
+ * Only rows that name a token's right are included. */
 const struct pfs_operation *pfs_http_operation_at(const struct pfs_operation *const *tables,
                                                   unsigned number);
 const struct pfs_operation *pfs_http_operation_find(const struct pfs_operation *const *tables,
@@ -31,7 +31,7 @@ bool pfs_http_takes_field(const struct pfs_operation *op, const char *field);
 /* Whether sending a request twice has no other effect than sending it once. */
 bool pfs_http_is_repeatable(const struct pfs_operation *op);
 
-/* Make a request from a body. Spans, sizes and expiry times may be text, and become numbers.
+/* Parse a body into a request. Durations, sizes and expiry times may be text, and become numbers.
  * Ownership: the caller releases *request, which is NULL after an error. Errors: PFS_EINVAL. */
 int pfs_http_request_read(const struct pfs_operation *op, const void *body, size_t len,
                           uint64_t now_ns, json_t **request) PFS_MUST_USE;

@@ -1,11 +1,13 @@
-/* A connection goes through these stages, each with a deadline but the last:
+/* The event loop of the gateway's Postgres port. A connection goes through these stages, each with
+ * a deadline but the last:
  *
  *     GREETING   TLS is negotiated, and the first packet read
  *     WAITING    for its server to start, and for its source's turn
  *     LOGIN      the server has the packet; the port follows its answers
  *     SESSION    the server has asked for a password and accepted it; bytes are only passed on
  *
- * Only sessions on replicas are followed further, so that they can be ended (port_session.h).
+ * Only sessions on replicas are still parsed after the login, so that they can be closed safely
+ * (port_session.h).
  * A request to cancel goes from GREETING to CANCEL, where it waits for the server to hang up.
  *
  * A server gets nothing but the startup packet until it has asked for a password. So even a server
@@ -464,8 +466,8 @@ int pfs_port_start(const struct pfs_port_config *config, struct pfs_port **out)
     p->config.sessions_max = (unsigned)pfs_min64(
         config->sessions_max ? config->sessions_max : SESSIONS_MAX, links - 2 * guests);
     pfs_guests_init(&p->guests, guests);
-    /* Guests that came before sessions_max was reached may still log in. So there is room for the
-     * next one, which gets an answer. */
+    /* Guests that came before sessions_max was reached may still log in. So there is capacity for
+     * the next guest, which gets an answer. */
     err = pfs_pg_relay_init(&p->relay, config->listener, links + 1, &owner, p);
     if (!err && (err = pfs_thread_start(&p->thread, "pg-port", run, p)))
         pfs_pg_relay_release(&p->relay);

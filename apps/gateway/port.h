@@ -15,8 +15,8 @@
 #include "base/path.h"
 #include "net/tls.h"
 
-/* What the port needs to know of databases. All are called by the port's thread, and none may
- * block. A route is one connection's hold on one database. */
+/* The callbacks by which the port reaches databases. All are called by the port's thread, and none
+ * may block. A route is one connection's hold on one database. */
 struct pfs_port_servers {
     /* Find the database of a login role, and have its server woken. Errors: PFS_ENOENT, which is
      * answered like a wrong password; PFS_EAGAIN too many servers run; any other: it isn't ready.
@@ -32,7 +32,8 @@ struct pfs_port_servers {
     void (*release)(void *route);
     /* Find the socket of the running server that has this backend. */
     bool (*find_backend)(void *ctx, pid_t pid, struct pfs_path *socket);
-    /* When the session of a route that has its server is to end. NULL: all stay. */
+    /* When to close the session of a route that has a server. If this callback is NULL, all
+     * sessions stay open. */
     enum pfs_session_end (*session_end)(void *route);
 };
 
@@ -44,7 +45,7 @@ struct pfs_port_config {
     struct pfs_tls *tls; /* borrowed; from pfs_tls_load() without a CA file */
     const struct pfs_port_servers *servers;
     void *ctx;
-    /* Clients that have logged in; 0: 10,000. Fewer if the limit on open files says so. */
+    /* The maximum number of logged-in clients; 0: 10,000. The limit on open files may lower it. */
     unsigned sessions_max;
     uint64_t queue_ns; /* how long a server may wait its turn before it starts */
 };
@@ -53,7 +54,7 @@ struct pfs_port;
 
 /* Start the port's thread, with the caller's signal mask. */
 int pfs_port_start(const struct pfs_port_config *config, struct pfs_port **out) PFS_MUST_USE;
-/* Close all connections, release their routes, and end the thread. port may be NULL. */
+/* Close all connections, release their routes, and stop the thread. port may be NULL. */
 void pfs_port_stop(struct pfs_port *port);
 
 /* Print the port's metrics for Prometheus. Threads: any. */

@@ -1,6 +1,6 @@
-/* The connections that haven't logged in, and the limits on them. Each limit falls on the source
- * that has used it up, so that nobody can lock others out. A source is an IPv4 address, or the
- * first 64 bits of an IPv6 address. Threads: one. */
+/* Tracks and limits *guests*: connections that haven't logged in yet. Limits apply per source, so
+ * that nobody can lock others out. A source is an IPv4 address, or the first 64 bits of an IPv6
+ * address. Threads: one. */
 #ifndef PFS_APPS_GATEWAY_PORT_GUESTS_H
 #define PFS_APPS_GATEWAY_PORT_GUESTS_H
 
@@ -11,17 +11,19 @@
 
 #include "base/path.h"
 
-#define PFS_GUESTS_MAX       1024 /* beyond that, the source with the most loses its oldest */
-#define PFS_GUEST_GREETING_S 60   /* for TLS and the startup packet, as in Postgres */
-#define PFS_GUEST_WAITING_S  60   /* for its server to start */
-#define PFS_GUEST_LOGIN_S    60   /* at the server, for the password, as in Postgres */
-/* Guests of one source at servers; further ones wait. Each takes one of a server's connections. */
+/* Beyond this, the source with the most guests loses its oldest. */
+#define PFS_GUESTS_MAX       1024
+#define PFS_GUEST_GREETING_S 60 /* for TLS and the startup packet, as in Postgres */
+#define PFS_GUEST_WAITING_S  60 /* for its server to start */
+#define PFS_GUEST_LOGIN_S    60 /* at the server, for the password, as in Postgres */
+/* How many guests of one source may be logging in at servers at once; further guests wait their
+ * turn. Each login occupies one of a server's connections. */
 #define PFS_GUEST_LOGINS_MAX 16
-/* On a busy machine, hundreds of slow logins would time out in that queue. So each one that
- * succeeds earns its source more turns, until one fails or the source has no guests left. */
+/* On a busy machine, hundreds of slow logins would time out in that queue. So each slow login that
+ * succeeds raises its source's limit, until a login fails or the source has no guests left. */
 #define PFS_GUEST_SLOW_S       1
 #define PFS_GUEST_EARNED_TURNS 8
-/* Connections of one source that send something and end without a login. */
+/* The rate limit, per source, on connections that send something and close without a login. */
 #define PFS_GUEST_FAILURES_PER_S 100
 #define PFS_GUEST_FAILURES_BURST 500
 
@@ -48,7 +50,8 @@ struct pfs_guests {
 /* max: at most PFS_GUESTS_MAX. */
 void pfs_guests_init(struct pfs_guests *g, unsigned max);
 
-/* Add a guest. Returns NULL, or another guest, which the caller has to remove to make room. */
+/* Add a guest. Returns NULL, or another guest that the caller must evict to stay within the
+ * limit. */
 struct pfs_guest *pfs_guests_add(struct pfs_guests *g, struct pfs_guest *guest,
                                  const struct sockaddr_storage *from, uint64_t now_ns);
 /* Remove a guest. failed: it counts against its source. */
@@ -63,7 +66,8 @@ struct pfs_path pfs_guest_address(const struct pfs_guest *guest);
 bool pfs_guest_is_barred(const struct pfs_guest *guest, uint64_t now_ns);
 /* Whether the guest may go to its server now. */
 bool pfs_guest_has_turn(const struct pfs_guest *guest);
-/* The same; if so, it counts as being there until its removal. */
+/* Like pfs_guest_has_turn(); if true, the guest counts as logging in at its server until it is
+ * removed. */
 bool pfs_guest_take_turn(struct pfs_guest *guest);
 
 #endif

@@ -10,7 +10,8 @@ int pfs_db_choose_settings(const struct pfs_db *db, enum pfs_db_purpose purpose,
                            const struct pfs_pg_cluster *c, const char *hba_file,
                            struct pfs_pg_settings *s) PFS_MUST_USE;
 
-/* For a configured instance: lower the limits that the database no longer raises. */
+/* Reset each max_* setting that the database no longer overrides to the value in the cluster's
+ * configuration. The instance must already be configured. */
 int pfs_db_restore_limits(const struct pfs_db *db, struct pfs_pg_instance *i) PFS_MUST_USE;
 
 #endif

@@ -17,7 +17,7 @@
 #define PFS_TOKEN_VOLUMES_MAX 32
 #define PFS_TOKEN_ROOTS_MAX   32
 #define PFS_TOKEN_MAKERS_MAX  8
-#define PFS_GATEWAY_NAME_MAX  127 /* of a volume */
+#define PFS_GATEWAY_NAME_MAX  127 /* the maximum length of a volume's name */
 
 #define PFS_TOKEN_ALL (PFS_TOKEN_VALID - 1u)
 #define PFS_TOKEN_USUAL                                                                            \
@@ -32,11 +32,13 @@ struct pfs_token {
     unsigned n_volumes;              /* 0: all */
     char volumes[PFS_TOKEN_VOLUMES_MAX][PFS_GATEWAY_NAME_MAX + 1];
     char roles[PFS_ROLE_LIST_BYTES]; /* it gets URLs only for these (role_list.h); "": for all */
-    /* The ids of the token that has made it, of that one's maker, and so on. It goes with each. */
+    /* The ids of the token that created this token, of that token's creator, and so on. Revoking
+     * any of them also revokes this token. */
     unsigned n_makers;
     char makers[PFS_TOKEN_MAKERS_MAX][PFS_TOKEN_ID_LEN + 1];
 
-    /* A subtree is bound to a volume's uuid and to ids, so no new owner of a name falls into it. */
+    /* A subtree is bound to a volume's uuid and to branch ids, so a volume or branch that later
+     * reuses a name isn't included. */
     char subtree[PFS_REF_NAME_MAX + 1]; /* its root's name; "": it has none */
     char uuid[PFS_UUID_TEXT];
     unsigned n_roots;
@@ -50,7 +52,7 @@ struct pfs_token {
 int pfs_token_generate(struct pfs_token *token, char text[PFS_TOKEN_TEXT_LEN + 1]) PFS_MUST_USE;
 /* Whether a text has the form of a token; then its id is set. */
 bool pfs_token_id_of(const char *text, char id[PFS_TOKEN_ID_LEN + 1]);
-/* Whether it is this token's text. The time taken doesn't depend on the secret. */
+/* Whether `text` is this token's text. The time taken doesn't depend on the secret. */
 bool pfs_token_matches(const struct pfs_token *token, const char *text);
 
 /* Check a token's name: letters, digits and "._-@". Errors: PFS_EINVAL. */
@@ -60,12 +62,13 @@ int pfs_token_parse_rights(const char *text, unsigned *out) PFS_MUST_USE;
 /* The name of the lowest of these rights. */
 const char *pfs_token_right_name(unsigned rights);
 
-/* Check that it has all of these rights. Errors: PFS_EACCES. */
+/* Check that the token has all of these rights. Errors: PFS_EACCES. */
 int pfs_token_check_rights(const struct pfs_token *token, unsigned rights) PFS_MUST_USE;
-/* Whether it is for the volume of this name. */
+/* Whether the token is valid for the volume of this name. */
 bool pfs_token_has_volume(const struct pfs_token *token, const char *name);
 
-/* What may be shown of it, or, with `stored`, all. Ownership: the caller's. */
+/* Encode a token as JSON: only the fields that may be shown or, with `stored`, all fields.
+ * Ownership: the caller's. */
 json_t *pfs_token_json(const struct pfs_token *token, bool stored);
 /* Read what was stored. Errors: PFS_ECORRUPT, also for a limit that this program doesn't know. */
 int pfs_token_from_json(const json_t *json, struct pfs_token *out) PFS_MUST_USE;

@@ -1,4 +1,5 @@
-/* Operations on tokens. An admin token gives, sees and revokes only what it has itself. */
+/* Operations on tokens. An admin token can create, list and revoke only tokens whose permissions it
+ * has itself. */
 #include <openssl/crypto.h>
 #include <stdio.h>
 #include <string.h>

@@ -4,7 +4,7 @@
  *     tokens/ID/...       the answers that are kept for it (http_repeat.h)
  *
  * A token is read from its file for each request. So it is revoked at once, also by another
- * process, and nothing has to be told. Changes hold a lock on tokens/. Threads: any. */
+ * process, and no process has to be notified. Changes hold a lock on tokens/. Threads: any. */
 #ifndef PFS_APPS_GATEWAY_TOKEN_STORE_H
 #define PFS_APPS_GATEWAY_TOKEN_STORE_H
 
@@ -17,19 +17,22 @@
 int pfs_tokens_prepare(const char *state_dir) PFS_MUST_USE;
 
 /* Find the token with this text. Errors: PFS_EACCES it is unknown, revoked or has expired; others:
- * that couldn't be found out. */
+ * the token couldn't be checked. */
 int pfs_tokens_authenticate(const char *state_dir, const char *text,
                             struct pfs_token *out) PFS_MUST_USE;
 
-/* Call `visit` for each token, also expired ones. A nonzero result ends that and is returned. */
+/* Call `visit` for each token, also expired ones. A nonzero result stops the iteration and is
+ * returned. */
 int pfs_tokens_each(const char *state_dir, int (*visit)(void *ctx, struct pfs_token *token),
                     void *ctx) PFS_MUST_USE;
 
 /* Store a new token. It takes the place of expired ones that have its name or are in the way.
- * Errors: PFS_EEXIST its name is taken; PFS_ENOSPC; PFS_EACCES its maker was revoked meanwhile. */
+ * Errors: PFS_EEXIST its name is taken; PFS_ENOSPC; PFS_EACCES the token that creates it was
+ * revoked meanwhile. */
 int pfs_tokens_add(const char *state_dir, const struct pfs_token *token) PFS_MUST_USE;
-/* Durably remove the tokens that a token has made, directly or not, and last the token itself.
- * It is no error if that is gone already. made: NULL, or an array for the names of the former. */
+/* Durably remove all tokens that a token has created, directly or indirectly, and finally the token
+ * itself. Succeeds if the token is already gone. made: NULL, or an array that receives the names of
+ * the tokens that it had created. */
 int pfs_tokens_remove(const char *state_dir, const char *id, json_t *made) PFS_MUST_USE;
 
 /* In the tokens whose current root is the branch `old` of this volume, note its floor, and then

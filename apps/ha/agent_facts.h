@@ -17,11 +17,12 @@ struct pfs_agent {
     struct pfs_ha_renewal renewal;
 
     struct pfs_writer_news writer; /* of the named branch */
-    uint64_t missed_ms;            /* since when it is missed; 0: it isn't */
-    uint64_t yield_ms;             /* until then, others are to take over */
-    uint64_t dropped_ms;           /* older reports may tell of our own mount */
-    uint64_t retry_ms, pause_ms;   /* when a standby may be tried again; the last pause */
-    uint32_t copied;               /* the last replica that this agent made */
+    uint64_t missed_ms;            /* since when the writer has been missing; 0: it isn't */
+    uint64_t yield_ms;             /* until this time, leave any takeover to other hosts */
+    /* When our own mount was stopped. Older reports may still show it as the writer. */
+    uint64_t dropped_ms;
+    uint64_t retry_ms, pause_ms; /* when a standby may be tried again; the last pause */
+    uint32_t copied;             /* the last replica that this agent made */
 
     struct pfs_pg_child child;
     struct pfs_pg_server server;
@@ -30,25 +31,27 @@ struct pfs_agent {
     pid_t warming;      /* a `pagefs pg keep-warm` that is to be reaped, or 0 */
     uint64_t probed_ms, commits_ms;
     uint64_t delay_ms, lag_bytes; /* recovery_min_apply_delay; WAL received, but not replayed */
-    bool holds_back;              /* it waits for that delay, and will ask for more WAL only then */
-    bool streams, follows;        /* the standby replays WAL; it was told of the current primary */
+    /* The standby is waiting out `delay_ms`, and requests more WAL only afterwards. */
+    bool holds_back;
+    bool streams, follows; /* the standby replays WAL; it was told of the current primary */
     char replayed[32];
     unsigned stalled, failures;
-    bool has_granted;     /* this primary has seen to the role for standbys; */
-    uint64_t grant_ms;    /* if not, when it tries again */
+    bool has_granted;     /* this primary has set up the replication role */
+    uint64_t grant_ms;    /* if not: when to try again */
     bool in_maintenance;  /* see maintenance.h */
-    uint64_t programs_ms; /* when it has last looked for installed versions */
+    uint64_t programs_ms; /* when installed Postgres versions were last checked */
 
     int status_fd, maintenance_fd;
     struct pfs_path problem;
     struct pfs_path refusal; /* why Postgres refuses the configuration; or "" */
     enum pfs_ha_role shown;
-    bool counted; /* this server's takeover */
+    bool counted; /* this server's takeover is counted in watch.takeovers */
 };
 
 /* Log the last error, unless it is the same as before, and slow down. */
 void pfs_agent_note_failure(struct pfs_agent *a);
-/* After a failed start: find out whether the configuration is to blame. The error stays. */
+/* After a failed start: find out whether the configuration is to blame. The error message is
+ * preserved. */
 void pfs_agent_check_configuration(struct pfs_agent *a);
 /* Whether recovering on the branch itself is faster than waiting for this host's standby. */
 bool pfs_agent_is_delayed(const struct pfs_agent *a);

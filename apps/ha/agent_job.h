@@ -1,6 +1,6 @@
 /* Work that the agent of `pagefs ha` leaves to a thread, so that its loop is always free to fail
  * over. There is one job at a time. It reaches the volume only through the host's mount, so it
- * fails when that ends. Threads: the agent's calls these functions. */
+ * fails when that mount stops. Threads: the agent's thread calls these functions. */
 #ifndef PFS_APPS_HA_AGENT_JOB_H
 #define PFS_APPS_HA_AGENT_JOB_H
 
@@ -10,7 +10,7 @@
 
 /* A job's own copy of what the agent knew when it began. */
 struct pfs_agent_view {
-    const struct pfs_ha *ha; /* only for what is from the command line */
+    const struct pfs_ha *ha; /* use only the fields that come from the command line */
     struct pfs_path volume;
     struct pfs_pg_cluster cluster;
     struct pfs_pg_server server;
@@ -29,7 +29,9 @@ struct pfs_agent_job {
     struct pfs_error why;
 };
 
-/* Ownership: ctx is the job's until pfs_agent_job_finish(). Errors: those of starting a thread. */
+/* Run `work` on a new thread.
+ * Ownership: `ctx` belongs to the job until pfs_agent_job_finish().
+ * Errors: those of starting a thread. */
 int pfs_agent_job_start(struct pfs_agent_job *job, const struct pfs_ha *ha,
                         const struct pfs_pg_server *server, pfs_agent_work *work,
                         void *ctx) PFS_MUST_USE;

@@ -1,4 +1,4 @@
-/* Makes the cluster of a branch that is still empty, for `pagefs ha run --initdb`. */
+/* Creates the cluster of a branch that is still empty, for `pagefs ha run --initdb`. */
 #ifndef PFS_APPS_HA_FIRST_CLUSTER_H
 #define PFS_APPS_HA_FIRST_CLUSTER_H
 
@@ -7,8 +7,9 @@
 
 /* Run initdb if the branch that is mounted on ha->dir has no files; otherwise do nothing. Only the
  * branch's writer gets here, and the cluster appears in one step: so there is never a second one,
- * nor half of one. It belongs to the user postgres, who is let in by its name on this host; other
- * hosts need a password. Errors: PFS_ENOENT Postgres isn't installed; PFS_EIO initdb has failed. */
+ * nor half of one. It belongs to the user postgres, who is authenticated by user name on this host;
+ * other hosts need a password. Errors: PFS_ENOENT Postgres isn't installed; PFS_EIO initdb has
+ * failed. */
 int pfs_ha_first_cluster(const struct pfs_ha *ha) PFS_MUST_USE;
 
 #endif

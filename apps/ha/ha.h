@@ -1,4 +1,5 @@
-/* One host's part in keeping a branch's server running. */
+/* `pagefs ha`: the state and operations of one of the hosts that together keep a branch's Postgres
+ * server running. */
 #ifndef PFS_APPS_HA_HA_H
 #define PFS_APPS_HA_HA_H
 
@@ -22,9 +23,9 @@ struct pfs_ha {
     struct pfs_served_volume *pageservers;
     struct pfs_tls *tls;
     struct pfs_catalog catalog;     /* as of the last request */
-    struct pfs_compute own;         /* on dir */
-    struct pfs_pg_cluster cluster;  /* in own */
-    enum pfs_pg_instance_role role; /* of the server on it */
+    struct pfs_compute own;         /* this host's mount, on `dir` */
+    struct pfs_pg_cluster cluster;  /* the cluster in that mount */
+    enum pfs_pg_instance_role role; /* the role of the cluster's server */
 };
 
 /* ha_host.c. Connect to the pageservers. Call pfs_ha_release() in any case. */
@@ -37,13 +38,13 @@ int pfs_ha_look(struct pfs_ha *ha, uint32_t *named) PFS_MUST_USE;
 /* Mount the branch itself, or a new replica of it. After an error nothing is mounted. */
 int pfs_ha_take(struct pfs_ha *ha) PFS_MUST_USE;
 int pfs_ha_copy(struct pfs_ha *ha) PFS_MUST_USE;
-/* As pfs_ha_copy(), but with the configuration files of the old replica, which must be synced. That
- * stays, as the host's branch for renewals. */
+/* As pfs_ha_copy(), but with the configuration files of the old replica, which must be synced. The
+ * old replica is kept under the name pfs_ha_renewal_name(). */
 int pfs_ha_renew(struct pfs_ha *ha) PFS_MUST_USE;
 /* The names of this host's replica, unless it is delayed, and of its branch for renewals. */
 struct pfs_path pfs_ha_standby_name(const struct pfs_ha *ha);
 struct pfs_path pfs_ha_renewal_name(const struct pfs_ha *ha);
-/* The replica with this host's name, as of the last look; or NULL. */
+/* The replica with this host's name, as of the last pfs_ha_look(); or NULL. */
 const struct pfs_branch_ref *pfs_ha_replica(const struct pfs_ha *ha);
 /* Delete this host's replica and its branch for renewals. keep: only rename the replica. */
 int pfs_ha_discard(struct pfs_ha *ha, bool keep) PFS_MUST_USE;
@@ -54,8 +55,8 @@ bool pfs_ha_is_agents_branch(const char *branch, const char *name);
 /* Whether a branch is the replica of any host, and not that of a delayed standby. */
 bool pfs_ha_is_replica(const struct pfs_ha *ha, const struct pfs_branch_ref *ref);
 
-/* ha_agent.c. It locks the file pfs_runtime_path("ha", dir), and keeps its status there as
- * JSON. Other commands send it these signals. */
+/* ha_agent.c. Run the agent. It locks the file pfs_runtime_path("ha", dir), and keeps its status
+ * there as JSON. Other commands send it these signals. */
 #define PFS_HA_STEP_DOWN SIGUSR1
 #define PFS_HA_STEP_UP   SIGUSR2
 int pfs_ha_agent(struct pfs_ha *ha) PFS_MUST_USE;
@@ -67,7 +68,8 @@ int pfs_ha_status(const struct pfs_ha *ha, json_t **status) PFS_MUST_USE;
 bool pfs_ha_has_role(const json_t *status, const char *role);
 bool pfs_ha_has_handed_over(const json_t *status);
 /* Have the primary on this host step down, or, with `here`, this host take over. Waits until that
- * is done. *out: likewise the agent's status. Errors: PFS_EAGAIN it isn't possible now. */
+ * is done. *out: the agent's status, as for pfs_ha_status(). Errors: PFS_EAGAIN it isn't possible
+ * now. */
 int pfs_ha_switch_over(const struct pfs_ha *ha, bool here, json_t **out) PFS_MUST_USE;
 
 /* ha_restart.c. On the primary's host: restart all servers with the present configuration.
@@ -75,8 +77,9 @@ int pfs_ha_switch_over(const struct pfs_ha *ha, bool here, json_t **out) PFS_MUS
  * refuses the configuration; PFS_EAGAIN a server hasn't come back. */
 int pfs_ha_restart(const struct pfs_ha *ha, json_t **out) PFS_MUST_USE;
 
-/* ha_patroni.c. Mount a new replica on dir, or the branch if it has no writer, in a process that
- * stays. Carry out a succession for the replica on dir. */
+/* ha_patroni.c. pfs_ha_mount() mounts a new replica on `dir`, or the branch itself if it has no
+ * writer, in a process that keeps running. pfs_ha_claim() carries out a succession for the replica
+ * on `dir`. */
 int pfs_ha_mount(struct pfs_ha *ha) PFS_MUST_USE;
 int pfs_ha_claim(struct pfs_ha *ha) PFS_MUST_USE;
 

@@ -1,6 +1,7 @@
-/* The agent of one host. In each turn it collects facts, lets pg/replica/failover.h choose, and
- * does that. It stores nothing: its mount and its server die with it, so to the others a crashed
- * agent is a lost host, and a new one begins like the first. */
+/* The `pagefs ha` agent of one host. In each *turn* of its loop, it collects facts, lets
+ * pg/replica/failover.h choose an action, and carries that action out. It stores nothing: its mount
+ * and its server die with it. So to other hosts a crashed agent is a lost host, and a restarted
+ * agent begins from scratch. */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -30,7 +31,7 @@
 #define REJOIN_MS    60000  /* a new primary keeps WAL for the other standbys */
 #define REJOIN_SLOT  "pagefs_rejoin"
 #define GRANT_MS     10000 /* between two tries to make the role for standbys */
-#define PROGRAMS_MS  1000  /* between two looks for installed versions of Postgres */
+#define PROGRAMS_MS  1000  /* interval between checks for installed versions of Postgres */
 #define STALLED_MAX  30    /* tries to make a standby stream, before another one is made */
 #define FAILURES_MAX 3     /* successions in a row, before the standby is given up */
 

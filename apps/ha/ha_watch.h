@@ -1,11 +1,11 @@
-/* The agent's second thread. It asks the safekeepers whom they hear from, takes signals, and feeds
- * systemd's watchdog. It never touches a mount or a server, so it can end them when they hang, or
- * this host is cut off.
+/* The agent's watchdog thread. It asks the safekeepers which writers they hear from, handles
+ * signals, and feeds systemd's watchdog. It never accesses a mount or a server, so it can stop them
+ * when they hang, or when this host is cut off.
  *
- * Another host takes over when most safekeepers haven't heard the primary's mount for the timeout.
- * So the primary runs only until a timeout after the moment at which most of them say they heard
- * it. Then it is paused, since it may be they who are silent, and ended if that lasts. That is for
- * the clients' sake; no commit depends on it. */
+ * Another host takes over when a majority of the safekeepers hasn't heard from the primary's mount
+ * for the timeout. So the primary runs for only one timeout after a majority is last known to have
+ * heard from it. Then it is paused, since the safekeepers may be the ones that are down, and it is
+ * stopped if the silence lasts. This only serves the clients; no commit's safety depends on it. */
 #ifndef PFS_APPS_HA_HA_WATCH_H
 #define PFS_APPS_HA_HA_WATCH_H
 
@@ -25,40 +25,41 @@ struct pfs_ha_watch {
     struct pfs_compute fence;
     _Atomic pid_t server;
     _Atomic uint32_t named; /* the branch that has the name */
-    atomic_bool reads;      /* its turn reads much WAL, and may take any time */
+    atomic_bool reads;      /* the agent is reading much WAL, so its turn has no time limit */
     _Atomic enum pfs_ha_role role;
-    atomic_bool commits;           /* a server in the role of the primary accepts them */
-    atomic_bool bad_configuration; /* Postgres has refused it, and no server has run since */
+    atomic_bool commits;           /* the primary on this host accepts commits */
+    atomic_bool bad_configuration; /* Postgres refused it, and no server has run since */
     _Atomic uint64_t takeovers;
-    _Atomic uint64_t stuck_ms; /* the thread counts, and the agent sets it to 0 at each turn */
+    _Atomic uint64_t stuck_ms; /* increased by this thread; the agent resets it to 0 in each turn */
 
     /* Written by the thread. */
     atomic_bool stop, step_down, step_up;
     atomic_bool cut_off; /* the primary is paused */
     struct pfs_server_pause pause;
-    uint64_t lease_ms;   /* until then, no other host takes over for the mount's silence */
-    uint64_t unheard_ms; /* for so long, no quorum was known to hear from the mount */
+    uint64_t lease_ms;   /* until this time, no other host takes over because our mount is silent */
+    uint64_t unheard_ms; /* how long no quorum is known to have heard from the mount */
     uint64_t looked_ms;
-    pid_t mount;               /* the one that was last seen, */
-    uint64_t term;             /* and its term; 0: not known yet */
-    bool replaced;             /* its branch has a later one */
-    struct pfs_members asked;  /* in the last round */
-    struct pfs_trunks *trunks; /* to these, while all of them answer; otherwise NULL */
+    pid_t mount;               /* the mount process that was last seen */
+    uint64_t term;             /* that mount's term; 0: not known yet */
+    bool replaced;             /* its branch has a later term */
+    struct pfs_members asked;  /* the safekeepers asked in the last round */
+    struct pfs_trunks *trunks; /* connections to them, while all answer; otherwise NULL */
     struct pfs_trunk_link *links[PFS_MEMBERS_MAX];
 
     struct pfs_ha *ha;
     struct pfs_metrics_http *http;
     pthread_t thread;
     atomic_bool ends;
-    pthread_mutex_t mu;               /* guards the rest */
-    struct pfs_members listed;        /* in the agent's catalog */
-    struct pfs_members members;       /* those that are asked: the same, or by a configuration */
-    uint32_t config_of;               /* of this branch, */
-    uint64_t config_term, generation; /* which is named by these */
+    pthread_mutex_t mu;        /* guards the rest */
+    struct pfs_members listed; /* the safekeepers in the agent's catalog */
+    /* The safekeepers to ask: `listed`, or the members of a configuration that was reported. */
+    struct pfs_members members;
+    uint32_t config_of;               /* the branch that this configuration belongs to */
+    uint64_t config_term, generation; /* these identify the configuration */
     struct pfs_reports reports;
-    uint64_t asked_ms; /* when they were asked for */
+    uint64_t asked_ms; /* when the reports were requested */
     struct {
-        uint32_t branch; /* the named one, while they miss its writer; or 0 */
+        uint32_t branch; /* the named branch, while the reports show its writer as missing; or 0 */
         uint64_t term, since_ms;
     } missed;
 };
@@ -68,13 +69,14 @@ enum pfs_ha_role pfs_ha_watch_shown_role(const struct pfs_ha_watch *w);
 
 /* Blocks the signals that the thread takes; call this before any other thread starts. */
 void pfs_ha_watch_signals(void);
-/* Errors: those of the health port. */
+/* Start the watchdog thread. Errors: those of opening the health port. */
 int pfs_ha_watch_start(struct pfs_ha_watch *w, struct pfs_ha *ha) PFS_MUST_USE;
 void pfs_ha_watch_stop(struct pfs_ha_watch *w);
 
 /* What the last reports say about a branch's writer. Returns when they were asked for. */
 uint64_t pfs_ha_watch_writer(struct pfs_ha_watch *w, uint32_t branch, struct pfs_writer_news *out);
-/* Since when all reports have missed the named branch's writer of this term; or UINT64_MAX. */
+/* Since when all reports have shown the named branch's writer of this term as missing; or
+ * UINT64_MAX. */
 uint64_t pfs_ha_watch_missed_since(struct pfs_ha_watch *w, uint32_t branch, uint64_t term);
 
 #endif

@@ -6,16 +6,16 @@
 #include "apps/ha/renewal_permit.h"
 
 struct pfs_ha_renewal_work {
-    uint32_t replica;                   /* the id of the last one that this agent has made */
-    const char *reason;                 /* why it is due; or NULL */
-    struct pfs_pg_session *permit;      /* or NULL */
-    struct pfs_ha_request_name request; /* on the primary: the last one that it has seen */
+    uint32_t replica;                   /* id of the last replica that this agent created */
+    const char *reason;                 /* why a renewal is due; or NULL */
+    struct pfs_pg_session *permit;      /* see renewal_permit.h; or NULL */
+    struct pfs_ha_request_name request; /* on the primary: the last request seen */
 };
 
 /* Delete what a renewal or a takeover has left: this host's branch for renewals, and `replica`
  * unless it is mounted. */
 pfs_agent_work pfs_ha_renewal_tidy;
-/* Set `reason`. */
+/* Measure the replica's cost, and set `reason`. */
 pfs_agent_work pfs_ha_renewal_measure;
 /* Get `permit`, and check that a fresh standby would start. Close `permit` after an error, too. */
 pfs_agent_work pfs_ha_renewal_prepare;

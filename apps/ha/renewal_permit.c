@@ -1,6 +1,7 @@
-/* A request's name is "pagefs-renewal/TIME/SLOT". The time makes it unique. SLOT is a hash of the
- * name of the standby's replication slot, by which the primary finds the standby's connection: the
- * standby's own name may not fit. The answer is that name, a space, and "yes" or a reason. */
+/* Requests and grants renewal permits. A request's name is "pagefs-renewal/TIME/SLOT". The time
+ * makes it unique. SLOT is a hash of the name of the standby's replication slot, by which the
+ * primary finds the standby's connection: the standby's own name may not fit. The answer is the
+ * request's name, a space, and "yes" or a reason. */
 #include "apps/ha/renewal_permit.h"
 
 #include <poll.h>

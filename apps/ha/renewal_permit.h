@@ -7,7 +7,8 @@
  *
  * A standby's role may run no SQL on the primary. So its *request* is an idle replication
  * connection with a special application_name, and the answer is a mark in the primary's branch. The
- * primary answers the next request when that connection has ended, as it does with its agent. */
+ * primary answers the next request once that connection has closed, which also happens if the
+ * standby's agent dies. */
 #ifndef PFS_APPS_HA_RENEWAL_PERMIT_H
 #define PFS_APPS_HA_RENEWAL_PERMIT_H
 
@@ -23,17 +24,19 @@ struct pfs_ha_request_name {
  * those of SQL. */
 int pfs_ha_permit_ask(const struct pfs_agent_view *standby,
                       struct pfs_pg_session **out) PFS_MUST_USE;
-/* Check that the primary hasn't ended the request. Doesn't block. Errors: PFS_EAGAIN. */
+/* Check that the primary hasn't closed the request's connection. Doesn't block. Errors:
+ * PFS_EAGAIN. */
 int pfs_ha_permit_check(const struct pfs_pg_session *request) PFS_MUST_USE;
 
-/* On the primary: whether there is a new request to answer. *name is that of the last one, and is
- * then replaced. Also ends requests whose hosts must be gone. */
+/* On the primary: whether there is a new request to answer. *name holds the last request's name,
+ * and is replaced by the new name. Also terminates requests whose hosts must be gone. */
 bool pfs_ha_permit_is_wanted(struct pfs_pg_session *primary, struct pfs_ha_request_name *name);
-/* Answer it; this waits for checkpoints. Errors: those of SQL and files. A refusal is none. */
+/* Answer a request; this waits for checkpoints. Errors: those of SQL and files. Refusing the permit
+ * isn't an error. */
 int pfs_ha_permit_answer(const struct pfs_agent_view *primary,
                          const struct pfs_ha_request_name *name) PFS_MUST_USE;
 
-/* Whether the WAL sender with this name is a request, and so no standby. */
+/* Whether the WAL sender with this name is a permit request rather than a standby. */
 bool pfs_ha_permit_is_request(const char *application_name);
 
 /* For restarts and upgrades: have requests refused while this superuser's session lasts, and wait

@@ -1,6 +1,6 @@
-/* Stops all processes of a Postgres server for a while, so that it answers nothing, and loses
- * nothing. If this process dies or is stopped meanwhile, a guard process lets them go on, so they
- * are never left paused with nobody to continue or end them. Threads: one. */
+/* Suspends all processes of a Postgres server for a while, so that it answers nothing, and loses
+ * nothing. If this process dies or is stopped meanwhile, a guard process resumes them, so they are
+ * never left paused with nobody to continue or terminate them. Threads: one. */
 #ifndef PFS_APPS_HA_SERVER_PAUSE_H
 #define PFS_APPS_HA_SERVER_PAUSE_H
 
@@ -15,14 +15,16 @@ struct pfs_server_pause {
     pid_t *pids;  /* the processes that were stopped */
     unsigned n;
     pid_t guard; /* 0: there is none */
-    int fds[2];  /* a pipe that holds the pids for it */
+    int fds[2];  /* a pipe that holds the pids for the guard */
 };
 
-/* Call pfs_server_resume() also after an error. Errors: those of /proc, pipe and fork. */
+/* Pause the server. Call pfs_server_resume() also after an error. Errors: those of /proc, pipe and
+ * fork. */
 int pfs_server_pause(struct pfs_server_pause *p, pid_t server) PFS_MUST_USE;
-/* Whether the guard has ended, and may have let them go on. Then resume, and pause again. */
+/* Whether the guard has exited, and may have resumed the processes. If so, the caller should
+ * resume, and pause again. */
 bool pfs_server_pause_has_lapsed(const struct pfs_server_pause *p);
-/* Let the processes go on, if any are paused. Unless `signal` is 0, they get that first. */
+/* Resume the processes, if any are paused. Unless `signal` is 0, it is sent to them first. */
 void pfs_server_resume(struct pfs_server_pause *p, int signal);
 
 #endif

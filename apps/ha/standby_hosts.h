@@ -28,7 +28,7 @@ int pfs_ha_report_programs(const struct pfs_ha *ha) PFS_MUST_USE;
 int pfs_ha_standbys_find(const struct pfs_pg_place *p, const char *branch, const char *pgdata,
                          struct pfs_ha_standbys *out) PFS_MUST_USE;
 
-/* Whether its host has reported this major version. */
+/* Whether a standby's host has reported this major version. */
 bool pfs_ha_standby_has_version(const struct pfs_ha_standby *standby, const char *version);
 
 /* Wait until its agent has replaced a standby by a new one, which streams from the primary.

@@ -10,7 +10,7 @@
 #include "pg/replica/renewal_due.h"
 #include "pg/replica/renewal_ready.h"
 
-#define LOOK_MS       1000   /* between two looks for clients, or for requests */
+#define LOOK_MS       1000   /* poll interval for clients, or for requests */
 #define TIDY_MAX_MS   600000 /* the longest pause between two tries to delete leftovers */
 #define HEARD_MS      1500   /* an idle writer is heard once a second */
 #define DOUBLINGS_MAX 4      /* of the pause after a failure */

@@ -1,4 +1,4 @@
-/* When the agent of `pagefs ha` renews its standby (pg/replica/renewal_due.h).
+/* Decides when the agent of `pagefs ha` renews its standby (pg/replica/renewal_due.h).
  *
  *     RESTING     now and then, a job measures the standby
  *     DUE         it waits for the standby's clients; a job then gets a permit, and rehearses
@@ -24,16 +24,16 @@ enum pfs_ha_renewal_step {
 
 struct pfs_ha_renewal {
     enum pfs_ha_renewal_step step;
-    uint64_t step_ms;  /* when that began */
-    uint64_t next_ms;  /* nothing is tried before */
+    uint64_t step_ms;  /* when the current step began */
+    uint64_t next_ms;  /* nothing is tried before this time */
     unsigned failures; /* in a row */
     struct pfs_agent_job job;
-    struct pfs_ha_renewal_work work; /* the job's, while there is one */
-    unsigned tries;                  /* to make a replica, since the standby was dropped */
-    uint64_t tidy_ms;                /* when to look for leftovers; UINT64_MAX: there are none */
-    uint64_t tidy_pause_ms;          /* grows with each try */
-    uint64_t polled_ms;              /* when a primary has last looked for requests */
-    uint64_t sessions;               /* that the standby had counted at the last look */
+    struct pfs_ha_renewal_work work; /* belongs to the job while one runs */
+    unsigned tries;         /* attempts to create a replica since the standby was dropped */
+    uint64_t tidy_ms;       /* when to look for leftovers; UINT64_MAX: there are none */
+    uint64_t tidy_pause_ms; /* grows with each try */
+    uint64_t polled_ms;     /* when the primary last polled for requests */
+    uint64_t sessions;      /* the standby's session counter at the last poll */
 
     /* For the status. */
     struct pfs_path obstacle; /* why a standby that is due isn't renewed; or "" */
@@ -48,11 +48,11 @@ bool pfs_ha_renewal_turn(struct pfs_agent *a);
  * it would keep the agent busy at the time when it should take over. */
 bool pfs_ha_renewal_is_on_hold(const struct pfs_agent *a);
 
-/* Whether the next replica is a renewal's. Only the first try is: the old standby's configuration
- * may be what has made it fail. */
+/* Whether the next replica is to be created as a renewal, with the old standby's configuration.
+ * That holds only for the first attempt, since this configuration may be why the attempt failed. */
 bool pfs_ha_renewal_take_try(struct pfs_agent *a);
 
-/* Call this after the host's mount has ended. */
+/* Call this after the host's mount has stopped. */
 void pfs_ha_renewal_release(struct pfs_ha_renewal *r);
 
 #endif

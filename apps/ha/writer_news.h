@@ -1,5 +1,5 @@
 /* What the safekeepers' reports say about the writer of a branch. A safekeeper that doesn't answer
- * says nothing: each finding takes the word of a majority. */
+ * says nothing: each finding needs the agreement of a majority. */
 #ifndef PFS_APPS_HA_WRITER_NEWS_H
 #define PFS_APPS_HA_WRITER_NEWS_H
 
@@ -8,16 +8,16 @@
 
 enum pfs_writer_state {
     PFS_WRITER_UNKNOWN, /* too few safekeepers answer, or agree */
-    PFS_WRITER_HEARD,   /* by most of them, within the timeout */
-    PFS_WRITER_MISSED,  /* by most of them: it has disconnected, or is silent */
-    PFS_WRITER_UNSEEN,  /* the same, but some have had no connection from it since they started */
+    PFS_WRITER_HEARD,   /* a majority has heard from the writer within the timeout */
+    PFS_WRITER_MISSED,  /* a majority reports it as disconnected or silent */
+    PFS_WRITER_UNSEEN, /* like MISSED, but some have had no connection from it since they started */
 };
 
 struct pfs_writer_news {
     enum pfs_writer_state state;
     uint64_t term;
-    char host[PFS_HOST_MAX]; /* if it is heard */
-    uint64_t silence_ms;     /* then, most of them have heard it within this time */
+    char host[PFS_HOST_MAX]; /* the writer's host, with PFS_WRITER_HEARD */
+    uint64_t silence_ms;     /* with PFS_WRITER_HEARD: a majority heard it within this time */
 };
 
 /* What reports say about the writer of a branch. */

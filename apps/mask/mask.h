@@ -7,7 +7,7 @@
  *     pg_stat_statements, logs their files are removed
  *
  * The files still have old rows, in free space and in the WAL. Only a superuser could read those,
- * so no database at or below a mask has one. */
+ * so neither a masked database nor its descendants give clients a superuser. */
 #ifndef PFS_APPS_MASK_MASK_H
 #define PFS_APPS_MASK_MASK_H
 
@@ -15,7 +15,7 @@
 
 struct pfs_mask {
     const char *text;    /* rules if it begins with '#' (mask_rules.sql), and else SQL */
-    struct pfs_path key; /* of the rules' hashes */
+    struct pfs_path key; /* the key for the rules' hashes */
     const char *known;   /* the columns that a script was written for, as a JSON array; or "" */
 
     /* Results. */
@@ -32,7 +32,8 @@ int pfs_mask_run(const struct pfs_db_login *l, const char *database,
 /* Write rules for all columns of a database. Ownership: the caller frees *text. */
 int pfs_mask_draft(const struct pfs_db_login *l, const char *database, char **text) PFS_MUST_USE;
 
-/* When that server has ended: remove the files, and make all durable. */
+/* Call this after the server has exited: remove the logs and the files of pg_stat_statements, and
+ * make everything durable. */
 int pfs_mask_finish(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 
 #endif

@@ -1,4 +1,5 @@
--- Rules must not break a constraint. But what production's rows violate already is tolerated.
+-- Checks that a mask's rules break no constraint. Violations that production's rows already have
+-- are tolerated.
 
 create function pg_temp.key_columns(id oid, numbers int2[]) returns name[] language sql as $$
   select array_agg(attname order by place) from unnest(numbers) with ordinality k (number, place)

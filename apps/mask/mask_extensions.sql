@@ -1,7 +1,8 @@
 -- Statements that create this database's extensions in the new template1, so that test databases
--- have them. Of any other database than template1, only those count that need a superuser or
--- that others require, and whose schema no migration would create. A new extension has its default
--- privileges, so one is left out if the original has revoked any of them.
+-- have them. From a database other than template1, only extensions are included that need a
+-- superuser or that other extensions require, and whose schema no migration would create. A new
+-- extension has its default privileges, so an extension is left out if the original has revoked any
+-- of them.
 select case when v.schema is null then format('create schema if not exists %I; ', nspname) else ''
   end || format('create extension if not exists %I schema %I', extname, nspname) ||
   case when has_schema_privilege('public', n.oid, 'usage') then

@@ -1,5 +1,5 @@
--- What all masks need, as temporary objects in a session of the database's role. It is opened
--- before the mask runs.
+-- Helpers that all masks need, as temporary objects in a session of the database's role. That
+-- session is opened before the mask runs.
 set role none;
 set standard_conforming_strings = on;
 set jit = off;

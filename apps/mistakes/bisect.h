@@ -1,8 +1,8 @@
-/* Finds a transaction with which the answer of a query has changed.
+/* Finds a transaction that has changed the answer of a query.
  *
- * The search (bisect_search.h) looks for a commit after which the answer is no longer that of the
- * beginning. The query is then asked just before that commit, too. So a transaction is named only
- * if the answer was seen to differ between the two points that differ by it alone.
+ * The search (bisect_search.h) looks for a commit after which the answer differs from the initial
+ * answer. The query is then also run just before that commit. So a transaction is reported only if
+ * the answer was seen to differ between two states that differ by that transaction alone.
  * Threads: as in side.h. */
 #ifndef PFS_APPS_MISTAKES_BISECT_H
 #define PFS_APPS_MISTAKES_BISECT_H

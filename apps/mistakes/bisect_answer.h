@@ -17,12 +17,13 @@ struct pfs_bisect_question {
 };
 
 struct pfs_bisect_answer {
-    uint64_t digest; /* of all of it */
-    json_t *shown;   /* its beginning, as pagefs(5) describes it */
+    uint64_t digest; /* of the whole answer */
+    json_t *shown;   /* the start of the answer, as pagefs(5) describes it */
 };
 
-/* Ownership: the caller releases out->shown, which is NULL after an error.
- * Errors:    those of side.h; PFS_EIO the query has no answer. */
+/* Run the query at `point`.
+ * Ownership: the caller releases out->shown, which is NULL after an error.
+ * Errors: those of side.h; PFS_EIO the query has no answer. */
 int pfs_bisect_ask(const struct pfs_bisect_question *q, const char *point,
                    struct pfs_bisect_answer *out) PFS_MUST_USE;
 

@@ -21,14 +21,15 @@ struct pfs_bisect_source {
     /* The first `max` commits whose records begin at or after `from` and before `to`, in order. */
     int (*list)(void *ctx, pfs_lsn from, pfs_lsn to, struct pfs_bisect_commit *out, size_t max,
                 size_t *n);
-    /* Whether the change is there after this commit. left: about how many are still in question. */
+    /* Whether the change is there after this commit. left: roughly how many candidate commits
+     * remain. */
     int (*is_changed)(void *ctx, const struct pfs_bisect_commit *commit, uint64_t left, bool *out);
     void *ctx;
 };
 
-/* Find a commit after which the change is there, while it isn't after the commit before that one,
- * or that is the first. It is the last of which is_changed() has said so. out->lsn is 0 if
- * there are no commits, or the change isn't there after the last one.
+/* Find a commit that introduces the change: is_changed() is true for it, and false for the previous
+ * commit, if there is one. The result is the commit for which is_changed() most recently reported
+ * true. out->lsn is 0 if there are no commits, or the change isn't there after the last commit.
  * to: where the WAL ends.
  * Errors: those of the source; PFS_ENOMEM. */
 int pfs_bisect_search(const struct pfs_bisect_source *source, pfs_lsn to,

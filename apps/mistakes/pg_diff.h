@@ -10,7 +10,7 @@ struct pfs_pg_table_change {
     const char *name;
     const char *old_name; /* NULL unless it was renamed */
     uint64_t inserted, updated, deleted;
-    bool unlogged;       /* it can't be compared */
+    bool unlogged;       /* the table is unlogged, so it can't be compared */
     bool columns_differ; /* see pfs_pg_changed_rows() */
 };
 
@@ -21,22 +21,25 @@ struct pfs_pg_diff_report {
     void (*database)(void *ctx, const char *name);
     /* A definition is NULL on a side that lacks the object. */
     void (*object)(void *ctx, const char *kind, const char *name, const char *const definitions[2]);
-    /* Only if tables were named: the rows of each, before its sums. */
+    /* Called only if the request names tables: for each changed row, before `table` reports the
+     * totals. */
     int (*row)(void *ctx, const struct pfs_pg_table *table, const struct pfs_pg_row_change *change);
     void (*table)(void *ctx, const struct pfs_pg_table_change *change);
     /* "42, true" as for setval(); "" on a side that lacks it. */
     void (*sequence)(void *ctx, const char *name, const char *old_state, const char *new_state);
-    /* Now and then, with the name of a table; NULL at the end. */
+    /* Called periodically with the name of a table, and with NULL at the end. */
     void (*progress)(void *ctx, const char *what);
 };
 
 struct pfs_pg_diff_request {
-    const char *database;                           /* NULL: all but templates */
-    const char *tables[PFS_PG_DIFF_TABLES_MAX + 1]; /* up to NULL. Then the schema is left out */
+    const char *database; /* NULL: all but templates */
+    /* NULL-terminated. If any tables are named, the schema isn't compared. */
+    const char *tables[PFS_PG_DIFF_TABLES_MAX + 1];
     FILE *sql; /* write SQL here instead of reporting; nothing is written after an error */
 };
 
-/* The sides must have been started, and needn't have sessions. With SQL, the first is changed.
+/* Compare two sides. They must have been started, and needn't have sessions. With request->sql, the
+ * first side is modified.
  * Errors: PFS_ENOENT no such database or table; PFS_ENOTSUP SQL can't express something. */
 int pfs_pg_diff(struct pfs_pg_side sides[2], const struct pfs_pg_diff_request *request,
                 const struct pfs_pg_diff_report *report) PFS_MUST_USE;

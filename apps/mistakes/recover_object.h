@@ -11,11 +11,11 @@
 struct pfs_object_recovery {
     const char *volume;         /* from pfs_find_volume() */
     const char *point;          /* as cmd_point() gives it */
-    const char *branch;         /* whose server gets it; NULL: the default one */
-    const char *on;             /* if that is a follower, the URL of its source */
+    const char *branch;         /* its server receives the object; NULL: the default branch */
+    const char *on;             /* if `branch` is a follower, the URL of its source */
     const char *table, *schema; /* at most one; without either, the whole database */
     const char *database;       /* NULL: the only one that has the table or schema */
-    const char *name;           /* the new one; NULL: the old one */
+    const char *name;           /* the new name; NULL: keep the old name */
     struct pfs_pg_options pg;
 };
 

@@ -1,5 +1,6 @@
--- On the baseline: the roles under which an application probably runs, if we may log in as others
--- ($1), and then our own, without a name. Those that may write to the most tables come first.
+-- Runs on the baseline (comparison.h). If we may log in as other roles ($1), it lists the roles
+-- that an application probably uses; roles that may write to the most tables come first. The last
+-- row, which has no name, stands for our own role.
 (select r.oid, rolname
  from pg_roles r, pg_class c
  where $1::bool and rolcanlogin and not rolsuper and rolname <> session_user

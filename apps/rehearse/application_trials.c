@@ -1,7 +1,7 @@
-/* The old application keeps running during a deployment. This reads each table as that knows it,
- * and writes production's recent rows again, in transactions that are rolled back. A statement
- * counts only if it fails on the migrated copy and succeeds on the baseline, so one that we have
- * made badly proves nothing. */
+/* Checks that the old application, which keeps running during a deployment, still works after the
+ * migration. It reads each table as the old application knows it, and writes production's recent
+ * rows again, in transactions that are rolled back. A statement is reported only if it fails on the
+ * migrated copy and succeeds on the baseline, so a badly generated statement causes no finding. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -54,7 +54,8 @@ struct trials {
     struct pfs_path role_oids;     /* each after a comma */
 };
 
-/* Add to such a list while there is room; make an array for Postgres of it. */
+/* Append a number to a list like `role_oids`, unless the list is full. The next function turns such
+ * a list into a Postgres array. */
 static void append(struct pfs_path *list, uint64_t n)
 {
     const size_t len = strlen(list->s);

@@ -1,4 +1,5 @@
--- Follows catalog.sql on the baseline. What a partition has only through its parent is left out.
+-- Returns the catalog of the baseline (comparison.h) as JSON. This text is appended to catalog.sql.
+-- Objects that a partition merely inherits from its parent are left out.
 select json_build_object(
   'relations', (select coalesce(json_agg(r), '[]') from relations r),
   'columns', (select coalesce(json_agg(c), '[]') from columns c),

@@ -1,5 +1,6 @@
--- Describes a database. It begins a query on the baseline, which returns all of it as JSON, and
--- each query on the migrated copy that compares the two (counterparts.sql).
+-- Describes a database's schema. This text is the beginning of a query on the baseline
+-- (comparison.h), which returns the description as JSON, and of each query that compares the
+-- migrated copy with the baseline (counterparts.sql).
 with relations as (
   select c.oid, format('%I.%I', nspname, relname) as name, relname::text as bare_name,
     relkind::text as kind, relispartition as is_partition

@@ -1,4 +1,5 @@
-/* Says what a rehearsal's report doesn't know, and how its copy differs from production. */
+/* Adds the caveats to a rehearsal's report: what the rehearsal couldn't determine, and how its copy
+ * differs from production. */
 #include <inttypes.h>
 
 #include "apps/rehearse/verdict_impl.h"

@@ -1,6 +1,7 @@
--- Follows counterparts.sql. For each column of the tables with the oids in $2, and of those in
--- which something was replaced: an expression for its value as text, before and after. A value
--- that a new type has kept has the same text, such as 1 and 1.00.
+-- Returns, for each column to compare, expressions for its value as text before and after the
+-- migration. It covers the tables with the oids in $2, and the tables in which something was
+-- replaced. A value that a change of type has preserved, such as 1 and 1.00, gives the same text.
+-- This file is appended to counterparts.sql.
 , canonical(base_type, expression) as (values
   ('numeric', $$regexp_replace(%I::text, '\.0+$|(\.\d*[1-9])0+$', '\1')$$),
   ('money', $$regexp_replace(%I::numeric::text, '\.0+$|(\.\d*[1-9])0+$', '\1')$$),

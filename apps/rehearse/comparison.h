@@ -1,5 +1,6 @@
 /* Compares the migrated copy with its baseline: a second copy, which still has the state from
- * before the migration, with the same oids. Threads: the caller's; no other runs any more. */
+ * before the migration, with the same oids. Threads: the caller's; the rehearsal's other threads
+ * have exited. */
 #ifndef PFS_APPS_REHEARSE_COMPARISON_H
 #define PFS_APPS_REHEARSE_COMPARISON_H
 
@@ -23,14 +24,14 @@ void pfs_rehearsal_compare(struct pfs_rehearsal *r);
  * role: NULL for the migration's, which a gateway may name differently on each side. */
 int pfs_comparison_connect(const struct pfs_comparison *c, enum pfs_compared_side side,
                            const char *role, struct pfs_pg_session **out) PFS_MUST_USE;
-/* Run a query that follows counterparts.sql, with $2 unless arg is NULL. The caller releases the
- * rows, which are for pfs_pg_kept(). */
+/* Run `query`, appended to counterparts.sql. `arg`, unless NULL, is its parameter $2. The caller
+ * reads *rows with pfs_pg_kept(), and releases them. */
 int pfs_comparison_ask(const struct pfs_comparison *c, const char *query, const char *arg,
                        json_t **rows) PFS_MUST_USE;
 /* The table whose oid is the first value of a row. NULL: it is ignored, or a migration tool's. */
 struct pfs_existing_table *pfs_comparison_table(const struct pfs_comparison *c, const json_t *rows,
                                                 size_t row);
-/* Errors: PFS_ECANCELED a signal has come. */
+/* Check whether the comparison should continue. Errors: PFS_ECANCELED a signal has arrived. */
 int pfs_comparison_go_on(const struct pfs_comparison *c) PFS_MUST_USE;
 
 /* schema_gaps.c */

@@ -1,7 +1,10 @@
--- Follows catalog.sql on the migrated copy. $1 is the answer of baseline_catalog.sql.
+-- Pairs each table and column of the baseline with its *counterpart* on the migrated copy. This
+-- text is appended to catalog.sql, and runs on the migrated copy. $1 is the result of
+-- baseline_catalog.sql.
 --
--- Production knows a table or column by its name. So its counterpart is the one that has that name
--- now, or else itself under another name. If that is another one, it `is_replaced`.
+-- Production refers to a table or column by name. So the counterpart is the object that has the
+-- name now, or else the original object under its new name. `is_replaced` is true if the
+-- counterpart is a different object.
 , old_relations as (
   select * from json_to_recordset($1::json -> 'relations')
     r(oid oid, name text, bare_name text, kind text, is_partition bool)),

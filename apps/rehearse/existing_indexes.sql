@@ -1,4 +1,4 @@
--- Queries that read the B-trees of the tables that $1 chooses.
+-- Generates queries that read the B-tree indexes of the tables that $1 selects.
 select format('select count(*) from only %s where (%s) is not null and %s', name,
               pg_get_indexdef(indexrelid, 1, false),
               coalesce(pg_get_expr(indpred, indrelid), 'true'))

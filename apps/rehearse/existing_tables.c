@@ -1,5 +1,5 @@
-/* Surveys the tables before the migration. Reading each brings it into memory, as production has
- * it, and counts what the migration might destroy. */
+/* Surveys the tables before the migration. Reading each table warms the cache, as in production,
+ * and counts what the migration might destroy. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>

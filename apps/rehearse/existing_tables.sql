@@ -1,9 +1,10 @@
--- The tables and views that production's queries can meet, apart from those with the oids in $2. At
--- first $2 is null, and these are all. Later they are the new ones that have taken a name whose key
--- is in $3, or have become a partition of a known one. $4 chooses those that are ignored.
+-- Lists the tables and views that production's queries can access, except those with the oids in
+-- $2. In the first run $2 is null, and all are listed. Later runs list new relations that have
+-- taken a name whose key is in $3, or have become a partition of a known table. $4 selects the
+-- tables to ignore.
 --
--- $1 chooses those that are read. The query that is made for each counts its rows and values, and
--- fetches those that are stored out of line.
+-- $1 selects the tables to read. For each of them a query is generated that counts its rows and
+-- values, and fetches the values that are stored out of line.
 select c.oid, name, key, relkind, pg_total_relation_size(c.oid),
   case when relkind in ('r', 'm') and relispopulated and (name ~ $1 or pg_relation_size(c.oid) = 0)
     then (select format('select to_json(array[count(*)%s]) from only %s', string_agg(format(

@@ -13,7 +13,7 @@
 #include "apps/rehearse/lock_spans.h"
 #include "apps/rehearse/memory_pool.h"
 
-/* A number that may be unknown, as it is at first. */
+/* A number that may be unknown. A zeroed struct means unknown. */
 struct pfs_count {
     bool is_known;
     uint64_t n;
@@ -35,7 +35,7 @@ struct pfs_column_facts {
     struct pfs_column_facts *next;
     unsigned number;
     const char *name;
-    struct pfs_count values; /* that weren't null at the start */
+    struct pfs_count values; /* the number of non-null values at the start */
     bool is_dropped;         /* at the end, from a table that is still there */
     bool is_preserved;       /* the column that has its name at the end has all its values */
 };
@@ -49,14 +49,15 @@ struct pfs_table_facts {
     struct pfs_table_facts *next;
     uint32_t oid;
 
-    /* When it was first surveyed. */
+    /* The table's properties when it was first surveyed. */
     const char *name, *owner;
-    const char *known_as;  /* to production: the name without the mark of a successor */
+    /* The name that production uses: `name` without the mark of a successor. */
+    const char *known_as;
     const char *bare_name; /* without its schema and quotes */
     uint64_t bytes;
     bool is_materialized, is_unlogged, is_partitioned, has_default_partition, has_exclusion;
     bool is_cold;      /* it has storage, but wasn't read, so nothing in it is counted */
-    bool is_successor; /* it is new, and has taken another's name */
+    bool is_successor; /* it is a new table that has taken another table's name */
     struct pfs_count rows;
     struct pfs_count production_writes; /* transactions, within production.span_ns */
     struct pfs_column_facts *columns;
@@ -65,16 +66,18 @@ struct pfs_table_facts {
     const struct pfs_table_facts *partition_of;
     bool is_attached_later; /* it had no parent when it was first surveyed */
 
-    /* Between whole tables, at the start. */
-    struct pfs_table_link *referenced;   /* by its foreign keys */
-    struct pfs_table_link *written_next; /* later in the same transaction of production */
+    /* Links between whole tables (see pfs_whole_table()), at the start. */
+    struct pfs_table_link *referenced; /* the tables that its foreign keys reference */
+    /* Tables that production writes after it in one transaction. */
+    struct pfs_table_link *written_next;
 
     /* At the end. */
     bool is_dropped, has_new_file;
-    bool is_preserved;  /* all of its columns are */
+    bool is_preserved;  /* all of its columns are preserved */
     bool is_unreadable; /* counting its rows has failed */
     struct pfs_count rows_left;
-    const char *publication, *published_column; /* a new column that this sends; or NULL */
+    /* A publication, and a new column that it sends; or NULL. */
+    const char *publication, *published_column;
     const char *untried; /* why not all of the application's statements were tried; or NULL */
 };
 
@@ -84,17 +87,19 @@ static inline const struct pfs_table_facts *pfs_whole_table(const struct pfs_tab
     return t && t->partition_of ? t->partition_of : t;
 }
 
-/* From so many rows on, a table isn't small, and production's writers are bound to meet one. */
+/* A table with at least this many rows isn't small. Among this many rows, production's writers are
+ * bound to need one. */
 #define PFS_MANY_ROWS 10000
 
 /* The work of reading a table, in rows. Wide rows count several times. */
 uint64_t pfs_table_weight(const struct pfs_table_facts *t);
 /* Whether history shows that production hasn't written to it lately. */
 bool pfs_table_is_unwritten(const struct pfs_table_facts *t);
-/* Whether it is one in which a migration tool notes its progress. */
+/* Whether a migration tool records its progress in this table. */
 bool pfs_table_is_bookkeeping(const struct pfs_table_facts *t);
 
-/* The weakest lock that keeps anybody waiting for a table; what a lock on it blocks, in words. */
+/* Return the weakest lock level that blocks any user of the table. The second function says in
+ * words what a lock of `level` on the table blocks. */
 enum pfs_lock_level pfs_table_first_blocking(const struct pfs_table_facts *t);
 const char *pfs_table_lock_blocks(const struct pfs_table_facts *t, enum pfs_lock_level level);
 
@@ -130,7 +135,7 @@ struct pfs_dropped_column {
 /* What one statement has done to one table. */
 struct pfs_effect {
     struct pfs_effect *next;
-    const struct pfs_table_facts *table; /* NULL: all new and ignored ones together */
+    const struct pfs_table_facts *table; /* NULL: the total for all new and ignored tables */
     enum pfs_lock_level lock;            /* if stronger than what the transaction held */
     enum pfs_storage_change storage;
     uint64_t counts[PFS_EFFECT_COUNTERS];
@@ -149,12 +154,13 @@ struct pfs_statement_facts {
     uint64_t start_ns;   /* within the transaction */
     struct pfs_costs costs;
     bool is_sampled;         /* it may have released locks before they were read */
-    bool may_have_committed; /* or even have ended transactions */
-    uint64_t commits;        /* how many, if it is a routine that has succeeded */
+    bool may_have_committed; /* it may even have ended transactions */
+    uint64_t commits;        /* the number of commits, if it is a routine that has succeeded */
     const char *sqlstate;    /* NULL: neither it nor its commit has failed */
     const char *message;     /* of that error; NULL: it is hidden */
     struct pfs_effect *effects;
-    struct pfs_count lock_timeout_ms; /* 0: none. Known if it has taken a lock that blocks */
+    /* 0: no timeout. Known if the statement has taken a blocking lock. */
+    struct pfs_count lock_timeout_ms;
 };
 
 /* Add a part to an effect's list, unless it is there. */
@@ -165,12 +171,15 @@ const struct pfs_effect *pfs_effect_on(const struct pfs_statement_facts *s,
 
 /* --- transactions ----------------------------------------------------------------------------- */
 
-/* The strongest lock of a transaction on a table. Each time is the longest without a break. */
+/* The strongest lock of a transaction on a table. Each duration is the longest uninterrupted
+ * period. */
 struct pfs_lock_facts {
     struct pfs_lock_facts *next;
     const struct pfs_table_facts *table;
     enum pfs_lock_level level;
-    uint64_t statement; /* the number of the first that blocked, or else of the one that took it */
+    /* The number of the first statement that blocked others, or else of the statement that took the
+     * lock. */
+    uint64_t statement;
     uint64_t held_ns, blocks_writes_ns, blocks_reads_ns;
 };
 
@@ -178,7 +187,7 @@ enum pfs_transaction_outcome {
     PFS_TRANSACTION_COMMITTED,
     PFS_TRANSACTION_ROLLED_BACK,
     PFS_TRANSACTION_PREPARED,
-    PFS_TRANSACTION_UNFINISHED, /* its connection has ended */
+    PFS_TRANSACTION_UNFINISHED, /* the connection closed while it was open */
 };
 
 struct pfs_transaction_facts {
@@ -196,12 +205,15 @@ struct pfs_transaction_facts {
 struct pfs_overwrite {
     struct pfs_overwrite *next;
     const struct pfs_table_facts *table;
-    const char *unknown; /* why the table wasn't compared, and the rest isn't set; or NULL */
+    /* Why the table wasn't compared (the fields below are then unset); or NULL. */
+    const char *unknown;
     const char *column;
     const char *type_change;  /* "from integer to text", or "" */
-    uint64_t changed, nulled; /* in rows that have kept their key; the first includes the second */
-    uint64_t unmatched; /* where no key tells: all that are missing, also those of lost rows */
-    bool has_key;       /* the table has */
+    uint64_t changed, nulled; /* in rows that have kept their key; `changed` includes `nulled` */
+    /* If rows can't be matched by key: the number of missing values, including the values of lost
+     * rows. */
+    uint64_t unmatched;
+    bool has_key; /* the table has a primary key */
 };
 
 /* Something that is gone, though no DROP has named it. */
@@ -209,11 +221,11 @@ struct pfs_missing_object {
     struct pfs_missing_object *next;
     const struct pfs_table_facts *table; /* NULL: it is about a function */
     const char *kind, *name;             /* see catalog.sql */
-    bool is_indexed;                     /* of statistics: an index has that column */
+    bool is_indexed;                     /* for statistics: their column is in an index */
 };
 
 enum pfs_index_gap_kind {
-    PFS_INDEX_INVALID,      /* though the migration has created it, or meant to */
+    PFS_INDEX_INVALID, /* an index that the migration created, or tried to create, is invalid */
     PFS_INDEX_LAST_DROPPED, /* no other index of a large table begins with the same key */
     PFS_INDEX_UNANALYZED,   /* it begins with a large table's new column, which has no statistics */
 };
@@ -230,27 +242,30 @@ struct pfs_failed_trial {
     struct pfs_failed_trial *next;
     const struct pfs_table_facts *table; /* NULL: the object is a new table, or the database */
     const char *object;
-    const char *role; /* NULL: it needs no trial, and fails for all */
+    const char *role; /* NULL: it is known without a trial to fail for all roles */
     const char *action, *sqlstate;
     const char *message; /* NULL: it is hidden */
 };
 
 /* --- the whole -------------------------------------------------------------------------------- */
 
-/* What only the maker of a copy knows about it. */
+/* Properties of a copy that only its creator knows. */
 struct pfs_copy_traits {
-    const char *superuser; /* if every role may log in without a password, one of these; or NULL */
-    bool is_isolated;      /* its server can't connect to anything */
+    /* A superuser's name, if every role may log in without a password; or NULL. */
+    const char *superuser;
+    bool is_isolated; /* its server can't connect to anything */
     bool is_masked;
     bool is_logical;              /* it has production's rows, but not its files */
-    bool production_skips_images; /* it is known to run without full_page_writes */
+    bool production_skips_images; /* production is known to run without full_page_writes */
 };
 
 /* The stretch of production's history in which its writes were counted. */
 struct pfs_production_span {
-    const char *unknown; /* why there is none; or NULL */
+    const char *unknown; /* why no history is available; or NULL */
     uint64_t span_ns, until_ns;
-    bool has_details; /* which rows were written, and in which order; older versions only count */
+    /* It is known which rows were written, and in which order. Older versions report only
+     * counts. */
+    bool has_details;
 };
 
 /* An address, other than the copy's, that the command has tried to reach. */
@@ -282,16 +297,17 @@ struct pfs_rehearsal_facts {
     struct pfs_missing_object *missing_objects;
     struct pfs_index_gap *index_gaps;
     struct pfs_failed_trial *failed_trials;
-    const char *uncompared; /* why these lists may be too short; or NULL */
-    bool tries_only_reads;  /* a trigger could reach another system */
+    const char *uncompared; /* why the four lists above may be incomplete; or NULL */
+    bool tries_only_reads;  /* writes weren't tried, since a trigger could reach another system */
 
     /* Set by whoever has run the migration's command. */
     const char *machine;
-    int exit_status, signal; /* 0: it has succeeded; it wasn't killed */
+    /* 0 if the command succeeded, and if no signal killed it, respectively. */
+    int exit_status, signal;
     struct pfs_blocked_connection *blocked;
     const char *unguarded; /* why its connections couldn't be stopped; or NULL */
 
-    struct pfs_memory_pool pool; /* has all of the above */
+    struct pfs_memory_pool pool; /* owns the memory of all of the above */
 };
 
 /* Free all that the facts point to. */

@@ -1,4 +1,5 @@
-/* The list of findings: how severe each is, which are the same, and their order. */
+/* Maintains a rehearsal's list of findings: assigns their severity, merges duplicates, and keeps
+ * them sorted. */
 #include <assert.h>
 
 #include "apps/rehearse/verdict_impl.h"

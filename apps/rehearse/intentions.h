@@ -20,7 +20,7 @@ struct pfs_acknowledgement {
 /* Zeros at first. The owner releases the map. */
 struct pfs_intentions {
     struct pfs_acknowledgement *acknowledgements;
-    unsigned n_drops;                  /* statements that have DROP */
+    unsigned n_drops;                  /* the number of statements that contain DROP */
     struct pfs_name_map dropped_names; /* all names in them, as keys "NUMBER NAME" */
 };
 
@@ -28,9 +28,9 @@ struct pfs_intentions {
 void pfs_intentions_read(struct pfs_intentions *in, struct pfs_memory_pool *pool, const char *sql,
                          bool escapes);
 
-/* Whether one statement has DROP, this name, and the table's unless that is "". */
+/* Whether a single statement contains DROP, `name`, and also `table` unless that is "". */
 bool pfs_intentions_drop(const struct pfs_intentions *in, const char *name, const char *table);
-/* Whether it is for this hazard. It may leave out the schema public. */
+/* Whether the acknowledgement applies to this rule and object. It may omit the schema public. */
 bool pfs_acknowledgement_covers(const struct pfs_acknowledgement *a, const char *rule,
                                 const char *object);
 

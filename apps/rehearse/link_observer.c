@@ -1,6 +1,6 @@
 /* Records one connection's transactions and statements. A second session, the watcher, samples its
- * locks from pg_locks: after each statement, while they are still held, and now and then meanwhile.
- * All times are those of migration_clock.h. */
+ * locks from pg_locks: after each statement, while they are still held, and periodically while a
+ * statement runs. All times are those of migration_clock.h. */
 #include <assert.h>
 #include <stdlib.h>
 

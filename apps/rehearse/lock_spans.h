@@ -1,5 +1,5 @@
-/* Turns samples of a session's locks into how long it held them. A lock counts from the last
- * moment at which it is known to be absent, so no time is too short. */
+/* Turns samples of a session's locks into how long it held them. A lock counts from the last moment
+ * at which it is known to be absent, so durations are never underestimated. */
 #ifndef PFS_APPS_REHEARSE_LOCK_SPANS_H
 #define PFS_APPS_REHEARSE_LOCK_SPANS_H
 
@@ -16,7 +16,7 @@ enum pfs_lock_level {
     PFS_LEVEL_SHARE, /* from here on, writers wait */
     PFS_LEVEL_SHARE_ROW_EXCLUSIVE,
     PFS_LEVEL_EXCLUSIVE,
-    PFS_LEVEL_INDEX_EXCLUSIVE, /* and from here on, readers */
+    PFS_LEVEL_INDEX_EXCLUSIVE, /* from here on, readers wait, too */
     PFS_LEVEL_ACCESS_EXCLUSIVE,
     PFS_LEVELS,
 };
@@ -26,17 +26,19 @@ enum pfs_lock_level pfs_lock_level_of(const char *mode);
 const char *pfs_lock_level_name(enum pfs_lock_level level);
 const char *pfs_lock_level_blocks(enum pfs_lock_level level);
 
-/* Of one table in one transaction. Zeros at first. */
+/* How long one transaction has held locks on one table. Initially zeroed. */
 struct pfs_lock_spans {
     enum pfs_lock_level held, strongest;
-    struct pfs_lock_span { /* of locks that have at least this level */
+    struct pfs_lock_span { /* of[level] covers the locks of at least that level */
         uint64_t since_ns, since_statement;
-        uint64_t longest_ns, statement; /* without a break; and the statement that began it */
+        /* The longest uninterrupted period, and the statement that began it. */
+        uint64_t longest_ns, statement;
     } of[PFS_LEVELS];
 };
 
-/* Add a sample from now_ns. Stronger locks than before weren't held yet at absent_ns. For example,
- * a lock that is absent at 10, present at 20 and absent again at 30 was held for 20. */
+/* Add a sample taken at `now_ns`. If `level` is stronger than in the previous sample, `absent_ns`
+ * is the last time at which the stronger lock is known to have been absent. For example, a lock
+ * that is absent at 10, present at 20 and absent again at 30 was held for 20. */
 void pfs_lock_spans_see(struct pfs_lock_spans *s, enum pfs_lock_level level, uint64_t absent_ns,
                         uint64_t now_ns, uint64_t statement);
 

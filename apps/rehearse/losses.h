@@ -1,5 +1,5 @@
-/* Works out what a migration has destroyed. The tables at its end say what is missing; the
- * statements only name the cause. A pure function of the facts. */
+/* Works out what a migration has destroyed. What is missing is determined from the final state of
+ * the tables; the statements serve only to name the cause. A pure function of the facts. */
 #ifndef PFS_APPS_REHEARSE_LOSSES_H
 #define PFS_APPS_REHEARSE_LOSSES_H
 
@@ -16,12 +16,14 @@ struct pfs_loss {
     struct pfs_loss *next_in_table; /* of the same whole table */
     enum pfs_loss_kind kind;
     const struct pfs_table_facts *whole;
-    const struct pfs_table_facts *table; /* the only one that has it, or else the whole table */
+    /* The affected table if there is only one, or else `whole`. */
+    const struct pfs_table_facts *table;
     uint64_t n_tables;
-    const char *column; /* "" for the other kinds */
+    const char *column; /* "" unless the kind is PFS_LOSS_COLUMN */
     uint64_t count;     /* of rows or values */
     uint64_t total;     /* what the limit applies to: for rows, the sum of all three kinds */
-    const struct pfs_statement_facts *statement; /* the last that has caused it; or NULL */
+    /* The last statement that caused the loss; or NULL. */
+    const struct pfs_statement_facts *statement;
 };
 
 struct pfs_losses {

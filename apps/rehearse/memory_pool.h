@@ -8,14 +8,14 @@
 
 struct pfs_memory_pool {
     struct pfs_pool_block *blocks;
-    bool has_failed; /* an allocation has; the owner checks this once, at the end */
+    bool has_failed; /* an allocation has failed; the owner checks this once, at the end */
 };
 
 /* Zeroed memory, or NULL. */
 void *pfs_memory_pool_alloc(struct pfs_memory_pool *pool, size_t size);
 /* A copy of a string; "" if there is no memory. */
 const char *pfs_memory_pool_copy(struct pfs_memory_pool *pool, const char *text);
-/* The same for a report, which is in UTF-8: other text is escaped, as by pfs_json_text(). */
+/* Copy a string for a report. Text that isn't UTF-8 is escaped, as by pfs_json_text(). */
 const char *pfs_memory_pool_utf8(struct pfs_memory_pool *pool, const char *text);
 /* Free all that came from the pool. */
 void pfs_memory_pool_release(struct pfs_memory_pool *pool);

@@ -1,14 +1,17 @@
-/* The time that a connection of the migration would have taken without us.
+/* Measures the time that a connection of the migration would have taken without the rehearsal's
+ * overhead. At any moment it is the *turn* of the client (the migration tool), of the server, or of
+ * the rehearsal ("ours").
  *
- * 1. It runs while we wait for the server to do the migration's work. Nothing is ever deducted.
- * 2. It stands still while we do our own work.
- * 3. It runs while we wait for the client. But a tool that works on a second connection meanwhile
- *    is held up by our work there. That is deducted, unless the server had work from the migration
- *    at the same time.
- * 4. If another connection is busy when such a wait begins or ends, the tool doesn't take turns
- *    between them, and nothing is deducted.
+ * 1. The clock runs while the server does the migration's work. Nothing is deducted from that time.
+ * 2. The clock stops while we do our own work.
+ * 3. The clock runs while we wait for the client. But if the tool is using a second connection
+ *    meanwhile, our work on that connection delays it. This delay is deducted, unless the server
+ *    was doing work for the migration at the same time.
+ * 4. If another connection is busy when a wait for the client begins or ends, the tool uses its
+ *    connections concurrently, and nothing is deducted.
  *
- * It does no I/O. Both structs are zeros at first. Threads: the caller guards the shared one. */
+ * It does no I/O. Both structs are initially zeroed. Threads: the caller guards the shared
+ * struct. */
 #ifndef PFS_APPS_REHEARSE_MIGRATION_CLOCK_H
 #define PFS_APPS_REHEARSE_MIGRATION_CLOCK_H
 
@@ -19,7 +22,7 @@ enum pfs_migration_turn { PFS_TURN_CLIENT, PFS_TURN_SERVER, PFS_TURN_OURS };
 
 /* What all connections share. */
 struct pfs_migration_clocks {
-    int n_server, n_ours; /* connections whose turn that is */
+    int n_server, n_ours; /* connections in PFS_TURN_SERVER, and in PFS_TURN_OURS */
     uint64_t changed_ns;
     uint64_t overhead_ns; /* the time in which only we were at work, up to changed_ns */
 };
@@ -27,7 +30,7 @@ struct pfs_migration_clocks {
 struct pfs_migration_clock {
     enum pfs_migration_turn turn;
 
-    /* When the turn began. */
+    /* The values at the start of the current turn. */
     uint64_t since_ns, elapsed_ns, overhead_ns;
     bool was_quiet; /* no connection was busy */
 };
@@ -35,7 +38,8 @@ struct pfs_migration_clock {
 /* End the current turn, and begin another. A connection's last one must be the client's. */
 void pfs_migration_clock_turn(struct pfs_migration_clock *c, struct pfs_migration_clocks *all,
                               enum pfs_migration_turn turn, uint64_t now_ns);
-/* It never goes back, so a turn of the client counts only once it has ended. */
+/* Read the elapsed time. The clock never goes back, so a turn of the client is counted only once it
+ * has ended. */
 uint64_t pfs_migration_clock_read(const struct pfs_migration_clock *c, uint64_t now_ns);
 
 #endif

@@ -1,5 +1,6 @@
-/* Logs one of the migration's connections in: first here, and then at the copy, through libpq.
- * Other users of this machine can reach our port, so it has a password of its own. */
+/* Authenticates one of the migration's connections at the rehearsal's proxy port, and then logs in
+ * to the copy through libpq. Other users of this machine can reach our port, so it has a password
+ * of its own. */
 #include <assert.h>
 #include <stdlib.h>
 

@@ -9,8 +9,8 @@
 enum pfs_request_origin {
     PFS_FROM_CLIENT,       /* the client's, as it was sent */
     PFS_FROM_SPLIT_QUERY,  /* one statement of the client's Query, which we have sent in our way */
-    PFS_FROM_REHEARSAL,    /* ours */
-    PFS_FROM_SYNTAX_CHECK, /* ours, and expected to fail */
+    PFS_FROM_REHEARSAL,    /* the rehearsal's own request */
+    PFS_FROM_SYNTAX_CHECK, /* the rehearsal's own request, which is expected to fail */
 };
 
 struct pfs_migration_session {
@@ -24,18 +24,18 @@ struct pfs_migration_session {
     bool drops_notices;
 
     enum pfs_pg_transaction_status status; /* of the last ReadyForQuery */
-    bool is_synced;                        /* nothing was sent since then */
+    bool is_synced;                        /* nothing was sent since the last ReadyForQuery */
     bool has_failed;                       /* after an error, the server skips all up to Sync */
     bool is_copying;                       /* the server waits for CopyData */
     bool escapes;                          /* standard_conforming_strings is off */
-    bool is_over;                          /* an end has closed, or the rehearsal is ending */
-    unsigned n_unanswered;                 /* of the client's Parse, Bind, Describe and Close */
-    enum pfs_statement_encoding encoding;  /* the client's */
-    char tag[80];                          /* of the last CommandComplete for the client */
+    bool is_over; /* the client or the server has disconnected, or the rehearsal is ending */
+    unsigned n_unanswered;                /* of the client's Parse, Bind, Describe and Close */
+    enum pfs_statement_encoding encoding; /* the client's */
+    char tag[80];                         /* of the last CommandComplete for the client */
 
     bool is_asking;    /* a query is running that the migration doesn't need */
     bool is_malformed; /* the result of a syntax check */
-    char *answer;      /* its value */
+    char *answer;      /* the value that the query of pfs_migration_ask() has returned */
 };
 
 static inline bool pfs_migration_is_ok(const struct pfs_migration_session *s)
@@ -43,7 +43,8 @@ static inline bool pfs_migration_is_ok(const struct pfs_migration_session *s)
     return !s->has_failed && !s->is_over;
 }
 
-/* Wait for the client's next message, and pass on the server's meanwhile. False: it is over. */
+/* Wait for the client's next message, and pass on the server's messages meanwhile. False: the
+ * session is over. */
 bool pfs_migration_next_request(struct pfs_migration_session *s, struct pfs_pg_message *m);
 
 /* Handle answers up to ReadyForQuery; or up to the last one to an Execute. The observer samples

@@ -13,9 +13,11 @@ struct pfs_id_list {
 
 struct pfs_production_writes {
     uint32_t database_oid, oid;
-    uint64_t transactions;                  /* that have written to this table */
-    struct pfs_id_list inserters, updaters; /* the xids of the latest ones */
-    struct pfs_id_list later_tables;        /* oids: what any of them has written afterwards */
+    uint64_t transactions; /* that have written to this table */
+    /* XIDs of the latest transactions that inserted, and that updated. */
+    struct pfs_id_list inserters, updaters;
+    /* Oids of the tables that any of its writers wrote afterwards. */
+    struct pfs_id_list later_tables;
 };
 
 /* If the span is unknown, the rest isn't used. */

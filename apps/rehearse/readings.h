@@ -1,5 +1,5 @@
-/* What a rehearsal's queries read from the server. Each packs its answer into one JSON value, which
- * is decoded here and goes no further.
+/* Decodes the results of a rehearsal's queries. Each query returns one JSON value; the rest of the
+ * code sees only the decoded structs.
  * Errors: PFS_EIO a field is missing or has another type; PFS_ENOMEM. */
 #ifndef PFS_APPS_REHEARSE_READINGS_H
 #define PFS_APPS_REHEARSE_READINGS_H
@@ -52,7 +52,7 @@ struct pfs_session_reading {
     uint64_t xact; /* the local id of the query's transaction */
     bool has_short_lock_timeout;
     struct pfs_table_reading *tables;
-    struct pfs_oid_map by_oid; /* the same */
+    struct pfs_oid_map by_oid; /* the same tables, by oid */
 };
 
 /* Ownership: the caller releases it. After an error it is empty. */

@@ -1,9 +1,11 @@
--- On the baseline: makes a query for rows of table $1 to write again. It reads the last $2 pages
--- of the table, or of a few partitions, preferably those in $3.
+-- Runs on the baseline, and generates a query that finds rows of table $1 for application_trials.c
+-- to write again. The generated query reads the last $2 pages of the table, or of a few partitions,
+-- preferably those in $3.
 --
--- That query takes the transactions that have lately inserted and updated rows, and a limit. It
--- returns JSON: for each row its origin, its values as text, and which of them a default may have
--- given. If history has no insertion, the fullest of the newest rows stands in as 'typical'.
+-- Its parameters are the transactions that have recently inserted and updated rows, and a limit. It
+-- returns JSON: for each row its origin, its values as text, and which values may have come from a
+-- default. If history has no insertion, the most complete of the newest rows is returned as
+-- 'typical'.
 with columns as (
   select attnum, quote_ident(attname) as name,
     case

@@ -1,4 +1,5 @@
-/* Adds to the facts, which all connections share. */
+/* Helpers that record observations in a rehearsal's facts (facts.h), which all connections
+ * share. */
 #include <assert.h>
 
 #include "apps/rehearse/rehearsal_impl.h"

@@ -1,4 +1,5 @@
-/* A rehearsal from start to finish: the surveys, and a thread for each connection between them. */
+/* Runs a rehearsal: surveys the tables, serves each connection of the migration in its own thread,
+ * and surveys the tables again. */
 #include <poll.h>
 #include <signal.h>
 #include <stdlib.h>

@@ -1,5 +1,6 @@
 /* Observes what a migration does to a copy of a database (docs/design/rehearsal.md). It needs only
- * connection strings, and no privilege. Threads: one calls these; it starts others. */
+ * connection strings, and no privilege. Threads: only one thread calls these functions; the
+ * rehearsal starts threads of its own. */
 #ifndef PFS_APPS_REHEARSE_REHEARSAL_H
 #define PFS_APPS_REHEARSE_REHEARSAL_H
 
@@ -9,13 +10,14 @@
 struct pfs_rehearsal;
 
 struct pfs_rehearsal_config {
-    const char *conninfo;    /* of the copy */
-    const char *baseline;    /* the same for a second copy of that state, which stays as it is */
-    const char *no_baseline; /* or else why there is none */
-    bool needs_baseline;     /* it is worth a long wait */
+    const char *conninfo; /* of the copy */
+    /* The conninfo of a second copy of the same state, which isn't migrated. */
+    const char *baseline;
+    const char *no_baseline; /* if there is no baseline: the reason */
+    bool needs_baseline;     /* keep retrying to connect to the baseline */
     struct pfs_copy_traits copy;
     const char *warm;             /* a regular expression: the tables to read first; NULL: all */
-    const char *ignore;           /* the same: those that aren't observed; NULL: none */
+    const char *ignore;           /* a regular expression: the tables not to observe; NULL: none */
     bool hides_values;            /* keep no literal and no error message */
     bool refuses_foreign_servers; /* the copy could reach them, and the user hasn't allowed that */
     const struct pfs_production_traffic *traffic;
@@ -31,8 +33,8 @@ int pfs_rehearsal_create(const struct pfs_rehearsal_config *config,
 struct pfs_path pfs_rehearsal_url(const struct pfs_rehearsal *r);
 /* Begin to accept connections. The environment must not change from now on. */
 int pfs_rehearsal_start(struct pfs_rehearsal *r) PFS_MUST_USE;
-/* End all connections, survey what is left of the tables, and free r. Returns the facts, which the
- * caller releases. */
+/* Close all connections, survey what is left of the tables, and free r. Returns the facts, which
+ * the caller releases. */
 struct pfs_rehearsal_facts pfs_rehearsal_finish(struct pfs_rehearsal *r);
 
 #endif

@@ -19,8 +19,8 @@
 #define PFS_REHEARSAL_SAMPLE_MS 10 /* between two samples of a running statement's locks */
 #define PFS_REHEARSAL_WAIT_MS   20 /* after this, a thread that waits checks is_ending */
 
-/* A table or view that production's queries can meet: the copy had it at the start, or it has since
- * taken the name of such a one, or become its partition. Guarded by mu. */
+/* A table or view that production's queries can access. Either it existed at the start, or it has
+ * since taken the name of such a table or become a partition of one. Guarded by `mu`. */
 struct pfs_existing_table {
     struct pfs_table_facts facts;
     bool is_listed;       /* in the rehearsal's facts */
@@ -33,9 +33,11 @@ struct pfs_existing_table {
     struct pfs_table_state state, committed_state;
     uint64_t changed_by; /* the connection whose open transaction has changed its state; or 0 */
 
-    bool has_successor, is_retired; /* another has taken its name; and no query finds it any more */
+    /* has_successor: another table has taken its name. is_retired: in addition, no query of
+     * production reaches it any more. */
+    bool has_successor, is_retired;
 
-    /* Also by transactions that were rolled back. */
+    /* These include writes by transactions that were rolled back. */
     bool was_written;
     uint64_t inserted;
     bool may_have_new_values; /* known at the end */
@@ -68,8 +70,8 @@ struct pfs_rehearsal {
     bool is_started;
     atomic_bool is_ending;
 
-    /* A leaf. It guards what follows. Only the contents of a transaction need no lock: they belong
-     * to its connection's thread. */
+    /* A leaf lock, which guards the fields below. Only the contents of a transaction need no lock:
+     * they belong to its connection's thread. */
     pthread_mutex_t mu;
     LIST_HEAD(pfs_migration_clients, pfs_migration_client) clients;
     uint64_t n_clients;
@@ -78,10 +80,11 @@ struct pfs_rehearsal {
     size_t n_tables;
     struct pfs_oid_map index_by_oid;
     struct pfs_name_map index_by_name; /* by name_key: the last table that has taken it */
-    struct pfs_oid_map sizes; /* of all tables, also new ones: bytes as uint64_t, as last read */
+    /* By oid, each table's last read size in bytes, as uint64_t; includes new tables. */
+    struct pfs_oid_map sizes;
 
     struct pfs_rehearsal_facts facts;
-    struct pfs_table_facts **tables_tail; /* the ends of its two lists */
+    struct pfs_table_facts **tables_tail; /* the tails of the two lists in `facts` */
     struct pfs_transaction_facts **transactions_tail;
     uint64_t wal_lsn; /* up to here, WAL is accounted for */
     uint64_t n_statements;
@@ -89,8 +92,8 @@ struct pfs_rehearsal {
 
 /* --- rehearsal.c ------------------------------------------------------------------------------ */
 
-/* A connection string for a session of ours, which the limits that are meant for applications must
- * not end. options: further ones for the server. */
+/* A connection string for one of the rehearsal's own sessions, which must not be terminated by
+ * limits that are meant for applications. options: further options for the server. */
 struct pfs_path pfs_rehearsal_own_conninfo(const struct pfs_rehearsal *r, struct pfs_path conninfo,
                                            const char *options);
 
@@ -99,7 +102,8 @@ struct pfs_path pfs_rehearsal_own_conninfo(const struct pfs_rehearsal *r, struct
 /* Note that something couldn't be observed. Such a rehearsal doesn't pass. Takes mu. */
 void pfs_rehearsal_give_up(struct pfs_rehearsal *r, const char *why);
 
-/* The others need mu. Without memory they return NULL or "", and the rehearsal doesn't pass. */
+/* For the other functions in this section, the caller holds `mu`. If memory runs out, they return
+ * NULL or "", and the rehearsal doesn't pass. */
 
 /* Zeroed memory, and a copy of a text, which last as long as the facts. */
 void *pfs_rehearsal_alloc(struct pfs_rehearsal *r, size_t size);
@@ -111,7 +115,8 @@ void *pfs_rehearsal_map_entry(struct pfs_rehearsal *r, struct pfs_oid_map *map, 
 int64_t pfs_rehearsal_set_size(struct pfs_rehearsal *r, uint32_t oid, uint64_t bytes);
 /* Have the report describe a table and its parents. */
 void pfs_rehearsal_list_table(struct pfs_rehearsal *r, struct pfs_existing_table *t);
-/* Find or add a statement's effect on a table, and list that. t is NULL for all new tables. */
+/* Find or add a statement's effect on a table, and list the table in the report. t is NULL for all
+ * new tables. */
 struct pfs_effect *pfs_rehearsal_effect(struct pfs_rehearsal *r, struct pfs_statement_facts *s,
                                         struct pfs_existing_table *t);
 
@@ -126,7 +131,8 @@ struct pfs_existing_table *pfs_existing_table(const struct pfs_rehearsal *r, uin
 
 /* --- server_facts.c --------------------------------------------------------------------------- */
 
-/* After the first survey. Errors: PFS_EIO; PFS_EPERM the database has a foreign server. */
+/* Record the server's configuration in the facts. Call this after the first survey. Errors:
+ * PFS_EIO; PFS_EPERM the database has a foreign server. */
 int pfs_rehearsal_describe_server(struct pfs_rehearsal *r, struct pfs_pg_session *s) PFS_MUST_USE;
 
 /* --- remaining_tables.c ----------------------------------------------------------------------- */
@@ -153,19 +159,19 @@ struct pfs_migration_client {
 
 /* Check a new client's password, and connect it to the copy. False: close its connection. */
 bool pfs_migration_log_in(struct pfs_migration_client *c);
-/* Then pass on its messages until the client, its server or the rehearsal ends. watcher_conninfo:
- * for the same database. */
+/* After the login, relay the client's messages until the client or its server disconnects, or the
+ * rehearsal ends. watcher_conninfo: for the session that samples locks, in the same database. */
 void pfs_migration_link_run(struct pfs_migration_client *c, const char *watcher_conninfo);
 
 /* --- link_observer.c: the link reports each step; all accept NULL ----------------------------- */
 
 struct pfs_link_observer;
 
-/* NULL if that fails, which the facts then say. */
+/* Create an observer. On failure, returns NULL and records the reason in the facts. */
 struct pfs_link_observer *pfs_link_observer_create(const struct pfs_migration_client *c,
                                                    struct pfs_migration_session *session,
                                                    const char *conninfo);
-/* The connection has ended. */
+/* Destroy the observer, once its connection has closed. */
 void pfs_link_observer_destroy(struct pfs_link_observer *o);
 
 /* The client has sent this statement, to be run now or later. */
@@ -175,7 +181,8 @@ void pfs_link_observer_begin(struct pfs_link_observer *o, const char *shown,
                              enum pfs_statement_kind kind);
 /* The server is still at work. */
 void pfs_link_observer_tick(struct pfs_link_observer *o);
-/* It has succeeded, with this command tag. Unless it has committed, its locks are still held. */
+/* The statement has succeeded, with this command tag. Unless it has committed, its locks are still
+ * held. */
 void pfs_link_observer_end(struct pfs_link_observer *o, const char *tag);
 /* The server has sent an error: for the last statement, or for committing it. */
 void pfs_link_observer_fail(struct pfs_link_observer *o, const char *sqlstate, const char *message);

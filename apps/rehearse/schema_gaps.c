@@ -1,4 +1,5 @@
-/* Finds what the migrated schema lacks, though the migration doesn't say so. */
+/* Finds objects that are missing from the migrated schema although the migration didn't drop them
+ * by name, and other gaps in that schema. */
 #include <stdlib.h>
 
 #include "apps/rehearse/comparison.h"

@@ -14,11 +14,13 @@ enum pfs_statement_kind {
     PFS_STATEMENT_PLAIN,
     PFS_STATEMENT_ROUTINE,    /* DO, CALL, VACUUM and others that may commit */
     PFS_STATEMENT_CONCURRENT, /* with CONCURRENTLY */
-    PFS_STATEMENT_QUIET,      /* from here on: they take no snapshot, so no query may follow them */
+    /* This kind and the following kinds take no snapshot, so the rehearsal must not run its own
+     * query after them. */
+    PFS_STATEMENT_QUIET,
     PFS_STATEMENT_BEGIN,
     PFS_STATEMENT_SAVEPOINT, /* also RELEASE and ROLLBACK TO */
     PFS_STATEMENT_END,       /* COMMIT, ROLLBACK and PREPARE TRANSACTION */
-    PFS_STATEMENT_CHAIN,     /* those with AND CHAIN */
+    PFS_STATEMENT_CHAIN,     /* COMMIT or ROLLBACK with AND CHAIN */
 };
 
 /* In some encodings that only clients can have, a character's second byte may look like ASCII. */
@@ -26,7 +28,8 @@ enum pfs_statement_encoding { PFS_ENCODING_ASCII_SAFE, PFS_ENCODING_SJIS, PFS_EN
 
 /* name: as the server reports client_encoding; or NULL. */
 enum pfs_statement_encoding pfs_statement_encoding_named(const char *name);
-/* A copy of the same length for the functions below, in which such bytes are above 127.
+/* Copy `sql` for the functions below, replacing second bytes that look like ASCII by bytes above
+ * 127. The length stays the same.
  * Ownership: the caller frees it. NULL: there is no memory. */
 char *pfs_statement_lexable(const char *sql, enum pfs_statement_encoding encoding);
 
@@ -36,15 +39,17 @@ char *pfs_statement_lexable(const char *sql, enum pfs_statement_encoding encodin
 size_t pfs_statement_len(const char *sql, bool escapes);
 /* The kind of a single statement. */
 enum pfs_statement_kind pfs_statement_kind(const char *sql, bool escapes);
-/* Whether the extended protocol may give it another result than a Query does. No such statement
- * minds being in a transaction block. */
+/* Whether the statement may give a different result in the extended protocol than in a simple
+ * Query. All such statements can run in a transaction block. */
 bool pfs_statement_needs_query(const char *sql, bool escapes);
 /* A statement on one line, without comments and passwords, and cut if it is long. With
  * hides_values, each string, number and body of a function is a question mark. */
 struct pfs_path pfs_statement_shown(const char *sql, bool escapes, bool hides_values);
-/* Whether it begins with the first of these words, and has the others later, in this order. */
+/* Whether the statement begins with the first of these words, and contains the others later, in
+ * this order. */
 bool pfs_statement_has(const char *sql, const char *words);
-/* Where it first has this name, as the catalog spells it; or NULL. */
+/* Find the first occurrence of a name in the statement; NULL if there is none. name: as the catalog
+ * spells it. */
 const char *pfs_statement_find_name(const char *sql, const char *name);
 /* Copy what fits of a token: a word in lower case, and anything else without its quotes.
  * Backslashes stay as they are. */

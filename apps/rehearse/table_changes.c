@@ -1,6 +1,8 @@
-/* A session's counters of rows and scans begin again at zero whenever it reports them, which it
- * does only between transactions. From Postgres 15 on it is made to do so each time. Before that,
- * it may do so just after we have read them. */
+/* Derives each statement's effects from its session's statistics counters.
+ *
+ * A session's counters of rows and scans restart at zero whenever it flushes its statistics, which
+ * it does only between transactions. From Postgres 15 on, we force a flush each time. Older
+ * versions may flush just after we have read the counters. */
 #include "apps/rehearse/table_changes.h"
 
 #include <assert.h>

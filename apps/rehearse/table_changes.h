@@ -5,7 +5,7 @@
 
 #include "apps/rehearse/lock_tracker.h"
 
-/* Of one connection. The caller sets the first three, and zeroes the rest. */
+/* The state for one connection. The caller sets the first three fields, and zeroes the rest. */
 struct pfs_table_changes {
     struct pfs_rehearsal *r;
     struct pfs_migration_session *session;
@@ -29,7 +29,8 @@ void pfs_table_changes_collect(struct pfs_table_changes *c, const struct pfs_tab
 /* Read again what may have been rolled back. is_over: no transaction is open. is_undone: something
  * was rolled back, so sizes have changed. */
 void pfs_table_changes_settle(struct pfs_table_changes *c, bool is_over, bool is_undone);
-/* The connection has ended. is_undone: with a transaction that wasn't committed. */
+/* Release the state once the connection has closed. is_undone: it closed with an uncommitted
+ * transaction. */
 void pfs_table_changes_release(struct pfs_table_changes *c, bool is_undone);
 
 #endif

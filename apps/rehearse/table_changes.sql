@@ -1,6 +1,7 @@
--- Runs in the migration's own session, and so sees what that hasn't committed yet. A table `wanted`
--- precedes it, with the oids of tables (null: all), and whether their sizes are needed. Finding a
--- size takes a lock for a moment, so it is left out if another session could make us wait.
+-- Reads the state and counters of tables. It runs in the migration's own session, and so sees that
+-- session's uncommitted changes. The caller prepends the definition of `wanted`, which has the oids
+-- of the tables (null: all), and whether their sizes are needed. Finding a size briefly takes a
+-- lock, so the size is left out if another session could make us wait.
 select pg_catalog.json_build_object(
   'xact', (select pg_catalog.split_part(virtualxid, '/', 2)::pg_catalog.int8
     from pg_catalog.pg_locks

@@ -8,10 +8,10 @@
 #define PFS_NO_LIMIT UINT64_MAX
 
 struct pfs_rehearsal_limits {
-    uint64_t lock_ns;   /* for which one table's writers or readers are blocked */
-    uint64_t time_ns;   /* of all transactions */
-    uint64_t wal_bytes; /* the same */
-    uint64_t rows;      /* that one transaction updates or deletes in one table */
+    uint64_t lock_ns;   /* how long one table's writers or readers may be blocked */
+    uint64_t time_ns;   /* the total time of all transactions */
+    uint64_t wal_bytes; /* the total WAL of all transactions */
+    uint64_t rows;      /* rows that one transaction may update or delete in one table */
     uint64_t destroyed; /* rows that one table loses, or values of one dropped column */
     bool is_strict;     /* a hazard is an error, unless the migration acknowledges it */
 };
@@ -33,16 +33,16 @@ enum pfs_finding_kind {
     PFS_FINDING_FAILED,          /* the migration wasn't applied in full */
     PFS_FINDING_DESTROYED,       /* amount: rows or values */
     PFS_FINDING_OVERWRITTEN,     /* amount: values */
-    PFS_FINDING_APPLICATION,     /* what still runs would fail */
-    PFS_FINDING_DISAPPEARED,     /* a part of the schema */
-    PFS_FINDING_INDEX,           /* one that the planner can't use */
+    PFS_FINDING_APPLICATION,     /* the application that is still running would fail */
+    PFS_FINDING_DISAPPEARED,     /* a part of the schema has disappeared */
+    PFS_FINDING_INDEX,           /* an index that the planner can't use */
     PFS_FINDING_LOCK,            /* amount: ns for which writers are blocked */
     PFS_FINDING_ROWS,            /* amount: rows that one transaction locks */
     PFS_FINDING_TIME,            /* amount: ns */
     PFS_FINDING_WAL,             /* amount: bytes */
-    PFS_FINDING_ERROR,           /* one that the command has ignored */
-    PFS_FINDING_WAIT,            /* what can happen while it waits for a lock */
-    PFS_FINDING_ACKNOWLEDGEMENT, /* one that fits no finding */
+    PFS_FINDING_ERROR,           /* an error that the command has ignored */
+    PFS_FINDING_WAIT,            /* a risk while the migration waits for a lock */
+    PFS_FINDING_ACKNOWLEDGEMENT, /* an acknowledgement that matches no finding */
 };
 
 /* A finding that breaks one of these is a hazard. */
@@ -73,14 +73,14 @@ struct pfs_finding {
     enum pfs_hazard_rule rule;
     const char *object; /* what it is about, as an acknowledgement names it; or NULL */
     const struct pfs_acknowledgement *acknowledged;
-    uint64_t repeats; /* of findings like it, which aren't worse and are left out */
+    uint64_t repeats; /* the number of similar findings that were left out; none is worse */
 };
 
 struct pfs_rehearsal_report {
     const struct pfs_rehearsal_facts *facts;
     enum pfs_rehearsal_verdict verdict;
     bool is_strict;
-    const char *incomplete; /* why the verdict is that; or NULL */
+    const char *incomplete; /* the reason for PFS_REHEARSAL_INCOMPLETE; or NULL */
     uint64_t n_statements;
     struct pfs_costs costs; /* of all transactions */
     struct pfs_losses losses;
@@ -89,7 +89,7 @@ struct pfs_rehearsal_report {
     size_t n_findings;
     const char **caveats; /* sentences on what the report doesn't know */
     size_t n_caveats;
-    struct pfs_memory_pool pool; /* has the texts */
+    struct pfs_memory_pool pool; /* owns the strings */
 };
 
 /* Ownership: the report points into the facts; the caller releases it, unless this fails.

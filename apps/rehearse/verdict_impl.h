@@ -17,16 +17,17 @@ struct pfs_judge {
     const struct pfs_statement_facts *last_failure;
 };
 
-/* findings.c: insert a finding at its rank, with copies of its texts. The default object is its
- * whole table. The second function is for one that has a rule, and no limit. */
+/* findings.c: insert a finding in sorted order, with copies of its strings. Its `object` defaults
+ * to its whole table. pfs_judge_add_hazard() is for a finding that has a rule but no limit. */
 void pfs_judge_add(struct pfs_judge *j, struct pfs_finding finding, struct pfs_path text);
 void pfs_judge_add_hazard(struct pfs_judge *j, struct pfs_finding finding, struct pfs_path text);
-/* After all others: the acknowledgements that no finding has used. */
+/* Report the acknowledgements that match no finding. Call this after all other findings have been
+ * added. */
 void pfs_judge_acknowledgements(struct pfs_judge *j);
 /* An error of the server, for a finding. message may be NULL. */
 struct pfs_path pfs_judge_error_text(const char *sqlstate, const char *message);
 
-/* verdict_outcome.c: what the migration has left. */
+/* verdict_outcome.c: judge the state that the migration has left. */
 void pfs_judge_outcome(struct pfs_judge *j);
 /* verdict_waits.c: how a transaction has asked for its locks. */
 void pfs_judge_waits(struct pfs_judge *j, const struct pfs_transaction_facts *t);

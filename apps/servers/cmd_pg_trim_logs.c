@@ -1,4 +1,5 @@
-/* pagefs pg trim-logs: bounds the logs of running servers. Their mount runs it. */
+/* pagefs pg trim-logs: limits the size of the logs of running servers. The mount runs this
+ * command. */
 #include "apps/cli/cmd.h"
 #include "base/json.h"
 #include "pg/cluster/mount_facts.h"
@@ -22,7 +23,8 @@ static int trim(void *ctx, const char *root, const char *relative,
     return 0;
 }
 
-/* A branch without open files has no such log in use, and a look would keep it open. */
+/* Skip a branch without open files: no server is writing a log there, and inspecting the branch
+ * would keep it open. */
 static void trim_branch(struct trimming *t, const struct pfs_mount_facts *m, const json_t *branch)
 {
     const char *name = pfs_json_string(branch, "name");

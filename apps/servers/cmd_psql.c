@@ -1,6 +1,6 @@
 /* pagefs psql: creates a temporary branch at a point in history, runs a temporary Postgres server
- * and psql on it, and removes everything. The server ends with this process, however that ends; a
- * branch that is left behind expires. */
+ * and psql on it, and removes everything. The server stops when this process exits, for whatever
+ * reason; a branch that is left behind expires. */
 #include <errno.h>
 #include <signal.h>
 #include <stdlib.h>

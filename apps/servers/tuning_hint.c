@@ -1,5 +1,6 @@
-/* Reading a mount's files or asking a server can take any time, and a thread that waits for a mount
- * keeps its process from ending. So a child process looks, and nobody waits for it to end. */
+/* Gathers the tuning hints of `pagefs status`. Reading a mount's files or querying a server can
+ * block indefinitely, and a thread that waits for a mount keeps its process from exiting. So a
+ * child process does the inspection, and nobody waits for the child to exit. */
 #include "apps/servers/tuning_hint.h"
 
 #include <fcntl.h>
@@ -73,8 +74,8 @@ static int look_at(void *ctx, const char *relative)
     return 0;
 }
 
-/* A look counts as use: it keeps a branch open, and one of a served volume from other machines. A
- * branch with a server has open files, and is in use anyway. */
+/* Inspecting a branch counts as using it: the branch stays open and, on a served volume, is
+ * unavailable to other machines. A branch with a server has open files, and is in use anyway. */
 static bool is_worth_a_look(const json_t *status, const json_t *branch)
 {
     return pfs_json_uint(json_object_get(branch, "tree"), "open_handles") > 0 ||

@@ -1,10 +1,11 @@
--- Finds out which later transactions depend on which mistakes, and how all can stay whole.
+-- Finds out which later transactions depend on which mistakes, and how each transaction can be
+-- either undone completely or kept completely.
 --
--- A *dependent* has written a row that a mistake added, or has made a row refer to one, or has
--- cleaned up after a delete. It is a *follow-up* if it did nothing but what applications do by
--- themselves, such as notifying. Follow-ups go with their mistake. Any other dependent is
--- somebody's work, so either it goes, too, or its mistake stays. A mistake with any other conflict
--- can only stay.
+-- A *dependent* has written a row that a mistake added, or has made a row refer to such a row, or
+-- has cleaned up after a delete. It is a *follow-up* if it did only what applications do
+-- automatically, such as sending notifications. Follow-ups are undone with their mistake. Any other
+-- dependent is a person's work, so either it is undone, too, or its mistake is kept. A mistake with
+-- any other conflict can only be kept.
 SET check_function_bodies = off;
 SET jit = off;
 

@@ -1,6 +1,6 @@
--- Proposes the invariants that fit a sample of one state. It reads only touched tables, their
--- parents and what joins them, and of a large one only what an index finds. plan_formulas.sql
--- explains the kinds.
+-- Proposes invariants that hold in a sample of one state of the database. It reads only the touched
+-- tables, their parents and the tables that join them; large tables are read only through an index.
+-- plan_formulas.sql explains the kinds of invariants.
 
 CREATE TEMP TABLE proposals OF pg_temp.undo_invariant;
 

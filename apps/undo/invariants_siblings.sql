@@ -1,6 +1,7 @@
--- Proposes the invariants of the kind "sibling": whether a parent has rows in a table of the
--- mistakes shows in its rows in another table. Later work that has read the first and written the
--- second leaves no other trace. It follows invariants_propose.sql.
+-- Proposes invariants of the kind "sibling": a parent's child rows in one table show whether it has
+-- child rows in another table, which the mistakes changed. Such an invariant is the only trace of
+-- later work that read the changed table and wrote the sibling table. This file is loaded after
+-- invariants_propose.sql.
 
 -- What may be said about a parent's rows in a table. Today's state already has the mistakes, and
 -- any first use of a column under their parent would fit. So it proposes only the plainest trait.

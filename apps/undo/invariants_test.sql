@@ -1,10 +1,12 @@
--- Tests the proposed invariants on several states, and grades those that remain. Each side runs
--- invariant_test(); today's also collects the proposals and the readings. The states are:
---     1, 2   earlier ones, if history has them
---     3      before the mistakes: it must hold in every row. If the names fit, a few may have
---            drifted, or be in the middle of a request; then it is only likely
---     4      after them: they may have broken it
---     5      now: it may be broken only where they broke it, and by as much
+-- Tests the proposed invariants on several states of the database, and grades the invariants that
+-- pass. Each side runs invariant_test(); the side with the current state also collects the
+-- proposals and the results. The states are:
+--     1, 2   earlier states, if history has them
+--     3      before the mistakes: the invariant must hold in every row. If the names suggest it,
+--            a few rows may have drifted, or be in the middle of a request; its grade is then
+--            only "likely"
+--     4      after the mistakes, which may have violated it
+--     5      now: it may be violated only where the mistakes violated it, and by the same amount
 CREATE TEMP TABLE candidates (id serial, i pg_temp.undo_invariant);
 CREATE TEMP TABLE readings (id int, state int,
     size int8,               -- so many parents were read

@@ -1,4 +1,5 @@
--- What lost_keys.c asks of a side. Keys and digests must be those that undo_is_intruder() computes.
+-- The functions that lost_keys.c runs on a temporary server. Keys and digests must match those that
+-- undo_is_intruder() computes.
 
 -- origin: where this side has the row. place: where the scratch table lost_keys_OID has a row with
 -- only the key.

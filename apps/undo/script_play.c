@@ -1,8 +1,8 @@
 /* Prints the script of an undo, or runs it: in the rehearsal, or on the branch's server.
  *
  * Clients of that server go on writing. So once the rows are locked, the WAL is read up to its end,
- * and tells what was done to them meanwhile. A lock that isn't granted soon makes us release ours
- * and try again; see undo_patience(). */
+ * to find out what was done to the rows meanwhile. If a lock isn't granted soon, the undo releases
+ * its locks and tries again; see undo_patience(). */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>

@@ -1,6 +1,6 @@
-/* Writes the changed rows to the script, in batches, as plan_input.sql takes them in.
+/* Writes the changed rows to the script, in batches, in the form that plan_input.sql expects.
  *
- * Rows are literals, since psql takes the data of a COPY that fails for commands. */
+ * Rows are written as literals: if a COPY failed, psql would interpret its data as commands. */
 #include <assert.h>
 #include <inttypes.h>
 #include <string.h>

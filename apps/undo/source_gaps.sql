@@ -1,6 +1,7 @@
--- The tables of a logical follower whose rows are incomplete in this state, and whether the undo
--- depends on them. $1 has the tables that it changes. A row that seems to be deleted from a
--- partition may have moved to another, even to one that the follower doesn't have yet.
+-- Lists the tables of a logical follower whose rows are incomplete in this state, and whether the
+-- undo depends on them. $1 has the tables that the undo changes. A row that seems to be deleted
+-- from a partition may have moved to another partition, even to one that the follower doesn't have
+-- yet.
 with gaps as (
     select split_part(line, E'\t', 2) as name
     from regexp_split_to_table(pg_read_file('pagefs.gaps', 0, 1 << 28, true), E'\n') line

@@ -1,6 +1,7 @@
--- Runs after the transactions of a logical follower, and gives a step of changes_survey.sql if the
--- follower may lack some of their changes. $1 has the tables that their WAL names for that, and $2
--- those that the user has chosen. pagefs 0.5 named none, so there each gap in rows counts.
+-- Checks whether a logical follower may lack some changes of the transactions to undo, and if so
+-- returns a step (see changes_survey.sql). It runs on the state after the transactions. $1 has the
+-- tables that their WAL marks as skipped, and $2 the tables that the user has chosen. pagefs 0.5
+-- marked no tables, so for its followers every table with missing rows counts as skipped.
 with skipped (name) as (
     select format('%I.%I', t->>'schema', t->>'table') from jsonb_array_elements($1::jsonb) t
     where t->>'table' is not null

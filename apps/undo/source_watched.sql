@@ -1,5 +1,6 @@
--- On a logical follower: the argument of undo_watch(). $1 is pfs_lost_keys.tables, and $2 its
--- `watched`. A table that has a gap doesn't get all changes.
+-- Runs on a logical follower, and builds the argument of undo_watch(). $1 is
+-- `pfs_lost_keys.tables`, and $2 is `pfs_lost_keys.watched`. A table with a replication gap doesn't
+-- receive all changes.
 select coalesce(jsonb_agg(jsonb_build_object(
     'source', t.key || ' ' || k.key,
     'name', name,

@@ -15,7 +15,7 @@
 #include "pg/cluster/server.h"
 
 #define PFS_PG_UNDO_TABLES_MAX    256
-#define PFS_PG_UNDO_CONFLICTS_MAX 1000 /* in a result */
+#define PFS_PG_UNDO_CONFLICTS_MAX 1000 /* the most conflicts that a result lists */
 
 struct pfs_pg_undo_turn {
     uint64_t order; /* the position of its commit if that is known, or else the XID */
@@ -23,56 +23,62 @@ struct pfs_pg_undo_turn {
 };
 
 struct pfs_pg_undo {
-    const char *volume;                                /* from pfs_find_volume() */
-    const char *branch;                                /* NULL: the default one */
-    const char *on;                                    /* the URL of a follower's source; or NULL */
-    struct pfs_xid_set xids;                           /* sorted, and not empty */
-    const char *where;                                 /* a condition for the rows; or NULL */
-    uint64_t batch_rows;                               /* commit after so many; 0: at the end */
-    bool dry_run;                                      /* only rehearse */
-    bool only_model;                                   /* and only until the model is known */
-    const char *tables[PFS_PG_UNDO_TABLES_MAX + 1];    /* up to NULL; none: all */
-    bool overwrite, merge, skip, keep, renumber;       /* how conflicts are settled */
-    const char *counters[PFS_PG_UNDO_TABLES_MAX + 1];  /* up to NULL: TABLE.COLUMN */
-    const char *absolute[PFS_PG_UNDO_TABLES_MAX + 1];  /* likewise: no counters */
-    const char *unrelated[PFS_PG_UNDO_TABLES_MAX + 1]; /* likewise: no references */
-    const char *unique[PFS_PG_UNDO_TABLES_MAX + 1];    /* up to NULL: TABLE.COLUMN[,COLUMN...] */
-    const char *references[PFS_PG_UNDO_TABLES_MAX + 1]; /* up to NULL: TABLE.COLUMN=TABLE */
-    const char *fills[PFS_PG_UNDO_TABLES_MAX + 1];      /* up to NULL: TABLE.COLUMN=VALUE */
-    const char *ignored[PFS_PG_UNDO_TABLES_MAX + 1];    /* up to NULL: the names of doubts */
-    const char *checks[PFS_PG_UNDO_TABLES_MAX + 1];     /* up to NULL: queries that must be true */
+    const char *volume;      /* from pfs_find_volume() */
+    const char *branch;      /* NULL: the default one */
+    const char *on;          /* the URL of a follower's source; or NULL */
+    struct pfs_xid_set xids; /* sorted, and not empty */
+    const char *where;       /* a condition for the rows; or NULL */
+    uint64_t batch_rows;     /* rows per commit; 0: commit only at the end */
+    bool dry_run;            /* only rehearse */
+    bool only_model;         /* stop the rehearsal once the data model is known */
+    /* NULL-terminated, as are the lists below; empty: all tables. */
+    const char *tables[PFS_PG_UNDO_TABLES_MAX + 1];
+    bool overwrite, merge, skip, keep, renumber;        /* how conflicts are settled */
+    const char *counters[PFS_PG_UNDO_TABLES_MAX + 1];   /* each is TABLE.COLUMN */
+    const char *absolute[PFS_PG_UNDO_TABLES_MAX + 1];   /* TABLE.COLUMN that isn't a counter */
+    const char *unrelated[PFS_PG_UNDO_TABLES_MAX + 1];  /* TABLE.COLUMN that isn't a reference */
+    const char *unique[PFS_PG_UNDO_TABLES_MAX + 1];     /* each is TABLE.COLUMN[,COLUMN...] */
+    const char *references[PFS_PG_UNDO_TABLES_MAX + 1]; /* each is TABLE.COLUMN=TABLE */
+    const char *fills[PFS_PG_UNDO_TABLES_MAX + 1];      /* each is TABLE.COLUMN=VALUE */
+    const char *ignored[PFS_PG_UNDO_TABLES_MAX + 1];    /* names of doubts (plan_doubts.sql) */
+    const char *checks[PFS_PG_UNDO_TABLES_MAX + 1];     /* queries that must return true */
     const char *check_command;                          /* must succeed on the rehearsal; or NULL */
-    struct pfs_xid_set excepted;                        /* sorted: no advice takes these back */
-    bool is_one_turn;  /* of several, so advice must not name other transactions */
-    bool is_throwaway; /* the branch is temporary, so it gets no snapshot */
-    const struct pfs_pg_undo_turn *turns; /* xids, as --one-by-one would take them */
-    size_t n_turns;                       /* 0: that option can't be added */
-    const char *side_table;               /* for values that can't stay; or NULL */
+    struct pfs_xid_set excepted; /* sorted; advice never suggests undoing these transactions */
+    /* This is one of a series of undos, so advice must not name other transactions. */
+    bool is_one_turn;
+    bool is_throwaway;                    /* the branch is temporary, so it gets no snapshot */
+    const struct pfs_pg_undo_turn *turns; /* `xids`, in the order of --one-by-one */
+    size_t n_turns;                       /* 0: --one-by-one can't be added */
+    const char *side_table; /* a table that saves the values which the undo can't keep; or NULL */
     struct pfs_pg_options pg;
-    FILE *script; /* where to print it; NULL: run it */
+    FILE *script; /* where to print the script; NULL: run the script */
     struct pfs_progress *progress;
 };
 
-/* The field for a word of --on-conflict; NULL if there is no such word. */
+/* Return the flag in *u that a value of --on-conflict selects; NULL if the value is unknown. */
 bool *pfs_pg_undo_way(struct pfs_pg_undo *u, const char *word);
 
 /* Print or apply the script, and fill in the object `result`, as pagefs(5) describes it; also after
- * an error. A refusal's remedies are rehearsed first, which takes as long again for each try.
- * Errors: PFS_ENOTSUP it can't be taken back, and the message names why; PFS_ECHANGED
+ * an error. If the undo is refused, options that may help are rehearsed before they are
+ * recommended; each try takes as long as the first attempt.
+ * Errors: PFS_ENOTSUP the transactions can't be undone, and the message says why; PFS_ECHANGED
  * there are conflicts; PFS_EUNKNOWN the server didn't answer the commit; PFS_ECANCELED; PFS_EIO. */
 int pfs_pg_undo(const struct pfs_pg_undo *u, json_t *result) PFS_MUST_USE;
 
-/* Add to an empty set those of u->xids that have made a condition true for a row of a table: it
- * holds for the row that a write has left, in which `old` is the row before, and didn't hold for
- * that. Errors: PFS_ENOENT there is no such table; those of pfs_pg_undo(). */
+/* Fill the empty set *out with the transactions in u->xids that made `condition` true for a row of
+ * `table`: the condition holds for the row after a write, and didn't hold before the write. In the
+ * condition, `old` refers to the row before the write.
+ * Errors: PFS_ENOENT there is no such table; those of pfs_pg_undo(). */
 int pfs_pg_undo_choose(const struct pfs_pg_undo *u, const char *table, const char *condition,
                        struct pfs_xid_set *out) PFS_MUST_USE;
 
 /* Find out whether an undo would work on a follower's source, without changing anything there.
- * volume, branch and on are as above. To the array `limits` it adds {"repair", "grant"} for each
- * kind of repair that the role can't make: what that is, and the statement that would allow it.
- * Errors: no undo would work. PFS_EINVAL it is another server; PFS_EROFS a standby; PFS_EACCES the
- * message has the missing GRANT; PFS_EAGAIN its commits don't reach the follower; PFS_EIO. */
+ * `volume`, `branch` and `on` are as in struct pfs_pg_undo. For each kind of repair that the role
+ * can't make, {"repair", "grant"} is appended to the array `limits`: a description of the repair,
+ * and the statement that would allow it.
+ * Errors (each means that no undo would work): PFS_EINVAL the server isn't the source; PFS_EROFS it
+ * is a standby; PFS_EACCES the message has the missing GRANT; PFS_EAGAIN the server's commits don't
+ * reach the follower; PFS_EIO. */
 int pfs_pg_undo_rehearse(const char *volume, const char *branch, const char *on,
                          const struct pfs_pg_options *o, json_t *limits) PFS_MUST_USE;
 

@@ -1,5 +1,6 @@
-/* Gives dependents.sql its input on today's side: the ties of a refused rehearsal, who has written
- * which row since the first mistake, and the transactions to which these writers belong. */
+/* Loads the input of dependents.sql into the side with the current state: the ties between rows
+ * (plan_ties.sql) that a refused rehearsal found, which XID has written which row since the first
+ * mistake, and the transactions to which these XIDs belong. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,5 +1,6 @@
-/* Finds what was always true of the touched tables: the sides propose invariants, and test them on
- * up to five states. The SQL decides; this file only carries its results from side to side. */
+/* Finds the invariants of the tables that an undo touches. The sides (temporary servers) propose
+ * invariants, and test them on up to five states. The SQL decides; this file only carries its
+ * results from side to side. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,5 @@
-/* Has the sides learn the model of the tables that the mistakes and later work have touched. */
+/* Runs data_model.sql on the temporary servers, to infer undeclared facts about the tables that the
+ * mistakes and later work have touched. */
 #include <stdlib.h>
 #include <string.h>
 

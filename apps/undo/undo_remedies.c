@@ -1,6 +1,7 @@
-/* Runs an undo, and after a refusal looks for a command that works. Each attempt names the next
- * options, or transactions to add or to leave out. These are rehearsed, until a rehearsal succeeds
- * or names nothing new. Only in the first case is the command recommended. */
+/* Runs an undo and, if it is refused, searches for a command that works. Each attempt suggests
+ * further options, or transactions to add or to leave out. The suggestions are rehearsed until a
+ * rehearsal succeeds or suggests nothing new. A command is recommended only if its rehearsal
+ * succeeded. */
 #include <string.h>
 
 #include "apps/undo/undo_stages.h"

@@ -1,8 +1,10 @@
-/* What it takes to run an undo on the source of a follower, or on another server that --on names.
+/* Checks and preparations for running an undo on the source of a follower, or on another server
+ * that --on names.
  *
- * A physical follower has the source's OIDs, XIDs and row positions, so the script is the same.
- * A logical one shares only names and values. There the rehearsal vouches for each row whose writer
- * had ended before the follower caught up; plan_follower.sql deals with the others. */
+ * A physical follower has the source's OIDs, XIDs and row positions, so the script is the same. A
+ * logical follower shares only names and values with its source. In that case the rehearsal's
+ * result is valid for each row whose writing transaction had ended before the follower caught up;
+ * plan_follower.sql deals with newer rows. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -22,40 +22,40 @@
 /* A result of changes_survey.sql, which explains the kinds. Texts have the database's encoding. */
 struct pfs_undo_step {
     char *kind, *words, *pages;
-    uint32_t oid, later_oid; /* of a table, before the transactions and after them */
+    uint32_t oid, later_oid; /* a table's OID before and after the transactions */
 };
 
 enum {
     PFS_UNDO_BEFORE,
     PFS_UNDO_AFTER,
     PFS_UNDO_NOW,
-    PFS_UNDO_TRIAL, /* a second copy of the side after them, on which a migration is reversed */
-    PFS_UNDO_BASES, /* two, which changes_parents.c uses in turns */
+    PFS_UNDO_TRIAL, /* a second copy of PFS_UNDO_AFTER, on which a migration is reversed */
+    PFS_UNDO_BASES, /* the first of two sides that changes_parents.c uses alternately */
     PFS_UNDO_SIDES = PFS_UNDO_BASES + 2
 };
 
 /* The script is a temporary file of pieces. Each is one of these bytes, its SQL, and a '\0'. */
 enum pfs_undo_piece {
     PFS_UNDO_PLAIN = 'p',
-    PFS_UNDO_TOOLS = 't',  /* it defines the functions */
-    PFS_UNDO_MODEL = 'm',  /* job->model follows it */
-    PFS_UNDO_ROWS = 'r',   /* a batch may end after it */
-    PFS_UNDO_PROOFS = 'w', /* what is known of later writes follows it */
-    PFS_UNDO_SETTLE = 's', /* the rows are written after it */
+    PFS_UNDO_TOOLS = 't',  /* the piece defines the plan's functions */
+    PFS_UNDO_MODEL = 'm',  /* job->model is inserted after the piece */
+    PFS_UNDO_ROWS = 'r',   /* a batch may end after the piece */
+    PFS_UNDO_PROOFS = 'w', /* the facts about later writes are inserted after the piece */
+    PFS_UNDO_SETTLE = 's', /* the rows are written after the piece */
 };
 
 /* What dependents.sql has found out about the transactions. The sets are sorted. */
 struct pfs_undo_verdicts {
-    struct pfs_xid_set staying;    /* mistakes that can't be taken back whole */
-    struct pfs_xid_set follow_ups; /* of the other mistakes */
+    struct pfs_xid_set staying;    /* mistakes that can't be undone completely */
+    struct pfs_xid_set follow_ups; /* the follow-up transactions of the other mistakes */
 };
 
-/* What an attempt tells the next one, besides its result. Zeros at first. */
+/* What an attempt passes on to the next attempt, besides its result. Initially zeroed. */
 struct pfs_undo_findings {
     bool is_logical; /* the undo is meant for the source of a logical follower */
-    bool was_live;   /* it has got as far as the real run */
+    bool was_live;   /* the attempt reached the run on the real server */
     struct pfs_path branch;
-    char database[64]; /* as it is called today; or "" */
+    char database[64]; /* the database's current name; or "" */
     struct pfs_undo_verdicts verdicts;
 };
 
@@ -63,55 +63,58 @@ struct pfs_undo_job {
     const struct pfs_pg_undo *u;
     json_t *result;
     json_t *transaction; /* the reply to pg.transaction or pg.transactions */
-    char *files;         /* that field of it, as text */
+    char *files;         /* the field `files` of `transaction`, as text */
     json_t *typed;       /* see pfs_undo_typed() */
-    json_t *truncations; /* the reply to pg.log for those among the mistakes; read on demand */
+    json_t *truncations; /* the reply to pg.log for the mistakes' truncations; read on demand */
     uint32_t database;
-    struct pfs_xid_set xids, own; /* the mistakes; and with their subtransactions */
-    struct pfs_xid_set window;    /* those, and all that committed between them */
-    struct pfs_xid_set open;      /* at the last mistake's commit; see open_xacts.h */
-    struct pfs_xid_set writers;   /* a row that has one of these xmins holds no later work */
+    struct pfs_xid_set xids, own; /* the mistakes; `own` includes their subtransactions */
+    struct pfs_xid_set window;    /* the mistakes, and all that committed between them */
+    struct pfs_xid_set open; /* transactions open at the last mistake's commit; see open_xacts.h */
+    struct pfs_xid_set writers; /* a row whose xmin is in this set contains no later work */
     struct pfs_pg_side sides[PFS_UNDO_SIDES];
     struct pfs_live_server live; /* has no session unless the script is applied */
     char horizon[16]; /* on a follower's source, all lower XIDs ended before the rehearsal */
-    uint64_t now_xid; /* the first that today's side doesn't know */
+    uint64_t now_xid; /* the first XID that the side PFS_UNDO_NOW doesn't know */
     char encoding[32];
     size_t n_steps;
     struct pfs_undo_step *steps;
     char *definitions;                    /* of dropped tables and views; or NULL */
-    struct pfs_undo_migration *migration; /* instead, for all other DDL; or NULL */
+    struct pfs_undo_migration *migration; /* replaces `definitions` for all other DDL; or NULL */
 
-    struct pfs_row_versions later; /* of the changed rows, after the last commit */
-    json_t *later_request;         /* NULL: they aren't followed */
-    json_t *restored;              /* {oid: {number: true}}: the columns that get old values */
-    json_t *changes;               /* {oid: its entry in the result's `tables`} */
-    uint64_t n_changes;            /* with those of earlier batches */
-    json_t *later_pages;           /* the reply to pg.pages for all other work; read on demand */
-    char *model;                   /* the statement that gives the script its facts */
-    bool needs_history;            /* some checks of these facts need the earlier sides */
+    struct pfs_row_versions later; /* versions of the changed rows since the last mistake */
+    json_t *later_request; /* the request that reads `later`; NULL: versions aren't tracked */
+    json_t *restored;      /* {oid: {number: true}}: the columns that get old values */
+    json_t *changes;       /* {oid: its entry in the result's `tables`} */
+    uint64_t n_changes;    /* including the changes of earlier batches */
+    json_t *later_pages;   /* the reply to pg.pages for all other work; read on demand */
+    char *model;           /* the statement that gives the script its facts */
+    bool needs_history;    /* some checks of these facts need the earlier sides */
     struct pfs_undo_parents *parents;
-    char *ties;   /* of the rehearsal, as JSON; or NULL */
-    char *doubts; /* of the rehearsal, as statements for printed SQL; or NULL */
+    char *ties;   /* the ties between rows that the rehearsal found, as JSON; or NULL */
+    char *doubts; /* the rehearsal's doubts, as statements for the printed script; or NULL */
 
     FILE *script;
-    char run[17];          /* a hash of what is taken back */
-    uint64_t resumed_rows; /* earlier batches have written so many, and the script lacks them */
-    bool was_live;         /* the rehearsal has passed, and the real run has begun */
+    char run[17];               /* a hash of what is taken back */
+    uint64_t resumed_rows;      /* rows that earlier batches have written, which the script omits */
+    bool was_live;              /* the rehearsal has passed, and the real run has begun */
     uint64_t committed_batches; /* on the branch's server */
 };
 
 /* --- undo.c ----------------------------------------------------------------------------------- */
 
-/* As pfs_pg_undo(), but its remedies are only the next step, and aren't rehearsed. */
+/* Like pfs_pg_undo(), but makes one attempt: after a refusal, the suggested remedies are only the
+ * next thing to try, and aren't rehearsed. */
 int pfs_undo_attempt(const struct pfs_pg_undo *u, struct pfs_undo_findings *findings,
                      json_t *result) PFS_MUST_USE;
-/* A new request about the cluster, with its branch in the field `key`. */
+/* Create a request for the operation `op` on the job's cluster. The branch's name goes in the field
+ * `key`. */
 json_t *pfs_undo_request(const struct pfs_undo_job *job, const char *op, const char *key);
 /* Add a transaction to a set, with the epoch of the mistakes. */
 int pfs_undo_add_xid(const struct pfs_undo_job *job, struct pfs_xid_set *set,
                      uint64_t xid) PFS_MUST_USE;
-/* The words of an option in hexadecimal, since they needn't be valid in the database's encoding.
- * Each is followed by a space. NULL only for "where". */
+/* The values that the user gave for an option, in hexadecimal, since they needn't be valid in the
+ * database's encoding. Each value is followed by a space. Only the option "where" can return
+ * NULL. */
 const char *pfs_undo_typed(const struct pfs_undo_job *job, const char *option);
 /* Whether --ignore has this name, which may lack the schema; see plan_doubts.sql. */
 bool pfs_undo_is_ignored(const struct pfs_undo_job *job, const char *name);
@@ -121,7 +124,7 @@ void pfs_undo_note(struct pfs_undo_job *job, const char *text);
 void pfs_undo_advise_separately(struct pfs_undo_job *job);
 /* Connect a side to the mistakes' database, whatever it is called there. */
 int pfs_undo_connect(const struct pfs_undo_job *job, struct pfs_pg_side *side) PFS_MUST_USE;
-/* Free all but its sides, its transaction and its result. */
+/* Free everything in the job except `sides`, `transaction` and `result`. */
 void pfs_undo_release(struct pfs_undo_job *job);
 
 /* --- undo_transactions.c ---------------------------------------------------------------------- */
@@ -140,23 +143,26 @@ int pfs_undo_rehearse_turns(const struct pfs_pg_undo *u, const struct pfs_undo_f
 /* Connect to the sides, and fill in the encoding, the steps, and the definitions or the migration.
  * Errors: PFS_ENOTSUP, with all reasons. */
 int pfs_undo_survey(struct pfs_undo_job *job) PFS_MUST_USE;
-/* Connect to a side, and give it the functions of the survey. */
+/* Connect to a side, and define the functions of changes_survey.sql there. */
 int pfs_undo_equip(const struct pfs_undo_job *job, struct pfs_pg_side *side) PFS_MUST_USE;
-/* Add the steps that are a session's result. Errors: PFS_ENOTSUP there is a refusal among them. */
+/* Add the rows of the session's last result to the job's steps.
+ * Errors: PFS_ENOTSUP one of the steps is a refusal. */
 int pfs_undo_take_steps(struct pfs_undo_job *job, const struct pfs_pg_session *s) PFS_MUST_USE;
 /* The first step of a kind after `after`, which may be NULL; or NULL. */
 const struct pfs_undo_step *pfs_undo_step(const struct pfs_undo_job *job, const char *kind,
                                           const struct pfs_undo_step *after);
-/* Whether there is one for this table. */
+/* Whether the job has a step of this kind for the table `oid`. */
 bool pfs_undo_has_step(const struct pfs_undo_job *job, const char *kind, uint32_t oid);
 
 /* --- changes_migration.c ---------------------------------------------------------------------- */
 
-/* Start the trial, give it the earlier tables and columns, and add the steps for them. */
+/* Start the side PFS_UNDO_TRIAL, restore the earlier tables and columns there, and add the steps
+ * for them. */
 int pfs_undo_migration_begin(struct pfs_undo_job *job) PFS_MUST_USE;
-/* Write to the script the statements that the trial has had since the last call. */
+/* Append to the script the statements that have run on the trial side since the last call. */
 int pfs_undo_migration_put(struct pfs_undo_job *job) PFS_MUST_USE;
-/* Give the trial the rest of the earlier schema, and write that, too. Its rows are lost. */
+/* Restore the rest of the earlier schema on the trial side, and append those statements to the
+ * script. This empties the trial side's tables. */
 int pfs_undo_migration_finish(struct pfs_undo_job *job) PFS_MUST_USE;
 /* Check the schema after the rehearsal. Errors: PFS_ENOTSUP later work would be lost. */
 int pfs_undo_migration_check(struct pfs_undo_job *job) PFS_MUST_USE;
@@ -165,27 +171,31 @@ void pfs_undo_migration_destroy(struct pfs_undo_migration *m);
 
 /* --- changes_later.c -------------------------------------------------------------------------- */
 
-/* Judge the DDL since the mistakes, and begin to follow their rows. Errors: PFS_ENOTSUP. */
+/* Check the DDL since the mistakes, and begin to track later versions of the rows that the mistakes
+ * changed. Errors: PFS_ENOTSUP. */
 int pfs_undo_later_begin(struct pfs_undo_job *job) PFS_MUST_USE;
-/* Follow them to the end of the WAL. If that fails there is a note, and more conflicts. */
+/* Read those row versions up to the end of the WAL. If that fails, the result gets a note, and rows
+ * that were written again count as conflicts. */
 int pfs_undo_later_read(struct pfs_undo_job *job) PFS_MUST_USE;
 /* Fill an empty set with the transactions that were open at a side's point, and have committed. */
 int pfs_undo_find_overlapping(const struct pfs_undo_job *job, const struct pfs_pg_side *side,
                               struct pfs_xid_set *out) PFS_MUST_USE;
 /* Get the `files` of pg.pages for all other work since the first mistake; NULL if there is none. */
 int pfs_undo_later_files(struct pfs_undo_job *job, const json_t **out) PFS_MUST_USE;
-/* Write a statement with some of the versions from *next on, and advance that. */
+/* Write an INSERT with a batch of the row versions in job->later, starting at index *next, and
+ * advance *next. */
 void pfs_undo_later_put(const struct pfs_undo_job *job, size_t *next, FILE *to);
 
 /* --- changes_table.c -------------------------------------------------------------------------- */
 
-/* Report each row that the mistakes have changed in the table of a step; `before` describes it.
- * is_other_row: the two versions merely share their key. What else the plan must know about the
- * table is written to job->script. Errors: PFS_ENOTSUP. */
+/* Report each row that the mistakes have changed in the table of a step; `before` describes the
+ * table. A change with `is_other_row` pairs two different rows that merely share their key. What
+ * else the plan must know about the table is written to job->script. Errors: PFS_ENOTSUP. */
 int pfs_undo_table_changes(struct pfs_undo_job *job, const struct pfs_undo_step *step,
                            const struct pfs_pg_table *before, pfs_pg_row_cb *cb,
                            void *ctx) PFS_MUST_USE;
-/* Read the writes of the mistakes, and of the transactions between them, up to a point or NULL. */
+/* Read the writes of the mistakes, and of the transactions between them, up to `point`. If `point`
+ * is NULL, read up to the commit of the last mistake. */
 int pfs_undo_read_window(const struct pfs_undo_job *job, const char *point,
                          struct pfs_row_versions *v) PFS_MUST_USE;
 
@@ -204,12 +214,15 @@ void pfs_undo_parents_destroy(struct pfs_undo_parents *p);
 
 /* --- changes_spared.c ------------------------------------------------------------------------- */
 
-/* Refuse because of other work in a table between the migrations. Returns PFS_ENOTSUP. */
+/* Refuse the undo because other work wrote to `table` between the migrations. Returns
+ * PFS_ENOTSUP. */
 int pfs_undo_refuse_shared(struct pfs_undo_job *job, const char *table) PFS_MUST_USE;
-/* Do that if such work may have filled a column that they added, whose values would be lost. */
+/* Refuse in the same way if other work may have filled a column that the migrations added, since
+ * its values would be lost. */
 int pfs_undo_check_new_columns(struct pfs_undo_job *job) PFS_MUST_USE;
 /* As pfs_pg_changed_rows() for the earlier side and the trial, but without the other work between
- * the migrations. Returns 1, before any change, if they can only be taken back one by one. */
+ * the migrations. Returns 1, before reporting any change, if the migrations can only be taken back
+ * one by one. */
 int pfs_undo_compare_spared(struct pfs_undo_job *job, struct pfs_pg_side sides[2],
                             const struct pfs_pg_table *const tables[2], pfs_pg_row_cb *cb,
                             void *ctx) PFS_MUST_USE;
@@ -219,9 +232,10 @@ int pfs_undo_compare_spared(struct pfs_undo_job *job, struct pfs_pg_side sides[2
 /* As pfs_pg_changed_rows(), but only what the mistakes did, and only the rows for --where. */
 int pfs_undo_replay(struct pfs_undo_job *job, const struct pfs_pg_table *t, pfs_pg_row_cb *cb,
                     void *ctx) PFS_MUST_USE;
-/* Give the earlier side what other work has made of a table's rows, for undo_make_spared().
- * drops: {a column's number: the point before it was dropped}; each point is replaced by what that
- * function needs. Returns 1 if the mistakes have written rows there, too. */
+/* Load a table's rows, as other work alone would have left them, into the earlier side for
+ * undo_make_spared(). drops: {a column's number: the point before it was dropped}; each point is
+ * replaced by the number of row versions up to it. Returns 1 if the mistakes have also written rows
+ * of the table. */
 int pfs_undo_replay_others(struct pfs_undo_job *job, const struct pfs_pg_table *t,
                            json_t *drops) PFS_MUST_USE;
 /* Add the transactions and subtransactions of the mistakes whose writes in a table have made a
@@ -235,17 +249,20 @@ int pfs_undo_model(struct pfs_undo_job *job) PFS_MUST_USE;
 
 /* --- undo_invariants.c ------------------------------------------------------------------------ */
 
-/* Find what was always true. The three sides must have data_model.sql; invariant_propose() explains
- * the texts. Ownership: the caller frees *out, which is the argument of undo_add_invariants(). */
+/* Find the invariants of the touched tables. data_model.sql must be loaded on the three sides;
+ * invariant_propose() explains `facts`, `changes` and `later`. Ownership: the caller frees *out,
+ * which is the argument of undo_add_invariants(). */
 int pfs_undo_find_invariants(struct pfs_undo_job *job, const char *facts, const char *changes,
                              const char *later, char **out) PFS_MUST_USE;
 
 /* --- undo_dependents.c ------------------------------------------------------------------------ */
 
-/* In a rehearsal, after the rows: ask the earlier sides, and set job->ties and job->doubts. */
+/* Query the earlier sides, and set job->ties and job->doubts. Call this in a rehearsal, after the
+ * script's rows. */
 int pfs_undo_list_ties(struct pfs_undo_job *job) PFS_MUST_USE;
-/* After that was refused: fill in empty verdicts, and add the choices of whole transactions to the
- * result. Errors: PFS_ENOMEM, PFS_ENOTSUP there is too much later work. */
+/* After a refused rehearsal: fill in *out, which must be empty, and add to the result which whole
+ * transactions the user can choose to undo or keep. Errors: PFS_ENOMEM, PFS_ENOTSUP there is too
+ * much later work. */
 int pfs_undo_find_dependents(struct pfs_undo_job *job, struct pfs_undo_verdicts *out) PFS_MUST_USE;
 /* A sorted set as the value of --with or --except. Ownership: the caller's. */
 json_t *pfs_undo_xid_list(const struct pfs_xid_set *xids);
@@ -257,11 +274,13 @@ int pfs_undo_run_check_command(struct pfs_undo_job *job) PFS_MUST_USE;
 
 /* --- undo_source.c ---------------------------------------------------------------------------- */
 
-/* Check the role and the server, and wait until the follower has all its commits. */
+/* Check the role and the server, and wait until the follower has all of the server's commits. */
 int pfs_undo_source_begin(struct pfs_undo_job *job) PFS_MUST_USE;
-/* For a logical follower. Errors: PFS_ENOTSUP the transactions have changed its schema. */
+/* Refuse to undo DDL through a logical follower. Errors: PFS_ENOTSUP the transactions have changed
+ * the schema. */
 int pfs_undo_source_refuse_ddl(const struct pfs_undo_job *job) PFS_MUST_USE;
-/* Errors: PFS_ENOTSUP a logical follower may lack changes that would have to be taken back. */
+/* Check that a logical follower has all changes that must be undone.
+ * Errors: PFS_ENOTSUP some may be missing. */
 int pfs_undo_source_check_whole(struct pfs_undo_job *job) PFS_MUST_USE;
 /* After the rehearsal: check the session that will run the script. */
 int pfs_undo_source_prepare(struct pfs_undo_job *job, struct pfs_pg_session *sql) PFS_MUST_USE;
@@ -272,7 +291,7 @@ int pfs_undo_source_prepare(struct pfs_undo_job *job, struct pfs_pg_session *sql
 extern const char *const pfs_undo_settings_sql, *const pfs_undo_rights_sql;
 extern const char *const pfs_undo_names_sql, *const pfs_undo_formulas_sql;
 
-/* Give today's side the functions of plan_marks.sql, and set job->run and job->resumed_rows. */
+/* Load plan_marks.sql into the side PFS_UNDO_NOW, and set job->run and job->resumed_rows. */
 int pfs_undo_find_progress(struct pfs_undo_job *job) PFS_MUST_USE;
 /* Begin job->script with the plan's SQL, the options, and the earlier schema. */
 int pfs_undo_script_begin(struct pfs_undo_job *job) PFS_MUST_USE;
@@ -282,10 +301,10 @@ int pfs_undo_script_rows(struct pfs_undo_job *job) PFS_MUST_USE;
 int pfs_undo_script_end(struct pfs_undo_job *job) PFS_MUST_USE;
 /* End a piece, and begin the next. */
 int pfs_undo_next_piece(struct pfs_undo_job *job, enum pfs_undo_piece kind) PFS_MUST_USE;
-/* Move job->writers to the script. */
+/* Write job->writers to the script, and empty the set. */
 int pfs_undo_put_writers(struct pfs_undo_job *job) PFS_MUST_USE;
-/* Run it in a session, or print it if that is NULL. Errors: PFS_ECHANGED conflicts; PFS_EUNKNOWN a
- * commit of the branch's server wasn't confirmed. */
+/* Run the script in the session `sql`, or print it if `sql` is NULL. Errors: PFS_ECHANGED
+ * conflicts; PFS_EUNKNOWN a commit of the branch's server wasn't confirmed. */
 int pfs_undo_play(struct pfs_undo_job *job, struct pfs_pg_session *sql) PFS_MUST_USE;
 
 #endif

@@ -1,5 +1,6 @@
-/* Rehearses --one-by-one. Each turn reads what the earlier ones have written from the WAL, so they
- * are really applied, to the server of a throwaway branch. */
+/* Rehearses --one-by-one, which undoes each transaction separately, in a *turn*. Each turn reads
+ * the writes of earlier turns from the WAL, so the turns are really applied, to the server of a
+ * throwaway branch. */
 #include "apps/undo/undo_stages.h"
 
 static int take_turn(struct pfs_pg_undo *turn, uint64_t xid, json_t *result)

@@ -10,13 +10,15 @@
 struct pfs_update_chunks {
     unsigned n_columns;
     size_t n_rows;
-    const char **values; /* of each row before, and then after; equal ones are the same pointer */
+    /* Each row's old values, then its new values; equal values share a pointer. */
+    const char **values;
     char *texts;
     size_t texts_bytes;
-    size_t row_bytes; /* about what the rows would take as literals */
+    size_t row_bytes; /* the approximate size of the rows as literals */
 };
 
-/* Copy a change. Returns 1 if it is no plain update, or too large. Errors: PFS_ENOMEM. */
+/* Add a copy of a change. Returns 1 if the change isn't a plain update, or is too large. Errors:
+ * PFS_ENOMEM. */
 int pfs_update_chunks_add(struct pfs_update_chunks *c,
                           const struct pfs_pg_row_change *change) PFS_MUST_USE;
 /* The values of a row, before the update or after it. */

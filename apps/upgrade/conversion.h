@@ -19,11 +19,11 @@ struct pfs_pg_conversion {
      * files in there and on the branch are ever edited. */
     const char *private_dir;
 
-    const char *hba_file; /* check that the new version accepts this one; or NULL */
-    bool keeps_slots;     /* pg_upgrade carries logical ones over, from Postgres 17 on */
+    const char *hba_file; /* check that the new version accepts this file; or NULL */
+    bool keeps_slots;     /* pg_upgrade carries logical slots over, from Postgres 17 on */
     bool analyzes_fully;  /* otherwise only as far as the first queries need it */
     bool may_dump;        /* if pg_upgrade fails, dump the cluster and load it */
-    bool is_quiet;        /* about the settings that it removes */
+    bool is_quiet;        /* don't report the settings that are removed */
 
     /* Is called with a session on the old cluster, before it is changed; or NULL. */
     int (*examine)(void *ctx, struct pfs_pg_session *s);
@@ -34,7 +34,8 @@ struct pfs_pg_conversion {
     uint64_t took_ns; /* the result: how long it took, without the old cluster's recovery */
 };
 
-/* Errors: PFS_EIO, after notices with pg_upgrade's findings; PFS_EINVAL a part of the cluster is
+/* Run the conversion.
+ * Errors: PFS_EIO, after notices with pg_upgrade's findings; PFS_EINVAL a part of the cluster is
  * outside the branch; PFS_ECANCELED; those of the callbacks. */
 int pfs_pg_convert(struct pfs_pg_conversion *how) PFS_MUST_USE;
 

@@ -1,9 +1,9 @@
 /* Shared by the files that implement conversion.h. Below the data directory, PFS_PG_UPGRADE_DIR has
  *
  *     new/          the new cluster
- *     old/          what that has replaced
- *     auto.conf     postgresql.auto.conf, which would override the next file
- *     VERSION.conf  the user's configuration, and after it what keeps a server private */
+ *     old/          the files that the new cluster has replaced
+ *     auto.conf     postgresql.auto.conf, set aside since it would override VERSION.conf
+ *     VERSION.conf  the user's configuration, followed by settings that keep a server private */
 #ifndef PFS_APPS_UPGRADE_CONVERSION_IMPL_H
 #define PFS_APPS_UPGRADE_CONVERSION_IMPL_H
 
@@ -15,17 +15,17 @@ struct pfs_converter {
     struct pfs_pg_conversion *how;
     struct pfs_path work;
     struct pfs_pg_cluster old, new;
-    char superuser[64];            /* the one that initdb has made */
-    struct pfs_pg_settings initdb; /* its options */
+    char superuser[64];            /* the bootstrap superuser */
+    struct pfs_pg_settings initdb; /* options for initdb */
     uint64_t n_tables;             /* in all databases */
-    char max_locks[24];            /* per transaction, so that the tools can lock all of those */
+    char max_locks[24];            /* per transaction, so that the tools can lock all tables */
 };
 
 /* conversion_config.c. Remove the settings that the new version no longer has. */
 int pfs_conversion_drop_obsolete(const struct pfs_converter *v) PFS_MUST_USE;
 /* Write VERSION.conf for the old or the new cluster, and make it c->config. */
 int pfs_conversion_configure(const struct pfs_converter *v, struct pfs_pg_cluster *c) PFS_MUST_USE;
-/* Add max_locks to both files. */
+/* Add `max_locks` to the VERSION.conf of both clusters. */
 int pfs_conversion_raise_locks(const struct pfs_converter *v) PFS_MUST_USE;
 
 /* conversion.c. Start a private server, with one more setting unless that is NULL. Stop the one
@@ -33,7 +33,7 @@ int pfs_conversion_raise_locks(const struct pfs_converter *v) PFS_MUST_USE;
 int pfs_conversion_start(const struct pfs_pg_cluster *c, const char *setting) PFS_MUST_USE;
 int pfs_conversion_stop(const struct pfs_pg_cluster *c, int err) PFS_MUST_USE;
 
-/* conversion_tools.c. Create an empty new cluster, and fill it in either way. */
+/* conversion_tools.c. Create an empty new cluster, and fill it by pg_upgrade or from a dump. */
 int pfs_conversion_initdb(const struct pfs_converter *v) PFS_MUST_USE;
 int pfs_conversion_link(const struct pfs_converter *v) PFS_MUST_USE;
 int pfs_conversion_dump(const struct pfs_converter *v) PFS_MUST_USE;

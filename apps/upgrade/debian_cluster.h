@@ -12,21 +12,24 @@
 
 /* In all of these, `c` is the cluster as it was found, with Debian's configuration. */
 
-/* The path of postgresql.conf that it has in a version. */
+/* The path of the cluster's postgresql.conf under `version`. */
 struct pfs_path pfs_pg_debian_config_in(const struct pfs_pg_cluster *c, const char *version);
 
-/* Check that its name is free in that version. Errors: PFS_EEXIST; PFS_EPERM this needs root. */
+/* Check that the cluster's name is unused in `version`. Errors: PFS_EEXIST; PFS_EPERM this needs
+ * root. */
 int pfs_pg_debian_check_free(const struct pfs_pg_cluster *c, const char *version) PFS_MUST_USE;
 
-/* Copy its configuration to a new directory, and adapt the names in it to that version. */
+/* Create a *draft*: copy the cluster's configuration to the new directory `dir`, and adapt the
+ * names in it to `version`. */
 int pfs_pg_debian_draft(const struct pfs_pg_cluster *c, const char *version,
                         const char *dir) PFS_MUST_USE;
 
-/* Make it known in that version, too: with such a draft, or, if that is NULL, as it was retired. */
+/* Make the cluster known to Debian's tools under `version`, too. Uses the configuration in `draft`
+ * or, if that is NULL, the retired configuration of that version. */
 int pfs_pg_debian_activate(const struct pfs_pg_cluster *c, const char *version,
                            const char *draft) PFS_MUST_USE;
 
-/* Retire it in all versions but this one. May be repeated. */
+/* Retire the cluster in all versions but this one. May be repeated. */
 int pfs_pg_debian_retire_others(const struct pfs_pg_cluster *c, const char *version) PFS_MUST_USE;
 
 #endif

@@ -1,12 +1,13 @@
-/* A cluster on a branch, and all that runs it: its server, whoever has started that, Debian's
- * configuration, and its replicas. An upgrade stops it, and starts it again with other programs. */
+/* A *deployment* is a cluster on a branch with all that runs it: its server, the server's manager,
+ * Debian's configuration, and its replicas. An upgrade stops it, and starts it again with other
+ * programs. */
 #ifndef PFS_APPS_UPGRADE_DEPLOYMENT_H
 #define PFS_APPS_UPGRADE_DEPLOYMENT_H
 
 #include "apps/ha/standby_hosts.h"
 #include "pg/policy/outage.h"
 
-/* One that `pagefs pg replica` has made, and that runs on this mount. */
+/* A replica that `pagefs pg replica` has created, and that runs on this mount. */
 struct pfs_pg_local_replica {
     struct pfs_path branch, conninfo;
     struct pfs_pg_outage server;
@@ -18,27 +19,28 @@ struct pfs_pg_deployment {
     uint32_t id;
     struct pfs_path root, pgdata;
     struct pfs_pg_cluster cluster; /* as it was found */
-    bool is_debians;               /* and not just a copy of such a cluster */
+    bool is_debians; /* managed by Debian's tools, and not just a copy of such a cluster */
 
     struct pfs_pg_outage server;  /* pid 0: none was running */
-    struct pfs_pg_settings given; /* by its user */
+    struct pfs_pg_settings given; /* the settings that the user gave the server */
     struct pfs_pg_local_replica *replicas;
     size_t n_replicas;
 
-    bool has_agent; /* `pagefs ha` runs it; the rest is for that */
+    bool has_agent; /* `pagefs ha` runs the server; the fields below apply only then */
     struct pfs_ha ha;
     struct pfs_ha_standbys standbys;
-    struct pfs_pg_session *suspension; /* holds off their renewals */
+    struct pfs_pg_session *suspension; /* holds off the standbys' renewals */
     int maintenance_fd;
 };
 
-/* Find all that. *d is zeros at first; release it in any case.
- * Errors: PFS_EINVAL something runs it that wouldn't leave it stopped, or it isn't a primary. */
+/* Find the deployment on a branch. *d must be zeroed; release it even after an error.
+ * Errors: PFS_EINVAL the server's manager wouldn't leave it stopped, or the server isn't a
+ * primary. */
 int pfs_pg_deployment_find(struct pfs_pg_deployment *d, const char *volume, const char *branch,
                            const struct pfs_pg_options *o) PFS_MUST_USE;
 void pfs_pg_deployment_release(struct pfs_pg_deployment *d);
 
-/* Check that it can be stopped, and would then be started with these programs. */
+/* Check that the server can be stopped, and would then be started with these programs. */
 int pfs_pg_deployment_check(const struct pfs_pg_deployment *d,
                             const struct pfs_pg_cluster *programs) PFS_MUST_USE;
 
@@ -46,7 +48,8 @@ int pfs_pg_deployment_check(const struct pfs_pg_deployment *d,
 int pfs_pg_deployment_connect(const struct pfs_pg_deployment *d,
                               struct pfs_pg_session **out) PFS_MUST_USE;
 
-/* Stop the server, and start it again. Both do nothing if none was running. Replicas go on. */
+/* Stop the server, and start it again. Both do nothing if none was running. Replicas keep
+ * running. */
 int pfs_pg_deployment_stop(struct pfs_pg_deployment *d) PFS_MUST_USE;
 int pfs_pg_deployment_start(struct pfs_pg_deployment *d,
                             const struct pfs_pg_cluster *programs) PFS_MUST_USE;
@@ -55,9 +58,11 @@ int pfs_pg_deployment_start(struct pfs_pg_deployment *d,
 int pfs_pg_deployment_find_replicas(struct pfs_pg_deployment *d) PFS_MUST_USE;
 int pfs_pg_deployment_renew_replicas(struct pfs_pg_deployment *d,
                                      const struct pfs_pg_cluster *programs) PFS_MUST_USE;
-/* Whether `pagefs pg replica` has made this element of the list of branches for the cluster. */
+/* Whether `branch`, an element of the list of branches, is a replica of the cluster that `pagefs pg
+ * replica` has created. */
 bool pfs_pg_deployment_is_replica(const struct pfs_pg_deployment *d, const json_t *branch);
-/* Whether the standby with this application_name will be replaced, or is only an agent. */
+/* Whether the standby with this application_name will be replaced, or is only an agent's request
+ * for a renewal permit. */
 bool pfs_pg_deployment_renews(const struct pfs_pg_deployment *d, const char *name);
 
 #endif

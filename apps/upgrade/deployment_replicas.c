@@ -1,5 +1,6 @@
-/* No standby can replay a major upgrade, but a new replica costs nothing. The old ones answer
- * queries until they are replaced. Agents replace theirs by themselves. */
+/* Replaces a deployment's replicas after an upgrade. No standby can replay a major upgrade, but a
+ * new replica costs nothing. The old ones answer queries until they are replaced. Agents replace
+ * theirs by themselves. */
 #include <string.h>
 
 #include "apps/ha/renewal_permit.h"

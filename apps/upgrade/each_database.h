@@ -6,8 +6,9 @@
 
 typedef int pfs_pg_database_fn(void *ctx, struct pfs_pg_session *s);
 
-/* Call `visit` with a session in each database that allows connections, until it fails. One that
- * refuses our role gets a warning, which says that it isn't `done`, such as "analyzed". */
+/* Call `visit` with a session in each database that allows connections, until it fails. A database
+ * that refuses our role is skipped with a warning. done: the word for the skipped work in that
+ * warning, such as "analyzed". */
 int pfs_pg_each_database(const struct pfs_pg_cluster *c, const char *conninfo, const char *done,
                          pfs_pg_database_fn *visit, void *ctx) PFS_MUST_USE;
 

@@ -26,11 +26,11 @@ struct pfs_pg_obstacles {
 const char *pfs_pg_obstacle_name(enum pfs_pg_obstacle kind);
 struct pfs_path pfs_pg_obstacle_text(const struct pfs_pg_obstacles *o, enum pfs_pg_obstacle kind);
 
-/* Look at the configuration, the running server and the other hosts. version: the one to change to,
- * which is older for a rollback. */
+/* Find obstacles in the configuration, the running server and the other hosts. version: the one to
+ * change to, which is older for a rollback. */
 int pfs_pg_obstacles_of_deployment(struct pfs_pg_obstacles *o, const struct pfs_pg_deployment *d,
                                    const char *version) PFS_MUST_USE;
-/* Look into the cluster, by a session with a copy of it.
+/* Find obstacles inside the cluster, through a session with a copy of it.
  * Errors: PFS_EBUSY it has prepared transactions. */
 int pfs_pg_obstacles_of_cluster(struct pfs_pg_obstacles *o, struct pfs_pg_session *s) PFS_MUST_USE;
 /* Note the versions of the collations that an old database's indexes use, in an object; and compare
@@ -39,7 +39,7 @@ int pfs_pg_obstacles_note_collations(json_t *versions, struct pfs_pg_session *s)
 int pfs_pg_obstacles_of_collations(struct pfs_pg_obstacles *o, const json_t *versions,
                                    struct pfs_pg_session *s) PFS_MUST_USE;
 
-/* Errors: PFS_EINVAL one was found that isn't ignored. */
+/* Errors: PFS_EINVAL an obstacle was found that isn't ignored. */
 int pfs_pg_obstacles_check(const struct pfs_pg_obstacles *o) PFS_MUST_USE;
 
 #endif

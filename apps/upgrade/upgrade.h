@@ -1,5 +1,5 @@
-/* Upgrades the cluster on a branch to a new major version of Postgres, and takes that back.
- * docs/design/major-upgrade.md explains the steps. Progress goes to notices. */
+/* Upgrades the cluster on a branch to a new major version of Postgres, and rolls such an upgrade
+ * back. docs/design/major-upgrade.md explains the steps. Progress goes to notices. */
 #ifndef PFS_APPS_UPGRADE_UPGRADE_H
 #define PFS_APPS_UPGRADE_UPGRADE_H
 
@@ -16,7 +16,7 @@ struct pfs_pg_upgrade {
     struct pfs_pg_obstacles obstacles;
     struct pfs_path previous; /* the branch that a rollback returns to */
     pfs_lsn converted_at;     /* the last checkpoint of the new cluster, before its first start */
-    json_t *collations;       /* their versions in the old cluster */
+    json_t *collations;       /* collation versions in the old cluster */
     int lock_fd;
 
     /* Results. */
@@ -33,15 +33,18 @@ int pfs_pg_upgrade_open(struct pfs_pg_upgrade *u) PFS_MUST_USE;
 void pfs_pg_upgrade_close(struct pfs_pg_upgrade *u);
 
 /* Upgrade a copy, while the server keeps running. That sets the programs, the obstacles and the
- * expected downtime. Errors: PFS_EEXIST it has that version already; whatever would fail. */
+ * expected downtime. Errors: PFS_EEXIST the cluster has that version already; any error that the
+ * real upgrade would have. */
 int pfs_pg_upgrade_rehearse(struct pfs_pg_upgrade *u) PFS_MUST_USE;
-/* After a rehearsal: the real one. Unless has_changed, the old server runs again after an error. */
+/* Run the real upgrade, after a rehearsal. Unless has_changed, the old server runs again after an
+ * error. */
 int pfs_pg_upgrade_run(struct pfs_pg_upgrade *u) PFS_MUST_USE;
 
 /* Find the state before the last upgrade, its programs, and the obstacles. Errors: PFS_ENOENT there
  * is none. */
 int pfs_pg_rollback_check(struct pfs_pg_upgrade *u) PFS_MUST_USE;
-/* After that: return to it. The upgraded cluster is kept as a branch. */
+/* Return to the state that pfs_pg_rollback_check() has found. The upgraded cluster is kept as a
+ * branch. */
 int pfs_pg_rollback_run(struct pfs_pg_upgrade *u) PFS_MUST_USE;
 
 #endif

@@ -140,7 +140,7 @@ static int pass_name(const struct pfs_pg_deployment *d, struct pfs_pg_work_branc
 
     if (pfs_pg_branch_named(volume, d->branch, &named) == 0 && named == w->id)
         return 0;
-    /* A request that is still on its way must find no heir. */
+    /* Delete the work branch first, so that a rename request still in flight finds no successor. */
     if (pfs_client_ask_new(
             volume, json_pack("{s:s, s:s}", "op", "branch.delete", "name", w->name.s), NULL) == 0 &&
         pfs_pg_succession_undo(volume, d->branch, &d->cluster, d->id) == 0)

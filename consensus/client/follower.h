@@ -11,7 +11,7 @@
  *
  * Safekeepers that are too old to know FOLLOW refuse the connection; the log and the status then
  * name both versions.
- * Threads: any. The follower has one of its own, unless it uses trunks. */
+ * Threads: any. The follower has a thread of its own, unless it uses trunks. */
 #ifndef PFS_CONSENSUS_CLIENT_FOLLOWER_H
 #define PFS_CONSENSUS_CLIENT_FOLLOWER_H
 
@@ -74,10 +74,11 @@ pfs_lsn pfs_follower_commit(struct pfs_follower *f, uint32_t branch);
  * Ownership: *out is given back with pfs_follower_done(). */
 int pfs_follower_next(struct pfs_follower *f, unsigned timeout_ms,
                       const struct pfs_followed **out) PFS_MUST_USE;
-/* The piece was applied: free it, and make room for more. */
+/* Free a piece that was applied, which lets the follower receive more. */
 void pfs_follower_done(struct pfs_follower *f, const struct pfs_followed *piece);
 
-/* Use these safekeepers from now on. Errors: PFS_EINVAL nothing has changed; PFS_ENOMEM. */
+/* Use these safekeepers from now on. Errors: PFS_EINVAL the members are invalid, and the old ones
+ * stay in use; PFS_ENOMEM. */
 int pfs_follower_set_members(struct pfs_follower *f,
                              const struct pfs_members *members) PFS_MUST_USE;
 

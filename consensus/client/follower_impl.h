@@ -1,4 +1,4 @@
-/* A follower from the inside. Private to consensus/client/follower*.c.
+/* Internals of follower.h. Private to consensus/client/follower*.c.
  *
  *   follower.c        the object, its branches, and the pieces for its users
  *   follower_links.c  connections to safekeepers, and what arrives on them
@@ -43,7 +43,7 @@ struct f_branch {
     bool removed;        /* free the branch when `out` is given back */
 };
 
-/* For pfs_span_verify(). */
+/* Work area for pfs_span_verify(). */
 struct f_room {
     unsigned char bytes[(size_t)PFS_MESSAGE_DATA_MAX + PFS_RECORD_MAX];
     struct pfs_entry entries[PFS_RECORD_ENTRIES_MAX];
@@ -56,15 +56,15 @@ struct pfs_follower {
     pthread_t thread;
     struct pfs_poller poller;
     struct pfs_trunks_user user; /* with trunks, this replaces the thread and the poller */
-    uint64_t tick_ms;            /* UINT64_MAX: the subscriptions are at rest */
+    uint64_t tick_ms;            /* time of the next tick; UINT64_MAX: the subscriptions are idle */
     bool ending, stopped;
     uint64_t id;            /* of this follower as a node */
-    struct pfs_links links; /* paused while users have too much to take */
+    struct pfs_links links; /* paused while too much received journal is queued */
     struct f_source sources[PFS_SOURCES_MAX];
     struct f_branch *buckets[FOLLOWER_BUCKETS];
     struct f_branch *first_ready, *last_ready;
     uint64_t queued_bytes;
-    struct f_room *room; /* with trunks it is their scratch memory */
+    struct f_room *room; /* with trunks, this points to their scratch memory */
 };
 
 /* --- follower.c ------------------------------------------------------------------------------- */
@@ -86,14 +86,14 @@ static inline bool follower_is_open(const struct pfs_follower *f, unsigned sourc
 /* Send the FOLLOW messages of a subscription. Threads: any, with mu. */
 void follower_send(struct pfs_follower *f, const struct f_branch *b,
                    const struct pfs_follows *follows);
-/* Set up f->links, without any. */
+/* Initialize f->links as an empty set. */
 void follower_links_init(struct pfs_follower *f);
 /* Have a link to each of these addresses, and no others. Errors: PFS_ENOMEM some are missing. */
 int follower_links_set(struct pfs_follower *f, const struct pfs_members *members) PFS_MUST_USE;
 /* Subscribe a new branch on all open links. */
 void follower_subscribe(struct pfs_follower *f, struct f_branch *b);
-/* Let a second pass for the subscriptions. Returns false if that has changed nothing: then further
- * ticks won't either, until something else happens. */
+/* Run the once-a-second tick of all subscriptions. Returns false if that has changed nothing: then
+ * further ticks won't either, until something else happens. */
 bool follower_tick(struct pfs_follower *f);
 
 #endif

@@ -6,7 +6,7 @@
  * - each member that joins has this configuration, too, and all that was committed when the branch
  *   was first seen. Nobody would complete the copy of a branch that has no writer later on.
  *
- * A safekeeper that doesn't answer has nothing. Threads: one at a time. */
+ * A safekeeper that doesn't answer is treated as having nothing. Threads: one at a time. */
 #ifndef PFS_CONSENSUS_CLIENT_MOVE_PROGRESS_H
 #define PFS_CONSENSUS_CLIENT_MOVE_PROGRESS_H
 
@@ -15,9 +15,9 @@
 
 struct pfs_branch_move {
     uint32_t id;
-    pfs_lsn goal;      /* what joining members need; stays from one look to the next */
-    uint64_t lacked;   /* lack_bytes at the previous look */
-    uint64_t retry_ms; /* for the user, like the next */
+    pfs_lsn goal;      /* the LSN that joining members must reach; fixed once it is known */
+    uint64_t lacked;   /* `lack_bytes` at the previous poll */
+    uint64_t retry_ms; /* for the caller's own use, like `attempts` */
     unsigned attempts;
     struct pfs_move_seen {
         pfs_term term, config_term;
@@ -25,11 +25,13 @@ struct pfs_branch_move {
         pfs_lsn first, commit;
         bool is_final; /* the newest configuration is the new set */
         bool is_joint;
-        unsigned have, joined; /* new members that have it; joining ones that also have the goal */
-        uint64_t lack_bytes;   /* of the goal, in all joining members */
-        bool feeds;            /* the leader of the newest term has reached a joining member */
-        const char *writer;    /* borrowed from the reports; NULL: none is connected */
-        uint64_t heard_ms;     /* how long it has been silent */
+        /* `have`: members of the new set that have the final configuration; `joined`: joining
+         * members that have also reached `goal`. */
+        unsigned have, joined;
+        uint64_t lack_bytes; /* bytes missing up to `goal`, summed over the joining members */
+        bool feeds;          /* the leader of the newest term has reached a joining member */
+        const char *writer;  /* borrowed from the reports; NULL: none is connected */
+        uint64_t heard_ms;   /* how long the writer has been silent */
     } seen;
 };
 
@@ -40,12 +42,13 @@ struct pfs_move_progress {
     uint32_t n, limit;
 };
 
-/* Whom to ask for reports. */
+/* Get the safekeepers to ask for reports. */
 void pfs_move_progress_members(const struct pfs_move_progress *p, struct pfs_members *out);
 /* Take in new reports about the branches with ids below `limit`. Errors: PFS_ENOMEM. */
 int pfs_move_progress_look(struct pfs_move_progress *p, const struct pfs_reports *reports,
                            const uint8_t uuid[16], uint32_t limit) PFS_MUST_USE;
-/* The entry of an existing branch below the limit of the last look, and whether it has moved. */
+/* Get the entry of an existing branch, or check whether the branch has moved. Its id must be below
+ * the `limit` of the last pfs_move_progress_look(). */
 struct pfs_branch_move *pfs_move_progress_of(struct pfs_move_progress *p, uint32_t branch);
 bool pfs_move_progress_done(struct pfs_move_progress *p, uint32_t branch);
 /* Forget all branches. */

@@ -7,7 +7,7 @@
  * thread to go on. If there is none, the role stays free for a moment, for the next thread that
  * waits. Our own thread drives if none comes for a while.
  *
- * With trunks (consensus/link/trunks.h) their thread is the driver for good. */
+ * With trunks (consensus/link/trunks.h) their thread is always the driver. */
 #include "consensus/client/quorum.h"
 
 #include <assert.h>

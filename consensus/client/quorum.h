@@ -42,16 +42,18 @@ struct pfs_quorum_config {
      * deleted (PFS_ESTALE) or broken. */
     void (*lost)(void *ctx, uint32_t branch, int err, const char *why);
     void *ctx;
-    /* Called, under a lock, when this process has become a journal's writer, which it has from the
-     * committed LSN `from` on; and with term 0 when it has released it. May be NULL. */
+    /* Called, under a lock, when this process has become a journal's writer; it has the journal
+     * from the committed LSN `from` on. Called again with term 0 when the process has released the
+     * journal. May be NULL. */
     void (*leads)(uint32_t branch, uint64_t term, pfs_lsn from);
-    /* Unless the term is 0, this writer replaces one that has died in that term. The first branch
-     * that it acquires must be that one, with no other writer since; otherwise PFS_EFENCED. */
+    /* If `after_term` isn't 0, this writer replaces a writer that died in that term. The first
+     * branch that it acquires must then be `after_branch`, and that branch must have had no other
+     * writer since; otherwise acquiring fails with PFS_EFENCED. */
     uint32_t after_branch;
     uint64_t after_term;
     struct pfs_problems *problems; /* borrowed, or NULL */
-    /* The name of this writer; and the names, joined by '+', of writers that don't count when a
-     * branch is acquired if it is free. Borrowed, or NULL. */
+    /* `writer` is this writer's name. `takeover_from` has the names, joined by '+', of writers that
+     * may be fenced even with PFS_ACQUIRE_IF_FREE. Both are borrowed, or NULL. */
     const char *writer, *takeover_from;
 };
 
@@ -60,31 +62,33 @@ int pfs_quorum_create(const struct pfs_quorum_config *config, struct pfs_quorum 
 /* All replicas must have been released. */
 void pfs_quorum_destroy(struct pfs_quorum *q);
 /* From now on, threads that wait for a quorum, or would have to, get PFS_ECANCELED. This lets a
- * mount end without a quorum. */
+ * mount shut down without a quorum. */
 void pfs_quorum_stop(struct pfs_quorum *q);
 
 /* Tell the safekeepers that all branches are about to be released, so that whoever wants one waits
  * for that, instead of failing. */
 void pfs_quorum_leaving(struct pfs_quorum *q);
-/* For how long PFS_ACQUIRE_IF_FREE waits for a writer to end, before it fails. At first
+/* How long PFS_ACQUIRE_IF_FREE waits for another writer to leave before it fails. The default is
  * PFS_QUORUM_PATIENCE_MS. */
 #define PFS_QUORUM_PATIENCE_MS 1000
 void pfs_quorum_set_patience(struct pfs_quorum *q, unsigned ms);
-/* From now on branch 0 is acquired only if it is free, whatever the mode. Its leaders up to
- * own_term don't count, nor one that is silent for three seconds. */
+/* From now on branch 0 is acquired only if it is free, whatever the mode. The branch also counts as
+ * free if its leader's term is at most `own_term`, or its leader has been silent for three
+ * seconds. */
 void pfs_quorum_spare_owner(struct pfs_quorum *q, uint64_t own_term);
-/* Wait until branch 0 is free, or its leader hangs, and hold it in *term_out. End that with let_go.
+/* Wait until branch 0 is free or its leader hangs, then hold the branch, and set *term_out to the
+ * term of the hold. Release the hold with `let_go`.
  * Errors: those of `hold`, but never PFS_EBUSY. */
 int pfs_quorum_await_volume(struct pfs_quorum *q, uint64_t *term_out) PFS_MUST_USE;
 
 /* The replication object for the volume's stores. Lives as long as the quorum. */
 struct pfs_replication *pfs_quorum_replication(struct pfs_quorum *q);
 
-/* A process on this machine led the journal in `term`, and has died. Get everything committed that
- * it wrote to the local files, which acquiring the journal would drop. how->from is known to be
- * committed. The leaders of later terms don't matter if they are gone, and wrote nothing. `always`:
- * have an election even if there is nothing to send. Errors: PFS_EFENCED another writer came
- * between; those of `acquire`. */
+/* A process on this machine led the journal in `term`, and has died. Send and commit all that the
+ * process wrote to the local files; acquiring the journal would drop the uncommitted part.
+ * how->from is known to be committed. The leaders of later terms don't matter if they are gone, and
+ * wrote nothing. `always`: have an election even if there is nothing to send. Errors: PFS_EFENCED
+ * another writer came between; those of `acquire`. */
 int pfs_quorum_resend(struct pfs_quorum *q, const struct pfs_acquire *how, uint64_t term,
                       bool always) PFS_MUST_USE;
 
@@ -109,8 +113,8 @@ int pfs_quorum_set_members(struct pfs_quorum *q, const struct pfs_members *membe
  * new branches with `next`. */
 int pfs_quorum_set_change(struct pfs_quorum *q, const struct pfs_members *members,
                           const struct pfs_members *next) PFS_MUST_USE;
-/* Mark the branches that are led here now. Returns whether any of them wasn't marked in its
- * term. */
+/* Mark the branches that this process leads now, for pfs_quorum_move(). Returns whether any of them
+ * hadn't been marked in its current term yet. */
 bool pfs_quorum_mark_led(struct pfs_quorum *q);
 /* Begin to change the members of all marked branches, without waiting. *left: a branch that is led,
  * or about to be, doesn't have these members yet; call this again later. Errors: PFS_EFENCED. */
@@ -120,11 +124,13 @@ int pfs_quorum_move(struct pfs_quorum *q, const struct pfs_members *members,
  * configuration. */
 void pfs_quorum_locate(struct pfs_quorum *q, struct pfs_members *members);
 
-/* Everything of the branch below lsn is in layers in object storage: have the safekeepers drop it,
- * whoever writes the branch. Only for the process that has the volume. For branch 0, lsn is the
- * sequence of its root, and they are asked whether they drop journal at all. Never waits. */
+/* Tell the safekeepers that the branch's journal below `lsn` is in layers in object storage, so
+ * that they drop it, whoever writes the branch. Only the volume's owner may call this. For branch
+ * 0, `lsn` is the sequence number of the volume's root, and the safekeepers are asked whether they
+ * drop journal at all. Never waits. */
 void pfs_quorum_published(struct pfs_quorum *q, uint32_t branch, pfs_lsn lsn);
-/* List the connected safekeepers that don't: "safekeeper 2 runs without --trim; …", or "". */
+/* List the connected safekeepers that don't drop published journal: "safekeeper 2 runs without
+ * --trim; …", or "". */
 void pfs_quorum_name_keeping(struct pfs_quorum *q, char *text, size_t size);
 
 /* Whether too few safekeepers answer at the moment. */

@@ -3,11 +3,11 @@
  *   quorum.c          the object, the loop
  *   quorum_links.c    connections to safekeepers
  *   quorum_branch.c   runs a branch's proposer: passes events, carries out actions
- *   quorum_stream.c   journal out, batch by batch
+ *   quorum_stream.c   sends journal in batches
  *   quorum_acquire.c  becoming the writer of a branch
  *   quorum_hold.c     becoming its leader, without its files
- *   quorum_presence.c heartbeats of the connections; waiting for another writer to end
- *   quorum_writer_poll.c  whether there is one, from the reports of older safekeepers
+ *   quorum_presence.c heartbeats of the connections; waiting for another writer to leave
+ *   quorum_writer_poll.c  detects a writer from the reports of older safekeepers
  *   quorum_local.c    a branch's files before it is open
  *   quorum_fetch.c    reading a branch that others write
  *   quorum_replica.c  the functions that the journal calls
@@ -35,12 +35,12 @@
 #include "wal/rawlog.h"
 #include "wal/record.h"
 
-/* For this long after a thread has waited for a commit, our own thread leaves the role of the
- * driver to such threads. It wakes this often under load. Journal that nobody waits for is
- * collected for as long anyway. */
+/* For this long after a thread has waited for a commit, the quorum's own thread leaves the driver
+ * role to waiting threads. Under load, the quorum's thread wakes at this interval. Journal that
+ * nobody waits for is batched for the same time anyway. */
 #define PFS_QUORUM_LEASE_NS (10 * PFS_NS_PER_S / 1000)
 
-/* So much new journal is sent at once, even if nobody waits for it. */
+/* This much new journal is sent immediately, even if nobody waits for it. */
 #define PFS_QUORUM_EAGER_BYTES (UINT64_C(1) << 20)
 
 #define PFS_QUORUM_BUCKETS 256
@@ -49,8 +49,8 @@
 struct q_link {
     struct pfs_link base;
     bool live_sent;          /* q->live was sent on this connection */
-    uint64_t published_sent; /* q->published was sent on it up to this serial number */
-    bool keeps_all;          /* it has answered that it drops no journal */
+    uint64_t published_sent; /* q->published was sent on this connection up to this serial number */
+    bool keeps_all;          /* the safekeeper has answered that it never drops journal */
     uint64_t full_ms;        /* when it last refused journal because its disk was full; 0: never */
     uint64_t asked_ms; /* when the oldest unanswered message was sent; 0: none is unanswered */
 };
@@ -82,7 +82,8 @@ struct q_writer {
     char address[PFS_ADDRESS_MAX];
 };
 
-/* What stands in for the PRESENCE of older safekeepers. */
+/* The state of polling reports, which replaces PRESENCE for older safekeepers
+ * (quorum_writer_poll.c). */
 struct q_poll {
     bool wanted;           /* the thread that waits for the election is to poll */
     uint64_t suspected_ms; /* since when the writer seems gone; 0: it doesn't */
@@ -91,11 +92,11 @@ struct q_poll {
     char writer[PFS_ADDRESS_MAX];
 };
 
-/* A safekeeper that has refused a branch's journal for lack of room. */
+/* A safekeeper that has refused a branch's journal for lack of disk space. */
 struct q_full {
     struct pfs_peer_id node; /* id 0: this entry is unused */
     uint64_t probe_ms;       /* when it may get the next probe */
-    pfs_lsn probe_end;       /* it has room again when it has this much */
+    pfs_lsn probe_end;       /* once it has the journal up to this LSN, it has free space again */
 };
 
 /* A branch that is open, or is being acquired. */
@@ -108,14 +109,15 @@ struct q_branch {
     enum pfs_acquire_mode mode;
     pfs_term overruled; /* see pfs_proposer_start, also for the next */
     uint64_t silence_ms;
-    bool endless;        /* it waits for another writer however long that takes */
-    bool logged_waiting; /* the log says that it waits */
+    bool endless;        /* wait without a time limit for another writer to leave */
+    bool logged_waiting; /* the wait has been logged */
     struct q_writer writer;
     struct q_poll poll;
-    uint64_t told_ms;  /* when its last heartbeat was sent, */
-    pfs_lsn told_trim; /* which told this */
+    uint64_t told_ms;  /* when the branch's last heartbeat was sent */
+    pfs_lsn told_trim; /* the trim LSN in that heartbeat */
 
-    unsigned holders; /* it is only held (quorum_hold.c), by so many threads */
+    /* If the branch is only held (quorum_hold.c): the number of threads that hold it. */
+    unsigned holders;
     bool resends;     /* the local files have all that the safekeepers have, and more */
     pfs_lsn first;    /* where the local journal begins; nothing below is read */
     pfs_lsn have;     /* where it ended before it was acquired */
@@ -126,8 +128,9 @@ struct q_branch {
     uint64_t began_ms;
     uint64_t tick_ms;
     uint64_t announce_ms; /* when to tell the safekeepers the last commit; 0: they know it */
-    pfs_lsn stands_at;    /* what it waits for hasn't got beyond this, */
-    uint64_t stands_ms;   /* since then; 0: it waits for nothing (quorum_status.c) */
+    pfs_lsn stands_at;    /* the position at the last check for a stalled commit or election */
+    /* Since when `stands_at` hasn't moved; 0: the branch isn't waiting (quorum_status.c). */
+    uint64_t stands_ms;
     struct pfs_proposer p;
     struct pfs_actions actions;
     unsigned carried; /* number of actions already carried out */
@@ -143,16 +146,16 @@ struct q_branch {
     struct pfs_journal *journal; /* set by attach */
     _Atomic pfs_lsn end;         /* end of the journal: see pfs_replica_ops.written */
     _Atomic pfs_lsn streamed;    /* the loop has noticed the journal up to here */
-    /* Until then, new journal that nobody waits for is collected (quorum_stream.c). */
+    /* New journal that nobody waits for is batched until this time (quorum_stream.c). */
     uint64_t collect_ms;
-    atomic_bool collects;      /* the loop will look at `end` then, without being woken */
+    atomic_bool collects;      /* the loop will check `end` at `collect_ms`, without being woken */
     _Atomic pfs_lsn committed; /* the proposer's commit LSN, once it leads */
     struct q_waiter *waiters;
     struct q_full full[PFS_PEERS_MAX];
-    bool is_read;             /* by the reader (quorum_stream.c), without mu */
-    unsigned awaiting_reader; /* threads that wait for the end of that */
-    pfs_term marked;          /* by pfs_quorum_mark_led(), in this term */
-    int err;                  /* why it is lost permanently */
+    bool is_read; /* the reader task (quorum_stream.c) is reading the journal, without mu */
+    unsigned awaiting_reader; /* number of threads waiting for `is_read` to be cleared */
+    pfs_term marked;          /* the term in which pfs_quorum_mark_led() marked the branch */
+    int err;                  /* the error with which the branch has failed permanently */
     char why[256];
     bool unreported; /* config.lost must still be called */
 };
@@ -164,7 +167,7 @@ struct q_learner {
     struct q_learner *next;
     struct pfs_segment_id id;
     bool asks;     /* it is a barrier, and has no files */
-    bool may_lead; /* the certificate allows it */
+    bool may_lead; /* our certificate allows leading the branch */
     bool started;  /* `core` was started */
     struct pfs_learner core;
     struct pfs_actions actions;
@@ -192,7 +195,7 @@ struct q_batch {
 
 /* How much of a branch is in layers in object storage. */
 struct q_published {
-    uint32_t branch; /* the last one that had this slot */
+    uint32_t branch; /* the last branch that used this slot */
     pfs_lsn lsn;
     uint64_t serial; /* counts the changes of all branches; 0: nothing is known */
 };
@@ -204,18 +207,19 @@ struct pfs_quorum {
     atomic_bool wanted;   /* a thread is about to need the role of the driver */
     pthread_mutex_t mu;
     struct pfs_quorum_config config; /* with the current members */
-    struct pfs_members next;         /* during a change of them: the new set */
-    /* A node was learned, a change is complete, or an end; monotonic clock. */
+    struct pfs_members next;         /* the new members, during a membership change */
+    /* Signaled when a node was learned, a membership change is complete, a branch was removed, the
+     * reader has finished a read, or the quorum is stopped. Uses the monotonic clock. */
     pthread_cond_t changed;
     pthread_cond_t idle; /* our thread has something to do; monotonic clock */
     pthread_t thread;
-    uint64_t files_ns; /* when our thread last looked at the certificates' files */
+    uint64_t files_ns; /* when our thread last checked the certificate files */
     struct pfs_poller poller;
     struct pfs_trunks_user user; /* with trunks, these three replace the thread and the poller */
     struct pfs_task reporter, reader;
     bool dozing;        /* see pfs_quorum_doze_ms() */
     bool driven;        /* there is a driver */
-    uint64_t driven_ns; /* since when */
+    uint64_t driven_ns; /* when the current driver began */
     uint64_t waited_ns; /* when a thread last began to wait, or stopped driving */
     bool ending, stopped;
     bool unreported; /* config.lost must be called for a branch */
@@ -236,16 +240,19 @@ struct pfs_quorum {
     struct q_batch batch;
     unsigned char *live; /* data of the LIVE message (message.h), for all links; NULL: none yet */
     uint32_t live_len, live_end;
-    uint32_t deleted; /* a branch that is still in what the links have sent as `live`, or 0 */
-    struct q_published *published; /* by branch id */
+    /* A deleted branch that the list already sent on the links still contains; or 0. */
+    uint32_t deleted;
+    struct q_published *published; /* indexed by the branch's slot (wal/branch_id.h) */
     uint32_t n_published;
     uint64_t published_serial;
     bool fenced; /* branch 0 was fenced: nothing can be written any more */
     char why[256];
     uint64_t missed_ms; /* since when the quorum is missing; 0: it isn't */
     bool missed_logged;
-    bool waits, stands;   /* a branch waits for the safekeepers; one has for long */
-    uint64_t regained_ms; /* when a quorum was back after that; 0: never */
+    /* `waits`: a branch is waiting for the safekeepers; `stands`: a branch has been stalled for a
+     * long time. */
+    bool waits, stands;
+    uint64_t regained_ms; /* when the quorum last came back after a logged loss; 0: never */
 };
 
 /* --- quorum.c --------------------------------------------------------------------------------- */
@@ -267,7 +274,7 @@ void pfs_quorum_links_update(struct pfs_quorum *q);
 /* Send a message, which may get lost. The link must be open. */
 void pfs_quorum_link_send(struct pfs_quorum *q, struct pfs_link *link,
                           const struct pfs_segment_id *whose, const struct pfs_message *m);
-/* Whether the link has no room for more journal. */
+/* Whether the link's safekeeper has recently refused journal because its disk was full. */
 bool pfs_quorum_link_full(const struct pfs_quorum *q, struct pfs_link *link);
 /* Whether the safekeeper is connected, and answers. */
 bool pfs_quorum_link_alive(const struct pfs_quorum *q, struct pfs_link *link);
@@ -294,7 +301,7 @@ struct q_branch *pfs_quorum_branch_find(struct pfs_quorum *q, uint32_t branch);
 /* Check whether the branch's files may be opened. Errors: PFS_EBUSY it is acquired, or being
  * fetched. The caller holds mu. */
 int pfs_quorum_branch_check_free(struct pfs_quorum *q, uint32_t branch) PFS_MUST_USE;
-/* Whether requested data is still arriving from there, however slowly. Requesting it again would
+/* Whether requested data is still arriving from `node`, however slowly. Requesting it again would
  * send it twice. */
 bool pfs_quorum_is_receiving(struct pfs_quorum *q, struct pfs_peer_id node,
                              struct q_transfer *transfer);
@@ -309,20 +316,22 @@ void pfs_quorum_branch_free(struct q_branch *b, bool listed);
 /* Send available journal, as much as the connections accept. Returns when it must be called
  * again (monotonic, in ms). */
 uint64_t pfs_quorum_stream(struct pfs_quorum *q);
-/* This safekeeper has no room for the branch's journal: only probe it until it has. */
+/* This safekeeper has no disk space for the branch's journal. Send it only probes until it accepts
+ * one. */
 void pfs_quorum_stream_refused(struct q_branch *b, struct pfs_peer_id node);
 /* Allocate a batch. False: out of memory; it must be released even then. */
 bool pfs_quorum_batch_init(struct q_batch *batch);
 void pfs_quorum_batch_release(struct q_batch *batch);
 /* The function of q->reader. */
 uint64_t pfs_quorum_run_reader(void *quorum);
-/* Call this before the branch, or a file of it, goes. The caller holds mu, which may be released
- * meanwhile. */
+/* Wait until the reader task isn't reading this branch. Call this before freeing the branch or
+ * removing one of its files. The caller holds mu, which may be released meanwhile. */
 void pfs_quorum_await_reader(struct q_branch *b);
 
 /* --- quorum_acquire.c, quorum_replica.c, quorum_wait.c ---------------------------------------- */
 
-/* pfs_replication_ops.acquire; what a replica does; pfs_replica_ops.wait. */
+/* The implementations of pfs_replication_ops.acquire, of `pfs_replica_ops`, and of
+ * pfs_replica_ops.wait. */
 int pfs_quorum_acquire(struct pfs_replication *all, const struct pfs_acquire *how,
                        struct pfs_replica **out, pfs_lsn *end_out) PFS_MUST_USE;
 extern const struct pfs_replica_ops pfs_quorum_replica_ops;
@@ -342,7 +351,8 @@ int pfs_quorum_begin(struct pfs_quorum *q, struct q_branch *b) PFS_MUST_USE;
 int pfs_quorum_hold(struct pfs_replication *all, const struct pfs_segment_id *id,
                     enum pfs_acquire_mode mode, pfs_lsn *end_out) PFS_MUST_USE;
 void pfs_quorum_let_go(struct pfs_replication *all, uint32_t branch);
-/* Poll, since b->poll.wanted is set. Called with mu, which is released meanwhile. */
+/* Check the safekeepers' reports for another writer; call this when b->poll.wanted is set. Called
+ * with mu, which is released meanwhile. */
 void pfs_quorum_poll_writer(struct q_branch *b);
 /* Translate a message to an older safekeeper (false: don't send it), or one from it. */
 bool pfs_quorum_to_older(struct q_branch *b, struct pfs_message *m);
@@ -350,7 +360,8 @@ void pfs_quorum_from_older(const struct q_branch *b, struct pfs_message *m);
 
 /* --- quorum_writer_name.c --------------------------------------------------------------------- */
 
-/* A proposer's id with config.writer in it, if that is set. */
+/* Return the proposer id `id` with a hash of config.writer in its upper half, if config.writer is
+ * set. */
 uint64_t pfs_quorum_name_id(const struct pfs_quorum *q, uint64_t id);
 /* The term in which a writer of config.takeover_from leads the branch. 0: none does, or most
  * safekeepers don't answer. Called without mu. */
@@ -362,18 +373,22 @@ pfs_term pfs_quorum_term_to_take(struct pfs_quorum *q, const struct pfs_segment_
 uint64_t pfs_quorum_next_beat_ms(const struct pfs_quorum *q);
 /* Send a BEAT on each connection. There must be a branch. */
 void pfs_quorum_beat(struct pfs_quorum *q);
-/* Whether the BEAT is enough for this branch now, since its safekeepers know all there is. */
+/* Whether the branch needs no heartbeat of its own now: its safekeepers are up to date, so the
+ * connection's BEAT is enough. */
 bool pfs_quorum_branch_rests(struct q_branch *b);
-/* If all is at rest, the heartbeats of the trunks are enough, and no timer needs a turn before the
- * time that this returns. 0: that isn't so. */
+/* If the quorum is idle and the trunks' heartbeats are enough, the quorum may *doze*: its timers
+ * need no turn before the returned time. Returns 0 if the quorum may not doze. */
 uint64_t pfs_quorum_doze_ms(const struct pfs_quorum *q);
-/* End that, after a change that needs timers. Doesn't wake a quorum that has its own. */
+/* Wake a dozing quorum after a change that needs timers. Does nothing if the quorum isn't
+ * dozing. */
 void pfs_quorum_rouse(struct pfs_quorum *q);
 /* Remember the writer that a PRESENCE names. */
 void pfs_quorum_note_writer(struct q_branch *b, const struct pfs_message *m);
-/* Fail with PFS_EBUSY if the branch has a writer and our patience is over. Returns whether so. */
+/* Fail the branch with PFS_EBUSY if it still has another writer after `patience_ms`. Returns true
+ * in that case. */
 bool pfs_quorum_give_up_if_written(struct q_branch *b);
-/* Wait a moment for the branch's election to get on. Called with mu. Errors: PFS_ECANCELED. */
+/* Wait a moment for the branch's election to make progress. Called with mu. Errors:
+ * PFS_ECANCELED. */
 int pfs_quorum_await_turn(struct q_branch *b) PFS_MUST_USE;
 
 /* --- quorum_local.c --------------------------------------------------------------------------- */
@@ -406,7 +421,7 @@ uint64_t pfs_quorum_learners_tick(struct pfs_quorum *q);
 
 /* pfs_replication_ops.live. */
 void pfs_quorum_live(struct pfs_replication *all, const uint32_t *ids, uint32_t n, uint32_t limit);
-/* Whether the last call of it said that this branch was deleted. The caller holds mu. */
+/* Whether the branch was deleted, according to the last pfs_quorum_live(). The caller holds mu. */
 bool pfs_quorum_is_deleted(const struct pfs_quorum *q, uint32_t branch);
 /* pfs_replication_ops.deleted. */
 void pfs_quorum_deleted(struct pfs_replication *all, uint32_t id);

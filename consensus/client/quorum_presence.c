@@ -1,4 +1,4 @@
-/* Telling the safekeepers that we are there, and hearing from them whether another writer is. */
+/* Sends heartbeats to the safekeepers, and learns from them whether a branch has another writer. */
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,6 +1,6 @@
 /* Tells the safekeepers how much of each branch is in layers in object storage, so that they drop
- * that journal. Only the process that has the volume knows this, and only its certificate is
- * believed. It takes no election, and doesn't concern the branch's writer.
+ * that journal. Only the volume's owner knows this, and only its certificate is believed. It takes
+ * no election, and doesn't concern the branch's writer.
  *
  * Each connection gets all branches once, and from then on those that change. Branch 0 is never
  * trimmed this way: its PUBLISHED has the sequence of the root, and asks whether the safekeeper

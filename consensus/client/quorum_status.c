@@ -1,5 +1,5 @@
-/* Watches whether there is a quorum, whether commits get on, and whether each member keeps its
- * copy, for the log, the status and the list of problems. */
+/* Watches whether there is a quorum, whether commits make progress, and whether each member keeps
+ * its copy, for the log, the status and the list of problems. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* Sends the journal in batches of whole records, each read once for all that need the same.
+/* Sends the journal in batches of whole records, each read once for all safekeepers that need it.
  *
  * Batches are small, so that new journal doesn't wait behind a lot of old. Safekeepers that are up
  * to date come first; of the others, each gets one batch per turn. The queue of a connection is
@@ -6,11 +6,11 @@
  *
  * Each batch costs every safekeeper a wake-up and a sync, during which a commit has to wait. So
  * after new journal has gone out, more is collected for a moment, unless somebody waits for it, or
- * there is much.
+ * a lot has accumulated.
  *
- * A safekeeper that has refused journal for lack of room gets one small batch now and then, as a
- * probe, until it has taken one. Each branch probes by itself, since a small record may fit where a
- * large one doesn't.
+ * A safekeeper that has refused journal for lack of disk space gets one small batch now and then,
+ * as a probe, until it has taken one. Each branch probes by itself, since a small record may fit
+ * where a large one doesn't.
  *
  * The thread of the trunks serves all volumes, so it must not wait for the disk of one. It reads
  * only journal that this process has written and that isn't committed yet. Older journal is read

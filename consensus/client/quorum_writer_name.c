@@ -1,9 +1,10 @@
-/* Writers with a name, and taking over from those only.
+/* Named writers, and takeovers that may fence only a writer with a given name.
  *
  * The upper half of a named writer's id is a hash of its name; the lower half is random as usual.
- * So the safekeepers keep it with the term and report it, without knowing of names. A takeover
- * overrules the term in which that writer leads, and no later one. Whoever has come since is as
- * safe from it as from any other mount, however long ago the takeover was decided. */
+ * So the safekeepers store the hash with the term and report it, without knowing about names. A
+ * takeover overrules the term in which the named writer leads, and no later term. A writer that was
+ * elected since then is as safe from the takeover as from any other mount, however long ago the
+ * takeover was decided. */
 #include <stdlib.h>
 #include <string.h>
 

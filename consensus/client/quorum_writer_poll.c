@@ -1,6 +1,7 @@
-/* Safekeepers that speak an older version of the protocol know neither PROBE nor CLAIM. The reports
- * of a majority stand in for their answers: after a poll they are sent a HELLO, and their WELCOME
- * counts as a PRESENCE with the finding of the poll. */
+/* Detects another writer by polling the safekeepers' reports. Safekeepers that speak an older
+ * version of the protocol know neither PROBE nor CLAIM. The reports of a majority stand in for
+ * their answers: after a poll they are sent a HELLO, and their WELCOME counts as a PRESENCE with
+ * the finding of the poll. */
 #include <stdio.h>
 #include <string.h>
 

@@ -13,10 +13,10 @@
  *                 "next": [] } } ] } ] }
  *
  * Each incarnation of a volume is listed by itself, with the id of its journals (base/uuid.h).
- * root: the highest sequence of a root that its owners have named.
+ * root: the highest root sequence number that the volume's owners have reported.
  * heard_ms: time since the last message from the leader of the term, which connects from `writer`;
- * -1: this process has received none. connected: the leader still is, and hasn't announced that it
- * stopped writing. Random 64-bit IDs are hexadecimal strings.
+ * -1: this process has received none. connected: the leader is still connected, and hasn't
+ * announced that it stopped writing. Random 64-bit IDs are hexadecimal strings.
  *
  * "impaired" has the volumes that refuse some appends, whichever volume was asked about:
  * { UUID: "quota" or "damage" }. Older versions omit it.
@@ -30,7 +30,8 @@
 
 #include "consensus/acceptor.h"
 
-/* A PUBLISHED of branch 0 to this incarnation ends "missed_by", if that names its volume. */
+/* A special incarnation. A PUBLISHED for branch 0 that is addressed to it clears "missed_by", if
+ * "missed_by" names the message's volume. */
 #define PFS_NO_FORMER_DISK UINT64_MAX
 
 /* The JSON object of a branch, and of a configuration. NULL: out of memory. */
@@ -43,8 +44,8 @@ int pfs_report_read_config(const json_t *doc, struct pfs_config *out) PFS_MUST_U
 
 /* The UUID in a report's part about a volume. False: it has none. */
 bool pfs_report_read_uuid(const json_t *volume, uint8_t uuid[16]);
-/* A report's part about a volume, and that part's about a branch, borrowed. NULL: it has none, or
- * is NULL itself. */
+/* Find a volume's entry in a report, or a branch's entry in a volume's entry. The result is
+ * borrowed. Returns NULL if there is no such entry, or if the first argument is NULL. */
 const json_t *pfs_report_find_volume(const json_t *doc, const uint8_t uuid[16]);
 const json_t *pfs_report_find_branch(const json_t *volume, uint32_t branch);
 

@@ -27,13 +27,13 @@ struct pfs_reports {
  * answers are no error. */
 int pfs_reports_ask(const struct pfs_members *members, struct pfs_tls *tls, const uint8_t uuid[16],
                     unsigned timeout_ms, struct pfs_reports *out) PFS_MUST_USE;
-/* The same, with more say in how long to wait (consensus/link/conn.h). */
+/* Like pfs_reports_ask(), with more control over how long to wait (consensus/link/conn.h). */
 struct pfs_report_wait;
 int pfs_reports_await(const struct pfs_members *members, struct pfs_tls *tls,
                       const uint8_t uuid[16], const struct pfs_report_wait *wait,
                       struct pfs_reports *out) PFS_MUST_USE;
-/* The same as the first, through the open ones among these trunks, which may be NULL here
- * and below. */
+/* Like pfs_reports_ask(), but uses open trunks where there are any. `trunks` may be NULL, here and
+ * in the functions below. */
 struct pfs_trunks;
 int pfs_reports_ask_by(const struct pfs_members *members, struct pfs_tls *tls,
                        struct pfs_trunks *trunks, const uint8_t uuid[16], unsigned timeout_ms,
@@ -54,14 +54,16 @@ int pfs_reports_ask_majority(struct pfs_members *members, struct pfs_tls *tls,
                              struct pfs_trunks *trunks, const uint8_t uuid[16],
                              struct pfs_reports *out) PFS_MUST_USE;
 
-/* Find the highest sequence of a root that the members were told of; 0: none. Doesn't wait long for
- * a minority. Returns whether most have answered; *out is set in any case. */
+/* Find the highest root sequence number that was reported to the members; 0: none. Once a majority
+ * has answered, the others aren't waited for long. Returns whether a majority has answered; *out is
+ * set in any case. */
 bool pfs_reports_newest_root(const struct pfs_members *members, struct pfs_tls *tls,
                              struct pfs_trunks *trunks, const uint8_t uuid[16], uint64_t *out);
 
 /* The node that sent the report. False: the report doesn't say. */
 bool pfs_report_node(const struct pfs_report *report, struct pfs_peer_id *out);
-/* Whether the expected member has answered. One that has lost its disk knows nothing. */
+/* Whether the report comes from the expected member. A member that has lost its disk doesn't count,
+ * since it knows nothing. */
 bool pfs_report_is_from_member(const struct pfs_report *report);
 /* The report's part about a volume, or about a branch of it, borrowed. NULL: it has none. */
 const json_t *pfs_report_volume(const struct pfs_report *report, const uint8_t uuid[16]);

@@ -15,9 +15,9 @@
 
 struct pfs_salvage;
 
-/* members: as the catalog has them. Ask at their addresses, and at those of `also`, which may be
- * empty. uuid: of the journals. tls is borrowed, or NULL. Errors: PFS_ENOMEM. Missing answers are
- * no error. */
+/* Ask the safekeepers for their reports: the `members` that the catalog lists, and those in `also`,
+ * which may be empty. `uuid` is the id of the journals. tls is borrowed, or NULL. Errors:
+ * PFS_ENOMEM. Missing answers are no error. */
 int pfs_salvage_open(const uint8_t uuid[16], const struct pfs_config *members,
                      const struct pfs_members *also, struct pfs_tls *tls,
                      struct pfs_salvage **out) PFS_MUST_USE;
@@ -25,17 +25,19 @@ void pfs_salvage_close(struct pfs_salvage *s); /* s may be NULL */
 
 /* What the safekeepers reported when they were asked. */
 struct pfs_salvage_state {
-    bool quorum;   /* a majority of the members answers, with their disks */
-    bool lost;     /* so many answer without their disks that there is no majority for good */
-    bool damaged;  /* the same holds for one journal, counting those that have it out of service */
-    bool exists;   /* a safekeeper has the volume's own journal, */
-    bool sealed;   /* and has sealed it */
-    uint64_t root; /* the highest sequence of a root that they were told of */
+    bool quorum; /* a majority of the members answers, with their disks */
+    bool lost; /* so many members have lost their disks that there can never be a majority again */
+    /* Some journal can never have a majority again, if damaged copies also count as lost. */
+    bool damaged;
+    bool exists;       /* a safekeeper has the volume's own journal */
+    bool sealed;       /* a safekeeper has sealed the volume's own journal */
+    uint64_t root;     /* the highest root sequence number that the safekeepers know */
     char writer[128];  /* the address of a connected writer; "": there is none */
     char missing[768]; /* which members don't answer, and why */
 };
 const struct pfs_salvage_state *pfs_salvage_state(const struct pfs_salvage *s);
-/* The lowest LSN at which one of their copies of a journal began; 0: they had none. */
+/* The lowest LSN at which any safekeeper's copy of the branch's journal begins, according to the
+ * reports; 0: there is no copy. */
 pfs_lsn pfs_salvage_first(const struct pfs_salvage *s, uint32_t branch);
 
 struct pfs_salvage_range {

@@ -1,6 +1,6 @@
-/* Many connections in one. A *trunk* is a connection (conn.h) whose greeting wants
- * PFS_WANT_CHANNELS. It carries *channels*, each of which is to a struct pfs_conn what a socket is:
- * a stream of bytes in both directions. So a channel has its own greeting, check of rights, queues
+/* Multiplexes many connections over one. A *trunk* is a connection (conn.h) whose greeting wants
+ * PFS_WANT_CHANNELS. It carries *channels*, which are bidirectional byte streams that a struct
+ * pfs_conn can use in place of a socket. So a channel has its own greeting, check of rights, queues
  * and end. It has the rights of the trunk's certificate.
  *
  * After the greetings, a trunk carries frames:
@@ -51,8 +51,9 @@ enum pfs_frame_kind {
 struct pfs_trunk;
 struct pfs_channel;
 
-/* Stands in for epoll: it is called when a channel has got input or room for output, or has ended.
- * Whether that is still so after a step, pfs_conn_is_ready() tells. */
+/* Replaces epoll for a channel. `ready` is called when the channel has become readable or writable,
+ * or has closed. After a step, use pfs_conn_is_ready() to check whether the channel is still
+ * ready. */
 struct pfs_channel_watcher {
     void (*ready)(void *ctx);
     void *ctx;
@@ -60,7 +61,7 @@ struct pfs_channel_watcher {
 
 struct pfs_trunk_config {
     pthread_mutex_t *mu; /* outlives the channels; NULL: one thread at a time uses all of them */
-    /* There is something for pfs_trunk_flush() to send. May be NULL. */
+    /* Called when there is something for pfs_trunk_flush() to send. May be NULL. */
     void (*pending)(void *ctx);
     /* For the accepting side: take over the connection of a new channel, and set its watcher.
      * False: it is refused. */
@@ -68,10 +69,11 @@ struct pfs_trunk_config {
     void *ctx;
 };
 
-/* Use an open connection as a trunk. It stays the caller's, who polls and steps it as before, but
- * takes no messages from it. NULL: out of memory. */
+/* Use an open connection as a trunk. The caller still owns the connection, and polls and steps it
+ * as before, but takes no messages from it. NULL: out of memory. */
 struct pfs_trunk *pfs_trunk_create(struct pfs_conn *conn, const struct pfs_trunk_config *config);
-/* End all channels for this reason. Their users still free them. trunk may be NULL. */
+/* Free the trunk, and close all its channels with the reason `why`. The channels' users must still
+ * free them. `trunk` may be NULL. */
 void pfs_trunk_destroy(struct pfs_trunk *trunk, const char *why);
 
 /* Open a channel, like pfs_conn_connect(). pfs_conn_free() closes it. Errors: PFS_ENOMEM, also if
@@ -83,10 +85,11 @@ void pfs_trunk_receive(struct pfs_trunk *trunk);
 /* Send what the channels have, as far as the socket accepts it. Nothing is sent without this, so
  * the messages of all channels since the last call share a system call. */
 void pfs_trunk_flush(struct pfs_trunk *trunk);
-/* Send a BEAT; and tell whether one has arrived since the last call. */
+/* pfs_trunk_beat() sends a BEAT. pfs_trunk_take_beat() returns whether a BEAT has arrived since it
+ * was last called. */
 void pfs_trunk_beat(struct pfs_trunk *trunk);
 bool pfs_trunk_take_beat(struct pfs_trunk *trunk);
-/* How many channels it has. */
+/* The number of channels in the trunk. */
 unsigned pfs_trunk_channels(const struct pfs_trunk *trunk);
 
 /* Encode the header of a frame. */
@@ -95,7 +98,7 @@ void pfs_frame_encode(uint32_t channel, uint32_t kind, uint32_t value,
 
 /* --- for conn*.c, in place of system calls ---------------------------------------------------- */
 
-/* Returns how many bytes were accepted. After the channel's end, all are, and get lost. Errors:
+/* Returns how many bytes were accepted. A closed channel accepts and discards everything. Errors:
  * PFS_ENOMEM, without a message. */
 ssize_t pfs_channel_send(struct pfs_channel *ch, const struct iovec *iov, size_t n_iov);
 /* Append up to max bytes of input to buf, and return their number. Errors, without a message:
@@ -104,11 +107,11 @@ ssize_t pfs_channel_send(struct pfs_channel *ch, const struct iovec *iov, size_t
 struct pfs_conn_buf;
 ssize_t pfs_channel_receive(struct pfs_channel *ch, struct pfs_conn_buf *buf, size_t max,
                             const char **why_out);
-/* Whether one of these events of epoll holds. */
+/* Whether the channel is ready for one of these epoll events. */
 bool pfs_channel_is_ready(struct pfs_channel *ch, uint32_t events);
 /* pfs_conn_is_slow() of the trunk. */
 bool pfs_channel_is_slow(struct pfs_channel *ch);
-/* Close and free it. Its watcher isn't called any more. */
+/* Close and free the channel. Its watcher isn't called any more. */
 void pfs_channel_close(struct pfs_channel *ch);
 
 #endif

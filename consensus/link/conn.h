@@ -85,15 +85,17 @@ void pfs_conn_free(struct pfs_conn *conn); /* conn may be NULL */
  * change with each call that transfers data. */
 int pfs_conn_fd(const struct pfs_conn *conn);
 uint32_t pfs_conn_events(const struct pfs_conn *conn);
-/* A channel has no socket (-1). For it, this tells whether epoll would report one of the events. */
+/* For a connection over a channel, whose pfs_conn_fd() is -1: whether epoll would report one of
+ * these events. */
 bool pfs_conn_is_ready(const struct pfs_conn *conn, uint32_t events);
 enum pfs_conn_state pfs_conn_state(const struct pfs_conn *conn);
 const char *pfs_conn_why(const struct pfs_conn *conn);        /* why it is CLOSED, for people */
 const char *pfs_conn_peer(const struct pfs_conn *conn);       /* "127.0.0.1:5454", for people */
 enum pfs_reason pfs_conn_reason(const struct pfs_conn *conn); /* why it is CLOSED, for programs */
-/* Whether it is CLOSED because the other side has ended or reset it, without giving a reason. */
+/* Whether the connection is CLOSED because the peer has closed or reset it without giving a
+ * reason. */
 bool pfs_conn_was_hung_up(const struct pfs_conn *conn);
-/* Whether it waits for the name's last address to accept or refuse it. */
+/* Whether the TCP connect is still pending, on the last of the host name's addresses. */
 bool pfs_conn_is_unanswered(const struct pfs_conn *conn);
 
 /* The other side's greeting and rights; valid once the connection is OPEN. */
@@ -139,19 +141,20 @@ int pfs_conn_ask_report(const char *address, struct pfs_tls *tls, const uint8_t 
 
 struct pfs_report_request {
     const char *address; /* set by the caller; the rest begins as zeros */
-    char *text;          /* the report, which the caller frees; NULL: there is none, */
-    int err;             /* because of this error */
+    char *text;          /* the report, which the caller frees; NULL on failure */
+    int err;             /* the error, if `text` is NULL */
     char why[256];
 };
 struct pfs_report_wait {
     uint64_t timeout_ms;
-    uint64_t minority_ms; /* the timeout once most have answered; 0: the same */
+    uint64_t minority_ms; /* the timeout once a majority has answered; 0: `timeout_ms` */
     /* Called at least ten times a second; false ends the wait. May be NULL. */
     bool (*meanwhile)(void *ctx);
     void *ctx;
-    struct pfs_trunks *trunks; /* whose open trunks are used, instead of new connections; or NULL */
+    /* If not NULL, its open trunks are used instead of new connections. */
+    struct pfs_trunks *trunks;
 };
-/* The same for up to PFS_MEMBERS_MAX safekeepers at once. */
+/* Like pfs_conn_ask_report(), for up to PFS_MEMBERS_MAX safekeepers at once. */
 void pfs_conn_ask_reports(struct pfs_report_request *requests, unsigned n, struct pfs_tls *tls,
                           const uint8_t uuid[16], const struct pfs_report_wait *wait);
 

@@ -52,14 +52,16 @@ struct pfs_conn {
     struct pfs_tls_stream tls;
     struct pfs_wire_room room; /* storage for the current message */
     struct pfs_packer packer;
-    bool packed, unpacked; /* since the last tidying */
-    unsigned in_vain;      /* number of messages not to compress, after one wasn't worth it */
+    /* Compression or decompression was used since unused memory was last freed. */
+    bool packed, unpacked;
+    /* Number of messages still to send uncompressed, after one compressed poorly. */
+    unsigned in_vain;
     uint64_t busy_us, waited_us, arrived; /* TCP's statistics, when last read */
     /* According to these statistics, the link is the bottleneck. */
     bool slow;
     char peer[PFS_ADDRESS_MAX];
     char why[512];
-    bool is_wrong_program; /* a pageserver was wanted */
+    bool is_wrong_program; /* a pageserver was expected, but another program answered */
 };
 
 /* Create a connection in its first phase; host: for the connecting side. NULL: out of memory. */
@@ -84,7 +86,7 @@ static inline bool pfs_conn_met_older(const struct pfs_conn *c)
 void pfs_conn_begin(struct pfs_conn *c);
 /* How many bytes may now be read to c->in.data + c->in.end; 0: none, or it was closed. */
 size_t pfs_conn_room(struct pfs_conn *c);
-/* Process n bytes that were read there. */
+/* Process `n` bytes that were read to c->in.data + c->in.end. */
 void pfs_conn_input(struct pfs_conn *c, size_t n);
 /* Read from the channel, and process that. */
 void pfs_conn_input_channel(struct pfs_conn *c);

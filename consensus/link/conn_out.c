@@ -124,7 +124,8 @@ static void send_tls(struct pfs_conn *c, const struct iovec *head, const struct 
     _Static_assert(PFS_WIRE_HEAD_MAX < PFS_TLS_RECORD, "a head fits into a record");
     if (part > data->iov_len)
         part = data->iov_len;
-    /* Reserve room for all of it at once. If that fails, queueing the first record reports it. */
+    /* Reserve space for the whole message at once. If that fails, queueing the first record reports
+     * the error. */
     (void)pfs_conn_buf_reserve(&c->out, all + (all / PFS_TLS_RECORD + 1) * RECORD_ADDS);
     memcpy(record, head->iov_base, len);
     if (part > 0)
@@ -136,8 +137,8 @@ static void send_tls(struct pfs_conn *c, const struct iovec *head, const struct 
         pfs_conn_flush(c);
 }
 
-/* TCP knows for how long data was under way, how much arrived, and for how long the other side had
- * no room for more. */
+/* TCP's statistics say how long data was in flight, how much arrived, and how long the peer's
+ * receive window was full. */
 bool pfs_conn_is_slow(struct pfs_conn *c)
 {
     struct tcp_info info;

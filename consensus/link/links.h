@@ -9,13 +9,13 @@
  *         pfs_links_serve(links, link, now_ms) for each link among the tags;
  *     }
  *
- * The set of a user of trunks (trunks.h) opens channels instead, and has no loop of its own: each
- * of the user's turns serves all links, and settles them.
+ * If the set's user has joined trunks (trunks.h), the set opens channels instead of sockets, and
+ * needs no loop of its own: each of the user's turns serves all links, and settles them.
  *
  * The pause before dialling again is 50 ms, and doubles up to the set's maximum; a random part of
- * up to half of it is left out. It begins anew after a connection that was of use: one that brought
- * a message, or stayed open for a second. The log says once that a safekeeper is missing, and when
- * it is back.
+ * up to half of it is left out. The pause is reset after a useful connection: one that brought a
+ * message, or stayed open for a second. The log says once that a safekeeper is missing, and when it
+ * is back.
  *
  * Threads: one at a time. Only pfs_links_settle() frees links and connections, so others may use
  * the set while the loop's thread waits. They wake it if they have changed something. */
@@ -28,7 +28,8 @@
 #include "consensus/members.h"
 #include "net/poller.h"
 
-/* Someone who waits for a writer to return to restarted safekeepers must wait longer than this. */
+/* The longest pause between connection attempts. Code that waits for a writer to reconnect to
+ * restarted safekeepers must wait longer than this. */
 #define PFS_LINKS_PAUSE_MAX_MS 5000
 
 /* Users read these fields, and change only `wanted`. */
@@ -42,10 +43,11 @@ struct pfs_link {
     char why[256];                /* why it isn't open */
     uint64_t in_bytes, out_bytes; /* of earlier connections */
 
-    struct pfs_trunk_link *trunk; /* held; NULL: none */
+    struct pfs_trunk_link *trunk; /* from pfs_trunks_hold(); NULL: none */
     uint32_t watched;
     bool logged_missing;
-    bool older; /* it has just refused our version, so the next connection offers the first one */
+    /* The peer has just refused our protocol version, so the next connection offers version 1. */
+    bool older;
     unsigned retries;
     uint64_t dial_ms;   /* when to dial next */
     uint64_t opened_ms; /* when it became open */
@@ -69,13 +71,13 @@ struct pfs_links_config {
     void *ctx;
 };
 
-/* An empty set is its configuration, and zeros. */
+/* To initialize an empty set, fill in `config` and zero the rest. */
 struct pfs_links {
     struct pfs_links_config config;
     struct pfs_link *first; /* in the order in which they were added */
     unsigned n;
-    /* Set by the user while it has no room for messages. They then wait in the connections, so
-     * serve all links after clearing it. */
+    /* Set by the user while it can't accept more messages. Messages then wait in the connections,
+     * so serve all links after clearing this flag. */
     bool paused;
     uint64_t in_bytes, out_bytes; /* of all connections that have ended */
 };
@@ -102,14 +104,14 @@ void pfs_links_serve(struct pfs_links *links, struct pfs_link *link, uint64_t no
 /* The same for all links. */
 void pfs_links_serve_all(struct pfs_links *links, uint64_t now_ms);
 
-/* Call this before each wait: dials, ends connections, frees unwanted links, and tells the poller
+/* Call this before each wait: dials, closes connections, frees unwanted links, and tells the poller
  * what to wait for. Returns when to call it again at the latest; UINT64_MAX: only after events.
  * That is now_ms if there may have been callbacks, so that the user can act on them. */
 uint64_t pfs_links_settle(struct pfs_links *links, uint64_t now_ms);
 
 /* Whether the link is open, with at least this version of the protocol. */
 bool pfs_link_speaks(const struct pfs_link *link, unsigned version);
-/* Whether it is open, and a channel in a trunk. */
+/* Whether the link is open and uses a channel in a trunk. */
 bool pfs_link_is_channel(const struct pfs_link *link);
 /* "open", "connecting" or "closed". */
 const char *pfs_link_state(const struct pfs_link *link);

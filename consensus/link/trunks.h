@@ -1,20 +1,20 @@
-/* What the volumes of a process share to reach their safekeepers: one trunk (channel.h) to each
- * address, and one thread, which drives the trunks and all their users, such as quorums and
+/* Connections to safekeepers that all volumes of a process share. There is one trunk (channel.h) to
+ * each address, and one thread, which drives the trunks and all their users, such as quorums and
  * followers. A user then needs no thread and no descriptor.
  *
  * A trunk is dialled while some link (links.h) holds it, with pauses of up to a second, and kept
  * for as long as it stays open. The log says once that a safekeeper is missing, and when it is
  * back. If a safekeeper is too old for trunks, links make connections of their own, which this
- * thread drives, too. When one of those ends, the safekeeper is offered a trunk again.
+ * thread drives, too. When such a connection closes, the safekeeper is offered a trunk again.
  *
  * A trunk gets no new channel once our certificates were reloaded, or the safekeeper's has expired.
- * It is *retired* then: a new one is dialled, and the old one stays until its last channel ends.
+ * It is *retired* then: a new one is dialled, and the old one stays until its last channel closes.
  *
- * A trunk with channels has a heartbeat each second, so its users need none while they are at rest.
- * If that isn't answered before the next, the trunk is *silent*, and all users are woken.
+ * A trunk with channels has a heartbeat each second, so its users need none while they are idle. If
+ * a heartbeat isn't answered before the next, the trunk is *silent*, and all users are woken.
  *
  * The thread works in rounds: it reads the trunks, gives one turn to each user that is woken or
- * due, and then sends what all of them have said. Deadlines that are far away are put off a little,
+ * due, and then sends what the users have queued. Deadlines that are far away are put off a little,
  * so that users share wake-ups.
  *
  * Threads: any. The lock isn't held during a turn; only that of net/tls.h is taken under it. */
@@ -43,10 +43,11 @@ json_t *pfs_trunks_status(struct pfs_trunks *trunks);
 /* What all users have in common. */
 struct pfs_trunks_shared {
     struct pfs_tls *tls;
-    struct pfs_poller poller;     /* for connections of a user's own; the tag is the user */
-    unsigned beat_ms;             /* heartbeats are sent so long before each full second */
-    atomic_uint silent;           /* number of trunks that are */
-    atomic_ullong followed_bytes; /* that followers have received, and nobody has applied yet */
+    struct pfs_poller poller; /* for connections of a user's own; the tag is the user */
+    unsigned beat_ms;         /* heartbeats are sent this long before each full second */
+    atomic_uint silent;       /* number of trunks whose heartbeat went unanswered */
+    /* Bytes that followers have received but nobody has applied yet. */
+    atomic_ullong followed_bytes;
 };
 
 #define PFS_BEAT_MS 1000
@@ -63,8 +64,8 @@ struct pfs_trunks_shared *pfs_trunks_shared(struct pfs_trunks *trunks);
 /* Embedded in its owner. */
 struct pfs_trunks_user {
     struct pfs_trunks *trunks; /* NULL: it hasn't joined any */
-    /* Must not wait for the network or a disk. Returns when the next turn is due at the latest, by
-     * pfs_mono_ms(); UINT64_MAX: only when it is woken. */
+    /* Runs one turn of the user. Must not wait for the network or a disk. Returns when the next
+     * turn is due at the latest, by pfs_mono_ms(); UINT64_MAX: only when it is woken. */
     uint64_t (*turn)(void *ctx);
     void *ctx;
 
@@ -77,10 +78,11 @@ struct pfs_trunks_user {
 /* Begin to give turns to a user whose first three fields are set. Until then, waking it does
  * nothing. */
 void pfs_trunks_join(struct pfs_trunks_user *user);
-/* Returns after its last turn, when what it has sent was offered to the sockets. Its links must
- * have been released. Not to be called in a turn, nor with a lock that turns take. */
+/* Stop giving turns to a user. Returns after the user's last turn, once its output has been offered
+ * to the sockets. Its links must have been released. Don't call this in a turn, or with a lock that
+ * turns take. */
 void pfs_trunks_leave(struct pfs_trunks_user *user);
-/* Give the user a turn soon; if it is having one, another. */
+/* Give the user a turn soon. If its turn is running now, it gets another one afterwards. */
 void pfs_trunks_wake(struct pfs_trunks_user *user);
 /* Memory for use within one turn, aligned like malloc's. NULL: out of memory. */
 void *pfs_trunks_scratch(struct pfs_trunks *trunks, size_t bytes);
@@ -90,7 +92,7 @@ void *pfs_trunks_scratch(struct pfs_trunks *trunks, size_t bytes);
 /* An address to which a trunk is kept. */
 struct pfs_trunk_link;
 
-/* Have a trunk dialled, until it is put back. NULL: out of memory. */
+/* Keep a trunk to this address connected until pfs_trunks_put() is called. NULL: out of memory. */
 struct pfs_trunk_link *pfs_trunks_hold(struct pfs_trunks *trunks, const char *address);
 void pfs_trunks_put(struct pfs_trunk_link *link);
 
@@ -99,11 +101,12 @@ void pfs_trunks_put(struct pfs_trunk_link *link);
  * PFS_ENOMEM. */
 int pfs_trunks_connect(struct pfs_trunk_link *link, struct pfs_trunks_user *user,
                        const struct pfs_greeting *own, struct pfs_conn **out) PFS_MUST_USE;
-/* A connection to the old safekeeper has ended, so it may have been updated. */
+/* Offer a trunk again to a safekeeper that was too old for trunks. Call this when a connection to
+ * it has closed, since it may have been upgraded. */
 void pfs_trunks_offer_again(struct pfs_trunk_link *link);
 
 /* Open a channel for a thread that drives it itself, if there is an open trunk to the address.
- * NULL: there is none, or it has no room. */
+ * NULL: there is none, or it can't take another channel. */
 struct pfs_conn *pfs_trunks_try(struct pfs_trunks *trunks, const char *address,
                                 const struct pfs_greeting *own, struct pfs_channel_watcher watcher);
 

@@ -10,7 +10,7 @@
 struct pfs_trunks {
     struct pfs_trunks_shared shared;
     pthread_t thread;
-    void *scratch; /* the thread's */
+    void *scratch; /* used only by the thread */
     size_t scratch_bytes;
 
     pthread_mutex_t mu; /* guards all below, the links, and their trunks and channels */
@@ -20,20 +20,20 @@ struct pfs_trunks {
     struct pfs_trunk_link *links;
     struct pfs_trunks_user *users, *first_woken, **after_woken;
     unsigned n_woken;
-    uint64_t due_ms; /* no user is due before */
+    uint64_t due_ms; /* no user is due before this time */
 };
 
-/* Have the thread begin another round, with a turn for a user, or for all. The first two are
- * callbacks of channel.h. */
+/* Make the thread begin another round. The second function also gives one user a turn, and the
+ * third gives all users a turn. The first two serve as callbacks for channel.h. */
 void pfs_trunks_wake_thread(void *trunks);
 void pfs_trunks_wake_user(void *user);
 void pfs_trunks_wake_users(struct pfs_trunks *all);
 
 /* Read the trunk that the poller has reported. False: the tag is a user's. */
 bool pfs_trunks_serve(struct pfs_trunks *all, const void *tag, uint64_t now_ms);
-/* Before each wait: dial, send, and end connections. Returns when this is due again. */
+/* Before each wait: dial, send, and close connections. Returns when this is due again. */
 uint64_t pfs_trunks_settle(struct pfs_trunks *all, uint64_t now_ms);
-/* Close and free all trunks, after the thread has ended. */
+/* Close and free all trunks, after the thread has exited. */
 void pfs_trunks_release_links(struct pfs_trunks *all);
 
 #endif

@@ -5,9 +5,9 @@
  *     DIR/journal/     segments (wal/rawlog.h) with the same bytes as the writer's, so that
  *                      `pagefs journal dump` can read them
  *
- * It doesn't sync the journal itself, but tells when a sync is needed
- * (pfs_disk_acceptor_wants_sync()). The caller syncs many of them together
- * (pfs_disk_acceptor_sync()); only then the answers that depend on that are sent.
+ * It doesn't sync the journal itself, but reports when a sync is needed
+ * (pfs_disk_acceptor_wants_sync()). The caller syncs many acceptors together
+ * (pfs_disk_acceptor_sync()); answers that depend on a sync are sent only after it.
  *
  * After an error it must be closed and opened again, as after a crash. The only exception is
  * PFS_ENOSPC for an append, which is refused and treated as a lost message. Threads: one at a
@@ -43,13 +43,15 @@ struct pfs_disk_acceptor_config {
 int pfs_disk_acceptor_open(const struct pfs_disk_acceptor_config *config,
                            struct pfs_disk_acceptor **out) PFS_MUST_USE;
 void pfs_disk_acceptor_close(struct pfs_disk_acceptor *hosted); /* doesn't sync */
-/* Read the control file of an acceptor that isn't open. Its journal ends at the LSN there or later.
- * Errors: those of open. */
+/* Read the control file of an acceptor that isn't open. The journal's end is reported as the file's
+ * commit LSN; the real end may be later.
+ * Errors: those of pfs_disk_acceptor_open(). */
 int pfs_disk_acceptor_peek(const struct pfs_disk_acceptor_config *config,
                            struct pfs_acceptor *out) PFS_MUST_USE;
 
-/* Handle a message, or the passing of a second. may_trim: the sender may let us drop journal that
- * we have. *rests: call pfs_disk_acceptor_settle(). */
+/* Handle a message, or the once-a-second tick. `may_trim`: the sender has the right to make us drop
+ * journal. If the tick sets *rests, the branch is idle, and the caller should call
+ * pfs_disk_acceptor_settle(). */
 int pfs_disk_acceptor_receive(struct pfs_disk_acceptor *hosted, const struct pfs_message *m,
                               bool may_trim) PFS_MUST_USE;
 int pfs_disk_acceptor_tick(struct pfs_disk_acceptor *hosted, bool *rests) PFS_MUST_USE;
@@ -61,7 +63,8 @@ void pfs_disk_acceptor_unreachable(struct pfs_disk_acceptor *hosted, struct pfs_
  * tick says that the branch is idle, and before closing. Takes a sync. */
 int pfs_disk_acceptor_settle(struct pfs_disk_acceptor *hosted) PFS_MUST_USE;
 
-/* Whether a FLUSH is pending; and sync everything written, then continue. */
+/* The first function returns whether a FLUSH is pending. The second syncs everything written, and
+ * then lets the state machine continue. */
 bool pfs_disk_acceptor_wants_sync(const struct pfs_disk_acceptor *hosted);
 int pfs_disk_acceptor_sync(struct pfs_disk_acceptor *hosted) PFS_MUST_USE;
 

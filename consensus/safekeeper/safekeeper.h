@@ -52,12 +52,13 @@ void pfs_safekeeper_stop(struct pfs_safekeeper *sk);
 /* Reload the certificates, even if their files look the same. Async-signal-safe. */
 void pfs_safekeeper_reload(struct pfs_safekeeper *sk);
 
-/* Whether the loop is running; and whether the disk works, too. Threads: any. */
+/* pfs_safekeeper_runs() returns whether the event loop is running; pfs_safekeeper_healthy() also
+ * requires that the disk works. Threads: any. */
 bool pfs_safekeeper_runs(struct pfs_safekeeper *sk);
 bool pfs_safekeeper_healthy(struct pfs_safekeeper *sk);
 
-/* Why writers can't count on it, so that no other safekeeper should be stopped now: a constant
- * line, or NULL. Threads: any. */
+/* Why writers can't rely on this safekeeper, as a constant line of text; NULL if it is ready. While
+ * it isn't ready, no other safekeeper should be stopped. Threads: any. */
 const char *pfs_safekeeper_why_unready(struct pfs_safekeeper *sk);
 
 /* Metrics of the last second for Prometheus. The caller frees the text; NULL: out of memory.

@@ -2,8 +2,8 @@
  * the syncs and the answers to writers, and only a bounded amount goes out in each turn, so commits
  * don't wait for it. Old journal is first read by a thread, so that the loop finds it in memory.
  *
- * A follower that has got all there was gets more only after a pause, so that a stream of commits
- * doesn't cost a message and its wake-ups for each.
+ * A follower that has caught up gets more only after a pause, so that a stream of commits doesn't
+ * cost a message and its wake-ups for each.
  *
  * A feed is queued when its branch has moved, so idle branches cost nothing and can stay closed. */
 #include <stdlib.h>

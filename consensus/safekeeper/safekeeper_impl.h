@@ -103,14 +103,15 @@ struct sk_client {
     bool follows;     /* it has feeds */
     bool ending;      /* its leaders are about to leave */
     uint64_t beat_ms; /* when its last BEAT came, by sk->awake_ms */
-    const char *cut;  /* why we end it; NULL: we don't */
+    const char *cut;  /* why we are closing the connection; NULL: we aren't */
 
-    struct pfs_trunk *trunk; /* NULL: it isn't one */
+    struct pfs_trunk *trunk; /* NULL: the connection isn't a trunk */
     struct sk_client *next_trunk;
-    struct pfs_safekeeper *sk; /* of a trunk or a channel */
+    struct pfs_safekeeper *sk; /* set for trunks and channels */
     bool is_channel;
-    const struct sk_client *carrier; /* its trunk, whose beat_ms counts, too; NULL: none */
-    bool ready;                      /* it is a channel that waits to be served */
+    /* A channel's trunk, whose `beat_ms` also counts for the channel; NULL: none. */
+    const struct sk_client *carrier;
+    bool ready; /* it is a channel that waits to be served */
     struct sk_client *next_ready;
 };
 
@@ -120,7 +121,7 @@ struct sk_volume {
     struct sk_volume *next;
     struct sk_branch *branches;
     uint64_t bytes; /* of journal, in all its branches */
-    uint64_t root;  /* the highest sequence of a root that an owner has told; or 0 */
+    uint64_t root;  /* the highest root sequence number that an owner has reported; or 0 */
     bool root_is_synced;
     unsigned n_branches;
     bool over; /* its quota is exhausted: appends are refused */
@@ -147,7 +148,7 @@ struct sk_branch {
     uint64_t used_ms;
     uint64_t bytes;    /* of journal; an estimate while it is closed */
     pfs_lsn published; /* everything below is in object storage, says the volume's owner */
-    bool trim_due;     /* it wasn't trimmed since that was said */
+    bool trim_due;     /* not trimmed since `published` was last reported */
     bool shrink_due;   /* it may take more space than its journal needs */
 
     int err; /* why it is out of service; try again at retry_ms */
@@ -156,9 +157,11 @@ struct sk_branch {
 
     struct pfs_presence presence;
     pfs_term heard_term; /* term of the leader from which a message last came; 0: a candidate */
-    uint64_t heard_from, heard_ms;    /* its id; when that was, by sk->awake_ms */
-    char heard_at[PFS_ADDRESS_MAX];   /* address of that leader */
-    const struct sk_client *heard_on; /* NULL: that connection has ended, or the leader has left */
+    /* That leader's id, and the time of its message by sk->awake_ms. */
+    uint64_t heard_from, heard_ms;
+    char heard_at[PFS_ADDRESS_MAX]; /* address of that leader */
+    /* The leader's connection; NULL: it has closed, or the leader has left. */
+    const struct sk_client *heard_on;
     struct sk_route routes[SK_ROUTES];
     struct sk_route asker; /* sender of the request being answered */
     struct sk_feed *feeds; /* its followers */
@@ -193,7 +196,7 @@ struct sk_counts {
     uint64_t accepted, ended_badly, appends, append_bytes, followed_bytes;
     uint64_t syncs, sync_errors, sync_ns;
     uint64_t sync_buckets[8];     /* up to 0.25, 0.5, 1, 2, 4, 16, 64 ms, and more */
-    uint64_t bytes_in, bytes_out; /* of ended connections */
+    uint64_t bytes_in, bytes_out; /* totals of closed connections */
 };
 
 struct pfs_safekeeper {
@@ -208,19 +211,22 @@ struct pfs_safekeeper {
     atomic_bool stop, reload;
 
     uint64_t now_ms;
-    uint64_t awake_ms;            /* a clock that stands still when the loop does */
+    uint64_t awake_ms;            /* a clock that doesn't advance while the loop is stalled */
     uint64_t return_ms, doubt_ms; /* see struct pfs_hearing */
-    uint64_t tick_ms;             /* the earliest time for the next one */
+    uint64_t tick_ms;             /* the earliest time for the next tick */
     bool bad;                     /* a disk failure was found in this tick */
-    uint64_t accept_from_ms;      /* no connections are accepted before */
+    uint64_t accept_from_ms;      /* no connections are accepted before this time */
     unsigned warnings;            /* since the last tick */
     uint64_t stranger_logged_ms;  /* when it was last logged that the wrong peer answers */
-    uint64_t mistaken_until_ms; /* a leader has lately addressed another incarnation of this node */
-    char missed_by[PFS_UUID_TEXT]; /* a volume that expects one, says its pageserver; "": none */
-    uint64_t log_unready_ms;       /* why it isn't ready isn't logged before */
+    /* Not ready until this time, because a leader has addressed another incarnation of this
+     * node. */
+    uint64_t mistaken_until_ms;
+    /* A volume that expects this node's former disk, according to its pageserver; "": none. */
+    char missed_by[PFS_UUID_TEXT];
+    uint64_t log_unready_ms; /* `why_unready` isn't logged before this time */
     struct sk_client *clients;
     unsigned n_clients;
-    struct sk_client *trunks;   /* those of them that carry channels */
+    struct sk_client *trunks;   /* the clients that carry channels */
     struct sk_client *channels; /* not among the clients */
     unsigned n_channels;
     struct sk_client *first_ready, *last_ready;
@@ -231,7 +237,7 @@ struct pfs_safekeeper {
     unsigned n_volumes, n_branches, n_open;
     struct sk_branch *buckets[SK_BUCKETS];
     struct sk_branch *dirty;
-    struct sk_feed *feeds, *last_feed; /* those that may have something to send */
+    struct sk_feed *feeds, *last_feed; /* queue of feeds that may have something to send */
     unsigned n_feeds, n_feeds_queued;
     bool deleted;      /* the files of some branches must be removed */
     unsigned settling; /* how many pfs_disk_acceptor_settle() calls this tick still allows */
@@ -244,24 +250,25 @@ struct pfs_safekeeper {
     pthread_mutex_t metrics_mu;
     char *metrics;                   /* guarded by metrics_mu: as of the last tick */
     _Atomic uint64_t turn_ms;        /* of the last turn */
-    atomic_bool failing;             /* as of the last tick, or later */
+    atomic_bool failing;             /* a disk failure was found in the last tick, or since */
     const char *_Atomic why_unready; /* as of the last tick; NULL: it is ready */
 };
 
 /* --- safekeeper_clients.c --------------------------------------------------------------------- */
 
 void sk_clients_accept(struct pfs_safekeeper *sk);
-/* Whether there are as many connections as allowed, with those to peers. */
+/* Whether the connection limit is reached, counting connections to peers. */
 bool sk_clients_full(const struct pfs_safekeeper *sk);
 /* Send and receive data, and process messages. */
 void sk_client_serve(struct pfs_safekeeper *sk, struct sk_client *client);
-/* Pass a message to its branch, which is made first if it is new and `create` is set. client NULL:
- * the message is a peer's answer. */
+/* Pass a message to its branch, which is created first if it is new and `create` is set. client
+ * NULL: the message is a peer's answer. */
 void sk_deliver(struct pfs_safekeeper *sk, struct sk_client *client,
                 const struct pfs_segment_id *whose, const struct pfs_message *m, bool create);
-/* Log a warning about a connection. Anybody can cause these, so only a few per second are. */
+/* Log a warning about a connection. Anybody can cause such warnings, so only a few per second are
+ * logged. */
 void sk_warn(struct pfs_safekeeper *sk, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-/* Whether it only remains to be freed. */
+/* Whether the client's connection has closed, so that the client only remains to be freed. */
 bool sk_client_has_ended(const struct sk_client *client);
 /* Free a client that has ended and is in no list, and what refers to it. */
 void sk_client_free(struct pfs_safekeeper *sk, struct sk_client *client);
@@ -274,12 +281,13 @@ struct pfs_greeting sk_greeting(const struct pfs_safekeeper *sk);
 
 /* --- safekeeper_channels.c -------------------------------------------------------------------- */
 
-/* The client has greeted as a trunk; and any client has ended. */
+/* Call sk_trunk_begin() when a client has greeted as a trunk. Call sk_trunk_end() when any client's
+ * connection has closed; it does nothing unless the client is a trunk. */
 void sk_trunk_begin(struct pfs_safekeeper *sk, struct sk_client *client);
 void sk_trunk_end(struct pfs_safekeeper *sk, struct sk_client *client);
-/* Send what was said on channels. Also called by syncs; takes send_mu. */
+/* Send the output that is queued on channels. Also called by syncs; takes `send_mu`. */
 void sk_trunks_flush(struct pfs_safekeeper *sk);
-/* Have the channels served whose time is up. */
+/* Queue the channels that have closed, or whose deadline has come, to be served. */
 void sk_channels_tick(struct pfs_safekeeper *sk);
 /* Serve the channels that are ready, in order and for a limited time. */
 void sk_channels_serve(struct pfs_safekeeper *sk);
@@ -326,7 +334,7 @@ bool sk_volume_may_add(const struct pfs_safekeeper *sk, const struct pfs_rights 
 /* Open the branch if it is closed. Errors: PFS_ENOENT it doesn't exist, and `create` isn't set;
  * others: it is out of service, which was logged. */
 int sk_branch_open(struct sk_branch *b, bool create) PFS_MUST_USE;
-/* Read its state without opening it, which takes a moment. */
+/* Read the branch's state without the cost of opening the branch. */
 int sk_branch_peek(struct sk_branch *b, struct pfs_acceptor *out) PFS_MUST_USE;
 void sk_branch_close(struct sk_branch *b);
 /* The branch has failed: close it, so that only what is on disk counts, as after a crash. */
@@ -336,7 +344,7 @@ void sk_branch_receive(struct sk_branch *b, struct sk_client *client, const stru
 /* Handle a LIVE message: mark the branches that the volume has deleted. */
 void sk_branches_live(struct pfs_safekeeper *sk, const struct pfs_segment_id *whose,
                       const struct pfs_message *m);
-/* Remove its files. Errors: those of the files; may be repeated. */
+/* Remove the branch's files. Errors: those of the file operations; the call may be repeated. */
 int sk_branch_remove(struct sk_branch *b) PFS_MUST_USE;
 void sk_branches_tick(struct pfs_safekeeper *sk);
 
@@ -395,7 +403,7 @@ void sk_feeds_release(struct pfs_safekeeper *sk);
 
 /* --- safekeeper_space.c ----------------------------------------------------------------------- */
 
-/* Measure the size of its journal. */
+/* Measure the size of the branch's journal. */
 void sk_space_measure(struct sk_branch *b);
 /* pfs_disk_acceptor_config.may_grow */
 bool sk_space_may_grow(void *ctx, struct pfs_disk_acceptor *hosted, uint64_t bytes);
@@ -404,7 +412,7 @@ void sk_space_check(struct pfs_safekeeper *sk);
 /* --- safekeeper_root.c ------------------------------------------------------------------------ */
 
 void sk_root_load(struct pfs_safekeeper *sk, struct sk_volume *v);
-/* An owner has told the number of its root. */
+/* Record the root sequence number that the volume's owner has reported. */
 void sk_root_note(struct pfs_safekeeper *sk, struct sk_volume *v, uint64_t root);
 /* Call this before journal of the volume is dropped. */
 void sk_root_sync(struct pfs_safekeeper *sk, struct sk_volume *v);

@@ -1,5 +1,6 @@
-/* Keeps track of each branch's leader (consensus/presence.h): on which connection it is, and when
- * that was last heard from. Time in which this process stood still isn't the leader's silence. */
+/* Keeps track of each branch's leader (consensus/presence.h): which connection it uses, and when
+ * that connection was last heard from. Time during which this process was stalled doesn't count as
+ * the leader's silence. */
 #include <string.h>
 
 #include "base/bytes.h"

@@ -1,7 +1,8 @@
-/* Whether writers can count on this safekeeper, so that another one may be stopped without a pause.
- * This is advice for whoever restarts safekeepers; no commit depends on it. It needs no other
- * safekeeper and no writer, so a new cluster gets ready, too. That a closed volume lacks its
- * copy here, it can only learn from a pageserver (fs/node/lost_disks.h). */
+/* Decides whether this safekeeper is ready: whether writers can rely on it, so that another
+ * safekeeper may be stopped without pausing commits. This is advice for whoever restarts
+ * safekeepers; no commit depends on it. Readiness needs no other safekeeper and no writer, so a new
+ * cluster becomes ready, too. Only a pageserver can tell this safekeeper that it lacks its copy of
+ * a closed volume (fs/node/lost_disks.h). */
 #include <string.h>
 
 #include "base/log.h"

@@ -12,7 +12,7 @@ struct listing {
     struct pfs_safekeeper *sk;
     json_t *branches, *damaged;
     uint64_t until_ns;           /* until then, unused branches are opened */
-    struct pfs_acceptor *peeked; /* room for a branch that isn't open */
+    struct pfs_acceptor *peeked; /* buffer for the state of a branch that isn't open */
 };
 
 #define OPENING_NS (PFS_NS_PER_S / 5) /* everything else waits meanwhile */

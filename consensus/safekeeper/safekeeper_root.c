@@ -1,10 +1,12 @@
-/* Keeps the number of each volume's newest root, by which a copy under the volume's own name is
- * known to be behind (docs/design/object-storage.md).
+/* Stores the sequence number of each volume's newest root in object storage. The number reveals
+ * when a copy that is used under the volume's own name is out of date
+ * (docs/design/object-storage.md).
  *
  * The file has the number and its checksum, 8 bytes each, and is overwritten in place. A volume may
- * get a root each second, so it is only synced before journal is dropped: until then, a root that a
- * power cut has made us forget lacks nothing that isn't here. Errors never hold up that dropping,
- * which may be what frees the disk; the other safekeepers know the number, too. */
+ * get a new root each second, so the file is synced only before journal is dropped. Until then,
+ * losing the number in a power cut is harmless, because the journal here still has everything that
+ * an older root lacks. Errors never prevent the dropping of journal, which may be what frees the
+ * disk; the other safekeepers know the number, too. */
 #include <stdlib.h>
 
 #include "base/bytes.h"

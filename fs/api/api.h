@@ -1,10 +1,10 @@
-/* The one entrance for requests about a volume. A request is a JSON object:
+/* The single entry point for requests about a volume. A request is a JSON object:
  *
  *     {"op": "branch.create", "name": "dev", "from": "main@-5min"}
  *
- * and so is its answer; pagefs(5) lists them. All that is known about an operation stands in its
- * row (operation.h). The control sockets, the pageserver's call, mkdir in branches/ and fs/client
- * only find out who asks, and carry the request here and the answer back. On the way, a failure is
+ * and so is its answer; pagefs(5) lists them. Each operation is defined by one row of a table
+ * (operation.h). The control sockets, the pageserver's call, mkdir in branches/ and fs/client only
+ * identify the caller, and carry the request here and the answer back. A failure is transmitted as
  *
  *     {"error": {"code": "EEXIST", "errno": 17, "text": "..."}}
  *
@@ -17,8 +17,8 @@
 #include "fs/node/node.h"
 #include "net/rights.h"
 
-/* Who asks; one of the two is set. A principal that is NULL is the owner: this process, or whoever
- * may open the volume's directory for writing. */
+/* The caller of an operation; one of the two fields is set. A NULL principal is the volume's owner:
+ * this process, or whoever may open the volume's directory for writing. */
 struct pfs_principal {
     const struct pfs_rights *certificate; /* another machine */
     const struct pfs_user *user;          /* another user of this machine (principal.h) */
@@ -33,7 +33,7 @@ int pfs_api_call(struct pfs_node *node, const struct pfs_principal *principal,
 /* The same for the owner, without an answer. Takes the request; NULL: it couldn't be built. */
 int pfs_api_change(struct pfs_node *node, json_t *request) PFS_MUST_USE;
 
-/* Takes a list that may be very long (the files of a diff) element by element. */
+/* Callbacks that receive a possibly very long list (the files of a diff) element by element. */
 struct pfs_api_list {
     /* Called first, with the fields that the answer has so far, which it may remove; key: the
      * list's name. */
@@ -43,7 +43,8 @@ struct pfs_api_list {
     void *ctx;
 };
 
-/* Like pfs_api_call(), but passes such a list to `list`. *answer has the fields behind it. */
+/* Like pfs_api_call(), but passes the answer's long list to `list`. *answer gets the fields that
+ * follow the list. */
 int pfs_api_stream(struct pfs_node *node, const struct pfs_principal *principal,
                    const json_t *request, const struct pfs_api_list *list,
                    json_t **answer) PFS_MUST_USE;
@@ -52,10 +53,10 @@ int pfs_api_stream(struct pfs_node *node, const struct pfs_principal *principal,
 int pfs_api_serve(void *ctx, const struct pfs_rights *rights, const char *text, size_t len,
                   char **answer) PFS_MUST_USE;
 
-/* What to send: the answer or, if err is set, one with the error and this thread's message. Takes
- * the answer, which may be NULL after an error. NULL: out of memory. */
+/* Build the reply to send: the answer or, if err is set, an error object with this thread's
+ * message. Takes the answer, which may be NULL after an error. NULL: out of memory. */
 json_t *pfs_api_answer(int err, json_t *answer);
-/* The reverse: turn an answer with "error" into that error, and free it. Returns 0 for others. */
+/* If *answer has the field "error", free the answer and return that error. Otherwise return 0. */
 int pfs_api_judge(json_t **answer) PFS_MUST_USE;
 
 #endif

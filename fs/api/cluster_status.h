@@ -19,7 +19,7 @@ extern const struct pfs_metric pfs_stage_metrics[]; /* the last row has no name 
 int pfs_cluster_status_ask(struct pfs_served_volume *served, struct pfs_volume *vol,
                            const json_t *request, json_t *answer) PFS_MUST_USE;
 
-/* Sum a volume up, from the reports of its safekeepers: set the fields "writers" (a list of
+/* Summarize a volume from the reports of its safekeepers: set the fields "writers" (a list of
  * "branch" and "writer"), "n_branches", and the lags of all branches together. */
 struct pfs_node;
 struct pfs_reports;

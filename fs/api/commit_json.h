@@ -1,4 +1,5 @@
-/* Chooses among the commits of a cluster, and describes them as pagefs(5) says for pg.log. */
+/* Filters the commits of a Postgres cluster, and converts them to the JSON that pagefs(5) describes
+ * for pg.log. */
 #ifndef PFS_API_COMMIT_JSON_H
 #define PFS_API_COMMIT_JSON_H
 

@@ -16,7 +16,7 @@ int pfs_control_ask(int volume_dirfd, const char *line, unsigned timeout_s,
  * object of any size. Errors: PFS_EIO no answer, or it is no object; PFS_ENOMEM. */
 int pfs_control_answer(int fd, json_t **reply_out) PFS_MUST_USE;
 /* The same, but a long list (control_peer.h) goes to `list` as it arrives, and *reply_out has the
- * fields behind it. Errors: also those of `list`. */
+ * fields that follow the list. Errors: also those of `list`. */
 struct pfs_api_list;
 int pfs_control_answer_list(int fd, const struct pfs_api_list *list,
                             json_t **reply_out) PFS_MUST_USE;

@@ -14,10 +14,10 @@
 
 struct pfs_control_peer {
     int fd;
-    bool gone;        /* it accepts no more data */
+    bool gone;        /* the client accepts no more data */
     bool has_list;    /* a list has begun */
     size_t n;         /* elements of that list so far */
-    uint64_t sent_ns; /* monotonic: when it last got something */
+    uint64_t sent_ns; /* monotonic: when data was last sent to the client */
     size_t len;       /* bytes in out */
     char out[16384];
 };

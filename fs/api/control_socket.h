@@ -19,11 +19,12 @@
 
 #define PFS_CONTROL_NAME        "control"
 #define PFS_CONTROL_LINE_MAX    65536
-#define PFS_CONTROL_CLIENTS_MAX 32 /* are answered at a time; others wait */
+#define PFS_CONTROL_CLIENTS_MAX 32 /* clients served at a time; others wait */
 
 struct pfs_control;
 
-/* Whether this operation is sent as a single word, which is all that older mounts know of it. */
+/* Whether this operation is sent as a single word instead of JSON. Older mounts understand only
+ * that form of it. */
 bool pfs_control_is_word(const char *op);
 
 /* Listen, and answer in separate threads. The caller holds the volume's write lock, so an existing

@@ -5,7 +5,7 @@
 
 #include "fs/api/principal.h"
 
-/* Has a socket for each mount of root, named after the mount's device: "0:52". */
+/* This directory has a socket for each mount that root runs, named after its device: "0:52". */
 #define PFS_DELEGATION_DIR "/run/pagefs"
 
 /* Find out who is at the other end of the connection fd, and what is granted to that user. The

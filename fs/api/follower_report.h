@@ -16,20 +16,21 @@ struct pfs_follow_report {
     char kind[16], dir[PATH_MAX], branch[256], source[1024];
     char problem[1024];
     uint64_t pid;
-    uint64_t turn_ns, checked_ns; /* when the agent's last turn began, and when it reported */
+    uint64_t turn_ns, checked_ns; /* when the agent's last iteration began, and when it reported */
     uint64_t as_of_ns;            /* the branch has the source's commits until then */
     uint64_t fresh_ns;            /* the same by the agent's clock */
     uint64_t source_lsn;
     char gaps[1024]; /* what may differ from the source (pg/policy/follower_gaps.h) */
-    uint64_t n_gaps; /* without what is only copied once */
+    uint64_t n_gaps; /* number of gaps, excluding objects that are only copied once */
     bool has_begun, has_seen_primary, is_streaming;
-    bool is_copying;   /* the agent doesn't report until that has ended */
-    bool needs_resync; /* the problem won't pass without the user */
+    bool is_copying;   /* the agent is copying, and doesn't report until it has finished */
+    bool needs_resync; /* the problem persists until the user acts */
 };
 
-/* Replace the report, or remove it if that is NULL. If this fails, the old one goes stale. */
+/* Replace the stored report, or remove it if `report` is NULL. If this fails, the old report goes
+ * stale. */
 void pfs_follow_report_write(const char *volume, const struct pfs_follow_report *report);
-/* Zeros if there is none. */
+/* Read the report. Returns zeros if there is none. */
 struct pfs_follow_report pfs_follow_report_read(const char *volume);
 /* Whether its agent still runs and reports. */
 bool pfs_follow_report_is_live(const struct pfs_follow_report *report);

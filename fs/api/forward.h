@@ -4,14 +4,15 @@
 
 #include "fs/api/operation.h"
 
-/* Send a request, and add the pageserver's answer to `answer`. h: NULL, or the volume as it is open
- * here, whose catalog then has the changes. Errors: those of the operation; PFS_EIO it is unknown
- * whether it was carried out. */
+/* Send a request, and add the pageserver's answer to `answer`. vol: NULL, or the volume as it is
+ * open here, whose catalog then has the changes. Errors: those of the operation; PFS_EIO it is
+ * unknown whether it was carried out. */
 int pfs_forward_ask(struct pfs_served_volume *served, struct pfs_volume *vol, const json_t *request,
                     json_t *answer) PFS_MUST_USE;
 
-/* The same after committing what was written here, and letting go of the branches that it takes
- * away. op is NULL if only the pageserver may know the operation. */
+/* Like pfs_forward_ask(), but first commit what this node has written, and release the branches
+ * that the operation replaces or deletes. op is NULL if this node doesn't know the operation; the
+ * pageserver still may. */
 int pfs_forward(struct pfs_node *node, const struct pfs_operation *op, const json_t *request,
                 json_t *answer) PFS_MUST_USE;
 

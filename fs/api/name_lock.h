@@ -12,8 +12,9 @@ struct pfs_name_lock {
     struct pfs_name_lock *next;
 };
 
-/* Take a lock, when none of the same kind and name is held, before any other lock. Stopping a
- * server may take minutes, so the user may give up meanwhile. Errors: PFS_ECANCELED. */
+/* Wait until no lock of the same kind and name is held, and take the lock. It comes first in the
+ * lock order. The holder may take minutes to stop a server, so the wait can be canceled. Errors:
+ * PFS_ECANCELED. */
 int pfs_name_lock_acquire(struct pfs_node *node, struct pfs_name_lock *lock) PFS_MUST_USE;
 /* Does nothing if the lock isn't held. */
 void pfs_name_lock_release(struct pfs_node *node, const struct pfs_name_lock *lock);

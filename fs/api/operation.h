@@ -1,6 +1,6 @@
 /* The table of operations. Each row stands beside its function, at the end of a file op_*.c.
  *
- * What a row leaves out is taken in the safest way: the operation changes the volume, runs in the
+ * Fields that a row omits have the safest defaults: the operation changes the volume, runs in the
  * process that has the volume, and is refused to all but the owner. */
 #ifndef PFS_API_OPERATION_H
 #define PFS_API_OPERATION_H
@@ -9,12 +9,13 @@
 #include "fs/store/stats_json.h"
 #include "fs/volume/grants.h"
 
-/* A row names only what it needs. */
+/* A row initializes only the fields that it needs. */
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers"
 
 #define PFS_FIELDS_MAX 16
 
-/* JSON knows text, booleans and numbers. The rest says how people type them. */
+/* The type of a request's field. In JSON it is text, a boolean or a number; the finer types say in
+ * which form users enter the value. */
 enum pfs_field_type {
     PFS_FIELD_TEXT,
     PFS_FIELD_POINT, /* text: a point in history */
@@ -34,27 +35,30 @@ struct pfs_field {
 };
 
 enum pfs_place {
-    PFS_AT_OWNER,  /* the process that has the volume; others forward the request */
-    PFS_AT_READER, /* any that reads the volume, since the answer may not fit into a message */
+    PFS_AT_OWNER, /* the process that has the volume; others forward the request */
+    /* Any process that reads the volume, since the answer may not fit into a message. */
+    PFS_AT_READER,
     PFS_AT_DAEMON, /* the mount or pageserver that is asked */
-    PFS_AT_LOCAL,  /* the same, but never for another machine */
-    PFS_AT_PREFIX, /* any pageserver of many volumes; it is about all of them (prefix.h) */
+    PFS_AT_LOCAL,  /* like PFS_AT_DAEMON, but never for another machine */
+    PFS_AT_PREFIX, /* any pageserver of a prefix; the request is about all its volumes (prefix.h) */
 };
 
-/* Whatever writes a branch must let go of it before it is taken away. */
+/* Which branches an operation replaces or deletes. Their writer must release them first. */
 enum pfs_takes {
     PFS_TAKES_NOTHING,
-    PFS_TAKES_BRANCH,     /* the one in the field "name" */
-    PFS_TAKES_AND_PARENT, /* its parent, too */
+    PFS_TAKES_BRANCH,     /* the branch in the field "name" */
+    PFS_TAKES_AND_PARENT, /* that branch and its parent */
     PFS_TAKES_FOR_GOOD,
 };
 
-/* What the role compute must not do to reserved branches and names (fs/volume/reserved.h). */
+/* What an operation does to branches. The role compute may not do this to reserved branches and
+ * names (fs/volume/reserved.h). */
 enum pfs_effect {
-    PFS_ADDS = 1,     /* a branch */
-    PFS_ALTERS = 2,   /* the branch "name" */
-    PFS_REPLACES = 4, /* the parent of that branch */
-    PFS_SUCCEEDS = 8, /* gives the branch "heir" another's name and protection */
+    PFS_ADDS = 1,     /* adds a branch */
+    PFS_ALTERS = 2,   /* alters the branch "name" */
+    PFS_REPLACES = 4, /* replaces the parent of the branch "name" */
+    /* Gives the branch in the field "heir" the name and protection of another branch. */
+    PFS_SUCCEEDS = 8,
 };
 
 #define PFS_ANY_ROLE (-1) /* every certificate that the pageserver accepts */
@@ -87,31 +91,38 @@ struct pfs_operation {
     /* Instead of run, if the answer has a list of unlimited length. */
     int (*stream)(struct pfs_node *node, const json_t *request, json_t *answer,
                   const struct pfs_api_list *list);
-    /* For a volume that nothing has mounted, instead of opening it. */
+    /* Called for a volume that isn't mounted, instead of opening the volume. */
     int (*unmounted)(const char *dir, const json_t *request, json_t *answer);
-    /* Instead of run, for PFS_AT_PREFIX. Its role is needed for all volumes; with PFS_ANY_ROLE, it
-     * must itself leave out those that the caller may not read. */
+    /* Instead of run, for PFS_AT_PREFIX. The caller needs `role` for all volumes. With
+     * PFS_ANY_ROLE, the function must itself omit the volumes that the caller may not read. */
     int (*run_prefix)(struct pfs_node_table *table, const struct pfs_rights *rights,
                       const json_t *request, json_t *answer);
-    /* Makes it a command of pagefs(8). NULL: it is internal, or a command in tools/ presents it. */
+    /* If set, the operation is a command of pagefs(8) with this summary. NULL: the operation is
+     * internal, or a command in tools/ presents it. */
     const char *summary;
-    struct pfs_field fields[PFS_FIELDS_MAX + 1]; /* others are refused */
+    struct pfs_field fields[PFS_FIELDS_MAX + 1]; /* any other field is refused */
 
-    bool reads;               /* it changes nothing, */
-    const char *changes_with; /* or only with one of these fields; and never with "dry_run" */
+    bool reads; /* the operation changes nothing */
+    /* If set, the operation changes the volume only if the request has one of these fields. A
+     * request with "dry_run" never changes it. */
+    const char *changes_with;
     enum pfs_place place;
     enum pfs_takes takes;
 
-    /* What a certificate needs: an enum pfs_right, or PFS_ANY_ROLE. For PFS_MAY_MANAGE, reading is
-     * enough if the request changes nothing, and compute if it has only the fields of a rule. */
+    /* The right that a certificate needs: an enum pfs_right, or PFS_ANY_ROLE. For PFS_MAY_MANAGE,
+     * the right to read is enough if the request changes nothing, and the role compute is enough if
+     * the request has only the fields of a rule in `compute`. */
     int role;
-    bool uses_host; /* it reaches other files and stores: among many volumes, see prefix.h */
+    /* It uses the host's other files and stores. Below a prefix, that needs the right to all
+     * volumes (prefix.h). */
+    bool uses_host;
     struct pfs_compute_rule {
         const char *fields;
         unsigned effects;
-        const char *new_name; /* the field that has one */
+        const char *new_name; /* the field that holds a new branch name */
     } compute[2];
-    /* What another user needs, the fields that it may send, and the one that gets its name. */
+    /* For a user who doesn't own the volume: the grant that is required, the fields that the user
+     * may send, and the field that is set to the user's name. */
     struct {
         enum pfs_granted right;
         const char *fields, *user;
@@ -122,13 +133,14 @@ struct pfs_operation {
     /* What a token needs. Without a right, the operation isn't part of the HTTP API. */
     struct {
         enum pfs_token_right right;
-        const char *about;              /* for the OpenAPI file, if there is no summary */
-        const char *fields;             /* that it may send; NULL: all */
-        const char *branch, *new_name;  /* the fields that name a branch, and a new one (scope.h) */
-        bool whole;                     /* it can't be confined to a subtree */
-        bool no_volume;                 /* it is about the gateway */
-        bool repeats;                   /* a second request has no further effect */
-        const struct pfs_field *answer; /* the last has no name; NULL: see pagefs(5) */
+        const char *about;             /* for the OpenAPI file, if there is no summary */
+        const char *fields;            /* the fields that a token may send; NULL: all */
+        const char *branch, *new_name; /* the fields that name a branch, and a new one (scope.h) */
+        bool whole;                    /* the operation can't be confined to a subtree */
+        bool no_volume;                /* the operation is about the gateway */
+        bool repeats;                  /* a second request has no further effect */
+        /* The answer's fields, up to one without a name; NULL: see pagefs(5). */
+        const struct pfs_field *answer;
     } token;
 };
 
@@ -140,7 +152,7 @@ extern const struct pfs_operation pfs_branch_operations[], pfs_snapshot_operatio
     pfs_daemon_operations[], pfs_pg_log_operations[], pfs_record_operations[],
     pfs_pg_traffic_operations[], pfs_upload_operations[];
 
-/* The row with this number, from 0; NULL behind the last. */
+/* The row with this index, counted from 0; NULL past the last row. */
 const struct pfs_operation *pfs_operation_at(unsigned number);
 /* A row, or one of its fields, by name; NULL: there is none. */
 const struct pfs_operation *pfs_operation_find(const char *name);

@@ -1,4 +1,4 @@
-/* Checks the rights that the rows of operations name.
+/* Checks that the caller has the rights that an operation's row requires.
  *
  * The holder of a certificate (net/rights.h) may, with
  *
@@ -9,9 +9,9 @@
  *     writer     make all other changes: snapshots, protection, retention, quotas, grants
  *     owner      clone, and change safekeepers
  *
- * Whatever another user is granted, its requests change neither the default branch nor a protected
- * one, nor any setting. Of files it learns only where Postgres servers run, and what they say if
- * they don't start.
+ * Regardless of grants, a user who doesn't own the volume can't change the default branch, a
+ * protected branch, or any setting. About files, such a user learns only where Postgres servers
+ * run, and their messages if they fail to start.
  *
  * A mount of a served volume passes such a request on with the field
  *
@@ -26,16 +26,16 @@
 #include "fs/api/operation.h"
 
 struct pfs_user {
-    char name[PFS_USER_NAME_MAX + 1]; /* or its number */
+    char name[PFS_USER_NAME_MAX + 1]; /* the user's name, or else the uid */
     unsigned rights;                  /* enum pfs_granted */
     json_t *identity; /* for the field "as"; may be NULL. Whoever has filled it in releases it */
 };
 
-/* Fill in a user from such a field, with the rights that it has here. Errors: PFS_EINVAL. */
+/* Fill in a user from the field "as", with the user's rights on this node. Errors: PFS_EINVAL. */
 int pfs_principal_user(struct pfs_node *node, const json_t *as, struct pfs_user *out) PFS_MUST_USE;
 
-/* Check that the principal may send this request, which may get a further field. op is NULL if the
- * operation is unknown. The caller releases the lock when the request is done, also after an
+/* Check that the principal may send this request. This may add a field to the request. op is NULL
+ * if the operation is unknown. The caller releases the lock when the request is done, also after an
  * error; until then no name that was checked passes to a branch that the principal must not touch.
  * Errors: PFS_EACCES; PFS_EINVAL; PFS_ENOENT; PFS_ENOSPC; PFS_ECANCELED. Threads: any. */
 int pfs_principal_admit(struct pfs_node *node, const struct pfs_principal *principal,

@@ -9,8 +9,8 @@
 #include "base/problems.h"
 
 enum pfs_production_state {
-    PFS_PRODUCTION_NONE,    /* none is expected on this mount */
-    PFS_PRODUCTION_RETIRED, /* the user has said so */
+    PFS_PRODUCTION_NONE,    /* no production database is expected on this mount */
+    PFS_PRODUCTION_RETIRED, /* the user has declared production retired */
     PFS_PRODUCTION_OK,
     PFS_PRODUCTION_UNKNOWN,
     PFS_PRODUCTION_ABSENT,
@@ -29,9 +29,9 @@ struct pfs_production_health {
 json_t *pfs_production_to_json(const struct pfs_production_health *health);
 struct pfs_production_health pfs_production_from_json(const json_t *j);
 
-/* The kind of problem that a state is; PFS_PROBLEM_LIMIT: none. */
+/* The kind of problem that corresponds to a state; PFS_PROBLEM_LIMIT: none. */
 enum pfs_problem_kind pfs_production_problem(enum pfs_production_state state);
-/* Begin or end these problems. */
+/* Set or clear the problems about production in `list`, according to `health`. */
 void pfs_production_report(const struct pfs_production_health *health, struct pfs_problems *list);
 
 /* The file that records which cluster is production. It belongs to this machine, so a restore

@@ -1,4 +1,4 @@
-/* Postgres' relations in answers. */
+/* Describes Postgres relations in JSON answers. */
 #ifndef PFS_API_RELATION_JSON_H
 #define PFS_API_RELATION_JSON_H
 

@@ -1,4 +1,5 @@
-/* Finds out what it means for Postgres when a branch's name passes to another state. */
+/* Determines the effects on Postgres clusters when a branch's name is moved to another state, as by
+ * a restore. */
 #ifndef PFS_API_REWIND_EFFECTS_H
 #define PFS_API_REWIND_EFFECTS_H
 
@@ -6,8 +7,8 @@
 
 #include "fs/volume/volume.h"
 
-/* The state is about to get this name. Returns the latest timeline that Postgres has used under
- * that name, or 0 if the state has no cluster that must be told. Adds to the answer:
+/* `state` is about to become the branch `name`. Returns the latest timeline that Postgres has used
+ * under that name, or 0 if the state has no cluster that is affected. Adds to the answer:
  *
  *     new_timeline   whether a cluster will begin a new timeline
  *     lost_slots     names of the logical slots that will be invalid, or that the state lacks */

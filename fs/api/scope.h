@@ -3,8 +3,9 @@
  *
  *     "within": {"roots": [{"id": 7, "floor": 50331648}], "name": "masked", "protected": false}
  *
- * It only takes rights away, so anybody but another user may send it. It is checked where the
- * request is carried out, against ids and resolved points. Programs that don't know it refuse it.
+ * The field only restricts rights, so any principal may send it, except another user of the
+ * machine. It is checked where the request is carried out, against ids and resolved points.
+ * Programs that don't know it refuse it.
  *
  * 1. A state is in reach if it derives from a root at or after that root's fork and its floor, an
  *    LSN. A branch is in reach if it is a root, or its first state is. Without roots, all are.

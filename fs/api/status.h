@@ -1,4 +1,4 @@
-/* The answer to `status`. */
+/* Builds the answer to the request `status`, and declares the metrics of its fields. */
 #ifndef PFS_API_STATUS_H
 #define PFS_API_STATUS_H
 
@@ -20,7 +20,8 @@ extern const struct pfs_metric pfs_redo_metrics[];
 /* Ownership: the caller decrefs the result. NULL: out of memory. Threads: any, while the mount
  * runs. */
 json_t *pfs_status_json(struct pfs_node *node);
-/* The fields of that which are about no volume, with these problems. */
+/* The fields of the status that describe the process rather than a volume, with the problems in
+ * `list`. */
 json_t *pfs_status_of_process(struct pfs_problems *list);
 
 /* The first element of an object's "problems" that affects its health; NULL: there is none. History

@@ -1,5 +1,5 @@
-/* The requests that this process is carrying out, so that a command that waits for one can be told
- * the real reason (base/waiting.h). Threads: any. */
+/* Lists the requests that this process is carrying out, so that a command that waits for a request
+ * can be told what the request is waiting for (base/waiting.h). Threads: any. */
 #ifndef PFS_API_UNDER_WAY_H
 #define PFS_API_UNDER_WAY_H
 
@@ -14,12 +14,13 @@ struct pfs_under_way {
     struct pfs_under_way *next;
 };
 
-/* List this thread's request until the end, unless the thread already reports to somebody. Borrows
- * node and op. */
+/* List this thread's request until pfs_under_way_end(), unless the thread already reports its waits
+ * elsewhere. Borrows node and op. */
 void pfs_under_way_begin(struct pfs_under_way *u, const struct pfs_node *node, const char *op);
 void pfs_under_way_end(struct pfs_under_way *u);
 
-/* What the oldest request for this operation is doing; false if none says. */
+/* Copy into `what` what the oldest request for this operation is doing. False if no request reports
+ * that. */
 bool pfs_under_way_look(const struct pfs_node *node, const char *op, char *what, size_t size);
 
 #endif

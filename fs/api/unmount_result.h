@@ -22,7 +22,7 @@ struct pfs_unmount_result {
     unsigned n;
 };
 
-/* Begin with no clients. pfs_unmount_result_tell() ends it. */
+/* Initialize *o without clients. pfs_unmount_result_tell() releases it. */
 void pfs_unmount_result_init(struct pfs_unmount_result *o);
 
 /* If the client's line is this request, promise the result; the caller may then close fd. False:

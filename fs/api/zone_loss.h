@@ -12,8 +12,8 @@
 
 #include "fs/node/node.h"
 
-/* Set the field of j. safekeepers: from pfs_reports_list(). pageservers: from pfs_peers_status() or
- * pfs_pageservers_status(); NULL: they aren't known. */
+/* Set the field "zone_loss" of j. safekeepers: from pfs_reports_list(). pageservers: from
+ * pfs_peers_status() or pfs_pageservers_status(); NULL: they aren't known. */
 void pfs_zone_loss_set(json_t *j, const json_t *safekeepers, const json_t *pageservers);
 /* The same with the pageservers that a node knows of. */
 void pfs_zone_loss_set_for(json_t *j, const json_t *safekeepers, struct pfs_node *node);

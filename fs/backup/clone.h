@@ -20,26 +20,28 @@ struct pfs_clone_stats {
     uint64_t sequence; /* number of this clone at this place, from 1 on */
     uint64_t
         held; /* the generation that was held, since this clone doesn't descend from it; or 0 */
-    uint64_t held_complete; /* if that is incomplete, the last one that is: it was held, too */
-    bool went_back;         /* the store lacks the last clone that this source had made there */
+    /* If `held` is incomplete: the last complete generation, which was held, too. */
+    uint64_t held_complete;
+    bool went_back; /* the store lacks the last clone that this source had made there */
     unsigned branches;
     uint64_t layers, layers_copied; /* all, and those that had to be copied */
     uint64_t bytes, bytes_copied;   /* of layers */
     uint64_t journal_copied;        /* compressed bytes */
-    uint64_t lost_blocks;           /* damaged ones, which its layers lack */
-    bool is_incomplete;             /* it lacks those, or the source has lost data */
-    struct pfs_lost_in lost_in;     /* whose files have lost pages, if that is known */
-    uint64_t resent;                /* objects that were lost, damaged or in cold storage */
-    uint64_t lost_earlier;          /* marked objects of generations, which the source lacks, too */
+    uint64_t lost_blocks;           /* damaged blocks, which the clone's layers lack */
+    bool is_incomplete;             /* the clone lacks blocks, or the source has lost data */
+    /* A branch or snapshot whose files have lost pages, if one is known. */
+    struct pfs_lost_in lost_in;
+    uint64_t resent;       /* objects that were lost, damaged or in cold storage */
+    uint64_t lost_earlier; /* marked objects of generations, which the source lacks, too */
 };
 
 enum pfs_clone_flags {
-    /* The original may go on, so Postgres on the copy must begin a new timeline. */
+    /* The original may stay in use, so Postgres on the copy must begin a new timeline. */
     PFS_CLONE_COPY = 0,
     PFS_CLONE_FORCE =
         1, /* replace any copy of the volume that isn't mounted, or the volume itself */
-    PFS_CLONE_MOVE = 2, /* the original won't go on, so the timeline stays */
-    PFS_CLONE_NEW = 4,  /* the source was only made for this: the result is a new volume */
+    PFS_CLONE_MOVE = 2, /* the original won't be used any more, so the timeline stays */
+    PFS_CLONE_NEW = 4,  /* the source was created only for this clone: the result is a new volume */
 };
 
 /* Reports how many bytes of layers were copied, and how many there are. Called by any of the
@@ -49,10 +51,11 @@ typedef void pfs_clone_progress(void *ctx, uint64_t done_bytes, uint64_t total_b
 /* Clone the volume to the store, make sure that the result can be restored, and then let
  * generations expire. The volume may be read-only. Errors: PFS_EAGAIN see rule 4 in expiry.h;
  * PFS_EEXIST the store holds another volume, or this one but no earlier clone; PFS_ENOTEMPTY it
- * holds something else; PFS_ESTALE the volume has gone back behind its clone; PFS_EBUSY the clone
- * is mounted; PFS_EFENCED another clone was started meanwhile; PFS_ECORRUPT a layer is damaged, or
- * the store has lost objects that can't be sent again; those of both sides.
- * Threads: any; starts some. keep and progress may be NULL. */
+ * holds something else; PFS_ESTALE the volume has gone back to a state older than its clone;
+ * PFS_EBUSY the clone is mounted; PFS_EFENCED another clone was started meanwhile; PFS_ECORRUPT a
+ * layer is damaged, or the store has lost objects that can't be sent again; those of the volume and
+ * the store.
+ * Threads: any; starts worker threads. keep and progress may be NULL. */
 int pfs_clone_out(struct pfs_volume *vol, struct pfs_objstore *to, unsigned flags,
                   const struct pfs_keep_rule *keep, pfs_clone_progress *progress, void *ctx,
                   struct pfs_clone_stats *stats) PFS_MUST_USE;
@@ -60,7 +63,8 @@ int pfs_clone_out(struct pfs_volume *vol, struct pfs_objstore *to, unsigned flag
 /* Create a volume in directory `path` from the clone in the store. The directory is created if
  * necessary. It must be empty, or contain the result of an interrupted attempt, which is continued.
  * Every layer is verified. Errors: PFS_ENOENT the store has no volume; PFS_EEXIST the directory has
- * a volume; PFS_ENOTEMPTY, PFS_ECORRUPT, those of both sides. Threads: any; starts some. */
+ * a volume; PFS_ENOTEMPTY, PFS_ECORRUPT, those of the store and the directory. Threads: any; starts
+ * worker threads. */
 int pfs_clone_in(struct pfs_objstore *from, const char *path, unsigned flags,
                  pfs_clone_progress *progress, void *ctx,
                  struct pfs_clone_stats *stats) PFS_MUST_USE;

@@ -1,16 +1,16 @@
 /* The step of a clone that makes sure that the new state can be restored. The publisher doesn't
- * send again what an earlier clone has sent, but that may have been removed since, or moved to cold
- * storage, or found damaged. Threads: any; starts some. */
+ * send again what an earlier clone has sent, but those objects may have been removed since, or
+ * moved to cold storage, or found damaged. Threads: any; starts worker threads. */
 #ifndef PFS_BACKUP_CLONE_HEAL_H
 #define PFS_BACKUP_CLONE_HEAL_H
 
 #include "fs/backup/clone.h"
 #include "fs/backup/clone_lineage.h"
 
-/* Send such objects again, also marked ones of earlier generations if the source has them.
- * Incomplete layers get the blocks that the source has again. Sets lost_blocks, resent and
- * lost_earlier in *stats. Errors: PFS_ECORRUPT the current state has an object that can't be sent
- * again; those of the store. */
+/* Upload missing, cold and damaged objects again, including marked objects of earlier generations
+ * if the source has them. Incomplete layers get the blocks that the source has again. Sets
+ * lost_blocks, resent and lost_earlier in *stats. Errors: PFS_ECORRUPT the current state has an
+ * object that can't be sent again; those of the store. */
 int pfs_clone_heal(const struct pfs_clone_source *source, struct pfs_objstore *to,
                    struct pfs_clone_stats *stats) PFS_MUST_USE;
 

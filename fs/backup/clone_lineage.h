@@ -1,4 +1,5 @@
-/* Tells whether a volume descends from the state that its backup has, and keeps that state.
+/* Determines whether a volume descends from its backup's current state, and saves that state as a
+ * generation.
  *
  * Copies of a volume that have diverged use the same LSNs for different records. But each puts a
  * time mark (fs/store/marks/marks.h) into its first record, so a branch continues a state if it has
@@ -36,25 +37,28 @@ struct pfs_clone_source {
     struct pfs_io *io;          /* of its directory */
     struct pfs_objstore *store; /* NULL: it has none */
     struct pfs_path name;       /* its store, or its directory */
-    struct pfs_path endpoint;   /* the name of its bucket's; or "" */
+    struct pfs_path endpoint;   /* the endpoint of its bucket; or "" */
     bool is_backup;             /* a clone that nobody has opened for writing */
     uint32_t incarnation;       /* 0 for a backup */
-    json_t *line;               /* of a backup: its ancestors, and last its own state; or NULL */
-    bool lacks_data;            /* its files have lost pages */
+    /* For a backup: the hashes of its ancestors, followed by that of its own state; or NULL. */
+    json_t *line;
+    bool lacks_data; /* its files have lost pages */
 };
 
 enum pfs_lineage {
     PFS_LINEAGE_DESCENDS,
     PFS_LINEAGE_UNKNOWN,
     PFS_LINEAGE_DIVERGED,
-    PFS_LINEAGE_BEHIND, /* it lacks something, and has nothing newer */
+    PFS_LINEAGE_BEHIND, /* the source lacks part of the backup's state, and has nothing newer */
 };
 
-/* Refuse a source that has the URL in a backup's note or `about`, but in another account or at
- * another endpoint: a job that was copied from production to staging. Errors: PFS_EEXIST. */
+/* Refuse a source that has the same URL as the source recorded in a backup's note or `about`, but
+ * another account or endpoint. This happens when a backup job is copied from production to staging.
+ * Errors: PFS_EEXIST. */
 int pfs_clone_check_endpoint(const char *backup, const json_t *note, const char *source,
                              const char *endpoint) PFS_MUST_USE;
-/* The same for a note of an older version, which has no endpoint: refuse any copy of its source. */
+/* The same check for a note from an older version, which records no endpoint: refuse a source with
+ * the recorded URL but another incarnation, which is a restored or recovered copy. */
 int pfs_clone_check_unrecorded_endpoint(const char *backup, const json_t *note,
                                         const struct pfs_clone_source *source) PFS_MUST_USE;
 /* Find out whether the source descends from a state. */
@@ -64,8 +68,8 @@ int pfs_clone_state_compare(const struct pfs_clone_state *state,
 /* Store a state as a generation. `objects` was listed before the state was read. */
 int pfs_clone_state_keep(struct pfs_objstore *store, const struct pfs_clone_state *state,
                          const struct pfs_object_list *objects) PFS_MUST_USE;
-/* Write the note on a root that was just made from this source. parent: NULL, or the state before
- * it, if it descends from that. */
+/* Write the note on a root that was just made from this source. parent: the previous state if the
+ * new root descends from it, otherwise NULL. */
 int pfs_clone_state_note(struct pfs_objstore *store, const struct pfs_root *root,
                          const struct pfs_clone_source *source,
                          const struct pfs_clone_state *parent) PFS_MUST_USE;

@@ -1,8 +1,9 @@
 /* A clone leaves a receipt in its source, with a hash of the state that it has made. A source that
- * is rolled back to an earlier time loses it. That still shows when the history has expired which
- * would prove the divergence. If the backup is rolled back instead, the receipt has a higher number
- * than the backup's last clone. A receipt also tells the source which of its layers a backup has,
- * so that it doesn't rewrite them only because they are read (fs/store/merge/read_debt.h).
+ * is rolled back to an earlier time loses the receipt. So the rollback can be detected even after
+ * the history that would prove the divergence has expired. If the backup is rolled back instead,
+ * the receipt has a higher number than the backup's last clone. A receipt also tells the source
+ * which of its layers a backup has, so that it doesn't rewrite them only because they are read
+ * (fs/store/merge/read_debt.h).
  *
  * A receipt is sealed JSON, named after the backup's place: the object .generations/sent-ID of a
  * volume in a store, and otherwise the file sent-ID.
@@ -20,13 +21,15 @@
 
 struct pfs_remote;
 
-/* After this time without a clone, a backup counts as abandoned. Monthly ones don't. */
+/* After this time without a clone, a backup counts as abandoned. The time is long enough for
+ * monthly backups. */
 #define PFS_RECEIPT_LAPSE_NS (UINT64_C(35) * 86400 * 1000000000)
 
-/* Errors: those of the source, which may be read-only. */
+/* Write a receipt into the source. Errors: those of the source, which may be read-only. */
 int pfs_clone_receipt_leave(const struct pfs_clone_source *source, uint64_t place, uint64_t state,
                             const struct pfs_root *root) PFS_MUST_USE;
-/* False also if it can't be read. */
+/* Whether the source's receipt for the backup at `place` names this state. False also if the
+ * receipt can't be read. */
 bool pfs_clone_receipt_is_for(const struct pfs_clone_source *source, uint64_t place,
                               uint64_t state);
 

@@ -1,8 +1,9 @@
 /* Gathers the facts for expiry_rule.h, and removes the bundles of expired generations. The numbered
  * rules are those of expiry.h.
  *
- * An example. A backup with --keep 3d gets a nightly clone at 02:00, with keys that can't delete.
- * An expiry with other keys runs on 7 March at 14:00, when state 7 is current and complete:
+ * An example. A backup with --keep 3d gets a nightly clone at 02:00, with credentials that can't
+ * delete. An expiry with other credentials runs on 7 March at 14:00, when state 7 is current and
+ * complete:
  *
  *     generation  made     replaced  layers  verdict
  *     1           1 March  2 March   A       stays: it is held
@@ -519,7 +520,7 @@ int pfs_expire(struct pfs_objstore *store, const struct pfs_expiry *how)
 
     x.expired = json_object_get(x.report, "expired");
     err = x.report && x.named ? run_expiry(&x) : pfs_fail(PFS_ENOMEM, "out of memory");
-    /* The rule is stored last, because a full disk has room only now. */
+    /* The rule is stored last, because a full disk has free space only after the removals. */
     if (!err && !how->is_prefix)
         err = pfs_expiry_note_rule(store, how);
     /* The caller learns what was removed, even after an error. */

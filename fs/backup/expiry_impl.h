@@ -5,7 +5,7 @@
 
 #include "fs/backup/expiry.h"
 
-/* What the store had at one time. Zeros may be released. */
+/* The contents of the store at one time. A zeroed struct may safely be released. */
 struct expiry_survey {
     struct pfs_root root;
     char etag[PFS_OBJ_ETAG_MAX]; /* "": there is no root that can be read */
@@ -37,7 +37,8 @@ int pfs_expiry_remove(struct expiry_run *x, const char *const *names, unsigned n
 /* Add a sentence to the report. */
 void pfs_expiry_notice(struct expiry_run *x, const char *text);
 
-/* Remove what nothing needs, according to the survey. Errors: PFS_ECHANGED that is outdated. */
+/* Remove what nothing needs, according to the survey. Errors: PFS_ECHANGED the survey is
+ * outdated. */
 int pfs_expiry_sweep(struct expiry_run *x) PFS_MUST_USE;
 
 #endif

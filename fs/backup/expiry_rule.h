@@ -4,19 +4,20 @@
 
 #include "fs/layout/generations.h"
 
-#define PFS_GENERATIONS_DENSE 48 /* of those before the newest so many, one a day is kept */
+/* Beyond this many newest generations, only one generation a day is kept. */
+#define PFS_GENERATIONS_DENSE 48
 
-/* The first that applies counts. */
+/* Why a generation is kept or removed. The first verdict that applies is used. */
 enum pfs_verdict {
     PFS_KEPT_HELD,
     PFS_KEPT_UNDATED,
     PFS_KEPT_YOUNG,
-    /* Its time has come, but: */
+    /* The generation is due to expire, but is kept: */
     PFS_KEPT_SUSPENDED,
     PFS_KEPT_LATEST, /* it is keeps_from, or later */
     PFS_KEPT_NEEDED,
     PFS_KEPT_READ,
-    /* It goes: */
+    /* The generation is removed: */
     PFS_EXPIRED_AGED,
     PFS_EXPIRED_THINNED,
     PFS_EXPIRED_BY_HAND, /* never a result of pfs_expiry_decide() */
@@ -28,7 +29,9 @@ struct pfs_expiry_facts {
     bool is_suspended;   /* nothing may expire */
 };
 
-/* Decide on the i-th. Its age counts from when it was replaced, without one jump of the clock. */
+/* Decide whether generation all->at[i] expires. Its age counts from when it was replaced. The
+ * longest pause between clones counts only as much as the second longest, since it may be a jump of
+ * the clock. */
 enum pfs_verdict pfs_expiry_decide(const struct pfs_generations *all, size_t i,
                                    const struct pfs_expiry_facts *facts);
 

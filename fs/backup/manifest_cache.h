@@ -1,6 +1,7 @@
-/* Saves a clone a request for each branch. A clone reads the backup's manifests and catalog several
- * times, and most of them haven't changed since the newest generation, whose bundle has copies. So
- * this store stands before the backup for the time of one clone, and answers from memory.
+/* A cache of a backup's manifests and catalog, which saves a clone one request per branch. A clone
+ * reads the backup's manifests and catalog several times, and most of them haven't changed since
+ * the newest generation, whose bundle has copies. So this store wraps the backup's store for the
+ * duration of one clone, and answers from memory.
  *
  * A copy in the bundle is used if the listing shows the etag that the object had when it was
  * copied; or if the object is lost or marked, which lets the clone send it again.

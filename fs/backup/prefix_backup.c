@@ -236,7 +236,8 @@ static int find_retired(struct prefix_run *x)
 
 /* --- one volume ------------------------------------------------------------------------------- */
 
-/* A volume keeps its place at the destination. A new one can't have that of a retired namesake. */
+/* A volume keeps its place at the destination. A new volume can't reuse the place of a retired
+ * volume with the same name. */
 static int choose_place(const struct prefix_run *x, struct pfs_registry_entry *e)
 {
     struct pfs_registry *to = x->how->to;
@@ -537,7 +538,7 @@ int pfs_prefix_expire(struct pfs_registry *r, const struct pfs_expiry *how,
     }
     free(list.entries);
     json_decref(abouts);
-    return err ? err : pfs_expiry_note_rule(r->store, how); /* a full disk has room only now */
+    return err ? err : pfs_expiry_note_rule(r->store, how); /* a full disk has space only now */
 }
 
 static int release_hold(const struct pfs_registry *r, const struct pfs_registry_entry *e,

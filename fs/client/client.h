@@ -1,5 +1,5 @@
-/* The way to a volume for commands and other programs. It needs no mount, never prints and never
- * exits. Whatever the way, pfs_api_call() handles each request:
+/* The client library through which commands and other programs access a volume. It needs no mount,
+ * never prints and never exits. On every route, pfs_api_call() handles each request:
  *
  *     the volume is                    the request goes
  *     -------------------------------  -------------------------------------
@@ -37,7 +37,7 @@ int pfs_client_open_prefix(const char *volume, struct pfs_client **out) PFS_MUST
 /* client may be NULL. The thread's error message stays as it is. */
 void pfs_client_close(struct pfs_client *client);
 
-/* Send a request (fs/api/api.h). timeout_s limits the wait for another process; 0: none does.
+/* Send a request (fs/api/api.h). timeout_s limits the wait for another process; 0: no limit.
  * Ownership: borrows the request; the caller releases *reply, which is NULL after an error. Errors:
  * those of the operation; PFS_EBUSY it changes something, but the volume is mounted read-only or
  * elsewhere; PFS_EACCES; PFS_EIO. */
@@ -52,7 +52,7 @@ int pfs_client_stream(struct pfs_client *client, const json_t *request,
 int pfs_client_call_op(struct pfs_client *client, const char *op, unsigned timeout_s,
                        json_t **reply) PFS_MUST_USE;
 
-/* Open a client of the right kind for one request. */
+/* Open the right kind of client for a request, send the request, and close the client. */
 int pfs_client_ask(const char *volume, const json_t *request, json_t **reply) PFS_MUST_USE;
 /* The same, but takes the request, which may be NULL if it couldn't be made. reply may be NULL. */
 int pfs_client_ask_new(const char *volume, json_t *request, json_t **reply) PFS_MUST_USE;

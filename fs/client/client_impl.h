@@ -14,7 +14,8 @@ struct pfs_client {
     const struct pfs_api_list *list;  /* during pfs_client_stream() */
 };
 
-/* Open a client for what pfs_find_volume() has found, which it takes; NULL: out of memory. */
+/* Open a client for `found`, a result of pfs_find_volume(), and take ownership of that string.
+ * found NULL means out of memory. */
 int pfs_client_open_found(char *found, struct pfs_client **out) PFS_MUST_USE;
 
 /* Ask the process that holds the volume on this machine. *held is false, and there is no error, if

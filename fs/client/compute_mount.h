@@ -23,7 +23,7 @@ uint32_t pfs_client_branch_id(const char *path);
 /* A name under /run that belongs to this directory. */
 struct pfs_path pfs_runtime_path(const char *kind, const char *dir);
 
-/* Remove a dead mount from dir, and end its servers. Errors: PFS_EBUSY a living one is there. */
+/* Remove a dead mount from dir, and stop its servers. Errors: PFS_EBUSY a live mount is there. */
 int pfs_compute_clear(const char *dir) PFS_MUST_USE;
 
 /* Mount a branch on dir, an absolute path without links, and fence its writer. The mount logs to
@@ -31,10 +31,10 @@ int pfs_compute_clear(const char *dir) PFS_MUST_USE;
  * (base/cancel.h). */
 int pfs_compute_mount(struct pfs_compute *m, const char *url, const char *options,
                       const char *branch, const char *dir) PFS_MUST_USE;
-/* Whether it was fenced, or has ended. */
+/* Whether the mount was fenced, or its process has exited. */
 bool pfs_compute_is_lost(const struct pfs_compute *m);
-/* End it, if there is one, and the servers on it. With SIGTERM it gets some time to save what
- * wasn't synced; SIGKILL ends it at once. */
+/* Stop the mount, if there is one, and the servers on it. With SIGTERM the mount gets some time to
+ * save unsynced data; SIGKILL stops it at once. */
 void pfs_compute_end(struct pfs_compute *m, int signal);
 
 #endif

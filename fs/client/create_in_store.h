@@ -1,4 +1,4 @@
-/* Creates volumes, in object storage by way of a directory. */
+/* Creates volumes. A volume in object storage is first created in a temporary directory. */
 #ifndef PFS_FS_CLIENT_CREATE_IN_STORE_H
 #define PFS_FS_CLIENT_CREATE_IN_STORE_H
 
@@ -10,8 +10,8 @@
 struct pfs_new_volume {
     uint32_t page_size;
     bool keep_journal;     /* only in object storage */
-    bool no_sliced_layers; /* for pagefs 0.4 */
-    bool no_delta_moves;   /* for 0.3 and older; implies the former */
+    bool no_sliced_layers; /* for compatibility with pagefs 0.4 */
+    bool no_delta_moves;   /* for 0.3 and older; implies no_sliced_layers */
 };
 
 /* Create a volume in a directory. Errors: those of pfs_volume_dir_create(). */

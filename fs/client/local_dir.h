@@ -1,8 +1,8 @@
-/* Finds this machine's directory and mount of a volume in object storage. For a bucket, that goes
- * by its place (objstore/store_place.h).
+/* Finds this machine's directory and mount of a volume in object storage. A volume in a bucket is
+ * identified by its *place*, which includes the endpoint or account (objstore/store_place.h).
  *
- * A caller may name no endpoint or account, as under sudo. Then a URL means what it has meant on
- * this machine before, provided that is one place. Threads: any. */
+ * The caller may not have named an endpoint or account, for example under sudo. Then a URL refers
+ * to the place for which it was used on this machine before, if there is only one. Threads: any. */
 #ifndef PFS_CLIENT_LOCAL_DIR_H
 #define PFS_CLIENT_LOCAL_DIR_H
 
@@ -22,19 +22,21 @@ int pfs_local_dir_find(const char *url, const char *options, bool with_mounts,
 /* --- the decision about one directory --------------------------------------------------------- */
 
 struct pfs_local_dir_facts {
-    enum pfs_home_relation relation; /* to the caller's place */
+    enum pfs_home_relation relation; /* how the directory's store relates to the caller's place */
     bool has_same_url;
-    bool stores_endpoint; /* in its options, so that commands needn't repeat it */
-    bool is_active;       /* it is mounted, or has unsent writes */
+    /* The directory's options record the endpoint, so commands needn't repeat it. */
+    bool stores_endpoint;
+    bool is_active; /* it is mounted, or has unsent writes */
     bool caller_names_place;
-    bool caller_has_default; /* as with S3 and Google; Azure has no default account */
-    bool caller_has_keys;    /* in its environment */
+    /* There is a default place, as with S3 and Google; Azure has no default account. */
+    bool caller_has_default;
+    bool caller_has_keys; /* in its environment */
 };
 
 enum pfs_local_dir_fit {
     PFS_DIR_OTHER,
-    PFS_DIR_ASK_STORE, /* it is the one if the caller's place has its volume */
-    PFS_DIR_ASSUMED,   /* it is the one if no other place fits */
+    PFS_DIR_ASK_STORE, /* the directory matches if the caller's place holds its volume */
+    PFS_DIR_ASSUMED,   /* the directory matches if no other place does */
     PFS_DIR_EXACT,
 };
 

@@ -25,10 +25,12 @@ void pfs_find_volume_prefer(pfs_preferred_volume_fn *fn);
 /* Like pfs_find_volume(), but a pagefs:// URL doesn't stand for a read-only mount, which refuses
  * changes. */
 int pfs_find_volume_to_change(const char *given, char **out) PFS_MUST_USE;
-/* The same for a request about all volumes: this machine's cluster (fs/node/client_conf.h) goes
- * before the only mounted volume. For all, `given` may be the name of a volume in that cluster. */
+/* Like pfs_find_volume(), for a request about all volumes: this machine's cluster
+ * (fs/node/client_conf.h) takes precedence over the only mounted volume. In all of these functions,
+ * `given` may be the name of a volume in that cluster. */
 int pfs_find_cluster(const char *given, char **out) PFS_MUST_USE;
-/* Refuse such a URL, and say what to do. Errors: PFS_ENOENT. */
+/* Fail if `volume` is a pagefs:// URL instead of a local directory; the message says what to do.
+ * Errors: PFS_ENOENT. */
 int pfs_check_local(const char *volume) PFS_MUST_USE;
 /* The directory that this machine has for the volume at a URL with these options of its store:
  * `local` or, if that is NULL, the default one (local_dir.h). Ownership: the caller frees *out,
@@ -47,8 +49,8 @@ int pfs_find_mount(const char *volume, char **out) PFS_MUST_USE;
 /* The pageservers of the mount that has this path, as a URL; "" if it has none. */
 struct pfs_path pfs_served_url(const char *path);
 
-/* Whether the volume is another user's, and mounted: then all is asked of that mount, whose device
- * this gets (fs/api/delegation.h). device may be NULL. */
+/* Whether the volume belongs to another user, and is mounted. All requests then go to that mount
+ * (fs/api/delegation.h), whose device is stored in `device`, unless that is NULL. */
 bool pfs_client_is_delegated(const char *volume, char device[32]);
 
 #endif

@@ -8,8 +8,8 @@
 /* The path of mount.pagefs. */
 struct pfs_path pfs_mount_program(void);
 
-/* Append the certificate that the environment names, if any, to a mount's options: a mount takes it
- * only from there. Errors: those of pfs_tls_files_from_environment(). */
+/* Append the certificate that the environment names, if any, to a mount's options: a mount reads it
+ * only from its options. Errors: those of pfs_tls_files_from_environment(). */
 int pfs_mount_add_certificate(struct pfs_path *options);
 
 /* Start mount.pagefs in a session of its own. args: its options, up to NULL. Of *child, the caller

@@ -18,14 +18,15 @@
 #include "base/clock.h"
 
 #define SILENT_MS    5000
-#define LOOK_MS      100 /* between two looks whether the caller is canceled */
+#define LOOK_MS      100 /* interval between checks whether the caller was canceled */
 #define CHILDREN_MAX 256
 
 static pthread_mutex_t mu = PTHREAD_MUTEX_INITIALIZER;
 static unsigned n_children;        /* guarded by mu: at work, or killed */
 static pid_t killed[CHILDREN_MAX]; /* guarded by mu: not yet waited for; 0: unused */
 
-/* Wait for killed children that have ended by now, and count another one if there is room. */
+/* Reap the killed children that have exited by now, and count one more child if the limit
+ * allows. */
 static bool add_child(void)
 {
     bool fits;

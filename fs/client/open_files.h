@@ -1,5 +1,6 @@
-/* Finds the processes that have files of a branch open, for which its mount would refuse to replace
- * it. Only root sees those of other users, and nobody those in an outer PID namespace. */
+/* Finds the processes that have files of a branch open; the mount would refuse to replace the
+ * branch because of them. Only root sees other users' processes, and processes in an outer PID
+ * namespace are never seen. */
 #ifndef PFS_CLIENT_OPEN_FILES_H
 #define PFS_CLIENT_OPEN_FILES_H
 

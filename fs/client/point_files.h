@@ -16,7 +16,7 @@ struct pfs_point_files;
 struct pfs_point_file {
     struct stat st;
     int fd;                    /* if read through a mount */
-    struct pfs_handle *handle; /* else; set once the file has been read */
+    struct pfs_handle *handle; /* without a mount; set once the file has been read */
 };
 
 typedef int pfs_name_cb(void *ctx, const char *name);

@@ -39,7 +39,7 @@ static bool has_id(const struct pfs_binding *b, const struct pfs_objstore *store
     return false;
 }
 
-/* If there is no room, the oldest name goes. */
+/* If the list is full, the oldest name is dropped. */
 static void add_name(struct pfs_binding *b, const struct pfs_objstore *store)
 {
     b->born_us = store->born_us ? store->born_us : b->born_us;

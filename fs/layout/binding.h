@@ -1,5 +1,6 @@
-/* A journal belongs to one place. The root records that place, so the same objects anywhere else
- * are known to be a copy, whatever tool has made it. docs/design/object-storage.md has the rules.
+/* Binds a volume's journals to one *place*: the location of the volume's objects. The root records
+ * that place, so the same objects anywhere else are known to be a copy, whatever tool has made it.
+ * docs/design/object-storage.md has the rules.
  *
  * Safekeepers keep the journals of a volume by its uuid and an *incarnation* (base/uuid.h). A copy
  * gets a new one before it is written to, and so does a volume that has lost its safekeepers
@@ -18,17 +19,18 @@
 #define PFS_BINDING_SEALED_MAX 8
 
 struct pfs_binding {
-    /* pfs_objstore.place of each name by which the place is known. None: the root is unbound,
-     * because an older program has written it. */
+    /* pfs_objstore.place of each name by which the place is known. If there are none, the root is
+     * unbound, because an older program has written it. */
     unsigned n_ids;
     uint64_t ids[PFS_BINDING_IDS_MAX];
     char url[1024], endpoint[200]; /* the last of these names; "": too long, or a directory */
-    uint64_t born_us; /* of a directory: another one under the same path is another place */
-    /* For the journals that the volume begins when it gets safekeepers. From then on, its catalog
-     * has the incarnation. */
+    /* For a directory: its creation time. A new directory at the same path is a different place. */
+    uint64_t born_us;
+    /* The incarnation for the journals that are created when the volume gets safekeepers. From then
+     * on, the catalog records the incarnation. */
     uint32_t incarnation;
-    /* The last incarnations that a recovery at this place has sealed. Their journals are its own,
-     * and go when the volume is purged. */
+    /* The last incarnations that a recovery at this place has sealed. Their journals belong to this
+     * place, and are deleted when the volume is purged. */
     unsigned n_sealed;
     uint32_t sealed[PFS_BINDING_SEALED_MAX];
 };
@@ -38,18 +40,19 @@ uint32_t pfs_incarnation_make(void);
 
 /* A binding to this store. */
 struct pfs_binding pfs_binding_make(const struct pfs_objstore *store, uint32_t incarnation);
-/* Add to its sealed incarnations. */
+/* Add an incarnation to binding->sealed. */
 void pfs_binding_note_sealed(struct pfs_binding *binding, uint32_t incarnation);
-/* Whether it has the name by which this store was opened. */
+/* Whether the binding includes the name by which this store was opened. */
 bool pfs_binding_has(const struct pfs_binding *binding, const struct pfs_objstore *store);
 
-/* Find out whether a store is the place of the binding, perhaps under another name: put an object
- * there, and look for it by the recorded name, with these options of the store. Errors: it couldn't
- * be found out; those of both stores. */
+/* Find out whether a store is the binding's place, perhaps under another name. Puts an object into
+ * `store`, opens the recorded name with `options`, and checks whether the object is there. An error
+ * means that the answer is unknown. Errors: those of both stores. */
 int pfs_binding_probe(const struct pfs_binding *binding, struct pfs_objstore *store,
                       const char *options, bool *same) PFS_MUST_USE;
 
-/* Record in the store's root that the store's name is one of its place. Its writer isn't disturbed.
+/* Add the name by which the store was opened to the binding in its root. The volume's writer isn't
+ * disturbed.
  * Errors: those of pfs_root_get() and pfs_root_put(). */
 int pfs_binding_add_name(struct pfs_objstore *store) PFS_MUST_USE;
 

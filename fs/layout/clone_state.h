@@ -12,12 +12,12 @@
 
 #define PFS_CLONE_STATE_NOTE "last"
 
-/* What a store has now. Zeros may be released. */
+/* The current state of a backup. A zeroed struct may safely be released. */
 struct pfs_clone_state {
     const struct pfs_root *root; /* borrowed */
     uint64_t number, time_ns;
     struct pfs_path source;
-    json_t *note;               /* NULL: there is none about it */
+    json_t *note;               /* NULL: there is no note about this state */
     struct pfs_catalog catalog; /* empty if it can't be read */
 };
 
@@ -29,7 +29,7 @@ void pfs_clone_state_release(struct pfs_clone_state *state);
 uint64_t pfs_clone_state_hash(const struct pfs_root *root);
 /* Whether a root has the same contents. */
 bool pfs_clone_state_equals(const struct pfs_clone_state *state, const struct pfs_root *root);
-/* Whether the source of the state with this root had lost pages. */
+/* Find out whether the source volume had lost pages when the clone with this root was made. */
 int pfs_clone_lacks_data(struct pfs_objstore *store, const struct pfs_root *root,
                          bool *out) PFS_MUST_USE;
 

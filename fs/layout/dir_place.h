@@ -12,7 +12,8 @@
 
 /* Record the place of a replicated volume. A failure is only logged. */
 void pfs_dir_place_record(struct pfs_volume_dir *dir);
-/* Errors: PFS_ESTALE it is a copy; the message names the original. */
+/* Check that the directory isn't a copy. Errors: PFS_ESTALE it is a copy; the message names the
+ * original. */
 int pfs_dir_place_check(struct pfs_volume_dir *dir) PFS_MUST_USE;
 
 #endif

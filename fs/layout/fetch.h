@@ -15,7 +15,8 @@ int pfs_fetch_text(struct pfs_objstore *store, const struct pfs_obj_call *call, 
  * of the catalog before it, otherwise to "". Errors: PFS_ENOENT, PFS_ECORRUPT. */
 int pfs_fetch_refs(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *tag,
                    struct pfs_buf *out, char base[PFS_TAG_MAX]) PFS_MUST_USE;
-/* The same, but a change is preceded by that catalog, as pfs_catalog_parse() wants it. */
+/* Like pfs_fetch_refs(), but if the object is a change, its base catalog is put before it, as
+ * pfs_catalog_parse() expects. */
 int pfs_fetch_chain(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *tag,
                     struct pfs_buf *out, char base[PFS_TAG_MAX]) PFS_MUST_USE;
 /* Fetch the catalog. Ownership: the caller releases *out. Errors: PFS_ENOENT, PFS_ECORRUPT. */
@@ -37,7 +38,7 @@ int pfs_fetch_branch(struct pfs_objstore *store, const struct pfs_obj_call *call
 /* Fetch the catalog, then the volume file. A directory that contains a volume file is complete. */
 int pfs_fetch_volume(struct pfs_objstore *store, const struct pfs_obj_call *call,
                      const struct pfs_root *root, struct pfs_io *io) PFS_MUST_USE;
-/* The same with this catalog. */
+/* Like pfs_fetch_volume(), but writes the given catalog instead of fetching one. */
 int pfs_fetch_volume_with(struct pfs_objstore *store, const struct pfs_obj_call *call,
                           const struct pfs_catalog *catalog, struct pfs_io *io) PFS_MUST_USE;
 

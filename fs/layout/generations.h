@@ -1,31 +1,31 @@
 /* The generations of a backup: its earlier states, each with the number of the clone that made it.
- * The same objects are in a volume's store and in a prefix's registry (prefix_backup.h).
+ * A volume's store and a prefix's registry (prefix_backup.h) use the same layout:
  *
  *     .generations/N        a bundle (objstore/bundle.h). Its member `about` is JSON for listings.
- *                           That of a volume has its root, catalog and manifests
- *     .generations/N.held   it stays until it is removed by hand
+ *                           A volume's bundle contains its root, catalog and manifests
+ *     .generations/N.held   generation N is *held*: it stays until it is removed by hand
  *     .generations/N.time-STATE-REPLACED
- *                           its stamp: the time of its state (0: not known), and when that was
- *                           replaced, in ns by the wall clock. They are in the name, so that one
- *                           listing gives all, and so that a copy of the bucket has them, too
+ *                           its stamp: the time of its state (0: not known), and when the state
+ *                           was replaced, in ns by the wall clock. The times are in the name, so
+ *                           that one listing returns all, and a copy of the bucket has them, too
  *     .generations/rule     sealed JSON: keep_ns, as it was last given
  *     .generations/last     a note on the current state (clone_lineage.h)
  *     .generations/whole    sealed JSON: the number of the last state that a clone has found
- *                           complete; 0: none was
+ *                           complete; 0: there is none
  *     .generations/needed   sealed JSON: the numbers that the generations of its prefix refer to
  *     .generations/incomplete/OBJECT.note
  *                           a mark: that object lacks blocks, or was found damaged or missing, so
- *                           each clone tries to mend it. An empty mark was cleared by keys that
- *                           can't delete
+ *                           each clone tries to repair it. With credentials that can't delete, a
+ *                           mark is cleared by making it empty
  *     .generations/sent-ID  in the store of a clone's source: a receipt (clone_receipt.h)
  *
  * Rules:
- * 1. A state is stored as a generation before the root that replaces it, and stamped after that.
- * 2. If the new state isn't known to descend from it, it is held before that root, too; and so is
- *    the last complete state, if that is another.
- * 3. No object is removed that a generation needs, and none at all while one can't be read.
- *    Programs that are unaware of generations are kept from writing (root.h).
- * 4. expiry_rule.h says when a generation expires, and expiry.h how it is removed.
+ *  1. A state is stored as a generation before its root is replaced, and stamped afterwards.
+ *  2. If the new state isn't known to descend from the old state, the old state is also held
+ *     before its root is replaced. So is the last complete state, if that is a different one.
+ *  3. No object that a generation needs is removed, and no object at all while a generation can't
+ *     be read. Programs that are unaware of generations are kept from writing (root.h).
+ *  4. expiry_rule.h says when a generation expires, and expiry.h how it is removed.
  *
  * Errors of all functions: those of the store. Threads: any; they can be canceled. */
 #ifndef PFS_LAYOUT_GENERATIONS_H
@@ -41,8 +41,9 @@ struct pfs_generation {
     uint64_t number;
     uint64_t state_ns, replaced_ns; /* as in its stamp; 0: not known */
     bool held;
-    bool is_cold;            /* its bundle is in cold storage */
-    bool is_read, is_needed; /* by a reader, by its prefix; only expiry finds that out */
+    bool is_cold; /* its bundle is in cold storage */
+    /* A reader is using it; its prefix needs it. Only expiry sets these two. */
+    bool is_read, is_needed;
 };
 
 struct pfs_generations {
@@ -51,19 +52,22 @@ struct pfs_generations {
     bool is_being_removed; /* a stamp has no bundle: see expiry.h */
 };
 
-/* List them, or take them from a listing. The caller frees out->at, also after an error. */
+/* List a store's generations, or extract them from an existing listing. The caller frees out->at,
+ * also after an error. */
 int pfs_generations_list(struct pfs_objstore *store, struct pfs_generations *out) PFS_MUST_USE;
 int pfs_generations_in(const struct pfs_object_list *objects,
                        struct pfs_generations *out) PFS_MUST_USE;
 /* NULL: there is none with this number. */
 struct pfs_generation *pfs_generations_find(const struct pfs_generations *all, uint64_t number);
-/* Append the `about` of each to an array, with `number`, `held`, `damaged` and `cold`. */
+/* Append the `about` of each generation to an array, with `number`, `held`, `damaged` and
+ * `cold`. */
 int pfs_generations_describe(struct pfs_objstore *store, json_t *list) PFS_MUST_USE;
 
 /* Add `about` to the bundle, and store it. */
 int pfs_generation_put(struct pfs_objstore *store, uint64_t number, const json_t *about,
                        struct pfs_bundle *bundle) PFS_MUST_USE;
-/* Read its bundle. Errors: those of pfs_bundle_get(); PFS_ECORRUPT also if it is cold. */
+/* Read a generation's bundle. Errors: those of pfs_bundle_get(); PFS_ECORRUPT also if it is
+ * cold. */
 int pfs_generation_get(struct pfs_objstore *store, const struct pfs_generation *g,
                        struct pfs_bundle *out) PFS_MUST_USE;
 /* Decode a bundle's `about`. The caller releases it; NULL: it has none. */
@@ -72,14 +76,16 @@ int pfs_generation_hold(struct pfs_objstore *store, uint64_t number, bool held) 
 
 /* --- stamps ----------------------------------------------------------------------------------- */
 
-/* Store the stamp with its number and times; the name of that object. */
+/* Store the stamp for a generation's number and times. pfs_generation_stamp_name() returns the name
+ * of that object. */
 int pfs_generation_stamp(struct pfs_objstore *store, const struct pfs_generation *g) PFS_MUST_USE;
 struct pfs_path pfs_generation_stamp_name(const struct pfs_generation *g);
 /* If an object is a stamp, the number of its generation; otherwise 0. */
 uint64_t pfs_generation_of_stamp(const char *name);
-/* Older programs and interrupted clones leave generations without stamps. Each of those before the
- * current state was replaced no later than the next state was made, so it gets that time, and with
- * `stamps` a stamp. current: the number and state_ns of the current state. */
+/* Estimate replaced_ns for generations without stamps, which older programs and interrupted clones
+ * leave. Such a generation, if older than the current state, was replaced no later than the next
+ * state was created, so it gets that time. If `stamps` is set, its stamp is also stored. `current`
+ * has the number and state_ns of the current state. */
 int pfs_generations_date(struct pfs_objstore *store, struct pfs_generations *all,
                          const struct pfs_generation *current, bool stamps) PFS_MUST_USE;
 
@@ -95,7 +101,7 @@ int pfs_generations_get_note(struct pfs_objstore *store, const char *name,
 int pfs_generations_mark_incomplete(struct pfs_objstore *store, const char *object,
                                     bool incomplete) PFS_MUST_USE;
 bool pfs_generations_is_marked(const struct pfs_object_list *objects, const char *object);
-/* If this is the name of a mark, that of its object; otherwise "". */
+/* If `name` is the name of a mark, returns the name of the marked object; otherwise "". */
 struct pfs_path pfs_generations_marked_object(const char *name);
 
 /* --- the objects that a volume's states need (generation_needs.c) ----------------------------- */
@@ -111,9 +117,9 @@ struct pfs_needed_object {
 struct pfs_needs_walk {
     int (*use)(void *ctx, const struct pfs_needed_object *object); /* or NULL */
     void *ctx;
-    json_t *names;     /* or NULL: an object that gets their names as keys */
+    json_t *names;     /* NULL, or a JSON object that receives the needed objects' names as keys */
     bool is_partial;   /* is set if a manifest or the catalog is lost */
-    uint64_t sequence; /* is set to that of the root */
+    uint64_t sequence; /* is set to the root's sequence */
 };
 
 /* Visit the layers and pieces of a generation. Errors: those of pfs_generation_get(). */
@@ -125,18 +131,19 @@ int pfs_root_walk(struct pfs_objstore *store, const struct pfs_root *root,
 
 /* What all generations need. Zeros: not loaded. */
 struct pfs_generation_needs {
-    json_t *names; /* an object whose keys are those of layers and pieces */
+    json_t *names; /* a JSON object whose keys are the names of layers and pieces */
     bool unknown;  /* a generation can't be read, so all objects count as needed */
 };
 
-/* Load them, unless that is done. Release them in any case. */
+/* Load `needs`, unless it is loaded already. The caller releases it, also after an error. */
 int pfs_generation_needs_load(struct pfs_objstore *store,
                               struct pfs_generation_needs *needs) PFS_MUST_USE;
 void pfs_generation_needs_release(struct pfs_generation_needs *needs);
 bool pfs_generation_needs_has(const struct pfs_generation_needs *needs, const char *name);
 
-/* Set `cold` and `incomplete` in each element of a volume's list of generations, if it needs an
- * object that is cold, or one that is missing or marked. That with `current` is the root's. */
+/* Annotate each element of a volume's list of generations: set `cold` if the generation needs an
+ * object in cold storage, and `incomplete` if it needs a missing or marked object. The element with
+ * `current` stands for the root's state. */
 int pfs_generations_assess(struct pfs_objstore *store, json_t *list) PFS_MUST_USE;
 
 #endif

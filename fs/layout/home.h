@@ -35,9 +35,9 @@ int pfs_home_read(struct pfs_io *io, struct pfs_home *out) PFS_MUST_USE;
 int pfs_home_write(struct pfs_io *io, const struct pfs_home *home) PFS_MUST_USE;
 void pfs_home_release(struct pfs_home *home);
 
-/* Before writing to the store, check that it can keep two writers apart. The test runs once a day;
- * the caller saves its result with pfs_home_write(). Errors: those of
- * pfs_obj_check_conditions(). */
+/* Before writing to the store, check that it honours conditional writes, which fence a second
+ * writer. The test runs once a day; the caller saves its result with pfs_home_write(). Errors:
+ * those of pfs_obj_check_conditions(). */
 int pfs_home_check_store(struct pfs_home *home, struct pfs_objstore *store,
                          const struct pfs_obj_call *call) PFS_MUST_USE;
 
@@ -58,12 +58,13 @@ char *pfs_home_plain_options(const char *options);
  * directory was deleted. */
 int pfs_home_full_url(const char *given, char **out) PFS_MUST_USE;
 
-/* A path, or the URL of a store, in one spelling: without links, and without a trailing '/'. */
+/* A path, or the URL of a store, in canonical form: without symbolic links, and without a trailing
+ * '/'. */
 struct pfs_path pfs_home_real_name(const char *given);
 
 /* The default local directory for a volume in object storage: below /var/lib/pagefs for root, else
- * ~/.local/state/pagefs. For a bucket, it may be another place's: see fs/client/local_dir.h. The
- * caller frees *out. Errors: PFS_ENOMEM. */
+ * ~/.local/state/pagefs. For a bucket, the directory may already belong to another place: see
+ * fs/client/local_dir.h. The caller frees *out. Errors: PFS_ENOMEM. */
 int pfs_home_default_dir(const char *url, char **out) PFS_MUST_USE;
 
 /* Call cb for each such directory that this user has for a bucket, whatever its URL. */

@@ -3,9 +3,10 @@
  * nothing to which a root with that SEQUENCE or a later one refers. Without leases, garbage of a
  * volume in use stays for ten minutes, but that of a clone is removed at once.
  *
- * The reader of an earlier generation N has `readers/ID-SEQUENCE-gN`, which keeps only that from
- * expiring. It outlasts a week without renewal, since a generation that has expired may have had
- * the last copy of something. A lease is empty; keys that can't delete end it by writing into it.
+ * The reader of an earlier generation N has `readers/ID-SEQUENCE-gN`, which only keeps that
+ * generation from expiring. Such a lease lasts a week without renewal, since a generation that has
+ * expired may have had the last copy of something. A lease object is empty; a reader whose
+ * credentials can't delete ends its lease by writing data into it.
  * */
 #ifndef PFS_LAYOUT_LEASE_H
 #define PFS_LAYOUT_LEASE_H
@@ -30,17 +31,17 @@ int pfs_lease_take(struct pfs_objstore *store, struct pfs_root *root, char etag[
  * expired; the others as above. */
 int pfs_lease_take_generation(struct pfs_objstore *store, uint64_t number,
                               struct pfs_lease **out) PFS_MUST_USE;
-/* The reader needs nothing any more that this root doesn't refer to. Doesn't wait. lease may be
- * NULL. */
+/* Declare that the reader now needs only objects to which the root with this sequence refers.
+ * Doesn't wait. lease may be NULL. */
 void pfs_lease_advance(struct pfs_lease *lease, uint64_t sequence);
 void pfs_lease_end(struct pfs_lease *lease); /* lease may be NULL */
 
 struct pfs_lease_info {
     bool is_lease, is_live;
     uint64_t sequence;
-    uint64_t generation; /* 0: it isn't for an earlier one */
+    uint64_t generation; /* 0: the lease isn't for an earlier generation */
 };
-/* Tell what a listed object means. Zeros: it is no lease. */
+/* Parse a listed object as a lease. Returns zeros if it isn't a lease. */
 struct pfs_lease_info pfs_lease_parse(const char *name, const struct pfs_obj_info *info,
                                       uint64_t now_ns);
 

@@ -1,8 +1,8 @@
-/* Checks that a store still has the objects which a root is the first to name.
+/* Checks that a store still has the objects that a new root refers to and earlier roots didn't.
  *
  * They were stored before the root. But if the store loses its last writes in between, the old root
- * is still there, so the compare-and-swap succeeds. A check after that leaves no gap: a store that
- * goes back later loses the new root before it loses any of these objects.
+ * is still there, so the compare-and-swap succeeds. A check after the swap is sufficient: a store
+ * that is rolled back later loses the new root before it loses any of these objects.
  *
  * `intact` is a root whose objects are known to exist, so that they needn't be checked.
  * Errors: PFS_ENOENT one is missing; those of the store. Threads: any. */

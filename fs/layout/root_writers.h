@@ -26,7 +26,7 @@
 struct pfs_root;
 
 struct pfs_root_writers {
-    uint64_t last_id; /* of the writer that has stored this root; 0: not known */
+    uint64_t last_id; /* id of the writer that has stored this root; 0: not known */
     unsigned n_earlier;
     /* Newest first. Each has the sequence and the time of that writer's last root. */
     struct pfs_earlier_writer {

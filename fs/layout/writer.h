@@ -12,7 +12,7 @@ struct pfs_writer {
     uint64_t writer_id; /* our id, never 0 */
     const char *writer; /* describes us, as JSON */
     bool takeover;      /* fence the current writer */
-    bool vouches;       /* for the root (root.h) */
+    bool vouches;       /* the safekeepers know of no later root, so set `vouched` (root.h) */
 };
 
 /* Create a unique id for a writer. Errors: PFS_EINTERNAL. */
@@ -23,7 +23,7 @@ int pfs_writer_id_make(uint64_t *out) PFS_MUST_USE;
  * The caller frees *out. */
 int pfs_writer_text(const char *mount, const char *listen, bool replicates,
                     char **out) PFS_MUST_USE;
-/* Whether the writer in a root has said that. */
+/* Whether the root's writer has described itself with `replicates` set. */
 bool pfs_writer_replicates(const struct pfs_root *root);
 
 /* Describe this process as one that clones the volume at `source`, whose journals are where
@@ -31,16 +31,16 @@ bool pfs_writer_replicates(const struct pfs_root *root);
 struct pfs_catalog;
 int pfs_writer_clone_text(const char *source, const struct pfs_catalog *journals,
                           char **out) PFS_MUST_USE;
-/* Whether the root's last writer was such a process, so that nobody has opened it for writing
- * since; and its source, which is "" if it didn't say. */
+/* Whether the root was last written by a clone, so that nobody has opened the volume for writing
+ * since. pfs_writer_source() returns the clone's source, or "" if none is recorded. */
 bool pfs_writer_is_clone(const struct pfs_root *root);
 struct pfs_path pfs_writer_source(const struct pfs_root *root);
-/* Give a catalog without safekeepers those of that source, if it had any, and its incarnation.
- * Errors: PFS_ECORRUPT. */
+/* Copy the safekeepers of the clone's source, if it had any, and its incarnation into a catalog
+ * that has no safekeepers. Errors: PFS_ECORRUPT. */
 int pfs_writer_source_journals(const struct pfs_root *root, struct pfs_catalog *c) PFS_MUST_USE;
 
-/* The same description, marked as leaving: its mount was unmounted, but it is still uploading. The
- * caller frees the result; NULL: out of memory. */
+/* Copy a writer's description, and mark it as leaving: its mount was unmounted, but it is still
+ * uploading. The caller frees the result; NULL: out of memory. */
 char *pfs_writer_leaving(const char *writer);
 bool pfs_writer_is_leaving(const struct pfs_root *root);
 

@@ -10,7 +10,8 @@
 /* Does the caller run a program of this name? Also true if that can't be determined (another pid
  * namespace). */
 bool pfs_caller_is(fuse_req_t req, const char *program);
-/* Is the sender of this thread's current request a Postgres server? Likewise. */
+/* Is the sender of this thread's current request a Postgres server? Also true if that can't be
+ * determined. */
 bool pfs_caller_is_postgres(void);
 
 /* May the caller see trusted.* attributes? That takes CAP_SYS_ADMIN outside its own user namespace.
@@ -21,8 +22,8 @@ bool pfs_caller_is_admin(fuse_req_t req);
  * groups can't be determined. */
 bool pfs_caller_is_in(uint32_t gid);
 
-/* Has the sender of this thread's current request got a signal that ends it? It can't end before
- * the answer. False if that can't be determined. */
+/* Does the sender of this thread's current request have a fatal signal pending? It can't exit until
+ * the request is answered. False if that can't be determined. */
 bool pfs_caller_is_killed(void);
 
 #endif

@@ -1,4 +1,4 @@
-/* A mount as its node sees it. The context is the struct pfs_mount. */
+/* The callbacks through which a node calls its mount. Their context is the struct pfs_mount. */
 #ifndef PFS_MOUNT_FRONTEND_H
 #define PFS_MOUNT_FRONTEND_H
 

@@ -120,7 +120,7 @@ bool pfs_log_limit_pass(struct pfs_log_limit *limit);
 
 /* --- attributes ------------------------------------------------------------------------------- */
 
-#define PFS_CACHE_FOREVER_S 86400.0 /* only the kernel's own requests change them */
+#define PFS_CACHE_FOREVER_S 86400.0 /* for attributes that only the kernel's own requests change */
 
 /* Whether other machines can write the branch while this mount runs: pageservers serve it, and it
  * isn't the mount's root. Its tree may be replaced by a newer one (branches.h). So what the kernel
@@ -129,7 +129,7 @@ static inline bool pfs_fuse_node_is_shared(const struct pfs_mount *m, uint32_t b
 {
     return m->node->served && branch > 0 && !pfs_id_is_view(branch) && branch != m->root;
 }
-/* How long the kernel may cache names in the branch, and that there are none. */
+/* How long the kernel may cache the branch's dentries, including negative ones. */
 double pfs_names_timeout_s(const struct pfs_mount *m, uint32_t branch);
 
 /* Attributes in the kernel's format, including st_ino. */

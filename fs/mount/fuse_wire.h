@@ -47,7 +47,7 @@ size_t pfs_wire_room(const char *end);
 
 /* Add FOPEN_… bits to this thread's next answer, which must be to OPEN, CREATE or OPENDIR. */
 void pfs_wire_add_open_flags(uint32_t flags);
-/* Make that answer lead to the backing file with this number (passthrough.h). */
+/* Make this thread's next answer name the backing file with this id (passthrough.h). */
 void pfs_wire_pass_through(int32_t id);
 
 /* Insert this layer between the session and its descriptor, which fuse_session_mount() has opened.
@@ -76,7 +76,7 @@ uint32_t pfs_wire_kernel_minor(void);
 /* Call cb for each kind of request that has arrived, with the number of requests. */
 typedef void pfs_wire_count_cb(void *ctx, const char *name, uint64_t count);
 void pfs_wire_counts(pfs_wire_count_cb *cb, void *ctx);
-/* How long they took, as pfs_latency_json() says it. */
+/* The latency histograms of the requests, in the form of pfs_latency_json(). */
 json_t *pfs_wire_latency(void);
 
 #endif

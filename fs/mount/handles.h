@@ -2,8 +2,8 @@
  * is the address of a struct pfs_open_handle. An unmount may drop the last RELEASE requests, so all
  * handles are also in a list, from which they are closed before the trees are.
  *
- * In a supervised mount, a file handle has to outlive the process. There it is an index into a
- * table (handover.h), and in its upper half a number that tells the uses of that index apart. */
+ * In a supervised mount, a file handle has to outlive the process. There its lower half is an index
+ * into a table (handover.h), and its upper half distinguishes successive uses of that index. */
 #ifndef PFS_MOUNT_HANDLES_H
 #define PFS_MOUNT_HANDLES_H
 
@@ -25,8 +25,8 @@ struct pfs_open_handle {
     bool is_direct;     /* see direct_io.h */
     /* The kernel may have cached its content from a provisional tree; guarded by the list's mu. */
     bool provisional;
-    atomic_bool has_appended;     /* at the right place, see ops_file.c */
-    struct pfs_redo_token *token; /* see redo_tokens.h; NULL: it is none */
+    atomic_bool has_appended; /* an append has arrived with the correct offset; see ops_file.c */
+    struct pfs_redo_token *token; /* see redo_tokens.h; NULL: the file isn't a token */
     unsigned content;             /* enum pfs_lazy_content; 0: what is stored */
     struct pfs_written_ahead ahead;
     struct pfs_known_size known_size;
@@ -36,20 +36,21 @@ struct pfs_open_handle {
 
 struct pfs_handles {
     struct pfs_volume *volume; /* borrowed: its catalogs are listed */
-    int connection;            /* to the kernel; borrowed, or -1 */
+    int connection;            /* the FUSE connection; borrowed, or -1 */
     pthread_mutex_t mu;
-    struct pfs_open_handle head; /* of the ring; guarded by mu */
-    uint32_t first_free;         /* in the table: index + 1; guarded by mu */
+    struct pfs_open_handle head; /* head of the circular list; guarded by mu */
+    uint32_t first_free;         /* index + 1 of the table's first free entry; guarded by mu */
 };
 
-/* No handle yet. */
+/* Initialize an empty list of handles. */
 void pfs_handles_init(struct pfs_handles *h, struct pfs_volume *volume);
 /* Close all remaining handles; no request may be running. Returns how many handles there were. */
 unsigned pfs_handles_release(struct pfs_handles *h);
 
 /* Allocate a handle before the file is opened. NULL: out of memory. */
 struct pfs_open_handle *pfs_open_handle_new(void);
-void pfs_open_handle_free(struct pfs_open_handle *open); /* not on the list */
+/* Only for a handle that isn't on the list. */
+void pfs_open_handle_free(struct pfs_open_handle *open);
 
 /* Take over a handle whose tree, handle and nodeid are set, and complete *fi. Returns false if
  * there are too many: then it is closed, and the request is answered. */
@@ -68,8 +69,8 @@ void pfs_handles_close(struct pfs_handles *h, uint64_t fh);
 /* Tell the next process whether a file, if it is still open, is a token (redo_tokens.h). */
 void pfs_handles_mark(struct pfs_handles *h, uint64_t fh, bool is_token);
 
-/* For resume.h: whether the table has this inode; and take over each of its entries, with the
- * handle that was opened for it, or NULL. */
+/* For resume.h. was_open: whether the handover table has a handle of this inode. restore: take over
+ * one entry of the table, with the handle that was reopened for it, or NULL. */
 bool pfs_handles_was_open(uint64_t nodeid);
 void pfs_handles_restore(struct pfs_handles *h, uint32_t index, struct pfs_open_handle *open);
 

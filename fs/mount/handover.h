@@ -15,7 +15,7 @@
  * valid, and that field is written last. The tables are sparse: only what was touched takes memory.
  *
  * The next process may be of a later version. Give PFS_HANDOVER_FORMAT a new number with any change
- * here; then `pagefs restart` refuses that upgrade, and it takes an unmount. */
+ * here; then `pagefs restart` refuses that upgrade, which then requires an unmount. */
 #ifndef PFS_MOUNT_HANDOVER_H
 #define PFS_MOUNT_HANDOVER_H
 
@@ -29,14 +29,17 @@
 #include "fs/node/resume_journals.h"
 #include "fs/volume/branch/branches.h"
 
-#define PFS_HANDOVER_FORMAT  1
-#define PFS_HANDOVER_SCRATCH 2 /* asked instead while has_scratch: the layout is the same */
-#define PFS_HANDOVER_CATALOG 3 /* likewise, while the catalog has version 4 or 5 */
-#define PFS_HANDOVER_SLICES  4 /* likewise, while it has version 6 */
-#define PFS_HANDOVER_NEWEST  5 /* likewise, once had_direct is set */
+#define PFS_HANDOVER_FORMAT 1
+/* The following numbers have the same layout, but the next process must support them instead while
+ * a feature is in use. This one is required while has_scratch is set. */
+#define PFS_HANDOVER_SCRATCH 2
+#define PFS_HANDOVER_CATALOG 3 /* required while the catalog has version 4 or 5 */
+#define PFS_HANDOVER_SLICES  4 /* required while the catalog has version 6 */
+#define PFS_HANDOVER_NEWEST  5 /* required once had_direct is set */
 #define PFS_HANDOVER_HANDLES ((1u << 22) - (1u << 14))
 #define PFS_HANDOVER_VIEWS   (PFS_VIEW_ID_MAX - PFS_VIEW_ID_MIN + 1)
-/* The largest WRITE, and behind it room for the rest of its pwrite (whole_write.h). */
+/* The size of a request buffer: the largest WRITE, followed by space for the rest of its pwrite
+ * (whole_write.h). */
 #define PFS_REQUEST_BYTES (2 * PFS_IO_MAX + 8192)
 #define PFS_SLOT_NOTES    255u
 
@@ -48,7 +51,8 @@ struct pfs_parked_note {
 struct pfs_request_slot {
     _Atomic uint64_t noted_unique; /* the request that `noted` is about */
     uint64_t noted;                /* see pfs_request_was_done() */
-    /* All slots together have one table of these. Older versions leave zeros here. */
+    /* The arrays of all slots together form one table of parked requests. Older versions leave
+     * zeros here. */
     struct pfs_parked_note parked[PFS_SLOT_NOTES];
     _Alignas(4096) char bytes[PFS_REQUEST_BYTES];
 };
@@ -56,7 +60,7 @@ struct pfs_request_slot {
 struct pfs_kept_handle {
     _Atomic uint64_t nodeid; /* 0: the entry is free */
     uint64_t unique;         /* of the request that opened it */
-    uint64_t open;           /* its address in this process; 0: it couldn't be opened again */
+    uint64_t open;           /* address of the handle in this process; 0: it couldn't be reopened */
     int32_t flags;           /* of open(2) */
     union {
         uint32_t next_free; /* of a free entry: index + 1 */
@@ -85,19 +89,22 @@ struct pfs_handover {
     char program[PATH_MAX], cwd[PATH_MAX];
     char volume[PATH_MAX], mountpoint[PATH_MAX], source[PATH_MAX], device[32];
     atomic_bool has_scratch; /* there are scratch files (fs/tree/scratch.h) */
-    bool knows_scratch;      /* the supervisor looks at has_scratch */
+    bool knows_scratch;      /* the supervisor's version checks has_scratch */
     uint32_t pid_namespace;  /* in which the kernel numbers callers (successor.h); 0: unknown */
     _Alignas(8) char init[256];
     uint64_t negotiated;
 
-    _Atomic uint32_t n_requests, n_handles, n_views, n_journals; /* no entry behind these is used */
-    _Atomic uint32_t current;                                    /* which of `known` counts */
-    atomic_bool has_new_catalog;                                 /* see PFS_HANDOVER_CATALOG */
-    atomic_bool has_catalog_6;                                   /* see PFS_HANDOVER_SLICES */
-    atomic_bool had_direct; /* the setting direct_io has applied to a file */
-    bool knows_direct;      /* the supervisor looks at had_direct */
+    /* In each table, the entries from this index on are unused. */
+    _Atomic uint32_t n_requests, n_handles, n_views, n_journals;
+    _Atomic uint32_t current;    /* index of the valid entry of `known` */
+    atomic_bool has_new_catalog; /* see PFS_HANDOVER_CATALOG */
+    atomic_bool has_catalog_6;   /* see PFS_HANDOVER_SLICES */
+    atomic_bool had_direct;      /* the setting direct_io has applied to a file */
+    bool knows_direct;           /* the supervisor's version checks had_direct */
     struct pfs_kept_handle handles[PFS_HANDOVER_HANDLES];
-    _Atomic uint16_t laps[PFS_BRANCH_SLOTS]; /* of `journals`; older versions leave zeros here */
+    /* For each slot of `journals`, its branch id / PFS_BRANCH_SLOTS; older versions leave zeros
+     * here. */
+    _Atomic uint16_t laps[PFS_BRANCH_SLOTS];
     struct pfs_kept_view views[PFS_HANDOVER_VIEWS];
     struct pfs_kept_journal journals[PFS_BRANCH_SLOTS];
     struct pfs_kept_catalog known[2];

@@ -49,7 +49,8 @@ pid_t pfs_handover_locker(const char *dir, const char *name)
     return lock.l_type == F_UNLCK ? 0 : lock.l_pid > 0 ? lock.l_pid : -1;
 }
 
-/* The second look shows that the descriptor isn't of another process with the same number. */
+/* The lock's holder is checked a second time, to prove that the pidfd doesn't refer to another
+ * process that has reused the pid. */
 void pfs_handover_signal(const char *dir, const char *name, int signal)
 {
     const pid_t pid = pfs_handover_locker(dir, name);

@@ -16,10 +16,10 @@
  *   failure     "CODE TEXT": why the last attempt to mount or to continue has failed
  *   fenced      the branch has had another writer, or is gone: it must never be mounted from here
  *
- * The locks are POSIX locks: they end with their process, no child inherits them, and the kernel
- * says who holds one. So a process must not test a lock that it holds. Notes are symbolic links,
- * which are replaced in one step. Nothing is synced, since a mount doesn't outlive the kernel.
- * Programs of different versions share all of this. Threads: any. */
+ * The locks are POSIX locks: they are released when their process exits, no child inherits them,
+ * and the kernel says who holds one. So a process must not test a lock that it holds. Notes are
+ * symbolic links, which are replaced in one step. Nothing is synced, since a mount doesn't outlive
+ * the kernel. Programs of different versions share all of this. Threads: any. */
 #ifndef PFS_MOUNT_HANDOVER_DIR_H
 #define PFS_MOUNT_HANDOVER_DIR_H
 
@@ -33,12 +33,12 @@ int pfs_handover_lock(const char *dir, const char *name, bool wait, int *fd) PFS
 /* The process that holds a lock. 0: none does; -1: it can't be seen from here, or that is unknown
  * for lack of descriptors. */
 pid_t pfs_handover_locker(const char *dir, const char *name);
-/* Signal that process, if there is one. */
+/* Signal the process that holds a lock, if there is one. */
 void pfs_handover_signal(const char *dir, const char *name, int signal);
 
 /* Replace a note; NULL removes it. */
 int pfs_handover_put(const char *dir, const char *name, const char *text) PFS_MUST_USE;
-/* Its text; "": there is none. */
+/* The text of a note; "" if the note doesn't exist. */
 struct pfs_path pfs_handover_note(const char *dir, const char *name);
 
 /* Note this error with the thread's message. */
@@ -46,8 +46,9 @@ void pfs_handover_put_failure(const char *dir, int err);
 /* The error that was noted, with its message; or 0. */
 int pfs_handover_failure(const char *dir);
 
-/* Have the worker end as for `pagefs restart`, and wait until its supervisor has left. The caller
- * holds the lock `successor`, and has seen to it that somebody holds the connection.
+/* Make the worker exit as for `pagefs restart`, and wait until its supervisor has exited. The
+ * caller holds the lock `successor`, and has ensured that some process keeps the FUSE connection
+ * open.
  * Errors: PFS_EINVAL the worker refuses, and says why; PFS_EAGAIN it doesn't react. */
 int pfs_handover_relieve(const char *dir) PFS_MUST_USE;
 

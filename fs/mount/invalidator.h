@@ -1,9 +1,9 @@
 /* Sends the kernel the notifications that may block, from a process of their own.
  *
  * To drop a name or a page, the kernel takes a lock that a request may hold until it is answered.
- * No signal ends that wait, and the descriptor that was written to keeps the connection alive. If a
- * thread of the mount waited like that when the mount was killed, the process could never end:
- * nobody would answer the request, and no supervisor would learn that it should. So:
+ * No signal interrupts that wait, and the descriptor that was written to keeps the connection
+ * alive. If a thread of the mount waited like that when the mount was killed, the process could
+ * never exit: nobody would answer the request, and no supervisor would learn that it should. So:
  *
  * 1. A child process waits instead. The mount's process can always end, and be replaced.
  * 2. The child has a descriptor only while it sends a notification, and it is a clone. So when the
@@ -23,13 +23,14 @@
 
 /* Start the child. Call this before any thread starts. Errors: PFS_ENOMEM, PFS_EIO. */
 int pfs_invalidator_start(void) PFS_MUST_USE;
-/* End it, and close all descriptors. May be called twice, or without a start. */
+/* Stop the child, and close all descriptors. May be called twice, or without a start. */
 void pfs_invalidator_stop(void);
 
 /* Use this connection from now on; fuse_fd is borrowed. */
 void pfs_invalidator_attach(int fuse_fd);
 /* Requests that arrive by io_uring can only be failed by aborting the connection. Prepare for that,
- * given the mount's device as "MAJOR:MINOR". False: this process may not, and must not use it. */
+ * given the mount's device as "MAJOR:MINOR". False: this process may not abort the connection, and
+ * so must not use io_uring. */
 bool pfs_invalidator_allow_uring(const char *device);
 
 /* Make the kernel forget a name; or an inode's attributes, and its content from off on (len 0: to

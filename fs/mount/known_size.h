@@ -1,4 +1,4 @@
-/* Saves the GETXATTR between a look at a file's size and the next write.
+/* Avoids the GETXATTR request between a query of a file's size and the next write.
  *
  * Postgres up to 15 extends a table page by page, each time by lseek(SEEK_END) and a write. The
  * kernel distrusts its size after any write, so the lseek is a GETATTR. When it stores the answer,
@@ -25,7 +25,7 @@
 struct pfs_mount;
 struct pfs_open_handle;
 
-/* Of an open file. */
+/* The state that is kept for each open file. */
 struct pfs_known_size {
     /* The furthest end of a write since the last GETATTR; 0: none. With passthrough, whose writes
      * the mount doesn't see: the size at the last GETATTR. */

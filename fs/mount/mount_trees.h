@@ -1,4 +1,5 @@
-/* How a mount wants the trees of its branches, and what the volume itself changes in them. */
+/* A mount's configuration for the trees of its branches. Also collects the names that the volume
+ * itself changes in these trees, so that the kernel can be notified. */
 #ifndef PFS_MOUNT_MOUNT_TREES_H
 #define PFS_MOUNT_MOUNT_TREES_H
 

@@ -55,7 +55,7 @@ void pfs_newest_state_begin(struct pfs_mount *m)
 {
     if (!pfs_newest_state_is_shown(m))
         return;
-    (void)!pfs_notifier_note_root(m); /* the first look tries again */
+    (void)!pfs_notifier_note_root(m); /* after a failure, the first poll tries again */
     pfs_served_volume_watch(m->node->served, look, m);
 }
 

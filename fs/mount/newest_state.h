@@ -5,7 +5,7 @@
 
 #include "fs/mount/mount.h"
 
-/* Whether the mount is one of these. */
+/* Whether this is a read-only mount that shows the newest state of a served branch. */
 bool pfs_newest_state_is_shown(const struct pfs_mount *m);
 /* Find the view of the newest state: everything committed before this call is in it.
  * Errors: PFS_ENOENT no such branch; those of the pageservers. */

@@ -28,7 +28,8 @@ struct pfs_notifier {
     char root_name[PFS_REF_NAME_MAX + 1]; /* name of the branch that is the root; "": none */
     /* Names in the root that belonged to its former branch; NUL-terminated. */
     struct pfs_buf stale_names;
-    /* For the thread that replaces the root: the names in this view, which may be deleted later. */
+    /* For the thread that replaces the root: root_names lists the names in the view noted_root.
+     * They are saved because the view's branch may be deleted later. */
     uint32_t noted_root;
     struct pfs_buf root_names;
     bool root_is_stale;
@@ -44,15 +45,16 @@ int pfs_notifier_start(struct pfs_mount *m) PFS_MUST_USE;
 /* Stop notifying the kernel, and end the thread. Call this while requests are still answered: the
  * thread may wait for a directory that a request has locked. May be called twice. */
 void pfs_notifier_stop(struct pfs_mount *m);
-/* Also stop the reports of the volume, whose own thread has ended. Call this after the last
- * request. */
+/* Also stop the volume's change reports; the volume's own thread has already exited. Call this
+ * after the last request. */
 void pfs_notifier_release(struct pfs_mount *m);
 
 /* Make this view the root of the mount, whose root is a view. Takes over the caller's reference to
  * it from pfs_branches_view(). Errors: those of reading the old root and opening the new one; then
  * nothing has changed. */
 int pfs_notifier_replace_root(struct pfs_mount *m, uint32_t view) PFS_MUST_USE;
-/* Remember the names in that view, so that it can be replaced even after its branch was deleted. */
+/* Save the names in the view that is the mount's root, so that the view can be replaced even after
+ * its branch was deleted. */
 int pfs_notifier_note_root(struct pfs_mount *m) PFS_MUST_USE;
 
 /* Make the kernel forget a part of a file, and wait for that at most wait_ns. Requests may call
@@ -65,7 +67,7 @@ void pfs_notifier_forget_range(struct pfs_notifier *n, uint64_t node, uint64_t o
 bool pfs_notifier_wait_for(struct pfs_notifier *n, uint64_t wait_ns);
 /* Wait until the kernel knows all changes made so far. Must not be called from a request. */
 void pfs_notifier_wait(struct pfs_notifier *n);
-/* The same, and hold up all further changes for ever: the process is about to end. */
+/* Like pfs_notifier_wait(), and then block all further changes: the process is about to exit. */
 void pfs_notifier_freeze(struct pfs_notifier *n);
 
 #endif

@@ -1,4 +1,4 @@
-/* Attributes of files and of the filesystem. */
+/* FUSE operations on the attributes of files and of the filesystem. */
 #include <errno.h>
 #include <sys/statvfs.h>
 
@@ -196,8 +196,8 @@ static void sync_before_umount(fuse_req_t req)
     pfs_volume_catalog_put(vol, c);
 }
 
-/* A served mount shows the room of the volume. Its own disk has only a bounded amount of journal,
- * so that counts only when it is full. */
+/* A served mount reports the free space of the volume. The local disk holds only a bounded amount
+ * of journal, so it matters only when it is full. */
 static void show_served_room(struct pfs_mount *m, uint32_t branch, struct statvfs *sv)
 {
     const struct pfs_layers_server *server = pfs_served_volume_server(m->node->served);

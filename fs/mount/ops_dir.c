@@ -1,4 +1,4 @@
-/* Open directories. */
+/* FUSE operations on open directories: opening, listing, syncing and closing them. */
 #include <fcntl.h>
 #include <string.h>
 

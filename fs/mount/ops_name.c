@@ -1,4 +1,4 @@
-/* Names: finding, making, moving and removing them. */
+/* FUSE operations that look up, create, rename and remove names in directories. */
 #include <errno.h>
 #include <string.h>
 

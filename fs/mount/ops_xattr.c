@@ -1,4 +1,4 @@
-/* Extended attributes. */
+/* FUSE operations on extended attributes. */
 #include <errno.h>
 #include <string.h>
 

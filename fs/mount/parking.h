@@ -1,8 +1,8 @@
 /* Requests that wait without a thread.
  *
- * An operation that has changed nothing yet can *park* its request: that is copied, and gets no
- * answer. Later another thread *resumes* it, from its start. Meanwhile it takes nothing that other
- * requests need:
+ * An operation that has changed nothing yet can *park* its request: the request is copied, and
+ * isn't answered yet. Later another thread *resumes* it, from its start. Meanwhile it holds no
+ * resource that other requests need:
  *
  * 1. Its thread and its buffer are free. With io_uring it keeps both, and spare ones are added.
  * 2. It doesn't count towards the kernel's limit on reading ahead, where fusectl can be reached.

@@ -23,9 +23,10 @@ void pfs_redo_resume(uint64_t nodeid, struct pfs_open_handle *open);
 /* A file is being closed. */
 void pfs_redo_close(struct pfs_open_handle *open);
 
-/* Call these before the request is carried out; they fail as those of lazy_recovery.h do. That
- * includes parking it (parking.h), after which pfs_reply_result() sends no answer.
- * Opening sets open->content. Reading and writing return 1 if they have done all. */
+/* Call these before the request is carried out; they fail as the functions in lazy_recovery.h do.
+ * They may also park the request (parking.h), after which pfs_reply_result() sends no answer.
+ * Opening sets open->content. The other two return 1 if they have done the read or write
+ * themselves. */
 int pfs_redo_before_open(struct pfs_tree *tree, uint64_t ino, int flags,
                          struct pfs_open_handle *open) PFS_MUST_USE;
 int pfs_redo_before_read(const struct pfs_open_handle *open, void *buf, size_t len,
@@ -35,12 +36,14 @@ int pfs_redo_before_write(const struct pfs_open_handle *open, const void *bytes,
 /* The same for any other access to a range of a file. */
 int pfs_redo_before_access(struct pfs_tree *tree, uint64_t ino, uint64_t off,
                            uint64_t len) PFS_MUST_USE;
-/* The same for removing a name from a directory; or, if that is NULL, for linking to an inode. */
+/* The same before `name` is removed from the directory `ino` or, if name is NULL, before a link to
+ * the inode `ino` is created. */
 int pfs_redo_before_rename(struct pfs_tree *tree, uint64_t ino, const char *name) PFS_MUST_USE;
 
-/* Bring all recoveries to their end. Errors: those of pfs_lazy_recovery_finish(). */
+/* Complete all lazy recoveries. Errors: those of pfs_lazy_recovery_finish(). */
 int pfs_redo_finish_all(void) PFS_MUST_USE;
-/* The mount is ending: lose all recoveries, which fails parked requests, and begin no more. */
+/* The mount is shutting down: abort all recoveries, which fails parked requests, and begin no new
+ * ones. */
 void pfs_redo_stop(void);
 /* Add "redo" to a status, and "lazy_redo" if any is under way. */
 void pfs_redo_status(const struct pfs_mount *m, json_t *status);

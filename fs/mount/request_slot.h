@@ -27,8 +27,9 @@ void pfs_request_slot_put(void);
 
 /* Whether this thread's request is being repeated. */
 bool pfs_request_is_repeated(void);
-/* Only in a supervised mount, before an operation that must not happen twice. `state` is anything
- * that the operation changes. Returns whether it differs from what it was at the first attempt. */
+/* Whether an earlier attempt has already carried out this request. Call this only in a supervised
+ * mount, before an operation that must not happen twice. `state` is any value that the operation
+ * changes; the result is true if it differs from its value at the first attempt. */
 bool pfs_request_was_done(uint64_t state);
 
 #endif

@@ -160,7 +160,8 @@ static void resume_retired(struct pfs_mount *m, uint32_t root)
 /* What this process has written to the catalog that counts. Only for the notifier. */
 static struct pfs_catalog_chain kept_chain;
 
-/* Add what has changed to the catalog that counts, if it is large and there is room. */
+/* Append only the changes to the handover's current catalog, if the catalog is large and they
+ * fit. */
 static bool keep_change(struct pfs_volume *vol, const struct pfs_catalog *catalog, uint32_t root)
 {
     struct pfs_kept_catalog *known = &pfs_handover->known[pfs_handover->current];

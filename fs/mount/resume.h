@@ -2,8 +2,9 @@
  *
  * Invariant: the new process has every write that the old one answered, and no other mount has
  * written since. Programs, and the kernel's cache, rely on both. Writes are in the local journal
- * before they are answered, and the supervisor keeps the volume locked. Other machines show by a
- * new term on the safekeepers, or a new generation in object storage. If in doubt, the mount ends.
+ * before they are answered, and the supervisor keeps the volume locked. A writer on another machine
+ * is detected by a new term on the safekeepers, or a new generation in object storage. If in doubt,
+ * the mount shuts down.
  *
  * Without a supervisor, all of this does nothing. */
 #ifndef PFS_MOUNT_RESUME_H
@@ -13,13 +14,13 @@
 
 /* --- keeping: callbacks of the quorum, the volume and the notifier ---------------------------- */
 
-/* For the node's configuration. */
+/* Build the field `handover` of the node's configuration. */
 struct pfs_node_handover pfs_resume_handover(const struct pfs_mount_options *opt);
-/* The branch, or all if 0, has another writer now, or is gone. */
+/* Record that the branch (0: every branch) has another writer now, or is gone. */
 void pfs_resume_keep_lost(uint32_t branch);
 /* See `view_known` in branches.h. */
 void pfs_resume_keep_view(const struct pfs_known_view *view);
-/* The kernel knows this catalog, and this root. */
+/* Record the catalog and the root that the kernel knows. */
 void pfs_resume_keep_catalog(struct pfs_volume *vol, const struct pfs_catalog *catalog,
                              uint32_t root);
 
@@ -33,8 +34,8 @@ int pfs_resume_numbers(struct pfs_mount *m, uint32_t *root) PFS_MUST_USE;
 /* Open again what the kernel has open. What can't be opened answers ESTALE from now on. */
 void pfs_resume_handles(struct pfs_mount *m);
 
-/* The branch has given its name to another. Keep that for the next process, which must not let
- * users who are still in it write there (fs/volume/branch/branch_names.h). */
+/* Record that the branch's name has passed to another branch. The next process must not let
+ * programs that still use the old branch write to it (fs/volume/branch/branch_names.h). */
 void pfs_resume_keep_retired(struct pfs_mount *m, uint32_t branch);
 
 #endif

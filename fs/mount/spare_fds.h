@@ -12,29 +12,33 @@
 
 #include "base/path.h"
 
-#define PFS_SPARE_MAX 16 /* a holder passes on what a later version adds */
+/* More than needed, so that a holder can pass on descriptors that a later version adds. */
+#define PFS_SPARE_MAX 16
 
 struct pfs_spare_fds {
     unsigned n;
     int fds[PFS_SPARE_MAX];
 };
 
-/* Get them from any holder whose WHO this is; NULL: from any at all. Ownership: the caller closes
- * them. Errors: PFS_ENOENT nobody holds a living connection; PFS_EAGAIN one may, but is silent. */
+/* Fetch the descriptors from a holder whose socket is named for `who`; NULL: from any holder.
+ * Ownership: the caller closes them. Errors: PFS_ENOENT nobody holds a live connection; PFS_EAGAIN
+ * a holder may have one, but doesn't answer. */
 int pfs_spare_fetch(const char *dir, const char *who, struct pfs_spare_fds *out) PFS_MUST_USE;
 void pfs_spare_close(struct pfs_spare_fds *spare);
 
-/* Make a holder's socket, which doesn't block. The next fetch after it is closed removes it. */
+/* Create a holder's nonblocking socket. Once it is closed, the next fetch removes its file. */
 int pfs_spare_listen(const char *dir, const char *who, int *listener) PFS_MUST_USE;
-/* Whether that socket is no longer in dir: the mount was ended, and the holder must let go. */
+/* Whether the holder's socket is no longer in dir: the mount was shut down, and the holder must
+ * close its descriptors. */
 bool pfs_spare_is_removed(const char *dir, int listener);
-/* Give them to all who have connected. Doesn't block. */
+/* Send the descriptors to all clients that have connected. Doesn't block. */
 void pfs_spare_give(int listener, const struct pfs_spare_fds *spare);
 
 /* Whether a FUSE connection has been unmounted or aborted. */
 bool pfs_connection_has_ended(int fuse_fd);
-/* Open a file of this device's ("0:52") connection in fusectl, such as "abort", for writing. It
- * stays that of this connection, even when another one gets its number. -1: that has failed. */
+/* Open a fusectl file, such as "abort", of this device's ("0:52") connection for writing. The
+ * descriptor keeps referring to this connection, even if another one reuses its number. Returns -1
+ * on failure. */
 int pfs_connection_open(const char *device, const char *name);
 /* Abort the connection. fuse_fd: the connection, or -1 if the device is known to be mounted. */
 void pfs_connection_abort(const char *device, int fuse_fd);

@@ -1,13 +1,14 @@
-/* Proves that the next process of a mount could use its object store, before the current one ends.
- * That the current one can proves little: its token may have outlived the login, its key may just
- * have been revoked, and it has read files that may be gone. */
+/* Checks that the next process of a mount could use its object store, before the current process
+ * exits. The current process's access proves little: its token may have outlived the login, its key
+ * may just have been revoked, and the files that it read may be gone. */
 #ifndef PFS_MOUNT_STORE_TRIAL_H
 #define PFS_MOUNT_STORE_TRIAL_H
 
 #include "fs/node/mount_options.h"
 
-/* Have this mount.pagefs try the store, in the working directory that it would get. Succeeds for a
- * volume that has none. Errors: PFS_EINVAL, with the reason. */
+/* Run `program`, a mount.pagefs, in the working directory that the next process would get, to test
+ * access to the store. Succeeds if the volume has no object store. Errors: PFS_EINVAL, with the
+ * reason. */
 int pfs_store_trial_run(const char *program, const char *cwd,
                         const struct pfs_mount_options *opt) PFS_MUST_USE;
 
@@ -15,7 +16,8 @@ int pfs_store_trial_run(const char *program, const char *cwd,
  * prints an error on standard output, and then exits with a code above 1. */
 int pfs_store_trial_answer(const char *dir) PFS_MUST_USE;
 
-/* Try it in this process: read the root, and write an object. dir: the volume's local directory.
+/* Test access to the store in this process: read the root, and write an object. dir: the volume's
+ * local directory.
  * Errors: those of pfs_home_open_store() and of the store. */
 int pfs_store_trial_here(const char *dir, const char *options) PFS_MUST_USE;
 

@@ -7,9 +7,9 @@
  *                ── exec ──▶ next worker, the program that is installed now: resume.h
  *                ◀─ ENDING ─ it was unmounted: the supervisor lets go, and ends with it
  *
- * An upgrade is a crash on purpose, so there is only one way to continue. If a worker can't, or too
- * many crash, the supervisor stops the Postgres servers on the mount and ends. That leaves a dead
- * mount, as a crash without a supervisor does.
+ * An upgrade is handled as a deliberate crash, so both use the same code to continue the mount. If
+ * a worker can't continue it, or too many workers crash, the supervisor stops the Postgres servers
+ * on the mount and exits. That leaves a dead mount, as a crash without a supervisor does.
  *
  * With a handover directory (handover_dir.h), the supervisor can be replaced as well (successor.h).
  * Then its worker dies with it, and it ends the mount by aborting the connection. */
@@ -27,13 +27,13 @@ enum pfs_held_fd { PFS_HELD_FUSE, PFS_HELD_LOCK, PFS_HELD_CONTROL, PFS_HELD_LIMI
 /* Use a handover directory (absolute path, borrowed), in a supervisor or a worker. Call this
  * first. */
 void pfs_supervisor_use_dir(const char *dir);
-/* That directory, or NULL. */
+/* The handover directory, or NULL. */
 const char *pfs_supervisor_dir(void);
 /* Become the supervisor of the mount that has this directory. Returns only with an error: those of
  * pfs_successor_take(). */
 int pfs_supervisor_continue(const struct pfs_mount_options *opt, char **argv) PFS_MUST_USE;
 
-/* Become the supervisor, which ends with the exit code of its last worker. Returns in the first
+/* Become the supervisor, which exits with the exit code of its last worker. Returns in the first
  * worker, or with an error. daemon: NULL in the foreground. Call this before any thread starts. */
 int pfs_supervisor_start(const struct pfs_mount_options *opt, char **argv,
                          struct pfs_daemon *daemon) PFS_MUST_USE;
@@ -43,28 +43,28 @@ int pfs_supervisor_start(const struct pfs_mount_options *opt, char **argv,
 /* If a supervisor has started this program to continue a mount: set pfs_handover, and complete opt,
  * including `resumes`. Errors: PFS_EVERSION it is of a version that this one can't continue. */
 int pfs_supervisor_join(struct pfs_mount_options *opt) PFS_MUST_USE;
-/* What the supervisor has passed on; -1: nothing. Ownership: the caller's. */
+/* A descriptor that the supervisor has passed on; -1: none. Ownership: the caller's. */
 int pfs_supervisor_fd(enum pfs_held_fd which);
 /* The file behind pfs_handover, whose open file description the supervisor and all its workers
  * share; -1: there is no supervisor. Ownership: borrowed. */
 int pfs_supervisor_memory(void);
 
-/* The messages above. They do nothing without a supervisor. */
+/* Send READY or ENDING to the supervisor. These do nothing without a supervisor. */
 int pfs_supervisor_ready(const int fds[PFS_HELD_LIMIT]) PFS_MUST_USE;
 void pfs_supervisor_ending(void);
-/* A later worker is about to answer requests. */
+/* Report that a replacement worker is about to answer requests. */
 int pfs_supervisor_resumed(void) PFS_MUST_USE;
-/* The mount has failed, with the thread's message. With a handover directory, note that there. A
- * later worker that isn't ready then ends at once: closing the volume would delete the journal,
- * which another version may be able to continue. */
+/* Report that the mount has failed, with the thread's message. If there is a handover directory,
+ * the failure is recorded there. A replacement worker that isn't ready then exits at once: closing
+ * the volume would delete the journal, which another version may be able to continue. */
 void pfs_supervisor_failed(int err);
 
-/* If the supervisor is gone, make that a problem. */
+/* If the supervisor is gone, report that in `problems`. */
 void pfs_supervisor_look(struct pfs_problems *problems);
 /* Check that this worker can be replaced. Errors: PFS_EINVAL, with the reason. */
 int pfs_supervisor_check(const struct pfs_mount_options *opt,
                          struct pfs_problems *problems) PFS_MUST_USE;
-/* End at once, to be replaced. */
+/* Exit at once, so that the supervisor replaces this worker. */
 _Noreturn void pfs_supervisor_restart(void);
 
 #endif

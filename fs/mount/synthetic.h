@@ -17,9 +17,10 @@
 
 #include "fs/mount/fuse_node.h"
 
-/* Ask the owner of a served volume for the current names, and wait while there is none. The request
- * must use no tree. Errors: PFS_EAGAIN no owner has answered, and the caller was killed, or half of
- * the threads wait already: the others are left to writers, who need no owner. */
+/* Ask the owner of a served volume for the current names of branches and snapshots; wait while the
+ * volume has no owner. The request must not be using a tree. Errors: PFS_EAGAIN no owner has
+ * answered, and either the caller was killed or half of the threads are already waiting. The other
+ * half is reserved for writers, which need no owner. */
 int pfs_synthetic_refresh(struct pfs_mount *m) PFS_MUST_USE;
 
 /* Look up `name`, and fill in *e. The kernel then holds another reference to the root of the view

@@ -35,7 +35,7 @@ struct command {
     uint8_t padding[6];
 };
 
-/* With IORING_SETUP_SQE128, a command may be longer than struct io_uring_sqe has room for. */
+/* With IORING_SETUP_SQE128, a command may extend beyond the end of struct io_uring_sqe. */
 struct wide_sqe {
     char head[offsetof(struct io_uring_sqe, cmd)];
     struct command command;

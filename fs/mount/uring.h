@@ -1,14 +1,14 @@
 /* FUSE over io_uring (Linux 6.14, if root has set the fuse module's enable_uring).
  *
- * The kernel has a queue for each CPU, and puts a request into that of the CPU that made it. A
- * queue has entries: buffers, each with a command that completes when a request is in it. The next
- * command carries the answer and asks for another request, so a request costs one system call.
+ * The kernel has a queue for each CPU, and puts a request into the queue of the CPU that issued it.
+ * A queue has entries: buffers, each with a command that completes when a request is in it. The
+ * next command carries the answer and asks for another request, so a request costs one system call.
  *
  * Here each entry gets a thread and a ring of its own with its first request, bound to its queue's
  * CPU. So the thread that gets a request also answers it, as in loop.h, and may block without
  * holding up others. The kernel uses the entry that became free last, whose memory is warm, so most
  * entries never need a thread. All are registered at the start: the kernel doesn't give a new entry
- * the requests that already wait, which would stay behind those that block.
+ * the requests that already wait, so these would stay queued behind requests that block.
  *
  * FORGET, INTERRUPT and notifications stay on /dev/fuse, so loop.h goes on running. If the kernel
  * refuses the entries, it sends everything there. Entries end with their process, so a supervised
@@ -41,11 +41,12 @@ void pfs_uring_stop(struct pfs_uring *u);
 /* If this thread's request came by a ring, take its answer and return its length. Otherwise 0. */
 size_t pfs_uring_answer(const struct iovec *iov, int count);
 
-/* Only its entry can carry a request's answer. So the entry of a parked request (parking.h) and its
- * thread wait until it is unparked, and the queue gets a spare one. NULL: this thread has none. */
+/* Park this thread's entry, and return it; NULL if the thread has no entry. A request can only be
+ * answered through its own entry. So the entry of a parked request (parking.h) and its thread wait
+ * until it is unparked, and the queue gets a spare entry. */
 struct pfs_uring_entry *pfs_uring_park(void);
 void pfs_uring_unpark(struct pfs_uring_entry *e);
-/* From now on this thread's answers go to a parked entry; NULL: no longer. */
+/* Send this thread's answers through the parked entry e from now on; NULL: stop doing so. */
 void pfs_uring_answer_for(struct pfs_uring_entry *e);
 
 #endif

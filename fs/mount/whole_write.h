@@ -28,20 +28,22 @@ struct pfs_write_part {
     size_t max;   /* size of the buffer at data, and the maximum for one record */
     char *data;
     struct pfs_problems *problems; /* may be NULL */
-    bool (*is_ending)(void *ctx);  /* whether the mount is; asked while waiting; may be NULL */
+    /* Whether the mount is shutting down; polled while waiting; may be NULL. */
+    bool (*is_ending)(void *ctx);
     void *ctx;
 };
 
-/* Of an open file: what was written with a part before the kernel has sent it. The kernel holds the
- * inode's lock from the first part of a write to its last. */
+/* For an open file: the range that was journaled with the first part of a write, before the kernel
+ * has sent that range. The kernel holds the inode's lock from the first part of a write to its
+ * last. */
 struct pfs_written_ahead {
-    _Atomic uint64_t from, to; /* in the file; equal: nothing */
+    _Atomic uint64_t from, to; /* file offsets; equal: the range is empty */
     atomic_uint how;           /* enum pfs_write_how */
 };
 
-/* A thread is about to get a file open for writing. If it is in a pid namespace that can't be seen
- * from here, that is a problem from now on, before anything is written. strict: refuse it, and also
- * any other thread that this process may not inspect. Errors: PFS_EPERM. */
+/* Check a thread that is about to open a file for writing. If its pid namespace can't be seen from
+ * here, report that in `problems` now, before anything is written. strict: refuse such a thread,
+ * and any other thread that this process may not inspect. Errors: PFS_EPERM. */
 int pfs_whole_write_admit(uint32_t pid, bool strict, struct pfs_problems *problems) PFS_MUST_USE;
 
 /* Append to part->data the rest of the same system call that follows in the file. Returns the new
@@ -55,7 +57,7 @@ int pfs_whole_write_admit(uint32_t pid, bool strict, struct pfs_problems *proble
  * The caller must be waiting for this very request. So don't use this for writeback; for O_DIRECT,
  * which may be asynchronous; or for O_APPEND, where the offset at which the call began is unknown.
  * The rest also can't be determined for writes by io_uring, io_submit and 32-bit programs, or if
- * this process may not inspect the caller; that is a problem until the unmount. */
+ * this process may not inspect the caller; that is reported as a problem until the unmount. */
 size_t pfs_whole_write(const struct pfs_write_part *part, uint32_t page_size);
 
 #endif

@@ -1,7 +1,7 @@
 /* Branches of a volume that its safekeepers have but this machine's directory doesn't have yet.
  * After a takeover from another machine, each branch is fetched when it is first opened, and only a
- * mount does that. A command that reads the volume without a mount has the missing branches fetched
- * first. */
+ * mount does that. A command that reads the volume without a mount uses this module to fetch the
+ * missing branches first. */
 #ifndef PFS_NODE_ABSENT_BRANCHES_H
 #define PFS_NODE_ABSENT_BRANCHES_H
 

@@ -1,16 +1,16 @@
-/* What the nodes of one process share, so that an open volume costs little and the bounds on memory
- * and disk hold for all volumes together. Each node has a share, which keeps it from crowding the
- * others out:
+/* Resources that all nodes of one process share, so that an open volume costs little and the limits
+ * on memory and disk apply to all volumes together. Each resource is divided so that one node can't
+ * crowd the others out:
  *
- *   what                        how it is divided                                  where
- *   --------------------------  -------------------------------------------------  ----------------
- *   threads for tasks           volumes take turns in each lane                    base/workers.h
- *   block cache, open layers    the volume that has the most gives way             block_cache.h
- *   memtables                   the larger ones are flushed                        memtable.h
- *   the disk's reserve          one for all, in DIR/.reserve                       reserve.h
- *   room promised to writers    one ledger; a larger volume is full earlier        room_grants.h
- *   disk cache, local layers    a volume may always have an equal part of layers   remote.h
- *   objects read ahead          likewise                                           objio.h
+ *   resource                  how it is divided                               where
+ *   ------------------------  ----------------------------------------------  --------------
+ *   threads for tasks         volumes take turns in each lane                 base/workers.h
+ *   block cache, open layers  evicted from the volume that has the most       block_cache.h
+ *   memtables                 the larger memtables are flushed                memtable.h
+ *   the disk's reserve        one for all volumes, in DIR/.reserve            reserve.h
+ *   space granted to writers  one ledger; a larger volume is full earlier     room_grants.h
+ *   disk cache, local layers  each volume may keep an equal share of layers   remote.h
+ *   objects read ahead        each volume may keep an equal share             objio.h
  *
  * Connections to an object store, and its keys, are shared by the process (net/http_client.h).
  * Threads: any, except create and destroy. */
@@ -23,14 +23,15 @@
 
 struct pfs_commons;
 
-/* dir: the directory of this machine that has the volumes' directories. The sizes in opt are for
- * all volumes together. Errors: PFS_ENOMEM; those of opening dir. */
+/* Create the shared resources. dir: the local directory that contains the volumes' directories. The
+ * sizes in opt are for all volumes together. Errors: PFS_ENOMEM; those of opening dir. */
 int pfs_commons_create(const struct pfs_mount_options *opt, const char *dir,
                        struct pfs_commons **out) PFS_MUST_USE;
 /* All its nodes must be closed. commons may be NULL. */
 void pfs_commons_destroy(struct pfs_commons *commons);
 
-/* For a node's parts, before they are opened or used. Without commons, these do nothing. */
+/* Make a part of a node use the shared resources. Call these before the part is opened or used.
+ * They do nothing if commons is NULL. */
 void pfs_commons_join_remote(struct pfs_commons *commons, struct pfs_remote_config *config);
 void pfs_commons_join_disk(struct pfs_commons *commons, struct pfs_volume_dir *volume_dir);
 void pfs_commons_join_volume(struct pfs_commons *commons, struct pfs_volume_config *config);

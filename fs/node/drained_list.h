@@ -11,15 +11,15 @@
 #include "objstore/objstore.h"
 
 struct pfs_drained {
-    uint64_t sequence; /* grows with each change; 0: there was none */
-    unsigned which;    /* a bit for each index of the placement */
+    uint64_t sequence; /* grows with each change; 0: the list was never changed */
+    unsigned which;    /* the drained pageservers: a bit for each index of the placement */
 };
 
 /* Read the list. */
 int pfs_drained_read(struct pfs_objstore *store, const struct pfs_placement *p,
                      struct pfs_drained *out) PFS_MUST_USE;
-/* Add the pageserver with this index, or remove it. Errors: also PFS_EBUSY all that are in `live`
- * would be drained. */
+/* Add the pageserver with this index to the list, or remove it. Errors: also PFS_EBUSY every
+ * pageserver in the bit mask `live` would be drained. */
 int pfs_drained_change(struct pfs_objstore *store, const struct pfs_placement *p, unsigned index,
                        bool drained, unsigned live, struct pfs_drained *out) PFS_MUST_USE;
 

@@ -21,13 +21,13 @@
 int pfs_due_work_do(struct pfs_node *node, uint64_t generation,
                     struct pfs_reminder *r) PFS_MUST_USE;
 
-/* When to repeat work that was last done at done_ns, and has nothing to do with a change until
- * wait_ns after it. UINT64_MAX: never. */
+/* When to repeat work that was last done at done_ns. The volume last changed at changed_ns, and the
+ * work can only act on a change that is at least wait_ns old. UINT64_MAX: never. */
 uint64_t pfs_due_after(uint64_t changed_ns, uint64_t done_ns, uint64_t wait_ns);
 
-/* A number that changes when a branch's journal grows. parts: what n safekeepers report about one
- * volume (consensus/client/report.h); some may be NULL. Errors: PFS_EAGAIN most of them are;
- * PFS_ENOMEM. */
+/* Compute a digest that changes whenever the journal of any branch grows. parts: what n safekeepers
+ * report about one volume (consensus/client/report.h); some may be NULL. Errors: PFS_EAGAIN most of
+ * the parts are NULL; PFS_ENOMEM. */
 int pfs_journal_digest(const json_t *const *parts, unsigned n, uint64_t *out) PFS_MUST_USE;
 
 #endif

@@ -6,8 +6,8 @@
 #include <stdatomic.h>
 #include <stdint.h>
 
-/* Bucket i has what took less than PFS_LATENCY_FIRST_US << i, and isn't in an earlier one. The last
- * has all the rest. */
+/* Bucket i counts the requests that took less than PFS_LATENCY_FIRST_US << i and fit no earlier
+ * bucket. The last bucket counts all slower requests. */
 #define PFS_LATENCY_BUCKETS  22
 #define PFS_LATENCY_FIRST_US UINT64_C(8)
 

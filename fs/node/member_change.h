@@ -30,11 +30,12 @@ void pfs_member_change_close(struct pfs_member_change *mc);
  * changed, or what holds the change up; PFS_ECANCELED, PFS_EFENCED the change continues. */
 int pfs_member_change_run(struct pfs_member_change *mc, const uint64_t *id,
                           const char *address) PFS_MUST_USE;
-/* Find the set that such a change would lead to, and change nothing. Errors: the same. */
+/* Compute the members that pfs_member_change_run() would lead to, without changing anything.
+ * Errors: as for that function. */
 int pfs_member_change_plan(struct pfs_member_change *mc, const uint64_t *id, const char *address,
                            struct pfs_members *out) PFS_MUST_USE;
 
-/* While this node completes a change, set the field "change" of j to how far it is. */
+/* While this node is carrying out a change, set the field "change" of j to its progress. */
 void pfs_member_change_status(struct pfs_member_change *mc, json_t *j);
 
 #endif

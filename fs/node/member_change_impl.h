@@ -8,17 +8,18 @@
 #include "fs/node/member_change.h"
 #include "fs/node/safekeepers_impl.h"
 
-/* The two sets of a catalog. */
+/* A catalog's current safekeepers, and the set that a change is moving to. */
 struct pfs_member_sets {
     struct pfs_members now, next;
 };
 
-/* How far a change is. */
+/* The progress of a change of safekeepers. */
 struct pfs_change_news {
     unsigned moved, branches;
     uint64_t lack_bytes;
-    bool needs_help; /* it waits only for writers that don't take part, or a branch is damaged */
-    int err;         /* this node can't complete it any more */
+    /* The change waits only for writers that don't take part, or a branch is damaged. */
+    bool needs_help;
+    int err;             /* nonzero: why this node can no longer complete the change */
     char waits_for[512]; /* "": nothing that needs attention */
 };
 
@@ -29,10 +30,10 @@ struct pfs_member_change {
     pthread_mutex_t edit_mu; /* held while the catalog's sets are read in order to change them */
 
     /* Only for the task. */
-    struct pfs_member_sets seen; /* in the last catalog */
-    struct pfs_members target;   /* its newest set, with the addresses that work here */
-    bool moving;                 /* a branch that is led here may not have that set yet */
-    bool unconfirmed;            /* the catalog may be older than the election for such a branch */
+    struct pfs_member_sets seen; /* the sets in the catalog that was read last */
+    struct pfs_members target;   /* the newest of these sets, with addresses that work from here */
+    bool moving;      /* a branch that this node leads may not have moved to `target` yet */
+    bool unconfirmed; /* the catalog may be older than this node's election for such a branch */
     struct pfs_move_progress progress;
 
     pthread_mutex_t mu;
@@ -42,11 +43,12 @@ struct pfs_member_change {
 
 /* Read the sets in the current catalog. */
 void pfs_member_change_sets(struct pfs_member_change *mc, struct pfs_member_sets *out);
-/* Replace the news, and wake those who wait. */
+/* Replace mc->news, and wake the threads that wait on mc->changed. */
 void pfs_member_change_tell(struct pfs_member_change *mc, const struct pfs_change_news *news);
 
-/* Look how far the branches are, move those without a writer, and end the change if all have moved.
- * led_left: a branch that is led here hasn't. Returns when to call this again. */
+/* Check the progress of the branches, move those without a writer, and complete the change if all
+ * have moved. led_left: a branch that this node leads hasn't moved yet. Returns when to call this
+ * again. */
 uint64_t pfs_member_moves_step(struct pfs_member_change *mc, bool led_left);
 
 #endif

@@ -1,5 +1,5 @@
-/* The part of a change of safekeepers that falls to the node that has the volume: it moves the
- * branches that nobody writes, and ends the change when all have moved. */
+/* The part of a change of safekeepers that runs on the node that owns the volume. It moves the
+ * branches without a writer, and completes the change when all branches have moved. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -18,7 +18,7 @@
 #define SILENT_MS 3500 /* a writer is heard every second */
 #define PAUSE_NS  (PFS_NS_PER_S / 10)
 
-/* One look at all branches. */
+/* The state of one pass over all branches. */
 struct round {
     struct pfs_member_change *mc;
     struct pfs_change_news news;

@@ -31,13 +31,13 @@ enum pfs_allow {
 
 struct pfs_mount_options {
     char *volume;                /* absolute path; set by the caller, owned */
-    char *mountpoint;            /* likewise, or /dev/fd/N; NULL: this is no mount */
+    char *mountpoint;            /* like `volume`, or /dev/fd/N; NULL: the node isn't a mount */
     char *branch;                /* NULL: the whole volume, unless there is a point */
     char *snapshot, *lsn, *time; /* at most one: the state to mount, read-only */
     /* In the form read by pfs_mount_options_address(); NULL: those the volume has. */
     char *safekeepers;
-    char *pageservers;     /* in the same form: all that serve a prefix (node_table.h) */
-    unsigned readers;      /* how many of these answer a volume's reads; 0: one in each zone */
+    char *pageservers;     /* all pageservers of a prefix, in the same form (node_table.h) */
+    unsigned readers;      /* how many pageservers answer a volume's reads; 0: one per zone */
     char *zone;            /* of this machine (net/zones.h); NULL: none */
     char *ca, *cert, *key; /* PEM files for TLS: all or none */
     char *volume_uuid;     /* selects one of the safekeepers' volumes; NULL: their only one */
@@ -57,12 +57,12 @@ struct pfs_mount_options {
     size_t cache_bytes;         /* 0: default */
     unsigned upload_interval_s; /* how often journal is uploaded; 0: default */
     unsigned max_upload_lag_s;  /* writers wait while older data isn't uploaded; 0: never */
-    bool netdev;                /* wait without end for a store or pageservers that are away */
+    bool netdev;                /* wait indefinitely for an unavailable store or pageservers */
     /* Archive a branch after it was unused for so long: it stays in object storage only; 0:
      * never. */
     uint64_t archive_ns;
-    uint64_t verify_ns;  /* between two verifications of all objects; 0: never */
-    size_t verify_bytes; /* that these read in a second; 0: default */
+    uint64_t verify_ns;  /* interval between verifications of all objects; 0: never */
+    size_t verify_bytes; /* bytes per second that verification reads; 0: default */
     /* "pagefs://...": pageservers have the volume's files, and this mount reads them there
      * (fs/serve/served_volume.h); set by the caller, owned. */
     char *served;
@@ -84,10 +84,10 @@ struct pfs_mount_options {
     unsigned threads;     /* maximum number of threads that answer requests */
     unsigned spin_us;     /* how long an idle reader polls before it sleeps; 0: not at all */
     bool no_awake;        /* let idle CPUs halt (cpu_latency.h) */
-    bool no_priority;     /* never raise the threads that answer (base/priority.h) */
+    bool no_priority;     /* never raise the priority of request threads (base/priority.h) */
     bool no_uring;        /* use /dev/fuse even if the kernel offers io_uring (uring.h) */
     bool no_scratch;      /* journal temporary files like all others (fs/tree/scratch.h) */
-    size_t scratch_bytes; /* the most that they may take; 0: only the disk limits it */
+    size_t scratch_bytes; /* limit on the space of scratch files; 0: only the disk limits it */
     bool no_redo_ahead;   /* never run Postgres in the background (fs/postgres/redo/redo_ahead.h) */
     size_t redo_cache_bytes;    /* for fs/postgres/redo/page_versions.h; 0: default */
     unsigned idle_s;            /* close a branch or view after it was unused for so long */

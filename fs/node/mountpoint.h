@@ -20,7 +20,7 @@ struct pfs_mount_entry {
     bool slave;         /* it follows mounts and unmounts in another namespace */
     const char *type;   /* PFS_MOUNT_TYPE for pagefs */
     const char *source; /* for pagefs: the volume's absolute path, or its URL */
-    unsigned user;      /* who has made a FUSE mount; else 0 */
+    unsigned user;      /* uid of the user who mounted a FUSE filesystem; else 0 */
 };
 
 /* Call cb for each line of mountinfo, in the order of mounting. A nonzero result of cb ends the
@@ -60,8 +60,9 @@ bool pfs_mountpoint_device(const char *mountpoint, char *device, size_t size);
 /* Remove our mount if it still exists after its connection was closed. */
 void pfs_mountpoint_detach_dead(const char *mountpoint, const char *device);
 
-/* A read-only mount of a store leaves its local directory empty. If that is why this directory has
- * failed to open, make the message say so. Returns err. */
+/* Improve the error message after the directory `volume` has failed to open. A read-only mount of
+ * an object store leaves its local directory empty; if that is the cause, the message says so.
+ * Returns err. */
 int pfs_mounts_explain_no_volume(int err, const char *volume);
 
 #endif

@@ -1,4 +1,5 @@
-/* The frontend of pageservers and commands: there is no kernel to tell, and no supervisor. */
+/* The no-op frontend of pageservers and commands, which have no kernel to notify and no
+ * supervisor. */
 #include "fs/node/latency.h"
 #include "fs/node/node_impl.h"
 

@@ -1,4 +1,5 @@
-/* A node's life, and the events that end a role. node_roles.c has what each role consists of. */
+/* Opens, stops and closes a node, and handles the events that make it leave a role. node_roles.c
+ * opens and closes the parts of each role. */
 #include "fs/node/node_impl.h"
 
 #include <malloc.h>

@@ -10,8 +10,8 @@
  *                             written to the safekeepers
  *   reader    only read       only read                      a read-only mount, most commands
  *
- * A node takes no signals and prints nothing. It is told to end by pfs_node_stop(), and reports
- * that the volume is lost by pfs_node_wait(). The control socket and metrics are the caller's.
+ * A node handles no signals and prints nothing. It is stopped by pfs_node_stop(), and reports that
+ * the volume is lost by pfs_node_wait(). The control socket and metrics are the caller's.
  * Threads: one at a time, unless a function says otherwise. */
 #ifndef PFS_NODE_NODE_H
 #define PFS_NODE_NODE_H
@@ -50,7 +50,8 @@ enum pfs_node_use {
     PFS_NODE_FETCH,   /* the same, but it connects to the safekeepers (absent_branches.h) */
 };
 
-/* What shows a node's files to programs: a mount. Each function gets node->frontend_ctx. */
+/* Callbacks of the frontend, the mount that presents a node's files to programs. Each function gets
+ * node->frontend_ctx. */
 struct pfs_frontend {
     /* The volume is open, and nothing else uses it yet. An error fails pfs_node_become(). */
     int (*attach)(void *ctx);
@@ -68,7 +69,8 @@ struct pfs_frontend {
     void (*check_health)(void *ctx);
     /* Replace this process. Returns only with an error. */
     int (*restart)(void *ctx);
-    /* True: the line asks how the mount ends, and the frontend will answer on a copy of fd. */
+    /* Offer the frontend a line from the control socket. True: the line asks for the result of the
+     * unmount, and the frontend will answer on a duplicate of fd. */
     bool (*takes_request)(void *ctx, const char *line, int fd);
     /* The listening control socket of the process that this one replaces; -1: none. */
     int (*inherited_control)(void *ctx);
@@ -91,18 +93,20 @@ struct pfs_node_config {
                    char **answer);
     /* For the role compute: have the owner make a change. Takes the request, which may be NULL. */
     int (*change)(struct pfs_node *node, json_t *request);
-    /* With the option listen: a port that nodes share, instead of an own one. Such a node keeps no
-     * copy of the volume while it stands by; its table does. */
+    /* With the option listen: a port that several nodes share, instead of one for this node alone.
+     * Such a node keeps no copy of the volume while it is a standby; the table of nodes does. */
     struct pfs_listener *listener;
     /* With `listener`: the store of the registry, for known_safekeepers.h. */
     struct pfs_objstore *prefix_store;
     struct pfs_peers *peers;     /* with `listener`: all pageservers of the prefix */
-    pfs_tell_fn *tell;           /* for the person who waits for the node to open */
+    pfs_tell_fn *tell;           /* prints messages for the user who waits for the node to open */
     struct pfs_workers *workers; /* for background work; NULL: the default pool */
-    struct pfs_trunks *trunks;   /* to the safekeepers; NULL: it has its own connections */
+    /* Shared connections to the safekeepers; NULL: the node has its own. */
+    struct pfs_trunks *trunks;
     struct pfs_task *on_loss; /* woken when pfs_node_wait() has an error to report; may be NULL */
     struct pfs_node_handover handover;
-    /* For nodes that share them; NULL: it has its own. An own list is emptied with each role. */
+    /* A list of problems that is shared with other nodes. NULL: the node has its own list, which is
+     * emptied whenever it leaves a role. */
     struct pfs_problems *problems;
     struct pfs_commons *commons; /* commons.h */
 };
@@ -127,24 +131,27 @@ struct pfs_node {
     struct pfs_pageserver *pageserver;       /* serves the volume to other machines */
     struct pfs_standby *standby;             /* answers reads until this node has the volume */
     struct pfs_scrubber scrubber;            /* verifies `remote`, or else `volume_dir` */
-    struct pfs_name_lock *name_locks;        /* of the requests that are under way (fs/api) */
-    struct { /* what pg.traffic has last counted; guarded by one of those locks */
+    struct pfs_name_lock *name_locks;        /* the locks held by requests in progress (fs/api) */
+    struct { /* the cached answer of pg.traffic; guarded by the lock PFS_LOCK_TRAFFIC */
         json_t *answer;
         struct pfs_path key;
         uint64_t valid_until_ns;
     } traffic;
     uint32_t page_size;
-    bool writes_lost; /* it was taken over from another machine, whose last writes are missing */
+    /* The volume was taken over from another machine, whose last writes are missing. */
+    bool writes_lost;
 
     /* Private to fs/node. The flags are written under mu, and so are `served` and `remote`. */
     struct pfs_mount_options *own_opt;
-    struct pfs_workers *share; /* with commons: of the pool, which it replaces in `config` */
+    /* With commons: this node's share of the worker pool; replaces config.workers. */
+    struct pfs_workers *share;
     pthread_mutex_t mu;
-    pthread_cond_t event;      /* stopped, ending or lost has changed */
-    struct pfs_quorum *quorum; /* guarded by mu: that of `safekeepers`, from its creation on */
-    atomic_bool stopped;       /* by pfs_node_stop(), for good */
-    atomic_bool hurried;       /* nothing waits any more, for good */
-    atomic_bool ready, ending; /* in this role */
+    pthread_cond_t event; /* stopped, ending or lost has changed */
+    /* Guarded by mu: the quorum of `safekeepers`, as soon as it exists. */
+    struct pfs_quorum *quorum;
+    atomic_bool stopped;       /* set by pfs_node_stop(); never cleared */
+    atomic_bool hurried;       /* all waits fail (pfs_node_hurry()); never cleared */
+    atomic_bool ready, ending; /* both refer to the current role */
     int lost;                  /* guarded by mu: why the volume can't be written here any more */
 };
 
@@ -171,22 +178,25 @@ int pfs_node_become(struct pfs_node *node, enum pfs_node_role role) PFS_MUST_USE
  * lost; without one, the thread's error message stays as it was. */
 int pfs_node_close(struct pfs_node *node);
 
-/* Ask the node to end. This ends pfs_node_wait(). If the node isn't ready, is ending already or was
- * asked before, all waiting for others fails with PFS_ECANCELED, too. Threads: any. */
+/* Ask the node to stop, which makes pfs_node_wait() return. If the node isn't ready, is already
+ * shutting down, or was asked before, all its waits for other processes also fail with
+ * PFS_ECANCELED. Threads: any. */
 void pfs_node_stop(struct pfs_node *node);
 
-/* Wait until the node is stopped or ending, and return 0; or until it is an owner that has lost the
- * volume. A mount goes on then, since its programs can still read. Errors: PFS_EFENCED another has
- * taken over; others of replication. Threads: any. */
+/* Wait until the node is stopped or shutting down, and return 0. If the node is an owner, also
+ * return when it loses the volume, with an error. A mount that loses the volume keeps running,
+ * since its programs can still read. Errors: PFS_EFENCED another node has taken over; other errors
+ * of replication. Threads: any. */
 int pfs_node_wait(struct pfs_node *node);
 /* The same, but return 0 at the latest at this time of pfs_mono_ns(). */
 int pfs_node_wait_until(struct pfs_node *node, uint64_t ns);
 
-/* No new work will come: from now on, waiting for a quorum has a time limit. Call this before
- * waiting for threads that use the node. Leaving a role begins with it. */
+/* Mark the node as shutting down: no new work will come, and waits for a quorum get a time limit.
+ * Call this before waiting for threads that use the node. It is also the first step of leaving a
+ * role. */
 void pfs_node_ending(struct pfs_node *node);
 
-/* Where the node is mounted, as the status and other machines are told: "-" if it isn't. */
+/* The mount point, as reported in the status and to other machines; "-" if there is none. */
 const char *pfs_node_mountpoint(const struct pfs_node *node);
 
 #endif

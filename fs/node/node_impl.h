@@ -11,7 +11,7 @@ extern const struct pfs_frontend pfs_no_frontend;
 
 /* Open the parts of node->role. After an error the caller closes those that are open. */
 int pfs_node_open_parts(struct pfs_node *node) PFS_MUST_USE;
-/* The same for a closed node that is to be the copy from which a standby answers reads. */
+/* Open the parts of a closed node as the copy of the volume from which a standby answers reads. */
 int pfs_node_open_copy(struct pfs_node *node) PFS_MUST_USE;
 /* Where and how a pageserver of this node listens. The caller adds its functions. */
 struct pfs_pageserver_config pfs_node_listener(const struct pfs_node *node);
@@ -22,13 +22,13 @@ int pfs_node_open_home(struct pfs_node *node) PFS_MUST_USE;
 
 /* --- node.c; threads: any --- */
 
-/* Make all waiting for others fail, now and from now on. */
+/* Make all of the node's current and future waits for other processes fail. */
 void pfs_node_hurry(struct pfs_node *node);
-/* Set a part whose waits pfs_node_hurry() ends; set NULL before it is closed. */
+/* Register a part whose waits pfs_node_hurry() cancels. Pass NULL before closing the part. */
 void pfs_node_set_quorum(struct pfs_node *node, struct pfs_quorum *quorum);
 void pfs_node_set_served(struct pfs_node *node, struct pfs_served_volume *served);
 void pfs_node_set_remote(struct pfs_node *node, struct pfs_remote *remote);
-/* The quorum's `lost`. */
+/* The quorum's `lost` callback: this node can no longer write the branch. */
 void pfs_node_lose(void *node, uint32_t branch, int err, const char *why);
 
 #endif

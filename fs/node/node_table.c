@@ -1,4 +1,5 @@
-/* The table's entries, its callers, and its life. node_table_volume.c has the life of a volume. */
+/* Creates and destroys the table of nodes, manages its entries, and gives callers access to
+ * volumes. node_table_volume.c opens and closes the volumes. */
 #include "fs/node/node_table_impl.h"
 
 #include <stdlib.h>

@@ -3,10 +3,10 @@
  *     closed ──▶ opening ──▶ open ──▶ closing ──▶ closed
  *                   └──────▶ closed, with an error that its callers get until the next attempt
  *
- * A volume opens when it is called or has work due (due_work.h), if this pageserver is the one that
- * should have it (placement.h). It closes when it was unused for a while, belongs to another
- * pageserver, or is deleted. While it isn't open, a pageserver that is one of its readers answers
- * reads from a copy (node_table_reader.c).
+ * A volume opens when a call arrives for it or it has work due (due_work.h), if this pageserver is
+ * the one that should have it (placement.h). It closes when it was unused for a while, belongs to
+ * another pageserver, or is deleted. While it isn't open, a pageserver that is one of its readers
+ * answers reads from a copy (node_table_reader.c).
  *
  * Invariants
  * 1. A volume is opened and closed by a thread of its own, which holds no lock meanwhile. An open
@@ -29,17 +29,17 @@ struct pfs_node_table;
 
 struct pfs_node_table_config { /* everything is borrowed until the table is destroyed */
     const char *prefix;        /* a full URL, or an absolute path */
-    const char *local;         /* the parent of the local directories; NULL: it is no URL */
-    /* For each node. Its options are those of all volumes, and have `listen`. The table adds
-     * `trunks`. */
+    const char *local; /* parent of the volumes' local directories; NULL if `prefix` is a path */
+    /* The configuration of each node. Its options apply to all volumes, and include `listen`. The
+     * table adds `trunks`. */
     struct pfs_node_config node;
-    const char *advertise;   /* this one's entry in the option pageservers; NULL: find it */
-    uint64_t close_after_ns; /* of being unused */
+    const char *advertise; /* this pageserver's entry in the option pageservers; NULL: detect it */
+    uint64_t close_after_ns; /* close a volume that has been unused for this long */
     /* Carries out a request about the prefix (fs/serve/listener.h). Its context is the table. */
     int (*request)(void *table, const struct pfs_rights *rights, const char *text, size_t len,
                    char **answer);
-    /* NULL, or called when a volume is open. Unless it returns NULL, detach gets that before the
-     * volume is closed. */
+    /* attach, which may be NULL, is called when a volume has been opened. If its result isn't NULL,
+     * detach is called with that result before the volume is closed. */
     void *(*attach)(struct pfs_node *node);
     void (*detach)(void *attached);
 };
@@ -50,33 +50,36 @@ int pfs_node_table_create(const struct pfs_node_table_config *config,
                           struct pfs_node_table **out) PFS_MUST_USE;
 /* Begin to serve. Errors: no thread can be started; those of the store. */
 int pfs_node_table_start(struct pfs_node_table *t) PFS_MUST_USE;
-/* Have all volumes closed, in parallel, and open no more. A second call ends their waits, as with
- * pfs_node_stop(). */
+/* Begin to close all volumes, in parallel, and open no more. A second call cancels their waits, as
+ * with pfs_node_stop(). */
 void pfs_node_table_stop(struct pfs_node_table *t);
-/* Wait until it was stopped, and all volumes and connections are closed. Returns the first error
- * of closing a volume since then. */
+/* Wait until the table was stopped, and all volumes and connections are closed. Returns the first
+ * error of closing a volume since the stop. */
 int pfs_node_table_wait(struct pfs_node_table *t);
-/* Stop it, wait, and free it. t may be NULL. */
+/* Stop the table, wait for it, and free it. t may be NULL. */
 void pfs_node_table_destroy(struct pfs_node_table *t);
 
-/* Its parts, borrowed. */
+/* The table's parts; the results are borrowed. */
 struct pfs_registry *pfs_node_table_registry(struct pfs_node_table *t);
 const struct pfs_mount_options *pfs_node_table_options(const struct pfs_node_table *t);
-struct pfs_tls *pfs_node_table_tls(struct pfs_node_table *t); /* NULL: it has none */
+struct pfs_tls *pfs_node_table_tls(struct pfs_node_table *t); /* NULL: no TLS */
 struct pfs_peers *pfs_node_table_peers(struct pfs_node_table *t);
-struct pfs_problems *pfs_node_table_problems(struct pfs_node_table *t); /* of no single volume */
-/* The directory that has each volume's local directory, under its uuid; "": the prefix is one. */
+/* Problems that aren't specific to one volume. */
+struct pfs_problems *pfs_node_table_problems(struct pfs_node_table *t);
+/* The directory that contains each volume's local directory, named by its uuid; "" if the prefix is
+ * itself a local directory. */
 struct pfs_path pfs_node_table_local(const struct pfs_node_table *t);
 
 /* Use a volume until pfs_node_table_put(); it is opened if necessary. Errors: PFS_EAGAIN it is
  * another pageserver's, or takes long to open; PFS_ENOENT there is none; those of opening it. */
 int pfs_node_table_open(struct pfs_node_table *t, const uint8_t uuid[16],
                         struct pfs_node **out) PFS_MUST_USE;
-/* The same if it is open here; this doesn't keep it open afterwards. */
+/* Like pfs_node_table_open(), but only if the volume is already open here. This use doesn't keep
+ * the volume open afterwards. */
 bool pfs_node_table_peek(struct pfs_node_table *t, const uint8_t uuid[16], struct pfs_node **out);
 void pfs_node_table_put(struct pfs_node_table *t, struct pfs_node *node);
 
-/* The registry's copy has changed: act on that now. */
+/* The local copy of the registry has changed: make the table act on the change now. */
 void pfs_node_table_changed(struct pfs_node_table *t);
 /* Wait until a volume that the registry's copy shows as deleted is closed here. Other pageservers
  * close it within seconds. Errors: PFS_ECANCELED. */
@@ -84,8 +87,8 @@ int pfs_node_table_evict(struct pfs_node_table *t, const uint8_t uuid[16]) PFS_M
 
 /* How many volumes aren't closed here, although another pageserver should have them. */
 unsigned pfs_node_table_leaving(struct pfs_node_table *t);
-/* Wait until that is none, here and on all pageservers that answer. Errors: PFS_ECANCELED; PFS_EIO
- * the table was stopped. */
+/* Wait until pfs_node_table_leaving() is 0, here and on all pageservers that answer. Errors:
+ * PFS_ECANCELED; PFS_EIO the table was stopped. */
 int pfs_node_table_await_moves(struct pfs_node_table *t) PFS_MUST_USE;
 
 enum pfs_volume_state {

@@ -8,34 +8,38 @@
 #include "fs/node/node_table.h"
 #include "fs/node/peers.h"
 
-/* How long a call waits for its volume. After a second, a mount takes the pageserver for silent. */
+/* How long a call waits for its volume to open. It is less than the second after which a mount
+ * considers the pageserver unresponsive. */
 #define CALL_WAIT_NS (PFS_NS_PER_S * 8 / 10)
 
-/* A volume that was called, or has a reminder. Guarded by the table's mu. Times are monotonic,
- * except for due_ns. */
+/* A volume that has received a call, or has a reminder. Guarded by the table's mu. Times are
+ * monotonic, except for due_ns. */
 struct pfs_table_entry {
     struct pfs_node_table *table;
     uint8_t uuid[16];
     enum pfs_volume_state state;
-    uint64_t since_ns;     /* in this state */
-    uint64_t used_ns;      /* when it was last called or connected; 0: it opens only for its work */
-    struct pfs_node *node; /* or NULL */
-    atomic_bool stop;      /* it is to be closed; written under mu */
-    unsigned waiters;      /* threads that wait for another state, and keep the entry */
-    struct pfs_task watcher;         /* while it is open */
-    struct pfs_table_reader *reader; /* its copy, which may exist in any state; or NULL */
+    uint64_t since_ns;       /* when the volume entered this state */
+    uint64_t used_ns;        /* time of the last call or connection; 0: opened only for due work */
+    struct pfs_node *node;   /* or NULL */
+    atomic_bool stop;        /* the volume is to be closed; written under mu */
+    unsigned waiters;        /* threads waiting for a change of state; they pin the entry */
+    struct pfs_task watcher; /* runs while the volume is open */
+    /* The copy that answers reads, in any state of the entry; or NULL. */
+    struct pfs_table_reader *reader;
 
     uint64_t due_ns;        /* wall clock: when it has work; UINT64_MAX: never */
-    uint64_t journal_found; /* the digest of its journal in the last survey, */
-    uint64_t journal_seen;  /* and the last of these after which its work was done */
+    uint64_t journal_found; /* the digest of the volume's journal in the last survey */
+    uint64_t journal_seen;  /* `journal_found` when the volume last closed with its work done */
 
-    unsigned failures; /* in a row */
+    unsigned failures; /* consecutive failures */
     int err;           /* 0: none */
-    bool was_open;     /* when it failed, so that is no reason to refuse its callers */
+    /* The error occurred after a successful open, so callers aren't refused for it. */
+    bool was_open;
     char why[512];
 
-    /* Its nodes use this list, too. Some problems outlast them: that it doesn't open, damage, and
-     * a lost copy of its journal. The address of the table's own is the entry's. */
+    /* The volume's problems; its nodes use this list, too. Some problems outlast the nodes: a
+     * failure to open, damage, and a lost copy of the journal. Problems that the table itself sets
+     * are keyed by the address of this entry. */
     struct pfs_problems *problems;
     struct pfs_scrub scrub; /* for the scrubber */
 };
@@ -51,14 +55,14 @@ struct pfs_node_table {
     struct pfs_task surveyor; /* reads the store, and asks the safekeepers */
     struct pfs_task copy_closer;
     atomic_bool survey_now;
-    uint64_t survey_ns;               /* for the surveyor: when the next is due, */
-    uint64_t surveyed_ns;             /* and when the last has ended */
+    uint64_t survey_ns;               /* for the surveyor: when the next survey is due */
+    uint64_t surveyed_ns;             /* for the surveyor: when the last survey finished */
     struct pfs_task scrubber;         /* verifies its volumes, without opening them */
     bool has_tried_binding, is_bound; /* only for the scrubber */
 
-    struct pfs_task checker;        /* finds out whether this pageserver is fit */
-    unsigned failed_checks;         /* for the checker: in a row, */
-    enum pfs_problem_kind unfit_by; /* and the problem that it has set */
+    struct pfs_task checker;        /* checks whether this pageserver could open volumes */
+    unsigned failed_checks;         /* for the checker: consecutive failures */
+    enum pfs_problem_kind unfit_by; /* for the checker: the problem that it has set */
 
     pthread_mutex_t mu;
     pthread_cond_t event;             /* an entry's state has changed, or `stopped` */
@@ -66,7 +70,7 @@ struct pfs_node_table {
     size_t n_entries;
     unsigned n_active; /* volumes that aren't closed, and copies */
     bool stopped;
-    int close_err; /* the first since it was stopped */
+    int close_err; /* the first error of closing a volume since the table was stopped */
     char close_why[600];
     uint64_t opens, failures;
 };
@@ -86,15 +90,15 @@ bool pfs_table_is_live(struct pfs_node_table *t, const uint8_t uuid[16]);
 
 /* Begin to open a closed volume. A failure is noted in the entry. */
 void pfs_table_begin(struct pfs_table_entry *e);
-/* An open volume was called. */
+/* Record that an open volume has received a call. */
 void pfs_table_note_use(struct pfs_table_entry *e);
-/* Have a volume closed, unless it is closed or was asked before. */
+/* Request that a volume be closed, unless it is closed or that was already requested. */
 void pfs_table_end(struct pfs_table_entry *e);
 
 /* --- node_table_reader.c --- */
 
-/* If the call is a read that a copy here should answer, and that is ready, enter its pageserver.
- * Begins the copy if necessary. Takes mu. */
+/* If the call is a read that this pageserver should answer from its copy of the volume, and the
+ * copy is ready, enter the copy's pageserver. Starts the copy if necessary. Takes mu. */
 bool pfs_table_enter_copy(struct pfs_node_table *t, const uint8_t uuid[16], uint32_t branch,
                           const struct pfs_call *call, struct pfs_pageserver **out);
 /* Whether the volume has a copy here that can't be opened. The caller holds mu. */
@@ -106,10 +110,11 @@ uint64_t pfs_table_close_copies(void *table);
 
 /* Start the table's tasks. Errors: no thread starts. */
 int pfs_table_upkeep_start(struct pfs_node_table *t) PFS_MUST_USE;
-/* A volume is being opened: look in time whether it is deleted or recovered. */
+/* A volume is being opened: schedule a check of the registry, to notice in time if the volume is
+ * deleted or recovered. */
 void pfs_table_watch_registry(struct pfs_node_table *t);
-/* Have a volume closed if it waits for safekeepers that a recovery has given up. The caller holds
- * mu, which may be released meanwhile. */
+/* Request that a volume be closed if it is waiting for safekeepers that a recovery of the volume
+ * has abandoned. The caller holds mu, which may be released meanwhile. */
 void pfs_table_close_if_recovered(struct pfs_table_entry *e);
 /* Whether a volume is to be closed since another pageserver should have it. The caller holds mu. */
 bool pfs_table_must_leave(const struct pfs_table_entry *e);
@@ -125,7 +130,8 @@ uint64_t pfs_table_scrub(void *table);
 
 /* The checker's task. */
 uint64_t pfs_table_check_fitness(void *table);
-/* A volume is being opened: find out whether another pageserver should do that. */
+/* A volume is being opened: check soon whether this pageserver is unfit, so that another should
+ * open it. */
 void pfs_table_check_soon(struct pfs_node_table *t);
 
 #endif

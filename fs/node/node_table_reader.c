@@ -1,6 +1,6 @@
-/* The volumes of which this pageserver is a reader (placement.h) without having them open. It
- * answers their reads as any standby does, from a copy (standby.h). The first read begins the copy,
- * and goes to another pageserver until that is ready. */
+/* Serves the volumes for which this pageserver is a reader (placement.h) but which it doesn't have
+ * open. Like any standby, it answers their reads from a copy (standby.h). The first read starts the
+ * copy; reads go to another pageserver until the copy is ready. */
 #include "fs/node/node_table_impl.h"
 
 #include <stdlib.h>
@@ -11,7 +11,8 @@
 #include "fs/node/standby.h"
 #include "fs/serve/calls.h"
 
-#define LOOK_MAX_NS (5 * PFS_NS_PER_S) /* between two looks at whether a copy is used */
+/* Longest interval between checks whether a copy is in use. */
+#define LOOK_MAX_NS (5 * PFS_NS_PER_S)
 
 struct pfs_table_reader {
     struct pfs_registry_entry volume;

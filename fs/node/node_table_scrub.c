@@ -1,5 +1,6 @@
-/* Looks after volumes without opening them, one at a time: records the places that older programs
- * have left out, and verifies those that this pageserver should have. */
+/* Background maintenance of volumes, one at a time and without opening them. It records a volume's
+ * location in object storage where an older version has omitted it (pfs_registry_bind()), and
+ * verifies the volumes that are assigned to this pageserver. */
 #include "fs/node/node_table_impl.h"
 
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* What the table shows of itself. */
+/* The status and the metrics of the table of nodes. */
 #include "fs/node/node_table_impl.h"
 
 #include <stdlib.h>

@@ -1,5 +1,6 @@
-/* What the table does by itself. The keeper closes the volumes that shouldn't be here, and opens
- * those that have work. The surveyor finds out for it what others have changed. */
+/* Background tasks of the table of nodes. The `keeper` task closes the volumes that shouldn't be
+ * open here, and opens those that have work due. The `surveyor` task reads the store and asks the
+ * safekeepers, so that `keeper` knows what other processes have changed. */
 #include "fs/node/node_table_impl.h"
 
 #include <malloc.h>

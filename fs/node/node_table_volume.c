@@ -1,5 +1,6 @@
-/* The life of a volume in the table. Opening it, doing its work and closing it may take long, so a
- * thread is started for that. In between, only a task watches it. */
+/* Opens and closes one volume of the table of nodes. Opening the volume, doing its due work and
+ * closing it may take long, so a thread is started for these steps. In between, only a task watches
+ * the volume. */
 #include "fs/node/node_table_impl.h"
 
 #include <assert.h>
@@ -18,10 +19,10 @@
 #include "fs/volume/scratch_dir.h"
 #include "fs/volume/unsent/unsent.h"
 
-#define LOOK_MAX_NS (5 * PFS_NS_PER_S)  /* between two looks at whether it is used */
+#define LOOK_MAX_NS (5 * PFS_NS_PER_S)  /* longest interval between idle checks */
 #define OPENING_NS  (10 * PFS_NS_PER_S) /* an opening that takes longer is a problem */
-#define LOOK_PARTS  4                   /* of the time after which it is closed */
-#define LOOK_SLACK  8                   /* a look may be early by this part of that */
+#define LOOK_PARTS  4                   /* idle checks per `close_after_ns` */
+#define LOOK_SLACK  8                   /* a check may be early by the interval divided by this */
 
 struct session {
     struct pfs_node_table *table;
@@ -307,9 +308,10 @@ static void remove_local_dir(const struct session *s)
         pfs_scratch_dir_remove(gone.s);
 }
 
-/* Closed volumes take no room here: remove the directory if the store has everything in it, or if
- * it is outdated, so that the next opening would empty it. The lock keeps it from another
- * pageserver that was given the same directory. Returns whether the store has everything. */
+/* Closed volumes should use no local disk space. Remove the volume's directory if the store has all
+ * of its contents, or if it is outdated, so that the next open would empty it. The directory's lock
+ * guards against another pageserver that was given the same directory. Returns whether the store
+ * has everything. */
 static bool tidy_local_dir(const struct session *s)
 {
     struct pfs_volume_dir *locked;

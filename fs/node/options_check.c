@@ -1,4 +1,4 @@
-/* Which mount options go together. */
+/* Checks that the given mount options can be combined. */
 #include <string.h>
 
 #include "fs/node/mount_options.h"

@@ -25,8 +25,8 @@ int pfs_placement_parse(const char *list, struct pfs_placement *out) PFS_MUST_US
  * several. */
 int pfs_placement_find(const struct pfs_placement *p, const char *host, unsigned *out) PFS_MUST_USE;
 
-/* The index of the one that should have the volume. live and drained have a bit for each index, and
- * live isn't 0. One that is drained is chosen only if no other lives. */
+/* The index of the pageserver that should own the volume. `live` and `drained` have a bit for each
+ * index, and `live` isn't 0. A drained pageserver is chosen only if no other is alive. */
 unsigned pfs_placement_choose(const struct pfs_placement *p, unsigned live, unsigned drained,
                               const uint8_t uuid[16]);
 
@@ -34,13 +34,14 @@ unsigned pfs_placement_choose(const struct pfs_placement *p, unsigned live, unsi
 struct pfs_reader_choice {
     unsigned owner;
     unsigned candidates; /* a bit for each index */
-    unsigned wanted;     /* with the owner; 0: as many as these have zones */
+    unsigned wanted; /* number of readers, including the owner; 0: one for each of their zones */
     const char *zones[PFS_PAGESERVERS_MAX];
 };
 
-/* Fill in the indexes of the volume's readers, and return their number. The owner is the first.
- * The others follow by their scores, but zones take turns. So the second, the volume's standby, is
- * in another zone if there is one, and is the one that gets the volume if the owner's is lost. */
+/* Fill in the indexes of the volume's readers, and return their number. The owner is first. The
+ * others follow in the order of their scores, alternating between zones. So the second reader, the
+ * volume's standby, is in another zone if there is one, and gets the volume if the owner's zone is
+ * lost. */
 unsigned pfs_placement_readers(const struct pfs_placement *p, const struct pfs_reader_choice *c,
                                const uint8_t uuid[16], unsigned out[PFS_PAGESERVERS_MAX]);
 

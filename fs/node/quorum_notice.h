@@ -1,5 +1,5 @@
-/* Watches over code that waits for a quorum while a node starts or ends: tells the user which
- * members are missing, or ends the wait after a time. */
+/* Monitors a wait for a quorum while a node starts or shuts down: tells the user which members are
+ * missing, or cancels the wait after a time limit. */
 #ifndef PFS_NODE_QUORUM_NOTICE_H
 #define PFS_NODE_QUORUM_NOTICE_H
 

@@ -14,8 +14,8 @@ struct pfs_tls;
 
 /* A part of the layout in fs/mount/handover.h. */
 struct pfs_kept_journal {
-    _Atomic uint64_t term; /* in which this mount leads it; 0: it doesn't */
-    uint64_t from;         /* a committed LSN from which on the journal was here then */
+    _Atomic uint64_t term; /* the term in which this mount leads the journal; 0: not the leader */
+    uint64_t from; /* a committed LSN; at the election, the local journal had everything after it */
 };
 
 struct pfs_node_handover {
@@ -23,13 +23,13 @@ struct pfs_node_handover {
     void (*keep_journal)(uint32_t branch, uint64_t term, pfs_lsn from);
     /* Called if the node can't be opened, before its parts are closed. May be NULL. */
     void (*failed)(int err);
-    /* A new mount in place of a dead one: `after_branch` and `after_term` of the quorum. */
+    /* For a new mount that replaces a dead one: the quorum's `after_branch` and `after_term`. */
     uint32_t after_branch;
     uint64_t after_term;
-    /* Only with the option `resumes`, what the last process had: */
+    /* The rest is the state of the previous process; only with the option `resumes`. */
     int lock_fd;                             /* the volume's lock; the node takes it */
     const struct pfs_kept_journal *journals; /* by slot (wal/branch_id.h) */
-    const _Atomic uint16_t *laps;            /* each one's id / PFS_BRANCH_SLOTS; NULL: all 0 */
+    const _Atomic uint16_t *laps; /* for each slot, its branch id / PFS_BRANCH_SLOTS; NULL: all 0 */
     uint32_t n_journals;
 };
 

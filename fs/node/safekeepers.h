@@ -1,20 +1,19 @@
-/* The safekeepers of a node: turns the options and the volume's files into a quorum
- * that the volume's stores write to, and shuts it down at the end.
+/* The safekeepers of a node: builds the quorum that the volume's stores write to, from the options
+ * and the volume's files, and shuts it down at the end. The steps, in order:
  *
- *   look    before a takeover in object storage: can it succeed?
- *   find    the directory holds no volume: find the one that the safekeepers have, and create its
- *           files
- *   start   the volume is open: connect it to its safekeepers, or begin to replicate it
- *   ready   everything is acquired; until then, the user is told whom it waits for
- *   ending  no new requests come; code that still waits for a quorum gives up after 10 s
- *   close
+ *   1. Before a takeover in object storage, check that it can succeed.
+ *   2. find: if the directory holds no volume, find the one that the safekeepers have, and
+ *      create its files.
+ *   3. start: connect the open volume to its safekeepers, or begin to replicate it.
+ *   4. ready: everything is acquired. Until then, the user is told which members are missing.
+ *   5. ending: no new requests come. Code that still waits for a quorum gives up after 10 s.
+ *   6. close.
  *
- * Another writer is fenced off only if the user wants that: otherwise the volume's own journal is
- * acquired only if it is free. An earlier daemon on
- * this directory doesn't count: it held the lock that we hold now, and VOLUME/branches/0/term has
- * its term.
+ * Another writer is fenced only if the user asks for that. Otherwise the volume's own journal is
+ * acquired only if it is free. An earlier daemon on this directory doesn't count as another writer:
+ * it held the lock that we hold now, and VOLUME/branches/0/term has its term.
  *
- * Every uuid here is that of the journals (base/uuid.h).
+ * Every uuid here is the id of the journals (base/uuid.h).
  * find, start and join set node->safekeepers, which the node closes also after an error.
  * Threads: one at a time, except for status and change. */
 #ifndef PFS_NODE_SAFEKEEPERS_H
@@ -36,8 +35,9 @@ struct pfs_safekeepers; /* NULL: a local volume without safekeepers; all functio
 /* Before anything else: pfs_remote_check_place() and pfs_remote_check_current() for node->remote,
  * which may be NULL. Errors: theirs; those of TLS files. */
 int pfs_safekeepers_check_place(struct pfs_node *node) PFS_MUST_USE;
-/* Repeat the second check if too few safekeepers had answered. For the time after the election, and
- * before anything is published or trimmed. It waits until most answer, or the node is stopped. */
+/* Repeat pfs_remote_check_current() if too few safekeepers had answered it. Call this after the
+ * election, and before anything is published or trimmed. Waits until a majority answers, or the
+ * node is stopped. */
 int pfs_safekeepers_check_again(struct pfs_node *node) PFS_MUST_USE;
 
 /* Before a takeover: would the volume's safekeepers accept this machine? members: as recorded in

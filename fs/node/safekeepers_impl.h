@@ -17,9 +17,9 @@ struct pfs_safekeepers {
     uint32_t incarnation;
     struct pfs_members members; /* as known to the catalog, or the safekeepers, at the start */
     bool first;                 /* the volume is to become replicated */
-    bool holds;                 /* it only holds branch 0, for a standby */
+    bool holds;                 /* only holds branch 0 for a standby, without writing */
     struct pfs_tls_files files;
-    struct pfs_tls *tls;       /* NULL: no TLS; with trunks it is theirs */
+    struct pfs_tls *tls;       /* NULL: no TLS; belongs to `trunks`, if that is set */
     struct pfs_trunks *trunks; /* the node's */
     struct pfs_quorum *quorum;
     struct pfs_quorum_wait wait;

@@ -25,7 +25,7 @@ void pfs_scrubber_stop(struct pfs_scrubber *scrubber);
 /* Take the interval and the rate from the options. */
 void pfs_scrubber_configure(struct pfs_scrub *scrub, const struct pfs_mount_options *opt,
                             struct pfs_problems *problems);
-/* When to look next whether a pass is due, by pfs_mono_ns(). */
+/* When to check next whether a verification pass is due, as a time of pfs_mono_ns(). */
 uint64_t pfs_scrubber_next_ns(const struct pfs_mount_options *opt);
 /* Add "verified": { "age_seconds" } to a status, unless verified_ns is 0. */
 void pfs_scrubber_status(uint64_t verified_ns, json_t *status);

@@ -1,9 +1,9 @@
 /* Answers reads of other machines while this pageserver stands by. The volume is opened a second
  * time, in a temporary directory: layers come from object storage, and the branches' journals from
  * the safekeepers, as they are written. Nothing is changed in either. A branch is opened when
- * somebody writes to it or asks for it. Until it is here, clients ask the pageserver that has the
- * volume. A node that shares its port with others only waits for its turn; the table of nodes
- * has the copy. Threads: one at a time. */
+ * somebody writes to it or asks for it. Until the branch is open here, clients ask the pageserver
+ * that has the volume. A node that shares its port with others only waits to become the owner; the
+ * table of nodes has the copy. Threads: one at a time. */
 #ifndef PFS_NODE_STANDBY_H
 #define PFS_NODE_STANDBY_H
 
@@ -18,21 +18,22 @@ int pfs_standby_begin(struct pfs_node *node) PFS_MUST_USE;
 /* Wait until the writer that node->remote names is gone, and hold the volume's own journal until
  * pfs_standby_stop(). Errors: the same; PFS_ECANCELED. */
 int pfs_standby_await_turn(struct pfs_node *node) PFS_MUST_USE;
-/* The term of that hold; 0: there is none, or s is NULL. */
+/* The term in which pfs_standby_await_turn() holds the journal; 0: it doesn't, or s is NULL. */
 uint64_t pfs_standby_term(const struct pfs_standby *s);
-/* This pageserver has the volume now, as h: open the branches there that are being read, so that
- * reads needn't wait when this ends. */
+/* This pageserver now owns the volume, as `vol`. Open in `vol` the branches that are being read
+ * from the standby, so that reads needn't wait when the standby stops. */
 void pfs_standby_hand_over(struct pfs_standby *s, struct pfs_volume *vol); /* s may be NULL */
 void pfs_standby_stop(struct pfs_standby *s);                              /* s may be NULL */
 
-/* Keep only the copy, behind config->listener, until pfs_standby_stop(). What the configuration
- * points to is borrowed until then. This doesn't wait. Errors: PFS_ENOMEM; no thread starts. */
+/* Start only the copy that answers reads, served through config->listener, until
+ * pfs_standby_stop(). What the configuration points to is borrowed until then. Doesn't wait.
+ * Errors: PFS_ENOMEM; no thread can be started. */
 int pfs_standby_start_copy(const struct pfs_node_config *config,
                            struct pfs_standby **out) PFS_MUST_USE;
-/* Enter the copy's pageserver (pfs_pageserver_enter()) to read a branch. False: it isn't ready, and
- * will open the branch when it is. Threads: any. */
+/* Enter the copy's pageserver (pfs_pageserver_enter()) to read a branch. False: the copy isn't
+ * ready; it will open the branch once it is. Threads: any. */
 bool pfs_standby_enter(struct pfs_standby *s, uint32_t branch, struct pfs_pageserver **out);
-/* Whether a mount is connected to that pageserver. Threads: any. */
+/* Whether a mount is connected to the copy's pageserver. Threads: any. */
 bool pfs_standby_is_used(struct pfs_standby *s);
 /* Whether the last attempt to open the copy has failed. Threads: any. */
 bool pfs_standby_has_failed(const struct pfs_standby *s);

@@ -20,7 +20,8 @@ struct pfs_stop_signals {
 /* Block the signals. Call this before any thread is started, so that all threads inherit it. */
 void pfs_stop_signals_block(void);
 
-/* From start to end, each of the signals stops the node; so does one that came before. */
+/* Until pfs_stop_signals_end(), each of the signals stops the node, including a signal that is
+ * already pending. */
 int pfs_stop_signals_start(struct pfs_stop_signals *s, struct pfs_node *node) PFS_MUST_USE;
 /* The same, but each of them calls stop(ctx). */
 int pfs_stop_signals_call(struct pfs_stop_signals *s, void (*stop)(void *ctx),

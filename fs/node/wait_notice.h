@@ -18,7 +18,7 @@ struct pfs_wait_notice {
     char last[sizeof(((struct pfs_waiting *)0)->what)]; /* what was printed last */
 };
 
-/* Watch the calling thread until stop. Best effort. */
+/* Report the calling thread's waits until pfs_wait_notice_stop(). Best effort. */
 void pfs_wait_notice_start(struct pfs_wait_notice *p, pfs_tell_fn *tell);
 void pfs_wait_notice_stop(struct pfs_wait_notice *p);
 

@@ -15,13 +15,13 @@
 
 #include "wal/lsn.h"
 
-#define PFS_REDO_PAGE      ((size_t)8192) /* of data and of WAL */
+#define PFS_REDO_PAGE      ((size_t)8192) /* the page size of data files and of WAL */
 #define PFS_FILE_BLOCKS    131072u        /* a longer fork continues in another file */
-#define PFS_VISIBLE_BLOCKS 32672u         /* that one page of the visibility map covers */
-#define PFS_SPACE_BLOCKS   4069u          /* that one leaf of the free space map covers */
+#define PFS_VISIBLE_BLOCKS 32672u         /* table blocks per page of the visibility map */
+#define PFS_SPACE_BLOCKS   4069u          /* table blocks per leaf of the free space map */
 
 enum { PFS_FORK_MAIN, PFS_FORK_SPACE, PFS_FORK_VISIBLE, PFS_FORK_INIT };
-#define PFS_FORKS PFS_FORK_INIT /* those that can be lazy */
+#define PFS_FORKS PFS_FORK_INIT /* the number of forks that can be redone lazily */
 
 enum { PFS_TABLESPACE_DEFAULT = 1663, PFS_TABLESPACE_GLOBAL };
 
@@ -34,14 +34,15 @@ static inline uint32_t pfs_usual_tablespace(uint32_t database)
 struct pfs_fork_name {
     char s[48];
 };
-/* The path of a fork's nth file below the data directory, in one of those two tablespaces. */
+/* The path of a fork's nth segment file, relative to the data directory, in the default or the
+ * global tablespace. */
 struct pfs_fork_name pfs_fork_name(uint32_t database, uint32_t number, unsigned fork, uint32_t nth);
 
 /* Read and write an LSN in the form that pages have. */
 pfs_lsn pfs_data_page_lsn(const unsigned char *at);
 void pfs_data_page_set_lsn(unsigned char *at, pfs_lsn lsn);
 
-/* Make an empty page without a part for its access method. */
+/* Initialize an empty page that has no special space. */
 void pfs_data_page_init(unsigned char *page);
 /* Whether the page isn't initialized. */
 bool pfs_data_page_is_new(const unsigned char *page);

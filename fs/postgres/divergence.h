@@ -1,11 +1,11 @@
-/* Tells whether a cluster that takes another's place has WAL that contradicts the other's.
+/* Detects whether a cluster that replaces another has WAL that conflicts with the other's.
  *
  * A copy continues its original's timeline, and so does the original: two streams of WAL have the
- * same timeline and LSNs. The history of the next timeline would claim that the original's archive
- * and standbys hold its past, and pg_rewind or a recovery would mix the two. Naming the real fork
- * there isn't enough, since Postgres falls back to an ancestor's segments when a timeline lacks
- * one. So that history disowns all earlier WAL (disown_wal.sh), and Postgres and its tools refuse
- * whatever was taken from the original. */
+ * same timeline and LSNs. The history file of the copy's next timeline would claim that the
+ * original's archive and standbys hold the copy's past, and pg_rewind or a recovery would mix the
+ * two streams. Naming the real fork point in that file isn't enough, since Postgres falls back to
+ * an ancestor's segments when a timeline lacks one. So the history file disowns all earlier WAL
+ * (disown_wal.sh), and Postgres and its tools refuse whatever was taken from the original. */
 #ifndef PFS_FS_POSTGRES_DIVERGENCE_H
 #define PFS_FS_POSTGRES_DIVERGENCE_H
 

@@ -3,10 +3,10 @@
  * Such a server can't commit any more, but would go on answering queries from its buffers, with
  * data that is no longer current. Its processes are recognized by their name, and by their working
  * directory, which is the data directory. No file is trusted for that: whoever can write a
- * postmaster.pid could have any process ended. They get SIGQUIT, as from `pg_ctl stop -m
+ * postmaster.pid could have any process killed. The processes get SIGQUIT, as from `pg_ctl stop -m
  * immediate`. Servers in a PID namespace that the mount can't see aren't found.
  *
- * A process has only one mount, so this is no object. Threads: any. */
+ * A process has only one mount, so the state is global. Threads: any. */
 #ifndef PFS_FS_POSTGRES_FENCED_SERVERS_H
 #define PFS_FS_POSTGRES_FENCED_SERVERS_H
 

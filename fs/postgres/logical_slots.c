@@ -1,4 +1,5 @@
-/* A slot is the file pg_replslot/NAME/state, in the machine's byte order:
+/* Decodes and invalidates replication slots. A slot is the file pg_replslot/NAME/state, in the
+ * machine's byte order:
  *
  *       0  u32  magic
  *       4  u32  CRC-32C of all that follows
@@ -10,7 +11,7 @@
  *     104  u64  since Postgres 13, where it was invalidated; since 16 a u32 that says why
  *
  * A slot from before Postgres 13 can't be invalid, and later layouts are unknown. Postgres is made
- * to remove those. */
+ * to remove such slots instead. */
 #include "fs/postgres/logical_slots.h"
 
 #include <fcntl.h>

@@ -14,8 +14,8 @@
 #include "base/buf.h"
 #include "fs/postgres/timeline.h"
 
-#define PFS_SLOT_NAMES_BYTES ((size_t)1 << 20) /* a maximum for `names` */
-#define PFS_SLOT_STATE_BYTES 1024              /* and for the file of a slot */
+#define PFS_SLOT_NAMES_BYTES ((size_t)1 << 20) /* maximum size of `names` */
+#define PFS_SLOT_STATE_BYTES 1024              /* maximum size of a slot's state file */
 
 struct pfs_slot {
     bool persistent, logical;
@@ -29,8 +29,8 @@ bool pfs_slot_decode(const void *bytes, size_t len_bytes, struct pfs_slot *out);
  * '\0'. Names that are there already aren't repeated. */
 int pfs_logical_slots_list(struct pfs_tree *tree, struct pfs_buf *names) PFS_MUST_USE;
 
-/* Invalidate them, and append their names in the same way. Each slot is changed by a single write.
- * May be repeated. Nobody else may use the tree yet. */
+/* Invalidate the logical slots in a tree, and append their names as pfs_logical_slots_list() does.
+ * Each slot is changed by a single write. May be repeated. Nobody else may use the tree yet. */
 int pfs_logical_slots_invalidate(struct pfs_tree *tree, pfs_renewed_cb *renewed, void *ctx,
                                  struct pfs_buf *names) PFS_MUST_USE;
 

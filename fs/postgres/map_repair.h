@@ -5,9 +5,9 @@
  * truncation's record withdraws such notes only for the table itself. So a standby or a restored
  * server panics with "WAL contains references to invalid pages".
  *
- * The repair adds an empty page where a record reads one that a later record truncates. That says
- * the same as a missing page, and replay removes it again. Unlike ignore_invalid_pages, it hides no
- * real damage. WAL without such records causes no change. Threads: one at a time. */
+ * The repair adds an empty page where a record reads one that a later record truncates. An empty
+ * page means the same as a missing page, and replay removes it again. Unlike ignore_invalid_pages,
+ * it hides no real damage. WAL without such records causes no change. Threads: one at a time. */
 #ifndef PFS_FS_POSTGRES_MAP_REPAIR_H
 #define PFS_FS_POSTGRES_MAP_REPAIR_H
 
@@ -24,7 +24,7 @@ struct pfs_map_repair {
  * Errors: PFS_ENOMEM. */
 int pfs_map_repair_note(struct pfs_map_repair *r, unsigned type,
                         const struct pfs_pg_record_parts *parts) PFS_MUST_USE;
-/* The same as a pfs_pg_record_cb. Errors also: PFS_ECORRUPT. */
+/* pfs_map_repair_note() in the form of a pfs_pg_record_cb. Errors: also PFS_ECORRUPT. */
 int pfs_map_repair_note_record(void *repair, const struct pfs_pg_record *record) PFS_MUST_USE;
 void pfs_map_repair_release(struct pfs_map_repair *r);
 
@@ -35,13 +35,15 @@ struct pfs_map_page {
     const unsigned char *bytes; /* an empty page */
 };
 
-/* Call cb for each of those pages. It is to write the page if the file exists, and has only zeros
- * or nothing at its offset. A nonzero result of cb ends this, and is returned. */
+/* Call cb for each page that the recovery may miss. cb must write the page if the file exists, and
+ * has only zeros or nothing at the page's offset. A nonzero result of cb stops the loop and is
+ * returned. */
 typedef int pfs_map_page_cb(void *ctx, const struct pfs_map_page *page);
 int pfs_map_repair_each(const struct pfs_map_repair *r, pfs_map_page_cb *cb,
                         void *ctx) PFS_MUST_USE;
 
-/* Do that in a tree, for the cluster in the directory `data`, and report each changed file. */
+/* Write the missing pages for the cluster in the directory `data` of a tree, and report each
+ * changed file. */
 int pfs_map_repair_in_tree(const struct pfs_map_repair *r, struct pfs_tree *tree, uint64_t data,
                            pfs_renewed_cb *renewed, void *ctx) PFS_MUST_USE;
 

@@ -7,12 +7,13 @@
 #ifndef PFS_FS_POSTGRES_MARKERS_H
 #define PFS_FS_POSTGRES_MARKERS_H
 
-/* True of every copy of the data. */
-#define PFS_PG_SOURCE_FILE   "pagefs.source"   /* the server that it was imported from */
+/* Facts that hold for every copy of the cluster's data. */
+#define PFS_PG_SOURCE_FILE   "pagefs.source"   /* the server that the cluster was imported from */
 #define PFS_PG_DUMP_MARK     "pagefs.dump"     /* it was loaded from a dump */
 #define PFS_PG_MASKED_MARK   "pagefs.masked"   /* a random id of the last masking */
 #define PFS_PG_FOLLOWED_MARK "pagefs.followed" /* it was a follower until the time in this file */
-#define PFS_PG_CUTOVER_MARK  "pagefs.cutover"  /* it has what a logical follower lacks */
+/* The server that the cluster has replaced by a cutover; it has what a logical follower lacks. */
+#define PFS_PG_CUTOVER_MARK  "pagefs.cutover"
 #define PFS_PG_GAPS_FILE     "pagefs.gaps"     /* what may differ from the source */
 #define PFS_PG_POSITION_FILE "pagefs.position" /* how much of the source's WAL it has */
 #define PFS_PG_DIVERGED_FILE "pagefs.diverged" /* a script for the end of its next recovery */
@@ -20,35 +21,41 @@
 #define PFS_PG_ACCESS_MARK   "pagefs.access"   /* pagefs ha may set up access for standbys */
 #define PFS_PG_PASSWORD_FILE "pagefs.pgpass"   /* for a standby's primary */
 #define PFS_PG_TLS_FILE      "pagefs.tls"      /* a certificate and its key, for `pagefs dev` */
-/* Made before any subscription of that kind is disconnected. */
+/* Created before any inherited subscription, built-in or of pglogical, is disconnected. */
 #define PFS_PG_DISCONNECTED           "pagefs.disconnected"
 #define PFS_PG_DISCONNECTED_PGLOGICAL "pagefs.disconnected-pglogical"
 
-/* These name a branch or a process, and give no role to any other. */
-#define PFS_PG_FOLLOWER_MARK "pagefs.follower" /* which of its source's times it has */
-#define PFS_PG_MARK_COPY     "pagefs.copy" /* what it had inherited is cleaned up; not exported */
-#define PFS_REPLICA_NAME     "pagefs.replica"  /* its primary is on another branch */
-#define PFS_PG_RENEWAL_MARK  "pagefs.renewal"  /* when that replica is renewed */
-#define PFS_SEAL_NAME        "pagefs.heir"     /* a fail-over has replaced it; it is no standby */
-#define PFS_PG_SLOTS_STAGE   "pagefs.slots.d"  /* logical slots, for after a promotion */
-#define PFS_PG_SLOTS_MARK    "pagefs.slots"    /* that directory is complete */
-#define PFS_PG_PROGRAMS_MARK "pagefs.programs" /* the versions that its standby's host has */
-#define PFS_PG_PERMIT_MARK   "pagefs.permit"   /* whether a standby may be renewed */
-#define PFS_PG_UPGRADE_FILE  "pagefs.upgrade"  /* which branch has the previous major version */
-#define PFS_PG_WARM_WISH     "pagefs.warm"     /* see pg/policy/warm_wish.h */
-#define PFS_PG_WARM_PIDS     "pagefs.warm.pid" /* of server, keeper and keeper's backend */
+/* Each of these files names a branch or a process, and has no effect on any other. */
+/* The span of its source's time that a follower covers. */
+#define PFS_PG_FOLLOWER_MARK "pagefs.follower"
+/* The branch that has cleaned up inherited slots and subscriptions; not exported. */
+#define PFS_PG_MARK_COPY    "pagefs.copy"
+#define PFS_REPLICA_NAME    "pagefs.replica" /* its primary is on another branch */
+#define PFS_PG_RENEWAL_MARK "pagefs.renewal" /* when that replica is renewed */
+/* The branch that has replaced this primary in a fail-over; the cluster isn't a standby. */
+#define PFS_SEAL_NAME      "pagefs.heir"
+#define PFS_PG_SLOTS_STAGE "pagefs.slots.d" /* logical slots, for after a promotion */
+#define PFS_PG_SLOTS_MARK  "pagefs.slots"   /* pagefs.slots.d is complete */
+/* The major versions of Postgres on a standby's host. */
+#define PFS_PG_PROGRAMS_MARK "pagefs.programs"
+#define PFS_PG_PERMIT_MARK   "pagefs.permit"  /* whether a standby may be renewed */
+#define PFS_PG_UPGRADE_FILE  "pagefs.upgrade" /* which branch has the previous major version */
+#define PFS_PG_WARM_WISH     "pagefs.warm"    /* see pg/policy/warm_wish.h */
+/* Pids of the server, of the process that keeps it warm, and of that process's backend. */
+#define PFS_PG_WARM_PIDS     "pagefs.warm.pid"
 #define PFS_PG_COPY_PID_FILE "pagefs-postgres.pid" /* a copy's external_pid_file */
 #define PFS_PG_SERVER_LOG    "pagefs-postgres.log"
 
 /* Work in progress, which means nothing in a copy. */
-#define PFS_PG_DRAFT        "pagefs.tmp"       /* replaces another file */
-#define PFS_PG_KEY_DRAFT    "pagefs.tmp.key"   /* the same, with a private key */
-#define PFS_PG_UNLOGGED_DIR "pagefs.unlogged"  /* unlogged tables, during a recovery */
+#define PFS_PG_DRAFT        "pagefs.tmp"      /* the new content of a file that is being replaced */
+#define PFS_PG_KEY_DRAFT    "pagefs.tmp.key"  /* the same, with a private key */
+#define PFS_PG_UNLOGGED_DIR "pagefs.unlogged" /* unlogged tables, during a recovery */
 #define PFS_PG_UPGRADE_DIR  "pagefs.upgrade.d" /* the new cluster, during a major upgrade */
 #define PFS_PG_RECOVER_DUMP "pagefs.recover"   /* on the scratch branch of `pg recover` */
 
 /* In the root of a branch, which may be a data directory. */
 #define PFS_HA_PASSWORD_FILE ".pagefs-replication"
-#define PFS_HA_INITDB_DRAFT  ".pagefs-initdb" /* no cluster is looked for in a name with a dot */
+/* The search for clusters skips hidden names such as this. */
+#define PFS_HA_INITDB_DRAFT ".pagefs-initdb"
 
 #endif

@@ -10,8 +10,8 @@
  *     48  4  its timeline
  *     56  1  whether full_page_writes was on then
  *
- * The other fields move between versions, and end with a CRC-32C of all before it. Their places are
- * known for Postgres 10 to 19. Of a later version only the head can be read, which is enough to
+ * The other fields move between versions, and end with a CRC-32C of all before it. Their offsets
+ * are known for Postgres 10 to 19. Of a later version only the head can be read, which is enough to
  * start servers and copies and to begin new timelines, but not for replicas. */
 #ifndef PFS_FS_POSTGRES_PG_CONTROL_H
 #define PFS_FS_POSTGRES_PG_CONTROL_H
@@ -38,7 +38,7 @@ enum pfs_pg_state {
 
 enum pfs_pg_wal_level { PFS_PG_WAL_MINIMAL, PFS_PG_WAL_REPLICA, PFS_PG_WAL_LOGICAL };
 
-/* How a cluster's WAL is cut up: powers of two. */
+/* The segment size, page size and record alignment of a cluster's WAL; all are powers of two. */
 struct pfs_pg_wal_shape {
     uint32_t segment_bytes, page_bytes, align_bytes;
 };
@@ -49,7 +49,7 @@ struct pfs_pg_control {
     uint32_t layout;
     enum pfs_pg_state state;
     int64_t written_s;
-    pfs_lsn checkpoint;    /* the record of the latest one */
+    pfs_lsn checkpoint;    /* where the latest checkpoint's record is */
     pfs_lsn redo;          /* where recovery from it begins */
     uint32_t timeline;     /* of that checkpoint */
     bool full_page_writes; /* at that checkpoint */
@@ -88,7 +88,8 @@ int pfs_pg_control_decode(const void *bytes, size_t len_bytes, enum pfs_pg_contr
 int pfs_pg_control_read(const char *data, enum pfs_pg_control_part need,
                         struct pfs_pg_control *out) PFS_MUST_USE;
 
-/* The version of the layout that PFS_PG_CONTROL_BYTES bytes state, even if they are damaged. */
+/* The layout version in the first PFS_PG_CONTROL_BYTES bytes of a control file, even if they are
+ * damaged. */
 uint32_t pfs_pg_control_layout(const void *bytes);
 
 /* Check that pagefs knows the contents of this cluster's WAL records and catalogs. A new major

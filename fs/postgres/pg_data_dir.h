@@ -13,7 +13,7 @@ struct pfs_pg_database_dir {
 /* The major version of the cluster in a data directory, or 0. */
 int pfs_pg_data_dir_version(struct pfs_tree *tree, uint64_t data, unsigned *out) PFS_MUST_USE;
 
-/* Call cb for each of these directories that is in the tree. An error ends the loop. */
+/* Call cb for each database directory that is in the tree. An error stops the loop. */
 typedef int pfs_pg_database_dir_cb(void *ctx, const struct pfs_pg_database_dir *dir);
 int pfs_pg_data_dir_databases(struct pfs_tree *tree, uint64_t data, pfs_pg_database_dir_cb *cb,
                               void *ctx) PFS_MUST_USE;

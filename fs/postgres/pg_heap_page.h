@@ -49,18 +49,18 @@ enum {
     PFS_PG_HEAP_HAS_SUFFIX = 1 << 6,
 };
 
-#define PFS_PG_ROW_BYTES 136 /* are kept of a row's columns */
+#define PFS_PG_ROW_BYTES 136 /* how many bytes of a row's columns are kept */
 
 struct pfs_pg_heap_row {
-    uint32_t xmin, xmax;                 /* xmin 0: there is no row; xmax 0: none has removed it */
-    bool xmin_committed, xmax_committed; /* if false, that isn't known */
-    bool xmax_is_multi;                  /* it names a group of transactions */
+    uint32_t xmin, xmax;                 /* xmin 0: there is no row; xmax 0: it isn't deleted */
+    bool xmin_committed, xmax_committed; /* false: not known to have committed */
+    bool xmax_is_multi;                  /* xmax is a MultiXactId */
     uint16_t len_bytes;                  /* of all its columns */
-    uint16_t known_bytes;                /* of `columns` */
+    uint16_t known_bytes;                /* how many bytes of `columns` are valid */
     unsigned char columns[PFS_PG_ROW_BYTES];
 };
 
-/* Zeros are an empty page. */
+/* A zeroed struct is an empty page. */
 struct pfs_pg_heap_page {
     pfs_lsn lsn;
     struct pfs_pg_heap_row *rows;
@@ -89,7 +89,7 @@ struct pfs_pg_heap_redo {
 int pfs_pg_heap_page_redo(struct pfs_pg_heap_page *page,
                           const struct pfs_pg_heap_redo *redo) PFS_MUST_USE;
 
-/* Numbers at any address. */
+/* Read a number from an address that may be unaligned. */
 uint16_t pfs_pg_uint16(const unsigned char *bytes);
 uint32_t pfs_pg_uint32(const unsigned char *bytes);
 

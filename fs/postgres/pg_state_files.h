@@ -1,6 +1,6 @@
-/* Tells what the files in the last state of a history are to the clusters there. Catalogs are read
- * when the first name is asked for. Files that can't be understood are no error: they just have no
- * name. Threads: one at a time. */
+/* Maps the files in the last state of a history to the relations of the Postgres clusters there.
+ * Catalogs are read when the first name is requested. A file that can't be identified isn't an
+ * error: it just has no name. Threads: one at a time. */
 #ifndef PFS_FS_POSTGRES_PG_STATE_FILES_H
 #define PFS_FS_POSTGRES_PG_STATE_FILES_H
 
@@ -41,12 +41,14 @@ int pfs_pg_state_files_lag(struct pfs_pg_state_files *files, bool *out) PFS_MUST
  * last state are added by the first call of any function below. */
 int pfs_pg_state_files_add_dirs(struct pfs_pg_state_files *files,
                                 struct pfs_tree *tree) PFS_MUST_USE;
-/* Find such a directory. *out is NULL if it is none. */
+/* Find a directory of relation files by its inode. *out is NULL if the inode isn't such a
+ * directory. */
 int pfs_pg_state_files_dir(struct pfs_pg_state_files *files, uint64_t ino,
                            const struct pfs_pg_state_dir **out) PFS_MUST_USE;
 
-/* Find the relation of a file in it; or by its path from the root. out->oid is 0 if there is none,
- * or it isn't known. By path, it also is if much WAL has been written since the last checkpoint. */
+/* Find the relation of a file, by its directory and file number, or by its path from the root.
+ * out->oid is 0 if the file belongs to no known relation. The lookup by path also gives 0 if much
+ * WAL has been written since the last checkpoint. */
 int pfs_pg_state_files_find(const struct pfs_pg_state_dir *dir, uint32_t file_number,
                             struct pfs_pg_relation *out) PFS_MUST_USE;
 int pfs_pg_state_files_name(struct pfs_pg_state_files *files, const char *path,

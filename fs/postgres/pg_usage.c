@@ -1,5 +1,6 @@
-/* The catalogs of the last state name the files that are in use. For the others, the names are read
- * from before the first of them was emptied, and followed through the WAL. */
+/* Attributes the space of files to tables. The catalogs of the last state name the files that are
+ * still in use. To name the other files, the catalogs are read from a state before the first of
+ * these files was emptied, and then followed through the WAL. */
 #include "fs/postgres/pg_usage.h"
 
 #include <stdlib.h>

@@ -23,7 +23,7 @@ struct pfs_pg_usage_row {
 
 struct pfs_pg_usage {
     struct pfs_file_usages files;
-    struct pfs_pg_usage_row *rows; /* the largest first, with its history */
+    struct pfs_pg_usage_row *rows; /* sorted by size including history, largest first */
     size_t n_rows;
 };
 
@@ -36,7 +36,7 @@ int pfs_pg_usage_measure(const struct pfs_history *h, struct pfs_store *view,
                          struct pfs_pg_usage *out) PFS_MUST_USE;
 void pfs_pg_usage_release(struct pfs_pg_usage *usage);
 
-/* Add one to another. */
+/* Add `more` to *sum. */
 void pfs_pg_usage_add(struct pfs_space_used *sum, const struct pfs_space_used *more);
 
 #endif

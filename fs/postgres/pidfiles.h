@@ -11,7 +11,8 @@
 int pfs_pidfiles_drop(struct pfs_tree *tree) PFS_MUST_USE;
 /* Whether this is the name of such a file. */
 bool pfs_pidfiles_is_name(const char *name);
-/* Whether a data directory of the tree has one. Also true if that can't be found out. */
+/* Whether any data directory in the tree has a postmaster.pid. Also true if that can't be
+ * determined. */
 bool pfs_pidfiles_exist(struct pfs_tree *tree);
 
 #endif

@@ -16,7 +16,8 @@
 /* Postgres continues in another file when one has this size. */
 #define PFS_PG_TEMP_FILE_MAX (UINT64_C(1) << 30)
 
-/* The observer's `is_temporary`. False if that can't be found out. */
+/* Whether `name` in `dir` is a temporary file; false if that can't be determined. This is the tree
+ * observer's `is_temporary`. */
 bool pfs_pg_is_temporary(struct pfs_tree *tree, uint64_t dir, const char *name);
 /* Note a directory's name, in the last word of its `observed`. The caller holds dir->mu. */
 void pfs_pg_temp_note_dir(struct pfs_inode *dir, const char *name);

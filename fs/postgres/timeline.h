@@ -16,10 +16,10 @@
  * - the pages of visibility maps that this kind of recovery would miss (map_repair.h);
  * - if the cluster has diverged from the one it replaces, a script for that (divergence.h).
  *
- * Not prepared are standbys, which follow their primary; clusters that are being recovered, and
- * base backups, whose users have already decided how to recover; clusters with wal_level=minimal,
- * which have neither archive nor standby; and versions before Postgres 12. A server's own
- * backup_label doesn't make it a base backup (exclusive_backup.h). */
+ * These aren't prepared: standbys, which follow their primary; clusters that are being recovered,
+ * and base backups, whose users have already decided how to recover; clusters with
+ * wal_level=minimal, which have neither archive nor standby; and versions before Postgres 12. A
+ * server's own backup_label doesn't make it a base backup (exclusive_backup.h). */
 #ifndef PFS_FS_POSTGRES_TIMELINE_H
 #define PFS_FS_POSTGRES_TIMELINE_H
 
@@ -30,7 +30,7 @@
 #define PFS_TIMELINE_MARK " # pagefs: for a new timeline"
 
 struct pfs_timelines {
-    uint32_t latest; /* the latest one used by a cluster in the tree; 0: there is no cluster */
+    uint32_t latest; /* the latest timeline of any cluster in the tree; 0: there is no cluster */
     unsigned n;      /* number of clusters that pfs_timelines_begin() would prepare */
 };
 
@@ -43,7 +43,7 @@ int pfs_timelines_look(struct pfs_tree *tree, struct pfs_timelines *out) PFS_MUS
 int pfs_timelines_begin(struct pfs_tree *tree, const struct pfs_rewind *r,
                         unsigned *n_out) PFS_MUST_USE;
 
-/* Let a provisional tree show the settings and signal files that pfs_timelines_begin() will make.
+/* Let a provisional tree show the settings and signal files that pfs_timelines_begin() will create.
  * Postgres reads its settings before its first write, and commands look for the signals. */
 int pfs_timelines_show(struct pfs_tree *tree) PFS_MUST_USE;
 

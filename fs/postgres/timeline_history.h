@@ -14,11 +14,11 @@
 
 #include "wal/lsn.h"
 
-#define PFS_TIMELINE_LINE_BYTES 1024 /* Postgres reads no longer lines */
+#define PFS_TIMELINE_LINE_BYTES 1024 /* the longest line that Postgres reads */
 
 struct pfs_timeline_fork {
     uint32_t parent;
-    pfs_lsn lsn;      /* at which the next timeline left it */
+    pfs_lsn lsn;      /* where the next timeline forked from `parent` */
     char reason[128]; /* why recovery ended there; may be empty, and is cut if it is long */
 };
 

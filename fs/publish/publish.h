@@ -9,8 +9,9 @@
  *
  * A root refers to the catalog at one moment, to all the journal that this catalog needs, and to
  * layers of an earlier moment. So everything in the catalog can be read. A publisher that finds
- * another writer in the root is fenced: the volume then accepts no more changes. One that finds an
- * earlier root, or that a new root's objects are missing, uploads again what the store has lost.
+ * another writer in the root is fenced: the volume then accepts no more changes. A publisher that
+ * finds an earlier root, or finds that a new root's objects are missing, uploads again what the
+ * store has lost.
  *
  * Threads: create, once, start, stop and destroy one at a time; the others any. */
 #ifndef PFS_PUBLISH_PUBLISH_H
@@ -28,19 +29,20 @@ typedef void pfs_publish_progress(void *ctx, uint64_t done_bytes, uint64_t total
 struct pfs_publisher_config {
     struct pfs_volume *volume;   /* borrowed; must stay open until after stop */
     struct pfs_objstore *store;  /* borrowed */
-    const struct pfs_root *root; /* the current one, with us as its owner; borrowed for create */
+    const struct pfs_root *root; /* the current root, with us as its owner; borrowed for create */
     const char *etag;            /* of the root; "": there is none yet */
     /* NULL, unless the store has lost `root` or some of its objects: an earlier root whose objects
      * all exist. The rest is then uploaded again. Borrowed for create. */
     const struct pfs_root *intact;
-    enum pfs_hold hold; /* holds journal until it is uploaded */
+    enum pfs_hold hold; /* the kind of hold that keeps local journal until it is uploaded */
     bool alone;         /* the copy is a volume without safekeepers */
     bool rewinds;       /* with alone: its branches are marked as rewound */
     /* For a clone: the volume descends from the root's state, so the manifests there that haven't
-     * changed are kept. Otherwise new ones tell the two states apart (clone_lineage.c). */
+     * changed are kept. Otherwise new manifests are written, to distinguish the two states
+     * (clone_lineage.c). */
     bool descends;
-    bool vouches;         /* for its roots (root.h) */
-    bool settled;         /* branches that aren't opened are uploaded already */
+    bool vouches;         /* set `vouched` in the roots that it stores (root.h) */
+    bool settled;         /* branches that this process hasn't opened are fully uploaded already */
     uint64_t interval_ns; /* between two roots; 0: 5 s */
     uint64_t max_lag_ns;  /* production's writers wait while older data is unsent; 0: never */
     uint64_t garbage_ns;  /* how long unreferenced objects are kept */
@@ -54,26 +56,26 @@ struct pfs_publisher_config {
     void *replaced_ctx;
 };
 
-/* Ownership: the caller ends *out with destroy, after stop if it was started. Errors:
- * PFS_ENOMEM. */
+/* Ownership: the caller destroys *out, after stopping it if it was started. Errors: PFS_ENOMEM. */
 int pfs_publisher_create(const struct pfs_publisher_config *config,
                          struct pfs_publisher **out) PFS_MUST_USE;
 void pfs_publisher_destroy(struct pfs_publisher *p);
 
 /* Publish everything written before this call, including layers. *root is the result, and lives as
- * long as p. Errors: PFS_EFENCED; those of both sides. */
+ * long as p. Errors: PFS_EFENCED; those of the volume and the store. */
 int pfs_publish_once(struct pfs_publisher *p, const struct pfs_root **root) PFS_MUST_USE;
 
 /* Start publishing in the background. */
 int pfs_publisher_start(struct pfs_publisher *p) PFS_MUST_USE;
-/* Stop publishing in the background, publish the rest, and leave the copy without an owner. That
- * may take any time; it gives up only when the store refuses, or has taken nothing for its timeout.
- * hands_over: safekeepers have everything, and another process is welcome to take the root, which
- * ends the upload. Returns 0 if everything was published. Errors: PFS_EFENCED; the store's. */
+/* Stop publishing in the background, publish the rest, and leave the copy without an owner. There
+ * is no time limit: the call gives up only when the store refuses a request, or has accepted no
+ * data for its timeout. `hands_over`: the safekeepers have everything, so another process may claim
+ * the root, which stops the upload. Returns 0 if everything was published. Errors: PFS_EFENCED;
+ * those of the store. */
 int pfs_publisher_stop(struct pfs_publisher *p, bool hands_over) PFS_MUST_USE;
 
-/* Return when a root shows all that was written to a branch (0: to any, and the catalog). Waits
- * and fails in the same way. */
+/* Wait until a root covers everything that was written to a branch (0: all branches, and the
+ * catalog). Waits and fails like pfs_publisher_stop(). */
 int pfs_publish_sync(struct pfs_publisher *p, uint32_t branch) PFS_MUST_USE;
 
 /* Publish everything written so far, including layers, but keep owning the copy. Errors: the
@@ -81,8 +83,8 @@ int pfs_publish_sync(struct pfs_publisher *p, uint32_t branch) PFS_MUST_USE;
 int pfs_publish_all(struct pfs_publisher *p) PFS_MUST_USE;
 /* Publish the current catalog, with as little else as possible. Errors: the same. */
 int pfs_publish_catalog(struct pfs_publisher *p) PFS_MUST_USE;
-/* Publish the current state of one branch, including layers. Errors: PFS_EFENCED, those of both
- * sides. */
+/* Publish the current state of one branch, including layers. Errors: PFS_EFENCED, those of the
+ * volume and the store. */
 int pfs_publish_branch(struct pfs_publisher *p, uint32_t branch) PFS_MUST_USE;
 /* Whether this manifest, with this version of the layers, was the last one uploaded, and no other
  * upload is running. */
@@ -100,16 +102,17 @@ struct pfs_publisher_stats {
     uint64_t layers, layers_sent; /* referenced by the root; uploaded by us */
     uint64_t bytes, bytes_sent;   /* of these layers */
     uint64_t journal_sent;        /* compressed bytes of pieces */
-    uint64_t lost_blocks;         /* that the uploaded layers lack (layer_damage.h) */
+    uint64_t lost_blocks;         /* blocks that the uploaded layers lack (layer_damage.h) */
     uint64_t garbage;             /* number of objects to be removed */
-    unsigned branches;            /* to which the root refers */
+    unsigned branches;            /* number of branches in the root */
     bool fenced;
     /* With fenced: the volume has gone on from an older root, or with other journals (binding.h).
      * So this machine may have the only copy of some commits, even with safekeepers. */
     bool diverged;
     char error[256]; /* of the last attempt; "": none */
 };
-/* Also begins or ends the problem that production's upload is overdue. */
+/* Get the statistics. Also raises or clears the problem that the upload of production branches is
+ * overdue. */
 void pfs_publisher_stats(struct pfs_publisher *p, struct pfs_publisher_stats *out);
 
 /* Call cb for each branch that this process may have written. */

@@ -6,7 +6,8 @@
  *     an earlier root                            uploads again
  *     another writer's root                      is fenced
  *
- * Only the current root lets journal and layers leave this disk and the safekeepers. */
+ * Journal and layers may be removed from this disk and the safekeepers only once the current root
+ * covers them. */
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>

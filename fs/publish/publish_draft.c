@@ -1,5 +1,5 @@
-/* Drafts the next root from what is uploaded. It gets the new catalog only if it has all the states
- * that this names; otherwise it keeps the previous one. */
+/* Drafts the next root from what is uploaded. The draft gets the new catalog only if all states to
+ * which that catalog refers are uploaded; otherwise it keeps the previous catalog. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -2,8 +2,8 @@
  * no future root will refer to it. It becomes garbage when such a root was stored. It is removed
  * after a while, because others may still be reading it, and only while the root is ours.
  *
- * If the process ends before that, a sweep finds the object, as well as those left by failed
- * attempts. */
+ * If the process exits before the removal, a sweep finds the object, as well as those left by
+ * failed attempts. */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -34,7 +34,7 @@
 struct pub_layer {
     uint64_t number, checksum, size_bytes;
     uint64_t heat;  /* how much it was read lately */
-    uint64_t since; /* in `sent`: every manifest from this serial on has had it */
+    uint64_t since; /* in `sent`: every manifest from this serial on has listed the layer */
 };
 
 struct pub_layers {
@@ -46,7 +46,7 @@ struct pub_layers {
 struct pub_manifest {
     char tag[PFS_TAG_MAX]; /* "": there is none yet */
     pfs_lsn flushed;
-    uint64_t serial;  /* counts those that this publisher has sent of the branch */
+    uint64_t serial;  /* counts the manifests that this publisher has uploaded for the branch */
     uint64_t version; /* 0: uploaded by an earlier publisher; its layers aren't known yet */
     struct pub_layers layers;
     uint64_t text_sum; /* the checksum of an earlier clone's text, if that may be kept; or 0 */
@@ -68,20 +68,21 @@ struct pub_branch {
     bool busy;                    /* was checked in this round */
     struct pfs_piece_ref *pieces; /* heap; ascending; there may be gaps, which layers will fill */
     unsigned n_pieces;
-    pfs_lsn journal;        /* end of the uploaded journal */
-    uint64_t generation;    /* of the writer that uploaded it last */
-    bool checked;           /* the pieces are known to belong to this branch's journal */
-    pfs_lsn reach;          /* a root that ends earlier is incomplete */
-    pfs_lsn needed;         /* this round uploads at least this far; PFS_LSN_MAX: to the head */
-    uint64_t turn;          /* counts up with each piece of any branch: when it last had one */
+    pfs_lsn journal;     /* end of the uploaded journal */
+    uint64_t generation; /* of the writer that uploaded it last */
+    bool checked;        /* the pieces are known to belong to this branch's journal */
+    pfs_lsn reach;       /* a root that ends earlier is incomplete */
+    pfs_lsn needed;      /* this round uploads at least this far; PFS_LSN_MAX: to the head */
+    /* The publisher's counter `turns` when a piece of this branch was last uploaded. */
+    uint64_t turn;
     _Atomic uint64_t label; /* pfs_mirror_label() in the published catalog; 0: not known */
     pfs_lsn dated;          /* the newest uploaded data ends here, */
     uint64_t dated_ns;      /* and was written then */
 
     char damage[256];     /* guarded by mu: why it can't be uploaded (pfs_pub_excuse()), or "" */
-    atomic_bool unseen;   /* the reason is that it can't be opened */
+    atomic_bool unseen;   /* the damage prevents the branch from being opened */
     _Atomic pfs_lsn end;  /* how far the current root shows the branch */
-    _Atomic uint64_t lag; /* bytes of journal that weren't uploaded at the last look */
+    _Atomic uint64_t lag; /* bytes of journal that weren't uploaded at the last check */
 };
 
 /* An object to be removed. */
@@ -107,7 +108,7 @@ struct pub_chores {
 
 struct pfs_publisher {
     struct pfs_publisher_config config;
-    uint64_t writer_id; /* ours */
+    uint64_t writer_id; /* this process's id as a writer */
 
     pthread_mutex_t round_mu;
     struct pfs_root root; /* the current root; guarded by round_mu, like all fields up to garbage */
@@ -118,14 +119,16 @@ struct pfs_publisher {
     atomic_bool resends;
     struct pfs_root intact;
     bool leaving; /* the next root must say that we are leaving */
-    /* It refers to an older catalog, because the new one isn't covered completely yet. */
+    /* The root refers to an older catalog, because the new one isn't covered completely yet. */
     bool behind;
-    bool compared; /* for a clone: the catalog there is known to come from this volume's */
+    /* For a clone: the store's catalog was compared with this volume's, and matches. */
+    bool compared;
     bool needs_nothing_older; /* the store is known to have no generations with objects */
     bool keeps;               /* keep pieces that are in layers, as the catalog demands */
-    atomic_bool settled;      /* branches that aren't opened are uploaded */
+    atomic_bool settled;      /* branches that this process hasn't opened are fully uploaded */
     /* The last whole catalog that this process has uploaded: its tag, or "", and its generation.
-     * Each later one is uploaded as a change since then, until all these have used up the room. */
+     * Each later catalog is uploaded as a change against this base, until these changes together
+     * reach the size limit in `chain`. */
     char base[PFS_TAG_MAX];
     uint64_t base_generation;
     struct pfs_catalog_chain chain;
@@ -136,7 +139,7 @@ struct pfs_publisher {
     uint64_t first_sequence;     /* of the root with which this process began */
 
     /* Guarded by round_mu, too (publish_slice.c): */
-    uint64_t bytes_per_s; /* of journal, as the last long pieces went */
+    uint64_t bytes_per_s; /* upload speed for journal, measured on the last long pieces */
     uint64_t root_ns;     /* how long it took to store the last root */
     uint64_t stored_ns;   /* monotonic: when the store last took a piece or a root */
     uint64_t turns;
@@ -152,12 +155,13 @@ struct pfs_publisher {
     struct pfs_publisher_stats stats;
     char errors[PUB_WORKS][256];
     uint64_t until_ns; /* guarded by mu: deadline of requests that nothing depends on; 0: none */
-    atomic_bool is_awaited; /* a stop or a sync runs the rounds, and needs more patience */
+    /* A stop or a sync is running the rounds, so requests get the store's full timeout. */
+    atomic_bool is_awaited;
     atomic_bool hands_over; /* as told to pfs_publisher_stop() */
-    atomic_bool is_overdue; /* that problem has begun, and was logged */
+    atomic_bool is_overdue; /* the problem of an overdue upload was raised and logged */
 
     struct pfs_task *tasks[PUB_WORKS]; /* while `runs` is set */
-    int last_errors[PUB_WORKS];        /* only for each task */
+    int last_errors[PUB_WORKS];        /* each element is used only by its task */
     /* Only for the task that runs rounds: after a failure, it pauses this long, until retry_ns. */
     uint64_t pause_ns, retry_ns;
     struct pub_chores done;
@@ -191,7 +195,7 @@ void pfs_pub_forget_damage(struct pfs_publisher *p, struct pub_branch *b);
 
 /* --- publish_stats.c --- */
 
-/* Tell the command that this thread works for how much is left. */
+/* Report the bytes left to upload to the command for which this thread works. */
 void pfs_pub_show_progress(uint64_t began_ns, uint64_t left_bytes);
 
 /* --- publish_thread.c --- */
@@ -227,19 +231,20 @@ struct pub_turn {
     bool is_production;
 };
 
-/* For qsort(): the order in which a slice uploads them. */
+/* For qsort() of struct pub_turn: the order in which a slice uploads branches. */
 int pfs_pub_compare_turns(const void *a, const void *b);
 /* Set how far a round that publishes this catalog must upload each branch. */
 int pfs_pub_plan_needs(struct pfs_publisher *p, const struct pfs_catalog *c,
                        uint32_t whole) PFS_MUST_USE;
-/* Upload journal for one slice of time. *enough: those needs are met. */
+/* Upload journal for one time slice. *enough: each branch is uploaded as far as
+ * pfs_pub_plan_needs() has set. */
 int pfs_pub_send_slice(struct pfs_publisher *p, const struct pfs_catalog *c,
                        bool *enough) PFS_MUST_USE;
-/* A root has published this catalog. */
+/* Record each branch's `label`, after a root has published this catalog. */
 void pfs_pub_note_names(struct pfs_publisher *p, const struct pfs_catalog *c);
 /* The longest piece that fits into a slice. */
 uint64_t pfs_pub_piece_bytes(const struct pfs_publisher *p);
-/* Begin to estimate the link's speed; and add a piece that has taken this long. */
+/* Initialize the estimate of the upload speed; update it with a piece of `bytes` that took `ns`. */
 void pfs_pub_init_speed(struct pfs_publisher *p);
 void pfs_pub_note_speed(struct pfs_publisher *p, uint64_t bytes, uint64_t ns);
 
@@ -282,7 +287,8 @@ bool pfs_pub_production_has_changed(struct pfs_publisher *p, const struct pfs_ca
 
 /* --- publish_draft.c; the caller holds round_mu, and releases *next even after an error --- */
 
-/* Draft the next root, and upload its catalog. *old_names is set if it keeps the previous one. */
+/* Draft the next root, and upload its catalog. *old_names is set if the draft keeps the previous
+ * catalog. */
 int pfs_pub_draft_root(struct pfs_publisher *p, const struct pfs_catalog *c, struct pfs_root *next,
                        bool *old_names) PFS_MUST_USE;
 /* Draft a root with the journal that is uploaded, but without c, if that is a new catalog. */
@@ -319,7 +325,8 @@ int pfs_pub_fenced(struct pfs_publisher *p, const struct pfs_root *now) PFS_MUST
 
 /* --- publish_resend.c; the caller holds round_mu --- */
 
-/* Begin to upload again what was stored after this root, which is taken over; and end that. */
+/* Start, or finish, uploading again what was stored after the root `intact`. pfs_pub_begin_resend()
+ * takes ownership of *intact. */
 void pfs_pub_begin_resend(struct pfs_publisher *p, struct pfs_root *intact);
 void pfs_pub_end_resend(struct pfs_publisher *p);
 /* Find out which objects are missing, and upload layers and manifests again. The next round does
@@ -335,14 +342,15 @@ int pfs_pub_copy_root(struct pfs_publisher *p, const struct pfs_root *next) PFS_
 
 /* --- publish_heat.c --- */
 
-/* Whether a root's entry for a branch, which may be NULL, is known to refer to this layer of its
- * `sent`. Only then may the local copy go. The caller holds round_mu and mu. */
+/* Whether `shown`, a root's entry for the branch (may be NULL), is known to refer to layer l of
+ * b->sent. Only then may the local copy of the layer be removed. The caller holds round_mu and
+ * mu. */
 bool pfs_pub_root_has_layer(const struct pfs_root_branch *shown, const struct pub_branch *b,
                             const struct pub_layer *l);
 /* Record which layers were read, and remove local ones above local_bytes. The caller holds
  * round_mu. */
 void pfs_pub_take_heat(struct pfs_publisher *p);
-/* Whether the disk is so full that this should be done after each round. */
+/* Whether the disk is so full that pfs_pub_take_heat() should run after each round. */
 bool pfs_pub_lacks_room(struct pfs_publisher *p);
 /* Store the list of hot layers. */
 int pfs_pub_put_heat(struct pfs_publisher *p) PFS_MUST_USE;
@@ -354,7 +362,8 @@ int pfs_pub_put_heat(struct pfs_publisher *p) PFS_MUST_USE;
 int pfs_pub_check_writer(struct pfs_publisher *p) PFS_MUST_USE;
 /* Record that no future root will refer to this object. */
 void pfs_pub_drop(struct pfs_publisher *p, const char *name);
-/* Called before and after a new root: if it was stored, what was dropped before is garbage. */
+/* Take the list of dropped objects before storing a new root, and put it back afterwards. If the
+ * root was stored (`replaced`), these objects become garbage. */
 struct pub_garbage *pfs_pub_take_dropped(struct pfs_publisher *p);
 void pfs_pub_put_dropped(struct pfs_publisher *p, struct pub_garbage *list, bool replaced);
 /* Drop all existing objects whose names begin with prefix. */
@@ -363,9 +372,9 @@ int pfs_pub_drop_all(struct pfs_publisher *p, const char *prefix) PFS_MUST_USE;
  * round_mu. */
 int pfs_pub_clean(struct pfs_publisher *p, uint64_t for_ns) PFS_MUST_USE;
 /* List all objects, and remove unreferenced ones older than for_ns by the store's clock (0: of any
- * age), except those that pfs_pub_clean() will remove. Does nothing while somebody reads an older
- * root, unless `readers` is false: then only what they may need is kept. The caller holds
- * round_mu. */
+ * age), except those that pfs_pub_clean() will remove. With `readers`, does nothing while a reader
+ * has a lease on an older root; if for_ns isn't 0, only roots from before this process count.
+ * Without `readers`, leases are ignored. The caller holds round_mu. */
 int pfs_pub_sweep(struct pfs_publisher *p, uint64_t for_ns, bool readers,
                   uint64_t *removed) PFS_MUST_USE;
 

@@ -221,7 +221,8 @@ static int check_pieces(struct pfs_publisher *p, struct pub_branch *b, struct pf
     return err;
 }
 
-/* At the first look, fix how far to upload. Waiting writers mustn't wait for a sync, too. */
+/* When the branch is first inspected, decide how far to upload. With max_lag_ns the journal is
+ * synced here, so that writers who wait for the upload don't also wait for the next sync. */
 static int set_target(struct pfs_publisher *p, struct pub_branch *b, struct pfs_store *store,
                       struct next *next)
 {

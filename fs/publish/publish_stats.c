@@ -1,7 +1,8 @@
 /* The publisher's statistics, and how old the data is that the store lacks.
  *
- * A branch's lag is the age of its oldest write that no root shows. So it is what a lost machine
- * would cost right now, and 0 for a branch at rest, however long ago that was last written. */
+ * A branch's lag is the age of its oldest write that no root shows. So it measures the writes that
+ * would be lost with this machine right now. It is 0 for an idle, fully uploaded branch, however
+ * old its last write is. */
 #include <stdlib.h>
 #include <string.h>
 

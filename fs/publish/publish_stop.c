@@ -1,7 +1,7 @@
-/* The end of a publisher: uploads the rest, and leaves the root without an owner.
+/* Stops a publisher: uploads the rest, and leaves the root without an owner.
  *
- * There is one rule: it waits as long as the store takes data, and fails when the store has taken
- * none for its timeout. Only work that no data depends on has a deadline. */
+ * Stopping waits as long as the store accepts data, and fails when the store has accepted none for
+ * its timeout. Only work that no data depends on has a deadline. */
 #include <stdlib.h>
 
 #include "base/clock.h"

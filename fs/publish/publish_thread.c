@@ -1,5 +1,6 @@
 /* Runs the publisher in the background, from start to stop. Its two tasks run once an interval
- * while the volume changes, and until the store has everything. After that, only chores are due. */
+ * while the volume changes, and until the store has everything. After that, they run only for
+ * periodic maintenance. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -76,7 +77,7 @@ static uint64_t next_chore(const struct pfs_publisher *p, uint64_t round_began_n
 {
     uint64_t ns = p->done.owner_ns + OWNER_NS;
 
-    if (p->done.heat_ns < round_began_ns) /* local layers may have to make room for new ones */
+    if (p->done.heat_ns < round_began_ns) /* local layers may have to be evicted for new ones */
         ns = pfs_min64(ns, p->done.heat_ns + HEAT_NS);
     for (const struct pub_garbage *g = p->garbage; g; g = g->next)
         ns = pfs_min64(ns, g->since_ns + p->config.garbage_ns);

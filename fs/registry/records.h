@@ -2,9 +2,9 @@
  * pagefs-csi has one for each claim. Nothing here knows what they mean.
  *
  * No store can remove an object on a condition, and a removal may take effect at any later time
- * (objstore.h). So a record is no object of its own. Each kind has PFS_RECORD_SHARDS objects in the
- * registry's store, which appear when they are first needed and are only ever replaced, by
- * compare-and-swap. That also bounds the requests of a listing.
+ * (objstore.h). So a record isn't stored as a separate object. Each kind has PFS_RECORD_SHARDS
+ * objects in the registry's store, which appear when they are first needed and are only ever
+ * replaced, by compare-and-swap. That also bounds the requests of a listing.
  *
  *     records/KIND/NN    a sealed document (fs/store/sealed.h):
  *                        {"change": random, "records": {KEY: {"version": N, "value": {…}}, …}}
@@ -39,16 +39,18 @@ int pfs_records_put(struct pfs_objstore *store, const char *kind, const char *ke
                     const json_t *value, uint64_t *version) PFS_MUST_USE;
 
 /* Append up to PFS_RECORDS_PAGE records to the empty array `list`, each as {key, version, value}.
- * group: only those whose keys begin with this and a '/'; after: only those behind this key, which
- * needn't exist. Both may be NULL. *more: others may follow. */
+ * group: only those whose keys begin with this and a '/'; after: only records that follow this key,
+ * which needn't exist. Both may be NULL. *more: others may follow. */
 int pfs_records_list(struct pfs_objstore *store, const char *kind, const char *group,
                      const char *after, json_t *list, bool *more) PFS_MUST_USE;
 
-/* Add all shards to a bundle; replace a store's by those in one. Nobody may use it meanwhile. */
+/* pfs_records_save() adds all shards to a bundle. pfs_records_restore() replaces a store's shards
+ * by those in a bundle; nobody may use the store meanwhile. */
 int pfs_records_save(struct pfs_objstore *store, struct pfs_bundle *bundle) PFS_MUST_USE;
 int pfs_records_restore(const struct pfs_bundle *bundle, struct pfs_objstore *store) PFS_MUST_USE;
 
-/* Decode a shard; `name` is for messages. The caller releases *records, its field of that name. */
+/* Decode a shard; `name` is for messages. The caller releases *records, which is the shard's field
+ * "records". */
 int pfs_records_parse(const char *name, const void *text, size_t len,
                       json_t **records) PFS_MUST_USE;
 

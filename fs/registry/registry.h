@@ -1,29 +1,32 @@
-/* The registry: which volumes there are below a prefix, which is the URL of a store or a directory.
+/* The registry lists the volumes below a prefix, which is the URL of a store or a directory.
  *
  *     PREFIX/.registry/volumes   the list of volumes (registry_text.h), replaced by
  *                                compare-and-swap, so any number of processes may change it
  *     PREFIX/.registry/deleted/  a mark for each deleted volume (registry_deletion.c)
  *     PREFIX/.registry/keyring   if the store's options name a key. Each volume has its own ring
  *     PREFIX/NAME/               an ordinary volume
- *     PREFIX/NAME/purged         all that is left of one
+ *     PREFIX/NAME/purged         the tombstone of a purged volume
  *     PREFIX/NAME.UUID/          a later volume of that name
+ *
+ * A volume's *place* is its location, PREFIX/NAME or PREFIX/NAME.UUID. Each struct pfs_registry
+ * caches the list in memory; this cache is called "the copy".
  *
  * A volume goes through these states. Any process can complete what another has begun.
  *
  *     creating ──▶ live ◀──▶ deleted ──▶ purging ──▶ (no entry)
  *
  * Rules:
- * 1. No two entries have the same uuid or place, and only one of a name is creating or live.
- * 2. Files are made only for an entry that is there, and removed only for one that is purging.
- * 3. A place is never used again, since a removal may take effect at any later time (objstore.h).
- *    So purging can't reach another volume, however late it comes. It also leaves
- *    directories below the place that no volume has, since other volumes may lie there.
- * 4. A purge begins only when its time has come by the clocks of both this machine and the store.
- * 5. A list that is missing is made anew, in one step, from the copy and from what lies below the
- *    prefix. So no process ever reads one that lacks volumes for that reason.
- * 6. A list that is older than the copy gets the copy's live volumes back (registry_rollback.c).
+ *  1. No two entries have the same uuid or place. Only one entry per name is creating or live.
+ *  2. Files are created only for an existing entry, and removed only for an entry that is purging.
+ *  3. A place is never reused, since a removal may take effect at any later time (objstore.h).
+ *     So even a late purge can't affect another volume. A purge also skips subdirectories that
+ *     aren't part of a volume's layout, since other volumes may be stored there.
+ *  4. A purge begins only when it is due by the clocks of both this machine and the store.
+ *  5. A missing list is rebuilt, in one step, from the copy and from what is stored below the
+ *     prefix. So no process ever reads a partly rebuilt list.
+ *  6. A list that is older than the copy gets the copy's live volumes back (registry_rollback.c).
  *
- * A registry object has a copy of the list. Functions that read "the copy" send no request.
+ * Functions that read the copy send no request.
  * Errors of all others, besides those named: those of the store; PFS_ECORRUPT, PFS_EVERSION.
  * Threads: any. Waits for the store end when the thread is canceled (base/cancel.h). */
 #ifndef PFS_REGISTRY_REGISTRY_H
@@ -67,7 +70,7 @@ const char *pfs_registry_state_name(enum pfs_registry_state state); /* "live" */
  * with a UUID, or being one without its dashes. Errors: PFS_EINVAL. */
 int pfs_volume_name_check(const char *name) PFS_MUST_USE;
 
-/* Open the registry and read the list, or make it. options: of the store, or NULL.
+/* Open the registry and read the list, or create it. options: of the store, or NULL.
  * problems: borrowed, or NULL. Errors: PFS_EEXIST the prefix is itself a volume; those of
  * pfs_objstore_open(). */
 int pfs_registry_open(const char *prefix, const char *options, struct pfs_problems *problems,
@@ -83,7 +86,7 @@ struct pfs_objstore *pfs_registry_store(struct pfs_registry *r);
 struct pfs_path pfs_registry_place(const struct pfs_registry *r,
                                    const struct pfs_registry_entry *entry);
 
-/* Prepare that place for a clone: make its directory and its key ring, if it needs them. */
+/* Prepare a volume's place for a clone: create its directory and its key ring, if it needs them. */
 int pfs_registry_make_place(const struct pfs_registry *r,
                             const struct pfs_registry_entry *entry) PFS_MUST_USE;
 
@@ -101,12 +104,12 @@ bool pfs_registry_by_uuid(struct pfs_registry *r, const uint8_t uuid[16],
                           struct pfs_registry_entry *out);
 bool pfs_registry_by_name(struct pfs_registry *r, const char *name, struct pfs_registry_entry *out);
 
-/* Add the volume that another command has made at PREFIX/NAME, unless the copy has that name or
+/* Add the volume that another command has created at PREFIX/NAME, unless the copy has that name or
  * place. Errors: PFS_ENOENT there is none; PFS_EEXIST it is a clone of one in the list. */
 int pfs_registry_adopt(struct pfs_registry *r, const char *name) PFS_MUST_USE;
-/* The same for all of them, and for those at NAME.UUID. Those that can't be added are logged; of
- * several new ones with one uuid, none is. One whose name is in doubt, or that has the mark of a
- * deletion, is added as deleted, never to be purged. */
+/* Adopt all unlisted volumes below the prefix, including those at NAME.UUID. Volumes that can't be
+ * added are logged. If several new volumes have the same uuid, none of them is added. A volume
+ * whose name is in doubt, or that has a deletion mark, is added as deleted, and is never purged. */
 int pfs_registry_scan(struct pfs_registry *r) PFS_MUST_USE;
 
 /* Create a volume, or complete its creation. *made: it didn't exist when the call began. page_size
@@ -119,52 +122,58 @@ int pfs_registry_create(struct pfs_registry *r, const char *name, uint32_t page_
  * entry was removed. */
 int pfs_registry_complete(struct pfs_registry *r, struct pfs_registry_entry *entry) PFS_MUST_USE;
 
-/* Whose the journals are that a volume's files name (binding.h). */
+/* Whether the journals that a volume's files refer to belong to that volume (binding.h). */
 enum pfs_journal_claim {
     PFS_JOURNALS_UNKNOWN, /* it can't be found out */
-    PFS_JOURNALS_UNBOUND, /* no place is recorded: by an older program, or in a directory */
+    /* No place is recorded: an older program wrote the root, or the volume is in a directory. */
+    PFS_JOURNALS_UNBOUND,
     PFS_JOURNALS_OWN,
-    PFS_JOURNALS_FOREIGN, /* it is a copy: its facts have no safekeepers */
+    /* The volume is a copy, so struct pfs_registry_facts lists no safekeepers. */
+    PFS_JOURNALS_FOREIGN,
 };
 
 struct pfs_registry_facts {
     uint64_t retention_ns; /* the longest of the volume and its branches */
     struct pfs_members safekeepers;
-    uint8_t journals[16]; /* their id there */
+    uint8_t journals[16]; /* the uuid of its journals on the safekeepers */
     enum pfs_journal_claim claim;
     bool has_root;
     bool delta_moves, sliced_layers; /* its settings */
-    uint64_t vouched;                /* of its root */
-    struct pfs_binding binding;      /* from the same */
+    uint64_t vouched;                /* from its root (root.h) */
+    struct pfs_binding binding;      /* from its root */
     char mount[512]; /* describes a mount that writes it without a pageserver; or "" */
 };
-/* Read these from a volume's files, without opening it. After an error, *out has the defaults,
- * or what the root says. */
+/* Read these facts from a volume's files, without opening it. After an error, *out has the
+ * defaults, or what the root says. */
 int pfs_registry_inspect(struct pfs_registry *r, const struct pfs_registry_entry *entry,
                          struct pfs_registry_facts *out) PFS_MUST_USE;
 
-/* Record the place of a closed volume in a store whose root an older program has written, if one of
- * its safekeepers is among these, or none is given. Its next opening would do the same. */
+/* Bind a closed volume in a store to its place (binding.h), if an older program has left its root
+ * unbound. This is done only if one of the volume's safekeepers is in `given`, or no safekeepers
+ * are given. Opening the volume would do the same. */
 int pfs_registry_bind(struct pfs_registry *r, const struct pfs_registry_entry *entry,
                       const struct pfs_members *given) PFS_MUST_USE;
 
 /* Mark a volume deleted until purge_ns, unless it is deleted already. Errors: PFS_ENOENT. */
 int pfs_registry_delete(struct pfs_registry *r, const uint8_t uuid[16], uint64_t purge_ns,
                         struct pfs_registry_entry *out) PFS_MUST_USE;
-/* Bring that time closer, and update *entry. Errors: PFS_EBUSY it was brought back since. */
+/* Move a deleted volume's purge to the earlier time purge_ns, and update *entry. Errors: PFS_EBUSY
+ * the volume was undeleted meanwhile. */
 int pfs_registry_hasten(struct pfs_registry *r, struct pfs_registry_entry *entry,
                         uint64_t purge_ns) PFS_MUST_USE;
-/* Make it live again. Errors: PFS_ENOENT also if it is purging; PFS_EEXIST its name is taken. */
+/* Make a deleted volume live again. Errors: PFS_ENOENT also if it is purging; PFS_EEXIST its name
+ * is taken. */
 int pfs_registry_undelete(struct pfs_registry *r, const uint8_t uuid[16],
                           struct pfs_registry_entry *out) PFS_MUST_USE;
 
-/* Purge a deleted volume if its time has come by now_ns, or go on with that. `forget` removes what
- * the volume has elsewhere. It is called when there is no way back, and the catalog stays until it
- * has succeeded. Errors: PFS_EAGAIN it isn't due; those of forget. */
+/* Purge a deleted volume if that is due at now_ns, or resume its purge. `forget` removes what the
+ * volume has elsewhere. It is called once the purge is irreversible, and the catalog is kept until
+ * `forget` has succeeded. Errors: PFS_EAGAIN the purge isn't due; those of `forget`. */
 typedef int pfs_registry_forget_fn(void *ctx, const struct pfs_registry_entry *entry);
 int pfs_registry_purge(struct pfs_registry *r, const uint8_t uuid[16], uint64_t now_ns,
                        pfs_registry_forget_fn *forget, void *ctx) PFS_MUST_USE;
-/* Whether the URL is a place below the prefix at which this volume was purged. False in doubt. */
+/* Whether the URL is a place below the prefix at which this volume was purged. False also if that
+ * can't be determined. */
 bool pfs_registry_was_purged(struct pfs_registry *r, const char *url, const uint8_t uuid[16]);
 
 #endif

@@ -1,8 +1,9 @@
 /* Changes the stored list. Changes that wait together share one write, as in a group commit: Google
- * takes only one write a second to an object.
+ * Cloud Storage accepts only one write a second to an object.
  *
- * The thread that gets the turn applies all waiting edits in order, and stores the result. An edit
- * may rest on those before it, so its outcome counts only once that write has succeeded. */
+ * The thread that gets the turn (exclusive access to the stored list) applies all waiting edits in
+ * order, and stores the result. An edit may depend on those before it, so its outcome counts only
+ * once that write has succeeded. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,6 +1,6 @@
 /* The marks of deleted volumes: objects deleted/UUID.DELETED_NS in the registry's store. The store
- * tells a mark's age by its own clock, so no wrong clock of a pageserver can bring a purge forward.
- * And the marks show which volumes were deleted after the list was lost. */
+ * reports a mark's age by its own clock, so no wrong clock of a pageserver can bring a purge
+ * forward. If the list is lost, the marks also show which volumes were deleted. */
 #include "fs/registry/registry_impl.h"
 
 #include <inttypes.h>

@@ -1,4 +1,5 @@
-/* Makes a new volume at its place below a prefix, in steps that anybody may repeat at any time. */
+/* Creates a new volume at its place below a prefix, in steps that anybody may repeat at any
+ * time. */
 #include "fs/registry/registry_impl.h"
 
 #include <stdlib.h>

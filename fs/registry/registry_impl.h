@@ -15,36 +15,37 @@ struct pfs_registry {
     struct pfs_problems *problems;
     struct pfs_objstore *store;
 
-    /* One thread at a time has the turn to read or replace the stored list. Only that one writes
-     * `list`, under mu, and may read it without. */
-    pthread_mutex_t mu; /* a leaf */
+    /* One thread at a time has the *turn*: the exclusive right to read or replace the stored list.
+     * Only that thread writes `list`, under mu, and it may read `list` without mu. */
+    pthread_mutex_t mu; /* a leaf lock */
     pthread_cond_t turn_over;
     bool has_turn;                   /* guarded by mu, like the next four */
-    struct pfs_list_change *waiting; /* for the turn, oldest first */
-    uint64_t turns;                  /* that have begun */
-    uint64_t fresh_turn;             /* the last one in which the copy was found to be current */
+    struct pfs_list_change *waiting; /* changes that wait for the turn, oldest first */
+    uint64_t turns;                  /* number of turns that have begun */
+    uint64_t fresh_turn;             /* the last turn in which the copy was found to be current */
     struct pfs_volume_list list;     /* the copy */
-    char etag[PFS_OBJ_ETAG_MAX];     /* only with the turn, like the next; "": nothing is stored */
-    bool checked;                    /* the store honours conditions */
+    /* The stored list's etag; "": nothing is stored. Guarded by the turn, like `checked`. */
+    char etag[PFS_OBJ_ETAG_MAX];
+    bool checked; /* the store is known to honour conditional writes */
 };
 
-/* Alter a draft of the list, which has room for one more entry. It may be reallocated.
- * The function may be called several times, and must then find what an earlier draft has changed,
- * in case that was stored after all. */
+/* Alter a draft of the list, which has capacity for one more entry, and may be reallocated. The
+ * function may be called several times. It must then recognize its own earlier change in the draft,
+ * in case the earlier attempt was stored after all. */
 typedef int pfs_registry_edit_fn(void *ctx, struct pfs_volume_list *draft);
-/* Store what `edit` makes of the current list. It may run in another thread, and see other changes
- * that are stored with it. Errors: those of edit. */
+/* Apply `edit` to the current list, and store the result. `edit` may run in another thread, and may
+ * see other changes that are stored in the same write. Errors: those of `edit`. */
 int pfs_registry_change(struct pfs_registry *r, pfs_registry_edit_fn *edit, void *ctx) PFS_MUST_USE;
 
 /* Copy a list, with room for one more entry. The caller frees draft->entries. */
 int pfs_registry_draft(const struct pfs_volume_list *list,
                        struct pfs_volume_list *draft) PFS_MUST_USE;
-/* With the turn: replace the stored list, and swap the draft with the copy. Errors:
+/* Replace the stored list, and swap the draft with the copy. The caller has the turn. Errors:
  * PFS_ECHANGED. */
 int pfs_registry_replace(struct pfs_registry *r, struct pfs_volume_list *draft) PFS_MUST_USE;
-/* With the turn: read the list unless it is that of the copy. */
+/* Read the stored list, unless the copy is current. The caller has the turn. */
 int pfs_registry_load(struct pfs_registry *r, bool *is_new) PFS_MUST_USE;
-/* is_fresh: the copy was found to be current. */
+/* Give up the turn. is_fresh: the copy was found to be current. */
 void pfs_registry_end_turn(struct pfs_registry *r, bool is_fresh);
 
 /* Add to a draft of the copy what pfs_registry_scan() would. The caller has the turn. */
@@ -64,7 +65,8 @@ int pfs_deletion_unmark(struct pfs_registry *r,
 /* Find out when a volume was deleted, according to its mark; 0: it has none. */
 int pfs_deletion_find(struct pfs_registry *r, const uint8_t uuid[16],
                       uint64_t *deleted_ns) PFS_MUST_USE;
-/* Check that the mark is as old as the entry is to be kept. Errors: PFS_EAGAIN it isn't. */
+/* Check that the deletion mark is at least as old as the time for which the deleted volume must be
+ * kept. Errors: PFS_EAGAIN the mark is younger. */
 int pfs_deletion_check_age(struct pfs_registry *r,
                            const struct pfs_registry_entry *entry) PFS_MUST_USE;
 
@@ -79,10 +81,10 @@ enum pfs_place_content {
 
 /* An entry's place, below the prefix. */
 struct pfs_path pfs_place_name(const struct pfs_registry_entry *entry);
-/* The reverse: an entry with only its name, and its uuid if the place has that. Returns false if it
- * isn't the name of a place. */
+/* Parse the name of a place into an entry that has only its name, and its uuid if the place
+ * includes one. Returns false if the text isn't the name of a place. */
 bool pfs_place_parse(const char *place, struct pfs_registry_entry *out);
-/* Make an entry that of a live volume with this volume file. */
+/* Fill in an entry for a live volume from its volume file. */
 void pfs_place_describe(struct pfs_registry_entry *entry, const struct pfs_volume_info *info);
 /* Read the volume file in a store. */
 int pfs_place_info(struct pfs_objstore *store, struct pfs_volume_info *info) PFS_MUST_USE;
@@ -93,7 +95,8 @@ int pfs_place_open(const struct pfs_registry *r, const char *url, bool make,
 /* Find out what an entry's place holds. info is set if that is a volume. */
 int pfs_place_look(const struct pfs_registry *r, const struct pfs_registry_entry *entry,
                    enum pfs_place_content *out, struct pfs_volume_info *info) PFS_MUST_USE;
-/* Make the entry's volume, unless it is there. Others may do the same at once, or may have begun.
+/* Create the entry's volume, unless it exists. Other processes may do the same concurrently, or may
+ * have begun.
  * Errors: PFS_EEXIST something else is there. */
 int pfs_place_fill(struct pfs_registry *r, const struct pfs_registry_entry *entry) PFS_MUST_USE;
 /* Remove the volume's branches, which leaves its catalog; or all of it, which leaves a tombstone at

@@ -1,4 +1,4 @@
-/* The files or objects of a volume below a prefix: looking at them, and removing them. */
+/* Inspects and removes the files or objects of a volume below a prefix. */
 #include "base/replace_file.h"
 #include "fs/registry/registry_impl.h"
 

@@ -1,9 +1,9 @@
-/* Mends a stored list that has gone back in time, with the copy that this process has.
+/* Repairs a stored list that has gone back in time, with the copy that this process has.
  *
  * An older list lacks the volumes that were created since, so their pageservers would close them.
- * And it may call a volume deleted that was brought back, so that volume would be purged. So each
- * volume that is live in the copy becomes live again. Deletions aren't repeated, because the copy
- * may be out of date, too, and a volume that stays loses no data. */
+ * And it may list a volume as deleted that has since been undeleted, so that volume would be
+ * purged. So each volume that is live in the copy becomes live again. Deletions aren't repeated,
+ * because the copy may be out of date, too, and a volume that stays loses no data. */
 #include "fs/registry/registry_impl.h"
 
 #include <stdlib.h>

@@ -1,5 +1,6 @@
-/* Finds the volumes below a prefix that the list doesn't have: those that other commands have made,
- * and all of them after the list was lost. In doubt, a volume is neither served nor purged. */
+/* Finds the volumes below a prefix that the list doesn't have: those that other commands have
+ * created, and all volumes after the list was lost. A volume whose state is uncertain is neither
+ * served nor purged. */
 #include "fs/registry/registry_impl.h"
 
 #include <stdlib.h>

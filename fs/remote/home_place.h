@@ -7,11 +7,11 @@
 
 enum pfs_home_relation {
     PFS_HOME_ELSEWHERE,
-    PFS_HOME_UNKNOWN, /* an older version has made it, and has only read the volume */
+    PFS_HOME_UNKNOWN, /* an older version created the directory, and has only read the volume */
     PFS_HOME_HERE,
 };
 
-/* Whether the directory is that of this place, as far as it has recorded that. */
+/* Whether the local directory belongs to this place, according to what it has recorded. */
 enum pfs_home_relation pfs_home_relate(const struct pfs_home *home,
                                        const struct pfs_store_place *place);
 
@@ -26,7 +26,7 @@ bool pfs_home_has_safekeepers(const char *dir);
 int pfs_home_open_store(const char *dir, const struct pfs_home *home, const char *options,
                         struct pfs_problems *problems, struct pfs_objstore **out) PFS_MUST_USE;
 
-/* Set the message of that PFS_EEXIST, and return it. */
+/* Fail with PFS_EEXIST, and the message that the directory belongs to another place. */
 int pfs_home_refuse_place(const char *dir, const struct pfs_home *home,
                           const struct pfs_store_place *place);
 

@@ -30,14 +30,15 @@
 /* NULL: the volume is in a local directory; accepted by all functions except open. */
 struct pfs_remote;
 
-/* What the volumes below a prefix share; the first that is opened says where the cache is. Their
- * local layers are bounded together if they share a reserve (publish_heat.c). */
+/* What the volumes below a prefix share; the first volume to be opened determines where the cache
+ * is. Their local layers are bounded together if they share a reserve (publish_heat.c). */
 struct pfs_remote_shared {
     pthread_mutex_t mu;          /* held while the cache is opened */
     struct pfs_obj_cache *cache; /* NULL: not available */
     uint64_t cache_bytes;        /* 0: it hasn't been opened */
     struct pfs_obj_memory memory;
-    _Atomic uint64_t checked_ns; /* when their bucket was found to honour conditions (home.h) */
+    /* When their bucket was found to honour conditional writes (home.h). */
+    _Atomic uint64_t checked_ns;
 };
 /* Initialize it; release it when all its volumes are closed. */
 void pfs_remote_shared_init(struct pfs_remote_shared *shared);
@@ -49,23 +50,25 @@ struct pfs_remote_config {
     struct pfs_objstore *store; /* for tests: used instead of the url; borrowed */
     const char *dir;            /* the local directory */
     const char *mount;          /* our mount point, shown to others who want to write */
-    const char *listen;         /* where we serve the volume, for standbys to tell; or NULL */
-    const char *cache_dir;      /* for fetched blocks, shared by mounts; NULL: the default */
-    uint64_t cache_bytes;       /* on disk; 0: the default */
-    uint64_t interval_ns; /* between uploads of journal; 0: 5 s; UINT64_MAX: only on request */
-    uint64_t max_lag_ns;  /* as for the publisher */
+    /* The address at which we serve the volume, which standbys pass on to clients; or NULL. */
+    const char *listen;
+    const char *cache_dir; /* for fetched blocks, shared by mounts; NULL: the default */
+    uint64_t cache_bytes;  /* on disk; 0: the default */
+    uint64_t interval_ns;  /* between uploads of journal; 0: 5 s; UINT64_MAX: only on request */
+    uint64_t max_lag_ns;   /* as for the publisher */
     struct pfs_workers *workers;      /* borrowed: for background work; NULL: the default pool */
     struct pfs_remote_shared *shared; /* borrowed; NULL: nothing is shared */
     bool readonly;
     bool takeover;   /* fence another writer */
-    bool resumes;    /* PFS_EFENCED unless this directory was the last to write */
-    bool standby;    /* with takeover: but only the one found by pfs_remote_open() */
+    bool resumes;    /* fail with PFS_EFENCED unless this directory was the last to write */
+    bool standby;    /* with takeover: fence only the writer that pfs_remote_open() has found */
     bool replicates; /* nothing is acknowledged before the root names safekeepers */
     bool offline;    /* if the store doesn't answer, use only local data until it does */
     bool cold;       /* don't prefetch anything */
     struct pfs_problems *problems; /* borrowed, or NULL */
-    /* Told how much of each branch is in the root's layers, when a writer starts and after each of
-     * its roots; first with branch 0 and the root's `vouched`. Must not wait. May be NULL. */
+    /* Reports how much of each branch is in the root's layers. Called when a writer starts, and
+     * after each root that it stores. Each time, the first call has branch 0, and the root's
+     * `vouched` as lsn. Must not wait. May be NULL. */
     void (*published)(void *ctx, uint32_t branch, pfs_lsn lsn);
     void *ctx;
 };
@@ -76,23 +79,27 @@ int pfs_remote_open(const struct pfs_remote_config *config, struct pfs_remote **
 
 /* Whether the root is known to be at the place to which its journals belong (binding.h). */
 bool pfs_remote_is_in_place(const struct pfs_remote *r);
-/* If it isn't, a writer calls this before it asks any safekeeper for anything. Afterwards the
- * catalog names no safekeepers, or journals that belong here. given: the safekeepers in the
- * options. tls: for them, or NULL. Errors: PFS_ESTALE only the user can tell a copy from a move;
- * PFS_EAGAIN too few safekeepers answer; those of pfs_recover_store(). */
+/* Determine whose journals the volume refers to. If pfs_remote_is_in_place() is false, a writer
+ * calls this before it asks any safekeeper for anything. Afterwards the catalog names no
+ * safekeepers, or journals that belong here. given: the safekeepers in the options. tls: for them,
+ * or NULL. Errors: PFS_ESTALE only the user can tell a copy from a move; PFS_EAGAIN too few
+ * safekeepers answer; those of pfs_recover_store(). */
 struct pfs_tls;
 int pfs_remote_check_place(struct pfs_remote *r, const struct pfs_members *given,
                            struct pfs_tls *tls) PFS_MUST_USE;
-/* Then it compares the root with `newest`, the highest sequence that the safekeepers have just
- * reported. Errors: PFS_ESTALE the root is behind; those of pfs_root_get(). */
+/* The writer's next check: compare the root with `newest`, the highest sequence that the
+ * safekeepers have just reported. Errors: PFS_ESTALE the root is behind; those of
+ * pfs_root_get(). */
 int pfs_remote_check_current(struct pfs_remote *r, uint64_t newest) PFS_MUST_USE;
-/* That needs a volume in a store which has answered. */
+/* Whether the volume is in a store that has answered, as pfs_remote_check_current() requires. */
 bool pfs_remote_is_online(const struct pfs_remote *r);
-/* Most safekeepers have answered for it, so the roots of this writer are vouched for (root.h). */
+/* Record that a majority of safekeepers has answered for pfs_remote_check_current(), so this writer
+ * sets `vouched` in its roots (root.h). */
 void pfs_remote_vouch(struct pfs_remote *r);
-/* Whether that is still to come. */
+/* Whether this is a writer for which pfs_remote_vouch() hasn't been called yet. */
 bool pfs_remote_is_unchecked(const struct pfs_remote *r);
-/* The safekeepers from which the first check has detached the volume; n is 0 if it hasn't. */
+/* The safekeepers from which pfs_remote_check_place() has detached the volume; n is 0 if it
+ * hasn't. */
 struct pfs_members pfs_remote_former_members(const struct pfs_remote *r);
 /* The incarnation of the journals that the volume's writer may begin. */
 uint32_t pfs_remote_incarnation(struct pfs_remote *r);
@@ -109,13 +116,13 @@ bool pfs_remote_elsewhere(const struct pfs_remote *r, char *out, size_t size);
 
 /* When the newest data that the store has of a branch was written; 0: not known. Threads: any. */
 uint64_t pfs_remote_newest_ns(struct pfs_remote *r, uint32_t branch);
-/* The same in words, with its age. Only before the start. */
+/* Describe the time and age of that newest data in words. Only before pfs_remote_start(). */
 struct pfs_path pfs_remote_say_newest(const struct pfs_remote *r, uint32_t branch);
 
 /* The directory in which opening the volume has set unsent writes aside; or "". */
 struct pfs_path pfs_remote_set_aside(const struct pfs_remote *r);
 
-/* Whether that writer has `replicates` in its configuration. */
+/* Whether the writer named in the root has `replicates` in its configuration. */
 bool pfs_remote_writer_replicates(const struct pfs_remote *r);
 
 /* Where the volume's writer serves it, as of the last refresh; "": nowhere, or it doesn't say.
@@ -127,8 +134,8 @@ struct pfs_path pfs_remote_writer_address(struct pfs_remote *r);
 int pfs_remote_members(struct pfs_remote *r, uint8_t uuid[16],
                        struct pfs_members *out) PFS_MUST_USE;
 
-/* The same from the root that the store has now, unless its catalog has the generation *catalog,
- * which is updated. Otherwise *out stays as it is. Threads: any. */
+/* Read the safekeepers from the root that the store has now, and set *catalog to the generation of
+ * its catalog. If *catalog already has that value, *out stays unchanged. Threads: any. */
 int pfs_remote_newer_members(struct pfs_remote *r, uint64_t *catalog,
                              struct pfs_members *out) PFS_MUST_USE;
 
@@ -141,7 +148,8 @@ bool pfs_remote_went_back(const struct pfs_remote *r);
 /* Whether a store with this root is known to lack roots that a local directory has uploaded. */
 struct pfs_root;
 bool pfs_remote_dir_is_ahead(const char *dir, const struct pfs_root *stored);
-/* Log a warning if that is so, or can't be found out. */
+/* Log a warning if the store lacks roots that the local directory has uploaded, or if that can't be
+ * determined. */
 void pfs_remote_warn_of_rollback(const char *dir, struct pfs_objstore *store);
 
 /* For a reader whose history follows the branches' journals (a standby): use the newest root
@@ -150,30 +158,31 @@ void pfs_remote_warn_of_rollback(const char *dir, struct pfs_objstore *store);
 typedef void pfs_written_cb(void *ctx, uint32_t branch);
 int pfs_remote_refresh(struct pfs_remote *r, struct pfs_volume *vol, pfs_written_cb *written,
                        void *ctx) PFS_MUST_USE;
-/* Whether such a reader should be opened anew: what it has made since is a burden for this disk, or
- * what it reads for the store (lease.h). */
+/* Whether a standby's reader should be reopened: it has been open for long, its local directory has
+ * grown large, or its lease keeps garbage in the store (lease.h). */
 bool pfs_remote_is_old(struct pfs_remote *r);
-/* End all waiting for the store. Threads: any. */
+/* Cancel all waits for the store. Threads: any. */
 void pfs_remote_cancel(struct pfs_remote *r);
 
 /* The branches in the store, for the volume. */
 struct pfs_remote_branches *pfs_remote_branches(struct pfs_remote *r);
-/* The remote that has given these to its volume; NULL for NULL. */
+/* The remote to which remote_branches belongs; NULL for NULL. */
 struct pfs_remote *pfs_remote_of(struct pfs_remote_branches *remote_branches);
 
-/* Errors: PFS_ENOMEM, PFS_EIO (no thread). */
+/* Start the background work for the open volume. Errors: PFS_ENOMEM, PFS_EIO (no thread). */
 int pfs_remote_start(struct pfs_remote *r, struct pfs_volume *vol) PFS_MUST_USE;
 /* Before the stop, for a volume with safekeepers: let another process take it over at once. If one
  * does, the stop ends without an error, since that process has all data from the safekeepers. */
 void pfs_remote_hand_over(struct pfs_remote *r);
-/* Upload the rest, for as long as that makes progress. After an error, something is only here. It
- * is uploaded when the volume is next mounted on this machine. Errors: those of the store;
- * PFS_EFENCED another mount writes to the volume now, and unsent data isn't part of it. */
+/* Upload the rest, for as long as that makes progress. After an error, some data exists only on
+ * this machine. It is uploaded when the volume is next mounted on this machine. Errors: those of
+ * the store; PFS_EFENCED another mount writes to the volume now, and unsent data isn't part of
+ * it. */
 int pfs_remote_stop(struct pfs_remote *r);
 void pfs_remote_close(struct pfs_remote *r);
 
-/* Make the directory of this machine's disk caches, if possible, and return it. dir NULL and *bytes
- * 0 are replaced by their defaults. */
+/* Create the directory of this machine's disk caches, if possible, and return it. dir NULL and
+ * *bytes 0 are replaced by their defaults. */
 struct pfs_path pfs_remote_cache_place(const char *dir, uint64_t *bytes);
 /* For how long an object stays after the last root that refers to it. */
 uint64_t pfs_remote_garbage_ns(void);

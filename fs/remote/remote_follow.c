@@ -1,5 +1,5 @@
-/* Readers that stay up to date: their branches' journals come from the safekeepers, and everything
- * else from here. */
+/* Keeps a reader, such as a standby, up to date. The journals of its branches come from the
+ * safekeepers; this file fetches everything else from object storage. */
 #include <ftw.h>
 #include <string.h>
 #include <sys/statvfs.h>

@@ -47,7 +47,8 @@ struct pfs_remote {
     bool cannot_remember;
     struct pfs_objstore *store;
     struct pfs_obj_cache *cache; /* NULL: not available, which only costs speed */
-    uint64_t cache_bytes;        /* maximum of the cache, and again of the local layers */
+    /* Size limit of the cache; the local layers have a separate limit of the same size. */
+    uint64_t cache_bytes;
     pthread_mutex_t mu;
     struct pfs_root root; /* guarded by mu: the current root */
     char etag[PFS_OBJ_ETAG_MAX];
@@ -59,10 +60,11 @@ struct pfs_remote {
     /* Guards the pointer; held while the volume uses the publisher. */
     pthread_rwlock_t publisher_lock;
     struct pfs_publisher *publisher;
-    struct pfs_lease *lease;   /* for readers */
-    uint64_t opened_ns;        /* monotonic */
-    uint64_t outdated_ns;      /* monotonic: since then a reader may use garbage; 0: it doesn't */
-    atomic_bool grown;         /* a reader's directory may have, since it was last measured */
+    struct pfs_lease *lease; /* for readers */
+    uint64_t opened_ns;      /* monotonic */
+    /* monotonic: since when a reader may be using objects that are garbage; 0: it isn't. */
+    uint64_t outdated_ns;
+    atomic_bool grown;         /* a reader's directory may have grown since it was last measured */
     bool new_here;             /* this machine has no data of the volume yet */
     pthread_mutex_t warm_mu;   /* a leaf lock, except that it is held during requests */
     struct pfs_warmer *warmer; /* guarded by warm_mu; NULL: not running */
@@ -73,11 +75,11 @@ struct pfs_remote {
     pthread_mutex_t reach_mu; /* outermost lock: held while asking a store that hasn't answered */
     /* The store hasn't answered since the volume was mounted: there is no publisher. */
     atomic_bool offline;
-    atomic_bool fenced;  /* it has answered, and somebody else is the writer */
+    atomic_bool fenced;  /* the store has answered, and another process is the writer */
     char unreached[256]; /* guarded by mu: the error */
     struct pfs_task asker;
-    /* For an unbound root: the volume is about to use safekeepers, which may have journals of
-     * another copy of it. */
+    /* For an unbound root. `binds`: the volume is about to use safekeepers, so the root must be
+     * bound. `uuid_taken`: these safekeepers may have journals of another copy of the volume. */
     bool binds, uuid_taken;
     bool vouches;              /* the safekeepers know of no root that is later than ours */
     struct pfs_members former; /* its safekeepers, if it was detached when it was opened */
@@ -88,10 +90,10 @@ struct pfs_remote {
     } members;
 };
 
-/* Read r->home, or make one with a new id as a writer, and resolve r->place. Errors: PFS_ENOENT the
+/* Read r->home, or create it with a new writer id, and resolve r->place. Errors: PFS_ENOENT the
  * directory itself is the volume; PFS_EEXIST it belongs to another store. */
 int pfs_remote_find_home(struct pfs_remote *r) PFS_MUST_USE;
-/* Once the root was requested: make that place the directory's. Errors: PFS_EEXIST. */
+/* After the root was requested: record r->place as the directory's place. Errors: PFS_EEXIST. */
 int pfs_remote_adopt_place(struct pfs_remote *r) PFS_MUST_USE;
 
 /* Set up r->remote_branches, except its io. */
@@ -153,14 +155,15 @@ enum pfs_store_state {
     PFS_STORE_LACKS_OBJECTS, /* it has our newest root, but not all of its objects */
     PFS_STORE_RECOVERED,     /* it lacks roots of ours, and the user has accepted that */
 };
-/* The same for a writer that has read the root `stored`. The caller releases *last, also after an
- * error. Errors: PFS_ESTALE only the user can choose a state; PFS_ECHANGED that root has been
- * replaced; those of the store and the disk. */
+/* For a writer that has read the root `stored`: check whether the store has gone back in time. The
+ * caller releases *last, also after an error. Errors: PFS_ESTALE only the user can choose a state;
+ * PFS_ECHANGED that root has been replaced; those of the store and the disk. */
 int pfs_remote_check_to_write(struct pfs_remote *r, const struct pfs_obj_call *call,
                               const struct pfs_root *stored, const char *etag,
                               struct pfs_root *last, enum pfs_store_state *out) PFS_MUST_USE;
-/* Then claim that root, as pfs_root_claim() does. But if the store has lost something, write
- * nothing yet: make *root the newer of the two roots, and r->intact the other. */
+/* After pfs_remote_check_to_write(): claim the root, as pfs_root_claim() does. But if the store has
+ * lost something, write nothing yet: make *root the newer of the two roots, and r->intact the
+ * other. */
 int pfs_remote_claim_root(struct pfs_remote *r, const struct pfs_obj_call *call,
                           const struct pfs_writer *self, enum pfs_store_state state,
                           struct pfs_root *last, struct pfs_root *root,

@@ -1,4 +1,5 @@
-/* Runs the publisher of a volume in object storage, and records in the end what it has left. */
+/* Starts and stops the publisher of a volume in object storage. After the stop, records in the
+ * local directory whether any data is left unsent. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

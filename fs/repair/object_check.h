@@ -13,16 +13,17 @@
 
 enum pfs_object_fault {
     PFS_OBJECT_MISSING,
-    PFS_OBJECT_DAMAGED,    /* has a wrong size or wrong contents */
-    PFS_OBJECT_LEAKED,     /* unreferenced: `pagefs gc` removes it once it is old enough */
-    PFS_OBJECT_INCOMPLETE, /* a layer that has given up blocks (layer_damage.h); no new damage */
-    PFS_OBJECT_COLD,       /* a backup's object is in cold storage */
+    PFS_OBJECT_DAMAGED, /* has a wrong size or wrong contents */
+    PFS_OBJECT_LEAKED,  /* unreferenced: `pagefs gc` removes it once it is old enough */
+    /* A layer with blocks already recorded as lost (layer_damage.h); no new damage. */
+    PFS_OBJECT_INCOMPLETE,
+    PFS_OBJECT_COLD, /* a backup's object is in cold storage */
 };
 
 enum pfs_check_purpose {
     PFS_CHECK_STATE, /* only the state of the root */
-    /* Also all generations. In a backup, faulty objects are marked (generations.h), if the keys
-     * allow that. */
+    /* Also all generations. In a backup, faulty objects are marked (generations.h), if the
+     * credentials allow that. */
     PFS_CHECK_TO_VERIFY,
     /* For a clone: also the marked objects of generations. Cold objects of the root's state are
      * repaired like missing ones. Unreferenced objects aren't reported. */
@@ -33,7 +34,7 @@ struct pfs_object_check {
     enum pfs_check_purpose purpose;
     const struct pfs_root *root; /* NULL, or what to use instead of a root that is lost */
     bool read_all; /* read and verify each object, instead of only checking its size */
-    /* Read one object at a time, and at most so much on average; 0: no limit. */
+    /* Read one object at a time, at no more than this average rate; 0: no limit. */
     uint64_t bytes_per_s;
     /* Receives each fault: the object's name, and what is wrong. May be NULL. */
     void (*fault)(void *ctx, enum pfs_object_fault fault, const char *name, const char *text);
@@ -43,7 +44,8 @@ struct pfs_object_check {
      * at a time. */
     void (*progress)(void *ctx, uint64_t done, uint64_t all);
     void *ctx;
-    /* Rebuild damaged indexes, filters and footers of layers, and use the following two. */
+    /* Rebuild damaged indexes, filters and footers of layers, and use `repair_from` and
+     * `backup`. */
     bool repairs;
     /* NULL, or the directory of a volume with which to repair: missing and damaged objects are
      * mended with the intact parts of its layers. */
@@ -52,8 +54,8 @@ struct pfs_object_check {
      * replaced by those of the same name there. Layers and journal are verified first; a catalog or
      * a manifest only by the next check. */
     struct pfs_objstore *backup;
-    /* NULL, or stores an object that is no layer again; the backup is then used only for layers.
-     * Threads: several at a time. */
+    /* NULL, or a function that uploads an object other than a layer again; the backup is then used
+     * only for layers. Threads: several at a time. */
     int (*send_again)(void *ctx, const char *name);
 };
 
@@ -61,7 +63,7 @@ struct pfs_object_check_result {
     uint64_t objects, bytes; /* referenced objects */
     uint64_t missing, damaged, leaked, leaked_bytes, repaired;
     uint64_t given_up;    /* blocks that are still lacking, in the layers that were read */
-    uint64_t generations; /* earlier ones that were checked */
+    uint64_t generations; /* number of earlier generations that were checked */
     uint64_t cold;
     uint64_t cold_from, cold_to; /* the first and last earlier generation with cold objects; or 0 */
     /* Objects that are still faulty: those of the root's state, and those that only generations

@@ -17,7 +17,7 @@ struct named {
     /* If the root's state doesn't need it: the first and the last generation that do. */
     uint64_t first, last;
     bool is_spare;     /* a piece that is only kept as a second copy of history */
-    unsigned given_up; /* blocks of a layer */
+    unsigned given_up; /* number of a layer's blocks that are recorded as lost */
     uint32_t branch;
     struct pfs_manifest_layer layer; /* number 0: not a layer */
     struct pfs_piece_ref piece;      /* `to` 0: not a piece */

@@ -13,8 +13,8 @@
  *
  * A volume with safekeepers is *detached* from them if they can't take commits any more, if its
  * objects alone would lose something, or if it isn't at the place to which its journals belong
- * (binding.h): its new root has as much of the journals as can be had, no safekeepers, and a new
- * incarnation for those that it gets next.
+ * (binding.h): its new root has as much of the journals as can still be read, no safekeepers, and a
+ * new incarnation for its future journals.
  *
  * No objects are removed. Those to which the new root doesn't refer are collected after the volume
  * was written to. The new root has a new generation, which fences the previous writer. */
@@ -43,21 +43,22 @@ struct pfs_recovered_branch {
     uint64_t journal; /* and bytes of journal after them */
 };
 
-/* What the objects are, if they aren't at the volume's place. */
+/* How to treat the objects if they aren't at the place that the root records (binding.h). */
 enum pfs_recover_as {
-    PFS_RECOVER_IN_PLACE, /* it isn't known: that is an error */
+    PFS_RECOVER_IN_PLACE, /* not specified: objects at another place are an error */
     PFS_RECOVER_COPY,     /* a copy; the original's journals aren't even read */
     PFS_RECOVER_MOVED,    /* the volume itself; its old journals are read, and sealed */
-    PFS_RECOVER_UNUSED,   /* either, and nobody uses it; its old journals are only read */
+    /* A copy or the volume itself, which nobody uses; its old journals are only read. */
+    PFS_RECOVER_UNUSED,
 };
 
 struct pfs_recover {
     enum pfs_recover_as as;
-    bool is_elsewhere;              /* the caller has found out that it isn't at its place */
-    const char *store_options;      /* to find that out; may be NULL */
+    bool is_elsewhere; /* the caller already knows that the volume isn't at its recorded place */
+    const char *store_options;      /* for checking the recorded place; may be NULL */
     struct pfs_tls *tls;            /* for the safekeepers; borrowed, or NULL */
     struct pfs_members safekeepers; /* addresses to ask besides the catalog's */
-    bool safekeepers_lost;          /* those that don't answer are gone for good */
+    bool safekeepers_lost;          /* safekeepers that don't answer are lost permanently */
     bool objects_only;              /* with dry_run: don't ask the safekeepers */
     /* Where to find lost objects (object_check.h); borrowed, or NULL. A dry run uses neither. */
     struct pfs_objstore *backup;
@@ -79,7 +80,8 @@ struct pfs_recover {
     /* Called one at a time; each may be NULL. `lost` describes something that is lost. */
     void (*branch)(void *ctx, const struct pfs_recovered_branch *branch);
     void (*lost)(void *ctx, const char *text);
-    /* Describes what one surviving copy has, before anything is said to be lost of it. */
+    /* Receives a description of what one surviving copy contains, before the related losses are
+     * reported. */
     void (*copy)(void *ctx, const char *text);
     void *ctx;
 };
@@ -88,15 +90,17 @@ struct pfs_recovered {
     bool whole;    /* root and all referenced objects are intact: nothing had to be done */
     bool done;     /* a new root was created */
     bool goes_on;  /* the local directory's next mount continues with its contents */
-    bool detached; /* from its safekeepers; or would be, if it isn't `done` */
-    /* It keeps its safekeepers, but too few of them answer to take a commit: why. Otherwise "". */
+    bool detached; /* the volume was detached from its safekeepers; or, without `done`, would be */
+    /* If the volume keeps its safekeepers, but too few of them answer to accept a commit: the
+     * reason. Otherwise "". */
     char no_quorum[768];
     unsigned branches, lost;
     uint64_t put_back; /* number of objects */
     bool lost_layers; /* a branch goes back, or is lost, although some of its files may be intact */
-    bool repair_failed;     /* no copy had what a layer lacks */
-    bool has_lost_versions; /* that a repair has left; files needn't show them (lost_data.h) */
-    uint64_t generation;    /* of the new root */
+    bool repair_failed; /* no copy had what a layer lacks */
+    /* Layers still have lost versions after the repair; files may be unaffected (lost_data.h). */
+    bool has_lost_versions;
+    uint64_t generation; /* of the new root */
 };
 
 /* Errors: PFS_ENOENT there is no volume, or nothing from which to recover it; PFS_EBUSY another
@@ -106,8 +110,8 @@ struct pfs_recovered {
 int pfs_recover_store(struct pfs_objstore *store, const struct pfs_recover *how,
                       struct pfs_recovered *out) PFS_MUST_USE;
 
-/* Fail with PFS_ESTALE, and a message that says how to tell what the objects in this store are. Its
- * first words are `why`. */
+/* Fail with PFS_ESTALE, and a message that asks the user to state whether the objects in this store
+ * are a copy or the moved volume. The message begins with `why`. */
 int pfs_recover_ask_which(const struct pfs_objstore *store, const char *why) PFS_MUST_USE;
 /* The same for a root with this sequence, if the safekeepers know of a newer one. */
 int pfs_recover_ask_behind(const struct pfs_objstore *store, uint64_t sequence,

@@ -1,5 +1,5 @@
-/* Decides whether a volume keeps its safekeepers. If it doesn't, continues what the store has with
- * what they have left. */
+/* Decides whether a recovered volume keeps its safekeepers. If it doesn't, extends the data in the
+ * store with the journal that the safekeepers still have. */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>

@@ -71,7 +71,7 @@ struct rec_branch {
     unsigned n_layers;
     struct rec_piece *pieces; /* heap, sorted by beginning */
     unsigned n_pieces;
-    struct rec_origin origin;       /* of the way that was chosen */
+    struct rec_origin origin;       /* from the chosen struct rec_way */
     struct pfs_closed_forks closed; /* likewise */
 };
 
@@ -87,7 +87,7 @@ struct recovery {
     struct pfs_catalog catalog;
     bool other_catalog;  /* it must be stored, because it differs from the one in the store */
     bool other_layers;   /* a branch has other layers than in the old root */
-    bool has_new_layers; /* `old` names repaired ones, which the root in the store doesn't */
+    bool has_new_layers; /* `old` refers to repaired layers, which the root in the store doesn't */
 
     struct rec_tagged *refs, *copies; /* heap, newest first */
     unsigned n_refs, n_copies;
@@ -97,11 +97,13 @@ struct recovery {
     struct pfs_io *objects;        /* for reading layers */
     struct pfs_block_cache *cache;
 
-    bool intact;   /* the root exists, and so does all that it refers to */
-    bool writes;   /* it isn't a dry run */
-    bool foreign;  /* the root's owner, if any, writes at another place */
-    bool is_clone; /* which takes the place of its source, and continues with its journals */
-    bool seals;    /* the old journals are to be sealed */
+    bool intact;  /* the root exists, and so does all that it refers to */
+    bool writes;  /* it isn't a dry run */
+    bool foreign; /* the root's owner, if any, writes at another place */
+    /* The objects are a clone that replaces its source, and continues with the source's
+     * journals. */
+    bool is_clone;
+    bool seals; /* the old journals are to be sealed */
     /* The safekeepers, if the volume is detached and their journals are read; otherwise NULL. */
     struct pfs_salvage *salvage;
     /* Local directories that belong to the same journals. */
@@ -109,10 +111,10 @@ struct recovery {
     unsigned n_disks;
 };
 
-/* How far a branch has come. */
+/* A *way*: one candidate for recovering a branch, made of layers and the journal after them. */
 struct rec_way {
-    struct pfs_root_branch ref;     /* manifest "": it gets a new one, */
-    struct rec_origin origin;       /* with its runs up to ref.flushed */
+    struct pfs_root_branch ref;     /* if ref.manifest is "", the branch gets a new manifest */
+    struct rec_origin origin;       /* supplies that new manifest's runs, up to ref.flushed */
     struct pfs_closed_forks closed; /* of its manifest */
     uint64_t lost_blocks;
     uint64_t when_ns, layers;
@@ -172,30 +174,33 @@ int pfs_rec_put_manifests(struct recovery *r) PFS_MUST_USE;
 int pfs_rec_decide(struct recovery *r, struct pfs_catalog *c) PFS_MUST_USE;
 /* Replace r->catalog by that on the safekeepers, if it is newer. */
 int pfs_rec_salvage_catalog(struct recovery *r) PFS_MUST_USE;
-/* Fence the writer of a branch that can't be recovered, if the others are. */
+/* Fence the writer of a branch that can't be recovered, if this recovery seals the old journals. */
 int pfs_rec_seal_branch(struct recovery *r, const struct pfs_branch_ref *ref) PFS_MUST_USE;
 /* Choose the safekeepers' copy of a branch's journal. */
 int pfs_rec_salvage_branch(struct recovery *r, const struct pfs_branch_ref *ref,
                            struct pfs_salvage_range *out) PFS_MUST_USE;
-/* Continue a way with that copy, and with the journal on disks where it has none. */
+/* Extend a way with the safekeepers' copy of the journal (`range`), and with journal from local
+ * directories where the safekeepers have none. */
 int pfs_rec_extend(struct recovery *r, const struct pfs_salvage_range *range,
                    struct rec_way *way) PFS_MUST_USE;
 
 /* --- recover_layers.c --- */
 
-/* Make sure that the store has a layer, or would have it, if necessary from a disk. Unless
- * lost_blocks is NULL, damaged blocks may be given up, and are added to it. Errors: PFS_ENOENT,
- * PFS_ECORRUPT there is no such copy. */
+/* Make sure that the store has a layer, if necessary by uploading it from a local directory; a dry
+ * run only checks that this is possible. Unless lost_blocks is NULL, damaged blocks may be given
+ * up, and their number is added to *lost_blocks. Errors: PFS_ENOENT, PFS_ECORRUPT there is no
+ * usable copy. */
 int pfs_rec_layer(struct recovery *r, const struct rec_branch *b,
                   const struct pfs_manifest_layer *l, uint64_t *lost_blocks) PFS_MUST_USE;
 
 /* --- recover_disks.c --- */
 
-/* Open the volume's disks. With r->salvage, only those that belong to the journals of r->catalog,
- * which is replaced by a newer one of theirs; the others are reported. */
+/* Open the volume's local directories ("disks"). With r->salvage, only directories that belong to
+ * the journals of r->catalog are used, and the others are reported; if a directory in use has a
+ * newer catalog, that replaces r->catalog. */
 int pfs_rec_open_disks(struct recovery *r) PFS_MUST_USE;
 void pfs_rec_close_disks(struct recovery *r);
-/* Errors: those of pfs_manifest_read(). */
+/* Read a branch's manifest from a local directory. Errors: those of pfs_manifest_read(). */
 int pfs_rec_disk_manifest(struct pfs_volume_dir *disk, uint32_t branch,
                           struct pfs_manifest *out) PFS_MUST_USE;
 /* Find the disk whose journal continues a way furthest, but not far past `limit`, and where that

@@ -1,7 +1,7 @@
 /* Finds out how far the pieces of a journal lead. There may be surplus pieces: left by failed
  * attempts, contained in longer ones, or uploaded by a writer after it was fenced. Each record
- * contains the checksum of the previous one, which tells which pieces follow each other. What the
- * last root said tells which ones belong to the valid writer. */
+ * contains the checksum of the previous one, which shows which pieces follow each other. The last
+ * root shows which pieces belong to the valid writer. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -254,7 +254,7 @@ int pfs_rec_follow(struct recovery *r, struct rec_branch *b, const struct rec_li
     way->tail = last >= 0 ? b->pieces[last].tail : prev;
     if (last >= 0) {
         way->when_ns = b->pieces[last].when;
-        *seen = pfs_max64(*seen, b->pieces[last].ref.to); /* a root may not have room for all */
+        *seen = pfs_max64(*seen, b->pieces[last].ref.to); /* not all pieces may fit in a root */
     }
     for (unsigned i = 0; i < b->n_pieces; i++)
         if (b->pieces[i].ref.to > base && is_missed(&b->pieces[i], line, way->when_ns))

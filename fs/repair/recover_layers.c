@@ -1,4 +1,5 @@
-/* Finds a copy of a layer: in the store, on a disk, or at least in part. */
+/* Finds a usable copy of a layer for a recovery: in the store, or in a local directory, or failing
+ * that, a copy with some damaged blocks. */
 #include <stdlib.h>
 
 #include "base/path.h"

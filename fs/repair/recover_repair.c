@@ -1,6 +1,6 @@
-/* Repairs by key and LSN (repair.h) what no object of the same name can. A layer that comes out as
- * it was replaces its object. Any other needs a new manifest, which counts only with the new
- * root. */
+/* Repairs layers by key and LSN (repair.h) when no copy has an intact object of the same name. If
+ * the repaired layer is identical to the original, it replaces the original's object. Otherwise it
+ * needs a new manifest, which takes effect only with the new root. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,7 +31,7 @@ static void tell(void *ctx, const char *text)
     pfs_rec_copy(r, text);
 }
 
-/* /var/tmp has more room, but a container may have only /tmp. */
+/* /var/tmp has more space, but a container may have only /tmp. */
 static bool make_scratch(struct pfs_path *dir)
 {
     const char *const places[] = {secure_getenv("TMPDIR"), "/var/tmp", "/tmp"};

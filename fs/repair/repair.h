@@ -20,7 +20,8 @@ struct pfs_repair_sources {
     struct pfs_objstore *backup;
     const char *backup_options;  /* for its generations */
     struct pfs_io *const *disks; /* up to a NULL */
-    bool asks_safekeepers;       /* those of the catalog, */
+    /* Also read journal from the catalog's safekeepers, and from more_safekeepers. */
+    bool asks_safekeepers;
     const struct pfs_members *more_safekeepers;
     struct pfs_tls *tls;
 };
@@ -44,14 +45,14 @@ struct pfs_repair {
 
     /* Store a repaired layer durably. It may be one that the manifest names already. */
     int (*put)(void *ctx, const struct pfs_manifest_layer *layer, const void *bytes);
-    /* Receives why a layer stays as it is. May be NULL. */
+    /* Receives the reason why a layer wasn't repaired. May be NULL. */
     void (*failed)(void *ctx, const char *text);
     void *ctx;
 };
 
-/* If pfs_manifest_version() of the manifest changes, the caller must store it. That is also safe
- * after an error. A layer that can't be repaired is no error. Errors: those of the volume, the
- * backup and the scratch directory. */
+/* Repair the layers in a branch's manifest. If pfs_manifest_version() changes, the caller must
+ * store the manifest. That is also safe after an error. A layer that can't be repaired isn't an
+ * error. Errors: those of the volume, the backup and the scratch directory. */
 int pfs_repair_branch(const struct pfs_repair *how, struct pfs_manifest *manifest) PFS_MUST_USE;
 
 #endif

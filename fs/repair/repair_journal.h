@@ -13,8 +13,9 @@ int pfs_repair_journal_open(const struct pfs_repair *how, uint32_t branch,
                             struct pfs_repair_journal **out) PFS_MUST_USE;
 void pfs_repair_journal_close(struct pfs_repair_journal *j); /* j may be NULL */
 
-/* Add a run to the copy, which ends at `limit` or earlier. It stays as it is if nothing continues
- * it. own: the copy's own pieces in the backup, which come first; or NULL. */
+/* Extend the copy by a run built from the journal that follows it, up to `limit` at most. The copy
+ * is unchanged if there is no such journal. `own`: the copy's own pieces in the backup, which are
+ * tried first; or NULL. */
 int pfs_repair_journal_extend(struct pfs_repair_journal *j, const struct pfs_root_branch *own,
                               struct pfs_branch_copy *copy, pfs_lsn limit) PFS_MUST_USE;
 

@@ -2,15 +2,16 @@
  * damage is found while a backup still has the data. The volume may be open, here or elsewhere.
  *
  * A pass that finds nothing stores its time in the object `verified`, as a line with the seconds
- * since 1970. So restarts and takeovers neither repeat a pass nor put it off. Until the first one,
- * the volume's creation counts. A fault is a problem of the kind "damage", whose address is the
- * list itself. A pass that finds nothing ends it. Until the next regular one, only the
- * first faulty object is watched: a pass is due when that has been replaced or is no longer needed.
+ * since 1970. So restarts and takeovers neither repeat a pass nor put it off. Before the first
+ * pass, the volume's creation time is used. A fault raises a problem of the kind "damage", keyed by
+ * the address of the problem list itself. A pass that finds nothing clears the problem. Until the
+ * next regular pass, only the first faulty object is watched: an early pass is due when that object
+ * has been replaced or is no longer needed.
  *
  * A volume in a directory is treated alike; scrub_directory.c has the differences. Local layers of
  * a volume in a store are verified when they are uploaded, and are only a cache from then on.
  *
- * Threads: any; base/cancel.h ends a pass. */
+ * Threads: any; base/cancel.h cancels a pass. */
 #ifndef PFS_REPAIR_SCRUB_H
 #define PFS_REPAIR_SCRUB_H
 
@@ -37,8 +38,9 @@ struct pfs_scrub {
 /* Whether a pass may be due, as far as is known without reading anything. */
 bool pfs_scrub_is_due(const struct pfs_scrub *scrub);
 
-/* Find out when the volume was verified, and make a pass if one is due. Otherwise only the first
- * call makes requests. Damage is no error. Errors: PFS_ECANCELED; those of the store. */
+/* Find out when the volume was verified, and run a pass if one is due. While no pass is due, only
+ * the first call sends requests. Finding damage isn't an error. Errors: PFS_ECANCELED; those of the
+ * store. */
 int pfs_scrub_objects(struct pfs_scrub *scrub, struct pfs_objstore *store) PFS_MUST_USE;
 /* The same for a volume below a prefix in object storage. */
 int pfs_scrub_registered(struct pfs_scrub *scrub, struct pfs_registry *registry,

@@ -1,15 +1,17 @@
 /* Scrubbing of a volume in a directory: its volume file, catalog, manifests and layers, and the
  * journal that a manifest calls durable. It reads the files as another process would, so it opens
- * no branch and takes no lock. What is wrong counts only if the volume still needs it afterwards.
+ * no branch and takes no lock. A fault counts only if the volume still needs the file after it was
+ * read.
  *
- * A pass goes down through the branches' ids, and in each through the layers' numbers. New ones
- * lie behind it, so it ends however much is written. VOLUME/verified is sealed JSON, all in hex:
+ * A pass visits branches by descending id, and their layers by descending number. New branches and
+ * layers have higher numbers, so the pass finishes however much is written. VOLUME/verified is
+ * sealed JSON, all in hex:
  *
  *     verified_ns    when the last pass ended that found nothing; 0: none has
  *     failed_ns      when the current pass found a fault; 0: it hasn't
  *     branch, below  it goes on with this branch's layers below that number; branch 0: it is over
  *
- * The position stays at the first fault, so each later look reads that file again, and the pass
+ * The position stays at the first fault, so each later check reads that file again, and the pass
  * goes on once it is repaired. The file isn't synced: losing it only costs a pass. */
 #include <inttypes.h>
 #include <stdlib.h>

@@ -48,7 +48,7 @@ static int add_page(struct pfs_store *s, const struct pfs_key *key, pfs_lsn lsn,
     return err == PFS_ENOENT ? pfs_answer_add(answer, &none) : err;
 }
 
-/* The page is read into the room behind the answer. */
+/* The page is read directly into the buffer, after the end of the answer. */
 static int add_digest(struct pfs_store *s, const struct pfs_key *key, pfs_lsn lsn,
                       struct pfs_page_mac *mac, struct pfs_buf *answer)
 {

@@ -12,10 +12,10 @@
 struct pfs_answerer {
     const struct pfs_pageserver_config *config;
     struct pfs_kept_states *kept;
-    uint64_t lease; /* that this connection keeps from expiring; 0: none */
+    uint64_t lease; /* the lease that this connection keeps from expiring; 0: none */
     struct pfs_room_grants *grants;
     const struct pfs_rights *rights;
-    bool ending;           /* set by the user: send the client to another pageserver */
+    bool ending;           /* set by the caller: send the client to another pageserver */
     bool watches;          /* the client's further calls are for catalog_push.h */
     struct pfs_buf answer; /* to the last call */
     /* The state that the client read last, pinned for further reads; NULL: none. */
@@ -33,7 +33,8 @@ void pfs_answerer_release(struct pfs_answerer *a);
 /* Check and carry out an encoded call. a->answer is then to be sent in any case. Returns the error
  * that it contains, or 0. */
 int pfs_answerer_call(struct pfs_answerer *a, uint32_t branch, const void *data, size_t len);
-/* Make a->answer that of a request, with this text, which may be NULL. Errors: PFS_ENOMEM. */
+/* Set a->answer to the answer to a REQUEST, with this text, which may be NULL. Errors:
+ * PFS_ENOMEM. */
 int pfs_answerer_text(struct pfs_answerer *a, const char *text) PFS_MUST_USE;
 /* Release the pinned state. Do this soon after a call, since deleting its branch waits for it. */
 void pfs_answerer_unpin(struct pfs_answerer *a);

@@ -35,24 +35,24 @@
  * answered at once, and only such calls may follow there. A pageserver that knows this, and the
  * field "as" of requests (fs/api/principal.h), sets the bit "more" in its answers to all REQUESTs.
  *
- * A PAGES call with to.type PFS_PAGES_CHOSEN has a count of at most 64, and a bit for each page
- * in to.a and to.b. It gets the pages of to.a, and for the other ones of to.b a version whose data
- * is a digest: the length u32 of the data, and their sum (page_mac.h) with the key lsn_from. Its
- * answer has the bit "more". Older pageservers send all pages instead.
+ * A PAGES call with to.type PFS_PAGES_CHOSEN has a count of at most 64, and a bit for each page in
+ * to.a and to.b. The answer has the pages selected by to.a, and for each page selected only by to.b
+ * a version whose data is a digest: the length u32 of the data, and their sum (page_mac.h) with the
+ * key lsn_from. Its answer has the bit "more". Older pageservers send all pages instead.
  *
  * A pageserver that stands by answers GET, PAGES, SCAN and ROUND if it can, and everything else
- * with PFS_EAGAIN: ask another one. It names that one if it can (pfs_fail_not_owner()).
+ * with PFS_EAGAIN: ask another pageserver. It names the owner if it can (pfs_fail_not_owner()).
  *
  * A REQUEST without text and with PFS_REQUEST_READERS is answered with a JSON object instead of an
  * empty text: the pageserver's "zone", the volume's "journals", and among many volumes
  * "pageservers", each with "address", "zone", and whether it is a "reader" of this one. Reads then
- * name these journals, and a pageserver that follows others refuses them: after a recovery, the
- * same LSN means other data.
+ * name these journals, and a pageserver that follows other journals refuses the reads: after a
+ * recovery, the same LSN means other data.
  *
- * A pageserver with many volumes answers a greeting without a volume by one without. On such a
- * connection it takes only REQUESTs with text, which are about its prefix. For a volume that
- * belongs to another pageserver, it answers all calls as one that stands by; reads only if it is a
- * reader of the volume, and they name their journals.
+ * A pageserver with many volumes answers a greeting that names no volume with a greeting that names
+ * none either. On such a connection it takes only REQUESTs with text, which are about its prefix.
+ * For a volume that belongs to another pageserver, it answers all calls like a standby; but it
+ * serves reads only if it is a reader of the volume, and the reads name their journals.
  *
  * A state is kept for as long as a mount's lease has it, and for PFS_SERVED_KEEP_S after a STATE
  * call, unless that has a lease and asks for the newest with PFS_STATE_HERE, as writers do.
@@ -93,11 +93,11 @@
 
 /* Bits of a REQUEST's count, which older pageservers ignore. */
 #define PFS_REQUEST_CONFIRMED 1 /* check with a quorum first that you still have the volume */
-#define PFS_REQUEST_WATCH     2 /* wait for news; only without text and PFS_REQUEST_CONFIRMED */
+#define PFS_REQUEST_WATCH     2 /* wait for a change; only without text and PFS_REQUEST_CONFIRMED */
 #define PFS_REQUEST_CHANGES   4 /* instead of the catalog, its changes will do (catalog_change.h) */
 #define PFS_REQUEST_REPEATS   8 /* its text may be carried out any number of times */
-#define PFS_REQUEST_READERS   16 /* tell the zone and the readers; only without text */
-#define PFS_REQUEST_ANY       32 /* a standby tells its zone, too, without the bit "more" */
+#define PFS_REQUEST_READERS   16 /* report the zone and the readers; only without text */
+#define PFS_REQUEST_ANY       32 /* a standby reports its zone, too, without the bit "more" */
 
 enum pfs_call_kind {
     PFS_CALL_VOLUME = 1,
@@ -134,13 +134,14 @@ struct pfs_served_state {
     uint32_t backlog;  /* the branch's number of runs while a merge is running there; otherwise 0 */
 };
 
-/* A set of the first n pages, of at most 64. */
+/* A bitmask of the first n pages; n is at most 64. */
 static inline uint64_t pfs_low_bits(unsigned n)
 {
     return n < 64 ? (UINT64_C(1) << n) - 1 : UINT64_MAX;
 }
 
-/* Whether any pageserver may answer it, not only the one that has the volume. */
+/* Whether this kind of call is a read, which any pageserver may answer, not only the volume's
+ * owner. */
 static inline bool pfs_call_reads(enum pfs_call_kind kind)
 {
     return kind >= PFS_CALL_GET && kind <= PFS_CALL_ROUND;
@@ -159,7 +160,7 @@ static inline bool pfs_call_asks_readers(const struct pfs_call *call)
            call->count & PFS_REQUEST_READERS;
 }
 
-/* Whether it is a REQUEST that only waits for news. */
+/* Whether the call is a REQUEST that only waits for a change. */
 static inline bool pfs_call_watches(const struct pfs_call *call)
 {
     return call->kind == PFS_CALL_REQUEST && call->text_len == 0 &&
@@ -181,7 +182,8 @@ int pfs_call_decode(const void *data, size_t len, struct pfs_call *out) PFS_MUST
 /* Build an answer: begin with an empty one, then add versions. Errors: PFS_ENOMEM. */
 int pfs_answer_begin(struct pfs_buf *answer) PFS_MUST_USE;
 int pfs_answer_add(struct pfs_buf *answer, const struct pfs_version *v) PFS_MUST_USE;
-/* The same for a version whose data is already there, behind PFS_ANSWER_VERSION bytes at `at`. */
+/* Like pfs_answer_add(), for a version whose data is already in the buffer, at offset `at` +
+ * PFS_ANSWER_VERSION. */
 void pfs_answer_added(struct pfs_buf *answer, size_t at, const struct pfs_version *v);
 void pfs_answer_more(struct pfs_buf *answer);
 /* Replace the answer by this error and this thread's message. */

@@ -1,7 +1,7 @@
-/* Tells mounts of changes as they happen. A mount keeps one REQUEST with PFS_REQUEST_WATCH
+/* Notifies mounts of changes as they happen. A mount keeps one REQUEST with PFS_REQUEST_WATCH
  * (calls.h) waiting here, on a connection of its own. One task has all of these connections, and
- * answers a call when there is news for it, or when its time is up. Threads: any, except start and
- * stop. */
+ * answers a call when the catalog or the watched branch changes, or when the call times out.
+ * Threads: any, except start and stop. */
 #ifndef PFS_SERVE_CATALOG_PUSH_H
 #define PFS_SERVE_CATALOG_PUSH_H
 
@@ -16,7 +16,8 @@ int pfs_catalog_push_start(const struct pfs_pageserver_config *config,
 /* Close all connections, so that mounts turn to another pageserver. push may be NULL. */
 void pfs_catalog_push_stop(struct pfs_catalog_push *push);
 
-/* Take over an open connection on which no call is waiting. It is closed if there is no room. */
+/* Take over an open connection on which no call is waiting. The connection is closed if it can't be
+ * added. */
 void pfs_catalog_push_take(struct pfs_catalog_push *push, struct pfs_conn *conn);
 /* The number of its connections. push may be NULL. */
 unsigned pfs_catalog_push_count(const struct pfs_catalog_push *push);

@@ -1,5 +1,6 @@
-/* Changes of a mount's disk cache, which one thread makes in order, so that nobody else waits for a
- * write to that disk. The queue is bounded: what doesn't fit is refused. Threads: any. */
+/* A queue of updates to a mount's disk cache. One thread applies them in order, so that nobody else
+ * waits for a write to that disk. The queue is bounded: what doesn't fit is refused. Threads:
+ * any. */
 #ifndef PFS_SERVE_COPY_QUEUE_H
 #define PFS_SERVE_COPY_QUEUE_H
 
@@ -29,14 +30,15 @@ struct pfs_copy_queue *pfs_copy_queue_create(struct pfs_obj_cache *cache, uint32
 /* Waits until all jobs are done. NULL is fine. */
 void pfs_copy_queue_destroy(struct pfs_copy_queue *q);
 
-/* Make a job with room for len bytes, which the caller fills and submits. NULL: the queue is full,
- * or memory is short. */
+/* Create a job with a buffer of len bytes, which the caller fills and submits. NULL: the queue is
+ * full, or memory is short. */
 struct pfs_copy_job *pfs_copy_queue_begin(struct pfs_copy_queue *q, enum pfs_copy_action action,
                                           const struct pfs_obj_key *chunk, uint32_t at,
                                           uint32_t len);
 /* Takes the job, which may be NULL. */
 void pfs_copy_queue_submit(struct pfs_copy_queue *q, struct pfs_copy_job *job);
-/* Whether it is more than half full. Whoever can wait then does, and leaves the rest to others. */
+/* Whether the queue is more than half full. Callers that can wait should then do so, to leave the
+ * remaining capacity to those that can't. */
 bool pfs_copy_queue_is_busy(const struct pfs_copy_queue *q);
 
 #endif

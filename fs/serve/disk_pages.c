@@ -1,4 +1,5 @@
-/* Neighbouring pages share a chunk of the cache, so that a scan reads and writes it at once. */
+/* The disk cache of a served volume's pages. Neighbouring pages share a chunk of the cache, so that
+ * a scan reads and writes a whole chunk at once. */
 #include "fs/serve/disk_pages.h"
 
 #include <assert.h>

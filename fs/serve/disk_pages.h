@@ -18,7 +18,9 @@ struct pfs_disk_pages_config {
     uint64_t bytes;
     uint8_t uuid[16];
     uint32_t page_size;
-    bool even_encrypted; /* the user has asked for this cache, although it has plaintext */
+    /* Cache even an encrypted volume: the user has asked for it, although the cache holds
+     * plaintext. */
+    bool even_encrypted;
 };
 
 struct pfs_disk_pages {
@@ -29,7 +31,8 @@ struct pfs_disk_pages {
     _Atomic uint64_t hits, misses; /* pages; counted by whoever verifies them */
 };
 
-/* They are unused until a pageserver allows them. Errors: pfs_obj_cache_open_private(). */
+/* Open the cache. It isn't used until a pageserver's traits allow that (pfs_disk_pages_review()).
+ * Errors: those of pfs_obj_cache_open_private(). */
 int pfs_disk_pages_open(const struct pfs_disk_pages_config *config,
                         struct pfs_disk_pages **out) PFS_MUST_USE;
 /* Waits for the queued writes. NULL is fine. */
@@ -40,7 +43,7 @@ void pfs_disk_pages_close(struct pfs_disk_pages *disk);
 void pfs_disk_pages_review(struct pfs_disk_pages *disk, uint64_t traits);
 
 /* Returns a bit for each of n pages (at most 64) of which there probably is a copy. soon: all of
- * them will be read, so the kernel may begin. */
+ * them will be read, so the kernel may start reading ahead. */
 uint64_t pfs_disk_pages_present(struct pfs_disk_pages *disk, uint32_t branch,
                                 const struct pfs_key *first, unsigned n, bool soon);
 /* Read the copies of the pages first + i, for each bit i of `which`, to pages + i * page_size.

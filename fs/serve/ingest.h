@@ -21,10 +21,11 @@
 
 struct pfs_ingest;
 
-/* h must have `follows` set, and is borrowed. Errors: those of pfs_follower_create(). */
+/* Start following the journals. `vol` is borrowed, and must be open in a role that follows (owner
+ * or standby). Errors: those of pfs_follower_create(). */
 int pfs_ingest_start(struct pfs_volume *vol, const struct pfs_follower_config *safekeepers,
                      struct pfs_ingest **out) PFS_MUST_USE;
-/* Returns when the current pieces are applied. If no quorum is available, end all fetches before,
+/* Returns when the current pieces are applied. If no quorum is available, cancel all fetches first,
  * with pfs_quorum_stop(). NULL is fine. */
 void pfs_ingest_stop(struct pfs_ingest *in);
 

@@ -15,7 +15,8 @@ struct pfs_kept_states;
  * request the states again that an earlier process kept for them, here or on another machine.
  * A branch whose journal this process has begun has no such states, and doesn't wait. */
 int pfs_kept_states_create(struct pfs_volume *vol, struct pfs_kept_states **out) PFS_MUST_USE;
-void pfs_kept_states_destroy(struct pfs_kept_states *ks); /* ks may be NULL; no connections */
+/* Ks may be NULL; all connections must be closed. */
+void pfs_kept_states_destroy(struct pfs_kept_states *ks);
 
 /* Keep the state that a call of kind STATE requests, and add its description to the answer, with
  * the pageserver's traits. Errors: those of pfs_volume_at(). */
@@ -27,7 +28,7 @@ int pfs_kept_states_ask(struct pfs_kept_states *ks, uint32_t branch, const struc
 int pfs_kept_states_list(struct pfs_kept_states *ks, const struct pfs_rights *rights,
                          const struct pfs_call *call, struct pfs_buf *answer) PFS_MUST_USE;
 /* A connection has carried a call of this lease, which therefore can't expire. *held is the lease
- * that the connection holds, 0 at first. When it ends, call this with lease 0. */
+ * that the connection holds, 0 at first. When the connection closes, call this with lease 0. */
 void pfs_kept_states_connect(struct pfs_kept_states *ks, uint64_t *held, uint64_t lease);
 
 /* A list with an object for each mount and branch: "mount", "connected", "branch", "lsn" of its

@@ -2,10 +2,11 @@
  * of the volume that its greeting names.
  *
  * Each connection has a thread, which answers one call after the other; only those that wait for
- * changes are passed on (catalog_push.h). A greeting is judged by the certificate alone, so it
- * tells nothing about which volumes there are. The volume is looked for at each call, until it is
- * found; then the connection stays with that pageserver, and ends with it. Among many volumes, it
- * stays with a standby only for reads: other calls may have to open the volume.
+ * changes are passed on (catalog_push.h). A greeting is judged by the certificate alone, so the
+ * reply doesn't reveal which volumes exist. The volume is looked for at each call, until it is
+ * found; then the connection stays with that pageserver, and is closed when that pageserver stops.
+ * With many volumes, a connection stays with a standby only for reads: other calls may have to open
+ * the volume.
  *
  * Threads: any, except start and stop. */
 #ifndef PFS_SERVE_LISTENER_H
@@ -36,7 +37,8 @@ struct pfs_listener_config { /* strings are borrowed for the call */
      * frees *answer. Threads: any. */
     int (*request)(void *ctx, const struct pfs_rights *rights, const char *text, size_t len,
                    char **answer);
-    /* NULL, or called every few seconds while there are connections, or it returns true. */
+    /* NULL, or called every few seconds for as long as there are connections or the last call has
+     * returned true. */
     bool (*upkeep)(void *ctx);
     void *ctx;
 };
@@ -48,7 +50,7 @@ int pfs_listener_create(const struct pfs_listener_config *config,
 /* Begin to accept connections. Errors: no thread can be started. */
 int pfs_listener_start(struct pfs_listener *l) PFS_MUST_USE;
 /* Drain: calls that have begun are answered, and later ones are sent to other pageservers. Returns
- * when all connections have ended. l may be NULL, or stopped already. */
+ * when all connections are closed. l may be NULL, or stopped already. */
 void pfs_listener_stop(struct pfs_listener *l);
 /* Stop it, and free it. l may be NULL. */
 void pfs_listener_destroy(struct pfs_listener *l);

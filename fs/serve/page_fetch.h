@@ -18,7 +18,8 @@ struct pfs_page_source { /* all is borrowed */
     struct pfs_disk_pages *disk;  /* NULL: there are no copies */
     struct pfs_page_index *index; /* with disk */
     uint64_t mac_key;             /* with disk: random, and secret (page_mac.h) */
-    /* The pages of one call lie within so many, aligned; it divides PFS_EXTENT_PAGES. */
+    /* The pages of one call lie within an aligned group of this many pages. Must divide
+     * PFS_EXTENT_PAGES. */
     unsigned most;
 };
 

@@ -10,15 +10,18 @@
 #include "fs/store/memtable.h"
 #include "fs/store/version.h"
 
-#define PFS_EXTENT_PAGES 64 /* an extent: so many pages of a file, aligned */
+#define PFS_EXTENT_PAGES 64 /* an extent is an aligned group of this many pages of a file */
 
 /* The state in which a reader wants pages. */
 struct pfs_page_query {
     uint32_t branch;
-    uint32_t era; /* what was learned in another era doesn't count (served_layers.c) */
+    /* Entries that were recorded with another value of this counter are ignored
+     * (served_layers.c). */
+    uint32_t era;
     pfs_lsn lsn;
-    /* At most lsn. The reader has every version in (floor, lsn] itself, and uses none from here in
-     * place of one of these. So the newest version at any LSN in [floor, lsn] will do. */
+    /* At most lsn. The reader has every version in (floor, lsn] locally, and prefers these to any
+     * version from the pageserver. So the newest version at any LSN in [floor, lsn] is a valid
+     * answer. */
     pfs_lsn floor;
 };
 
@@ -45,8 +48,9 @@ uint64_t pfs_page_index_get(struct pfs_page_index *index, const struct pfs_page_
 void pfs_page_index_put(struct pfs_page_index *index, const struct pfs_page_query *query,
                         const struct pfs_key *first, uint64_t which,
                         const struct pfs_page_digest *digests);
-/* Record that the versions which a memtable hasn't replaced are still the newest at `end`. It must
- * have all of the branch's versions from its start to `end`, and they must be committed. */
+/* Record that the versions which a memtable hasn't replaced are still the newest at `end`. The
+ * memtable must have all of the branch's versions from its start to `end`, and they must be
+ * committed. */
 void pfs_page_index_advance(struct pfs_page_index *index, uint32_t branch,
                             const struct pfs_memtable *mt, pfs_lsn end);
 

@@ -14,16 +14,16 @@
 
 #define PFS_PAGE_MAC_BYTES 16
 
-/* Set the key and zero the rest. For one thread at a time. */
+/* To initialize, set `key` and zero the other fields. For one thread at a time. */
 struct pfs_page_mac {
     uint64_t key;
-    struct evp_cipher_ctx_st *ctx; /* made for the first sum */
+    struct evp_cipher_ctx_st *ctx; /* created for the first sum */
 };
 
 /* Compute the sum of len bytes. Errors: PFS_EINTERNAL OpenSSL has failed. */
 int pfs_page_mac_sum(struct pfs_page_mac *mac, const void *data, uint32_t len,
                      uint8_t sum[PFS_PAGE_MAC_BYTES]) PFS_MUST_USE;
-/* Free what the sums have needed. */
+/* Free the cipher context. */
 void pfs_page_mac_release(struct pfs_page_mac *mac);
 
 #endif

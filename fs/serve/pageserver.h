@@ -22,47 +22,50 @@ struct pfs_listener;
 struct pfs_pageserver;
 
 struct pfs_pageserver_config { /* strings are borrowed for the call */
-    /* Borrowed. Whoever finds volumes for it must find this one no longer once it is stopped. NULL:
-     * the pageserver has a listener of its own, with the next five fields. */
+    /* A shared listener, borrowed. Its `find` callback must not return this pageserver once the
+     * pageserver is stopped. NULL: the pageserver creates its own listener from the next five
+     * fields. */
     struct pfs_listener *listener;
     const char *listen; /* "host:port"; port 0: any */
     /* All NULL: no TLS; then `listen` must be a loopback address, or insecure must be set. */
     const char *ca_file, *cert_file, *key_file;
     bool insecure;
     const char *zone; /* borrowed until it is stopped; NULL: none */
-    bool encrypted;   /* the volume is, so mounts should leave none of its pages on their disks */
+    /* The volume is encrypted, so mounts should leave none of its pages on their disks. */
+    bool encrypted;
     struct pfs_volume *volume; /* borrowed; must outlive the pageserver */
     /* Carries out a request of the control socket (JSON), if these rights allow it. The caller
      * frees *answer. Threads: any. */
     int (*request)(void *ctx, const struct pfs_rights *rights, const char *text, size_t len,
                    char **answer);
-    /* NULL: this pageserver has the volume. Otherwise another has it, and this one answers only
-     * reads, if this function says that the branch is here up to lsn. Threads: any. */
+    /* NULL if this pageserver owns the volume. Otherwise it is a standby: it answers only reads,
+     * and only if this function says that the branch is here up to lsn. Threads: any. */
     bool (*has)(void *ctx, uint32_t branch, pfs_lsn lsn);
-    /* With has, or NULL: where the one that has the volume listens; "": unknown. Threads: any. */
+    /* For a standby; may be NULL. Returns the address of the volume's owner; "": unknown. Threads:
+     * any. */
     struct pfs_path (*owner)(void *ctx);
-    /* NULL, or the "pageservers" of calls.h; it may return NULL. Threads: any. */
+    /* NULL, or a function that returns the list "pageservers" of calls.h, or NULL. Threads: any. */
     json_t *(*readers)(void *ctx);
-    void *ctx; /* for all of them */
+    void *ctx; /* for all callbacks */
 };
 
 /* Errors: PFS_EINVAL, PFS_EBUSY the port is taken, PFS_EACCES; those of TLS files. */
 int pfs_pageserver_start(const struct pfs_pageserver_config *config,
                          struct pfs_pageserver **out) PFS_MUST_USE;
 /* Drain: calls that have begun are answered, and later ones are sent to other pageservers. Then all
- * connections end. server may be NULL. */
+ * connections are closed. server may be NULL. */
 void pfs_pageserver_stop(struct pfs_pageserver *server);
 
 const char *pfs_pageserver_address(const struct pfs_pageserver *server); /* with the actual port */
 
-/* Count a connection, or another user, for whose leaving pfs_pageserver_stop() waits. Errors:
- * PFS_EAGAIN there are too many. */
+/* Register a connection or another user. pfs_pageserver_stop() waits until each has called
+ * pfs_pageserver_leave(). Errors: PFS_EAGAIN there are too many. */
 int pfs_pageserver_enter(struct pfs_pageserver *server) PFS_MUST_USE;
 void pfs_pageserver_leave(struct pfs_pageserver *server);
-/* How many have entered it, or wait for news. */
+/* The number of registered users, plus the connections that wait for changes (catalog_push.h). */
 unsigned pfs_pageserver_connections(struct pfs_pageserver *server);
-/* Release the states whose time is up, and return whether there are more. With a shared listener,
- * call this every few seconds. */
+/* Release the kept states that have expired, and return whether any are still kept. With a shared
+ * listener, call this every few seconds. */
 bool pfs_pageserver_upkeep(struct pfs_pageserver *server);
 
 struct pfs_pageserver_stats {

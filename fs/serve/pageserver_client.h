@@ -1,11 +1,11 @@
-/* A volume's pageservers, for a mount that reads through them.
+/* The client through which a mount calls a volume's pageservers.
  *
- * One of them has the volume; the others stand by, and answer reads. Each mount begins with another
- * one for its reads, chosen at random, so that they share the load. If a server doesn't answer, or
- * can't yet, the next one is asked, and so on: reads have no side effects, and readers wait while
- * no pageserver is available. So a call ends only with an answer, or when the mount ends; a REQUEST
- * or KEEP also when its thread is canceled (base/cancel.h). Only a REQUEST that may change
- * something is sent once; PFS_EIO then means that its answer was lost.
+ * One pageserver owns the volume; the others stand by, and answer reads. Each mount picks a random
+ * pageserver to ask first for reads, so that the pageservers share the load. If a server doesn't
+ * answer, or can't yet, the next one is asked, and so on: reads have no side effects, and readers
+ * wait while no pageserver is available. So a call ends only with an answer, or when the mount
+ * ends; a REQUEST or KEEP also when its thread is canceled (base/cancel.h). Only a REQUEST that may
+ * change something is sent once; PFS_EIO then means that its answer was lost.
  *
  * Pageservers of many volumes name the volume's owner, which needn't be among those that were
  * given. The owner names its readers, if it has several. A mount spreads its reads over these, and
@@ -28,23 +28,26 @@ struct pfs_tls;
 struct pfs_pageservers;
 
 struct pfs_pageservers_config {
-    const char *addresses;         /* "host:port+host:port" */
-    struct pfs_tls *tls;           /* borrowed; NULL: plain */
-    uint8_t uuid[16];              /* of the volume; zeros: the one that they serve */
-    const char *name;              /* NULL, or the volume's name; a uuid takes precedence */
-    bool or_all;                   /* without both: if they serve many, talk about their prefix */
-    unsigned wait_ms;              /* timeout of the first call; later ones wait indefinitely */
-    struct pfs_pool_size pool;     /* for each of them; max 0: the default */
-    unsigned near;                 /* the one to ask first for reads, from 1; 0: any */
-    const char *zone;              /* of this machine; NULL: none */
-    bool only_these;               /* ask no other, even if a standby names it */
-    bool were_reached;             /* they have accepted us before: one that hangs up is away */
+    const char *addresses; /* "host:port+host:port" */
+    struct pfs_tls *tls;   /* borrowed; NULL: plain */
+    uint8_t uuid[16];      /* of the volume; zeros: the one that they serve */
+    const char *name;      /* NULL, or the volume's name; a uuid takes precedence */
+    /* Without uuid and name: if the pageservers serve many volumes, calls are about their
+     * prefix. */
+    bool or_all;
+    unsigned wait_ms;          /* timeout of the first call; later ones wait indefinitely */
+    struct pfs_pool_size pool; /* for each pageserver; max 0: the default */
+    unsigned near;             /* 1-based index of the pageserver to ask first for reads; 0: any */
+    const char *zone;          /* of this machine; NULL: none */
+    bool only_these; /* ask only `addresses`, even if a standby names another pageserver */
+    /* The pageservers have accepted us before, so a hang-up means unavailable, not refused. */
+    bool were_reached;
     struct pfs_problems *problems; /* borrowed, or NULL */
 };
 
-/* Find the one that has the volume, which may just be starting. If it is none of these, but
- * a standby knows its address, it is added. Errors: PFS_EINVAL, also if a name is missing,
- * or means nothing to them; PFS_ENOENT no such volume, or none that we may see;
+/* Connect, and find the pageserver that owns the volume; it may still be starting. If the owner
+ * isn't in `addresses`, but a standby knows its address, it is added. Errors: PFS_EINVAL, also if a
+ * name is missing, or means nothing to them; PFS_ENOENT no such volume, or none that we may see;
  * PFS_EIO none of them answers, or they all stand by; PFS_EACCES none of them accepts us; the
  * message says why. */
 int pfs_pageservers_open(const struct pfs_pageservers_config *config,
@@ -63,32 +66,33 @@ const uint8_t *pfs_pageservers_uuid(const struct pfs_pageservers *ps);
 /* The object for making calls. */
 struct pfs_caller *pfs_pageservers_caller(struct pfs_pageservers *ps);
 
-/* Make a call that waits for news (PFS_REQUEST_WATCH), to the one that had the volume last. It has
- * a connection of its own, and isn't repeated. Errors: PFS_ECANCELED; any other if that pageserver
- * no longer has the volume, or is silent for long beyond the call's time, or the call was
+/* Send a call that waits for changes (PFS_REQUEST_WATCH) to the last known owner of the volume. The
+ * call has its own connection, and isn't retried. Errors: PFS_ECANCELED; any other if that
+ * pageserver no longer owns the volume, or is silent long past the call's timeout, or the call was
  * interrupted.
  * Threads: one at a time. */
 int pfs_pageservers_watch(struct pfs_pageservers *ps, uint32_t branch, const struct pfs_call *call,
                           struct pfs_reply *reply) PFS_MUST_USE;
-/* End the current such call, or else the next one. */
+/* Interrupt the running pfs_pageservers_watch(), or else the next one. */
 void pfs_pageservers_interrupt(struct pfs_pageservers *ps);
 
-/* How each of them is used. */
+/* Usage statistics for one pageserver. */
 struct pfs_pageserver_use {
     uint64_t calls, connections;
     bool has_volume, reads_first, away;
 };
 extern const struct pfs_metric pfs_pageserver_metrics[]; /* the last row has no name */
 
-/* Find out whether those that were away are back, and the zones that the owner doesn't tell. Takes
- * a moment for each that is silent. */
+/* Check whether unavailable pageservers are back, and ask for the zones that the owner doesn't
+ * report. Blocks briefly for each pageserver that doesn't answer. */
 void pfs_pageservers_probe(struct pfs_pageservers *ps);
-/* Ask those for their zones that haven't told them, if that matters for reads. The same holds. */
+/* Ask the pageservers whose zones are unknown for their zones, if that matters for reads. Blocks
+ * briefly for each pageserver that doesn't answer. */
 void pfs_pageservers_find_nearby(struct pfs_pageservers *ps);
-/* Whether they are known to serve many volumes. */
+/* Whether the pageservers are known to serve many volumes. */
 bool pfs_pageservers_have_many(const struct pfs_pageservers *ps);
-/* A list with an object for each: "address", and the fields above; "zone" if it has one; "reader"
- * if the owner has named the readers. */
+/* A list with an object for each pageserver: "address", and the fields above; "zone" if it has one;
+ * "reader" if the owner has named the readers. */
 json_t *pfs_pageservers_status(struct pfs_pageservers *ps);
 
 #endif

@@ -18,41 +18,44 @@
 struct pfs_known_server {
     char address[PFS_SERVER_ADDRESS];
     struct pfs_pool *pool;
-    _Atomic uint64_t not_before_ms;       /* monotonic: don't ask it earlier, */
-    _Atomic uint64_t reads_not_before_ms; /* or not for reads */
-    _Atomic uint64_t calls;               /* that it has answered */
-    atomic_bool away;                     /* it didn't answer the last one */
+    _Atomic uint64_t not_before_ms;       /* monotonic: don't send it calls before this time */
+    _Atomic uint64_t reads_not_before_ms; /* the same, but only for reads */
+    _Atomic uint64_t calls;               /* number of calls that it has answered */
+    atomic_bool away;                     /* it didn't answer the last call */
     uint64_t id;                          /* a hash of the address */
     atomic_uint reading;                  /* reads that are under way */
     _Atomic uint32_t read_us;             /* how long its reads have taken, */
     _Atomic uint64_t read_ms;             /* and when the last one ended; monotonic */
-    _Atomic uint64_t ask_zone_ms;         /* not earlier; UINT64_MAX: it has told */
-    char zone[PFS_ZONE_MAX];              /* guarded by mu */
+    /* The earliest time to ask for its zone; UINT64_MAX: it has reported the zone. */
+    _Atomic uint64_t ask_zone_ms;
+    char zone[PFS_ZONE_MAX]; /* guarded by mu */
 };
 
 struct pfs_pageservers {
     struct pfs_caller base;
     struct pfs_pool_config pool;
     struct pfs_known_server servers[PFS_PAGESERVERS_MAX];
-    atomic_uint n;     /* a server is complete before it is counted */
-    atomic_flag grows; /* a thread is adding one */
+    atomic_uint n;     /* number of servers; each is initialized before it is counted */
+    atomic_flag grows; /* a thread is adding a server */
     bool has_many;     /* they are known to serve many volumes */
     bool only_these, were_reached;
     struct pfs_greeting own;
     struct pfs_wait_end end;
     atomic_uint owner; /* index of the server that had the volume last */
-    atomic_uint near;  /* the one to ask first for reads, so that mounts share them */
+    /* Index of the server to ask first for reads; differs between mounts to spread load. */
+    atomic_uint near;
     _Atomic uint64_t numbers;
     atomic_bool outage;  /* it was logged that no pageserver answers */
-    atomic_uint waiting; /* calls that have asked all in vain, and go on asking */
+    atomic_uint waiting; /* calls that have tried all servers without success, and keep retrying */
     _Atomic uint64_t tidied_ms;
     struct pfs_problems *problems;
 
-    char zone[PFS_ZONE_MAX];   /* of this machine */
-    pthread_mutex_t mu;        /* a leaf; the next three are written under it */
-    atomic_uint listed;        /* a bit for each server: the owner names it as a reader, */
-    atomic_uint nearby;        /* or it is in this machine's zone */
-    _Atomic uint64_t journals; /* as the owner has named them; 0: it hasn't */
+    char zone[PFS_ZONE_MAX]; /* of this machine */
+    pthread_mutex_t mu;      /* a leaf lock; the next three fields are written under it */
+    atomic_uint listed;      /* a bit for each server that the owner names as a reader */
+    atomic_uint nearby;      /* a bit for each server in this machine's zone */
+    /* pfs_call_journals() as the owner has reported it; 0: not reported. */
+    _Atomic uint64_t journals;
 
     /* For pfs_pageservers_watch(). */
     struct pfs_pooled *line; /* NULL: none */
@@ -60,7 +63,7 @@ struct pfs_pageservers {
     int interrupt_fd;
 };
 
-/* Something to ask one server after the other. */
+/* A call that is tried on one server after the other. */
 struct pfs_question {
     uint32_t branch;
     const struct pfs_call *call;
@@ -76,14 +79,14 @@ struct pfs_question {
 /* Find the server with this address, or add it. Errors: PFS_EINVAL there are too many; PFS_EBUSY
  * another thread is adding one; PFS_ENOMEM. */
 int pfs_pageservers_add(struct pfs_pageservers *ps, const char *address, unsigned *index);
-/* Get a connection for a question, and note whether the server is away. */
+/* Get a connection for a question, and note whether the server is unavailable. */
 int pfs_pageservers_connect(struct pfs_known_server *s, const struct pfs_question *q,
                             struct pfs_pooled **pooled);
 /* Ask one server. *over: the return value is the call's result. Otherwise another may answer. A
  * request, which may change something, is sent only once. */
 int pfs_pageservers_call_one(struct pfs_pageservers *ps, struct pfs_known_server *s,
                              const struct pfs_question *q, bool *over);
-/* The same for one after the other. */
+/* Like pfs_pageservers_call_one(), but tries each server in turn. */
 int pfs_pageservers_call_each(struct pfs_pageservers *ps, const struct pfs_question *q, bool *over);
 /* The call of struct pfs_caller: ask until one of them answers. */
 int pfs_pageservers_call(struct pfs_caller *caller, uint32_t branch, const struct pfs_call *call,

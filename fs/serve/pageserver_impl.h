@@ -7,12 +7,12 @@
 
 #include "fs/serve/pageserver.h"
 
-#define PFS_VOLUME_CONNECTIONS_MAX 1024 /* that have a thread */
+#define PFS_VOLUME_CONNECTIONS_MAX 1024 /* limit on connections that have their own thread */
 
 struct pfs_pageserver {
     struct pfs_pageserver_config config; /* without the strings, which aren't copied */
     struct pfs_listener *own_listener;   /* NULL: it has config.listener */
-    int stop_fd;                         /* readable: its connections are to end */
+    int stop_fd;                         /* becomes readable when the connections must close */
     struct pfs_kept_states *kept;
     struct pfs_catalog_push *push; /* NULL: it stands by */
     struct pfs_room_grants *grants;

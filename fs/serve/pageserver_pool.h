@@ -18,7 +18,7 @@ struct pfs_pool_size {
 #define PFS_POOL_MAX    64
 #define PFS_POOL_IDLE_S 60
 
-/* When all waiting must end. */
+/* The conditions that cancel all waits. */
 struct pfs_wait_end {
     int fd;              /* when this is readable, */
     _Atomic uint64_t ms; /* or from this moment on (monotonic; 0: never) */
@@ -49,21 +49,21 @@ struct pfs_pool_config {
 int pfs_pool_create(const struct pfs_pool_config *config, struct pfs_pool **out) PFS_MUST_USE;
 void pfs_pool_destroy(struct pfs_pool *pool); /* all connections must have been given back */
 
-/* Get a connection that nobody uses, or make one, which takes patience_ms at most; if there are as
- * many as allowed, wait for one. apart: a new one in any case. Errors: PFS_EIO nobody answers;
- * PFS_EACCES the other side refuses us, or isn't a pageserver; PFS_ECHANGED it has hung up without
- * saying why; PFS_ECANCELED; PFS_ENOMEM. */
+/* Get a connection that nobody uses, or open one, which takes patience_ms at most; if there are as
+ * many as allowed, wait for one. `apart`: always open a new connection. Errors: PFS_EIO nobody
+ * answers; PFS_EACCES the other side refuses us, or isn't a pageserver; PFS_ECHANGED it has hung up
+ * without saying why; PFS_ECANCELED; PFS_ENOMEM. */
 int pfs_pool_take(struct pfs_pool *pool, bool apart, uint64_t patience_ms,
                   struct pfs_pooled **out) PFS_MUST_USE;
-/* Give it back: to be used again, or to be closed. */
+/* Return a connection to the pool. It is reused if `good`, and closed otherwise. */
 void pfs_pool_put(struct pfs_pool *pool, struct pfs_pooled *pooled, bool good);
-/* Make a connection that the pool doesn't count, and close it again (NULL: none). */
+/* Open a connection that the pool doesn't count. pfs_pool_hang_up() closes it, and accepts NULL. */
 int pfs_pool_dial(struct pfs_pool *pool, uint64_t patience_ms,
                   struct pfs_pooled **out) PFS_MUST_USE;
 void pfs_pool_hang_up(struct pfs_pooled *pooled);
 /* Call this every now and then: closes what was idle for too long. */
 void pfs_pool_tidy(struct pfs_pool *pool);
-/* Close all that nobody uses. */
+/* Close all idle connections. */
 void pfs_pool_empty(struct pfs_pool *pool);
 
 unsigned pfs_pool_count(struct pfs_pool *pool); /* of connections */

@@ -6,9 +6,10 @@
  *   4. all other pageservers
  *
  * Within each of the first three groups, the order depends on which part of which file is read, by
- * rendezvous hashing. All mounts come to the same result, so each reader gets its own parts,
- * and only those move when it goes. But a reader at which calls queue up comes after its equals, so
- * that uneven parts leave none of them idle. Under such load, they also cache each other's parts.
+ * rendezvous hashing. All mounts come to the same result, so each reader gets its own parts, and
+ * only these parts move when that reader disappears. But a reader at which calls queue up comes
+ * after the others in its group, so that uneven parts leave no reader idle. Under such load, they
+ * also cache each other's parts.
  *
  * The order never decides what is read: every call names its LSN. Threads: any. */
 #ifndef PFS_SERVE_READ_ORDER_H
@@ -24,7 +25,7 @@ struct pfs_read_candidate {
     uint64_t id; /* a hash of its address */
     bool is_reader, is_nearby;
     uint32_t read_us; /* how long its recent reads took; 0: there were none */
-    unsigned calls;   /* that are under way there */
+    unsigned calls;   /* number of calls in flight to it */
 };
 
 /* Fill `order` with the n indexes into `all`. The last group begins at index `first`. */

@@ -137,8 +137,8 @@ static uint64_t send_queued(void *arg)
     return PFS_NEVER;
 }
 
-/* Without memory or a thread the request is lost, which costs only room or accuracy. The caller
- * holds mu. */
+/* Without memory or a thread the request is lost, which only leaves disk space reserved or sizes
+ * outdated. The caller holds mu. */
 static void enqueue(struct room_client *c, uint32_t branch, const struct pfs_room_request *request)
 {
     if ((!c->sender.started && pfs_task_start(&c->sender, &c->sending, PFS_NEVER)) ||

@@ -1,4 +1,5 @@
-/* The call ROOM (calls.h), by which mounts get room on the owner's disk (fs/store/space/room.h).
+/* The call ROOM (calls.h), by which mounts are granted space on the owner's disk
+ * (fs/store/space/room.h).
  *
  *   field of the call   of struct pfs_room_request
  *   lsn_from, to.a      since, number
@@ -25,7 +26,7 @@ int pfs_room_client_create(struct pfs_caller *caller, struct pfs_workers *worker
                            struct pfs_room_source **out) PFS_MUST_USE;
 /* Wait for what is being sent in the background, a second at most. source may be NULL. */
 void pfs_room_client_drain(struct pfs_room_source *source);
-/* Cancel all calls before. source may be NULL. */
+/* The caller must cancel all calls first. source may be NULL. */
 void pfs_room_client_destroy(struct pfs_room_source *source);
 
 #endif

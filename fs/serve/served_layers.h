@@ -17,8 +17,9 @@ struct pfs_served {
     struct pfs_caller *caller;
     struct pfs_page_source source;
     struct pfs_read_ahead *pages;
-    _Atomic uint32_t eras[PFS_SERVED_ERAS]; /* of branches; several share a counter */
-    atomic_bool damaged;                    /* PFS_SERVED_DAMAGED, in the latest state */
+    /* Each branch's era (page_index.h); several branches share a counter. */
+    _Atomic uint32_t eras[PFS_SERVED_ERAS];
+    atomic_bool damaged; /* PFS_SERVED_DAMAGED, in the latest state */
     struct pfs_state_lease lease;
 };
 /* Borrows the caller. */
@@ -27,7 +28,8 @@ int pfs_served_init(struct pfs_served *served, struct pfs_caller *caller) PFS_MU
  * pfs_disk_pages_open(). */
 int pfs_served_use_disk(struct pfs_served *served,
                         const struct pfs_disk_pages_config *config) PFS_MUST_USE;
-/* Cancel all calls before. It may not have been initialized, if it is all zeros. */
+/* The caller must cancel all calls first. Also accepts a zeroed struct that was never
+ * initialized. */
 void pfs_served_release(struct pfs_served *served);
 
 #endif

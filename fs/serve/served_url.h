@@ -23,10 +23,10 @@ struct pfs_served_url {
 
 /* Whether the text looks like such a URL. */
 bool pfs_served_is_url(const char *text);
-/* Split one. Errors: PFS_EINVAL it names no pageserver. */
+/* Parse such a URL. Errors: PFS_EINVAL it names no pageserver. */
 int pfs_served_url_parse(const char *url, struct pfs_served_url *out) PFS_MUST_USE;
-/* Whether two of them surely mean the same volume: they are equal, or name the same one and have a
- * pageserver in common. */
+/* Whether two URLs certainly mean the same volume: they are equal, or they name the same volume and
+ * have a pageserver in common. */
 bool pfs_served_url_same(const char *a, const char *b);
 /* The URL without its volume. */
 struct pfs_path pfs_served_url_hosts(const char *url);

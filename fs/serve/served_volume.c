@@ -47,12 +47,13 @@ struct pfs_served_volume {
     bool has_owner;           /* only for the task: its last call was answered */
     bool is_deleted;          /* only for the task: DELETED_FILE was made */
 
-    pthread_mutex_t look_mu;  /* held during a call of look */
+    pthread_mutex_t look_mu;  /* held while the callback runs */
     pfs_served_look_fn *look; /* guarded by look_mu, like all below */
     void *look_ctx;
-    struct pfs_point shown;     /* by the last look */
-    uint64_t looked_generation; /* of the catalog before that; 0: another look is due */
-    uint64_t next_look_ns;      /* monotonic: not earlier */
+    struct pfs_point shown; /* as the callback last set it */
+    /* The catalog's generation before the last callback; 0: another callback is due. */
+    uint64_t looked_generation;
+    uint64_t next_look_ns; /* monotonic: not earlier */
 };
 
 /* --- the directory ---------------------------------------------------------------------------- */

@@ -14,7 +14,8 @@ struct pfs_served_volume; /* NULL: the volume isn't served; accepted by close an
 
 struct pfs_served_volume_config {
     const char *url; /* served_url.h */
-    bool or_all; /* it may stand for all volumes below a prefix; then only requests can be sent */
+    /* The URL may stand for all volumes below a prefix; then only requests can be sent. */
+    bool or_all;
     const char *ca_file, *cert_file, *key_file; /* all NULL: plain */
     struct pfs_pool_size pool;                  /* for each pageserver; max 0: the default */
     const char *zone;                           /* of this machine; NULL: none */
@@ -32,20 +33,22 @@ int pfs_served_volume_fetch(const struct pfs_served_volume_config *config, const
 /* The URL from which this directory was fetched. False, and "": it isn't such a directory. */
 bool pfs_served_dir_url(const char *dir, char *url, size_t size);
 
-/* Whether its mount has learned that the volume was deleted, so that the URL may mean another. */
+/* Whether the directory's mount has learned that the volume was deleted, so that the URL may now
+ * refer to another volume. */
 bool pfs_served_dir_is_deleted(const char *dir);
 
-/* Use the volume in dir, which is deleted on close, whatever the URL's name means by now. Errors:
- * those of fetching. */
+/* Open the volume that was fetched into `dir`, even if the name in the URL refers to another volume
+ * by now. `dir` is deleted on close. Errors: those of fetching. */
 int pfs_served_volume_open(const struct pfs_served_volume_config *config, const char *dir,
                            struct pfs_served_volume **out) PFS_MUST_USE;
-/* Before stores are opened: say how large pages are, so that a call may have more of them; and keep
- * copies of them on this machine's disk. config->uuid is ignored. Errors: those of
- * pfs_disk_pages_open(); the volume can be used all the same. */
+/* Call these before stores are opened. pfs_served_volume_set_page_size() sets the page size, so
+ * that one call can fetch more pages. pfs_served_volume_use_disk() caches pages on this machine's
+ * disk; config->uuid is ignored. Errors: those of pfs_disk_pages_open(); the volume can still be
+ * used. */
 void pfs_served_volume_set_page_size(struct pfs_served_volume *v, uint32_t page_size);
 int pfs_served_volume_use_disk(struct pfs_served_volume *v,
                                const struct pfs_disk_pages_config *config) PFS_MUST_USE;
-/* These copies; NULL: there are none, or v is NULL. */
+/* The disk cache of pages; NULL if there is none, or v is NULL. */
 struct pfs_disk_pages *pfs_served_volume_disk(struct pfs_served_volume *v);
 /* The pageservers for the volume's stores; NULL: it isn't served. */
 struct pfs_layers_server *pfs_served_volume_server(struct pfs_served_volume *v);
@@ -54,13 +57,13 @@ struct pfs_layers_server *pfs_served_volume_server(struct pfs_served_volume *v);
  * kept. */
 int pfs_served_volume_keep(struct pfs_served_volume *v, uint32_t branch, pfs_lsn lsn) PFS_MUST_USE;
 
-/* From now on, the volume's catalog follows the pageserver's, which keeps the states that are
- * pinned here. End this, or close the volume, before the volume is closed. Errors: PFS_EIO no
- * thread can be started. */
+/* From now on, keep the catalog of `vol` up to date with the pageserver's, and have the pageserver
+ * keep the states that are pinned here. Call pfs_served_volume_unfollow(), or close v, before `vol`
+ * is closed. Errors: PFS_EIO no thread can be started. */
 int pfs_served_volume_follow(struct pfs_served_volume *v, struct pfs_volume *vol) PFS_MUST_USE;
-/* Have `look` called in the task that follows: soon, and again when the catalog has changed or the
- * branch has grown beyond the point that it has set. NULL: not any more; waits until a call that is
- * under way has ended. */
+/* Register a callback that runs in the task of pfs_served_volume_follow(): once soon, and again
+ * whenever the catalog has changed or the branch has grown beyond the point that the callback has
+ * stored in *shown. NULL removes the callback, and waits for a running call to return. */
 typedef void pfs_served_look_fn(void *ctx, struct pfs_point *shown);
 void pfs_served_volume_watch(struct pfs_served_volume *v, pfs_served_look_fn *look, void *ctx);
 /* Stop following. v may be NULL. */
@@ -69,7 +72,7 @@ void pfs_served_volume_unfollow(struct pfs_served_volume *v);
 int pfs_served_volume_reach(struct pfs_served_volume *v, uint32_t branch, pfs_lsn lsn) PFS_MUST_USE;
 /* Let a pageserver carry out a request of the control socket (JSON). The caller frees *answer. On
  * return, the volume's catalog has the changes. text NULL: only fetch the catalog if it is newer.
- * h may be NULL. Errors: those of pfs_caller; PFS_EIO it is unknown whether the request was
+ * vol may be NULL. Errors: those of pfs_caller; PFS_EIO it is unknown whether the request was
  * carried out. */
 int pfs_served_volume_request(struct pfs_served_volume *v, struct pfs_volume *vol, const char *text,
                               char **answer) PFS_MUST_USE;
@@ -82,8 +85,8 @@ int pfs_served_volume_confirm(struct pfs_served_volume *v, struct pfs_volume *vo
 /* Whether the owner that has answered last knows the field "as" of requests. v may be NULL. */
 bool pfs_served_volume_checks_users(const struct pfs_served_volume *v);
 
-/* Requests for a program that mounts nothing, and has neither directory nor history. It keeps the
- * catalog itself, which is all zeros at first. */
+/* Requests for a program that mounts nothing, and has neither directory nor history. The caller
+ * keeps its own catalog, which is all zeros at first. */
 int pfs_served_volume_connect(const struct pfs_served_volume_config *config,
                               struct pfs_served_volume **out) PFS_MUST_USE;
 int pfs_served_volume_ask(struct pfs_served_volume *v, struct pfs_catalog *catalog,

@@ -1,6 +1,6 @@
 /* A mount's lease on the states that it reads through a pageserver (calls.h, KEEP): those that its
- * stores stand on, and those that are pinned in its volume. One call names them all, whenever they
- * have changed, and every quarter of PFS_SERVED_KEEP_S. Threads: any, except where noted. */
+ * stores are based on, and those that are pinned in its volume. One call names them all, whenever
+ * they have changed, and every quarter of PFS_SERVED_KEEP_S. Threads: any, except where noted. */
 #ifndef PFS_SERVE_STATE_LEASE_H
 #define PFS_SERVE_STATE_LEASE_H
 
@@ -11,7 +11,7 @@
 
 struct pfs_volume;
 
-/* A state that a store stands on; embedded in its user. */
+/* A state on the pageserver that a store is based on; embedded in its user. */
 struct pfs_leased {
     struct pfs_leased *next, **prev;
     uint32_t branch;
@@ -21,7 +21,7 @@ struct pfs_leased {
 struct pfs_state_lease {
     struct pfs_caller *caller;
     uint64_t id;
-    pthread_mutex_t mu; /* a leaf; guards the next four */
+    pthread_mutex_t mu; /* a leaf lock; guards the next four fields */
     uint64_t epoch;     /* of the last list */
     uint64_t settled;   /* all STATE calls of earlier epochs have ended */
     unsigned asking;    /* STATE calls under way */
@@ -52,14 +52,14 @@ uint64_t pfs_state_lease_renew(struct pfs_state_lease *l);
 int pfs_state_lease_start(struct pfs_state_lease *l, struct pfs_volume *vol,
                           struct pfs_workers *workers) PFS_MUST_USE;
 void pfs_state_lease_stop(struct pfs_state_lease *l);
-/* A pin of the volume has come or gone. Never waits. */
+/* Report that a pin of the volume was added or removed. Never waits. */
 void pfs_state_lease_changed(struct pfs_state_lease *l);
 
-/* Put the lease into a STATE call that is about to be made. When it has ended, call
- * pfs_state_lease_asked() with the state that it has brought, or NULL. */
+/* Put the lease into a STATE call that is about to be made. When the call has finished, call
+ * pfs_state_lease_asked() with the state that it has returned, or NULL. */
 void pfs_state_lease_asks(struct pfs_state_lease *l, struct pfs_call *call);
 void pfs_state_lease_asked(struct pfs_state_lease *l, struct pfs_leased *state);
-/* That state is no longer needed. */
+/* Remove a state that is no longer needed from the lease. */
 void pfs_state_lease_drop(struct pfs_state_lease *l, struct pfs_leased *state);
 
 #endif

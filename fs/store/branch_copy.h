@@ -1,6 +1,7 @@
 /* One copy of a branch's versions, opened for a repair: the volume's own, a generation of its
  * backup, or what a machine has on its disk. It is only a list of runs, any part of which may be
- * missing or damaged. Journal that continues it becomes further runs. Threads: one at a time. */
+ * missing or damaged. Journal records that continue the copy are converted to further runs.
+ * Threads: one at a time. */
 #ifndef PFS_STORE_BRANCH_COPY_H
 #define PFS_STORE_BRANCH_COPY_H
 
@@ -9,15 +10,15 @@
 #include "fs/store/merge/retain.h"
 #include "wal/segment.h"
 
-/* Where the layers of a copy are. All is borrowed. */
+/* Where the layers of a copy are. All fields are borrowed. */
 struct pfs_layer_places {
     struct pfs_io *files;   /* a volume's directory; or NULL */
     struct pfs_io *objects; /* or NULL */
-    struct pfs_io *scratch; /* a directory for the layers that a repair makes */
+    struct pfs_io *scratch; /* a directory for the layers that a repair creates */
     struct pfs_block_cache *cache;
 };
 
-/* Zeros may be released. */
+/* A zeroed struct may be passed to pfs_branch_copy_release(). */
 struct pfs_branch_copy {
     const struct pfs_manifest *manifest; /* borrowed */
     struct pfs_layer_places places;
@@ -25,7 +26,7 @@ struct pfs_branch_copy {
     struct pfs_run **runs;  /* newest first */
     unsigned n_runs;
     pfs_lsn end;
-    uint64_t prev; /* checksum of the record that ends there; 0: not known */
+    uint64_t prev; /* checksum of the record that ends at `end`; 0: not known */
 };
 
 /* The caller releases *out, also after an error. Errors: PFS_ENOMEM, PFS_EIO, PFS_EVERSION. */
@@ -35,8 +36,8 @@ int pfs_branch_copy_open(const struct pfs_manifest *manifest, const struct pfs_l
 void pfs_branch_copy_release(struct pfs_branch_copy *copy);
 
 /* Add a run of the records that continue the copy, up to `limit` or the first that isn't valid.
- * bytes: len bytes of journal from copy->end on, within one segment. If none continues it, the copy
- * stays as it is. Errors: those of writing a layer. */
+ * bytes: len bytes of journal from copy->end on, within one segment. If no record continues the
+ * copy, it is unchanged. Errors: those of writing a layer. */
 int pfs_branch_copy_append(struct pfs_branch_copy *copy, const struct pfs_segment_id *id,
                            const void *bytes, size_t len, pfs_lsn limit) PFS_MUST_USE;
 
@@ -51,8 +52,9 @@ int pfs_branch_copy_find(const struct pfs_branch_copy *copy, const struct pfs_ke
                          struct pfs_version_digest *out) PFS_MUST_USE;
 
 /* Find an LSN up to which another copy is known to have the same history; 0: there is none. Copies
- * that have diverged use the same LSNs for different records, so this takes the same record, or the
- * same time mark: each writer puts one into its first record. Errors: PFS_EIO, PFS_ENOMEM. */
+ * that have diverged use the same LSNs for different records, so both copies must have the same
+ * record, or the same time mark. Each writer puts a time mark into its first record. Errors:
+ * PFS_EIO, PFS_ENOMEM. */
 int pfs_branch_copy_common(const struct pfs_branch_copy *copy, const struct pfs_branch_copy *other,
                            pfs_lsn *out) PFS_MUST_USE;
 

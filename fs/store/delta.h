@@ -1,5 +1,5 @@
 /* Deltas: how a page differs from its previous version. A delta is a sequence of steps, applied in
- * order, so two deltas in a row are one. Numbers are little-endian.
+ * order, so the concatenation of two deltas is also a delta. Numbers are little-endian.
  *
  *   range   off u16    | len u16   | len bytes
  *   moves   0xffff u16 | 6 * n u16 | n times: to u16 | from u16 | len u16
@@ -9,7 +9,8 @@
  * a step copy from the page as it was before the step.
  *
  * Programs before 0.4 don't know moves, and refuse a volume that may have them (the setting
- * delta_moves). If one meets them all the same, it sees a range outside the page, and fails. */
+ * delta_moves). If such a program reads a move anyway, it sees a range outside the page, and
+ * fails. */
 #ifndef PFS_STORE_DELTA_H
 #define PFS_STORE_DELTA_H
 
@@ -19,27 +20,28 @@
 
 #include "base/err.h"
 
-/* The depth of a page's newest version is a promise: reading it takes at most so many deltas of its
- * store, however merges store it later. A delta is one deeper than its base, and at this depth the
- * next version is written whole. So writers needn't know what merges do. */
+/* The depth of a page's newest version is an upper bound on the number of deltas from its store
+ * that a read must apply, however merges store the page later. A delta is one deeper than its base,
+ * and at this maximum depth the next version is written whole. So writers needn't know what merges
+ * do. */
 #define PFS_DELTA_DEPTH_MAX 16
 
 /* The depth of a page that is journaled whole only because its previous version isn't at hand. It
  * lets merges, which have that version, store the difference after all (repack.h). */
 #define PFS_DELTA_DEPTH_SPARE (PFS_DELTA_DEPTH_MAX / 2)
 
-/* A chain also ends before reading it would take more layers than this, and when its deltas add up
- * to so many pages. */
+/* A chain of deltas also ends before a read would need more than PFS_DELTA_LAYERS_MAX layers, and
+ * when its deltas add up to the size of PFS_DELTA_PAGES_MAX pages. */
 #define PFS_DELTA_LAYERS_MAX 3
 #define PFS_DELTA_PAGES_MAX  2
 
-/* A served writer can't count layers. Instead, a base from the pageserver counts as this much
- * deeper, so a chain has at most four such bases. */
+/* A writer whose layers are on a pageserver can't count them. Instead, a base from the pageserver
+ * counts as this much deeper, so a chain has at most four such bases. */
 #define PFS_DELTA_DEPTH_SERVED 3
 
-/* Write the delta from old_page to new_page (page_size bytes each) to out; `moves` allows those.
- * Returns the length, or 0 if it would exceed cap. Equal pages give one empty range, so the length
- * is 0 only in that case. */
+/* Write the delta from `old_page` to `new_page` (`page_size` bytes each) to `out`. The delta may
+ * contain moves if `moves` is set. Returns the length, or 0 if it would exceed `cap`. Equal pages
+ * give one empty range, so 0 always means that the delta doesn't fit. */
 size_t pfs_delta_encode(const void *old_page, const void *new_page, size_t page_size, bool moves,
                         void *out, size_t cap);
 

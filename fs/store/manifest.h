@@ -71,7 +71,7 @@ struct pfs_manifest_run {
     struct pfs_manifest_layer *layers; /* heap */
 };
 
-/* A sampled version, which stands for so many bytes of layers. */
+/* A sampled version, which represents `bytes` bytes of layers. */
 struct pfs_probe {
     struct pfs_key key;
     pfs_lsn from, to; /* it is visible in [from, to); PFS_LSN_MAX: it still is */
@@ -110,7 +110,8 @@ struct pfs_manifest {
     pfs_lsn horizon;
     uint64_t next_ino;
     uint64_t next_layer;
-    uint64_t given_up[PFS_GIVEN_UP_MAX]; /* newest first, up to a zero */
+    /* Checksums of damaged layers; newest first, zero-terminated. */
+    uint64_t given_up[PFS_GIVEN_UP_MAX];
     unsigned n_runs;
     struct pfs_manifest_run *runs;  /* heap */
     struct pfs_manifest_run *merge; /* heap, or NULL: no merge is running */
@@ -138,7 +139,8 @@ void pfs_manifest_run_release(struct pfs_manifest_run *run);
 
 /* The LSN at which the runs begin: `start`, or less if there are copies of what ancestors wrote. */
 pfs_lsn pfs_manifest_begin(const struct pfs_manifest *m);
-/* Whether the running merge makes such a copy, to be put below the existing runs. */
+/* Whether the running merge copies what ancestors wrote (store_inherit.c), into a run that goes
+ * below the existing runs. */
 bool pfs_manifest_copies(const struct pfs_manifest *m);
 
 /* Compute the manifest in which the running merge replaces the runs that it merges, runs[*first_out
@@ -162,7 +164,8 @@ bool pfs_manifest_has_given_up(const struct pfs_manifest *m, uint64_t checksum);
 /* Whether the manifest lists a layer with this number. */
 bool pfs_manifest_names(const struct pfs_manifest *m, uint64_t number);
 
-/* The same for many numbers, without a search through all layers for each. The caller frees `at`.
+/* The set of a manifest's layer numbers. For many lookups it is faster than pfs_manifest_names(),
+ * which searches all layers each time. The caller frees `at`.
  * Errors: PFS_ENOMEM. */
 struct pfs_layer_numbers {
     uint64_t *at;

@@ -57,7 +57,8 @@ const struct pfs_mem_version *pfs_memtable_next(const struct pfs_mem_version *v)
 pfs_lsn pfs_memtable_start(const struct pfs_memtable *mt); /* all versions are after this */
 size_t pfs_memtable_bytes(const struct pfs_memtable *mt);
 uint64_t pfs_memtable_count(const struct pfs_memtable *mt);
-/* Whether all memtables together take too much memory, and this one isn't smaller than most. */
+/* Whether all memtables together take too much memory, and this one has at least their average
+ * size. */
 bool pfs_memtable_is_surplus(const struct pfs_memtable *mt);
 
 #endif

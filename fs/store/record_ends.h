@@ -1,5 +1,5 @@
 /* Remembers where records end after their journal was deleted, so that an LSN given by a user can
- * be rounded down to the end of a record, and the user be told.
+ * be rounded down to the end of a record, and the result reported.
  *
  *   key        a    b    value
  *   ---------  ---  ---  ------------------------------------------------------------------------

@@ -24,8 +24,8 @@ struct pfs_source_set {
     unsigned n_memtables, n_runs;
     struct pfs_layers *layers; /* below the memtables */
     struct pfs_run **runs;     /* of the layers, newest first; for the code that creates them */
-    /* Where a search for what isn't in these sources goes on: an ancestor, and the LSN up to which
-     * it is visible. NULL: there is nothing older. */
+    /* The ancestor in which a search continues if these sources lack the key, and the LSN up to
+     * which that ancestor is visible. NULL: there is nothing older. */
     struct pfs_store *below;
     pfs_lsn below_lsn;
     struct pfs_memtable_ref *memtables[];

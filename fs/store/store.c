@@ -283,7 +283,8 @@ pfs_lsn pfs_store_clamp(const struct pfs_store *s, pfs_lsn lsn)
     return pfs_min64(lsn, s->head);
 }
 
-/* Wait for a flush to make room. The caller holds commit_mu, which is released while waiting. */
+/* Wait for a flush to free a memtable. The caller holds commit_mu, which is released while
+ * waiting. */
 static int stall(struct pfs_store *s)
 {
     uint64_t round;
@@ -316,8 +317,8 @@ static int stall(struct pfs_store *s)
     return err ? pfs_fail(err, "the memtable can't be flushed: %s", pfs_err_text(err)) : 0;
 }
 
-/* Make room in the active memtable. The caller holds commit_mu. While flushes fail for lack of
- * space, operations that free space may still use the full memtable, up to twice its normal
+/* Ensure that the active memtable isn't full. The caller holds commit_mu. While flushes fail for
+ * lack of space, operations that free space may still use the full memtable, up to twice its normal
  * size. */
 static int make_room(struct pfs_store *s, enum pfs_op op)
 {
@@ -349,8 +350,8 @@ static int reserve_and_append(struct pfs_store *s, enum pfs_op op, struct pfs_en
     return err ? err : pfs_journal_append(s->journal, op, entries, n_entries, end);
 }
 
-/* Append the entries to the journal. If a time mark is due, it is added behind them, where
- * `entries` has room for one more, and *n_entries counts it. The caller holds commit_mu. */
+/* Append the entries to the journal. If a time mark is due, it is added after them and counted in
+ * *n_entries, so `entries` must have one spare element. The caller holds commit_mu. */
 static int append(struct pfs_store *s, enum pfs_op op, struct pfs_entry *entries,
                   unsigned *n_entries, unsigned char mark[PFS_TIME_MARK_BYTES], pfs_lsn *end)
 {

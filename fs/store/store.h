@@ -41,9 +41,9 @@ enum pfs_store_role {
     PFS_STORE_READER, /* shows what is committed when it is opened, and changes no file */
 };
 
-/* What a branch hasn't written itself, it reads from its parent as it was at `fork`. LSNs continue:
- * the branch's own journal begins at `start`, the first byte of a segment at or past the fork. So
- * each LSN in its history tells which of them wrote it. */
+/* A branch reads the data that it hasn't written itself from its parent as it was at `fork`. LSNs
+ * continue: the branch's own journal begins at `start`, the first byte of a segment at or past the
+ * fork. So each LSN in its history identifies the branch that wrote it. */
 struct pfs_store_config {
     struct pfs_io *io; /* borrowed */
     const char *dir;   /* the branch's directory below io: "branches/1" */
@@ -53,11 +53,12 @@ struct pfs_store_config {
     enum pfs_store_role role;
     /* Flush, merge and prepare segments in the background; otherwise only on request. */
     bool background;
-    struct pfs_workers *workers;  /* borrowed: for that work; NULL: the default pool */
-    size_t memtable_bytes;        /* index memory before a memtable is frozen (0: default 24 MiB) */
-    uint64_t flush_journal_bytes; /* journal before it is frozen (0: default 256 MiB) */
-    uint64_t rest_ns;   /* this long after its last write, it keeps no unused segments (0: never) */
-    size_t cache_bytes; /* decompressed blocks (0: default 32 MiB) */
+    struct pfs_workers *workers; /* borrowed: for background work; NULL: the default pool */
+    size_t memtable_bytes;       /* index memory before a memtable is frozen (0: default 24 MiB) */
+    /* Journal bytes before a memtable is frozen (0: default 256 MiB). */
+    uint64_t flush_journal_bytes;
+    uint64_t rest_ns; /* delete spare journal segments this long after the last write (0: never) */
+    size_t cache_bytes;       /* decompressed blocks (0: default 32 MiB) */
     uint32_t segment_bytes;   /* of the journal: 0 except in tests, see wal/segment.h */
     struct pfs_store *parent; /* borrowed; must outlive the store; NULL: there is none */
     pfs_lsn fork;             /* the parent is visible up to here */
@@ -66,7 +67,7 @@ struct pfs_store_config {
     uint64_t first_ino;       /* for a new branch; 0: 2 */
     struct pfs_block_cache *cache;       /* borrowed, shared by stores; NULL: create one */
     struct pfs_index_memory *index;      /* borrowed, shared by stores; NULL: none */
-    const struct pfs_liveness *liveness; /* tells which pages are hidden (liveness.h); NULL: none */
+    const struct pfs_liveness *liveness; /* finds hidden pages (liveness.h); NULL: none */
     uint64_t layer_bytes; /* raw size at which a merge starts another layer (0: 128 MiB) */
     /* The volume's replication (wal/replica.h), borrowed. It decides what is durable: opening and
      * syncing wait for it, and the local journal files are a cache. NULL: there is none. */
@@ -75,10 +76,10 @@ struct pfs_store_config {
      * known to be committed is shown. */
     bool replicated;
     bool if_free;     /* a writer fails with PFS_EBUSY instead of fencing another one */
-    bool fresh;       /* the start of its journal wasn't recorded there yet */
+    bool fresh;       /* the start of the journal hasn't been recorded on the safekeepers yet */
     uint64_t mark_ns; /* minimum time between time marks (0: 100 ms; UINT64_MAX: no marks) */
     pfs_lsn hold; /* keep journal from here on until it was uploaded (store_mirror.h); 0: don't */
-    pfs_lsn uploaded; /* how far object storage shows the branch; 0: not at all */
+    pfs_lsn uploaded; /* object storage has the branch up to here; 0: nothing is uploaded */
     /* Borrowed: object storage as files, including layers (pfs_manifest_object_name()). Layers
      * without a local file are read from there. NULL: all layers are local. */
     struct pfs_io *remote_io;
@@ -87,19 +88,22 @@ struct pfs_store_config {
      * from the committed journal. Then `parent` is NULL, and `dir` contains only journal, for a
      * reader not even that. NULL: the store has its own layers. */
     struct pfs_layers_server *server;
-    /* For a reader with a server: a writer's store is about to replace it. So it asks for its first
-     * state as a writer does, which the server keeps no longer than it is used. */
+    /* For a reader with a `server`: a writer's store is about to replace this store. So the reader
+     * requests its first state as a writer does, and the server keeps that state only while it is
+     * in use. */
     bool precedes_writer;
-    /* What it merges is thrown away, as on a standby, so reads are no reason to merge. */
+    /* Merged layers will be discarded, as on a standby, so don't merge just to speed up reads. */
     bool layers_are_temporary;
     const atomic_bool *delta_moves; /* borrowed: new deltas may contain moves; NULL: no */
-    const atomic_uint *layer_style; /* likewise: of new layers (layer.h) */
+    const atomic_uint *layer_style; /* borrowed: the style of new layers (layer.h); NULL: 0 */
     /* Asked before each commit that frees no space; its error refuses the commit. May be NULL. */
     int (*may_grow)(void *ctx, uint32_t branch_id);
-    /* The bytes of the disk's room that the branch leaves to others (reserve.h). May be NULL. */
+    /* Returns how many bytes of free disk space the branch must leave to other branches
+     * (reserve.h). May be NULL. */
     uint64_t (*headroom)(void *ctx, uint32_t branch_id);
-    /* Up to which LSN a backup has the branch's layers, which reads are then no reason to merge.
-     * It may wait for object storage, and can be canceled. NULL: there are no backups. */
+    /* Returns the LSN up to which a backup has the branch's layers. Those layers aren't merged just
+     * to speed up reads. The call may wait for object storage, and can be canceled. NULL: there are
+     * no backups. */
     pfs_lsn (*backed_up)(void *ctx, uint32_t branch_id);
     /* Called after each commit, and when the layers have changed, perhaps under the store's locks.
      * It must be as cheap as pfs_task_nudge(). May be NULL. */
@@ -138,11 +142,12 @@ int pfs_store_close(struct pfs_store *store);
 void pfs_store_abandon(struct pfs_store *store);
 
 /* Find a committed LSN of a follower's journal that covers all that was acknowledged before the
- * call (wal/replica.h). Waits while it can't. Errors: PFS_ECANCELED, PFS_ENOMEM. Threads: any. */
+ * call (wal/replica.h). Waits until such an LSN can be determined. Errors: PFS_ECANCELED,
+ * PFS_ENOMEM. Threads: any. */
 int pfs_store_barrier(struct pfs_store *store, pfs_lsn *out) PFS_MUST_USE;
-/* Fetch and apply committed records, at least up to lsn (0: up to a barrier). A long
- * way is made in pieces, each of which is flushed before the next. Errors: those of fetching
- * (wal/replica.h) and of recovery; PFS_EAGAIN the disk has no room for it now. Threads: any,
+/* Fetch and apply committed records, at least up to lsn (0: up to a barrier). A large backlog is
+ * applied in pieces, each of which is flushed before the next. Errors: those of fetching
+ * (wal/replica.h) and of recovery; PFS_EAGAIN there isn't enough disk space now. Threads: any,
  * alongside readers. */
 int pfs_store_follow(struct pfs_store *store, pfs_lsn lsn) PFS_MUST_USE;
 /* Apply a piece of committed journal that the caller has: [begin, end), verified whole records and
@@ -206,16 +211,16 @@ struct pfs_page_version {
  * without reading data). Holes and zeros read as zeros. The tree applies truncations. */
 int pfs_store_read_page(struct pfs_store *store, uint64_t ino, uint64_t block, pfs_lsn lsn,
                         void *page, struct pfs_page_version *version_out) PFS_MUST_USE;
-/* The same, within a long read that began at the page `first` and goes upward. Blocks that it has
- * used up take no room in the cache. */
+/* Like pfs_store_read_page(), as part of a long sequential read that began at the page `first`.
+ * Blocks that this read has finished with aren't kept in the cache. */
 int pfs_store_sweep_page(struct pfs_store *store, uint64_t ino, uint64_t first, uint64_t block,
                          pfs_lsn lsn, void *page,
                          struct pfs_page_version *version_out) PFS_MUST_USE;
 
 /* Read the newest version of a page, to journal the next one as a delta. Never waits for a busy
- * disk or the network (base/blocking.h). Returns false if the page would take that, can't be
- * read, or its chain must end (delta.h). The tree applies truncations. Threads: any; the caller
- * keeps others from writing the page. */
+ * disk or the network (base/blocking.h). Returns false if the read would have to wait, if it fails,
+ * or if the page's chain of deltas must end (delta.h). The tree applies truncations. Threads: any;
+ * the caller keeps others from writing the page. */
 bool pfs_store_delta_base(struct pfs_store *store, uint64_t ino, uint64_t block, void *page,
                           struct pfs_page_version *version_out);
 /* Whether new deltas may contain moves. */
@@ -233,16 +238,18 @@ typedef int pfs_versions_cb(void *ctx, const struct pfs_page_version *version);
 int pfs_store_versions(struct pfs_store *store, const struct pfs_key *key, pfs_lsn from, pfs_lsn to,
                        pfs_versions_cb *cb, void *ctx) PFS_MUST_USE;
 
-/* Find the end of the last record that ends at or below lsn (<= head). The head is such an end. If
- * a child has no records yet, its fork, or what that was rounded to, is one. For history flushed
- * before layers recorded these ends, lsn is returned unchanged, which shows the same state. */
+/* Find the end of the last record that ends at or below lsn (<= head). The head counts as the end
+ * of a record. So does the fork, or the LSN that it was rounded to, of a child that has no records
+ * yet. For history flushed before layers recorded these ends, lsn is returned unchanged, which
+ * shows the same state. */
 int pfs_store_round(struct pfs_store *store, pfs_lsn lsn, pfs_lsn *out) PFS_MUST_USE;
 
 /* --- scans: the newest version at lsn of each key in [from, to], without deletes -------------- */
 
 struct pfs_scan;
 
-/* Ownership: the caller ends *out. A scan pins what it reads, so keep it short. */
+/* Ownership: the caller frees *out with pfs_scan_end(). A scan pins what it reads, so keep it
+ * short. */
 int pfs_scan_begin(struct pfs_store *store, const struct pfs_key *from, const struct pfs_key *to,
                    pfs_lsn lsn, struct pfs_scan **out) PFS_MUST_USE;
 /* Scan for changes instead: the keys with a version in (lsn_from, lsn_to], each with its newest
@@ -275,7 +282,7 @@ void pfs_store_set_ceiling(struct pfs_store *store, pfs_lsn ceiling);
 pfs_lsn pfs_store_last_kept(const struct pfs_store *store);
 
 /* Every LSN at or above this can be read; below it, only pinned ones. For a child it is never below
- * its start, because the rest is up to its parent. */
+ * its start, because the parent decides which earlier LSNs are kept. */
 pfs_lsn pfs_store_horizon(const struct pfs_store *store);
 
 /* Whether an earlier head, which nobody has pinned, may be gone: it is below the horizon, or below
@@ -314,20 +321,21 @@ void pfs_store_layers(struct pfs_store *store, pfs_store_layer_cb *cb, void *ctx
  * Threads: any, alongside all other calls. */
 int pfs_store_evict_layer(struct pfs_store *store, uint64_t number) PFS_MUST_USE;
 
-/* For a writer whose layers are on a pageserver: check that its disk has room for so many bytes.
+/* For a writer whose layers are on a pageserver: check that the pageserver has `bytes` of free disk
+ * space.
  * Errors: PFS_ENOSPC; those of the pageserver. Threads: any. */
 int pfs_store_check_granted(struct pfs_store *store, uint64_t bytes) PFS_MUST_USE;
-/* The disk is short of room: remove replaced layers, and flush if that frees some. The store has a
- * reserve, and isn't a reader. Threads: any. */
+/* Call this when disk space is low: removes replaced layers, and flushes if that frees space. The
+ * store must have a reserve, and must not be a reader. Threads: any. */
 void pfs_store_free_space(struct pfs_store *store);
 /* Delete the files that the journal keeps for reuse. Returns whether there were any. */
 bool pfs_store_drop_spares(struct pfs_store *store);
 
 /* How many stores a read may have to search: the branch's own, and those of ancestors. */
 unsigned pfs_store_chain(struct pfs_store *store);
-/* If these are more than `max` (>= 2), have one of them copy what some of the others contain
- * (store_inherit.c). Merges do this: those in the background, or else pfs_store_compact() of that
- * store. Threads: any. */
+/* If a read may have to search more than `max` (>= 2) stores, have one of these stores copy what
+ * some of the others contain (store_inherit.c). The copy is created by that store's background
+ * merges, or else by pfs_store_compact() on it. Threads: any. */
 void pfs_store_shorten_chain(struct pfs_store *store, unsigned max);
 
 /* Estimate how many bytes of layers a full compaction would free with this rule. It reads samples,
@@ -371,7 +379,8 @@ struct pfs_store_stats {
 };
 /* The size of a branch: its layers, and the journal that isn't in them yet. */
 uint64_t pfs_store_own_bytes(const struct pfs_store_stats *stats);
-/* In the order of the JSON; the last one has no name. */
+/* Describes the fields of struct pfs_store_stats, in the order of the JSON output. The last entry
+ * has no name. */
 extern const struct pfs_metric pfs_store_metrics[];
 
 /* For a view, only its LSN, the branch's next_ino and the disk space are set; the rest is 0. */

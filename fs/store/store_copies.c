@@ -1,7 +1,8 @@
-/* Hands the pages that a served store has written to the copies on this machine's disk (struct
- * pfs_page_copies), so that they needn't be fetched when their memtable is gone. A copy is only a
- * guess, so whatever fails here is left out. So is the rest if that disk is too slow: the memtable
- * can't be dropped meanwhile, and commits must not wait for it. */
+/* Copies the pages that a served store has written to the cache on this machine's disk (struct
+ * pfs_page_copies), so that they needn't be fetched from the pageserver when their memtable is
+ * gone. The cache is best-effort, so a page that can't be copied is skipped. If the disk is too
+ * slow, all remaining pages are skipped: the memtable can't be dropped during the copy, and commits
+ * must not wait for it. */
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>

@@ -92,7 +92,7 @@ int pfs_store_reserve_run(struct pfs_store *s)
     return runs ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
 }
 
-/* Allocate room for one more run and one more retired memtable. */
+/* Allocate slots for one more run and one more retired memtable. */
 static int reserve(struct pfs_store *s)
 {
     struct pfs_memtable_ref **retired =

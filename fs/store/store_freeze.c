@@ -1,5 +1,5 @@
-/* Memtables from their first record until they wait for a flush, and the sources of versions that
- * readers use meanwhile. */
+/* Creates memtables, freezes them for a flush, and publishes the source sets (source_set.h) through
+ * which readers see them. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -42,7 +42,7 @@ struct pfs_collection {
     pfs_lsn to;           /* the end of the current run; PFS_LSN_MAX at first, 0 when it is done */
     struct pfs_key after; /* if `any`: the last key of that run's last processed layer */
     bool any, more;       /* more: that run has further layers */
-    bool lacked;          /* there was no room for what stays of some layer */
+    bool lacked;          /* there was no disk space to rewrite some layer */
     bool spares_cold;     /* download a layer only if a sample of it shows garbage */
     const struct pfs_retain *rule; /* borrowed; NULL: the store's */
 };
@@ -61,7 +61,8 @@ struct pfs_store {
     _Atomic(struct pfs_journal *) journal;
     /* The journal from before the store became the writer; may still have readers. */
     struct pfs_journal *followed;
-    /* Of the journal; NULL: it isn't replicated, or another machine is the writer. */
+    /* The journal's replica on the safekeepers. NULL: the journal isn't replicated, or another
+     * machine is the writer. */
     _Atomic(struct pfs_replica *) replica;
 
     pthread_mutex_t follow_mu; /* held while records written by others are added */
@@ -84,15 +85,16 @@ struct pfs_store {
         _Atomic uint64_t counters[PFS_STORE_N_COUNTERS];
     };
     _Atomic uint64_t next_ino;
-    struct pfs_time_mark mark; /* guarded by commit_mu: the newest one; lsn 0: there is none yet */
+    struct pfs_time_mark mark; /* guarded by commit_mu: the newest time mark; lsn 0: none yet */
     atomic_bool mark_known;    /* written under commit_mu: `mark` is valid */
-    /* Guarded by commit_mu: monotonic time from which the next one may be made. */
+    /* Guarded by commit_mu: monotonic time at which the next time mark is due. */
     uint64_t mark_due_ns;
     /* Guarded by commit_mu: when `mark` was made; 0: before the store was opened. */
     uint64_t mark_boot_ns;
-    /* Guarded by commit_mu: the same two for the mark being made. */
+    /* Guarded by commit_mu: `mark_due_ns` and `mark_boot_ns` for the mark that is being
+     * committed. */
     uint64_t next_mark_due_ns, next_mark_boot_ns;
-    _Atomic uint64_t pg_lsn; /* as reported; marks contain it up to mark.pg_lsn */
+    _Atomic uint64_t pg_lsn; /* from pfs_store_note_pg_lsn(); recorded in marks up to mark.pg_lsn */
 
     pthread_mutex_t sources_mu;
     struct pfs_source_set *sources; /* guarded by sources_mu */
@@ -102,12 +104,12 @@ struct pfs_store {
 
     struct pfs_layers
         *served; /* guarded by sources_mu: the layers of config.server; NULL: there is none */
-    _Atomic uint64_t asked_ns;  /* when it was last requested */
-    _Atomic pfs_lsn served_end; /* the server had everything below then */
+    _Atomic uint64_t asked_ns;  /* when `served` was last requested from the server */
+    _Atomic pfs_lsn served_end; /* at that request, the server had everything below this */
     atomic_bool slowed;         /* writers wait for the server; this was logged */
     pfs_lsn copied;             /* guarded by flush_mu: see pfs_store_copy_pages() */
     pfs_lsn copied_early;       /* guarded by flush_mu: see pfs_store_copy_if_due() */
-    uint64_t copied_ns;         /* guarded by flush_mu: when that was */
+    uint64_t copied_ns;         /* guarded by flush_mu: when pages were last copied */
 
     pthread_mutex_t flush_mu;
     pthread_mutex_t manifest_mu;
@@ -124,7 +126,8 @@ struct pfs_store {
     /* Guarded by compact_mu: replaced by merges, but maybe still being read. */
     struct pfs_run **replaced;
     unsigned n_replaced; /* guarded by compact_mu */
-    bool told_of_backup; /* guarded by compact_mu: that one holds merges back was logged */
+    /* Guarded by compact_mu: we have logged that a backup prevents merges for reads. */
+    bool told_of_backup;
     struct pfs_task compactor;
     atomic_bool compact_stop; /* the store is being closed */
     atomic_int compact_error; /* of the last background merge */
@@ -139,29 +142,35 @@ struct pfs_store {
     _Atomic uint64_t merge_done, merge_total;
     _Atomic uint64_t collected;  /* hash of the rule with which the compactor last collected */
     _Atomic uint64_t collect_ns; /* monotonic: the next automatic collection isn't before this */
-    /* pfs_store_reclaim(): the horizon at the last time, and the two steps that it asks for. */
+    /* For pfs_store_reclaim(): the horizon at its last call, and flags for the two steps that it
+     * requests, a flush and then a full merge. */
     _Atomic pfs_lsn reclaimed;
     atomic_bool is_reclaiming, flush_wanted, merge_all_wanted;
-    atomic_bool reclaim_merges;           /* the second step is wanted */
+    atomic_bool reclaim_merges;           /* history has expired, so the full merge is needed */
     atomic_uint space_waiters;            /* writers that wait for compact_mu, or collect */
     struct {                              /* store_garbage.c */
-        struct pfs_collection collection; /* only for the compactor, like the next two */
-        uint64_t began_bytes;             /* of layers at the last look; 0: it began none */
-        uint64_t urgent_bytes;            /* of layers: the writers outrun that collection */
-        _Atomic uint64_t sampled;   /* stands for the rule and the layers at the last sample */
-        _Atomic uint64_t sample_ns; /* monotonic: the next one isn't before this */
-        atomic_bool is_urgent;      /* they do, or most of the layers are garbage */
+        struct pfs_collection collection; /* used only by the compactor, like the next two */
+        /* Size of the layers at the last check for garbage; 0: that check started no collection. */
+        uint64_t began_bytes;
+        /* If the layers grow beyond this size, writers are outpacing the collection. */
+        uint64_t urgent_bytes;
+        _Atomic uint64_t sampled;   /* identifies the rule and the layers at the last sample */
+        _Atomic uint64_t sample_ns; /* monotonic: earliest time for the next sample */
+        /* Writers outpace the collection, or the layers are mostly garbage. */
+        atomic_bool is_urgent;
     } garbage;
 
-    /* store_prune.h: the closed forks up to a zero, which include those of the manifest. */
+    /* The closed forks (store_prune.h), zero-terminated. They include those in the manifest. */
     _Atomic pfs_lsn closed_forks[PFS_CLOSED_FORKS_MAX];
-    uint64_t stamped_layout; /* guarded by manifest_mu; 0: it wasn't stamped since it was opened */
+    /* Guarded by manifest_mu: the layout at the last pfs_store_stamp(); 0: the store hasn't been
+     * stamped since it was opened. */
+    uint64_t stamped_layout;
 
     _Atomic pfs_lsn inherit_from; /* copy what ancestors wrote from here on; 0: nothing */
 
     _Atomic uint64_t touched[PFS_TOUCHED_MAX];
     pfs_lsn holds[PFS_HOLD_LIMIT]; /* guarded by flush_mu: the journal is kept from there on */
-    atomic_uint served_backlog;    /* as the pageserver has last told it */
+    atomic_uint served_backlog;    /* the merge backlog that the pageserver last reported */
     _Atomic uint64_t drag_ns;      /* each commit is delayed by this */
     /* Guarded by flush_mu: flushed memtables, oldest first, that may still have readers, who also
      * need their journal. */
@@ -171,8 +180,8 @@ struct pfs_store {
 
     struct {                /* pfs_store_upload_backlog() */
         pthread_mutex_t mu; /* held while one header is read from the journal */
-        pfs_lsn end;        /* guarded by mu, like since_ns: of what is uploaded */
-        uint64_t since_ns;  /* the time of the record after that; 0: not read yet */
+        pfs_lsn end;        /* guarded by mu, like since_ns: end of the uploaded journal */
+        uint64_t since_ns;  /* the time of the first record after `end`; 0: not read yet */
     } upload;
 
     pthread_mutex_t stall_mu;
@@ -182,32 +191,36 @@ struct pfs_store {
 
     struct pfs_task upkeep, renewal;
     /* Only for the upkeep task: */
-    uint64_t sync_ns;     /* it syncs the journal no earlier */
-    pfs_lsn upkeep_moved; /* head plus flushed at its last run */
-    pfs_lsn upkeep_head;  /* the head at that run, */
-    uint64_t written_ns;  /* and when a run has last seen it move */
-    int upkeep_error;     /* of its last flush */
+    uint64_t sync_ns;     /* earliest time for the next sync of the journal */
+    pfs_lsn upkeep_moved; /* `head` plus `flushed` at the task's last run */
+    pfs_lsn upkeep_head;  /* the head at the task's last run */
+    uint64_t written_ns;  /* when the task last saw the head move */
+    int upkeep_error;     /* result of the task's last flush */
 
     struct pfs_reserve_store journaled; /* head NULL: it isn't counted in config.reserve */
     _Atomic pfs_lsn room_until;         /* ordinary writes have enough space up to here */
-    _Atomic pfs_lsn full_since;         /* the head when they had none; 0: they have some again */
-    /* Held by the writer that makes room; taken before flush_mu. */
+    _Atomic pfs_lsn full_since;         /* the head when space ran out; 0: there is space */
+    /* Held by the writer that is freeing disk space; taken before flush_mu. */
     pthread_mutex_t room_mu;
-    struct {                   /* of room on a pageserver (store_room.c); written under room_mu */
+    struct { /* The grant of space on a pageserver (store_room.c); written under room_mu. */
         _Atomic pfs_lsn until; /* ordinary records end at or below; PFS_LSN_MAX: no limit */
         pfs_lsn since;         /* the head when the store was opened */
         pfs_lsn asked_head;    /* the head at the last request, and its time */
         uint64_t asked_ns, requests;
     } grant;
-    _Atomic uint32_t refused_bytes; /* of a write that found no room; 0: there is room again */
-    /* Guarded by flush_mu: with this much free space, the last flush found too little. */
+    /* Size of a write refused for lack of space; 0: there is space again. */
+    _Atomic uint32_t refused_bytes;
+    /* Guarded by flush_mu: the free space when the last flush failed with PFS_ENOSPC, plus 1;
+     * otherwise 0. */
     uint64_t starved_bytes;
 
     _Atomic uint64_t recovered_records, recovery_ms; /* a follower goes on counting */
 };
 
-/* A write of this size fails, with this thread's message: report that as a problem until there is
- * room again, which the second function finds out for the upkeep. Returns PFS_ENOSPC. */
+/* pfs_store_refuse_write() reports, as a problem with this thread's error message, that a write of
+ * `bytes` has failed for lack of space. It returns PFS_ENOSPC. The upkeep task calls
+ * pfs_store_recheck_room(), which clears the problem once there is space again, and returns when to
+ * check next. */
 int pfs_store_refuse_write(struct pfs_store *store, uint32_t bytes);
 uint64_t pfs_store_recheck_room(struct pfs_store *store);
 
@@ -251,24 +264,25 @@ static inline bool pfs_walk_is_outdated(const struct pfs_walk *walk)
     return walk->prunings != pfs_prunings;
 }
 
-/* Whether a read of a page at lsn gets down to this ancestor, or may after a repair. */
+/* Whether a read of a page at `lsn` reaches this ancestor, or may reach it after a repair. */
 int pfs_store_reads_from(struct pfs_store *store, const struct pfs_key *key, pfs_lsn lsn,
                          const struct pfs_store *ancestor, bool ignores_copies,
                          bool *out) PFS_MUST_USE;
-/* Whether a page at lsn is a delta that is based on nothing, as opposed to a damaged version. */
+/* Whether a page at `lsn` is a delta whose base doesn't exist, as opposed to being damaged. */
 bool pfs_store_lacks_base(struct pfs_store *store, const struct pfs_key *key, pfs_lsn lsn);
-/* Whether v, the page at lsn, is such a delta and is hidden there: pruning has left it behind.
- * Keeps the thread's message. */
+/* Whether `v`, the page at `lsn`, is a delta without a base that is hidden at `lsn`: a leftover of
+ * pruning. Preserves this thread's error message. */
 bool pfs_store_is_remnant(struct pfs_store *store, const struct pfs_version *v, pfs_lsn lsn);
-/* After reading the manifest: take its closed forks, and check its stamp (store_prune.c). Errors:
- * PFS_ECORRUPT the parent needs a later one. */
+/* After reading the manifest: load its closed forks, and check its stamp (store_prune.c). Errors:
+ * PFS_ECORRUPT the parent requires a later stamp. */
 int pfs_store_load_forks(struct pfs_store *store) PFS_MUST_USE;
 
 /* Limit lsn to what is committed. Call this before taking the source set. */
 pfs_lsn pfs_store_clamp(const struct pfs_store *store, pfs_lsn lsn);
 
-/* How many memtables may be frozen; with so many, writers wait for a flush. A pageserver takes the
- * journal bit by bit, so the oldest one may be almost empty: it doesn't count. */
+/* The number of frozen memtables at which writers wait for a flush. A pageserver consumes the
+ * journal gradually, so it may already have almost all of the oldest memtable, which therefore
+ * doesn't count. */
 static inline unsigned pfs_store_frozen_max(const struct pfs_store *s)
 {
     return PFS_FROZEN_MAX + (s->config.server != NULL);
@@ -285,7 +299,8 @@ bool pfs_store_memtable_full(const struct pfs_store *store);
 
 /* Write the oldest frozen memtable to a layer. *more_out: there are more. */
 int pfs_store_flush_one(struct pfs_store *store, bool *more_out) PFS_MUST_USE;
-/* From where memtables and holds need the journal. The caller holds flush_mu. */
+/* The oldest LSN of the journal that memtables or pfs_store_hold_journal() still need. The caller
+ * holds flush_mu. */
 pfs_lsn pfs_store_journal_needed_from(const struct pfs_store *store);
 /* Delete journal that no memtable needs. */
 int pfs_store_trim(struct pfs_store *store) PFS_MUST_USE;
@@ -299,7 +314,7 @@ int pfs_store_open_run(struct pfs_store *store, const struct pfs_manifest_run *r
 int pfs_store_reopen_run(struct pfs_store *store, const struct pfs_manifest_run *run,
                          const struct pfs_run *old, struct pfs_run **out) PFS_MUST_USE;
 
-/* Allocate room for one more run in store->runs. The caller holds manifest_mu. */
+/* Allocate a slot for one more run in store->runs. The caller holds manifest_mu. */
 int pfs_store_reserve_run(struct pfs_store *store) PFS_MUST_USE;
 
 struct pfs_reader;
@@ -308,7 +323,7 @@ int pfs_store_journal_reader(struct pfs_store *store, struct pfs_reader **out) P
 /* Open the store's journal as described by `how`. */
 int pfs_store_open_journal(struct pfs_store *store,
                            const struct pfs_journal_open *how) PFS_MUST_USE;
-/* Flush frozen memtables, except as many as may wait while the store is being written to. */
+/* Flush frozen memtables until at most PFS_FROZEN_MAX remain. */
 int pfs_store_flush_some(struct pfs_store *store) PFS_MUST_USE;
 /* Replay the journal up to `end`. It must be open for appending, because full memtables are flushed
  * meanwhile. */
@@ -329,7 +344,8 @@ pfs_lsn pfs_store_files_begin(struct pfs_store *store);
 void pfs_store_stream_end(struct pfs_store *store);
 /* Close files whose names pfs_store_trim() has removed. The caller holds follow_mu. */
 void pfs_store_stream_trim_locked(struct pfs_store *store);
-/* The same for others. Returns false if the caller has to try again later. */
+/* Like pfs_store_stream_trim_locked(), for callers that don't hold follow_mu. Returns false if that
+ * lock is busy; the caller must try again later. */
 bool pfs_store_stream_trim(struct pfs_store *store);
 /* Add a record of the journal to the memtable (store_recover.c); prev: the checksum of the previous
  * record. */
@@ -342,18 +358,21 @@ pfs_lsn pfs_store_known_end(struct pfs_store *store);
  * its contents. */
 pfs_lsn pfs_store_journal_start(struct pfs_store *store);
 
-/* Layers of a pageserver (store_served.c): get them, instead of reading a manifest. */
+/* Get the branch's layers from the pageserver, instead of reading a manifest (store_served.c). */
 int pfs_store_ask_server(struct pfs_store *store) PFS_MUST_USE;
-/* Get them again after the server has created more, and drop memtables that they cover. *more_out:
- * as for pfs_store_flush_one(). The caller holds flush_mu. */
+/* Get the pageserver's layers again after it has created more, and drop the memtables that they
+ * cover. The caller holds flush_mu. */
 int pfs_store_flush_to_server(struct pfs_store *store) PFS_MUST_USE;
 /* Copy the pages that were written up to lsn to this machine's disk cache (store_copies.c). The
- * caller holds flush_mu, or is the only user. No memtable is dropped before that. */
+ * caller holds flush_mu, or is the only user. No memtable is dropped before its pages were
+ * copied. */
 void pfs_store_copy_pages(struct pfs_store *store, pfs_lsn lsn);
-/* The same up to the head, if the last time is long ago, except for copies that deltas in a
- * memtable are based on. Returns when it is next due. */
+/* Like pfs_store_copy_pages() up to the head, if enough time has passed since the last copy. Cached
+ * pages that deltas in a memtable are based on are left unchanged. Returns when the next copy is
+ * due. */
 uint64_t pfs_store_copy_if_due(struct pfs_store *store);
-/* The task that has the server keep the state that is read here, and its start. */
+/* pfs_store_renew_served() is the task that periodically asks the pageserver to keep the state that
+ * this store reads. pfs_store_renewal_start() starts that task. */
 uint64_t pfs_store_renew_served(void *store);
 int pfs_store_renewal_start(struct pfs_store *store) PFS_MUST_USE;
 
@@ -375,32 +394,34 @@ void pfs_store_room_leave(struct pfs_store *store);
 /* Check whether there is space for a record of this kind. The caller holds no lock. Errors:
  * PFS_ENOSPC, after all that the store can free is free. */
 int pfs_store_check_room(struct pfs_store *store, enum pfs_op op) PFS_MUST_USE;
-/* The same before a follower adds so many bytes to its journal. It flushes if that makes room. The
- * caller holds follow_mu. */
+/* Check for space before a follower adds `bytes` to its journal, like pfs_store_check_room().
+ * Flushes if that frees space. The caller holds follow_mu. */
 int pfs_store_check_intake(struct pfs_store *store, uint64_t bytes) PFS_MUST_USE;
-/* How much of the disk's room the branch must leave to others. The caller holds no lock but
+/* How much free disk space the branch must leave to other branches. The caller holds no lock but
  * follow_mu. */
 uint64_t pfs_store_headroom(struct pfs_store *store);
 /* Whether the operation frees space, or needs almost none. */
 bool pfs_op_frees_space(enum pfs_op op);
 /* The amount of journal after which a memtable is frozen: less if there is little disk space. */
 uint64_t pfs_store_flush_bytes(const struct pfs_store *store);
-/* How much disk space a merge may use before it frees any. As much remains for writers and their
- * flushes, or 256 MiB. */
+/* How much disk space a merge may use before it frees any. Half of the free space, but at most 256
+ * MiB, is left for writers and their flushes. */
 uint64_t pfs_store_merge_room(const struct pfs_store *store);
 /* A record of this kind got PFS_ENOSPC: release some of the reserve if allowed. Returns whether to
  * try again. */
 bool pfs_store_use_reserve(struct pfs_store *store, enum pfs_op op);
 
-/* Room on a pageserver (store_room.c): get the first grant after recovery; give back the rest. */
+/* Grants of space on a pageserver (store_room.c). pfs_store_grant_begin() gets the first grant
+ * after recovery; pfs_store_grant_end() gives back the unused part. */
 int pfs_store_grant_begin(struct pfs_store *store) PFS_MUST_USE;
 void pfs_store_grant_end(struct pfs_store *store);
-/* Whether a record of this kind and length may be appended. To rely on it, hold commit_mu. */
+/* Whether the grant allows appending a record of this kind and length. The result stays valid only
+ * while the caller holds commit_mu. */
 bool pfs_store_is_granted(const struct pfs_store *store, enum pfs_op op, uint64_t bytes);
-/* Wait until it may, and return PFS_EAGAIN. The caller holds no lock. Errors: PFS_ENOSPC; those of
- * the pageserver and of a sync. */
+/* Wait until the grant allows the record, and return PFS_EAGAIN so that the caller retries. The
+ * caller holds no lock. Errors: PFS_ENOSPC; those of the pageserver and of a sync. */
 int pfs_store_await_grant(struct pfs_store *store, enum pfs_op op, uint32_t bytes) PFS_MUST_USE;
-/* Ask for another grant if that is due. Returns when it next is. */
+/* Ask for another grant if that is due. Returns when the next request is due. */
 uint64_t pfs_store_renew_grant(struct pfs_store *store);
 
 /* Start and stop all tasks of the store (store_upkeep.c). kick: there is upkeep to do now. */
@@ -412,8 +433,8 @@ void pfs_store_upkeep_kick(struct pfs_store *store);
 void pfs_store_changed(struct pfs_store *store);
 
 /* Writing a manifest has failed, so either the old or the new one is on disk. Delete the run's
- * layers, from number `fresh` on, to which that one doesn't refer. Returns err with its message.
- * The caller holds manifest_mu, or is the only user of these layers. */
+ * layers, from number `fresh` on, that the manifest on disk doesn't list. Returns err with its
+ * message. The caller holds manifest_mu, or is the only user of these layers. */
 int pfs_store_drop_unnamed(struct pfs_store *store, const struct pfs_manifest_run *run,
                            uint64_t fresh, int err);
 
@@ -423,8 +444,10 @@ int pfs_store_collect(struct pfs_store *store) PFS_MUST_USE;
 /* Do the next piece of a collection, while no merge is unfinished. The caller holds compact_mu. */
 int pfs_store_collect_piece(struct pfs_store *store, struct pfs_collection *progress) PFS_MUST_USE;
 
-/* On a disk with room (store_garbage.c): when the compactor should next look for garbage; look for
- * it or collect a piece of it, and return when to go on. */
+/* Garbage collection while the disk isn't short of space (store_garbage.c).
+ * pfs_store_garbage_due_ns() returns when the compactor should next check for garbage.
+ * pfs_store_garbage_step() runs that check, or one step of a collection, and returns when to call
+ * it again. */
 uint64_t pfs_store_garbage_due_ns(struct pfs_store *store);
 uint64_t pfs_store_garbage_step(struct pfs_store *store);
 
@@ -459,9 +482,9 @@ uint64_t pfs_store_delay_ns(struct pfs_store *store, uint64_t bytes);
 /* Slow down a writer while reads suffer from too many runs. The caller holds no lock. */
 void pfs_store_compact_slow_down(struct pfs_store *store, const struct pfs_entry *entries,
                                  unsigned n_entries);
-/* How long that delays a commit of so many bytes. */
+/* How long a commit of `bytes` is delayed if the store has `n_runs` runs. */
 uint64_t pfs_store_merge_delay_ns(unsigned n_runs, uint64_t bytes);
-/* Whether merges need normal priority: there are that many runs, or their space is needed.
+/* Whether merges need normal priority: there are too many runs, or their space is needed.
  * Threads: any. */
 bool pfs_store_compact_is_urgent(const struct pfs_store *store);
 

@@ -49,25 +49,27 @@ pfs_lsn pfs_store_journal_first(const struct pfs_store *store);
 int pfs_store_read_journal(struct pfs_store *store, pfs_lsn from, pfs_lsn to,
                            void *buf) PFS_MUST_USE;
 
-/* Everything below lsn is in the copy's layers, so safekeepers may drop that journal. The branch's
- * writer tells them; where the branch is only followed, the writer asks for this LSN. */
+/* Report that everything below `lsn` is in the remote copy's layers, so safekeepers may drop that
+ * journal. The branch's writer informs the safekeepers. If this store is only a follower, the
+ * writer asks it for this LSN. */
 void pfs_store_note_elsewhere(struct pfs_store *store, pfs_lsn lsn);
 pfs_lsn pfs_store_elsewhere(const struct pfs_store *store); /* 0: not known */
 
-/* What object storage lacks of a branch. */
+/* The part of a branch's journal that hasn't been uploaded to object storage yet. */
 struct pfs_backlog {
     pfs_lsn from, to;
     uint64_t since_ns; /* wall clock: when its oldest record was written; 0: it is empty */
 };
-/* Threads: any. It reads the journal only once for each upload. */
+/* Get the store's backlog. Reads the journal only once for each upload. Threads: any. */
 struct pfs_backlog pfs_store_upload_backlog(struct pfs_store *store);
-/* The age of its oldest record, or 0. */
+/* The age of the backlog's oldest record; 0 if the backlog is empty. */
 uint64_t pfs_backlog_age_ns(const struct pfs_backlog *backlog);
 /* Object storage now shows the branch up to lsn. Call this before that journal is released. */
 void pfs_store_note_uploaded(struct pfs_store *store, pfs_lsn lsn);
 
-/* Whether the store has journal or layers that leave a nearly full disk once they are uploaded, to
- * object storage or to a pageserver. If no room is left, it gives up its spare segments. */
+/* Whether uploading the store's journal or layers, to object storage or to a pageserver, would free
+ * space on a nearly full disk. If no free space is left, also deletes the journal's spare
+ * segments. */
 bool pfs_store_uploads_can_free(struct pfs_store *store);
 
 /* Make all further writes fail with PFS_EFENCED. */
@@ -75,7 +77,7 @@ void pfs_store_fence(struct pfs_store *store, const char *why);
 /* Whether another process is known to have become the writer. Threads: any; cheap. */
 bool pfs_store_is_fenced(const struct pfs_store *store);
 
-/* Delay each commit by this long, to slow down writers; 0: no longer. */
+/* Delay each commit by `ns`, to slow down writers; 0 removes the delay. */
 void pfs_store_drag(struct pfs_store *store, uint64_t ns);
 
 #endif

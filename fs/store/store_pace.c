@@ -3,8 +3,9 @@
  *
  * Each commit is delayed in proportion to its size, by a factor that grows without limit as the
  * last memtable fills. So writers settle at the speed at which memtables are emptied, whatever that
- * is. A flush empties a whole memtable at once, so this begins when the last one is half full. A
- * pageserver takes the journal bit by bit: there it begins with the second one. */
+ * is. A flush empties a whole memtable at once, so delays begin when the last memtable is half
+ * full. A pageserver consumes the journal gradually, so with a pageserver, delays begin with the
+ * second memtable. */
 #include <time.h>
 
 #include "base/blocking.h"

@@ -1,14 +1,14 @@
 /* Recovers a store whose journal is on a quorum of safekeepers (wal/replica.h), in each of its
  * roles.
  *
- * The files here are a cache of that journal, and were never synced. So it means nothing where they
- * end or what is damaged in them. A writer first fetches the quorum's journal, which ends where
- * acquire() says. It opens the journal for appending before it replays it, so that full memtables
- * can be flushed on the way: a journal that was fetched completely may need far more memory than
- * there is.
+ * The local files are a cache of that journal, and were never synced. So their end, or damage in
+ * them, says nothing about the journal. A writer first fetches the quorum's journal, which ends
+ * where acquire() says. It opens the journal for appending before it replays it, so that full
+ * memtables can be flushed on the way: a journal that was fetched completely may need far more
+ * memory than there is.
  *
  * Readers and followers use only what is known to be committed. The rest may come from a writer
- * that was fenced, and not be part of history. A reader uses only the files here, a follower
+ * that was fenced, and not be part of history. A reader uses only the local files, a follower
  * fetches what is missing, and neither disturbs the writer. */
 #include <assert.h>
 
@@ -263,7 +263,7 @@ int pfs_store_follow(struct pfs_store *s, pfs_lsn lsn)
         pfs_store_stream_end(s);
     err = follow_in_pieces(s, lsn);
     pthread_mutex_unlock(&s->follow_mu);
-    return err == PFS_ENOSPC ? PFS_EAGAIN : err; /* readers wait for room */
+    return err == PFS_ENOSPC ? PFS_EAGAIN : err; /* readers wait for disk space */
 }
 
 static int recover_to_follow(struct pfs_store *s, struct pfs_journal_open *how)

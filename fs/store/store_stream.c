@@ -1,4 +1,4 @@
-/* A follower whose journal is streamed to it. Each piece is written to the journal's files here,
+/* Applies journal that is streamed to a follower. Each piece is written to the local journal files,
  * and applied from memory.
  *
  * The files are opened twice: by the rawlog, which writes them, and by the journal that readers

@@ -53,8 +53,8 @@ static void prepare_segments(struct pfs_store *s)
             return; /* the writer that needs the segment will report the reason */
 }
 
-/* Freeze the active memtable if that is wanted, if it is old, or if it is too large now that there
- * is less room. Returns when it will be old. */
+/* Freeze the active memtable if that was requested, if it is old, or if it is too large now that
+ * there is less disk space. Returns the time at which it becomes old. */
 static uint64_t freeze_if_due(struct pfs_store *s, bool is_wanted)
 {
     uint64_t old_ns = PFS_NEVER;

@@ -9,18 +9,19 @@
 #include "wal/lsn.h"
 
 /* A kind that only layers have, besides enum pfs_kind. It stands for versions that were in a
- * damaged block (layer_damage.h), and reading it is an error. They were written at its LSN; or, if
- * it has 8 bytes of data, anywhere from there up to the LSN in these. */
+ * damaged block (layer_damage.h), and reading it is an error. The missing versions were written at
+ * the lost version's LSN. If it has 8 bytes of data, these are a second LSN, and the versions were
+ * written anywhere between the two. */
 #define PFS_KIND_LOST 5
 
 /* The order of versions is the same everywhere: key ascending, then LSN descending. So the first
  * version at or after (key, L) is the one visible to a reader at L. */
 struct pfs_version {
     struct pfs_key key;
-    pfs_lsn lsn;      /* end of the record that wrote it: visible to readers at or past this LSN */
-    uint8_t kind;     /* enum pfs_kind */
-    uint8_t depth;    /* at most so many deltas, including this one, make the page (delta.h) */
-    uint32_t len;     /* bytes of data */
+    pfs_lsn lsn;   /* end of the record that wrote it: visible to readers at or past this LSN */
+    uint8_t kind;  /* enum pfs_kind */
+    uint8_t depth; /* upper bound on the deltas needed for the page, including this one (delta.h) */
+    uint32_t len;  /* bytes of data */
     const void *data; /* borrowed; the source says how long */
 };
 

@@ -12,7 +12,7 @@
 #define ACL_HEADER  4
 #define ACL_ENTRY   8
 
-/* Room for an ACL with its name, as stored in the xattr's key. */
+/* Buffer size for an ACL with its name, as stored in the xattr's key. */
 #define PFS_ACL_STANDING (PFS_ACL_BYTES + 64)
 
 enum {

@@ -18,8 +18,9 @@ struct pfs_acl_inherited {
     unsigned char *bytes; /* the entries' data, or NULL */
 };
 
-/* Compute the mode of a new inode from dir's default ACL, whose xattrs for the inode go to *out, or
- * from the umask if there is none. Sets v->mode, v->n_xattrs. The caller holds dir->mu. */
+/* Compute the mode of a new inode from the default ACL of `dir`, or from the umask if there is
+ * none. *out receives the xattrs that the inode inherits. Sets v->mode, v->n_xattrs. The caller
+ * holds dir->mu. */
 int pfs_acl_inherit(struct pfs_tree *tree, struct pfs_inode *dir, uint64_t ino, uint32_t umask,
                     struct pfs_ivalue *v, struct pfs_acl_inherited *out) PFS_MUST_USE;
 void pfs_acl_inherited_release(struct pfs_acl_inherited *acls);

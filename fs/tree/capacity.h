@@ -1,7 +1,9 @@
-/* Limits the live files of a branch, as a disk of that size would. History doesn't count.
+/* Limits the total size of a branch's live files to a *capacity*, as a disk of that size would.
+ * History doesn't count.
  *
  * Each inode is charged 256 bytes, and a regular file also its size, in blocks of 4 KiB. Holes
- * count, because an inode doesn't say which of them fallocate(2) has promised.
+ * count, because an inode doesn't say which of them fallocate(2) has reserved. "The sum" below is
+ * the total of all charges.
  *
  * Invariants
  * 1. A record that raises the sum is committed only if the sum stays within the capacity. No other
@@ -24,7 +26,7 @@ struct pfs_charges {
     atomic_bool is_known;     /* written under count_mu */
     pthread_mutex_t mu;
     pfs_lsn counted;       /* guarded by mu, like all below: the LSN of the count */
-    int64_t bytes;         /* the sum */
+    int64_t bytes;         /* the sum of all inodes' charges */
     int64_t pending_bytes; /* of records that were admitted, and are being committed */
 };
 
@@ -36,10 +38,12 @@ uint64_t pfs_capacity_of(const struct pfs_tree *tree);
 int pfs_capacity_commit(struct pfs_tree *tree, const struct pfs_ivalue *old,
                         const struct pfs_ivalue *new, enum pfs_op op,
                         const struct pfs_entry *entries, unsigned n, pfs_lsn *lsn) PFS_MUST_USE;
-/* The record that ends at lsn has deleted an inode with this value. */
+/* Subtract the charge of an inode with the value `old`, which the record that ends at `lsn` has
+ * deleted. */
 void pfs_capacity_refund(struct pfs_tree *tree, const struct pfs_ivalue *old, pfs_lsn lsn);
 
-/* Forget the sum after changes that weren't reported. A writer with a capacity counts at once. */
+/* Invalidate the sum after changes that bypassed the functions above. A writable tree with a
+ * capacity recounts at once. */
 void pfs_capacity_recount(struct pfs_tree *tree);
 
 #endif

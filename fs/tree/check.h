@@ -51,7 +51,7 @@ struct check {
 /* Report a fault. */
 void check_fault(struct check *c, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 
-/* Judge an error of the store. Damage is reported as a fault and gives 0; other errors are
+/* Classify an error of the store. Damage is reported as a fault and gives 0; other errors are
  * returned. */
 int check_judge(struct check *c, int err, const char *fmt, ...)
     __attribute__((format(printf, 3, 4))) PFS_MUST_USE;

@@ -1,4 +1,4 @@
-/* Names the files that damage has made unreadable, so that the others can be saved. A scan ends at
+/* Names the files that damage has made unreadable, so that the others can be saved. A scan stops at
  * damage, and can't tell whose pages it has missed, so this reads each file as a program would. */
 #include <stdlib.h>
 #include <sys/stat.h>

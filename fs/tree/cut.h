@@ -1,11 +1,14 @@
-/* Cuts: states in the middle of a write. An application may write, in one call, what belongs to a
- * point in its own history and what came later. That point is then the state behind the write, in
- * which the file reads as zeros from an offset on: what a power cut during the write could leave.
+/* Cuts: states in the middle of a write. One write call of an application may contain both data
+ * that belongs to a point in the application's history, such as a commit, and data that came later.
+ * That point is then represented by the state after the write, but with the file reading as zeros
+ * from an offset on. A power failure during the write could leave the same state.
  *
- * The store has no such state. A tree that is given a cut shows it; a tree that writes, and has an
- * observer, first makes it true by zeroing the file. A cut holds only until any page is written
- * after its LSN. So it is carried out once, also across crashes and on any line of branches, and
- * never under an application that has gone on without it, in a program that knows no cuts. */
+ * The store has no such state. A tree that is configured with a cut applies it to reads. A writable
+ * tree with an observer instead makes the cut permanent at the start, by zeroing that part of the
+ * file. A cut is valid only until any page is written after its LSN. So the file is zeroed only
+ * once, even across crashes and in descendant branches. And it is never zeroed after the
+ * application has continued without the cut, under a version of pagefs that doesn't support
+ * cuts. */
 #ifndef PFS_TREE_CUT_H
 #define PFS_TREE_CUT_H
 
@@ -25,10 +28,11 @@ struct pfs_cut {
 /* The rest is private to fs/tree. */
 struct pfs_tree;
 
-/* The tree has got its store: drop config.cut if it no longer holds, or carry it out. Nobody else
- * may use the tree meanwhile. */
+/* Called when the tree gets its store: drop config.cut if it is no longer valid, or zero the file
+ * if the tree is writable and has an observer. Nobody else may use the tree meanwhile. */
 int pfs_cut_settle(struct pfs_tree *tree) PFS_MUST_USE;
-/* Zero what the tree's cut hides of len bytes that were read at off of a file. */
+/* `buf` has `len` bytes that were read from a file at `off`. Zero the bytes that the tree's cut
+ * hides. */
 void pfs_cut_hide(const struct pfs_tree *tree, uint64_t ino, void *buf, size_t len, uint64_t off);
 
 #endif

@@ -15,7 +15,7 @@
 enum pfs_diff_kind {
     PFS_DIFF_ADDED,
     PFS_DIFF_REMOVED,
-    PFS_DIFF_CHANGED, /* its contents, and perhaps more */
+    PFS_DIFF_CHANGED, /* the contents have changed, and perhaps metadata */
     PFS_DIFF_RENAMED, /* perhaps changed, too: then `pages` isn't 0 */
     PFS_DIFF_META,    /* owner, mode, mtime or xattrs, but not its contents */
 };
@@ -26,24 +26,25 @@ struct pfs_diff_run { /* a run of adjacent pages */
 
 struct pfs_diff_file {
     enum pfs_diff_kind kind;
-    /* Without a leading slash; "." is the root. The path in b, of a removed file in a. */
+    /* The path in state b; for a removed file, the path in state a. It has no leading slash; "." is
+     * the root. */
     const char *path;
-    const char *from; /* of a renamed file the path in a, else NULL */
+    const char *from; /* for a renamed file, its path in state a; else NULL */
     uint64_t ino;
-    uint32_t mode;           /* in b, of a removed file in a */
+    uint32_t mode;           /* in state b; for a removed file, in state a */
     uint64_t size_a, size_b; /* bytes; 0 if it doesn't exist there */
     /* Number of pages written or cut off, up to the end of the longer file. */
     uint64_t pages;
     bool again;                /* another name of a file that was already reported */
-    struct pfs_diff_run *runs; /* the written ones among these pages */
+    struct pfs_diff_run *runs; /* the ranges of pages that were written */
     size_t n_runs;
 };
 
 const char *pfs_diff_kind_name(enum pfs_diff_kind kind); /* "added" */
 
 /* Called in the order of paths; `file` is borrowed for the call. A nonzero result ends the diff. If
- * a file was replaced by another of the same type and name, it counts as changed; a directory does
- * only if its owner or mode differ. */
+ * a file was replaced by another of the same type and name, it counts as changed; a replaced
+ * directory counts as changed only if its owner or mode differ. */
 typedef int pfs_diff_cb(void *ctx, const struct pfs_diff_file *file);
 
 /* Report the differences from a to b, at their heads. common: the last LSN that both histories

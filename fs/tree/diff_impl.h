@@ -19,8 +19,8 @@ struct diff_state {
 
 struct diff_node {
     uint64_t ino;
-    bool xattrs;    /* changed */
-    bool two_files; /* each side has another file that happens to have the same number */
+    bool xattrs;    /* its extended attributes have changed */
+    bool two_files; /* the two sides have different files with the same inode number */
     struct diff_state s[2];
     size_t first_run, n_runs;
 };

@@ -1,11 +1,12 @@
-/* Whether the kernel caches an open file's data, or passes each read and write on *directly*.
+/* Decides whether the kernel caches an open file's data, or passes each read and write on
+ * *directly* (FUSE direct I/O).
  *
- * The kernel doesn't keep the two consistent: a direct write may leave an old page in its cache,
- * which even a direct file can fill by posix_fadvise(). Hence two rules:
+ * The kernel doesn't keep the two modes consistent: a direct write may leave a stale page in the
+ * page cache, which posix_fadvise() can fill even for a direct file. Hence two rules:
  *
- * 1. All handles that a file has at one time are of one kind. The first decides.
- * 2. After a file may have been direct, each cached open drops the kernel's pages, until one of
- *    these handles has been closed. Only that shows that the kernel has done it.
+ *  1. All handles that a file has at one time use the same mode. The first handle decides.
+ *  2. After a file may have been direct, each cached open drops the kernel's pages, until one of
+ *     these handles has been closed. Only the close proves that the kernel has dropped them.
  *
  * Threads: any. */
 #ifndef PFS_TREE_FILE_CACHING_H
@@ -16,20 +17,21 @@
 struct pfs_handle;
 
 enum pfs_caching {
-    PFS_CACHING_NONE, /* of a handle that isn't the kernel's */
+    PFS_CACHING_NONE, /* for a handle that the kernel didn't open */
     PFS_CACHING_KEEPS,
-    PFS_CACHING_DROPS, /* cached, but not with the pages that the kernel has now */
+    PFS_CACHING_DROPS, /* cached, but the kernel first drops the pages that it has */
     PFS_CACHING_DIRECT,
 };
 
-/* Of an inode, and guarded by its mu. Zeros at first. */
+/* The caching state of an inode, guarded by the inode's mu. Initially all zeros. */
 struct pfs_file_caching {
     unsigned n_handles;
     unsigned n_mappable; /* handles that allow a shared, writable mapping */
     bool is_direct, has_dropped;
 };
 
-/* Choose for a handle that was just opened. wanted: DROPS if the file may ever have been direct. */
+/* Choose the mode for a handle that was just opened. For a cached open, `wanted` must be
+ * PFS_CACHING_DROPS if the file may ever have been direct. */
 enum pfs_caching pfs_file_caching_choose(struct pfs_handle *handle, enum pfs_caching wanted);
 /* Whether the kernel may have changes of the file that pagefs hasn't seen. Only a shared mapping
  * makes such changes. The kernel doesn't announce a mapping, but it keeps the handle that was

@@ -1,4 +1,4 @@
-/* The space that each file and its history take, also for files that are gone. Threads: any. */
+/* Measures the space that each file and its history take, including deleted files. Threads: any. */
 #ifndef PFS_TREE_FILE_USAGE_H
 #define PFS_TREE_FILE_USAGE_H
 
@@ -6,18 +6,18 @@
 
 struct pfs_space_used {
     uint64_t size_bytes; /* of its pages at the head */
-    /* Of the versions of its pages that the head doesn't need, before compression. */
+    /* Uncompressed size of the page versions that the head doesn't need. */
     uint64_t history_bytes;
-    uint64_t writes; /* of pages */
+    uint64_t writes; /* number of page writes */
 };
 
-/* A file or directory, by its last name. */
+/* The usage of a file or directory, under its most recent name. */
 struct pfs_file_usage {
     uint64_t ino, parent;
     char *name;
     bool is_dir;
-    pfs_lsn removed; /* PFS_LSN_MAX: it wasn't */
-    pfs_lsn emptied; /* when it was last cut to nothing, or else removed */
+    pfs_lsn removed; /* when the file was removed; PFS_LSN_MAX: it still exists */
+    pfs_lsn emptied; /* when the file was last truncated to size 0; otherwise `removed` */
     struct pfs_space_used usage;
 };
 
@@ -28,18 +28,19 @@ struct pfs_usage_range {
 };
 
 struct pfs_file_usages {
-    struct pfs_file_usage *files; /* by rising inode */
+    struct pfs_file_usage *files; /* sorted by inode */
     size_t n;
 };
 
-/* Measure all that a view has had from range->first to its head. Reads the versions of the pages
- * that have changed. Memory: about 120 bytes per name. Call pfs_file_usages_release() in any case.
+/* Measure all files that have existed in a view from range->first to its head. Reads the versions
+ * of the pages that have changed. Memory: about 120 bytes per name. Call pfs_file_usages_release()
+ * in any case.
  * Errors: PFS_ECANCELED; those of the store. */
 int pfs_file_usages_measure(struct pfs_store *view, const struct pfs_usage_range *range,
                             struct pfs_file_usages *out) PFS_MUST_USE;
 void pfs_file_usages_release(struct pfs_file_usages *usages);
 
-/* By inode; NULL if it isn't among them. */
+/* Find a file by its inode number. Returns NULL if it isn't listed. */
 const struct pfs_file_usage *pfs_file_usages_find(const struct pfs_file_usages *usages,
                                                   uint64_t ino);
 

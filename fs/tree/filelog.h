@@ -17,8 +17,8 @@ struct pfs_file_version {
 int pfs_tree_file_history(struct pfs_tree *tree, uint64_t ino, struct pfs_file_version *versions,
                           unsigned max, unsigned *n_out) PFS_MUST_USE;
 
-/* The end of the last record that changed the inode. In a past state it may be the one before, if
- * both were in the same second. Errors: PFS_ENOENT. */
+/* The end of the last record that changed the inode. In a past state the result may be the previous
+ * such record, if both were written in the same second. Errors: PFS_ENOENT. */
 int pfs_tree_file_lsn(struct pfs_tree *tree, uint64_t ino, pfs_lsn *lsn_out) PFS_MUST_USE;
 
 #endif

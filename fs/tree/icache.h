@@ -23,7 +23,7 @@ struct pfs_icache {
     struct pfs_icache_stripe stripes[PFS_ICACHE_STRIPES];
 };
 
-/* An empty one. */
+/* Initialize an empty cache. */
 void pfs_icache_init(struct pfs_icache *cache);
 /* Free the tables, but not the inodes. */
 void pfs_icache_release(struct pfs_icache *cache);

@@ -29,26 +29,27 @@ struct pfs_inode {
     struct pfs_inode *next;   /* next in the hash chain; guarded by the stripe */
     uint64_t refs;            /* guarded by the stripe */
     _Atomic uint64_t lookups; /* the kernel's references; decreased only while holding the stripe */
-    _Atomic uint64_t told;    /* a bit for each thread, see provisional.h */
-    pthread_mutex_t lent_mu;  /* a leaf */
+    /* A bit for each thread that has seen the current state (provisional.h). */
+    _Atomic uint64_t told;
+    pthread_mutex_t lent_mu;                   /* a leaf in the lock order */
     const struct pfs_read_state *_Atomic lent; /* see pageio.h; used and cleared under lent_mu */
     pthread_mutex_t mu;
     struct pfs_ivalue v;   /* guarded by mu, like all fields below */
     pfs_lsn last_lsn;      /* end of the last record about it: fsync must cover this */
     pfs_lsn written_lsn;   /* end of the last record with pages but without the inode */
-    uint64_t epoch;        /* of its recent pages: changed by each truncation */
+    uint64_t epoch;        /* its key in recent_pages.h; changed by each truncation */
     uint64_t journaled_ns; /* the mtime in the store */
     unsigned opens;
     struct pfs_file_caching caching;
-    struct pfs_scratch_file *scratch; /* has its data, if it is temporary; referenced */
+    struct pfs_scratch_file *scratch; /* the data of a temporary file; holds a reference */
     uint64_t observed[3];             /* belongs to the observer; zeros at first */
     bool dirty;                       /* v has times that aren't in the store */
     bool gone;                        /* its key was deleted */
     bool nameless;                    /* created without a name; may still get one */
     bool no_caps;                     /* known to have no security.capability */
     bool append_moved;                /* see pfs_file_place_append() */
-    uint8_t unrelated;                /* counts writes that were unlike their bases (write.c) */
-    int load_error;                   /* it could not be loaded: drop the reference */
+    uint8_t unrelated; /* counts writes that differed too much for a delta (write.c) */
+    int load_error;    /* it could not be loaded: drop the reference */
 };
 
 struct pfs_old_size {
@@ -63,11 +64,14 @@ struct pfs_tree {
     atomic_bool provisional;
     bool lacked_root;               /* it was opened as provisional on an empty store */
     struct pfs_stand_in *stand_ins; /* see stand_ins.h */
-    struct pfs_old_size *old_sizes; /* of files that were known when it became the writer */
+    /* Earlier sizes of the files that were in memory when this tree became the writer. */
+    struct pfs_old_size *old_sizes;
     size_t n_old_sizes;
     struct pfs_recent_pages *recent;
     pthread_mutex_t names_mu; /* held during any change of names */
-    /* End of the last record of an inode that left the cache without a note of its change. */
+    /* The end of the last record that changed an inode whose `last_lsn` is no longer known, for
+     * example because it left the cache. An inode that is loaded starts with at least this
+     * `last_lsn`. */
     _Atomic pfs_lsn unnoted;
     _Atomic uint64_t n_inodes, n_handles;
     struct pfs_charges charges;
@@ -76,21 +80,23 @@ struct pfs_tree {
 
 struct pfs_handle {
     struct pfs_inode *inode;
-    struct pfs_scratch_file *scratch; /* the inode's when it was opened; referenced */
-    bool noatime;                     /* O_NOATIME */
-    bool is_mappable;                 /* see file_caching.h */
+    /* inode->scratch at the time of the open; holds a reference. */
+    struct pfs_scratch_file *scratch;
+    bool noatime;     /* O_NOATIME */
+    bool is_mappable; /* see file_caching.h */
     enum pfs_caching caching;
 };
 
-/* Whether an open file's data is in its scratch file. That ends only under the inode's mu. */
+/* Whether an open file's data is in its scratch file. The data is moved out only under the inode's
+ * mu. */
 static inline bool pfs_handle_has_scratch(const struct pfs_handle *handle)
 {
     return handle->scratch && !pfs_scratch_file_has_moved(handle->scratch);
 }
 
-/* A change of the inode's scratch file has ended with err. If there was no room, and the branch has
- * a capacity, move the data to the journal (write.c) and return true: the change is then made as
- * for any other file. The caller holds inode->mu. */
+/* Handle the result `err` of a change to the inode's scratch file. If the change failed for lack of
+ * space, and the branch has a capacity, move the data to the journal (write.c) and return true: the
+ * caller then makes the change as for any other file. The caller holds inode->mu. */
 bool pfs_inode_spill(struct pfs_tree *tree, struct pfs_inode *inode, int err);
 
 /* Call the observer's `named`, if there is one. */
@@ -101,16 +107,18 @@ static inline void pfs_observe_name(struct pfs_tree *tree, struct pfs_inode *dir
         tree->config.observer->named(dir, name, inode);
 }
 
-/* Call its `mark`. Returns the number of entries that it has made, 1 or 0. */
+/* Call the observer's `mark`, if there is an observer. Returns the number of entries created, 1 or
+ * 0. */
 static inline unsigned pfs_observe_mark(struct pfs_tree *tree, uint64_t dir, const char *name,
                                         struct pfs_entry *entry)
 {
     return tree->config.observer && tree->config.observer->mark(tree, dir, name, entry);
 }
 
-/* The steps by which a writer begins (tree.c): find out whether all that the branch has is
- * inherited; create the root directory if it is missing; delete files that were unlinked but still
- * open when the last writer ended. */
+/* The steps of opening a tree for writing (tree.c). pfs_tree_is_fresh() returns whether all of the
+ * branch's data is inherited. pfs_tree_ensure_root() creates the root directory if it is missing.
+ * pfs_tree_reap_orphans() deletes files that were unlinked but still open when the last writer
+ * stopped. */
 bool pfs_tree_is_fresh(struct pfs_tree *tree);
 int pfs_tree_ensure_root(struct pfs_tree *tree) PFS_MUST_USE;
 int pfs_tree_reap_orphans(struct pfs_tree *tree) PFS_MUST_USE;

@@ -77,8 +77,9 @@ typedef bool pfs_in_group_cb(uint32_t gid);
  * whether anything was cleared. */
 bool pfs_ivalue_kill_priv(struct pfs_ivalue *iv, pfs_in_group_cb *in_group);
 
-/* Append (0, size) to the truncations, without those that it replaces, into out (room for n + 1).
- * Returns their new number, which may be PFS_TRUNCATIONS_MAX + 1: too many to encode. */
+/* Append (0, size) to the truncations, without those that it replaces, into `out`, an array of n +
+ * 1 elements. Returns their new number, which may be PFS_TRUNCATIONS_MAX + 1: too many to
+ * encode. */
 unsigned pfs_truncations_push(const struct pfs_truncation *truncations, unsigned n, uint64_t size,
                               struct pfs_truncation *out);
 

@@ -1,6 +1,7 @@
-/* An observer follows what happens in a tree on behalf of an application whose files it knows. The
- * tree knows none; fs/postgres/pgfiles.h has the observer that mounts use. It may use the private
- * headers of fs/tree, and keep what it learns about an inode in `observed` (inode.h). */
+/* An observer is a set of hooks through which code that knows an application's files takes part in
+ * the operations of a tree. The tree itself knows no application; fs/postgres/pgfiles.h has the
+ * observer that mounts use. An observer may use the private headers of fs/tree, and keep what it
+ * learns about an inode in `observed` (inode.h). */
 #ifndef PFS_TREE_OBSERVER_H
 #define PFS_TREE_OBSERVER_H
 
@@ -12,16 +13,17 @@ struct pfs_inode;
  * from an earlier use of the tree must drop it. */
 typedef void pfs_renewed_cb(void *ctx, uint64_t dir, const char *name, uint64_t ino);
 
-/* A place where a branch's past leaves that of a branch which has had its name. */
+/* A point where this branch's history diverges from another branch that once had this branch's
+ * name, for example before a restore. */
 struct pfs_fork {
     struct pfs_tree *shared; /* the last state that both have; NULL: it can't be read */
-    struct pfs_tree *other;  /* the head of that branch; NULL: likewise */
-    bool took_name;          /* our side has had the name, too, at some time since */
+    struct pfs_tree *other;  /* the head of the other branch; NULL: it can't be read */
+    bool took_name;          /* this side of the fork has also had the name since then */
 };
 /* Returns whether to go on to the next older fork. */
 typedef bool pfs_fork_cb(void *arg, const struct pfs_fork *fork);
 
-/* A branch's name now stands for an older state than before. */
+/* Describes a rewind: a branch's name now refers to an older state than before. */
 struct pfs_rewind {
     struct pfs_tree *before; /* the newer state that was replaced; or NULL */
     uint32_t timeline;       /* as kept in the catalog (fs/volume/catalog/catalog.h) */
@@ -49,17 +51,18 @@ struct pfs_tree_observer {
 
     /* Whether `opened` removes inherited files of this name. */
     bool (*drops)(const char *name);
-    /* A provisional tree was opened, and `rewound` is still to come: add stand-ins (stand_ins.h)
-     * for what the application reads of that before its first change. */
+    /* Called when a provisional tree was opened, and `rewound` has yet to run. Adds stand-ins
+     * (stand_ins.h) for the files that `rewound` will change and that the application reads before
+     * its first write. */
     int (*will_rewind)(struct pfs_tree *tree);
     /* Whether the application may be running on the tree, even though it has no file open. */
     bool (*may_run)(struct pfs_tree *tree);
 
-    /* The two below may change the tree, which nobody else uses yet. After a crash or an error they
-     * are called again. */
+    /* The two hooks below may change the tree, which nobody else uses yet. After a crash or an
+     * error they are called again. */
 
-    /* The tree was opened for writing, and all that it has is inherited. An error fails the
-     * open. */
+    /* Called when the tree was opened for writing, and all of the branch's data is inherited. An
+     * error fails the open. */
     int (*opened)(struct pfs_tree *tree);
     /* Prepare the files for going on from an older state. *must_recover: the application has work
      * to do at its next start. */

@@ -14,14 +14,15 @@ struct pfs_read_state {
     struct pfs_truncation truncations[PFS_TRUNCATIONS_MAX];
 };
 
-/* A write holds inode->mu, perhaps for long if it is throttled. Meanwhile it lends readers the
- * state before it, so that they don't wait. This fills in *state, which must stay until it is taken
- * back. */
+/* A write holds inode->mu, perhaps for long if it is throttled. So that readers don't wait, the
+ * writer lends them the file's state from before the write. pfs_read_state_lend() fills in *state,
+ * which must stay valid until pfs_read_state_take_back(). */
 void pfs_read_state_lend(struct pfs_tree *tree, struct pfs_inode *inode,
                          struct pfs_read_state *state);
 void pfs_read_state_take_back(struct pfs_inode *inode);
 
-/* Copy the state that is lent, or lock inode->mu for a moment to get the current one. */
+/* Copy the state that a writer has lent. If there is none, lock inode->mu briefly to get the
+ * current state. */
 void pfs_read_state_take(struct pfs_tree *tree, struct pfs_inode *inode,
                          struct pfs_read_state *state);
 
@@ -45,13 +46,13 @@ static inline bool pfs_pageio_present(const struct pfs_page_version *version, ui
 struct pfs_entry pfs_pageio_entry(const struct pfs_tree *tree, uint64_t ino, uint64_t block,
                                   const void *page);
 
-/* Write a page again, unchanged, in a record of its own. `page` is room for it. The caller holds
- * inode->mu. */
+/* Write a page again, unchanged, in a record of its own. `page` is a work buffer of one page. The
+ * caller holds inode->mu. */
 int pfs_pageio_rewrite(struct pfs_tree *tree, struct pfs_inode *inode, uint64_t block,
                        void *page) PFS_MUST_USE;
 
-/* Fail with PFS_ECORRUPT if a version from a scan is a lost one. It has the latest LSN that it may
- * have, and a repair may bring back an earlier one, which a truncation has to hide. */
+/* Fail with PFS_ECORRUPT if a version from a scan is a lost version. Its LSN is only an upper
+ * bound: a repair may restore a version with an earlier LSN, which a truncation must still hide. */
 int pfs_pageio_check_dated(const struct pfs_version *v) PFS_MUST_USE;
 
 /* Zero the range [from, to) of a file: whole pages become holes, pages at the edges are rewritten.
@@ -62,8 +63,8 @@ int pfs_pageio_check_dated(const struct pfs_version *v) PFS_MUST_USE;
 int pfs_pageio_zero(struct pfs_tree *tree, struct pfs_inode *inode, uint64_t from, uint64_t to,
                     pfs_lsn older, struct pfs_inode_change *last) PFS_MUST_USE;
 
-/* The same for versions older than `older`, also for those that a merge has dropped from this
- * store: each page of the range that has no version becomes a hole. */
+/* Like pfs_pageio_zero() for versions older than `older`, including versions that a merge has
+ * dropped from this store: each page of the range that has no version becomes a hole. */
 static inline int pfs_pageio_zero_older(struct pfs_tree *tree, struct pfs_inode *inode,
                                         uint64_t from, uint64_t to, pfs_lsn older)
 {

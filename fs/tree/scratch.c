@@ -1,4 +1,4 @@
-/* The scratch space: its directory, its table of files, and the bound. */
+/* Manages the scratch space: its directory, its table of files, and its size limit. */
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>

@@ -1,7 +1,7 @@
-/* One file of the scratch space (scratch.h). It has no holes, so its size is what it takes.
+/* One file of the scratch space (scratch.h). It has no holes, so its size equals its disk usage.
  *
  * Errors: PFS_ENOSPC the limit is reached, or the disk is full; PFS_ESTALE the file was removed;
- * PFS_EIO and what else the disk says. Threads: any. */
+ * PFS_EIO and other errors of the local filesystem. Threads: any. */
 #ifndef PFS_TREE_SCRATCH_FILE_H
 #define PFS_TREE_SCRATCH_FILE_H
 
@@ -13,8 +13,9 @@ struct pfs_scratch_file;
 /* Create an empty file, after pfs_scratch_accepts(). Ownership: the caller has a reference. */
 int pfs_scratch_file_create(struct pfs_scratch *s, const struct pfs_scratch_id *id,
                             struct pfs_scratch_file **out) PFS_MUST_USE;
-/* Take a reference to an inode's file. NULL: it has none, or s is NULL. An inode with a size has
- * its data in the journal, by another machine's writes, unless a move is unfinished. */
+/* Take a reference to an inode's scratch file. Returns NULL if the inode has none, or `s` is NULL.
+ * A nonzero `journaled_size` means that another machine has written the inode's data to the
+ * journal; the result is then NULL, too, unless a move to the journal is unfinished. */
 struct pfs_scratch_file *pfs_scratch_file_of(struct pfs_scratch *s, const struct pfs_scratch_id *id,
                                              uint64_t journaled_size);
 /* Take another reference, and drop one; f may be NULL. The file stays until it is removed. */
@@ -33,14 +34,15 @@ int pfs_scratch_file_seek(struct pfs_scratch_file *f, uint64_t off, int whence,
 int pfs_scratch_file_allocate(struct pfs_scratch_file *f, int mode, uint64_t size) PFS_MUST_USE;
 /* Truncate or extend the file. */
 int pfs_scratch_file_resize(struct pfs_scratch_file *f, uint64_t size) PFS_MUST_USE;
-/* Set the time of its last change. */
+/* Set the file's mtime. */
 int pfs_scratch_file_touch(struct pfs_scratch_file *f, uint64_t mtime_ns) PFS_MUST_USE;
 /* Put its size, blocks and mtime into an inode's attributes. */
 void pfs_scratch_file_attr(struct pfs_scratch_file *f, struct pfs_attr *attr);
 
-/* Moving the data to the journal. From the beginning, the file stays valid whatever size its inode
- * has, also for a process that continues the mount. That fails if the file is lent. The end removes
- * it, and whoever still has it finds that it has moved. */
+/* Move a file's data to the journal. After pfs_scratch_file_begin_move(), the scratch file stays
+ * valid whatever size its inode has, even for a process that takes over the mount. That call fails
+ * if the file is lent. pfs_scratch_file_end_move() removes the file; pfs_scratch_file_has_moved()
+ * then returns true to callers that still have a reference. */
 bool pfs_scratch_file_begin_move(struct pfs_scratch_file *f);
 void pfs_scratch_file_end_move(struct pfs_scratch_file *f);
 bool pfs_scratch_file_has_moved(const struct pfs_scratch_file *f);
@@ -52,17 +54,18 @@ struct pfs_scratch_file *pfs_file_scratch(const struct pfs_handle *handle);
 
 /* How to lend a file to the kernel. */
 struct pfs_scratch_loan {
-    uint64_t reach_bytes;               /* its writers never make it larger */
-    int32_t (*lend)(void *ctx, int fd); /* returns the kernel's number for it, or 0 */
+    uint64_t reach_bytes;               /* the largest size that the file can reach */
+    int32_t (*lend)(void *ctx, int fd); /* returns the kernel's id for the lent file, or 0 */
     void *ctx;
     int32_t number; /* instead of `lend`: an earlier process has lent it under this number */
 };
 
-/* The kernel is opening the file. All that have it open at one time must use it in the same way, so
- * only the first can have it lent. loan may be NULL. Returns the number under which it is lent, or
- * 0. */
+/* Called when the kernel opens the file. All concurrent opens must use the file in the same way, so
+ * only the first open can lend it. `loan` may be NULL. Returns the number under which the file is
+ * lent, or 0. */
 int32_t pfs_scratch_file_enter(struct pfs_scratch_file *f, const struct pfs_scratch_loan *loan);
-/* The kernel has closed it. Returns the number of a loan that has ended with that, or 0. */
+/* Called when the kernel has closed the file. If that ends a loan, returns the loan's number;
+ * otherwise 0. */
 int32_t pfs_scratch_file_leave(struct pfs_scratch_file *f);
 
 #endif

@@ -17,7 +17,7 @@
 #include "fs/tree/scratch_impl.h"
 
 #define BALLAST      "ballast"
-#define BALLAST_PART 8 /* a recall leaves writers 1/8 of the room, up to this much: */
+#define BALLAST_PART 8 /* a recall leaves writers 1/8 of the free space, up to BALLAST_MAX */
 #define BALLAST_MAX  (UINT64_C(1) << 30)
 #define BYTES_PER_NS 16 /* the thread looks again before files could reach the limit at this rate */
 #define PAUSE_MIN_NS (PFS_NS_PER_S / 100)
@@ -82,7 +82,8 @@ static void drop_ballast(struct pfs_scratch *s)
     pfs_reserve_set_ballast(s->config.reserve, 0);
 }
 
-/* It also covers the free space that isn't room, since lent files may take that, too. */
+/* Create the ballast. It also covers the free space that ordinary writes may not use, since lent
+ * files could take that, too. */
 static bool make_ballast(struct pfs_scratch *s, uint64_t room)
 {
     uint64_t have, total, size;
@@ -120,7 +121,7 @@ static void freeze(struct pfs_scratch *s)
     pthread_mutex_unlock(&s->mu);
 }
 
-/* Make the change of state that is due. Returns the time until the next look. */
+/* Perform the state transition that is due. Returns the time until the next poll. */
 static uint64_t step(struct pfs_scratch *s)
 {
     struct pfs_scratch_watch *w = &s->watch;
@@ -128,7 +129,7 @@ static uint64_t step(struct pfs_scratch *s)
     struct pfs_scratch_stats now;
     uint64_t room, left;
 
-    pthread_mutex_unlock(&w->mu); /* measuring the room may recall the ballast */
+    pthread_mutex_unlock(&w->mu); /* measuring the free space may recall the ballast */
     (void)!PFS_FAILPOINT("scratch-watch");
     room = pfs_scratch_measure(s, &now);
     pthread_mutex_lock(&w->mu);

@@ -1,4 +1,5 @@
-/* Bounds scratch files that are lent without being charged their full reach (scratch.h, rule 3).
+/* Limits the growth of scratch files that are lent to the kernel without a reservation (scratch.h,
+ * rule 3).
  *
  *   state      lent files   ballast   ends when
  *   idle       writable     none      a file is lent without a reservation
@@ -7,12 +8,13 @@
  *
  * The watch becomes idle again once all loans are covered by reservations.
  *
- * A thread compares the files with the limit, but commits don't depend on it. The *ballast* is a
- * preallocated file, so lent files can't take its space. A writer that finds the disk full freezes
- * them itself, and only then deletes the ballast (pfs_reserve_recall()). No data is discarded.
+ * A thread polls the files' sizes against the limit, but commits don't depend on that thread. The
+ * *ballast* is a preallocated file, so lent files can't take its space. A writer that finds the
+ * disk full freezes the lent files itself, and only then deletes the ballast
+ * (pfs_reserve_recall()). No data is discarded.
  *
- * This takes a filesystem on which the immutable flag stops writes to open files, as on ext4. Such
- * a write fails with EPERM.
+ * This requires a filesystem on which the immutable flag stops writes to open files, as on ext4.
+ * Such a write fails with EPERM.
  *
  * Private to the scratch space. Lock order: a scratch file's mu, the watch's mu, the space's mu. */
 #ifndef PFS_FS_TREE_SCRATCH_WATCH_H
@@ -27,26 +29,30 @@ struct pfs_scratch_watch {
     pthread_cond_t wake;
     pthread_t thread;
     bool has_thread, stops, can_freeze;
-    atomic_bool cannot_freeze; /* may be read without mu; neither is set before the first try */
+    /* May be read without mu. Neither this nor `can_freeze` is set before the first attempt to
+     * freeze a file. */
+    atomic_bool cannot_freeze;
     enum { PFS_WATCH_IDLE, PFS_WATCH_WATCHING, PFS_WATCH_FROZEN } state;
     struct pfs_scratch_file *lent; /* all lent files */
     unsigned unreserved;           /* how many of them have no reservation */
-    uint64_t joins;                /* how many such files have ever been added */
+    uint64_t joins;                /* how many files without a reservation were ever added */
 };
 
-/* Offer the ballast to the volume's writers, and take over one that an earlier process has left. */
+/* Let the volume's writers recall the ballast, and take over a ballast file that an earlier process
+ * has left. */
 void pfs_scratch_watch_start(struct pfs_scratch *s);
-/* End the thread. The ballast stays. */
+/* Stop the thread. The ballast stays. */
 void pfs_scratch_watch_stop(struct pfs_scratch *s);
 /* Thaw a file in the directory that a killed process may have left frozen. */
 void pfs_scratch_watch_thaw_name(const struct pfs_scratch *s, const char *name);
 
 /* The functions below are called with the file's mu. */
 
-/* Add an open file before it is lent. Returns false if it must not be lent in that way. A file that
- * `is_lent` already is refused only if it has no reservation and can't be frozen. */
+/* Add an open file to the watch before it is lent, with or without a reservation (`is_reserved`).
+ * Returns false if that loan isn't allowed. A file that is already lent (`is_lent`) is refused only
+ * if it has no reservation and can't be frozen. */
 bool pfs_scratch_watch_add(struct pfs_scratch_file *f, bool is_reserved, bool is_lent);
-/* Remove and thaw it, if it was added. */
+/* Remove the file from the watch and thaw it, if it was added. */
 void pfs_scratch_watch_remove(struct pfs_scratch_file *f);
 /* Between these two calls the file isn't frozen, so that it can be truncated or unlinked. */
 void pfs_scratch_watch_pause(struct pfs_scratch_file *f);

@@ -1,5 +1,6 @@
 /* A file's number in a mount (st_ino, and the kernel's node id) holds the id of its branch or view
- * and its inode. So no two files ever share one, and the kernel may cache by it for good.
+ * and its inode. So no two files ever share one, and the kernel may use it as a cache key
+ * indefinitely.
  *
  *   bits     63..44        43  42..34         33..0
  *   -------  ------------  --  -------------  -----
@@ -7,7 +8,7 @@
  *   wide id  its low bits  1   its high bits  inode
  *
  * The high bits of a wide id (wal/branch_id.h) are never all ones. That pattern belongs to the
- * usual form, whose stand-ins count down from the largest number. */
+ * usual form, in which the inodes of stand-ins (stand_ins.h) count down from the largest number. */
 #ifndef PFS_TREE_ST_INO_H
 #define PFS_TREE_ST_INO_H
 

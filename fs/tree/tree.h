@@ -90,15 +90,17 @@ struct pfs_tree_config {
      * which the branch's history is inherited. */
     bool provisional;
     pfs_lsn fork;
-    struct pfs_cut cut; /* of the state at cut_lsn, with which the store's may still agree */
+    /* A cut (cut.h) of the state at `cut_lsn`. It applies only if no page was written since. */
+    struct pfs_cut cut;
     pfs_lsn cut_lsn;
-    /* The bytes that the branch's files may take now (capacity.h); 0 or NULL: any number. */
+    /* Returns how many bytes the branch's files may take now (capacity.h). A result of 0, or NULL,
+     * means no limit. */
     uint64_t (*capacity)(void *ctx, uint32_t branch_id);
     void *ctx;
 };
 
-/* Get how much of a capacity the files take. The first call may have to read all inodes. Errors:
- * PFS_EAGAIN that is necessary, but may_read isn't set; those of the store. */
+/* Get the number of bytes that count against the branch's capacity. The first call may have to read
+ * all inodes. Errors: PFS_EAGAIN that is necessary, but may_read isn't set; those of the store. */
 int pfs_tree_used_bytes(struct pfs_tree *tree, bool may_read, uint64_t *out) PFS_MUST_USE;
 
 /* Open the tree of a store. If the store is empty and writable, creates the root directory (mode
@@ -165,8 +167,8 @@ int pfs_tree_rename(struct pfs_tree *tree, uint64_t parent, const char *name, ui
 
 /* The attributes that stat(2) returns. */
 int pfs_tree_getattr(struct pfs_tree *tree, uint64_t ino, struct pfs_attr *attr) PFS_MUST_USE;
-/* Update atime after a read, or before one that makes no call, if the rule in pfs_tree_config says
- * so. Returns whether it changed. */
+/* Update atime after a read, or before a read that the kernel will serve without calling the tree,
+ * if the rule in pfs_tree_config says so. Returns whether it changed. */
 bool pfs_tree_accessed(struct pfs_tree *tree, uint64_t ino);
 /* Set the attributes selected by `what` (enum pfs_attr_set bits) from *in. *attr is the result.
  * Setting the size truncates or extends the file. */
@@ -201,8 +203,8 @@ void pfs_tree_release(struct pfs_tree *tree, struct pfs_handle *handle);
  * PFS_IO_MAX. */
 int pfs_file_read(struct pfs_tree *tree, struct pfs_handle *handle, void *buf, size_t size,
                   uint64_t off, size_t *len_out) PFS_MUST_USE;
-/* Returns how many bytes of data, from its first, the file has at off already; 0 if that can't be
- * read. This isn't an access to the file: its atime stays. */
+/* Compare `data` with the file's contents at `off`, and return the length of their common prefix; 0
+ * if the file can't be read. Doesn't update atime. */
 size_t pfs_file_same(struct pfs_tree *tree, struct pfs_handle *handle, const void *data,
                      size_t size, uint64_t off);
 enum pfs_write_how {
@@ -228,7 +230,7 @@ int pfs_tree_open_dir(struct pfs_tree *tree, uint64_t ino, struct pfs_handle **o
 
 /* Whether the kernel may cache the entries that it reads through this handle, and show them to
  * other processes. The kernel checks whether its cache is current only when a process begins to
- * read. So it may not if others are reading a directory that can change. */
+ * read. So the result is false if other processes are reading a directory that can change. */
 bool pfs_dir_may_be_kept(struct pfs_tree *tree, struct pfs_handle *handle);
 
 /* Receives one entry. A nonzero result stops before it (the buffer is full). off is the position
@@ -272,7 +274,7 @@ struct pfs_tree_check_cb {
     void *ctx;
     /* Receives the path of each file that damage has made unreadable; may be NULL. */
     void (*unreadable)(void *ctx, const char *path, size_t len);
-    /* Before that, receives each range of its bytes that is affected; may be NULL. */
+    /* Called before `unreadable`, with each affected byte range of the file; may be NULL. */
     void (*lost)(void *ctx, const char *path, size_t len, uint64_t offset, uint64_t len_bytes);
 };
 int pfs_tree_check(struct pfs_store *store, uint64_t name_seed, const struct pfs_tree_check_cb *cb,

@@ -13,10 +13,10 @@
 enum pfs_granted {
     PFS_GRANT_LIST = 1,
     PFS_GRANT_CREATE = 2,
-    PFS_GRANT_RESET = 4, /* this and the next two: of branches that the user has created */
+    PFS_GRANT_RESET = 4, /* RESET, DELETE and START apply to branches that the user has created */
     PFS_GRANT_DELETE = 8,
     PFS_GRANT_START = 16,
-    PFS_GRANT_OTHERS = 32, /* ... and of those that others have */
+    PFS_GRANT_OTHERS = 32, /* extends those three rights to branches that others have created */
     PFS_GRANT_USUAL = PFS_GRANT_OTHERS - 1,
 };
 
@@ -36,12 +36,13 @@ struct pfs_granted_str {
 int pfs_granted_parse(const char *text, unsigned *rights) PFS_MUST_USE;
 struct pfs_granted_str pfs_granted_print(unsigned rights);
 
-/* Give and take rights. Errors: PFS_EINVAL the name; PFS_ENOSPC there are too many grants. */
+/* Grant the rights in `give`, and revoke those in `take`. Errors: PFS_EINVAL the name is invalid;
+ * PFS_ENOSPC there are too many grants. */
 int pfs_grants_change(struct pfs_grants *g, const char *who, unsigned give,
                       unsigned take) PFS_MUST_USE;
 
-/* Convert grants to and from [{"who": "@dev", "rights": "list,create"}]. NULL: no memory. A list
- * that is NULL has none. Errors: PFS_ECORRUPT. */
+/* Convert grants to and from [{"who": "@dev", "rights": "list,create"}]. NULL: no memory. A NULL
+ * list means no grants. Errors: PFS_ECORRUPT. */
 json_t *pfs_grants_json(const struct pfs_grants *g);
 int pfs_grants_from_json(const json_t *list, struct pfs_grants *g) PFS_MUST_USE;
 

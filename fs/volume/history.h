@@ -1,5 +1,6 @@
 /* The past states of a branch as trees, for code that knows an application's files and searches
- * them: fs/postgres/pg_points.h finds the points of Postgres in this way. Threads: any. */
+ * them: fs/postgres/pg_points.h uses it to find Postgres' commits and restore points. Threads:
+ * any. */
 #ifndef PFS_VOLUME_HISTORY_H
 #define PFS_VOLUME_HISTORY_H
 
@@ -20,17 +21,19 @@ int pfs_history_open(const struct pfs_history *h, pfs_lsn lsn, struct pfs_tree *
 /* tree may be NULL. */
 void pfs_history_close(const struct pfs_history *h, struct pfs_tree *tree);
 
-/* Find the first state in (low, *high] that passes a test. The one at low doesn't, the one at *high
- * does, and so do all after the first. Takes some twenty to forty tests. */
+/* Binary search for the first state in (low, *high] that passes a test. The state at `low` must
+ * fail, the state at *high must pass, and once a state passes, all later states must pass too.
+ * Takes some twenty to forty tests. */
 typedef int pfs_history_test(void *ctx, pfs_lsn lsn, bool *passes);
 int pfs_history_bisect(pfs_lsn low, pfs_lsn *high, pfs_history_test *test, void *ctx) PFS_MUST_USE;
 
-/* --- points that only the application's files tell -------------------------------------------- */
+/* --- points that are found by reading the application's files --------------------------------- */
 
 enum pfs_target_kind {
     PFS_TARGET_TIME,
-    /* A time on the server that a cluster follows, whenever its WAL has arrived. `near` is 0 if the
-     * branch is younger. Nothing is found if no cluster follows one. */
+    /* A time on the source server that a cluster follows, regardless of when the WAL arrived here.
+     * `near` is 0 if the branch was created after that time. Nothing is found if no cluster follows
+     * a server. */
     PFS_TARGET_SOURCE_TIME,
     PFS_TARGET_PG_LSN,
     PFS_TARGET_XID,
@@ -40,14 +43,14 @@ enum pfs_target_kind {
 
 struct pfs_target {
     enum pfs_target_kind kind;
-    uint64_t value;   /* nanoseconds, as the clock showed them; the LSN; the transaction */
+    uint64_t value;   /* by kind: wall-clock nanoseconds, a Postgres LSN, or a transaction id */
     const char *name; /* of the restore point */
     const char *dir;  /* the data directory that is meant, from the root; NULL: any */
-    /* What the time marks say. For a time: a state from before it, and one that has all that was
-     * written until then. Otherwise `near` is a state soon after that WAL, or the last one, was
-     * written. */
+    /* Hints from the journal's time marks. For a time, `before` is a state from before that time,
+     * and `near` is a state with everything written until then. For other targets, `near` is a
+     * state soon after the requested WAL, or else the newest WAL, was written. */
     pfs_lsn before, near;
-    pfs_lsn within; /* not 0: only a place in the write that ends at this LSN is meant */
+    pfs_lsn within; /* if not 0, accept only a position inside the write that ends at this LSN */
 };
 
 struct pfs_target_found {
@@ -55,17 +58,17 @@ struct pfs_target_found {
     struct pfs_cut cut;
     uint64_t pg_lsn;  /* with a cut: where the WAL ends */
     uint64_t record;  /* the Postgres LSN of the commit or restore point that was asked for */
-    bool approximate; /* for a time: the WAL of some cluster didn't tell */
+    bool approximate; /* for a time: the exact point couldn't be found in some cluster's WAL */
 };
 
-/* Whether a search has failed for what the files hold, so that another try would fail, too. */
+/* Whether a search has failed because of the files' contents, so that a retry would fail, too. */
 static inline bool pfs_target_is_unreadable(int err)
 {
     return err == PFS_ERANGE || err == PFS_ECORRUPT || err == PFS_ENOENT || err == PFS_ENOTSUP;
 }
 
-/* Errors: PFS_ERANGE the history hasn't that target; PFS_EINVAL several clusters have it;
- * PFS_ECANCELED; those of reading. */
+/* Search a history for a target. Errors: PFS_ERANGE the history doesn't contain the target;
+ * PFS_EINVAL several clusters contain it; PFS_ECANCELED; those of reading. */
 typedef int pfs_target_finder(const struct pfs_history *h, const struct pfs_target *target,
                               struct pfs_target_found *out);
 

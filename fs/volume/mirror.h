@@ -1,5 +1,5 @@
-/* Support for keeping a copy of a volume elsewhere while it is in use (fs/publish): short looks at
- * each branch. store_mirror.h has the part for stores. */
+/* Support for keeping a copy of a volume elsewhere while it is in use (fs/publish). The publisher
+ * inspects each branch under a short-lived reference. store_mirror.h has the part for stores. */
 #ifndef PFS_VOLUME_MIRROR_H
 #define PFS_VOLUME_MIRROR_H
 
@@ -7,37 +7,40 @@
 #include "fs/store/store_mirror.h"
 #include "fs/volume/volume.h"
 
-/* --- short looks at branches ------------------------------------------------------------------ */
+/* --- short references to branches ------------------------------------------------------------- */
 
 /* The progress of a branch's copy. */
 struct pfs_mirrored {
-    pfs_lsn end;              /* end of the copied journal */
-    uint64_t layers;          /* pfs_store_layers_version(); 0: any */
-    uint64_t unsent_since_ns; /* of a closed branch: that of its backlog when it was closed */
+    pfs_lsn end;     /* end of the copied journal */
+    uint64_t layers; /* pfs_store_layers_version(); 0: any */
+    /* For a closed branch: since when it had unsent data, as recorded when it was closed. */
+    uint64_t unsent_since_ns;
 };
 
 /* Get the store of a branch, and open it if necessary. *out is NULL if the branch was used in this
- * process, is closed, and contains no more than `have` says; or if it is closed and have is NULL. A
- * look never makes another operation fail with EBUSY: deleting the branch waits until the look
- * ends, which must be soon. Errors: those of pfs_volume_branch(). */
+ * process, is closed, and contains no more than `have` says; or if it is closed and have is NULL.
+ * This short reference never makes another operation fail with EBUSY: deleting the branch waits
+ * until the reference is released, which must be soon. Errors: those of pfs_volume_branch(). */
 int pfs_mirror_look(struct pfs_volume *vol, uint32_t id, const struct pfs_mirrored *have,
                     struct pfs_store **out) PFS_MUST_USE;
 void pfs_mirror_look_end(struct pfs_volume *vol, struct pfs_store *store);
 
-/* What object storage lacks of a branch, open or closed, if it shows it up to `uploaded`. Empty for
- * a branch that this process hasn't opened. */
+/* The part of a branch, open or closed, that isn't in object storage yet, given that the branch is
+ * uploaded up to `uploaded`. Empty for a branch that this process hasn't opened. */
 struct pfs_backlog pfs_mirror_backlog(struct pfs_volume *vol, uint32_t id, pfs_lsn uploaded);
 
-/* A hash of a branch's name and purpose; never 0. The same as of its first opening, before anything
- * was written to it; 0 if another process did that. */
+/* A label is a hash of a branch's name and purpose; never 0. pfs_mirror_first_label() returns the
+ * label that the branch had when it was first opened, before anything was written to it; or 0 if
+ * another process opened it first. */
 uint64_t pfs_mirror_label(const struct pfs_branch_ref *ref);
 uint64_t pfs_mirror_first_label(struct pfs_volume *vol, uint32_t id);
 
-/* Whether a branch is uploaded first: it is the default branch, protected, or the mounted one. */
+/* Whether a branch counts as production, which is uploaded first: the default branch, a protected
+ * branch, or the mounted branch. */
 bool pfs_mirror_is_production(struct pfs_volume *vol, const struct pfs_catalog *c, uint32_t id);
 
-/* Make the writers of such a branch wait while its backlog is older or larger than this. An age of
- * 0 lifts both limits. Threads: any. */
+/* Make the writers of a production branch wait while its backlog is older or larger than this. An
+ * age of 0 lifts both limits. Threads: any. */
 void pfs_mirror_limit_age(struct pfs_volume *vol, uint64_t ns);
 void pfs_mirror_limit_bytes(struct pfs_volume *vol, uint64_t bytes);
 
@@ -55,7 +58,8 @@ enum pfs_watcher {
     PFS_WATCH_MOUNTS,
     PFS_WATCHERS
 };
-/* Start one, which first runs after a period. The caller stops *out before the volume is closed.
+/* Start a watcher task, which first runs after period_ns. The caller stops *out before the volume
+ * is closed.
  * Errors: those of pfs_task_start(). */
 int pfs_mirror_watch(struct pfs_volume *vol, enum pfs_watcher which, uint64_t (*run)(void *arg),
                      void *arg, uint64_t period_ns, struct pfs_task **out) PFS_MUST_USE;

@@ -5,8 +5,8 @@
  * same LSN for as long as that process lives, however long it pauses.
  *
  * A shell or a daemon comes up with the name itself, and expects a new state when it does so again
- * later. For these it keeps its meaning until the process has neither used it nor had a file of
- * that state open for PFS_RELATIVE_S seconds. */
+ * later. A name that isn't in the arguments therefore keeps its meaning only until the process has
+ * neither used it nor had a file of that state open for PFS_RELATIVE_S seconds. */
 #ifndef PFS_VOLUME_RELATIVE_NAMES_H
 #define PFS_VOLUME_RELATIVE_NAMES_H
 
@@ -16,14 +16,15 @@
 
 #include "fs/volume/volume.h"
 
-/* Of so many names, the least recently used one that isn't an argument is dropped. */
+/* The size of the table. When it is full, the least recently used name that isn't in a process's
+ * arguments is dropped. */
 #define PFS_RELATIVE_MAX 256
 #define PFS_RELATIVE_S   10
 
 struct pfs_relative_name {
     char name[PFS_REF_NAME_MAX + 1];
     pid_t process;
-    uint64_t started; /* tells the process from a later one with its id; 0: not known */
+    uint64_t started; /* the process's start time, to detect a reused pid; 0: not known */
     struct pfs_point point;
     uint64_t used_ns; /* monotonic; 0: unused entry */
 };

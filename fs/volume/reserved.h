@@ -1,18 +1,21 @@
-/* What is out of reach for those with limited rights, a grant (grants.h) or the role compute: the
- * branches that the volume's owner relies on, and the names and numbers that these will need. */
+/* Checks that keep callers with limited rights (a grant, see grants.h, or the role compute) from
+ * using what is reserved for the volume's owner: the branches that the owner relies on, and the
+ * names and ids that these branches will need. */
 #ifndef PFS_VOLUME_RESERVED_H
 #define PFS_VOLUME_RESERVED_H
 
 #include "fs/volume/catalog/catalog.h"
 
-/* Refuse the default branch, protected ones, and those that hold their past because a restore,
- * promotion or fail-over has replaced them. Errors: PFS_EACCES; the message says which it is. */
+/* Refuse the default branch, protected branches, and their predecessors, which hold their history
+ * after a restore, promotion or fail-over. Errors: PFS_EACCES; the message says which case
+ * applies. */
 int pfs_reserved_check_branch(const struct pfs_catalog *c,
                               const struct pfs_branch_ref *ref) PFS_MUST_USE;
 
 /* Refuse a new name that a schedule of snapshots will use. Errors: PFS_EACCES. */
 int pfs_reserved_check_scheduled(const struct pfs_catalog *c, const char *name) PFS_MUST_USE;
-/* The same, and also one that `pagefs ha` uses for standbys of the owner's branches. */
+/* Like pfs_reserved_check_scheduled(), but also refuses names that `pagefs ha` uses for standbys of
+ * the owner's branches. */
 int pfs_reserved_check_name(const struct pfs_catalog *c, const char *name) PFS_MUST_USE;
 
 /* Refuse a new branch if only a sixteenth of the catalog's entries or ids is left. A restore or a

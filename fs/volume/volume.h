@@ -24,7 +24,7 @@ struct pfs_volume;
 enum pfs_volume_role {
     PFS_AS_EMBEDDED,
     PFS_AS_OWNER,   /* needs `replication` */
-    PFS_AS_STANDBY, /* too; its layers stay here, and its catalog is a copy */
+    PFS_AS_STANDBY, /* needs `replication`; its layers stay local, and its catalog is a copy */
     PFS_AS_COMPUTE, /* needs `server`; its catalog is a copy (pfs_volume_take_catalog()) */
     PFS_AS_COMPUTE_READER,
     PFS_AS_READER,
@@ -38,16 +38,18 @@ struct pfs_volume_config {
     struct pfs_workers *workers; /* borrowed: for all background work; NULL: the default pool */
     size_t memtable_bytes;       /* per branch; 0: default */
     size_t cache_bytes;          /* for decompressed blocks of all branches together; 0: default */
-    struct pfs_block_cache *cache;  /* borrowed, and a share of it used instead; NULL: none */
-    struct pfs_index_memory *index; /* borrowed: the bound on memtables; NULL: it has its own */
-    uint64_t flush_journal_bytes;   /* 0: default */
-    uint32_t segment_bytes;         /* of journals: 0 except in tests */
+    /* borrowed: a shared cache to use a part of, instead of a private cache; or NULL. */
+    struct pfs_block_cache *cache;
+    /* borrowed: a shared limit on memtables; NULL: the volume has its own. */
+    struct pfs_index_memory *index;
+    uint64_t flush_journal_bytes; /* 0: default */
+    uint32_t segment_bytes;       /* size of journal segments: 0 except in tests */
     /* The replication of the volume. Its own journal (volume_log.h) and those of its branches are
      * then acquired when they are opened, and replace local data. NULL: none; a replicated volume
      * can then only be read. Borrowed, like everything below. */
     struct pfs_replication *replication;
     const struct pfs_members *safekeepers; /* makes an unreplicated volume a replicated one */
-    uint32_t incarnation;                  /* of the journals that it begins there */
+    uint32_t incarnation; /* for the journals that are then created on the safekeepers */
     /* JSON for branch 0 that describes this process; NULL: "{}". */
     const char *writer;
     const struct pfs_liveness *liveness; /* what else merges may drop, see store.h */
@@ -56,8 +58,8 @@ struct pfs_volume_config {
     const char *mounted_branch; /* the name of the branch that is a mount's root; or NULL */
     uint64_t archive_ns; /* branches unused for this long are removed from this disk; 0: never */
     const struct pfs_trees_config *trees; /* for branches.h; NULL: files aren't needed */
-    pfs_target_finder *find_target;       /* makes points exact; NULL: they go by time marks */
-    struct pfs_layers_server *server;     /* the pageserver that has the layers of a compute */
+    pfs_target_finder *find_target;   /* resolves points exactly; NULL: only time marks are used */
+    struct pfs_layers_server *server; /* the pageserver that has the layers of a compute */
     /* Record in the authoritative catalog that a branch's clusters were prepared: pfs_branch_set()
      * with PFS_BRANCH_SET_PREPARED. */
     int (*prepared)(void *ctx, const char *branch);
@@ -76,8 +78,8 @@ int pfs_volume_open(const struct pfs_volume_config *config, struct pfs_volume **
 /* Call this before releasing references at the end: stops all background work, and the hooks aren't
  * called afterwards. */
 void pfs_volume_stop(struct pfs_volume *vol);
-/* After that, for a replicated volume: stop leading its own journal, so that another process can be
- * elected at once. The catalog can no longer be changed here. */
+/* After pfs_volume_stop(), for a replicated volume: stop leading its own journal, so that another
+ * process can be elected at once. The catalog can no longer be changed here. */
 void pfs_volume_resign(struct pfs_volume *vol);
 /* Stop, close every store with a sync, and free. All references must have been released. Returns
  * the first error, including those of stores closed earlier; always frees. */
@@ -94,15 +96,16 @@ uint64_t pfs_volume_generation(const struct pfs_volume *vol); /* of the catalog;
  * the branch was deleted. */
 int pfs_volume_unless_deleted(struct pfs_volume *vol, uint32_t id, int err) PFS_MUST_USE;
 
-/* Visit the entries that differ between two catalogs of this volume. That takes as long as the
- * changes between them are, unless `old` is very old. */
+/* Visit the entries that differ between two catalogs of this volume. The time is proportional to
+ * the number of changes between them, unless `old` is very old. */
 struct pfs_catalog_visitor;
 void pfs_volume_compare(struct pfs_volume *vol, const struct pfs_catalog *old,
                         const struct pfs_catalog *new, const struct pfs_catalog_visitor *visitor);
 
 /* Encode what a catalog of generation `since` lacks: a change (catalog_change.h), or the whole
- * catalog if that is no longer known, as for 0. *text is NULL if it lacks nothing; the caller frees
- * it. *generation (may be NULL) is the one that the text leads to. Errors: PFS_ENOMEM. */
+ * catalog if the changes are no longer known or `since` is 0. *text is NULL if it lacks nothing;
+ * the caller frees it. *generation (may be NULL) is the one that the text leads to. Errors:
+ * PFS_ENOMEM. */
 int pfs_volume_catalog_since(struct pfs_volume *vol, uint64_t since, char **text, size_t *len,
                              uint64_t *generation) PFS_MUST_USE;
 /* The same up to c, which is a later catalog of this volume. */
@@ -117,10 +120,11 @@ int pfs_volume_take_catalog(struct pfs_volume *vol, const void *text, size_t len
 int pfs_volume_set_safekeepers(struct pfs_volume *vol, const struct pfs_members *members,
                                const struct pfs_members *next) PFS_MUST_USE;
 
-/* As configured. */
+/* Accessors for the objects that the volume was configured with. */
 struct pfs_workers *pfs_volume_workers(struct pfs_volume *vol);
 struct pfs_volume_dir *pfs_volume_get_dir(struct pfs_volume *vol);
-struct pfs_problems *pfs_volume_problems(struct pfs_volume *vol); /* that of the volume's io */
+/* The problem list of the volume's io. */
+struct pfs_problems *pfs_volume_problems(struct pfs_volume *vol);
 /* NULL: the volume is in a local directory. */
 struct pfs_remote_branches *pfs_volume_remote_branches(struct pfs_volume *vol);
 
@@ -142,7 +146,7 @@ int pfs_volume_at(struct pfs_volume *vol, uint32_t id, pfs_lsn lsn,
 int pfs_volume_head(struct pfs_volume *vol, uint32_t id, bool all, struct pfs_store **out,
                     pfs_lsn *end, uint64_t *prev) PFS_MUST_USE;
 /* Wait until this volume has the branch up to lsn, which its writer elsewhere has committed.
- * Errors: PFS_EAGAIN it can't be had now. */
+ * Errors: PFS_EAGAIN the journal can't be fetched now. */
 int pfs_volume_reach(struct pfs_volume *vol, uint32_t id, pfs_lsn lsn) PFS_MUST_USE;
 void pfs_volume_put(struct pfs_volume *vol, struct pfs_store *store);
 
@@ -156,8 +160,9 @@ struct pfs_point {
     uint32_t branch;
     pfs_lsn lsn;  /* PFS_LSN_MAX: the current head */
     bool exact;   /* false: the requested point wasn't the end of a record, and was rounded down */
-    bool forever; /* it always means the same: an LSN, a snapshot, a time that has passed */
-    bool approximate;    /* a cluster's WAL didn't tell it, so it may have later commits */
+    bool forever; /* it always means the same state: an LSN, a snapshot, a time in the past */
+    /* The exact point wasn't found in a cluster's WAL, so the state may include later commits. */
+    bool approximate;
     bool adopt;          /* for pfs_branch_reset(): the branch itself gets the name, not a copy */
     struct pfs_cut cut;  /* it lies within the write that ends at lsn */
     uint64_t cut_pg_lsn; /* where Postgres' WAL ends by that cut, if that is known; or 0 */
@@ -172,8 +177,8 @@ struct pfs_point {
  * PFS_ENOENT no such branch or snapshot (the message lists the existing ones); PFS_EINVAL malformed
  * (with what is understood); PFS_ERANGE (with the readable range of LSNs and times). */
 int pfs_point_resolve(struct pfs_volume *vol, const char *text, struct pfs_point *out) PFS_MUST_USE;
-/* Set the cut for a tree of this point: its own, or the one with which its line of branches
- * began. */
+/* Set the cut in the configuration of a tree for this point: the point's own cut, or else the cut
+ * at which its branch or an ancestor was forked. */
 void pfs_volume_set_cut(struct pfs_volume *vol, const struct pfs_point *point,
                         struct pfs_tree_config *config);
 
@@ -186,8 +191,8 @@ struct pfs_volume_hooks {
     void (*leaving)(void *ctx, uint32_t branch, struct pfs_tree *tree);
     /* This branch's name now refers to another one. Users of the old one are still waiting. */
     void (*moved)(void *ctx, uint32_t branch, const char *name);
-    /* The catalog has changed, or open files have: another machine has taken their branch over, or
-     * wrote it before this one acquired it. */
+    /* The catalog has changed, or the contents of open files have changed: another machine has
+     * taken their branch over, or wrote to the branch before this machine acquired it. */
     void (*changed)(void *ctx);
     void *ctx;
 };
@@ -200,9 +205,9 @@ struct pfs_branch_options {
     enum pfs_purpose purpose;
 };
 
-/* Errors of all: PFS_EEXIST, PFS_ENOENT; PFS_EINVAL the name is invalid; PFS_EBUSY it has children
- * or snapshots, is protected, held or in use (the message names them); PFS_ERANGE, PFS_EROFS,
- * PFS_ENOSPC, PFS_EIO. */
+/* Errors of all functions below: PFS_EEXIST, PFS_ENOENT; PFS_EINVAL the name is invalid; PFS_EBUSY
+ * it has children or snapshots, is protected, held or in use (the message names them); PFS_ERANGE,
+ * PFS_EROFS, PFS_ENOSPC, PFS_EIO. */
 
 /* Create a branch that begins with the state at the point. Takes a sync of the parent's journal up
  * to there, unless that is durable, and a replacement of the catalog. */
@@ -214,8 +219,8 @@ int pfs_branch_delete(struct pfs_volume *vol, const char *name) PFS_MUST_USE;
 bool pfs_branch_is_needed(const struct pfs_catalog *c, const struct pfs_branch_ref *ref);
 /* Make the name stand for the state at the point: a new branch gets the name. The old one is
  * renamed to retired_name, or deleted if that is NULL. timeline: the latest one that Postgres has
- * used in the old branch, or 0 if the state at the point has no cluster; see below. user: NULL
- * for the volume's owner. Otherwise the limits on branches apply, and this names the holder of a
+ * used in the old branch, or 0 if the state at the point has no cluster; see below. user: NULL for
+ * the volume's owner. Otherwise the limits on branches apply, and `user` names the holder of a
  * grant, or is "" for the role compute. */
 int pfs_branch_reset(struct pfs_volume *vol, const char *name, const struct pfs_point *to,
                      const char *retired_name, uint32_t timeline, const char *user) PFS_MUST_USE;
@@ -225,9 +230,10 @@ int pfs_branch_check_reset(struct pfs_volume *vol, const char *name, struct pfs_
                            const char *retired_name) PFS_MUST_USE;
 /* What the caller of a promotion has found out beforehand. */
 struct pfs_promote_plan {
-    uint32_t child;     /* its id */
-    const char *parent; /* its name; NULL: neither is checked */
-    uint32_t timeline;  /* as above; if it isn't 0, nobody may use the child meanwhile */
+    uint32_t child;     /* the child's expected id */
+    const char *parent; /* the parent's expected name; NULL: neither this nor `child` is checked */
+    /* As for pfs_branch_reset(); if it isn't 0, nobody may use the child meanwhile. */
+    uint32_t timeline;
 };
 /* Give the child its parent's name, and rename the parent to retired_name. plan may be NULL.
  * PFS_ECHANGED: the plan is out of date. */
@@ -243,7 +249,7 @@ int pfs_branch_succeed(struct pfs_volume *vol, uint32_t old, uint32_t heir,
 /* If a branch's name now stands for an older state than before, the branch is marked as `rewound`
  * until its tree is first opened (branches.h). Then its Postgres clusters are prepared for that,
  * durably (fs/postgres/timeline.h). */
-/* Mark all branches like this, because their last writes are lost. */
+/* Mark all branches as rewound, because their last writes are lost. */
 int pfs_branches_rewound(struct pfs_volume *vol) PFS_MUST_USE;
 
 /* Remove a branch from this disk. It is in object storage, and is fetched again on demand. Errors
@@ -265,9 +271,10 @@ enum pfs_branch_set {
 };
 /* The bytes that a branch's live files may take; 0: there is no limit, or no such branch. */
 uint64_t pfs_branch_capacity(struct pfs_volume *vol, uint32_t id);
-/* How much of this disk's room a branch must leave to production (fs/store/space/reserve.h). */
+/* How much of this disk's free space a branch must leave to production
+ * (fs/store/space/reserve.h). */
 uint64_t pfs_branch_headroom(struct pfs_volume *vol, uint32_t id);
-/* Give and take rights of a user or @group (grants.h). */
+/* Grant and revoke rights of a user or @group (grants.h). */
 int pfs_volume_grant(struct pfs_volume *vol, const char *who, unsigned give,
                      unsigned take) PFS_MUST_USE;
 /* Change the settings selected by `what` to those in *in. */
@@ -292,28 +299,29 @@ int pfs_snapshot_unhold(struct pfs_volume *vol, const char *name, const char *ta
 typedef void pfs_expired_cb(void *ctx, const char *name);
 void pfs_volume_expire(struct pfs_volume *vol, bool dry_run, pfs_expired_cb *cb, void *ctx);
 
-/* For a volume that is to be closed for long: delete what has expired, make the scheduled
- * snapshots, and set the time of the wall clock at which that is due again; UINT64_MAX: never.
- * Errors: those of making a snapshot. */
+/* For a volume that will be closed for a long time: delete what has expired, and create the
+ * scheduled snapshots. Sets *due_ns to the wall-clock time at which this maintenance is next due;
+ * UINT64_MAX: never. Errors: those of creating a snapshot. */
 int pfs_volume_do_timed_chores(struct pfs_volume *vol, uint64_t *due_ns) PFS_MUST_USE;
 
-/* The time used for all expiry. It is never later than the clock's, because that may have leapt
- * ahead (volume_clock.c). */
+/* The time used for all expiry. It is never later than the wall clock, and is earlier if the clock
+ * has jumped ahead (volume_clock.c). */
 uint64_t pfs_volume_now(const struct pfs_volume *vol);
 
 /* --- retention ------------------------------------------------------------------------------ */
 
-/* Other machines read states of this volume, and ask for them again at least every `within_ns`. So
- * horizons don't move before that time has passed, nor past a state that is pinned. It can then
- * still be read after a restart, and on a machine that takes over. Nobody is waited for on a branch
- * whose journal this process has begun.
+/* Declare that other machines read states of this volume, and renew their pins at least every
+ * `within_ns`. Horizons then don't move until that time has passed, and never pass a pinned state.
+ * So a pinned state can still be read after a restart, and on a machine that takes over. The
+ * initial wait doesn't apply to a branch whose journal this process has started.
  *
  * Such pins outlast their readers, so they don't keep a branch from being deleted: `revoke` is
- * called before, and releases them. Pass NULL before ctx ends. */
+ * called before the deletion, and releases them. Call this again with a NULL `revoke` before ctx is
+ * freed. */
 typedef void pfs_revoke_cb(void *ctx, uint32_t branch);
 void pfs_volume_serves(struct pfs_volume *vol, uint64_t within_ns, pfs_revoke_cb *revoke,
                        void *ctx);
-/* Whether that time hasn't passed yet. */
+/* Whether the initial wait of pfs_volume_serves() is still running. */
 bool pfs_volume_awaits_readers(const struct pfs_volume *vol);
 
 #define PFS_GC_WHY_MAX 1024

@@ -1,6 +1,7 @@
 /* The current catalog of a volume, and what is kept of earlier ones so that the next change is
- * cheap: which entries each generation has changed, and a few catalogs that nobody uses any more.
- * A draft is one of those, brought up to date; the whole catalog is copied only if there is none.
+ * cheap: which entries each generation has changed, and a few catalogs that nobody uses any more. A
+ * draft reuses one of these spare catalogs, brought up to date; the whole catalog is copied only if
+ * there is none.
  *
  * All of this only saves time. When memory runs out it is forgotten. */
 #include <assert.h>

@@ -1,5 +1,5 @@
 /* The background task of a volume: deletes what has expired, advances horizons, archives branches,
- * shortens long chains of them, watches quotas and lost pages, and makes scheduled snapshots. It
+ * shortens long chains of them, watches quotas and lost pages, and creates scheduled snapshots. It
  * runs once a second while the volume changes, and otherwise when one of these is due. */
 #include <sys/mman.h>
 
@@ -189,7 +189,7 @@ static bool shorten_chains(struct pfs_volume *vol)
     return any;
 }
 
-/* --- the task; each chore returns when it is next due ----------------------------------------- */
+/* --- the task; each maintenance step returns when it is next due ------------------------------ */
 
 /* Archive the branches that nobody uses, if the volume's home is in object storage. */
 static uint64_t archive(struct pfs_volume *vol)

@@ -1,4 +1,4 @@
-/* The catalog of a volume that another process manages: this is a copy, which follows that one. */
+/* Keeps the local copy of the catalog up to date, for a volume that another process manages. */
 #include "fs/volume/catalog/catalog_impl.h"
 #include "fs/volume/mirror.h"
 #include "fs/volume/volume_impl.h"

@@ -26,7 +26,7 @@
 #define PFS_PAGE_SIZE_MIN     4096
 #define PFS_PAGE_SIZE_MAX     65536
 
-/* The maximum size of the volume file, with much room to spare. */
+/* A generous upper limit on the size of the volume file. */
 #define PFS_VOLUME_FILE_MAX ((size_t)1 << 20)
 
 struct pfs_volume_info {
@@ -93,8 +93,9 @@ int pfs_volume_dir_open_io(struct pfs_io *io, enum pfs_volume_mode mode,
 void pfs_volume_dir_close(
     struct pfs_volume_dir *volume_dir); /* releases the lock; all stores must be closed */
 
-/* To pass the lock to another process without ever releasing it: its descriptor, borrowed; and in
- * that process, pfs_volume_dir_open() which takes that descriptor, unless it is -1. */
+/* These two pass the lock to another process without ever releasing it. pfs_volume_dir_lock_fd()
+ * returns the lock's descriptor, borrowed. The other process calls pfs_volume_dir_open_held(),
+ * which is like pfs_volume_dir_open() but takes over lock_fd, unless that is -1. */
 int pfs_volume_dir_lock_fd(const struct pfs_volume_dir *volume_dir);
 int pfs_volume_dir_open_held(const char *path, enum pfs_volume_mode mode, unsigned wait_ms,
                              int lock_fd, struct pfs_volume_dir **out) PFS_MUST_USE;
@@ -104,20 +105,23 @@ int pfs_volume_dir_set_holder(struct pfs_volume_dir *volume_dir,
                               const char *mountpoint) PFS_MUST_USE;
 /* Record that the volume was unmounted, and will be released once everything is saved. */
 void pfs_volume_dir_set_leaving(struct pfs_volume_dir *volume_dir);
-/* After that, add how much it still has to upload, for whoever waits for it. */
+/* After pfs_volume_dir_set_leaving(): record how many bytes are still to be uploaded, for processes
+ * that wait for the lock. */
 #define PFS_HOLDER_UNSENT "unsent_bytes="
 void pfs_volume_dir_set_unsent(struct pfs_volume_dir *volume_dir, uint64_t bytes);
-/* Describe a running holder in buf: "pid=123 host=abc mount=/mnt" (and " leaving=yes").
+/* Describe the running process that holds the lock in buf: "pid=123 host=abc mount=/mnt" (and "
+ * leaving=yes").
  * Errors: PFS_ENOENT there is none; with any other error, that is unknown. */
 int pfs_volume_dir_holder(struct pfs_volume_dir *volume_dir, char *buf, size_t size) PFS_MUST_USE;
 
-/* The volume's parts, which it keeps owning. */
+/* Accessors; the results are borrowed from volume_dir. */
 const struct pfs_volume_info *pfs_volume_dir_info(const struct pfs_volume_dir *volume_dir);
 struct pfs_io *pfs_volume_dir_io(struct pfs_volume_dir *volume_dir);
 struct pfs_reserve *pfs_volume_dir_reserve(struct pfs_volume_dir *volume_dir);
 /* Use the reserve of all volumes on the disk instead of its own, before any store is opened. */
 void pfs_volume_dir_share_reserve(struct pfs_volume_dir *v, struct pfs_reserve *reserve);
-/* Let the process have as many open files as it may. Opening a volume does this, too. */
+/* Raise the process's limit on open files to the allowed maximum. Opening a volume does this,
+ * too. */
 void pfs_volume_dir_raise_file_limit(void);
 int pfs_volume_dir_fd(struct pfs_volume_dir *volume_dir);
 bool pfs_volume_dir_is_writable(const struct pfs_volume_dir *volume_dir);

@@ -125,7 +125,8 @@ int pfs_entry_follow(struct pfs_volume *vol, struct pfs_branch_entry *entry, enu
         err = pfs_fail(PFS_EAGAIN, "LSN %s isn't committed yet", pfs_lsn_print(lsn).s);
     if (!err && lsn > pfs_store_head(entry->store))
         err = pfs_store_follow(entry->store, lsn);
-    /* Readers wait until there is room again; they must neither fail nor get less. */
+    /* Readers wait until there is disk space again; they must neither fail nor get an older
+     * state. */
     return err == PFS_ENOSPC ? pfs_context(PFS_EAGAIN, "the newest commits don't fit here now")
                              : err;
 }

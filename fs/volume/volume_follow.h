@@ -9,12 +9,12 @@
 struct pfs_followed_lsns {
     pfs_lsn applied; /* everything below is applied; the end of a record */
     pfs_lsn flushed; /* everything below is in layers */
-    uint64_t stores; /* that a read may search; 0: the branch isn't open */
+    uint64_t stores; /* number of stores that a read may search; 0: the branch isn't open */
 };
 
-/* For a branch that exists; opens nothing. If the branch isn't open, there may be more than this
- * says. Errors: PFS_ENOENT its directory isn't here, or it can't be followed yet; PFS_ECORRUPT,
- * PFS_EIO. */
+/* Report how much of an existing branch this machine has, without opening the branch. If the branch
+ * isn't open, there may be more than this says. Errors: PFS_ENOENT its directory isn't here, or it
+ * can't be followed yet; PFS_ECORRUPT, PFS_EIO. */
 int pfs_volume_followed(struct pfs_volume *vol, uint32_t id,
                         struct pfs_followed_lsns *out) PFS_MUST_USE;
 
@@ -31,8 +31,8 @@ bool pfs_volume_has(struct pfs_volume *vol, uint32_t id, pfs_lsn lsn);
  * Errors: those of opening the branch, and of pfs_store_follow(). */
 int pfs_branch_barrier(struct pfs_volume *vol, uint32_t id) PFS_MUST_USE;
 
-/* From now on streams deliver everything that is committed, so callers that need it first wait for
- * the streams. */
+/* Declare that from now on all committed journal is streamed to this volume. Callers that need
+ * newer records then wait for the streams first. */
 void pfs_volume_streams(struct pfs_volume *vol);
 
 #endif

@@ -67,7 +67,7 @@ struct pfs_trees {
     struct pfs_known_view restored;  /* the last one given to pfs_branches_restore_view() */
     uint32_t generation;             /* incremented when all numbers of views have been used */
     unsigned n_open;
-    bool news; /* files are open in a branch that was lost */
+    bool news; /* files are open in a branch that another machine has taken over */
 
     struct pfs_task closer;  /* idle_trees.c */
     uint64_t round_ended_ns; /* only for that task */
@@ -96,7 +96,8 @@ struct pfs_volume {
 
     pthread_mutex_t edit_mu;
     atomic_bool broken; /* written under edit_mu: writing the catalog has failed half way */
-    struct pfs_catalog_chain stored; /* guarded by edit_mu: in the file, and in `log` */
+    /* Guarded by edit_mu: the chain as stored in the file and in `log`. */
+    struct pfs_catalog_chain stored;
     struct pfs_catalog_past past;
 
     pthread_mutex_t retain_mu; /* held while telling a store what to keep */
@@ -107,11 +108,12 @@ struct pfs_volume {
     struct pfs_pin *pins;             /* guarded by mu */
     struct pfs_volume_hooks hooks;    /* guarded by mu */
     _Atomic uint64_t generation;
-    atomic_bool any_over_quota, any_capacity, has_wide_ids; /* in the shown catalog */
+    atomic_bool any_over_quota, any_capacity, has_wide_ids; /* cached from the current catalog */
     _Atomic uint32_t direct_branch;                         /* likewise */
     atomic_uint layer_style;                                /* likewise */
     atomic_bool delta_moves;                                /* likewise */
-    /* By slot, as the background task last saw them; NULL without it. */
+    /* The sizes of branches by slot, as the background task last measured them; NULL if there is no
+     * background task. */
     struct pfs_measured_branch *sizes;
 
     struct pfs_branch_entry *by_id[PFS_ENTRY_BUCKETS];    /* guarded by mu */
@@ -122,16 +124,16 @@ struct pfs_volume {
     pthread_mutex_t clock_mu;                /* held while checking whether the clock was set */
     /* Guarded by clock_mu: by how much the clock is behind since it was set back; 0: it isn't. */
     uint64_t set_back_ns;
-    uint64_t set_wall_ns;                /* guarded by clock_mu: the time that it showed then */
+    uint64_t set_wall_ns; /* guarded by clock_mu: the wall-clock time just after it was set back */
     uint64_t seen_wall_ns, seen_boot_ns; /* guarded by clock_mu: at the last check */
-    bool leapt;                          /* for the background task */
+    bool leapt;                          /* the clock has jumped; only for the background task */
 
     _Atomic uint64_t backlog_max_ns, backlog_max_bytes; /* pfs_mirror_limit_age() */
 
     atomic_bool fenced;  /* pfs_mirror_fence() */
     atomic_bool streams; /* volume_follow.h */
-    /* Monotonic: by then other machines have asked again for the states that they read; 0: none
-     * reads here. */
+    /* The monotonic time by which other machines will have renewed their pins on the states that
+     * they read; 0: no other machine reads from this process. */
     _Atomic uint64_t asked_by_ns;
 
     char unsaved[512]; /* guarded by mu: what was lost when a store was closed; "": nothing */
@@ -139,7 +141,7 @@ struct pfs_volume {
 
     struct {                /* volume_prune.c */
         pthread_mutex_t mu; /* held while one branch is pruned */
-        atomic_bool stop;   /* somebody waits for one of its looks */
+        atomic_bool stop;   /* a thread is waiting for pruning to release a reference */
         struct pfs_task task;
         uint64_t pause_ns, due_ns; /* only for that task: the pause after a round, and its end */
     } pruning;
@@ -149,14 +151,15 @@ struct pfs_volume {
     /* Only for that task. Monotonic: when it last moved horizons, when they can next move, and when
      * it last looked for old branches. */
     uint64_t moved_ns, movable_ns, looked_ns;
-    uint64_t lost_due_ns;        /* monotonic: it looks for lost pages no earlier */
-    _Atomic uint64_t lost_state; /* a hash of where they were last found, by any thread */
+    uint64_t lost_due_ns; /* monotonic: the earliest time of the next check for lost pages */
+    /* A hash of the branch or snapshot in which any thread last found lost pages. */
+    _Atomic uint64_t lost_state;
     int quota_err, schedule_err;
-    bool has_quotas; /* when it last looked */
-    bool is_freeing; /* writers were waiting at a quota then */
+    bool has_quotas; /* there were quotas at the task's last check */
+    bool is_freeing; /* writers were waiting at a quota at that check */
 };
 
-/* --- the current catalog (volume_catalog.c); the caller holds edit_mu, or is alone --- */
+/* --- the current catalog (volume_catalog.c); the caller holds edit_mu or is the only user ----- */
 
 /* Get a catalog that equals the current one and may be altered. Errors: PFS_ENOMEM. */
 int pfs_volume_draft(struct pfs_volume *vol, struct pfs_catalog *draft) PFS_MUST_USE;
@@ -188,7 +191,8 @@ int pfs_volume_write(struct pfs_volume *vol, const struct pfs_catalog *c,
 int pfs_volume_open_log(struct pfs_volume *vol, struct pfs_catalog *catalog) PFS_MUST_USE;
 /* Tell the safekeepers of a replicated volume which branches still exist. */
 void pfs_volume_tell_live(struct pfs_volume *vol);
-/* Tell them that one more is deleted. A mount of a served volume stops writing it. */
+/* Tell the safekeepers that a branch was deleted. A mount of a served volume stops writing the
+ * branch. */
 void pfs_volume_tell_deleted(struct pfs_volume *vol, uint32_t id);
 
 /* Call the hooks after a commit. The caller holds no locks. */
@@ -199,15 +203,15 @@ struct pfs_volume_hooks pfs_volume_hooks(struct pfs_volume *vol);
 
 /* --- what is kept (volume_retain.c, retention.c) --- */
 
-/* Create the rule for a branch with this horizon, or its current one if that is later. Ownership:
- * the caller releases *out. */
+/* Create the retention rule for a branch with this horizon, or with its current horizon if that is
+ * later. Ownership: the caller releases *out. */
 int pfs_rule_make(struct pfs_volume *vol, struct pfs_branch_entry *entry, pfs_lsn horizon,
                   struct pfs_retain *out) PFS_MUST_USE;
 /* Give such a rule to the branch's store. The caller holds no locks. */
 int pfs_rule_apply(struct pfs_volume *vol, struct pfs_branch_entry *entry,
                    pfs_lsn horizon) PFS_MUST_USE;
-/* A branch's store was just opened: set began_here of its entry if that is true. Only a writer
- * knows where the journal ends. Takes mu. */
+/* A branch's store was just opened: set `began_here` in its entry if the journal is empty. Only a
+ * writer knows where the journal ends. Takes mu. */
 void pfs_rule_note_if_new(struct pfs_volume *vol, const struct pfs_branch_ref *ref,
                           struct pfs_store *store);
 /* Whether the rule keeps the state at lsn. The caller holds mu. */
@@ -223,10 +227,10 @@ pfs_lsn pfs_rule_wanted_horizon(struct pfs_volume *vol, const struct pfs_catalog
 uint64_t pfs_volume_move_horizons(struct pfs_volume *vol);
 
 /* Remove the pages of a deleted branch that its descendants can't read (volume_prune.c). This opens
- * them, but doesn't move their horizons. The caller holds no locks. Errors: PFS_EBUSY they keep
- * changing; those of collecting and uploading. */
+ * the descendants, but doesn't move their horizons. The caller holds no locks. Errors: PFS_EBUSY
+ * they keep changing; those of collecting and uploading. */
 int pfs_volume_prune(struct pfs_volume *vol, uint32_t id, uint64_t *freed_bytes) PFS_MUST_USE;
-/* Estimate what a collection and that would free together; 0 if nothing can be pruned. */
+/* Estimate what garbage collection and pruning would free together; 0 if nothing can be pruned. */
 int pfs_volume_prune_estimate(struct pfs_volume *vol, uint32_t id, bool roughly,
                               uint64_t *bytes_out) PFS_MUST_USE;
 /* Prune the open branches where that is worth it. Returns the monotonic time at which to try again
@@ -249,7 +253,8 @@ void pfs_volume_archive_old(struct pfs_volume *vol, uint64_t for_ns);
 
 /* Measure the branches, and mark those that are over a quota (quotas.c). */
 int pfs_quota_watch(struct pfs_volume *vol) PFS_MUST_USE;
-/* Lower the sizes to what the quotas leave for a branch (0: none), if that is less. */
+/* Lower the total and free sizes to what the quotas leave for branch `id` (0: no particular
+ * branch), if that is less. */
 struct pfs_room;
 void pfs_quota_limit_room(struct pfs_volume *vol, uint32_t id, struct pfs_room *room);
 
@@ -257,29 +262,30 @@ void pfs_quota_limit_room(struct pfs_volume *vol, uint32_t id, struct pfs_room *
  * how much it is over any quota. Sets entry->freeing.is_on. Only for the background task. */
 void pfs_quota_reclaim(struct pfs_volume *vol, const struct pfs_catalog *c,
                        struct pfs_branch_entry *entry, uint64_t quota, uint64_t excess_bytes);
-/* Whether so many bytes are in the last quarter of a quota (0: none). */
+/* Whether `size` is above 75 % of `quota` (0: there is no quota). */
 bool pfs_quota_is_near(uint64_t quota, uint64_t size);
 
-/* What limits a writer (write_limits.c): whose space its branch shares; a store's may_grow(), with
- * PFS_EDQUOT, and its headroom(); a tree's capacity(). */
+/* The limits on a writer (write_limits.c). pfs_limits_class() returns a branch's quota class. The
+ * other three implement a store's callbacks may_grow(), which fails with PFS_EDQUOT, and
+ * headroom(), and a tree's callback capacity(). */
 enum pfs_quota_class pfs_limits_class(const struct pfs_catalog *c,
                                       const struct pfs_branch_ref *ref);
 int pfs_limits_may_grow(void *volume, uint32_t id) PFS_MUST_USE;
 uint64_t pfs_limits_headroom(void *volume, uint32_t id);
 uint64_t pfs_limits_capacity(void *volume, uint32_t id);
 
-/* Make the snapshots that are due (schedule.c). */
+/* Create the snapshots that are due (schedule.c). */
 int pfs_schedule_snapshots(struct pfs_volume *vol) PFS_MUST_USE;
 
-/* Keep the problem of lost pages up to date (lost_data.c). Returns when to call it again, if
- * nothing changes. */
+/* Check for lost pages, and raise or clear that problem (lost_data.c). Returns the time of the next
+ * call, if nothing changes. */
 uint64_t pfs_volume_watch_lost(struct pfs_volume *vol);
 
 /* The background task (volume_chores.c). */
 int pfs_volume_chores_start(struct pfs_volume *vol) PFS_MUST_USE;
 void pfs_volume_chores_stop(struct pfs_volume *vol);
-/* Nudge it and the watchers: a store or the catalog has changed, or who uses them. Takes no lock of
- * the volume. */
+/* Wake the background task and the watchers, because a store, the catalog or their set of users has
+ * changed. Takes no lock of the volume. */
 void pfs_volume_nudge(void *volume);
 
 /* --- directories (volume_dirs.c) --- */

@@ -37,13 +37,13 @@ struct pfs_volume_log_config {
     bool fresh;                          /* the volume is becoming a replicated one */
 };
 
-/* Become the volume's writer, and read its last record. On return, that is committed, and so is the
- * leadership. Creates missing directories. Waits for a quorum. Errors: those of acquire
+/* Become the volume's writer, and read its last record. On return, that record is committed, and so
+ * is the leadership. Creates missing directories. Waits for a quorum. Errors: those of acquire
  * (wal/replica.h); PFS_ECORRUPT; PFS_ENOENT the journal is empty, although `fresh` isn't set. */
 int pfs_volume_log_open(const struct pfs_volume_log_config *config,
                         struct pfs_volume_log **out) PFS_MUST_USE;
 void pfs_volume_log_close(struct pfs_volume_log *log); /* log may be NULL */
-/* Stop being its writer before it is closed. Appending fails with PFS_EFENCED afterwards. */
+/* Give up writing the log ahead of closing it. Appending fails with PFS_EFENCED afterwards. */
 void pfs_volume_log_release(struct pfs_volume_log *log);
 
 /* The contents of the last record when the log was opened, borrowed; NULL: there was none.

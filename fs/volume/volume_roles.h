@@ -31,11 +31,11 @@ extern const struct pfs_role_ops pfs_role_ops[]; /* by enum pfs_volume_role */
 /* Errors: PFS_EROFS the catalog can't be changed in this role; the message says why. */
 int pfs_role_check_manages(const struct pfs_volume *vol) PFS_MUST_USE;
 
-/* open_store: from this machine's directory, or from a pageserver (volume_open.c). */
+/* Implements `open_store` from this machine's directory (volume_open.c). */
 int pfs_entry_open_local(struct pfs_volume *vol, const struct pfs_catalog *c,
                          struct pfs_branch_entry *entry, struct pfs_store_config *config,
                          struct pfs_store **out) PFS_MUST_USE;
-/* The same without layers or ancestors here. */
+/* Implements `open_store` through a pageserver, without local layers or ancestors. */
 int pfs_entry_open_served(struct pfs_volume *vol, const struct pfs_catalog *c,
                           struct pfs_branch_entry *entry, struct pfs_store_config *config,
                           struct pfs_store **out) PFS_MUST_USE;

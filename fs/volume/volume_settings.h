@@ -51,7 +51,7 @@ int pfs_volume_setting_find(const char *name, const struct pfs_metric **out) PFS
 struct pfs_catalog;
 struct pfs_volume;
 
-/* How these settings have new layers written (fs/store/layer/layer.h). */
+/* The style in which new layers are written under these settings (fs/store/layer/layer.h). */
 unsigned pfs_catalog_layer_style(const struct pfs_catalog *c);
 
 /* The branch to which direct_io applies; 0: it is off. Threads: any; takes no lock. */

@@ -1,12 +1,13 @@
-/* Keeps the keys for a bucket, and renews them. Private to objstore. Each cloud has its own order
- * of sources: auth_aws.h, auth_azure.c, auth_google.c.
+/* Caches the credentials ("keys") for a bucket, and renews them. Private to objstore. Each cloud
+ * has its own order of sources: auth_aws.h, auth_azure.c, auth_google.c.
  *
  * If a source is configured but fails, that is an error: the next source's keys may belong to
  * somebody else.
  *
  * The search is repeated when the store refuses the keys, and by a background task before they
  * expire. A request waits for a search only if there are no valid keys. Stores of one process that
- * would find the same keys share them, so that each doesn't ask the source. Threads: any. */
+ * would find the same keys share them, so that only one store has to ask the source. Threads:
+ * any. */
 #ifndef PFS_OBJSTORE_AUTH_AUTH_H
 #define PFS_OBJSTORE_AUTH_AUTH_H
 
@@ -22,13 +23,14 @@
 struct pfs_auth;
 
 enum pfs_auth_kind {
-    PFS_AUTH_SIGNING, /* an id, or Azure's account, with a secret that is never sent */
+    PFS_AUTH_SIGNING, /* a key id or Azure account, and a secret that is never sent */
     PFS_AUTH_BEARER,  /* an access token of OAuth */
     PFS_AUTH_SAS,     /* a shared access signature of Azure, which is a query string */
 };
 
-/* The sources that nothing selects: they are tried in turn. A later search keeps to the one that
- * has answered, or an outage of that one would change our identity. */
+/* Where keys came from. If the configuration selects no source, the other sources are tried in
+ * turn. Later searches use only the source that answered; otherwise an outage of that source would
+ * change our identity. */
 enum pfs_auth_origin {
     PFS_AUTH_CONFIGURED,
     PFS_AUTH_MACHINE,
@@ -41,7 +43,7 @@ struct pfs_auth_keys {
     char access_key_id[256];
     char secret_access_key[256];
     char session_token[PFS_AUTH_TOKEN_MAX]; /* "" if there is none */
-    char token[PFS_AUTH_BEARER_MAX];        /* of the kinds that don't sign */
+    char token[PFS_AUTH_BEARER_MAX];        /* for PFS_AUTH_BEARER and PFS_AUTH_SAS */
     uint64_t expires_ns;                    /* wall clock; 0: never */
     enum pfs_auth_origin origin;
 };
@@ -51,11 +53,13 @@ struct pfs_auth_search {
     struct pfs_http *http;
     uint64_t deadline_ns;
     const struct pfs_auth_keys *previous; /* what the last search has found; NULL: nothing yet */
-    bool may_replace; /* those were refused, and others may stand in even for given ones */
+    /* The store refused the previous keys, and other keys may replace them even if they were
+     * configured explicitly. */
+    bool may_replace;
 };
 
-/* Ask a cloud's sources, until pfs_cancel_flag() is set. Errors: PFS_ENOENT none has keys; those of
- * pfs_auth_get(). */
+/* Search a cloud's sources for keys; stops early if pfs_cancel_flag() is set. Errors: PFS_ENOENT no
+ * source has keys; those of pfs_auth_get(). */
 typedef int pfs_auth_find(const struct pfs_auth_search *search, struct pfs_auth_keys *keys);
 pfs_auth_find pfs_auth_find_aws, pfs_auth_find_azure, pfs_auth_find_google;
 
@@ -70,7 +74,8 @@ void pfs_auth_destroy(struct pfs_auth *auth);
 int pfs_auth_get(struct pfs_auth *auth, uint64_t deadline_ns, const atomic_bool *cancel,
                  struct pfs_auth_keys *out) PFS_MUST_USE;
 /* Report that the server has refused these keys. If they are still the current ones, the next
- * pfs_auth_get() searches again, with may_replace. Returns false if that can't bring other keys. */
+ * pfs_auth_get() searches again, with may_replace. Returns false if a new search can't find
+ * different keys. */
 bool pfs_auth_refused(struct pfs_auth *auth, const struct pfs_auth_keys *keys, bool may_replace);
 
 #endif

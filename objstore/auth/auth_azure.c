@@ -10,8 +10,8 @@
  *
  * 3, 4, 5 and 7 are in the order of DefaultAzureCredential in Microsoft's @azure/identity.
  *
- * A key or SAS token belongs to the account and not to a user. So once that of 1 or 2 is refused, a
- * running volume may use that of 6 instead. */
+ * A key or SAS token belongs to the account and not to a user. So once the key or token from source
+ * 1 or 2 is refused, a running volume may use source 6 instead. */
 #include <string.h>
 
 #include "base/clock.h"

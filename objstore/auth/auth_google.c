@@ -28,8 +28,9 @@
 #define ALL_SCOPE     "https://www.googleapis.com/auth/cloud-platform"
 #define GCLOUD_FILE   "application_default_credentials.json"
 #define FILE_MAX      65536
-#define PART_MAX      1024 /* of a JWT, before it is encoded: room for an RSA key of 8192 bits */
-#define JWT_ROOM      (5 * PART_MAX)
+/* Bytes in one part of a JWT, before encoding; enough for an RSA key of 8192 bits. */
+#define PART_MAX 1024
+#define JWT_ROOM (5 * PART_MAX)
 
 static const char *token_url(const json_t *file)
 {

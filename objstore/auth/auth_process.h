@@ -13,8 +13,9 @@
 int pfs_auth_process(const char *command, uint64_t deadline_ns,
                      struct pfs_auth_keys *keys) PFS_MUST_USE;
 
-/* Run any program that prints keys. The caller sets its arguments and deadline, and releases it.
- * Errors: as above; PFS_ENOENT it isn't installed. */
+/* Run any program that prints keys. The caller sets the arguments and deadline in `child`, and
+ * releases `child` afterwards. Errors: those of pfs_auth_process(); PFS_ENOENT the program isn't
+ * installed. */
 int pfs_auth_run(struct pfs_child *child) PFS_MUST_USE;
 
 #endif

@@ -26,8 +26,8 @@ int pfs_auth_web_identity(struct pfs_http *http, const struct pfs_web_identity *
  * container. */
 int pfs_auth_container(struct pfs_http *http, uint64_t deadline_ns,
                        struct pfs_auth_keys *keys) PFS_MUST_USE;
-/* The URL of that service. Errors: PFS_ENOENT; PFS_EACCES the URL isn't a trusted source of
- * keys. */
+/* Get the URL of the container's credentials service. Errors: PFS_ENOENT; PFS_EACCES the URL isn't
+ * a trusted source of keys. */
 int pfs_auth_container_url(char *url, size_t size) PFS_MUST_USE;
 
 /* Get the machine's keys from its metadata service. PFS_ENOENT, without a message: there is

@@ -3,14 +3,14 @@
  *
  *     [default]                      [NAME] in credentials
  *     [profile NAME]                 in config; NAME may be in quotes
- *     key = value                    or key: value; keys in any letter case, the last one counts
+ *     key = value                    or key: value; keys in any letter case, the last one wins
  *     key =
  *       other = value                indented deeper than its key: "key.other"
- *     services = NAME                the section [services NAME] counts, too
- *     # comment                      or ; comment. Behind a value only after a blank, as in
- *                                    Amazon's SDKs, and not behind that of credential_process
+ *     services = NAME                the section [services NAME] applies, too
+ *     # comment                      or ; comment. After a value it needs a blank before it, as
+ *                                    in Amazon's SDKs; credential_process takes no such comment
  *
- * A line that can't be parsed is an error, which names the line: ignoring it could mean to act
+ * A line that can't be parsed is an error, which names the line: ignoring it could mean acting
  * under somebody else's identity. */
 #ifndef PFS_OBJSTORE_AUTH_AWS_CONFIG_H
 #define PFS_OBJSTORE_AUTH_AWS_CONFIG_H

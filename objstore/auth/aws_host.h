@@ -13,8 +13,8 @@ const char *pfs_aws_domain(const char *region);
  * also speaks IPv6; fips: the host that uses cryptography validated for FIPS 140. */
 void pfs_aws_s3_host(const char *region, bool dualstack, bool fips, char *out, size_t size);
 
-/* For such a host, a name of its partition: the regions in which a bucket's name is unique. NULL
- * for any other host. */
+/* For an S3 host of Amazon, return a name for its partition: the group of regions in which a
+ * bucket's name is unique. Returns NULL for any other host. */
 const char *pfs_aws_s3_partition(const char *host);
 
 #endif

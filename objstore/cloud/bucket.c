@@ -1,4 +1,5 @@
-/* A bucket as an object store, in any dialect: opening it, and calls for one object. */
+/* Implements objstore.h for a bucket in any cloud: opens the bucket, and has the operations on
+ * single objects. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

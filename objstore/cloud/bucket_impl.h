@@ -1,5 +1,6 @@
 /* Internals of a store that is reached by HTTP. Private to objstore. Retries, ranges, conditions
- * and the renewal of keys are the same for all clouds; a dialect has what differs. */
+ * and the renewal of keys are the same for all clouds; a *dialect* implements what is specific to
+ * one cloud. */
 #ifndef PFS_OBJSTORE_CLOUD_BUCKET_IMPL_H
 #define PFS_OBJSTORE_CLOUD_BUCKET_IMPL_H
 
@@ -19,18 +20,19 @@ struct pfs_bucket {
     struct pfs_http *http;
     struct pfs_auth *auth;
     struct pfs_bucket_url url;
-    char endpoint[200];       /* as given, or the cloud's: without the bucket */
-    char named_endpoint[200]; /* as the user has chosen it; "": it is the default */
+    char endpoint[200];       /* the configured or default endpoint, without the bucket */
+    char named_endpoint[200]; /* the endpoint that the user configured; "": none */
     char base[512];           /* "https://host:port" */
     char host[256];           /* value of the Host header */
     char root[440];           /* prefix of each path: "", "/bucket" or "/account/bucket" */
-    char region[64];          /* of S3 */
-    bool names_region;        /* that isn't just the default */
+    char region[64];          /* only for S3 */
+    bool names_region;        /* `region` was configured, and isn't just the default */
     bool is_virtual;          /* the bucket is in the host's name */
-    bool takes_tokens; /* the endpoint is the cloud's own, or the one that the environment names */
+    /* Tokens may be sent to the endpoint: it is the cloud's own, or the environment names it. */
+    bool takes_tokens;
     _Atomic int64_t skew_ns;   /* the server's clock minus ours */
     _Atomic bool quoted_etags; /* a condition on an etag last worked with quotes around it */
-    _Atomic bool has_answered; /* at least once */
+    _Atomic bool has_answered; /* the server has answered at least once */
     _Atomic uint64_t puts, gets, heads, lists, deletes, retries, sent, received;
     struct pfs_s3_past *past; /* with as_of=; else NULL */
 };
@@ -56,8 +58,8 @@ struct pfs_bucket_reply {
     char code[80];      /* error code of a response other than 2xx; "" if it has none */
     char message[512];  /* its message */
     char region[64];    /* the bucket's region, if the response names it */
-    unsigned meaning;   /* of the code: PFS_CODE_… */
-    const char *advice; /* for that code, or NULL */
+    unsigned meaning;   /* what `code` means: PFS_CODE_… bits */
+    const char *advice; /* a hint to the user about `code`, or NULL */
     bool unknown;       /* a failed attempt may have taken effect */
 };
 
@@ -78,9 +80,9 @@ enum {
     PFS_CODE_SKEWED = 1 << 0,  /* the clocks differ */
     PFS_CODE_EXPIRED = 1 << 1, /* other keys may work */
     PFS_CODE_SPOILED = 1 << 2, /* the body that arrived isn't the one that was sent */
-    PFS_CODE_DAMAGED = 1 << 3, /* either damage, or something that will never succeed */
+    PFS_CODE_DAMAGED = 1 << 3, /* the request was either damaged in transit, or can never succeed */
     PFS_CODE_UNMET = 1 << 4,   /* a condition doesn't hold, although the status isn't 412 */
-    PFS_CODE_DENIED = 1 << 5,  /* it isn't allowed, although the status isn't 403 */
+    PFS_CODE_DENIED = 1 << 5,  /* access is denied, although the status isn't 403 */
     PFS_CODE_NO_OBJECT = 1 << 6,
     PFS_CODE_NO_BUCKET = 1 << 7,
     PFS_CODE_FULL = 1 << 8,
@@ -89,15 +91,16 @@ enum {
 struct pfs_error_code {
     const char *name;
     unsigned meaning;
-    const char *advice; /* added to a refusal, or NULL */
+    const char *advice; /* a hint that is added to the error message, or NULL */
 };
 
 struct pfs_dialect {
     const char *store, *bucket, *endpoint_variable; /* for messages */
-    const char *version_parameter;                  /* of a request for an earlier version */
-    bool guesses_quotes;                            /* its stores differ in how they take an etag */
-    bool has_generations;                           /* which stand in for etags */
-    const struct pfs_error_code *codes;             /* up to the first without a name */
+    const char *version_parameter; /* the query parameter that selects an earlier version */
+    /* Servers differ in whether an etag needs quotes, so both forms are tried. */
+    bool guesses_quotes;
+    bool has_generations;               /* generation numbers are used as etags */
+    const struct pfs_error_code *codes; /* ends with an entry without a name */
     /* Choose the endpoint by b->url, b->options and the environment, and set it. */
     int (*locate)(struct pfs_bucket *b);
     pfs_auth_find *find_keys;
@@ -122,11 +125,12 @@ static inline struct pfs_bucket *pfs_bucket_of(struct pfs_objstore *store)
 int pfs_bucket_locate(struct pfs_bucket *b, const char *url) PFS_MUST_USE;
 /* Set where requests go. Errors: PFS_EINVAL. */
 int pfs_bucket_set_endpoint(struct pfs_bucket *b, const char *endpoint) PFS_MUST_USE;
-/* Add those of the headers that have a value, to be sent and signed. They are sorted by name, and
- * their values are borrowed until the request is signed. Errors: PFS_EINVAL. */
+/* Add each header that has a value to the request, to be sent and signed. `headers` must be sorted
+ * by name; the values are borrowed until the request is signed. Errors: PFS_EINVAL. */
 int pfs_bucket_add_headers(struct pfs_bucket_draft *d, const struct pfs_sign_header *headers,
                            size_t n) PFS_MUST_USE;
-/* Computed once for all attempts, and only if a signature needs it. */
+/* The SHA-256 of the request's body. It is computed once for all attempts, and only if a signature
+ * needs it. */
 const char *pfs_bucket_body_sha256(const struct pfs_bucket_request *r, struct pfs_bucket_draft *d);
 
 /* Returns 0 if the server has answered with 2xx, or with a status that retrying doesn't change: see
@@ -145,17 +149,20 @@ int pfs_bucket_unsure(const struct pfs_bucket_reply *reply, int err) PFS_MUST_US
 /* Convert a time of the server's clock to ours. 0 stays 0. */
 uint64_t pfs_bucket_our_time(const struct pfs_bucket *b, uint64_t theirs_ns);
 
-/* Set what an element of a list's entry says, such as "Size". Others are ignored. */
+/* Store one XML element of a listed object, such as "Size", in *info. Unknown elements are
+ * ignored. */
 void pfs_s3_set_listed(struct pfs_obj_info *info, const char *field, const char *text);
 void pfs_azure_set_listed(struct pfs_obj_info *info, const char *property, const char *text);
-/* Decode a key of a list; `out` may be `text`. Keys are requested in URL encoding, or anybody who
- * can put an object could spoil the list with a character that XML doesn't allow. */
+/* Decode an object key from a listing; `out` may be `text`. Keys are requested in URL encoding;
+ * otherwise anybody who can put an object could break the listing with a character that XML doesn't
+ * allow. */
 int pfs_s3_decode_key(const char *text, char *out, size_t size) PFS_MUST_USE;
 
 /* Turn the store into a view of an earlier time (s3_as_of.c). After an error it can only be
  * destroyed. Errors: PFS_ENOENT it had no objects; PFS_EINVAL; those of pfs_s3_list_versions(). */
 int pfs_s3_go_back(struct pfs_bucket *b, uint64_t time_ns) PFS_MUST_USE;
-/* A get with a query: "", or one for a version, of which the range must then have some bytes. */
+/* Like pfs_obj_get(), with a query string: "" for the current object, or a query that selects a
+ * version. For a version, the range must include at least one byte of the object. */
 int pfs_bucket_get_version(struct pfs_objstore *store, const struct pfs_obj_call *call,
                            const char *name, const char *query, uint64_t off, uint64_t len,
                            struct pfs_buf *out, struct pfs_obj_info *info) PFS_MUST_USE;
@@ -165,7 +172,8 @@ int pfs_s3_list(struct pfs_objstore *store, const struct pfs_obj_call *call, con
                 const char *after, pfs_obj_list_cb *cb, void *ctx);
 int pfs_azure_list(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *prefix,
                    const char *after, pfs_obj_list_cb *cb, void *ctx);
-/* As above: with a request for each object, several at a time, or with one for each 1,000. */
+/* Implementations of pfs_objstore_ops.remove. pfs_bucket_remove_each() sends one request per
+ * object, several at a time; pfs_s3_remove() sends one request per 1,000 objects. */
 int pfs_bucket_remove_each(struct pfs_objstore *store, const struct pfs_obj_call *call,
                            const char *const *names, unsigned n);
 int pfs_s3_remove(struct pfs_objstore *store, const struct pfs_obj_call *call,

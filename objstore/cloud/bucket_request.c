@@ -148,8 +148,8 @@ static void read_error(const struct pfs_bucket *b, struct pfs_bucket_reply *repl
     }
 }
 
-/* Whether the response really contains an object, and not some proxy's text: `into` has room for
- * more than was requested. */
+/* Whether the response really contains an object, and not some proxy's text. Called when the
+ * response has overflowed `into`. */
 static bool is_object(const struct pfs_bucket_request *r, const struct pfs_http_answer *a)
 {
     return !r->name || (a->etag[0] && (!r->range || a->content_range[0]));

@@ -13,8 +13,9 @@
 
 #include "objstore/store_options.h"
 
-/* The absolute path of a file or directory, or "". A configuration file that can't be read names
- * none: the store may need no such certificate, and says so if it does. */
+/* Return the absolute path of the file or directory with the certificates, or "". An unreadable
+ * configuration file is ignored: the store may need no such certificate, and reports an error if it
+ * does. */
 struct pfs_path pfs_ca_bundle_find(enum pfs_cloud cloud, const struct pfs_obj_options *options);
 
 #endif

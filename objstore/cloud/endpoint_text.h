@@ -1,4 +1,4 @@
-/* Private to objstore. */
+/* Normalizes the URL of an endpoint. Private to objstore. */
 #ifndef PFS_OBJSTORE_CLOUD_ENDPOINT_TEXT_H
 #define PFS_OBJSTORE_CLOUD_ENDPOINT_TEXT_H
 

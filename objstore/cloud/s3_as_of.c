@@ -1,12 +1,13 @@
-/* The option as_of=: a bucket with versioning as it was at an earlier time, read-only.
+/* Implements the option as_of=, which shows a bucket with versioning as it was at an earlier time,
+ * read-only.
  *
  * All versions are listed once, when the store is opened. For each name, the newest version that
- * isn't later than that time counts, and a delete marker hides the name. The store's times never
- * go back, so even if it keeps only seconds, the result is a state that it once had. One in the
- * middle of a clone is like that after a clone that was killed.
+ * isn't later than that time counts, and a delete marker hides the name. The store's times never go
+ * back, so even if it keeps only seconds, the result is a state that it once had. A state from the
+ * middle of a clone looks as if the clone had been killed.
  *
- * Azure doesn't record when a blob was deleted, so there the state also has what had been removed
- * before. No root refers to that. */
+ * Azure doesn't record when a blob was deleted, so on Azure the result also includes objects that
+ * had already been deleted. No root object refers to them. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

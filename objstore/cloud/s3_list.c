@@ -1,4 +1,4 @@
-/* S3's calls for many objects. Google lists in the same way. */
+/* Lists objects, and deletes them in batches, with S3's API. Google uses the same listing. */
 #include <ctype.h>
 #include <limits.h>
 #include <stdio.h>

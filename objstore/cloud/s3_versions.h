@@ -1,5 +1,5 @@
-/* The versions that a bucket with versioning keeps of its objects (ListObjectVersions). The option
- * as_of= shows a store by them (s3_as_of.c). Threads: any. */
+/* Lists the object versions in a bucket with versioning (ListObjectVersions). The option as_of=
+ * uses them to show an earlier state of a store (s3_as_of.c). Threads: any. */
 #ifndef PFS_OBJSTORE_CLOUD_S3_VERSIONS_H
 #define PFS_OBJSTORE_CLOUD_S3_VERSIONS_H
 
@@ -23,12 +23,13 @@ typedef int pfs_s3_version_cb(void *ctx, const struct pfs_s3_version *version);
 int pfs_s3_list_versions(struct pfs_objstore *store, const struct pfs_obj_call *call,
                          pfs_s3_version_cb *cb, void *ctx) PFS_MUST_USE;
 
-/* Its part for Azure and Google. Names are whole keys. *has_versions: versioning was on. */
+/* Implements pfs_s3_list_versions() for Azure and Google. Names are full object keys.
+ * *has_versions: versioning was enabled. */
 int pfs_cloud_list_versions(struct pfs_objstore *store, const struct pfs_obj_call *call,
                             pfs_s3_version_cb *cb, void *ctx, bool *has_versions) PFS_MUST_USE;
 
 /* Parse one page of S3's list, whose names are whole keys. cb may be NULL. If *more is set, the
- * next page begins after the name and id in *last. Errors: PFS_EIO it is no such page. */
+ * next page begins after the name and id in *last. Errors: PFS_EIO the XML isn't such a page. */
 int pfs_s3_versions_parse(const void *xml, size_t len, pfs_s3_version_cb *cb, void *ctx, bool *more,
                           struct pfs_s3_version *last) PFS_MUST_USE;
 

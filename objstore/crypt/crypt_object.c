@@ -20,7 +20,7 @@
  *
  * Numbers are little-endian.
  *
- * Why each frame has the header. Reading a range takes the salt. If only the object's beginning had
+ * Why each frame has the header. Reading a range needs the salt. If only the object's beginning had
  * it, a range would cost two requests, or need a cache of salts, which would become stale when an
  * object is replaced. For 56 bytes in 64 KiB (0.085%, tag included), any range takes one request
  * and nothing else. The response is from one version of the object, as with any get, and all of its

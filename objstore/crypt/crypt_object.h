@@ -37,10 +37,10 @@ void pfs_crypt_release(struct pfs_crypt *crypt);
 
 /* The stored size of an object of plain_bytes, at most PFS_CRYPT_PLAIN_MAX. */
 uint64_t pfs_crypt_stored_size(uint64_t plain_bytes);
-/* The reverse. Errors: PFS_ECORRUPT no object has this stored size. */
+/* The inverse of pfs_crypt_stored_size(). Errors: PFS_ECORRUPT no object has this stored size. */
 int pfs_crypt_plain_size(uint64_t stored_bytes, uint64_t *plain_out) PFS_MUST_USE;
 
-/* Encrypt a whole object into `out`, which has room for pfs_crypt_stored_size(len) bytes. The same
+/* Encrypt a whole object into `out`, which must hold pfs_crypt_stored_size(len) bytes. The same
  * name and bytes always give the same result. Errors: PFS_EINTERNAL. */
 int pfs_crypt_seal(const struct pfs_crypt *crypt, const char *name, const void *data, size_t len,
                    unsigned char *out) PFS_MUST_USE;

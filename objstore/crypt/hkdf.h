@@ -6,8 +6,8 @@
 
 #include "base/err.h"
 
-/* Derive out_len bytes from key, which must be hard to guess but needn't be uniform. purpose
- * separates the keys derived from one: every use has its own.
+/* Derive out_len bytes from key, which must be hard to guess but needn't be uniform. `purpose`
+ * distinguishes the keys derived from the same key: every use has its own string.
  * Errors: PFS_EINTERNAL (OpenSSL, or out of memory); out is undefined then. Threads: any. */
 int pfs_hkdf(const void *key, size_t key_len, const void *salt, size_t salt_len,
              const char *purpose, void *out, size_t out_len) PFS_MUST_USE;

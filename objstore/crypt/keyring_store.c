@@ -15,7 +15,7 @@ static int stop(void *ctx, const char *name, const struct pfs_obj_info *info)
     return 1;
 }
 
-/* found: room for PFS_OBJ_NAME_MAX + 1 bytes; set to the first object's name, or "". */
+/* `found` holds PFS_OBJ_NAME_MAX + 1 bytes; it is set to the first object's name, or "". */
 static int first_object(struct pfs_objstore *plain, char *found)
 {
     int err;

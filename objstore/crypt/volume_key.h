@@ -44,8 +44,8 @@ struct pfs_key_slot {
 
 #define PFS_KEY_SLOT_ID_TEXT 9
 
-/* A slot's name for people, whatever its position: the beginning of its salt in hexadecimal. It
- * changes when the slot is wrapped again. */
+/* The id by which users refer to a slot, independent of its position: the beginning of its salt in
+ * hexadecimal. It changes when the slot is wrapped again. */
 void pfs_key_slot_id(const struct pfs_key_slot *slot, char text[PFS_KEY_SLOT_ID_TEXT]);
 
 /* Contains no secrets. {0} has no slots. */

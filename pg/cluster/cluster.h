@@ -44,10 +44,11 @@ typedef int pfs_pg_data_cb(void *ctx, const char *relative);
 int pfs_pg_cluster_each(const char *root, const char *pgdata, pfs_pg_data_cb *cb,
                         void *ctx) PFS_MUST_USE;
 
-/* Find the programs of the cluster's version, or of any if that is "" (programs.c): in bindir, or
- * if that is NULL, in the order that pagefs-pg(8) gives for --pg-bindir. Its owner must be known.
- * Errors: PFS_ENOENT, and the message lists the installed versions; PFS_EINVAL those in bindir are
- * of another one. */
+/* Find the Postgres programs of the cluster's version, or of any version if c->version is ""
+ * (programs.c). Searches `bindir` or, if that is NULL, the places that pagefs-pg(8) lists for
+ * --pg-bindir, in that order. The cluster's owner must be known.
+ * Errors: PFS_ENOENT, and the message lists the installed versions; PFS_EINVAL the programs in
+ * `bindir` are of another version. */
 int pfs_pg_cluster_programs(struct pfs_pg_cluster *c, const char *bindir) PFS_MUST_USE;
 /* Set the cluster's version to that of its programs. Errors: PFS_EINVAL they don't run. */
 int pfs_pg_cluster_ask_version(struct pfs_pg_cluster *c) PFS_MUST_USE;
@@ -57,7 +58,7 @@ struct pfs_path pfs_pg_packaged_versions(void);
 /* The data directory's path from the root of its branch, as "/data" or "/". */
 int pfs_pg_cluster_pgdata(const struct pfs_pg_cluster *c, struct pfs_path *out) PFS_MUST_USE;
 
-/* pfs_pg_cluster_find(), and then its programs. */
+/* Call pfs_pg_cluster_find(), and then pfs_pg_cluster_programs(). */
 int pfs_pg_cluster_open(const char *root, const char *pgdata, const char *bindir,
                         struct pfs_pg_cluster *out) PFS_MUST_USE;
 
@@ -69,11 +70,12 @@ int pfs_pg_cluster_control(const struct pfs_pg_cluster *c, enum pfs_pg_control_p
 bool pfs_pg_version_is_unknown(const char *root, const char *pgdata);
 
 /* Get the output of one of the cluster's programs, run as the cluster's owner. The arguments end
- * with NULL. Errors: PFS_EIO it failed, and the message has its reason; PFS_ERANGE it said too
- * much. text is then "". */
+ * with NULL. Errors: PFS_EIO it failed, and the message has its reason; PFS_ERANGE its output
+ * doesn't fit. text is then "". */
 int pfs_pg_cluster_ask(const struct pfs_pg_cluster *c, char *text, size_t size, const char *program,
                        ...) __attribute__((sentinel)) PFS_MUST_USE;
-/* Get the value of a Postgres setting from the cluster's configuration. Errors: those above. */
+/* Get the value of a Postgres setting from the cluster's configuration. Errors: those of
+ * pfs_pg_cluster_ask(). */
 int pfs_pg_cluster_setting(const struct pfs_pg_cluster *c, const char *name, char *value,
                            size_t size) PFS_MUST_USE;
 
@@ -85,17 +87,19 @@ int pfs_pg_cluster_find_config(struct pfs_pg_cluster *c, const struct pfs_pg_set
 
 /* Prepare a copy to start as an independent cluster, whatever its original was: not as a standby,
  * and without recovering from an archive; with its own configuration files, even if the original
- * has them elsewhere; and with links to its own tablespaces and WAL. Errors: PFS_EINVAL these
- * aren't in the branch. */
+ * has them elsewhere; and with links to its own tablespaces and WAL. Errors: PFS_EINVAL the
+ * tablespaces or the WAL aren't in the branch. */
 int pfs_pg_cluster_detach(const struct pfs_pg_cluster *c) PFS_MUST_USE;
-/* Remove its replication slots. */
+/* Remove the cluster's replication slots. */
 int pfs_pg_cluster_drop_slots(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 /* Prepare a cluster to continue as the original, even in another branch: links into its former
  * branch are changed to lead into this one, and what is left of a temporary slot is removed.
- * Errors: PFS_EINVAL it has gone back in time without its parts outside the volume. */
+ * Errors: PFS_EINVAL the cluster was set back to an earlier state, but its parts outside the volume
+ * were not. */
 int pfs_pg_cluster_attach(const struct pfs_pg_cluster *c) PFS_MUST_USE;
-/* Change links of the data directory that lead into other branches to the same place in this
- * branch. Detaching and attaching call it, as the cluster's owner (cluster_links.c).
+/* Redirect the data directory's symbolic links that point into other branches, so that they point
+ * to the same place in this branch. Detaching and attaching call this, as the cluster's owner
+ * (cluster_links.c).
  * The links of an original may lead out of the volume and are absolute, as pg_basebackup expects.
  * Those of a copy are relative, because its branch may be renamed. */
 int pfs_pg_cluster_turn_links(const struct pfs_pg_cluster *c, bool original) PFS_MUST_USE;
@@ -105,9 +109,9 @@ int pfs_pg_cluster_turn_links(const struct pfs_pg_cluster *c, bool original) PFS
 typedef int pfs_pg_part_cb(void *ctx, const char *data, const char *name);
 int pfs_pg_cluster_each_part(const char *data, pfs_pg_part_cb *cb, void *ctx) PFS_MUST_USE;
 
-/* A standby repeats CREATE TABLESPACE with its primary's path, and would then write to the
- * primary's files. While pg_tblspc is locked, which means read-only, it ends instead. Detaching and
- * attaching unlock it, too. */
+/* Lock pg_tblspc by making it read-only, or unlock it. A standby replays CREATE TABLESPACE with its
+ * primary's path, and would then write to the primary's files. While pg_tblspc is locked, the
+ * standby exits instead. Detaching and attaching also unlock it. */
 int pfs_pg_cluster_lock_tablespaces(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 int pfs_pg_cluster_unlock_tablespaces(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 

@@ -1,4 +1,5 @@
-/* Finds a cluster's configuration, and asks its own programs about it. */
+/* Finds a cluster's configuration, and queries settings by running the cluster's Postgres
+ * programs. */
 #include <dirent.h>
 #include <errno.h>
 #include <stdarg.h>

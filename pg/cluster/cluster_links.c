@@ -82,7 +82,7 @@ static int lead_here(const char *data, const char *name, const char *real, bool 
                         data, name, real);
     snprintf(here, sizeof(here), "%.*s%s", (int)ours, data, real + theirs);
     if (stat(here, &st) != 0 || stat(real, &there) != 0 || !S_ISDIR(st.st_mode) ||
-        pfs_st_ino_inode(st.st_ino) != pfs_st_ino_inode(there.st_ino)) /* a namesake */
+        pfs_st_ino_inode(st.st_ino) != pfs_st_ino_inode(there.st_ino)) /* same name only */
         return pfs_fail(PFS_ENOENT, "%s/%s is a link to %s, but the copy has no %s", data, name,
                         real, here);
     if (original) {

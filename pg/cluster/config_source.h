@@ -8,12 +8,12 @@
 
 struct pfs_pg_config_source {
     const struct pfs_pg_cluster *cluster; /* its `data` is "" if it is on another machine */
-    struct pfs_pg_session *conn;          /* NULL: no server runs, or it doesn't tell */
-    const char *overrides;                /* lines that come after all files; or NULL */
-    bool warns;                           /* of settings that a copy can't take along */
+    struct pfs_pg_session *conn; /* NULL: no server runs, or it won't reveal its configuration */
+    const char *overrides;       /* lines that come after all files; or NULL */
+    bool warns;                  /* warn of settings that a copy can't keep */
 };
 
-/* The value of a setting: that of the server, or else that of the files. */
+/* Get the value of a setting from the server, or else from the configuration files. */
 int pfs_pg_config_setting(const struct pfs_pg_config_source *from, const char *name,
                           struct pfs_path *out) PFS_MUST_USE;
 
@@ -22,8 +22,9 @@ int pfs_pg_config_setting(const struct pfs_pg_config_source *from, const char *n
 int pfs_pg_config_read(const struct pfs_pg_config_source *from, const char *path,
                        struct pfs_buf *text) PFS_MUST_USE;
 
-/* The names that include_dir takes from a directory, in its order, each with its '\0'. Release them
- * in any case. Errors: the same. */
+/* List the file names that include_dir would read from a directory, in Postgres' order, each
+ * terminated by '\0'. Release `names` even after an error. Errors: those of
+ * pfs_pg_config_read(). */
 int pfs_pg_config_list(const struct pfs_pg_config_source *from, const char *dir,
                        struct pfs_buf *names) PFS_MUST_USE;
 

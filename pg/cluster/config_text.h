@@ -20,7 +20,7 @@ struct pfs_pg_config_copy {
     const char *from_data; /* the data directory, as the original's configuration spells it */
     const struct pfs_pg_cluster *to;
     enum pfs_pg_syntax syntax;
-    const char *more; /* lines that are taken as the end of the file, or NULL */
+    const char *more; /* lines to treat as appended to the file, or NULL */
 };
 
 /* Copy the original's file at `path` to `name` in the copy's data directory. With `more`, the file
@@ -28,7 +28,7 @@ struct pfs_pg_config_copy {
 int pfs_pg_config_copy(const struct pfs_pg_config_copy *how, const char *path,
                        const char *name) PFS_MUST_USE;
 
-/* The path of what the file at `file` refers to by this name. */
+/* Resolve `name`, which appears in the configuration file `file`, to a path. */
 struct pfs_path pfs_pg_config_beside(const char *file, const char *name);
 
 /* Split a line of settings, without its newline. Returns the name, which is "" for a comment. */
@@ -37,7 +37,8 @@ struct pfs_path pfs_pg_config_split(const char *line, struct pfs_path *value);
 /* Take the token at *at in a line of rules, without its quotes. */
 struct pfs_path pfs_pg_config_token(const char **at);
 
-/* Make a directory in the copy's data directory, with the same access, unless it is there. */
+/* Create a subdirectory in the copy's data directory, with the data directory's permissions, unless
+ * it exists. */
 void pfs_pg_config_make_dir(const struct pfs_pg_cluster *to, const char *name);
 
 #endif

@@ -1,5 +1,5 @@
 /* What a cluster's configuration sets, and where. This reads the files as Postgres does, so it
- * needs no server, and it tells a value that somebody has chosen from a default. */
+ * needs no server, and it can distinguish an explicitly set value from a default. */
 #ifndef PFS_PG_CLUSTER_CONFIG_VALUES_H
 #define PFS_PG_CLUSTER_CONFIG_VALUES_H
 
@@ -12,19 +12,21 @@
  * error. Errors: those of pfs_pg_config_read(); PFS_EINVAL includes are nested too deeply. */
 int pfs_pg_values_read(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *line,
                        json_t **out) PFS_MUST_USE;
-/* Only the files, and only if there is no doubt that the server reads the same. Errors also:
- * PFS_EINVAL a line has escapes or a mistake, or a path may lead elsewhere for the server. */
+/* Like pfs_pg_values_read(), but read only the files, and fail unless the server is certain to read
+ * the same values. Additional errors: PFS_EINVAL a line has escapes or a mistake, or a path may
+ * resolve differently for the server. */
 int pfs_pg_values_read_plain(const struct pfs_pg_cluster *c, json_t **out) PFS_MUST_USE;
-/* Only those of a command line. Ownership: the caller's. */
+/* Return only the values set by a command line. Ownership: the caller releases the result. */
 json_t *pfs_pg_values_of_line(const struct pfs_pg_settings *line) PFS_MUST_USE;
-/* Only those of the last start's command line, from postmaster.opts. Ownership: the caller's. */
+/* Return only the values set by the last start's command line, from postmaster.opts.
+ * Ownership: the caller releases the result. */
 json_t *pfs_pg_values_of_last_start(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 
 /* A setting's value, or `otherwise` if nothing sets it. */
 const char *pfs_pg_value(const json_t *values, const char *name, const char *otherwise);
-/* Where it is set: "FILE:LINE", PFS_PG_COMMAND_LINE, or "". */
+/* Where a setting is set: "FILE:LINE", PFS_PG_COMMAND_LINE, or "". */
 const char *pfs_pg_value_source(const json_t *values, const char *name);
-/* Whether its value comes from postgresql.auto.conf, as after ALTER SYSTEM. */
+/* Whether a setting's value comes from postgresql.auto.conf, as after ALTER SYSTEM. */
 bool pfs_pg_value_is_altered(const json_t *values, const char *name);
 /* Whether a value is one of the ways to write "off". */
 bool pfs_pg_value_is_off(const char *value);

@@ -1,5 +1,5 @@
-/* Clusters that Debian's pg_createcluster has made are started and stopped by its pg_ctlcluster.
- * That gives them their environment and their log, and lets systemd know. */
+/* Starts and stops clusters that Debian's pg_createcluster has created, by running pg_ctlcluster.
+ * That program sets up the server's environment and log, and informs systemd. */
 #include <string.h>
 
 #include "base/cancel.h"

@@ -15,20 +15,22 @@
 
 #include "base/err.h"
 
-/* Texts are "" if there is none. */
+/* One object of the schema. Strings that the archive lacks are "". */
 struct pfs_pg_object {
     char *kind;          /* "TABLE", "FK CONSTRAINT" */
     char *schema, *name; /* not quoted; a constraint's name follows that of its table */
     char *create, *drop;
-    char *owner; /* if it can be set, and then `drop` begins with DROP; or of default privileges */
+    /* Set only for an object with an owner of its own, whose `drop` then begins with DROP, and for
+     * default privileges. */
+    char *owner;
     char *tablespace, *method, *oid;
     bool before_data; /* it must exist before rows are loaded */
 };
 
 struct pfs_pg_schema {
     size_t n;
-    struct pfs_pg_object *objects; /* each after what it depends on */
-    size_t *sorted;                /* their numbers, by kind and name */
+    struct pfs_pg_object *objects; /* in dependency order */
+    size_t *sorted;                /* indexes into `objects`, sorted by kind and name */
 };
 
 /* Decode an archive. Errors: PFS_ECORRUPT; PFS_EVERSION; PFS_ENOMEM. */
@@ -36,9 +38,10 @@ int pfs_pg_schema_decode(FILE *archive, struct pfs_pg_schema *out) PFS_MUST_USE;
 void pfs_pg_schema_release(struct pfs_pg_schema *s);
 void pfs_pg_object_release(struct pfs_pg_object *o);
 
-/* Whether it is the schema public, which decoding leaves out. */
+/* Whether the object is the schema public, which decoding leaves out. */
 bool pfs_pg_object_is_public(const struct pfs_pg_object *o);
-/* Whether its name needs its owner: the default privileges of all roles have the same name. */
+/* Whether the owner is needed to identify the object: the default privileges of all roles have the
+ * same name. */
 bool pfs_pg_object_is_known_by_owner(const struct pfs_pg_object *o);
 
 #endif

@@ -1,17 +1,18 @@
-/* Takes the network away from a copy of a cluster, so that foreign servers, dblink and programs
- * reach nothing that its original talks to, nor the original itself.
+/* Cuts a copy of a cluster off from the network, so that foreign servers, dblink and programs reach
+ * nothing that its original talks to, nor the original itself.
  *
  * The copy's programs get a network namespace with nothing but a loopback of their own. Unix-domain
- * sockets ignore that, and those of other servers share a directory with the copy's, so a filter of
- * system calls refuses connections to them. Clients come in by the copy's sockets as always, or by
- * a relay from the machine's loopback. Like the sandbox, this only prevents accidents. */
+ * sockets aren't affected by the namespace, and other servers' sockets share a directory with the
+ * copy's, so a filter of system calls refuses connections to them. Clients come in by the copy's
+ * sockets as always, or by a relay from the machine's loopback. Like the sandbox, this only
+ * prevents accidents. */
 #ifndef PFS_PG_CLUSTER_ISOLATION_H
 #define PFS_PG_CLUSTER_ISOLATION_H
 
 #include "pg/cluster/server.h"
 
-/* --isolated is this setting, so that it is passed on with the others when a server is
- * restarted. */
+/* The option --isolated is stored as this Postgres setting, so that it is passed on with the other
+ * settings when a server is restarted. */
 #define PFS_PG_ISOLATED "pagefs.isolated"
 
 /* With this setting, a server that isn't isolated can at least not connect by libpq, which dblink
@@ -20,17 +21,19 @@
 
 #define PFS_PG_ISOLATED_SOCKETS 8
 
-/* Whether the settings have it. */
+/* Whether the settings ask for isolation (PFS_PG_ISOLATED). */
 bool pfs_pg_isolation_is_wanted(const struct pfs_pg_settings *s);
 
 /* If the settings ask for it, isolate all programs of the cluster from now on, until
- * pfs_pg_sandbox_release(). Errors: PFS_EPERM this process may not. */
+ * pfs_pg_sandbox_release(). Errors: PFS_EPERM this process lacks the privilege. */
 int pfs_pg_isolate(struct pfs_pg_cluster *c, const struct pfs_pg_settings *s) PFS_MUST_USE;
 
-/* Move a child of root into that namespace. False, with errno, if that fails. */
+/* Move the calling child process, which runs as root, into the copy's network namespace. Returns
+ * false and sets errno on failure. */
 bool pfs_pg_isolation_enter(int network_fd);
 
-/* The machine's side of the TCP port of an isolated server. */
+/* The listening sockets for an isolated server's TCP port, in the machine's own network
+ * namespace. */
 struct pfs_pg_isolated_port {
     unsigned n;
     int sockets[PFS_PG_ISOLATED_SOCKETS];
@@ -40,7 +43,7 @@ struct pfs_pg_isolated_port {
  * case. Errors: PFS_EINVAL an address isn't loopback; PFS_EBUSY the port is taken. */
 int pfs_pg_isolated_port_open(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
                               struct pfs_pg_isolated_port *out) PFS_MUST_USE;
-/* Start a process that passes connections on to the server, and ends with it. */
+/* Start a process that relays connections to the server, and exits when the server does. */
 int pfs_pg_isolated_port_start(const struct pfs_pg_cluster *c, const struct pfs_pg_isolated_port *r,
                                pid_t server) PFS_MUST_USE;
 void pfs_pg_isolated_port_close(struct pfs_pg_isolated_port *r);

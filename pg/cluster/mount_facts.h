@@ -20,7 +20,9 @@ struct pfs_mount_facts {
 /* Get the status of a volume's mount, without ever opening the volume. Ownership: the caller's.
  * Errors: PFS_ENOENT it isn't mounted here; those of the control socket. */
 int pfs_mount_facts_ask(const char *given, json_t **status) PFS_MUST_USE;
-/* Errors: PFS_ENOENT the status isn't that of a mount here; PFS_EVERSION the mount is too old. */
+/* Fill *out from a mount's status.
+ * Errors: PFS_ENOENT the status isn't that of a mount on this machine; PFS_EVERSION the mount is
+ * too old. */
 int pfs_mount_facts_read(const json_t *status, struct pfs_mount_facts *out) PFS_MUST_USE;
 
 /* The directory of a branch. */

@@ -1,5 +1,5 @@
-/* Parts of a cluster that lie outside the volume, behind links: tablespaces, WAL. They have no
- * history, so they stay as they are when the branch goes back in time. */
+/* Parts of a cluster that lie outside the volume, reached through symbolic links: tablespaces, WAL.
+ * They have no history, so they stay as they are when the branch goes back in time. */
 #ifndef PFS_PG_CLUSTER_OUTSIDE_H
 #define PFS_PG_CLUSTER_OUTSIDE_H
 

@@ -205,8 +205,8 @@ int pfs_pg_owner_run(const struct pfs_pg_cluster *c, int (*work)(const struct pf
 
 static _Thread_local struct groups root_groups;
 
-/* A start acts as the owner dozens of times, and each look-up goes through all name services. So
- * the answer is used for a second. Programs always get a new one. */
+/* Starting a server switches to the owner dozens of times, and each lookup goes through all name
+ * services. So the result is cached for a second. Starting a program always does a fresh lookup. */
 static const struct groups *recent_groups_of(const struct pfs_pg_cluster *c)
 {
     static _Thread_local struct groups known;

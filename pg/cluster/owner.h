@@ -11,13 +11,14 @@
 #include "pg/cluster/cluster.h"
 
 /* Fill in the uid, gid and user of a cluster from the status of its directory. The group is the
- * user's own. A user without a name has the directory's group only if that has no name either, as
- * in a container's files. Errors: the list of users can't be read. */
+ * user's own. A user without a name has the directory's group only if that group has no name
+ * either, as in a container's files. Errors: the list of users can't be read. */
 int pfs_pg_owner_look_up(const struct stat *dir, struct pfs_pg_cluster *c) PFS_MUST_USE;
 
-/* pfs_child_start(), but root's child is in the cluster's sandbox, has become the cluster's owner
- * for good, and has only the environment variables that a server needs, since others may contain
- * keys. variable: one more, as "NAME=VALUE", or NULL. child->prepare is called after that. */
+/* Like pfs_child_start(). If this process is root, the child also enters the cluster's sandbox,
+ * permanently becomes the cluster's owner, and keeps only the environment variables that a server
+ * needs, since others may contain keys. child->prepare is called after these steps. variable: an
+ * additional environment variable as "NAME=VALUE", or NULL. */
 int pfs_pg_owner_start(const struct pfs_pg_cluster *c, const char *variable,
                        struct pfs_child *child) PFS_MUST_USE;
 
@@ -28,8 +29,8 @@ int pfs_pg_owner_run(const struct pfs_pg_cluster *c,
                      int (*work)(const struct pfs_pg_cluster *c)) PFS_MUST_USE;
 
 /* Until pfs_pg_owner_end(), this thread has the rights of the cluster's owner. Calls may be nested;
- * the outermost one counts. The thread can take root back, so this is only for opening and changing
- * files: never start a program meanwhile. */
+ * the outermost one counts. The thread can regain root's rights, so this is only for opening and
+ * changing files: never start a program meanwhile. */
 void pfs_pg_owner_begin(const struct pfs_pg_cluster *c);
 void pfs_pg_owner_end(void);
 
@@ -39,12 +40,12 @@ int pfs_pg_open_cwd(pid_t pid);
 
 /* Open a file in `dir` as the owner of that directory. Only regular files are opened, and for
  * writing only those with a single hard link. Errors: PFS_EINVAL it is something else; those of
- * open(). A cluster's owner may be able to replace its directory by a link to root's, so write
- * there only between pfs_pg_owner_begin() and pfs_pg_owner_end(). */
+ * open(). A cluster's owner may be able to replace its directory by a link to a directory of
+ * root's, so write there only between pfs_pg_owner_begin() and pfs_pg_owner_end(). */
 int pfs_pg_open_as_owner(const char *dir, const char *name, int flags, int *fd_out) PFS_MUST_USE;
 /* The same, for reading. */
 int pfs_pg_read_as_owner(const char *dir, const char *name, FILE **out) PFS_MUST_USE;
-/* Append text to such a file, which is made if it doesn't exist. */
+/* Append text to such a file, which is created if it doesn't exist. */
 int pfs_pg_append_in(const char *dir, const char *name, const char *text) PFS_MUST_USE;
 
 /* As the cluster's owner: append to a file in the data directory; replace one in one step; remove

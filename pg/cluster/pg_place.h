@@ -17,9 +17,10 @@ struct pfs_pg_place {
  * it in any case. Errors: PFS_ENOENT it isn't mounted. */
 int pfs_pg_place_open(const char *given, struct pfs_pg_place *p) PFS_MUST_USE;
 void pfs_pg_place_close(struct pfs_pg_place *p);
-/* Whether opening has failed because it is a served volume without a mount on this machine. */
+/* Whether pfs_pg_place_open() failed because the volume is served, and has no mount on this
+ * machine. */
 bool pfs_pg_place_is_elsewhere(const struct pfs_pg_place *p);
-/* Ask for its branches again. What the functions below have returned is no longer valid. */
+/* Fetch the list of branches again. This invalidates earlier results of the functions below. */
 int pfs_pg_place_refresh(struct pfs_pg_place *p) PFS_MUST_USE;
 
 /* A branch by its name. Returns NULL and sets an error if there is none. */
@@ -31,8 +32,8 @@ const char *pfs_pg_place_default(const struct pfs_pg_place *p);
 /* Check that a branch takes writes. Errors: PFS_EDQUOT; PFS_ENOENT. */
 int pfs_pg_place_check_quota(const struct pfs_pg_place *p, const char *name) PFS_MUST_USE;
 
-/* Record what a branch is for. Succeeds without that if the volume is run by an older version, or
- * the mount's certificate may not. */
+/* Record a branch's purpose. Succeeds without recording it if the volume is run by an older
+ * version, or the mount's certificate lacks the permission. */
 int pfs_pg_place_set_purpose(const struct pfs_pg_place *p, const char *name,
                              enum pfs_purpose purpose) PFS_MUST_USE;
 
@@ -40,7 +41,8 @@ int pfs_pg_place_set_purpose(const struct pfs_pg_place *p, const char *name,
  * its name. Errors: PFS_ENOENT. */
 int pfs_pg_place_root(const struct pfs_pg_place *p, const char *name,
                       struct pfs_path *root) PFS_MUST_USE;
-/* That root, and the cluster in it that the options choose, with its programs. */
+/* Find a branch's root directory, the cluster in it that the options select, and the cluster's
+ * programs. */
 int pfs_pg_place_cluster(const struct pfs_pg_place *p, const char *name,
                          const struct pfs_pg_options *o, struct pfs_path *root,
                          struct pfs_pg_cluster *c) PFS_MUST_USE;

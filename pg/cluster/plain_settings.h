@@ -1,5 +1,6 @@
 /* Reads the settings that each start of a server needs straight from the configuration files.
- * Asking Postgres takes a process for each, and together longer than a warm branch's recovery. */
+ * Asking Postgres needs one process for each setting, which in total takes longer than a warm
+ * branch's recovery. */
 #ifndef PFS_PG_CLUSTER_PLAIN_SETTINGS_H
 #define PFS_PG_CLUSTER_PLAIN_SETTINGS_H
 
@@ -7,7 +8,7 @@
 #include "pg/cluster/cluster.h"
 
 enum pfs_pg_plain {
-    PFS_PG_PLAIN_UNKNOWN,  /* another setting, or any doubt about the files: ask Postgres */
+    PFS_PG_PLAIN_UNKNOWN,  /* unsupported setting, or any doubt about the files: ask Postgres */
     PFS_PG_PLAIN_KNOWN,    /* *out is what `postgres -C` would print */
     PFS_PG_PLAIN_BUILT_IN, /* no file sets it, so it depends only on the cluster's programs */
 };

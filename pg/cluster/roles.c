@@ -1,8 +1,8 @@
-/* A server tells its roles only to those who have logged in, so they are read from the file of the
- * table pg_authid. Numbers are in the machine's byte order.
+/* Finds a cluster's roles without logging in, by reading the file of the table pg_authid. Numbers
+ * are in the machine's byte order. The fields used, by byte offset:
  *
  *     global/pg_filenode.map   8: pairs of u32, a table's oid and the name of its file
- *     a page                  12: u16, the end of its line pointers; 24: these, a u32 each
+ *     a page                  12: u16, the end of its line pointers; 24: the pointers, a u32 each
  *     a row                    4: u32, the transaction that has deleted it; 20: u16, flags;
  *                             22: u8, where its columns begin
  *     its columns                 u32 oid (before Postgres 12: in front of them), the name in 64

@@ -17,8 +17,9 @@ int pfs_pg_run_tool(const struct pfs_pg_cluster *c, const char *const *args) PFS
 int pfs_pg_tool_start(const struct pfs_pg_cluster *c, struct pfs_child *child) PFS_MUST_USE;
 int pfs_pg_tool_wait(struct pfs_child *child) PFS_MUST_USE;
 
-/* The same for `first | second`. in: the input of the first; 0: ours. *output, unless that is NULL,
- * gets what the second prints, for the caller to free. */
+/* Like pfs_pg_run_tool(), for the pipeline `first | second`. in: the descriptor that `first` reads;
+ * 0 for our standard input. Unless `output` is NULL, *output receives what `second` prints; the
+ * caller frees it. */
 int pfs_pg_run_pipe(const struct pfs_pg_cluster *c, int in, const char *const *first,
                     const char *const *second, char **output) PFS_MUST_USE;
 

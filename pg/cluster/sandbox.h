@@ -14,8 +14,8 @@
  * This prevents accidents. It doesn't confine a superuser of the copy, whose server runs as the
  * same user as the original's.
  *
- * A *confined* copy is one for strangers. It has no mounts of other volumes either, and some
- * directories are hidden from it. From Linux 5.19 on, Landlock keeps it from going around its
+ * A *confined* copy is meant for untrusted users. It has no mounts of other volumes either, and
+ * some directories are hidden from it. From Linux 5.19 on, Landlock keeps it from going around its
  * namespace by way of another server's /proc/PID/root. Its superuser can still use the owner's
  * other files, and send signals to the owner's processes. */
 #ifndef PFS_PG_CLUSTER_SANDBOX_H
@@ -30,31 +30,36 @@ struct pfs_pg_cluster;
 /* Descriptors; all are 0 if there is no sandbox. */
 struct pfs_pg_sandbox {
     int mounts, root;
-    /* A file that was opened outside. The server gets it, which keeps the real mount busy. */
+    /* A file that was opened outside the sandbox. The server inherits it, which keeps the real
+     * mount busy. */
     int pin;
-    /* The pin is the token of a lazy recovery, with or without a sandbox. So the mount has read the
-     * WAL, which creates no tablespace and fills no empty shared catalog. */
+    /* Whether `pin` is the token of a lazy recovery (pg/policy/lazy_start.h), with or without a
+     * sandbox. If so, the mount has read the WAL, and found that it creates no tablespace and fills
+     * no empty shared catalog. */
     bool is_token;
-    int network; /* the namespace of an isolated copy (isolation.h), with or without the others */
+    /* The network namespace of an isolated copy (isolation.h). Independent of the other
+     * descriptors. */
+    int network;
     bool confined;
 };
 
-/* Each list ends with NULL. */
+/* What a confined copy can see. Each list ends with NULL. */
 struct pfs_pg_confinement {
-    /* Only these branches exist; the copy's own stands once among them. Its ancestors are enough,
-     * and then more branches don't make a start slower. */
+    /* The only branches that exist in the sandbox. The copy's own branch must be listed exactly
+     * once. Listing its ancestors besides is enough, so the start time needn't grow with the number
+     * of branches. */
     const char *const *branches;
-    const char *const *hidden; /* directories that are empty, if they exist */
-    const char *const *kept;   /* files and directories in those that stay, as the volume does */
+    const char *const *hidden; /* directories that appear empty, if they exist */
+    const char *const *kept;   /* paths within `hidden` that stay visible, as the volume does */
 };
 
 /* Give the cluster in the branch with this root a sandbox; from now on all its programs run in it.
- * If this process may not make one, that is no error, and the cluster has none. */
+ * If this process lacks the privilege, the call succeeds, and the cluster has no sandbox. */
 int pfs_pg_sandbox_make(struct pfs_pg_cluster *c, const char *root) PFS_MUST_USE;
-/* The same for a confined copy, unless that is NULL. */
+/* Like pfs_pg_sandbox_make(), and also confine the copy, unless `confinement` is NULL. */
 int pfs_pg_sandbox_make_with(struct pfs_pg_cluster *c, const char *root,
                              const struct pfs_pg_confinement *confinement) PFS_MUST_USE;
-/* The namespace lives on as long as a process is in it. */
+/* Close the sandbox's descriptors. The namespace lives on as long as a process is in it. */
 void pfs_pg_sandbox_release(struct pfs_pg_sandbox *s);
 
 static inline bool pfs_pg_sandbox_exists(const struct pfs_pg_sandbox *s)
@@ -62,7 +67,8 @@ static inline bool pfs_pg_sandbox_exists(const struct pfs_pg_sandbox *s)
     return s->mounts > 0;
 }
 
-/* Move a child of root into the sandbox, if there is one. False, with errno, if that fails. */
+/* Move the calling child process, which runs as root, into the sandbox, if there is one. Returns
+ * false and sets errno on failure. */
 bool pfs_pg_sandbox_enter(const struct pfs_pg_sandbox *s);
 
 /* Whether a path that exists leads to another file in the sandbox, or to none. */

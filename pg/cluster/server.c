@@ -404,7 +404,7 @@ int pfs_pg_server_promote(const struct pfs_pg_cluster *c, pid_t server)
 bool pfs_pg_server_is_ready(const char *data, const struct pfs_pg_child *child,
                             struct pfs_pg_server *out)
 {
-    /* Before the look, which then can't read the old file. */
+    /* Check this before reading the pid file, so that the old file isn't taken for the new one. */
     const bool is_old = child->old_file_ns && pid_file_ns(data) == child->old_file_ns;
 
     pfs_pg_server_look(data, out);
@@ -418,7 +418,8 @@ static int wait_for(const struct pfs_pg_cluster *c, const struct pfs_pg_child *c
     int status, err;
 
     for (;;) {
-        /* Before the look, so that "ready" is never that of a standby. */
+        /* Check this before readiness, so that a ready standby isn't taken for a promoted
+         * server. */
         const bool stands_by = child->promotes && is_standby(c->data);
         const bool is_ready = pfs_pg_server_is_ready(c->data, child, out);
 

@@ -24,10 +24,10 @@ struct pfs_pg_settings {
     char *all[PFS_PG_SETTINGS_MAX];
 };
 
-/* Errors: PFS_EINVAL there are too many; PFS_ENOMEM. */
+/* Add one formatted setting. Errors: PFS_EINVAL there are too many settings; PFS_ENOMEM. */
 int pfs_pg_settings_add(struct pfs_pg_settings *s, const char *fmt, ...)
     __attribute__((format(printf, 2, 3))) PFS_MUST_USE;
-/* Add those of a list that ends with NULL; those of another set. */
+/* Add all settings of a NULL-terminated list, or of another set. */
 int pfs_pg_settings_add_list(struct pfs_pg_settings *s, const char *const *list) PFS_MUST_USE;
 int pfs_pg_settings_append(struct pfs_pg_settings *s,
                            const struct pfs_pg_settings *more) PFS_MUST_USE;
@@ -37,13 +37,13 @@ void pfs_pg_settings_release(struct pfs_pg_settings *s);
 
 struct pfs_pg_renewal_wish;
 
-/* What the user has said about a cluster and its server. Texts are borrowed, or NULL. */
+/* The user's options for a cluster and its server. Strings are borrowed, or NULL. */
 struct pfs_pg_options {
     const char *pgdata, *bindir;               /* see pfs_pg_cluster_open() */
     const char *primary;                       /* a connection string, for a replica */
-    const struct pfs_pg_renewal_wish *renewal; /* for a replica; NULL: as it has recorded */
+    const struct pfs_pg_renewal_wish *renewal; /* for a replica; NULL: use its recorded options */
     unsigned port;                             /* 0: not given */
-    bool copy, original;                       /* what it is to be, whatever its branch is */
+    bool copy, original;                       /* force this role, whatever the branch is */
     enum pfs_pg_instance_role inherited;       /* from a server that it replaces (plan.h) */
     enum pfs_pg_instance_manager manager;
     uint64_t limit_ms;  /* a server that takes longer to start is stopped again; 0: no limit */
@@ -61,10 +61,11 @@ struct pfs_pg_server {
     bool ready;             /* it accepts connections, or is a standby that doesn't accept any */
     bool lost;              /* its mount was replaced by another one: it can only be stopped */
 };
-/* Errors: PFS_EIO, PFS_ENOMEM its pid file can't be read. *out then has no server, so check the
- * result before doing anything that would harm a running one. */
+/* Find the server that runs on this data directory on this machine; out->pid is 0 if there is none.
+ * Errors: PFS_EIO, PFS_ENOMEM the pid file can't be read. *out then shows no server, so check the
+ * result before doing anything that would harm a running server. */
 int pfs_pg_server_look(const char *data, struct pfs_pg_server *out);
-/* The same, whether or not that server runs on this machine. */
+/* Read postmaster.pid, without checking that the server runs on this machine. Errors: as above. */
 int pfs_pg_server_read(const char *data, struct pfs_pg_server *out);
 /* The spec of the last server on this data directory, from postmaster.opts; no role if there was
  * none. */
@@ -78,8 +79,9 @@ json_t *pfs_pg_server_all_lost(void) PFS_MUST_USE;
 int pfs_pg_server_lock(const struct pfs_pg_cluster *c, int *fd) PFS_MUST_USE;
 
 /* After a reboot or in a new container, another server's process may have the pid that is left in
- * postmaster.pid, and Postgres would refuse to start. With this variable it ignores that pid, but
- * still checks that no process of the old server is left. */
+ * postmaster.pid, and Postgres would refuse to start. This returns an environment variable, as
+ * "NAME=VALUE", with which Postgres ignores that pid, but still checks that no process of the old
+ * server is left. */
 struct pfs_path pfs_pg_server_stale_pid(const struct pfs_pg_cluster *c);
 
 /* A server process that this program has started. */
@@ -88,21 +90,22 @@ struct pfs_pg_child {
     int log_fd;           /* open until pfs_pg_server_wait() */
     off_t log_start;      /* where this server's output begins */
     bool promotes;        /* pfs_pg_server_wait() promotes it, and waits for that */
-    uint64_t old_file_ns; /* the ctime of the postmaster.pid that it has found; 0: none */
+    uint64_t old_file_ns; /* ctime of a postmaster.pid left from before the start; 0: none */
 };
 
 /* Start a server in its own session as the cluster's owner. Its output is appended to
- * PFS_PG_SERVER_LOG in log_dir, which that user must own. mortal: the server ends immediately when
- * this process ends. */
+ * PFS_PG_SERVER_LOG in log_dir, which that user must own. mortal: the server stops immediately when
+ * this process exits. */
 int pfs_pg_server_spawn(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
                         const char *log_dir, bool mortal, struct pfs_pg_child *out) PFS_MUST_USE;
 
-/* Bound that log, if it exists (base/log_file.h). A start does so, too. A mount sees to the logs in
- * data directories; whoever keeps a server running with another log_dir calls this now and then. */
+/* Limit the size of the server's log, if it exists (base/log_file.h). Starting a server does so,
+ * too. The mount trims the logs in data directories; a caller that keeps a server running with
+ * another `log_dir` must call this periodically. */
 int pfs_pg_server_trim_log(const struct pfs_pg_cluster *c, const char *log_dir) PFS_MUST_USE;
 
 /* Whether this server is ready; then *out describes it. In a new container it may have the pid of a
- * killed one, whose postmaster.pid doesn't count. */
+ * killed server, whose postmaster.pid doesn't count. */
 bool pfs_pg_server_is_ready(const char *data, const struct pfs_pg_child *child,
                             struct pfs_pg_server *out);
 
@@ -115,15 +118,19 @@ int pfs_pg_server_wait_fully(const struct pfs_pg_cluster *c, const struct pfs_pg
                              struct pfs_pg_server *out) PFS_MUST_USE;
 
 /* Tell a server to shut down, and don't wait. signal: SIGTERM (smart), SIGINT (fast) or SIGQUIT
- * (immediate), which also ends a paused one. Succeeds if it has ended, or pid is 0. */
+ * (immediate), which also stops a paused server. Succeeds if the server has already exited, or pid
+ * is 0. */
 int pfs_pg_server_shut_down(pid_t pid, int signal);
-/* The same, and wait up to `seconds` until it has ended; signal 0 only waits. Errors: PFS_EBUSY. */
+/* Like pfs_pg_server_shut_down(), and wait up to `seconds` for the server to exit. With signal 0,
+ * only wait. Errors: PFS_EBUSY. */
 int pfs_pg_server_stop(pid_t pid, int signal, unsigned seconds) PFS_MUST_USE;
-/* The same for a server that must go: after each wait, go on to SIGQUIT and to SIGKILL. */
+/* Like pfs_pg_server_stop(), but escalate to SIGQUIT and then SIGKILL whenever the wait times
+ * out. */
 int pfs_pg_server_end(pid_t pid, int signal, unsigned seconds) PFS_MUST_USE;
 
-/* debian.c. The name of the cluster for Debian's tools; "" if they haven't made it. Start such
- * a cluster, and wait until it is ready. Stop any cluster, by these tools if they have made it. */
+/* In debian.c. pfs_pg_debian_name() returns the name by which Debian's tools know the cluster, or
+ * "" if they didn't create it. pfs_pg_debian_start() starts such a cluster, and waits until it is
+ * ready. pfs_pg_debian_stop() stops any cluster, through Debian's tools if they created it. */
 struct pfs_path pfs_pg_debian_name(const struct pfs_pg_cluster *c);
 int pfs_pg_debian_start(const struct pfs_pg_cluster *c, struct pfs_pg_server *server) PFS_MUST_USE;
 int pfs_pg_debian_stop(const struct pfs_pg_cluster *c, pid_t pid, int signal) PFS_MUST_USE;

@@ -16,7 +16,8 @@
 #include "base/path.h"
 
 #define PFS_PG_SPEC_SETTING "pagefs.instance"
-/* Versions that made no record gave this setting to each copy and its replicas. */
+/* Older versions of pagefs recorded no spec, but gave this setting to each copy and its
+ * replicas. */
 #define PFS_PG_COPY_SIGN "cron.launch_active_jobs=off"
 
 enum pfs_pg_instance_role {
@@ -39,7 +40,7 @@ enum pfs_pg_instance_manager {
     PFS_PG_BY_ON_REQUEST,
     PFS_PG_BY_GATEWAY,
     PFS_PG_BY_HA,
-    PFS_PG_BY_COMMAND, /* one that needs it for a while, such as `pagefs psql` */
+    PFS_PG_BY_COMMAND, /* a command that needs it for a while, such as `pagefs psql` */
     PFS_PG_BY_FOLLOW,  /* its server is a follower: a copy that replicates from an outside server */
     PFS_PG_MANAGERS,
 };
@@ -48,15 +49,15 @@ struct pfs_pg_spec {
     enum pfs_pg_instance_role role;
     enum pfs_pg_mode mode;
     enum pfs_pg_instance_manager manager;
-    bool is_recorded; /* of a server that was found: pagefs has started it, with a record */
+    bool is_recorded; /* the server was found with a recorded spec, so pagefs started it */
 };
 
 /* The record, as "NAME=VALUE". */
 struct pfs_path pfs_pg_spec_setting(const struct pfs_pg_spec *spec);
 
 /* Find the spec of a server from the arguments of its command line: begin with zeros, and pass each
- * setting in turn. A server without a record is a user's primary: a copy if it has the sign of one,
- * and else an original. */
+ * setting in turn. A server without a record is a user's primary: a copy if it has
+ * PFS_PG_COPY_SIGN, and else an original. */
 void pfs_pg_spec_read(struct pfs_pg_spec *spec, const char *setting);
 
 /* The manager's name, for messages. */

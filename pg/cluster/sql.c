@@ -116,7 +116,8 @@ static void leave_template(PGconn **conn, struct login *l, struct pfs_path *name
     PQclear(found);
 }
 
-/* All that we do concerns the whole cluster, so any database will do. name: room for one. */
+/* All that we do concerns the whole cluster, so any database will do. name: a buffer for the
+ * database's name. */
 static PGconn *connect_anywhere(struct login *l, struct pfs_path *name)
 {
     PGconn *conn = connect_once(l);
@@ -165,7 +166,8 @@ static PGconn *add_options(PGconn *conn, const struct login *l)
 }
 
 /* A login trigger may refuse us, and one that writes refuses everybody on a standby. Only a
- * superuser may turn them off, so this isn't the first attempt. options: room for them. */
+ * superuser may turn them off, so this isn't the first attempt. options: a buffer for the new
+ * connection options. */
 static void try_without_triggers(PGconn **conn, struct login *l, struct pfs_path *options)
 {
     const int version = atoi(l->cluster->version);

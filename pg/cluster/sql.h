@@ -21,19 +21,19 @@ int pfs_pg_sql_open(const struct pfs_pg_cluster *c, const char *conninfo,
                     struct pfs_pg_session **out) PFS_MUST_USE;
 int pfs_pg_sql_open_local(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
                           struct pfs_pg_session **out) PFS_MUST_USE;
-/* As pfs_pg_sql_open(), but any pooler may be in between. If the second function says so, the
- * session may lack our settings, and nothing that is set in it may outlast a transaction. */
+/* As pfs_pg_sql_open(), but any pooler may be in between. If pfs_pg_sql_is_pooled() returns true,
+ * the session may lack our settings, and nothing that is set in it may outlast a transaction. */
 int pfs_pg_sql_open_pooled(const struct pfs_pg_cluster *c, const char *conninfo,
                            struct pfs_pg_session **out) PFS_MUST_USE;
 bool pfs_pg_sql_is_pooled(const struct pfs_pg_session *s);
-/* Open a session by the socket in `dir`, with nothing guessed and no notices printed. Without a
- * password it is one for a superuser, in which no login trigger runs. With one it is as an
- * application's, in UTF-8, but without time limits. */
+/* Open a session through the socket in `dir`, without guessing any parameter or printing notices.
+ * Without a password, the session is meant for a superuser, and no login trigger runs. With a
+ * password, it is like an application's session, in UTF-8, but without time limits. */
 int pfs_pg_sql_open_as(const struct pfs_pg_cluster *c, const char *dir, const char *port,
                        const char *role, const char *password, const char *database,
                        struct pfs_pg_session **out) PFS_MUST_USE;
-/* Connect as a standby on the cluster would. That takes no SQL, but the server keeps its WAL while
- * this is open. */
+/* Open a replication connection, as a standby on the cluster would. The connection accepts no SQL,
+ * but its temporary slot makes the server keep its WAL until the connection is closed. */
 int pfs_pg_sql_hold_wal(const struct pfs_pg_cluster *c, const char *conninfo,
                         struct pfs_pg_session **out) PFS_MUST_USE;
 /* Close *s, if there is one, and set it to NULL. */
@@ -47,7 +47,8 @@ int pfs_pg_sql(struct pfs_pg_session *s, const char *sql, const char *arg, char 
 int pfs_pg_sql_once(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
                     const char *sql, char *value, size_t size) PFS_MUST_USE;
 
-/* Run a statement that gives one bytea, and copy at most `size` bytes of it. NULL has none. */
+/* Run a statement that gives one bytea, and copy at most `size` bytes of it. SQL's NULL gives 0
+ * bytes. */
 int pfs_pg_sql_bytes(struct pfs_pg_session *s, const char *sql, void *buf, size_t size,
                      size_t *got) PFS_MUST_USE;
 
@@ -56,14 +57,14 @@ int pfs_pg_sql_bytes(struct pfs_pg_session *s, const char *sql, void *buf, size_
 int pfs_pg_sql_rows(const struct pfs_pg_session *s);
 const char *pfs_pg_sql_value(const struct pfs_pg_session *s, int row, int column);
 const char *pfs_pg_sql_state(const struct pfs_pg_session *s);
-/* That error's message without its details, which may have a whole row; or "". */
+/* The last statement's error message without its details, which may contain a whole row; or "". */
 const char *pfs_pg_sql_primary_message(const struct pfs_pg_session *s);
 
 /* Send a statement without waiting for it; the session can then only be watched and closed. */
 void pfs_pg_sql_send(struct pfs_pg_session *s, const char *sql);
 bool pfs_pg_sql_is_busy(struct pfs_pg_session *s);
 /* Ask the postmaster to cancel the session's statement, if it has one, and wait for its answer. If
- * none comes, the session is ended, since the request could still hit a later statement. */
+ * none comes, the session is terminated, since the request could still hit a later statement. */
 void pfs_pg_sql_cancel(struct pfs_pg_session *s);
 
 /* The session's role, whether that is a superuser, and the server's address and major version. */
@@ -72,7 +73,7 @@ bool pfs_pg_sql_is_superuser(const struct pfs_pg_session *s);
 const char *pfs_pg_sql_host(const struct pfs_pg_session *s);
 const char *pfs_pg_sql_port(const struct pfs_pg_session *s);
 int pfs_pg_sql_version(const struct pfs_pg_session *s);
-/* Its descriptor. */
+/* The descriptor of the session's socket. */
 int pfs_pg_sql_socket(const struct pfs_pg_session *s);
 
 /* The database for a user who names none: postgres, unless the cluster's server refuses that. */
@@ -92,12 +93,12 @@ void pfs_pg_sql_abandon(struct pfs_pg_session *s);
 /* Run a user's statements, and drop their results. Errors: also PFS_EINVAL they leave a transaction
  * or a COPY open. */
 int pfs_pg_sql_script(struct pfs_pg_session *s, const char *sql) PFS_MUST_USE;
-/* Of the result: a value, or NULL for SQL's NULL; its columns. */
+/* Return a value of the result, or NULL for SQL's NULL; and the result's number of columns. */
 const char *pfs_pg_sql_nullable(const struct pfs_pg_session *s, int row, int column);
 int pfs_pg_sql_columns(const struct pfs_pg_session *s);
 /* The session's database. */
 const char *pfs_pg_sql_database(const struct pfs_pg_session *s);
-/* Call this about once a second while these functions wait. */
+/* Register `tick` to be called about once a second while the functions of this section wait. */
 void pfs_pg_sql_on_wait(struct pfs_pg_session *s, void (*tick)(void *ctx), void *ctx);
 
 /* --- values as text --------------------------------------------------------------------------- */
@@ -117,20 +118,21 @@ void pfs_pg_sql_on_wait(struct pfs_pg_session *s, void (*tick)(void *ctx), void 
     "SET quote_all_identifiers = off;\n"                                                           \
     "SET row_security = off;\n"
 
-/* Write a name or a value (NULL: NULL) for SQL. Values are right whatever
- * standard_conforming_strings is; the session's client_encoding must be the database's. */
+/* Write a quoted SQL identifier or literal; a NULL value is written as SQL's NULL. Values are right
+ * whatever standard_conforming_strings is; the session's client_encoding must be the database's. */
 void pfs_pg_put_name(FILE *f, const char *name);
 void pfs_pg_put_value(FILE *f, const char *value);
-/* The same for a name, as a text. */
+/* Return a name as a quoted SQL identifier. */
 struct pfs_path pfs_pg_quoted_name(const char *name);
 
 /* --- connection strings ----------------------------------------------------------------------- */
 
-/* That of a server on this machine. */
+/* The connection string for a server on this machine. */
 struct pfs_path pfs_pg_conninfo_local(const struct pfs_pg_server *server);
 /* Append KEY='VALUE'. */
 void pfs_pg_conninfo_add(struct pfs_path *conninfo, const char *key, const char *value);
-/* Append all that a string from the user says, which may be a URI. False: it isn't one. */
+/* Append all parameters of a user's connection string or URI. Returns false if `given` is
+ * neither. */
 bool pfs_pg_conninfo_merge(struct pfs_path *conninfo, const char *given) PFS_MUST_USE;
 /* The string with which other programs make the same connection, with the same settings. Everybody
  * can read command lines, so a password goes into a file in `dir`, unless that is NULL. */
@@ -138,7 +140,7 @@ int pfs_pg_conninfo_of(struct pfs_pg_session *s, const char *dir,
                        struct pfs_path *out) PFS_MUST_USE;
 /* Whether a server answers there, even if it lets nobody in. */
 bool pfs_pg_conninfo_answers(const char *conninfo);
-/* Whether it is neither starting nor shutting down. */
+/* Whether the server at `conninfo` is neither starting nor shutting down. */
 bool pfs_pg_conninfo_is_ready(const char *conninfo);
 
 #endif

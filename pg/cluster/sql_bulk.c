@@ -10,7 +10,7 @@
 
 /* --- long statements and large results -------------------------------------------------------- */
 
-#define LOOK_MS 100 /* between two looks for a Ctrl-C */
+#define LOOK_MS 100 /* interval between checks for Ctrl-C */
 
 static int go_on(struct pfs_pg_session *s)
 {
@@ -32,7 +32,7 @@ static int receive(struct pfs_pg_session *s, int wait_ms)
 /* Take results up to the last one, a single row, or the beginning of a COPY. */
 static int take_results(struct pfs_pg_session *s)
 {
-    /* A look for a Ctrl-C is a system call, so between rows only receive() makes one. */
+    /* Checking for Ctrl-C costs a system call, so between rows only receive() checks. */
     int err = PQresultStatus(s->result) == PGRES_SINGLE_TUPLE ? 0 : go_on(s), refused = 0;
 
     s->n_succeeded = 0;

@@ -9,10 +9,11 @@
 #include "pg/wire/wal_stream.h"
 #include "wal/lsn.h"
 
-/* pfs_pg_sql_run() for a formatted text of any length. Its parts may be from the last result. */
+/* pfs_pg_sql_run() for a formatted text of any length. The format's arguments may point into the
+ * last result. */
 int pfs_pg_sql_runf(struct pfs_pg_session *s, const char *fmt, ...)
     __attribute__((format(printf, 2, 3))) PFS_MUST_USE;
-/* The same for a text that the server refuses if it has more than one statement. */
+/* Run a single statement. The server refuses `sql` if it has more than one. */
 int pfs_pg_sql_run_one(struct pfs_pg_session *s, const char *sql) PFS_MUST_USE;
 /* How many statements of the last text have succeeded. */
 size_t pfs_pg_sql_succeeded(const struct pfs_pg_session *s);
@@ -24,8 +25,8 @@ bool pfs_pg_sql_is_true(const struct pfs_pg_session *s, int column);
 json_t *pfs_pg_sql_keep(const struct pfs_pg_session *s) PFS_MUST_USE;
 const char *pfs_pg_kept(const json_t *rows, size_t row, size_t column);
 
-/* Pass on the rows of a COPY TO STDOUT that has begun in one session to a COPY FROM STDIN, the
- * statement, in another. */
+/* Run `sql`, a COPY FROM STDIN, in the session `to`, and feed it the rows of the COPY TO STDOUT
+ * that has begun in the session `from`. */
 int pfs_pg_sql_copy(struct pfs_pg_session *from, struct pfs_pg_session *to,
                     const char *sql) PFS_MUST_USE;
 
@@ -35,9 +36,9 @@ int pfs_pg_sql_put_rows(struct pfs_pg_session *s, const void *rows, size_t len_b
 
 /* --- after START_REPLICATION ------------------------------------------------------------------ */
 
-/* Take a message, perhaps after a brief wait. Returns 1 if there is one, and otherwise 0. Errors:
- * also the stream has ended; pfs_pg_sql_state() may say why. The data is followed by a '\0', and
- * is valid until the next message. */
+/* Receive a message, waiting briefly if `waits` is set. Returns 1 if there is a message, and
+ * otherwise 0. The data is followed by a '\0', and is valid until the next message.
+ * Errors: the end of the stream is an error, too; pfs_pg_sql_state() may say why it ended. */
 int pfs_pg_sql_receive(struct pfs_pg_session *s, bool waits,
                        struct pfs_pg_wal_message *out) PFS_MUST_USE;
 /* Tell the server that it needn't keep the WAL before this position, and ask for a keepalive. */

@@ -15,7 +15,7 @@ struct pfs_pg_session {
     char *message; /* the last one of a COPY or a stream; or NULL */
     void (*tick)(void *ctx);
     void *tick_ctx;
-    uint64_t tick_ns; /* monotonic: when it is due */
+    uint64_t tick_ns; /* monotonic: when `tick` is next due */
 };
 
 static inline int fail(const PGconn *conn)
@@ -43,9 +43,11 @@ bool pfs_pg_conninfo_spills_password(const char *conninfo);
  * could end even the first SET, and since programs and standbys can be given them in the same way.
  * A version of 0 gets none. */
 struct pfs_path pfs_pg_sql_options(int version);
-/* Ask whether the session has begun with those, and whether the server itself has greeted us. */
+/* Find out whether the session started with pfs_pg_sql_options() in effect, and whether the server
+ * itself, rather than a pooler, answered the login. */
 int pfs_pg_sql_meet(PGconn *conn, bool *has_options, bool *is_direct) PFS_MUST_USE;
-/* Try whether two connections to the same address take turns in the server's processes. */
+/* Test whether two connections to the same address share server processes, as they may through a
+ * pooler. */
 int pfs_pg_sql_is_shared(PGconn *one, PGconn *other, bool *is_shared) PFS_MUST_USE;
 /* Give our settings to a session that isn't shared. */
 int pfs_pg_sql_set_options(PGconn *conn) PFS_MUST_USE;

@@ -37,7 +37,7 @@ struct pfs_sql_token {
     const char *begin, *end;
     bool is_unterminated; /* the text ends before its closing quote, or within the comment */
 
-    /* Private: what it takes to resume it. */
+    /* Private: state for pfs_sql_token_resume(). */
     bool escapes; /* a backslash in this string escapes the next byte */
     size_t depth; /* the number of comments that are open */
 };
@@ -54,7 +54,7 @@ struct pfs_sql_token pfs_sql_token_at(const char *text, bool escapes);
  * the server. Line by line it is two, as for psql. */
 void pfs_sql_token_resume(struct pfs_sql_token *t, const char *so_far, const char *line);
 
-/* Whether it is a string of either kind, or a quoted name. */
+/* Whether the token is a string of either kind, or a quoted name. */
 bool pfs_sql_token_is_quoted(const struct pfs_sql_token *t);
 
 static inline size_t pfs_sql_token_len(const struct pfs_sql_token *t)

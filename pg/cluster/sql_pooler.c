@@ -1,10 +1,12 @@
-/* Our settings, and whether a session may be given them.
+/* Defines the settings of pagefs' own SQL sessions, and detects connection poolers, through which
+ * it isn't safe to set them.
  *
- * A proxy may pass the settings on, refuse them, or drop them. It may keep one process of the
- * server for us, or lend it to the application between our transactions. Only the server's own
- * answers tell these apart, and nothing is set in the session before they have.
+ * A proxy may pass the settings on, refuse them, or drop them. It may reserve one server process
+ * for us, or lend that process to the application between our transactions. Only queries to the
+ * server can distinguish these cases, and nothing is set in the session until they have run.
  *
- * Any function or operator may have a namesake on the application's search_path. */
+ * The queries qualify all functions and operators, since the application's search_path may have
+ * others of the same name. */
 #include <stdlib.h>
 
 #include "pg/cluster/sql_impl.h"

@@ -11,7 +11,7 @@
 #define PFS_SQL_FEATURE_NOT_SUPPORTED   "0A000"
 #define PFS_SQL_DIVISION_BY_ZERO        "22012"
 #define PFS_SQL_INVALID_PARAMETER_VALUE "22023"
-#define PFS_SQL_INVALID_BINARY          "22P03" /* _representation */
+#define PFS_SQL_INVALID_BINARY          "22P03" /* invalid_binary_representation */
 #define PFS_SQL_INSUFFICIENT_PRIVILEGE  "42501"
 #define PFS_SQL_UNDEFINED_TABLE         "42P01"
 #define PFS_SQL_OBJECT_IN_USE           "55006"

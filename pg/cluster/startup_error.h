@@ -1,4 +1,4 @@
-/* Says why a server has ended, from its output or from the file of its logging collector. */
+/* Reports why a server has exited, from its output or from the file of its logging collector. */
 #ifndef PFS_PG_CLUSTER_STARTUP_ERROR_H
 #define PFS_PG_CLUSTER_STARTUP_ERROR_H
 

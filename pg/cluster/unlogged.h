@@ -10,17 +10,19 @@
  * returned. The caller acts as the cluster's owner. */
 typedef int pfs_pg_unlogged_cb(void *ctx, const char *dir, const char *name);
 int pfs_pg_unlogged_each(const char *dir, pfs_pg_unlogged_cb *cb, void *ctx) PFS_MUST_USE;
-/* Call cb for each such directory, with its path below the data directory. */
+/* Call cb for `base` and each tablespace's version directory, with its path below the data
+ * directory. */
 int pfs_pg_unlogged_each_dir(const struct pfs_pg_cluster *c, pfs_pg_unlogged_cb *cb,
                              void *ctx) PFS_MUST_USE;
 
-/* Give these files a second name in pagefs.unlogged, where a recovery leaves them alone. *n is
- * their number. It fails if a tablespace is on another filesystem. */
+/* Create hard links to the files of unlogged relations in pagefs.unlogged, where a recovery leaves
+ * them alone. *n is their number. It fails if a tablespace is on another filesystem. */
 int pfs_pg_unlogged_set_aside(const struct pfs_pg_cluster *c, unsigned *n) PFS_MUST_USE;
-/* Put them back. No server may have accepted clients meanwhile. Until this has succeeded, tables
- * and indexes may not match, so the caller sees to it that a start would empty them again. */
+/* Restore the files that were set aside. No server may have accepted clients meanwhile. Until this
+ * has succeeded, tables and indexes may not match, so the caller must ensure that starting a server
+ * would empty them again. */
 int pfs_pg_unlogged_put_back(const struct pfs_pg_cluster *c) PFS_MUST_USE;
-/* Remove the second names, if there are any. */
+/* Remove the hard links in pagefs.unlogged, if there are any. */
 int pfs_pg_unlogged_discard(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 
 #endif

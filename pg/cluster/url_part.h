@@ -3,7 +3,7 @@
 
 #include "base/path.h"
 
-/* The name of a role or a database, as a postgresql:// URL has it. */
+/* Encode the name of a role or a database for use in a postgresql:// URL. */
 struct pfs_path pfs_pg_url_part(const char *name);
 
 #endif

@@ -10,26 +10,30 @@
  *     the old server has ever shown.
  *  5. Pass the name to it, and start its server. If that fails, go back to the old branch.
  *
- * Whatever a kill leaves under the name can be started with `pagefs pg start`. */
+ * If the renewal is killed, whichever branch then has the name can be started with `pagefs pg
+ * start`. */
 #ifndef PFS_PG_COPY_REPLICA_RENEWAL_H
 #define PFS_PG_COPY_REPLICA_RENEWAL_H
 
 #include "pg/instance/branch_start.h"
 #include "pg/instance/renewal_watch.h"
 
-/* ends_idle: this time, whatever the replica's wish says.
- * Errors: PFS_EBUSY something is in the way; any other. The message says if no server runs. */
+/* Renew a replica. ends_idle: terminate idle sessions this time, whatever the replica's recorded
+ * options say.
+ * Errors: PFS_EBUSY something prevents the renewal; any other. The message says if no server is
+ * left running. */
 int pfs_pg_replica_renew(struct pfs_pg_place *p, const struct pfs_pg_running_replica *replica,
                          bool ends_idle, struct pfs_pg_started *out) PFS_MUST_USE;
 
-/* Renew those on this machine's mount of a volume that are due, however young they are. Notices
- * tell the outcome. Errors: PFS_ECANCELED. */
+/* Renew all replicas on this machine's mount of a volume that are due, ignoring the minimum age.
+ * Notices report the outcome. Errors: PFS_ECANCELED. */
 int pfs_pg_replicas_renew_due(const char *volume) PFS_MUST_USE;
 
-/* If this branch is a replica, keep it out of steps 3 to 5 until the caller closes *fd, which it
- * does in any case. The branches are listed again. */
+/* If this branch is a replica, block steps 3 to 5 of its renewal until the caller closes *fd, which
+ * it must do even after an error. Refreshes the list of branches in *p. */
 int pfs_pg_replica_renewal_hold(struct pfs_pg_place *p, const char *name, int *fd) PFS_MUST_USE;
-/* The same for all replicas of the mount. Errors: PFS_EBUSY a renewal doesn't end. */
+/* The same for all replicas of the mount. Errors: PFS_EBUSY a renewal in progress doesn't
+ * finish. */
 int pfs_pg_replica_renewals_hold(struct pfs_pg_place *p, int *fd) PFS_MUST_USE;
 
 #endif

@@ -1,4 +1,4 @@
--- The parts of a table, for alter_sql.c. It follows table_parts.sql.
+-- The parts of a table, for alter_sql.c. It is appended to table_parts.sql.
 select 'identity ' || attname, attidentity::text, null, alter_only || ' DROP IDENTITY'
 from columns where attidentity <> ''
 union all

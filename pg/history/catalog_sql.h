@@ -1,4 +1,5 @@
-/* Pieces of queries that the list of tables and the description of one must agree on. */
+/* SQL fragments shared by the query that lists tables and the query that describes one table, since
+ * the two must agree. */
 #ifndef PFS_PG_HISTORY_CATALOG_SQL_H
 #define PFS_PG_HISTORY_CATALOG_SQL_H
 
@@ -6,9 +7,9 @@
 #define PFS_PG_FILE_SQL                                                                            \
     "coalesce(case when c.relam in (0, 2) then pg_relation_filepath(c.oid) end, '')"
 
-/* What decides the text of the bytes in pg_attribute a: its type, the expression of a virtual
- * column, and the fields and labels of all types within. The labels come last, the oldest first,
- * so a new one only makes this longer. */
+/* A string with all that determines how the stored bytes of the column `a` (a row of pg_attribute)
+ * are printed: its type, the expression of a virtual column, and the fields and labels of all types
+ * within. The labels come last, the oldest first, so a new label only extends the string. */
 #define PFS_PG_TYPE_ID_SQL                                                                         \
     "concat(a.atttypid, ' ', case when a.attgenerated = 'v' then (select quote_literal("           \
     " pg_get_expr(adbin, adrelid)) from pg_attrdef where adrelid = a.attrelid and "                \

@@ -16,13 +16,13 @@ struct pfs_pg_changed_pages {
     size_t n_runs;
     struct pfs_pg_pages none, all;
     bool everything;
-    char why[512]; /* of `everything` */
+    char why[512]; /* the reason why `everything` is set */
 };
 
-/* Both sides must have a session. Release *out in any case. */
+/* Find the changed pages. Both sides must have a session. Release *out in any case. */
 int pfs_pg_changed_pages_find(struct pfs_pg_side sides[2],
                               struct pfs_pg_changed_pages *out) PFS_MUST_USE;
-/* Those of a table; they are borrowed. file: as in struct pfs_pg_table. */
+/* The changed pages of one table; the result is borrowed. file: as in struct pfs_pg_table. */
 struct pfs_pg_pages *pfs_pg_changed_pages_of(struct pfs_pg_changed_pages *c, const char *file);
 void pfs_pg_changed_pages_release(struct pfs_pg_changed_pages *c);
 

@@ -15,7 +15,7 @@
 /* Pages of a table, counted through all its segments. Zeros are an empty set. */
 struct pfs_pg_pages {
     bool all;
-    bool with_places; /* pfs_pg_changed_rows() is to say where each new row is */
+    bool with_places; /* pfs_pg_changed_rows() is to report each new row's ctid and xmin */
     size_t n;
     struct pfs_pg_page_run {
         uint32_t first, last;
@@ -26,7 +26,7 @@ int pfs_pg_pages_add(struct pfs_pg_pages *p, uint32_t first, uint32_t last) PFS_
 void pfs_pg_pages_release(struct pfs_pg_pages *p);
 
 struct pfs_pg_column {
-    char *name, *quoted; /* as it is, and for SQL */
+    char *name, *quoted; /* unquoted, and quoted for SQL */
     char *type;          /* for SQL, with its modifier */
     char *missing;       /* its value in rows that are older than the column; or NULL */
     char *type_id;       /* see PFS_PG_TYPE_ID_SQL */
@@ -64,16 +64,16 @@ struct pfs_pg_row_change {
     const char *const *new_row; /* NULL: it was deleted */
     const char *key;            /* ROW(the key's columns, or all)::text, in the table's order */
     bool by_key;                /* both tables have the same primary key */
-    bool contested;             /* only of changes_replay.c */
-    bool is_other_row;          /* likewise: the new row is no version of the old one */
-    const char *ctid, *xmin;    /* of the new row, if with_places */
+    bool contested;    /* Set only by changes_replay.c: other work conflicts with this change. */
+    bool is_other_row; /* Set only for an undo: the new row isn't a version of the old row. */
+    const char *ctid, *xmin; /* of the new row, if with_places */
 };
 /* The change is borrowed. The sessions are busy meanwhile. A nonzero result ends the loop. */
 typedef int pfs_pg_row_cb(void *ctx, const struct pfs_pg_row_change *change);
 
 /* Call cb for each row that differs. tables[i] is on sides[i], or NULL if it doesn't exist there.
- * pages: all that may have such rows; it is sorted here. They are ignored, and the tables are
- * compared whole, if their files differ, or if equal pages may mean different rows.
+ * pages: all pages that may have such rows; this function sorts the set. The set is ignored, and
+ * the tables are compared whole, if their files differ, or if equal pages may mean different rows.
  * A column that only the first table has is ignored; one that only the second has counts as having
  * its `missing` value in the first. */
 int pfs_pg_changed_rows(struct pfs_pg_side sides[2], const struct pfs_pg_table *const tables[2],

@@ -9,11 +9,11 @@
  * made from the other. */
 enum {
     PFS_DEFINITION_REREAD = 1,
-    PFS_DEFINITION_REREAD_CHECKS = 2, /* only a table's constraints */
-    PFS_DEFINITION_ANY_ORDER = 4,     /* of a table's columns */
+    PFS_DEFINITION_REREAD_CHECKS = 2, /* like REREAD, but only for a table's constraints */
+    PFS_DEFINITION_ANY_ORDER = 4,     /* ignore the order of a table's columns */
 };
 
-/* Whether they are the same, except for what the flags allow. */
+/* Whether two definitions are the same, except for what the flags allow. */
 bool pfs_definition_is_same(const char *a, const char *b, unsigned flags);
 
 #endif

@@ -1,6 +1,7 @@
-/* The server whose work is a branch's history: the one that runs on it, here or elsewhere, or the
- * source of a follower. A URL may lead to a pooler, which gives our session to the application
- * whenever no transaction is open. So nothing that we set may outlast its transaction.
+/* Connects to the *live* server, whose commits make up a branch's history: the server that runs on
+ * the branch, here or elsewhere, or the source of a follower. A URL may lead to a pooler, which
+ * gives our session to the application whenever no transaction is open. So nothing that we set may
+ * outlast its transaction.
  * Threads: only the main one. */
 #ifndef PFS_PG_HISTORY_LIVE_SERVER_H
 #define PFS_PG_HISTORY_LIVE_SERVER_H
@@ -18,17 +19,17 @@ struct pfs_live_server {
     const char *url; /* NULL: it runs on this machine, and the role must be a superuser */
     bool follows, is_logical, is_archive;
     bool is_pooled;
-    bool is_masked;           /* by the branch's purpose */
-    uint64_t masking;         /* see PFS_PG_MASKED_MARK; 0: it has none */
-    bool is_held;             /* sql is in a transaction */
-    uint64_t probe_xid;       /* the source's empty transaction of the last flush */
+    bool is_masked;     /* by the branch's purpose */
+    uint64_t masking;   /* see PFS_PG_MASKED_MARK; 0: it has none */
+    bool is_held;       /* sql is in a transaction */
+    uint64_t probe_xid; /* the empty transaction that the last flush committed on the source */
     pfs_lsn probe_between[2]; /* the ends of the WAL before and after its commit */
     uint64_t probe_ns[2];     /* the server's clock at those two moments */
 };
 
-/* branch: NULL for the default one. Errors: PFS_ENOENT no server runs; PFS_EROFS it is a standby,
- * or the branch is a follower and url is NULL; PFS_EACCES the role is no superuser; those of
- * pfs_live_server_check_probe(). */
+/* Find a branch's live server, and connect to it. branch: NULL for the default one. Errors:
+ * PFS_ENOENT no server runs; PFS_EROFS it is a standby, or the branch is a follower and url is
+ * NULL; PFS_EACCES the role is no superuser; those of pfs_live_server_check_probe(). */
 int pfs_live_server_find(const char *volume, const char *branch, const char *url,
                          const struct pfs_pg_options *o, struct pfs_live_server *out) PFS_MUST_USE;
 
@@ -49,8 +50,9 @@ extern const char *const pfs_live_settings_save, *const pfs_live_settings_restor
 int pfs_live_begin(struct pfs_pg_session *sql) PFS_MUST_USE;
 int pfs_live_commit(struct pfs_pg_session *sql) PFS_MUST_USE;
 
-/* Keep live->sql in such a transaction; and roll that back. Meanwhile a flush can't wait for a
- * pooler whose connections all wait for our locks. */
+/* Keep live->sql in such a transaction, until pfs_live_server_release() rolls it back. This
+ * reserves a connection, so that a flush can't deadlock on a pooler whose connections all wait for
+ * our locks. */
 int pfs_live_server_hold(struct pfs_live_server *live) PFS_MUST_USE;
 int pfs_live_server_release(struct pfs_live_server *live) PFS_MUST_USE;
 
@@ -58,8 +60,9 @@ int pfs_live_server_release(struct pfs_live_server *live) PFS_MUST_USE;
  * Errors: PFS_EAGAIN they don't reach the follower. */
 int pfs_live_server_flush(struct pfs_live_server *live) PFS_MUST_USE;
 
-/* After a flush by URL: check that the branch's WAL has that very commit, which proves that the
- * server is the branch's. Errors: PFS_EINVAL; those of the operation pg.transaction. */
+/* After a flush by URL: check that the branch's WAL has the flush's own commit (`probe_xid`), which
+ * proves that the server is the branch's. Errors: PFS_EINVAL; those of the operation
+ * pg.transaction. */
 int pfs_live_server_check_probe(const struct pfs_live_server *live) PFS_MUST_USE;
 
 #endif

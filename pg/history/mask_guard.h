@@ -1,6 +1,6 @@
-/* Keeps rows from a masked database, unless they come from a state with the same masking.
- * A command that writes them itself compares the two ids. Printed SQL can be run anywhere, so it
- * carries its own id, and asks the server for the other. */
+/* Prevents rows from being written into a masked database, unless they come from a state with the
+ * same masking id. A command that writes the rows itself compares the two ids. Printed SQL can be
+ * run anywhere, so it carries the id of its rows, and asks the server for the server's id. */
 #ifndef PFS_PG_HISTORY_MASK_GUARD_H
 #define PFS_PG_HISTORY_MASK_GUARD_H
 
@@ -8,7 +8,7 @@
 
 #include "base/path.h"
 
-/* The setting by which a gateway's server shows its id to roles that can't read files. */
+/* The setting by which a gateway's server shows its masking id to roles that can't read files. */
 #define PFS_MASKING_SETTING "pagefs.masking"
 
 /* The id of a data directory's last masking (PFS_PG_MASKED_MARK); 0 if none can be read. */

@@ -1,5 +1,6 @@
-/* Asking the server about each transaction would take minutes in an old cluster. So it is only
- * asked about those that have no outcome in the files of pg_xact, which may lag behind it. */
+/* Finds open transactions. Asking the server about each transaction would take minutes in an old
+ * cluster. So it is only asked about those that have no outcome in the files of pg_xact, which may
+ * lag behind it. */
 #include "pg/history/open_xacts.h"
 
 #include <stdlib.h>

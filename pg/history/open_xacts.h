@@ -5,8 +5,8 @@
 #include "fs/postgres/wal/xid_set.h"
 #include "pg/history/side.h"
 
-/* Fill an empty set with those of the side's database, with their subtransactions. It may also get
- * others that the side doesn't see as committed. The side needs a session. */
+/* Fill an empty set with the open transactions of the side's database, with their subtransactions.
+ * It may also get others that the side doesn't see as committed. The side needs a session. */
 int pfs_pg_open_xacts(const struct pfs_pg_side *side, struct pfs_xid_set *out) PFS_MUST_USE;
 
 /* Fill an empty set with those of `xids` that fulfil an SQL condition on x. */

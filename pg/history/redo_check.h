@@ -1,6 +1,6 @@
-/* The oracle of lazy redo: recovers one state both lazily and by Postgres alone, and compares every
- * byte of the relations and of the transactions' state. Free space maps are only hints, and differ.
- * A row may have more hint bits, each of which is checked (redo_hints.h).
+/* Verifies lazy redo: recovers one state both lazily and by Postgres alone, and compares every byte
+ * of the relations and of the transactions' state. Free space maps are only hints, and differ. A
+ * row may have more hint bits, each of which is checked (redo_hints.h).
  * Threads: as in side.h. */
 #ifndef PFS_PG_HISTORY_REDO_CHECK_H
 #define PFS_PG_HISTORY_REDO_CHECK_H
@@ -10,16 +10,17 @@
 struct pfs_redo_comparison {
     uint64_t files, pages; /* of the files that either recovery has written */
     uint64_t differences;
-    struct pfs_path first; /* where the first one is */
+    struct pfs_path first; /* where the first difference is */
 };
 
-/* point: as cmd_point() gives it. A difference is no error. Errors: PFS_ENOTSUP the state would be
- * recovered plainly; those of temporary servers. */
+/* Recover the state at `point` in both ways, and compare the results. point: as cmd_point() gives
+ * it. A difference isn't an error.
+ * Errors: PFS_ENOTSUP the state can't be recovered lazily; those of temporary servers. */
 int pfs_redo_check(const char *volume, const char *point, const struct pfs_pg_options *o,
                    struct pfs_redo_comparison *out) PFS_MUST_USE;
 
 /* Check the lazy recoveries that the clusters of a branch have gone through, and remove their
- * marks. root: of the branch. One whose state is no longer kept gets a warning.
+ * marks. root: of the branch. A recovery whose state is no longer kept gets a warning.
  * Errors: PFS_ECORRUPT there is a difference; those above. */
 int pfs_redo_check_past(const char *volume, const char *branch, const char *root,
                         const struct pfs_pg_options *o) PFS_MUST_USE;

@@ -1,5 +1,5 @@
-/* Checks the hints that lazy redo has set. It is a part of the oracle, and so shares no code with
- * fs/postgres/redo/row_hints.c. Threads: one at a time. */
+/* Checks the hint bits that lazy redo has set. It is a part of the independent verification in
+ * redo_check.h, and so shares no code with fs/postgres/redo/row_hints.c. Threads: one at a time. */
 #ifndef PFS_PG_HISTORY_REDO_HINTS_H
 #define PFS_PG_HISTORY_REDO_HINTS_H
 
@@ -18,8 +18,8 @@ struct pfs_hint_check {
 /* Errors: those of reading pg_control. */
 int pfs_hint_check_init(struct pfs_hint_check *c, const char *data) PFS_MUST_USE;
 
-/* Whether `hinted` is `original`, but for hint bits that pg_xact confirms, a withdrawn request to
- * be pruned, and a checksum that is valid. file, block: of a relation's main fork. */
+/* Whether `hinted` equals `original`, except for hint bits that pg_xact confirms, a cleared pruning
+ * hint, and a checksum that is valid. file, block: of a relation's main fork. */
 bool pfs_hint_check_page(struct pfs_hint_check *c, const char *file, uint64_t block,
                          const unsigned char *hinted, const unsigned char *original);
 

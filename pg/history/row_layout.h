@@ -52,12 +52,12 @@ int pfs_row_join(const struct pfs_row_layout *l, const struct pfs_datum *values,
 int pfs_row_next_to_toast(const struct pfs_row_layout *l, const struct pfs_datum *values,
                           size_t page_bytes);
 
-/* Make a page of zeros an empty one. */
+/* Initialize a zeroed page as an empty heap page. */
 void pfs_row_page_init(unsigned char *page, size_t page_bytes);
-/* Add a row from pfs_row_join(). Returns its place, block << 16 | item; 0 if there is no room. */
+/* Add a row from pfs_row_join(). Returns its TID, block << 16 | item; 0 if the row doesn't fit. */
 uint64_t pfs_row_page_add(unsigned char *page, uint32_t block, struct pfs_datum row);
 
-/* The place that Postgres prints as "(block,item)". */
+/* Parse a TID that Postgres has printed as "(block,item)". */
 uint64_t pfs_row_tid_parse(const char *ctid);
 
 /* Fill `pointer` for a value whose content has this id in a TOAST table, and return it. */

@@ -1,7 +1,8 @@
 /* Writes the statements for the rows of one table (sql_script.h).
  *
- * Unique values may have moved between rows, in circles too. So a row in which one has changed is
- * deleted and inserted again, and all insertions come last. That also sets identity columns. */
+ * Unique values may have moved between rows, even in cycles. So a row in which a unique value has
+ * changed is deleted and inserted again, and all insertions come last. That also sets identity
+ * columns. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

@@ -4,8 +4,8 @@
 
 #include "pg/cluster/dump_archive.h"
 
-/* *text is "" if they are the same; the caller frees it. The objects of both are put in another
- * order, so afterwards they can only be released. */
+/* Write the differences to *text, which the caller frees; it is "" if the schemas are the same.
+ * This reorders the objects of both schemas, so afterwards they can only be released. */
 int pfs_pg_schema_diff(struct pfs_pg_schema *old, struct pfs_pg_schema *now,
                        char **text) PFS_MUST_USE;
 

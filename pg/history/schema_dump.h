@@ -10,14 +10,15 @@
 int pfs_pg_schema_dump(struct pfs_pg_side *sides, unsigned n,
                        struct pfs_pg_schema *out) PFS_MUST_USE;
 
-/* The object of this kind and name; one that is the same, if there are several. NULL: none. */
+/* Find the object with the kind and name of `like`; NULL if there is none. Among several, prefer
+ * one with the same definition and owner. */
 const struct pfs_pg_object *pfs_pg_schema_find(const struct pfs_pg_schema *s,
                                                const struct pfs_pg_object *like);
 /* Whether two objects have the same definition and owner. b may be NULL. */
 bool pfs_pg_object_is_same(const struct pfs_pg_object *a, const struct pfs_pg_object *b);
-/* Its name with its schema, for people. */
+/* An object's schema-qualified name, for messages. */
 struct pfs_path pfs_pg_object_name(const struct pfs_pg_object *o);
-/* The same after its kind. */
+/* The object's kind, followed by its schema-qualified name. */
 struct pfs_path pfs_pg_object_label(const struct pfs_pg_object *o);
 
 #endif

@@ -1,5 +1,6 @@
-/* Postgres doesn't promise to notice pages that it hasn't written itself. So a page is written only
- * once, before the server can have read it, and the rows are counted before they are used. */
+/* Writes pages directly to a temporary table's file. Postgres doesn't promise to notice pages that
+ * it hasn't written itself. So a page is written only once, before the server can have read it, and
+ * the rows are counted before they are used. */
 #include "pg/history/scratch_table.h"
 
 #include <errno.h>
@@ -23,7 +24,7 @@ struct scratch_heap {
     struct pfs_row_layout layout;
     size_t page_bytes;
     uint64_t written_blocks;
-    struct pfs_buf pending; /* the pages after those; the last may have room */
+    struct pfs_buf pending; /* pages not yet written; the last may have free space */
 };
 
 struct pfs_scratch_table {
@@ -83,7 +84,7 @@ static int write_pending(const struct pfs_scratch_table *t, struct scratch_heap 
 
 /* --- rows ------------------------------------------------------------------------------------- */
 
-/* Returns the row's place, or 0 if the last page has no room. */
+/* Returns the row's TID, or 0 if the row doesn't fit in the last page. */
 static uint64_t add_to_last_page(struct scratch_heap *h, struct pfs_datum row)
 {
     if (h->pending.len == 0)

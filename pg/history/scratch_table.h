@@ -1,5 +1,5 @@
-/* Has a side decode rows of which pagefs knows only the bytes. They are written to the file of a
- * temporary table, in Postgres' format on disk, and SQL then finds each by its ctid.
+/* Uses a side's server to decode rows of which pagefs knows only the bytes. They are written to the
+ * file of a temporary table, in Postgres' format on disk, and SQL then finds each by its ctid.
  *
  * Long values that the side has are left where they are, since a pointer to TOAST names its table.
  * Threads: only the main one. */
@@ -11,8 +11,8 @@
 
 struct pfs_scratch_table;
 
-/* Make or replace pg_temp.NAME, with the columns of the table `model`, which has this layout.
- * The session needs pfs_table_storage_equip().
+/* Create or replace pg_temp.NAME, with the columns of the table `model`, which has this layout. The
+ * session needs pfs_table_storage_equip().
  * Ownership: borrows the side and the layout's columns. Destroy *out, also after an error; the
  *            table stays in the session.
  * Errors:    PFS_ENOTSUP; PFS_ENOMEM; those of the session. */

@@ -1,5 +1,5 @@
--- Behind a pooler, the application gets this session next. So its settings are noted here, and put
--- back before the commit. That also covers the SET statements of pg_dump.
+-- Saves the session's settings, so that they can be restored before the commit: with a pooler, the
+-- application gets this session next. That also covers the SET statements of pg_dump.
 DO $$ BEGIN
     PERFORM pg_catalog.set_config('pagefs.settings',
         coalesce(pg_catalog.json_object(pg_catalog.array_agg(name), pg_catalog.array_agg(setting)),

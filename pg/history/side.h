@@ -43,7 +43,8 @@ int pfs_pg_side_connect(struct pfs_pg_side *side, const char *database, bool exa
 /* Keep all branches from expiring during long work. Each pfs_canceled() does this, too. */
 void pfs_pg_sides_renew(void *unused);
 
-/* Remove everything. Returns err, with its message, unless that is 0; then its own first error. */
+/* Stop the sides' servers, and delete their branches. Returns `err` with its message if `err` isn't
+ * 0, and otherwise the first error of the cleanup. */
 int pfs_pg_sides_end(struct pfs_pg_side *sides, unsigned n, int err) PFS_MUST_USE;
 
 #endif

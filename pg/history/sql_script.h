@@ -18,8 +18,8 @@
 struct pfs_pg_script {
     struct pfs_pg_side *sides;
     FILE *f;              /* statements, each ended by '\0' */
-    off_t run_bytes;      /* so much of it has run on A */
-    uint64_t n_changes;   /* statements, but those of the frame */
+    off_t run_bytes;      /* how much of `f` has run on A */
+    uint64_t n_changes;   /* number of statements, without framing such as BEGIN and COMMIT */
     json_t *failures;     /* by kind and name of an object: why its last statement has failed */
     struct pfs_path what; /* the object that statements are tried for */
     json_t *created;      /* as keys: the objects that were made from B's definition */
@@ -43,7 +43,7 @@ int pfs_pg_script_init(struct pfs_pg_script *s, struct pfs_pg_side sides[2]) PFS
 void pfs_pg_script_release(struct pfs_pg_script *s);
 /* End a statement that was written to s->f. It runs on A only if another is tried later. */
 void pfs_pg_script_end(struct pfs_pg_script *s);
-/* Run those on A that haven't yet. */
+/* Run the script's statements that haven't run on A yet. */
 int pfs_pg_script_catch_up(struct pfs_pg_script *s) PFS_MUST_USE;
 /* Try a statement on A, and add it if that works. Returns 0 then, and 1 if A has refused it. */
 int pfs_pg_script_try(struct pfs_pg_script *s, const char *fmt, ...)

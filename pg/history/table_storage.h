@@ -10,8 +10,9 @@
 /* Define the functions of table_storage.sql, which the others here need in the session. */
 int pfs_table_storage_equip(struct pfs_pg_session *sql) PFS_MUST_USE;
 
-/* Set *file to what stored_layout() says of a table, and fill in its layout. with_missing: also the
- * values of columns in the rows that are older than they; the side then writes a checkpoint.
+/* Set *file to what stored_layout() says of a table, and fill in its layout. with_missing: also
+ * load the value that each column has in rows from before it was added; the side then writes a
+ * checkpoint.
  * Ownership: the caller releases both, also after an error.
  * Errors:    PFS_ENOTSUP it is no heap; PFS_ECORRUPT; those of the session. */
 int pfs_table_storage_load(struct pfs_pg_session *sql, uint32_t oid, bool with_missing,

@@ -11,8 +11,8 @@
 int pfs_pg_config_carry(const struct pfs_pg_config_source *from,
                         const struct pfs_pg_cluster *to) PFS_MUST_USE;
 
-/* Only postgresql.auto.conf and the certificates, for a copy that will use the original's other
- * files. */
+/* Copy only postgresql.auto.conf and the certificates, for a copy that will use the original's
+ * other files. */
 int pfs_pg_config_carry_own(const struct pfs_pg_config_source *from,
                             const struct pfs_pg_cluster *to) PFS_MUST_USE;
 

@@ -26,41 +26,42 @@ struct pfs_dump_target {
 
 struct pfs_dump {
     struct pfs_pg_import *im;
-    const struct pfs_dump_target *target; /* NULL: it is loaded into a new cluster */
+    const struct pfs_dump_target *target; /* NULL: the dump is loaded into a new cluster */
 
     /* The source. */
     int fd;                       /* a file or a directory; -1: im->conn */
     uint64_t size_bytes;          /* of a file, or 0 */
     const char *format;           /* pg_restore's option for an archive, or NULL */
     const char *const *decoder;   /* the program that prints a plain dump, or NULL */
-    struct pfs_pg_cluster reader; /* who runs that program */
+    struct pfs_pg_cluster reader; /* its owner runs `decoder` */
     struct pfs_path unpacked;     /* the temporary directory of a package; or "" */
 
-    /* Where a script's files may be: in the current directory, and in its own. */
+    /* Where the files that a script refers to may be: the current directory, and the script's
+     * directory. */
     int cwd_fd, dir_fd;
-    struct pfs_path file; /* its path from the first; "" if it has none */
+    struct pfs_path file; /* the script's path relative to `cwd_fd`; "" if it has none */
     bool uses_cwd;
 
-    /* The survey. The keys of these objects are names. */
-    json_t *roles;      /* to be created; true if one must be a superuser */
-    json_t *extensions; /* with the name of their database */
+    /* Results of the survey. The JSON objects are keyed by name. */
+    json_t *roles;      /* roles to create; the value is true for a superuser */
+    json_t *extensions; /* the value is the name of the extension's database */
     json_t *schemas;
     uint64_t n_relations;
-    bool needs_psql; /* it has commands of psql that pg_dump doesn't write */
-    /* The encoding that its text is in, if that could be a database's and isn't UTF8; or "". */
+    bool needs_psql; /* the dump has psql commands that pg_dump doesn't write */
+    /* The dump's encoding, if it is valid for a database and isn't UTF8; otherwise "". */
     char encoding[PFS_DUMP_ENCODING_SIZE];
     atomic_bool keeps_encoding; /* the new cluster has that encoding, and not UTF8 */
 
     /* The load. */
-    atomic_bool starts_over;  /* it has failed, but will work in another way */
-    struct pfs_path replaced; /* the dump's own database, for which the target stands; or "" */
+    atomic_bool starts_over;  /* the load has failed, and is to be retried in another way */
+    struct pfs_path replaced; /* the database name in the dump that the target replaces; or "" */
     bool has_created, has_told_tablespaces;
     struct pfs_progress progress;
 };
 
-/* Load the dump of one database, im->backup, into the target. That is in the cluster im->from,
- * which is also im->transfer.to, and has its socket in im->private_dir. An error leaves it half
- * loaded. */
+/* Load the dump of one database, im->backup, into the target. The target is in the cluster
+ * im->from, which is also im->transfer.to, and has its socket in im->private_dir. An error leaves
+ * it half loaded. */
 int pfs_dump_into(struct pfs_pg_import *im, const struct pfs_dump_target *target) PFS_MUST_USE;
 
 /* Open im->backup, or use im->conn. The caller closes it in any case. */
@@ -68,13 +69,14 @@ int pfs_dump_open(struct pfs_dump *d) PFS_MUST_USE;
 void pfs_dump_close(struct pfs_dump *d);
 /* Run a program as the cluster's owner, with the output of d->decoder as its input. */
 int pfs_dump_feed(const struct pfs_dump *d, struct pfs_child *program) PFS_MUST_USE;
-/* Call `each` for every statement. With `is_survey`, those for data may be missing. */
+/* Call `each` for every statement. With `is_survey`, statements that load data may be missing. */
 int pfs_dump_read(const struct pfs_dump *d, bool is_survey,
                   int (*each)(void *ctx, struct pfs_dump_script *s), void *ctx) PFS_MUST_USE;
 
-/* pg_restore's option for a file with these PFS_DUMP_HEAD_BYTES; NULL if it is no archive. */
+/* pg_restore's format option for a file whose first PFS_DUMP_HEAD_BYTES are `head`; NULL if the
+ * file isn't an archive. */
 const char *pfs_dump_format_of(const char *head);
-/* The directory for temporary files; that which has a file. */
+/* Return the directory for temporary files, and the directory that contains `path`. */
 const char *pfs_dump_temp_dir(void);
 struct pfs_path pfs_dump_parent(const char *path);
 
@@ -90,25 +92,30 @@ struct pfs_dump_named {
     bool is_beside;       /* its path is relative to the script that names it */
 };
 struct pfs_dump_named pfs_dump_named_by(const struct pfs_dump_script *s);
-/* Open it and its directory as psql will. Both are -1 if it isn't there, since the script may make
- * it, or skip the command. Errors: PFS_EACCES. */
+/* Open the named file and its directory as psql will. If the file doesn't exist, both descriptors
+ * are -1. That isn't an error, since the script may create the file, or skip the command. Errors:
+ * PFS_EACCES. */
 int pfs_dump_open_named(struct pfs_dump *d, int script_dir_fd, const struct pfs_dump_named *named,
                         int *fd, int *dir_fd) PFS_MUST_USE;
 
-/* Errors: PFS_EINVAL it is incomplete; PFS_ENOENT this machine lacks something. */
+/* Run the first pass over the dump.
+ * Errors: PFS_EINVAL the dump is incomplete; PFS_ENOENT this machine lacks something that it
+ * needs. */
 int pfs_dump_survey(struct pfs_dump *d) PFS_MUST_USE;
 
-/* Change a statement to fit. Returns 1 if it is to be run, or 0. */
+/* Adapt the current statement to this cluster. Returns 1 if it is to be run, or 0 to skip it. */
 int pfs_dump_adapt(struct pfs_dump *d, struct pfs_dump_script *s) PFS_MUST_USE;
-/* Replace the locales in it that this machine lacks. Errors: PFS_ENOENT no other was given. */
+/* In the current statement, replace the locales that this machine lacks. Errors: PFS_ENOENT no
+ * replacement was given. */
 int pfs_dump_adapt_locales(const struct pfs_dump *d, struct pfs_dump_script *s) PFS_MUST_USE;
-/* Whether it is about a schema or an extension that the user has excluded. */
+/* Whether the current statement is about a schema or an extension that the user has excluded. */
 bool pfs_dump_is_excluded(const struct pfs_dump *d, const struct pfs_dump_script *s);
-/* The name of what it creates, if that is of this kind; otherwise "". */
+/* The name of the object that the current statement creates, if it is of this kind; otherwise
+ * "". */
 struct pfs_path pfs_dump_created(const struct pfs_dump_script *s, const char *kind);
-/* Whether this is a name of UTF-8, or "". */
+/* Whether `encoding` is one of the names of UTF-8, or is empty. */
 bool pfs_dump_is_utf8(const char *encoding);
-/* The database that it connects to, or "". */
+/* The database that the current statement connects to, or "". */
 struct pfs_path pfs_dump_connects_to(const struct pfs_dump_script *s);
 
 /* While the new cluster's server runs: open a session as its superuser; load the dump. */
@@ -116,7 +123,7 @@ int pfs_dump_connect(const struct pfs_dump *d, const char *database,
                      struct pfs_pg_session **out) PFS_MUST_USE;
 int pfs_dump_load(struct pfs_dump *d) PFS_MUST_USE;
 int pfs_dump_load_with_psql(struct pfs_dump *d) PFS_MUST_USE;
-/* Analyze and freeze all tables of all databases. Other sessions are ended. */
+/* Analyze and freeze all tables of all databases. Other sessions are terminated. */
 int pfs_dump_vacuum(const struct pfs_dump *d) PFS_MUST_USE;
 /* Create a role, unless it exists. */
 int pfs_dump_provide_role(struct pfs_pg_session *s, const char *name,

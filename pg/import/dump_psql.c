@@ -1,8 +1,9 @@
-/* Scripts with commands of psql: the files that they name, and the psql that runs them.
+/* Loads scripts that contain psql commands: finds the files that they refer to, and runs psql.
  *
- * psql looks for the files of \i and \copy in its current directory. That is the user's, if the
- * script names a file that is there, and otherwise the script's own. psql runs as the cluster's
- * owner, who may be unable to reach either by its path, so it gets a descriptor. */
+ * psql looks for the files of \i and \copy in its current directory. psql is started in the user's
+ * current directory if the script names a file that is there, and otherwise in the script's
+ * directory. psql runs as the cluster's owner, who may be unable to reach either by its path, so it
+ * gets a descriptor. */
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>

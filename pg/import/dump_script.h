@@ -25,9 +25,11 @@ struct pfs_dump_script {
 
     uint64_t read_bytes;
     char encoding[PFS_DUMP_ENCODING_SIZE]; /* the last client_encoding, in capitals; or "" */
-    /* pg_dump brackets its output with comments, and newer versions also with \restrict. */
+    /* The numbers of opening and closing markers seen. pg_dump brackets its output with comments,
+     * and newer versions also with \restrict. */
     unsigned n_begun, n_ended;
-    /* May be set: the last statement needs no semicolon, unless there are such brackets. */
+    /* The caller may set this: the last statement needs no semicolon, unless the dump has such
+     * markers. */
     bool may_lack_semicolon;
 
     /* Private. */
@@ -35,10 +37,10 @@ struct pfs_dump_script {
     struct pfs_buf line; /* followed by a '\0' */
     size_t at;
     uint64_t n_lines;
-    uint64_t junk_bytes; /* read since a statement last began as SQL does */
-    bool is_sql;         /* the current statement did, or else the last one */
-    bool has_sql;        /* any did */
-    bool is_command;     /* it is one of psql, and so ends with its line */
+    uint64_t junk_bytes; /* bytes read since the last statement that began like SQL */
+    bool is_sql;         /* the current statement, or else the last one, began like SQL */
+    bool has_sql;        /* some statement began like SQL */
+    bool is_command;     /* the statement is a psql command, and so ends with its line */
     bool has_crlf, has_escapes;
     int err;
 };
@@ -50,15 +52,17 @@ void pfs_dump_script_release(struct pfs_dump_script *s);
 /* Go to the next statement, past any unread rows. Returns 1, or 0 at the end.
  * Errors: PFS_EINVAL the dump is cut short, or isn't SQL; PFS_EIO; PFS_ENOMEM; PFS_ECANCELED. */
 int pfs_dump_next(struct pfs_dump_script *s) PFS_MUST_USE;
-/* Append whole rows until the buffer has that many bytes, or they end. out NULL: drop them all. */
+/* Append whole COPY rows to `out` until it holds `bytes` bytes, or no rows are left. If `out` is
+ * NULL, discard all rows. */
 int pfs_dump_rows(struct pfs_dump_script *s, struct pfs_buf *out, size_t bytes) PFS_MUST_USE;
 
 /* The statement, and its beginning on one line for messages, without any values. */
 const char *pfs_dump_sql(const struct pfs_dump_script *s);
 struct pfs_path pfs_dump_title(const struct pfs_dump_script *s);
-/* Whether these tokens stand at position i. They are separated by blanks, and "?" is any one. */
+/* Whether the statement has these tokens at position i. `tokens` is separated by blanks, and "?"
+ * matches any token. */
 bool pfs_dump_has(const struct pfs_dump_script *s, size_t i, const char *tokens);
-/* The position after their first occurrence; 0 if there is none. */
+/* The position after the first occurrence of `tokens`; 0 if there is none. */
 size_t pfs_dump_after(const struct pfs_dump_script *s, const char *tokens);
 /* What a token stands for: a word in lower case, a name or a string without its quotes; or "". */
 struct pfs_path pfs_dump_value(const struct pfs_dump_script *s, size_t i);

@@ -1,11 +1,11 @@
-/* Takes the cluster on a temporary branch out of its volume. */
+/* Exports the cluster on a temporary branch to a directory outside the volume. */
 #ifndef PFS_PG_IMPORT_EXPORT_H
 #define PFS_PG_IMPORT_EXPORT_H
 
 #include "pg/cluster/server.h"
 #include "pg/copy/temp_branch.h"
 
-/* Copy it to an ordinary directory, as in transfer.h. *out is the cluster there. Its
+/* Copy the cluster to an ordinary directory, as in transfer.h. *out is the cluster there. Its
  * subscriptions are disconnected if the options say "copy", and reconnected if "original". */
 int pfs_pg_export(const struct pfs_temp_branch *branch, const struct pfs_pg_options *o,
                   const char *target, struct pfs_pg_cluster *out) PFS_MUST_USE;

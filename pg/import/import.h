@@ -13,58 +13,62 @@
 #include "pg/import/transfer.h"
 #include "pg/policy/outage.h"
 
-#define PFS_PG_IMPORT_SLOT "pagefs_import" /* and the application_name of the standby */
+#define PFS_PG_IMPORT_SLOT "pagefs_import" /* also the standby's application_name */
 
 struct pfs_pg_import {
     struct pfs_pg_cluster from;
     struct pfs_pg_server server; /* pid 0: none runs on this machine */
     struct pfs_pg_session *conn; /* NULL: none runs at all */
-    /* If a connection string has led to a server on this machine: that session. It says how to
-     * replicate, and the user stops the server. Otherwise NULL. */
+    /* The session opened with the user's connection string, if that led to a server on this
+     * machine; otherwise NULL. Its parameters are then used for replication, and the user has to
+     * stop the server. */
     struct pfs_pg_session *given;
     bool switches;
-    bool replaces; /* it takes the place of an earlier import */
-    bool forces;   /* even if that was changed since */
-    /* A dump's statements that fail are listed and left out; whether there were any. */
+    bool replaces; /* replace an earlier import */
+    bool forces;   /* replace it even if it was changed since */
+    /* keeps_going: list and skip a dump's statements that fail. has_failures: some statement has
+     * failed. */
     bool keeps_going;
     atomic_bool has_failures;
-    /* Fills transfer.to instead of a copy of the original's files; or NULL. */
+    /* Unless NULL, called to fill transfer.to instead of copying the original's files. */
     int (*restore)(struct pfs_pg_import *im);
-    const char *backup;        /* for that: a dump's file, or a stanza of pgBackRest */
+    const char *backup;        /* for `restore`: a dump's file, or a pgBackRest stanza */
     const char *backup_config; /* pgBackRest's configuration file; "": its default */
     /* Fills a new cluster's database instead of pg_dump, while its server runs; or NULL. */
     int (*fill)(const struct pfs_pg_import *im);
     const void *fill_ctx;
-    /* Is called before and after a dump is loaded, while that server runs; or NULL. */
+    /* Unless NULL, called before and after a dump is loaded, while the new cluster's server
+     * runs. */
     int (*adjust)(const struct pfs_pg_import *im, bool is_loaded);
     void *adjust_ctx;
-    const struct pfs_pg_settings *settings; /* for that server; or NULL */
-    const char *excluded_extensions;        /* likewise, with commas */
-    const char *excluded_schemas;           /* likewise */
-    const char *locale;                     /* replaces those that this machine lacks; or NULL */
-    const struct pfs_pg_settings *configuration; /* for its postgresql.conf; or NULL */
+    const struct pfs_pg_settings *settings; /* for the server that loads a dump; or NULL */
+    const char *excluded_extensions;        /* not loaded; comma-separated, or NULL */
+    const char *excluded_schemas;           /* not loaded; comma-separated, or NULL */
+    const char *locale;                     /* replaces locales that this machine lacks; or NULL */
+    const struct pfs_pg_settings *configuration; /* for the new postgresql.conf; or NULL */
     uint64_t max_rate;           /* of a base backup, in bytes a second; 0: no limit */
     const char *mark;            /* the text of a follower's mark; or NULL */
     FILE *advice;                /* receives the commands that the user has to run afterwards */
     struct pfs_pg_outage outage; /* pid 0: this command hasn't begun to stop the server */
-    const char *private_dir;     /* of the cluster's owner */
+    const char *private_dir;     /* belongs to the cluster's owner */
     struct pfs_pg_transfer transfer;
-    /* Of a running original, for a switch-over: */
+    /* Facts about a running original, for a switch-over: */
     uint32_t segment_bytes;
-    struct pfs_path service; /* of systemd; "" if it isn't known to have one */
-    char *physical_slots;    /* if it is on another machine: their names, with commas; or NULL */
+    struct pfs_path service; /* its systemd service; "" if none is known */
+    /* comma-separated names, if the original is on another machine; or NULL. */
+    char *physical_slots;
 };
 
-/* Find the original by its directory or a connection string, and the volume, which is made if it
- * doesn't exist. *im is zeros at first, but for the choices; release it in any case. The
+/* Find the original by its directory or a connection string, and the volume, which is created if it
+ * doesn't exist. *im must be zeroed, except for the caller's options; release it in any case. The
  * caller frees *volume. */
 int pfs_pg_import_find(struct pfs_pg_import *im, const char *original, const char *target,
                        const struct pfs_pg_options *o, char **volume) PFS_MUST_USE;
 void pfs_pg_import_release(struct pfs_pg_import *im);
 
-/* Copy it, and if it switches over, start the copy in its place; after an error the original then
- * runs again, if that is possible, unless the copy runs and only fails to accept commits.
- * *branch is the name of the default branch. */
+/* Copy the original. With im->switches, also start the copy in the original's place. If a
+ * switch-over fails, the original is restarted where possible, unless the copy is running and only
+ * fails to accept commits. *branch is set to the name of the default branch. */
 int pfs_pg_import_run(struct pfs_pg_import *im, const struct pfs_temp_branch *place,
                       struct pfs_path *branch) PFS_MUST_USE;
 
@@ -75,14 +79,14 @@ int pfs_pg_import_owner(struct pfs_pg_cluster *c) PFS_MUST_USE;
 /* Connect to the original, and find the programs of its version. bindir may be NULL. */
 int pfs_pg_import_connect(struct pfs_pg_import *im, const char *conninfo,
                           const char *bindir) PFS_MUST_USE;
-/* Copy it into the branch with this root. */
+/* Copy the original into the branch with this root. */
 int pfs_pg_import_copy(struct pfs_pg_import *im, const char *root) PFS_MUST_USE;
 
-/* Functions for `restore`. import_dump.c: make a new cluster, and load a dump into it: that in the
- * file im->backup, or one of im->conn's database. */
+/* Implementations of `restore`. In import_dump.c: create a new cluster, and load into it the dump
+ * in the file im->backup, or a dump of im->conn's database. */
 int pfs_pg_import_dump(struct pfs_pg_import *im) PFS_MUST_USE;
-/* import_backup.c: copy the base backup in im->from; restore the oldest one of pgBackRest, or the
- * newest if it replaces another. */
+/* In import_backup.c. The first function copies the base backup in im->from. The second restores
+ * pgBackRest's oldest backup, or its newest if this import replaces an earlier one. */
 int pfs_pg_import_base_backup(struct pfs_pg_import *im) PFS_MUST_USE;
 int pfs_pg_import_pgbackrest(struct pfs_pg_import *im) PFS_MUST_USE;
 /* Make the cluster that is replaced equal to the one in the directory im->backup. */
@@ -99,13 +103,13 @@ int pfs_pg_import_try_config(const struct pfs_pg_import *im) PFS_MUST_USE;
 int pfs_pg_import_running(struct pfs_pg_import *im) PFS_MUST_USE;
 
 /* Find the checkpoint of the original's shutdown at the end of a stopped standby's WAL.
- * Errors: PFS_EIO it ends otherwise. */
+ * Errors: PFS_EIO the WAL ends with another record. */
 int pfs_pg_import_find_shutdown(const struct pfs_pg_cluster *copy, struct pfs_pg_record *last,
                                 bool *is_replayed) PFS_MUST_USE;
 
 /* Whether no server has written to a stopped cluster since its dump was loaded. */
 bool pfs_pg_import_is_unchanged(const struct pfs_pg_cluster *old);
-/* From now on, count its present state as the one that was loaded. */
+/* Record the cluster's present state as the baseline for pfs_pg_import_is_unchanged(). */
 int pfs_pg_import_mark_unchanged(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 
 /* Whether a stopped standby's WAL creates a tablespace, which it must not replay. */
@@ -115,9 +119,9 @@ bool pfs_pg_import_meets_tablespace(const struct pfs_pg_cluster *copy);
  * standby lacks, and end its recovery. Errors: PFS_ECHANGED the original has run since. */
 int pfs_pg_import_rest(const struct pfs_pg_import *im,
                        const struct pfs_pg_record *shutdown) PFS_MUST_USE;
-/* Do the bulk of that while the original still runs. */
+/* Copy WAL while the original still runs, which is most of the work of pfs_pg_import_rest(). */
 void pfs_pg_import_gather_wal(const struct pfs_pg_import *im);
-/* Remove what an earlier attempt has gathered in that way. */
+/* Remove the WAL that pfs_pg_import_gather_wal() has copied in an earlier attempt. */
 int pfs_pg_import_drop_gathered(const struct pfs_pg_import *im) PFS_MUST_USE;
 
 /* After a switch-over, advise the commands that are still needed for the next boot, if any. */

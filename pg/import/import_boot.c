@@ -1,4 +1,4 @@
-/* Tells what a cluster that was switched over still needs in order to come back after a reboot.
+/* Reports what a cluster that was switched over still needs in order to come back after a reboot.
  * The machine's configuration is only read. */
 #include <ctype.h>
 #include <mntent.h>

@@ -194,7 +194,7 @@ static void warn_of_unlogged(const struct pfs_pg_transfer *t)
 
 /* --- the switch-over -------------------------------------------------------------------------- */
 
-/* What replay needs of the original's settings: room for its prepared transactions, replication
+/* What replay needs of the original's settings: capacity for its prepared transactions, replication
  * origins and WAL segments, and the libraries that write WAL records of their own. */
 static int add_needs(struct pfs_pg_session *conn, struct pfs_pg_settings *s)
 {

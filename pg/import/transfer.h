@@ -16,13 +16,13 @@ struct pfs_pg_transfer {
     const struct pfs_pg_cluster *from; /* borrowed; its `data` is "" if it is on another machine */
     struct pfs_pg_cluster to;          /* the copy, where it is at the moment */
     struct pfs_path target, work;
-    int target_fd, work_fd; /* the second one is locked */
+    int target_fd, work_fd; /* `work_fd` is locked */
     bool replaces, resumes, patches, progress;
 };
 
-/* replaces: at the end, any cluster in the target is removed.
- * Errors: PFS_EEXIST the target has a cluster; PFS_EBUSY another command copies there. End it with
- * pfs_pg_transfer_release() in any case. */
+/* Begin a transfer; call pfs_pg_transfer_release() even after an error. replaces: any cluster in
+ * the target is removed when the transfer finishes.
+ * Errors: PFS_EEXIST the target has a cluster; PFS_EBUSY another command is copying there. */
 int pfs_pg_transfer_begin(const struct pfs_pg_cluster *from, const char *target, bool replaces,
                           struct pfs_pg_transfer *t) PFS_MUST_USE;
 void pfs_pg_transfer_release(struct pfs_pg_transfer *t);
@@ -31,8 +31,8 @@ void pfs_pg_transfer_release(struct pfs_pg_transfer *t);
 int pfs_pg_transfer_clear(const struct pfs_pg_transfer *t) PFS_MUST_USE;
 /* Copy the files of a cluster that nobody changes. */
 int pfs_pg_transfer_files(const struct pfs_pg_transfer *t) PFS_MUST_USE;
-/* The same over the files of the cluster that is replaced, writing only the pages that differ. That
- * cluster ends when this begins. */
+/* Like pfs_pg_transfer_files(), but overwrite the files of the cluster that is replaced, writing
+ * only the pages that differ. The old cluster is unusable as soon as this begins. */
 int pfs_pg_transfer_patch(struct pfs_pg_transfer *t) PFS_MUST_USE;
 /* Make the copy durable, and move it to its place. */
 int pfs_pg_transfer_finish(struct pfs_pg_transfer *t) PFS_MUST_USE;

@@ -19,7 +19,7 @@ int pfs_pg_servers_stop(const char *root, const char *relative, const struct pfs
 /* Describe a server, with the fields that pagefs(5) has for `pg list` and `pg start` alike. */
 json_t *pfs_pg_servers_describe(const char *branch, const struct pfs_pg_cluster *c,
                                 const struct pfs_pg_server *server);
-/* Append those of all branches to an array. */
+/* Append the descriptions of the servers on all branches to the array `servers`. */
 int pfs_pg_servers_list(const struct pfs_pg_place *p, json_t *servers) PFS_MUST_USE;
 
 /* Have the servers on a branch ("": the default one) make a checkpoint. */

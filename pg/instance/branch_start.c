@@ -62,7 +62,7 @@ static int decide_role(struct start *s, const json_t *branch, enum pfs_pg_instan
     return err;
 }
 
-/* If its heir is gone, an original goes on. */
+/* An original may start on a sealed branch if the successor's branch no longer exists. */
 static int check_seal(struct start *s)
 {
     const struct pfs_pg_cluster *c = &s->started.cluster;

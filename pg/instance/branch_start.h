@@ -1,5 +1,5 @@
 /* Starts a server on a branch of a mounted volume, in the role that plan.h gives it. The server
- * keeps running after this process, unless the options say otherwise. */
+ * keeps running after this process exits, unless the options say otherwise. */
 #ifndef PFS_PG_INSTANCE_BRANCH_START_H
 #define PFS_PG_INSTANCE_BRANCH_START_H
 
@@ -25,7 +25,7 @@ int pfs_pg_branch_start(const struct pfs_pg_place *p, const char *name,
                         const struct pfs_pg_options *given,
                         struct pfs_pg_started *out) PFS_MUST_USE;
 
-/* Make a child of the branch `of`, and start it as a replica. given: its name, or NULL. After an
+/* Create a child of the branch `of`, and start it as a replica. given: its name, or NULL. After an
  * error the child is deleted again. */
 int pfs_pg_branch_start_replica(struct pfs_pg_place *p, const char *of, const char *given,
                                 const struct pfs_pg_options *o,

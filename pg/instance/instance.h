@@ -11,19 +11,21 @@
 /* The caller sets the first group of fields, leaves the rest zeros, and releases it in any case. */
 struct pfs_pg_instance {
     struct pfs_pg_spec spec;
-    struct pfs_pg_cluster *cluster;               /* with its programs and its configuration */
-    const char *root;                             /* of its branch */
-    const struct pfs_pg_settings *given;          /* by the user; they win */
-    const char *const *own;                       /* the manager's settings, up to NULL; or NULL */
-    const struct pfs_pg_confinement *confinement; /* it must be confined and isolated; or NULL */
-    unsigned port;                                /* 0: the configured one */
-    bool sockets_only;                            /* a copy doesn't even listen on loopback */
-    /* For a private copy (quick_recovery.h): the buffers that its recovery may have beyond the
-     * small ones; step 2 lowers this to what it takes. Whether nobody reads its files. */
+    struct pfs_pg_cluster *cluster;      /* with its programs and its configuration */
+    const char *root;                    /* of its branch */
+    const struct pfs_pg_settings *given; /* the user's settings, which take precedence */
+    const char *const *own;              /* the manager's settings, NULL-terminated; or NULL */
+    /* Unless NULL, the server must be confined and isolated. */
+    const struct pfs_pg_confinement *confinement;
+    unsigned port;     /* 0: the configured one */
+    bool sockets_only; /* a copy doesn't even listen on loopback */
+    /* For a private copy (quick_recovery.h). recovery_bytes: the shared buffers that its recovery
+     * may use beyond PFS_PG_SMALL_BUFFERS; pfs_pg_instance_configure() lowers this to what is
+     * needed. only_queried: nobody reads the server's files. */
     uint64_t recovery_bytes;
     bool only_queried;
     bool only_recovers; /* as in struct pfs_pg_options */
-    bool may_be_lazy;   /* the first recovery of a copy may be (lazy_start.h) */
+    bool may_be_lazy;   /* a copy's first recovery may be lazy (lazy_start.h) */
 
     bool has_plan;
     uint64_t budget_bytes; /* recovery_bytes as it was given */
@@ -32,27 +34,30 @@ struct pfs_pg_instance {
     struct pfs_pg_settings settings; /* the server's command line */
 };
 
-/* Decide the role of the server on a cluster, and look at its source if that matters. name: of its
- * branch. *notice is a sentence for the user, or "". Errors: PFS_EINVAL the user must say it. */
+/* Decide the role of the server on a cluster, and check its import source if that matters. name: of
+ * its branch. *notice is a sentence for the user, or "". Errors: PFS_EINVAL the user must specify
+ * the role. */
 int pfs_pg_instance_role(const struct pfs_pg_cluster *c, const char *name,
                          struct pfs_pg_role_facts facts, enum pfs_pg_instance_role *out,
                          struct pfs_path *notice) PFS_MUST_USE;
 
 /* The steps of a start. No server may run on the cluster. Threads: any, for different clusters.
  *
- * 1. Make the plan and the sandbox, and turn the links. Errors: PFS_EINVAL, PFS_ENOENT, PFS_EBUSY
- *    the server would write to another's files; PFS_EPERM it can't be confined or isolated. */
+ * Step 1: make the plan, create the sandbox, and redirect the links.
+ * Errors: PFS_EINVAL, PFS_ENOENT, PFS_EBUSY the server would write to another server's files;
+ * PFS_EPERM it can't be confined or isolated. */
 int pfs_pg_instance_prepare(struct pfs_pg_instance *i) PFS_MUST_USE;
-/* 2. Choose the settings, and see to slots and subscriptions, for which Postgres may recover the
- *    cluster. Step 1 may have been done with another struct, if the plan has no sandbox. */
+/* Step 2: choose the settings, and handle slots and subscriptions, for which Postgres may have to
+ * recover the cluster. Step 1 may have been done with another struct, if the plan has no
+ * sandbox. */
 int pfs_pg_instance_configure(struct pfs_pg_instance *i) PFS_MUST_USE;
-/* 3. Start the server with i->settings, as pfs_pg_server_spawn() does. May be repeated.
- *    A lazy start is waited for. If it fails, a notice says so, and a second server is started,
- *    which recovers plainly. */
+/* Step 3: start the server with i->settings, as pfs_pg_server_spawn() does. May be repeated. With
+ * lazy redo, this waits for the start. If that start fails, a notice says so, and a second server
+ * is started with an ordinary recovery. */
 int pfs_pg_instance_spawn(struct pfs_pg_instance *i, const char *log_dir,
                           struct pfs_pg_child *out) PFS_MUST_USE;
 /* Only step 3, for the private server of an import: the caller has chosen all its settings.
- * It ends with this process. */
+ * The server exits with this process. */
 int pfs_pg_instance_spawn_private(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
                                   struct pfs_pg_child *out) PFS_MUST_USE;
 /* All three steps. */

@@ -1,12 +1,13 @@
 /* The *watcher* of a replica that a user has started: a process that runs `pagefs pg renew` when
- * the replica is due (pg/replica/renewal_due.h). It ends with the server, and keeps no file of the
- * mount open. What it has to say goes into the server's log. */
+ * the replica is due (pg/replica/renewal_due.h). It exits with the server, and keeps no file of the
+ * mount open. Its messages go into the server's log. */
 #ifndef PFS_PG_INSTANCE_RENEWAL_WATCH_H
 #define PFS_PG_INSTANCE_RENEWAL_WATCH_H
 
 #include "pg/cluster/pg_place.h"
 
-/* What the user has asked for. A replica without this record is never renewed unasked. */
+/* The user's renewal options for a replica. Without this record, the replica is never renewed
+ * automatically. */
 struct pfs_pg_renewal_wish {
     uint64_t after_ns;
     bool ends_idle;
@@ -24,7 +25,8 @@ struct pfs_pg_running_replica {
     struct pfs_pg_server server;
     struct pfs_pg_renewal_wish wish;
 };
-/* Errors: PFS_EINVAL the branch isn't a replica; PFS_ENOENT no server runs on it here. */
+/* Find the running replica on the branch `name`.
+ * Errors: PFS_EINVAL the branch isn't a replica; PFS_ENOENT no server runs on it here. */
 int pfs_pg_running_replica_find(const struct pfs_pg_place *p, const char *name, const char *pgdata,
                                 struct pfs_pg_running_replica *out) PFS_MUST_USE;
 
@@ -32,7 +34,7 @@ int pfs_pg_running_replica_find(const struct pfs_pg_place *p, const char *name, 
 int pfs_pg_renewal_watch_start(const struct pfs_pg_place *p, const char *name,
                                const char *pgdata) PFS_MUST_USE;
 
-/* Be that watcher, until the server has ended. */
+/* Run the watcher's loop until the server exits. */
 void pfs_pg_renewal_watch(const struct pfs_pg_place *p, const struct pfs_pg_running_replica *r);
 
 #endif

@@ -8,8 +8,8 @@
 #include <jansson.h>
 
 /* Called by a mount: have Postgres recover the clusters below this root that must begin a new
- * timeline. To keep the mount short, clusters that need more than ten seconds are left to their
- * next start. */
+ * timeline. To keep mounting fast, clusters that need more than ten seconds are left to their next
+ * start. */
 void pfs_pg_timelines_recover_soon(const char *root);
 
 /* Call this after a change that set a branch back to an older state. Recovers its clusters, and

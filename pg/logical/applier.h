@@ -21,7 +21,9 @@ struct pfs_applier {
     bool scanned;        /* the batch finds rows without a key */
     json_t *unpublished; /* at most one row: a table's OID, schema and name */
 
-    json_t *truncations; /* by table: how many there were in this second of the source's time */
+    /* By table: the number of TRUNCATEs during `second`, the current second of the source's
+     * time. */
+    json_t *truncations;
     char second[20];
 
     /* The last row, whose statement and arguments are still in the drafts. If its transaction ends
@@ -32,9 +34,9 @@ struct pfs_applier {
         bool scans;
     } waiting;
 
-    /* Of the current transaction. */
-    uint64_t scans_ms;     /* for such batches */
-    bool resets_sequences; /* it may have created or restarted some */
+    /* State of the current transaction. */
+    uint64_t scans_ms;     /* time spent on batches that find rows without a key */
+    bool resets_sequences; /* it may have created or restarted sequences */
     struct pfs_pg_skipped skipped;
     uint32_t run_table; /* its last run_length changes were inserts into this table */
     uint64_t run_length;
@@ -44,10 +46,11 @@ struct pfs_applier {
 
 /* Note which table becomes stale. Returns PFS_APPLY_MET_STALE. */
 int pfs_applier_give_up(struct pfs_applier *a, uint32_t table, const char *why) PFS_MUST_USE;
-/* Add the statement in the drafts to the batch; or do so only if it is a row's that waits. */
+/* Add the statement in the drafts to the batch. The second function does so only if a row is
+ * waiting (a->waiting). */
 int pfs_applier_execute(struct pfs_applier *a, uint32_t table) PFS_MUST_USE;
 int pfs_applier_add_waiting_row(struct pfs_applier *a) PFS_MUST_USE;
-/* Run the batch; or do so only if it ends with a COPY. */
+/* Run the batch. The second function does so only if the batch ends with a COPY. */
 int pfs_applier_run_batch(struct pfs_applier *a) PFS_MUST_USE;
 int pfs_applier_end_copy(struct pfs_applier *a) PFS_MUST_USE;
 /* Empty the caches of tables and of prepared statements. */

@@ -301,7 +301,7 @@ static int take_table(struct cursor *in, struct pfs_pg_change *c, const json_t *
     return add_table(c, name_at(*names, SCHEMA_NAME), name_at(*names, TABLE_NAME));
 }
 
-/* The text moves back into its length, to make room for a '\0'. */
+/* The text is moved back by one byte, over its length field, so that a '\0' fits after it. */
 static const char *take_text(struct cursor *in)
 {
     const size_t len_bytes = take_number(in, LENGTH_BYTES);

@@ -36,7 +36,7 @@ struct pfs_pg_tuple {
 struct pfs_pg_change {
     enum pfs_pg_change_kind kind;
     uint32_t xid;  /* of a BEGIN */
-    char time[64]; /* of a COMMIT, as Postgres reads it */
+    char time[64]; /* of a COMMIT, in a format that Postgres can parse */
     struct pfs_pg_changed_table {
         const char *schema, *name;
     } * tables;
@@ -45,8 +45,8 @@ struct pfs_pg_change {
     struct pfs_pg_tuple old, new;
     const char *prefix, *content; /* of a message */
 
-    /* What pgoutput has said about tables; or NULL. It isn't changed while it has a second
-     * reference, so a caller can keep it to decode the next messages again. */
+    /* The table descriptions that pgoutput has sent; or NULL. The object isn't changed while it has
+     * a second reference, so a caller can keep it to decode the next messages again. */
     json_t *relations;
 };
 

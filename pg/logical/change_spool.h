@@ -17,15 +17,15 @@ struct pfs_change_spool {
     int fd; /* a ring of capacity_bytes; or -1 */
     uint64_t capacity_bytes;
     uint64_t first;  /* offset of the oldest message that is kept */
-    uint64_t next;   /* of the one that is read next; `end` if all were read */
+    uint64_t next;   /* offset of the next message to read; `end` if all were read */
     uint64_t stored; /* the bytes from here on are in `tail`, and earlier ones in the file */
     uint64_t end;
     bool has_written; /* since the file was last emptied */
     struct pfs_buf tail;
-    struct pfs_buf message; /* the last one that was read again */
+    struct pfs_buf message; /* the message that was last read from the spool */
 };
 
-/* The file is made in `dir`. */
+/* Initialize an empty spool, whose file is created in `dir`. */
 void pfs_change_spool_init(struct pfs_change_spool *spool, const char *dir,
                            uint64_t capacity_bytes);
 void pfs_change_spool_release(struct pfs_change_spool *spool);
@@ -33,11 +33,12 @@ void pfs_change_spool_release(struct pfs_change_spool *spool);
 /* Add a message that counts as read. All earlier ones must have been read. */
 void pfs_change_spool_add(struct pfs_change_spool *spool, const struct pfs_pg_wal_message *m);
 
-/* Forget the messages before an offset that `next` has had. */
+/* Discard the messages before `offset`, which must be a current or earlier value of `next`. */
 void pfs_change_spool_trim(struct pfs_change_spool *spool, uint64_t offset);
 /* Forget all messages. */
 void pfs_change_spool_clear(struct pfs_change_spool *spool);
-/* Go back to an offset that `next` has had. False: its message is forgotten. */
+/* Go back to `offset`, which must be a current or earlier value of `next`. Returns false if the
+ * message there was discarded. */
 bool pfs_change_spool_seek(struct pfs_change_spool *spool, uint64_t offset) PFS_MUST_USE;
 /* Read the next message, as pfs_pg_sql_receive() does. Returns 0 if all were read. */
 int pfs_change_spool_read(struct pfs_change_spool *spool,

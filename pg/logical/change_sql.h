@@ -27,16 +27,17 @@ enum pfs_layout_field {
 };
 
 /* Write the statement for an INSERT, UPDATE or DELETE, and its *n_arguments arguments as
- * "'a',NULL". It divides by zero unless it finds one row. It ends with a WHERE clause that is
- * evaluated once, to which the caller may add a condition that is true.
+ * "'a',NULL". The statement deliberately fails with a division by zero unless it finds one row. It
+ * ends with a WHERE clause that is evaluated once, to which the caller may add a condition that is
+ * true.
  * layout: from pfs_pg_sql_keep(). may_lack_columns: the row may have fewer columns than the table.
  * Returns NULL, or why the change can't be applied. */
 const char *pfs_pg_change_sql(const struct pfs_pg_change *c, const json_t *layout,
                               bool may_lack_columns, FILE *statement, FILE *arguments,
                               unsigned *n_arguments);
 
-/* Whether an INSERT has all columns of its table, so that it can be a row of a COPY. Write that
- * statement; and the row, in COPY's text format. */
+/* Whether an INSERT has all columns of its table, so that it can be a row of a COPY. The other two
+ * functions write the COPY statement, and the row in COPY's text format. */
 bool pfs_pg_change_can_be_copied(const struct pfs_pg_change *c, const json_t *layout);
 void pfs_pg_change_copy_sql(const json_t *layout, FILE *statement);
 void pfs_pg_change_copy_row(const struct pfs_pg_change *c, const json_t *layout, FILE *rows);

@@ -1,8 +1,9 @@
-/* Reads the slot. One stream stays open, and what has to be read again comes from the spool.
+/* Reads changes from the source's logical replication slot. One stream stays open, and what has to
+ * be read again comes from the spool.
  *
- * A stream begins where the source says that it was confirmed, which may be before the last commit
- * that was applied. It must then contain that very commit: otherwise the source has gone back in
- * time, and has written other WAL since. */
+ * A stream begins at the slot's confirmed position, which may be before the last commit that was
+ * applied. It must then contain that very commit: otherwise the source has gone back in time, and
+ * has written other WAL since. */
 #include <assert.h>
 #include <poll.h>
 #include <string.h>

@@ -1,5 +1,6 @@
--- For format(), with the follower's name and the query for shapes: the event triggers of
--- --event-trigger. They write each DDL statement to the WAL as a message, and swallow all errors.
+-- Creates the event triggers of --event-trigger. They write each DDL statement to the WAL as a
+-- message, and swallow all errors. This is a template for format(), whose arguments are the
+-- follower's name and the query for table shapes.
 create schema %1$I;
 grant usage on schema %1$I to public;
 

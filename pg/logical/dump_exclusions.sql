@@ -1,6 +1,6 @@
--- The options with which pg_dump leaves out what isn't followed, and the relations in
--- pagefs.left_out. It makes a query for each pattern, and a long pattern is slow. So a name is cut
--- to its shortest beginning that no other relation shares.
+-- Returns the options that make pg_dump exclude whatever isn't followed, and the relations in
+-- pagefs.left_out. pg_dump runs a query for each pattern, and a long pattern is slow. So each name
+-- is cut to the shortest prefix that no other relation shares.
 , candidates as (
     select nspname, relname::text,
            (select current_setting('pagefs.left_out')::jsonb) ? format('%I.%I', nspname, relname)

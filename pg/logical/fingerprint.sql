@@ -1,6 +1,6 @@
--- A snapshot, and what tells whether the schema has changed by then: a hash of all definitions, one
--- of the tables' files, and the version of the event triggers named $1. Unless $2 is the
--- files' hash, it also lists them. It takes no table's lock.
+-- Returns a snapshot and a fingerprint of the schema at that snapshot: a hash of all definitions, a
+-- hash of the tables' files, and the version of the event triggers named $1. If the files' hash
+-- differs from $2, the query also lists the files. It locks no table.
 -- Changing a catalog's row changes its xmin, even if a later statement changes it back.
 with temp_schemas as (select oid from pg_namespace where nspname ~ '^pg_(toast_)?temp_'),
 relations as (select * from pg_class where oid >= 16384 and relpersistence <> 't'),

@@ -1,7 +1,8 @@
--- Runs on the source beside the sessions named pagefs.reader, and ends them as soon as another
--- session waits for one of them, or when they have waited for a lock for pagefs.patience. It leaves
--- the OIDs of those relations in pagefs.wanted. It needs no client, so it also works if the
--- follower stalls.
+-- Makes the follower's reads *give way* to other work on the source. It runs there beside the
+-- sessions named pagefs.reader, and terminates them as soon as another session waits for one of
+-- them, or when they have waited for a lock for pagefs.patience. It leaves the OIDs of the
+-- contended relations in pagefs.wanted. It needs no client, so it also works if the follower
+-- stalls.
 do $$
 declare
     readers int[];

@@ -1,9 +1,10 @@
--- How many relations pg_dump would lock if it left out those in pagefs.left_out; for how many the
--- server's lock table has room now; and a max_locks_per_transaction at which all relations would
--- fill half of it. It follows scope.sql, and takes no table's lock.
+-- Checks the capacity of the server's lock table. Returns how many relations pg_dump would lock if
+-- it left out those in pagefs.left_out; how many more the lock table can hold now; and a
+-- max_locks_per_transaction at which all relations would fill half of the table. It is appended to
+-- scope.sql, and locks no table.
 --
--- Only the clients' share of the table counts. That of the background processes stays in reserve,
--- and covers pg_dump's locks on the catalogs, which are about 150.
+-- Only the clients' share of the lock table counts. The background processes' share stays in
+-- reserve, and covers pg_dump's roughly 150 locks on the catalogs.
 , lockable as (
     select oid, name from relations
     where relkind in ('r', 'p') and is_readable or relkind in ('v', 'm')),

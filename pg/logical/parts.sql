@@ -1,6 +1,7 @@
--- What pg_dump leaves out, or prints only as a part of a larger statement. Each row is an object
--- of its own, with the columns of our_objects (schema_compare.sql). It follows table_parts.sql.
--- The follower may have a later major version. What its source can't have is then left out.
+-- Lists the definitions that pg_dump leaves out, or prints only as a part of a larger statement.
+-- Each row is an object of its own, with the columns of our_objects (schema_compare.sql). It is
+-- appended to table_parts.sql. If the follower has a later major version, definitions that can't
+-- exist in the source's version are left out.
 , versions as (
     select coalesce(nullif(current_setting('pagefs.source_version', true), '')::int, own) as source,
            coalesce(nullif(current_setting('pagefs.follower_version', true), '')::int, own)

@@ -1,5 +1,5 @@
--- What is followed, for the query that comes after this. Of an extension, that is only the rows of
--- the tables that pg_dump would dump.
+-- Defines which objects are followed, as a prefix for other queries. For an extension, only the
+-- rows of the tables that pg_dump would dump are followed.
 with schemas as not materialized (
     select * from pg_namespace
     where nspname !~ '^(pg_|information_schema$|pagefs_follow_)'

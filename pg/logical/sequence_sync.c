@@ -1,5 +1,6 @@
-/* The stream has no values of sequences, so they are read from the source. That happens after the
- * view was taken, so they are beyond all that its commits have used. */
+/* Copies the values of sequences from the source, since the replication stream doesn't carry them.
+ * They are read after the round's snapshot was taken, so they cover every value that the commits in
+ * that snapshot have used. */
 #include <string.h>
 
 #include "base/embed.h"

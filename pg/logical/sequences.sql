@@ -1,5 +1,6 @@
--- With pagefs.skips_locked, first the names of the sequences that are locked. Then queries for the
--- values of the others. Each query reads only a few, since each needs a lock.
+-- Generates queries that read the values of sequences. Each query reads only a few sequences, since
+-- each sequence needs a lock. With pagefs.skips_locked, locked sequences are left out of the
+-- queries, and the result begins with their names.
 , sequences as (
     select oid, name, concat(current_setting('pagefs.skips_locked', true)) = '1' and oid in (
                select relation from pg_locks

@@ -1,6 +1,6 @@
 -- The shape of each table: all that decides whether its changes can be applied to an older copy.
 -- Renaming a table changes the xmin of its row type. `keys` is in the order of pg_temp.layout(),
--- and a table without them has `uniques`.
+-- and a table without keys has `uniques`.
 select c.oid, c.name, jsonb_strip_nulls(jsonb_build_object(
     'oid', c.oid, 'name', c.name, 'kind', relkind, 'file', relfilenode, 'owner', relowner,
     'is_unlogged', relpersistence = 'u', 'is_of_extension', is_of_extension,

@@ -1,19 +1,20 @@
-/* Reads a source's schema and rows at one snapshot, and gives way to whoever waits for its locks.
+/* Reads a source's schema and rows at one snapshot. If another session waits for one of the
+ * reader's locks, the reader *gives way*: its sessions are terminated.
  * Threads: one. */
 #ifndef PFS_PG_LOGICAL_SOURCE_READER_H
 #define PFS_PG_LOGICAL_SOURCE_READER_H
 
 #include "pg/cluster/sql_bulk.h"
 
-/* What is followed. All is borrowed. */
+/* What is followed. All pointers are borrowed. */
 struct pfs_logical_scope {
-    const struct pfs_pg_cluster *cluster;               /* the follower's */
-    const char *source;                                 /* a connection string */
-    const char *name;                                   /* of all that is created on the source */
-    const char *excluded_schemas, *excluded_extensions; /* with commas */
+    const struct pfs_pg_cluster *cluster; /* the follower's */
+    const char *source;                   /* a connection string */
+    const char *name;                     /* names all that pagefs creates on the source */
+    const char *excluded_schemas, *excluded_extensions; /* comma-separated */
     void (*tick)(void *ctx);                            /* called during long work; may be NULL */
     void *ctx;
-    bool is_impatient; /* a reader also ends when it has waited a second for a table's lock */
+    bool is_impatient; /* a reader also gives up after waiting a second for a table's lock */
 };
 
 /* The files NAME.sql of this directory. */
@@ -24,8 +25,8 @@ extern const char *const pfs_schema_compare_sql, *const pfs_table_parts_sql;
 int pfs_logical_prepare(const struct pfs_logical_scope *scope,
                         struct pfs_pg_session *s) PFS_MUST_USE;
 
-/* Check that the source's lock table has room for a dump of the whole schema.
- * Errors: PFS_ERANGE it hasn't. */
+/* Check that the source's lock table has the capacity for a dump of the whole schema.
+ * Errors: PFS_ERANGE it is too small. */
 int pfs_logical_check_lock_room(const struct pfs_logical_scope *scope,
                                 struct pfs_pg_session *source) PFS_MUST_USE;
 
@@ -41,22 +42,24 @@ struct pfs_source_reader {
     struct pfs_logical_database db; /* in a read-only transaction */
     struct pfs_pg_session *guard;   /* runs give_way.sql */
     const struct pfs_logical_scope *scope;
-    char wanted[256]; /* after it has given way: for which relations, as OIDs with blanks */
+    char wanted[256]; /* after giving way: the contended relations' OIDs, separated by blanks */
 };
 
-/* Connect, and take a snapshot, or import this one unless it is NULL. Close it in any case. */
+/* Connect, and import `snapshot`, or take a new snapshot if it is NULL. Close the reader even after
+ * an error. */
 int pfs_source_reader_open(const struct pfs_logical_scope *scope, const char *snapshot,
                            struct pfs_source_reader *r) PFS_MUST_USE;
-/* Takes the result of the caller's work and returns it, or PFS_EAGAIN if the reader has given way.
- * May be repeated. */
+/* Close the reader. Returns `err`, the result of the caller's work, or PFS_EAGAIN if the reader has
+ * given way. May be repeated. */
 int pfs_source_reader_close(struct pfs_source_reader *r, int err);
 
-/* Replace the rows of a table in the session `to` with those of a query that follows scope.sql. */
+/* Replace the rows of a table in the session `to` with those of a query that is appended to
+ * scope.sql. */
 int pfs_logical_read_rows(const struct pfs_logical_database *from, const char *query,
                           struct pfs_pg_session *to, const char *table) PFS_MUST_USE;
 /* Fill the tables of schema_compare.sql in the session `to`. whose: "our" or "their". The first
  * function reads the tables' shapes; the second all objects, with pg_dump, apart from the tables in
- * pg_temp.left_out. Errors: PFS_ERANGE the source's lock table has no room for that. */
+ * pg_temp.left_out. Errors: PFS_ERANGE the source's lock table is too small for the dump. */
 int pfs_logical_read_tables(const struct pfs_logical_database *from, const char *whose,
                             struct pfs_pg_session *to) PFS_MUST_USE;
 int pfs_logical_read_objects(const struct pfs_logical_scope *scope,

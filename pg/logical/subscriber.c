@@ -1,7 +1,8 @@
 /* A subscriber works in rounds. Each takes a snapshot of the source with a fingerprint of its
  * schema, and applies only the commits that are visible in that snapshot.
  *
- * Invariant: no commit is applied before the schema is known that the source had after it. */
+ * Invariant: no commit is applied until the subscriber knows the schema that the source had after
+ * that commit. */
 #include <assert.h>
 #include <poll.h>
 #include <stdlib.h>
@@ -18,10 +19,10 @@
 #include "pg/logical/subscriber_impl.h"
 #include "pg/policy/follower_gaps.h"
 
-/* A busy source is left alone for this many times as long as a look at it has taken. */
+/* After polling a busy source, wait this many times as long as the poll took. */
 #define REST_FACTOR 30
 #define REST_MAX_MS 5000
-#define IDLE_MS     60000 /* between two looks at sequences, which can move without a commit */
+#define IDLE_MS     60000 /* poll interval for sequences, which can move without a commit */
 #define RETRY_MS    1000
 #define SPOOL_BYTES (256 << 20)
 
@@ -240,7 +241,7 @@ int pfs_subscriber_open_reader(struct pfs_subscriber *s, pfs_lsn *until)
 struct round {
     struct pfs_subscriber *s;
     pfs_lsn until;
-    uint64_t began_ms; /* its look at the source */
+    uint64_t began_ms; /* when its poll of the source began */
     bool is_first, is_idle;
 };
 

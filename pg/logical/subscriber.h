@@ -10,8 +10,8 @@
 struct pfs_subscriber;
 
 /* Connect to the follower's server, whose socket is in `dir`. source: an ordinary session, which is
- * borrowed, like `scope`, and must outlive it. After any error but PFS_EAGAIN, the subscriber can
- * only be closed. */
+ * borrowed, like `scope`, and must outlive the subscriber. After any error but PFS_EAGAIN, the
+ * subscriber can only be closed. */
 int pfs_subscriber_open(const struct pfs_logical_scope *scope, struct pfs_pg_session *source,
                         const char *dir, const char *port,
                         struct pfs_subscriber **out) PFS_MUST_USE;
@@ -22,8 +22,8 @@ void pfs_subscriber_close(struct pfs_subscriber **s);
  * need it. as_of_ns: a time up to which all commits are known to be here. Afterwards, all commits
  * before *position are here and durable, except as pagefs.gaps says.
  * Errors: PFS_EAGAIN it has given way to the source's locks; PFS_ESTALE it needs a new slot;
- *         PFS_ECHANGED the source has gone back in time; PFS_ERANGE its lock table has no room;
- *         PFS_EIO; PFS_ECANCELED. */
+ *         PFS_ECHANGED the source has gone back in time; PFS_ERANGE the source's lock table is too
+ *         small; PFS_EIO; PFS_ECANCELED. */
 int pfs_subscriber_advance(struct pfs_subscriber *s, uint64_t as_of_ns,
                            pfs_lsn *position) PFS_MUST_USE;
 /* Advance until every table has been copied, or has failed so often that it stays a gap. */
@@ -33,14 +33,15 @@ int pfs_subscriber_fill(struct pfs_subscriber *s) PFS_MUST_USE;
 
 struct pfs_subscriber_end {
     pfs_lsn position;     /* all commits up to here are applied */
-    uint64_t as_of_ns;    /* and so are all up to this time */
+    uint64_t as_of_ns;    /* all commits up to this time are applied */
     char definitions[64]; /* the fingerprint of the source's schema then */
 };
-/* As pfs_subscriber_advance(), but without rests: compare the schemas, apply all that the source
+/* As pfs_subscriber_advance(), but without pauses: compare the schemas, apply all that the source
  * has committed by now, and copy every table that needs it. */
 int pfs_subscriber_drain(struct pfs_subscriber *s, uint64_t as_of_ns,
                          struct pfs_subscriber_end *out) PFS_MUST_USE;
-/* That fingerprint as it is now. The session has had pfs_logical_prepare(). */
+/* Get the current fingerprint of the source's schema. The session must have been set up by
+ * pfs_logical_prepare(). */
 int pfs_subscriber_fingerprint(struct pfs_pg_session *source, struct pfs_path *out) PFS_MUST_USE;
 /* Open a session with the follower that is like a subscriber's own: no trigger fires in it, and it
  * has ledger.sql and table_merge.sql. Close it in any case. */
@@ -60,7 +61,7 @@ int pfs_subscriber_adopt(struct pfs_subscriber *s, const char *tables_hash) PFS_
 int pfs_subscriber_add_triggers(struct pfs_pg_session *source, const char *name) PFS_MUST_USE;
 /* Drop the slot, the publication and the event triggers of this name, if they exist. */
 int pfs_subscriber_clean_source(struct pfs_pg_session *source, const char *name) PFS_MUST_USE;
-/* Only the slot, which may also be a physical one. */
+/* Drop only the slot, which may also be a physical one. */
 int pfs_subscriber_drop_slot(struct pfs_pg_session *source, const char *name) PFS_MUST_USE;
 
 #endif

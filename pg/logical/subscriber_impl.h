@@ -13,7 +13,7 @@
 
 #define PFS_LEDGER_STATE "pg_temp.page('state')"
 #define PFS_NS_PER_US    1000 /* the step of Postgres' clock */
-#define PFS_COPY_REST_MS 3000 /* between two readers that only copy tables */
+#define PFS_COPY_REST_MS 3000 /* pause between two readers that only copy tables */
 
 /* The columns of fingerprint.sql. */
 enum pfs_view_field {
@@ -27,7 +27,7 @@ enum pfs_view_field {
     PFS_VIEW_FILE_LIST,
 };
 
-/* What becomes of changes to the schema among the commits that are applied. */
+/* How schema changes are handled among the commits that are applied. */
 enum pfs_apply_mode {
     PFS_APPLY_PLAIN,  /* there should be none */
     PFS_APPLY_REPLAY, /* the event trigger has sent them */
@@ -48,20 +48,22 @@ struct pfs_change_stream {
     bool has_started, is_being_read;
     bool is_held; /* `change` is the BEGIN of a transaction that has to wait */
     bool in_transaction;
-    struct pfs_stream_place boundary; /* the last one that was read */
-    struct pfs_stream_place kept;     /* all commits before this one are applied */
+    struct pfs_stream_place boundary; /* the last transaction boundary that was read */
+    struct pfs_stream_place kept;     /* all commits before this place are applied */
     pfs_lsn position;                 /* all commits before this have been read */
-    pfs_lsn confirmed;                /* and before this, made durable */
-    pfs_lsn sent;                     /* to the source, at sent_ms */
+    pfs_lsn confirmed;                /* all commits before this are durable */
+    pfs_lsn sent;                     /* the position last sent to the source, at `sent_ms` */
     uint64_t sent_ms, paused_ms;
-    pfs_lsn repeats; /* it sends commits up to this one, which were applied earlier; or 0 */
-    pfs_lsn commit;  /* the last one that was read, and its time */
+    /* The stream is resending commits that were applied earlier, up to this position; or 0. */
+    pfs_lsn repeats;
+    pfs_lsn commit; /* the last commit that was read, and its time */
     char commit_time[64];
 };
 
 struct pfs_subscriber {
     const struct pfs_logical_scope *given;
-    const struct pfs_logical_scope *scope; /* the same, but its tick also tends the stream */
+    /* Like `given`, but its tick also keeps the stream alive. */
+    const struct pfs_logical_scope *scope;
     struct pfs_logical_scope own_scope;
     struct pfs_pg_session *source;
     struct pfs_logical_database local;
@@ -71,7 +73,9 @@ struct pfs_subscriber {
     bool has_publication; /* the slot's plugin is pgoutput */
     bool is_filling;      /* a user waits for all tables */
 
-    json_t *view;    /* the last result of fingerprint.sql: its snapshot says what may be applied */
+    /* The *view*: the last result of fingerprint.sql. Only commits that are visible in its snapshot
+     * may be applied. */
+    json_t *view;
     char files[64];  /* the hash of the tables' files that the ledger is known to have; or "" */
     pfs_lsn applied; /* the end of the last commit that was applied */
     char time[64];   /* for the next stamp */
@@ -79,16 +83,19 @@ struct pfs_subscriber {
     unsigned n_yields;         /* rounds in a row that have given way */
     json_t *contended; /* by a table's OID on the source: how often a comparison has given way */
 
-    json_t *layouts, *statements; /* caches: of tables by name, and the names of prepared ones */
-    uint32_t xid_era;             /* the high bits of the XIDs for which these were made */
-    json_t *sequence_queries, *sequences; /* the result of sequences.sql, and each query's */
+    /* Caches: table layouts by table name, and the names of prepared statements. */
+    json_t *layouts, *statements;
+    uint32_t xid_era; /* the high bits of the XIDs for which the caches were built */
+    /* The queries that sequences.sql has generated, and the result of each. */
+    json_t *sequence_queries, *sequences;
     bool sequences_have_moved, has_locked_sequence;
     json_t *passing_gaps; /* its keys: lines of pagefs.gaps that hold until this round ends */
 };
 
 /* --- subscriber.c ----------------------------------------------------------------------------- */
 
-/* Replace the view with that of a session with the source; and one of its values. */
+/* Refresh s->view by running fingerprint.sql in a session with the source. The second function
+ * returns one field of the view. */
 int pfs_subscriber_look(struct pfs_subscriber *s, struct pfs_pg_session *source) PFS_MUST_USE;
 const char *pfs_subscriber_view(const struct pfs_subscriber *s, enum pfs_view_field field);
 /* Open the reader, with the savepoint "unlocked", and take its view. Close it in any case.
@@ -101,15 +108,17 @@ void pfs_subscriber_set_time(struct pfs_subscriber *s, uint64_t time_ns);
 void pfs_subscriber_take_view_time(struct pfs_subscriber *s);
 /* Begin or end stamping the local session's commits. */
 int pfs_subscriber_stamp(struct pfs_subscriber *s, bool on) PFS_MUST_USE;
-/* After a stamped transaction may have failed: take back its progress. Not while stamping. */
+/* Call this when a stamped transaction may have failed. If it did, this undoes the advance of the
+ * replication origin. Must not be called while stamping is on. */
 int pfs_subscriber_settle_origin(struct pfs_subscriber *s) PFS_MUST_USE;
 /* Commit a marker, and make all that is before it durable. */
 int pfs_subscriber_mark(struct pfs_subscriber *s) PFS_MUST_USE;
-/* Commit one that tells `pg log` and `pg undo` that a time which was missed begins or ends here. */
+/* Commit a marker that tells `pg log` and `pg undo` that a period which the follower has missed
+ * begins or ends here. */
 int pfs_subscriber_mark_missed(struct pfs_subscriber *s) PFS_MUST_USE;
 /* Write pagefs.gaps as the ledger says, between two markers. */
 int pfs_subscriber_publish_gaps(struct pfs_subscriber *s) PFS_MUST_USE;
-/* Add a table to pagefs.gaps until then. */
+/* Add a table to pagefs.gaps until the next pfs_subscriber_publish_gaps(). */
 int pfs_subscriber_add_gap(struct pfs_subscriber *s, const char *table,
                            const char *why) PFS_MUST_USE;
 
@@ -118,7 +127,7 @@ int pfs_subscriber_add_gap(struct pfs_subscriber *s, const char *table,
 /* Give the sequences the values that the source's have now. One that is locked there becomes a gap.
  * Errors: also PFS_EAGAIN. */
 int pfs_subscriber_sync_sequences(struct pfs_subscriber *s) PFS_MUST_USE;
-/* Add those gaps again. */
+/* Add the gaps for locked sequences again. */
 int pfs_subscriber_add_sequence_gaps(struct pfs_subscriber *s) PFS_MUST_USE;
 
 /* --- change_stream.c -------------------------------------------------------------------------- */
@@ -126,19 +135,22 @@ int pfs_subscriber_add_sequence_gaps(struct pfs_subscriber *s) PFS_MUST_USE;
 /* Check the slot against the stored position, and set has_publication, applied and
  * stream.confirmed. Errors: also those of pfs_slot_position_check(). */
 int pfs_change_stream_locate(struct pfs_subscriber *s) PFS_MUST_USE;
-/* Read only between these two. The first opens the stream if it is closed or has ended. */
+/* The stream may be read only between a resume and a pause. Resuming opens the stream if it is
+ * closed or has ended. */
 int pfs_change_stream_resume(struct pfs_subscriber *s) PFS_MUST_USE;
 void pfs_change_stream_pause(struct pfs_change_stream *stream);
 void pfs_change_stream_close(struct pfs_change_stream *stream);
 
 enum { PFS_STREAM_AT_END, PFS_STREAM_HAS_CHANGE, PFS_STREAM_IS_QUIET };
 
-/* Read s->stream.change, of a transaction that is visible in the view and wasn't applied yet.
- * Returns one of the above. The end is before the first other transaction, or at `until`. */
+/* Read the next change into s->stream.change, from a transaction that is visible in the view and
+ * wasn't applied yet. Returns one of the values above. PFS_STREAM_AT_END comes before the first
+ * transaction that isn't visible, or at `until`. */
 int pfs_change_stream_next(struct pfs_subscriber *s, pfs_lsn until) PFS_MUST_USE;
-/* All commits that were read are applied, and needn't be read again. */
+/* Call this when all commits that were read are applied, and so needn't be read again. */
 void pfs_change_stream_trim(struct pfs_change_stream *stream);
-/* They are also durable: store the position, and then tell the sender. */
+/* Call this when the applied commits are also durable. Stores the position, and then confirms it to
+ * the WAL sender. */
 int pfs_change_stream_confirm(struct pfs_subscriber *s) PFS_MUST_USE;
 /* The next read begins again after the last commit that was applied. If the spool has lost that
  * place, this closes the stream. */
@@ -156,8 +168,8 @@ void pfs_change_stream_tend(struct pfs_subscriber *s);
 
 #define PFS_APPLY_MET_DDL 1
 
-/* Apply the stream up to its end; a plain round without a reader also stops when it is quiet. A
- * table to which a change can't be applied becomes stale.
+/* Apply the stream up to its end; a plain round without a reader also stops when the stream is
+ * quiet. A table to which a change can't be applied becomes stale.
  * Returns PFS_APPLY_MET_DDL if it has stopped before a transaction that needs a later mode. */
 int pfs_subscriber_apply(struct pfs_subscriber *s, enum pfs_apply_mode mode,
                          pfs_lsn until) PFS_MUST_USE;
@@ -166,10 +178,10 @@ int pfs_subscriber_apply(struct pfs_subscriber *s, enum pfs_apply_mode mode,
 
 /* Compare the schemas at a new view, and bring schema and rows up to it. */
 int pfs_subscriber_sync(struct pfs_subscriber *s) PFS_MUST_USE;
-/* Copy the tables that are due from the reader. with_schema: a comparison waits for it, so tables
- * that keep failing are left to the rounds. */
+/* Copy the tables that are due from the reader. with_schema: a schema comparison is waiting for
+ * this call, so tables that keep failing are left to later rounds. */
 int pfs_subscriber_copy_tables(struct pfs_subscriber *s, bool with_schema) PFS_MUST_USE;
-/* Have exactly those tables in the publication whose rows Postgres can identify. */
+/* Update the publication to contain exactly the tables whose rows Postgres can identify. */
 int pfs_subscriber_update_publication(struct pfs_subscriber *s) PFS_MUST_USE;
 
 #endif

@@ -1,6 +1,6 @@
 /* A copy of a cluster has everything that its original has: the address of an archive, scheduled
- * jobs, and WAL that must be recovered. These settings make a server on it recover that before it
- * accepts connections, and leave other systems alone. */
+ * jobs, and WAL that must be recovered. These settings make a server on the copy recover that WAL
+ * before it accepts connections, and leave other systems alone. */
 #include "pg/policy/copy_settings.h"
 
 #include <dirent.h>

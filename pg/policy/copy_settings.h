@@ -12,15 +12,19 @@
 int pfs_pg_copy_settings(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c,
                          const struct pfs_pg_settings *given) PFS_MUST_USE;
 
-/* Add a smaller shared_buffers if the machine has no room for them beside the original's. */
+/* Add a smaller shared_buffers if the machine lacks the memory for the configured size in addition
+ * to the original's buffers. */
 int pfs_pg_copy_memory(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c) PFS_MUST_USE;
-/* The size that it chooses, from the configured one and the machine's memory. */
+/* The size that pfs_pg_copy_memory() chooses, given the configured size and the machine's
+ * memory. */
 uint64_t pfs_pg_copy_buffers_kb(uint64_t configured_kb, uint64_t total_kb, uint64_t available_kb);
 
-/* Add those of a server that is a standby, or may be one. of_copy: its primary is a copy. */
+/* Add the settings for a server that is a standby, or may be one. of_copy: its primary is a
+ * copy. */
 int pfs_pg_standby_settings(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c,
                             bool of_copy) PFS_MUST_USE;
-/* A follower fetches WAL as its own configuration says: take back the setting that forbids it. */
+/* Remove the setting that disables restore_command, since a follower fetches WAL as its own
+ * configuration says. */
 void pfs_pg_allow_restore(struct pfs_pg_settings *s);
 
 /* How much memory the machine can still give to a server. */

@@ -1,8 +1,8 @@
-/* The file in which a follower lists what isn't known to equal its source. It is in the data
- * directory, so each past state and each copy has its own list. A line is KIND, NAME and WHY,
- * separated by tabs, the worst first. The kinds are:
+/* Reads the file in which a follower lists its *gaps*: whatever isn't known to equal its source.
+ * The file is in the data directory, so each past state and each copy has its own list. A line is
+ * KIND, NAME and WHY, separated by tabs. The most serious gaps come first. The kinds are:
  *
- *     *   everything: this state is of no time that the source had
+ *     *   everything: the source never had this state
  *     r   the rows of a table
  *     d   the definition of an object
  *     o   something that was only copied once, or that can't be followed */
@@ -19,9 +19,9 @@ struct pfs_pg_gaps {
     char text[800]; /* for people: the first few, as "NAME (WHY), ... and 3 more" */
 };
 
-/* The gaps of these kinds. A file that can't be read counts as one. */
+/* Read the gaps whose kinds are listed in `kinds`. An unreadable file counts as a gap. */
 struct pfs_pg_gaps pfs_pg_gaps_read(const char *data, const char *kinds);
-/* What the user of a copy is told about them; or "". */
+/* The warning about gaps for the user of a copy; or "". */
 struct pfs_path pfs_pg_gaps_warning(const char *data);
 
 #endif

@@ -1,5 +1,6 @@
-/* Rules aren't split into fields: the name of a method counts wherever it stands in a rule. So a
- * role or database named "trust" keeps TCP closed, too. */
+/* Scans pg_hba.conf for authentication methods. Rules aren't split into fields: the name of a
+ * method counts wherever it appears in a rule. So a role or database named "trust" keeps TCP
+ * closed, too. */
 #include "pg/policy/grant_login.h"
 
 #include <string.h>

@@ -1,6 +1,7 @@
-/* The server that a cluster was imported from. While that runs, the import must not act in its
- * name. The file pagefs.source in the data directory says where to look; it counts until the import
- * first runs as the original. It has two lines:
+/* Tracks the *source*: the server that a cluster was imported from. While the source runs, the
+ * imported cluster must not act as the original. The file pagefs.source in the data directory says
+ * where the source is; it applies until the imported cluster first runs as the original. It has two
+ * lines:
  *
  *     HOST            the name of the machine that made the import
  *     KIND PLACE      running DATADIR, stopped DATADIR, socket PATH, or address IP:PORT */
@@ -12,8 +13,8 @@
 #include "pg/cluster/sql.h"
 #include "pg/policy/plan.h"
 
-/* The text of the file. data: the source's directory, or "" if it is elsewhere. session: with its
- * server, or NULL if that is stopped. */
+/* Return the text for pagefs.source. data: the source's data directory, or "" if it is on another
+ * machine. session: connected to the source, or NULL if the source is stopped. */
 struct pfs_path pfs_pg_source_describe(const char *data, const struct pfs_pg_session *session);
 
 /* Find out whether the source runs; that may take some seconds. It is gone if its directory has no
@@ -21,11 +22,12 @@ struct pfs_path pfs_pg_source_describe(const char *data, const struct pfs_pg_ses
 int pfs_pg_source_look(const struct pfs_pg_cluster *c, enum pfs_pg_source_state *state,
                        struct pfs_path *place) PFS_MUST_USE;
 
-/* Read a follower's mark under one of its two names; *out is zeros if there is none. */
+/* Read a follower's mark file. name: PFS_PG_FOLLOWER_MARK or PFS_PG_FOLLOWED_MARK. *out is zeroed
+ * if the file doesn't exist. */
 int pfs_pg_source_mark(const char *data, const char *name,
                        struct pfs_follow_mark *out) PFS_MUST_USE;
-/* Note that the cluster no longer follows a source, if it did. Errors: PFS_EBUSY its branch is the
- * one that follows. */
+/* Record that the cluster no longer follows a source, if it did. Errors: PFS_EBUSY the cluster is
+ * on the follower's own branch, and not on a copy of it. */
 int pfs_pg_source_leave(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 
 #endif

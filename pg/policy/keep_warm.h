@@ -2,7 +2,7 @@
  * to recover. Branches remain ordinary ones, so only their speed depends on this.
  *
  * A process beside the server, its *keeper*, asks for the checkpoints (warm_pace.h). It runs as the
- * cluster's owner and ends with the server. It works by SQL alone, so it never keeps a branch or
+ * cluster's owner and exits with the server. It works by SQL alone, so it never keeps a branch or
  * the mount busy. warm_wish.h records whether the user wants it. */
 #ifndef PFS_PG_POLICY_KEEP_WARM_H
 #define PFS_PG_POLICY_KEEP_WARM_H
@@ -14,12 +14,13 @@
 #include "pg/policy/warm_wish.h"
 
 #define PFS_PG_WARM_BYTES (UINT64_C(256) << 10) /* the default limit */
-#define PFS_PG_WARM_SLOT  "pagefs_keep_warm_"   /* and a number. It serves no standby */
+/* Prefix of the keeper's slot, which no standby uses. */
+#define PFS_PG_WARM_SLOT "pagefs_keep_warm_"
 
 /* Keep the cluster's server warm, now if it runs, and after each pfs_pg_warm_resume(). A keeper
  * that runs is replaced. Returns when the server is warm.
- * *limit_bytes: of WAL between two checkpoints; 0 is replaced by the last one given, or the
- * default. *server: the one that runs, or zeros.
+ * *limit_bytes: the amount of WAL between two checkpoints; 0 is replaced by the last limit given,
+ * or the default. *server: set to the running server, or zeros.
  * Errors:  those of pfs_pg_keeper_open() and _step(), and of files.
  * Threads: the process must have only one, since the keeper is a fork of it. */
 int pfs_pg_warm_on(const struct pfs_pg_cluster *c, const char *branch, uint64_t *limit_bytes,
@@ -29,17 +30,18 @@ int pfs_pg_warm_on(const struct pfs_pg_cluster *c, const char *branch, uint64_t 
 int pfs_pg_warm_save(const struct pfs_pg_cluster *c, const char *branch,
                      uint64_t *limit_bytes) PFS_MUST_USE;
 
-/* Stop keeping it warm. Succeeds if it isn't. */
+/* Stop keeping the cluster warm. Succeeds if it wasn't being kept warm. */
 int pfs_pg_warm_off(const struct pfs_pg_cluster *c, const char *branch) PFS_MUST_USE;
 
-/* Call this when a primary has started: if its branch is to be kept warm, start its keeper, by
- * another pagefs. That tells the user how it went. pgdata: below the root of the branch.
- * Unless this waits for that pagefs, it returns its id, and the caller reaps it; 0: there is
- * none. */
+/* Call this when a primary has started. If its branch is to be kept warm, this runs `pagefs pg
+ * keep-warm`, which starts the keeper and reports the outcome to the user. pgdata: relative to the
+ * root of the branch. Unless `waits` is set, returns the pid of that command, which the caller must
+ * reap; 0 if there is none. */
 pid_t pfs_pg_warm_resume(const struct pfs_pg_cluster *c, const char *volume, const char *branch,
                          const char *pgdata, bool waits);
 
-/* The process in which this server serves its keeper; 0: it isn't being kept warm. */
+/* The pid of the backend that serves the keeper's session; 0 if the server isn't being kept
+ * warm. */
 pid_t pfs_pg_warm_backend(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server);
 
 #endif

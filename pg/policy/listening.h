@@ -6,7 +6,7 @@
 
 #include <jansson.h>
 
-/* Whether a server could not listen on this TCP port. */
+/* Whether this TCP port is taken, so that a server couldn't listen on it. */
 bool pfs_pg_port_is_bound(unsigned port);
 
 /* Choose a free port: `usual` if possible, or else one that none of the `branches` (of branch.list)
@@ -15,15 +15,15 @@ bool pfs_pg_port_is_bound(unsigned port);
  * free; those of its configuration. */
 int pfs_pg_choose_port(const struct pfs_pg_cluster *c, bool copy, const json_t *branches,
                        unsigned usual, unsigned *out) PFS_MUST_USE;
-/* A chosen port can't be chosen again until this process ends. Lift that for this thread's last
- * choice, once its server has started or failed. */
+/* A chosen port stays reserved until this process exits. Release the port that this thread chose
+ * last, once its server has started or failed. */
 void pfs_pg_release_port(void);
 
 /* Find a configured directory in which the cluster's owner can't create a socket; "": none. */
 int pfs_pg_find_closed_sockets(const struct pfs_pg_cluster *c, struct pfs_path *out) PFS_MUST_USE;
 
-/* Postgres takes a dash for an underscore. On a server's command line, this spelling tells the
- * addresses that pagefs has chosen from those that the user has set. */
+/* Postgres treats a dash in a setting's name as an underscore. On a server's command line, this
+ * spelling distinguishes the addresses that pagefs has chosen from those that the user has set. */
 #define PFS_PG_CHOSEN_ADDRESSES "listen-addresses="
 
 /* Add listen_addresses for a copy, which never listens on the network by itself. With `loopback` it
@@ -32,8 +32,8 @@ int pfs_pg_find_closed_sockets(const struct pfs_pg_cluster *c, struct pfs_path *
 int pfs_pg_copy_listening(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c,
                           bool loopback) PFS_MUST_USE;
 
-/* Whether clients couldn't find one of the server's sockets, because its sandbox leads that
- * directory elsewhere. given: settings that override the configuration. */
+/* Whether clients couldn't find one of the server's sockets, because its sandbox redirects the
+ * socket's directory. given: settings that override the configuration. */
 int pfs_pg_sockets_are_hidden(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *given,
                               bool *out) PFS_MUST_USE;
 

@@ -1,4 +1,4 @@
-/* What every command needs that stops a server in order to replace it. It goes in three steps:
+/* Helpers for commands that stop a server in order to replace it. Such a command has three steps:
  *
  *  1. While the server runs, note how it was started, and check all that can be checked.
  *  2. Stop it, and do the work. Signals don't interrupt this.
@@ -21,14 +21,14 @@ struct pfs_pg_outage {
     char unit[256];         /* see pg/instance/systemd_unit.h */
     struct pfs_pg_spec spec;
     struct pfs_pg_settings settings; /* of its command line; the caller releases them */
-    unsigned first_given;            /* the settings before this one are its plan's */
+    unsigned first_given; /* settings before this index come from the plan, not the user */
 };
 
 /* Read the command line of a server on this machine. */
 int pfs_pg_outage_note(const struct pfs_pg_server *server, struct pfs_pg_outage *out) PFS_MUST_USE;
-/* The same from a file whose arguments each end with '\0', for an `o` that is zeros. */
+/* Read a command line from a file in which each argument ends with '\0'. *o must be zeroed. */
 int pfs_pg_outage_read(FILE *f, struct pfs_pg_outage *o) PFS_MUST_USE;
-/* Add the settings that its user has given. */
+/* Add to `out` the settings that the user gave the server. */
 int pfs_pg_outage_given(const struct pfs_pg_outage *o, struct pfs_pg_settings *out) PFS_MUST_USE;
 
 /* Check that Postgres accepts the cluster's configuration with these settings: it may have been

@@ -1,6 +1,7 @@
-/* Whether a cluster needs full_page_writes, by which Postgres puts images of pages into its WAL.
- * It doesn't if no page of its own can be torn, and nothing replays its WAL where one can be.
- * POSTGRES in pagefs(7) gives the reasons. What can't be found out never counts as safe. */
+/* Whether a cluster needs full_page_writes, by which Postgres puts images of pages into its WAL. It
+ * doesn't if no page of its own can be torn, and nothing replays its WAL on storage where pages can
+ * be torn. POSTGRES in pagefs(7) gives the reasons. What can't be found out never counts as
+ * safe. */
 #ifndef PFS_PG_POLICY_PAGE_IMAGES_H
 #define PFS_PG_POLICY_PAGE_IMAGES_H
 
@@ -18,29 +19,33 @@ struct pfs_pg_need {
     char why[512];
 };
 
-/* Can its own pages be torn? status: that of the cluster's mount, or NULL if that isn't known. */
+/* Check whether the cluster's own pages can be torn. status: that of the cluster's mount, or NULL
+ * if that isn't known. */
 void pfs_pg_need_of_storage(const struct pfs_pg_cluster *c, const json_t *status,
                             struct pfs_pg_need *need);
 
-/* Does its WAL go to an archive or to the holder of a slot, or is it set up for standbys, pg_rewind
- * or incremental backups? values: see config_values.h. */
+/* Check whether the cluster's WAL goes to an archive or a slot's consumer, or the cluster is set up
+ * for standbys, pg_rewind or incremental backups. values: see config_values.h. */
 void pfs_pg_need_of_receivers(const struct pfs_pg_cluster *c, const json_t *values,
                               struct pfs_pg_need *need);
 
-/* Is a standby connected, or may there be one that isn't? server: as from pfs_pg_server_look().
- * mount: as in pg_place.h. This opens a session only if the server has a process that sends WAL. */
+/* Check whether a standby is connected, or a disconnected standby may exist. server: as from
+ * pfs_pg_server_look(). mount: as in pg_place.h. This opens a session only if the server has a
+ * process that sends WAL. */
 void pfs_pg_need_of_standbys(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
                              const json_t *values, const char *mount, struct pfs_pg_need *need);
 
-/* For a copy, which other machines reach only if its command line, `line`, says so: may it then
- * have a standby there? values: those of its files and of that line. */
+/* Check whether a copy may have a standby on another machine. Other machines can reach a copy only
+ * if its command line, `line`, allows that. values: the settings from its files and its command
+ * line. */
 void pfs_pg_need_of_visitors(const struct pfs_pg_cluster *c, const json_t *values,
                              const json_t *line, struct pfs_pg_need *need);
 
 /* Whether Patroni manages the cluster. */
 bool pfs_pg_has_patroni(const struct pfs_pg_cluster *c);
 
-/* Whether a server has a child with this word in its title, or that can't be found out. */
+/* Whether a server has a child process with this word in its title. Also true if that can't be
+ * determined. */
 bool pfs_pg_may_have_process(pid_t server, const char *title);
 
 #endif

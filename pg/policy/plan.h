@@ -1,5 +1,5 @@
-/* Decides whether a server is a copy or the original, and what that takes. These functions are
- * pure: instance.h collects their facts, and carries out their plan. */
+/* Decides whether a server is a copy or the original, and what its start must do as a result. These
+ * functions are pure: instance.h collects their facts, and carries out their plan. */
 #ifndef PFS_PG_POLICY_PLAN_H
 #define PFS_PG_POLICY_PLAN_H
 
@@ -8,24 +8,25 @@
 
 /* --- the role --------------------------------------------------------------------------------- */
 
-/* Of the server that a cluster was imported from (import_source.h). */
+/* The state of the server that a cluster was imported from (import_source.h). */
 enum pfs_pg_source_state { PFS_PG_SOURCE_GONE, PFS_PG_SOURCE_RUNS, PFS_PG_SOURCE_UNKNOWN };
 
 struct pfs_pg_role_facts {
     enum pfs_pg_instance_role given;     /* by --copy or --original */
     enum pfs_pg_instance_role inherited; /* from one of the functions below */
-    /* About its branch or, for a standby, its primary's: it is the default one; it is the volume's
-     * first, but no longer the default one. */
+    /* These describe the server's branch or, for a standby, its primary's branch. is_default: it is
+     * the default branch. was_replaced: it is the volume's first branch, but no longer the
+     * default. */
     bool is_default, was_replaced;
     enum pfs_pg_source_state source; /* only needed if pfs_pg_role_needs_source() */
 };
 
-/* Whether the state of the source decides. */
+/* Whether the role depends on the state of the source. */
 bool pfs_pg_role_needs_source(const struct pfs_pg_role_facts *f);
 
-/* The first of these decides: the user; what is inherited; the branch. The cluster in the default
- * branch is the original, unless its source still runs, and that in any other is a copy. Returns
- * PFS_PG_NO_ROLE if only the user can know. */
+/* Decide the role from, in order of precedence: the user's choice, the inherited role, the branch.
+ * The cluster in the default branch is the original, unless its source still runs, and a cluster in
+ * any other branch is a copy. Returns PFS_PG_NO_ROLE if only the user can know. */
 enum pfs_pg_instance_role pfs_pg_role_decide(const struct pfs_pg_role_facts *f);
 
 /* What has happened to a branch while its server was stopped. */
@@ -53,41 +54,43 @@ bool pfs_pg_spec_is_restarted(const struct pfs_pg_spec *spec);
 
 struct pfs_pg_plan_facts {
     bool ran_as_copy; /* the last server on these files was a copy */
-    bool ran_here;    /* and it ran on this very branch, or on the one that this has succeeded */
+    bool ran_here; /* that copy ran on this branch, or on the branch that this one has replaced */
 };
 
 enum pfs_pg_subscription_plan {
-    PFS_PG_SUBSCRIPTIONS_STAY, /* a standby has its primary's, and runs none */
+    PFS_PG_SUBSCRIPTIONS_STAY, /* a standby keeps its primary's subscriptions, and runs none */
     PFS_PG_SUBSCRIPTIONS_DISCONNECT,
     PFS_PG_SUBSCRIPTIONS_RECONNECT,
 };
 
 enum pfs_pg_listening_plan {
     PFS_PG_LISTEN_CONFIGURED,
-    PFS_PG_LISTEN_LOOPBACK, /* at most */
+    PFS_PG_LISTEN_LOOPBACK, /* on loopback at most */
     PFS_PG_LISTEN_PRIVATE,  /* on a socket of its manager's */
 };
 
 struct pfs_pg_plan {
-    /* Its files. A replica's links were turned to its own branch when that was made. */
+    /* What to do with the cluster's files. A replica's links were already redirected to its own
+     * branch when the branch was created. */
     bool resumes_promotion, resumes_timeline; /* if one was interrupted */
-    bool follows; /* otherwise it is refused on a branch that follows an outside server */
+    bool follows; /* unless set, a start is refused on a branch that follows an outside server */
     bool sandbox;
-    bool own_links; /* its links lead into its own branch, or it is refused */
-    bool detach;    /* likewise, and it ends any recovery (cluster.h) */
-    bool attach;    /* links may lead out of the volume, unless own_links */
+    bool own_links; /* links must point into its own branch, or the start is refused */
+    /* Like `own_links`, and also cancel standby mode and archive recovery (cluster.h). */
+    bool detach;
+    bool attach; /* links may lead out of the volume, unless own_links */
     bool drops_slots, installs_slots;
     enum pfs_pg_subscription_plan subscriptions;
 
-    /* Its settings. */
+    /* The server's settings. */
     bool apart;        /* it has no archive, runs no jobs, and waits for no standby */
     bool may_stand_by; /* it answers queries during a recovery */
     bool sized;        /* memory and full_page_writes suit the machine and the mount */
     bool small;        /* it has few buffers, unless its recovery needs more */
-    bool own_port;     /* unless one is given, it gets another than the configured one */
+    bool own_port;     /* unless a port is given, choose one other than the configured port */
     enum pfs_pg_listening_plan listening;
 
-    bool mortal; /* it ends with the process that has started it */
+    bool mortal; /* it exits with the process that has started it */
 };
 
 /* Plan the start of an instance whose role is known. */

@@ -1,4 +1,4 @@
-/* Which cluster is production on this machine, and how it is doing.
+/* Records which cluster is production on this machine, and checks its health.
  *
  * The record names a data directory of the default branch, and neither a branch's id nor a version
  * or system identifier. So it stays true across a restore, a fail-over and a major upgrade. */
@@ -13,13 +13,13 @@
 struct pfs_production_record {
     bool exists, retired;
     char pgdata[PATH_MAX]; /* from the branch's root, which is "" */
-    uint64_t port;         /* where its clients found it last */
+    uint64_t port;         /* the port on which production last listened */
 };
 
-/* *out is zeros if there is none. Errors: PFS_ECORRUPT; those of reading. */
+/* Read the record; *out is zeroed if there is none. Errors: PFS_ECORRUPT; those of reading. */
 int pfs_production_read(const struct pfs_mount_facts *m,
                         struct pfs_production_record *out) PFS_MUST_USE;
-/* Replace the record durably, or remove it if the new one doesn't exist. */
+/* Replace the record durably, or remove it if record->exists is false. */
 int pfs_production_write(const struct pfs_mount_facts *m,
                          const struct pfs_production_record *record) PFS_MUST_USE;
 
@@ -28,11 +28,11 @@ int pfs_production_write(const struct pfs_mount_facts *m,
 /* What runs in the recorded data directory; without a record, anywhere on the default branch. */
 enum pfs_production_server {
     PFS_RUNS_NOTHING,
-    PFS_RUNS_ORIGINAL,   /* one that is meant to keep running */
-    PFS_RUNS_SEVERAL,    /* of those */
+    PFS_RUNS_ORIGINAL,   /* an original that is meant to keep running */
+    PFS_RUNS_SEVERAL,    /* more than one such original */
     PFS_RUNS_STANDBY,    /* an original in recovery */
-    PFS_RUNS_COPY,       /* or a command's own server */
-    PFS_RUNS_ON_REQUEST, /* one that sleeps while it has no clients */
+    PFS_RUNS_COPY,       /* a copy, or a command's own server */
+    PFS_RUNS_ON_REQUEST, /* a server that is stopped while it has no clients */
 };
 
 struct pfs_production_facts {
@@ -43,11 +43,11 @@ struct pfs_production_facts {
 };
 
 struct pfs_production_verdict {
-    enum pfs_production_state state; /* if it is OK, the server has the last word */
+    enum pfs_production_state state; /* if OK, the server is then queried for the final state */
     enum { PFS_RECORD_KEEP, PFS_RECORD_WRITE, PFS_RECORD_REMOVE } record;
 };
 
-/* Decide what these facts mean. */
+/* Decide the state of production, and whether to change the record. */
 struct pfs_production_verdict pfs_production_judge(const struct pfs_production_facts *facts);
 
 /* Find out how production is doing. The mount's files are only used while a server runs on them.

@@ -7,9 +7,10 @@
 
 #include "pg/cluster/server.h"
 
-#define PFS_PG_SMALL_BUFFERS (UINT64_C(64) << 20) /* each private server has these */
+#define PFS_PG_SMALL_BUFFERS (UINT64_C(64) << 20) /* minimum for a private server */
 
-/* The bytes of buffers that one recovery may have beyond those, by the memory that is free now. */
+/* The bytes of shared buffers that one recovery may use beyond PFS_PG_SMALL_BUFFERS, based on the
+ * memory that is free now. */
 uint64_t pfs_pg_recovery_budget(void);
 
 /* Survey the WAL, start reading pages, and return how much of budget_bytes the recovery needs.

@@ -2,10 +2,11 @@
  * original. Their slots on the publishers are the original's: a copy must neither read nor drop
  * them.
  *
- * Both are done by Postgres in single-user mode, so no client and no worker can come first. The
- * connection string is replaced by one that reaches nothing, and that has the old values in it. So
- * they are changed in one transaction, are inherited by further branches, and go away when the user
- * drops the subscription or gives it another connection. The same holds for pglogical's nodes. */
+ * Both are done by Postgres in single-user mode, so no client and no worker can use a subscription
+ * first. The connection string is replaced by one that reaches nothing, and that has the old values
+ * in it. So the old values are saved in the same transaction, are inherited by further branches,
+ * and disappear when the user drops the subscription or gives it another connection. The same holds
+ * for pglogical's nodes. */
 #ifndef PFS_PG_POLICY_SUBSCRIPTIONS_H
 #define PFS_PG_POLICY_SUBSCRIPTIONS_H
 
@@ -27,8 +28,8 @@ int pfs_pg_subscriptions_disconnect(const struct pfs_pg_cluster *c, const struct
 /* Whether the cluster may have subscriptions that were disconnected. */
 bool pfs_pg_subscriptions_are_disconnected(const char *data);
 
-/* Make the cluster an original again: reconnect those that are still disconnected. Errors: those
- * above. */
+/* Make the cluster an original again: reconnect the subscriptions that are still disconnected.
+ * Errors: those above. */
 int pfs_pg_subscriptions_reconnect(const struct pfs_pg_cluster *c,
                                    const struct pfs_pg_settings *s) PFS_MUST_USE;
 

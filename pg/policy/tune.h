@@ -4,7 +4,7 @@
 
 #include "pg/cluster/pg_place.h"
 
-#define PFS_PG_VOLUME_SOURCE "the volume" /* of a setting that isn't Postgres' */
+#define PFS_PG_VOLUME_SOURCE "the volume" /* source of a setting that isn't Postgres' */
 
 struct pfs_pg_tune {
     const char *volume; /* borrowed from the place */
@@ -14,7 +14,7 @@ struct pfs_pg_tune {
     json_t *settings;            /* as from pfs_pg_tuning_advise() */
 };
 
-/* Look at the cluster on a branch, and change nothing. status: that of the mount. o: pgdata, bindir
+/* Inspect the cluster on a branch, and change nothing. status: that of the mount. o: pgdata, bindir
  * and config_file are used. The caller releases *out, which is optional after an error.
  * Errors: those of finding the cluster and of reading its configuration. */
 int pfs_pg_tune_look(const struct pfs_pg_place *p, const json_t *status, const char *branch,
@@ -23,7 +23,7 @@ void pfs_pg_tune_release(struct pfs_pg_tune *t);
 
 /* Set what is advised and has no obstacle, and mark it as "applied". A running server has the
  * values when this returns, except those that need a restart.
- * Errors: PFS_EIO the server refuses; PFS_EAGAIN one has just started; those of writing. */
+ * Errors: PFS_EIO the server refuses; PFS_EAGAIN a server has just started; those of writing. */
 int pfs_pg_tune_apply(struct pfs_pg_tune *t) PFS_MUST_USE;
 
 /* How many settings are in this state, and haven't been applied. */

@@ -6,15 +6,16 @@
 
 #include "pg/policy/page_images.h"
 
-/* Add those that are always safe to a copy's settings, unless the user's, `given`, name them,
- * or ALTER SYSTEM has set them. `given` may be NULL. */
+/* Add the tuning settings that are always safe to a copy's settings, unless the user has set them
+ * in `given`, or ALTER SYSTEM has set them. `given` may be NULL. */
 int pfs_pg_tuning_add(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c,
                       const struct pfs_pg_settings *given) PFS_MUST_USE;
 /* The same for full_page_writes: off if that is known to be safe for this copy, on if it is known
  * not to be, and otherwise as its configuration says. This asks its mount. */
 int pfs_pg_tuning_add_images(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c,
                              const struct pfs_pg_settings *given) PFS_MUST_USE;
-/* Whether this "name=value" of a command line comes from those functions, and not from a user. */
+/* Whether this "name=value" of a command line comes from the two functions above, and not from a
+ * user. */
 bool pfs_pg_tuning_has_added(const char *setting);
 
 /* Warn on stderr if an original that was started with the settings `given` has an archive or a

@@ -9,7 +9,7 @@
 #include "fs/postgres/wal/pg_segments.h"
 #include "pg/policy/keep_warm.h"
 
-#define BUSY_MS  30 /* between two looks while the WAL grows */
+#define BUSY_MS  30 /* poll interval while the WAL grows */
 #define IDLE_MS  500
 #define LOCKS_MS 1000 /* DROP DATABASE waits five seconds for other sessions */
 #define SLOT     "'" PFS_PG_WARM_SLOT "' || pg_backend_pid()"
@@ -93,8 +93,8 @@ static int set_up_session(struct pfs_pg_keeper *k)
                       NULL, NULL, 0);
 }
 
-/* The slot keeps two steps and what is written between two looks. The server would end this
- * session at max_slot_wal_keep_size. */
+/* The slot retains two steps of WAL (warm_pace.h), plus what is written between two polls. The
+ * server would terminate this session at max_slot_wal_keep_size. */
 static int read_settings(struct pfs_pg_keeper *k)
 {
     const int err = pfs_pg_sql(

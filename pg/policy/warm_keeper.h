@@ -7,13 +7,13 @@
 
 struct pfs_pg_keeper {
     struct pfs_pg_session *session;
-    pid_t backend; /* the server's process for it */
+    pid_t backend; /* the backend of `session` */
     bool has_slot;
     struct pfs_pg_wal_source wal;
-    pfs_lsn end;       /* of the WAL, as last seen */
-    pfs_lsn counted;   /* where its next record begins */
+    pfs_lsn end;       /* end of the WAL, as last seen */
+    pfs_lsn counted;   /* start of the next WAL record to count */
     uint64_t now_ms;   /* when this step began */
-    uint64_t locks_ms; /* when pg_locks is to be looked at again */
+    uint64_t locks_ms; /* when to check pg_locks again */
     unsigned wait_ms;  /* until the next step */
     struct pfs_pg_pace pace;
 };
@@ -25,7 +25,8 @@ struct pfs_pg_keeper {
 int pfs_pg_keeper_open(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
                        uint64_t limit_bytes, struct pfs_pg_keeper *out) PFS_MUST_USE;
 
-/* Look at the WAL, and do what is due. After an error the session must be closed.
+/* Poll the WAL, and run a checkpoint or release old WAL if that is due. After an error the session
+ * must be closed.
  * Errors: PFS_EAGAIN the server or a statement waits for this session to end; those of
  *         sessions. */
 int pfs_pg_keeper_step(struct pfs_pg_keeper *k) PFS_MUST_USE;

@@ -20,10 +20,11 @@
 struct pfs_pg_pace {
     /* Set by the caller. The rest is zeros at first. */
     uint64_t limit_bytes;
-    uint64_t cycle_ms, cycle_bytes; /* a cycle ends with either */
-    uint64_t step_bytes;            /* a step ends with this, or cycle_ms */
+    uint64_t cycle_ms, cycle_bytes; /* a cycle ends when either limit is reached */
+    uint64_t step_bytes;            /* a step ends after this much WAL, or after `cycle_ms` */
 
-    uint64_t own_bytes, extra_bytes; /* of WAL since the last checkpoint */
+    /* WAL since the last checkpoint: without the extra images of rule 2, and those images alone. */
+    uint64_t own_bytes, extra_bytes;
     uint64_t cycle_began_ms, cycle_own_bytes;
     pfs_lsn step_lsn; /* where the WAL ended when the current step began */
     uint64_t step_began_ms;
@@ -35,10 +36,11 @@ struct pfs_pg_pace {
 void pfs_pg_pace_count(struct pfs_pg_pace *p, uint32_t len_bytes,
                        const struct pfs_pg_block_ref *pages, unsigned n, uint64_t now_ms);
 
-/* Whether a checkpoint is due. If so, it counts as made. */
+/* Whether a checkpoint is due. If so, the checkpoint is recorded as done. */
 bool pfs_pg_pace_take_due(struct pfs_pg_pace *p);
 
-/* The LSN before which WAL may be removed from now on; 0: the same as before. end: of the WAL. */
+/* The LSN before which WAL may be removed from now on; 0: the same as before. end: the current end
+ * of the WAL. */
 pfs_lsn pfs_pg_pace_release(struct pfs_pg_pace *p, pfs_lsn end, uint64_t now_ms);
 
 #endif

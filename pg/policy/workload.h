@@ -20,12 +20,13 @@ struct pfs_pg_workload {
     const char *price; /* a sentence, or "" */
 };
 
-/* NULL: there is none of that name. */
+/* Find a workload by name. Returns NULL if there is none. */
 const struct pfs_pg_workload *pfs_pg_workload_named(const char *name);
 
-/* Add its settings to those that pfs_pg_tune_look() has found for the default branch.
+/* Add the workload's settings to those that pfs_pg_tune_look() has found for the default branch.
  * memory_bytes: for the server and its mount; 0: all that the server may use.
- * Errors: PFS_EINVAL it is more than that, or is 0 while no server runs. */
+ * Errors: PFS_EINVAL `memory_bytes` is more than the server may use, or is 0 while no server
+ * runs. */
 int pfs_pg_workload_advise(const struct pfs_pg_workload *w, uint64_t memory_bytes,
                            struct pfs_pg_tune *t) PFS_MUST_USE;
 

@@ -1,6 +1,7 @@
-/* The missing pages go straight into the standby's pg_wal, where it looks whenever streaming fails.
- * A restore_command would copy whole segments, and take the place of the user's. The WAL receiver
- * may still be writing, but it writes the same bytes to the same places. */
+/* Writes the WAL pages that a standby lacks straight into its pg_wal, which the standby checks
+ * whenever streaming fails. A restore_command would copy whole segments, and override the user's
+ * own command. The WAL receiver may still be writing, but it writes the same bytes to the same
+ * places. */
 #include "pg/replica/catch_up.h"
 
 #include <dirent.h>

@@ -6,11 +6,11 @@
 
 #include "pg/replica/slot_handover.h"
 
-/* Nobody may write to the primary's branch any more. On success the running standby has replayed
- * its last record, has all of that on disk, and will archive what the primary hasn't. The rest of
- * *h is filled in.
- * Errors: PFS_EINVAL it is no standby of this primary; PFS_EAGAIN it is too far behind, has lower
- * limits, or isn't done within patience_ms; those of files. */
+/* Copy the primary's remaining WAL to the standby. Nothing may write to the primary's branch any
+ * more. On success the running standby has replayed the primary's last record, has all that WAL on
+ * disk, and will archive what the primary hasn't. The rest of *h is filled in.
+ * Errors: PFS_EINVAL the server isn't a standby of this primary; PFS_EAGAIN the standby lags too
+ * far, has lower limits than the primary, or isn't done within `patience_ms`; those of files. */
 int pfs_pg_catch_up(struct pfs_pg_handover *h, uint64_t patience_ms) PFS_MUST_USE;
 
 /* Call this while the primary still runs: check that pfs_pg_catch_up() is going to work, and wait

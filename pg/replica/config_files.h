@@ -4,12 +4,12 @@
 
 #include "pg/cluster/cluster.h"
 
-/* Give `to` the files *.conf and the certificates and keys in the data directory of `from`, its
- * conf.d, and whether it is kept warm. Links lead to files that are kept elsewhere, and are left
+/* Copy from the data directory of `from` to that of `to`: the *.conf files, certificates and keys,
+ * conf.d, and the keep-warm setting. Links lead to files that are kept elsewhere, and are left
  * alone. Errors: a file can't be read or written. */
 int pfs_pg_config_hand_down(const struct pfs_pg_cluster *from,
                             const struct pfs_pg_cluster *to) PFS_MUST_USE;
-/* Check that the configuration files for that can be read. */
+/* Check that the configuration files that pfs_pg_config_hand_down() would copy can be read. */
 int pfs_pg_config_check_readable(const struct pfs_pg_cluster *from) PFS_MUST_USE;
 
 #endif

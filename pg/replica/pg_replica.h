@@ -1,8 +1,8 @@
 /* A replica: a streaming standby on a child of its primary's branch. To Postgres, the child is the
- * primary's disk after a crash, so it takes no base backup. It needs Postgres 13 or later.
+ * primary's disk after a crash, so it needs no base backup. It needs Postgres 13 or later.
  *
- * Two small files in a data directory, its *marks*, say what part the branch has. Each begins with
- * the branch's id, so it means nothing in a copy. */
+ * Two small files in a data directory, its *marks*, record the branch's role in replication. Each
+ * begins with the branch's id, so it means nothing in a copy. */
 #ifndef PFS_PG_REPLICA_PG_REPLICA_H
 #define PFS_PG_REPLICA_PG_REPLICA_H
 
@@ -11,8 +11,8 @@
 #include "fs/postgres/timeline.h"
 #include "pg/cluster/sql.h"
 
-#define PFS_PG_MARK_REPLICA PFS_REPLICA_NAME /* the name of the branch that it stands by for */
-#define PFS_PG_MARK_SEAL    PFS_SEAL_NAME    /* the id of its heir (pg/replica/failover.h) */
+#define PFS_PG_MARK_REPLICA PFS_REPLICA_NAME /* holds the name of the primary's branch */
+#define PFS_PG_MARK_SEAL    PFS_SEAL_NAME    /* holds the successor's id (pg/replica/failover.h) */
 
 /* Read a mark; "" if there is none. Write one, durably; NULL removes it. */
 int pfs_pg_mark_read(const struct pfs_pg_cluster *c, const char *mark,
@@ -22,7 +22,7 @@ int pfs_pg_mark_write(const struct pfs_pg_cluster *c, const char *mark,
 /* Make everything durable that was written to the cluster's branch. Fails if it was fenced. */
 int pfs_pg_cluster_sync(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 
-/* Turn a new copy of a branch into a replica of it. Errors: PFS_EAGAIN a later copy will do;
+/* Turn a new copy of a branch into a replica of it. Errors: PFS_EAGAIN retry with a later copy;
  * PFS_EINVAL the cluster can't have replicas. */
 int pfs_pg_replica_prepare(const struct pfs_pg_cluster *c, const char *of) PFS_MUST_USE;
 
@@ -36,18 +36,19 @@ struct pfs_pg_primary {
 /* A recent state of the primary's branch, wherever that is written. */
 struct pfs_pg_primary_state {
     struct pfs_path root;
-    struct pfs_path writer;      /* its address; "": none is known */
+    struct pfs_path writer;      /* the address of the branch's writer; "": unknown */
     struct pfs_pg_server server; /* as in postmaster.pid; port 0: there is none */
     bool served;
 };
 int pfs_pg_primary_look(const struct pfs_pg_primary *p,
                         struct pfs_pg_primary_state *out) PFS_MUST_USE;
 
-/* How the standby c reaches the server on that branch. Errors: PFS_EAGAIN none runs there. */
+/* Get the connection string by which the standby `c` reaches the primary. Errors: PFS_EAGAIN no
+ * server runs on the primary's branch. */
 int pfs_pg_primary_conninfo(const struct pfs_pg_cluster *c, const struct pfs_pg_primary *p,
                             struct pfs_path *out) PFS_MUST_USE;
 
-/* Have the server on that branch make a checkpoint. c: a copy of its cluster. */
+/* Run a checkpoint on the primary. c: a copy of the primary's cluster. */
 int pfs_pg_primary_checkpoint(const struct pfs_pg_cluster *c,
                               const struct pfs_pg_primary *p) PFS_MUST_USE;
 
@@ -56,14 +57,16 @@ int pfs_pg_replica_check_primary(const struct pfs_pg_cluster *c,
                                  const char *primary_data) PFS_MUST_USE;
 
 /* Find the server on a branch, and have the replica stream from it after its next start or reload.
- * It gets limits that the primary has raised, and files of its own where the two would share some.
- * Its configuration must have been found. Until the caller closes *hold, the primary keeps its WAL.
+ * The replica adopts any limits that the primary has raised, and gets its own files where the two
+ * servers would otherwise share a file. Its configuration must have been found. Until the caller
+ * closes *hold, the primary keeps its WAL.
  * Errors: PFS_EAGAIN no server runs there; PFS_EIO it can't be reached, or refuses;
  *         PFS_ECHANGED as above. */
 int pfs_pg_replica_stream_from(const struct pfs_pg_cluster *c, const struct pfs_pg_primary *primary,
                                const char *name, struct pfs_pg_session **hold) PFS_MUST_USE;
 
-/* Remove those settings again. Until they or the replica's mark are gone, a promotion fails. */
+/* Remove the settings that pfs_pg_replica_stream_from() has added. Until they or the replica's mark
+ * are gone, a promotion fails. */
 int pfs_pg_replica_stop_streaming(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 
 /* Add the settings for a replica's command line, where ALTER SYSTEM can't undo them: it stops at no

@@ -1,4 +1,4 @@
-/* When a replica is due to be *renewed*: replaced by a fresh one.
+/* Decides when a replica is due to be *renewed*: replaced by a fresh one.
  *
  * A replica shares only its *base* with its primary, the state from which it was branched. It
  * stores every page that it replays a second time, and its base keeps what the primary has dropped
@@ -12,18 +12,19 @@
 #include "base/clock.h"
 #include "base/err.h"
 
-/* The least age for a renewal, which is the value of --renew-after. */
+/* The minimum age at which a replica is renewed, which is the value of --renew-after. */
 #define PFS_PG_RENEW_AFTER_NS (3600 * PFS_NS_PER_S) /* the default */
 #define PFS_PG_RENEW_NEVER    UINT64_MAX
 
 struct pfs_pg_replica_cost {
     uint64_t age_ns;
-    uint64_t own_bytes, primary_bytes; /* the primary's include those of its ancestors */
-    bool base_has_expired;             /* it is older than the history that the primary keeps */
+    uint64_t own_bytes, primary_bytes; /* `primary_bytes` includes the primary's ancestors */
+    bool base_has_expired; /* the base is older than the history that the primary keeps */
 };
 
-/* Ask the volume about two branches. This reads their inodes, so call it only once in
- * pfs_pg_renewal_interval_ns(). Errors: PFS_ENOENT; those of pfs_client_ask(). */
+/* Measure the replica's cost by asking the volume about both branches. This reads their inodes, so
+ * call it only once in pfs_pg_renewal_interval_ns(). Errors: PFS_ENOENT; those of
+ * pfs_client_ask(). */
 int pfs_pg_replica_cost_measure(const char *volume, const char *replica, const char *primary,
                                 struct pfs_pg_replica_cost *out) PFS_MUST_USE;
 

@@ -4,10 +4,11 @@
  * password to them, in a file in the root of the primary's branch. That file belongs to the owner
  * of the root, usually root, so servers of copies can't read it, and base backups don't have it.
  * But whoever mounts a copy can. So hosts may share a secret (fs/node/client_conf.h), which is
- * mixed into what the file has: then the volume alone gives no password.
+ * mixed into the password from the file: then the volume alone gives no password.
  *
- * Invariant: each new primary gives the role the password that its own branch has, before that is
- * first seen there. So a fail-over at any moment leaves the two alike. */
+ * Invariant: each new primary sets the role's password to the one in its own branch's file, and a
+ * new password is set before it appears in the file. So the role and the file agree after a
+ * fail-over at any moment. */
 #ifndef PFS_PG_REPLICA_REPLICATION_ACCESS_H
 #define PFS_PG_REPLICA_REPLICATION_ACCESS_H
 
@@ -19,28 +20,30 @@
 /* What a pg_hba.conf says about other hosts. */
 struct pfs_pg_rules {
     bool has_ours;    /* a rule names our role */
-    bool replication; /* another one is, or may be, about their replication */
-    bool any;         /* another one is about them */
+    bool replication; /* another rule covers, or may cover, replication from other hosts */
+    bool any;         /* another rule covers connections from other hosts */
 };
 struct pfs_pg_rules pfs_pg_rules_judge(char *text);
 
-/* Before a start: mark the cluster as one whose rules may be added to, unless an agent has run it
- * without that mark. So an upgrade opens no server to the network. */
+/* Call this before a start. Marks the cluster as one to whose pg_hba.conf pagefs may add its rule,
+ * unless an agent has already run the cluster without that mark. So upgrading pagefs opens no
+ * existing server to the network. */
 int pfs_pg_access_adopt(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 
-/* Before a start with the settings `given`: add the rule, if the cluster has that mark and no rule
- * of its own for replication from other hosts. With it, listen on all addresses, unless some are
- * configured, or that would put other rules into effect. The configuration must have been found. */
+/* Call this before a start with the settings `given`. Adds PFS_REPLICATION_RULE if the cluster was
+ * marked by pfs_pg_access_adopt(), and has no rule of its own for replication from other hosts. The
+ * server is then also set to listen on all addresses, unless addresses are configured, or doing so
+ * would put other rules into effect. The configuration must have been found. */
 int pfs_pg_access_configure(const struct pfs_pg_cluster *c,
                             const struct pfs_pg_settings *given) PFS_MUST_USE;
 
-/* On a new primary, whose branch has this root and name: if it has the rule, see to the role and
- * its password; if not, remove the password. May be repeated. */
+/* On a new primary, whose branch has this root and name: if pg_hba.conf has our rule, set up the
+ * role and its password; if not, remove the password. May be repeated. */
 int pfs_pg_access_grant(const struct pfs_pg_cluster *c, struct pfs_pg_session *conn,
                         const char *root, const char *branch) PFS_MUST_USE;
 
 /* For the standby c: add the login to a connection string, if this state of the primary's branch
- * has a password. That goes into a file in /run/pagefs, for the cluster's owner. */
+ * has a password. The password goes into a file in /run/pagefs, for the cluster's owner. */
 int pfs_pg_access_login(const struct pfs_pg_cluster *c, const char *root, const char *branch,
                         struct pfs_path *conninfo) PFS_MUST_USE;
 

@@ -284,7 +284,8 @@ int pfs_pg_slots_install(const struct pfs_pg_cluster *c)
 
 /* --- staging ---------------------------------------------------------------------------------- */
 
-/* Any of these directories may be a link within the branch, by a path that leads to the heir's. */
+/* Any of these directories may be a link within the branch, whose path resolves to the successor's
+ * directory instead of the primary's. */
 static int find_primarys_places(struct job *j)
 {
     char root[PATH_MAX], real[PATH_MAX];
@@ -318,8 +319,9 @@ static bool is_before(const char *segment, const struct pfs_path *other)
     return strcmp(segment + place, other->s + place) < 0;
 }
 
-/* Segments of all timelines. The heir's shutdown may remove any but the last, even those that it is
- * to archive. Postgres archives a segment without a status again, which most archives refuse. */
+/* Segments of all timelines. The successor's shutdown may remove any but the last, even those that
+ * it is to archive. Postgres archives a segment without a status again, which most archives
+ * refuse. */
 static int stage_segment(struct job *j, const char *name)
 {
     bool is_done = true;
@@ -365,7 +367,7 @@ static int stage_all(struct job *j)
     return err;
 }
 
-/* The primary may itself be an heir that has ended before it has installed its slots. */
+/* The primary may itself be a successor that exited before it had installed its slots. */
 static int find_slots(struct job *j)
 {
     int err = find_primarys_places(j);

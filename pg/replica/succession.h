@@ -6,16 +6,17 @@
 #include "pg/cluster/pg_place.h"
 
 struct pfs_pg_succession {
-    const char *volume; /* its directory here */
+    const char *volume; /* the volume's directory on this machine */
     const char *name;   /* of the primary's branch */
     const char *root;   /* of the replica's branch */
     const struct pfs_pg_cluster *replica;
-    /* A served volume, whose branch is fenced by another mount, in *fence. Or NULL: then the
-     * primary is on this machine, below primary_root, and is stopped. */
+    /* url: of a served volume. The primary's branch is then fenced by a second mount, kept in
+     * *fence. If `url` is NULL, the primary is on this machine, below `primary_root`, and is
+     * stopped. */
     const char *url, *primary_root;
     struct pfs_compute *fence;
-    const char *fence_log; /* a file for that mount; NULL: our standard error */
-    uint64_t patience_ms;  /* with the standby */
+    const char *fence_log; /* log file of the fencing mount; NULL: our standard error */
+    uint64_t patience_ms;  /* how long to wait for the standby */
     bool own_config;       /* the replica gets neither the primary's configuration nor its slots */
 
     /* As in struct pfs_pg_handover. */
@@ -23,11 +24,12 @@ struct pfs_pg_succession {
     bool is_prepared, may_decline;
 
     /* Results. */
-    bool unfit; /* it failed because of the standby */
-    /* Because of the WAL that the slots need. *fence still writes the branch then, so that no other
-     * host takes it; the caller ends that mount, and calls pfs_pg_succession_clean(). */
+    bool unfit; /* the succession failed because of the standby */
+    /* The succession was declined, because the slots need too much WAL to be copied. *fence then
+     * remains the branch's writer, so that no other host takes the branch. The caller stops that
+     * mount, and calls pfs_pg_succession_clean(). */
     bool declined;
-    bool only_fenced; /* the primary has ended, but its branch has no seal */
+    bool only_fenced; /* the primary has stopped, but its branch has no seal */
 };
 
 /* On success the replica's branch has the name and every commit, and its server may be promoted,
@@ -35,30 +37,33 @@ struct pfs_pg_succession {
  * nothing is lost. */
 int pfs_pg_succession_run(struct pfs_pg_succession *s) PFS_MUST_USE;
 
-/* Only its first step, on a served volume: mount the branch in *s->fence, with the certificate of
- * the mount on s->root. The caller ends that mount, and calls pfs_pg_succession_clean(). */
+/* Run only the FENCE step, on a served volume: mount the branch in *s->fence, with the certificate
+ * of the mount on s->root. The caller stops the new mount, and calls pfs_pg_succession_clean(). */
 int pfs_pg_succession_fence(const struct pfs_pg_succession *s) PFS_MUST_USE;
 
-/* Only its last steps, for an heir that isn't a standby, such as an upgraded cluster. This mount
- * writes both branches. The caller must check which branch has the name afterwards.
- * follow: that name, if a served mount's root is to go with it, as a local one's does; or NULL.
- * Errors: PFS_EBUSY the stopped cluster has run again since that checkpoint. */
+/* Run only the steps from SEAL on, for a successor that isn't a standby, such as an upgraded
+ * cluster. This mount writes both branches. Afterwards, the caller must check which branch has the
+ * name. follow: the branch name, if a served mount's root is to move to the successor with the
+ * name, as a local mount's root does; or NULL.
+ * Errors: PFS_EBUSY the stopped cluster has run again since `checkpoint`. */
 int pfs_pg_succession_hand_over(const char *volume, const struct pfs_pg_cluster *stopped,
                                 pfs_lsn checkpoint, const struct pfs_pg_cluster *heir,
                                 const char *follow) PFS_MUST_USE;
 
-/* Take back a failed one on a volume that isn't served, so that the old primary can be started. id:
- * of its branch. Errors: PFS_ESTALE it is too late. */
+/* Undo a failed succession on a volume that isn't served, so that the old primary can be started.
+ * id: of its branch. Errors: PFS_ESTALE it is too late. */
 int pfs_pg_succession_undo(const char *volume, const char *name,
                            const struct pfs_pg_cluster *primary, uint32_t id) PFS_MUST_USE;
 
-/* Remove the mount that one has left, if it was killed. */
+/* Remove the fencing mount that a killed succession has left. */
 void pfs_pg_succession_clean(const char *root);
 
-/* Complete the succession that has sealed this cluster, or remove the seal if its heir is gone. */
+/* Complete the succession that has sealed this cluster, or remove the seal if its successor is
+ * gone. */
 int pfs_pg_succession_resume(const char *volume, const struct pfs_pg_cluster *sealed) PFS_MUST_USE;
-/* Before a start: complete it only if the heir has another major version, since an upgrade or its
- * rollback was killed after the seal. Unlike a replica, such an heir needs no promotion. */
+/* Call this before a start. Completes a sealed succession only if the successor has another major
+ * version, which means that an upgrade or its rollback was killed after the seal. Unlike a replica,
+ * such a successor needs no promotion. */
 int pfs_pg_succession_resume_upgrade(const struct pfs_pg_place *p, const char *name,
                                      const char *pgdata) PFS_MUST_USE;
 

@@ -15,9 +15,10 @@
  *    give that role the same rows as in the source. It may not if a table that is left to a
  *    superuser has row security.
  *
- * A copy of such a copy has the role already, which only gets another name and password. Since a
- * stranger may have controlled it, the superuser's sessions run no code of the cluster's, and the
- * rules are applied again. Only a copy of a template is spared that: no client has been there. */
+ * A copy of such a copy has the role already, which only gets another name and password. Since an
+ * untrusted user may have controlled it, the superuser's sessions run no code of the cluster's, and
+ * the rules are applied again. Only a copy of a template is spared that: no client has ever
+ * connected to a template. */
 #ifndef PFS_PG_ROLES_DATABASE_ROLE_H
 #define PFS_PG_ROLES_DATABASE_ROLE_H
 
@@ -25,16 +26,17 @@
 #include "pg/roles/role_list.h"
 #include <stdatomic.h>
 
-/* A server that lets superusers in without a password, and the role that is to get it. */
+/* A server that lets superusers in without a password, and the role that is to be given the
+ * cluster. */
 struct pfs_db_login {
     struct pfs_pg_cluster cluster;
     struct pfs_path socket_dir;
     const char *port;
     bool is_sealed; /* only root reaches the socket */
     struct pfs_path role, password;
-    struct pfs_path roles;  /* those of the source that have a URL (role_list.h) */
+    struct pfs_path roles;  /* the source's roles that have a URL (role_list.h) */
     atomic_bool may_bypass; /* see rule 5; pfs_db_role_set_up() finds out */
-    bool superuser;         /* then none of the above is needed */
+    bool superuser;         /* the role is a superuser, so the rules above aren't needed */
     bool is_of_template;    /* the rules are applied already, and may_bypass is the template's */
 };
 
@@ -46,14 +48,14 @@ int pfs_db_role_set_up(struct pfs_db_login *l, const char *wanted, const char *i
 /* Durably apply the rules in a template, for copies with the same kind of role. The role has no
  * password there, and can't log in. Errors: PFS_EIO. */
 int pfs_db_role_set_up_template(struct pfs_db_login *l) PFS_MUST_USE;
-/* Durably give the roles their passwords, as pfs_db_role_set_up() does. Those that no longer exist,
- * or have become superusers, leave l->roles. added: one that joins them, or NULL.
- * Errors: PFS_EINVAL that one can't have a URL; PFS_EIO. */
+/* Durably give the roles their passwords, as pfs_db_role_set_up() does. Roles that no longer exist,
+ * or have become superusers, are removed from l->roles. added: a role to add to that list, or NULL.
+ * Errors: PFS_EINVAL the added role can't have a URL; PFS_EIO. */
 int pfs_db_role_set_passwords(struct pfs_db_login *l, const char *added) PFS_MUST_USE;
 
-/* A password that follows from a key and a text; "" if it can't be computed. */
+/* Derive a password from a key and a text; "" if it can't be computed. */
 struct pfs_path pfs_db_derive(const void *key, size_t key_len, const char *text);
-/* The password of a role of the source, from that of the database's own role. */
+/* Derive the password of one of the source's roles from the password of the database's own role. */
 struct pfs_path pfs_db_role_password(const char *password, const char *role);
 
 /* Apply rules 1, 3 and 4 to the database of a superuser's session. */

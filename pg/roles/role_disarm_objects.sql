@@ -1,5 +1,6 @@
--- After role_hand_over.sql. What is left to a superuser, such as an extension's function, may use
--- tables and functions that are now the role's.
+-- Removes what would let the new role gain privileges through a database's objects. It runs after
+-- role_hand_over.sql. Objects that a superuser still owns, such as an extension's function, may use
+-- tables and functions that the role now owns.
 select format('alter routine %s security invoker', p.oid::regprocedure) from pg_proc p
   where p.oid >= 16384 and prosecdef and
   proowner not in (select oid from pg_authid r where r.oid >= 16384 and not r.rolsuper)

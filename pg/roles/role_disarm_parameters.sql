@@ -1,4 +1,5 @@
--- From Postgres 15 on. Fixtures and restores turn off triggers by session_replication_role.
+-- Revokes grants on parameters, which exist from Postgres 15 on. The role $1 may set
+-- session_replication_role, since fixtures and restores use it to turn off triggers.
 select format('revoke %s on parameter %I from %s cascade', privilege_type, parname,
   case when grantee = 0 then 'public' else grantee::regrole::text end)
   from pg_parameter_acl, aclexplode(paracl) where grantee <> 10

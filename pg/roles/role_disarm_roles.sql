@@ -1,5 +1,6 @@
--- Make the role $1 a member of all ordinary roles, and take from these what leads to a superuser.
--- From Postgres 16 on, a membership has a grantor, and CREATEROLE is harmless.
+-- Make the role $1 a member of all ordinary roles, and revoke from those roles whatever could lead
+-- to a superuser's rights. From Postgres 16 on, a membership has a grantor, and CREATEROLE is
+-- harmless.
 with ordinary as (select * from pg_authid where oid >= 16384 and not rolsuper),
 version as (select current_setting('server_version_num')::int >= 160000 as from_16)
 

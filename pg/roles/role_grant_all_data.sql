@@ -1,5 +1,5 @@
--- In each database, after role_hand_over.sql: give the roles of role_stand_ins.sql what ordinary
--- roles own, and what the present owners and the role $1 will create.
+-- In each database, after role_hand_over.sql: grant the roles of role_stand_ins.sql access to what
+-- ordinary roles own, and what the present owners and the role $1 will create.
 with ordinary as (select oid from pg_authid where not rolsuper),
 rights as (select * from (values ('pagefs_read_all_data', 'select', 'select'),
   ('pagefs_write_all_data', 'insert, update, delete', 'update')) r (stand_in, tables, sequences)

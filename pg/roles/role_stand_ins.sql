@@ -1,6 +1,7 @@
--- pg_read_all_data and pg_write_all_data also reach passwords, the tables of extensions, and the
--- TOAST rows of dropped columns. So their members join ordinary roles instead, which
--- role_grant_all_data.sql gives the application's tables.
+-- Replaces pg_read_all_data and pg_write_all_data by ordinary roles. The predefined roles also
+-- reach passwords, the tables of extensions, and the TOAST rows of dropped columns. So their
+-- members are moved to stand-in roles, to which role_grant_all_data.sql grants access to the
+-- application's tables.
 with members as (select 'pagefs' || substr(r.rolname, 3) as stand_in, m.rolname
   from pg_auth_members join pg_authid r on r.oid = roleid join pg_authid m on m.oid = member
   where r.rolname in ('pg_read_all_data', 'pg_write_all_data')

@@ -1,4 +1,5 @@
--- Make the role $1, or rename that of the parent database, and open all databases to it.
+-- Create the role $1, or rename the role inherited from the parent database, and give it access to
+-- all databases.
 select coalesce((select case when rolname = $1::name then 'select'
   else format('alter role %I rename to %I', rolname, $1::name) end from pg_authid
   where oid >= 16384 and starts_with(rolname, 'pagefs_')

@@ -1,6 +1,7 @@
-/* A title is "postgres: ", the cluster's name and ": " if it has one, and then the kind of process
- * or, for a session, "ROLE DATABASE HOST ACTIVITY". HOST is "[local]" or ends with "(PORT)". With
- * update_process_title=off there is no ACTIVITY, so every session counts as busy. */
+/* Classifies Postgres processes by their titles. A title is "postgres: ", the cluster's name and ":
+ * " if it has one, and then the kind of process or, for a session, "ROLE DATABASE HOST ACTIVITY".
+ * HOST is "[local]" or ends with "(PORT)". With update_process_title=off there is no ACTIVITY, so
+ * every session counts as busy. */
 #include "pg/wake/activity.h"
 
 #include <fnmatch.h>

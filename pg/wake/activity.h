@@ -1,4 +1,4 @@
-/* Finds out whether a server on this machine is at work. Most of that shows in the titles of its
+/* Finds out whether a server on this machine is busy. Most of that shows in the titles of its
  * processes, which can be read without logging in. */
 #ifndef PFS_PG_WAKE_ACTIVITY_H
 #define PFS_PG_WAKE_ACTIVITY_H
@@ -21,17 +21,17 @@ enum pfs_pg_process pfs_pg_process_of(const char *title);
 
 struct pfs_pg_activity {
     unsigned n[PFS_PG_PROCESS_KINDS];
-    uint64_t trace; /* changes when a session begins, ends, or has run since the last look */
+    uint64_t trace; /* changes when a session begins, ends, or has run since the last poll */
 };
 
-/* Look at a postmaster's children, except `ignored`, which may be 0. If they can't be listed, there
- * is one of the kind OTHER. */
+/* Count a postmaster's children by kind, except `ignored`, which may be 0. If the children can't be
+ * listed, the result has one process of the kind OTHER. */
 struct pfs_pg_activity pfs_pg_activity_look(pid_t postmaster, pid_t ignored);
 
-/* What is known about a server's use between two looks. The caller sets the first three fields. */
+/* What is known about a server's use between two polls. The caller sets the first three fields. */
 struct pfs_pg_use {
-    const struct pfs_pg_cluster *cluster; /* NULL: its background workers don't count */
-    const struct pfs_pg_server *server;   /* with a cluster: where to ask about them */
+    const struct pfs_pg_cluster *cluster; /* NULL: background workers don't count */
+    const struct pfs_pg_server *server;   /* with `cluster`: the server to ask about its workers */
     uint64_t used_ns;                     /* pfs_mono_ns() when it last had a client */
     uint64_t ask_ns, trace;
 };

@@ -94,8 +94,8 @@ static void pass_on(struct pfs_pg_proxy *proxy, const struct pfs_pg_cluster *c,
     }
 }
 
-/* A statement may have begun since the last look. A smart shutdown lets no more sessions in, and
- * lets it finish. */
+/* A statement may have begun since the last poll. A smart shutdown admits no new sessions, but lets
+ * that statement finish. */
 static int stop(pid_t pid)
 {
     if (!pfs_is_canceled() && pfs_pg_server_shut_down(pid, SIGTERM) == 0)

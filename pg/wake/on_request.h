@@ -1,6 +1,6 @@
-/* The first client on a port starts the server on a branch, and idle time stops it, but never in
- * the middle of work (activity.h). Postgres can't take over a listening socket, so this process
- * passes the connections on (proxy.h). */
+/* Starts the server on a branch when the first client connects to a port, and stops it after an
+ * idle time, but never in the middle of work (activity.h). Postgres can't take over a listening
+ * socket, so this process passes the connections on (proxy.h). */
 #ifndef PFS_PG_WAKE_ON_REQUEST_H
 #define PFS_PG_WAKE_ON_REQUEST_H
 
@@ -11,8 +11,9 @@ struct pfs_pg_on_request {
     const char *branch;
     const char *listen; /* [HOST:]PORT; NULL: systemd passes the socket */
     uint64_t idle_ns;
-    struct pfs_pg_options *options; /* gets a port and a setting */
-    /* Start the server, with PFS_EEXIST if one runs; and be told that it was stopped. */
+    struct pfs_pg_options *options; /* modified: a port and a setting are added */
+    /* Callbacks. `start` starts the server, or returns PFS_EEXIST if one is running. `stopped` is
+     * called after the server was stopped. */
     int (*start)(const struct pfs_pg_on_request *r);
     void (*stopped)(const struct pfs_pg_on_request *r);
 };

@@ -13,7 +13,7 @@ struct pfs_pg_message {
     size_t len;       /* of the body */
 };
 
-/* With its header. */
+/* The size of a message in bytes, including its header. */
 static inline size_t pfs_pg_message_size(const struct pfs_pg_message *m)
 {
     return PFS_PG_HEADER_BYTES + m->len;
@@ -32,13 +32,13 @@ enum pfs_pg_frame_result pfs_pg_frame(const unsigned char *bytes, size_t len,
 
 /* A position in a stream of messages. Zeroed at first. */
 struct pfs_pg_framer {
-    /* How the latest message begins: enough to tell the Authentication messages apart. */
+    /* The first bytes of the latest message: enough to tell the Authentication messages apart. */
     unsigned char prefix[PFS_PG_HEADER_BYTES + sizeof(uint32_t)];
     size_t prefix_len;
     uint64_t offset; /* within the current message */
 };
 
-/* Move over some of the stream's next bytes, and return how many: at least one, and none beyond the
+/* Consume some of the stream's next bytes, and return how many: at least one, and none beyond the
  * current message. A message with an invalid length counts as one without a body. */
 size_t pfs_pg_framer_advance(struct pfs_pg_framer *f, const unsigned char *bytes, size_t len);
 

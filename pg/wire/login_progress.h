@@ -1,4 +1,5 @@
-/* Tells from a server's messages how a client's login is going, for a relay that takes no part. */
+/* Tracks the progress of a client's login by observing the server's messages. It is for a relay
+ * that takes no part in the authentication. */
 #ifndef PFS_PG_WIRE_LOGIN_PROGRESS_H
 #define PFS_PG_WIRE_LOGIN_PROGRESS_H
 
@@ -7,8 +8,8 @@
 enum pfs_login_stage {
     PFS_LOGIN_BEGUN,
     PFS_LOGIN_ASKED,    /* the server has asked for a password */
-    PFS_LOGIN_ADMITTED, /* and has then admitted the client; final */
-    PFS_LOGIN_UNASKED,  /* it has admitted the client without asking for one; final */
+    PFS_LOGIN_ADMITTED, /* the server asked, and then admitted the client; final */
+    PFS_LOGIN_UNASKED,  /* the server admitted the client without a password; final */
 };
 
 /* Zeroed at first. */
@@ -17,7 +18,7 @@ struct pfs_login {
     struct pfs_pg_framer framer;
 };
 
-/* Take the server's next bytes, in pieces of any size. */
+/* Process the server's next bytes, which may arrive in pieces of any size. */
 void pfs_login_follow(struct pfs_login *login, const unsigned char *bytes, size_t len);
 
 #endif

@@ -1,4 +1,4 @@
-/* Reads the bodies of complete messages. The caller has checked the type.
+/* Decodes the bodies of complete Postgres protocol messages. The caller has checked the type.
  *
  * Results point into the message. A string that is missing or unterminated reads as "": a relay
  * passes such a message on, and leaves it to the receiver to reject it. */
@@ -30,11 +30,11 @@ struct pfs_pg_bind pfs_pg_decode_bind(const struct pfs_pg_message *m);
 struct pfs_pg_close pfs_pg_decode_close(const struct pfs_pg_message *m);
 const char *pfs_pg_decode_execute(const struct pfs_pg_message *m);
 
-/* Whether a message of any type is a PasswordMessage with this password. The time that this takes
- * doesn't reveal how much of it is right. */
+/* Whether a message of any type is a PasswordMessage with this password. The comparison's timing
+ * doesn't reveal how much of the password is right. */
 bool pfs_pg_message_has_password(const struct pfs_pg_message *m, const char *password);
-/* The data of a SASLInitialResponse, which isn't terminated. NULL: it is malformed, or is for
- * another mechanism. */
+/* Return the data of a SASLInitialResponse, without a terminating '\0'. Returns NULL if the message
+ * is malformed, or is for another mechanism. */
 const char *pfs_pg_decode_sasl_initial_response(const struct pfs_pg_message *m,
                                                 const char *mechanism, size_t *len);
 
@@ -42,12 +42,13 @@ const char *pfs_pg_decode_sasl_initial_response(const struct pfs_pg_message *m,
 
 /* The command tag of a CommandComplete, such as "UPDATE 3". */
 const char *pfs_pg_decode_command_complete(const struct pfs_pg_message *m);
-/* The value in a ParameterStatus, or NULL if that is about another parameter. */
+/* The value in a ParameterStatus, or NULL if the message is about another parameter. */
 const char *pfs_pg_decode_parameter_status(const struct pfs_pg_message *m, const char *name);
-/* Set *status from a ReadyForQuery, unless that is empty. */
+/* Set *status from a ReadyForQuery, unless its body is empty. */
 void pfs_pg_decode_ready_for_query(const struct pfs_pg_message *m,
                                    enum pfs_pg_transaction_status *status);
-/* The first value of a DataRow, which isn't terminated. NULL: it is null, or there is none. */
+/* Return the first value of a DataRow, without a terminating '\0'. Returns NULL if the value is
+ * SQL's NULL, or the row has no values. */
 const char *pfs_pg_decode_data_row(const struct pfs_pg_message *m, size_t *len);
 /* A field of an ErrorResponse. */
 const char *pfs_pg_decode_error_field(const struct pfs_pg_message *m,

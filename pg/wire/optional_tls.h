@@ -1,6 +1,6 @@
-/* The beginning of a connection to an address that leaves it to the client whether to use TLS.
- * Drivers disagree about the default, and about how a URL changes it, so only such an address has
- * one URL for all of them. */
+/* Handles the start of a connection on a listener where TLS is optional. Drivers disagree about
+ * whether TLS is the default, and about how a URL changes that, so one URL works for all drivers
+ * only if the client may choose. */
 #ifndef PFS_PG_WIRE_OPTIONAL_TLS_H
 #define PFS_PG_WIRE_OPTIONAL_TLS_H
 

@@ -11,7 +11,7 @@
 #include "base/clock.h"
 
 /* After the longest first packet, one more read with the rest of a TLS record fits into a queue. */
-#define READ_BYTES (PFS_PG_RELAY_QUEUE_MAX / 2 - 512) /* leaves room for what TLS adds */
+#define READ_BYTES (PFS_PG_RELAY_QUEUE_MAX / 2 - 512) /* leaves space for TLS overhead */
 
 /* --- one connection --------------------------------------------------------------------------- */
 
@@ -164,7 +164,7 @@ void pfs_pg_relay_visit(struct pfs_pg_relay *r, struct pfs_pg_link *link)
 
 /* --- all of them ------------------------------------------------------------------------------ */
 
-/* Without room for a connection, the listener rests until tidy() is called. */
+/* If no further connection can be accepted, the listener isn't polled until tidy() is called. */
 static void take_connection(struct pfs_pg_relay *r, struct pfs_pg_end *listener)
 {
     struct pfs_pg_link *link = r->links < r->links_max ? calloc(1, r->owner->link_bytes) : NULL;

@@ -1,9 +1,9 @@
 /* Accepts connections, and passes the bytes of each between its client and a server. The relay's
- * owner looks at a client's first bytes, and chooses the server. TLS, if the owner starts it, ends
- * here.
+ * owner inspects a client's first bytes, and chooses the server. If the owner starts TLS, the relay
+ * terminates it.
  *
  * Until a link has a server, its client's bytes gather in server.queue. No queue holds more than
- * PFS_PG_RELAY_QUEUE_MAX, and those of an idle connection are freed.
+ * PFS_PG_RELAY_QUEUE_MAX, and the queues of an idle connection are freed.
  * Threads: one. */
 #ifndef PFS_PG_WIRE_RELAY_H
 #define PFS_PG_WIRE_RELAY_H
@@ -15,13 +15,18 @@
 
 #define PFS_PG_RELAY_QUEUE_MAX 65536
 
-/* The functions that return false have the connection closed, after a last attempt to send. */
+/* Callbacks of the module that uses the relay. If a callback returns false, the relay tries once
+ * more to send what is queued, and closes the connection. */
 struct pfs_pg_relay_owner {
-    size_t link_bytes; /* of the owner's structure, which begins with the link; zeroed at first */
+    /* Size of the owner's per-connection structure, which begins with the link and is initially
+     * zeroed. */
+    size_t link_bytes;
     bool (*on_accept)(void *ctx, struct pfs_pg_link *link, const struct sockaddr_storage *from);
-    /* Something may have happened. What the client has just sent isn't passed on yet. */
+    /* Called when the link's state may have changed, before the bytes that the client has just sent
+     * are forwarded. */
     bool (*on_event)(void *ctx, struct pfs_pg_link *link);
-    /* Queue these bytes of the server for the client. NULL: the relay does that. */
+    /* Called with bytes from the server, to queue them for the client. If NULL, the relay queues
+     * them. */
     bool (*on_server_data)(void *ctx, struct pfs_pg_link *link, const unsigned char *bytes,
                            size_t len);
     void (*on_close)(void *ctx, struct pfs_pg_link *link);
@@ -49,16 +54,19 @@ void pfs_pg_relay_release(struct pfs_pg_relay *r);
 
 /* Wait for events for at most timeout_ms, and handle them. */
 void pfs_pg_relay_step(struct pfs_pg_relay *r, int timeout_ms);
-/* Handle a link as if it had an event. Not for the owner's functions above. */
+/* Handle a link as if it had an event. Must not be called from the owner's callbacks. */
 void pfs_pg_relay_visit(struct pfs_pg_relay *r, struct pfs_pg_link *link);
 /* Close a connection. Its memory lasts until the end of the next step. */
 void pfs_pg_relay_close(struct pfs_pg_relay *r, struct pfs_pg_link *link);
 
-/* Begin to connect to the link's server. False, with errno: it still has none. */
+/* Begin to connect the link to a server. On failure, returns false with errno set, and the link
+ * still has no server. */
 bool pfs_pg_link_dial(struct pfs_pg_link *link, const void *address, socklen_t len);
-/* Leave the link without a server, but keep what is queued for one. The caller gets the socket. */
+/* Detach the server from the link, but keep the bytes in server.queue. Returns the server's socket,
+ * which the caller then owns. */
 int pfs_pg_relay_take_server(struct pfs_pg_relay *r, struct pfs_pg_link *link);
-/* From here on, the client speaks TLS; what is in server.queue is the beginning of that. */
+/* Switch the client's connection to TLS. Any bytes in server.queue are the start of the
+ * handshake. */
 bool pfs_pg_relay_start_tls(struct pfs_pg_relay *r, struct pfs_pg_link *link, struct pfs_tls *tls);
 
 #endif

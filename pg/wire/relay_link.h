@@ -4,7 +4,8 @@
  * slows down its sender and nobody else, and the queues stay short.
  *
  * Either relay.h drives many links in an event loop, and passes on their bytes as they come. Or a
- * thread that has to block between messages drives a single one, by the last group of functions.
+ * thread that has to block between messages drives a single link, with the "message by message"
+ * functions below.
  * Threads: one for each link. */
 #ifndef PFS_PG_WIRE_RELAY_LINK_H
 #define PFS_PG_WIRE_RELAY_LINK_H
@@ -28,9 +29,9 @@ struct pfs_pg_end {
     struct pfs_pg_transport transport; /* zeros: the plain socket */
     uint32_t watched;                  /* its events in the relay's poller */
     bool at_eof;                       /* nothing more will be received */
-    struct pfs_conn_buf queue;         /* to be sent to it */
-    uint64_t sent_bytes;               /* how many have left that queue */
-    struct pfs_conn_buf inbox;         /* from it, if it is read message by message */
+    struct pfs_conn_buf queue;         /* bytes to be sent to this end */
+    uint64_t sent_bytes;               /* bytes sent from `queue` so far */
+    struct pfs_conn_buf inbox;         /* bytes received, if this end is read message by message */
 };
 
 struct pfs_pg_link {
@@ -44,7 +45,8 @@ struct pfs_pg_link {
     bool closed;  /* events may still point to it */
 };
 
-/* Begin without a server; free the buffers. Ownership: the caller closes both sockets. */
+/* Initialize a link that has no server yet. pfs_pg_link_release() frees its buffers.
+ * Ownership: the caller closes both sockets. */
 void pfs_pg_link_init(struct pfs_pg_link *link, int client_fd);
 void pfs_pg_link_release(struct pfs_pg_link *link);
 
@@ -71,7 +73,8 @@ void pfs_pg_end_abort(struct pfs_pg_end *e);
 
 /* --- TLS with the client; false: the link can't go on ----------------------------------------- */
 
-/* From here on, the client speaks TLS. `in` has the beginning of that, and gets the plaintext. */
+/* Switch the client's connection to TLS. `in` holds the start of the handshake, and receives the
+ * plaintext. */
 bool pfs_pg_link_start_tls(struct pfs_pg_link *link, struct pfs_tls *tls, struct pfs_conn_buf *in);
 /* Append the plaintext of the client's next bytes to `in`. */
 bool pfs_pg_link_decrypt(struct pfs_pg_link *link, const unsigned char *bytes, size_t len,
@@ -80,9 +83,9 @@ bool pfs_pg_link_decrypt(struct pfs_pg_link *link, const unsigned char *bytes, s
 /* --- message by message ----------------------------------------------------------------------- */
 
 /* Flush both queues, and then read from one end into its inbox: from the server if it has sent
- * anything, or else from the client if that is wanted. False: nothing has arrived. */
+ * anything, or else from the client if `wants_client` is set. False: nothing has arrived. */
 bool pfs_pg_link_transfer(struct pfs_pg_link *link, bool wants_client);
-/* Wait until that function has more to do. False: the time is up. */
+/* Wait until pfs_pg_link_transfer() has more to do. Returns false on timeout. */
 bool pfs_pg_link_wait(const struct pfs_pg_link *link, bool wants_client, int timeout_ms);
 /* Take the next message from an inbox, if it is complete. It is valid until that end is read again.
  * An invalid length sets at_eof. */

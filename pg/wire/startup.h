@@ -27,7 +27,8 @@ enum pfs_pg_caller {
     PFS_PG_CALLER_CLIENT,   /* it wants to log in; so does pg_isready */
 };
 
-/* Tell from the packet's header who is calling. The rest needn't be valid, or have arrived. */
+/* Classify the peer by the header of its first packet. The rest of the packet needn't be valid, or
+ * have arrived. */
 enum pfs_pg_caller pfs_pg_caller_of(const unsigned char *bytes, size_t len);
 
 /* --- for a relay that answers ----------------------------------------------------------------- */
@@ -51,20 +52,21 @@ struct pfs_startup {
 
     /* CancelRequest. */
     int32_t pid;
-    uint32_t key; /* its first four bytes */
+    uint32_t key; /* the first four bytes of the cancel key */
 
-    /* What to answer if it is invalid. */
+    /* The error to send if the packet is invalid. */
     const char *sqlstate, *why;
 };
 
-/* Decode all that a client has sent. It has to wait for the answer to a packet, so bytes after one
- * are invalid: somebody on the way may have added them, to have them taken for encrypted ones. */
+/* Decode all that a client has sent. A client has to wait for the answer to a packet, so bytes
+ * after the packet are invalid: a man in the middle may have injected them, so that they would be
+ * treated as if they had arrived encrypted. */
 struct pfs_startup pfs_startup_decode(const unsigned char *bytes, size_t len);
 
 /* Take the next parameter of a StartupMessage, skipping options for extensions of the protocol.
  * False: none is left. */
 bool pfs_startup_next_parameter(struct pfs_startup *s, const char **name, const char **value);
-/* The same for only those options, whose names begin with "_pq_.". */
+/* Take the name of the next protocol extension option. These names begin with "_pq_.". */
 bool pfs_startup_next_extension(struct pfs_startup *s, const char **name);
 
 /* Remove all up to the first dot, if there is one, from the user name of a packet that was decoded:

@@ -27,8 +27,9 @@ struct pfs_pg_wal_message {
 bool pfs_wal_stream_decode(char *bytes, size_t len, struct pfs_pg_wal_message *out);
 /* Build a status update that confirms everything up to lsn, and asks for a reply. */
 void pfs_wal_stream_build_status(char out[PFS_WAL_STREAM_STATUS_BYTES], uint64_t lsn);
-/* If this is a status update, remove what is flushed and applied. No commit waits for a standby
- * that reports only what it has written, but a shutdown still learns that all has arrived. */
+/* If the message is a standby status update, clear its flushed and applied LSNs. No commit waits
+ * for a standby that reports only its written LSN, but a server that shuts down still learns that
+ * all WAL has arrived. */
 void pfs_wal_stream_confirm_nothing(unsigned char *bytes, size_t len);
 
 #endif

@@ -1,5 +1,6 @@
-/* The directory of `pagefs cluster init`. Of its files, only the first five can't be made again, so
- * they are never replaced, but for the plan's additions and the end of the CA:
+/* The directory of `pagefs cluster init`. Only the files in the first five rows below can't be
+ * regenerated. So they are never replaced, except to add to the plan and to extend the CA's
+ * validity:
  *
  *     ca.pem, ca.key     the CA
  *     cluster.conf       the plan (cluster_plan.h)
@@ -13,9 +14,11 @@
 
 #include "tools/cluster_init/host_script.h"
 
-/* Add the wishes to the plan in c->dir, which is made if need be, and write all files. c is zeroed
- * but for that. After an error it can be repeated. Errors: PFS_EINVAL the plan can't work, and
- * nothing was changed; PFS_EBUSY another such command runs; those of files. */
+/* Add the command line's options to the plan in c->dir, and write all files. The directory is
+ * created if necessary. *c must be zeroed except for `dir`. The call can be repeated after an
+ * error.
+ * Errors: PFS_EINVAL the plan can't work, and nothing was changed; PFS_EBUSY another such command
+ * runs; those of files. */
 int cmd_cluster_dir_write(struct cmd_cluster *c, const struct cmd_plan_wishes *wishes) PFS_MUST_USE;
 
 #endif

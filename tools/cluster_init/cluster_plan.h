@@ -7,7 +7,8 @@
  *     last-host = 3                             numbers are the ids of safekeepers: none is reused
  *     postgres = shop 5440                      a volume that runs with fail-over, and its port
  *
- * The command line only adds to a plan. Every word of one is safe in a shell and in a unit. */
+ * The command line only adds to a plan. Every word in a plan is safe to use in a shell script and
+ * in a systemd unit. */
 #ifndef PFS_TOOLS_CLUSTER_INIT_CLUSTER_PLAN_H
 #define PFS_TOOLS_CLUSTER_INIT_CLUSTER_PLAN_H
 
@@ -21,7 +22,7 @@
 #define CMD_PLAN_FILE     "cluster.conf"
 #define CMD_PLAN_HOSTS    256
 #define CMD_PLAN_ZONES    32
-#define CMD_PLAN_POSTGRES 14 /* their ports end before that of the safekeeper */
+#define CMD_PLAN_POSTGRES 14 /* keeps the Postgres ports below the safekeeper's port */
 #define CMD_PLAN_NAME_MAX 48
 #define CMD_PLAN_PG_PORT  5440 /* Debian's own cluster has 5432 */
 
@@ -68,9 +69,10 @@ struct cmd_plan_wishes {
 int cmd_plan_read(const char *file, struct cmd_plan *plan) PFS_MUST_USE;
 /* Add to a plan, which may be zeroed, and check that it can work. Errors: PFS_EINVAL. */
 int cmd_plan_extend(struct cmd_plan *plan, const struct cmd_plan_wishes *wishes) PFS_MUST_USE;
-/* The hosts that have a role, which borrow from the plan. They are taken to work. */
+/* The hosts that have a role. The result borrows from the plan, and assumes that all hosts are
+ * up. */
 struct pfs_zoned_servers cmd_plan_servers(const struct cmd_plan *plan, enum cmd_role role);
-/* Print it as that file. */
+/* Print a plan in the format of cluster.conf. */
 void cmd_plan_print(FILE *f, const struct cmd_plan *plan);
 
 /* HOST:PORT, with brackets around an IPv6 address. */

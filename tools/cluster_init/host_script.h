@@ -8,7 +8,8 @@
 
 #define CMD_SECRET_FILE "replication.secret"
 
-/* Ports, the same on all hosts. Those of a Postgres count on, as its own port does. */
+/* Ports, the same on all hosts. The health and mount metrics ports increase by one for each further
+ * Postgres, as its own port does. */
 enum {
     CMD_PORT_SAFEKEEPER = 5454,
     CMD_PORT_PAGESERVER = 5455,
@@ -20,15 +21,15 @@ enum {
     CMD_PORT_MOUNT_METRICS = 9460,
 };
 
-/* All that the scripts are made of. */
+/* The input from which the scripts are generated. */
 struct cmd_cluster {
     const char *dir; /* has the CA */
     struct cmd_plan plan;
-    char name[64];                   /* that of the CA, by which a host knows its cluster */
+    char name[64];                   /* the CA's name, by which a host recognizes its cluster */
     struct pfs_path authority;       /* the CA's certificate, as PEM */
     struct pfs_path store_variables; /* lines NAME='VALUE' */
     struct pfs_path secret; /* of the hosts that run Postgres (pg/replica/replication_access.h) */
-    struct pfs_pg_verifier superusers[CMD_PLAN_POSTGRES]; /* as plan.postgres */
+    struct pfs_pg_verifier superusers[CMD_PLAN_POSTGRES]; /* indexed like plan.postgres */
 };
 
 /* Print the script, with new keys that exist nowhere else. Errors: those of pfs_cert_make(). */

@@ -7,15 +7,17 @@
 
 #define CMD_OBJECTS_DAMAGED 4 /* an exit code: objects are missing or damaged */
 
-/* volume is its local directory. Returns an exit code of fsck(8).
- * volume may also be a store, with its options. The report goes to *doc; NULL: it is printed. */
+/* Check a volume's objects in object storage. volume: the volume's local directory, or a store, to
+ * which `options` apply. The report goes to *doc, or is printed if `doc` is NULL. Returns an exit
+ * code of fsck(8). */
 int cmd_check_objects(char **argv, const char *volume, const char *options, bool repair,
                       json_t **doc);
 
 /* The same for `clone --verify`: with all generations, and with advice on standard error. */
 int cmd_verify_backup(char **argv, const char *url, const char *options, json_t **doc);
 
-/* Call such a function for a volume, or for each one if it is a prefix, and print the JSON. */
+/* Call `check` for a volume or, if `volume` is a prefix, for each volume below it, and print the
+ * JSON. */
 typedef int cmd_check_fn(void *ctx, const char *volume, json_t **doc);
 int cmd_check_each(char **argv, const char *volume, const char *options, bool json,
                    cmd_check_fn *check, void *ctx);

@@ -1,4 +1,5 @@
-/* `pagefs clone --expire` and `--remove-generation`, and what a clone says of its own expiry. */
+/* `pagefs clone --expire` and `--remove-generation`, and the report of the expiry that runs at the
+ * end of a clone. */
 #ifndef PFS_TOOLS_COMMANDS_CLONE_EXPIRE_H
 #define PFS_TOOLS_COMMANDS_CLONE_EXPIRE_H
 
@@ -14,7 +15,7 @@ struct cmd_expire_order {
 /* Returns the exit code. */
 int cmd_clone_expire(const struct cmd_expire_order *order);
 
-/* Tell on standard error what the expiry at the end of a clone has done; if quiet, only what is
+/* Report on standard error what the expiry at the end of a clone has done; if quiet, only what is
  * wrong. `what` names the backup. */
 void cmd_clone_tell_expiry(const char *what, const json_t *report, bool quiet);
 

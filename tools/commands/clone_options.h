@@ -1,5 +1,5 @@
-/* A mount makes a clone for the command, but has another working directory. This
- * function makes the command's path mean the same there. */
+/* Resolves the destination of `pagefs clone`. The mount creates the clone on behalf of the command,
+ * but has another working directory, so it needs an absolute path. */
 #ifndef PFS_TOOLS_COMMANDS_CLONE_OPTIONS_H
 #define PFS_TOOLS_COMMANDS_CLONE_OPTIONS_H
 

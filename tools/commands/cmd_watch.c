@@ -1,5 +1,6 @@
-/* pagefs watch: waits until a mount has died, and clears the way for a new one. systemd can't tell
- * a dead mount from a living one, but it can tell that this command has failed. */
+/* pagefs watch: waits until a mount has died, and cleans up so that the volume can be mounted
+ * again. systemd can't tell a dead mount from a living one, but it can tell that this command has
+ * failed. */
 #include <errno.h>
 #include <poll.h>
 #include <string.h>

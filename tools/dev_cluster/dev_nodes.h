@@ -10,8 +10,8 @@
  *
  *     DIR/pageserver-2/    and so on: like the first one's. volume/ is its option local=
  *
- * With --volumes, there are many volumes instead, below DIR/volumes, and any number of pageservers
- * is like several.
+ * With --volumes, there are many volumes instead, below DIR/volumes, and even a single pageserver
+ * is set up as if there were several.
  *
  * A running safekeeper holds the lock file DIR/N/data/lock, which contains its pid, and the only
  * pageserver holds volume/lock. One of several holds DIR/pageserver…/lock, because volume/lock is
@@ -29,9 +29,10 @@
 #include "net/tls.h"
 #include "net/zones.h"
 
-#define CMD_DEV_MAX        PFS_MEMBERS_MAX
-#define CMD_DEV_MOUNTS     "volumes" /* the certificate for mounts, as of `pagefs cert cluster` */
-#define CMD_DEV_PAGESERVER "pageserver" /* their certificate, and the directory of the first */
+#define CMD_DEV_MAX    PFS_MEMBERS_MAX
+#define CMD_DEV_MOUNTS "volumes" /* the certificate for mounts, as of `pagefs cert cluster` */
+/* Names the pageservers' certificate, and the first one's directory. */
+#define CMD_DEV_PAGESERVER "pageserver"
 
 #define CMD_DEV_PREFIX "volumes"
 
@@ -51,7 +52,7 @@ struct cmd_dev {
     struct cmd_dev_node nodes[CMD_DEV_MAX];
     unsigned next_port; /* for the first pageserver that is added; 0: any */
     unsigned n_pageservers;
-    bool has_many; /* they serve the volumes below DIR/volumes */
+    bool has_many; /* the pageservers serve the volumes below DIR/volumes */
     struct cmd_dev_node pageservers[CMD_DEV_PAGESERVERS_MAX];
 };
 
@@ -66,14 +67,16 @@ static inline bool cmd_dev_has_store(const struct cmd_dev *dev)
 int cmd_dev_open(const char *dir, struct cmd_dev *out) PFS_MUST_USE;
 
 /* Create n safekeepers with certificates, on ports from `port` on (0: free ones), without starting
- * them. They take turns in so many zones, a, b and so on. Errors: PFS_ENOTEMPTY DIR contains
- * something else; PFS_EBUSY a port is taken. */
+ * them. They are assigned round-robin to `zones` zones, named a, b and so on. Errors: PFS_ENOTEMPTY
+ * DIR contains something else; PFS_EBUSY a port is taken. */
 int cmd_dev_make(const char *dir, unsigned n, unsigned port, unsigned zones,
                  struct cmd_dev *out) PFS_MUST_USE;
 
-/* Check whether cmd_dev_add_pageservers() can make them n. Errors: PFS_EEXIST. */
+/* Check whether cmd_dev_add_pageservers() can bring the number of pageservers to `n`. Errors:
+ * PFS_EEXIST. */
 int cmd_dev_check_pageservers(const struct cmd_dev *dev, unsigned n) PFS_MUST_USE;
-/* Have its pageservers serve many volumes. Errors: PFS_EEXIST they serve one. */
+/* Configure the pageservers to serve many volumes. Errors: PFS_EEXIST they already serve a single
+ * volume. */
 int cmd_dev_use_many(struct cmd_dev *dev) PFS_MUST_USE;
 /* Create a volume, unless it exists. */
 int cmd_dev_add_volume(const struct cmd_dev *dev, const char *name) PFS_MUST_USE;
@@ -84,10 +87,11 @@ int cmd_dev_add_pageservers(struct cmd_dev *dev, unsigned n) PFS_MUST_USE;
 /* Start a safekeeper or a pageserver without waiting for it. Errors: PFS_ENOENT the program wasn't
  * found. */
 int cmd_dev_start(struct cmd_dev *dev, struct cmd_dev_node *node) PFS_MUST_USE;
-/* Wait until it answers or, if it is a pageserver, another one does and it stands by. Errors:
- * PFS_EIO it has exited or doesn't answer; the message has the last line of its log. */
+/* Wait until the node answers. A pageserver is also ready if it is a standby and another pageserver
+ * answers. Errors: PFS_EIO it has exited or doesn't answer; the message has the last line of its
+ * log. */
 int cmd_dev_wait(struct cmd_dev *dev, struct cmd_dev_node *node) PFS_MUST_USE;
-/* Stop it and wait for its end; kills it after some time. */
+/* Stop a node, and wait until it exits. It is killed after a timeout. */
 int cmd_dev_stop(struct cmd_dev *dev, struct cmd_dev_node *node) PFS_MUST_USE;
 /* The pid of the process that holds the node's lock; 0: none. */
 pid_t cmd_dev_holder(const struct cmd_dev *dev, const struct cmd_dev_node *node);

@@ -1,6 +1,6 @@
-/* Our own requests on a connection to a server. libpq can't make them: the connection carries a
- * client's session before or afterwards.
- * Threads: one at a time, which these functions block. Any may set is_abandoned. */
+/* A minimal Postgres client for the switchboard's own requests to a server. libpq can't be used,
+ * because the same connection carries a client's session before or afterwards.
+ * Threads: one at a time; these functions block. Any thread may set `is_abandoned`. */
 #ifndef PFS_APPS_DEV_ADDRESS_BACKEND_CLIENT_H
 #define PFS_APPS_DEV_ADDRESS_BACKEND_CLIENT_H
 
@@ -13,20 +13,24 @@
 struct pfs_backend {
     struct pfs_pg_link link; /* without a client; requests are queued for link.server */
     uint64_t deadline_ns;
-    atomic_bool is_abandoned; /* stop waiting */
+    atomic_bool is_abandoned; /* set to make a waiting request give up */
     bool is_broken;           /* no further request can succeed */
 
-    bool is_greeting;               /* a new client gets all messages of the login */
-    struct pfs_conn_buf for_client; /* those; or else only reports of settings, and notifications */
-    struct pfs_conn_buf key;        /* the body of BackendKeyData */
+    bool is_greeting; /* keep all messages of the login, for a new client */
+    /* Messages to forward to the client: all if `is_greeting`, otherwise only ParameterStatus and
+     * notifications. */
+    struct pfs_conn_buf for_client;
+    struct pfs_conn_buf key; /* the body of BackendKeyData */
 
     /* The last answer. */
-    struct pfs_text_list values;             /* the first of each row */
-    struct pfs_conn_buf parameters, columns; /* the bodies of the two descriptions */
+    struct pfs_text_list values; /* the first value of each row */
+    /* The bodies of ParameterDescription and RowDescription. */
+    struct pfs_conn_buf parameters, columns;
     char sqlstate[6], error[PFS_PG_REFUSAL_MAX];
 };
 
-/* Begin with an idle connection, which is then owned, or with -1. All requests share the time. */
+/* Initialize *b, which takes ownership of the idle connection `fd`; -1: no connection yet.
+ * `timeout_s` limits all requests together. */
 void pfs_backend_init(struct pfs_backend *b, int fd, unsigned timeout_s);
 /* Close the connection, and free the answers. */
 void pfs_backend_release(struct pfs_backend *b);
@@ -35,7 +39,7 @@ void pfs_backend_release(struct pfs_backend *b);
 void pfs_backend_dial(struct pfs_backend *b, const struct sockaddr_un *to);
 /* Send the queued request, and wait for ReadyForQuery. False: sqlstate and error say why. */
 bool pfs_backend_await(struct pfs_backend *b);
-/* The same for a Query with this text. */
+/* Send a Query with this text, and wait as pfs_backend_await() does. */
 bool pfs_backend_query(struct pfs_backend *b, const char *fmt, ...)
     __attribute__((format(printf, 2, 3)));
 

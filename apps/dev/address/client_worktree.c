@@ -1,6 +1,9 @@
-/* The kernel doesn't tell which process has a socket, and reading all descriptors of all processes
- * is slow. So this goes the other way: are there other worktrees or runs, which processes are
- * theirs, and does one of those have the socket? Most repositories end at the first question. */
+/* Finds out whether a connection comes from another worktree or from a `dev run`.
+ *
+ * The kernel doesn't report which process owns a socket, and reading all descriptors of all
+ * processes is slow. So the search goes the other way: are there other worktrees or runs, which
+ * processes belong to them, and does one of these processes own the socket? In most repositories
+ * the first answer is no. */
 #include "apps/dev/address/client_worktree.h"
 
 #include <dirent.h>

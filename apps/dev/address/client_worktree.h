@@ -1,17 +1,18 @@
-/* Finds out whether a client on this machine is meant for another database than an address has. */
+/* Detects a local client that has connected to a worktree's address although it should use another
+ * database. */
 #ifndef PFS_APPS_DEV_ADDRESS_CLIENT_WORKTREE_H
 #define PFS_APPS_DEV_ADDRESS_CLIENT_WORKTREE_H
 
 #include "apps/dev/text_list.h"
 #include "base/path.h"
 
-/* A command of `dev run` has the project's directory in this variable. */
+/* `dev run` sets this environment variable to the project's directory for its command. */
 #define PFS_DEV_RUN_VARIABLE "PAGEFS_DEV_RUN"
-/* The name of its lock in that directory begins with this. Unless the run is a rehearsal, that
- * file has the pid of `dev run`. */
+/* The name prefix of a run's lock file in the project's directory. Unless the run is a rehearsal,
+ * the file contains the pid of `dev run`. */
 #define PFS_DEV_RUN_LOCK "run-"
 
-/* Where an address belongs. */
+/* The worktree and project that an address serves. */
 struct pfs_client_scope {
     struct pfs_path worktree, project_dir;
     struct pfs_path git_common;     /* the directory that all worktrees share */
@@ -19,7 +20,8 @@ struct pfs_client_scope {
 };
 
 /* Why the process at the other end of a TCP connection is refused: it works in another worktree, or
- * was given a copy by `dev run`. "": it isn't, or it is hidden from us. Threads: any. */
+ * was given a copy by `dev run`. Returns "" if the process is accepted, or can't be inspected.
+ * Threads: any. */
 struct pfs_path pfs_client_refusal(int fd, const struct pfs_client_scope *scope);
 
 #endif

@@ -5,7 +5,7 @@
 
 #include "apps/dev/dev_database.h"
 
-#define DEV_LISTENER_FD 3 /* of that process */
+#define DEV_LISTENER_FD 3 /* the listening socket in the address's process */
 
 /* This worktree's address; or NULL. */
 struct pfs_dev_address *dev_address(const struct dev_project *p);
@@ -20,27 +20,29 @@ int dev_address_password(const struct pfs_dev_address *address, const char *role
                          struct pfs_pg_password *out) PFS_MUST_USE;
 /* The other worktrees, of any project, whose address has its port. The caller releases them. */
 struct pfs_text_list dev_address_rivals(const struct pfs_dev_address *address) PFS_MUST_USE;
-/* The name of the lock that its process holds. */
+/* The name of the lock that the process of a worktree's address holds. */
 struct pfs_path dev_address_lock(const char *worktree);
 /* Whether that process is of release 0.6, which left the lock's file empty. It knows neither
  * pagefs.conf nor roles' own passwords, and can't move sessions. */
 bool dev_address_is_of_0_6(const struct dev_project *p, const char *worktree);
 
 /* Give this worktree an address, unless it has one, and change what is given. listen: HOST, PORT or
- * HOST:PORT; or NULL. idle_ns may be 0. port: the described one, or NULL; it counts when it is new
- * or has changed, unless `listen` has a port. After an error the address is as before. */
+ * HOST:PORT; or NULL. idle_ns may be 0. port: the description's entry for the port, or NULL; it
+ * applies when it is new or has changed, unless `listen` has a port. After an error the address is
+ * as before. */
 int dev_address_set(struct dev_project *p, const struct pfs_dev_entry *port, const char *listen,
                     uint64_t idle_ns) PFS_MUST_USE;
-/* Start its process unless that runs, let db's role in, and replace db->url by the address. */
+/* Start the address's process unless it is running, let db's role log in, and replace db->url by a
+ * URL with the address. */
 int dev_address_url(struct dev_project *p, struct dev_database *db) PFS_MUST_USE;
 
 /* Start the process of any project's address, unless it runs. */
 int dev_address_start(const char *project_dir, const struct pfs_dev_address *address) PFS_MUST_USE;
-/* Start those of all projects, without mounting them. */
+/* Start the address processes of all projects, without mounting their volumes. */
 int dev_address_start_all(void) PFS_MUST_USE;
-/* End the process of a worktree's address. */
+/* Stop the process of a worktree's address. */
 int dev_address_stop(const struct dev_project *p, const char *worktree) PFS_MUST_USE;
-/* End those of all worktrees, stop all servers, and unmount the volume. */
+/* Stop the address processes of all worktrees, stop all servers, and unmount the volume. */
 int dev_stop_all(const struct dev_project *p) PFS_MUST_USE;
 
 /* --- dev_passfile.c --------------------------------------------------------------------------- */

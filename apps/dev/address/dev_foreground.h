@@ -8,7 +8,7 @@
 
 /* Call `up`, which serves the working directory's address and leaves the project closed. Then copy
  * the logs to standard error until a signal arrives, and stop all that no other worktree uses.
- * Errors: PFS_EBUSY another process does this; PFS_EIO the address or the mount has ended. */
+ * Errors: PFS_EBUSY another process does this; PFS_EIO the address or the mount has exited. */
 int dev_foreground(int (*up)(void *ctx), void *ctx) PFS_MUST_USE;
 
 /* Check that a client of the working directory's address could commit, without writing anything.

@@ -1,7 +1,7 @@
-/* The process behind a worktree's address. It knows little of git and of the volume: when git's
- * files have changed, or a client needs a server, a child finds the route as any command would.
- * Meanwhile the switchboard holds back what clients send. The answer counts only if those files are
- * still as they were before the child began.
+/* The process that serves a worktree's address. It knows little of git and of the volume: when
+ * git's files have changed, or a client needs a server, a child finds the route as any command
+ * would. Meanwhile the switchboard holds back what clients send. The answer counts only if those
+ * files are still as they were before the child began.
  *
  * The child prints "PID BRANCH", with 0 if no server runs, and in a second line the superuser of a
  * server that it has woken; or it fails, and prints why. */

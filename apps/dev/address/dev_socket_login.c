@@ -1,6 +1,7 @@
-/* A worktree's address checks passwords itself, and then logs in by the server's socket. These are
- * the rules that let it. They name each role, since pg_ident.conf has no "all" before Postgres 16.
- * The users in them gain nothing: they are a superuser of the server already, or root. */
+/* Writes the authentication rules that let a worktree's address log in through the server's socket,
+ * after the address has checked the client's password itself. The rules name each role, since
+ * pg_ident.conf has no "all" before Postgres 16. The system users in the rules gain nothing: each
+ * is already a superuser of the server, or root. */
 #include <pwd.h>
 #include <string.h>
 #include <unistd.h>

@@ -1,8 +1,9 @@
-/* Before a command stops a server, the addresses take their sessions off it: only a running server
- * can tell what state a session has.
+/* Evicts sessions from a server before a command stops it. The address processes (dev_address.h)
+ * must detach their sessions first, because only a running server can report a session's state.
  *
- * The command makes a symbolic link with the server's pid, and sends the address SIGURG, which one
- * of an older release ignores. The address removes the link when it is done. */
+ * The command creates a symbolic link with the server's pid, and sends SIGURG to the address's
+ * process; a process of an older release ignores that signal. The process removes the link when it
+ * is done. */
 #ifndef PFS_APPS_DEV_ADDRESS_DEV_VACATE_H
 #define PFS_APPS_DEV_ADDRESS_DEV_VACATE_H
 
@@ -12,7 +13,8 @@
  * session that hasn't left by then gets an error for its next statement. server may be 0. */
 void dev_vacate(const struct dev_project *p, pid_t server);
 
-/* In an address's process: catch the signal; get the server to vacate, or 0; confirm that. */
+/* For an address's process. The first function installs the signal handler. The second returns the
+ * pid of the server whose sessions must be evicted, or 0. The third confirms the eviction. */
 void dev_vacate_listen(void);
 pid_t dev_vacate_asked(const struct dev_project *p);
 void dev_vacate_done(const struct dev_project *p);

@@ -1,5 +1,6 @@
-/* Asks a client for a role's password. Two are right: the one in pg_authid, and one that the caller
- * has derived. The method is MD5 if the first is stored that way, and otherwise SCRAM. */
+/* Asks a client for a role's password. Two passwords are accepted: the one in pg_authid, and one
+ * that the caller has derived. The method is MD5 if the first is stored that way, and otherwise
+ * SCRAM. */
 #ifndef PFS_APPS_DEV_ADDRESS_PASSWORD_CHECK_H
 #define PFS_APPS_DEV_ADDRESS_PASSWORD_CHECK_H
 
@@ -15,12 +16,13 @@ struct pfs_password_check {
     struct pfs_scram scram;
 };
 
-/* Read the role's own password, unless it has expired. Blocks. False: b->error says why. */
+/* Step 1: read the role's own password, unless it has expired. Blocks. False: b->error says why. */
 bool pfs_password_look_up(struct pfs_password_check *p, struct pfs_backend *b,
                           const struct sockaddr_un *server, const char *superuser);
-/* Then derive the other one from the secret, which takes milliseconds. False: OpenSSL failed. */
+/* Step 2: derive the second password from the secret, which takes milliseconds. False: OpenSSL
+ * failed. */
 bool pfs_password_derive(struct pfs_password_check *p, struct pfs_pg_password secret) PFS_MUST_USE;
-/* Then send the request. */
+/* Step 3: send the authentication request to the client. */
 void pfs_password_ask(const struct pfs_password_check *p, struct pfs_pg_end *client);
 
 enum pfs_password_result {

@@ -16,11 +16,11 @@ struct pfs_scram {
 
 /* Take the client's first message. nonce: new for each client. False: the message is invalid. */
 bool pfs_scram_challenge(struct pfs_scram *s, const char *message, const char *nonce) PFS_MUST_USE;
-/* Take its second one. False: it doesn't prove that the client knows the password. */
+/* Check the client's second message. False: it doesn't prove that the client knows the password. */
 bool pfs_scram_check(struct pfs_scram *s, const char *message) PFS_MUST_USE;
 
-/* The verifier of an ASCII password with another one's salt and iterations, so that one challenge
- * suits both. False: `like` isn't a verifier. */
+/* Compute the verifier of an ASCII password with the salt and iteration count of `like`, so that
+ * one challenge works for both verifiers. False: `like` isn't a verifier. */
 bool pfs_scram_verifier_like(const struct pfs_pg_verifier *like, const char *password,
                              struct pfs_pg_verifier *out) PFS_MUST_USE;
 

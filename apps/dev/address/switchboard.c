@@ -1,4 +1,5 @@
-/* The route, the jobs and the event loop. switchboard_impl.h has the stages of a connection. */
+/* The switchboard's route, background jobs and event loop. switchboard_impl.h has the stages of a
+ * connection. */
 #include "apps/dev/address/switchboard.h"
 
 #include <assert.h>

@@ -1,4 +1,5 @@
-/* A session that has a server: what is passed on, and how it leaves. */
+/* Handles a session that is attached to a server: forwards its messages, and detaches it from the
+ * server. */
 #include <unistd.h>
 
 #include "apps/dev/address/switchboard_impl.h"

@@ -1,4 +1,5 @@
-/* A session without a server: how it gets one, or an error in answer to its next request. */
+/* Handles a session that has no server: attaches it to one, or answers its next request with an
+ * error. */
 #include <stdio.h>
 #include <strings.h>
 

@@ -49,7 +49,7 @@ struct pfs_dev_conn {
     struct pfs_switchboard *board;
     enum pfs_dev_conn_stage stage;
     uint64_t deadline_ns; /* to log in, or to leave its server */
-    bool needs_route;     /* it waits for the owner */
+    bool needs_route;     /* it is waiting for the switchboard's owner to set a route */
 
     const struct pfs_dev_conn_job *job; /* NULL: none runs */
     pthread_t thread;
@@ -57,31 +57,32 @@ struct pfs_dev_conn {
     bool job_has_succeeded;
     struct pfs_backend backend; /* the job's connection */
 
-    /* Its login. */
+    /* The client's login. */
     struct pfs_conn_buf startup;
     struct pfs_password_check password;
     struct pfs_path refusal;
     bool is_replication;
-    bool is_admitted; /* it has been told that it is logged in */
-    bool has_retried; /* the owner was asked to let its role in */
+    bool is_admitted; /* the client has been told that it is logged in */
+    /* The server rejected the role, and the owner was asked to update its rules. */
+    bool has_retried;
 
-    /* Its server. The client keeps the first one's key for cancelling. */
+    /* The current server. The client keeps using the cancel key of its first server. */
     struct pfs_switchboard_route route;
     struct sockaddr_un socket;
     struct pfs_conn_buf client_key, server_key;
     struct pfs_conversation conversation;
-    uint64_t observed_bytes; /* of the client's, counted as link.server.sent_bytes is */
+    uint64_t observed_bytes; /* client bytes examined so far, counted like link.server.sent_bytes */
     bool is_leaving;
     bool server_is_stopping;
 
-    /* What it takes to the next one. */
+    /* The state that the session carries over to its next server. */
     struct pfs_session_hints hints;
     struct pfs_session_state state;
     bool is_listening;
-    uint64_t retry_ns; /* when it next asks for a server in order to listen */
+    uint64_t retry_ns; /* when the session next asks for a server, to resume LISTEN */
 
     char error[PFS_PG_REFUSAL_MAX]; /* the answer to its next request; or "" */
-    bool is_skipping;               /* that was sent, and the request's end is still to come */
+    bool is_skipping; /* `error` was sent, and the rest of the request is being discarded */
     struct pfs_pg_framer skipped;
 };
 
@@ -91,34 +92,37 @@ struct pfs_switchboard {
     struct pfs_tls *tls;
     struct pfs_switchboard_route route;
     bool in_doubt;
-    const char
-        *failure; /* while the owner's answer is applied: what those get whom it doesn't help */
+    /* While the owner's answer is being applied: the error message for clients that still have no
+     * server. */
+    const char *failure;
     atomic_bool needs_visit;
     uint64_t sweep_ns;
 };
 
 /* --- switchboard.c ---------------------------------------------------------------------------- */
 
-/* See rule 1. */
+/* Check that the route is still current; see rule 1 in switchboard.h. */
 bool pfs_switchboard_route_holds(struct pfs_switchboard *b);
-/* Set its route and socket, if there is a server for it. Otherwise set needs_route. */
+/* Set c->route and c->socket if a server is available. Otherwise set c->needs_route. */
 bool pfs_dev_conn_find_server(struct pfs_dev_conn *c);
 /* Whether the server on its route still takes connections. */
 bool pfs_dev_conn_server_is_up(const struct pfs_dev_conn *c);
 /* Start a job, which takes over the connection fd unless that is -1. */
 bool pfs_dev_conn_start(struct pfs_dev_conn *c, const struct pfs_dev_conn_job *job, int fd);
-/* Send a last error, and return false. */
+/* Send the client a fatal error, and return false. */
 bool pfs_dev_conn_refuse(struct pfs_dev_conn *c, const char *sqlstate, const char *text);
 
 /* --- switchboard_login.c, switchboard_detached.c and switchboard_attached.c ------------------- */
 
-/* Do what can be done in the stages up to PASSWORD; in DETACHED and LOST; in ATTACHED. */
+/* Advance a connection as far as possible. The first function handles the stages up to PASSWORD,
+ * the second DETACHED and LOST, and the third ATTACHED. */
 bool pfs_dev_conn_step_login(struct pfs_dev_conn *c);
 bool pfs_dev_conn_step_detached(struct pfs_dev_conn *c);
 bool pfs_dev_conn_step_attached(struct pfs_dev_conn *c);
 /* Pass on a server's bytes. */
 bool pfs_dev_conn_relay(struct pfs_dev_conn *c, const unsigned char *bytes, size_t len);
-/* Set the error for a session that couldn't move, or not with all that it had. */
+/* Set c->error for a session that couldn't move to another server, or lost some of its state in the
+ * move. */
 void pfs_dev_conn_note_loss(struct pfs_dev_conn *c, const char *why);
 
 #endif

@@ -1,4 +1,5 @@
-/* A connection until its client has given the password; and requests to cancel a statement. */
+/* Handles a switchboard connection until its client has authenticated. Also handles requests to
+ * cancel a statement. */
 #include <openssl/crypto.h>
 #include <stdio.h>
 

@@ -24,7 +24,7 @@ struct dev_call {
 
 /* Encode the results of a call that has succeeded, for --json. Ownership: the caller's. */
 typedef json_t *dev_encode_fn(const struct dev_call *c);
-/* The one for commands that print a URL. */
+/* The encoder for commands that print a URL. */
 dev_encode_fn dev_encode_url;
 /* An object that has c->affected as its only field. */
 json_t *dev_encode_affected(const struct dev_call *c, const char *field);
@@ -34,7 +34,8 @@ struct dev_verb {
     int (*work)(struct dev_call *c);
     dev_encode_fn *encode;
     int min_operands, max_operands;
-    bool ignores_git; /* unless a name is given, so that it works in a broken repository */
+    /* don't consult git unless a name is given, so as to work in a broken repository. */
+    bool ignores_git;
 };
 int cmd_dev_verb(const struct cmd *cmd, int argc, char **argv);
 /* Close the project, and print the error or the JSON. Returns the exit code. */
@@ -42,13 +43,16 @@ int dev_call_end(struct dev_call *c, char **argv, dev_encode_fn *encode, int err
 
 /* Find c->name's database, create it if it is missing, and start it. */
 int dev_call_start(struct dev_call *c) PFS_MUST_USE;
-/* The same, and print its URL: the worktree's address if that leads to it, and else its own. */
+/* Like dev_call_start(), and print a URL: the worktree's address if that leads to this database, or
+ * else the database's own URL. */
 int dev_call_print_url(struct dev_call *c) PFS_MUST_USE;
-/* Find a started database's point at a time, and give c->db the database and programs of then. */
+/* Find the point in a started database's history at the time `when`. Set c->db's database name and
+ * Postgres programs to those that applied at that time. */
 int dev_call_find_past(struct dev_call *c, const char *when, struct pfs_path *point) PFS_MUST_USE;
-/* Make the open project's import from its files, as `dev init` without arguments does. */
+/* Create the open project's import from its files, as `dev init` without arguments does. */
 int dev_import_described(struct dev_project *p, const struct dev_described *described) PFS_MUST_USE;
-/* Have newer imports keep the names in c->db's URL. */
+/* Remember the database and role in c->db's URL as options for later imports, unless these options
+ * are already set. */
 int dev_call_keep_names(const struct dev_call *c) PFS_MUST_USE;
 
 extern const struct cmd cmd_dev_init, cmd_dev_up, cmd_dev_list, cmd_dev_prune, cmd_dev_delete;

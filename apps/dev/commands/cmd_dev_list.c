@@ -1,4 +1,4 @@
-/* pagefs dev list, delete and prune: what a project has, and getting rid of it. */
+/* pagefs dev list, delete and prune: list and remove a project's databases. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>

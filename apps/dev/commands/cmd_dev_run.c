@@ -1,4 +1,5 @@
-/* pagefs dev run, rehearse, diff, psql, log and undo: other programs, on a developer's database. */
+/* pagefs dev run, rehearse, diff, psql, log and undo: run other programs on a developer's
+ * database. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,5 @@
-/* pagefs dev up: gives the worktree an address that follows git. */
+/* pagefs dev up: gives the worktree a fixed address, which always leads to the database of what git
+ * has checked out. */
 #include <stdlib.h>
 
 #include "apps/cli/server_options.h"

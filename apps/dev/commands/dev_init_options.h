@@ -8,7 +8,7 @@
 /* Add the command line to the remembered options. */
 int dev_options_remember(struct pfs_dev_options *options,
                          const struct cmd_pg_options *o) PFS_MUST_USE;
-/* The reverse. *o then borrows from the options. */
+/* Fill in *o from the remembered options. *o then borrows from them. */
 int dev_options_recall(const struct pfs_dev_options *options,
                        struct cmd_pg_options *o) PFS_MUST_USE;
 /* Whether all options are about servers, and none about how a dump is loaded. */

@@ -1,5 +1,6 @@
-/* Gives a running server the roles, databases and extensions of a description. It adds and alters,
- * never drops, and writes nothing if nothing differs. dev_settings.h does the same for settings. */
+/* Gives a running server the roles, databases and extensions of a description (dev_description.h).
+ * It adds and alters, never drops, and writes nothing if nothing differs. dev_settings.h does the
+ * same for settings. */
 #ifndef PFS_APPS_DEV_CONFIG_DEV_APPLY_H
 #define PFS_APPS_DEV_CONFIG_DEV_APPLY_H
 
@@ -10,22 +11,25 @@ struct pfs_dev_server {
     const struct pfs_pg_cluster *cluster;
     const char *sockets; /* a directory; only the cluster's owner can use the socket */
     unsigned port;
-    /* It has no clients, and its branch is discarded after an error or a crash. Only such a server
-     * gets the databases that begin with a dump or scripts, so none is ever left half loaded. */
+    /* A *draft* server has no clients, and its branch is discarded after an error or a crash.
+     * Databases that are loaded from a dump or scripts are created only on a draft, so none is ever
+     * left half loaded. */
     bool is_draft;
 };
 
-/* Errors name the entry. What was applied before that entry stays. */
+/* Apply the description to the server. An error's message names the entry that failed. Entries that
+ * were applied before it stay in effect. */
 int pfs_dev_apply(const struct pfs_dev_server *server,
                   const struct pfs_dev_description *d) PFS_MUST_USE;
-/* Find out whether it lacks a database that only a draft can get. */
+/* Find out whether the server lacks a database that can only be created on a draft. */
 int pfs_dev_needs_draft(const struct pfs_dev_server *server, const struct pfs_dev_description *d,
                         bool *needs) PFS_MUST_USE;
 
 /* Open a session as the cluster's owner. */
 int pfs_dev_connect(const struct pfs_dev_server *server, const char *database,
                     struct pfs_pg_session **out) PFS_MUST_USE;
-/* Run the statement that a query generates, if it returns one. args: its parameters, up to NULL. */
+/* Run the statement that a query generates, if it returns one. args: the query's parameters,
+ * NULL-terminated. */
 int pfs_dev_run_generated(struct pfs_pg_session *s, const char *query,
                           const char *const *args) PFS_MUST_USE;
 
@@ -36,7 +40,7 @@ int pfs_dev_apply_roles(const struct pfs_dev_server *server, struct pfs_pg_sessi
                         const struct pfs_dev_description *d) PFS_MUST_USE;
 int pfs_dev_apply_memberships(struct pfs_pg_session *s,
                               const struct pfs_dev_description *d) PFS_MUST_USE;
-/* Make a role a member of the one that owns most tables of a database. */
+/* Make a role a member of the role that owns most tables of a database. */
 int pfs_dev_share_tables(const struct pfs_dev_server *server, const char *database,
                          const char *role) PFS_MUST_USE;
 

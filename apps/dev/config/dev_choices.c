@@ -1,4 +1,5 @@
-/* dev.json. Any key may be missing. Release 0.5 wrote only those of the first line.
+/* Reads and writes dev.json. Any key may be missing. Release 0.5 wrote only the keys on the first
+ * line of this list.
  *
  *     secret, bindir, role, database
  *     empty     whether the import was made without a dump

@@ -1,5 +1,6 @@
-/* The choices that suit a branch's data: its programs, and the names in its URL. They are stored in
- * the branch's root, so copies inherit them, and a reset brings those of the new data. */
+/* The configuration that belongs with a branch's data, called its *choices*: which Postgres
+ * programs to run, and the database and role in its URL. The choices are stored in the branch's
+ * root directory, so copies inherit them, and a reset replaces them along with the data. */
 #ifndef PFS_APPS_DEV_CONFIG_DEV_CHOICES_H
 #define PFS_APPS_DEV_CONFIG_DEV_CHOICES_H
 
@@ -23,7 +24,7 @@ struct pfs_dev_options {
 };
 
 enum pfs_dev_source {
-    PFS_DEV_SOURCE_UNRECORDED, /* by release 0.5, which always loaded a dump */
+    PFS_DEV_SOURCE_UNRECORDED, /* written by release 0.5, which always loaded a dump */
     PFS_DEV_SOURCE_DUMP,
     PFS_DEV_SOURCE_EMPTY, /* `dev init` without a dump */
 };
@@ -35,7 +36,7 @@ struct pfs_dev_choices {
     char database[PATH_MAX]; /* in the URL; "": the first login guesses it */
     char role[PATH_MAX];     /* likewise */
     enum pfs_dev_source source;
-    char *conf;       /* the text of the pagefs.conf that the data got last; or NULL */
+    char *conf;       /* the text of the pagefs.conf that was last applied; or NULL */
     bool has_options; /* see pfs_dev_choices_options() */
     struct pfs_dev_options options;
     struct json_t *stored; /* private: the file's content */
@@ -44,9 +45,9 @@ struct pfs_dev_choices {
 /* Read the choices in a branch's root directory. If the file is missing or damaged, *out is zeroed.
  * Release it in any case. Errors: PFS_ENOMEM. */
 int pfs_dev_choices_read(const char *root, struct pfs_dev_choices *out) PFS_MUST_USE;
-/* Store them durably. They must have a secret. */
+/* Store the choices durably. c->secret must be set. */
 int pfs_dev_choices_save(const char *root, const struct pfs_dev_choices *c) PFS_MUST_USE;
-/* Free all that they hold. */
+/* Free the memory that *c owns. */
 void pfs_dev_choices_release(struct pfs_dev_choices *c);
 
 /* Set c->conf to a copy of the text, which may be NULL. Errors: PFS_ENOMEM. */

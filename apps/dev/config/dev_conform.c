@@ -1,4 +1,5 @@
-/* Starts a database's server as its description says, or brings a running one into line. */
+/* Starts a database's server as its description (apps/dev/config/dev_description.h) says, or
+ * applies the description to a running server. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -4,8 +4,9 @@
  *     2. pagefs.conf at the top of the worktree
  *     3. the user's own file, if $PAGEFS_DEV_CONF names one, as it does in the container
  *
- * The worktree's file is about what is checked out. Each branch's choices keep the text that it got
- * last, which takes that place while something else is checked out. */
+ * The worktree's file applies to the database that is checked out. Each branch's choices keep the
+ * text that was last applied to the branch, which is used as source 2 while something else is
+ * checked out. */
 #ifndef PFS_APPS_DEV_CONFIG_DEV_DESCRIBE_H
 #define PFS_APPS_DEV_CONFIG_DEV_DESCRIBE_H
 
@@ -27,7 +28,8 @@ int dev_describe_worktree(const struct dev_project *p, struct dev_described *out
 int dev_describe_branch(struct dev_project *p, const char *branch,
                         const struct pfs_dev_choices *choices, bool trusts,
                         struct dev_described *out) PFS_MUST_USE;
-/* The same with the text that the branch got last, even if it is checked out. */
+/* Like dev_describe_branch(), but always uses the text that was last applied to the branch, even if
+ * the branch is checked out. */
 int dev_describe_applied(const struct dev_project *p, const char *branch,
                          const struct pfs_dev_choices *choices,
                          struct dev_described *out) PFS_MUST_USE;

@@ -1,10 +1,10 @@
-/* What a project's servers are to have: roles, databases, extensions and settings. It is a list of
- * entries, which come from the options of `dev init` and from files in the format of
- * pagefs.conf(5). Where two entries say the same thing, the later one counts.
+/* A *description* is the desired configuration of a project's servers: roles, databases, extensions
+ * and settings. It is a list of entries, which come from the options of `dev init` and from files
+ * in the format of pagefs.conf(5). Where two entries set the same thing, the later one wins.
  *
  * A committed file changes with `git switch`, so it may be a stranger's. Its entries are *trusted*
- * only in a command by which the user applies it, such as `dev up`. Other starts leave out each
- * change through which its author could run a program. */
+ * only in a command by which the user applies it, such as `dev up`. Other commands that start a
+ * server skip each change through which the file's author could run a program. */
 #ifndef PFS_APPS_DEV_CONFIG_DEV_DESCRIPTION_H
 #define PFS_APPS_DEV_CONFIG_DEV_DESCRIPTION_H
 
@@ -19,16 +19,17 @@ enum pfs_dev_key {
     /* The subject is the setting's name, in lower case. */
     PFS_DEV_KEY_SETTING,
     /* The subject is a database. */
-    PFS_DEV_KEY_DATABASE, /* it is to exist */
+    PFS_DEV_KEY_DATABASE, /* the database must exist */
     PFS_DEV_KEY_OWNER,
     PFS_DEV_KEY_LOCALE,
-    PFS_DEV_KEY_EXTENSION, /* one entry for each, and all count */
+    PFS_DEV_KEY_EXTENSION, /* may be repeated; all entries apply */
     PFS_DEV_KEY_DUMP,
-    PFS_DEV_KEY_INIT, /* one entry for each, and all count */
+    PFS_DEV_KEY_INIT, /* may be repeated; all entries apply */
     /* The subject is a role. */
-    PFS_DEV_KEY_ROLE, /* it is to exist. The value: a database whose tables it gets, or "" */
+    /* The role must exist. The value is a database whose tables it may use, or "". */
+    PFS_DEV_KEY_ROLE,
     PFS_DEV_KEY_PASSWORD,
-    PFS_DEV_KEY_MEMBER_OF, /* one entry for each, and all count */
+    PFS_DEV_KEY_MEMBER_OF, /* may be repeated; all entries apply */
     PFS_DEV_KEY_LOGIN,     /* this and the following are "on" or "off" */
     PFS_DEV_KEY_CREATEDB,
     PFS_DEV_KEY_INHERIT,
@@ -43,7 +44,7 @@ struct pfs_dev_entry {
     const char *subject, *value; /* a path is absolute */
     const char *where;           /* for messages: FILE:LINE, or the option */
     bool is_trusted;
-    bool is_option; /* of `dev init` */
+    bool is_option; /* it comes from an option of `dev init` */
     struct pfs_dev_entry *next;
 };
 
@@ -54,7 +55,8 @@ struct pfs_dev_description {
 
 /* Append a copy of an entry and its texts. Errors: PFS_ENOMEM. */
 int pfs_dev_description_add(struct pfs_dev_description *d, struct pfs_dev_entry e) PFS_MUST_USE;
-/* Append what the options of `dev init` mean for the data that has these choices. */
+/* Append the entries that the options of `dev init` imply. data: the choices of the branch to which
+ * they will be applied. */
 int pfs_dev_description_add_options(struct pfs_dev_description *d, const struct pfs_dev_options *o,
                                     const struct pfs_dev_choices *data) PFS_MUST_USE;
 /* Append a file's entries (dev_conf_file.c). text: as base/textfile.h gives it. path: absolute.
@@ -65,10 +67,10 @@ void pfs_dev_description_release(struct pfs_dev_description *d);
 
 /* Whether an entry has this key and subject. subject NULL: any. */
 bool pfs_dev_entry_is(const struct pfs_dev_entry *e, enum pfs_dev_key key, const char *subject);
-/* The last such entry; or NULL. */
+/* The last entry with this key and subject; or NULL. */
 const struct pfs_dev_entry *pfs_dev_described(const struct pfs_dev_description *d,
                                               enum pfs_dev_key key, const char *subject);
-/* Its value; or "". */
+/* The value of the last entry with this key and subject; or "". */
 const char *pfs_dev_described_value(const struct pfs_dev_description *d, enum pfs_dev_key key,
                                     const char *subject);
 /* The first database, which the URL names; or "". */
@@ -86,7 +88,7 @@ enum pfs_dev_setting_kind {
     PFS_DEV_SETTING_NEEDS_TRUST, /* it may name a program, a library or a file, or contain code */
     PFS_DEV_SETTING_RESERVED,    /* where a server listens and has its files is up to pagefs */
 };
-/* name: in lower case. */
+/* Classify a setting. `name` must be in lower case. */
 enum pfs_dev_setting_kind pfs_dev_setting_kind(const char *name, const char *value);
 /* A setting's name as entries have it: Work-Mem becomes work_mem. "" if it isn't a name. */
 struct pfs_path pfs_dev_setting_name(const char *text, size_t len);

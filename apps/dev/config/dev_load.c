@@ -1,6 +1,7 @@
-/* Fills a new database of a draft. Scripts expect what the postgres image gives them: they log in
- * without a password, as a superuser who owns the database. So for the time of the load, the
- * draft's private socket trusts all roles, and the owner is a superuser. */
+/* Loads a dump and scripts into a new database on a draft server (dev_apply.h). Scripts expect the
+ * environment of the postgres container image: they log in without a password, as a superuser who
+ * owns the database. So for the time of the load, the draft's private socket trusts all roles, and
+ * the owner is a superuser. */
 #include <dirent.h>
 #include <errno.h>
 #include <fnmatch.h>

@@ -1,5 +1,5 @@
-/* The roles of a description. An untrusted entry may neither give a role the power to run programs,
- * nor open a role that has it. */
+/* Creates and alters the roles of a description. An untrusted entry may neither give a role the
+ * privilege to run programs, nor give access to a role that has this privilege. */
 #include <string.h>
 
 #include "apps/dev/config/dev_apply.h"

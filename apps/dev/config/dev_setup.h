@@ -1,4 +1,4 @@
-/* Fits a cluster that a dump has just been loaded into to a developer's application. */
+/* Adapts a cluster to a developer's application, after a dump has been loaded into it. */
 #ifndef PFS_APPS_DEV_CONFIG_DEV_SETUP_H
 #define PFS_APPS_DEV_CONFIG_DEV_SETUP_H
 
@@ -10,7 +10,8 @@
     "from pg_class c where oid >= 16384 and relkind in ('r', 'p') and not exists (select from "    \
     "pg_depend where (classid, objid, deptype) = (c.tableoid, c.oid, 'e'))"
 
-/* A query for the role that owns most tables of the session's database, or else that database. */
+/* A query for the role that owns most tables of the session's database, or else for the database's
+ * owner. */
 extern const char pfs_dev_main_role_sql[];
 
 struct pfs_dev_setup {
@@ -20,9 +21,9 @@ struct pfs_dev_setup {
     bool is_described; /* the dump is empty, and the files describe all databases */
 
     /* Results. */
-    bool has_started;      /* the server that loads the dump */
+    bool has_started;      /* the server that loads the dump has started */
     bool has_failed_entry; /* the description couldn't be applied */
-    struct pfs_error why;  /* in that case */
+    struct pfs_error why;  /* the error, if `has_failed_entry` */
     struct pfs_path found; /* the database that the URL is to name */
 };
 
@@ -34,7 +35,8 @@ struct pfs_dev_setup {
  * 4. template1 gets the extensions that only a superuser may create, so that a test database has
  *    them. */
 int pfs_dev_set_up(const struct pfs_pg_import *im, bool is_loaded) PFS_MUST_USE;
-/* Only the last step, for the extensions of the session's database and the role that uses it. */
+/* Run only step 4 above, for the extensions of the session's database. role: the role that uses
+ * this database. */
 int pfs_dev_offer_extensions(struct pfs_pg_session *s, struct pfs_pg_session *template1,
                              const char *role) PFS_MUST_USE;
 

@@ -1,5 +1,5 @@
-/* Which commit a database's code was at, and since when. With this, a git branch can begin with the
- * data that fits its code. Nothing here does I/O. */
+/* Records which git commit a database was used with at each time. With this, a git branch can begin
+ * with the data that fits its code. Nothing here does I/O. */
 #ifndef PFS_APPS_DEV_GIT_COMMIT_LOG_H
 #define PFS_APPS_DEV_GIT_COMMIT_LOG_H
 
@@ -15,11 +15,11 @@ struct pfs_commit_log {
 
 /* Append an entry. Errors: PFS_ENOMEM. */
 int pfs_commit_log_add(struct pfs_commit_log *log, struct pfs_git_move move) PFS_MUST_USE;
-/* Append those of a ref's moves that are new to the log. begin_ns: when the database was made; an
- * empty log begins with the commit of that time. Errors: PFS_ENOMEM. */
+/* Append those of a ref's moves that are new to the log. begin_ns: when the database was created;
+ * an empty log begins with the commit of that time. Errors: PFS_ENOMEM. */
 int pfs_commit_log_catch_up(struct pfs_commit_log *log, const struct pfs_git_moves *moves,
                             uint64_t begin_ns) PFS_MUST_USE;
-/* The commit that it is at now; or "". */
+/* The commit of the newest entry; "" if the log is empty. */
 const char *pfs_commit_log_last(const struct pfs_commit_log *log);
 
 /* How far back a commit is among these ancestors (pfs_git_ancestors()); SIZE_MAX: it isn't one. */

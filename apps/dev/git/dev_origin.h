@@ -1,17 +1,18 @@
-/* Where a new database begins: with data that fits its code. Migration tools bring an older schema
- * forward, but refuse one that has a migration which the code lacks. The *parent* is the database
- * of the git branch that the new one came from (git_origin.h).
+/* Chooses the data with which a new database begins, so that the data fits the checked-out code.
+ * Migration tools upgrade an older schema, but refuse a schema with a migration that the code
+ * lacks. The *parent* is the database of the git branch from which the new git branch was created
+ * (git_origin.h).
  *
- * 1. If the code has all of the parent's commits: the parent's present data.
- * 2. Otherwise its data from when it was last at a commit that the code has (commit_log.h). The
- *    databases that it was made from count, too.
- * 3. If that time has ended with a commit made here, only its part before that commit's migration
- *    counts (early_migration.h).
- * 4. If history has no such state: the import if the parent has added files since, of which one may
- *    be a migration; and else its present data.
+ * 1. If the code has all of the parent's commits, use the parent's present data.
+ * 2. Otherwise use the parent's data from the last period in which it was at a commit that the code
+ *    has (commit_log.h). The databases from which the parent was created are searched, too.
+ * 3. If that period ended with a locally created commit, use only the time before that commit's
+ *    migration was run (early_migration.h).
+ * 4. If history has no such state, and the parent's git branch has since added files, which may be
+ *    migrations, use the import. If it has added none, use the parent's present data.
  *
- * The database of a detached HEAD is the parent if it has been at a nearer commit than any
- * branch's, except in a bisect, where one step must not spoil the next. */
+ * The database of a detached HEAD is the parent if it has been at a nearer commit than any branch's
+ * database, except in a bisect, where one step must not affect the next. */
 #ifndef PFS_APPS_DEV_GIT_DEV_ORIGIN_H
 #define PFS_APPS_DEV_GIT_DEV_ORIGIN_H
 

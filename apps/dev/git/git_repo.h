@@ -1,8 +1,9 @@
 /* Asks git about the working directory's repository, and records there which database a branch has.
  *
  * The record is the variable branch.NAME.pagefs-TOKEN in the repository's configuration. git moves
- * it with a branch that is renamed, and removes it with one that is deleted. So it tells a branch
- * from a later one of the same name. The token keeps apart several projects of one repository. */
+ * it with a branch that is renamed, and removes it with one that is deleted. So the record
+ * distinguishes a branch from a later one of the same name. The token keeps apart several projects
+ * of one repository. */
 #ifndef PFS_APPS_DEV_GIT_GIT_REPO_H
 #define PFS_APPS_DEV_GIT_GIT_REPO_H
 
@@ -12,8 +13,9 @@
 
 struct pfs_git {
     bool found;
-    struct pfs_path common;  /* what all worktrees share; without git, where that would be */
-    struct pfs_path dir;     /* this worktree's own files; the same for the first worktree */
+    /* The directory that all worktrees share; without git, where it would be. */
+    struct pfs_path common;
+    struct pfs_path dir; /* this worktree's git directory; equals `common` in the main worktree */
     struct pfs_path refusal; /* why git can't read the repository that is there; or "" */
 };
 
@@ -27,7 +29,7 @@ int pfs_git_check(const struct pfs_git *git) PFS_MUST_USE;
  * printed, which the caller releases in any case.
  * Errors: PFS_ENOENT its exit status is 1, which means "no"; PFS_EIO, with its message. */
 int pfs_git_ask(const char *const *args, struct pfs_text_list *lines) PFS_MUST_USE;
-/* The same for one line; "" after any failure. */
+/* Run git, and return one line of its output; "" after any failure. */
 struct pfs_path pfs_git_line(const char *const *args);
 
 struct pfs_git_checkout {
@@ -46,7 +48,7 @@ struct pfs_git_branch {
     bool exists;
     char tip[PFS_GIT_COMMIT_BYTES]; /* its commit; or "" */
     uint64_t database;              /* the line_id in its last record; 0: it has none */
-    uint64_t *records;              /* all of them: `git branch -M` and `-C` leave several */
+    uint64_t *records;              /* all its records: `git branch -M` and `-C` leave several */
     size_t n_records;
 };
 
@@ -61,7 +63,7 @@ struct pfs_git_branches {
 int pfs_git_branches_read(const char *token, struct pfs_git_branches *out) PFS_MUST_USE;
 void pfs_git_branches_release(struct pfs_git_branches *b);
 
-/* What is known under a name; or NULL. */
+/* Find the entry with this name; NULL if there is none. */
 struct pfs_git_branch *pfs_git_branch_find(const struct pfs_git_branches *b, const char *name);
 /* Whether a branch of this name exists. */
 bool pfs_git_branch_exists(const struct pfs_git_branches *b, const char *name);
@@ -71,11 +73,12 @@ uint64_t pfs_git_branch_database(const struct pfs_git_branches *b, const char *n
 /* A commit and its latest ancestors, each before its parents. The caller releases them in any case.
  * Errors: PFS_EIO. */
 int pfs_git_ancestors(const char *commit, struct pfs_text_list *out) PFS_MUST_USE;
-/* Whether `to` is known to have the commit `from`. */
+/* Whether the commit `from` is known to be in the history of `to`. */
 bool pfs_git_is_ancestor(const char *from, const char *to);
-/* The lines that differ, with those around them. The caller releases them in any case. */
+/* Get the lines of the diff between two commits, with context. The caller releases them even after
+ * an error. */
 int pfs_git_diff(const char *from, const char *to, struct pfs_text_list *out) PFS_MUST_USE;
-/* Whether `to` may have added files since the two have parted. */
+/* Whether `to` may have added files since it diverged from `from`. */
 bool pfs_git_adds_files(const char *from, const char *to);
 
 /* Record a branch's database. Errors: PFS_EACCES the repository is another user's; PFS_EIO. */

@@ -1,5 +1,6 @@
-/* git changes each of these files by renaming a new one over it. We keep the old one open, so its
- * inode number can't be given out again, and a replaced file always has another one. */
+/* Detects changes to git's files. git changes each of them by renaming a new file over it. We keep
+ * the old file open, so its inode number can't be reused, and a replaced file always has a
+ * different number. */
 #include "apps/dev/git/git_stamp.h"
 
 #include <errno.h>

@@ -1,5 +1,5 @@
-/* Tells with a few system calls that a worktree still has the same thing checked out, and that no
- * branch was renamed or deleted. What has changed, if anything, only git can tell. */
+/* Verifies with a few system calls that a worktree still has the same thing checked out, and that
+ * no branch was renamed or deleted. What has changed, if anything, only git can tell. */
 #ifndef PFS_APPS_DEV_GIT_GIT_STAMP_H
 #define PFS_APPS_DEV_GIT_GIT_STAMP_H
 
@@ -13,8 +13,8 @@
 struct pfs_git_stamp {
     struct pfs_git_stamped {
         struct pfs_path path;
-        struct stat st; /* zeros: it is missing */
-        int fd;         /* open unless it is missing */
+        struct stat st; /* zeroed if the file is missing */
+        int fd;         /* open unless the file is missing */
     } files[PFS_GIT_STAMP_FILES];
 };
 
@@ -22,7 +22,7 @@ struct pfs_git_stamp {
 void pfs_git_stamp_take(struct pfs_git_stamp *s, const struct pfs_git *git);
 /* Whether that state still holds. False if none was noted, or it can't be found out. */
 bool pfs_git_stamp_holds(const struct pfs_git_stamp *s);
-/* Forget it. */
+/* Forget the noted state, and close its files. */
 void pfs_git_stamp_release(struct pfs_git_stamp *s);
 
 #endif

@@ -1,4 +1,5 @@
-/* pagefs follow, cutover and unfollow: a volume beside production. */
+/* pagefs follow, cutover and unfollow: replicate a production Postgres server into a volume, switch
+ * over to the volume, or stop replicating. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,6 +1,7 @@
 -- Takes the source's settings as JSON. Returns the lines of postgresql.conf for those that decide
 -- how applications behave, and the names of the others, which belong to the source's machine or
--- don't work here. A role's own value hides the server's, and a database's is followed anyway.
+-- don't work here. A role's own value hides the server's, and per-database values are replicated
+-- anyway.
 with judged as (
     select name, value, theirs.source, case
         when theirs.source in ('user', 'database user') then false

@@ -1,4 +1,5 @@
--- The follower's side of a cut-over. This follows ledger.sql and table_merge.sql of pg/logical.
+-- The follower's side of a cut-over. This is loaded after ledger.sql and table_merge.sql of
+-- pg/logical.
 
 ---- checks ----------------------------------------------------------------------------------------
 

@@ -1,5 +1,6 @@
-/* A logical follower takes its source's place. docs/design/following.md has the steps, and why no
- * commit is left behind. Findings and progress go to standard error. Threads: as for side.h. */
+/* A cut-over: a logical follower takes its source's place. docs/design/following.md has the steps,
+ * and why no commit is left behind. Findings and progress go to standard error. Threads: as for
+ * side.h. */
 #ifndef PFS_APPS_FOLLOW_CUTOVER_CUTOVER_H
 #define PFS_APPS_FOLLOW_CUTOVER_CUTOVER_H
 
@@ -12,10 +13,10 @@
 struct pfs_cutover_order {
     const char *without;   /* some of PFS_CUTOVER_KINDS, with commas */
     const char *passwords; /* a file with lines ROLE:PASSWORD */
-    const char *branch;    /* a new one that keeps the result of a rehearsal */
-    bool fences;           /* make the source read-only, and end its sessions */
+    const char *branch;    /* a new branch that keeps the result of a rehearsal */
+    bool fences;           /* make the source read-only, and terminate its sessions */
     bool skips_rehearsal;
-    uint64_t wait_ns; /* for the source's clients to leave */
+    uint64_t wait_ns; /* how long to wait for the source's clients to leave */
     uint64_t port;    /* 0: the source's */
     struct pfs_pg_settings settings;
 };
@@ -29,7 +30,8 @@ int pfs_cutover_rehearse(struct pfs_follow *f, const struct pfs_cutover_order *o
 struct pfs_cutover_result {
     struct pfs_pg_cluster cluster;
     struct pfs_pg_server server;
-    uint64_t pause_ms; /* since the source's clients have left; 0: an earlier run saw that */
+    /* Time since the source's clients left; 0: they left during an earlier run. */
+    uint64_t pause_ms;
 };
 /* Take over, or complete a run that was killed. After an error the source is still production,
  * unless f->has_taken_over.
@@ -37,7 +39,7 @@ struct pfs_cutover_result {
 int pfs_cutover_run(struct pfs_follow *f, const struct pfs_cutover_order *o,
                     struct pfs_cutover_result *out) PFS_MUST_USE;
 
-/* Afterwards: check that the source still has nothing that the cut-over lacked.
+/* After a cut-over: check that the source has no changes that the cut-over missed.
  * Errors: PFS_ECHANGED it has, and the message says where; others if that can't be found out. */
 int pfs_cutover_audit(const struct pfs_follow *f) PFS_MUST_USE;
 

@@ -1,5 +1,6 @@
-/* Production's configuration. A follower's own server runs with settings from outside the branch,
- * so the cluster's postgresql.conf is still initdb's. */
+/* Builds the configuration with which the follower runs once it is production. A follower's own
+ * server runs with settings from outside the branch, so the cluster's postgresql.conf is still
+ * initdb's. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>

@@ -13,12 +13,13 @@ struct pfs_cutover {
     struct pfs_pg_cluster cluster; /* the follower's */
     struct pfs_logical_scope scope;
     struct pfs_pg_session *source;
-    struct pfs_pg_session *spare; /* an idle session there, for lifting the fence; or NULL */
-    char *passwords;              /* the user's, as a JSON object by role */
-    json_t *told;                 /* its keys: the findings that were printed */
-    unsigned n_missing;           /* those of them that forbid the cut-over */
-    uint64_t quiet_ms;            /* when the source's clients were gone; or 0 */
-    uint64_t audited_ms;          /* when the source was found unchanged */
+    /* An idle session on the source, for lifting the fence; or NULL. */
+    struct pfs_pg_session *spare;
+    char *passwords;     /* the user's, as a JSON object by role */
+    json_t *told;        /* its keys: the findings that were printed */
+    unsigned n_missing;  /* the number of findings that forbid the cut-over */
+    uint64_t quiet_ms;   /* when the source's clients were gone; or 0 */
+    uint64_t audited_ms; /* when the source was found unchanged */
 };
 
 /* --- cutover_checks.c ------------------------------------------------------------------------- */
@@ -31,20 +32,21 @@ void pfs_cutover_release(struct pfs_cutover *c);
 int pfs_cutover_connect(const struct pfs_cutover *c, const char *dir,
                         struct pfs_pg_session **out) PFS_MUST_USE;
 /* Print the findings in a session's result, whose rows are KIND and TEXT. A finding of the kind
- * "note" is a warning. Any other counts as missing, unless the user does without its kind. */
+ * "note" is a warning. Any other counts as missing, unless the user has listed its kind in
+ * order->without. */
 void pfs_cutover_tell(struct pfs_cutover *c, const struct pfs_pg_session *s);
 /* Print the findings about the source, and the follower's gaps. is_final: also the gaps that
  * catching up would close. */
 int pfs_cutover_survey(struct pfs_cutover *c, struct pfs_pg_session *local,
                        bool is_final) PFS_MUST_USE;
-/* Errors: PFS_ENOENT something counts as missing. */
+/* Fail if any finding forbids the cut-over. Errors: PFS_ENOENT something counts as missing. */
 int pfs_cutover_verdict(const struct pfs_cutover *c) PFS_MUST_USE;
 
 /* --- cutover_config.c ------------------------------------------------------------------------- */
 
 /* Write production.conf from the source's settings and the user's, and check it. */
 int pfs_cutover_draft_config(struct pfs_cutover *c, struct pfs_pg_session *local) PFS_MUST_USE;
-/* Append it to the configuration of the follower or a copy. */
+/* Append production.conf to the configuration of the follower or a copy. */
 int pfs_cutover_install_config(const struct pfs_follow *f,
                                const struct pfs_pg_cluster *to) PFS_MUST_USE;
 
@@ -59,9 +61,9 @@ int pfs_cutover_try(struct pfs_cutover *c, uint64_t *copy_ms) PFS_MUST_USE;
 int pfs_cutover_await_clients(struct pfs_cutover *c) PFS_MUST_USE;
 /* Check that the role could fence the source. Errors: PFS_EACCES. */
 int pfs_cutover_check_fence(const struct pfs_cutover *c) PFS_MUST_USE;
-/* Make that database read-only, and end its sessions. */
+/* Make the source's database read-only, and terminate its sessions. */
 int pfs_cutover_fence(struct pfs_cutover *c) PFS_MUST_USE;
-/* Reverse that, if this run or an earlier one has done it. */
+/* Make the source writable again, if this run or an earlier one has fenced it. */
 int pfs_cutover_unfence(struct pfs_cutover *c) PFS_MUST_USE;
 
 /* --- unstreamed.c ----------------------------------------------------------------------------- */

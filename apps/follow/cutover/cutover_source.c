@@ -1,4 +1,4 @@
-/* Brings the source to rest, and proves that it has stayed so. */
+/* Quiesces the source for a cut-over, and verifies that it hasn't changed since. */
 #include <poll.h>
 #include <string.h>
 
@@ -122,8 +122,9 @@ int pfs_cutover_fence(struct pfs_cutover *c)
                    "unnest(setconfig) setting where datname = current_database() and setrole = 0 "
                    "and setting ~* '^default_transaction_read_only=(on|t|y|1)'");
 
-    /* The cut-over may fail because the source takes no more connections. One that is already at
-     * its limit has room again once its clients are ended. */
+    /* The cut-over may fail because the source takes no more connections. So open a spare session
+     * now. A source that is already at its limit accepts connections again once its clients are
+     * terminated. */
     if (!err && pfs_follow_connect(c->f, &c->spare))
         pfs_pg_sql_close(&c->spare);
     /* If the user has made it read-only, that isn't ours to reverse. */

@@ -1,5 +1,5 @@
 -- The tables that the source has changed in commits after pagefs.position, apart from those that
--- aren't followed. Peeking leaves the slot where it is. This follows scope.sql.
+-- aren't followed. Peeking leaves the slot where it is. This is appended to scope.sql.
 , slot as (
     select name, exists (select from pg_replication_slots
                          where slot_name = name and plugin = 'pgoutput') as has_publication

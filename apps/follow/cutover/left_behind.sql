@@ -1,5 +1,5 @@
--- What the source has and a cut-over can't bring over, as findings (cutover_impl.h). This follows
--- scope.sql, and any role may run it.
+-- What the source has and a cut-over can't bring over, as findings (cutover_impl.h). This is
+-- appended to scope.sql, and any role may run it.
 , this_database as (select oid from pg_database where datname = current_database()),
 our_superuser as (select * from pg_roles where rolname = current_setting('pagefs.superuser')),
 settings as (

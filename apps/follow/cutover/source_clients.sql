@@ -1,6 +1,6 @@
 -- The sessions that could write to the source's database, for the query that follows. A role sees
--- only a few columns of other roles' sessions. If ours isn't a superuser, then superusers are the
--- provider's, whose sessions count only while they write.
+-- only a few columns of other roles' sessions. If our role isn't a superuser, then superusers
+-- belong to the hosting provider, whose sessions count only while they write.
 with clients as (
     select pid, backend_xid is not null as is_writing,
            format('process %s of %I%s', pid, usename,

@@ -1,6 +1,6 @@
-/* What logical decoding leaves out, in parts. Each part is a query that must give the same rows on
- * both servers. So one definition finds what differs, checks the copy, and later shows whether the
- * source has changed. */
+/* Copies and verifies the data that logical decoding leaves out, divided into parts. Each part is a
+ * query that must give the same rows on both servers. So one definition finds what differs, checks
+ * the copy, and later shows whether the source has changed. */
 #include <string.h>
 
 #include "apps/follow/cutover/cutover_impl.h"

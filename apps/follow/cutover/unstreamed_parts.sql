@@ -1,6 +1,6 @@
 -- The source's relations whose changes aren't in the stream. Each row has a name for people, a
 -- query, and for a table or view its columns. Sequences are read a few at a time, since each needs
--- a lock. This follows scope.sql.
+-- a lock. This is appended to scope.sql.
 , unpublished as (
     select r.oid from relations r, pg_publication p
     where pubname = current_setting('pagefs.follower')

@@ -37,7 +37,7 @@ struct cmd_db_fields {
         CMD_ROW("superuser", 'S', NULL, "make the role a superuser, if your token allows that",    \
                 .flag = &(f)->superuser)
 
-/* Make the request for an operation. Ownership: the caller releases *request, also after an error.
+/* Build the request for an operation. Ownership: the caller releases *request, also after an error.
  * Errors: PFS_EINVAL; a file can't be read. */
 int cmd_db_request(const char *op, const struct cmd_db_fields *fields,
                    json_t **request) PFS_MUST_USE;

@@ -1,5 +1,6 @@
-/* pagefs db run and db rehearse: a database for one command. It has an expiry, which is renewed
- * while the command runs, so that it also goes if this process is killed or its machine is lost. */
+/* pagefs db run and db rehearse: create a database for the duration of one command. The database
+ * has an expiry time, which is renewed while the command runs, so that it is deleted even if this
+ * process is killed or its machine is lost. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>

@@ -8,15 +8,15 @@
 
 #include "base/err.h"
 
-/* What --help says of it. */
+/* The text about these variables for --help. */
 #define CMD_GATEWAY_HELP                                                                           \
     "PAGEFS_URL names the gateway and the volume, as in https://db.example.org/shop, and\n"        \
     "PAGEFS_TOKEN has your token. If the system doesn't trust the gateway's certificate, set\n"    \
     "PAGEFS_CA to its authority's certificate: a file, or the text.\n"
 
 /* Send a request, whose field "op" names the operation. If the answer is lost, or the gateway is
- * away or asks for a pause, the request is repeated for a while, under a key by which the gateway
- * carries it out only once. Setting *cancel, which may be NULL, ends the wait.
+ * unavailable or asks for a pause, the request is repeated for a while, with an Idempotency-Key, so
+ * that the gateway carries it out only once. Setting *cancel, which may be NULL, ends the wait.
  * Ownership: the caller releases *reply, which is NULL after an error.
  * Errors: the operation's; PFS_EINVAL the environment is wrong; PFS_EIO; PFS_ECANCELED. */
 int cmd_gateway_ask(const json_t *request, const atomic_bool *cancel, json_t **reply) PFS_MUST_USE;

@@ -4,7 +4,7 @@
 
 #include "apps/gateway/database/database_impl.h"
 
-#define PFS_DB_NAME_MAX 200 /* leaves room for the name of an earlier branch */
+#define PFS_DB_NAME_MAX 200 /* short enough that the longer name of an earlier branch still fits */
 
 /* An operation on one database. */
 struct pfs_db_call {
@@ -14,24 +14,27 @@ struct pfs_db_call {
     struct pfs_db *db;
     struct pfs_db_view view;
     enum pfs_db_intent intent;
-    bool is_missing;      /* or outside the subtree */
-    struct pfs_path role; /* of the source, for the URL; "": the database's own */
+    bool is_missing;      /* the database doesn't exist, or is outside the caller's subtree */
+    struct pfs_path role; /* a role of the source, to use in the URL; "": the database's own role */
     struct pfs_path warning;
 };
 
 /* Begin a call, which holds nothing yet. */
 struct pfs_db_call pfs_db_call_begin(const struct pfs_db_caller *caller, const json_t *request,
                                      enum pfs_db_intent intent);
-/* Put its database back. Returns the error for the client. */
+/* Finish the call, and release its database. Returns the error for the client. */
 int pfs_db_call_end(struct pfs_db_call *c, int err) PFS_MUST_USE;
 
-/* Hold its database, which has a branch and a record, or is a replica set, or is new. */
+/* Hold the call's database (rule 1 in database_impl.h). The database then either has a branch and a
+ * record, or is a replica set, or is new. */
 int pfs_db_call_hold(struct pfs_databases *d, struct pfs_db_call *c) PFS_MUST_USE;
-/* Hold one that exists, and that the caller may change. A URL lets it write, so that counts. */
+/* Hold the call's database, which must exist, and which the caller must be allowed to change.
+ * Getting a URL counts as a change, since a URL allows writes. */
 int pfs_db_call_hold_own(struct pfs_databases *d, struct pfs_db_call *c) PFS_MUST_USE;
-/* The same, unless it is a replica set, which has no data and no password of its own. */
+/* Like pfs_db_call_hold_own(), but refuses a replica set, which has no data and no password of its
+ * own. */
 int pfs_db_call_hold_copy(struct pfs_databases *d, struct pfs_db_call *c) PFS_MUST_USE;
-/* Whether it holds a replica set. */
+/* Whether the call's database is a replica set. */
 bool pfs_db_call_has_set(const struct pfs_db_call *c);
 
 /* Check that the caller may see, or change, the database's branch. entry may be NULL. */

@@ -1,5 +1,5 @@
-/* Compares a database's schema with the one that it began with. Both are dumped from temporary
- * copies: these have the same role, no secrets of the original, and no client that holds a lock. */
+/* Compares a database's schema with its initial schema. Both are dumped from temporary copies:
+ * these have the same role, no secrets of the original, and no client that holds a lock. */
 #include <errno.h>
 #include <signal.h>
 #include <stdlib.h>

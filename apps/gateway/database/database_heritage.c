@@ -1,6 +1,8 @@
-/* Scopes confine tokens (fs/api/scope.h). These checks also keep a caller who may see everything
- * from handing out by mistake what a mask was to hide, by a new URL or by one that others have
- * already. They rest on ids and LSNs, which never change their meaning. */
+/* Checks a database's ancestors, so that data which a mask should hide isn't exposed.
+ *
+ * Scopes already confine tokens (fs/api/scope.h). These checks also keep an unrestricted caller
+ * from exposing unmasked data by mistake, through a new URL or through a URL that others already
+ * have. They rely on branch ids and LSNs, which never change their meaning. */
 #include <string.h>
 
 #include "apps/gateway/database/database_impl.h"

@@ -1,19 +1,22 @@
 /* What the parts of databases.h share.
  *
- * 1. One thread at a time *holds* a database. Only it changes the record, the branch or the server.
- * 2. Clients get in only while the record says "ready". That is saved last, and withdrawn first. So
- *    a create that is interrupted leaves a database that admits nobody, and is done again from the
- *    start by the next create or reset.
+ * 1. One thread at a time *holds* a database. Only the holder changes the record, the branch or the
+ *    server.
+ * 2. Clients get in only while the record says "ready". That stage is set as the last step of a
+ *    change, and cleared as the first. So a create that is interrupted leaves a database that
+ *    admits nobody, and is done again from the start by the next create or reset.
  * 3. Before a branch is used, it is looked up, and compared with the record by uuid and id. If the
  *    name has passed to another branch, the database is gone, and that branch is left alone.
- * 4. A mask's floor is closed before its branch can be reached, and opened only after the masked
+ * 4. A masked branch's *floor* is the first LSN at which its data is masked. The floor is closed
+ *    (PFS_SCOPE_CLOSED) before the branch can be reached, and gets its LSN only after the masked
  *    server has been stopped and its files are durable.
  * 5. A *temporary* database serves one call, which holds it throughout. It has no clients and isn't
  *    listed. The watcher removes one that is left over.
- * 6. While a call works on a temporary database, it *lends* the real one: others may wake and use
- *    that, but wait if they want to change its data, its passwords or its branch.
+ * 6. While a call works on a temporary database, it *lends* the real one: other threads may wake
+ *    and use the real database, but wait if they want to change its data, its passwords or its
+ *    branch.
  * 7. The volume knows which databases are masked, and lets only a gateway replace them.
- * 8. The only server of a read-only database that is ever admitted is one that was started
+ * 8. A read-only database's server is *admitted* (opened to clients) only if it was started with
  *    PFS_DB_TO_SERVE. Settings change only while no server runs. */
 #ifndef PFS_APPS_GATEWAY_DATABASE_DATABASE_IMPL_H
 #define PFS_APPS_GATEWAY_DATABASE_DATABASE_IMPL_H
@@ -31,7 +34,7 @@
 #include "pg/copy/temp_life.h"
 #include "pg/roles/database_role.h"
 
-#define PFS_DB_ROLE_PREFIX "pagefs_" /* and 20 hexadecimal digits */
+#define PFS_DB_ROLE_PREFIX "pagefs_" /* followed by 20 hexadecimal digits */
 #define PFS_DB_ROLE_BYTES  28
 #define PFS_DB_PORT        "5432" /* only a part of the socket's name */
 #define PFS_DB_CLOSE_TRIES 100    /* the kernel tells a mount only later that files were closed */
@@ -49,25 +52,27 @@ struct pfs_db {
     pid_t pid;
     int pidfd;          /* -1: no process */
     uint64_t failed_ns; /* monotonic: when waking it for a client has last failed */
-    int failed_err;     /* 0: a server has run since */
+    int failed_err;     /* the error of that failure; 0: a server has run since */
     char failure[1024];
     uint64_t buffer_bytes; /* its server's part of the spare buffers */
 
-    /* Only for the holder: those that it had before the change that is under way; or NULL. */
+    /* Only for the holder: the database's settings before the change that is under way; or NULL. */
     const struct pfs_db_settings *old_settings;
 
     /* Guarded by mu. */
     bool held;
-    const char *holder;             /* the name of its token; or NULL */
-    bool interrupted;               /* its holder is to stop waiting for a server */
-    struct pfs_db *temp, *origin;   /* link a database and the temporary one that is made for it */
-    struct pfs_db_replica_set *set; /* of a replica set that is awake (replica_set.h) */
-    struct pfs_db_replica *replica; /* of a temporary database that is one of those replicas */
+    const char *holder;           /* the name of the holder's token; or NULL */
+    bool interrupted;             /* its holder is to stop waiting for a server */
+    struct pfs_db *temp, *origin; /* link a database and the temporary one that is made for it */
+    /* Only if this is a replica set that is awake (replica_set.h). */
+    struct pfs_db_replica_set *set;
+    /* Only if this is a temporary database that serves as a replica. */
+    struct pfs_db_replica *replica;
     TAILQ_ENTRY(pfs_db) in_queue;
     unsigned routes, clients;
     uint64_t turned_away_ns;      /* monotonic: when a route last ended without a login; or 0 */
     uint64_t used_ns, checked_ns; /* monotonic: its last use, and check; 0: check it at once */
-    bool is_guarded;              /* at the last look, its volume knew that it is masked */
+    bool is_guarded;              /* at the last check, its volume had it recorded as masked */
 };
 
 struct pfs_databases {
@@ -77,11 +82,11 @@ struct pfs_databases {
     pthread_t watcher;
 
     pthread_mutex_t mu;     /* never held while waiting for a file, a volume or a server */
-    pthread_cond_t changed; /* a database was put back, a server has ended, or `canceled` is set */
+    pthread_cond_t changed; /* a database was released, a server has exited, or `canceled` is set */
     struct pfs_db **dbs;
     size_t n;
-    TAILQ_HEAD(pfs_db_queue, pfs_db) queue; /* those that wait for a place for their server */
-    struct pfs_db_source *sources;          /* of templates */
+    TAILQ_HEAD(pfs_db_queue, pfs_db) queue; /* databases that are waiting for a server slot */
+    struct pfs_db_source *sources;          /* the source branches of templates */
     unsigned servers, waiting, jobs;
     uint64_t spare_buffer_bytes; /* for long recoveries; a server keeps its part until it stops */
     bool canceled;
@@ -98,23 +103,24 @@ struct pfs_db_view {
 /* --- database_table.c ------------------------------------------------------------------------- */
 
 enum pfs_db_intent {
-    PFS_DB_TO_USE, /* it may be lent */
+    PFS_DB_TO_USE, /* the caller accepts a database that is lent (rule 6) */
     PFS_DB_TO_CHANGE,
-    PFS_DB_TO_END,     /* a mask, or a wait for a server, is made to fail */
+    PFS_DB_TO_END,     /* interrupt the holder if it is masking, or waiting for a server */
     PFS_DB_TO_END_OWN, /* the same, if the holder is a call of the same token */
 };
 
-/* Hold a database, after waiting for its holder. If there is none, *out is a new one without a
- * record. who: the token's name, which is borrowed; or NULL. Errors: PFS_ECANCELED. */
+/* Hold a database, after waiting for its holder. If the database doesn't exist, *out is a new one
+ * without a record. who: the token's name, which is borrowed; or NULL. Errors: PFS_ECANCELED. */
 int pfs_db_take(struct pfs_databases *d, const char *uuid, const char *branch,
                 enum pfs_db_intent intent, const char *who, struct pfs_db **out) PFS_MUST_USE;
-/* End that. db may be NULL. */
+/* Release a database that the caller holds. db may be NULL. */
 void pfs_db_put(struct pfs_db *db);
 /* Hold a new temporary database. origin, which the caller holds, may be NULL. */
 int pfs_db_take_temp(struct pfs_databases *d, const char *uuid, struct pfs_db *origin,
                      struct pfs_db **out) PFS_MUST_USE;
-/* Lend that origin, and hold it again. The temporary one must have no server by then: the origin's
- * holder may be waiting for its place. */
+/* Lend the origin of a temporary database to other threads (rule 6), and hold it again. Before
+ * pfs_db_reclaim(), the temporary database's server must be stopped: the origin's current holder
+ * may be waiting for that server's slot. */
 void pfs_db_lend(struct pfs_db *db);
 void pfs_db_reclaim(struct pfs_db *db);
 /* Check that the gateway isn't stopping. Errors: PFS_ECANCELED. */
@@ -130,7 +136,8 @@ int pfs_db_delegate(struct pfs_db *db, void (*job)(struct pfs_db *db)) PFS_MUST_
 
 /* --- database_store.c ------------------------------------------------------------------------- */
 
-/* Read or make the secret; pass each record to `add`, which takes it. */
+/* Read or create the gateway's secret, and pass each stored record to `add`, which takes ownership
+ * of it. */
 int pfs_db_records_load(struct pfs_databases *d,
                         int (*add)(struct pfs_databases *d, const char *role,
                                    struct pfs_db_record *record)) PFS_MUST_USE;
@@ -144,11 +151,12 @@ int pfs_db_save_expiry(struct pfs_db *db, uint64_t expires_ns) PFS_MUST_USE;
 int pfs_db_save_stage(struct pfs_db *db, enum pfs_db_stage stage, const char *error) PFS_MUST_USE;
 /* Remove the record. */
 int pfs_db_erase(struct pfs_db *db) PFS_MUST_USE;
-/* Whether it has a record, and isn't gone. */
+/* Whether the database has a record whose stage isn't PFS_DB_GONE. */
 bool pfs_db_exists(const struct pfs_db *db);
-/* Set the message `why`, which an earlier failure had, with its lines. Returns err. */
+/* Set the thread's error message to `why`, the message of an earlier failure, which may have
+ * several lines. Returns err. */
 int pfs_db_fail_again(int err, struct pfs_path why);
-/* Make a name for a role. */
+/* Generate a random name for a login role. */
 int pfs_db_new_role(char role[PFS_DB_ROLE_BYTES]) PFS_MUST_USE;
 /* For the holder: the name of its role in the cluster; that role's password, and the key of its
  * mask, or "" if these can't be computed. */
@@ -159,33 +167,37 @@ struct pfs_path pfs_db_mask_key(const struct pfs_db *db);
 struct pfs_path pfs_db_url(const struct pfs_db *db, const char *host, const char *role,
                            const char *password, const char *database);
 
-/* --- database_branch.c: from the fifth on, for the holder ------------------------------------- */
+/* --- database_branch.c: from pfs_db_is_masked() on, for the holder ---------------------------- */
 
-/* Send a request, which is taken, within a caller's scope. reply may be NULL. */
+/* Send a request to the volume, within the caller's scope. Takes ownership of `request`. reply may
+ * be NULL. */
 int pfs_db_ask(const struct pfs_db_caller *caller, json_t *request, json_t **reply) PFS_MUST_USE;
 /* The answer of branch.lineage for a name. */
 int pfs_db_lineage(const char *volume, const char *branch, bool head, json_t **out) PFS_MUST_USE;
 /* The branch's id in such an answer; 0: there is none. */
 uint32_t pfs_db_id_in(const json_t *answer);
-/* That of its parent. */
+/* The id of the branch's parent in an answer of branch.lineage. */
 uint32_t pfs_db_parent_in(const json_t *answer);
 /* Whether it is a real database that has a mask, or descends from a masked state. For the holder,
  * or under mu. */
 bool pfs_db_is_masked(const struct pfs_db *db);
-/* If it is masked, have the volume record that (rule 7). Each look does this, so a failure is only
- * logged. */
+/* If the database is masked, have the volume record that (rule 7). Each pfs_db_look() tries this
+ * again, so a failure is only logged. */
 void pfs_db_guard(struct pfs_db *db, struct pfs_db_view *view);
-/* Look up its branch. If it has none any more, its server is ended and it is forgotten. */
+/* Look up the database's branch. If the branch is gone, stop the server and forget the database. */
 int pfs_db_look(struct pfs_db *db, struct pfs_db_view *view) PFS_MUST_USE;
-/* The same for one that has had a branch. Errors: also PFS_ESTALE it has none. */
+/* The same, for a database that is known to have had a branch. Errors: also PFS_ESTALE the branch
+ * is gone. */
 int pfs_db_look_again(struct pfs_db *db, struct pfs_db_view *view) PFS_MUST_USE;
 /* Give its branch the expiry time of its record. */
 int pfs_db_apply_expiry(const struct pfs_db *db, const struct pfs_db_view *view) PFS_MUST_USE;
-/* Where its volume is. */
+/* Find the location of the database's volume. */
 int pfs_db_find_volume(struct pfs_db *db, struct pfs_path *volume) PFS_MUST_USE;
-/* Erase its record, or keep only its floors. */
+/* Stop the database's server, and erase its record. If masked branches of the database still exist,
+ * the record is kept as PFS_DB_GONE, for their floors. */
 int pfs_db_forget(struct pfs_db *db, const char *volume) PFS_MUST_USE;
-/* Give r those of the database's floors whose branches exist, with room for one more.
+/* Set r->floors to the database's floors whose branches still exist, with capacity for one more
+ * entry.
  * Ownership: the caller frees r->floors, also after an error. */
 int pfs_db_floors(const struct pfs_db *db, const char *volume,
                   struct pfs_db_record *r) PFS_MUST_USE;
@@ -198,31 +210,33 @@ enum pfs_db_purpose {
     PFS_DB_TO_SERVE,
     PFS_DB_TO_PREPARE, /* until it is admitted, superusers get in without a password */
     PFS_DB_TO_RECOVER, /* the same, without lazy redo */
-    PFS_DB_TO_MASK,    /* as that, and autovacuum is off */
-    PFS_DB_TO_READ,    /* as a standby: what PFS_DB_TO_SERVE comes to in a read-only database */
+    PFS_DB_TO_MASK,    /* like PFS_DB_TO_RECOVER, with autovacuum off */
+    PFS_DB_TO_READ,    /* as a standby; replaces PFS_DB_TO_SERVE in a read-only database */
 };
 
-/* How long to wait for a place. */
+/* How long to wait for a server slot. */
 enum pfs_db_patience {
     PFS_DB_AT_ONCE,
     PFS_DB_IN_TURN,      /* up to config.wait_ns */
     PFS_DB_WHILE_ROUTED, /* the same, as long as a client waits */
 };
 
-/* Get a place for a new server: that of its present one, which is stopped; a free one; or that of a
- * server without clients. It is then STARTING, and must be admitted or stopped. Errors:
- * PFS_EAGAIN; PFS_EBUSY it was interrupted; PFS_ECANCELED. */
+/* Reserve a slot for a new server: the slot of the database's present server, which is stopped; a
+ * free slot; or the slot of a server without clients. The database's server is then STARTING, and
+ * must be admitted or stopped.
+ * Errors: PFS_EAGAIN; PFS_EBUSY the wait was interrupted; PFS_ECANCELED. */
 int pfs_db_server_reserve(struct pfs_db *db, enum pfs_db_patience patience) PFS_MUST_USE;
-/* Stop one's server, and reserve its place for the other. Both are held, and may be the same. */
+/* Stop the server of `from`, and reserve its slot for `to`. The caller holds both databases, which
+ * may be the same. */
 void pfs_db_server_pass(struct pfs_db *from, struct pfs_db *to);
-/* Start it there, and wait until it is ready.
- * Errors: PFS_EBUSY another runs there; PFS_EPERM; PFS_EIO. */
+/* Start the database's server in its reserved slot, and wait until it is ready.
+ * Errors: PFS_EBUSY another server runs on the branch; PFS_EPERM; PFS_EIO. */
 int pfs_db_server_start(struct pfs_db *db, const struct pfs_db_view *view,
                         enum pfs_db_purpose purpose, struct pfs_pg_cluster *c) PFS_MUST_USE;
 /* Let the gateway into a running server as a superuser, until it is admitted again. */
 int pfs_db_server_enter(struct pfs_db *db, const struct pfs_db_view *view,
                         struct pfs_pg_cluster *c) PFS_MUST_USE;
-/* Let its roles in, and nobody else. */
+/* Admit the server: let the database's roles log in, and nobody else. */
 int pfs_db_server_admit(struct pfs_db *db) PFS_MUST_USE;
 /* Reserve, start and admit the server of a database that is ready, unless it runs.
  * Errors: also PFS_ENOENT it has expired. */
@@ -232,14 +246,17 @@ int pfs_db_server_wake(struct pfs_db *db, const struct pfs_db_view *view,
  * keeps the old ones. Errors: also PFS_EBUSY it would lose the rows of unlogged tables. */
 int pfs_db_server_configure(struct pfs_db *db, const struct pfs_db_view *view,
                             const struct pfs_db_settings *settings) PFS_MUST_USE;
-/* Admit clients once a server has done the preparing. A read-only database gets a new one. */
+/* Admit clients after the database has been prepared. A read-only database's server is restarted
+ * first. */
 int pfs_db_server_open(struct pfs_db *db, const struct pfs_db_view *view) PFS_MUST_USE;
-/* End it, if it runs, by SIGINT or SIGQUIT, and by stronger signals if it doesn't obey. The
- * thread's error message stays as it is. */
+/* Stop the database's server, if it runs, by SIGINT or SIGQUIT, and by stronger signals if it
+ * doesn't obey. The thread's error message stays as it is. */
 void pfs_db_server_stop(struct pfs_db *db, int signal);
-/* Go on with the server of an earlier gateway, or end it if it wasn't admitted. */
+/* Take over a server that an earlier gateway process left running, or stop it if it wasn't
+ * admitted. */
 void pfs_db_server_adopt(struct pfs_db *db);
-/* For the holder, or under mu: send it a signal; whether its process has ended. */
+/* Send the server a signal; check whether its process has exited. The caller holds the database or
+ * `mu`. */
 void pfs_db_server_signal(const struct pfs_db *db, int signal);
 bool pfs_db_server_has_ended(const struct pfs_db *db);
 /* The directory of its socket, and the socket. Threads: any. */
@@ -249,11 +266,12 @@ struct pfs_path pfs_db_socket(const struct pfs_db *db);
 /* --- database_read_only.c --------------------------------------------------------------------- */
 
 /* Whether the cluster was shut down cleanly, with a wal_level that standbys accept. After a crash,
- * one might wait for ever for a record that tells it which transactions are running. */
+ * a standby might wait for ever for a record that tells it which transactions are running. */
 bool pfs_db_can_stand_by(const struct pfs_pg_cluster *c);
 /* Add what a primary needs so that a standby can start after it. */
 int pfs_db_allow_standby(const struct pfs_pg_cluster *c, struct pfs_pg_settings *s) PFS_MUST_USE;
-/* Make the server that is about to start a standby; check that the running one is. */
+/* Configure the server that is about to start as a standby; check that the running server is a
+ * standby. */
 int pfs_db_stand_by(const struct pfs_pg_cluster *c, struct pfs_pg_settings *s) PFS_MUST_USE;
 int pfs_db_check_standby(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 /* Check that a recovery would lose no rows. Errors: PFS_EBUSY. */
@@ -266,21 +284,22 @@ void *pfs_db_watch(void *databases);
 
 /* --- database_build.c: for the holder --------------------------------------------------------- */
 
-/* What a database is to be. */
+/* The specification from which a database is built. */
 struct pfs_db_plan {
-    const char *from;     /* what a reset goes to by default */
-    const char *point;    /* the state that it gets now; both are encoded */
+    const char *from;     /* the default point for a reset */
+    const char *point;    /* the state that it gets now; like `from`, encoded by pfs_db_encode() */
     const char *script;   /* or NULL */
     const char *database; /* or NULL */
     bool superuser;
     uint64_t expires_ns;
-    const char *columns; /* that the mask was written for (mask.h); NULL: the mask is new */
-    const char *roles;   /* as in a record; or NULL */
-    uint64_t rotations;  /* the same */
+    /* The columns that the mask was written for (mask.h); NULL: the mask is new. */
+    const char *columns;
+    const char *roles;                    /* as in struct pfs_db_record; or NULL */
+    uint64_t rotations;                   /* as in struct pfs_db_record */
     const struct pfs_db_template *shared; /* the template that the point must be on; or NULL */
     struct pfs_db_settings settings;      /* of a new database; a reset keeps the record's */
     bool is_template;
-    bool recovers; /* all of it, before it admits clients */
+    bool recovers; /* finish all of recovery before admitting clients */
 };
 
 /* A recovered state of a branch, with a role; see database_template.c. */
@@ -288,29 +307,30 @@ struct pfs_db_template {
     char branch[PFS_REF_NAME_MAX + 1];
     uint32_t id, source_id; /* 0: there is none */
     pfs_lsn lsn;
-    uint64_t taken_ns; /* monotonic: it has all that its source had then */
+    uint64_t taken_ns; /* monotonic; the template has all of its source's data up to this time */
     bool was_behind;   /* the volume's follower had stopped or lagged then */
-    bool may_bypass;   /* its role: see database_role.h */
+    bool may_bypass;   /* its role may bypass row security; see database_role.h */
 };
 
 /* What a database's branch has from its ancestors (database_heritage.c). */
 struct pfs_db_heritage {
     bool masked;              /* it descends from a masked state */
-    struct pfs_path database; /* that of the nearest ancestor's URL; or "" */
+    struct pfs_path database; /* the database name in the nearest ancestor's URL; or "" */
 };
 
-/* Check that a plan gives away nothing that a mask hides: by its point, which is resolved for this,
- * or by the branch that was made from it. Errors: PFS_EACCES; those of the point. */
+/* Check that a plan exposes nothing that a mask hides. The first function resolves and checks the
+ * plan's point; the second checks the branch that was created from the point.
+ * Errors: PFS_EACCES; those of resolving the point. */
 int pfs_db_check_point(const struct pfs_db *db, const struct pfs_db_caller *caller,
                        const struct pfs_db_plan *plan) PFS_MUST_USE;
 int pfs_db_check_branch(const struct pfs_db *db, const struct pfs_db_plan *plan,
                         const struct pfs_db_view *view, struct pfs_db_heritage *out) PFS_MUST_USE;
 
-/* Its record while it is being built by this plan. */
+/* The record that the database has while it is being built from this plan. */
 struct pfs_db_record pfs_db_planned(const struct pfs_db *db, const struct pfs_db_caller *caller,
                                     const struct pfs_db_plan *plan);
-/* Give a new database, whose server's place is reserved, a branch, and make it ready. The view is
- * kept up to date. A temporary one has no server afterwards. */
+/* Create the branch of a new database, and make the database ready. Its server slot must be
+ * reserved. The view is kept up to date. A temporary database has no server afterwards. */
 int pfs_db_build(struct pfs_db *db, const struct pfs_db_caller *caller,
                  const struct pfs_db_plan *plan, struct pfs_db_view *view) PFS_MUST_USE;
 /* Give a database that is ready a new password. Its server is started anew for that. After a
@@ -321,12 +341,13 @@ int pfs_db_add_role(struct pfs_db *db, const struct pfs_db_view *view,
                     const char *role) PFS_MUST_USE;
 /* Have the server on the source branch of a new database make a checkpoint, if one runs there. */
 int pfs_db_checkpoint(const struct pfs_db *db, const char *volume, const char *source) PFS_MUST_USE;
-/* Delete it with its branch. */
+/* Delete a database with its branch. */
 int pfs_db_remove(struct pfs_db *db, const struct pfs_db_caller *caller,
                   struct pfs_db_view *view) PFS_MUST_USE;
 /* Delete a temporary database with its branch. */
 void pfs_db_discard(struct pfs_db *temp, const char *volume);
-/* The same, and put it back. Returns err, with its message. */
+/* Discard a temporary database, and release the hold on it. Returns err, and preserves its
+ * message. */
 int pfs_db_end_temp(struct pfs_db *temp, const char *volume, int err) PFS_MUST_USE;
 
 /* Call `look` with a server on a temporary copy of a point, which is within the caller's scope.
@@ -336,8 +357,8 @@ typedef int pfs_db_look_fn(const struct pfs_db_login *login, const char *databas
 int pfs_db_inspect(const struct pfs_db_caller *caller, struct pfs_db *origin, const char *point,
                    const char *database, pfs_db_look_fn *look, void *ctx) PFS_MUST_USE;
 
-/* Give a replica's database, whose server's place is reserved, a branch and a running standby that
- * isn't admitted yet. After an error the caller discards it. */
+/* Give a replica's database, whose server slot is reserved, a branch and a running standby that
+ * isn't admitted yet. After an error the caller discards the database. */
 int pfs_db_build_standby(struct pfs_db *temp, const struct pfs_db_caller *caller,
                          const struct pfs_db_plan *plan, struct pfs_db_login *login) PFS_MUST_USE;
 
@@ -350,9 +371,9 @@ int pfs_db_build_template(struct pfs_db *temp, const struct pfs_db_caller *calle
 
 /* --- database_template.c ---------------------------------------------------------------------- */
 
-/* Reserve the place of a new database's server, and find or make a template of the plan's point
- * that was at most max_age_ns old at this call. If there can be none, *out is left as it is.
- * *warning is set if the last attempt to make one has failed. */
+/* Reserve a server slot for a new database, and find or create a template of the plan's point that
+ * was at most max_age_ns old at this call. If there can be none, *out is left as it is. *warning is
+ * set if the last attempt to create a template has failed. */
 int pfs_db_reserve_with_template(struct pfs_db *db, const struct pfs_db_caller *caller,
                                  const struct pfs_db_plan *plan, uint64_t max_age_ns,
                                  struct pfs_db_template *out,
@@ -362,11 +383,13 @@ void pfs_db_templates_release(struct pfs_databases *d);
 
 /* --- database_reset.c: for the holder --------------------------------------------------------- */
 
-/* Give a database another branch. If that fails, it stays as it was, and its record says why; only
- * one that was to get its first mask is closed. The view is kept up to date. */
+/* Replace a database's branch by a new one. If that fails, the database stays as it was, and its
+ * record says why; but a database that was to get its first mask is closed to clients. The view is
+ * kept up to date. */
 int pfs_db_rebuild(struct pfs_db *db, const struct pfs_db_caller *caller,
                    const struct pfs_db_plan *plan, struct pfs_db_view *view) PFS_MUST_USE;
-/* The same with the plan in its record. point and script replace those unless they are NULL. */
+/* Like pfs_db_rebuild(), with the plan in the database's record. `point` and `script`, unless NULL,
+ * override the recorded values. */
 int pfs_db_reset(struct pfs_db *db, const struct pfs_db_caller *caller, const char *point,
                  const char *script, struct pfs_db_view *view) PFS_MUST_USE;
 /* Complete the reset that an earlier gateway has begun, if there is one. */
@@ -374,7 +397,8 @@ int pfs_db_resume(struct pfs_db *db, struct pfs_db_view *view) PFS_MUST_USE;
 
 /* --- database_diff.c: for the holder ---------------------------------------------------------- */
 
-/* How its schema has changed since it was made or reset, in the style of diff -u.
+/* Describe how the database's schema has changed since it was created or reset, in the style of
+ * diff -u.
  * Ownership: the caller frees *text. */
 int pfs_db_diff(struct pfs_db *db, const struct pfs_db_caller *caller,
                 const struct pfs_db_view *view, const char *database, char **text) PFS_MUST_USE;

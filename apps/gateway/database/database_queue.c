@@ -1,6 +1,7 @@
-/* The limit on servers. Whoever needs a place for one waits in a queue, in which databases that
- * have a client come before those that are being built: jobs that have begun go on first. Only the
- * head of the queue takes a place: a free one, or that of a server without clients. */
+/* Enforces the limit on running servers. A database that needs a server slot waits in a queue.
+ * Databases that have a client come before databases that are being built, so that jobs which have
+ * already begun continue first. Only the head of the queue takes a slot: a free slot, or the slot
+ * of a server without clients. */
 #include "apps/gateway/database/database_impl.h"
 #include "apps/gateway/replica/replica_set.h"
 #include "base/clock.h"

@@ -32,7 +32,7 @@ int pfs_db_allow_standby(const struct pfs_pg_cluster *c, struct pfs_pg_settings 
 
 int pfs_db_stand_by(const struct pfs_pg_cluster *c, struct pfs_pg_settings *s)
 {
-    /* No WAL will ever come, and each look for it would leave a line in the log. */
+    /* No WAL will ever arrive, and each poll for WAL would leave a line in the log. */
     static const char *const standby[] = {"hot_standby=on", "recovery_target_timeline=current",
                                           "restore_command=", "wal_retrieve_retry_interval=1d",
                                           NULL};

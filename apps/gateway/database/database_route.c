@@ -1,5 +1,6 @@
-/* Leads the port's clients to their servers. They haven't logged in yet, so messages tell them
- * nothing about the machine or the data, and all that they can cause is the start of a server. */
+/* Routes the clients of the Postgres port to their servers. These clients haven't logged in yet, so
+ * error messages reveal nothing about the machine or the data, and the most that a client can cause
+ * is the start of a server. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,4 +1,5 @@
-/* A database's server. It outlives the gateway, which finds it again by its socket:
+/* Starts and stops a database's server. The server outlives the gateway, which finds it again by
+ * its socket:
  *
  *     RUN/ROLE.hba   its pg_hba.conf
  *     RUN/ROLE/      has its socket. It belongs to the cluster's owner until the server is

@@ -1,6 +1,6 @@
-/* What a token may choose for a database's server: a few of Postgres' settings, which only size it,
- * and whether it is read-only. All are kept as numbers, so no text of a caller reaches the server's
- * command line. These functions are pure. */
+/* What a token may choose for a database's server: a few of Postgres' settings, which only size the
+ * server's resources, and whether it is read-only. All are kept as numbers, so no text of a caller
+ * reaches the server's command line. These functions are pure. */
 #ifndef PFS_APPS_GATEWAY_DATABASE_DATABASE_SETTINGS_H
 #define PFS_APPS_GATEWAY_DATABASE_DATABASE_SETTINGS_H
 
@@ -35,7 +35,7 @@ int pfs_db_limits_parse(const char *const *given, uint64_t memory_bytes,
  * Errors: PFS_EINVAL; PFS_EACCES a value is above its limit. *s is then unchanged. */
 int pfs_db_settings_read(const json_t *from, const struct pfs_db_limits *limits,
                          struct pfs_db_settings *s) PFS_MUST_USE;
-/* Set those two fields. False: memory is short. */
+/* Set the fields "settings" and "read_only" of `to`. False: out of memory. */
 bool pfs_db_settings_write(const struct pfs_db_settings *s, json_t *to);
 
 /* The name of of[i]. */
@@ -44,7 +44,8 @@ bool pfs_db_settings_equal(const struct pfs_db_settings *a, const struct pfs_db_
 /* The settings that are in effect: the operator may have lowered a limit since they were chosen. */
 struct pfs_db_settings pfs_db_settings_within(const struct pfs_db_settings *s,
                                               const struct pfs_db_limits *limits);
-/* Add them to a server's command line. read_only takes more: see database_read_only.c. */
+/* Add the settings to a server's command line. `read_only` needs further steps: see
+ * database_read_only.c. */
 int pfs_db_settings_add(const struct pfs_db_settings *s, struct pfs_pg_settings *line) PFS_MUST_USE;
 
 #endif

@@ -1,4 +1,4 @@
-/* What answers say about databases. */
+/* Describes databases in the answers of the operations db.*. */
 #include <string.h>
 
 #include "apps/gateway/database/database_impl.h"

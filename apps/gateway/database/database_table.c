@@ -1,4 +1,5 @@
-/* The table of databases, and who holds them. */
+/* The gateway's in-memory table of databases, and the exclusive holds that threads take on them
+ * (database_impl.h). */
 #include <assert.h>
 #include <errno.h>
 #include <signal.h>

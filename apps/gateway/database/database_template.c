@@ -1,9 +1,9 @@
 /* Lets copies share one crash recovery, and the work of setting up their role.
  *
  * A *template* is a branch on which a server has recovered, got a role, and shut down. A caller who
- * accepts data of some age gets a branch of that. Templates are made on demand, renewed in the
- * background when one is used at over half that age, and expire by themselves. They are only a
- * cache: without one, a copy comes straight from its source. They are known by id and LSN, so
+ * accepts data of some age gets a branch of the template. Templates are created on demand, renewed
+ * in the background when one is used at over half that age, and expire by themselves. They are only
+ * a cache: without one, a copy comes straight from its source. They are known by id and LSN, so
  * nobody can slip other data in by writing to one or by taking its name. */
 #include <stdlib.h>
 #include <string.h>

@@ -1,8 +1,9 @@
-/* Looks after the databases that nobody is asking for. The watcher only decides which are due; each
- * is then tended by a thread of its own, so that a volume that hangs holds up no other.
+/* Background maintenance of databases that no call is working on. The watcher thread only decides
+ * which databases are due. Each is then handled in a thread of its own, so that a volume that hangs
+ * doesn't delay the others.
  *
- * The volume deletes a branch that has expired, by its own clock, once nothing uses it. Here the
- * server is ended for that, and the record is removed afterwards. */
+ * The volume deletes an expired branch, by its own clock, once nothing uses it. The gateway stops
+ * the branch's server to allow that, and removes the record afterwards. */
 #include <errno.h>
 #include <signal.h>
 
@@ -14,7 +15,7 @@
 #include "pg/wake/activity.h"
 
 #define TICK_NS    (PFS_NS_PER_S / 2)
-#define RUNNING_NS (5 * PFS_NS_PER_S) /* between two looks at the branch of a server */
+#define RUNNING_NS (5 * PFS_NS_PER_S) /* between two checks of a server's branch */
 #define EXPIRED_NS (60 * PFS_NS_PER_S)
 #define GUARD_NS   (60 * PFS_NS_PER_S)
 #define GONE_NS    (3600 * PFS_NS_PER_S)

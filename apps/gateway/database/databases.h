@@ -31,11 +31,12 @@ struct pfs_databases_config {
     uint64_t wait_ns;            /* how long a call or a client waits its turn at max_servers */
     const char *pgdata, *bindir; /* as for `pagefs pg start`; or NULL */
     const char *const *settings; /* "NAME=VALUE" for all servers, up to a NULL; or NULL */
-    struct pfs_db_limits limits; /* on a database's own settings, which win over those */
-    unsigned max_replicas;       /* of one database (replica_set.h); 0: there are none */
-    uint64_t renew_after_ns;     /* as in renewal_due.h */
-    uint64_t drain_ns;   /* how long idle sessions may stay on a replica that was replaced */
-    const char *primary; /* a connection string for replicas; or NULL */
+    /* Limits on a database's own settings, which override `settings`. */
+    struct pfs_db_limits limits;
+    unsigned max_replicas;   /* of one database (replica_set.h); 0: there are none */
+    uint64_t renew_after_ns; /* as in renewal_due.h */
+    uint64_t drain_ns;       /* how long idle sessions may stay on a replica that was replaced */
+    const char *primary;     /* a connection string for replicas; or NULL */
     /* Find a volume by its name, mounting it if need be; *volume is for pfs_client_open(). Needed
      * to wake a server after a restart. If it is NULL, the volume is sought where it was. */
     int (*find_volume)(void *ctx, const char *name, struct pfs_path *volume);
@@ -57,8 +58,8 @@ void pfs_databases_close(struct pfs_databases *d);
 
 /* --- operations ------------------------------------------------------------------------------- */
 
-/* Who calls. The adapter has checked its right to the operation and to the volume; the volume
- * checks what lies in its subtree. */
+/* The caller of an operation. The adapter has already checked the caller's right to the operation
+ * and to the volume; the volume checks that branches are within the caller's subtree. */
 struct pfs_db_caller {
     struct pfs_databases *databases;
     const char *who;         /* the token's name */
@@ -86,7 +87,7 @@ struct pfs_db_operation {
     struct pfs_operation row; /* has name, summary, fields and reads */
     /* Gets a request that pfs_operation_check() has passed. It may take minutes.
      * Errors: PFS_ENOENT, also outside the subtree; PFS_EEXIST; PFS_EACCES; PFS_EINVAL; PFS_EAGAIN
-     *         too many servers run; PFS_EBUSY; PFS_EIO, with Postgres' words; PFS_ECANCELED. */
+     *         too many servers run; PFS_EBUSY; PFS_EIO, with Postgres' message; PFS_ECANCELED. */
     int (*run)(struct pfs_databases *d, const struct pfs_db_caller *caller, const json_t *request,
                json_t *answer);
     enum pfs_db_right right;
@@ -96,8 +97,9 @@ struct pfs_db_operation {
 /* The last row has no name (op_db.c). */
 extern const struct pfs_db_operation pfs_db_operations[];
 
-/* Send a request of fs/api that deletes or replaces the branch "name", unless that is a database's,
- * which would lose its URL and its mask. Errors: PFS_EBUSY it is; those of the request. */
+/* Send a request of fs/api that deletes or replaces the branch in its field "name". This is refused
+ * for a database's branch, since the database would lose its URL and its mask.
+ * Errors: PFS_EBUSY the branch belongs to a database; those of the request. */
 int pfs_databases_take_branch(struct pfs_databases *d, const struct pfs_db_caller *caller,
                               const json_t *request, json_t **reply) PFS_MUST_USE;
 
@@ -144,7 +146,7 @@ int pfs_databases_route(struct pfs_databases *d, const char *user, const char *m
 int pfs_db_route_poll(struct pfs_db_route *r, struct pfs_path *socket) PFS_MUST_USE;
 /* The server has accepted the password. Only from here on does the route count as use. */
 void pfs_db_route_logged_in(struct pfs_db_route *r);
-/* When its session is to end. Only for a route whose last poll has returned 1. */
+/* When the route's session should be closed. Only for a route whose last poll has returned 1. */
 enum pfs_session_end pfs_db_route_end(struct pfs_db_route *r);
 /* r may be NULL. */
 void pfs_db_route_release(struct pfs_db_route *r);

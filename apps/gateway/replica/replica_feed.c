@@ -15,7 +15,7 @@
 #include "pg/wire/message_build.h"
 #include "pg/wire/wal_stream.h"
 
-#define WAIT_MS     200 /* between two looks at `stopping` */
+#define WAIT_MS     200 /* between two checks of `stopping` */
 #define GREETING_MS 5000
 
 struct pfs_db_replica_feed {

@@ -3,7 +3,7 @@
  * A *feed* listens on the loopback of the standby's own network namespace, and logs in to the
  * primary from outside. So the sandbox has no password, and no other way to production:
  *
- * 1. Only the three commands that a standby needs are passed on. None of them makes a slot.
+ * 1. Only the three commands that a standby needs are passed on. None of them creates a slot.
  * 2. Status updates lose their flushed and applied positions. Postgres never takes such a standby
  *    for a synchronous one, even with synchronous_standby_names = '*'. */
 #ifndef PFS_APPS_GATEWAY_REPLICA_REPLICA_FEED_H
@@ -25,7 +25,7 @@ typedef int pfs_feed_connect_fn(void *ctx, struct pfs_pg_session **out);
 /* Start a feed in a thread of its own. Ownership: borrows the namespace for the call. */
 int pfs_db_replica_feed_start(int network_fd, pfs_feed_connect_fn *connect, void *ctx,
                               struct pfs_db_replica_feed **out) PFS_MUST_USE;
-/* End it, and wait for its thread. feed may be NULL. */
+/* Stop the feed, and wait for its thread. feed may be NULL. */
 void pfs_db_replica_feed_stop(struct pfs_db_replica_feed *feed);
 
 #endif

@@ -1,7 +1,7 @@
-/* Who may log in to a replica. A standby can't get a role of its own, and can't take rights away as
- * a copy does (database_role.h). So clients use a role of production, with its own password, and a
- * role that could reach the machine is refused. Rights to functions differ between databases, so
- * only one database is open. */
+/* Decides who may log in to a replica. A standby can't get a role of its own, and can't revoke
+ * privileges as a copy does (database_role.h). So clients use a role of production, with its own
+ * password, and a role that could reach the machine is refused. Rights to functions differ between
+ * databases, so only one database is open. */
 #include "apps/gateway/replica/replica_set.h"
 #include "base/embed.h"
 

@@ -1,4 +1,4 @@
-/* The life of one replica: its branch and its standby are made, watched, and deleted. */
+/* The life cycle of one replica: creates, monitors and deletes its branch and its standby. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>

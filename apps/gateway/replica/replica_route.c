@@ -1,4 +1,4 @@
-/* Chooses a replica for each client. As in database_route.c, it hasn't logged in yet. */
+/* Chooses a replica for each client. As in database_route.c, the client hasn't logged in yet. */
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* The decisions about a set of replicas: how far each lags, and which to start, drain or end.
+/* The decisions about a set of replicas: how far each lags, and which to start, drain or stop.
  * Nothing here does I/O or reads a clock. Times are monotonic. */
 #ifndef PFS_APPS_GATEWAY_REPLICA_REPLICA_RULES_H
 #define PFS_APPS_GATEWAY_REPLICA_REPLICA_RULES_H
@@ -12,7 +12,7 @@
 
 #define PFS_PG_WAL_SAMPLES 1024
 
-/* Where the primary's WAL has ended of late. Zeroed at first. */
+/* Recent samples of the end of the primary's WAL. Initially zeroed. */
 struct pfs_pg_wal_samples {
     struct pfs_pg_wal_sample {
         uint64_t asked_ns, lsn; /* all that was flushed at that time is below the LSN */
@@ -54,7 +54,7 @@ enum pfs_db_replica_health {
 struct pfs_db_replica_state {
     enum pfs_db_replica_phase phase;
     enum pfs_db_replica_health health;
-    unsigned sessions; /* with those that are logging in */
+    unsigned sessions; /* including sessions that are logging in */
 };
 
 struct pfs_db_replica_step {
@@ -62,7 +62,8 @@ struct pfs_db_replica_step {
     unsigned index; /* of the replica to drain or end */
 };
 
-/* What to do next with n replicas, so that `wanted` sound ones serve. */
+/* Decide the next step for `n` replicas, with the goal that `wanted` healthy replicas are
+ * serving. */
 struct pfs_db_replica_step pfs_db_replica_next_step(const struct pfs_db_replica_state *all,
                                                     unsigned n, unsigned wanted);
 

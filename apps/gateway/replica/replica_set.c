@@ -1,4 +1,5 @@
-/* Steers a replica set while it is awake. */
+/* Manages a replica set while it is awake: starts, drains and stops replicas as replica_rules.h
+ * decides. */
 #include "apps/gateway/replica/replica_set.h"
 
 #include <stdlib.h>

@@ -1,9 +1,11 @@
 /* A *replica set* is a database without a branch or a server of its own: record.replicas isn't 0.
- * Awake, it has standbys of a running branch, its *source*. Asleep, it is only a record.
+ * While the set is awake, it has standbys of a running branch, its *source*. While asleep, it is
+ * only a record.
  *
  * 1. A replica is a temporary database (database_impl.h) that one thread holds for all its life. It
  *    is started once. Whatever goes wrong with it, it is deleted, and a fresh one takes its place.
- * 2. The set's own thread carries out replica_rules.h. It never waits for a server or a volume.
+ * 2. The set's own thread carries out the decisions of replica_rules.h. It never waits for a server
+ *    or a volume.
  * 3. Another thread asks the primary where its WAL ends. All lag is measured against that.
  * 4. A client that has left an old replica must not go back in time. So new sessions go only to
  *    replicas that have all that the primary had at that moment, the set's *handover*.
@@ -16,18 +18,19 @@
 #include "apps/gateway/replica/replica_rules.h"
 #include "base/clock.h"
 
-#define PFS_SET_MEMBERS_MAX (3 * PFS_DB_REPLICAS_MAX) /* with those that drain */
+#define PFS_SET_MEMBERS_MAX (3 * PFS_DB_REPLICAS_MAX) /* including replicas that are draining */
 /* Of the primary's max_wal_senders, this many are left to its own standbys and backups. */
 #define PFS_SENDERS_RESERVED 4
 
 struct pfs_db_replica {
-    struct pfs_db_replica_set *set; /* NULL: it has ended, and its last session frees it */
-    struct pfs_db *db;              /* NULL until its thread has one */
+    /* NULL: the replica has stopped, and its last session frees it. */
+    struct pfs_db_replica_set *set;
+    struct pfs_db *db; /* NULL until its thread has created the temporary database */
     struct pfs_db_replica_state state;
     uint32_t source_id, timeline; /* of its primary; constant */
     bool is_due;
     uint64_t replayed_lsn;
-    uint64_t fresh_ns; /* it has all that the primary had then; 0: unknown */
+    uint64_t fresh_ns; /* the replica has all of the primary's WAL up to this time; 0: unknown */
     uint64_t added_ns, drained_ns, chosen_ns;
     int probe_fd; /* a duplicate of the socket on which its thread asks the standby; or -1 */
 
@@ -47,7 +50,7 @@ struct pfs_db_replica_source {
 struct pfs_db_replica_set {
     struct pfs_db *db;
     struct pfs_path from; /* the source's name; constant */
-    pthread_cond_t hurry; /* ends the pauses of its threads */
+    pthread_cond_t hurry; /* wakes the set's threads from their pauses */
     bool is_ending;
     uint64_t awaited_ns; /* when a client or a call has last waited for a replica */
 
@@ -55,30 +58,33 @@ struct pfs_db_replica_set {
     struct pfs_pg_wal_samples samples;
     uint64_t answers_since_ns; /* 0: the primary doesn't answer */
     uint64_t answered_ns;
-    int probe_fd; /* a duplicate of the socket on which it is asked; or -1 */
+    int probe_fd; /* a duplicate of the socket on which the primary is polled; or -1 */
 
     struct pfs_db_replica *members[PFS_SET_MEMBERS_MAX];
     unsigned n;
-    struct pfs_path database; /* the one that clients may use, once a replica has found it */
-    uint64_t opened_ns;       /* when a replica last began to serve while no other did */
+    /* The Postgres database that clients may use, once a replica has found it. */
+    struct pfs_path database;
+    uint64_t opened_ns; /* when a replica last began to serve while no other did */
     uint64_t handover_ns;
-    unsigned failures; /* of starts, in a row */
-    uint64_t retry_ns; /* none is started before then */
+    unsigned failures; /* consecutive failures to start a replica */
+    uint64_t retry_ns; /* no replica is started before this time */
 };
 
 /* --- replica_set.c: under mu ------------------------------------------------------------------ */
 
-/* Give a database its db->set, unless it has one. That may be ending: call this again later. */
+/* Wake a replica set: create db->set, unless it exists. An existing set may be shutting down; in
+ * that case, call this again later. */
 int pfs_db_replicas_wake(struct pfs_db *db) PFS_MUST_USE;
 /* Wait until the next probe is due, which is soon while somebody waits. */
 void pfs_db_replicas_pause(struct pfs_db_replica_set *set);
-/* Keep the thread's error for `pagefs db list`, and log it if it is news. */
+/* Keep the thread's error for `pagefs db list`, and log it unless it is a repeat. */
 void pfs_db_replicas_note_failure(struct pfs_db_replica_set *set, int err);
 /* Move a replica on to a later phase. */
 void pfs_db_replica_enter(struct pfs_db_replica *r, enum pfs_db_replica_phase phase);
-/* Whether it follows the present primary within the limit on lag. */
+/* Whether the replica follows the present primary within the limit on lag. */
 bool pfs_db_replica_is_current(const struct pfs_db_replica *r);
-/* How many are in a phase; how many can take a session. set may be NULL. */
+/* Count the replicas that are in a phase; count the replicas that can accept a session. set may be
+ * NULL. */
 unsigned pfs_db_replicas_count(const struct pfs_db_replica_set *set,
                                enum pfs_db_replica_phase phase);
 unsigned pfs_db_replicas_count_ready(const struct pfs_db_replica_set *set);
@@ -87,7 +93,7 @@ bool pfs_db_replicas_share_source(const struct pfs_db *a, const struct pfs_db *b
 
 /* --- replica_source.c ------------------------------------------------------------------------- */
 
-/* The thread of rule 3. It ends with the set. */
+/* The thread that polls the primary (rule 3). It exits when the set shuts down. */
 void *pfs_db_replica_source_main(void *set);
 /* Get the connection string for a replica's stream, and the volume.
  * Errors: PFS_EAGAIN the primary doesn't answer; PFS_ESTALE it was replaced. */
@@ -96,25 +102,28 @@ int pfs_db_replica_source_of(struct pfs_db_replica *r,
 
 /* --- replica_member.c, replica_standby.c, replica_login.c ------------------------------------- */
 
-/* The thread of rule 1. At its end it takes the replica out of its set. */
+/* The thread that holds a replica (rule 1). Before it exits, it removes the replica from its
+ * set. */
 void *pfs_db_replica_main(void *replica);
 
 /* Add a standby's settings that the operator may override. */
 int pfs_db_replica_add_defaults(struct pfs_pg_settings *s) PFS_MUST_USE;
-/* Just before its start, once it has a sandbox: complete its settings, and start its feed. */
+/* Complete a standby's settings, and start its feed. Call this just before the standby starts, once
+ * it has a sandbox. */
 int pfs_db_replica_attach(struct pfs_db_replica *r, const struct pfs_pg_cluster *c,
                           struct pfs_pg_settings *s) PFS_MUST_USE;
 
-/* Open a superuser's session in the database `wanted`; if that is "", in the only one that initdb
- * hasn't made, or else in postgres. Ownership: the caller closes *out in any case. */
+/* Open a superuser's session in the database `wanted`; if that is "", in the only database that
+ * initdb didn't create, or else in postgres. Ownership: the caller closes *out in any case. */
 int pfs_db_replica_open_database(const struct pfs_db_login *l, const char *wanted,
                                  struct pfs_pg_session **out) PFS_MUST_USE;
-/* Check that clients may log in there as this role. Errors: PFS_EACCES; PFS_EIO. */
+/* Check that clients may log in to the session's database as this role. Errors: PFS_EACCES;
+ * PFS_EIO. */
 int pfs_db_replica_check_role(struct pfs_pg_session *s, const char *role) PFS_MUST_USE;
 
 /* --- replica_route.c: under mu ---------------------------------------------------------------- */
 
-/* One client's place in a set. Zeroed at first. */
+/* One client's assignment to a replica of a set. Initially zeroed. */
 struct pfs_db_replica_seat {
     struct pfs_db_replica *replica; /* NULL while it waits */
     uint64_t min_lsn, min_fresh_ns;
@@ -124,27 +133,30 @@ struct pfs_db_replica_seat {
 /* Note what the client needs. min_lsn: its pagefs.min_lsn, or "". Errors: PFS_EINVAL. */
 int pfs_db_replica_seat_init(struct pfs_db_replica_seat *seat, const struct pfs_db *db,
                              const char *min_lsn) PFS_MUST_USE;
-/* Returns 1 if it has a replica, 0 if it has to wait, or an error for the client. */
+/* Find a replica for the client. Returns 1 if the client has a replica, 0 if it has to wait, or an
+ * error for the client. */
 int pfs_db_replica_seat_find(struct pfs_db_replica_seat *seat, struct pfs_db *db) PFS_MUST_USE;
-/* When its session is to end. */
+/* When the client's session should be closed. */
 enum pfs_session_end pfs_db_replica_seat_end(const struct pfs_db_replica_seat *seat);
-/* Give up its replica, if it has one. */
+/* Release the client's replica, if it has one. */
 void pfs_db_replica_seat_leave(struct pfs_db_replica_seat *seat);
 
 /* --- replica_ops.c: for the holder ------------------------------------------------------------ */
 
-/* Make a new database a replica set, or check that an existing set is the one that is asked for.
- * The request has the number, the lag and the settings. After an error a new one is gone. */
+/* Turn a new database into a replica set, or check that an existing set matches the request. The
+ * request has the number of replicas, the maximum lag and the settings. After an error, a new set
+ * is removed. */
 int pfs_db_replicas_create(struct pfs_db *db, const struct pfs_db_caller *caller,
                            const struct pfs_db_plan *plan, const json_t *request) PFS_MUST_USE;
-/* Change those three. Other settings take effect by a renewal. */
+/* Change a set's number of replicas, maximum lag and settings. Changed settings take effect as the
+ * replicas are renewed. */
 int pfs_db_replicas_change(struct pfs_db *db, const json_t *request) PFS_MUST_USE;
-/* Wake it, and wait until a replica is ready. */
+/* Wake the set, and wait until a replica is ready. */
 int pfs_db_replicas_start(struct pfs_db *db) PFS_MUST_USE;
-/* Delete its replicas; delete it with them. */
+/* The first function deletes a set's replicas. The second also deletes the set itself. */
 void pfs_db_replicas_stop(struct pfs_db *db);
 int pfs_db_replicas_remove(struct pfs_db *db) PFS_MUST_USE;
-/* Under mu: whether its time is up; add the fields of a set to an answer. */
+/* Check whether the set has expired; add the set's fields to an answer. The caller holds `mu`. */
 bool pfs_db_replicas_have_expired(const struct pfs_db *db);
 void pfs_db_replicas_describe(const struct pfs_db *db, json_t *j);
 

@@ -10,7 +10,7 @@
 #include "fs/client/locate.h"
 #include "pg/replica/pg_replica.h"
 
-#define LOOK_NS (PFS_NS_PER_S / 2) /* between two looks at the branch, or attempts to connect */
+#define LOOK_NS (PFS_NS_PER_S / 2) /* between two checks of the branch, or attempts to connect */
 
 enum { TIMELINE_COLUMN = 1, FLUSHED_COLUMN = 2 }; /* of IDENTIFY_SYSTEM */
 

@@ -1,4 +1,4 @@
-/* How the server of a replica differs from that of a copy. */
+/* The setup that a replica's standby server needs, beyond that of an ordinary database's server. */
 #include <stdlib.h>
 
 #include "apps/gateway/replica/replica_feed.h"

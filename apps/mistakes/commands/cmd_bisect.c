@@ -1,4 +1,4 @@
-/* pagefs bisect: names the transaction with which the answer of a query has changed. */
+/* pagefs bisect: finds the transaction that changed the result of a query. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

@@ -9,7 +9,8 @@
 /* Add an element of the answer to pg.log. */
 void cmd_log_summary_add(json_t *summary, const json_t *transaction);
 
-/* Print a table; or, if `answer` isn't NULL, that as JSON, with the field "summary" added. */
+/* Print the summary as a table. If `answer` isn't NULL, print `answer` as JSON instead, with the
+ * field "summary" added. */
 void cmd_log_summary_print(json_t *summary, json_t *answer, bool script);
 
 #endif

@@ -18,16 +18,16 @@ struct cmd_diff_printer {
     char database[256];
     bool has_title; /* the database's name was printed */
     uint64_t n_changes;
-    char *header;     /* the last one of CSV */
-    bool has_formula; /* a cell of CSV looks like one */
+    char *header;     /* the last CSV header that was printed */
+    bool has_formula; /* a CSV cell looks like a spreadsheet formula */
     bool in_rows;     /* rows of the current table have come */
     enum { CMD_DIFF_NOTHING, CMD_DIFF_OBJECTS, CMD_DIFF_TABLES } listing; /* what `lines` has */
     struct cmd_table lines;
-    json_t *rows; /* texts for people that wait to be aligned, the first of which are titles */
+    json_t *rows; /* cells that are buffered for aligned output, beginning with the titles */
     size_t rows_bytes;
 };
 
-/* Begin; the result is for pfs_pg_diff(). */
+/* Begin printing. Pass the result to pfs_pg_diff(). */
 struct pfs_pg_diff_report cmd_diff_print_begin(struct cmd_diff_printer *p);
 /* Print the rest. If the comparison isn't complete, JSON is left unfinished. */
 void cmd_diff_print_end(struct cmd_diff_printer *p, bool complete);

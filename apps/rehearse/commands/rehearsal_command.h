@@ -1,4 +1,5 @@
-/* What `pagefs rehearse`, `db rehearse` and `dev rehearse` share: all but making the copy. */
+/* What `pagefs rehearse`, `db rehearse` and `dev rehearse` share: everything except creating the
+ * copy. */
 #ifndef PFS_APPS_REHEARSE_COMMANDS_REHEARSAL_COMMAND_H
 #define PFS_APPS_REHEARSE_COMMANDS_REHEARSAL_COMMAND_H
 
@@ -54,7 +55,7 @@ struct cmd_rehearsal {
         CMD_ROW("markdown", 0, NULL, "print Markdown", .flag = &(r)->markdown),                    \
         CMD_JSON(&(r)->json)
 
-/* End a table of options before those rows, for a command that doesn't rehearse. */
+/* Truncate a table of options before CMD_REHEARSAL_OPTIONS, for a command that doesn't rehearse. */
 void cmd_rehearsal_drop_options(struct pfs_option *options, const struct cmd_rehearsal *r);
 
 #define CMD_REHEARSAL_HELP                                                                         \
@@ -76,8 +77,8 @@ int cmd_rehearsal_prepare(struct cmd_rehearsal *r, char **argv);
 /* A copy whose server is ready, and has recovered completely. */
 struct cmd_rehearsal_copy {
     const char *name, *conninfo;
-    struct pfs_path baseline;    /* the same for a copy of that copy */
-    struct pfs_path no_baseline; /* or else why there is none */
+    struct pfs_path baseline;    /* the conninfo of a copy of this copy */
+    struct pfs_path no_baseline; /* if there is no baseline: the reason */
     const char *machine;         /* on which it runs; NULL: this one */
     const json_t *traffic;       /* the answer of pg.traffic, or of cmd_traffic_unknown() */
     void (*tick)(void *ctx);     /* called now and then; may be NULL */
@@ -85,9 +86,10 @@ struct cmd_rehearsal_copy {
     struct pfs_copy_traits traits;
 };
 
-/* Note that making the baseline has just failed. Only a strict rehearsal depends on it. */
+/* Note that creating the baseline has just failed. Only a strict rehearsal depends on it. */
 void cmd_rehearsal_lacks_baseline(struct cmd_rehearsal_copy *copy);
-/* What to pass as traffic if there is only a reason. The caller releases it. */
+/* Build a value for `traffic` that only says why production's traffic is unknown. The caller
+ * releases it. */
 json_t *cmd_traffic_unknown(const char *why);
 
 /* Like cmd_run_command(), after cmd_run_catch_signals(), and print the report. */

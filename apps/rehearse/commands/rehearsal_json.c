@@ -1,4 +1,5 @@
-/* The fields of each object are in the order in which they became known. */
+/* Encodes a rehearsal's report as JSON. The fields of each object are in the order in which they
+ * became known. */
 #include "apps/rehearse/commands/rehearsal_json.h"
 
 static void set_if_known(json_t *j, const char *field, struct pfs_count count)

@@ -1,5 +1,6 @@
-/* Both formats are the same nested list. Names, statements and errors come from the migration, so
- * all text goes through put(), which leaves it no control character and no markup. */
+/* Prints a rehearsal's report as text or Markdown; both formats are the same nested list. Names,
+ * statements and errors come from the migration, so all text goes through put(), which neutralizes
+ * control characters and markup. */
 #include "apps/rehearse/commands/rehearsal_print.h"
 
 #include <ctype.h>

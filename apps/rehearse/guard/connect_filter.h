@@ -1,5 +1,6 @@
-/* Has the kernel hold each connect() of a process and its descendants until this process answers;
- * see seccomp_unotify(2). Once the listener is closed, all their calls fail with ENOSYS. */
+/* A seccomp filter that suspends each connect() of a process and its descendants until this process
+ * answers; see seccomp_unotify(2). Once the listener is closed, all their calls fail with
+ * ENOSYS. */
 #ifndef PFS_APPS_REHEARSE_GUARD_CONNECT_FILTER_H
 #define PFS_APPS_REHEARSE_GUARD_CONNECT_FILTER_H
 
@@ -12,7 +13,7 @@
 struct pfs_connect_call {
     uint64_t id;
     pid_t thread;
-    bool is_readable; /* the kernel lets us see the following */
+    bool is_readable; /* the fields below could be read from the calling process */
     bool is_datagram;
     struct sockaddr_storage address;
 };
@@ -24,12 +25,14 @@ int pfs_connect_filter_check(void) PFS_MUST_USE;
 /* In a child: install the filter, and send its listener over a Unix socket. Without CAP_SYS_ADMIN
  * this sets no_new_privs. Makes only system calls. False, with errno, if it fails. */
 bool pfs_connect_filter_install(int channel);
-/* At the socket's other end: returns the listener, which the caller closes, or -1. */
+/* In the parent: receive the listener from the other end of that socket. Returns the listener,
+ * which the caller closes, or -1. */
 int pfs_connect_filter_accept(int channel, pid_t *child);
 
 /* Wait for a call. False: the channel was shut down, or no process is left. */
 bool pfs_connect_filter_next(int listener, int channel, struct pfs_connect_call *call);
-/* Let it go on, or have it fail with EACCES. False: the kernel hasn't taken the answer. */
+/* Let the call proceed if `passes`, or else fail it with EACCES. False: the kernel didn't accept
+ * the answer. */
 bool pfs_connect_filter_answer(int listener, const struct pfs_connect_call *call, bool passes);
 
 #endif

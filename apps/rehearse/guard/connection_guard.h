@@ -1,5 +1,6 @@
-/* Keeps a command from all Postgres servers but one (docs/design/connection-guard.md). It prevents
- * accidents, and doesn't confine an attacker. Threads: one calls these; it starts another. */
+/* Prevents a command from connecting to any Postgres server except one
+ * (docs/design/connection-guard.md). It prevents accidents, and doesn't confine an attacker.
+ * Threads: only one thread calls these functions; the guard starts a thread of its own. */
 #ifndef PFS_APPS_REHEARSE_GUARD_CONNECTION_GUARD_H
 #define PFS_APPS_REHEARSE_GUARD_CONNECTION_GUARD_H
 
@@ -7,8 +8,9 @@
 
 #include "apps/rehearse/guard/known_servers.h"
 
-#define PFS_GUARD_ALLOWED_MAX  16
-#define PFS_GUARD_REFUSALS_MAX 16 /* addresses that are reported, fatal ones and others each */
+#define PFS_GUARD_ALLOWED_MAX 16
+/* The most addresses to report; fatal and other refusals count separately. */
+#define PFS_GUARD_REFUSALS_MAX 16
 
 /* The first attempt to reach an address. The texts are for the user. */
 struct pfs_guard_refusal {
@@ -22,7 +24,7 @@ struct pfs_guard {
     const char *allowed[PFS_GUARD_ALLOWED_MAX + 1];
     bool is_strict;
 
-    /* Results. The thread has the refusals until pfs_guard_stop(). */
+    /* Results. `refusals` belongs to the guard's thread until pfs_guard_stop(). */
     struct pfs_path unguarded; /* why no connection will be stopped; or "" */
     struct pfs_guard_refusal *refusals;
     size_t n_refusals;
@@ -44,11 +46,12 @@ int pfs_guard_prepare(struct pfs_guard *g, const char *const *args) PFS_MUST_USE
 /* Note one more server, by its URL, connection string or HOST:PORT. Other texts are ignored. */
 void pfs_guard_add_server(struct pfs_guard *g, const char *address, const char *origin);
 
-/* Begin to answer for one command, which may reach the server at this URL. */
+/* Start to check the connections of one command, which may reach the server at this URL. */
 int pfs_guard_start(struct pfs_guard *g, const char *url) PFS_MUST_USE;
-/* The `prepare` of that command's struct pfs_child. */
+/* The `prepare` callback for the guarded command's struct pfs_child. */
 const char *pfs_guard_enter(void *guard);
-/* Stop, if it has started. Processes that the command has left can't connect any more. */
+/* Stop the guard, if it was started. Any remaining processes of the command can't connect any
+ * more. */
 void pfs_guard_stop(struct pfs_guard *g);
 /* Free what it holds. */
 void pfs_guard_release(struct pfs_guard *g);

@@ -7,7 +7,8 @@
 
 #include "apps/rehearse/guard/server_names.h"
 
-/* With another family, such as netlink's, it has neither a port nor a path. */
+/* An IP or Unix socket address. For any other address family, such as netlink, neither `port` nor
+ * `path` is set. */
 struct pfs_destination {
     struct in6_addr ip; /* IPv4 is mapped; all spellings of localhost become 127.0.0.1 */
     unsigned port;
@@ -30,7 +31,7 @@ enum pfs_destination_match {
 /* Compare it with HOST:PORT or a socket's path. May wait for a name server, if the ports agree. */
 enum pfs_destination_match pfs_destination_compare(const struct pfs_destination *d,
                                                    const char *address);
-/* Whether two such addresses lead to the same place. */
+/* Whether two addresses, each HOST:PORT or a socket's path, lead to the same destination. */
 bool pfs_destination_is_same(const char *a, const char *b);
 
 #endif

@@ -10,15 +10,15 @@ struct pfs_connect_facts {
     bool is_strict;
     bool is_unreadable; /* the address is unknown */
     bool is_datagram;
-    bool is_allowed;      /* it is the copy, or the user has allowed it */
-    bool is_known;        /* it may be one of the known servers */
+    bool is_allowed;      /* the destination is the copy, or the user has allowed it */
+    bool is_known;        /* the destination may be one of the known servers */
     bool is_remote_shell; /* the caller runs commands on other machines */
     unsigned port;        /* 0: it isn't IP */
     const char *path;     /* of a Unix socket; or NULL */
     enum pfs_port_owner owner;
 };
 
-/* With all but the first, the connection is refused. */
+/* Every ruling except PFS_CONNECT_PASSES refuses the connection. */
 enum pfs_connect_ruling {
     PFS_CONNECT_PASSES,
     PFS_CONNECT_KNOWN_SERVER,

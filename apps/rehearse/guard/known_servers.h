@@ -5,25 +5,26 @@
 #include "apps/rehearse/guard/server_names.h"
 
 struct pfs_named_server {
-    struct pfs_server_name name; /* complete */
+    struct pfs_server_name name; /* with the default host and port filled in */
     char origin[256];            /* "DB_HOST", "alembic.ini:58", "the follower's source" */
-    bool is_setting;             /* a command may have taken the address from there */
+    bool is_setting; /* `origin` is a setting from which a command may have read the address */
 };
 
 /* A zeroed list is empty. The owner frees `all`. */
 struct pfs_known_servers {
     struct pfs_named_server *all;
     size_t n;
-    bool has_failed; /* an allocation has; the owner checks this once */
+    bool has_failed; /* an allocation has failed; the owner checks this once */
 };
 
-/* Add each of these. */
+/* Add each server in `names`. */
 void pfs_known_servers_add(struct pfs_known_servers *known, const struct pfs_server_names *names,
                            const char *origin, bool is_setting);
-/* Add those in the text of a file of settings: .env, INI, YAML, JSON or source code. */
+/* Add the servers named in the text of a configuration file: .env, INI, YAML, JSON or source
+ * code. */
 void pfs_known_servers_parse(struct pfs_known_servers *known, const char *file, const char *text);
-/* Add those of the environment, of libpq's files, and of the usual files of migration tools in the
- * working directory. Files that can't be read are skipped. */
+/* Add the servers named in the environment, in libpq's files, and in the usual files of migration
+ * tools in the working directory. Files that can't be read are skipped. */
 void pfs_known_servers_collect(struct pfs_known_servers *known);
 
 #endif

@@ -27,7 +27,7 @@ bool pfs_server_names_from_conninfo(const char *text, bool is_expected,
                                     struct pfs_server_names *out);
 /* Read HOST[:PORT][,...], where an IPv6 address is in brackets. */
 struct pfs_server_names pfs_server_names_from_address(const char *text);
-/* Take the two lists as they are. */
+/* Build the struct from a list of hosts and a list of ports, without parsing them. */
 struct pfs_server_names pfs_server_names_of(const char *hosts, const char *ports);
 
 /* Server i. False: there are no more, or it has a placeholder, such as $PGPORT. */
@@ -38,7 +38,7 @@ struct pfs_server_name pfs_server_name_complete(struct pfs_server_name name);
 /* HOST:PORT, or the path of its socket. */
 struct pfs_path pfs_server_name_text(const struct pfs_server_name *name);
 
-/* Whether a list of words with single blanks between them has this one, in any case. */
+/* Whether `word` is in a list of words separated by single spaces. Ignores case. */
 bool pfs_word_is_among(const char *word, const char *list);
 
 #endif

@@ -1,5 +1,5 @@
-/* Looks at what has happened since the mistakes: DDL that changes what their rows mean, and later
- * versions of these rows. */
+/* Examines what has happened since the mistakes (the transactions to undo): DDL that changes the
+ * meaning of the rows that they wrote, and later versions of these rows. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

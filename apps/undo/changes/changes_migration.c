@@ -1,8 +1,9 @@
-/* Takes DDL back with the engine of `pg diff` (sql_script.h).
+/* Undoes DDL with the engine of `pg diff` (sql_script.h).
  *
- * The engine turns the trial, a copy of the side after the migration, into the side before it. Its
- * statements then run on today's schema. So what they change must still be as the migration has
- * left it, and after the rehearsal all else must be as it is today. */
+ * The *trial* is a temporary server that starts with the state after the migration. The engine
+ * generates statements that return it to the schema before the migration. The same statements then
+ * run on the current schema. So the objects that they change must still be as the migration left
+ * them, and the rehearsal must leave all other objects unchanged. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -45,7 +46,8 @@ static bool is_alike(const struct pfs_pg_object *a, const struct pfs_pg_object *
 typedef int judge_fn(struct pfs_undo_migration *m, const struct pfs_pg_object *o,
                      const struct pfs_pg_object *const in[SCHEMAS]);
 
-/* Call `judge` for the objects of all schemas, with their namesakes in each. */
+/* Call `judge` for each object of each schema, and pass it the object of the same name in every
+ * schema. */
 static int judge_all(struct pfs_undo_migration *m, judge_fn *judge)
 {
     int err = 0;

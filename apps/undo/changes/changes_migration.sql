@@ -1,5 +1,6 @@
--- Finds the steps that take a migration back (changes_survey.sql), on the trial: after it has got the
--- earlier tables and columns, its relations are compared with those before and after the migration.
+-- Finds the steps (see changes_survey.sql) that undo a migration. It runs on the trial server
+-- (changes_migration.c) once the earlier tables and columns have been restored there, and compares
+-- that server's relations with the relations before and after the migration.
 
 CREATE FUNCTION pg_temp.undo_sequence_state(seq regclass, OUT state text) LANGUAGE plpgsql AS $$
 BEGIN

@@ -1,8 +1,10 @@
-/* Finds out which parents of the restored rows have lost their keys since the first mistake.
+/* Finds out which parent rows of the restored rows were deleted or had their key changed since the
+ * first mistake.
  *
- * Their rows are followed through the WAL from a base: the side before the mistakes, then the one
- * after them, and then one after each commit that has given a parent a new file. The last base
- * stays, so that the run on the branch's server can read on once it has locked the parents. */
+ * The parent rows are tracked through the WAL, starting from a *base* server: first the side before
+ * the mistakes, then the side after them, and then a new side after each commit that gave a parent
+ * table a new file. The last base keeps running, so that the real run on the branch's server can
+ * read further WAL once it has locked the parents. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,8 +1,9 @@
 /* Finds what several transactions did to a table that other work has written in between.
  *
- * The sides can't tell the two apart, so each row's versions are replayed without the mistakes.
- * Other work keeps its changes. The row is *contested* if that work has written a column after a
- * mistake did, and neither `keep` nor --counter settles that. */
+ * Comparing the states before and after can't separate the mistakes from the other work, so each
+ * row's versions are replayed without the mistakes. Other work keeps its changes. The row is
+ * *contested* if that work has written a column after a mistake did, and neither `keep` nor
+ * --counter settles that. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,7 +1,8 @@
-/* Takes back migrations between which other work has written a table whose columns they dropped.
+/* Undoes several migrations that dropped columns of a table, when other transactions wrote to that
+ * table between the migrations.
  *
- * The earlier side gets a view of the table as that work alone would have left it. In the view, a
- * dropped column has the last value that it had before it was dropped. */
+ * The side before the migrations gets a view that shows the table as the other transactions alone
+ * would have left it. In the view, a dropped column has its last value before the drop. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

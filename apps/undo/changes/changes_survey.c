@@ -1,4 +1,5 @@
-/* Asks both sides what a transaction did, and whether it can be taken back. */
+/* Queries the temporary servers before and after a transaction to find out what it did, and whether
+ * it can be undone. */
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,5 +1,5 @@
--- Finds out what a transaction did, on the temporary servers before and after its commit.
--- `files` is that field of the operation pg.transaction.
+-- Finds out what a transaction did, on the temporary servers before and after its commit. `files`
+-- is the field of that name in the reply to the operation pg.transaction.
 SET client_min_messages = error;
 SET session_replication_role = replica;
 SET check_function_bodies = off;

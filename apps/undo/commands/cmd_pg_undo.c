@@ -1,4 +1,4 @@
-/* pagefs pg undo: takes transactions back. */
+/* pagefs pg undo: undoes committed transactions. */
 #include <errno.h>
 #include <inttypes.h>
 #include <signal.h>
@@ -244,7 +244,7 @@ static void print_way_out(FILE *to, const json_t *result, const struct undo_choi
         fputs("To continue, repeat the command.\n", to);
 }
 
-/* The advice comes last, and the details get the room that it leaves on a screen. */
+/* The advice comes last, and the details are limited to the remaining lines of a screen. */
 static int print_refusal(const struct pfs_pg_undo *u, const struct undo_choice *c,
                          const json_t *result, bool json)
 {

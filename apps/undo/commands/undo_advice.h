@@ -10,10 +10,10 @@ struct cmd_undo_line {
     int first_operand;
     const char *on_conflict, *on, *since, *until; /* where argv has these values; or NULL */
     const char *first_point, *last_point;         /* with --since: around the transactions */
-    uint64_t last_xid;                            /* unless 0, higher operands are done */
+    uint64_t last_xid; /* unless 0: operands with a higher XID are already undone */
 };
 
-/* Print the choices in a result of pfs_pg_undo(), and last that command. */
+/* Print the choices in a result of pfs_pg_undo(), followed by the recommended command line. */
 void cmd_undo_advise(FILE *to, const struct cmd_undo_line *line, const struct pfs_pg_undo *u,
                      const json_t *result);
 

@@ -7,8 +7,9 @@
 
 /* The number of lines that a text takes on standard error. */
 unsigned cmd_undo_count_lines(const char *text);
-/* Why it was refused. That fits a screen together with `other_lines`. Standard output gets all
- * conflicts, unless it is a terminal. is_brief: only the reasons, on standard error. */
+/* Print why the undo was refused, briefly enough to fit on a screen with `other_lines` further
+ * lines. Standard output gets all conflicts, unless it is a terminal. is_brief: only the reasons,
+ * on standard error. */
 void cmd_undo_print_refusal(const json_t *result, unsigned other_lines, bool is_brief);
 /* What was done, or rehearsed. */
 void cmd_undo_print_result(const struct pfs_pg_undo *u, const json_t *result);

@@ -1,4 +1,4 @@
-/* pagefs pg upgrade: change the major version of Postgres on a branch, or take that back. */
+/* pagefs pg upgrade: change the major version of Postgres on a branch, or revert such a change. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

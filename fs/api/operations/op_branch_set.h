@@ -4,7 +4,8 @@
 
 #include "fs/api/operation.h"
 
-/* The field "purpose"; a user's if it is missing. Errors: PFS_EINVAL. */
+/* Parse the field "purpose". If it is missing, the branch is an ordinary user's branch. Errors:
+ * PFS_EINVAL. */
 int pfs_arg_purpose(const json_t *request, enum pfs_purpose *out) PFS_MUST_USE;
 /* Carry out branch.set. */
 int pfs_op_branch_set(struct pfs_volume *vol, const json_t *request) PFS_MUST_USE;

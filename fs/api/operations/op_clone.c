@@ -1,4 +1,5 @@
-/* The request "clone"; `to` and `options` are as objstore.h has them. */
+/* The request "clone". Its fields `to` and `options` name an object store, in the form that
+ * objstore.h describes. */
 #include "fs/api/operation.h"
 #include "fs/backup/clone.h"
 

@@ -5,8 +5,8 @@
 
 #include "fs/api/api.h"
 
-/* The `run` of that row. That a branch doesn't exist is an answer, so no error can be taken for
- * it. */
+/* Carry out branch.lineage. A missing branch is reported in the answer, not as an error, so that
+ * callers can't mistake a failure for a missing branch. */
 int pfs_op_lineage(struct pfs_node *node, const json_t *request, json_t *answer) PFS_MUST_USE;
 
 #endif

@@ -4,7 +4,7 @@
 
 #include "fs/api/api.h"
 
-/* The `run` of that row. */
+/* Carry out pg.du. */
 int pfs_op_pg_du(struct pfs_node *node, const json_t *request, json_t *answer) PFS_MUST_USE;
 
 #endif

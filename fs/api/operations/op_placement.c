@@ -1,4 +1,5 @@
-/* Operations on the pageservers of a prefix: what each has, and draining. */
+/* Operations on the pageservers of a prefix: showing the volumes of each, and draining a
+ * pageserver. */
 #include "base/json.h"
 #include "fs/api/operation.h"
 #include "fs/node/node_table.h"

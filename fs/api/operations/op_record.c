@@ -1,5 +1,6 @@
 /* Operations on the records below a prefix (fs/registry/records.h); pagefs(5) describes their
- * fields and answers. A record may be about any volume, so they need a right to all. */
+ * fields and answers. A record may be about any volume, so these operations need the right to all
+ * volumes. */
 #include "fs/api/operation.h"
 #include "fs/node/node_table.h"
 #include "fs/registry/records.h"

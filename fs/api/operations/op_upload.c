@@ -1,4 +1,4 @@
-/* Requests about writes that object storage doesn't have. */
+/* Requests about writes that haven't been uploaded to object storage. */
 #include "base/path.h"
 #include "fs/api/operation.h"
 #include "fs/volume/unsent/unsent.h"

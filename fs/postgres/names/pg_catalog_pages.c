@@ -1,8 +1,11 @@
-/* A page is read from its file when the WAL first changes it. The state from which it comes stays
- * the same, and all changes since that state's checkpoint are redone, so the page is current.
+/* Keeps the pages of Postgres' catalogs in memory, and redoes the WAL on them.
  *
- * VACUUM FULL writes a catalog to a new file, as images of pages. Before that it adds a row to
- * pg_class that names the file and the catalog, so the file is watched in time. */
+ * A page is read from its file when the WAL first changes it. Pages are always read from the same
+ * state of the branch, and all changes since that state's checkpoint are redone, so the page is
+ * current.
+ *
+ * VACUUM FULL writes a catalog to a new file, as page images. Before that it adds a row to pg_class
+ * that names the file and the catalog, so the file is watched in time. */
 #include <fcntl.h>
 #include <stdlib.h>
 #include <sys/stat.h>

@@ -1,5 +1,5 @@
-/* The places of columns in the rows of catalogs, for Postgres 13 to 19. All of them have a fixed
- * width, come before any other, and are never null. */
+/* Decodes rows of the catalogs of Postgres 13 to 19, by the offsets of their columns. All columns
+ * that are read have a fixed width, precede any column of variable width, and are never null. */
 #include <string.h>
 
 #include "fs/postgres/names/pg_names_impl.h"

@@ -1,8 +1,9 @@
 /* The names of a cluster's relations, without a server: read from the catalogs in one state of a
- * branch, and kept up to date from the WAL. Only what has been committed counts. What is gone keeps
- * its last name. Temporary tables aren't known. Names are bytes, in the encoding of their database.
+ * branch, and kept up to date from the WAL. Only what has been committed counts. A dropped object
+ * keeps its last name. Temporary tables aren't known. Names are bytes, in the encoding of their
+ * database.
  *
- * All functions but the first take NULL for an object that knows nothing.
+ * All functions except pfs_pg_names_create() accept NULL for `names`, and then know no names.
  * Threads: one at a time. */
 #ifndef PFS_FS_POSTGRES_NAMES_PG_NAMES_H
 #define PFS_FS_POSTGRES_NAMES_PG_NAMES_H
@@ -23,10 +24,10 @@ struct pfs_pg_relation {
     uint32_t table_oid; /* of the table that an index or a TOAST relation is part of; or `oid` */
     char kind, table_kind;
     bool is_toast;  /* a TOAST relation, or its index */
-    bool is_system; /* the table came with the cluster */
+    bool is_system; /* the table is a system table */
     bool is_unlogged, is_gone, is_table_gone;
     char name[PFS_PG_NAME_BYTES];
-    /* Those of the table. Each is "" if it isn't known, or there is none. */
+    /* The table's database, schema and name. Each is "" if it isn't known, or there is none. */
     char database[PFS_PG_NAME_BYTES], schema[PFS_PG_NAME_BYTES], table[PFS_PG_NAME_BYTES];
 };
 
@@ -59,24 +60,27 @@ void pfs_pg_names_destroy(struct pfs_pg_names *names);
 /* The `next` of the last record that the names reflect. */
 pfs_lsn pfs_pg_names_position(const struct pfs_pg_names *names);
 
-/* Take in a record. All from the position on must be passed, in order; earlier ones are ignored.
- * Errors: as above, and PFS_ECORRUPT. Only pfs_pg_names_destroy() may follow. */
+/* Apply a WAL record. All records from pfs_pg_names_position() on must be passed, in order; earlier
+ * ones are ignored.
+ * Errors: those of pfs_pg_names_create(), and PFS_ECORRUPT. After an error, only
+ * pfs_pg_names_destroy() may be called. */
 int pfs_pg_names_apply(struct pfs_pg_names *names, const struct pfs_pg_record *record) PFS_MUST_USE;
 
 /* Whether a file may be a catalog's. Records that change rows of others needn't be passed. */
 bool pfs_pg_names_watches(const struct pfs_pg_names *names, uint32_t database,
                           uint32_t file_number);
 
-/* If the last record was a commit: what its transaction did, from i = 0 until this is false. */
+/* If the last record was a commit, get the i-th DDL change of its transaction, counted from 0.
+ * False: there are no more. */
 bool pfs_pg_names_ddl(const struct pfs_pg_names *names, size_t i, struct pfs_pg_ddl *out);
 
-/* Find the relation that has, or had, a file. If false, it isn't known, and *out has at most the
+/* Find the relation that has, or had, a file. False: the file isn't known, and *out has at most the
  * database. The files of a transaction are known once its commit has been passed. */
 bool pfs_pg_names_find(const struct pfs_pg_names *names, uint32_t tablespace, uint32_t database,
                        uint32_t file_number, struct pfs_pg_relation *out);
 
-/* Replace a relation by the table that its table is a partition of, or was until the last record.
- * False: there is none. */
+/* Replace *relation by the partitioned table of which its table is a partition, or was until the
+ * last record. False: there is no such parent. */
 bool pfs_pg_names_parent(const struct pfs_pg_names *names, struct pfs_pg_relation *relation);
 
 #endif

@@ -1,8 +1,10 @@
-/* Applies the facts of a transaction when it commits, and works out what it did.
+/* Applies a transaction's catalog changes (facts, see pg_names_impl.h) when it commits, and works
+ * out which DDL it ran.
  *
- * A table gets a new file from TRUNCATE, and from a rewrite. A rewrite fills a relation of its own,
- * which names the table, swaps files with the table and drops that relation. So the files and TOAST
- * relations of a relation that didn't last belong to it only if no other has had them. */
+ * A table gets a new file from TRUNCATE, and from a rewrite. A rewrite fills a transient relation
+ * that refers to the table, swaps files with the table, and drops the transient relation. So files
+ * and TOAST relations are attributed to a transient relation only if no other relation has had
+ * them. */
 #include <stdlib.h>
 #include <string.h>
 

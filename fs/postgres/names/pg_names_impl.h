@@ -6,9 +6,10 @@
  *   pg_names_commit.c   holds a transaction's facts back until it commits
  *   pg_names.c          follows the WAL, and answers
  *
- * A row that is added counts +1 for its fact, and one that is removed -1. At a commit the sums
- * leave one fact for each object, or none, in whichever order they came. If they don't, or a row
- * can't be read, its database is lost: nothing in it has a name from then on. */
+ * A *fact* is the decoded content of one catalog row. A row that is added counts +1 for its fact,
+ * and one that is removed -1. At a commit the sums leave one fact for each object, or none, in
+ * whichever order they came. If they don't, or a row can't be read, its database is lost: nothing
+ * in it has a name from then on. */
 #ifndef PFS_FS_POSTGRES_NAMES_PG_NAMES_IMPL_H
 #define PFS_FS_POSTGRES_NAMES_PG_NAMES_IMPL_H
 
@@ -37,7 +38,8 @@ enum names_catalog {
 struct names_fact {
     uint32_t database, catalog, oid;
     uint32_t schema, owner, tablespace, file, toast;
-    uint32_t table; /* of an index; the parent; or the one that this is the new copy of */
+    /* An index's table, a table's parent, or the table that this relation is a rewrite of. */
+    uint32_t table;
     char kind, persistence, has_row_security, replica_identity;
     char name[PFS_PG_NAME_BYTES];
 };
@@ -53,28 +55,28 @@ struct names_facts {
 
 /* A database, a schema or a relation. */
 struct names_object {
-    struct names_fact fact; /* its last one */
+    struct names_fact fact; /* the object's latest fact */
     uint32_t part_of;       /* the relation of an index, or the table of a TOAST relation */
     uint32_t parent;
-    pfs_lsn detached_at; /* the position of the commit that took it from that parent; or 0 */
+    pfs_lsn detached_at; /* WAL position of the commit that detached it from `parent`; or 0 */
     bool is_gone;
-    /* What the commit with this number did to it. */
+    /* The number of the last commit that changed the object, and what that commit did. */
     uint64_t commit;
     unsigned what;
-    int new_files; /* that no rewrite or move explains */
+    int new_files; /* number of new files that no rewrite or move explains */
 };
 
-/* A file that holds a catalog, did, or is about to. */
+/* A file that holds a catalog, used to hold one, or is about to. */
 struct names_file {
     enum names_catalog catalog;
-    uint32_t number, n_blocks; /* behind the last of `pages` */
+    uint32_t number, n_blocks; /* n_blocks: the highest block in `pages`, plus 1 */
     struct pfs_oid_map pages;  /* by block: those that the WAL has changed */
 };
 
 struct names_database {
     uint32_t oid;  /* 0: the shared catalogs */
-    pfs_lsn state; /* has the pages that the WAL hasn't changed, */
-    uint64_t dir;  /* in this directory */
+    pfs_lsn state; /* the state from which pages are read that the WAL hasn't changed */
+    uint64_t dir;  /* inode of the database's directory in that state */
     bool is_lost;
     bool is_loading, has_new_file;
     uint32_t file_of[NAMES_CATALOGS];
@@ -85,13 +87,13 @@ struct names_database {
 
 struct pfs_pg_names {
     struct pfs_pg_wal_history *history;
-    struct pfs_pg_cluster_state first; /* where it began */
+    struct pfs_pg_cluster_state first; /* the state from which the names were first loaded */
     struct pfs_tree *later;            /* the state later_lsn, for a newer database; or NULL */
     pfs_lsn first_lsn, later_lsn, position;
     unsigned version; /* of Postgres */
     struct pfs_oid_map databases, running, xid_pages;
     uint64_t n_commits;
-    size_t n_rows; /* that the WAL has added to the pages in memory */
+    size_t n_rows; /* rows that the WAL has added to the pages in memory */
     struct names_ddl {
         const struct names_object *object;
         struct names_fact old;
@@ -107,10 +109,10 @@ static inline uint64_t names_key(uint32_t high, uint32_t low)
 
 /* --- pg_catalog_rows.c ------------------------------------------------------------------------ */
 
-/* A catalog's own oid, and the other way round; NAMES_CATALOGS if it isn't one of these. */
+/* Convert a catalog to its oid, and back. An oid of no catalog in the enum gives NAMES_CATALOGS. */
 uint32_t names_catalog_oid(enum names_catalog catalog);
 enum names_catalog names_catalog_of(uint32_t oid);
-/* False if the row is of no interest. */
+/* Decode a catalog's row into a fact. False if the row is of no interest. */
 bool names_fact_of(const struct pfs_pg_heap_row *row, unsigned version, uint32_t database,
                    enum names_catalog catalog, struct names_fact *out);
 
@@ -151,16 +153,16 @@ int names_note_end(struct pfs_pg_names *n, const struct pfs_pg_xact *xact) PFS_M
 
 /* Append a fact. */
 int names_add(struct names_facts *facts, const struct names_fact *fact, int sign) PFS_MUST_USE;
-/* Append one to those of a running transaction. lsn: of its record, or 0. */
+/* Add a fact to the uncommitted facts of a running transaction. lsn: of the fact's record, or 0. */
 int names_hold(struct pfs_pg_names *n, uint32_t xid, pfs_lsn lsn, const struct names_fact *fact,
                int sign) PFS_MUST_USE;
 /* Let facts take effect. with_ddl: also list what they have changed. */
 int names_settle(struct pfs_pg_names *n, struct names_facts *facts, bool with_ddl) PFS_MUST_USE;
-/* Settle or drop the facts of a transaction that has ended. */
+/* Apply the facts of a transaction that has committed, or drop them if it has aborted. */
 int names_end(struct pfs_pg_names *n, const struct pfs_pg_xact *xact) PFS_MUST_USE;
 /* For pfs_oid_map_release(); facts may be NULL. */
 void names_facts_destroy(void *facts);
-/* NULL if it isn't known. */
+/* Find a database, schema or relation. NULL if it isn't known. */
 struct names_object *names_object(const struct pfs_pg_names *n, uint32_t database,
                                   enum names_catalog catalog, uint32_t oid);
 

@@ -11,7 +11,8 @@ struct pfs_control_image {
     unsigned char bytes[PFS_PG_CONTROL_BYTES];
 };
 
-/* Whether it has such a layout and the default sizes, and isn't that of an unfinished backup. */
+/* Whether the control file has one of these layouts and Postgres' default sizes, and doesn't belong
+ * to an unfinished backup. */
 bool pfs_control_image_is_usual(const struct pfs_control_image *c);
 /* The length of what is at PFS_CHECKPOINT_AT. */
 size_t pfs_control_image_checkpoint_bytes(const struct pfs_control_image *c);
@@ -29,8 +30,8 @@ void pfs_control_image_set_minimum(struct pfs_control_image *c, pfs_lsn lsn, uin
  * checkpoint, so a recovery begins at the old one, and finds any new timeline. */
 void pfs_control_image_hold_back(struct pfs_control_image *c, const struct pfs_control_image *old);
 
-/* Make it that of a standby without checksums, whose checkpoint is at this LSN of timeline 1, and
- * which never becomes consistent. */
+/* Turn the image into the control file of the redo process: a standby without checksums, whose
+ * checkpoint is at this LSN of timeline 1, and which never becomes consistent. */
 void pfs_control_image_for_redo(struct pfs_control_image *c, pfs_lsn checkpoint,
                                 uint32_t segment_bytes);
 

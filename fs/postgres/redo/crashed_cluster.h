@@ -13,7 +13,7 @@ struct pfs_volume;
 
 struct pfs_crashed_file {
     struct pfs_handle *handle;          /* NULL: it doesn't exist */
-    uint64_t ino, size_bytes, ctime_ns; /* when it was opened */
+    uint64_t ino, size_bytes, ctime_ns; /* as they were when the file was opened */
 };
 
 struct pfs_crashed_cluster {
@@ -25,15 +25,15 @@ struct pfs_crashed_cluster {
     struct pfs_control_image image;
     struct pfs_pg_control control;
     struct pfs_pg_segment_header first; /* of the segment in which recovery begins */
-    struct pfs_crashed_file *segments;  /* from that one on */
+    struct pfs_crashed_file *segments;  /* the WAL segments, beginning with that segment */
     size_t n_segments;
 };
 
-/* Call pfs_crashed_close() in any case. Errors: PFS_ENOTSUP it can't be recovered lazily, and the
- * message says why; those of reading. */
+/* Open the cluster in the directory `data`. Call pfs_crashed_close() even after an error. Errors:
+ * PFS_ENOTSUP it can't be recovered lazily, and the message says why; those of reading. */
 int pfs_crashed_open(struct pfs_volume *volume, struct pfs_tree *tree, uint64_t data,
                      struct pfs_crashed_cluster *out) PFS_MUST_USE;
-/* May be repeated, and be called for zeros. */
+/* May be called twice, or on a zeroed struct. */
 void pfs_crashed_close(struct pfs_crashed_cluster *c);
 
 /* Open a path below the data directory, without following links. Only the owner's regular files

@@ -1,4 +1,4 @@
-/* What a lazy recovery does about the requests for its files. */
+/* Intercepts the requests for a cluster's files while the cluster is being recovered lazily. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>

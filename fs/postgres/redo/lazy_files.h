@@ -1,5 +1,7 @@
-/* The stored files of the lazy relations. Threads: one at a time; once they are open, anybody may
- * find one and ask what is pending. */
+/* The stored files of the *lazy* relations, whose pages the mount redoes on first use. A page is
+ * *pending* until it is known to be up to date.
+ * Threads: one at a time; once the files are open, any thread may find a file and query its pending
+ * pages. */
 #ifndef PFS_FS_POSTGRES_REDO_LAZY_FILES_H
 #define PFS_FS_POSTGRES_REDO_LAZY_FILES_H
 
@@ -10,8 +12,8 @@ struct pfs_lazy_file {
     struct pfs_redo_relation *relation;
     unsigned fork;
     uint32_t first;       /* the number of its first block within the fork */
-    uint32_t kept_blocks; /* of the stored ones, after all truncations */
-    uint32_t blocks;      /* after a recovery */
+    uint32_t kept_blocks; /* how many of the stored blocks survive all truncations */
+    uint32_t blocks;      /* the file's length after a recovery */
 };
 
 struct pfs_lazy_files {
@@ -20,19 +22,20 @@ struct pfs_lazy_files {
     size_t n;
 };
 
-/* Open them, and make the relations eager whose files are missing. Changes nothing in the tree.
- * Close them in any case, or zeros. Errors: PFS_ENOTSUP; those of reading. */
+/* Open the files. A relation whose files are missing becomes *eager*: the server replays its
+ * records. Changes nothing in the tree. Call pfs_lazy_files_close() even after an error; it also
+ * accepts a zeroed struct. Errors: PFS_ENOTSUP; those of reading. */
 int pfs_lazy_files_open(struct pfs_redo_index *x, struct pfs_lazy_files *out) PFS_MUST_USE;
 void pfs_lazy_files_close(struct pfs_lazy_files *files);
 
-/* Truncate and extend them as a recovery would. */
+/* Truncate and extend the files as a recovery would. */
 int pfs_lazy_files_resize(const struct pfs_lazy_files *files) PFS_MUST_USE;
 
 /* The file with this inode, or NULL. */
 const struct pfs_lazy_file *pfs_lazy_files_find(const struct pfs_lazy_files *files, uint64_t ino);
 
-/* The bits of the pending pages in the group that has the block `from` of the file, from there on
- * and below the block `to`. */
+/* A bit mask of the pending pages among the file's blocks [from, to), limited to the group of pages
+ * that contains the block `from`. */
 uint64_t pfs_lazy_file_pending(const struct pfs_lazy_file *f, uint64_t from, uint64_t to);
 /* Count all pending pages. */
 uint64_t pfs_lazy_files_count(const struct pfs_lazy_files *files);

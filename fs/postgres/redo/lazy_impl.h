@@ -26,30 +26,31 @@ struct pfs_lazy_recovery {
     atomic_bool is_abandoned, is_interrupted;
     struct pfs_crashed_cluster cluster;
 
-    /* These belong to the thread while it is INDEXING. */
+    /* Only the recovery's thread uses these while the state is INDEXING. */
     struct pfs_redo_index index;
     struct pfs_lazy_files files;
     struct pfs_skeleton skeleton;
     uint64_t pages;
 
-    /* Whose turn it is to use the worker, to store a pending page or pg_control, or to change the
-     * state. Pages that aren't pending are accessed without it. */
+    /* Held to use the worker, to store a pending page or pg_control, or to change the state. Pages
+     * that aren't pending are accessed without this lock. */
     pthread_mutex_t turn;
     _Atomic enum pfs_lazy_state state;
     struct pfs_page_redo *redo;       /* guarded by turn */
     struct pfs_control_image written; /* what the server believes to be stored; guarded by turn */
     int server_pidfd;                 /* guarded by turn */
     struct pfs_row_hints *hints;      /* guarded by turn */
-    size_t drained_files;             /* guarded by turn, like the next */
-    uint32_t drained_blocks;          /* of the file after those */
+    size_t drained_files;             /* files that background redo has finished; guarded by turn */
+    uint32_t drained_blocks; /* blocks that it has finished in the next file; guarded by turn */
 
     pthread_mutex_t mu;
     struct pfs_lazy_parked *parked; /* requests, oldest first; guarded by mu, like their number */
     size_t n_parked;
-    int wake_fd; /* readable when one has been added */
+    int wake_fd; /* readable when a request has been parked */
 
     _Atomic pid_t server;
-    _Atomic pid_t reader; /* of the skeleton; 0: none yet; -1: it has been read to its end */
+    /* The process that reads the skeleton; 0: none yet; -1: it has been read to its end. */
+    _Atomic pid_t reader;
     atomic_bool has_read_start;
     atomic_bool has_redone;
 };
@@ -60,9 +61,9 @@ static inline bool pfs_lazy_is_active(enum pfs_lazy_state state)
     return state == PFS_LAZY_REPLAYING || state == PFS_LAZY_RUNNING;
 }
 
-/* Errors: PFS_EIO it is lost. */
+/* Fail with PFS_EIO if the recovery is lost. */
 int pfs_lazy_check(const struct pfs_lazy_recovery *z) PFS_MUST_USE;
-/* End it, with this thread's error message as the reason. The caller has the turn. */
+/* Abort the recovery, with this thread's error message as the reason. The caller holds `turn`. */
 void pfs_lazy_give_up(struct pfs_lazy_recovery *z);
 
 /* Redo the pending pages among these blocks of a file, or park the request. */
@@ -81,7 +82,7 @@ bool pfs_lazy_serve_next(struct pfs_lazy_recovery *z);
 /* End the recovery. is_drained: the server ran, and then all pages were redone.
  * Errors: PFS_EBUSY the server is still starting, and may be alive; those of writing. */
 int pfs_lazy_end(struct pfs_lazy_recovery *z, bool is_drained, bool server_may_live) PFS_MUST_USE;
-/* Replace the stored control file. The caller has the turn. */
+/* Replace the stored control file. The caller holds `turn`. */
 int pfs_lazy_store_control(struct pfs_lazy_recovery *z,
                            const struct pfs_control_image *image) PFS_MUST_USE;
 

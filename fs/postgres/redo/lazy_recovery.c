@@ -1,4 +1,4 @@
-/* The life of a lazy recovery, and its thread. */
+/* Creates, claims and finishes a lazy recovery, and runs its thread. */
 #include <errno.h>
 #include <poll.h>
 #include <signal.h>

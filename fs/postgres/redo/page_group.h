@@ -1,5 +1,6 @@
-/* The group of pages that is being redone. Its pages have *slots*, and the masks a bit for each.
- * Private to page_redo.c, which reads and stores them, and page_replay.c, which applies records. */
+/* The group of pages that is being redone. Each page has a *slot* in the group, and each mask has
+ * one bit per slot. Private to page_redo.c, which reads and stores them, and page_replay.c, which
+ * applies records. */
 #ifndef PFS_FS_POSTGRES_REDO_PAGE_GROUP_H
 #define PFS_FS_POSTGRES_REDO_PAGE_GROUP_H
 
@@ -17,9 +18,9 @@ struct pfs_page_redo {
 
     const struct pfs_lazy_file *file;
     uint32_t first;   /* the block in slot 0, within the fork */
-    uint64_t changed; /* from what is stored */
+    uint64_t changed; /* mask of the slots that differ from the stored page */
     uint64_t in_message, unshared;
-    uint64_t bases[PFS_GROUP_BLOCKS]; /* as in a version's key */
+    uint64_t bases[PFS_GROUP_BLOCKS]; /* for each slot, the `base` of its struct pfs_version_key */
     struct pfs_version_turn turn;
     unsigned char pages[PFS_GROUP_BLOCKS][PFS_REDO_PAGE];
 };
@@ -40,9 +41,9 @@ static inline bool pfs_slot_is_intact(const struct pfs_page_redo *p, unsigned sl
     return !p->has_checksums || pfs_data_page_is_sealed(p->pages[slot], p->first + slot);
 }
 
-/* Begin to give these slots the records that they lack. Each has its stored page, unless the WAL
- * replaces that. After a success the worker is busy, and the caller may use the other slots until
- * it calls the second function. Errors: those of pfs_page_redo_run(). */
+/* Begin to apply the missing records to these slots. Each slot must hold its stored page, unless
+ * the WAL replaces that page. After a success the worker is busy, and the caller may use the other
+ * slots until it calls pfs_page_replay_end(). Errors: those of pfs_page_redo_run(). */
 int pfs_page_replay_begin(struct pfs_page_redo *p, uint64_t slots) PFS_MUST_USE;
 int pfs_page_replay_end(struct pfs_page_redo *p) PFS_MUST_USE;
 

@@ -1,5 +1,6 @@
 /* Rewrites a WAL record so that the redo process applies it to one page alone. That process has
- * three relations, and the record's other pages are led to where they do no harm. */
+ * three relations, and the record's other pages are redirected to relations where they do no
+ * harm. */
 #ifndef PFS_FS_POSTGRES_REDO_PAGE_RECORD_H
 #define PFS_FS_POSTGRES_REDO_PAGE_RECORD_H
 
@@ -9,7 +10,7 @@
 #define PFS_REDO_DATABASE 1
 
 enum pfs_redo_relation_number {
-    PFS_REDO_WANTED = 1, /* has the page */
+    PFS_REDO_WANTED = 1, /* holds the page that is being redone */
     PFS_REDO_DISCARDED,  /* gets the pages that the record overwrites */
     PFS_REDO_APPLIED,    /* its pages have an LSN so late that the record leaves them alone */
 };

@@ -8,22 +8,24 @@
 
 struct pfs_page_redo;
 
-/* Borrows the index, and the connection to a worker. program: as that names it. An older worker
- * names none, and its command's oracle wants exactly Postgres' bytes: then no version is shared,
- * and no hint is set. NULL: out of memory. */
+/* Borrows the index, and the connection to a worker. program: the id of the Postgres program, as
+ * the worker reports it. An older worker reports 0, and the `pg check-redo` of its version expects
+ * exactly Postgres' bytes: then no page version is shared, and no hint bit is set. NULL: out of
+ * memory. */
 struct pfs_page_redo *pfs_page_redo_create(struct pfs_redo_index *x, int worker_fd,
                                            uint64_t program);
 /* Accepts NULL. */
 void pfs_page_redo_destroy(struct pfs_page_redo *p);
 
 /* Redo the pages of pfs_lazy_file_pending(f, from, to). A page stays pending until it is stored.
- * hints may be NULL. So may `copy`; otherwise it has the stored blocks from `from` on, and gets the
- * new content of those pages. Errors: PFS_EIO the worker has failed; PFS_ECORRUPT; PFS_ECANCELED;
- * those of reading and writing. */
+ * hints may be NULL. If `copy` isn't NULL, it holds the stored blocks from `from` on, and the
+ * redone pages are updated in it. Errors: PFS_EIO the worker has failed; PFS_ECORRUPT;
+ * PFS_ECANCELED; those of reading and writing. */
 int pfs_page_redo_run(struct pfs_page_redo *p, const struct pfs_lazy_file *f, uint64_t from,
                       uint64_t to, struct pfs_row_hints *hints, unsigned char *copy) PFS_MUST_USE;
-/* Only make the shared version of a pending page of a table, an index or a visibility map. If that
- * is canceled, a part of the work is kept. Errors: the same. */
+/* Create the shared version of a pending page of a table, an index or a visibility map, without
+ * storing the page. If this is canceled, part of the work is kept. Errors: those of
+ * pfs_page_redo_run(). */
 int pfs_page_redo_share(struct pfs_page_redo *p, const struct pfs_lazy_file *f,
                         uint32_t block) PFS_MUST_USE;
 

@@ -1,4 +1,5 @@
-/* Gives pages the records that they lack: from shared versions, from images, and by the worker. */
+/* Applies the missing WAL records to pages, using shared page versions, page images, or the
+ * worker. */
 #include <assert.h>
 
 #include "base/bytes.h"

@@ -54,7 +54,7 @@ static unsigned char *page_of(const struct page_version *v)
     return pages + (size_t)(v - versions) * PFS_REDO_PAGE;
 }
 
-/* NULL: there is no room. */
+/* Returns NULL if the cache has no space for another version. */
 static struct page_version *take_place(void)
 {
     struct page_version *v = LIST_FIRST(&unused);

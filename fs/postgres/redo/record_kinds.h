@@ -4,16 +4,18 @@
 
 #include "fs/postgres/wal/pg_record_types.h"
 
-enum { PFS_TAG_LONG_DATA = 254, PFS_TAG_SHORT_DATA }; /* begin the header of the main data */
+enum { PFS_TAG_LONG_DATA = 254, PFS_TAG_SHORT_DATA }; /* the first byte of the main data's header */
 
 enum pfs_record_treatment {
-    PFS_RECORD_REFUSED, /* the whole recovery must be plain */
-    PFS_RECORD_PINNED,  /* the server replays it at its own LSN, and all others of its relation */
+    PFS_RECORD_REFUSED, /* rules out lazy redo: Postgres must do the whole recovery */
+    /* The server replays it at its original LSN, and also all other records of its relation. */
+    PFS_RECORD_PINNED,
     PFS_RECORD_MOVABLE, /* the server replays it in its order, at any LSN */
     PFS_RECORD_LAZY,    /* it can be replayed for each of its pages alone */
 };
 
-/* Whether the oracle has covered the version of Postgres whose WAL pages have this magic. */
+/* Whether lazy redo has been verified, by `pg check-redo`, for the version of Postgres whose WAL
+ * pages have this magic. */
 bool pfs_record_version_is_covered(uint16_t magic);
 
 /* How a record of such a version is recovered. A type that the version, record->magic, isn't known

@@ -2,20 +2,23 @@
  * version of each (page_versions.h). Nothing is stored, and only speed depends on it.
  *
  * The worker is a child of the mount, and lives for one call. It runs the server's own `postgres`
- * as the cluster's owner. Nobody has asked for that, so it gives that user nothing new: the server
- * must be in the mount's namespaces, and the program must belong to root or to the mount's user.
+ * as the cluster's owner. This happens without a request, so it must give that user no new
+ * privileges: the server must be in the mount's namespaces, and the program must belong to root or
+ * to the mount's user.
  * Threads: any. */
 #ifndef PFS_FS_POSTGRES_REDO_REDO_AHEAD_H
 #define PFS_FS_POSTGRES_REDO_REDO_AHEAD_H
 
 #include "fs/postgres/redo/crashed_cluster.h"
 
-/* This replaces the thread's deadline (base/cancel.h), since the branch can't be deleted meanwhile.
- * Errors: PFS_ECANCELED the next call goes on; PFS_ENOTSUP there is no such server, or lazy redo
- * doesn't suit; those of redo. */
+/* Redo hot pages of the cluster for a limited time. This replaces the thread's deadline
+ * (base/cancel.h), since the branch can't be deleted during the call.
+ * Errors: PFS_ECANCELED the next call continues the work; PFS_ENOTSUP there is no suitable server,
+ * or lazy redo doesn't apply; those of redo. */
 int pfs_redo_ahead(const struct pfs_crashed_cluster *c) PFS_MUST_USE;
 
-/* A program that calls the above must call this first if its argv[0] is PFS_REDO_WORKER_NAME. */
+/* Run as the worker. A program that uses pfs_redo_ahead() must call this first if its argv[0] is
+ * PFS_REDO_WORKER_NAME. */
 _Noreturn void pfs_redo_ahead_work(void);
 
 #endif

@@ -18,21 +18,23 @@
 #include "fs/postgres/redo/control_image.h"
 
 struct pfs_redo_wish {
-    uint64_t data_st_ino;   /* of the data directory */
-    uint64_t wal_min_bytes; /* with less WAL, or its equal in pages, recovery is plain */
-    uint64_t secret;        /* returned in the offer: anybody can connect to the socket */
-    int32_t thread;         /* the caller: the mount must know it by the same number */
-    /* Pages are redone before anybody needs them: on idle CPUs at once, and after this time on
-     * busy ones, too. 0: never. */
+    uint64_t data_st_ino; /* of the data directory */
+    /* Lazy redo is used only if the WAL to replay, plus a fixed cost for each page, is at least
+     * this large. */
+    uint64_t wal_min_bytes;
+    uint64_t secret; /* returned in the offer: anybody can connect to the socket */
+    int32_t thread;  /* the caller's thread id, which must be the same as the mount sees it */
+    /* Pages are also redone in the background: at once while CPUs are idle, and after this time
+     * even if they are busy. 0: no background redo. */
     uint32_t drain_after_s;
     uint32_t address_bytes;
-    struct sockaddr_un address; /* abstract */
+    struct sockaddr_un address; /* the command's socket, in the abstract namespace */
 };
 
 #define PFS_IOCTL_REDO_ASK _IOW(0xF7, 1, struct pfs_redo_wish)
 /* The calling process is about to become the server. If this fails, its recovery is plain. */
 #define PFS_IOCTL_REDO_CLAIM _IO(0xF7, 2)
-/* Succeeds if a claim has. */
+/* Succeeds if PFS_IOCTL_REDO_CLAIM has succeeded. */
 #define PFS_IOCTL_REDO_WAS_CLAIMED _IO(0xF7, 3)
 /* Succeeds if no page has been redone. */
 #define PFS_IOCTL_REDO_IS_UNUSED _IO(0xF7, 4)
@@ -55,8 +57,9 @@ struct pfs_redo_offer {
     struct pfs_control_image control;
 };
 
-/* For each page of one fork: this; its stored content; and for each record the 8-byte LSN of its
- * end and what pfs_page_record_isolate() has made of it. Pages of a map come one at a time. */
+/* A PFS_REDO_PAGES message carries pages of one fork. For each page it has this struct, the page's
+ * stored content, and its records. Each record is the 8-byte LSN of its end, followed by the output
+ * of pfs_page_record_isolate(). Pages of a map fork are sent one at a time. */
 struct pfs_redo_job {
     uint32_t fork, block, n_records;
 };
@@ -64,18 +67,22 @@ struct pfs_redo_job {
 #define PFS_REDO_JOBS_MAX    64
 #define PFS_REDO_MESSAGE_MAX (16 << 20)
 
-/* Let the calls below look at base/cancel.h while they wait. False, with errno, if that fails. */
+/* Make the waits of the calls below cancelable (base/cancel.h). Returns false, with errno set, on
+ * failure. */
 bool pfs_redo_make_cancelable(int fd);
 
-/* Errors: PFS_EIO the connection has ended; PFS_ECANCELED, after which it is unusable. */
+/* Send a message. Errors: PFS_EIO the connection is closed; PFS_ECANCELED, after which the
+ * connection is unusable. */
 int pfs_redo_send(int fd, int type, const void *bytes, size_t len) PFS_MUST_USE;
 /* Send an error with this thread's message. */
 int pfs_redo_send_error(int fd, int err) PFS_MUST_USE;
-/* Replace the contents of `out`, and return the type. Errors also: the one that was sent. */
+/* Receive a message into `out`, replacing its contents, and return its type. Errors: those of
+ * pfs_redo_send(); an error that the peer has sent. */
 int pfs_redo_receive(int fd, struct pfs_buf *out) PFS_MUST_USE;
 
-/* Wait until the worker is ready. It stops the server, if that isn't 0, should the connection end
- * without a goodbye. Workers with the same *program give the same results; older ones say 0. */
+/* Tell the worker the server's pid, and wait until the worker is ready. Unless `server` is 0, the
+ * worker stops that process if the connection closes without PFS_REDO_GOODBYE. Workers with the
+ * same *program give the same results; older workers report 0. */
 int pfs_redo_introduce(int fd, pid_t server, uint64_t *program) PFS_MUST_USE;
 
 #endif

@@ -9,7 +9,7 @@
 #include "fs/postgres/redo/redo_channel.h"
 #include "fs/postgres/redo/wal_writer.h"
 
-#define PFS_REDO_FIRST_LSN (UINT64_C(1) << 60) /* of its WAL: beyond all real ones */
+#define PFS_REDO_FIRST_LSN (UINT64_C(1) << 60) /* where its WAL begins: above all real LSNs */
 #define PFS_REDO_WORKER_FD 3                   /* the connection to the mount, in a worker */
 
 struct pfs_redo_setup {
@@ -26,15 +26,17 @@ struct pfs_redo_process {
     pfs_lsn segment, oldest_segment;
 };
 
-/* Start it, and make its directory the working one. Call pfs_redo_process_stop() in any case.
+/* Start the redo process, and change the working directory to its directory. Call
+ * pfs_redo_process_stop() even after an error.
  * Errors: PFS_EIO, with the end of its log; those of writing. */
 int pfs_redo_process_start(const struct pfs_redo_setup *setup,
                            struct pfs_redo_process *out) PFS_MUST_USE;
-/* Stop it, and remove its directory. May be repeated. */
+/* Stop the redo process, and remove its directory. May be repeated. */
 void pfs_redo_process_stop(struct pfs_redo_process *p);
 
-/* Wait until it has replayed all records, and written all pages, however long that takes.
- * Errors: the same, also when the mount hangs up. */
+/* Wait, without a time limit, until the redo process has replayed all records and written all
+ * pages.
+ * Errors: those of pfs_redo_process_start(), also when the mount hangs up. */
 int pfs_redo_process_replay(struct pfs_redo_process *p) PFS_MUST_USE;
 
 #endif

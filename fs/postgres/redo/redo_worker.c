@@ -78,7 +78,8 @@ static off_t offset_of(uint32_t block)
 
 static int prepare_page(struct redo_worker *w, const struct pfs_pg_block_ref *ref)
 {
-    /* The header of an empty page with a very late LSN, and room for any access method's part. */
+    /* The header of an empty page with a very high LSN, and enough special space for any access
+     * method. */
     static const uint16_t applied[] = {0, 0x7000, 0, 0, 0, 0, 24, 8128, 8128, 8192 | 4};
     int fd = -1;
     const int err = use_file(w, ref->file.number, ref->fork, ref->block, &fd);

@@ -7,11 +7,11 @@
 
 #define PFS_REDO_WORKER_NAME "pagefs-redo"
 
-/* Be a worker until the connection ends, in a process that has no other use. */
+/* Run the worker until the connection closes. The process must be dedicated to this. */
 void pfs_redo_worker_serve(const struct pfs_redo_setup *setup);
 
-/* Start a worker with this process's rights and namespaces. It isn't our child, and ends with the
- * connection, of which it gets a copy. */
+/* Start a worker with this process's rights and namespaces. The worker isn't our child. It gets a
+ * duplicate of mount_fd, and exits when that connection closes. */
 int pfs_redo_worker_fork(const struct pfs_redo_setup *setup, int mount_fd) PFS_MUST_USE;
 
 #endif

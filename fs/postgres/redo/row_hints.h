@@ -14,8 +14,8 @@ struct pfs_row_hints *pfs_row_hints_create(const struct pfs_crashed_cluster *c);
 void pfs_row_hints_destroy(struct pfs_row_hints *h);
 
 /* Mark the rows whose transactions have committed or aborted, on a page that the server hasn't seen
- * yet. If is_scanned is set, also withdraw the page's request to be pruned. Whatever can't be read
- * or understood gets no hint. Returns whether the page has changed; its checksum hasn't. */
+ * yet. If is_scanned is set, also clear the page's `pd_prune_xid`. Whatever can't be read or
+ * understood gets no hint. Returns whether the page has changed; the checksum isn't updated. */
 bool pfs_row_hints_set(struct pfs_row_hints *h, unsigned char *page, bool is_scanned);
 
 #endif

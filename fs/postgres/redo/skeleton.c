@@ -102,7 +102,7 @@ static int add_commits(struct skeleton_builder *b)
     uint32_t len_bytes;
 
     b->n_commits = 0;
-    if (n < 2) /* one would take more room than it had */
+    if (n < 2) /* folding a single commit would make it longer */
         return n ? pfs_wal_writer_add(&b->writer, b->last_commit) : 0;
     qsort(b->commits, n, sizeof(*b->commits), compare_xids);
     memset(&c, 0, offsetof(struct folded_commit, subxids));

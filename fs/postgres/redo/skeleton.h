@@ -1,7 +1,7 @@
-/* The WAL that a lazily recovering server replays: the real one without the records of lazy
- * relations. Movable records are packed to the front, the others keep their LSNs, and the gaps are
- * skipped. Its last record has the place and the length of the real one, so both WALs end at the
- * same LSN. Threads: any, once it is built. */
+/* The *skeleton* is the WAL that a lazily recovering server replays: the real WAL without the
+ * records of lazy relations. Movable records (record_kinds.h) are packed to the front, the others
+ * keep their LSNs, and the gaps are skipped. Its last record has the LSN and the length of the real
+ * last record, so both WALs end at the same LSN. Threads: any, once it is built. */
 #ifndef PFS_FS_POSTGRES_REDO_SKELETON_H
 #define PFS_FS_POSTGRES_REDO_SKELETON_H
 
@@ -14,10 +14,11 @@ struct pfs_skeleton {
     struct pfs_skeleton_page {
         uint32_t at, len_bytes;
     } * pages;
-    struct pfs_map_repair repair; /* what its records need */
+    struct pfs_map_repair repair; /* the visibility map pages that its records need */
 };
 
-/* Call this when it is settled which relations are eager. Release it in any case, or zeros.
+/* Build the skeleton, once it is decided which relations are eager. Call pfs_skeleton_release()
+ * even after an error; it also accepts a zeroed struct.
  * Errors: PFS_ENOMEM; those of reading. */
 int pfs_skeleton_build(struct pfs_redo_index *x, struct pfs_skeleton *out) PFS_MUST_USE;
 void pfs_skeleton_release(struct pfs_skeleton *s);

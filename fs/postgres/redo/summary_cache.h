@@ -1,9 +1,9 @@
-/* The summaries of WAL that a mount keeps, in one unnamed file on the volume's disk.
+/* The summaries of WAL that a mount caches, in one unnamed file on the volume's disk.
  *
- * 1. A summary is used only for WAL with the stamp that it was made from (crashed_cluster.h).
- * 2. The file grows to at most a sixteenth of the disk's room, and unused summaries leave it when
- *    that shrinks. One that doesn't fit stays in memory while it is in use.
- * 3. Copies that start together take turns at making summaries, and so share the work.
+ * 1. A summary is used only for WAL with the stamp that it was built from (crashed_cluster.h).
+ * 2. The file grows to at most a sixteenth of the disk's free space, and unused summaries are
+ *    evicted when that space shrinks. A summary that doesn't fit stays in memory while in use.
+ * 3. Copies that start together take turns at building summaries, and so share the work.
  *
  * Threads: any. */
 #ifndef PFS_FS_POSTGRES_REDO_SUMMARY_CACHE_H
@@ -17,7 +17,8 @@ int pfs_summary_cache_get(const struct pfs_crashed_cluster *cluster, pfs_lsn fro
                           struct pfs_wal_summary **out) PFS_MUST_USE;
 void pfs_summary_cache_put(struct pfs_wal_summary *s);
 
-/* Drop what has been unused for so long, or exceeds rule 2. Returns whether anything is left. */
+/* Drop the summaries that have been unused for unused_ns, or exceed the limit of rule 2. Returns
+ * whether any are left. */
 bool pfs_summary_cache_trim(struct pfs_volume *volume, uint64_t unused_ns);
 
 /* Whether more summaries can be made in advance, without displacing others. */

@@ -22,7 +22,7 @@
 #define AHEAD_PART   50                    /* of all CPUs' time, for hot pages */
 #define WORK_NS      (PFS_NS_PER_S / 10)   /* before a rest */
 #define LOOK_NS      (10 * PFS_NS_PER_S)   /* at most: a deletion of the branch waits for it */
-#define TRIM_NS      (5 * PFS_NS_PER_S)    /* between two looks at the disk's room */
+#define TRIM_NS      (5 * PFS_NS_PER_S)    /* interval between checks of free disk space */
 #define UNUSED_NS    (900 * PFS_NS_PER_S)  /* after which a summary or a version is dropped */
 #define QUIET_NS     (3600 * PFS_NS_PER_S) /* after a warning */
 

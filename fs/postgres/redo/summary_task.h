@@ -1,7 +1,8 @@
-/* Works ahead for copies: summarizes WAL segments soon after a server has finished them, redoes hot
- * pages (redo_ahead.h), and trims the caches. Summaries get at most a tenth of its time, and pages
- * a fiftieth of the CPUs'. Nothing but speed depends on it.
- * Threads: any. There is one in a process. */
+/* A background task that speeds up the start of future copies. It summarizes WAL segments soon
+ * after a server has finished them, redoes hot pages (redo_ahead.h), and trims the caches.
+ * Summarizing takes at most 10 % of the task's time, and redo 2 % of the time of all CPUs. Only
+ * speed depends on the task.
+ * Threads: any. A process has one such task. */
 #ifndef PFS_FS_POSTGRES_REDO_SUMMARY_TASK_H
 #define PFS_FS_POSTGRES_REDO_SUMMARY_TASK_H
 
@@ -18,7 +19,8 @@ int pfs_summary_task_start(const struct pfs_summary_task_config *config) PFS_MUS
 /* Call this when all recoveries have ended, also without a start. It empties the caches. */
 void pfs_summary_task_stop(void);
 
-/* A WAL segment of this branch was closed; with 0, a recovery has used the cache. */
+/* Tell the task that a WAL segment of this branch was closed or, if branch is 0, that a recovery
+ * has used the cache. */
 void pfs_summary_task_nudge(uint32_t branch);
 
 #endif

@@ -14,22 +14,22 @@
 #include "fs/postgres/wal/pg_record_parts.h"
 
 enum pfs_summary_list {
-    PFS_SUMMARY_EFFECTS,  /* on relations, in the order of the WAL */
-    PFS_SUMMARY_PAGELESS, /* the records that refer to no page, likewise */
+    PFS_SUMMARY_EFFECTS,  /* effects on relations, in WAL order */
+    PFS_SUMMARY_PAGELESS, /* the records that refer to no page, in WAL order */
     PFS_SUMMARY_PAGES,    /* each page's records since it was last replaced or truncated, by page */
     PFS_SUMMARY_LISTS,
 };
 
 enum pfs_redo_effect {
-    PFS_EFFECT_PAGE,       /* it has records; one entry stands for all until another effect */
-    PFS_EFFECT_EAGER,      /* the relation has a record that can't be redone lazily */
-    PFS_EFFECT_CREATE,     /* a fork */
-    PFS_EFFECT_TRUNCATE,   /* a fork, to `block` blocks */
-    PFS_EFFECT_DROP,       /* the relation */
-    PFS_EFFECT_DATABASE,   /* it is created or dropped */
-    PFS_EFFECT_PREPARE,    /* the transaction with the number in `block` */
-    PFS_EFFECT_RESOLVE,    /* that is committed or rolled back */
-    PFS_EFFECT_CHECKPOINT, /* the record is one */
+    PFS_EFFECT_PAGE,     /* the page has records; one entry covers them all, up to another effect */
+    PFS_EFFECT_EAGER,    /* the relation has a record that can't be redone lazily */
+    PFS_EFFECT_CREATE,   /* a fork is created */
+    PFS_EFFECT_TRUNCATE, /* a fork is truncated to `block` blocks */
+    PFS_EFFECT_DROP,     /* the relation is dropped */
+    PFS_EFFECT_DATABASE, /* the database is created or dropped */
+    PFS_EFFECT_PREPARE,  /* the transaction whose xid is in `block` is prepared */
+    PFS_EFFECT_RESOLVE,  /* that prepared transaction is committed or rolled back */
+    PFS_EFFECT_CHECKPOINT, /* the record is a checkpoint */
 };
 
 struct pfs_redo_page_id {
@@ -37,14 +37,17 @@ struct pfs_redo_page_id {
     uint32_t fork, block;
 };
 
-/* In a list, the kept bytes follow it, and then padding to a multiple of 8. A page's effect stands
- * for its records since it was last replaced: it has the LSN of the last one, the sum of their
- * hashes, and their number as its length. */
+/* An entry of a list. It is followed by kept_bytes bytes of its record, and padding to a multiple
+ * of 8. A PFS_EFFECT_PAGE entry covers the page's records since the page was last replaced: `lsn`
+ * is that of the last record, `hash` is the sum of their hashes, and `len_bytes` is their
+ * number. */
 struct pfs_redo_entry {
     pfs_lsn lsn;
     uint64_t hash; /* of the record and its LSN; only for a page */
     uint32_t len_bytes;
-    uint32_t kept_bytes; /* the record, without its link and checksum; 0: it is only in the WAL */
+    /* Length of the record's copy, whose `xl_prev` and checksum are zeroed; 0: the record is only
+     * in the WAL. */
+    uint32_t kept_bytes;
     struct pfs_redo_page_id page;
     unsigned effect : 4;
     unsigned changes_rows : 1; /* see record_kinds.h */
@@ -62,14 +65,15 @@ struct pfs_summary_frame {
 };
 
 struct pfs_wal_summary {
-    pfs_lsn from;              /* where its walk began */
-    pfs_lsn before;            /* the record before the first */
-    struct pfs_pg_record last; /* without its bytes; zeros if the WAL ends at `from` */
-    uint32_t newest_xid;       /* 0: no record has one */
+    pfs_lsn from;   /* where its walk began */
+    pfs_lsn before; /* the record before the first */
+    /* The last record, without its bytes; zeros if the WAL ends at `from`. */
+    struct pfs_pg_record last;
+    uint32_t newest_xid; /* 0: no record has one */
     struct pfs_summary_frame *frames[PFS_SUMMARY_LISTS];
     size_t n_frames[PFS_SUMMARY_LISTS];
 
-    struct pfs_buf bytes; /* the frames, unless they have moved to this place in a file */
+    struct pfs_buf bytes; /* the frames, unless they were moved to `offset` in the file `fd` */
     int fd;
     uint64_t offset;
     atomic_bool is_damaged;
@@ -92,12 +96,12 @@ int pfs_wal_summary_add_frame(struct pfs_wal_summary *s, enum pfs_summary_list l
 
 #define PFS_READER_FRAMES 256u
 
-/* Zeros at first. A page has its records in many summaries, and its neighbour in the same frames of
- * those. So a reader keeps a frame of each. */
+/* Starts out zeroed. A page's records are spread over many summaries, and the records of its
+ * neighbour are in the same frames. So a reader caches one frame of each summary. */
 struct pfs_summary_reader {
     ZSTD_DCtx *zstd;
     struct pfs_buf stored;
-    unsigned place; /* in `loaded`, for the next read; the caller sets it */
+    unsigned place; /* index into `loaded` for the next read; the caller sets it */
     struct pfs_loaded_frame {
         const struct pfs_summary_frame *frame;
         struct pfs_buf raw;

@@ -28,16 +28,16 @@ struct pfs_wal_writer {
     unsigned char page[PFS_REDO_PAGE]; /* the bytes before `at`, and then zeros */
 };
 
-/* Append a whole record; its link and checksum are replaced. Errors: those of emit. */
+/* Append a whole record; its `xl_prev` and checksum are replaced. Errors: those of emit. */
 int pfs_wal_writer_add(struct pfs_wal_writer *w, const unsigned char *record) PFS_MUST_USE;
 /* Append a record that has only main data. */
 int pfs_wal_writer_add_data(struct pfs_wal_writer *w, unsigned type, const void *data,
                             uint8_t len_bytes) PFS_MUST_USE;
-/* Append a record of this length whose only effect is that the transaction's number is taken. */
+/* Append a filler: a record of this length whose only effect is that xid counts as used. */
 int pfs_wal_writer_add_filler(struct pfs_wal_writer *w, uint32_t len_bytes,
                               uint32_t xid) PFS_MUST_USE;
-/* Go on to a later LSN, by switching segments and with such a filler. The gap must be empty, or
- * have room for a record. */
+/* Advance to a later LSN, by segment switches and a filler record. The gap must be empty, or large
+ * enough for a record. */
 int pfs_wal_writer_skip_to(struct pfs_wal_writer *w, pfs_lsn lsn, uint32_t xid) PFS_MUST_USE;
 /* Emit the last page, if it isn't full. */
 int pfs_wal_writer_flush(struct pfs_wal_writer *w) PFS_MUST_USE;

@@ -1,5 +1,5 @@
-/* Tells what a WAL record does to the rows of a table. These records have had their kinds, and the
- * fields that matter here, since Postgres 9.5. */
+/* Decodes what a WAL record does to the rows of a table. The types of these records, and the fields
+ * that matter here, haven't changed since Postgres 9.5. */
 #ifndef PFS_FS_POSTGRES_WAL_PG_HEAP_RECORD_H
 #define PFS_FS_POSTGRES_WAL_PG_HEAP_RECORD_H
 
@@ -7,12 +7,12 @@
 
 struct pfs_pg_row_counts {
     uint64_t inserted, updated, deleted;
-    uint64_t moved; /* of these, those that have got another unique value or partition */
+    uint64_t moved; /* how many of these rows got another unique value or partition */
 };
 
 struct pfs_pg_heap_change {
     struct pfs_pg_file_id file;
-    bool creates; /* the file, which may also be an index's */
+    bool creates; /* the record creates the file, which may also belong to an index */
     /* A row of INSERT ... ON CONFLICT counts when it is confirmed, and not if it is taken back. */
     struct pfs_pg_row_counts rows;
     unsigned n_blocks;

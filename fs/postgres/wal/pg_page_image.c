@@ -1,5 +1,5 @@
-/* pglz exists only inside Postgres. It consists of literal bytes and of matches, which repeat
- * earlier output.
+/* Decompresses page images. pglz exists only inside Postgres, so it is decoded here. Its data
+ * consists of literal bytes and of matches, which repeat earlier output.
  *
  * Each bit of a control byte, from the lowest, announces a literal (0) or a match (1). A
  * match has its length less 3 in the low half of its first byte, and its distance in the high half

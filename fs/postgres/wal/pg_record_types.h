@@ -44,9 +44,10 @@ enum {
     CLOG_ZEROPAGE = RM_CLOG | 0x00,
     CLOG_TRUNCATE = RM_CLOG | 0x10,
 
-    RM_DBASE = 0x0400,                             /* each record begins with the database */
-    XLOG_DBASE_CREATE_FILE_COPY = RM_DBASE | 0x00, /* and its tablespace; then the source's */
-    XLOG_DBASE_CREATE_WAL_LOG = RM_DBASE | 0x10,   /* in Postgres 14, this is the DROP */
+    RM_DBASE = 0x0400, /* each record begins with the database */
+    /* data: database and tablespace, then those of the source. */
+    XLOG_DBASE_CREATE_FILE_COPY = RM_DBASE | 0x00,
+    XLOG_DBASE_CREATE_WAL_LOG = RM_DBASE | 0x10, /* in Postgres 14, this is the DROP */
     XLOG_DBASE_DROP = RM_DBASE | 0x20,
 
     RM_TBLSPC = 0x0500,
@@ -70,8 +71,8 @@ enum {
     RM_HEAP2 = 0x0900,
     XLOG_HEAP2_REWRITE = RM_HEAP2 | 0x00,
     XLOG_HEAP2_PRUNE_ON_ACCESS = RM_HEAP2 | 0x10,      /* before Postgres 17: PRUNE */
-    XLOG_HEAP2_PRUNE_VACUUM_SCAN = RM_HEAP2 | 0x20,    /* VACUUM */
-    XLOG_HEAP2_PRUNE_VACUUM_CLEANUP = RM_HEAP2 | 0x30, /* FREEZE_PAGE */
+    XLOG_HEAP2_PRUNE_VACUUM_SCAN = RM_HEAP2 | 0x20,    /* before Postgres 17: VACUUM */
+    XLOG_HEAP2_PRUNE_VACUUM_CLEANUP = RM_HEAP2 | 0x30, /* before Postgres 17: FREEZE_PAGE */
     XLOG_HEAP2_VISIBLE = RM_HEAP2 | 0x40,              /* since Postgres 19, pruning does this */
     XLOG_HEAP2_MULTI_INSERT = RM_HEAP2 | 0x50,
     XLOG_HEAP2_LOCK_UPDATED = RM_HEAP2 | 0x60,
@@ -86,7 +87,7 @@ enum {
     XLOG_HEAP_CONFIRM = RM_HEAP | 0x50,
     XLOG_HEAP_LOCK = RM_HEAP | 0x60,
     XLOG_HEAP_INPLACE = RM_HEAP | 0x70,
-    XLOG_HEAP_INIT_PAGE = 0x80, /* a flag of both managers */
+    XLOG_HEAP_INIT_PAGE = 0x80, /* a flag in the types of RM_HEAP and RM_HEAP2 */
 
     RM_BTREE = 0x0B00,
     XLOG_BTREE_INSERT_LEAF = RM_BTREE | 0x00,
@@ -193,7 +194,7 @@ enum { SMGR_TRUNCATE_HEAP = 1, SMGR_TRUNCATE_VM = 2, SMGR_TRUNCATE_FSM = 4 };
 #define SMGR_TRUNCATE_ALL 7u
 
 struct pfs_pg_truncation {
-    uint32_t blocks; /* that the main fork keeps */
+    uint32_t blocks; /* number of blocks that the main fork keeps */
     struct pfs_pg_file_id file;
     uint32_t forks; /* SMGR_TRUNCATE_ bits */
 };

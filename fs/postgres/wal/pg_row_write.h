@@ -7,9 +7,11 @@
 
 struct pfs_pg_row_write {
     uint32_t xid;
-    uint64_t old_tid, new_tid; /* block << 16 | item; 0: it is inserted, or deleted */
+    /* Block << 16 | item; old_tid is 0 for an insert, new_tid for a delete. */
+    uint64_t old_tid, new_tid;
     bool leaves_partition;
-    /* The new row, without the first and last bytes of its columns that the old one has, too. */
+    /* The new row, without the prefix and suffix of its column data that it shares with the old
+     * row. */
     const unsigned char *bytes;
     size_t len_bytes, prefix_bytes, suffix_bytes;
 };

@@ -42,7 +42,7 @@ struct pfs_pg_segments {
     uint32_t segment_bytes;
     struct pfs_pg_span {
         uint32_t timeline;
-        pfs_lsn end; /* where the next one left it */
+        pfs_lsn end; /* where the next timeline forked from this one */
     } * spans;       /* oldest first */
     size_t n_spans;
     FILE *file; /* of the segment that was read last; or NULL */
@@ -60,8 +60,8 @@ void pfs_pg_segments_release(struct pfs_pg_segments *s);
 int pfs_pg_segments_read(struct pfs_pg_segments *s, pfs_lsn lsn, void *buf, size_t size,
                          size_t *got) PFS_MUST_USE;
 
-/* Whether this is three times eight digits: a timeline, and two numbers for the place in the
- * WAL. */
+/* Whether this is the name of a WAL segment: eight hex digits for the timeline, and twice eight for
+ * the position in the WAL. */
 bool pfs_pg_is_segment_name(const char *name);
 
 /* The name of the segment that has this LSN. */

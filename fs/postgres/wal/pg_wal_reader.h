@@ -42,13 +42,13 @@ enum pfs_pg_record_type {
     PFS_PG_SWITCH = 0 << 8 | 0x40, /* the rest of the segment is unused */
     PFS_PG_RESTORE_POINT = 0 << 8 | 0x70,
     PFS_PG_TABLESPACE_CREATE = 5 << 8 | 0x00,
-    PFS_PG_HEAP_INPLACE = 10 << 8 | 0x70, /* changes a row for good, even without a commit */
+    PFS_PG_HEAP_INPLACE = 10 << 8 | 0x70, /* changes a row permanently, even without a commit */
 };
 
 struct pfs_pg_record {
     pfs_lsn lsn;
-    pfs_lsn end;  /* behind its last byte, aligned */
-    pfs_lsn next; /* where a walk goes on: the same, except after a switch */
+    pfs_lsn end;  /* just after its last byte, aligned */
+    pfs_lsn next; /* where a walk continues: `end`, except after a segment switch */
     uint32_t len_bytes, xid;
     unsigned type;  /* as in enum pfs_pg_record_type */
     uint16_t magic; /* of its page: the version of Postgres */
@@ -81,20 +81,23 @@ typedef int pfs_pg_record_cb(void *ctx, const struct pfs_pg_record *record);
 int pfs_pg_wal_read(const struct pfs_pg_wal_source *source, pfs_lsn from, pfs_pg_record_cb *cb,
                     void *ctx) PFS_MUST_USE;
 
-/* The same without copying, where the source has whole pages from lsn on in memory: `lend` points
- * to them until its next call. If it sets *got to 0, they are read. */
+/* Like pfs_pg_wal_read(), but avoids copying where the source has whole pages in memory. `lend`
+ * sets *pages to the pages from lsn on, which stay valid until its next call. If it sets *got to 0,
+ * the pages are read from the source as usual. */
 typedef int pfs_pg_wal_lender(void *ctx, pfs_lsn lsn, const unsigned char **pages, size_t *got);
 int pfs_pg_wal_read_lent(const struct pfs_pg_wal_source *source, pfs_pg_wal_lender *lend,
                          void *lend_ctx, pfs_lsn from, pfs_pg_record_cb *cb,
                          void *ctx) PFS_MUST_USE;
 
-/* Find where a walk can begin that is to see the records which end at or after lsn: shortly before
- * its page, but not before `floor`, which is such a place. *out is 0 if the WAL doesn't reach the
- * page before that of lsn. Errors: those of reading. */
+/* Find a starting point for a walk that must see all records that end at or after lsn. The result
+ * is shortly before the page of lsn, but not before `floor`, which must itself be a valid starting
+ * point. *out is 0 if the WAL doesn't reach the page before the page of lsn. Errors: those of
+ * reading. */
 int pfs_pg_wal_seek(const struct pfs_pg_wal_source *source, pfs_lsn floor, pfs_lsn lsn,
                     pfs_lsn *out) PFS_MUST_USE;
 
-/* Find the `next` of the last record, without reading all since `floor`, where a record begins. */
+/* Find the end of the WAL, the `next` of its last record, without reading every record after
+ * `floor`. A record must begin at `floor`. */
 int pfs_pg_wal_end(const struct pfs_pg_wal_source *source, pfs_lsn floor,
                    pfs_lsn *out) PFS_MUST_USE;
 

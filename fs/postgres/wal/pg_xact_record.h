@@ -1,5 +1,5 @@
 /* Decodes the records with which Postgres ends a transaction. Their main data is the same since
- * Postgres 9.5, but for parts that were added behind a flag:
+ * Postgres 9.5, except for newer parts, which flags announce:
  *
  *      0  8  time: microseconds since 2000
  *      8  4  flags, if the record's kind has 0x80. They say which of these follow, in this order:
@@ -16,17 +16,17 @@
 #include "fs/postgres/wal/pg_wal_reader.h"
 
 struct pfs_pg_xact {
-    bool commits;       /* or it is rolled back */
-    bool is_forced;     /* to the disk at once, as it has made or removed directories */
+    bool commits;       /* false: the transaction is rolled back */
+    bool is_forced;     /* flushed to disk at once, since it has created or removed directories */
     uint64_t time_ns;   /* since 1970 */
-    uint64_t origin_ns; /* the same on its publisher; 0: it has none */
+    uint64_t origin_ns; /* the commit's time on the publisher; 0: there is none */
     pfs_lsn origin_lsn; /* where it ends in the WAL of its publisher, if it has one */
-    uint32_t xid;       /* also of a prepared one */
+    uint32_t xid;       /* also set for a prepared transaction */
     uint32_t n_subxids;
     const unsigned char *subxids; /* borrowed from the record; 4 bytes each, not aligned */
     uint32_t database;            /* 0: the record doesn't say */
     uint32_t n_dropped;
-    const unsigned char *dropped; /* likewise; each is a struct pfs_pg_file_id */
+    const unsigned char *dropped; /* borrowed and unaligned, too; each is a struct pfs_pg_file_id */
 };
 
 /* Whether a record commits or rolls back a transaction, a prepared one or a subtransaction. */
@@ -36,13 +36,14 @@ bool pfs_pg_xact_is_end(const struct pfs_pg_record *record);
 int pfs_pg_xact_decode(const struct pfs_pg_record *record, uint32_t layout,
                        struct pfs_pg_xact *out) PFS_MUST_USE;
 
-/* Whether this is the transaction, or one of its subtransactions. */
+/* Whether xid is this transaction, or one of its subtransactions. */
 bool pfs_pg_xact_has(const struct pfs_pg_xact *xact, uint32_t xid);
 
-/* One of its subtransactions, from 0 on. */
+/* The xid of the i-th subtransaction, counted from 0. */
 uint32_t pfs_pg_xact_subxid(const struct pfs_pg_xact *xact, size_t i);
 
-/* A number of 32 bits stands for the transaction nearest to next_xid; others stay as they are. */
+/* Extend a 32-bit xid with the epoch that puts it nearest to next_xid. An xid that has an epoch is
+ * returned unchanged. */
 uint64_t pfs_pg_xid_with_epoch(uint64_t xid, uint64_t next_xid);
 
 #endif

@@ -1,6 +1,7 @@
-/* The states in which Postgres restores a segment of WAL from the archive. It copies the segment to
- * RECOVERYXLOG, removes the one that it has streamed, and renames the copy. Between the last two
- * steps, the cluster lacks WAL that earlier states have. LSNs are pagefs's. Threads: any. */
+/* Steps over the states in which Postgres is restoring a WAL segment from the archive. Postgres
+ * copies the segment to RECOVERYXLOG, removes the one that it has streamed, and renames the copy.
+ * Between the last two steps, the cluster lacks WAL that earlier states have. LSNs are pagefs's.
+ * Threads: any. */
 #ifndef PFS_FS_POSTGRES_WAL_RESTORED_SEGMENTS_H
 #define PFS_FS_POSTGRES_WAL_RESTORED_SEGMENTS_H
 

@@ -22,15 +22,17 @@ int pfs_pg_wal_history_open(const struct pfs_history *h, uint64_t data, pfs_lsn 
                             struct pfs_pg_wal_history *out) PFS_MUST_USE;
 void pfs_pg_wal_history_close(struct pfs_pg_wal_history *w);
 
-/* Find the first state that passes a test, as all later ones do. Where the cluster doesn't exist
- * yet, none does. *out is 0 if not even the last one does. */
+/* Find the first state that passes a test. If a state passes, all later states must pass, too.
+ * States in which the cluster doesn't exist yet don't pass. *out is 0 if not even the last state
+ * passes. */
 typedef int pfs_pg_state_test(struct pfs_pg_cluster_state *s, uint64_t what, bool *passes);
 int pfs_pg_wal_history_first(struct pfs_pg_wal_history *w, pfs_pg_state_test *test, uint64_t what,
                              pfs_lsn *out) PFS_MUST_USE;
 
-/* Such a test: whether a recovery of the state would replay the record that ends at `end`. */
+/* A pfs_pg_state_test: whether a recovery of the state would replay the record that ends at
+ * `end`. */
 int pfs_pg_wal_history_has(struct pfs_pg_cluster_state *s, uint64_t end, bool *has) PFS_MUST_USE;
-/* Another: whether that recovery would begin at this LSN or later. */
+/* A pfs_pg_state_test: whether a recovery of the state would begin at this LSN or later. */
 int pfs_pg_wal_history_is_past(struct pfs_pg_cluster_state *s, uint64_t lsn,
                                bool *is_past) PFS_MUST_USE;
 

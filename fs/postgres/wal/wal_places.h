@@ -4,7 +4,7 @@
 
 #include "fs/postgres/wal/wal_history.h"
 
-/* The end of a message. */
+/* The end of the error message for a target that is too old. */
 #define PFS_PG_TOO_OLD                                                                             \
     "is older than the history that is kept, or than the cluster's time in this volume"
 
@@ -15,13 +15,14 @@ struct pfs_pg_wal_place {
     pfs_lsn record;           /* the commit or the restore point that was asked for */
 };
 
-/* - A time lies before the first commit with a later one, as in Postgres' own recovery. The
- *   history must begin shortly before it.
- * - An LSN lies behind the last record that ends at or before it.
- * - A transaction's number may lack the epoch, and may be a subtransaction's.
- * - The point before a transaction that drops a database lies before all that it has done.
- * - Of several restore points with one name, the latest is meant.
- * Errors: PFS_ERANGE the WAL hasn't the target; PFS_ECANCELED; those of reading. */
+/* Find the position of a target in the WAL.
+ * - A time lies before the first commit with a later timestamp, as in Postgres' own recovery. The
+ *   history must begin shortly before that time.
+ * - An LSN lies after the last record that ends at or before it.
+ * - An xid may lack the epoch, and may be a subtransaction's.
+ * - The point before a transaction that drops a database lies before all of its changes.
+ * - If several restore points have the same name, the latest is used.
+ * Errors: PFS_ERANGE the WAL doesn't contain the target; PFS_ECANCELED; those of reading. */
 int pfs_pg_wal_place_find(struct pfs_pg_wal_history *w, const struct pfs_target *target,
                           struct pfs_pg_wal_place *out) PFS_MUST_USE;
 /* The same for PFS_TARGET_SOURCE_TIME. is_logical: the cluster subscribes to its source. */

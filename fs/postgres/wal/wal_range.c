@@ -10,7 +10,7 @@
 
 #define FIRST_XID   3
 #define DEPTH_MAX   256
-#define LOOK_BYTES  (1 << 20) /* of WAL between two looks at the clock */
+#define LOOK_BYTES  (1 << 20) /* bytes of WAL between two checks of the clock */
 #define PROGRESS_NS (PFS_NS_PER_S / 5)
 #define MARGIN_S    2 /* pg_control has whole seconds, rounded down, from a coarser clock */
 

@@ -12,7 +12,7 @@ struct pfs_pg_wal_range {
     struct pfs_path dir; /* of the cluster, from the branch's root: "/data" */
     bool has_siblings;   /* the branch has other clusters */
     pfs_lsn first_state; /* an LSN of pagefs */
-    pfs_lsn first, end;  /* of Postgres: where the WAL ends in that state, and at the point */
+    pfs_lsn first, end;  /* Postgres LSNs: the end of the WAL in first_state, and at the point */
     struct pfs_follow_mark mark; /* zeros unless the cluster is a follower */
     /* Called now and then during a walk; may be NULL. A nonzero result ends the walk. */
     int (*progress)(void *ctx, uint64_t done_bytes, uint64_t total_bytes);
@@ -29,9 +29,9 @@ void pfs_pg_wal_range_close(struct pfs_pg_wal_range *r);
 
 /* A checkpoint, as a place to begin a walk. */
 struct pfs_pg_walk_start {
-    pfs_lsn state;     /* the first of the range that has it */
+    pfs_lsn state;     /* the first state of the range that has the checkpoint */
     pfs_lsn redo;      /* where to begin */
-    uint64_t next_xid; /* this transaction, and all later ones, began after that */
+    uint64_t next_xid; /* this transaction, and all later ones, began after `redo` */
 };
 
 /* Find the last checkpoint that was complete before a transaction began, before the WAL went beyond

@@ -1,7 +1,7 @@
-/* A walk begins at a checkpoint before the first commit that is wanted. If a commit turns out to be
- * of a transaction that is older than that checkpoint, the walk begins again at an earlier one, and
- * lists from that commit on. So a transaction that stays open for days costs nothing unless its
- * commit is listed. */
+/* Lists commits by walking the WAL. The walk begins at a checkpoint before the first commit that is
+ * wanted. If a commit turns out to be of a transaction that is older than that checkpoint, the walk
+ * begins again at an earlier one, and lists from that commit on. So a transaction that stays open
+ * for days costs nothing unless its commit is listed. */
 #include "fs/postgres/wal/xact_log.h"
 
 #include <stdlib.h>

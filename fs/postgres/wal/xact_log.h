@@ -8,8 +8,9 @@
 #include "fs/postgres/wal/pg_xact_record.h"
 #include "fs/postgres/wal/wal_range.h"
 
-/* Which commits. They are consecutive in the WAL: as for points, the first commit that reaches a
- * time decides, though others may have taken theirs a moment earlier. */
+/* Selects the commits to list, which are consecutive in the WAL. As for points, a time bound lies
+ * at the first commit that reaches that time, although later commits may have slightly earlier
+ * timestamps. */
 struct pfs_pg_log_span {
     pfs_lsn since, until; /* their records begin in [since, until) */
     uint64_t since_ns, until_ns;
@@ -31,14 +32,14 @@ struct pfs_pg_commit {
     pfs_lsn source_lsn;    /* on a logical follower: where it ends in the source's WAL; or 0 */
     bool is_partial;       /* it began before the kept WAL does, and may have done more */
     bool changes_catalogs; /* other than statistics */
-    bool is_unreadable;    /* it changes catalogs that can't be read, so `ddl` lacks that */
+    bool is_unreadable;    /* it changes catalogs that can't be read, so `ddl` is incomplete */
     uint32_t database_oid; /* 0: it isn't known, or only what all databases share was changed */
     char database[PFS_PG_NAME_BYTES];
     size_t n_tables, n_ddl;
     struct pfs_pg_table_rows *tables; /* users' tables in which it changed rows, by oid */
     struct pfs_pg_ddl *ddl;
-    struct pfs_pg_skipped skipped;    /* by a logical follower */
-    const struct pfs_pg_names *names; /* as it has left them; or NULL */
+    struct pfs_pg_skipped skipped;    /* changes that a logical follower didn't apply */
+    const struct pfs_pg_names *names; /* the names just after this commit; or NULL */
 };
 
 /* The commit is borrowed. A nonzero result ends the list and is returned. */

@@ -9,7 +9,7 @@
 
 #define PFS_PG_RUNS_MAX 100000
 
-/* Zeros are an empty one. */
+/* The files and pages that a set of transactions has changed. A zeroed struct is empty. */
 struct pfs_pg_touched {
     struct pfs_xid_set xids;
     size_t n_files, n_runs;
@@ -23,18 +23,21 @@ struct pfs_pg_touched {
         struct pfs_pg_file_id id;
         uint32_t first, last;
     } * runs; /* sorted by id and block; about PFS_PG_RUNS_MAX at most, or one for each file */
-    uint32_t gap_blocks; /* not 0: runs include up to so many untouched pages in a row */
+    /* If not 0, a run may include up to this many consecutive untouched pages. */
+    uint32_t gap_blocks;
     struct pfs_pg_skipped skipped;
 
-    /* Of pfs_pg_touched_by_commit(). The first of `xids` is the transaction itself. */
+    /* Set by pfs_pg_touched_by_commit(). The first of `xids` is the transaction itself. */
     uint64_t time_ns;
     pfs_lsn commit;
-    pfs_lsn alone; /* its first change after which no other transaction ended before it; or 0 */
+    /* The transaction's earliest change such that no other transaction ended between that change
+     * and the commit; or 0. */
+    pfs_lsn alone;
     uint32_t database;
     bool is_replicated; /* a logical follower has applied it */
 };
 
-/* Leaves it empty. */
+/* Free the contents of *t, and leave it empty. */
 void pfs_pg_touched_release(struct pfs_pg_touched *t);
 
 /* Find where a walk must begin to see all that a transaction and later ones did.
@@ -49,7 +52,8 @@ int pfs_pg_touched_find(struct pfs_pg_wal_range *range, struct pfs_pg_touched *t
  * none; the message says why. */
 int pfs_pg_find_commit(struct pfs_pg_wal_range *range, uint64_t xid, pfs_lsn *out) PFS_MUST_USE;
 
-/* Fill an empty *t for that commit's transaction, with the subtransactions that it has kept. */
+/* Fill an empty *t for the transaction whose commit pfs_pg_find_commit() finds for xid, including
+ * the subtransactions that weren't rolled back. */
 int pfs_pg_touched_by_commit(struct pfs_pg_wal_range *range, uint64_t xid,
                              struct pfs_pg_touched *t) PFS_MUST_USE;
 

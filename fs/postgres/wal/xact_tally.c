@@ -58,7 +58,7 @@ static void put_into_bucket(struct pfs_pg_tally *t, uint32_t i)
     *bucket = i;
 }
 
-/* Make room for one more entry. */
+/* Grow the table if it can't hold one more entry. */
 static int make_room(struct pfs_pg_tally *t)
 {
     const uint32_t capacity = t->capacity ? 2 * t->capacity : 256;
@@ -84,7 +84,7 @@ static int make_room(struct pfs_pg_tally *t)
     return 0;
 }
 
-/* Find an entry, or add it. There must be room. */
+/* Find an entry, or add it. The table must have capacity for one more. */
 static struct pfs_pg_tally_entry *entry_of(struct pfs_pg_tally *t, uint32_t xid,
                                            const struct pfs_pg_file_id *file,
                                            struct pfs_pg_tally_entry **head_out)

@@ -9,27 +9,29 @@
 struct pfs_pg_file_tally {
     struct pfs_pg_file_id file;
     struct pfs_pg_row_counts rows;
-    /* If the file was made for a new relation: the rows that were inserted before the next deletion
-     * anywhere. A rewrite makes a relation, copies the rows there, and ends by deleting it from the
-     * catalogs. A new file for an old relation is told by the update of pg_class that follows. */
+    /* If the file was created for a new relation: the number of rows that were inserted before the
+     * next deletion in any file. This identifies the rows of a rewrite, which creates a relation,
+     * copies the rows there, and finally deletes it from the catalogs. A new file for an existing
+     * relation is recognized by the update of pg_class that follows. */
     uint64_t first_rows;
-    uint64_t first_change; /* its number among all that were added, from 1 */
+    uint64_t first_change; /* sequence number of its first change among all changes added, from 1 */
 };
 
-/* Zeros are an empty one. */
+/* A zeroed struct is an empty tally. */
 struct pfs_pg_tally {
     struct pfs_pg_tally_entry *entries; /* the first is unused, so that 0 means none */
     uint32_t *buckets;
-    uint32_t capacity; /* of both: a power of two */
+    uint32_t capacity; /* of `entries` and `buckets`; a power of two */
     uint32_t n, unused;
-    uint32_t last_head; /* of the transaction that was last counted for; or 0 */
+    uint32_t last_head; /* the first entry of the transaction that was counted last; or 0 */
     uint64_t n_changes;
 };
 
-/* Leaves it empty. */
+/* Free the tally's memory, and leave it empty. */
 void pfs_pg_tally_release(struct pfs_pg_tally *t);
 
-/* Errors: PFS_ENOMEM, also for more than some four million open subtransactions. */
+/* Count a change by the transaction xid. Errors: PFS_ENOMEM, also for more than about four million
+ * open subtransactions. */
 int pfs_pg_tally_add(struct pfs_pg_tally *t, uint32_t xid,
                      const struct pfs_pg_heap_change *change) PFS_MUST_USE;
 

@@ -1,4 +1,4 @@
-/* A set of transactions, as runs of their numbers. Zeros are an empty one. */
+/* A set of transactions, stored as runs of consecutive xids. A zeroed struct is an empty set. */
 #ifndef PFS_FS_POSTGRES_WAL_XID_SET_H
 #define PFS_FS_POSTGRES_WAL_XID_SET_H
 
@@ -20,12 +20,13 @@ int pfs_xid_set_add(struct pfs_xid_set *s, uint64_t first, uint64_t last) PFS_MU
 /* Add [[first, last], ...], and sort the set. Numbers without an epoch get that of `near`.
  * Errors: PFS_EINVAL it is no such list; PFS_ENOMEM. */
 int pfs_xid_set_add_json(struct pfs_xid_set *s, const json_t *runs, uint64_t near) PFS_MUST_USE;
-/* The set in that form. Ownership: the caller's. */
+/* The set as [[first, last], ...]. Ownership: the caller's. */
 json_t *pfs_xid_set_json(const struct pfs_xid_set *s);
-/* A sorted set in a shorter form, which pfs_xid_set_add_json() also reads: "+7421+2-3" is 7421, the
- * second after that, and the 3 that follow. NULL: out of memory. */
+/* A sorted set as compact text, which pfs_xid_set_add_json() also reads. "+N" adds the xid N above
+ * the previous one, and "-N" the next N xids: "+7421+2-3" is 7421, and 7423 to 7426. NULL: out of
+ * memory. */
 json_t *pfs_xid_set_text(const struct pfs_xid_set *s);
-/* Add what a user has typed, "7421,7423" or that shorter form, and sort the set.
+/* Add what a user has typed, "7421,7423" or the form of pfs_xid_set_text(), and sort the set.
  * Errors: PFS_EINVAL; PFS_ENOMEM. */
 int pfs_xid_set_parse(struct pfs_xid_set *s, const char *text) PFS_MUST_USE;
 /* Add another set, and sort this one. Errors: PFS_ENOMEM. */
@@ -38,7 +39,7 @@ void pfs_xid_set_sort(struct pfs_xid_set *s);
 bool pfs_xid_set_has(const struct pfs_xid_set *s, uint32_t xid);
 /* The number of transactions in a sorted set. */
 uint64_t pfs_xid_set_count(const struct pfs_xid_set *s);
-/* Leaves it empty. */
+/* Free the set's memory, and leave it empty. */
 void pfs_xid_set_release(struct pfs_xid_set *s);
 
 #endif

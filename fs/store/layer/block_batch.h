@@ -20,7 +20,7 @@ void pfs_block_batch_destroy(struct pfs_block_batch *batch);
 
 /* Add a copy of a raw block, and drain the batch if it is full. Errors: PFS_ENOMEM; those of cb. */
 int pfs_block_batch_add(struct pfs_block_batch *batch, const void *raw, uint32_t len) PFS_MUST_USE;
-/* Compress all blocks, and pass them on. Errors: the same. */
+/* Compress all blocks, and pass them to the callback. Errors: those of pfs_block_batch_add(). */
 int pfs_block_batch_drain(struct pfs_block_batch *batch) PFS_MUST_USE;
 
 #endif

@@ -1,6 +1,6 @@
-/* Caches decompressed layer blocks in bounded memory. Those that are used again and again stay when
- * much data is read once. Volumes that use one cache each have a *share* of it, which is used like
- * a cache. A block of one share evicts those of another only while that one has more. */
+/* Caches decompressed layer blocks in bounded memory. Frequently used blocks survive a large scan.
+ * Volumes that use one cache each have a *share* of it, which has the same interface as a cache. A
+ * share evicts the blocks of another share only while the other share uses more memory. */
 #ifndef PFS_FS_STORE_LAYER_BLOCK_CACHE_H
 #define PFS_FS_STORE_LAYER_BLOCK_CACHE_H
 
@@ -26,7 +26,7 @@ struct pfs_block {
     uint32_t parts_len;
     uint32_t pins;   /* guarded by the shard's mu */
     bool hot;        /* used more than once */
-    uint64_t loaded; /* number of uses of the share, in the shard, when the block was loaded */
+    uint64_t loaded; /* the share's access count in this shard when the block was loaded */
     struct pfs_block *hash_next;
     struct pfs_block *lru_prev, *lru_next;
 };
@@ -39,31 +39,34 @@ struct pfs_block_cache_stats {
 typedef int pfs_block_load(void *ctx, uint32_t block_no, unsigned char **data_out,
                            uint32_t *len_out);
 
-/* Create a cache of at most max_bytes. Pinned blocks may exceed this temporarily. The indexes of
- * their layers may take eight times as much. */
+/* Create a cache of at most max_bytes. Pinned blocks may exceed this temporarily. Layer indexes may
+ * use another eight times `max_bytes`. */
 int pfs_block_cache_create(size_t max_bytes, struct pfs_block_cache **out) PFS_MUST_USE;
 
 struct pfs_cache_sizes {
     size_t block_bytes, index_bytes;
 };
-/* The sizes for a process that may use memory_bytes, if blocks get usual_bytes of 8 GiB. */
+/* Scale the cache sizes for a process that may use `memory_bytes`. `usual_bytes` is the size for
+ * blocks with up to 8 GiB of memory. */
 struct pfs_cache_sizes pfs_block_cache_sizes(size_t usual_bytes, uint64_t memory_bytes);
-/* Create a cache of asked_bytes, or if that is 0, of the sizes for this process's memory. */
+/* Create a cache of `asked_bytes`. If that is 0, pfs_block_cache_sizes() chooses the sizes from
+ * this process's memory limit. */
 int pfs_block_cache_create_fitting(size_t asked_bytes, size_t usual_bytes,
                                    struct pfs_block_cache **out) PFS_MUST_USE;
 
-/* While a cache is lean, its blocks get a 32nd of their memory; indexes keep theirs. That suits a
- * reader that caches pages itself, and so rarely asks for one twice. Not for a share. */
+/* In lean mode, blocks get 1/32 of their usual memory; the budget for indexes is unchanged. This
+ * suits a reader that caches pages itself, and so rarely asks for a page twice. `cache` must not be
+ * a share. */
 void pfs_block_cache_set_lean(struct pfs_block_cache *cache, bool is_lean);
 
 /* Create a share of a cache, which must outlive it. Destroy it like a cache. */
 int pfs_block_cache_share(struct pfs_block_cache *cache, struct pfs_block_cache **out) PFS_MUST_USE;
 void pfs_block_cache_destroy(struct pfs_block_cache *cache); /* asserts that nothing is pinned */
 
-/* The open files of the cached blocks. */
+/* The pool of open files for the layers that use this cache. */
 struct pfs_file_pool *pfs_block_cache_files(struct pfs_block_cache *cache);
 
-/* The indexes of those files. */
+/* The memory budget for the indexes of the layers that use this cache. */
 struct pfs_layer_indexes *pfs_block_cache_indexes(struct pfs_block_cache *cache);
 
 /* A new, unique owner number. */
@@ -74,12 +77,13 @@ uint64_t pfs_block_cache_owner(struct pfs_block_cache *cache);
 int pfs_block_cache_get(struct pfs_block_cache *cache, uint64_t owner, uint32_t block_no,
                         pfs_block_load *load, void *ctx, struct pfs_block **out) PFS_MUST_USE;
 void pfs_block_cache_put(struct pfs_block_cache *cache, struct pfs_block *block);
-/* Unpin a block that its reader has used up. It is freed at once, unless it is hot or others have
- * it pinned, so the next block is decompressed into memory that the CPU still has in its cache. */
+/* Unpin a block that the caller won't need again. It is freed at once, unless it is hot or others
+ * have it pinned, so the next block is decompressed into memory that the CPU still has in its
+ * cache. */
 void pfs_block_cache_put_spent(struct pfs_block_cache *cache, struct pfs_block *block);
 
-/* Keep len bytes that were derived from a pinned block with it, as parts[i]. Takes `data`, which is
- * from malloc. If another thread was first, its copy stays. */
+/* Attach `len` bytes of derived data to a pinned block, as parts[i]. Takes ownership of `data`,
+ * which is from malloc. If another thread has set parts[i] first, that thread's copy stays. */
 void pfs_block_cache_add_part(struct pfs_block_cache *cache, struct pfs_block *block, unsigned i,
                               unsigned char *data, uint32_t len);
 

@@ -69,7 +69,8 @@ static int measure(const struct stretch *s, struct pfs_block_form form, uint32_t
     return err;
 }
 
-/* Add a dictionary and choose it, if there is room, and the samples then take less than `limit`. */
+/* Add a dictionary and choose it, if the layer's limits allow another one, and the samples then
+ * compress to less than `limit`. */
 static int try_new_dictionary(const struct stretch *s, uint32_t limit)
 {
     struct pfs_block_packer *p = s->packer;

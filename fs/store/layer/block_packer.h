@@ -1,16 +1,17 @@
-/* Chooses how the blocks of one layer are compressed, and does it.
+/* Chooses how the blocks of one layer are compressed, and compresses them.
  *
- * Slices are read faster than a whole block, but can't share what their pages have in common. A
- * dictionary makes up for that, and costs memory. So the packer tries a few blocks of each file,
- * and takes the first form that is about as short as the whole: plain slices, a dictionary that the
- * layer already has, or a new one. If none comes close, the blocks stay whole. Private to
- * fs/store. */
+ * A block can be compressed whole, or in slices (layer_format.h). A slice is faster to read, but
+ * slices compress worse, because they can't share what their pages have in common. A dictionary
+ * compensates for that, but costs memory. So the packer samples a few blocks of each file, and
+ * takes the first form that compresses about as well as whole blocks: plain slices, slices with a
+ * dictionary that the layer already has, or slices with a new dictionary. If none comes close, the
+ * blocks stay whole. Private to fs/store. */
 #ifndef PFS_FS_STORE_LAYER_BLOCK_PACKER_H
 #define PFS_FS_STORE_LAYER_BLOCK_PACKER_H
 
 #include "fs/store/layer/block_slices.h"
 
-/* Zeros: one frame. */
+/* How a block is compressed. A zeroed struct means the whole block as one zstd frame. */
 struct pfs_block_form {
     bool sliced;
     bool gives_dictionary;
@@ -19,18 +20,19 @@ struct pfs_block_form {
 
 struct pfs_packing {
     const unsigned char *raw;
-    unsigned char *packed; /* room for raw_len bytes */
+    unsigned char *packed; /* a buffer of `raw_len` bytes */
     uint32_t raw_len;
-    uint32_t stored_len; /* raw_len: compression doesn't save a sixteenth, so it is stored raw */
+    /* Equals `raw_len` if the block is stored raw, because compression saves less than 1/16. */
+    uint32_t stored_len;
     struct pfs_block_form form;
 };
 
-/* Begins as zeros, but for its level. */
+/* Initialize with zeros, and set `level`. */
 struct pfs_block_packer {
-    int level; /* of zstd */
+    int level; /* zstd compression level */
     struct pfs_dictionaries dictionaries;
 
-    /* The last choice holds for so many more blocks of this file. */
+    /* The form that was chosen last. It applies to `blocks_left` more blocks of the file `ino`. */
     struct pfs_block_form form;
     unsigned blocks_left;
     uint64_t ino;
@@ -42,7 +44,8 @@ struct pfs_block_packer {
 int pfs_block_packer_plan(struct pfs_block_packer *packer, ZSTD_CCtx *cctx,
                           struct pfs_packing *blocks, unsigned n) PFS_MUST_USE;
 
-/* Compress a block in its form. Errors: PFS_ENOMEM. Threads: any, while none plans. */
+/* Compress a block in its form. Errors: PFS_ENOMEM. Threads: any, but not concurrently with
+ * pfs_block_packer_plan(). */
 int pfs_block_packer_pack(const struct pfs_block_packer *packer, ZSTD_CCtx *cctx,
                           struct pfs_packing *block) PFS_MUST_USE;
 

@@ -1,5 +1,5 @@
-/* Sliced blocks of layers, and their dictionaries (layer_format.h). Threads: any. Private to
- * fs/store. */
+/* Encodes and decodes sliced blocks of layers, and their dictionaries (layer_format.h). Threads:
+ * any. Private to fs/store. */
 #ifndef PFS_FS_STORE_LAYER_BLOCK_SLICES_H
 #define PFS_FS_STORE_LAYER_BLOCK_SLICES_H
 
@@ -8,7 +8,7 @@
 #include "fs/store/layer/layer_format.h"
 
 struct pfs_slice {
-    uint32_t page; /* of its first key, counted from the block's first */
+    uint32_t page; /* page number of the slice's first key, relative to the block's first key */
     uint32_t entries;
     uint32_t raw_at, raw_len;       /* its entries in the raw block */
     uint32_t stored_at, stored_len; /* its frame in the stored block */
@@ -22,7 +22,8 @@ struct pfs_slices {
     struct pfs_slice slice[PFS_LAYER_SLICES_MAX];
 };
 
-/* Zeros: there are none. Number i is bytes[end[i - 1] .. end[i]). */
+/* The dictionaries of a layer; a zeroed struct has none. Dictionary i is bytes[end[i - 1] ..
+ * end[i]). */
 struct pfs_dictionaries {
     unsigned n;
     uint32_t end[PFS_LAYER_DICTIONARIES_MAX + 1];
@@ -32,8 +33,8 @@ struct pfs_dictionaries {
 /* Find where to cut a raw block. Returns false if it would have only one slice. */
 bool pfs_slices_cut(const unsigned char *raw, uint32_t len, struct pfs_slices *out);
 
-/* Compress a block that was cut, with the dictionary that `slices` names, and set what it says
- * about the stored form. Returns the length, or an error of zstd. */
+/* Compress a block after pfs_slices_cut(), with the dictionary that `slices` names, and fill in the
+ * stored offsets and lengths in `slices`. Returns the length, or a zstd error code. */
 size_t pfs_slices_pack(struct pfs_slices *slices, ZSTD_CCtx *cctx, int level,
                        const struct pfs_dictionaries *dictionaries, const unsigned char *raw,
                        unsigned char *out, size_t cap);
@@ -48,8 +49,8 @@ static inline uint32_t pfs_slice_block_bytes(const struct pfs_slice *slice)
     return slice->raw_len + 4 * slice->entries + 4;
 }
 
-/* Make a raw block of the slices in [from, to). Returns false if they aren't what the directory
- * says. The caller has yet to check the entries. */
+/* Decompress the slices in [from, to) into a raw block. Returns false if they don't match the
+ * block's directory. The caller must still check the entries. */
 bool pfs_slices_unpack(const struct pfs_slices *slices, unsigned from, unsigned to, ZSTD_DCtx *dctx,
                        const struct pfs_dictionaries *dictionaries, const unsigned char *stored,
                        unsigned char *raw);

@@ -25,7 +25,8 @@ struct pfs_layer_info {
     uint64_t checksum; /* of the footer, which contains those of index and filter */
 };
 
-/* The first and the last page of a layer that have a lost version (version.h). Zeros: none has. */
+/* The first and the last page of a layer that have a lost version (version.h). All zeros if there
+ * is no such page. */
 struct pfs_lost_range {
     struct pfs_key first, last;
 };
@@ -34,9 +35,9 @@ struct pfs_lost_range {
 
 struct pfs_layer_writer;
 
-/* How a layer is written: a sum of these. */
+/* Flags for the `style` in which a layer is written. */
 enum {
-    PFS_LAYER_SLICED = 1, /* in the format that pagefs 0.4 can't read */
+    PFS_LAYER_SLICED = 1, /* with sliced blocks, which pagefs 0.4 can't read */
     PFS_LAYER_LIGHT = 2,  /* compressed less, to be read faster; readers needn't know */
     PFS_LAYER_STYLES = 4,
 };
@@ -73,14 +74,15 @@ void pfs_layer_writer_destroy(struct pfs_layer_writer *w);
 struct pfs_layer;
 
 /* Open a layer: read and verify footer, index and filter. `expect` may be
- * NULL; otherwise the footer must agree with all of its fields, and damage in those three is
- * made up for from the blocks. Blocks are cached in `cache`, which
+ * NULL; otherwise the footer must agree with all of its fields, and a damaged footer, index or
+ * filter is rebuilt from the blocks. Blocks are cached in `cache`, which
  * is shared and borrowed. Errors: PFS_ENOENT, PFS_ECORRUPT (with file and offset), PFS_EVERSION,
  * PFS_EIO, PFS_ENOMEM. Threads: any number may read a layer at once. */
 int pfs_layer_open(struct pfs_io *io, const char *name, const struct pfs_layer_info *expect,
                    struct pfs_block_cache *cache, struct pfs_layer **out) PFS_MUST_USE;
 void pfs_layer_close(struct pfs_layer *layer);
-/* Take another reference, to be closed like the first; find out whether there are several. */
+/* pfs_layer_share() takes another reference, which pfs_layer_close() drops. pfs_layer_is_shared()
+ * returns whether the layer has more than one reference. */
 struct pfs_layer *pfs_layer_share(struct pfs_layer *layer);
 bool pfs_layer_is_shared(const struct pfs_layer *layer);
 
@@ -113,11 +115,12 @@ int pfs_layer_load(struct pfs_layer *layer) PFS_MUST_USE;
 int pfs_layer_evict(struct pfs_layer *layer) PFS_MUST_USE;
 bool pfs_layer_here(const struct pfs_layer *layer); /* whether it has a local file */
 
-/* The number of blocks read for the cache since the last call, in search of pages. Inodes and time
- * marks don't count, because even an idle mount reads some. */
+/* The number of blocks that page lookups have loaded into the cache since the last call. Inodes and
+ * time marks don't count, because even an idle mount reads some. */
 uint64_t pfs_layer_take_reads(struct pfs_layer *layer);
-/* Leave this thread's reads out of that number, or stop doing so; calls nest. Housekeeping must not
- * make a layer look hot, because the next mount downloads hot layers whole. */
+/* Exclude this thread's reads from pfs_layer_take_reads(), or stop doing so; calls nest.
+ * Housekeeping must not make a layer look hot, because the next mount downloads hot layers
+ * whole. */
 void pfs_layer_ignore_reads(bool ignore);
 
 /* Copy the whole file (info's size_bytes), verifying each part, from whichever copy is intact.
@@ -133,20 +136,21 @@ const char *pfs_layer_name(const struct pfs_layer *layer);
  * dentries and xattrs, the low two bits of b are ignored, because names are looked up in groups of
  * four slots. */
 bool pfs_layer_may_have(struct pfs_layer *layer, const struct pfs_key *key);
-/* The same for a lookup, which doesn't load a filter that wouldn't save reads: without it, the
- * answer is true. The caller says if the seek then finds nothing. */
+/* Like pfs_layer_may_have(), for a point lookup. A filter that isn't in memory is loaded only once
+ * that would save reads; until then the result is true. If the seek then finds nothing, the caller
+ * reports that with pfs_layer_note_miss(). */
 bool pfs_layer_is_worth_a_seek(struct pfs_layer *layer, const struct pfs_key *key);
 void pfs_layer_note_miss(struct pfs_layer *layer);
 
-/* Read-ahead from an object. Zeros: empty. */
+/* A buffer for read-ahead from an object. A zeroed struct is empty. */
 struct pfs_layer_ahead {
     unsigned char *bytes;
     uint64_t offset, len; /* position in the object */
     uint64_t cap;
 };
 
-/* A long read that goes up through the keys: it began at `from`, and is reading `at`. A block that
- * has no other keys than these is spent, and isn't kept in the cache. */
+/* A long sequential read, which began at the key `from` and is now at the key `at`. A block whose
+ * keys are all in that range won't be needed again, and isn't kept in the cache. */
 struct pfs_sweep {
     struct pfs_key from, at;
 };
@@ -156,23 +160,23 @@ struct pfs_layer_cursor {
     struct pfs_layer *layer;
     struct pfs_block *block; /* pinned, or NULL */
     uint32_t block_no;
-    const unsigned char *raw; /* the raw block, or one of its slices in that form */
+    const unsigned char *raw; /* the raw block, or one slice decompressed as a raw block */
     uint32_t raw_len;
     uint32_t offset;     /* of the entry after `at` in raw */
-    uint32_t next_slice; /* 0: raw ends the block */
+    uint32_t next_slice; /* 0: `raw` is the last part of the block */
     bool was_cold;       /* it has needed a block that wasn't in the cache */
     bool seeks_page;     /* the last seek was for a page */
-    bool pinned;         /* the index */
+    bool pinned;         /* the cursor has pinned the layer's index */
     bool valid;          /* `at` is a version; false: past the end */
     /* Set by the owner before the first seek: blocks aren't cached, but are read ahead from an
      * object. */
     bool uncached;
-    const struct pfs_sweep *sweep; /* set likewise, and borrowed; or NULL */
-    /* Set likewise, with `uncached`; or NULL. A damaged block then shows lost versions, up to the
-     * layer's last key, instead of an error. */
+    const struct pfs_sweep *sweep; /* set before the first seek; borrowed, or NULL */
+    /* Set before the first seek, together with `uncached`; or NULL. If set, a damaged block yields
+     * lost versions, up to the layer's last key (`last`), instead of an error. */
     const struct pfs_extents *extents;
     const struct pfs_key *last;
-    bool in_damage; /* `at` comes from such a block */
+    bool in_damage; /* `at` comes from a damaged block */
     struct pfs_layer_ahead ahead;
     struct pfs_version at; /* at.data is borrowed until the cursor moves or is released */
 };

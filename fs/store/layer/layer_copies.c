@@ -1,4 +1,4 @@
-/* The copies of a layer: a local file, and an object in object storage. */
+/* Reads from the copies of a layer: a local file, and an object in object storage. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* Copies a layer part by part, from whichever copy has each intact. */
+/* Copies a layer part by part, reading each part from a copy in which it is intact. */
 #include "fs/store/layer/layer_damage.h"
 
 #include <stdlib.h>

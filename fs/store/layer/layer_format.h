@@ -69,9 +69,10 @@
  *    40   8  checksum of the stored bytes
  *
  * The index ends with a copy of each frame that is a dictionary. Readers use the copy, so a damaged
- * block costs no other one; and a damaged copy is rebuilt from the blocks, like the rest of the
- * index. A dictionary holds only versions of its own layer, so it keeps no expired data. zstd takes
- * it as raw content, since an entry doesn't begin with the magic of a trained one.
+ * block doesn't make other blocks unreadable; and a damaged copy is rebuilt from the blocks, like
+ * the rest of the index. A dictionary holds only versions of its own layer, so it keeps no expired
+ * data. zstd takes it as raw content, since an entry doesn't begin with the magic of a trained
+ * dictionary.
  *
  * Filter: a split-block Bloom filter over the keys, see bloom.h. Empty if the layer is.
  *
@@ -100,8 +101,8 @@
  * All later versions will keep the last 16 bytes and the first 12.
  *
  * A damaged block that was given up is overwritten with the magic "pfs-lost", the checksum that it
- * should have, and zeros. Older programs see a damaged block there, and in one that has lost
- * versions (version.h).
+ * should have, and zeros. Older programs treat such a block as damaged, and also any block that
+ * contains lost versions (version.h).
  *
  * A layer is valid if its checksums, lengths, zeros, order and LSN range (lsn_from < lsn <= lsn_to)
  * are right. The manifest contains the footer's checksum, the footer those of index and filter, and
@@ -146,8 +147,8 @@
 
 #define PFS_LAYER_BLOCK_TARGET (33 * 1024)
 
-/* The maximum length of a value: a page of 64 KiB, or an attribute of 64 KiB with its name, plus
- * room to grow. */
+/* The maximum length of a value: a page of 64 KiB, or an attribute of 64 KiB with its name, plus a
+ * margin for future use. */
 #define PFS_LAYER_VALUE_MAX (128 * 1024)
 /* Limits of raw blocks: one entry without data, its offset and the count; one entry with the most
  * data. */
@@ -217,7 +218,8 @@ static inline uint32_t pfs_layer_block_table(const unsigned char *raw, uint32_t 
     return raw_len - 4 - 4 * pfs_layer_block_count(raw, raw_len);
 }
 
-/* Decode the entry at p, in a block that was already checked. data points behind the entry. */
+/* Decode the entry at p, in a block that was already checked. out->data points just after the
+ * entry's header. */
 static inline void pfs_layer_entry_decode(const unsigned char *p, struct pfs_version *out)
 {
     out->key.type = p[0];

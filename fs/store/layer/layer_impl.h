@@ -40,9 +40,9 @@ struct pfs_layer {
     struct pfs_pooled_file here; /* the file */
     struct pfs_pooled_file object_file; /* the object; io NULL: there is none */
     atomic_bool away;                   /* there is no local file */
-    atomic_bool logged;                 /* the log says that the file is damaged */
+    atomic_bool logged;                 /* damage in the file has been logged */
     _Atomic uint64_t reads;             /* see pfs_layer_take_reads() */
-    _Atomic uint64_t unpacked_bytes;    /* what was decompressed of its blocks */
+    _Atomic uint64_t unpacked_bytes;    /* bytes decompressed from the layer's blocks */
     struct pfs_block_cache *cache;      /* borrowed */
     uint64_t owner;                     /* this layer's number in the cache */
 
@@ -51,20 +51,21 @@ struct pfs_layer {
     size_t rebuilt_len;
     bool beyond_rebuilding; /* guarded by load_mu */
 
-    atomic_uint pins;        /* while there are any, no part is dropped */
-    atomic_uint misses;      /* seeks for missing keys, made for want of the filter */
+    atomic_uint pins;        /* while nonzero, none of the parts below is evicted */
+    atomic_uint misses;      /* seeks that found nothing, made because the filter wasn't loaded */
     pthread_mutex_t load_mu; /* held while everything is loaded, or a part is dropped */
-    atomic_bool loaded; /* written under load_mu: there is an outline, and nobody drops a part */
+    /* Written under load_mu: the outline exists, and no part is being evicted. */
+    atomic_bool loaded;
 
     /* Set by the first load (layer_outline.c). */
     struct pfs_layer_footer footer;
-    struct pfs_layer_index *outline; /* an entry for each piece, and one that ends the last */
+    struct pfs_layer_index *outline; /* an entry for each piece of the index, plus a sentinel */
     uint64_t frames_checksum;
 
-    /* The parts (layer_indexes.h); NULL: not in memory. An array of entries has one more, whose
-     * offset ends the last. */
-    struct pfs_layer_index *_Atomic index;   /* footer.blocks of them */
-    struct pfs_layer_index *_Atomic *pieces; /* of the index, for use without the whole */
+    /* The evictable parts (layer_indexes.h); NULL: not in memory. Each array of index entries ends
+     * with a sentinel, whose offset is the end of the array's last block. */
+    struct pfs_layer_index *_Atomic index;   /* footer.blocks entries */
+    struct pfs_layer_index *_Atomic *pieces; /* pieces of the index, used when `index` is NULL */
     unsigned char *_Atomic filter;           /* footer.filter_len bytes */
     unsigned char *_Atomic frames;           /* the dictionaries as they are stored */
     struct pfs_dictionaries *_Atomic dictionaries;
@@ -80,7 +81,8 @@ static inline uint64_t pfs_layer_frames_len(const struct pfs_layer *layer)
     return layer->footer.index_len - (uint64_t)layer->footer.blocks * PFS_LAYER_INDEX_ENTRY_BYTES;
 }
 
-/* A block's entry, after pfs_layer_pin() or pfs_layer_need_entry(). The next one follows it. */
+/* A block's index entry, after pfs_layer_pin() or pfs_layer_need_entry(). The next block's entry,
+ * or a sentinel, follows it in memory. */
 static inline const struct pfs_layer_index *pfs_layer_entry(const struct pfs_layer *layer,
                                                             uint32_t block_no)
 {
@@ -112,19 +114,20 @@ static inline struct pfs_key pfs_layer_slice_key(const struct pfs_layer_index *e
 /* Load footer, index and filter if necessary, and keep them until pfs_layer_unpin(). Takes no lock
  * if they are loaded. Errors: those of pfs_layer_load(). */
 int pfs_layer_pin(struct pfs_layer *layer) PFS_MUST_USE;
-/* The same for a lookup: only footer and outline are sure to be there. Parts that are in memory, or
- * are loaded meanwhile, stay as well. */
+/* Like pfs_layer_pin(), for a point lookup: only the footer and the outline are guaranteed to be in
+ * memory. Parts that are in memory, or are loaded meanwhile, also stay until pfs_layer_unpin(). */
 int pfs_layer_hold(struct pfs_layer *layer) PFS_MUST_USE;
 void pfs_layer_unpin(struct pfs_layer *layer);
 
-/* Decode n entries of the index, whose first block is at `offset`, and end them with one more.
+/* Decode n entries of the index, whose first block is at `offset`, and append a sentinel.
  * Errors: PFS_ECORRUPT. */
 int pfs_layer_decode_entries(const struct pfs_layer *layer, const unsigned char *stored, uint32_t n,
                              uint64_t offset, struct pfs_layer_index *out) PFS_MUST_USE;
 
 /* --- layer_outline.c: the layer is held, and errors are those of pfs_layer_load() ------------- */
 
-/* Make the outline from the whole index, decoded and as it is stored. */
+/* Build the outline from the whole index, which is passed both decoded (`index`) and in its on-disk
+ * form (`stored`). */
 int pfs_layer_make_outline(struct pfs_layer *layer, const struct pfs_layer_index *index,
                            const unsigned char *stored) PFS_MUST_USE;
 /* Load a block's entry, unless it is in memory. */
@@ -132,7 +135,8 @@ int pfs_layer_need_entry(struct pfs_layer *layer, uint32_t block_no) PFS_MUST_US
 /* Find the block that has the first version at or after (key, lsn), or the block before that. */
 int pfs_layer_find_block(struct pfs_layer *layer, const struct pfs_key *key, pfs_lsn lsn,
                          uint32_t *out) PFS_MUST_USE;
-/* Make a part from the frames of the dictionaries; after an error it is NULL. */
+/* Decompress the dictionaries from their zstd frames into a new part (layer_indexes.h). *out is
+ * NULL after an error. */
 int pfs_layer_unpack_dictionaries(const struct pfs_layer *layer, const unsigned char *frames,
                                   struct pfs_dictionaries **out) PFS_MUST_USE;
 /* Get the dictionaries. *out stays as it is if there are none. */
@@ -145,7 +149,7 @@ int pfs_layer_need_dictionaries(struct pfs_layer *layer,
  * stays as it is stored, and so is shorter than its raw length. */
 int pfs_layer_load_block(void *ctx, uint32_t block_no, unsigned char **data_out,
                          uint32_t *len_out) PFS_MUST_USE;
-/* Decompress and check slice i of such a block, as a raw block of its own. The caller frees
+/* Decompress and check slice i of a sliced block, as a raw block of its own. The caller frees
  * *data_out. Errors: PFS_ECORRUPT, PFS_ENOMEM. */
 int pfs_layer_unpack_slice(struct pfs_layer *layer, const struct pfs_block *block,
                            const struct pfs_slices *slices, unsigned i,
@@ -177,8 +181,9 @@ int pfs_layer_pread(struct pfs_layer *layer, struct pfs_pooled_file *copy,
                     uint64_t offset) PFS_MUST_USE;
 int pfs_layer_size(struct pfs_layer *layer, struct pfs_pooled_file *copy,
                    uint64_t *size_out) PFS_MUST_USE;
-/* The data read there is damaged, as this thread's message says, which is preserved. Returns
- * whether to try again. */
+/* Report that the data read from this range of a copy is damaged, so that cached bytes are dropped.
+ * This thread's error message describes the damage, and is preserved. Returns whether to read
+ * again. */
 bool pfs_layer_distrust(struct pfs_layer *layer, struct pfs_pooled_file *copy,
                         struct pfs_layer_ahead *ahead, uint64_t offset, uint64_t len);
 
@@ -192,19 +197,21 @@ int pfs_layer_read_tail(struct pfs_layer *layer, struct pfs_layer_ahead *ahead, 
 
 /* --- damage ----------------------------------------------------------------------------------- */
 
-/* Derive index, filter and footer from the blocks, unless that is done. The caller holds load_mu.
+/* Derive index, filter and footer from the blocks, unless they were rebuilt already. The caller
+ * holds load_mu.
  * Errors: PFS_ECORRUPT it can't be done, and this thread's message is kept; those of reading. */
 int pfs_layer_rebuild(struct pfs_layer *layer) PFS_MUST_USE;
 
 enum pfs_block_state {
-    PFS_BLOCK_IN_DOUBT, /* a copy has it, or can't be read now */
+    PFS_BLOCK_IN_DOUBT, /* some copy has the block intact, or is unavailable now */
     PFS_BLOCK_DAMAGED,
     PFS_BLOCK_GIVEN_UP,
 };
-/* Read a block that has failed once more, from each copy. Preserves this thread's message. */
+/* Classify a block after a failed read, by reading it again from each copy. Preserves this thread's
+ * error message. */
 enum pfs_block_state pfs_layer_block_state(struct pfs_layer *layer, uint32_t block_no);
 
-/* Make a raw block of lost versions that stands for a damaged one. The caller frees *data_out.
+/* Build a raw block of lost versions to replace a damaged block. The caller frees *data_out.
  * Errors: PFS_ECORRUPT its keys can't be listed; those of cur->extents. */
 int pfs_layer_lost_block(const struct pfs_layer_cursor *cur, uint32_t block_no,
                          unsigned char **data_out, uint32_t *len_out) PFS_MUST_USE;

@@ -5,7 +5,7 @@
 #include "fs/store/layer/layer_impl.h"
 #include "fs/store/merge/low_priority.h"
 
-#define PLAIN_PART 8 /* of the room, which valued parts can't take from the others */
+#define PLAIN_PART 8 /* valued parts must leave 1/8 of the parts' memory to the other parts */
 #define ROOM_PART  4 /* of the budget, which outlines can't take from the parts */
 
 /* The data follow it. */

@@ -1,5 +1,5 @@
-/* What a branch has below its memtables at one moment: all of its own versions up to where these
- * begin. Reads and scans access it only through this interface.
+/* The interface to a snapshot of a branch's flushed data: all of its own versions that are older
+ * than its memtables. Reads and scans access these versions only through this interface.
  *
  * The usual implementation has runs of layers (layers_in_runs.c), as local files or remote objects.
  * Code that flushes, merges and collects them works with the runs directly. */
@@ -21,14 +21,15 @@ struct pfs_layers {
     pfs_lsn floor;
 };
 
-/* A version that was found. End its use with ops->let_go. */
+/* A version that was found. Release it with ops->let_go. */
 struct pfs_layers_found {
     struct pfs_version at; /* data is borrowed until let_go */
-    /* The data are the whole page, even if it is a delta: nothing below is needed. */
+    /* The data are the whole page, even if the version's kind is a delta: no older version is
+     * needed. */
     bool whole;
     const struct pfs_sweep *sweep; /* set by the caller of find; may be NULL */
     struct pfs_layer_cursor cursor;
-    void *memory; /* memory that belongs to it */
+    void *memory; /* memory that this result owns */
 };
 
 /* The versions in a range of LSNs, in the order of version.h. */
@@ -83,7 +84,7 @@ static inline void pfs_layers_put(struct pfs_layers *layers)
 
 /* Create layers from runs, newest first; takes a reference on each. NULL: out of memory. */
 struct pfs_layers *pfs_layers_of_runs(struct pfs_run *const *runs, unsigned n_runs);
-/* The runs of such layers; none for other implementations. */
+/* The runs of layers from pfs_layers_of_runs(); none for other implementations. */
 struct pfs_run **pfs_layers_runs(struct pfs_layers *layers, unsigned *n_out);
 
 /* The layers of a branch as provided by a pageserver (fs/serve), which creates them. */
@@ -95,19 +96,19 @@ struct pfs_layers_state {
     pfs_lsn horizon;
     uint64_t next_ino;
     pfs_lsn published; /* safekeepers may drop the journal below, see pfs_store_note_elsewhere() */
-    unsigned backlog;  /* its number of runs while it is merging some; otherwise 0 */
+    unsigned backlog;  /* the pageserver's number of runs while it is merging; otherwise 0 */
 };
-/* Copies of a served volume's pages on this machine's disk (fs/serve/disk_pages.h). Whoever reads
- * one has the pageserver's checksum for it, so any bytes may be put at any time. No call waits for
- * the disk; what it can't keep up with is left out. Threads: any. */
+/* A cache of a served volume's pages on this machine's disk (fs/serve/disk_pages.h). Readers verify
+ * each copy against the pageserver's checksum, so it is safe to put any bytes at any time. No call
+ * waits for the disk; writes are dropped if the disk can't keep up. Threads: any. */
 struct pfs_page_copies {
     /* Replace the copies of n successive pages, at most 64. */
     void (*put)(struct pfs_page_copies *copies, uint32_t branch, const struct pfs_key *first,
                 unsigned n, const void *pages);
-    /* Apply deltas, which follow each other, to a page's copy, if there is one. */
+    /* Apply concatenated deltas to a page's copy, if there is one. */
     void (*patch)(struct pfs_page_copies *copies, uint32_t branch, const struct pfs_key *key,
                   const void *deltas, uint32_t len);
-    /* Whether so much waits for the disk that the caller should pause. */
+    /* Whether so many writes are queued for the disk that the caller should pause. */
     bool (*is_busy)(struct pfs_page_copies *copies);
     atomic_bool in_use;
 };
@@ -118,13 +119,14 @@ struct pfs_layers_server {
      * branch; PFS_ERANGE the state is no longer kept; PFS_ECANCELED. Threads: any. */
     int (*state)(struct pfs_layers_server *server, uint32_t branch, pfs_lsn lsn, bool all,
                  struct pfs_layers_state *out);
-    /* An older state has been pinned or released here. Never waits. May be NULL. */
+    /* Called when this process has pinned or released an older state. Never waits. May be NULL. */
     void (*pins_changed)(struct pfs_layers_server *server);
     /* A writer is about to drop a memtable, which has all of the branch's versions from its start
      * to `end`. They are committed. Never waits. May be NULL. */
     void (*retiring)(struct pfs_layers_server *server, uint32_t branch,
                      const struct pfs_memtable *mt, pfs_lsn end);
-    struct pfs_room_source *room;   /* grants room on its disk (room.h); NULL: there is no limit */
+    /* Grants space on the server's disk (room.h); NULL: there is no limit. */
+    struct pfs_room_source *room;
     struct pfs_page_copies *copies; /* or NULL */
 };
 

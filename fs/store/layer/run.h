@@ -18,15 +18,15 @@ struct pfs_run_layer {
 struct pfs_run {
     atomic_uint refs;
     _Atomic uint64_t read_debt;     /* see read_debt.h */
-    _Atomic uint64_t versions_seen; /* in memtables, when that was last updated */
+    _Atomic uint64_t versions_seen; /* versions in memtables when `read_debt` was last updated */
     pfs_lsn from, to;
     uint64_t raw_bytes, versions, size_bytes; /* totals of its layers, in a store's run */
     bool has_lost;                            /* one of its layers has lost pages */
-    unsigned n;                               /* 0: everything in it was collected */
+    unsigned n;                               /* number of layers; 0: everything was collected */
     struct pfs_run_layer layers[];
 };
 
-/* Create a run with room for n layers, no layers yet, and one reference. NULL: out of memory. */
+/* Create an empty run with capacity for n layers, and one reference. NULL: out of memory. */
 struct pfs_run *pfs_run_create(pfs_lsn from, pfs_lsn to, unsigned n);
 struct pfs_run *pfs_run_get(struct pfs_run *run); /* takes a reference */
 /* Drops a reference; the last one closes the layers. */

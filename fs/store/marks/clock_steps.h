@@ -29,7 +29,7 @@ struct pfs_clock_stretch {
     int64_t set_ns;            /* how much the clock was set at its beginning */
     bool exact;                /* set_ns is exact; otherwise it includes some elapsed time */
     bool perhaps;              /* the clock may not have been set: maybe only time has passed */
-    /* Number of inexact steps between the last right stretch and this one. */
+    /* Number of inexact steps between this stretch and the last one with a correct clock. */
     unsigned loose;
     int64_t wrong_ns; /* how much the clock was ahead */
 };
@@ -38,7 +38,8 @@ struct pfs_clock_steps {
     struct pfs_store *store;
     struct pfs_clock_stretch *v; /* newest first */
     unsigned n;
-    /* wrong_ns is known for this many; the last of these is right, or there are no more. */
+    /* The number of stretches whose `wrong_ns` is known. The last of them had a correct clock, or
+     * is the oldest stretch. */
     unsigned n_known;
 };
 

@@ -195,8 +195,7 @@ static void reverse(struct pfs_time_mark *marks, unsigned n)
     }
 }
 
-/* Get the marks at or below `to`, newest first, as many as there is room for. *left_out: there are
- * more. */
+/* Get the marks at or below `to`, newest first, as many as fit. *left_out: there are more. */
 static int newest(struct pfs_store *s, pfs_lsn from, pfs_lsn to, struct pfs_time_mark *marks,
                   unsigned max, unsigned *n, bool *left_out)
 {

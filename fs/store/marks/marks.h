@@ -16,14 +16,14 @@
  * The state at time t is `before` of the first mark later than t, or the head if there is none. It
  * may be up to mark_ns too new.
  *
- * A clock may be set. The marks from one such moment to the next are an epoch, in which time
- * doesn't fall; each mark says where its epoch began, and what the clock as it is since would have
- * said when the mark before that was made: so the two tell by how much it was set. (Released
- * programs began no epoch when the clock was set ahead, and noted the time of an epoch's first
- * mark. They read these marks as they do theirs.) From this fs/store/marks/clock_steps.h finds
- * which time it really was. Where that can't be told, a time that occurs twice means the later
- * occurrence: what is found for "five minutes ago" is right five minutes after a clock that was an
- * hour ahead has been corrected.
+ * The clock may be stepped. The marks between two steps form an epoch, in which time never
+ * decreases. Each mark records where its epoch began (`epoch_lsn`), and the time of the last mark
+ * before the epoch according to the stepped clock (`epoch_ns`). The difference from the time stored
+ * in that last mark is the size of the step. (Earlier releases began no epoch when the clock was
+ * set ahead, and noted the time of an epoch's first mark. They read the new marks like their own.)
+ * From this fs/store/marks/clock_steps.h finds which time it really was. Where that can't be
+ * determined, a time that occurs twice means the later occurrence: what is found for "five minutes
+ * ago" is right five minutes after a clock that was an hour ahead has been corrected.
  *
  * pg_lsn: the end of the last record of Postgres's WAL in a pg_wal directory before `before`, or 0.
  * Postgres may still have been copying that record to its buffers, if no flush had been requested.
@@ -46,7 +46,8 @@ struct pfs_time_mark {
     pfs_lsn before;    /* end of the record before it */
     uint64_t pg_lsn;   /* of Postgres */
     pfs_lsn epoch_lsn; /* the marks in (epoch_lsn, lsn] belong to one epoch */
-    /* The clock when the epoch began: at the previous mark, or at its first one. */
+    /* When the epoch began, by its own clock: the time of the last mark before the epoch, or of the
+     * epoch's first mark. */
     uint64_t epoch_ns;
 };
 
@@ -84,17 +85,20 @@ int pfs_marks_right_after(struct pfs_store *store, pfs_lsn lsn,
 int pfs_marks_set_right(struct pfs_store *store, struct pfs_time_mark *marks,
                         unsigned n) PFS_MUST_USE;
 
-/* Whether a mark has reached `what`. Once one has, so have all later ones of its stretch. */
+/* Whether a mark has reached the target `what`. If that is true of one mark, it must be true of all
+ * later marks of the same stretch (clock_steps.h). */
 typedef bool pfs_mark_reached(const struct pfs_time_mark *mark, uint64_t what);
-/* *mark has reached it: find the first one after `low` that has. */
+/* Find the first mark after `low` that has reached `what`, by binary search. On entry, *mark is a
+ * mark that has reached it; on return, it is the first such mark. */
 int pfs_marks_search(struct pfs_store *store, pfs_lsn low, pfs_mark_reached *reached, uint64_t what,
                      struct pfs_time_mark *mark) PFS_MUST_USE;
 bool pfs_mark_is_later(const struct pfs_time_mark *mark, uint64_t time_ns);
-bool pfs_mark_is_at(const struct pfs_time_mark *mark, uint64_t lsn); /* or past it */
+bool pfs_mark_is_at(const struct pfs_time_mark *mark, uint64_t lsn); /* at or past `lsn` */
 
-/* List time marks with from <= lsn <= to and corrected times, oldest first, into marks, which has
- * room for max (at least 2). If there are more, about max of them are chosen: the first, the last,
- * and others evenly distributed over the journal's bytes. Costs a few gets per listed mark. */
+/* List time marks with from <= lsn <= to and corrected times, oldest first, into `marks`, an array
+ * of `max` elements (at least 2). If there are more, about max of them are chosen: the first, the
+ * last, and others evenly distributed over the journal's bytes. Costs a few gets per listed
+ * mark. */
 int pfs_marks_list(struct pfs_store *store, pfs_lsn from, pfs_lsn to, struct pfs_time_mark *marks,
                    unsigned max, unsigned *n_out) PFS_MUST_USE;
 

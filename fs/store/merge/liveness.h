@@ -1,10 +1,10 @@
-/* Tells which page versions are unreachable although they are the newest of their key, because the
- * inode was deleted or truncated. The store can't interpret inodes, so whoever opens it supplies
- * this interface to have such versions collected (fs/tree/tree_liveness.h).
+/* Determines which page versions are unreachable although they are the newest of their key, because
+ * the inode was deleted or truncated. The store can't interpret inodes, so whoever opens it
+ * supplies this interface to have such versions collected (fs/tree/tree_liveness.h).
  *
- * A state judges the pages of one inode at a time. It may rely on this: inode numbers are never
- * reused, and what is hidden at the head stays hidden. In turn, the store relies on this: no delta
- * is ever written on top of a hidden version. */
+ * A state object, from `create`, evaluates the pages of one inode at a time. It may rely on this:
+ * inode numbers are never reused, and what is hidden at the head stays hidden. In turn, the store
+ * relies on this: no delta is ever written on top of a hidden version. */
 #ifndef PFS_FS_STORE_MERGE_LIVENESS_H
 #define PFS_FS_STORE_MERGE_LIVENESS_H
 

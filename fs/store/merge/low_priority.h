@@ -1,19 +1,19 @@
-/* Threads that use only CPU and disk time that others don't need. */
+/* Lowers the priority of background threads, so that they use only idle CPU and disk time. */
 #ifndef PFS_FS_STORE_MERGE_LOW_PRIORITY_H
 #define PFS_FS_STORE_MERGE_LOW_PRIORITY_H
 
 #include <stdbool.h>
 
-/* Make this thread one of them, for good. */
+/* Give the calling thread low priority for the rest of its life. */
 void pfs_low_priority_begin(void);
 
 /* Suspend the low priority while holding a lock that other threads take, so that they don't wait.
- * Pauses nest. Does nothing in other threads. */
+ * Pauses nest. Does nothing in threads of normal priority. */
 void pfs_low_priority_pause(void);
 void pfs_low_priority_resume(void);
 
-/* Suspend it, or no longer, because writers are waiting for this thread's work. Calls don't nest,
- * and cost nothing unless `lift` has changed. */
+/* With `lift`, suspend the low priority because writers are waiting for this thread's work; without
+ * it, return to low priority. Calls don't nest, and cost nothing unless `lift` has changed. */
 void pfs_low_priority_lift(bool lift);
 
 #endif

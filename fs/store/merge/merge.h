@@ -19,20 +19,21 @@ struct pfs_merge_config {
     struct pfs_run *const *runs; /* newest first, adjacent */
     unsigned n_runs;
     uint32_t page_size;
-    bool moves; /* new deltas may contain them */
+    bool moves; /* new deltas may contain moves (delta.h) */
     const struct pfs_retain *retain;
     bool bottom; /* there are no versions older than those of the runs */
     bool resume; /* process only keys after `after` */
     struct pfs_key after;
     const struct pfs_key *first, *end; /* process only the keys in [first, end); or both NULL */
-    bool is_lookup;          /* those are few: read through the cache, and fail at any damage */
+    bool is_lookup; /* The range has few keys: read through the cache, and fail at any damage. */
     const atomic_bool *stop; /* if this becomes true, stop with PFS_EBUSY; may be NULL */
 
-    /* Damaged blocks become lost versions (layer_damage.h). If one has to be kept, that is an error
-     * unless accepts_loss is set. */
+    /* Damaged blocks become lost versions (layer_damage.h). If a lost version has to be kept, that
+     * is an error unless accepts_loss is set. */
     struct pfs_extents extents;
     bool accepts_loss;
-    void (*gives_up)(void *ctx, const struct pfs_layer *layer); /* for each such one; or NULL */
+    /* Called with the damaged layer for each lost version that is kept; may be NULL. */
+    void (*gives_up)(void *ctx, const struct pfs_layer *layer);
 
     /* Whether a page version, whose next newer one is at `to`, is hidden wherever it must be kept.
      * newest: it is the newest one in the runs. NULL: nothing is hidden. */
@@ -54,17 +55,18 @@ struct pfs_merge_stats {
     uint64_t bytes_in, bytes_out; /* of keys and values */
     uint64_t dead_chains;      /* collected deltas of hidden pages whose bases are in older runs */
     bool has_lost;             /* versions to keep were in a damaged block */
-    struct pfs_run_span stuck; /* the run that has stopped it (layer_damage.h); or zeros */
+    struct pfs_run_span stuck; /* the stuck run that stopped the merge (layer_damage.h); or zeros */
 };
 
 /* Errors: those of reading the runs (PFS_ECORRUPT with file and offset), and of the callbacks. */
 int pfs_merge(const struct pfs_merge_config *config, struct pfs_merge_stats *stats) PFS_MUST_USE;
 
 /* Collect garbage in a single run, the last of `runs`, between two keys, without merging it with
- * others. The sink gets the versions to keep, and no more bytes than they have there (repack.h).
- * The other runs, all newer, only tell which versions are replaced, and which ones their deltas are
- * based on. stats are those of the last run. With is_lookup, the result is only an estimate,
- * which assumes that the newer runs have already dropped their deltas of hidden pages. */
+ * others. The sink gets the versions to keep, in no more bytes than they take in that run
+ * (repack.h). The other runs, all newer, are read only to find which versions are replaced, and
+ * which ones their deltas are based on. stats are those of the last run. With is_lookup, the result
+ * is only an estimate, which assumes that the newer runs have already dropped their deltas of
+ * hidden pages. */
 int pfs_merge_collect(const struct pfs_merge_config *config, const struct pfs_key *first,
                       const struct pfs_key *last, struct pfs_merge_stats *stats) PFS_MUST_USE;
 

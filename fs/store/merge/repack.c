@@ -34,7 +34,7 @@ struct pfs_repack {
     unsigned char *raw;    /* data of given[]: GROUP_MAX pages */
     unsigned char *pages;  /* the same as complete pages: GROUP_MAX pages */
     unsigned char *wait;   /* pages of kept[]: PFS_REPACK_CHAIN pages */
-    unsigned char *deltas; /* room for PFS_REPACK_CHAIN deltas of half a page */
+    unsigned char *deltas; /* a buffer for PFS_REPACK_CHAIN deltas of half a page */
 };
 
 static unsigned char *page_at(const struct pfs_repack *r, unsigned char *arena, unsigned i)
@@ -228,7 +228,7 @@ static int unpack(struct pfs_repack *r)
 }
 
 /* Emit a version to keep, given[at], with the dropped ones that it is based on, up to `end`. Or
- * make it whole, if its page is built and that takes less room. */
+ * make it whole, if its page is built and that takes less space. */
 static int emit_shorter(struct pfs_repack *r, unsigned at, unsigned end, bool built)
 {
     const struct pfs_version *v = &r->given[at].v;
@@ -245,7 +245,7 @@ static int emit_shorter(struct pfs_repack *r, unsigned at, unsigned end, bool bu
     return err;
 }
 
-/* Emit what is kept of the group in no more room than it has. */
+/* Emit the group's versions to keep, in no more space than the group takes now. */
 static int shrink(struct pfs_repack *r)
 {
     const unsigned n = r->n_given;

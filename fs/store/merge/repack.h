@@ -21,14 +21,14 @@ struct pfs_repack;
 
 struct pfs_repack_config {
     uint32_t page_size;
-    bool moves; /* new deltas may contain them */
+    bool moves; /* new deltas may contain moves (delta.h) */
     /* For a full disk: the output is never longer than the input. Versions keep their form, except
-     * that a delta is made whole if the dropped versions that it is based on take more room. If
-     * they don't, they stay. `below` isn't called. */
+     * that a delta is made whole if the dropped versions that it is based on take more space.
+     * Otherwise those versions are kept. `below` isn't called. */
     bool only_shrink;
     /* Receives each version; its data are valid during the call. */
     int (*emit)(void *ctx, const struct pfs_version *v);
-    /* Reads the page as it is at lsn below everything that is merged. */
+    /* Reads the page as it is at `lsn`, from versions older than all runs of the merge. */
     int (*below)(void *ctx, const struct pfs_key *key, pfs_lsn lsn, void *page);
     void *ctx;
 };

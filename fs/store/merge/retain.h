@@ -1,12 +1,13 @@
-/* What garbage collection of a branch must keep readable: everything in (horizon, head], and the
- * state at each pinned LSN (snapshots, forks of children, open readers) at or below the horizon.
+/* A retention *rule* says what garbage collection of a branch must keep readable: everything in
+ * (horizon, head], and the state at each pinned LSN (snapshots, forks of children, open readers) at
+ * or below the horizon.
  *
  * A version v of a key, whose next newer version is w (infinity if v is the newest), is kept iff w
  * > horizon, or there is a pin p with v <= p < w.
  *
  * A deleted branch is only kept for the branches that were made from it, so nobody needs its head.
  * Its rule has a ceiling: versions after that are dropped, as if they had never been written. Marks
- * aren't, since a search for a time begins at the head. */
+ * (marks.h) are exempt, since a search for a time begins at the head. */
 #ifndef PFS_FS_STORE_MERGE_RETAIN_H
 #define PFS_FS_STORE_MERGE_RETAIN_H
 
@@ -21,10 +22,11 @@ struct pfs_descendants;
 
 struct pfs_retain {
     pfs_lsn horizon; /* every LSN at or above this can be read */
-    pfs_lsn ceiling; /* but none above this; 0: there is none */
+    pfs_lsn ceiling; /* no LSN above this can be read; 0: there is no ceiling */
     pfs_lsn *pins;   /* ascending, without duplicates; heap */
     size_t n_pins;
-    /* Only while a deleted branch is pruned (store_prune.h); borrowed, also by a copy. */
+    /* Set only while a deleted branch is pruned (store_prune.h). Borrowed; pfs_retain_copy() copies
+     * only the pointer. */
     struct pfs_descendants *descendants;
 };
 
@@ -35,7 +37,7 @@ void pfs_retain_release(struct pfs_retain *retain);
 /* Add a pin in order, unless it exists. Errors: PFS_ENOMEM. */
 int pfs_retain_pin(struct pfs_retain *retain, pfs_lsn lsn) PFS_MUST_USE;
 
-/* Whether a later rule keeps fewer of the states below the earlier one's horizon. */
+/* Whether the rule `now` keeps fewer of the states below the horizon of `old` than `old` does. */
 bool pfs_retain_frees(const struct pfs_retain *old, const struct pfs_retain *now);
 
 /* Whether a rule keeps every state that another one keeps. */

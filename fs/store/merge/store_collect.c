@@ -1,10 +1,10 @@
-/* Collects history without a merge. One layer after the other is written again
- * without the versions that needn't be kept, and the old layer is removed. So this never needs more
- * room than one layer, which the reserve has (reserve.h), however much history there is and however
- * much of it stays. A large branch with room to spare replaces several layers at a time.
+/* Garbage-collects history without a merge. One layer after the other is rewritten without the
+ * versions that needn't be kept, and the old layer is removed. So this never needs more free space
+ * than one layer, which the reserve provides (reserve.h), however much history there is and however
+ * much of it stays. A large branch replaces several layers at a time if there is enough space.
  *
  * The runs stay the same. A version that a delta is based on stays, unless both are in one run and
- * the delta takes less room as a whole page. A later merge, when there is room, does the rest. Runs
+ * a whole page takes less space. A later merge, when there is enough space, removes the rest. Runs
  * are processed from the newest to the oldest, so that a delta that was just removed no longer
  * keeps the version below it. */
 #include <assert.h>
@@ -66,7 +66,7 @@ static int write_layer(struct collection *x, const struct pfs_manifest_layer *ol
     return err;
 }
 
-/* Check that there is room for what stays of a layer, plus an eighth in case the estimate is
+/* Check that there is disk space for what stays of a layer, plus an eighth in case the estimate is
  * low. */
 static int check_space(struct pfs_store *s, const struct pfs_manifest_layer *old,
                        const struct pfs_merge_stats *stats)
@@ -166,8 +166,8 @@ static int install(struct collection *x)
     return err;
 }
 
-/* Process the next layers, a piece of them. If there is no room to write one
- * again, stop if earlier ones have changed, so that their space is freed first; else skip it. */
+/* Process the next batch of layers. If there is no space to rewrite a layer, stop if earlier layers
+ * have changed, so that their space is freed first; otherwise skip that layer. */
 static int collect_layers(struct collection *x, const struct pfs_manifest_run *old,
                           struct pfs_collection *p)
 {

@@ -270,8 +270,8 @@ static int compact_all(struct pfs_store *s, const struct merge_order *order)
     return err;
 }
 
-/* There is no room for a merge, so collect in steps that take less. After that the merge may fit,
- * but everything that can go is gone already. */
+/* There isn't enough disk space for a merge, so collect layer by layer, which needs less. After
+ * that the merge may fit, but all garbage is gone already. */
 static int collect(struct pfs_store *s, const struct merge_order *order)
 {
     int err = pfs_store_collect(s);
@@ -314,7 +314,8 @@ static int merge_span(struct pfs_store *s, struct pfs_run_span span,
     return err;
 }
 
-/* A merge of `span` has just met a stuck run. Merge the runs on either side, room permitting. */
+/* A merge of `span` has just met a stuck run. Merge the runs on either side, if there is enough
+ * disk space. */
 static int merge_around(struct pfs_store *s, struct pfs_run_span span,
                         const struct merge_order *order)
 {

@@ -1,4 +1,4 @@
-/* The task that merges a store's layers, with processor and disk time that others leave. */
+/* The background task that merges a store's layers, at low CPU and I/O priority. */
 #include "base/blocking.h"
 #include "base/bytes.h"
 #include "base/clock.h"
@@ -9,7 +9,7 @@
 
 #define REAP_EVERY_NS  PFS_NS_PER_S
 #define RETRY_AFTER_NS (30 * PFS_NS_PER_S)
-#define IDLE_EVERY_NS  (3600 * PFS_NS_PER_S) /* there may be room for a merge by then */
+#define IDLE_EVERY_NS  (3600 * PFS_NS_PER_S) /* there may be space for a merge by then */
 
 #define COLLECT_EVERY_NS (5 * PFS_NS_PER_S)
 #define COLLECT_PART     5 /* pause for this many times as long as it took: it reads all layers */

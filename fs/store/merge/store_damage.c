@@ -1,9 +1,10 @@
-/* How merges go on beside a damaged block whose versions are still needed, and where they leave
- * lost pages.
+/* Decides how merges proceed when a damaged block has versions that are still needed, and finds the
+ * lost pages that they leave.
  *
- * More copies can repair the block while its layer exists (layer_repair.h). So for a day background
- * merges report the problem and merge only newer runs, trying again every six hours. Then they
- * replace the block by lost versions (layer_damage.h), as a collection by hand does at once. */
+ * While the damaged layer exists, more kinds of copies can repair it than afterwards
+ * (layer_repair.h). So for a day, background merges report the problem and merge only newer runs,
+ * trying again every six hours. Then they replace the block by lost versions (layer_damage.h). A
+ * manual garbage collection does that at once. */
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/log.h"

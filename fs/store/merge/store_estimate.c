@@ -1,9 +1,10 @@
 /* Estimates what a merge of everything would free, at a cost that doesn't grow with the store.
  *
  * What stays of a key depends on its versions in all runs, so a sample is one key, which is merged
- * on its own. Samples are evenly spread over the bytes of the layers. So a key is drawn as often as
- * its size deserves, and the mean of the parts that stay is the part of the whole. With 1,024
- * samples, the standard error is at most 1.6 % of the layers. */
+ * on its own. Samples are evenly spread over the bytes of the layers. So a key is drawn in
+ * proportion to its size, and the mean fraction that stays of the samples estimates the fraction
+ * that stays of the store. With 1,024 samples, the standard error is at most 1.6 % of the
+ * layers. */
 #include <stdlib.h>
 
 #include "base/bytes.h"
@@ -16,7 +17,7 @@
 
 struct estimate {
     struct pfs_merge_job job;
-    struct pfs_run **runs; /* room for all of the job's */
+    struct pfs_run **runs; /* has capacity for all of the job's runs */
     pfs_compact_progress *progress;
     void *ctx;
     struct pfs_key key; /* of the last sample */

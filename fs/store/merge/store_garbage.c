@@ -1,9 +1,10 @@
-/* Frees expired history on a disk with room. Merges would do that only when the branch has grown
- * several times over, which one of steady size never does.
+/* Frees expired history even if the disk isn't short of space. Merges would do that only when the
+ * branch has grown several times over, which a branch of steady size never does.
  *
- * The compactor estimates how much is garbage (store_sample.c). From a third on, it collects in
- * pieces (store_collect.c), and merges between them. So it writes about two bytes for each that it
- * frees, at most, and needs the space of one layer. */
+ * The compactor estimates how much of the layers is garbage (store_sample.c). If it is a third or
+ * more, the compactor collects it in steps (store_collect.c), and runs merges between the steps. So
+ * it writes at most about two bytes for each byte that it frees, and needs the space of one
+ * layer. */
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/clock.h"

@@ -1,14 +1,15 @@
 /* Limits how many stores a read searches.
  *
  * What a branch hasn't written is read from its parent, then from the parent's parent, and so on.
- * Each restore, reset and fail-over makes this chain longer. When it gets too long, one
- * of its stores copies what the next few below it wrote, as its own oldest run, and reads skip
- * those from then on (struct pfs_source_set, below). The stretch with the least data is chosen. So
- * a large old branch isn't copied, and all branches above the copy profit from it.
+ * Each restore, reset and fail-over makes this chain longer. When it gets too long, one of its
+ * stores copies what its nearest few ancestors wrote, as its own oldest run, and reads skip those
+ * ancestors from then on (`below` in struct pfs_source_set). The part of the chain with the least
+ * data is chosen. So a large old branch isn't copied, and all branches above the copy profit from
+ * it.
  *
  * A copy has the newest version of each key at the fork. It is used at the fork and later; earlier
- * states are still read from the ancestors. These keep what they have until they are deleted and
- * pruned (store_prune.h). */
+ * states are still read from the ancestors. The ancestors keep their data until they are deleted
+ * and pruned (store_prune.h). */
 #include <stdlib.h>
 
 #include "base/array.h"

@@ -3,15 +3,15 @@
  *   1. The caller chooses the runs and what to keep; manifest.merge describes the merge.
  *   2. merge.c returns the versions to keep, in order. Every layer_bytes of them become a layer:
  *      its file is written and synced, then its name, and then it is added to manifest.merge. So
- *      after a crash, a failure or a stop, the merge continues behind its last layer. A large
- *      branch writes its manifest only for every few layers; a crash may cost those.
+ *      after a crash, a failure or a stop, the merge continues after its last layer. A large
+ *      branch writes its manifest only every few layers; a crash may lose the layers in between.
  *   3. The new layers are opened, which reads and verifies their footers, indexes and filters.
  *   4. A manifest with the merged run in place of the old ones is written. Then readers get it.
  *   5. When no source set contains an old run any more, its layers are unlinked.
  *
- * A large merge pauses for small ones of newer runs, so that these don't pile up. Such a *nested*
- * merge has at most a quarter of its size. It skips the manifest until step 4, so after a crash its
- * layers are garbage, and it begins again.
+ * A large merge pauses for small merges of newer runs, so that these don't pile up. Such a *nested*
+ * merge has at most a quarter of the large merge's size. It skips the manifest until step 4, so
+ * after a crash its layers are garbage, and it begins again.
  *
  * At any time, the manifest on disk names only complete runs. If writing the manifest fails, either
  * the old or the new one may be on disk, so no file that one of them names is removed. */
@@ -423,8 +423,8 @@ int pfs_merge_job_expect(struct pfs_merge_job *j, uint64_t *bytes_out)
     return err;
 }
 
-/* Check that there is room for a result as large as the runs, less what is written already. For a
- * collection by hand it is worth estimating the real size, with a tenth added for errors. */
+/* Check that there is disk space for a result as large as the runs, less what is written already.
+ * For a manual collection it is worth estimating the real size, with a tenth added for errors. */
 static int check_space(struct pfs_merge_job *j)
 {
     struct pfs_store *s = j->s;
@@ -493,7 +493,7 @@ int pfs_merge_job_carry_out(struct pfs_merge_job *j)
     return err;
 }
 
-/* Layers are smaller on a small disk, where a collection may have room for only one at a time. */
+/* Layers are smaller on a small disk, where a collection may have space for only one at a time. */
 static uint64_t layer_bytes(struct pfs_store *s)
 {
     uint64_t have, total;

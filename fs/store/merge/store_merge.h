@@ -8,7 +8,7 @@
 struct pfs_merge_job {
     struct pfs_store *s;
     bool exact;                     /* everything must be merged with the current rule */
-    bool gives_up;                  /* damaged blocks, without waiting for a repair */
+    bool gives_up;                  /* give up damaged blocks without waiting for a repair */
     struct pfs_source_set *sources; /* only the inputs, without memtables or journal */
     struct pfs_run *const *runs;    /* of the source set, newest first */
     unsigned n_runs;                /* 0: copy what ancestors wrote (store_inherit.c) */
@@ -17,11 +17,11 @@ struct pfs_merge_job {
     uint64_t layer_bytes; /* raw size at which another layer is started */
     struct pfs_retain retain;
 
-    /* Its result so far: manifest.merge, unless it is nested in another merge. */
+    /* The job's result so far: manifest.merge, unless the job is nested in another merge. */
     struct pfs_manifest_run *made;
     bool is_nested;
-    bool is_for_reads;  /* the store can do without it */
-    unsigned seen_runs; /* how many the store had when newer runs were last looked at */
+    bool is_for_reads;  /* the merge is optional: it only speeds up reads */
+    unsigned seen_runs; /* the store's number of runs at the last check for nested merges */
 
     struct pfs_layer_writer *writer; /* of the current layer */
     struct pfs_manifest_layer layer;
@@ -32,9 +32,10 @@ struct pfs_merge_job {
     bool live_any;
     uint64_t live_ino;
     uint64_t unreadable_ino; /* the last inode whose own versions are damaged; or 0 */
-    /* For finding newer versions, or NULL; renewed, so that it doesn't keep journal. */
+    /* A recent source set for finding newer versions, or NULL. It is replaced regularly, so that it
+     * doesn't pin old journal. */
     struct pfs_source_set *now;
-    uint64_t now_ns; /* when it was taken */
+    uint64_t now_ns; /* when `now` was taken */
 
     struct pfs_merge_stats stats;
     pfs_compact_progress *progress;
@@ -56,16 +57,17 @@ int pfs_merge_job_expect(struct pfs_merge_job *j, uint64_t *bytes_out) PFS_MUST_
 /* Merge, and make the result visible to readers. The caller holds compact_mu. */
 int pfs_merge_job_carry_out(struct pfs_merge_job *j) PFS_MUST_USE;
 
-/* Like pfs_store_compact_layers(), but unasked, so a damaged block waits for its repair. */
+/* Like pfs_store_compact_layers(), for a merge that no user has requested. So a damaged block is
+ * left for a repair instead of being given up. */
 int pfs_store_reclaim_layers(struct pfs_store *s) PFS_MUST_USE;
 
-/* Make the small merges that are due among the runs that are newer than those of a running merge.
+/* Run the small merges that are due among the runs that are newer than those of a running merge.
  * The caller is that merge (store_compact.c). */
 void pfs_merge_newer_runs(struct pfs_merge_job *outer);
 
-/* Copies of what ancestors wrote (store_inherit.c). Whether a copy was begun and must be completed
- * before any merge; make the copy that was begun or requested, if there is one (*more_out). The
- * caller holds compact_mu. */
+/* Copies of what ancestors wrote (store_inherit.c). pfs_inherit_begun() returns whether a copy was
+ * begun, which must be completed before any merge. pfs_inherit() creates the copy that was begun or
+ * requested, if there is one, and then sets *more_out. The caller holds compact_mu. */
 bool pfs_inherit_begun(struct pfs_store *s);
 int pfs_inherit(struct pfs_store *s, bool *more_out) PFS_MUST_USE;
 /* Pass the versions to be copied to config->sink, in order. */
@@ -81,18 +83,19 @@ int pfs_merge_discard(struct pfs_store *s) PFS_MUST_USE;
 /* Lock manifest_mu so that others don't wait for a thread of low priority. */
 void pfs_merge_lock_manifest(struct pfs_store *s);
 void pfs_merge_unlock_manifest(struct pfs_store *s);
-/* For how many new layers the manifest is written once. It lists all layers, so writing it for each
- * would cost the square of their number. The caller holds manifest_mu. */
+/* The number of new layers between two writes of the manifest. The manifest lists all layers, so
+ * writing it after each layer would have quadratic cost. The caller holds manifest_mu. */
 unsigned pfs_merge_stride(const struct pfs_store *s);
-/* The bytes for which a commit is delayed if there are many runs. None unless a merge is running:
- * runs also pile up for lack of room, and then no delay helps. Threads: any. */
+/* The number of bytes that a commit's delay is based on when there are many runs. Returns 0 unless
+ * a merge is running: runs also pile up for lack of disk space, and then no delay helps. Threads:
+ * any. */
 uint64_t pfs_merge_paced_bytes(const struct pfs_store *s, const struct pfs_entry *entries,
                                unsigned n_entries);
 /* Write a manifest that removes layers. If the disk is full, this uses the reserve. The caller
  * holds manifest_mu. */
 int pfs_merge_write_manifest(struct pfs_store *s) PFS_MUST_USE;
 /* Replace runs[first .. first + count) of the previous manifest by this run for readers.
- * s->replaced must have room for them. The caller holds manifest_mu. */
+ * s->replaced must have capacity for the old runs. The caller holds manifest_mu. */
 void pfs_merge_swap_in(struct pfs_store *s, struct pfs_run *run, unsigned first, unsigned count);
 
 /* Estimate which part of a layer a collection would free, in percent, from a few of its blocks
@@ -100,20 +103,22 @@ void pfs_merge_swap_in(struct pfs_store *s, struct pfs_run *run, unsigned first,
 int pfs_merge_job_sample_layer(struct pfs_merge_job *j, const struct pfs_run_layer *layer,
                                unsigned *percent_out) PFS_MUST_USE;
 
-/* Damage that a merge has met (store_damage.c). The caller holds compact_mu. Note that it keeps
- * a job's runs from being merged; or that they were merged. */
+/* Track damage that a merge has found (store_damage.c). pfs_store_note_damage() records that damage
+ * keeps the job's runs from being merged; pfs_store_note_merged() records that they were merged.
+ * The caller holds compact_mu. */
 void pfs_store_note_damage(struct pfs_store *s, const struct pfs_merge_job *j);
 void pfs_store_note_merged(struct pfs_store *s, const struct pfs_merge_job *j);
 /* A callback of merge.h; ctx is the job. */
 void pfs_merge_job_gives_up(void *ctx, const struct pfs_layer *layer);
-/* Whether it is time to try those runs again, and which of the source set they are. Threads:
- * any. */
+/* Whether it is time to retry merging the damaged runs. *first and *count are their position in the
+ * source set. Threads: any. */
 bool pfs_store_damage_retry_due(struct pfs_store *s, const struct pfs_source_set *sources,
                                 unsigned *first, unsigned *count);
 /* Whether background merges have waited long enough for a repair of a job's runs. Threads: any. */
 bool pfs_store_accepts_loss(const struct pfs_store *s, const struct pfs_merge_job *j);
 
-/* Check that their layers are as they were stamped (store_prune.h). Errors: PFS_EBUSY. */
+/* Check that the descendants' layers haven't changed since they were stamped (store_prune.h).
+ * Errors: PFS_EBUSY. */
 int pfs_descendants_check(const struct pfs_descendants *descendants) PFS_MUST_USE;
 
 /* A hash of a rule, never 0; different rules hardly ever have the same. */
@@ -135,7 +140,8 @@ int pfs_store_feed_versions(struct pfs_store *s, const struct pfs_source_set *so
  * job. */
 int pfs_merge_job_hidden(void *ctx, const struct pfs_version *v, pfs_lsn to, bool newest,
                          bool *hidden) PFS_MUST_USE;
-/* The same for a rule with descendants: also if none of them reads it (store_prune.c). */
+/* Like pfs_merge_job_hidden(), for a rule with descendants: *unread is also true if no descendant
+ * reads the version (store_prune.c). */
 int pfs_merge_job_unread(void *ctx, const struct pfs_version *v, pfs_lsn to, bool newest,
                          bool *unread) PFS_MUST_USE;
 int pfs_merge_job_extent(void *ctx, pfs_lsn from, uint64_t *ino, uint64_t *pages) PFS_MUST_USE;

@@ -2,7 +2,7 @@
  *
  * A deleted branch keeps the state at each fork. Once the children's history has moved past a fork,
  * nobody can ask for that state itself, and the fork is *closed*. A page there is then needed only
- * while a read in a descendant still gets down to it:
+ * while a read in a descendant still reaches it:
  *
  *     deleted branch     child, up to its oldest state     the deleted branch's page
  *     page 1             nothing                           stays
@@ -10,13 +10,13 @@
  *     page 3             a whole page, or a copy of it     goes
  *     page 4             truncates or deletes the file     goes
  *
- * It is enough to look at the oldest state of each descendant: what that doesn't read, no later one
- * does, and no merge changes this. A descendant that was deleted too is treated in the same way,
- * through its own forks. Keys other than pages are small, and all of them stay.
+ * It is enough to check the oldest state of each descendant: if that state doesn't read a page, no
+ * later state does, and no merge changes this. A descendant that was deleted too is treated in the
+ * same way, through its own forks. Keys other than pages are small, and all of them stay.
  *
- * A copy (store_inherit.c) makes its originals unneeded only if no read can go around that copy. A
- * branch that has copied its parent goes around what the parent copies later. So copies are ignored
- * while a descendant is making one, or has a child that isn't looked at itself.
+ * A copy (store_inherit.c) makes its originals unneeded only if no read can bypass that copy. A
+ * branch that has copied its parent bypasses what the parent copies later. So copies are ignored
+ * while a descendant is creating a copy, or has a child that isn't checked itself.
  *
  * The answer depends on the descendants' layers, and not only on their history, since a merge may
  * have made a delta whole. So an older copy of a descendant must never be used with a pruned store:
@@ -35,10 +35,10 @@
 #include "fs/store/merge/retain.h"
 #include "fs/store/store.h"
 
-/* A store between a closed fork and the states that are read through it. */
+/* A descendant of the pruned store, which reads from it through a closed fork. */
 struct pfs_descendant {
     struct pfs_store *store; /* borrowed */
-    pfs_lsn fork;            /* of the store that is pruned */
+    pfs_lsn fork;            /* the LSN of that fork in the pruned store */
     pfs_lsn oldest;          /* its oldest state; 0: it is only read through its closed forks */
     uint64_t layout;         /* pfs_store_layout() when it was stamped */
 
@@ -48,8 +48,8 @@ struct pfs_descendant {
     void *live;
 };
 
-/* For a rule (retain.h): a pin that is the fork of some of these keeps only the pages that they
- * read. All other pins keep their whole state. */
+/* Part of a retention rule (retain.h). A pin at the fork of any of these descendants keeps only the
+ * pages that they read. All other pins keep their whole state. */
 struct pfs_descendants {
     struct pfs_descendant *at;
     unsigned n;
@@ -69,15 +69,17 @@ bool pfs_store_has_closed_forks(const struct pfs_store *store);
 /* False if the state at lsn is a closed fork, of this store or of the ancestor that wrote it. */
 bool pfs_store_is_complete(const struct pfs_store *store, pfs_lsn lsn);
 
-/* The children that the manifest records, of which there can be PFS_CLOSED_FORKS_MAX. */
+/* The closed forks that the manifest records, one per child and at most PFS_CLOSED_FORKS_MAX. */
 struct pfs_closed_forks pfs_store_recorded_forks(struct pfs_store *store);
-/* Record in the manifest that children with these stamps have left their forks behind. All children
- * at a fork are recorded in one step, so any other one there was deleted. Durable on return.
+/* Record in the manifest that the history of these children has moved past their forks, with each
+ * child's stamp. All children at a fork are recorded in one step, so any other child at that fork
+ * was deleted. Durable on return.
  * Errors: PFS_ENOSPC; those of writing the manifest. */
 int pfs_store_record_forks(struct pfs_store *store,
                            const struct pfs_closed_forks *forks) PFS_MUST_USE;
 
-/* A hash of the layers that a read at `oldest` may search; of all layers of a deleted branch. */
+/* A hash of the layers that a read at `oldest` may search. For a deleted branch, a hash of all its
+ * layers. */
 uint64_t pfs_store_layout(struct pfs_store *store, pfs_lsn oldest);
 /* Give the manifest a new stamp, unless the last one was for the same state and layers. `oldest` is
  * flushed, and not above the horizon. Durable on return. Errors: those of writing the manifest. */
@@ -93,7 +95,8 @@ int pfs_store_stamp(struct pfs_store *store, pfs_lsn oldest, uint64_t *stamp_out
 int pfs_store_prune(struct pfs_store *store, const struct pfs_retain *rule,
                     bool spares_cold) PFS_MUST_USE;
 
-/* Flush a deleted branch, and free the disk space of its journal as far as nobody holds that. */
+/* Flush a deleted branch, and free the disk space of its journal, except for the part that is still
+ * held. */
 int pfs_store_shed_journal(struct pfs_store *store) PFS_MUST_USE;
 
 #endif

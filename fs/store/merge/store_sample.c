@@ -1,13 +1,14 @@
 /* Estimates garbage by collecting a few blocks without writing the result.
  *
  * In object storage each block is a download, so there the sample is saved in the manifest. Each
- * block leaves a *probe*: one of its versions that stay, with the range of LSNs in which that is
- * visible. Only a later write can end the range, so keeping probes current reads only new data. And
- * whether a rule needs a range takes no reading at all, wherever its horizon and pins are.
+ * sampled block yields a *probe*: one of its live versions, with the range of LSNs in which that
+ * version is visible. Only a later write can end the range, so keeping probes current reads only
+ * new data. Checking whether a retention rule needs a range takes no I/O, wherever its horizon and
+ * pins are.
  *
  * The bytes that the needed probes stand for are live. All others may be garbage, including those
  * written since the sample. A new sample is drawn only if they would be worth collecting. So probes
- * decide when to look, but never what is removed. */
+ * decide when to sample again, but never what is removed. */
 #include "fs/store/merge/store_sample.h"
 
 #include <assert.h>

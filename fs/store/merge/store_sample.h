@@ -1,4 +1,4 @@
-/* A rough estimate of a store's garbage that leaves cold layers in object storage. */
+/* Roughly estimates a store's garbage, without downloading whole layers from object storage. */
 #ifndef PFS_FS_STORE_MERGE_STORE_SAMPLE_H
 #define PFS_FS_STORE_MERGE_STORE_SAMPLE_H
 

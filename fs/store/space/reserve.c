@@ -17,7 +17,7 @@
 #define LEAST      (2 * MIB)   /* the longest record, and the file system's overhead */
 #define SCARCE_MIN (16 * MIB)
 #define SCARCE     16 /* with less than 1/16 of the disk free, history is collected at once */
-#define SHRUNK     16 /* idle stores are nudged when the room has shrunk by 1/16 */
+#define SHRUNK     16 /* idle stores are nudged when the free space has shrunk by 1/16 */
 #define ROOM       4  /* this many times its size must be free when the file is created */
 
 #define HEADROOM_MAX (4096 * MIB)
@@ -84,7 +84,7 @@ bool pfs_reserve_recall(struct pfs_reserve *r)
     return seen != before;
 }
 
-/* --- room for ordinary writes ----------------------------------------------------------------- */
+/* --- free space for ordinary writes ----------------------------------------------------------- */
 
 void pfs_reserve_init(struct pfs_reserve *r)
 {

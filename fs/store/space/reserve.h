@@ -25,13 +25,15 @@
 #include "fs/store/space/disk_accounts.h"
 #include "wal/lsn.h"
 
-/* A store whose journal counts. Embedded in the store, which must leave before it is freed. */
+/* Registers a store whose unflushed journal counts against the free space. Embedded in the store,
+ * which must call pfs_reserve_leave() before it is freed. */
 struct pfs_reserve_store {
     struct pfs_reserve_store *next;
     const _Atomic pfs_lsn *head, *flushed;
-    struct pfs_task *upkeep; /* nudged when the room shrinks; may be NULL */
-    /* A follower removes journal files in two steps (store_stream.c), and their space is free only
-     * after the second: how often it has removed names, and after how many it has closed files. */
+    struct pfs_task *upkeep; /* nudged when the free space shrinks; may be NULL */
+    /* A follower first unlinks journal files and later closes them (store_stream.c); only then is
+     * their space free. `removals` counts the rounds of unlinking, and `closed` the rounds whose
+     * files have been closed. */
     atomic_uint removals, closed;
 };
 
@@ -39,26 +41,26 @@ struct pfs_room_grants;
 
 /* Shared by all stores of a volume, or of all volumes in one directory. */
 struct pfs_reserve {
-    struct pfs_io *parent; /* borrowed: that directory; NULL: the reserve is one volume's */
+    struct pfs_io *parent; /* borrowed: the volumes' parent directory; NULL for a single volume */
     struct pfs_disk_accounts
         promised; /* journal that writers may add (fs/volume/space/room_grants.h) */
     struct pfs_disk_accounts copies; /* local layers that object storage has, too */
     pthread_mutex_t grantors_mu;
-    struct pfs_room_grants *grantors; /* guarded by grantors_mu: those of the open volumes */
+    struct pfs_room_grants *grantors; /* guarded by grantors_mu: the grants of the open volumes */
 
     pthread_mutex_t mu;
     struct pfs_reserve_store *stores; /* guarded by mu */
     _Atomic uint64_t room;            /* the last result of pfs_reserve_room() */
-    atomic_bool scarce;               /* that result is low */
-    _Atomic uint64_t nudged_room;     /* the most room since the stores were last nudged */
-    atomic_bool making;               /* a thread is creating the file */
+    atomic_bool scarce;               /* free space was low at the last measurement */
+    _Atomic uint64_t nudged_room;     /* the most free space since the stores were last nudged */
+    atomic_bool making;               /* a thread is creating the reserve file */
     unsigned merges;                  /* guarded by mu: number of running merges */
     pthread_cond_t merges_over;       /* with mu */
     /* Written under mu: writers need the space that merges take. */
     atomic_bool claimed;
 
     _Atomic uint64_t ballast_bytes;
-    pthread_mutex_t recall_mu; /* guards the two below, and is held during the call */
+    pthread_mutex_t recall_mu; /* guards the two fields below; held while `recall` runs */
     void (*recall)(void *ctx);
     void *recall_ctx;
 };
@@ -80,41 +82,44 @@ bool pfs_reserve_is_freeing(struct pfs_reserve *r);
  * compression. */
 uint64_t pfs_reserve_bytes(uint64_t total_bytes);
 uint64_t pfs_reserve_layer_bytes(uint64_t total_bytes);
-/* The headroom: the last part of the room, which copies leave to production. */
+/* The headroom: the last part of the free space, which branches with copies of a database must
+ * leave to production. */
 uint64_t pfs_reserve_headroom_bytes(struct pfs_io *io);
 
 /* How much space ordinary writes may still take. 0 if the longest record may not fit; UINT64_MAX if
  * it isn't known. Threads: any. */
 uint64_t pfs_reserve_room(struct pfs_reserve *r, struct pfs_io *io);
 
-/* A merge needs space temporarily, and frees more in the end. While running, it checks whether
- * writers have claimed that space, and then stops at once without a result. It ends only when all
- * that it took is free again. */
+/* Call these before and after a merge. A merge needs space temporarily, and frees more in the end.
+ * While running, it checks whether writers have claimed that space, and if so stops at once without
+ * a result. It calls pfs_reserve_merge_ends() only when all its temporary space is free again. */
 void pfs_reserve_merge_begins(struct pfs_reserve *r);
 void pfs_reserve_merge_ends(struct pfs_reserve *r);
-/* Stop running merges, and wait for that. Returns false if there were none. The caller holds no
- * lock of a store. */
+/* Stop running merges, and wait until they have stopped. Returns false if there were none. The
+ * caller holds no lock of a store. */
 bool pfs_reserve_claim(struct pfs_reserve *r);
 /* The same without waiting. */
 bool pfs_reserve_stop_merges(struct pfs_reserve *r);
 
-/* Ballast is disk space that is held for the volume's writers while something grows that can't be
- * refused (fs/tree/scratch_watch.h). It counts as room. `recall` stops that growth, frees the
- * ballast, and then sets it to 0; NULL: there is no such function any more. */
+/* Ballast is disk space that is preallocated for the volume's writers while the kernel writes
+ * scratch files directly, which can't be refused (fs/tree/scratch_watch.h). It counts as free
+ * space. `recall` must stop these files from growing, free the ballast, and then set its size to 0.
+ * NULL unregisters the callback. */
 void pfs_reserve_on_recall(struct pfs_reserve *r, void (*recall)(void *ctx), void *ctx);
 void pfs_reserve_set_ballast(struct pfs_reserve *r, uint64_t bytes);
 /* Recall the ballast for a caller that got PFS_ENOSPC. Returns whether it should try again, because
- * any thread has freed ballast since this one last asked. */
+ * some thread has freed ballast since this thread's last call. */
 bool pfs_reserve_recall(struct pfs_reserve *r);
 
-/* Create or complete the file, unless the disk has little free space. Returns whether it is
+/* Create or complete the reserve file, unless the disk has little free space. Returns whether it is
  * complete now. */
 bool pfs_reserve_make(struct pfs_reserve *r, struct pfs_io *io);
-/* Remove the file, if there is one. */
+/* Remove the reserve file, if there is one. */
 void pfs_reserve_remove(struct pfs_reserve *r, struct pfs_io *io);
-/* Release at most this much of the file's space for a caller that got PFS_ENOSPC, and no more,
- * because others may take what is free. Returns false if that much isn't there, or wouldn't
- * suffice. This thread's message is preserved. r may be NULL. */
+/* Shrink the reserve file by at most `needs` bytes, for a caller that got PFS_ENOSPC. No more is
+ * released, because other programs may take free space. Returns false if the file is empty, or if
+ * it and the free space together are less than `needs`. This thread's error message is preserved.
+ * `r` may be NULL. */
 bool pfs_reserve_release(struct pfs_reserve *r, struct pfs_io *io, uint64_t needs);
 #define PFS_RESERVE_STEP (UINT64_C(2) << 20) /* for a manifest, the catalog, or some records */
 

@@ -1,18 +1,20 @@
-/* Room on the disk of a pageserver, for the branches that other machines write.
+/* Grants of space on a pageserver's disk, for the branches that other machines write.
  *
  * A record can't be refused once it is committed, and records that free space can only be applied
- * after those before them. So a writer asks first. The owner of the volume grants it the journal up
- * to an LSN, and only operations that free space go beyond that.
+ * after all earlier records. So a writer asks before it writes. The pageserver that owns the volume
+ * grants it the right to write journal up to an LSN, and only operations that free space may go
+ * beyond that LSN.
  *
  * Invariants
- * 1. No ordinary record of a writer ends above the LSN that it holds (store_room.c).
- * 2. The owner counts each branch's journal from what it has applied up to the highest LSN that a
- *    writer may hold, whether that journal is written, committed or neither. It grants more only
- *    while twice the sum, for journal and layers, fits its disk without the reserve
- *    (fs/volume/space/room_ledger.h).
- * 3. A grant is on the owner's disk before it is answered (fs/volume/space/room_grants.h). It never
- *    expires: it ends when it is applied, when the writer or its successor says that it holds less,
- *    or with the branch. */
+ *  1. No ordinary record ends above the LSN that its writer was granted (store_room.c).
+ *  2. The owner counts each branch's journal from what it has applied up to the highest grant that
+ *     a writer may hold, whether that journal is written, committed or neither. It grants more
+ *     only while twice the sum, for journal and layers, fits its disk without the reserve
+ *     (fs/volume/space/room_ledger.h).
+ *  3. The owner stores a grant on its disk before it replies (fs/volume/space/room_grants.h). A
+ *     grant
+ *     never expires. It is released when its journal is applied, when the writer or its successor
+ *     reports a smaller grant, or when the branch is deleted. */
 #ifndef PFS_FS_STORE_SPACE_ROOM_H
 #define PFS_FS_STORE_SPACE_ROOM_H
 
@@ -21,7 +23,7 @@
 
 #include "wal/lsn.h"
 
-/* The size of a volume whose room isn't limited, because it is in object storage. */
+/* The size reported for a volume whose space is unlimited, because it is in object storage. */
 #define PFS_ROOM_UNLIMITED (UINT64_C(1) << 50)
 
 struct pfs_room_request {
@@ -29,32 +31,33 @@ struct pfs_room_request {
      * began, and a count of its requests. */
     pfs_lsn since;
     uint64_t number;
-    pfs_lsn head;         /* of its journal; 0: the caller only wants to know the sizes */
-    pfs_lsn committed;    /* so much of it is sure to reach the owner */
-    pfs_lsn holds;        /* it writes no further, unless the answer allows that */
-    uint32_t needs_bytes; /* of a record that is waiting; 0: none is */
-    uint64_t wants_bytes; /* how much it expects to write soon */
-    bool leaves;          /* it writes nothing more */
+    pfs_lsn head;         /* of the writer's journal; 0: the caller only wants the sizes */
+    pfs_lsn committed;    /* the journal up to here is sure to reach the owner */
+    pfs_lsn holds;        /* the writer won't write past this LSN unless the reply allows it */
+    uint32_t needs_bytes; /* size of a record that waits for space; 0: there is none */
+    uint64_t wants_bytes; /* how much the writer expects to write soon */
+    bool leaves;          /* the writer won't write any more */
 };
 
 struct pfs_room {
-    pfs_lsn until; /* replaces what the writer holds; PFS_LSN_MAX: there is no limit */
+    pfs_lsn until; /* replaces the writer's previous grant; PFS_LSN_MAX: there is no limit */
     bool full;     /* the waiting record doesn't fit, and applying the journal won't change that */
     uint64_t total_bytes, free_bytes;
     uint64_t room_bytes; /* the part of free_bytes that ordinary writes of the branch may take */
 };
 
-/* The owner, as a mount reaches it. Threads: any. */
+/* The interface through which a mount asks the volume's owner for grants. Threads: any. */
 struct pfs_room_source {
-    /* Waits while no pageserver answers. One that knows no grants sets no limit, and its sizes are
-     * 0. Errors: PFS_ECANCELED, PFS_ENOMEM, PFS_ECORRUPT. */
+    /* Request a grant. Waits while no pageserver answers. A pageserver that doesn't support grants
+     * sets no limit, and reports sizes of 0. Errors: PFS_ECANCELED, PFS_ENOMEM, PFS_ECORRUPT. */
     int (*ask)(struct pfs_room_source *source, uint32_t branch,
                const struct pfs_room_request *request, struct pfs_room *out);
     /* Send a request in the background, and ignore its answer. */
     void (*tell)(struct pfs_room_source *source, uint32_t branch,
                  const struct pfs_room_request *request);
-    /* Get the sizes for a branch (0: none), with its quota. If the answer takes more than a second,
-     * these are the last ones known. Returns false if none are. */
+    /* Get the total and free space for a branch (0: no branch), taking its quota into account. If
+     * the reply takes more than a second, *out gets the last known sizes. Returns false if no sizes
+     * are known. */
     bool (*look)(struct pfs_room_source *source, uint32_t branch, struct pfs_room *out);
 };
 

@@ -1,6 +1,7 @@
-/* A store on a disk that fills up. Ordinary writes fail where the reserve begins (reserve.h), but
- * operations that free space continue. As room gets scarce, memtables are flushed earlier, so that
- * little data is on disk twice: in the journal, and in the layers made from it. */
+/* Manages a store's space when the disk fills up. Ordinary writes fail when only the reserve is
+ * left (reserve.h), but operations that free space continue. As free space gets scarce, memtables
+ * are flushed earlier, so that little data is on disk twice: in the journal, and in the layers made
+ * from it. */
 #include "base/blocking.h"
 #include "base/bytes.h"
 #include "base/log.h"
@@ -9,8 +10,8 @@
 #include "fs/store/store_impl.h"
 
 #define MIB       (UINT64_C(1) << 20)
-#define PART      8          /* measure the room again after 1/8 of it was written */
-#define FLUSH     32         /* flush after 1/32 of the room, the same part as in reserve.h */
+#define PART      8          /* measure the free space again after 1/8 of it was written */
+#define FLUSH     32         /* flush after 1/32 of the free space, as in reserve.h */
 #define LOOK_MAX  (16 * MIB) /* but after this much at the latest */
 #define FLUSH_MIN (4 * MIB)  /* but not before this much was written */
 #define LEAVE_MAX (256 * MIB)
@@ -85,7 +86,8 @@ static bool drop_replaced(struct pfs_store *s)
     return true;
 }
 
-/* Try to make room. A writer waits for a flush only if that helps; otherwise it is told at once. */
+/* Try to free disk space. A writer waits for a flush only if that helps; otherwise this returns
+ * false at once. */
 static bool find_room(struct pfs_store *s, uint64_t headroom)
 {
     bool found;
@@ -191,9 +193,9 @@ void pfs_store_free_space(struct pfs_store *s)
     (void)pfs_store_stream_trim(s);
 }
 
-/* A volume in object storage has no grants that would leave room to production, so a copy's journal
- * waits on the safekeepers instead. But production may be based on any state that the catalog
- * names. */
+/* A volume in object storage has no grants that would keep disk space free for production. Instead,
+ * the journal of a database copy waits on the safekeepers while only the headroom is left. Journal
+ * up to a state that the catalog names is exempt, because production may be based on that state. */
 static uint64_t intake_headroom(struct pfs_store *s)
 {
     return s->config.remote_io && s->head >= s->config.reaches ? pfs_store_headroom(s) : 0;
@@ -209,9 +211,9 @@ static bool has_room_for(struct pfs_store *s, uint64_t bytes, uint64_t headroom)
     return false;
 }
 
-/* These records are committed, and those that free space may be waiting behind them. So they may
- * take from the reserve, as long as all of them can still be flushed. If the volume is in object
- * storage, uploads make room instead. */
+/* These records are committed, and records that free space may be queued after them. So they may
+ * use the reserve, as long as all of them can still be flushed. If the volume is in object storage,
+ * uploads free space instead. */
 static bool fits_into_reserve(struct pfs_store *s, uint64_t bytes)
 {
     uint64_t have, total;

@@ -1,5 +1,5 @@
-/* The writer's side of grants of room (room.h). It asks ahead of time, in its upkeep task, so a
- * commit waits for the pageserver only if the grant is used up. */
+/* The writer's side of grants of disk space (room.h). The writer asks ahead of time, in its upkeep
+ * task, so a commit waits for the pageserver only if the grant is used up. */
 #include "base/blocking.h"
 #include "base/bytes.h"
 #include "base/clock.h"

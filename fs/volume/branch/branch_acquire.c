@@ -1,5 +1,6 @@
-/* Acquiring and releasing a branch of a served volume: the only steps by which a compute begins and
- * ends to be its writer. Until then its tree is provisional (fs/tree/provisional.h). */
+/* Acquires and releases a branch of a served volume. These are the only steps by which a compute
+ * becomes the branch's writer, or stops being its writer. Until the branch is acquired, its tree is
+ * provisional (fs/tree/provisional.h). */
 #include "base/blocking.h"
 #include "base/clock.h"
 #include "base/epoch.h"

@@ -28,26 +28,29 @@ struct pfs_branch_change {
     bool shut;
     uint32_t *deleting; /* ids, children first */
     unsigned n_deleting;
-    /* The catalog may or may not have been replaced: this mount must not write to them. */
+    /* The catalog may or may not have been replaced, so this mount must not write to the branches
+     * in the change. */
     bool in_doubt;
 };
 
-/* Waits for other changes. The caller must hold no locks, and must not be a request that uses
- * anything which may be taken away. */
+/* Begin a change, after waiting for other changes to finish. The caller must hold no locks, and
+ * must not be inside a request that uses a branch which a change may shut. */
 void pfs_branch_change_begin(struct pfs_volume *vol, struct pfs_branch_change *change);
 /* Add a branch to the change. */
 int pfs_branch_change_take(struct pfs_branch_change *change, uint32_t id,
                            const char *name) PFS_MUST_USE;
-/* Shut all added branches together; call this only once, or the change could wait for a request
- * that waits for the first of them. goes: they are removed completely, instead of only giving their
- * names away. Errors: PFS_EBUSY; the message says who uses them. PFS_EAGAIN without a quorum it
- * can't be found out whether other machines do; PFS_ECANCELED. */
+/* Shut all added branches together. Call this only once: a second call could wait for a request
+ * that is itself waiting for a branch shut by the first call. `goes`: the branches will be removed
+ * completely, instead of only losing their names.
+ * Errors: PFS_EBUSY a branch is in use (the message says by whom); PFS_EAGAIN there is no quorum,
+ * so it is unknown whether other machines use the branches; PFS_ECANCELED. */
 int pfs_branch_change_shut(struct pfs_volume *vol, struct pfs_branch_change *change,
                            bool goes) PFS_MUST_USE;
-/* The shut branches are to be deleted: release what is pinned of them for other machines
- * (pfs_volume_serves()), and give the last calls that use them a moment to end. */
+/* Prepare the shut branches for deletion: release the pins that are held on them for other machines
+ * (pfs_volume_serves()), and wait briefly for the last calls that use them to finish. */
 void pfs_branch_change_revoke(struct pfs_volume *vol, const struct pfs_branch_change *change);
-/* The caller holds edit_mu. Errors: PFS_EBUSY. */
+/* Mark a shut branch for deletion, which hides it from internal users, too. The caller holds
+ * edit_mu. Errors: PFS_EBUSY. */
 int pfs_branch_change_mark_deleted(struct pfs_volume *vol, struct pfs_branch_change *change,
                                    uint32_t id) PFS_MUST_USE;
 /* Replace the catalog by the draft, or discard the draft if err is set. Returns the error. */

@@ -1,6 +1,7 @@
-/* Deleting branches: what prevents it, which ancestors are deleted, too, and in which order. The
- * catalog comes first. After that the directories belong to no branch, and what a crash leaves of
- * them is removed when the volume is next opened. Safekeepers are told at the same two moments. */
+/* Deletes branches: checks what prevents a deletion, and decides which ancestors are deleted too,
+ * and in which order. The catalog is changed first. After that the directories belong to no branch;
+ * if a crash leaves any of them, they are removed when the volume is next opened. Safekeepers are
+ * notified both after the deletion and when the volume is opened. */
 #include <stdio.h>
 #include <string.h>
 

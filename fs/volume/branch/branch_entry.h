@@ -1,10 +1,10 @@
-/* The table of open branches and views: one object for each owns its store and its tree. Private to
- * fs/volume.
+/* The table of open branches and views: each has one entry, which owns its store and its tree.
+ * Private to fs/volume.
  *
  * A change that takes a branch away from its users (delete, reset, promote, archive) shuts it
  * first. New users then wait until the change is over. Requests that were already under way still
- * get the branch, and the change waits for their end (base/epoch.h). To avoid deadlocks there is
- * one rule: code that opens something for which others are waiting must not wait for a change
+ * get the branch, and the change waits for them to finish (base/epoch.h). To avoid deadlocks there
+ * is one rule: code that opens something for which others are waiting must not wait for a change
  * (pfs_entry_get() doesn't). */
 #ifndef PFS_FS_VOLUME_BRANCH_BRANCH_ENTRY_H
 #define PFS_FS_VOLUME_BRANCH_BRANCH_ENTRY_H
@@ -18,17 +18,17 @@
 
 enum pfs_entry_state { PFS_ENTRY_CLOSED, PFS_ENTRY_BUSY, PFS_ENTRY_OPEN };
 
-/* The number of a branch or a view, and what is open of it. All fields are guarded by the volume's
- * mu. A branch's entry exists until the branch is deleted, a view's as long as anyone knows its
- * number. */
+/* The entry of a branch or view: its number, and its store and tree if they are open. All fields
+ * are guarded by the volume's mu. A branch's entry exists until the branch is deleted; a view's
+ * entry exists as long as anyone knows the view's number. */
 struct pfs_branch_entry {
     struct pfs_branch_entry *next_by_id, *next_by_state;
     /* A view's number may be reused; the generation distinguishes its uses. */
     uint32_t id, generation;
-    uint32_t branch;    /* for a branch: id */
-    pfs_lsn lsn;        /* for a branch: PFS_LSN_MAX */
-    struct pfs_cut cut; /* of a view */
-    unsigned waiting;   /* number of threads that wait for this entry, which must stay */
+    uint32_t branch;    /* a view's branch; for a branch, equal to `id` */
+    pfs_lsn lsn;        /* a view's LSN; for a branch, PFS_LSN_MAX */
+    struct pfs_cut cut; /* only for a view */
+    unsigned waiting; /* number of threads waiting for this entry; it must not be freed meanwhile */
 
     /* The store of a branch. */
     enum pfs_entry_state state;
@@ -36,33 +36,41 @@ struct pfs_branch_entry {
     struct pfs_store
         *reader; /* the store from before the first write (pfs_entry_catch_up()); or NULL */
     struct pfs_branch_entry *parent; /* while open: the entry of the parent store; NULL: none */
-    unsigned refs;                   /* all references: tree, users, pins, looks, open children */
-    unsigned children;               /* open children, as last counted (volume_chores.c) */
-    unsigned users;                  /* references to the store itself */
-    unsigned looks;                  /* short references (mirror.h), for which nobody has to wait */
-    bool alone;                      /* pfs_entry_alone() is running */
-    bool catching_up;                /* pfs_entry_catch_up() is running */
-    _Atomic uint64_t first_label;    /* pfs_mirror_first_label() */
-    struct pfs_mirrored closed;      /* its contents when it was last closed; 0: it never was */
-    /* While open: the rule given to the store (volume_retain.c). */
+    unsigned refs;     /* all references: tree, users, pins, short references, open children */
+    unsigned children; /* open children, as last counted (volume_chores.c) */
+    unsigned users;    /* references to the store itself */
+    /* Short references (mirror.h), which never make another operation fail with EBUSY. */
+    unsigned looks;
+    bool alone;                   /* pfs_entry_alone() is running */
+    bool catching_up;             /* pfs_entry_catch_up() is running */
+    _Atomic uint64_t first_label; /* pfs_mirror_first_label() */
+    /* What the store contained when it was last closed; zeros: never closed. */
+    struct pfs_mirrored closed;
+    /* While open: the retention rule given to the store (volume_retain.c). */
     struct pfs_retain rule;
-    /* This process has opened it as its writer, and found no record. So no earlier process has kept
-     * a state of it for a reader, other than the one at its start. */
+    /* This process opened the branch as its writer and found the journal empty. So no earlier
+     * process can have pinned a state of the branch for a reader, except its initial state. */
     bool began_here;
-    bool is_held_for_pruning; /* one of its looks is long, but can be stopped (volume_prune.c) */
-    uint64_t sampled_version; /* guarded by pruning.mu: with this plan, pruning wasn't worth it */
-    /* While its writers wait at a quota. Only for the background task (quota_reclaim.c). */
+    /* Pruning holds one of the short references for a long time, but can be told to release it
+     * (volume_prune.c). */
+    bool is_held_for_pruning;
+    /* Guarded by pruning.mu: the version of the last plan for which pruning wasn't worthwhile. */
+    uint64_t sampled_version;
+    /* Progress in freeing space while the branch's writers wait at a quota. Used only by the
+     * background task (quota_reclaim.c). */
     struct {
         bool is_on;
         enum { PFS_FREEING_BEGUN, PFS_FREEING_MERGES, PFS_FREEING_MERGED } step;
         uint64_t since_ns;
-        pfs_lsn head, goal; /* at that time: its head, and the horizon that it is to get */
+        pfs_lsn head, goal; /* the branch's head at since_ns, and the horizon to be reached */
     } freeing;
     uint64_t idle_ns; /* monotonic: when its last user left */
-    /* Of a served branch, for pfs_entry_only_reads(). */
-    pfs_lsn read_from;  /* its head when its tree was opened, and clusters in it were prepared */
-    uint64_t opened_ns; /* monotonic: when that was */
-    bool wrote;         /* it was written in an earlier tree, since this process leads it */
+    /* The following fields apply to a served branch; see pfs_entry_only_reads(). */
+    pfs_lsn read_from;  /* the head after the tree was opened and its clusters were prepared */
+    uint64_t opened_ns; /* monotonic: when the tree was opened */
+    /* Since this process became the writer, it has written the branch through a tree that is now
+     * closed. */
+    bool wrote;
     bool lets_go;       /* close the store as soon as it is unused */
     bool lost_reported; /* the kernel was told that another machine has taken it over */
 
@@ -75,20 +83,21 @@ struct pfs_branch_entry {
     uint64_t hidden_ns;    /* monotonic: when it was hidden */
     /* Not 0: a provisional tree is about to be confirmed, and requests of later epochs wait. */
     uint64_t draining_epoch;
-    bool held;              /* it must stay open */
+    bool held;              /* the tree must stay open */
     const char *mounted_on; /* NULL, or where it is mounted as the root, so it can't be deleted */
-    uint64_t lookups;       /* for a view: how often the kernel was told its root */
+    uint64_t lookups;       /* for a view: the kernel's lookup count of its root */
     bool for_root;          /* for a view: see pfs_branches_view() */
 
-    char reached_as[PFS_REF_NAME_MAX + 1]; /* branch_names.h; "": not known */
-    uint64_t roots_known;                  /* how often the kernel was told the branch's root */
-    char new_name[PFS_REF_NAME_MAX + 1];   /* another name by which it was looked up; or "" */
-    uint32_t newcomer;                     /* the last thread that did so */
+    /* The name by which users reached the branch (branch_names.h); "": not known. */
+    char reached_as[PFS_REF_NAME_MAX + 1];
+    uint64_t roots_known;                /* the kernel's lookup count of the branch's root */
+    char new_name[PFS_REF_NAME_MAX + 1]; /* another name by which it was looked up; or "" */
+    uint32_t newcomer;                   /* the last thread that looked up new_name */
 
     /* A change of a branch (branch_change.h). */
     bool shut;           /* new users wait */
     uint64_t shut_epoch; /* requests of this epoch or earlier don't wait */
-    bool deleting;       /* it is being deleted: nobody gets it */
+    bool deleting;       /* the branch is being deleted, and can't be referenced any more */
     bool in_doubt;       /* its state is unknown until the volume is opened again */
 };
 
@@ -98,7 +107,9 @@ struct pfs_pin {
     struct pfs_branch_entry *entry; /* referenced: the branch that wrote this state */
     pfs_lsn lsn;
     struct pfs_store *view; /* NULL: a pin without a view */
-    bool old_root;          /* a pageserver isn't asked to keep it (served_pins.c) */
+    /* Pins a former root of the mount, so the pageserver isn't asked to keep the state
+     * (served_pins.c). */
+    bool old_root;
 };
 
 static inline bool pfs_entry_is_view(const struct pfs_branch_entry *entry)
@@ -108,17 +119,17 @@ static inline bool pfs_entry_is_view(const struct pfs_branch_entry *entry)
 
 /* --- the table (branch_table.c). The caller holds mu ------------------------------------------ */
 
-/* NULL: the branch has no entry yet. */
+/* Find the entry of a branch. NULL: the branch has no entry yet. */
 struct pfs_branch_entry *pfs_entry_find(const struct pfs_volume *vol, uint32_t id);
-/* NULL: the view has no number. */
+/* Find the entry of the view of a point. NULL: the view has no number. */
 struct pfs_branch_entry *pfs_entry_find_view(struct pfs_volume *vol, const struct pfs_point *point,
                                              bool for_root);
-/* NULL: out of memory. */
+/* Add an entry to the table. NULL: out of memory. */
 struct pfs_branch_entry *pfs_entry_add(struct pfs_volume *vol, uint32_t id, uint32_t branch,
                                        pfs_lsn lsn);
 /* Find the entry of a branch, or add it. */
 struct pfs_branch_entry *pfs_entry_find_or_add(struct pfs_volume *vol, uint32_t id);
-/* Remove an entry. Nothing of it may be open, referenced or waited for. */
+/* Remove an entry. Its store and tree must be closed, and it must have no references or waiters. */
 void pfs_entry_remove(struct pfs_volume *vol, struct pfs_branch_entry *entry);
 /* Iterate in any order: returns the entry after this one, or the first one for NULL. NULL: there
  * are no more. */
@@ -129,7 +140,7 @@ struct pfs_branch_entry *pfs_entry_next(const struct pfs_volume *vol,
 int pfs_entry_admit(struct pfs_volume *vol, uint32_t id, bool outside) PFS_MUST_USE;
 /* The entry, if its store is open and nobody has to wait for it; else NULL. */
 struct pfs_branch_entry *pfs_entry_find_open(const struct pfs_volume *vol, uint32_t id);
-/* Sets the message, and returns PFS_EIO. */
+/* Report that the branch's state is in doubt: sets the error message and returns PFS_EIO. */
 int pfs_entry_in_doubt(const struct pfs_branch_entry *entry);
 
 /* --- stores (branch_stores.c) ----------------------------------------------------------------- */
@@ -153,21 +164,23 @@ int pfs_entry_acquire(struct pfs_volume *vol, uint32_t id,
  * pfs_store_follow(). */
 enum pfs_catch_up {
     PFS_TO_READ, /* becomes the writer only if the branch can't have another one */
-    PFS_TO_WRITE /* on a compute the same: it only writes what it has acquired */
+    /* On a compute, same as PFS_TO_READ: it writes only branches that it has acquired. */
+    PFS_TO_WRITE
 };
 int pfs_entry_catch_up(struct pfs_volume *vol, struct pfs_branch_entry *entry,
                        enum pfs_catch_up what) PFS_MUST_USE;
 /* Catch up until the store has everything below lsn. Errors: PFS_EAGAIN it can't get that far. */
 int pfs_entry_reach(struct pfs_volume *vol, struct pfs_branch_entry *entry,
                     pfs_lsn lsn) PFS_MUST_USE;
-/* Become the writer, unless this process is (volume_roles.c). May replace entry->store. */
+/* Become the branch's writer, unless this process already is (volume_roles.c). May replace
+ * entry->store. */
 int pfs_entry_lead(struct pfs_volume *vol, struct pfs_branch_entry *entry,
                    enum pfs_acquire_mode mode) PFS_MUST_USE;
 /* Take a reference if the entry is open and not shut; else returns NULL. */
 struct pfs_branch_entry *pfs_entry_peek(struct pfs_volume *vol, uint32_t id);
 void pfs_entry_put(struct pfs_volume *vol, struct pfs_branch_entry *entry);
-/* The same for a short look, for which nobody has to wait. *out is NULL if the store is closed and
- * contains no more than `have` says. */
+/* Take a short reference, which never makes another operation fail with EBUSY (mirror.h). *out is
+ * NULL if the store is closed and contains no more than `have` says. */
 int pfs_entry_look(struct pfs_volume *vol, uint32_t id, const struct pfs_mirrored *have,
                    struct pfs_branch_entry **out) PFS_MUST_USE;
 void pfs_entry_look_end(struct pfs_volume *vol, struct pfs_branch_entry *entry);
@@ -179,8 +192,8 @@ struct pfs_branch_entry *pfs_entry_of(const struct pfs_volume *vol, const struct
 int pfs_entries_close_idle(struct pfs_volume *vol, bool sync);
 /* Close the stores that only read, and have had no reference for this long. */
 void pfs_entries_close_readers(struct pfs_volume *vol, uint64_t idle_ns);
-/* Mark a shut branch for deletion: nobody gets it from now on. Doesn't wait. Marked children don't
- * count as users. Errors: PFS_EBUSY it is in use. The caller holds edit_mu. */
+/* Mark a shut branch for deletion: no new references are given out. Doesn't wait. Marked children
+ * don't count as users. Errors: PFS_EBUSY it is in use. The caller holds edit_mu. */
 int pfs_entry_mark_deleted(struct pfs_volume *vol, uint32_t id) PFS_MUST_USE;
 /* Close the store if it is open, then run `call`, while nobody else can open the store. Errors:
  * PFS_EBUSY it has references; those of call. */
@@ -196,8 +209,8 @@ void pfs_entry_free_deleted(struct pfs_volume *vol, uint32_t id);
  * range). */
 int pfs_pin_acquire(struct pfs_volume *vol, uint32_t branch, pfs_lsn lsn,
                     struct pfs_pin **out) PFS_MUST_USE;
-/* A deleted branch can be pinned above its ceiling (retain.h), where only marks can be read. Check
- * that this pin keeps a whole state. Errors: PFS_ENOENT. */
+/* A deleted branch can be pinned above its ceiling (retain.h), where only time marks can be read.
+ * Check that this pin keeps a whole state. Errors: PFS_ENOENT. */
 int pfs_pin_check_whole(struct pfs_volume *vol, const struct pfs_pin *pin) PFS_MUST_USE;
 void pfs_pin_drop(struct pfs_volume *vol, struct pfs_pin *pin);
 /* Pin a state with a view, which is a read-only store. Doesn't wait for a shut branch. */
@@ -219,9 +232,9 @@ void pfs_trees_release(struct pfs_volume *vol);
 
 /* Whether the branch is served, and was acquired but not written. The caller holds mu. */
 bool pfs_entry_only_reads(const struct pfs_volume *vol, const struct pfs_branch_entry *entry);
-/* Whether the branch is served, and another machine has taken it over from this one. What is open
- * of it shows an old state: nobody gets it any more, and it is closed as soon as it is unused. The
- * caller holds mu. */
+/* Whether the branch is served, and another machine has taken it over from this one. Its open store
+ * and tree then show an outdated state: they get no new users, and are closed as soon as they are
+ * unused. The caller holds mu. */
 bool pfs_entry_is_lost(const struct pfs_volume *vol, const struct pfs_branch_entry *entry);
 
 /* Let requests find an open tree, unless its branch is shut. Errors: PFS_ENOMEM; PFS_ESTALE the
@@ -231,13 +244,16 @@ int pfs_entry_show_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry) 
 void pfs_entry_hide_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry);
 /* Whether nobody can use an open tree any more. The caller holds mu. */
 bool pfs_entry_tree_is_free(const struct pfs_branch_entry *entry);
-/* Close an open, hidden tree that no request can know. Releases mu meanwhile. */
+/* Close an open, hidden tree to which no request can still have a pointer. Releases mu
+ * meanwhile. */
 void pfs_entry_close_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry);
-/* The same after its idle time. A served branch is released with it, unless a server may run. */
+/* Like pfs_entry_close_tree(), for a tree whose idle time has passed. A served branch is also
+ * released, unless a server may be running on it. */
 void pfs_entry_close_idle_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry);
 /* Wait while the tree is being opened, confirmed or closed. Releases mu meanwhile. */
 void pfs_entry_settle_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry);
-/* The same, and while the branch is shut. Errors: those of pfs_entry_admit(). */
+/* Like pfs_entry_settle_tree(), but also waits while the branch is shut. Errors: those of
+ * pfs_entry_admit(). */
 int pfs_entry_await_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry) PFS_MUST_USE;
 
 /* If a branch whose tree was just opened shows an older state than before, have the observer
@@ -245,7 +261,8 @@ int pfs_entry_await_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry)
  * is opened nevertheless, and the next open tries again. Returns whether files may have changed.
  * The caller holds no locks. */
 bool pfs_rewound_prepare(struct pfs_volume *vol, uint32_t id, struct pfs_tree *tree);
-/* Let the provisional tree of such a branch, which was just opened, show that without writing. */
+/* For the newly opened provisional tree of a rewound branch: make the files appear prepared,
+ * without writing anything. */
 void pfs_rewound_show(struct pfs_volume *vol, uint32_t id, struct pfs_tree *tree);
 
 /* The task that closes unused trees (idle_trees.c). pfs_idle_trees_close_one() closes one at

@@ -4,11 +4,11 @@
 
 #include "fs/volume/branch/branch_change.h"
 
-/* Check that a name is unused; and that it is also valid. Errors: PFS_EEXIST; the second also those
- * of pfs_ref_name_check(). */
+/* Check that a name is unused. pfs_catalog_new_name() also checks that the name is valid. Errors:
+ * PFS_EEXIST; for pfs_catalog_new_name() also those of pfs_ref_name_check(). */
 int pfs_catalog_name_free(const struct pfs_catalog *c, const char *name) PFS_MUST_USE;
 int pfs_catalog_new_name(const struct pfs_catalog *c, const char *name) PFS_MUST_USE;
-/* Errors: PFS_EINVAL the time has passed. 0 means never. */
+/* Validate an expiry time; 0 means never. Errors: PFS_EINVAL the time has passed. */
 int pfs_expiry_check(uint64_t expires_ns) PFS_MUST_USE;
 /* Whether the time has passed. */
 bool pfs_has_expired(uint64_t expires_ns, uint64_t now_ns);
@@ -19,7 +19,8 @@ bool pfs_has_expired(uint64_t expires_ns, uint64_t now_ns);
 int pfs_branch_expire(struct pfs_volume *vol, const char *name) PFS_MUST_USE;
 int pfs_snapshot_expire(struct pfs_volume *vol, const char *name) PFS_MUST_USE;
 
-/* Check a draft to which this branch was added. Errors: PFS_EDQUOT. */
+/* Check the limits on the number of branches, in a draft catalog to which this branch was added.
+ * Errors: PFS_EDQUOT. */
 int pfs_quota_check_count(const struct pfs_catalog *draft,
                           const struct pfs_branch_ref *added) PFS_MUST_USE;
 /* Mark a new branch of the draft if it is over a quota from the start. Errors: PFS_ENOMEM. */
@@ -29,8 +30,8 @@ int pfs_quota_mark_new(struct pfs_volume *vol, struct pfs_catalog *draft, uint32
 int pfs_pin_durable(struct pfs_volume *vol, const struct pfs_point *point,
                     struct pfs_pin **out) PFS_MUST_USE;
 
-/* Check whether a branch is needed by anything except the one that has replaced it. Errors:
- * PFS_EBUSY; the message has names. */
+/* Check that nothing needs a branch, except the branch that has replaced it. Errors: PFS_EBUSY; the
+ * message names what needs it. */
 int pfs_branch_check_needed(const struct pfs_catalog *c, uint32_t id,
                             const char *name) PFS_MUST_USE;
 /* Add a branch that is to be deleted to the change, with the ancestors that can be deleted with it:

@@ -1,10 +1,10 @@
-/* Keeps a write from landing in a branch that has lost its name on another machine.
+/* Prevents writes to a branch whose name was taken from it by an operation on another machine.
  *
  * The kernel, a working directory and the root of a mount refer to a branch by its id, which stays
- * while the name passes to another branch. So a mount notes the name by which its users came, and
- * checks it with the owner when it has become the branch's writer. From then on the name can't be
- * given away by a deletion, reset, restore or promotion, since the owner has to hold the branch for
- * that (branch_change.h). Threads: any. */
+ * the same when the name passes to another branch. So a mount records the name by which its users
+ * reached the branch, and verifies that name with the volume's owner after becoming the branch's
+ * writer. From then on no deletion, reset, restore or promotion can take the name, since the owner
+ * would have to hold the branch (branch_change.h). Threads: any. */
 #ifndef PFS_FS_VOLUME_BRANCH_BRANCH_NAMES_H
 #define PFS_FS_VOLUME_BRANCH_BRANCH_NAMES_H
 
@@ -12,13 +12,15 @@
 
 /* Note that users now reach the branch by this name. Does nothing unless the volume is served. */
 void pfs_branch_note_name(struct pfs_volume *vol, uint32_t id, const char *name);
-/* A thread has looked the branch up, and the kernel has one more reference to its root. While it
- * has others, users may be in the branch who came by an earlier name. Then the new name is noted
- * only when this thread goes on to change something. */
+/* Record that a thread has looked the branch up, so the kernel has one more reference to its root.
+ * If the kernel has older references, the branch may still have users who reached it by an earlier
+ * name. In that case the new name takes effect only when this thread goes on to change
+ * something. */
 void pfs_branch_note_lookup(struct pfs_volume *vol, uint32_t id, const char *name, uint32_t thread);
-/* The kernel has dropped so many references to the root. */
+/* Record that the kernel has dropped `count` references to the branch's root. */
 void pfs_branch_note_forget(struct pfs_volume *vol, uint32_t id, uint64_t count);
-/* An earlier process may have let users into the branch, by a name that it has lost. */
+/* Record that the branch may have users from an earlier process, who reached it by a name that it
+ * no longer has. */
 void pfs_branch_note_strangers(struct pfs_volume *vol, uint32_t id);
 /* This thread is about to acquire the branch. */
 void pfs_branch_note_writer(struct pfs_volume *vol, uint32_t id, uint32_t thread);
@@ -34,8 +36,9 @@ bool pfs_branch_is_written_here(struct pfs_volume *vol, uint32_t id);
  * branch was deleted; PFS_ECANCELED. */
 int pfs_branch_confirm_name(struct pfs_volume *vol, uint32_t id) PFS_MUST_USE;
 
-/* The owner's side of that: check with a quorum that no other pageserver has taken the volume over,
- * and changed the catalog since. Errors: PFS_EAGAIN it has, or that can't be found out. */
+/* The owner's side of pfs_branch_confirm_name(): check with a quorum that no other pageserver has
+ * taken the volume over and changed the catalog since. Errors: PFS_EAGAIN another pageserver has
+ * done so, or the check isn't possible now. */
 int pfs_volume_confirm_owner(struct pfs_volume *vol) PFS_MUST_USE;
 
 #endif

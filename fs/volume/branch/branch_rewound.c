@@ -1,5 +1,5 @@
-/* Branches whose name now stands for an older state than before. They are marked as rewound until
- * the observer of their trees has prepared their files for that. */
+/* Handles branches whose name now stands for an older state than before. Such a branch is marked as
+ * rewound until the tree's observer has prepared its files for the step back in time. */
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "fs/store/merge/store_prune.h"

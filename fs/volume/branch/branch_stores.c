@@ -43,7 +43,7 @@ static void end_look(struct pfs_volume *vol, struct pfs_branch_entry *entry)
     pthread_cond_broadcast(&vol->settled);
 }
 
-/* Wait for a change of the entry, such as the end of a look. The caller holds mu. */
+/* Wait for a change of the entry, such as the release of a short reference. The caller holds mu. */
 static void wait_for_look(struct pfs_volume *vol, const struct pfs_branch_entry *entry)
 {
     if (entry->is_held_for_pruning)
@@ -53,7 +53,8 @@ static void wait_for_look(struct pfs_volume *vol, const struct pfs_branch_entry 
 
 /* --- getting a store -------------------------------------------------------------------------- */
 
-/* Whether a look can do without this closed store: `have` is NULL, or covers everything in it. */
+/* Whether an inspection can skip opening this closed store: `have` is NULL, or covers everything in
+ * the store. */
 static bool is_known(const struct pfs_branch_entry *entry, const struct pfs_mirrored *have)
 {
     return !have || (entry->closed.end != 0 && entry->closed.end <= have->end &&
@@ -429,7 +430,7 @@ void pfs_entry_look_end(struct pfs_volume *vol, struct pfs_branch_entry *entry)
 
     pthread_mutex_lock(&vol->mu);
     end_look(vol, entry);
-    idle = --entry->refs == 0; /* a look doesn't count as use, so idle_ns stays */
+    idle = --entry->refs == 0; /* a short reference doesn't count as use, so idle_ns stays */
     if (!entry->idle_ns)
         entry->idle_ns = pfs_mono_ns();
     pthread_mutex_unlock(&vol->mu);

@@ -1,4 +1,4 @@
-/* The trees of branches and views: opening, showing and closing them. */
+/* Opens the trees of branches and views, makes them visible to requests, and closes them. */
 #include <assert.h>
 #include <stdlib.h>
 

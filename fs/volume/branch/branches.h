@@ -9,8 +9,8 @@
  * Requests find a tree in a table, without a lock. To close a tree, it is first removed from the
  * table ("hidden"). A request for a hidden tree finds it under the lock, and shows it again. If
  * there was no such request for long enough, and all requests that may have found the tree before
- * are over (base/epoch.h), nobody can know it, and it is closed. So tracking the use of trees costs
- * requests nothing.
+ * are over (base/epoch.h), no pointer to the tree is left, and it is closed. So tracking the use of
+ * trees costs requests nothing.
  *
  * On a compute, reading never makes this process a branch's writer. The tree of a branch that it
  * hasn't acquired is provisional (fs/tree/provisional.h): it shows what was committed when it was
@@ -48,8 +48,9 @@ struct pfs_trees_config {
     void (*view_known)(const struct pfs_known_view *view);
     uint64_t idle_s; /* a tree is closed after being unused for this long */
     /* Called while the observer prepares a branch whose name now stands for an older state (struct
-     * pfs_rewind). must_recover: this is done, and the application has work to do at its next
-     * start. All are called before anybody gets the tree; no locks are held. */
+     * pfs_rewind). `must_recover` reports that the preparation is complete, and that the
+     * application has work to do at its next start. All are called before anybody gets the tree; no
+     * locks are held. */
     void (*renewed)(void *ctx, uint32_t branch, uint64_t dir, const char *name, uint64_t ino);
     void (*invalidated)(void *ctx, uint32_t branch, const char *name);
     void (*must_recover)(void *ctx, const struct pfs_branch_ref *branch);
@@ -65,16 +66,17 @@ struct pfs_tree *pfs_branches_shown(const struct pfs_volume *vol, uint32_t id);
  * another machine has taken the branch over, and its old state is still in use here; those of
  * pfs_volume_branch(), pfs_volume_at() and pfs_tree_open(). */
 int pfs_branches_tree(struct pfs_volume *vol, uint32_t id, struct pfs_tree **out) PFS_MUST_USE;
-/* The same for an operation that changes the tree: acquires the branch if it is free. Then what
- * the request has looked up before is no longer valid. Errors also: PFS_EROFS another machine
- * writes it; those of pfs_branch_acquire(). */
+/* Like pfs_branches_tree(), for an operation that changes the tree: acquires the branch if it has
+ * no writer. Acquiring invalidates everything that the request has looked up before. Errors also:
+ * PFS_EROFS another machine writes the branch; those of pfs_branch_acquire(). */
 int pfs_branches_tree_to_change(struct pfs_volume *vol, uint32_t id,
                                 struct pfs_tree **out) PFS_MUST_USE;
-/* Call this before using a handle of a provisional tree: waits while that is being confirmed. */
+/* Call this before using a handle of a provisional tree: waits while the tree is being
+ * confirmed. */
 void pfs_branches_await(struct pfs_volume *vol, uint32_t id);
 /* Like pfs_branches_tree(), but only if the tree is open; else NULL. */
 struct pfs_tree *pfs_branches_peek(struct pfs_volume *vol, uint32_t id);
-/* The attributes of its root for stat(2). Doesn't open the tree. */
+/* Get the attributes of a tree's root for stat(2). Doesn't open the tree. */
 int pfs_branches_root_attr(struct pfs_volume *vol, uint32_t id, struct pfs_attr *attr) PFS_MUST_USE;
 /* Get a tree for reading the root directory without opening the branch: a closed branch shows the
  * state in which it was closed. End with pfs_branches_close_preview(*preview), unless *preview is
@@ -85,20 +87,22 @@ void pfs_branches_close_preview(struct pfs_volume *vol, struct pfs_tree *preview
 
 /* --- the writer of a branch ------------------------------------------------------------------- */
 
-/* Become the writer of a branch, unless this process is. A provisional tree goes on as the writer's
- * tree. The branch is released when its tree is closed with nothing written, or idle. Waits while
- * there is no quorum. A request must not use anything that it looked up before; the volume needs no
- * pfs_trees_config. Errors: PFS_EBUSY see mode; PFS_EROFS; those of pfs_branches_tree(). */
+/* Become the writer of a branch, unless this process already is. A provisional tree becomes the
+ * writer's tree. The branch is released when its tree is closed with nothing written, or after its
+ * idle time. Waits while there is no quorum. A request must not use anything that it looked up
+ * before; the volume needs no pfs_trees_config. Errors: PFS_EBUSY see mode; PFS_EROFS; those of
+ * pfs_branches_tree(). */
 int pfs_branch_acquire(struct pfs_volume *vol, uint32_t id,
                        enum pfs_acquire_mode mode) PFS_MUST_USE;
-/* Sync and close what is open of a branch, or of two (`other`; may be NULL), so that the owner can
- * hold them and change what their names lead to. Nobody uses them here until `call` returns, which
- * it does when the catalog here is the new one. goes: the first one will be deleted. Errors:
- * PFS_ENOENT; PFS_EBUSY it is in use here; those of the sync and of call. */
+/* Sync and close the store and tree of branch `name`, and of `other` unless that is NULL, so that
+ * the owner can hold the branches and reassign their names. Nobody uses them on this machine until
+ * `call` returns; `call` returns once the local catalog is the new one. `goes`: branch `name` will
+ * be deleted. Errors: PFS_ENOENT; PFS_EBUSY a branch is in use here; those of the sync and of
+ * `call`. */
 int pfs_branch_release(struct pfs_volume *vol, const char *name, const char *other, bool goes,
                        int (*call)(void *ctx), void *ctx) PFS_MUST_USE;
-/* Another machine has taken a branch over: close what is open of it, and call the hook `changed` if
- * files are. Never waits. */
+/* Report that another machine has taken a branch over. A background task then closes the branch,
+ * and calls the hook `changed` if files are open in it. Never waits. */
 void pfs_volume_lost(struct pfs_volume *vol);
 
 /* --- views ------------------------------------------------------------------------------------ */
@@ -112,7 +116,7 @@ int pfs_branches_view(struct pfs_volume *vol, const struct pfs_point *point, boo
                       uint32_t *id_out, uint32_t *generation) PFS_MUST_USE;
 void pfs_branches_forget(struct pfs_volume *vol, uint32_t id, uint64_t count);
 /* Give a view the number that it had in an earlier process. Call this for all numbers that were
- * ever used, in their order, before any view is. Errors: PFS_ENOMEM. */
+ * ever used, in order, before any view is used. Errors: PFS_ENOMEM. */
 int pfs_branches_restore_view(struct pfs_volume *vol,
                               const struct pfs_known_view *view) PFS_MUST_USE;
 /* Whether files of this view are open. */

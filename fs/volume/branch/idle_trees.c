@@ -1,6 +1,6 @@
-/* Closes trees that nobody uses. This is done in rounds, which follow each other faster while many
- * trees are open. Rounds stop when no tree is on its way to being closed, and whatever may change
- * that nudges the task. */
+/* The background task that closes unused trees. It works in rounds, which are more frequent while
+ * many trees are open. The task sleeps when no tree is waiting to be closed, and is woken by any
+ * event that may change this. */
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/epoch.h"

@@ -1,5 +1,5 @@
-/* The pins of a volume whose branches are on a pageserver, which has to be told of them
- * (fs/serve/state_lease.h). */
+/* Lists the pins of a served volume. The mount reports them to the pageserver, so that it keeps the
+ * pinned states (fs/serve/state_lease.h). */
 #ifndef PFS_FS_VOLUME_BRANCH_SERVED_PINS_H
 #define PFS_FS_VOLUME_BRANCH_SERVED_PINS_H
 

@@ -1,8 +1,9 @@
-/* The numbers of views. A number stands for the same view as long as anybody knows it.
+/* Assigns numbers to views. A number stands for the same view as long as anybody knows it.
  *
- * What is kept of a view for the next process has no room for a cut, and its layout can't change.
- * So such a view also takes the number before its own, for an entry that the kernel never knows:
- * its `lsn` is the cut's inode, and its `branch` the offset, with IS_CUT. */
+ * struct pfs_known_view, which is saved for the next process, has no field for a cut, and its
+ * layout can't change. So a view with a cut also takes the preceding number, for an extra entry
+ * that the kernel never sees. In that entry, `lsn` holds the cut's inode, and `branch` holds the
+ * cut's offset with the flag IS_CUT. */
 #include "base/blocking.h"
 #include "fs/volume/volume_impl.h"
 

@@ -244,7 +244,7 @@ static void set_first(struct array a, char *first)
     memcpy(a.first_at, &first, sizeof(first));
 }
 
-/* Move the elements to new memory, with room at both ends. */
+/* Move the elements to new memory, with spare capacity at both ends. */
 static int make_room(struct array a)
 {
     const unsigned room = *a.n / 4 + 1;

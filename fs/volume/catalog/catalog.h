@@ -37,9 +37,10 @@
 #define PFS_HOLDS_MAX            16
 #define PFS_RETENTION_NS_DEFAULT (UINT64_C(7) * 86400 * 1000000000)
 
-/* What the user has asked of `pagefs pg keep-warm`. It passes on with the branch's name. */
+/* The options that the user has given to `pagefs pg keep-warm`. When the branch's name passes to
+ * another branch, so do these options. */
 struct pfs_warm_wish {
-    char pgdata[64];      /* the cluster, as "/data"; "": nothing was asked */
+    char pgdata[64];      /* the cluster, as "/data"; "": never requested */
     uint64_t limit_bytes; /* 0: it was turned off */
 };
 
@@ -49,7 +50,7 @@ struct pfs_branch_ref {
     uint64_t created_ns;             /* wall clock */
     uint32_t parent;                 /* id; 0: it has no parent */
     pfs_lsn fork;                    /* the parent is visible up to here; 0 without a parent */
-    struct pfs_cut cut;              /* of the state at the fork */
+    struct pfs_cut cut;              /* the cut of the state at the fork, if any */
     /* Its own journal begins here, at the first byte of a segment. */
     pfs_lsn start;
     uint64_t first_ino; /* its own inode numbers begin here */
@@ -70,25 +71,30 @@ struct pfs_branch_ref {
     bool rewound;
     uint32_t before;   /* id of the branch that showed the newer states; may be deleted */
     uint32_t timeline; /* the latest Postgres timeline used in these states; or 0 */
-    /* By a fail-over it got the name of this branch (an id; may be deleted), at this time. Earlier
-     * times of the name are in that branch. 0: it didn't. */
+    /* If a fail-over gave this branch its name: the id of the branch that had the name before (may
+     * be deleted), and the time of the fail-over. Earlier points in time under this name are found
+     * in that branch. 0: there was no fail-over. */
     uint32_t replaced;
     uint64_t replaced_ns;
-    /* Its parent's name has since passed to this branch (an id; may be deleted). 0: it hasn't. */
+    /* The id of the branch (may be deleted) to which the parent's name has passed since the fork.
+     * 0: the name hasn't moved. */
     uint32_t upstream;
 
     enum pfs_purpose purpose;
-    /* Branches that have passed a name on to each other share the id of the first. 0: its own. */
+    /* If a name was passed from branch to branch: the id of the first branch that had it. 0: this
+     * branch is the first. */
     uint32_t line;
     struct pfs_warm_wish warm;
-    uint32_t port; /* that `pagefs pg start` has chosen for this name; 0: none */
+    uint32_t port; /* the port that `pagefs pg start` has chosen for this name; 0: none */
 
-    char owner[PFS_USER_NAME_MAX + 1]; /* who has made it by a grant; "": the volume's owner */
-    uint64_t quota_bytes;              /* 0: the volume's branch_quota_bytes */
-    bool over_quota;                   /* its own or the volume's: writes are refused */
-    bool quota_trims;                  /* near its quota, history goes before its retention ends */
-    bool quota_waits; /* with over_quota: space is being freed, and writes are only delayed */
-    uint64_t capacity_bytes; /* of its live files (fs/tree/capacity.h); 0: no limit */
+    /* The user who created the branch under a grant; "": the volume's owner. */
+    char owner[PFS_USER_NAME_MAX + 1];
+    uint64_t quota_bytes; /* 0: the volume's branch_quota_bytes */
+    bool over_quota;      /* over its own quota or the volume's: writes are refused */
+    bool quota_trims;     /* near the quota, history is deleted before its retention ends */
+    bool quota_waits;     /* with over_quota: space is being freed, and writes are only delayed */
+    /* Limit on the size of its live files (fs/tree/capacity.h); 0: no limit. */
+    uint64_t capacity_bytes;
 };
 
 struct pfs_snapshot_ref {
@@ -108,16 +114,17 @@ struct pfs_catalog_room {
 };
 
 struct pfs_catalog {
-    /* The head, which each change contains in full. */
+    /* The head: the volume-wide fields, which each stored change contains in full. */
     uint64_t generation; /* incremented by each change */
     uint32_t next_id;
     uint32_t default_branch; /* used by mkdir branches/x and by a bare @-5min: main */
 #define PFS_SETTING_FIELD(type, field, name, unit, help) type field;
     PFS_VOLUME_SETTINGS(PFS_SETTING_FIELD)
     struct pfs_members safekeepers; /* of a replicated volume; otherwise n is 0 */
-    /* While the branches move to other safekeepers: these; otherwise n is 0. */
+    /* While the branches move to other safekeepers: the new set. Otherwise n is 0. */
     struct pfs_members next_safekeepers;
-    /* Of the journals on the safekeepers (fs/layout/binding.h); 0 without safekeepers. */
+    /* The incarnation of the journals on the safekeepers (fs/layout/binding.h); 0 without
+     * safekeepers. */
     uint32_t incarnation;
     struct pfs_grants grants;
 
@@ -126,7 +133,7 @@ struct pfs_catalog {
     struct pfs_branch_ref *branches;    /* sorted by id */
     struct pfs_snapshot_ref *snapshots; /* sorted by name */
     struct pfs_catalog_room branch_room, snapshot_room;
-    /* A volume's catalog has one (catalog_index.c). NULL: queries look at all entries. */
+    /* An open volume's catalog has an index (catalog_index.c). NULL: queries scan all entries. */
     struct pfs_catalog_index *index;
 };
 
@@ -135,7 +142,7 @@ struct pfs_catalog {
 int pfs_catalog_init(struct pfs_catalog *c, uint64_t now_ns) PFS_MUST_USE;
 int pfs_catalog_copy(const struct pfs_catalog *from, struct pfs_catalog *to) PFS_MUST_USE;
 void pfs_catalog_release(struct pfs_catalog *c);
-/* Make a catalog that isn't in use that of a volume without safekeepers. */
+/* Convert a catalog into that of a volume without safekeepers. The catalog must not be in use. */
 void pfs_catalog_drop_safekeepers(struct pfs_catalog *c);
 /* Mark all branches that have a name as rewound. None is a follower after that. */
 void pfs_catalog_rewind_all(struct pfs_catalog *c);
@@ -147,12 +154,12 @@ int pfs_catalog_write(struct pfs_io *io, const struct pfs_catalog *c) PFS_MUST_U
 /* Encode the whole catalog as a text, which the caller frees. Decode such a text, and the changes
  * that may follow it. */
 int pfs_catalog_text(const struct pfs_catalog *c, char **text_out, size_t *len_out) PFS_MUST_USE;
-/* Only the fields that say where the journals are: the safekeepers and the incarnation. Errors:
- * PFS_ENOMEM; PFS_ECORRUPT. */
+/* Encode or decode only the fields that say where the journals are: the safekeepers and the
+ * incarnation. Errors: PFS_ENOMEM; PFS_ECORRUPT. */
 int pfs_catalog_journals_to_json(const struct pfs_catalog *c, json_t *doc) PFS_MUST_USE;
 int pfs_catalog_journals_from_json(const json_t *doc, struct pfs_catalog *c) PFS_MUST_USE;
 int pfs_catalog_parse(const void *text, size_t len, struct pfs_catalog *c) PFS_MUST_USE;
-/* Replace VOLUME/refs by such a text. */
+/* Replace VOLUME/refs by an encoded catalog (see pfs_catalog_text()). */
 int pfs_catalog_write_text(struct pfs_io *io, const char *text, size_t len) PFS_MUST_USE;
 
 /* Find by id (including nameless branches) or by name; NULL if there is none. Borrowed from c. */
@@ -173,7 +180,8 @@ int pfs_catalog_no_name(const struct pfs_catalog *c, unsigned kinds, const char 
 
 /* The branch that has replaced this one by a fail-over, or NULL. */
 const struct pfs_branch_ref *pfs_catalog_heir(const struct pfs_catalog *c, uint32_t id);
-/* The first of the branches whose place this one has taken; itself if there is none. */
+/* Follow the chain of branches that `ref` has replaced, and return the earliest; `ref` itself if it
+ * has replaced none. */
 const struct pfs_branch_ref *pfs_catalog_founder(const struct pfs_catalog *c,
                                                  const struct pfs_branch_ref *ref);
 /* The id of the branch that users know as this one's parent, and to which it is reset by default.
@@ -199,8 +207,9 @@ bool pfs_catalog_has_child(const struct pfs_catalog *c, uint32_t id);
 /* What refers to a branch. */
 struct pfs_branch_uses {
     unsigned children;
-    unsigned forks;     /* children that haven't taken its place */
-    unsigned followers; /* branches whose `upstream` it is, or a deleted one with its slot */
+    unsigned forks; /* children that haven't taken its place */
+    /* Branches whose `upstream` is this branch, or a deleted branch with the same slot. */
+    unsigned followers;
     unsigned snapshots;
 };
 struct pfs_branch_uses pfs_catalog_uses(const struct pfs_catalog *c, uint32_t id);
@@ -219,7 +228,7 @@ struct pfs_snapshot_ref *pfs_catalog_edit_snapshot(struct pfs_catalog *c, const 
 
 /* Take the id for a new branch. Errors: PFS_ENOSPC all have been used. */
 int pfs_catalog_take_id(struct pfs_catalog *c, uint32_t *out) PFS_MUST_USE;
-/* Whether it has ever given out a wide id. */
+/* Whether the catalog has ever allocated a wide id (wal/branch_id.h). */
 bool pfs_catalog_has_wide_ids(const struct pfs_catalog *c);
 /* Whether the volume has something that pagefs 0.4 doesn't know. */
 bool pfs_catalog_needs_version_6(const struct pfs_catalog *c);

@@ -15,10 +15,10 @@
 #include "fs/volume/catalog/catalog.h"
 
 struct pfs_catalog_key {
-    uint32_t id;                     /* of a branch; 0: it is a snapshot */
-    char name[PFS_REF_NAME_MAX + 1]; /* of a snapshot; "": it is a branch */
+    uint32_t id;                     /* a branch's id; 0: the key is a snapshot's */
+    char name[PFS_REF_NAME_MAX + 1]; /* a snapshot's name; "": the key is a branch's */
     uint32_t parent;                 /* in a draft: the branch's parent before the change */
-    uint64_t generation;             /* in a volume's past: the one that changed it */
+    uint64_t generation; /* in struct pfs_catalog_past: the generation that changed the entry */
 };
 
 struct pfs_catalog_keys {
@@ -32,7 +32,8 @@ struct pfs_catalog_key *pfs_catalog_keys_add(struct pfs_catalog_keys *keys, uint
 /* Sort the keys, and remove duplicates. */
 void pfs_catalog_keys_sort(struct pfs_catalog_keys *keys);
 
-/* Gets an entry as it was and as it is; one of them may be NULL. The functions may be NULL. */
+/* Callbacks that receive the old and the new version of an entry; one of the two versions may be
+ * NULL. Each callback may be NULL, too. */
 struct pfs_catalog_visitor {
     void (*branch)(void *ctx, const struct pfs_branch_ref *was, const struct pfs_branch_ref *is);
     void (*snapshot)(void *ctx, const struct pfs_snapshot_ref *was,
@@ -60,8 +61,8 @@ bool pfs_catalog_is_change(const void *text, size_t len);
  * Errors: PFS_ESTALE a change is for a later generation; PFS_ECORRUPT, PFS_EVERSION, PFS_ENOMEM; c
  * may then be changed in part. */
 int pfs_catalog_apply(struct pfs_catalog *c, const void *text, size_t len) PFS_MUST_USE;
-/* Replace a catalog that isn't a volume's by what a text of either kind makes of it. Errors: the
- * same; c is unchanged. */
+/* Update a catalog that doesn't belong to an open volume from a text, which is a whole catalog or a
+ * change. Errors: those of pfs_catalog_apply(); c is then unchanged. */
 int pfs_catalog_take(struct pfs_catalog *c, const void *text, size_t len) PFS_MUST_USE;
 
 #endif

@@ -6,7 +6,7 @@
 
 /* Check the invariants. Errors: PFS_ECORRUPT; the message says which one is violated. */
 int pfs_catalog_check(const struct pfs_catalog *c) PFS_MUST_USE;
-/* The same for a draft, by looking only at what it has touched. */
+/* Check the invariants of a draft, examining only the entries that it has touched. */
 int pfs_catalog_check_draft(const struct pfs_catalog *c) PFS_MUST_USE;
 
 #endif

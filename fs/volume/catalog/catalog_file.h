@@ -17,21 +17,22 @@
 
 #include "fs/volume/catalog/catalog_change.h"
 
-/* A catalog is large if it has more branches and snapshots than this, or than the variable says. */
+/* A catalog is large if it has more branches and snapshots than this, or than the environment
+ * variable says. */
 #define PFS_CATALOG_SMALL          256
 #define PFS_CATALOG_SMALL_VARIABLE "PAGEFS_SMALL_CATALOG"
 bool pfs_catalog_is_large(const struct pfs_catalog *c);
 
 /* What the writer of a chain knows about it. All 0: the next text must be a whole catalog. */
 struct pfs_catalog_chain {
-    uint64_t generation; /* at its end */
+    uint64_t generation; /* the catalog's generation at the end of the chain */
     size_t len;          /* bytes */
     size_t room;         /* bytes of changes that may follow */
 };
 
 /* Whether the next text may be a change, if it is at most chain->room long. */
 bool pfs_catalog_chain_goes_on(const struct pfs_catalog_chain *chain, const struct pfs_catalog *c);
-/* Record that a text of either kind was stored, which leads to c. */
+/* Record that a text (a whole catalog or a change) was stored, so that the chain now yields c. */
 void pfs_catalog_chain_add(struct pfs_catalog_chain *chain, const struct pfs_catalog *c,
                            const char *text, size_t len);
 
@@ -39,8 +40,8 @@ void pfs_catalog_chain_add(struct pfs_catalog_chain *chain, const struct pfs_cat
  * isn't known which catalog is on disk, and the next text must be a whole one. */
 int pfs_catalog_store(struct pfs_io *io, const struct pfs_catalog_chain *chain,
                       const struct pfs_catalog *c, const char *text, size_t len) PFS_MUST_USE;
-/* Make a change durable that the last writer has committed, but may not have synced. The next one
- * calls this before it relies on the catalog. Damage is left for pfs_catalog_read() to report. */
+/* Sync a change that the previous writer has committed, but may not have synced. A new writer calls
+ * this before it relies on the catalog. Damage is left for pfs_catalog_read() to report. */
 int pfs_catalog_sync(struct pfs_io *io) PFS_MUST_USE;
 
 #endif

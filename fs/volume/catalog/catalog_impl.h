@@ -30,12 +30,14 @@ const struct pfs_branch_ref *pfs_catalog_namesake(const struct pfs_catalog *c, c
 
 #define PFS_REFS_NAME  "refs"
 #define PFS_REFS_MAGIC "pagefs-refs"
-/* A whole catalog has version 1 or 2. Programs that know no changes refuse version 3. */
+/* A whole catalog has version 1, 2, or 4 and up (catalog_json.c). Version 3 marks a change, so
+ * programs that don't support changes refuse it. */
 #define PFS_REFS_VERSION_CHANGES 3
 
 /* Encode the head and these entries, or all if keys is NULL. NULL: out of memory. */
 json_t *pfs_catalog_to_json(const struct pfs_catalog *c, const struct pfs_catalog_keys *keys);
-/* Decode that, without checking the invariants. The caller releases *c after success. */
+/* Decode the output of pfs_catalog_to_json(), without checking the invariants. The caller releases
+ * *c after success. */
 int pfs_catalog_from_json(const json_t *doc, struct pfs_catalog *c) PFS_MUST_USE;
 /* Decode exactly one whole catalog. */
 int pfs_catalog_parse_whole(const void *text, size_t len, struct pfs_catalog *c) PFS_MUST_USE;

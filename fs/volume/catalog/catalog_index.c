@@ -1,10 +1,11 @@
-/* The index of a catalog answers what would otherwise take a look at all entries: which branch has
- * a name, what refers to a branch, and how many entries have a property.
+/* The index of a catalog answers queries that would otherwise scan all entries: which branch has a
+ * name, what refers to a branch, and how many entries have a property.
  *
  * An entry is taken out of the index before it is altered ("touched"), and put back when the draft
- * is complete. So a query asks the index, and then looks at the touched entries. These are also
- * the draft's change. A catalog without an index is one whose entries are all touched: it is slower
- * but right, so the index is simply dropped when memory runs out or a change is very large. */
+ * is complete. So a query asks the index, and then looks at the touched entries. The touched
+ * entries also make up the draft's change (catalog_change.h). A catalog without an index is one
+ * whose entries are all touched: it is slower but correct, so the index is simply dropped when
+ * memory runs out or a change is very large. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,5 +1,6 @@
-/* What a branch is for, and what follows from that. The catalog records it, so no name is parsed
- * and no restore reverts it. Older programs drop the record; the branch is then a user's. */
+/* The purposes of branches, and the rules that apply to each purpose. The catalog records a
+ * branch's purpose, so it isn't derived from the name, and a restore doesn't revert it. Older
+ * programs drop the field; the branch then has PFS_FOR_USER. */
 #ifndef PFS_FS_VOLUME_CATALOG_PURPOSE_H
 #define PFS_FS_VOLUME_CATALOG_PURPOSE_H
 
@@ -22,8 +23,9 @@ enum pfs_purpose {
     PFS_PURPOSES,
 };
 
-/* Whose space a branch shares. Apart from copies, a class is stopped by the volume's quota only
- * when it reaches that alone, and branch_quota_bytes doesn't apply to it. */
+/* Groups of branches whose sizes are added up for the volume's quota. Each class except
+ * PFS_CLASS_COPY is stopped only when that class alone reaches the quota, and is exempt from
+ * branch_quota_bytes. */
 enum pfs_quota_class {
     PFS_CLASS_COPY,
     PFS_CLASS_REPAIR,
@@ -35,18 +37,20 @@ enum pfs_quota_class {
 struct pfs_purpose_rules {
     const char *name;
     enum pfs_quota_class quota_class;
-    bool is_counted;    /* by max_branches */
-    bool is_listed;     /* on a gateway's page */
-    bool blocks_parent; /* from being deleted; otherwise the parent stays without a name */
+    bool is_counted; /* counts towards max_branches */
+    bool is_listed;  /* is shown on a gateway's page */
+    /* Prevents its parent's deletion; otherwise a deleted parent stays without a name. */
+    bool blocks_parent;
     bool needs_owner;   /* the role compute can't create it */
-    const char *pinned; /* why its name must keep leading to it; NULL: it needn't */
+    const char *pinned; /* why the branch must keep its name; NULL: it needn't */
 };
 
-/* The table. */
+/* The rules for a purpose. */
 const struct pfs_purpose_rules *pfs_purpose_rules(enum pfs_purpose purpose);
-/* The rules for a branch. One that was made by a grant has a user's. */
+/* The rules for a branch. A branch created under a grant has the rules of PFS_FOR_USER. */
 const struct pfs_purpose_rules *pfs_purpose_of(const struct pfs_branch_ref *ref);
-/* Find a purpose by its name. NULL, or one that only a later version knows, gives a user's. */
+/* Find a purpose by its name. Returns PFS_FOR_USER for NULL, and for a name that only a later
+ * version knows. */
 enum pfs_purpose pfs_purpose_named(const char *name);
 /* The purpose of a branch after it has taken the name of another. */
 enum pfs_purpose pfs_purpose_with_name(enum pfs_purpose giver, enum pfs_purpose taker);

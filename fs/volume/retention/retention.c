@@ -1,8 +1,10 @@
-/* How far back history goes: a window, in time and in bytes, of the volume or of a branch.
+/* Computes and applies retention: how far back history is kept. The retention window is given in
+ * time and in bytes, for the volume or for a branch.
  *
- * If a branch took another's place (restore, promote), its past is in that other branch. That one
- * keeps it as far as the window of its successor reaches below the fork, even if it has no name any
- * more. Below the horizon, only states are kept that a snapshot, a fork or a reader needs. */
+ * If a branch has replaced another (restore, promote), its earlier history is in that predecessor.
+ * The predecessor keeps history as far as the successor's window reaches below the fork, even if
+ * the predecessor has no name any more. Below the horizon, only states are kept that a snapshot, a
+ * fork or a reader needs. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -253,8 +255,8 @@ static int collect(struct pfs_volume *vol, struct pfs_branch_entry *entry, struc
 
     if (err)
         return err;
-    /* Flush first, so that only layers are compared. If there is no room for that, merging may
-     * free some. */
+    /* Flush first, so that only layers are compared. If there is no disk space for the flush,
+     * merging may free some. */
     err = pfs_store_flush(entry->store);
     if (err && err != PFS_ENOSPC)
         return err;

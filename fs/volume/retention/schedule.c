@@ -1,6 +1,7 @@
 /* Scheduled snapshots of the default branch. Each is named after its hour, day or week in UTC, so
- * nothing has to be remembered: it is made whenever that name is missing. Users can't take these
- * names while the schedule is set (reserved.h). If one has done so before, a number is appended. */
+ * nothing has to be remembered: a snapshot is created whenever that name is missing. Users can't
+ * take these names while the schedule is set (reserved.h). If a user took such a name earlier, a
+ * number is appended. */
 #include <stdio.h>
 #include <time.h>
 

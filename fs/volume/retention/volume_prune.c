@@ -9,8 +9,9 @@
  *
  * A clone needs no such care: it takes the manifests of parents before those of their children.
  *
- * Stores are held by looks, parents before children, and never while waiting for an upload. A
- * deletion that meets one of these looks stops the work, which begins again later. */
+ * Stores are held by short references (mirror.h), parents before children, and never while waiting
+ * for an upload. A deletion that meets one of these references stops the work, which begins again
+ * later. */
 #include <assert.h>
 #include <stdlib.h>
 
@@ -267,7 +268,7 @@ static int make_plan(struct plan *plan)
     err = rule_of(plan, entry, &plan->rule);
     if (!err && keeps_only_pins(rule)) {
         err = plan->purpose == FOR_DRY_RUN ? 0 : pfs_store_shed_journal(entry->store);
-        if (err == PFS_ENOSPC) /* pruning makes room for the flush */
+        if (err == PFS_ENOSPC) /* pruning frees space for the flush */
             err = 0;
         for (size_t i = 0; i < rule->n_pins && rule->pins[i] <= rule->ceiling && !err; i++)
             err = plan_fork(plan, entry, rule->pins[i], rule->pins[i], &is_closed);

@@ -79,8 +79,9 @@ static pfs_lsn before_readers(struct pfs_volume *vol, const struct pfs_branch_en
     return horizon;
 }
 
-/* Of a branch that began here, readers may yet ask for the state at its start. That is a fork,
- * which the parent keeps; or it is the empty one, which takes no room. The caller holds mu. */
+/* If a branch began in this process, readers may still ask for its initial state. That state is
+ * either a fork, which the parent keeps, or the empty state, which takes no space. The caller holds
+ * mu. */
 static bool awaits_empty_state(const struct pfs_volume *vol, const struct pfs_branch_entry *entry)
 {
     return entry->began_here && !entry->parent && pfs_volume_awaits_readers(vol);

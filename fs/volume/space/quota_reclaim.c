@@ -1,9 +1,11 @@
-/* What has left the retention must not fill a quota. In its last quarter, a branch is merged
- * whenever enough has left. If its quota trims, that isn't waited for.
+/* Frees space in branches that are near their quota, so that expired history doesn't fill the
+ * quota. Above 75 % of its quota, a branch is merged whenever enough history has expired. With
+ * `quota_trims`, history is dropped without waiting for it to expire.
  *
- * Invariant: writes begin to fail at a quota only after the branch was flushed, and merged without
- * the history that it may drop, and what it had before that is still too much. Until then they are
- * delayed. History that readers elsewhere keep for long counts as needed. */
+ * Invariant: writes begin to fail at a quota only after the branch was flushed and then merged
+ * without the history that it may drop, and only if the data written before that flush still
+ * exceeds the quota. Until then writes are delayed. History that readers on other machines pin for
+ * a long time counts as needed. */
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -18,7 +20,8 @@ bool pfs_quota_is_near(uint64_t quota, uint64_t size)
     return quota && size > quota - quota / 4;
 }
 
-/* How far the horizon must move for a merge to be worth it. The less room is left, the less. */
+/* How far the horizon must move for a merge to be worthwhile. The distance shrinks as the branch
+ * approaches its quota. */
 static uint64_t reclaim_step(uint64_t quota, uint64_t size)
 {
     return size > quota ? 0 : pfs_max64(pfs_min64(quota / RECLAIM_PART, quota - size), quota / 32);
@@ -35,7 +38,8 @@ static void trim(struct pfs_volume *vol, struct pfs_branch_entry *entry, pfs_lsn
         pfs_log_warn("volume", "history can't be shortened: %s", pfs_err_message());
 }
 
-/* A merge that has just ended may have made room, so the branch is measured after that check. */
+/* A merge that has just finished may have freed space, so check for a running merge first, and
+ * measure the branch afterwards. */
 static void reclaim_branch(struct pfs_volume *vol, const struct pfs_branch_ref *ref,
                            struct pfs_branch_entry *entry, uint64_t quota)
 {

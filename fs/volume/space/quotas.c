@@ -1,10 +1,11 @@
-/* Quotas. Numbers of branches are checked when one is made. Sizes are known only where the layers
- * are, so that process marks in the catalog which branches are over their quota, and writers on all
- * machines go by the mark.
+/* Enforces quotas. The number of branches is checked when a branch is created. Only the process
+ * that has the layers knows sizes, so it marks in the catalog which branches are over their quota,
+ * and writers on all machines obey the mark.
  *
  * The limits of the whole volume stop users when all branches together reach them. They stop the
- * volume's owner only when the owner's branches alone do, or a user could leave no room for a
- * standby. Production, its standbys and repairs each have the quota to themselves (purpose.h). */
+ * volume's owner only when the owner's branches alone reach them; otherwise a user could use up the
+ * space that a standby needs. Production, its standbys and repairs may each use the full quota
+ * (purpose.h). */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

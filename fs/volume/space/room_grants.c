@@ -173,8 +173,8 @@ static int add_size(void *ctx, const char *name)
     return 0;
 }
 
-/* How much room the volume leaves to others. That matters only when little is left, so its files
- * are measured only then. The caller holds mu. */
+/* How much free space this volume leaves to other volumes. That matters only when space is low, so
+ * the volume's files are measured only then. The caller holds mu. */
 static uint64_t left_to_others(struct pfs_room_grants *g)
 {
     struct walk w = {.io = g->vol->io, .dir = "."};
@@ -260,7 +260,7 @@ static void measure(struct pfs_room_grants *g, uint64_t leave_bytes, struct pfs_
     out->room_bytes -= pfs_min64(out->room_bytes, leave_bytes);
 }
 
-/* Volumes decide one at a time, so that no two of them promise the same room. The caller holds
+/* Volumes decide one at a time, so that no two of them promise the same space. The caller holds
  * mu. */
 static int decide(struct pfs_room_grants *g, struct pfs_promise *p,
                   const struct pfs_room_request *request, bool thorough, struct pfs_room *out)
@@ -336,7 +336,7 @@ static void free_space(struct pfs_room_grants *g, uint32_t branch)
         pfs_store_free_space(store);
         pfs_mirror_look_end(g->vol, store);
     }
-    if (!g->is_full || !g->reserve->parent) /* any merge on the disk may have taken the room */
+    if (!g->is_full || !g->reserve->parent) /* any merge on the disk may have taken the space */
         (void)pfs_reserve_claim(g->reserve);
 }
 
@@ -358,7 +358,7 @@ static void look(struct pfs_room_grants *g, uint32_t branch, struct pfs_room *ou
     pthread_mutex_lock(&g->mu);
     update(g, false);
     leave_bytes = left_to_others(g);
-    if (!g->vol->config.remote_branches) /* otherwise the room is unlimited */
+    if (!g->vol->config.remote_branches) /* otherwise space is unlimited */
         leave_bytes += pfs_branch_headroom(g->vol, branch);
     pthread_mutex_lock(&g->reserve->promised.mu);
     measure(g, leave_bytes, out);

@@ -3,13 +3,15 @@
 #include "base/array.h"
 #include "base/bytes.h"
 
-#define MIB       (UINT64_C(1) << 20)
-#define COST      2         /* a byte takes room in the journal, and again in a layer */
-#define SLACK     (2 * MIB) /* segments get their space in steps */
-#define APPLY_MIN (8 * MIB) /* with less room, the next piece of a backlog may not be applied */
+#define MIB   (UINT64_C(1) << 20)
+#define COST  2         /* a byte takes space in the journal, and again in a layer */
+#define SLACK (2 * MIB) /* segments get their space in steps */
+/* With less free space, applying the next piece of a backlog may fail. */
+#define APPLY_MIN (8 * MIB)
 
-/* Writers get room in advance, so that they can go on while the owner is away. A writer that dies
- * keeps its part, so all of them together get only 1/ADVANCE_PART of the room like this. */
+/* Writers are granted space in advance, so that they can continue while the owner is unavailable. A
+ * writer that dies keeps its grant, so all advance grants together are limited to 1/ADVANCE_PART of
+ * the free space. */
 #define ADVANCE_PART 16
 #define ADVANCE_MAX  (1536 * MIB)      /* three quarters of it fill all memtables of a writer */
 #define PROMISE_MAX  (2 * ADVANCE_MAX) /* no writer can be further ahead */

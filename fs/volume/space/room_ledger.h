@@ -1,5 +1,6 @@
-/* What the owner of a volume has promised to the writers of its branches, and how much more it can
- * promise (fs/store/space/room.h). Only arithmetic: no disk, no clock, no threads. */
+/* Tracks how much disk space the owner of a volume has promised to the writers of its branches, and
+ * how much more it can promise (fs/store/space/room.h). Only arithmetic: no disk, no clock, no
+ * threads. */
 #ifndef PFS_FS_VOLUME_SPACE_ROOM_LEDGER_H
 #define PFS_FS_VOLUME_SPACE_ROOM_LEDGER_H
 
@@ -11,11 +12,11 @@
 
 struct pfs_promise {
     uint32_t branch;
-    pfs_lsn applied;   /* the journal below is on the owner's disk; there may be more */
-    pfs_lsn committed; /* the journal below will be applied; there may be more */
-    pfs_lsn until;     /* no writer holds more */
+    pfs_lsn applied;   /* the journal is on the owner's disk at least up to here */
+    pfs_lsn committed; /* the journal is committed, and will be applied, at least up to here */
+    pfs_lsn until;     /* no writer has a grant beyond this LSN */
     pfs_lsn saved;     /* `until` as the owner would find it after a restart */
-    pfs_lsn since;     /* of the newest request, like number */
+    pfs_lsn since;     /* with `number`: identifies the newest request */
     uint64_t number;
 };
 
@@ -33,18 +34,20 @@ int pfs_room_ledger_get(struct pfs_room_ledger *l, uint32_t branch, pfs_lsn lsn,
 /* Remove the promises whose journal is all applied. */
 void pfs_room_ledger_tidy(struct pfs_room_ledger *l);
 
-/* The journal that may still come for its own branches, and their number. */
+/* The bytes of journal that are promised to this volume's branches but not yet applied, and the
+ * number of these branches. */
 struct pfs_disk_balance pfs_room_ledger_balance(const struct pfs_room_ledger *l);
 
 /* Find another branch whose committed journal isn't all applied. NULL: there is none. */
 struct pfs_promise *pfs_room_ledger_lagging(const struct pfs_room_ledger *l, uint32_t branch);
 
-/* How much of room_bytes, the disk's room for ordinary writes, isn't promised to other branches. */
+/* How much of room_bytes, the disk's free space for ordinary writes, isn't promised to other
+ * branches. */
 uint64_t pfs_room_ledger_left(const struct pfs_room_ledger *l, uint32_t branch,
                               uint64_t room_bytes);
 
-/* Decide on a request; sets out->until and out->full. room_bytes was measured after each `applied`
- * was. */
+/* Decide on a request; sets out->until and out->full. `room_bytes` must have been measured after
+ * the `applied` of every promise was read. */
 void pfs_room_ledger_offer(const struct pfs_room_ledger *l, const struct pfs_promise *p,
                            const struct pfs_room_request *request, uint64_t room_bytes,
                            struct pfs_room *out);

@@ -1,12 +1,12 @@
-/* The space on this machine's disk that uploads free, if the volume's home is object storage or a
- * pageserver. Threads: any that holds no lock. */
+/* Frees local disk space by uploading, for a volume whose home is object storage or a pageserver.
+ * Threads: any; the caller holds no lock. */
 #ifndef PFS_FS_VOLUME_SPACE_UPLOAD_SPACE_H
 #define PFS_FS_VOLUME_SPACE_UPLOAD_SPACE_H
 
 #include "fs/volume/volume.h"
 
-/* Whether any branch has journal or layers here that leave a nearly full disk once the home has
- * them, however long that takes. */
+/* Whether any branch has local journal or layers that can be removed from a nearly full disk once
+ * they are uploaded, however long the upload takes. */
 bool pfs_uploads_can_free_space(struct pfs_volume *vol);
 
 /* Have the publisher run now, instead of after its interval. */

@@ -24,8 +24,9 @@ struct pfs_unsent_name {
     char s[64]; /* "unsent/TIME", below the volume's directory */
 };
 
-/* Set the directory of a branch aside, or with 0 all of "branches". Durable on return. Errors:
- * PFS_ENOENT there is nothing, and the directory is gone; those of io. */
+/* Set the directory of a branch aside; with branch 0, the whole directory "branches". Durable on
+ * return. Errors: PFS_ENOENT the directory was missing, or was empty and has been removed; those of
+ * io. */
 int pfs_unsent_set_aside(struct pfs_io *io, uint32_t branch,
                          struct pfs_unsent_name *out) PFS_MUST_USE;
 
@@ -38,11 +39,11 @@ typedef void pfs_unsent_cb(void *ctx, const char *name);
 unsigned pfs_unsent_dirs(const char *volume_dir, pfs_unsent_cb *cb, void *ctx);
 
 /* Rescue the writes in dir that the volume lacks, and call cb with the name of each branch that has
- * some. dir was set aside, or is (a copy of) another machine's local directory. It is removed only
- * if it is set aside in this volume's own. A branch that fails doesn't hold up the others, and the
- * call can be repeated. Errors: PFS_EINVAL dir belongs to another volume; PFS_ERANGE the common
- * history has expired; PFS_ENOTSUP a pageserver has the volume; PFS_ECORRUPT; those of opening dir,
- * and of writing. Threads: any. */
+ * such writes. `dir` was set aside, or is (a copy of) another machine's local directory. It is
+ * removed only if it is set aside in this volume's own directory. A branch that fails doesn't hold
+ * up the others, and the call can be repeated. Errors: PFS_EINVAL dir belongs to another volume;
+ * PFS_ERANGE the common history has expired; PFS_ENOTSUP a pageserver has the volume; PFS_ECORRUPT;
+ * those of opening dir, and of writing. Threads: any. */
 int pfs_unsent_rescue(struct pfs_volume *vol, const char *dir, pfs_unsent_cb *cb,
                       void *ctx) PFS_MUST_USE;
 

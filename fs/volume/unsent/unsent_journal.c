@@ -1,5 +1,7 @@
-/* After a takeover, both machines use the same LSNs for different records. Time marks tell them
- * apart, since each writer puts one into its first record (fs/store/marks/marks.h). */
+/* Compares a journal that was set aside with the volume, and replays the records that the volume
+ * lacks. After a takeover, both machines use the same LSNs for different records. Time marks
+ * distinguish these records, since each writer puts a mark into its first record
+ * (fs/store/marks/marks.h). */
 #include "fs/volume/unsent/unsent_journal.h"
 
 #include <assert.h>

@@ -18,11 +18,12 @@ struct pfs_unsent_journal {
     pfs_lsn end;        /* its readable records end here */
     pfs_lsn common;     /* the volume has the records up to here */
     uint64_t oldest_ns; /* when the first record was written */
-    uint64_t newest_ns; /* and the last that changes more than times */
-    pfs_lsn changed;    /* the end of that one; 0: there is none */
+    uint64_t newest_ns; /* when the last record was written that changes more than file times */
+    pfs_lsn changed;    /* the end of that last record; 0: there is none */
     char damage[512];   /* why records are missing after the last one; or "" */
 
-    /* After a replay: where each record ended, and where it ends now. Heap, for the caller. */
+    /* After a replay: each record's end LSN in this journal and in the new branch. The caller frees
+     * the array. */
     struct pfs_moved_lsn {
         pfs_lsn old, new;
     } * moved;
