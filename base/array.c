@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-static size_t room_of(size_t n)
+static size_t capacity_for(size_t n)
 {
     if (n <= 16)
         return n ? 16 : 0;
@@ -14,10 +14,10 @@ int pfs_array_grow(void *array, size_t n, size_t more, size_t size)
 {
     void *at;
 
-    if (n + more <= room_of(n))
+    if (n + more <= capacity_for(n))
         return 0;
     memcpy(&at, array, sizeof(at)); /* the caller's pointer may have any type */
-    at = reallocarray(at, room_of(n + more), size);
+    at = reallocarray(at, capacity_for(n + more), size);
     if (!at)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     memcpy(array, &at, sizeof(at));

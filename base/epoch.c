@@ -8,7 +8,7 @@
 
 #include "base/blocking.h"
 
-#define LOOK_AGAIN_NS 100000
+#define POLL_NS 100000
 
 /* A thread that has served requests. */
 struct server {
@@ -105,7 +105,7 @@ bool pfs_epoch_passed(uint64_t epoch)
 
 void pfs_epoch_wait(uint64_t epoch)
 {
-    const struct timespec a_while = {.tv_nsec = LOOK_AGAIN_NS};
+    const struct timespec a_while = {.tv_nsec = POLL_NS};
 
     assert(self.since == 0);
     while (!pfs_epoch_passed(epoch)) {

@@ -9,7 +9,7 @@
 #include "base/clock.h"
 
 #define PLACES_MIN 16
-#define PLACES_MAX (PFS_IDLE_ROOM_MAX / 2)
+#define PLACES_MAX (PFS_IDLE_SLOTS_MAX / 2)
 
 void pfs_idle_init(struct pfs_idle_sockets *set)
 {
@@ -28,7 +28,7 @@ void pfs_idle_release(struct pfs_idle_sockets *set)
     pthread_cond_destroy(&set->removed);
 }
 
-unsigned pfs_idle_room(const struct pfs_idle_sockets *set)
+unsigned pfs_idle_slots(const struct pfs_idle_sockets *set)
 {
     return 2 * set->places;
 }

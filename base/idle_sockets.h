@@ -17,7 +17,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define PFS_IDLE_ROOM_MAX 1024 /* the largest result of pfs_idle_room() */
+#define PFS_IDLE_SLOTS_MAX 1024 /* the largest result of pfs_idle_slots() */
 
 /* Embedded in what the server keeps for a connection; begins as zeros. Guarded by the set's mu. */
 struct pfs_idle_socket {
@@ -42,7 +42,7 @@ void pfs_idle_release(struct pfs_idle_sockets *set);
 
 /* How many connections a server must allow for in addition to those of its active clients: the idle
  * connections, and evicted ones that it has yet to close. */
-unsigned pfs_idle_room(const struct pfs_idle_sockets *set);
+unsigned pfs_idle_slots(const struct pfs_idle_sockets *set);
 
 /* For event loops: how long pfs_idle_add() would wait for a free slot now. */
 unsigned pfs_idle_wait_ms(struct pfs_idle_sockets *set);

@@ -57,7 +57,7 @@ bool pfs_exists(const char *dir, const char *name)
     return faccessat(AT_FDCWD, pfs_path("%s/%s", dir, name).s, F_OK, AT_SYMLINK_NOFOLLOW) == 0;
 }
 
-int pfs_look_for(const char *dir, const char *name, bool *found)
+int pfs_check_exists(const char *dir, const char *name, bool *found)
 {
     *found = pfs_exists(dir, name);
     return *found || errno == ENOENT ? 0 : pfs_fail_errno(errno, "%s/%s", dir, name);
@@ -92,7 +92,7 @@ struct pfs_path pfs_escaped(const char *text, char special)
     return *text ? too_long() : out;
 }
 
-uint64_t pfs_born_us(const char *path)
+uint64_t pfs_birth_time_us(const char *path)
 {
     struct statx st;
 

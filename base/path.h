@@ -23,7 +23,7 @@ int pfs_path_check(const char *text) PFS_MUST_USE;
 /* The birth time of a file or directory, in microseconds since 1970. No tool that copies files can
  * preserve it. Returns 0 if the file doesn't exist, or its filesystem doesn't report birth
  * times. */
-uint64_t pfs_born_us(const char *path);
+uint64_t pfs_birth_time_us(const char *path);
 
 /* Quote a word for a shell, if necessary. */
 struct pfs_path pfs_shell_word(const char *word);
@@ -35,7 +35,7 @@ struct pfs_path pfs_escaped(const char *text, char special);
 bool pfs_exists(const char *dir, const char *name);
 /* Like pfs_exists(), for callers to which a false "no" would do harm: returns an error if it can't
  * determine whether the name exists. */
-int pfs_look_for(const char *dir, const char *name, bool *found) PFS_MUST_USE;
+int pfs_check_exists(const char *dir, const char *name, bool *found) PFS_MUST_USE;
 
 /* Find a program that was built or installed together with this one. */
 bool pfs_program_find(const char *name, char *path, size_t size);

@@ -18,8 +18,8 @@
 #include "base/log.h"
 #include "base/thread.h"
 
-#define LOOK_CALLS 8                  /* a thread looks at its waits after so many requests, */
-#define LOOK_NS    UINT64_C(20000000) /* but not more often than this */
+#define CHECK_CALLS 8                  /* a thread looks at its waits after so many requests, */
+#define CHECK_NS    UINT64_C(20000000) /* but not more often than this */
 
 /* Pressure is so much waiting in all, and so much each time. It takes less to wake an idle CPU, or
  * to wait for a database's own processes, which soon sleep; to preempt those would slow it down.
@@ -61,7 +61,7 @@ struct urgent {
 
     bool joined; /* its own, like the rest */
     unsigned calls;
-    uint64_t looked_ns;
+    uint64_t checked_ns;
     struct pfs_cpu_waits waits;
 };
 
@@ -384,9 +384,9 @@ void pfs_priority_urgent(void)
         return;
     if (!u->joined)
         join(u);
-    if (++u->calls % LOOK_CALLS != 0 || pfs_mono_ns() - u->looked_ns < LOOK_NS)
+    if (++u->calls % CHECK_CALLS != 0 || pfs_mono_ns() - u->checked_ns < CHECK_NS)
         return;
-    u->looked_ns = waits.at_ns = pfs_mono_ns();
+    u->checked_ns = waits.at_ns = pfs_mono_ns();
     if (read_waits(&waits) && pfs_priority_shows_pressure(&u->waits, waits))
         pfs_priority_press();
 }

@@ -62,14 +62,14 @@ int pfs_task_queue_reserve(struct pfs_task_queue *q, unsigned tasks)
 {
     struct pfs_task **timers = NULL;
 
-    if (tasks > 0 && tasks <= q->room)
+    if (tasks > 0 && tasks <= q->capacity)
         return 0;
     if (tasks == 0)
         free(q->timers);
     else if (!(timers = reallocarray(q->timers, 2 * (size_t)tasks, sizeof(*timers))))
         return pfs_fail(PFS_ENOMEM, "out of memory");
     q->timers = timers;
-    q->room = 2 * tasks;
+    q->capacity = 2 * tasks;
     return 0;
 }
 
@@ -114,7 +114,7 @@ static void advance(struct pfs_task_queue *q, uint64_t now_ns)
 
 void pfs_task_queue_add(struct pfs_task_queue *q, struct pfs_task *t, uint64_t now_ns)
 {
-    assert(!t->list && !t->timer && q->n_timers < q->room);
+    assert(!t->list && !t->timer && q->n_timers < q->capacity);
     advance(q, now_ns);
     if (t->due_ns <= now_ns)
         make_due(q, t);
@@ -146,20 +146,20 @@ static struct pfs_lane_share *next_share(const struct pfs_task_queue *q)
     return share;
 }
 
-struct pfs_task *pfs_task_queue_next(struct pfs_task_queue *q, uint64_t now_ns, uint64_t *look_ns)
+struct pfs_task *pfs_task_queue_next(struct pfs_task_queue *q, uint64_t now_ns, uint64_t *poll_ns)
 {
     const struct pfs_lane_share *share;
 
     advance(q, now_ns);
-    *look_ns = now_ns;
+    *poll_ns = now_ns;
     if (q->hurried.first)
         return q->hurried.first;
     share = next_share(q);
     if (share)
         return share->due.first;
-    *look_ns = q->n_timers > 0 ? q->timers[0]->due_ns : PFS_NEVER;
+    *poll_ns = q->n_timers > 0 ? q->timers[0]->due_ns : PFS_NEVER;
     if (q->turn && q->rules.patience_ns && q->counted.first)
-        *look_ns = pfs_min64(*look_ns, q->counted.first->began_ns + q->rules.patience_ns);
+        *poll_ns = pfs_min64(*poll_ns, q->counted.first->began_ns + q->rules.patience_ns);
     return NULL;
 }
 

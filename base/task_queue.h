@@ -32,7 +32,7 @@ struct pfs_lane_rules {
 struct pfs_task_queue {
     struct pfs_lane_rules rules;
     struct pfs_task **timers; /* a binary heap by deadline */
-    unsigned n_timers, room;
+    unsigned n_timers, capacity;
     struct pfs_lane_share *turn; /* a ring of the shares that have due tasks; the next one first */
     struct pfs_task_list hurried, counted;
 };
@@ -46,9 +46,9 @@ void pfs_task_queue_add(struct pfs_task_queue *q, struct pfs_task *t, uint64_t n
 /* Remove a task from the queue, if it is queued. */
 void pfs_task_queue_remove(struct pfs_task_queue *q, struct pfs_task *t);
 
-/* Return the task that may start now. If there is none, returns NULL and sets *look_ns to the time
+/* Return the task that may start now. If there is none, returns NULL and sets *poll_ns to the time
  * at which to check again. */
-struct pfs_task *pfs_task_queue_next(struct pfs_task_queue *q, uint64_t now_ns, uint64_t *look_ns);
+struct pfs_task *pfs_task_queue_next(struct pfs_task_queue *q, uint64_t now_ns, uint64_t *poll_ns);
 /* Record the start, and the end, of a run of the task that pfs_task_queue_next() returned. */
 void pfs_task_queue_begin(struct pfs_task_queue *q, struct pfs_task *t, uint64_t now_ns);
 void pfs_task_queue_end(struct pfs_task *t);

@@ -74,8 +74,8 @@ void pfs_waiting_ask(struct pfs_waiting *w, char *what, size_t size)
     pthread_mutex_unlock(&w->ask_mu);
 }
 
-bool pfs_waiting_look(struct pfs_waiting *w, uint64_t least_ns, char *what, size_t size,
-                      uint64_t *until_ns)
+bool pfs_waiting_get(struct pfs_waiting *w, uint64_t least_ns, char *what, size_t size,
+                     uint64_t *until_ns)
 {
     bool waits, works;
 

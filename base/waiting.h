@@ -59,7 +59,7 @@ void pfs_waiting_ask(struct pfs_waiting *w, char *what, size_t size);
 
 /* Get what the reporting thread is waiting for. Returns false unless it has been waiting for at
  * least `least_ns`. Threads: any. */
-bool pfs_waiting_look(struct pfs_waiting *w, uint64_t least_ns, char *what, size_t size,
-                      uint64_t *until_ns);
+bool pfs_waiting_get(struct pfs_waiting *w, uint64_t least_ns, char *what, size_t size,
+                     uint64_t *until_ns);
 
 #endif

@@ -16,8 +16,8 @@
 #include "base/task_queue.h"
 #include "base/thread.h"
 
-#define SLEEPERS_MAX 2
-#define MS           (PFS_NS_PER_S / 1000)
+#define IDLE_THREADS_MAX 2
+#define MS               (PFS_NS_PER_S / 1000)
 
 static const struct {
     const char *name; /* of its threads */
@@ -42,8 +42,8 @@ enum {
 };
 
 /* A thread without a task; lives on its stack. */
-struct sleeper {
-    struct sleeper *next;
+struct idle_thread {
+    struct idle_thread *next;
     pthread_cond_t wake;
     uint64_t alarm_ns;
 };
@@ -53,7 +53,7 @@ struct pfs_lane_state {
     pthread_mutex_t mu;
     pthread_cond_t ended; /* a stopping task's run has ended, or a thread, or a task was started */
     struct pfs_task_queue queue; /* guarded by mu, like all fields below */
-    struct sleeper *sleepers;
+    struct idle_thread *idle_threads;
     unsigned tasks, running, threads;
     pthread_t last_ended; /* to be joined, by the next that ends or by pfs_task_stop() */
     bool has_ended;
@@ -156,21 +156,21 @@ static void enqueue(struct pfs_lane_state *lane, struct pfs_task *t, uint64_t du
  * time. */
 static uint64_t alarm_needed(struct pfs_lane_state *lane)
 {
-    uint64_t look_ns;
+    uint64_t poll_ns;
 
-    (void)pfs_task_queue_next(&lane->queue, pfs_mono_ns(), &look_ns);
-    for (const struct sleeper *s = lane->sleepers; s; s = s->next)
-        if (s->alarm_ns <= look_ns)
+    (void)pfs_task_queue_next(&lane->queue, pfs_mono_ns(), &poll_ns);
+    for (const struct idle_thread *s = lane->idle_threads; s; s = s->next)
+        if (s->alarm_ns <= poll_ns)
             return PFS_NEVER;
-    return look_ns;
+    return poll_ns;
 }
 
 /* Call this after a change of the queue. If no thread sleeps, one is about to look at it. */
 static void check_alarm(struct pfs_lane_state *lane)
 {
-    if (lane->sleepers && alarm_needed(lane) != PFS_NEVER) {
-        lane->sleepers->alarm_ns = 0;
-        pthread_cond_signal(&lane->sleepers->wake);
+    if (lane->idle_threads && alarm_needed(lane) != PFS_NEVER) {
+        lane->idle_threads->alarm_ns = 0;
+        pthread_cond_signal(&lane->idle_threads->wake);
     }
 }
 
@@ -227,20 +227,20 @@ static void run_task(struct pfs_lane_state *lane, struct pfs_task *t)
 }
 
 /* Sleep until there may be work. Returns false instead if the lane doesn't need this thread. */
-static bool sleep_for_work(struct pfs_lane_state *lane, struct sleeper *self)
+static bool sleep_for_work(struct pfs_lane_state *lane, struct idle_thread *self)
 {
-    struct sleeper **at = &lane->sleepers;
+    struct idle_thread **at = &lane->idle_threads;
     unsigned others = 0;
 
-    for (const struct sleeper *s = lane->sleepers; s; s = s->next)
+    for (const struct idle_thread *s = lane->idle_threads; s; s = s->next)
         others++;
-    if (others >= SLEEPERS_MAX) {
+    if (others >= IDLE_THREADS_MAX) {
         check_alarm(lane);
         return false;
     }
     self->alarm_ns = alarm_needed(lane);
-    self->next = lane->sleepers;
-    lane->sleepers = self;
+    self->next = lane->idle_threads;
+    lane->idle_threads = self;
     if (self->alarm_ns == PFS_NEVER)
         pthread_cond_wait(&self->wake, &lane->mu);
     else
@@ -267,12 +267,12 @@ static void unlock_and_join(struct pfs_lane_state *lane, bool own)
 static void *work(void *arg)
 {
     struct pfs_lane_state *lane = arg;
-    struct sleeper self = {.wake = PTHREAD_COND_INITIALIZER};
+    struct idle_thread self = {.wake = PTHREAD_COND_INITIALIZER};
 
     pthread_mutex_lock(&lane->mu);
     while (lane->tasks > 0) {
-        uint64_t look_ns;
-        struct pfs_task *t = pfs_task_queue_next(&lane->queue, pfs_mono_ns(), &look_ns);
+        uint64_t poll_ns;
+        struct pfs_task *t = pfs_task_queue_next(&lane->queue, pfs_mono_ns(), &poll_ns);
 
         if (t)
             run_task(lane, t);
@@ -340,7 +340,7 @@ void pfs_task_stop(struct pfs_task *t)
         pthread_cond_wait(&lane->ended, &lane->mu);
     lane->tasks -= atomic_exchange(&t->started, false);
     (void)!pfs_task_queue_reserve(&lane->queue, lane->tasks); /* only frees */
-    for (struct sleeper *s = lane->sleepers; s && lane->tasks == 0; s = s->next)
+    for (struct idle_thread *s = lane->idle_threads; s && lane->tasks == 0; s = s->next)
         pthread_cond_signal(&s->wake);
     while (lane->tasks == 0 && lane->threads > 0)
         pthread_cond_wait(&lane->ended, &lane->mu);

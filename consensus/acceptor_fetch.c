@@ -36,7 +36,7 @@ static void on_survey(struct pfs_acceptor *a, const struct pfs_message *m, struc
         return;
     if (a->fetch_end != 0 && a->fetch_ticks >= FETCH_TICKS)
         ask_next_peer(a, out);
-    pfs_acceptor_heed_first(a, pfs_max64(m->begin, a->fetch_end), out);
+    pfs_acceptor_fetch_below(a, pfs_max64(m->begin, a->fetch_end), out);
 }
 
 void pfs_acceptor_on_read(struct pfs_acceptor *a, const struct pfs_message *m,
@@ -102,7 +102,7 @@ void pfs_acceptor_fetch(struct pfs_acceptor *a, struct pfs_actions *out)
     m->end = pfs_max64(a->fetch_end, a->write);
 }
 
-void pfs_acceptor_heed_first(struct pfs_acceptor *a, pfs_lsn first, struct pfs_actions *out)
+void pfs_acceptor_fetch_below(struct pfs_acceptor *a, pfs_lsn first, struct pfs_actions *out)
 {
     bool fetching = a->fetch_end != 0;
 

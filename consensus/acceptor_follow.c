@@ -69,7 +69,7 @@ void pfs_acceptor_on_elected(struct pfs_acceptor *a, const struct pfs_message *m
     cut(a, divergence, out);
     adopt(a, m, out);
     pfs_acceptor_learn_commit(a, m->commit, out);
-    pfs_acceptor_heed_first(a, m->first, out);
+    pfs_acceptor_fetch_below(a, m->first, out);
     pfs_acceptor_tell_position(a, 0, out);
 }
 

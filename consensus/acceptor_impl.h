@@ -18,7 +18,7 @@ void pfs_acceptor_sync(struct pfs_acceptor *a, struct pfs_actions *out);
 void pfs_acceptor_learn_commit(struct pfs_acceptor *a, pfs_lsn leader_commit,
                                struct pfs_actions *out);
 /* Fetch from peers what is missing below `first`, the first LSN that the leader can send. */
-void pfs_acceptor_heed_first(struct pfs_acceptor *a, pfs_lsn first, struct pfs_actions *out);
+void pfs_acceptor_fetch_below(struct pfs_acceptor *a, pfs_lsn first, struct pfs_actions *out);
 /* Ask a peer for the missing journal. */
 void pfs_acceptor_fetch(struct pfs_acceptor *a, struct pfs_actions *out);
 /* The peer refused, or had nothing: the next tick asks another one. */

@@ -36,7 +36,7 @@ void pfs_acceptor_trim(struct pfs_acceptor *a, pfs_lsn lsn, struct pfs_actions *
 }
 
 /* Everything below `trim` is durable elsewhere: the leader says so, or a peer has dropped it. */
-static void heed_trim(struct pfs_acceptor *a, pfs_lsn trim, struct pfs_actions *out)
+static void apply_trim(struct pfs_acceptor *a, pfs_lsn trim, struct pfs_actions *out)
 {
     bool reset = a->write < trim;
 
@@ -84,8 +84,8 @@ void pfs_acceptor_on_append(struct pfs_acceptor *a, const struct pfs_message *m,
     if (fits && m->end > m->begin)
         write_journal(a, m, out);
     pfs_acceptor_learn_commit(a, m->commit, out);
-    heed_trim(a, m->trim, out);
-    pfs_acceptor_heed_first(a, m->first, out);
+    apply_trim(a, m->trim, out);
+    pfs_acceptor_fetch_below(a, m->first, out);
     if (!fits || m->end == m->begin) /* otherwise the FLUSH will lead to an answer */
         pfs_acceptor_tell_position(a, fits ? 0 : PFS_MSG_MISFIT, out);
 }
@@ -115,7 +115,7 @@ void pfs_acceptor_on_data(struct pfs_acceptor *a, const struct pfs_message *m,
         write_journal(a, m, out);
     } else if (m->first > a->write) {
         /* Don't wait for a leader to say so: there may be none, or it may need us to commit. */
-        heed_trim(a, m->first, out);
+        apply_trim(a, m->first, out);
     } else {
         pfs_acceptor_fetch_failed(a);
         return;

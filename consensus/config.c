@@ -109,7 +109,8 @@ bool pfs_config_valid(const struct pfs_config *config)
     return config->now.n > 0;
 }
 
-uint64_t pfs_members_agreed(const struct pfs_members *members, pfs_say *say, const void *ctx)
+uint64_t pfs_members_agreed(const struct pfs_members *members, pfs_member_value_fn *say,
+                            const void *ctx)
 {
     uint64_t sorted[PFS_MEMBERS_MAX]; /* descending */
 
@@ -127,7 +128,8 @@ uint64_t pfs_members_agreed(const struct pfs_members *members, pfs_say *say, con
     return sorted[members->n / 2];
 }
 
-uint64_t pfs_config_agreed(const struct pfs_config *config, pfs_say *say, const void *ctx)
+uint64_t pfs_config_agreed(const struct pfs_config *config, pfs_member_value_fn *say,
+                           const void *ctx)
 {
     uint64_t agreed = pfs_members_agreed(&config->now, say, ctx);
 

@@ -61,12 +61,14 @@ bool pfs_config_has(const struct pfs_config *config, struct pfs_peer_id node);
 bool pfs_config_valid(const struct pfs_config *config);
 
 /* Returns a node's value: a position, or 1 for yes and 0 for no. */
-typedef uint64_t pfs_say(const void *ctx, struct pfs_peer_id node);
+typedef uint64_t pfs_member_value_fn(const void *ctx, struct pfs_peer_id node);
 
 /* The highest value that a quorum has reached: the quorum-th highest of the members' values, in a
  * joint configuration the lower result of the two sets. 0 if there are no members. For positions,
  * that is how much a quorum holds; for yes and no, it is 1 iff a quorum says yes. */
-uint64_t pfs_members_agreed(const struct pfs_members *members, pfs_say *say, const void *ctx);
-uint64_t pfs_config_agreed(const struct pfs_config *config, pfs_say *say, const void *ctx);
+uint64_t pfs_members_agreed(const struct pfs_members *members, pfs_member_value_fn *say,
+                            const void *ctx);
+uint64_t pfs_config_agreed(const struct pfs_config *config, pfs_member_value_fn *say,
+                           const void *ctx);
 
 #endif

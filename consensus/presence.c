@@ -43,7 +43,7 @@ void pfs_presence_lose(struct pfs_presence *p, uint64_t now_ms)
 }
 
 static uint32_t judge_connected(const struct pfs_presence *p, const struct pfs_message *m,
-                                const struct pfs_hearing *h)
+                                const struct pfs_presence_timing *h)
 {
     if (p->state == PFS_PRESENCE_CANDIDATE || h->brief)
         return h->silence_ms > PFS_PRESENCE_HUNG_MS ? 0 : PFS_MSG_UNSURE;
@@ -53,15 +53,15 @@ static uint32_t judge_connected(const struct pfs_presence *p, const struct pfs_m
 }
 
 uint32_t pfs_presence_judge(const struct pfs_presence *p, const struct pfs_acceptor_state *state,
-                            const struct pfs_message *m, const struct pfs_hearing *hearing)
+                            const struct pfs_message *m, const struct pfs_presence_timing *timing)
 {
     if (state->term <= m->own_term || state->leader == m->from.id || p->state == PFS_PRESENCE_LEFT)
         return 0;
     if (is_connected(p))
-        return judge_connected(p, m, hearing);
-    if (p->state == PFS_PRESENCE_LOST && hearing->now_ms < p->lost_ms + PFS_PRESENCE_REDIAL_MS)
+        return judge_connected(p, m, timing);
+    if (p->state == PFS_PRESENCE_LOST && timing->now_ms < p->lost_ms + PFS_PRESENCE_REDIAL_MS)
         return PFS_MSG_UNSURE;
-    if (p->state == PFS_PRESENCE_UNSEEN && hearing->now_ms < hearing->return_ms)
+    if (p->state == PFS_PRESENCE_UNSEEN && timing->now_ms < timing->return_ms)
         return PFS_MSG_UNSURE;
-    return hearing->now_ms < hearing->doubt_ms ? PFS_MSG_UNSURE : 0;
+    return timing->now_ms < timing->doubt_ms ? PFS_MSG_UNSURE : 0;
 }

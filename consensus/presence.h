@@ -37,7 +37,7 @@ struct pfs_presence {
 };
 
 /* What the caller knows about time and about the leader's connection. */
-struct pfs_hearing {
+struct pfs_presence_timing {
     uint64_t now_ms;
     /* After this process starts, a leader that wasn't seen yet has until this time to connect. */
     uint64_t return_ms;
@@ -62,6 +62,6 @@ void pfs_presence_lose(struct pfs_presence *p, uint64_t now_ms);
 /* The finding for a PROBE or CLAIM, to be put into its flags before the acceptor gets it:
  * PFS_MSG_WRITTEN, PFS_MSG_UNSURE, or 0 for free. */
 uint32_t pfs_presence_judge(const struct pfs_presence *p, const struct pfs_acceptor_state *state,
-                            const struct pfs_message *m, const struct pfs_hearing *hearing);
+                            const struct pfs_message *m, const struct pfs_presence_timing *timing);
 
 #endif

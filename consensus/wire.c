@@ -102,7 +102,7 @@ int pfs_wire_decode_header(const unsigned char buf[PFS_WIRE_HEADER], struct pfs_
     return 0;
 }
 
-static void get_body(struct pfs_byte_reader *r, uint32_t fields, struct pfs_wire_room *room,
+static void get_body(struct pfs_byte_reader *r, uint32_t fields, struct pfs_wire_storage *storage,
                      struct pfs_message *m)
 {
     uint64_t v;
@@ -122,17 +122,17 @@ static void get_body(struct pfs_byte_reader *r, uint32_t fields, struct pfs_wire
         r->bad |= v != m->reason;
     }
     if (has(fields, PFS_FIELD_CONFIG)) {
-        pfs_codec_get_config(r, &room->config);
-        m->config = &room->config;
+        pfs_codec_get_config(r, &storage->config);
+        m->config = &storage->config;
     }
     if (has(fields, PFS_FIELD_HISTORY)) {
-        pfs_codec_get_history(r, &room->history);
-        m->history = &room->history;
+        pfs_codec_get_history(r, &storage->history);
+        m->history = &storage->history;
     }
 }
 
 int pfs_wire_decode(const unsigned char *buf, const struct pfs_wire_header *header,
-                    struct pfs_wire_room *room, struct pfs_message *m)
+                    struct pfs_wire_storage *storage, struct pfs_message *m)
 {
     const void *data = buf + PFS_WIRE_HEADER + header->body_len;
     struct pfs_byte_reader r = {buf + PFS_WIRE_HEADER, header->body_len, false};
@@ -146,7 +146,7 @@ int pfs_wire_decode(const unsigned char *buf, const struct pfs_wire_header *head
     m->type = (enum pfs_message_type)header->type;
     m->from = (struct pfs_peer_id){pfs_get64(buf + 56), pfs_get64(buf + 64)};
     m->to.id = pfs_get64(buf + 72);
-    get_body(&r, fields, room, m);
+    get_body(&r, fields, storage, m);
     if (r.bad || r.left > 0)
         return pfs_fail(PFS_ECORRUPT, "the body of a message (%s) is malformed",
                         pfs_message_name(header->type));
@@ -154,7 +154,7 @@ int pfs_wire_decode(const unsigned char *buf, const struct pfs_wire_header *head
         return pfs_fail(PFS_ECORRUPT, "a message (%s) has data, which its type doesn't allow",
                         pfs_message_name(header->type));
     if (header->packed_len > 0) {
-        int err = pfs_unpack(&room->unpacker, data, header->packed_len, header->data_len, &data);
+        int err = pfs_unpack(&storage->unpacker, data, header->packed_len, header->data_len, &data);
 
         if (err)
             return err;

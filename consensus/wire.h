@@ -54,7 +54,7 @@ struct pfs_wire_header {
 
 /* Storage for what a decoded message points to, except data that came uncompressed. Must be zeroed
  * before its first use. */
-struct pfs_wire_room {
+struct pfs_wire_storage {
     struct pfs_config config;
     struct pfs_terms history;
     struct pfs_packer unpacker; /* the caller frees it */
@@ -83,8 +83,8 @@ static inline size_t pfs_wire_len(const struct pfs_wire_header *header)
 }
 
 /* Decode a whole message: buf holds header, body and data. On success m has passed
- * pfs_message_check(), and points into `room` and `buf`. Errors: PFS_ECORRUPT, PFS_ENOMEM. */
+ * pfs_message_check(), and points into `storage` and `buf`. Errors: PFS_ECORRUPT, PFS_ENOMEM. */
 int pfs_wire_decode(const unsigned char *buf, const struct pfs_wire_header *header,
-                    struct pfs_wire_room *room, struct pfs_message *m) PFS_MUST_USE;
+                    struct pfs_wire_storage *storage, struct pfs_message *m) PFS_MUST_USE;
 
 #endif

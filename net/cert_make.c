@@ -203,7 +203,7 @@ static int add_grant(GENERAL_NAMES *names, enum pfs_right right, const char *tex
     return add_uri(names, uri);
 }
 
-static int add_names(X509 *cert, const struct pfs_cert_order *order)
+static int add_names(X509 *cert, const struct pfs_cert_request *order)
 {
     GENERAL_NAMES *names = sk_GENERAL_NAME_new_null();
     int err = names ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
@@ -397,7 +397,7 @@ int pfs_cert_extend_ca(const char *dir)
     return err;
 }
 
-static int fill(X509 *cert, X509 *ca, EVP_PKEY *ca_key, const struct pfs_cert_order *order)
+static int fill(X509 *cert, X509 *ca, EVP_PKEY *ca_key, const struct pfs_cert_request *order)
 {
     int err = add_extension(cert, ca, NID_basic_constraints, "critical,CA:FALSE");
 
@@ -425,7 +425,8 @@ static int check_name(const char *name)
                     name, NAME_MAX_LEN, PFS_CERT_NAME);
 }
 
-int pfs_cert_make_pem(const char *dir, const struct pfs_cert_order *order, struct pfs_cert_pem *out)
+int pfs_cert_make_pem(const char *dir, const struct pfs_cert_request *order,
+                      struct pfs_cert_pem *out)
 {
     X509 *ca = NULL, *cert = NULL;
     EVP_PKEY *ca_key = NULL, *key = NULL;
@@ -458,7 +459,7 @@ int pfs_cert_make_pem(const char *dir, const struct pfs_cert_order *order, struc
     return err;
 }
 
-int pfs_cert_make(const char *dir, const struct pfs_cert_order *order)
+int pfs_cert_make(const char *dir, const struct pfs_cert_request *order)
 {
     struct pfs_cert_pem pem;
     int err = check_name(order->name);

@@ -18,7 +18,7 @@
 #define PFS_CERT_DAYS    1095
 #define PFS_CERT_NAME    "ca" /* reserved for the CA */
 
-struct pfs_cert_order {
+struct pfs_cert_request {
     const char *name; /* up to 48 letters, digits and "._-" */
     bool safekeeper;
     const char *const *hosts;   /* its DNS names and IP addresses; ends with NULL */
@@ -45,14 +45,14 @@ int pfs_cert_check_host(const char *host) PFS_MUST_USE;
 
 /* Create a key, and a certificate signed by the CA in DIR. Errors: those of pfs_cert_make_ca();
  * PFS_EINVAL a name, host or volume is invalid, the CA has expired, or it isn't a CA. */
-int pfs_cert_make(const char *dir, const struct pfs_cert_order *order) PFS_MUST_USE;
+int pfs_cert_make(const char *dir, const struct pfs_cert_request *order) PFS_MUST_USE;
 
 /* Like pfs_cert_make(), but returns PEM strings instead of writing files. On success the caller
  * frees them with pfs_cert_pem_release(). */
 struct pfs_cert_pem {
     char *cert, *key;
 };
-int pfs_cert_make_pem(const char *dir, const struct pfs_cert_order *order,
+int pfs_cert_make_pem(const char *dir, const struct pfs_cert_request *order,
                       struct pfs_cert_pem *out) PFS_MUST_USE;
 void pfs_cert_pem_release(struct pfs_cert_pem *pem);
 /* Create a key and a self-signed certificate as PEM strings, for a server whose clients insist on

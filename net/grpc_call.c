@@ -271,7 +271,7 @@ void pfs_grpc_call_cancel(struct pfs_grpc_call *call, enum pfs_grpc_code code)
     call->canceled = true;
 }
 
-uint64_t pfs_grpc_calls_attend(struct pfs_grpc_calls *calls)
+uint64_t pfs_grpc_calls_process(struct pfs_grpc_calls *calls)
 {
     const uint64_t now = pfs_mono_ns();
     uint64_t next_ns = UINT64_MAX;

@@ -54,6 +54,6 @@ struct pfs_grpc_call *pfs_grpc_call_begin(struct pfs_grpc_calls *calls,
 void pfs_grpc_call_cancel(struct pfs_grpc_call *call, enum pfs_grpc_code code);
 /* Answer and free the calls that are done, and cancel those whose deadline has passed, answering
  * them with DEADLINE_EXCEEDED. Returns the next deadline, or UINT64_MAX. */
-uint64_t pfs_grpc_calls_attend(struct pfs_grpc_calls *calls);
+uint64_t pfs_grpc_calls_process(struct pfs_grpc_calls *calls);
 
 #endif

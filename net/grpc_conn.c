@@ -61,7 +61,7 @@ static void percent_encode(const char *text, char out[WHY_MAX])
     out[len] = '\0';
 }
 
-static ssize_t read_reply(nghttp2_session *session, int32_t id, uint8_t *out, size_t room,
+static ssize_t read_reply(nghttp2_session *session, int32_t id, uint8_t *out, size_t capacity,
                           uint32_t *flags, nghttp2_data_source *source, void *ctx)
 {
     struct pfs_grpc_stream *s = source->ptr;
@@ -71,10 +71,10 @@ static ssize_t read_reply(nghttp2_session *session, int32_t id, uint8_t *out, si
     size_t n = 0;
 
     (void)ctx;
-    while (n < room && s->sent < PREFIX_BYTES)
+    while (n < capacity && s->sent < PREFIX_BYTES)
         out[n++] = prefix[s->sent++];
-    if (n < room && len > 0) {
-        const size_t at = s->sent - PREFIX_BYTES, more = pfs_min64(room - n, len - at);
+    if (n < capacity && len > 0) {
+        const size_t at = s->sent - PREFIX_BYTES, more = pfs_min64(capacity - n, len - at);
 
         memcpy(out + n, s->reply.data + at, more);
         s->sent += more;

@@ -221,7 +221,7 @@ static void *serve(void *arg)
 
     for (;;) {
         const uint64_t stop_by_ms = s->stop_by_ms;
-        const uint64_t until_ms = pfs_grpc_calls_attend(&s->calls) / 1000000 + 1;
+        const uint64_t until_ms = pfs_grpc_calls_process(&s->calls) / 1000000 + 1;
 
         if (stop_by_ms && !s->stopping)
             begin_to_stop(s);

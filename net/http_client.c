@@ -196,8 +196,8 @@ static size_t on_body(char *data, size_t size, size_t n, void *arg)
     n *= size;
     curl_easy_getinfo(x->curl, CURLINFO_RESPONSE_CODE, &status);
     if (status < 200 || status > 299) {
-        const size_t room = sizeof(a->error) - 1 - x->error_len;
-        const size_t take_n = n < room ? n : room;
+        const size_t space_left = sizeof(a->error) - 1 - x->error_len;
+        const size_t take_n = n < space_left ? n : space_left;
 
         memcpy(a->error + x->error_len, data, take_n);
         x->error_len += take_n;

@@ -132,7 +132,7 @@ static struct MHD_Daemon *start_daemon(struct pfs_http_server *s, int fd)
         MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_THREAD_PER_CONNECTION | MHD_USE_ITC |
             (s->site.tls ? MHD_USE_TLS : 0),
         0, NULL, NULL, on_request, s, MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_NOTIFY_CONNECTION,
-        on_connection, s, MHD_OPTION_CONNECTION_LIMIT, clients + pfs_idle_room(&s->idle),
+        on_connection, s, MHD_OPTION_CONNECTION_LIMIT, clients + pfs_idle_slots(&s->idle),
         MHD_OPTION_CONNECTION_TIMEOUT, s->site.timeout_s, MHD_OPTION_CONNECTION_MEMORY_LIMIT,
         (size_t)PFS_HTTP_HEADER_MAX, s->site.tls ? MHD_OPTION_HTTPS_PRIORITIES : MHD_OPTION_END,
         PRIORITIES, MHD_OPTION_HTTPS_CERT_CALLBACK, no_certificate, MHD_OPTION_END);

@@ -47,7 +47,8 @@ static bool is_end(const char *text, const struct end *end)
     return strcmp(text, wanted) == 0;
 }
 
-static int look_in(const char *path, const struct end *theirs, const struct end *ours, uid_t *out)
+static int search_table(const char *path, const struct end *theirs, const struct end *ours,
+                        uid_t *out)
 {
     char line[512], local[48], remote[48];
     unsigned long inode;
@@ -122,8 +123,8 @@ int pfs_local_user(int fd, uid_t *out)
     ours = end_of(&at[1]);
     if (look_up(&theirs, &ours, out))
         return 0;
-    err = look_in("/proc/net/tcp", &theirs, &ours, out);
+    err = search_table("/proc/net/tcp", &theirs, &ours, out);
     if (err == PFS_ENOENT) /* no IPv6, no file */
-        err = look_in("/proc/net/tcp6", &theirs, &ours, out);
+        err = search_table("/proc/net/tcp6", &theirs, &ours, out);
     return err;
 }

@@ -18,8 +18,8 @@ static struct {
     atomic_bool ending;
 
     pthread_mutex_t mu;
-    struct pfs_task_socket **by_fd; /* guarded by mu, like `room` and each socket's `watched` */
-    size_t room;
+    struct pfs_task_socket **by_fd; /* guarded by mu, like `capacity` and each socket's `watched` */
+    size_t capacity;
 } all = {.life_mu = PTHREAD_MUTEX_INITIALIZER, .mu = PTHREAD_MUTEX_INITIALIZER};
 
 /* The caller holds mu. */
@@ -69,23 +69,23 @@ static void stop(void)
     pfs_poller_release(&all.poller);
     free(all.by_fd);
     all.by_fd = NULL;
-    all.room = 0;
+    all.capacity = 0;
 }
 
 /* The caller holds mu. */
 static int enter(struct pfs_task_socket *s)
 {
-    if ((size_t)s->fd >= all.room) {
-        const size_t room = 2 * (size_t)s->fd + 1;
-        struct pfs_task_socket **grown = calloc(room, sizeof(*grown)); /* it may be sparse */
+    if ((size_t)s->fd >= all.capacity) {
+        const size_t capacity = 2 * (size_t)s->fd + 1;
+        struct pfs_task_socket **grown = calloc(capacity, sizeof(*grown)); /* it may be sparse */
 
         if (!grown)
             return pfs_fail(PFS_ENOMEM, "out of memory");
-        if (all.room > 0)
-            memcpy(grown, all.by_fd, all.room * sizeof(*grown));
+        if (all.capacity > 0)
+            memcpy(grown, all.by_fd, all.capacity * sizeof(*grown));
         free(all.by_fd);
         all.by_fd = grown;
-        all.room = room;
+        all.capacity = capacity;
     }
     all.by_fd[s->fd] = s;
     return 0;

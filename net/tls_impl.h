@@ -45,7 +45,7 @@ enum pfs_tls_result pfs_tls_read(struct pfs_tls_stream *s, void *buf, size_t max
 enum pfs_tls_result pfs_tls_write(struct pfs_tls_stream *s, const void *data, size_t len);
 /* Send the close_notify alert, if the handshake is complete, so that the peer knows that the stream
  * wasn't truncated. */
-void pfs_tls_say_goodbye(struct pfs_tls_stream *s);
+void pfs_tls_send_close_notify(struct pfs_tls_stream *s);
 /* Whether the handshake has agreed on s->protocol. */
 bool pfs_tls_has_protocol(const struct pfs_tls_stream *s);
 

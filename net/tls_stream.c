@@ -145,7 +145,7 @@ enum pfs_tls_result pfs_tls_write(struct pfs_tls_stream *s, const void *data, si
     return result(s, SSL_write_ex(s->ssl, data, len, &n));
 }
 
-void pfs_tls_say_goodbye(struct pfs_tls_stream *s)
+void pfs_tls_send_close_notify(struct pfs_tls_stream *s)
 {
     if (SSL_is_init_finished(s->ssl))
         (void)SSL_shutdown(s->ssl);

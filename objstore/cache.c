@@ -181,8 +181,9 @@ static uint64_t slot_at(uint64_t at, const struct pfs_cache_set *set,
 }
 
 /* Read the set of a key, and its position into *at. Returns the key's entry in the set, or NULL. */
-static struct pfs_cache_entry *look(struct pfs_obj_cache *cache, const struct pfs_obj_key *key,
-                                    struct pfs_cache_set *set, uint64_t *at)
+static struct pfs_cache_entry *find_in_set(struct pfs_obj_cache *cache,
+                                           const struct pfs_obj_key *key, struct pfs_cache_set *set,
+                                           uint64_t *at)
 {
     *at = set_at(cache, key);
     read_at(cache, set, sizeof(*set), *at);
@@ -201,7 +202,7 @@ void pfs_obj_cache_credit(struct pfs_obj_cache *cache, const struct pfs_obj_key 
 {
     struct pfs_cache_set set;
     uint64_t at;
-    struct pfs_cache_entry *e = look(cache, key, &set, &at);
+    struct pfs_cache_entry *e = find_in_set(cache, key, &set, &at);
 
     if (e && e->frequency++ < PFS_CACHE_FREQUENCY_MAX && may_write(cache))
         write_at(cache, &e->frequency, 1, at + (uint64_t)((char *)&e->frequency - (char *)&set));
@@ -214,7 +215,7 @@ bool pfs_obj_cache_peek(struct pfs_obj_cache *cache, const struct pfs_obj_key *k
     unsigned char pages[PFS_OBJ_CHUNK];
     struct pfs_cache_set set;
     uint64_t set_off;
-    const struct pfs_cache_entry *e = look(cache, key, &set, &set_off);
+    const struct pfs_cache_entry *e = find_in_set(cache, key, &set, &set_off);
     uint32_t end;
 
     assert(len > 0 && len <= PFS_OBJ_CHUNK && at <= PFS_OBJ_CHUNK - len);
@@ -254,7 +255,7 @@ uint32_t pfs_obj_cache_expect(struct pfs_obj_cache *cache, const struct pfs_obj_
 {
     struct pfs_cache_set set;
     uint64_t at;
-    const struct pfs_cache_entry *e = look(cache, key, &set, &at);
+    const struct pfs_cache_entry *e = find_in_set(cache, key, &set, &at);
 
     if (!e)
         return 0;
@@ -269,7 +270,7 @@ static bool put(struct pfs_obj_cache *cache, const struct pfs_obj_key *key, cons
     struct pfs_cache_set set;
     uint64_t at;
 
-    look(cache, key, &set, &at);
+    find_in_set(cache, key, &set, &at);
     e = pfs_cache_set_insert(&set, key, data, len, may_grow(cache));
     if (!e)
         return false;
@@ -298,7 +299,7 @@ uint32_t pfs_obj_cache_parts(struct pfs_obj_cache *cache, const struct pfs_obj_k
 {
     struct pfs_cache_set set;
     uint64_t at;
-    const struct pfs_cache_entry *e = look(cache, key, &set, &at);
+    const struct pfs_cache_entry *e = find_in_set(cache, key, &set, &at);
     uint32_t parts = 0;
 
     for (uint32_t page = 0; e && page < PFS_CACHE_PAGES; page++)
@@ -333,7 +334,7 @@ void pfs_obj_cache_put_parts(struct pfs_obj_cache *cache, const struct pfs_obj_k
     if (!may_write(cache) || is_short(cache, 1))
         return;
     pthread_mutex_lock(&cache->writing);
-    look(cache, key, &set, &set_off);
+    find_in_set(cache, key, &set, &set_off);
     e = pfs_cache_set_insert_pages(&set, key, at, data, len);
     touch(cache, key);
     if (e && write_at(cache, &set, sizeof(set), set_off))
@@ -341,7 +342,7 @@ void pfs_obj_cache_put_parts(struct pfs_obj_cache *cache, const struct pfs_obj_k
     pthread_mutex_unlock(&cache->writing);
 }
 
-void pfs_obj_cache_give_way(struct pfs_obj_cache *cache)
+void pfs_obj_cache_clear_if_disk_full(struct pfs_obj_cache *cache)
 {
     struct stat st;
 
@@ -361,7 +362,7 @@ void pfs_obj_cache_drop(struct pfs_obj_cache *cache, const struct pfs_obj_key *k
     unsigned char other[PFS_OBJ_CHUNK];
     struct pfs_cache_set set;
     uint64_t at, slot;
-    struct pfs_cache_entry *e = look(cache, key, &set, &at);
+    struct pfs_cache_entry *e = find_in_set(cache, key, &set, &at);
 
     if (!e)
         return;

@@ -71,7 +71,7 @@ void pfs_obj_cache_put_parts(struct pfs_obj_cache *cache, const struct pfs_obj_k
 uint32_t pfs_obj_cache_parts(struct pfs_obj_cache *cache, const struct pfs_obj_key *key, bool soon);
 /* Empty the cache if the disk is nearly full: other files have used up half of the space that
  * pfs_obj_cache_put_parts() leaves free. */
-void pfs_obj_cache_give_way(struct pfs_obj_cache *cache);
+void pfs_obj_cache_clear_if_disk_full(struct pfs_obj_cache *cache);
 /* Remove a chunk. */
 void pfs_obj_cache_drop(struct pfs_obj_cache *cache, const struct pfs_obj_key *key);
 void pfs_obj_cache_stats(struct pfs_obj_cache *cache, struct pfs_obj_cache_stats *out);

@@ -583,7 +583,7 @@ int pfs_obj_dir_open(const char *path, const struct pfs_obj_options *options,
         return err;
     }
     d->store.place = hash_place(path);
-    d->store.born_us = pfs_born_us(path);
+    d->store.born_us = pfs_birth_time_us(path);
     remove_old_tmp(d);
     *out = &d->store;
     return 0;

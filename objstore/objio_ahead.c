@@ -155,7 +155,7 @@ static void fetch_ahead(struct pfs_obj_file *file, struct pfs_stream *s, uint64_
         if (s->end == UINT64_MAX && s->ahead > 0 &&
             pfs_objio_part_is_coming(io, &s->object, s->ahead - 1))
             return;
-        s->ahead = pfs_objio_parts_behind(io, &s->object, s->ahead);
+        s->ahead = pfs_objio_first_missing_chunk(io, &s->object, s->ahead);
         if (s->ahead >= s->end)
             return;
         n = pfs_min64(size, s->end - s->ahead);

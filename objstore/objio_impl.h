@@ -111,8 +111,8 @@ struct pfs_objio_part *pfs_objio_part_get(struct pfs_obj_io *io, const struct pf
 struct pfs_objio_part *pfs_objio_part_get_or_begin(struct pfs_obj_file *file, uint64_t chunk,
                                                    uint32_t n, bool *mine);
 /* The first chunk at or after this one that is in no part. The caller holds io->mu. */
-uint64_t pfs_objio_parts_behind(struct pfs_obj_io *io, const struct pfs_obj_key *object,
-                                uint64_t chunk);
+uint64_t pfs_objio_first_missing_chunk(struct pfs_obj_io *io, const struct pfs_obj_key *object,
+                                       uint64_t chunk);
 /* Whether a thread is fetching the chunk. The caller holds io->mu. */
 bool pfs_objio_part_is_coming(struct pfs_obj_io *io, const struct pfs_obj_key *object,
                               uint64_t chunk);

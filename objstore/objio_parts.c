@@ -104,7 +104,7 @@ static bool fits(const struct pfs_obj_io *io, uint32_t n)
 /* Drop the oldest parts until n more chunks fit; for read-ahead, only parts that nobody is expected
  * to need. Stale parts that are also in the cache are always dropped. Returns whether the chunks
  * fit. */
-static bool make_room(struct pfs_obj_io *io, uint32_t n, bool ahead)
+static bool evict_parts(struct pfs_obj_io *io, uint32_t n, bool ahead)
 {
     const uint64_t now = pfs_mono_coarse_ns();
     struct pfs_objio_part *next;
@@ -170,7 +170,7 @@ static struct pfs_objio_part *begin(struct pfs_obj_file *file, uint64_t first, u
         if (is_of(p, &file->object) && p->first >= first)
             n = (uint32_t)pfs_min64(n, p->first - first);
     assert(n > 0 && n <= PFS_PART_CHUNKS_MAX);
-    if (!make_room(io, n, ahead) && ahead)
+    if (!evict_parts(io, n, ahead) && ahead)
         return NULL;
     part = calloc(1, sizeof(*part));
     if (!part)
@@ -188,8 +188,8 @@ static struct pfs_objio_part *begin(struct pfs_obj_file *file, uint64_t first, u
     return part;
 }
 
-uint64_t pfs_objio_parts_behind(struct pfs_obj_io *io, const struct pfs_obj_key *object,
-                                uint64_t chunk)
+uint64_t pfs_objio_first_missing_chunk(struct pfs_obj_io *io, const struct pfs_obj_key *object,
+                                       uint64_t chunk)
 {
     const struct pfs_objio_part *part;
 

@@ -463,7 +463,7 @@ int pfs_obj_probe(struct pfs_objstore *store, bool quick, pfs_obj_probe_cb *cb, 
 {
     static const struct {
         const char *what;
-        int (*look)(const struct probe *p);
+        int (*check)(const struct probe *p);
         bool quick, full;
     } steps[] = {
         {"an object is put, read whole and in parts, removed", put_and_get, true, true},
@@ -487,7 +487,7 @@ int pfs_obj_probe(struct pfs_objstore *store, bool quick, pfs_obj_probe_cb *cb, 
     for (unsigned i = 0; i < sizeof(steps) / sizeof(steps[0]) && reached; i++) {
         if (quick ? !steps[i].quick : !steps[i].full)
             continue;
-        err = steps[i].look(&p);
+        err = steps[i].check(&p);
         cb(ctx, steps[i].what, err, err ? pfs_err_message() : "");
         reached = i > 0 || !err;
         result = result ? result : err;

@@ -50,7 +50,7 @@
     ONE(pg_recover)                                                                                \
     ONE(pg_du)                                                                                     \
     SECTION("Inspecting history", "history")                                                       \
-    GROUP(look)                                                                                    \
+    GROUP(inspect)                                                                                 \
     ONE(cat)                                                                                       \
     ONE(ls)                                                                                        \
     SECTION("Retention and settings", "retention")                                                 \

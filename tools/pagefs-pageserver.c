@@ -20,10 +20,10 @@
 #include "fs/api/prometheus.h"
 #include "fs/client/locate.h"
 #include "fs/layout/home.h"
-#include "fs/node/commons.h"
 #include "fs/node/mount_options.h"
 #include "fs/node/mountpoint.h"
 #include "fs/node/node_table.h"
+#include "fs/node/shared_resources.h"
 #include "fs/node/stop_signals.h"
 #include "objstore/bucket_url.h"
 #include "objstore/objstore.h"
@@ -341,13 +341,13 @@ static int run_many(const struct pfs_mount_options *opt, struct pfs_node_table_c
      * them from the heap, where they keep memory that others have used. */
     mallopt(M_MMAP_THRESHOLD, LARGE_BYTES);
     mallopt(M_TRIM_THRESHOLD, 4 * LARGE_BYTES);
-    err = pfs_commons_create(opt, opt->volume, &config.node.commons);
+    err = pfs_resources_create(opt, opt->volume, &config.node.resources);
     if (!err)
         err = pfs_node_table_create(&config, &table);
     if (!err)
         err = serve_table(table);
     pfs_node_table_destroy(table);
-    pfs_commons_destroy(config.node.commons);
+    pfs_resources_destroy(config.node.resources);
     pfs_priority_stop();
     return err;
 }

@@ -8,7 +8,7 @@
 #include "base/clock.h"
 
 #define REWRITE_CHUNK (UINT64_C(1) << 20)
-#define ROOM_MIN      32
+#define CAPACITY_MIN  32
 
 static const unsigned char zeros[PFS_BLOCK_BYTES];
 
@@ -39,18 +39,18 @@ static void release(struct pfs_journal *j)
 
 /* Grow the append buffers to hold a record with `n_entries` entries. The buffers start small, since
  * few records have many entries, and a mount may have many journals. */
-static int make_room(struct pfs_journal *j, unsigned n_entries)
+static int ensure_capacity(struct pfs_journal *j, unsigned n_entries)
 {
-    unsigned room = j->room ? j->room : ROOM_MIN;
+    unsigned capacity = j->capacity ? j->capacity : CAPACITY_MIN;
     unsigned char *scratch;
     struct iovec *iov;
 
-    if (n_entries <= j->room)
+    if (n_entries <= j->capacity)
         return 0;
-    while (room < n_entries)
-        room *= 2;
-    scratch = malloc(PFS_RECORD_HEADER + (size_t)room * PFS_RECORD_ENTRY);
-    iov = malloc((2 * (size_t)room + 2) * sizeof(*iov)); /* see gather() */
+    while (capacity < n_entries)
+        capacity *= 2;
+    scratch = malloc(PFS_RECORD_HEADER + (size_t)capacity * PFS_RECORD_ENTRY);
+    iov = malloc((2 * (size_t)capacity + 2) * sizeof(*iov)); /* see gather() */
     if (!scratch || !iov) {
         free(scratch);
         free(iov);
@@ -60,7 +60,7 @@ static int make_room(struct pfs_journal *j, unsigned n_entries)
     free(j->iov);
     j->scratch = scratch;
     j->iov = iov;
-    j->room = room;
+    j->capacity = capacity;
     return 0;
 }
 
@@ -166,7 +166,7 @@ int pfs_journal_open(const struct pfs_journal_open *how, struct pfs_journal **ou
     j->prev = how->prev;
     j->end = j->durable = j->written_back = j->opened_at = how->end;
     j->rested_at = how->end;
-    err = make_room(j, ROOM_MIN);
+    err = ensure_capacity(j, CAPACITY_MIN);
     if (!err)
         err = pfs_segment_pool_open(how->io, how->dir, &how->id, how->start, how->end,
                                     how->readonly, &j->pool);
@@ -336,7 +336,7 @@ int pfs_journal_append(struct pfs_journal *j, enum pfs_op op, struct pfs_entry *
         return pfs_fail(PFS_EROFS, "the journal is open read-only");
     if (len == 0 || len > pfs_segment_size(&j->id))
         return pfs_fail(PFS_EINVAL, "a journal record would exceed %u bytes", PFS_RECORD_MAX);
-    err = make_room(j, n_entries);
+    err = ensure_capacity(j, n_entries);
     if (!err && len > left)
         err = roll(j, &at, left);
     if (err)

@@ -27,8 +27,8 @@ struct pfs_journal {
      * disk space. */
     _Atomic pfs_lsn taken_back;
     unsigned char *scratch; /* header and entry table of the record being appended */
-    struct iovec *iov;      /* appender only, like `scratch` and `room` */
-    unsigned room;          /* number of entries that `scratch` and `iov` can hold */
+    struct iovec *iov;      /* appender only, like `scratch` and `capacity` */
+    unsigned capacity;      /* number of entries that `scratch` and `iov` can hold */
 
     pthread_mutex_t sync_mu;
     pthread_cond_t sync_done;

@@ -330,7 +330,7 @@ static int make(struct pfs_segment_pool *p, pfs_lsn start, enum space space)
 }
 
 /* Whether there is a spare file, or enough space for a new one. */
-static bool has_room(struct pfs_segment_pool *p)
+static bool has_space(struct pfs_segment_pool *p)
 {
     uint64_t have, total;
     bool spare;
@@ -363,7 +363,7 @@ int pfs_segment_pool_make(struct pfs_segment_pool *p, pfs_lsn start)
     pthread_mutex_lock(&p->make_mu);
     next = next_start(p, start, &only);
     if (next <= start) /* otherwise another thread has just created it */
-        err = make(p, next, !only && has_room(p) ? SPACE_RESERVED : SPACE_LATER);
+        err = make(p, next, !only && has_space(p) ? SPACE_RESERVED : SPACE_LATER);
     pthread_mutex_unlock(&p->make_mu);
     return err;
 }
@@ -580,7 +580,7 @@ int pfs_segment_pool_prepare(struct pfs_segment_pool *p, pfs_lsn active, bool *w
     *wanted_out = false;
     pthread_mutex_lock(&p->make_mu);
     next = next_start(p, active, &none);
-    if (next <= active + READY_GOAL * size_of(p) && has_room(p)) {
+    if (next <= active + READY_GOAL * size_of(p) && has_space(p)) {
         bool calm = p->made_ns == 0 || pfs_mono_ns() - p->made_ns > CALM_NS;
 
         calm |= atomic_exchange(&p->syncs, 0) >= MANY_SYNCS;

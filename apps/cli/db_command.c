@@ -12,7 +12,7 @@
 #include "base/child.h"
 #include "base/quote.h"
 
-#define LOOK_MS 200
+#define POLL_MS 200
 
 /* --- signals ---------------------------------------------------------------------------------- */
 
@@ -122,7 +122,7 @@ int cmd_run_command(char **argv, const char *(*prepare)(void *ctx), void *prepar
         if (tick)
             tick(ctx);
         if (!cmd_run_cancel)
-            (void)poll(NULL, 0, LOOK_MS);
+            (void)poll(NULL, 0, POLL_MS);
     }
     command = 0;
     if (pfs_child_wait(&child))

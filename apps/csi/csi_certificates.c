@@ -18,17 +18,17 @@
 #define DAY_S      86400
 #define VALID_DAYS 365
 #define RENEW_DAYS 120 /* before its end; long before the alerts fire */
-#define LOOK_NS    (60 * PFS_NS_PER_S)
+#define POLL_NS    (60 * PFS_NS_PER_S)
 #define RETRY_NS   (2 * PFS_NS_PER_S)
 #define HOSTS_MAX  64
 #define PEM_MAX    (64 << 10)
 
 /* One --issue. */
-struct wish {
+struct cert_spec {
     struct pfs_path text; /* the strings below point into it */
     const char *secret;
     const char *hosts[HOSTS_MAX + 1];
-    struct pfs_cert_order order;
+    struct pfs_cert_request order;
 };
 
 static struct {
@@ -43,7 +43,7 @@ static struct {
 
 /* --- the options ------------------------------------------------------------------------------ */
 
-static int take_role(const char *role, struct pfs_cert_order *order)
+static int take_role(const char *role, struct pfs_cert_request *order)
 {
     static const char *const all[] = {"*", NULL};
 
@@ -60,12 +60,12 @@ static int take_role(const char *role, struct pfs_cert_order *order)
                           "the role must be safekeeper, owner, writer, compute or reader");
 }
 
-static int parse_wish(const char *text, struct wish *w)
+static int parse_spec(const char *text, struct cert_spec *w)
 {
     char *rest = w->text.s;
     int err;
 
-    *w = (struct wish){.text = pfs_path("%s", text)};
+    *w = (struct cert_spec){.text = pfs_path("%s", text)};
     w->secret = strsep(&rest, "=");
     if (!rest || !*w->secret)
         err = pfs_fail(PFS_EINVAL, "it must be SECRET=ROLE[,HOST...]");
@@ -84,7 +84,7 @@ static int parse_wish(const char *text, struct wish *w)
 int csi_certificates_check(const struct csi_driver *d)
 {
     const char *slash = d->authority ? strchr(d->authority, '/') : NULL;
-    struct wish w;
+    struct cert_spec w;
     int err = 0;
 
     if (d->roles != CSI_ROLE_CERTIFICATES)
@@ -94,7 +94,7 @@ int csi_certificates_check(const struct csi_driver *d)
     if (!slash || slash == d->authority || !slash[1])
         return pfs_fail(PFS_EINVAL, "--role certificates needs --authority NAMESPACE/SECRET");
     for (unsigned i = 0; d->issue[i] && !err; i++)
-        if (!(err = parse_wish(d->issue[i], &w)) && strcmp(w.secret, slash + 1) == 0)
+        if (!(err = parse_spec(d->issue[i], &w)) && strcmp(w.secret, slash + 1) == 0)
             err = pfs_fail(PFS_EINVAL, "--issue: %s is the authority's Secret", w.secret);
     return err;
 }
@@ -266,8 +266,8 @@ static int keep_certificate(const char *text, const char *ca)
     struct pfs_cert_pem fresh = {0};
     json_t *secret = NULL;
     const char *why;
-    struct wish w;
-    int err = parse_wish(text, &w);
+    struct cert_spec w;
+    int err = parse_spec(text, &w);
 
     w.order.end = time(NULL) + (time_t)VALID_DAYS * DAY_S;
     if (!err && !(err = get_secret(w.secret, &secret)) &&
@@ -282,7 +282,7 @@ static int keep_certificate(const char *text, const char *ca)
 /* --- the part --------------------------------------------------------------------------------- */
 
 /* A Secret that can't be written doesn't keep the others from being renewed. */
-static void look(char *problem, size_t size)
+static void check_secrets(char *problem, size_t size)
 {
     struct pfs_cert_pem ca = {0};
     const int err = keep_authority(&ca);
@@ -302,7 +302,7 @@ static void *run(void *unused)
     (void)unused;
     pfs_cancel_by(&issuer.stop);
     do {
-        look(problem, sizeof(problem));
+        check_secrets(problem, sizeof(problem));
         pthread_mutex_lock(&issuer.mu);
         is_news = strcmp(problem, issuer.problem) != 0 && !issuer.stop;
         memcpy(issuer.problem, problem, sizeof(problem));
@@ -311,7 +311,7 @@ static void *run(void *unused)
             pfs_log_error("csi", "can't maintain the certificates: %s", problem);
         else if (is_news)
             pfs_log_info("csi", "all certificates are in order");
-    } while (pfs_cancel_sleep(*problem ? RETRY_NS : LOOK_NS) == 0);
+    } while (pfs_cancel_sleep(*problem ? RETRY_NS : POLL_NS) == 0);
     return NULL;
 }
 

@@ -132,15 +132,15 @@ int csi_claim_expand(struct csi_session *s, const char *id, uint64_t required_by
 /* --- the intent ------------------------------------------------------------------------------- */
 
 /* "-5min" becomes a time, so that a call that is repeated later means the same state. */
-static int plan_point(const struct csi_wish *wish, struct csi_item *item)
+static int plan_point(const struct csi_item_spec *spec, struct csi_item *item)
 {
     uint64_t ago_ns;
     int err;
 
-    strcpy(item->point, wish->class.point);
+    strcpy(item->point, spec->class.point);
     /* Backup tools restore a claim with the annotation from its own creation. */
-    if (wish->choose_point && !item->source.is_snapshot &&
-        (err = wish->choose_point(wish->ctx, item->point)))
+    if (spec->choose_point && !item->source.is_snapshot &&
+        (err = spec->choose_point(spec->ctx, item->point)))
         return err;
     if (*item->point && (!*item->source.text || item->source.is_snapshot))
         return pfs_fail(PFS_EINVAL, "the point '%s' needs a claim as the source, %s", item->point,
@@ -155,46 +155,46 @@ static int plan_point(const struct csi_wish *wish, struct csi_item *item)
 }
 
 /* Decide all about a new item. */
-static int plan(struct csi_session *s, const struct csi_wish *wish, const struct csi_key *key,
+static int plan(struct csi_session *s, const struct csi_item_spec *spec, const struct csi_key *key,
                 struct csi_item *item)
 {
     struct csi_item source = {0};
-    const int err = wish->source ? csi_item_find(s, wish->source, &source) : 0;
+    const int err = spec->source ? csi_item_find(s, spec->source, &source) : 0;
 
     if (err)
         return pfs_context(err, "the source");
     *item = (struct csi_item){
         .source = source.id,
-        .capacity_bytes = pfs_max64(wish->required_bytes, source.capacity_bytes),
+        .capacity_bytes = pfs_max64(spec->required_bytes, source.capacity_bytes),
         .created_ns = pfs_wall_ns(),
-        .class = wish->class,
-        .note = json_deep_copy(wish->note),
+        .class = spec->class,
+        .note = json_deep_copy(spec->note),
     };
     csi_item_release(&source);
-    strcpy(item->name, wish->name);
-    csi_id_make(key, wish->source ? item->source.volume : NULL, wish->is_snapshot, &item->id);
+    strcpy(item->name, spec->name);
+    csi_id_make(key, spec->source ? item->source.volume : NULL, spec->is_snapshot, &item->id);
     if (item->capacity_bytes == 0)
-        item->capacity_bytes = wish->limit_bytes;
-    if (wish->limit_bytes && item->capacity_bytes > wish->limit_bytes)
+        item->capacity_bytes = spec->limit_bytes;
+    if (spec->limit_bytes && item->capacity_bytes > spec->limit_bytes)
         return pfs_fail(PFS_ERANGE, "it needs %" PRIu64 " bytes, but the limit is %" PRIu64,
-                        item->capacity_bytes, wish->limit_bytes);
-    return plan_point(wish, item);
+                        item->capacity_bytes, spec->limit_bytes);
+    return plan_point(spec, item);
 }
 
-static int check_fit(const struct csi_wish *wish, const struct csi_item *item)
+static int check_fit(const struct csi_item_spec *spec, const struct csi_item *item)
 {
     const uint64_t bytes = item->capacity_bytes ? item->capacity_bytes : UINT64_MAX;
     const char *other = NULL;
 
-    if (strcmp(item->name, wish->name) != 0 || !item->note != !wish->note)
+    if (strcmp(item->name, spec->name) != 0 || !item->note != !spec->note)
         other = "another use";
-    else if (strcmp(item->source.text, wish->source ? wish->source : "") != 0)
+    else if (strcmp(item->source.text, spec->source ? spec->source : "") != 0)
         other = "another source";
-    else if (bytes < wish->required_bytes || (wish->limit_bytes && bytes > wish->limit_bytes))
+    else if (bytes < spec->required_bytes || (spec->limit_bytes && bytes > spec->limit_bytes))
         other = "another size";
-    else if (!csi_class_equal(&item->class, &wish->class))
+    else if (!csi_class_equal(&item->class, &spec->class))
         other = "other parameters";
-    return other ? pfs_fail(PFS_EEXIST, "%s exists already as %s, with %s", wish->name,
+    return other ? pfs_fail(PFS_EEXIST, "%s exists already as %s, with %s", spec->name,
                             item->id.text, other)
                  : 0;
 }
@@ -314,33 +314,33 @@ static int catch_up(struct csi_session *s, const struct csi_id *id, struct csi_i
 }
 
 /* Find the item's record, or write one. Errors: PFS_ECHANGED try again. */
-static int intend(struct csi_session *s, const struct csi_wish *wish, struct csi_item *item)
+static int intend(struct csi_session *s, const struct csi_item_spec *spec, struct csi_item *item)
 {
-    const struct csi_key key = csi_key_of_name(wish->name);
-    int err = csi_item_load(s, wish->is_snapshot, &key, item);
+    const struct csi_key key = csi_key_of_name(spec->name);
+    int err = csi_item_load(s, spec->is_snapshot, &key, item);
 
     if (!err && item->state == CSI_DELETING) {
         err = unfinished(csi_item_finish_deletion(s, item));
         return err ? err : PFS_ECHANGED;
     }
     if (err || item->version)
-        return err ? err : check_fit(wish, item);
-    err = plan(s, wish, &key, item);
+        return err ? err : check_fit(spec, item);
+    err = plan(s, spec, &key, item);
     return err ? err : csi_item_store(s, item, CSI_CREATING);
 }
 
-int csi_item_create(struct csi_session *s, const struct csi_wish *wish, struct csi_item *out)
+int csi_item_create(struct csi_session *s, const struct csi_item_spec *spec, struct csi_item *out)
 {
     int err = PFS_ECHANGED;
 
     *out = (struct csi_item){0};
-    if (!*wish->name || strlen(wish->name) > CSI_NAME_MAX)
+    if (!*spec->name || strlen(spec->name) > CSI_NAME_MAX)
         return pfs_fail(PFS_EINVAL, "a name must have 1 to %d bytes", CSI_NAME_MAX);
     for (unsigned tries = 0; err == PFS_ECHANGED; tries++) {
         csi_item_release(out);
         if (tries == CSI_TRIES)
-            return csi_item_contended(wish->name);
-        err = intend(s, wish, out);
+            return csi_item_contended(spec->name);
+        err = intend(s, spec, out);
     }
     if (!err && out->state == CSI_CREATING && (err = complete(s, out)) == PFS_ECHANGED) {
         const struct csi_id id = out->id;

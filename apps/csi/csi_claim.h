@@ -45,7 +45,7 @@ struct csi_item {
  * leaves it in such a state after an error. */
 void csi_item_release(struct csi_item *item);
 
-struct csi_wish {
+struct csi_item_spec {
     const char *name;
     bool is_snapshot;
     const char *source; /* an id, or NULL */
@@ -64,7 +64,7 @@ struct csi_wish {
  * exist; PFS_ERANGE the size is out of range, or the point isn't kept; PFS_EINVAL; PFS_ENOSPC,
  * PFS_EDQUOT. These errors leave nothing behind; after any other, repeat the call or delete the
  * item. */
-int csi_item_create(struct csi_session *s, const struct csi_wish *wish,
+int csi_item_create(struct csi_session *s, const struct csi_item_spec *spec,
                     struct csi_item *out) PFS_MUST_USE;
 
 /* Find an item that is ready or static. Errors: PFS_ENOENT. */

@@ -38,9 +38,9 @@ static int check_deletable(struct csi_session *s, const struct csi_id *id)
                      id->text);
     json_decref(ref);
     if (!err && !id->is_snapshot) {
-        unsigned looks = 0;
+        unsigned polls = 0;
 
-        while ((err = check_unwritten(s, id)) == PFS_EBUSY && csi_writer_may_leave(&looks))
+        while ((err = check_unwritten(s, id)) == PFS_EBUSY && csi_writer_may_leave(&polls))
             continue;
     }
     return err == PFS_ENOENT ? 0 : err;

@@ -95,7 +95,7 @@ static int create_volume(struct csi_session *s, struct pfs_grpc_call *call,
                          const Csi__V1__CreateVolumeRequest *request)
 {
     Csi__V1__CreateVolumeResponse response = CSI__V1__CREATE_VOLUME_RESPONSE__INIT;
-    struct csi_wish wish = {.name = request->name, .ctx = &request};
+    struct csi_item_spec spec = {.name = request->name, .ctx = &request};
     struct csi_volume_reply reply;
     struct csi_item item;
     int err;
@@ -106,14 +106,14 @@ static int create_volume(struct csi_session *s, struct pfs_grpc_call *call,
         return PFS_GRPC_INVALID_ARGUMENT;
     if (request->n_mutable_parameters)
         return pfs_fail(PFS_EINVAL, "there are no parameters for a VolumeAttributesClass");
-    if ((err = csi_class_parse(request->parameters, request->n_parameters, false, &wish.class)) ||
-        (err = read_range(request->capacity_range, &wish.required_bytes, &wish.limit_bytes)) ||
+    if ((err = csi_class_parse(request->parameters, request->n_parameters, false, &spec.class)) ||
+        (err = read_range(request->capacity_range, &spec.required_bytes, &spec.limit_bytes)) ||
         (request->volume_content_source &&
-         (err = read_source(request->volume_content_source, &wish.source))))
+         (err = read_source(request->volume_content_source, &spec.source))))
         return err;
-    wish.choose_point = read_annotation;
-    if ((err = pfs_grpc_guard(call, "claim %s", csi_key_of_name(wish.name).s)) ||
-        (err = csi_item_create(s, &wish, &item)))
+    spec.choose_point = read_annotation;
+    if ((err = pfs_grpc_guard(call, "claim %s", csi_key_of_name(spec.name).s)) ||
+        (err = csi_item_create(s, &spec, &item)))
         return err;
     csi_volume_reply_init(&reply, &item);
     response.volume = &reply.volume;
@@ -205,18 +205,18 @@ static int create_snapshot(struct csi_session *s, struct pfs_grpc_call *call,
                            const Csi__V1__CreateSnapshotRequest *request)
 {
     Csi__V1__CreateSnapshotResponse response = CSI__V1__CREATE_SNAPSHOT_RESPONSE__INIT;
-    struct csi_wish wish = {
+    struct csi_item_spec spec = {
         .name = request->name, .is_snapshot = true, .source = request->source_volume_id};
     struct csi_snapshot_reply reply;
     struct csi_item item;
     int err;
 
-    if (!*wish.name || !*wish.source)
-        return missing(*wish.name ? "the source's id" : "the snapshot's name");
-    if ((err = csi_class_parse(request->parameters, request->n_parameters, true, &wish.class)) ||
-        (err = check_kind(wish.source, false)) ||
-        (err = pfs_grpc_guard(call, "snapshot %s", csi_key_of_name(wish.name).s)) ||
-        (err = csi_item_create(s, &wish, &item)))
+    if (!*spec.name || !*spec.source)
+        return missing(*spec.name ? "the source's id" : "the snapshot's name");
+    if ((err = csi_class_parse(request->parameters, request->n_parameters, true, &spec.class)) ||
+        (err = check_kind(spec.source, false)) ||
+        (err = pfs_grpc_guard(call, "snapshot %s", csi_key_of_name(spec.name).s)) ||
+        (err = csi_item_create(s, &spec, &item)))
         return err;
     csi_snapshot_reply_init(&reply, &item);
     response.snapshot = &reply.snapshot;

@@ -109,7 +109,7 @@ int csi_inline_create(const struct csi_driver *driver, struct csi_session *s,
     const char *point = CSI_VALUE(request, volume_context, "point");
     const struct pfs_path name = name_of(request->volume_id);
     struct pfs_path source = {""};
-    struct csi_wish wish = {.name = name.s, .source = source.s, .note = pod};
+    struct csi_item_spec spec = {.name = name.s, .source = source.s, .note = pod};
     int err = check_attributes(request);
 
     if (err)
@@ -121,12 +121,12 @@ int csi_inline_create(const struct csi_driver *driver, struct csi_session *s,
     *is_new = err == PFS_ENOENT;
     if (!*is_new)
         return err;
-    err = csi_point_copy(point ? point : "", wish.class.point);
+    err = csi_point_copy(point ? point : "", spec.class.point);
     if (!err)
-        err = find_source(driver, request, pod, wish.class.point, &source);
+        err = find_source(driver, request, pod, spec.class.point, &source);
     if (!err && !*source.s)
         err = pfs_fail(PFS_EINVAL, "the source of the inline volume is empty");
-    return err ? err : csi_item_create(s, &wish, out);
+    return err ? err : csi_item_create(s, &spec, out);
 }
 
 int csi_inline_delete(struct csi_session *s, const char *volume_id)

@@ -21,7 +21,7 @@
 #include "fs/mount/handover_dir.h"
 #include "fs/mount/spare_fds.h"
 
-#define LOOK_NS (PFS_NS_PER_S / 4)
+#define POLL_NS (PFS_NS_PER_S / 4)
 #define TRIAL_S 30 /* for a worker to continue a mount that an older keeper could have back */
 #define LEAVE_S 20 /* after SIGTERM, for somebody to hold the connections */
 #define SAVE_S  25 /* after that, for the mounts to end */
@@ -35,7 +35,7 @@ struct tended {
     atomic_bool awaited;  /* it is yet to be taken over */
     atomic_bool hopeless; /* but no version could continue it, so readiness doesn't wait */
     bool finishes;        /* the thread is ending it */
-    bool buried;          /* it is fenced, and all is done about that */
+    bool fence_handled;   /* it is fenced, and all is done about that */
     unsigned failures;
     unsigned attempts; /* to continue it that have failed during this pause */
     uint64_t retry_ns;
@@ -140,7 +140,7 @@ static void park(const char *dir)
     if (!csi_supervisor_is_ours(supervisor) || !is_held_elsewhere(dir))
         return;
     if (pfs_handover_lock(dir, "successor", false, &lock) || !pfs_handover_locker(dir, "ready") ||
-        pfs_handover_relieve(dir))
+        pfs_handover_stop_supervisor(dir))
         csi_supervisor_kill(supervisor);
     pfs_close_quietly(lock);
 }
@@ -167,12 +167,12 @@ static int act(struct tended *t, const json_t *record)
         return take_over(t, record, 0);
     err = csi_step_revive(t->dir, record, t->attempts >= ATTEMPTS);
     t->attempts += err && err != PFS_EAGAIN;
-    t->buried = err == PFS_EFENCED && csi_spares_hold(t->dir) == PFS_ENOENT;
+    t->fence_handled = err == PFS_EFENCED && csi_spares_hold(t->dir) == PFS_ENOENT;
     return err;
 }
 
 /* Returns whether there may be something to do. */
-static bool look(struct tended *t)
+static bool poll_mount(struct tended *t)
 {
     const pid_t supervisor = pfs_handover_locker(t->dir, "supervisor");
     const bool ours = supervisor && csi_supervisor_is_ours(supervisor);
@@ -183,7 +183,7 @@ static bool look(struct tended *t)
                : pfs_handover_locker(t->dir, "ready")  ? CSI_MOUNT_SERVING
                : csi_spares_hold(t->dir) != PFS_ENOENT ? CSI_MOUNT_PAUSED
                                                        : CSI_MOUNT_DEAD;
-    t->buried &= t->state == CSI_MOUNT_FENCED && !supervisor;
+    t->fence_handled &= t->state == CSI_MOUNT_FENCED && !supervisor;
     t->awaited = stays ? t->state == CSI_MOUNT_PAUSED
                        : t->state == CSI_MOUNT_SERVING || t->state == CSI_MOUNT_PAUSED;
     if (!supervisor && t->hopeless) { /* its programs wait now */
@@ -194,7 +194,8 @@ static bool look(struct tended *t)
     if (t->state != CSI_MOUNT_PAUSED)
         t->attempts = 0;
     return pfs_mono_ns() >= t->retry_ns &&
-           (is_ending(t) || (supervisor ? !stays && t->awaited && keeper.is_newest : !t->buried));
+           (is_ending(t) ||
+            (supervisor ? !stays && t->awaited && keeper.is_newest : !t->fence_handled));
 }
 
 static void attend(struct tended *t)
@@ -202,9 +203,9 @@ static void attend(struct tended *t)
     json_t *record;
     int turn, err;
 
-    if (!look(t) || csi_mount_turn(t->dir, false, &turn))
+    if (!poll_mount(t) || csi_mount_turn(t->dir, false, &turn))
         return;
-    (void)look(t);
+    (void)poll_mount(t);
     err = csi_mount_record_read(t->dir, &record);
     if (!err || err == PFS_ENOENT)
         err = act(t, record);
@@ -213,7 +214,7 @@ static void attend(struct tended *t)
     if (err && err != PFS_ECANCELED) {
         pfs_log_warn("mounts", "%s: %s", record ? pfs_json_string(record, "mountpoint") : t->dir,
                      pfs_err_message());
-        t->retry_ns = pfs_mono_ns() + pfs_backoff(t->failures++, 2, 64) * LOOK_NS;
+        t->retry_ns = pfs_mono_ns() + pfs_backoff(t->failures++, 2, 64) * POLL_NS;
     } else {
         t->failures = 0;
     }
@@ -235,9 +236,9 @@ static void *tend(void *arg)
         if (keeper.leaving && keeper.roles == CSI_ROLE_MOUNTS && !is_ending(t))
             park(t->dir);
         attend(t);
-        (void)look(t);
+        (void)poll_mount(t);
         pfs_cancel_if(has_stopped, NULL);
-    } while (access(t->dir, F_OK) == 0 && pfs_cancel_sleep(LOOK_NS) == 0);
+    } while (access(t->dir, F_OK) == 0 && pfs_cancel_sleep(POLL_NS) == 0);
     pthread_mutex_lock(&keeper.mu);
     for (at = &keeper.all; *at != t; at = &(*at)->next)
         continue;
@@ -296,7 +297,7 @@ static int scan(void)
 static void *scan_always(void *arg)
 {
     pfs_cancel_by(&keeper.stops);
-    while (pfs_cancel_sleep(LOOK_NS) == 0)
+    while (pfs_cancel_sleep(POLL_NS) == 0)
         (void)scan();
     return arg;
 }
@@ -317,7 +318,7 @@ int csi_keeper_start(const struct csi_driver *driver)
 static bool wait_for_supervisors(unsigned seconds)
 {
     const uint64_t until_ns = pfs_mono_ns() + seconds * PFS_NS_PER_S;
-    const struct timespec pause = pfs_timespec_of_ns(LOOK_NS / 10);
+    const struct timespec pause = pfs_timespec_of_ns(POLL_NS / 10);
     sigset_t signals;
 
     sigemptyset(&signals);

@@ -76,7 +76,7 @@ static int ask_keepers(json_t *request)
                                  driver->state_dir);
     }
     if (!err)
-        err = pfs_api_judge(&reply);
+        err = pfs_api_take_error(&reply);
     json_decref(reply);
     json_decref(request);
     free(line);

@@ -9,12 +9,12 @@
 #include "base/log.h"
 #include "base/path.h"
 
-#define LEAVE_LOOKS    7
+#define LEAVE_POLLS    7
 #define FIRST_PAUSE_NS (PFS_NS_PER_S / 50) /* it doubles, to 2.5 s in all */
 
-bool csi_writer_may_leave(unsigned *looks)
+bool csi_writer_may_leave(unsigned *polls)
 {
-    return *looks < LEAVE_LOOKS && pfs_cancel_sleep(FIRST_PAUSE_NS << (*looks)++) == 0;
+    return *polls < LEAVE_POLLS && pfs_cancel_sleep(FIRST_PAUSE_NS << (*polls)++) == 0;
 }
 
 /* The volume is the record's group. No snapshot has the name of a branch. */
@@ -101,7 +101,7 @@ static int confirm_missing(struct csi_session *s, const char *volume)
 /* The creation or deletion of a volume that isn't live may be half done: this completes both. */
 static int remove_volume(struct csi_session *s, const struct csi_id *id)
 {
-    unsigned looks = 0;
+    unsigned polls = 0;
     int err = check_alone(s, id, json_pack("{s:s}", "op", "branch.names"));
 
     if (!err)
@@ -112,7 +112,7 @@ static int remove_volume(struct csi_session *s, const struct csi_id *id)
         return err;
     csi_session_release(s); /* the pageserver is to close the volume */
     while ((err = ask_about_volume(s, "volume.delete", id->volume)) == PFS_EBUSY &&
-           csi_writer_may_leave(&looks))
+           csi_writer_may_leave(&polls))
         continue;
     return err == PFS_EACCES ? PFS_EBUSY : err; /* a node's driver leaves it to the controller */
 }

@@ -23,6 +23,6 @@ int csi_collect_all(struct csi_session *s) PFS_MUST_USE;
 
 /* Safekeepers need a moment to notice that a writer has gone. Pause, and return whether to check
  * again. *looks is 0 at first. */
-bool csi_writer_may_leave(unsigned *looks);
+bool csi_writer_may_leave(unsigned *polls);
 
 #endif

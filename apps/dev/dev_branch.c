@@ -59,12 +59,12 @@ struct pfs_path dev_fork_point(const struct pfs_dev_branch *b)
 /* An import stores its choices last. */
 bool dev_has_import(const struct dev_project *p)
 {
-    return pfs_exists(dev_root(p, PFS_DEV_IMPORTED).s, PFS_DEV_CHOICES_FILE);
+    return pfs_exists(dev_root(p, PFS_DEV_IMPORTED).s, PFS_DEV_METADATA_FILE);
 }
 
 static bool had_import_at(const struct dev_project *p, const char *point)
 {
-    const struct pfs_path file = pfs_path("%s:" PFS_DEV_CHOICES_FILE, point);
+    const struct pfs_path file = pfs_path("%s:" PFS_DEV_METADATA_FILE, point);
     char line[8];
 
     return pfs_pg_tool_last_line(NULL, PFS_ARGS(PFS_SELF, "cat", "-V", p->place.volume, file.s),

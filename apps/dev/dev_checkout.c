@@ -130,14 +130,14 @@ static int find_branch(struct dev_project *p, const char *given, struct completi
 /* If the programs are gone, the command says so, provided that it needs them. */
 static int read_choices(const struct dev_project *p, struct dev_database *db)
 {
-    struct pfs_dev_choices choices;
-    int err = pfs_dev_choices_read(dev_root(p, db->branch.s).s, &choices);
+    struct pfs_dev_metadata metadata;
+    int err = pfs_dev_metadata_read(dev_root(p, db->branch.s).s, &metadata);
 
     if (!err)
-        err = dev_database_names(p, db->branch.s, &choices, &db->database, &db->role);
-    if (dev_cluster_find(p, db->branch.s, choices.bindir, &db->at.cluster))
+        err = dev_database_names(p, db->branch.s, &metadata, &db->database, &db->role);
+    if (dev_cluster_find(p, db->branch.s, metadata.bindir, &db->at.cluster))
         *db->at.cluster.bindir = '\0';
-    pfs_dev_choices_release(&choices);
+    pfs_dev_metadata_release(&metadata);
     return err;
 }
 

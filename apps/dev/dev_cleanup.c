@@ -21,7 +21,7 @@ static bool is_known_removed(const char *git_dir)
 
     if (strstr(git_dir, "\\x"))
         return false;
-    return pfs_look_for(git_dir, "HEAD", &exists) == 0 && !exists;
+    return pfs_check_exists(git_dir, "HEAD", &exists) == 0 && !exists;
 }
 
 static enum pfs_dev_worktree worktree_of(const struct dev_project *p, const char *git_dir)

@@ -4,7 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "apps/dev/address/dev_vacate.h"
+#include "apps/dev/address/dev_evict.h"
 #include "base/clock.h"
 #include "base/json_fields.h"
 #include "fs/postgres/markers.h"
@@ -15,16 +15,16 @@
 
 #define SETTLE_S 120 /* for a server that is starting or stopping */
 
-int dev_choices_require(const struct dev_project *p, const char *branch,
-                        struct pfs_dev_choices *out)
+int dev_metadata_require(const struct dev_project *p, const char *branch,
+                         struct pfs_dev_metadata *out)
 {
     const struct pfs_path root = dev_root(p, branch);
-    const int err = pfs_dev_choices_read(root.s, out);
+    const int err = pfs_dev_metadata_read(root.s, out);
 
     if (err || *out->secret)
         return err;
     return pfs_fail(PFS_EINVAL, "%s/%s can't be read: run `pagefs dev reset`", root.s,
-                    PFS_DEV_CHOICES_FILE);
+                    PFS_DEV_METADATA_FILE);
 }
 
 /* Root's own directory may be closed to the cluster's owner. A socket's path is limited to 107
@@ -50,7 +50,7 @@ void dev_forget_environment(void)
 
 void dev_server_status(const struct dev_project *p, const char *branch, struct pfs_pg_server *out)
 {
-    pfs_pg_server_look(pfs_path("%s/data", dev_root(p, branch).s).s, out);
+    pfs_pg_server_inspect(pfs_path("%s/data", dev_root(p, branch).s).s, out);
 }
 
 int dev_server_stop(const struct dev_project *p, const char *branch)
@@ -58,7 +58,7 @@ int dev_server_stop(const struct dev_project *p, const char *branch)
     struct pfs_pg_server server;
 
     dev_server_status(p, branch, &server);
-    dev_vacate(p, server.pid);
+    dev_evict(p, server.pid);
     return server.pid ? pfs_pg_servers_stop(dev_root(p, branch).s, "/data", &server, SIGINT) : 0;
 }
 
@@ -203,68 +203,68 @@ static void record_server(const struct dev_project *p, const struct dev_database
 
 /* A name that had to be guessed is stored, so that the URL stays the same. */
 static int log_in(const struct dev_project *p, struct dev_database *db,
-                  const struct pfs_dev_description *d, struct pfs_dev_choices *choices)
+                  const struct pfs_dev_spec *d, struct pfs_dev_metadata *metadata)
 {
     if (!*db->database.s)
-        db->database = pfs_path("%s", pfs_dev_described_database(d));
+        db->database = pfs_path("%s", pfs_dev_spec_database(d));
     if (!*db->role.s)
-        db->role = pfs_path("%s", pfs_dev_described_role(d, db->database.s));
-    const bool guesses_database = !*db->database.s && !*choices->database;
-    const bool guesses_role = !*db->role.s && !*choices->role;
-    int err = dev_login(&db->at, choices, d, db);
+        db->role = pfs_path("%s", pfs_dev_spec_role(d, db->database.s));
+    const bool guesses_database = !*db->database.s && !*metadata->database;
+    const bool guesses_role = !*db->role.s && !*metadata->role;
+    int err = dev_login(&db->at, metadata, d, db);
 
     if (guesses_database)
-        PFS_SET_TEXT(choices->database, db->database.s);
+        PFS_SET_TEXT(metadata->database, db->database.s);
     if (guesses_role)
-        PFS_SET_TEXT(choices->role, db->role.s);
+        PFS_SET_TEXT(metadata->role, db->role.s);
     if (!err && (guesses_database || guesses_role))
-        err = pfs_dev_choices_save(dev_root(p, db->branch.s).s, choices);
+        err = pfs_dev_metadata_save(dev_root(p, db->branch.s).s, metadata);
     return err;
 }
 
 int dev_database_names(const struct dev_project *p, const char *branch,
-                       const struct pfs_dev_choices *choices, struct pfs_path *database,
+                       const struct pfs_dev_metadata *metadata, struct pfs_path *database,
                        struct pfs_path *role)
 {
-    struct dev_described described;
-    const int err = dev_describe_applied(p, branch, choices, &described);
-    const char *first = pfs_dev_described_database(&described.all);
-    const char *owner = pfs_dev_described_role(&described.all, first);
+    struct dev_gathered_spec described;
+    const int err = dev_spec_last_applied(p, branch, metadata, &described);
+    const char *first = pfs_dev_spec_database(&described.all);
+    const char *owner = pfs_dev_spec_role(&described.all, first);
 
-    if (*first || *choices->database)
-        *database = pfs_path("%s", *first ? first : choices->database);
+    if (*first || *metadata->database)
+        *database = pfs_path("%s", *first ? first : metadata->database);
     if (role)
-        *role = pfs_path("%s", *owner ? owner : choices->role);
-    dev_described_release(&described);
+        *role = pfs_path("%s", *owner ? owner : metadata->role);
+    dev_gathered_spec_release(&described);
     return err;
 }
 
 static int remember_file(const struct dev_project *p, const char *branch, const char *text,
-                         struct pfs_dev_choices *choices)
+                         struct pfs_dev_metadata *metadata)
 {
     int err;
 
-    if (strcmp(text ? text : "", choices->conf ? choices->conf : "") == 0)
+    if (strcmp(text ? text : "", metadata->conf ? metadata->conf : "") == 0)
         return 0;
-    err = pfs_dev_choices_set_conf(choices, text);
-    return err ? err : pfs_dev_choices_save(dev_root(p, branch).s, choices);
+    err = pfs_dev_metadata_set_conf(metadata, text);
+    return err ? err : pfs_dev_metadata_save(dev_root(p, branch).s, metadata);
 }
 
 /* A server that runs is left alone, unless the user asks. So the file may be edited meanwhile. */
 static int provide_server(struct dev_project *p, struct dev_database *db,
-                          struct pfs_dev_choices *choices, struct dev_described *described)
+                          struct pfs_dev_metadata *metadata, struct dev_gathered_spec *described)
 {
     const char *branch = db->branch.s;
-    int err = dev_cluster_find(p, branch, choices->bindir, &db->at.cluster);
+    int err = dev_cluster_find(p, branch, metadata->bindir, &db->at.cluster);
 
     if (err)
         return err;
     if (is_running(p, branch, &db->at.server) && !db->applies)
-        return dev_describe_applied(p, branch, choices, described);
-    err = dev_describe_branch(p, branch, choices, db->applies, described);
+        return dev_spec_last_applied(p, branch, metadata, described);
+    err = dev_spec_of_branch(p, branch, metadata, db->applies, described);
     if (!err)
         err = dev_server_conform(p, db, described);
-    return err ? err : remember_file(p, branch, described->text, choices);
+    return err ? err : remember_file(p, branch, described->text, metadata);
 }
 
 int dev_database_start(struct dev_project *p, struct dev_database *db)
@@ -272,20 +272,20 @@ int dev_database_start(struct dev_project *p, struct dev_database *db)
     const char *branch = db->branch.s;
     const bool is_pinned = db->pins || dev_server_is_pinned(p, branch);
     struct pfs_dev_record *record = dev_record_named(p, branch); /* a kept state has none */
-    struct dev_described described = {0};
-    struct pfs_dev_choices choices;
-    int err = dev_choices_require(p, branch, &choices);
+    struct dev_gathered_spec described = {0};
+    struct pfs_dev_metadata metadata;
+    int err = dev_metadata_require(p, branch, &metadata);
 
     db->first_name = pfs_path("%s", record && *record->first_name ? record->first_name : branch);
     db->at.server.pid = 0;
     dev_forget_environment();
     if (!err)
-        err = provide_server(p, db, &choices, &described);
+        err = provide_server(p, db, &metadata, &described);
     if (db->at.server.pid && record)
         record_server(p, db, is_pinned, &record->on_demand);
     if (!err)
-        err = log_in(p, db, &described.all, &choices);
-    dev_described_release(&described);
-    pfs_dev_choices_release(&choices);
+        err = log_in(p, db, &described.all, &metadata);
+    dev_gathered_spec_release(&described);
+    pfs_dev_metadata_release(&metadata);
     return err;
 }

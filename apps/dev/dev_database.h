@@ -3,15 +3,15 @@
 #define PFS_APPS_DEV_DEV_DATABASE_H
 
 #include "apps/dev/config/dev_apply.h"
-#include "apps/dev/config/dev_describe.h"
+#include "apps/dev/config/dev_spec_sources.h"
 #include "apps/dev/dev_branch.h"
 #include "pg/cluster/passwords.h"
 #include "pg/instance/branch_start.h"
 
 /* Read the choices of a branch that must have some. Release them in any case.
  * Errors: PFS_EINVAL they are missing or damaged. */
-int dev_choices_require(const struct dev_project *p, const char *branch,
-                        struct pfs_dev_choices *out) PFS_MUST_USE;
+int dev_metadata_require(const struct dev_project *p, const char *branch,
+                         struct pfs_dev_metadata *out) PFS_MUST_USE;
 
 /* A directory for sockets, with a short path. */
 const char *dev_socket_dir(void);
@@ -57,15 +57,15 @@ int dev_database_start(struct dev_project *p, struct dev_database *db) PFS_MUST_
 /* The names in a branch's URL, without starting its server. *database stays if none is known.
  * role may be NULL. */
 int dev_database_names(const struct dev_project *p, const char *branch,
-                       const struct pfs_dev_choices *choices, struct pfs_path *database,
+                       const struct pfs_dev_metadata *metadata, struct pfs_path *database,
                        struct pfs_path *role) PFS_MUST_USE;
 
-/* --- dev_conform.c ---------------------------------------------------------------------------- */
+/* --- dev_reconcile.c -------------------------------------------------------------------------- */
 
 /* Apply a description to the cluster in db->at, whose server may be running. The server is running
  * afterwards. */
 int dev_server_conform(struct dev_project *p, struct dev_database *db,
-                       const struct dev_described *described) PFS_MUST_USE;
+                       const struct dev_gathered_spec *described) PFS_MUST_USE;
 /* A server as apps/dev/config/dev_apply.h takes it. Ownership: borrows from *at. */
 struct pfs_dev_server dev_server_of(const struct pfs_pg_started *at);
 
@@ -73,8 +73,8 @@ struct pfs_dev_server dev_server_of(const struct pfs_pg_started *at);
 
 /* Ensure that the role can log in, and build the URL. A name that db lacks is taken from the
  * choices, or else guessed from the data. */
-int dev_login(const struct pfs_pg_started *at, const struct pfs_dev_choices *choices,
-              const struct pfs_dev_description *d, struct dev_database *db) PFS_MUST_USE;
+int dev_login(const struct pfs_pg_started *at, const struct pfs_dev_metadata *metadata,
+              const struct pfs_dev_spec *d, struct dev_database *db) PFS_MUST_USE;
 /* Let this user log in as a role by the server's socket, without a password. */
 int dev_login_by_socket(const struct pfs_pg_started *at, const char *role) PFS_MUST_USE;
 /* The URL for its database and role at HOST:PORT. */

@@ -4,7 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "apps/dev/config/dev_setup.h"
+#include "apps/dev/config/dev_post_import.h"
 #include "apps/dev/dev_database.h"
 #include "base/json_fields.h"
 #include "base/textfile.h"
@@ -140,21 +140,21 @@ struct pfs_path dev_url(const struct dev_database *db, const char *password, con
                     pfs_pg_url_part(password).s, address, pfs_pg_url_part(db->database.s).s);
 }
 
-int dev_login(const struct pfs_pg_started *at, const struct pfs_dev_choices *choices,
-              const struct pfs_dev_description *d, struct dev_database *db)
+int dev_login(const struct pfs_pg_started *at, const struct pfs_dev_metadata *metadata,
+              const struct pfs_dev_spec *d, struct dev_database *db)
 {
-    int err = choose(at, "postgres", largest_database, choices->database, &db->database);
+    int err = choose(at, "postgres", largest_database, metadata->database, &db->database);
 
     if (!err)
-        err = choose(at, db->database.s, pfs_dev_main_role_sql, choices->role, &db->role);
-    const struct pfs_dev_entry *role = pfs_dev_described(d, PFS_DEV_KEY_ROLE, db->role.s);
-    const struct pfs_dev_entry *password = pfs_dev_described(d, PFS_DEV_KEY_PASSWORD, db->role.s);
+        err = choose(at, db->database.s, pfs_dev_main_role_sql, metadata->role, &db->role);
+    const struct pfs_dev_entry *role = pfs_dev_spec_find(d, PFS_DEV_KEY_ROLE, db->role.s);
+    const struct pfs_dev_entry *password = pfs_dev_spec_find(d, PFS_DEV_KEY_PASSWORD, db->role.s);
 
     db->has_described_password = false;
     if (!err && password)
         err = use_described(at, password, db);
     else if (!err) /* a file's role has only the privileges that the file gives it */
-        err = use_generated(at, choices->secret, !role || role->is_option, db);
+        err = use_generated(at, metadata->secret, !role || role->is_option, db);
     if (!err && !*db->password.s) /* for `dev psql` */
         err = dev_login_by_socket(at, db->role.s);
     db->url = dev_url(db, db->password.s, pfs_path(DEV_HOST ":%u", at->server.port).s);

@@ -21,7 +21,7 @@
 #include "fs/client/mount_launch.h"
 #include "pg/cluster/run_tool.h"
 
-#define ROOM_BYTES (48 << 20) /* a start may need two segments of WAL, and their journal */
+#define MIN_FREE_BYTES (48 << 20) /* a start may need two segments of WAL, and their journal */
 
 /* Layers take about a quarter of the space of their journal, so it is flushed early. */
 #define MOUNT_OPTIONS "nosuid,nodev,flush_journal=64M"
@@ -283,7 +283,7 @@ bool dev_disk_is_full(const struct dev_project *p)
     struct statfs st;
 
     return statfs(p->mount.s, &st) == 0 && st.f_blocks > 0 &&
-           (uint64_t)st.f_bavail * (uint64_t)st.f_frsize < ROOM_BYTES;
+           (uint64_t)st.f_bavail * (uint64_t)st.f_frsize < MIN_FREE_BYTES;
 }
 
 int dev_project_close(struct dev_project *p, int err)

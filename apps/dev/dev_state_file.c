@@ -169,7 +169,7 @@ int pfs_dev_state_read(const char *dir, struct pfs_dev_state *out)
     const struct pfs_path path = pfs_path("%s/" PFS_DEV_STATE_FILE, dir);
     json_error_t why;
     bool exists;
-    int err = pfs_look_for(dir, PFS_DEV_STATE_FILE, &exists);
+    int err = pfs_check_exists(dir, PFS_DEV_STATE_FILE, &exists);
 
     *out = (struct pfs_dev_state){0};
     if (err || !exists)

@@ -57,10 +57,10 @@ static int convert(const struct upgrade *u, struct pfs_pg_cluster *c)
 
 /* The first start ends a recovery that the branch may be prepared for. The second shows that the
  * new version accepts the project's settings. */
-static int upgrade_work(const struct upgrade *u, struct pfs_dev_choices *choices)
+static int upgrade_work(const struct upgrade *u, struct pfs_dev_metadata *metadata)
 {
     const struct dev_project *p = u->project;
-    const char *old_bindir = u->old_bindir ? u->old_bindir : choices->bindir;
+    const char *old_bindir = u->old_bindir ? u->old_bindir : metadata->bindir;
     struct pfs_pg_started at = {0};
     int err = dev_cluster_find(p, WORK, old_bindir, &at.cluster);
     const bool was_unchanged = !err && pfs_pg_import_is_unchanged(&at.cluster);
@@ -79,10 +79,10 @@ static int upgrade_work(const struct upgrade *u, struct pfs_dev_choices *choices
         err = pfs_pg_import_mark_unchanged(&at.cluster);
     if (err)
         return err;
-    PFS_SET_TEXT(choices->bindir, u->programs.bindir);
-    if (*choices->options.bindir) /* or the next import would go back to the old version */
-        PFS_SET_TEXT(choices->options.bindir, u->programs.bindir);
-    return pfs_dev_choices_save(dev_root(p, WORK).s, choices);
+    PFS_SET_TEXT(metadata->bindir, u->programs.bindir);
+    if (*metadata->options.bindir) /* or the next import would go back to the old version */
+        PFS_SET_TEXT(metadata->options.bindir, u->programs.bindir);
+    return pfs_dev_metadata_save(dev_root(p, WORK).s, metadata);
 }
 
 /* --- one database ----------------------------------------------------------------------------- */
@@ -96,9 +96,9 @@ static int replace_by_upgrade(const struct upgrade *u, const char *branch, bool 
 {
     struct dev_project *p = u->project;
     const char *from = is_import ? pfs_dev_import_point(&p->catalog) : branch;
-    struct pfs_dev_choices choices;
+    struct pfs_dev_metadata metadata;
     struct pfs_path kept;
-    int err = dev_choices_require(p, branch, &choices);
+    int err = dev_metadata_require(p, branch, &metadata);
 
     if (!err) /* an upgrade that was killed has left it */
         err = dev_upgrade_remove_work(p);
@@ -107,12 +107,12 @@ static int replace_by_upgrade(const struct upgrade *u, const char *branch, bool 
     if (!err)
         err = dev_volume_create(p, WORK, from, pfs_wall_ns() + WORK_NS);
     if (!err)
-        err = upgrade_work(u, &choices);
+        err = upgrade_work(u, &metadata);
     if (!err)
         err = dev_branch_adopt(p, branch, WORK, &kept);
     if (!err && is_import) /* it has no work of the user to keep */
         err = dev_branch_remove(p, kept.s);
-    pfs_dev_choices_release(&choices);
+    pfs_dev_metadata_release(&metadata);
     const struct pfs_error why = pfs_err_save();
 
     pfs_cancel_forget_signal();

@@ -164,8 +164,8 @@ int pfs_follow_open(const char *dir, bool creates, struct pfs_follow *f)
         return pfs_fail(PFS_EPERM, "only root can do this: use sudo");
     if ((err = find_paths(dir, f)) || (err = open_state(f, creates)))
         return err;
-    if ((err = pfs_look_for(f->state.s, TAKEN_OVER, &f->has_taken_over)) ||
-        (err = pfs_look_for(f->state.s, settings_name(f), &has_settings)))
+    if ((err = pfs_check_exists(f->state.s, TAKEN_OVER, &f->has_taken_over)) ||
+        (err = pfs_check_exists(f->state.s, settings_name(f), &has_settings)))
         return err;
     err = has_settings ? load_settings(f) : 0;
     pfs_follow_seek_primary(f);
@@ -361,7 +361,7 @@ int pfs_follow_pause(const struct pfs_follow *f)
     int err = pfs_pg_server_end(agent_of(f), SIGTERM, STOP_S);
 
     if (!err && *f->data.s)
-        err = pfs_pg_server_look(f->data.s, &server);
+        err = pfs_pg_server_inspect(f->data.s, &server);
     return server.pid && strcmp(server.sockets, f->server_dir.s) == 0
                ? pfs_pg_server_end(server.pid, SIGQUIT, STOP_S)
                : err;

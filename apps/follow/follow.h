@@ -82,7 +82,7 @@ struct pfs_follow {
 };
 
 /* What the user asks for. Texts may be NULL. */
-struct pfs_follow_order {
+struct pfs_follow_options {
     const char *source, *restore_command, *mount_options;
     const char *excluded_schemas, *excluded_extensions;
     bool logical, unbounded, resync, event_trigger, auto_resync, no_auto_resync;
@@ -184,14 +184,14 @@ struct pfs_path pfs_follow_missing_standbys(const struct pfs_follow *f);
 /* --- follow_copy.c ---------------------------------------------------------------------------- */
 
 /* Copy the source, to which the import is connected, while no agent runs. */
-int pfs_follow_copy(struct pfs_follow *f, const struct pfs_follow_order *o,
+int pfs_follow_copy(struct pfs_follow *f, const struct pfs_follow_options *o,
                     const struct pfs_pg_import *im) PFS_MUST_USE;
 
 /* --- follow_setup.c --------------------------------------------------------------------------- */
 
 /* Merge the user's request into the settings, stop a running agent, and copy the source if there is
  * no copy yet or the request asks for a new one. A copy that fails leaves nothing on the source. */
-int pfs_follow_set_up(struct pfs_follow *f, const struct pfs_follow_order *order) PFS_MUST_USE;
+int pfs_follow_set_up(struct pfs_follow *f, const struct pfs_follow_options *order) PFS_MUST_USE;
 /* Stop following for good. force: even if the source can't be cleaned up. */
 int pfs_follow_end(struct pfs_follow *f, bool force) PFS_MUST_USE;
 /* Make a streaming follower the original, if it has all commits of its stopped source. */

@@ -28,11 +28,11 @@
 #include "pg/policy/import_source.h"
 #include "pg/policy/keep_warm.h"
 
-#define TURN_MS     1000
-#define HELD_S      5      /* without news, after which it asks whether a standby is missing */
-#define UNREAD_MS   60000  /* after which a slot that nothing limits is given up */
-#define HINDERED_MS 300000 /* after which giving way to the source is a problem */
-#define NO_ROOM_MS  60000  /* retry interval while the source's lock table is too full */
+#define TURN_MS       1000
+#define HELD_S        5      /* without news, after which it asks whether a standby is missing */
+#define UNREAD_MS     60000  /* after which a slot that nothing limits is given up */
+#define HINDERED_MS   300000 /* after which giving way to the source is a problem */
+#define LOCKS_FULL_MS 60000  /* retry interval while the source's lock table is too full */
 
 PFS_EMBED(pfs_source_position_sql, "apps/follow/source_position.sql");
 PFS_EMBED(pfs_standby_position_sql, "apps/follow/standby_position.sql");
@@ -58,8 +58,8 @@ struct agent {
     uint64_t watched_ms, asked_ms;
     struct pfs_path missing_standbys; /* for which the source holds back its changes */
 
-    struct pfs_error no_room; /* in the source's lock table */
-    uint64_t no_room_until_ms;
+    struct pfs_error locks_full; /* in the source's lock table */
+    uint64_t locks_full_until_ms;
 
     bool has_begun, is_streaming, is_copying, needs_user;
     bool has_ended;                 /* its server, which hasn't been ready since */
@@ -212,7 +212,7 @@ static void leave_source(struct agent *a)
 {
     pfs_subscriber_close(&a->subscriber);
     pfs_pg_sql_close(&a->source);
-    a->no_room_until_ms = 0; /* it may come back with a larger lock table */
+    a->locks_full_until_ms = 0; /* it may come back with a larger lock table */
 }
 
 /* It may be another machine than last time, with another C library. */
@@ -353,8 +353,8 @@ static int advance_subscriber(struct agent *a, struct pfs_follow_position *out)
 
     if (!a->source)
         return 0;
-    if (pfs_mono_ms() < a->no_room_until_ms)
-        return pfs_err_restore(PFS_ERANGE, &a->no_room);
+    if (pfs_mono_ms() < a->locks_full_until_ms)
+        return pfs_err_restore(PFS_ERANGE, &a->locks_full);
     if (!a->subscriber) {
         if (pfs_follow_allow_failover(a->f, &a->server.cluster, a->source))
             pfs_log_warn("follow", "the slot won't survive a failover: %s", pfs_err_message());
@@ -370,8 +370,8 @@ static int advance_subscriber(struct agent *a, struct pfs_follow_position *out)
     if (out->lsn)
         a->read_ms = pfs_mono_ms();
     if (err == PFS_ERANGE) {
-        a->no_room = pfs_err_save();
-        a->no_room_until_ms = pfs_mono_ms() + NO_ROOM_MS;
+        a->locks_full = pfs_err_save();
+        a->locks_full_until_ms = pfs_mono_ms() + LOCKS_FULL_MS;
     }
     if (err == PFS_EAGAIN && pfs_mono_ms() > a->read_ms + HINDERED_MS)
         err = PFS_EIO;
@@ -467,7 +467,7 @@ static int turn(struct agent *a)
 static int heal(struct agent *a)
 {
     struct pfs_follow_settings *settings = &a->f->settings;
-    const struct pfs_follow_order order = {
+    const struct pfs_follow_options order = {
         .resync = true, .is_automatic = true, .fork = a->stall.fork};
     const uint64_t due_ns = settings->resync_ns + settings->resync_delay_ns;
     int err;

@@ -15,7 +15,7 @@
 #include "fs/volume/catalog/catalog.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
-#include "pg/copy/temp_life.h"
+#include "pg/copy/temp_lifecycle.h"
 #include "pg/logical/subscriber.h"
 #include "pg/policy/follower_gaps.h"
 #include "pg/policy/import_source.h"
@@ -77,7 +77,7 @@ static void watch_start(void *ctx)
 
     if (!start->is_waiting)
         return;
-    pfs_slot_wait_look(&start->wait);
+    pfs_slot_wait_poll(&start->wait);
     report_wait(start);
 }
 
@@ -213,7 +213,7 @@ static int go_back(const struct pfs_follow *f, const struct pfs_pg_import *im, p
 
 /* --- all kinds -------------------------------------------------------------------------------- */
 
-static int replace_cluster(struct pfs_follow *f, const struct pfs_follow_order *o,
+static int replace_cluster(struct pfs_follow *f, const struct pfs_follow_options *o,
                            struct pfs_pg_import im)
 {
     struct pfs_follow_mark mark = {f->branch_id, f->kind == PFS_FOLLOW_LOGICAL, .as_of_ns = 1};
@@ -240,7 +240,7 @@ static int replace_cluster(struct pfs_follow *f, const struct pfs_follow_order *
     return take_backup(f, &im, im.replaces && !o->source);
 }
 
-int pfs_follow_copy(struct pfs_follow *f, const struct pfs_follow_order *o,
+int pfs_follow_copy(struct pfs_follow *f, const struct pfs_follow_options *o,
                     const struct pfs_pg_import *im)
 {
     struct pfs_follow_mark old;

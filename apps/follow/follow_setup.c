@@ -51,7 +51,7 @@ static void set_path_if_given(char setting[PATH_MAX], const char *path)
         pfs_set_text(setting, PATH_MAX, pfs_absolute(path).s);
 }
 
-static int take_options(struct pfs_follow *f, const struct pfs_follow_order *o)
+static int take_options(struct pfs_follow *f, const struct pfs_follow_options *o)
 {
     if (f->kind != PFS_FOLLOW_LOGICAL &&
         (o->event_trigger || o->excluded_schemas || o->excluded_extensions))
@@ -91,7 +91,7 @@ static int take_options(struct pfs_follow *f, const struct pfs_follow_order *o)
     return pfs_pg_settings_append(&f->settings.set, &o->pg.settings);
 }
 
-static int take_order(struct pfs_follow *f, const struct pfs_follow_order *o)
+static int take_order(struct pfs_follow *f, const struct pfs_follow_options *o)
 {
     const bool is_archive = o->source && (stanza_of(o->source) || access(o->source, F_OK) == 0 ||
                                           !strpbrk(o->source, "=:"));
@@ -183,7 +183,7 @@ static bool take_newer_programs(const struct pfs_follow *f, struct pfs_pg_import
 }
 
 /* After an upgrade of the source, the programs that were chosen for it earlier no longer fit. */
-static int connect_import(struct pfs_follow *f, const struct pfs_follow_order *o,
+static int connect_import(struct pfs_follow *f, const struct pfs_follow_options *o,
                           const char *conninfo, struct pfs_pg_import *im)
 {
     const int err = pfs_pg_import_connect(im, conninfo, pfs_follow_bindir(f));
@@ -199,18 +199,19 @@ static int connect_import(struct pfs_follow *f, const struct pfs_follow_order *o
 }
 
 /* A copy that the user asks for is refused before it has replaced anything. */
-static int check_lock_room(const struct pfs_follow *f, const struct pfs_follow_order *o,
-                           const struct pfs_pg_import *im)
+static int check_lock_capacity(const struct pfs_follow *f, const struct pfs_follow_options *o,
+                               const struct pfs_pg_import *im)
 {
     const struct pfs_logical_scope scope = pfs_follow_scope(f, &im->from);
     const bool copies = !f->settings.copied || (o->resync && !o->is_automatic);
 
-    return f->kind == PFS_FOLLOW_LOGICAL && copies ? pfs_logical_check_lock_room(&scope, im->conn)
-                                                   : 0;
+    return f->kind == PFS_FOLLOW_LOGICAL && copies
+               ? pfs_logical_check_lock_capacity(&scope, im->conn)
+               : 0;
 }
 
 /* The password moves into its file only after the checks: an agent may be using that file. */
-static int find_server(struct pfs_follow *f, const struct pfs_follow_order *o, const char *source,
+static int find_server(struct pfs_follow *f, const struct pfs_follow_options *o, const char *source,
                        struct pfs_pg_import *im)
 {
     struct pfs_path conninfo = {"connect_timeout=10 tcp_user_timeout=30000"};
@@ -227,7 +228,7 @@ static int find_server(struct pfs_follow *f, const struct pfs_follow_order *o, c
     if (!err)
         err = pfs_follow_check(f, im);
     if (!err)
-        err = check_lock_room(f, o, im);
+        err = check_lock_capacity(f, o, im);
     if (err || (err = pfs_pg_conninfo_of(im->conn, f->server_dir.s, &conninfo)))
         return err;
     PFS_SET_TEXT(f->settings.source, conninfo.s);
@@ -254,7 +255,8 @@ static int check_libraries(const struct pfs_follow *f, const struct pfs_pg_setti
 }
 
 /* Programs of another major version need a new cluster, as if the user had named a source. */
-static int check_version(const struct pfs_follow *f, const char *source, struct pfs_follow_order *o)
+static int check_version(const struct pfs_follow *f, const char *source,
+                         struct pfs_follow_options *o)
 {
     struct pfs_pg_cluster c;
 
@@ -271,12 +273,12 @@ static int check_version(const struct pfs_follow *f, const char *source, struct 
     return 0;
 }
 
-static int set_up(struct pfs_follow *f, const struct pfs_follow_order *o, struct pfs_pg_import *im,
-                  bool *has_begun)
+static int set_up(struct pfs_follow *f, const struct pfs_follow_options *o,
+                  struct pfs_pg_import *im, bool *has_begun)
 {
     const struct pfs_path source = pfs_path("%s", o->source ? o->source : f->settings.source);
     const struct pfs_path system = pfs_path("%s", f->settings.system);
-    struct pfs_follow_order order = *o;
+    struct pfs_follow_options order = *o;
     const bool copies = o->resync || !f->settings.copied;
     struct pfs_pg_cluster c;
     uint64_t warm_bytes = 0;
@@ -342,7 +344,7 @@ static void abandon_copy(struct pfs_follow *f, bool has_begun)
         pfs_notice("warning: %s stays mounted", f->dir.s);
 }
 
-int pfs_follow_set_up(struct pfs_follow *f, const struct pfs_follow_order *order)
+int pfs_follow_set_up(struct pfs_follow *f, const struct pfs_follow_options *order)
 {
     struct pfs_pg_import im = {.private_dir = f->server_dir.s};
     bool has_begun = false;

@@ -5,7 +5,7 @@
 #include "base/human_text.h"
 #include "base/notice.h"
 
-#define LOOK_MS 1500 /* most slots need less, and then no second session is opened */
+#define POLL_MS 1500 /* most slots need less, and then no second session is opened */
 
 PFS_EMBED(pfs_oldest_transaction_sql, "apps/follow/oldest_transaction.sql");
 
@@ -33,14 +33,14 @@ static void describe(struct pfs_slot_wait *w)
     w->told = w->oldest;
 }
 
-void pfs_slot_wait_look(struct pfs_slot_wait *w)
+void pfs_slot_wait_poll(struct pfs_slot_wait *w)
 {
     const struct pfs_error why = pfs_err_save();
-    const bool is_first = !w->look_ms;
+    const bool is_first = !w->poll_ms;
 
-    if (pfs_mono_ms() < w->look_ms)
+    if (pfs_mono_ms() < w->poll_ms)
         return;
-    w->look_ms = pfs_mono_ms() + LOOK_MS;
+    w->poll_ms = pfs_mono_ms() + POLL_MS;
     w->text.s[0] = '\0';
     if (is_first)
         return;

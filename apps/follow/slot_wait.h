@@ -10,14 +10,14 @@
 struct pfs_slot_wait {
     const struct pfs_logical_scope *scope;
     struct pfs_pg_session *sql;
-    uint64_t look_ms;      /* monotonic: time of the next poll */
+    uint64_t poll_ms;      /* monotonic: time of the next poll */
     uint64_t oldest, told; /* the oldest transaction at the last poll, and in the last notice */
     struct pfs_path text;  /* the blocking transaction, and how to end it; or "" */
 };
 
 /* Call this about once a second during the wait. It gives a notice for each transaction that takes
  * seconds, and keeps this thread's error message. */
-void pfs_slot_wait_look(struct pfs_slot_wait *w);
+void pfs_slot_wait_poll(struct pfs_slot_wait *w);
 /* Call this when the wait is over. */
 void pfs_slot_wait_end(struct pfs_slot_wait *w);
 

@@ -48,7 +48,7 @@ struct comparison {
 
 static void watch_slot(void *wait)
 {
-    pfs_slot_wait_look(wait);
+    pfs_slot_wait_poll(wait);
     pfs_pg_sides_renew(NULL);
 }
 

@@ -49,14 +49,14 @@ static bool is_good(const char *state_dir, const char *const *hosts)
 int pfs_gateway_cert_ensure(const char *state_dir, const char *const *hosts)
 {
     const struct pfs_path dir = pfs_path("%s/tls", state_dir);
-    const struct pfs_cert_order order = {
+    const struct pfs_cert_request order = {
         .name = "gateway", .hosts = hosts, .end = time(NULL) + LIFE_DAYS * DAY_S, .replace = true};
     bool has_ca;
     int err;
 
     if (is_good(state_dir, hosts))
         return 0;
-    if ((err = pfs_look_for(state_dir, PFS_GATEWAY_CA, &has_ca)) ||
+    if ((err = pfs_check_exists(state_dir, PFS_GATEWAY_CA, &has_ca)) ||
         (!has_ca && (err = pfs_cert_make_ca(dir.s, 0, true))))
         return err;
     if (chmod(dir.s, 0755) != 0) /* for ca.pem; the keys have mode 0600 */

@@ -25,7 +25,7 @@
 #include "fs/serve/served_volume.h"
 
 #define MOUNT_NS (60 * PFS_NS_PER_S) /* for a mount's process to start, or to end */
-#define LOOK_NS  (10 * PFS_NS_PER_S)
+#define POLL_NS  (10 * PFS_NS_PER_S)
 
 struct pfs_gateway_mount {
     struct pfs_gateway_mounts *all;
@@ -303,7 +303,7 @@ static void *watch(void *arg)
 
         if (!m) {
             (void)pfs_cond_wait_until(&all->changed, &all->mu,
-                                      pfs_mono_ns() + pfs_min64(c->idle_ns / 2, LOOK_NS));
+                                      pfs_mono_ns() + pfs_min64(c->idle_ns / 2, POLL_NS));
             continue;
         }
         m->users++;

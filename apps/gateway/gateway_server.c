@@ -104,7 +104,7 @@ static int make_first_token(struct pfs_gateway_server *s)
                           .rights = PFS_TOKEN_ALL};
     char text[PFS_TOKEN_TEXT_LEN + 1];
     bool has_run;
-    int err = pfs_look_for(s->state_dir.s, PFS_GATEWAY_ADDRESS, &has_run);
+    int err = pfs_check_exists(s->state_dir.s, PFS_GATEWAY_ADDRESS, &has_run);
 
     if (err || has_run || (err = pfs_token_generate(&t, text)) ||
         (err = pfs_tokens_add(s->state_dir.s, &t)))

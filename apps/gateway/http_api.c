@@ -260,7 +260,7 @@ static int run_once(struct exchange *x, const char *key, const struct pfs_buf *b
     json_decref(what);
     x->is_replay = err == 1;
     if (x->is_replay)
-        return pfs_api_judge(&x->answer);
+        return pfs_api_take_error(&x->answer);
     if (err)
         return refuse(x, err == PFS_ECHANGED ? 422 : err == PFS_EAGAIN ? 429 : 0, err);
     err = run(x);
@@ -341,7 +341,7 @@ static struct pfs_path logged_fields(const json_t *request)
 /* Errors appear by their codes: their messages may quote a script or a row. */
 static void log_call(const struct exchange *x, int err)
 {
-    const bool only_looks =
+    const bool is_read_only =
         !err && x->op && x->op->token.right & (PFS_TOKEN_LIST | PFS_TOKEN_VALID);
     const char *volume = *x->call.volume.name ? x->call.volume.name : x->route.volume;
     char peer[96];
@@ -351,7 +351,7 @@ static void log_call(const struct exchange *x, int err)
     if (!*x->token.name)
         pfs_log_warn("gateway", "no valid token from %s: %u", peer, x->status);
     else
-        pfs_log(only_looks ? PFS_LOG_DEBUG : PFS_LOG_INFO, "gateway",
+        pfs_log(is_read_only ? PFS_LOG_DEBUG : PFS_LOG_INFO, "gateway",
                 "token %s from %s: %s on '%.63s'%s: %u %s%s", x->token.name, peer,
                 x->op ? x->op->name : "a call", volume, logged_fields(x->request).s, x->status,
                 err ? pfs_err_name(err) : "done", x->is_replay ? ", as before" : "");

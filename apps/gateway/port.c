@@ -24,7 +24,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "apps/gateway/port_guests.h"
+#include "apps/gateway/port_prelogin.h"
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/log.h"

@@ -3,8 +3,8 @@
  * name with a dot, the server gets only the part after the first dot.
  * Clients need TLS, unless they come from this machine. One thread serves all connections.
  *
- * A connection is a guest until its server has accepted the password. port_guests.h has the limits
- * on guests. */
+ * A connection is a guest until its server has accepted the password. port_prelogin.h has the
+ * limits on guests. */
 #ifndef PFS_APPS_GATEWAY_PORT_H
 #define PFS_APPS_GATEWAY_PORT_H
 

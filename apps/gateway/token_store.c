@@ -183,7 +183,7 @@ struct adding {
 };
 
 /* Expired tokens stay for a month, so that their holders are told why they are refused. */
-static int make_room(void *ctx, struct pfs_token *other)
+static int expire_or_count(void *ctx, struct pfs_token *other)
 {
     struct adding *a = ctx;
     const bool same_name = strcmp(other->name, a->name) == 0;
@@ -215,7 +215,7 @@ int pfs_tokens_add(const char *state_dir, const struct pfs_token *token)
     if (err)
         return err;
     if (!(err = check_maker(a.io, token)))
-        err = each(a.io, make_room, &a);
+        err = each(a.io, expire_or_count, &a);
     if (!err && a.n >= PFS_TOKENS_MAX)
         err = pfs_fail(PFS_ENOSPC, "there are %u tokens, the maximum: revoke some", a.n);
     if (!err && !(err = a.io->ops->mkdir(a.io, token->id)) && !(err = write_token(a.io, token)))

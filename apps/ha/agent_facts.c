@@ -56,7 +56,7 @@ static unsigned standbys_ahead(struct pfs_agent *a)
     const uint32_t rank =
         a->f.server == PFS_SERVER_STANDBY && !pfs_agent_is_delayed(a) ? a->f.own : UINT32_MAX;
     const struct pfs_catalog *c = &a->ha->catalog;
-    struct pfs_writer_news news;
+    struct pfs_writer_liveness news;
     unsigned n = 0;
 
     for (unsigned i = 0; i < c->n_branches && c->branches[i].id < rank; i++)
@@ -76,16 +76,16 @@ static uint64_t grace_ms(struct pfs_agent *a)
 }
 
 /* The name moves only after its branch was fenced, so the pageserver isn't needed until then. */
-int pfs_agent_look_at_writer(struct pfs_agent *a)
+int pfs_agent_poll_writer(struct pfs_agent *a)
 {
-    const struct pfs_writer_news before = a->writer;
+    const struct pfs_writer_liveness before = a->writer;
     const uint32_t was_named = a->f.named;
     uint64_t asked_ms = pfs_ha_watch_writer(&a->watch, a->f.named, &a->writer);
 
     if (a->writer.state == PFS_WRITER_UNKNOWN) {
         a->writer.term = before.term;
     } else if (a->writer.state != PFS_WRITER_HEARD || a->writer.term != before.term) {
-        if (pfs_ha_look(a->ha, &a->f.named))
+        if (pfs_ha_refresh(a->ha, &a->f.named))
             return PFS_EAGAIN;
         asked_ms = pfs_ha_watch_writer(&a->watch, a->f.named, &a->writer);
     }
@@ -115,7 +115,7 @@ static void probe_postmaster(struct pfs_agent *a)
 {
     a->probed_ms = pfs_mono_ms();
     pfs_pg_sql_cancel(a->conn);
-    pfs_pg_server_look(a->ha->cluster.data, &a->server);
+    pfs_pg_server_inspect(a->ha->cluster.data, &a->server);
     if (!a->server.ready)
         pfs_pg_sql_close(&a->conn);
 }
@@ -168,7 +168,7 @@ static enum pfs_server_role ask_server(struct pfs_agent *a)
     if (a->conn && pfs_mono_ms() > a->probed_ms + a->ha->timeout_ms)
         probe_postmaster(a);
     if (!a->conn) {
-        pfs_pg_server_look(a->ha->cluster.data, &a->server);
+        pfs_pg_server_inspect(a->ha->cluster.data, &a->server);
         if (!a->server.ready)
             return PFS_SERVER_STARTING;
     }
@@ -195,7 +195,7 @@ static enum pfs_server_role ask_server(struct pfs_agent *a)
     return *state ? PFS_SERVER_STANDBY : PFS_SERVER_PRIMARY;
 }
 
-void pfs_agent_look_at_host(struct pfs_agent *a)
+void pfs_agent_poll_host(struct pfs_agent *a)
 {
     a->f.own = a->ha->own.branch;
     a->streams = a->holds_back = false;

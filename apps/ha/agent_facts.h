@@ -16,9 +16,9 @@ struct pfs_agent {
     struct pfs_failover_facts f;
     struct pfs_ha_renewal renewal;
 
-    struct pfs_writer_news writer; /* of the named branch */
-    uint64_t missed_ms;            /* since when the writer has been missing; 0: it isn't */
-    uint64_t yield_ms;             /* until this time, leave any takeover to other hosts */
+    struct pfs_writer_liveness writer; /* of the named branch */
+    uint64_t missed_ms;                /* since when the writer has been missing; 0: it isn't */
+    uint64_t yield_ms;                 /* until this time, leave any takeover to other hosts */
     /* When our own mount was stopped. Older reports may still show it as the writer. */
     uint64_t dropped_ms;
     uint64_t retry_ms, pause_ms; /* when a standby may be tried again; the last pause */
@@ -57,9 +57,9 @@ void pfs_agent_check_configuration(struct pfs_agent *a);
 bool pfs_agent_is_delayed(const struct pfs_agent *a);
 /* Find out whether the named branch has a writer, or is vacant. Errors: PFS_EAGAIN the
  * pageserver can't tell which branch has the name. */
-int pfs_agent_look_at_writer(struct pfs_agent *a);
+int pfs_agent_poll_writer(struct pfs_agent *a);
 /* Find out what this host's mount and server are doing. */
-void pfs_agent_look_at_host(struct pfs_agent *a);
+void pfs_agent_poll_host(struct pfs_agent *a);
 /* The role that the facts give this host. */
 enum pfs_ha_role pfs_agent_role_now(const struct pfs_agent *a);
 /* Show the facts to `pagefs ha status` and to health checks. */

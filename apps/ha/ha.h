@@ -34,7 +34,7 @@ void pfs_ha_release(struct pfs_ha *ha);
 /* How long the safekeepers get for their reports. */
 struct pfs_report_wait pfs_ha_report_wait(const struct pfs_ha *ha);
 /* Get the current catalog, and the id of the branch. Waits while no pageserver answers. */
-int pfs_ha_look(struct pfs_ha *ha, uint32_t *named) PFS_MUST_USE;
+int pfs_ha_refresh(struct pfs_ha *ha, uint32_t *named) PFS_MUST_USE;
 /* Mount the branch itself, or a new replica of it. After an error nothing is mounted. */
 int pfs_ha_take(struct pfs_ha *ha) PFS_MUST_USE;
 int pfs_ha_copy(struct pfs_ha *ha) PFS_MUST_USE;
@@ -44,7 +44,7 @@ int pfs_ha_renew(struct pfs_ha *ha) PFS_MUST_USE;
 /* The names of this host's replica, unless it is delayed, and of its branch for renewals. */
 struct pfs_path pfs_ha_standby_name(const struct pfs_ha *ha);
 struct pfs_path pfs_ha_renewal_name(const struct pfs_ha *ha);
-/* The replica with this host's name, as of the last pfs_ha_look(); or NULL. */
+/* The replica with this host's name, as of the last pfs_ha_refresh(); or NULL. */
 const struct pfs_branch_ref *pfs_ha_replica(const struct pfs_ha *ha);
 /* Delete this host's replica and its branch for renewals. keep: only rename the replica. */
 int pfs_ha_discard(struct pfs_ha *ha, bool keep) PFS_MUST_USE;

@@ -115,14 +115,14 @@ static int start(struct pfs_agent *a)
 }
 
 /* After this host has become a branch's writer, or has changed its seal. */
-static int look_at_seal(struct pfs_agent *a)
+static int read_seal(struct pfs_agent *a)
 {
     struct pfs_path seal;
     int err = pfs_pg_mark_read(&a->ha->cluster, PFS_PG_MARK_SEAL, &seal);
 
     a->f.sealed = *seal.s;
     if (!err)
-        err = pfs_ha_look(a->ha, &a->f.named);
+        err = pfs_ha_refresh(a->ha, &a->f.named);
     a->f.lost = err != 0;
     return err;
 }
@@ -131,7 +131,7 @@ static int take(struct pfs_agent *a)
 {
     pfs_log_info("ha", "taking over branch %s, without a standby", a->ha->branch);
     if (pfs_ha_take(a->ha) == 0)
-        return look_at_seal(a);
+        return read_seal(a);
     a->yield_ms = pfs_mono_ms() + a->pause_ms;
     return PFS_EIO;
 }
@@ -140,9 +140,9 @@ static int take(struct pfs_agent *a)
 static int check_name_is_ours(struct pfs_agent *a)
 {
     const struct pfs_branch_ref *ref;
-    struct pfs_writer_news news;
+    struct pfs_writer_liveness news;
     uint32_t named;
-    const int err = pfs_ha_look(a->ha, &named);
+    const int err = pfs_ha_refresh(a->ha, &named);
 
     if (err || !(ref = pfs_ha_replica(a->ha)) || ref->id == a->copied)
         return err;
@@ -310,7 +310,7 @@ static int promote(struct pfs_agent *a)
 
     if (a->server.pid != a->child.pid) /* it can't take signals yet */
         return 0;
-    if ((err = pfs_look_for(c->data, PFS_PG_MARK_REPLICA, &is_marked)) ||
+    if ((err = pfs_check_exists(c->data, PFS_PG_MARK_REPLICA, &is_marked)) ||
         (err = pfs_pg_slots_are_staged(c, &has_slots)))
         return err;
     if (has_slots)
@@ -375,7 +375,7 @@ static int act(struct pfs_agent *a, enum pfs_failover_action action)
         return pfs_agent_is_delayed(a) ? take_instead(a, "it is delayed") : succeed(a);
     case PFS_FAILOVER_RESUME:
         return pfs_pg_succession_resume(a->ha->own.volume.s, &a->ha->cluster) ? PFS_EIO
-                                                                              : look_at_seal(a);
+                                                                              : read_seal(a);
     case PFS_FAILOVER_PROMOTE:
         return promote(a);
     default:
@@ -396,7 +396,7 @@ static void begin_maintenance(struct pfs_agent *a)
 
 /* Mount the branch that has the name now. A second mount writes it meanwhile, or another host would
  * find it vacant. */
-static int move_to_heir(struct pfs_agent *a)
+static int move_to_successor(struct pfs_agent *a)
 {
     const struct pfs_ha *ha = a->ha;
     const struct pfs_pg_succession s = {.volume = ha->own.volume.s,
@@ -421,19 +421,19 @@ static int move_to_heir(struct pfs_agent *a)
 static int end_maintenance(struct pfs_agent *a)
 {
     const struct pfs_path writer = pfs_path("%s", a->writer.host);
-    struct pfs_writer_news news;
-    int err = pfs_ha_look(a->ha, &a->f.named);
+    struct pfs_writer_liveness news;
+    int err = pfs_ha_refresh(a->ha, &a->f.named);
 
     a->in_maintenance = false;
     a->f.lost = err != 0;
     if (err)
         return err;
     if (a->f.named == a->f.own)
-        return look_at_seal(a);
+        return read_seal(a);
     pfs_ha_watch_writer(&a->watch, a->f.named, &news);
     if (news.state == PFS_WRITER_HEARD && strcmp(news.host, writer.s) != 0)
         return 0;
-    return move_to_heir(a);
+    return move_to_successor(a);
 }
 
 /* Returns whether a command has the branch to itself, so that the agent must do nothing. */
@@ -477,8 +477,8 @@ static void turn(struct pfs_agent *a)
     }
     if (atomic_exchange(&a->watch.step_down, false) && pfs_agent_role_now(a) == PFS_HA_PRIMARY)
         step_down(a);
-    pfs_agent_look_at_host(a);
-    err = a->f.lost ? 0 : pfs_agent_look_at_writer(a);
+    pfs_agent_poll_host(a);
+    err = a->f.lost ? 0 : pfs_agent_poll_writer(a);
     a->f.replica &= a->f.own != a->f.named;
     pfs_agent_publish(a);
     grant_access(a);
@@ -488,7 +488,7 @@ static void turn(struct pfs_agent *a)
         drop(a, false);
     /* All safekeepers that we know may have been replaced. With a server, don't wait for that. */
     if (!err && !a->f.own && a->writer.state == PFS_WRITER_UNKNOWN)
-        err = pfs_ha_look(a->ha, &(uint32_t){0});
+        err = pfs_ha_refresh(a->ha, &(uint32_t){0});
     if (!err) {
         action = pfs_failover_choose(&a->f);
         takes_over = action == PFS_FAILOVER_TAKE || action == PFS_FAILOVER_SUCCEED ||
@@ -512,13 +512,13 @@ static int run(struct pfs_agent *a)
     pfs_ha_watch_signals();
     pfs_pg_succession_clean(a->ha->dir.s);
     if ((err = pfs_compute_clear(a->ha->dir.s)) || (err = pfs_ha_connect(a->ha)) ||
-        (err = pfs_ha_look(a->ha, &a->f.named)) || (err = pfs_ha_watch_start(&a->watch, a->ha)))
+        (err = pfs_ha_refresh(a->ha, &a->f.named)) || (err = pfs_ha_watch_start(&a->watch, a->ha)))
         return err;
     pfs_cancel_by(&a->watch.stop);
     while (!a->watch.stop)
         turn(a);
     pfs_cancel_by(NULL);
-    pfs_agent_look_at_host(a);
+    pfs_agent_poll_host(a);
     step_down(a);
     pfs_ha_renewal_release(&a->renewal);
     pfs_served_volume_stop_in(a->ha->pageservers, (unsigned)a->ha->timeout_ms);

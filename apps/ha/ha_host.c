@@ -61,7 +61,7 @@ struct pfs_report_wait pfs_ha_report_wait(const struct pfs_ha *ha)
                                     .minority_ms = pfs_min64(ha->timeout_ms / 10, 1000)};
 }
 
-int pfs_ha_look(struct pfs_ha *ha, uint32_t *named)
+int pfs_ha_refresh(struct pfs_ha *ha, uint32_t *named)
 {
     const struct pfs_branch_ref *ref;
     int err = pfs_served_volume_ask(ha->pageservers, &ha->catalog, NULL, NULL);
@@ -84,7 +84,7 @@ static int change(struct pfs_ha *ha, json_t *request)
     json_t *answer = err ? NULL : json_loads(said, 0, NULL);
 
     if (!err)
-        err = pfs_api_judge(&answer);
+        err = pfs_api_take_error(&answer);
     json_decref(answer);
     json_decref(request);
     free(text);
@@ -181,7 +181,7 @@ static int discard(struct pfs_ha *ha, const struct pfs_branch_ref *ref, bool kee
 int pfs_ha_discard(struct pfs_ha *ha, bool keep)
 {
     uint32_t named;
-    int err = pfs_ha_look(ha, &named);
+    int err = pfs_ha_refresh(ha, &named);
 
     if (!err)
         err = discard(ha, pfs_ha_replica(ha), keep);
@@ -276,7 +276,7 @@ static int inherit_configuration(struct pfs_ha *ha, const char *branch)
     const struct pfs_pg_primary where = {ha->own.volume.s, mount.s, branch, pgdata, NULL};
     struct pfs_pg_cluster old = ha->cluster;
     struct pfs_pg_primary_state state;
-    int err = pfs_pg_primary_look(&where, &state);
+    int err = pfs_pg_primary_inspect(&where, &state);
 
     if (err)
         return err;

@@ -9,25 +9,25 @@
 #include <unistd.h>
 
 #include "apps/ha/ha.h"
-#include "apps/ha/writer_news.h"
+#include "apps/ha/writer_liveness.h"
 #include "base/clock.h"
 #include "base/detach.h"
 #include "fs/client/locate.h"
 #include "pg/replica/pg_replica.h"
 #include "pg/replica/succession.h"
 
-#define LOOK_MS 200
+#define POLL_MS 200
 #define LOG     "/var/log/pagefs.log"
 
 /* --- mount ------------------------------------------------------------------------------------ */
 
-static int ask_about_writer(struct pfs_ha *ha, struct pfs_writer_news *out)
+static int ask_about_writer(struct pfs_ha *ha, struct pfs_writer_liveness *out)
 {
     const uint8_t *uuid = pfs_served_volume_uuid(ha->pageservers);
     const struct pfs_report_wait wait = pfs_ha_report_wait(ha);
     struct pfs_reports reports;
     uint32_t named;
-    int err = pfs_ha_look(ha, &named);
+    int err = pfs_ha_refresh(ha, &named);
 
     if (err || (err = pfs_reports_await(&ha->catalog.safekeepers, ha->tls, uuid, &wait, &reports)))
         return err;
@@ -39,14 +39,14 @@ static int ask_about_writer(struct pfs_ha *ha, struct pfs_writer_news *out)
 }
 
 /* A writer may just be connecting again. */
-static int wait_for_writer(struct pfs_ha *ha, struct pfs_writer_news *out)
+static int wait_for_writer(struct pfs_ha *ha, struct pfs_writer_liveness *out)
 {
     const uint64_t until_ms = pfs_mono_ms() + ha->timeout_ms;
     int err;
 
     while ((err = ask_about_writer(ha, out)) == 0 && out->state != PFS_WRITER_HEARD &&
            pfs_mono_ms() < until_ms)
-        (void)poll(NULL, 0, LOOK_MS);
+        (void)poll(NULL, 0, POLL_MS);
     return err;
 }
 
@@ -60,7 +60,7 @@ static int check_named(struct pfs_ha *ha)
     if (!err && *seal.s)
         err = pfs_pg_succession_resume(ha->own.volume.s, &ha->cluster);
     if (!err)
-        err = pfs_ha_look(ha, &named);
+        err = pfs_ha_refresh(ha, &named);
     if (!err && named != ha->own.branch)
         err = pfs_fail(PFS_EAGAIN, "a fail-over was under way: try again");
     return err;
@@ -68,7 +68,7 @@ static int check_named(struct pfs_ha *ha)
 
 static int mount_one(struct pfs_ha *ha)
 {
-    struct pfs_writer_news writer;
+    struct pfs_writer_liveness writer;
     int err = pfs_ha_connect(ha);
 
     if (err || (err = wait_for_writer(ha, &writer)))
@@ -97,7 +97,7 @@ static void keep_mounted(struct pfs_ha *ha, int fd)
     close(fd);
     (void)!chdir("/");
     while (!err && !pfs_compute_is_lost(&ha->own))
-        (void)poll(NULL, 0, LOOK_MS);
+        (void)poll(NULL, 0, POLL_MS);
     pfs_compute_end(&ha->own, SIGTERM);
     _exit(0);
 }
@@ -145,7 +145,7 @@ static int claim(struct pfs_ha *ha, const char *volume, const char *url)
         err = pfs_pg_succession_run(&s);
     if (!s.unfit)
         return err ? err : pfs_pg_mark_write(&ha->cluster, PFS_PG_MARK_REPLICA, NULL);
-    pfs_pg_server_look(ha->cluster.data, &server);
+    pfs_pg_server_inspect(ha->cluster.data, &server);
     pfs_pg_server_shut_down(server.pid, SIGQUIT);
     (void)umount2(ha->dir.s, MNT_DETACH);
     return pfs_context(

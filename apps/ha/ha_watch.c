@@ -9,7 +9,7 @@
 #include "base/process.h"
 #include "base/thread.h"
 
-#define LOOK_NS (200 * 1000 * 1000)
+#define POLL_NS (200 * 1000 * 1000)
 #define STEP_MS 1000 /* if this process was paused for longer, that time doesn't count */
 /* In timeouts: how long the mount may be unheard, and one turn of the agent may take. */
 #define UNHEARD_MAX 2
@@ -73,12 +73,12 @@ static void keep_lease(struct pfs_ha_watch *w)
 }
 
 /* Take a signal, waiting so long for it, and do what is due. Returns whether to go on. */
-static bool look(struct pfs_ha_watch *w, long wait_ns)
+static bool poll_once(struct pfs_ha_watch *w, long wait_ns)
 {
     const int signal = sigtimedwait(&taken, NULL, &(struct timespec){.tv_nsec = wait_ns});
-    const uint64_t now_ms = pfs_mono_ms(), ms = pfs_min64(now_ms - w->looked_ms, STEP_MS);
+    const uint64_t now_ms = pfs_mono_ms(), ms = pfs_min64(now_ms - w->polled_ms, STEP_MS);
 
-    w->looked_ms = now_ms;
+    w->polled_ms = now_ms;
     if (signal == PFS_HA_STEP_DOWN)
         w->step_down = true;
     else if (signal == PFS_HA_STEP_UP)
@@ -96,9 +96,9 @@ static bool look(struct pfs_ha_watch *w, long wait_ns)
     return !w->ends;
 }
 
-static bool look_meanwhile(void *ctx)
+static bool poll_meanwhile(void *ctx)
 {
-    return look(ctx, 0);
+    return poll_once(ctx, 0);
 }
 
 /* The safekeepers may be replaced while the server runs, and the agent reads the catalog only when
@@ -156,7 +156,7 @@ static void keep_connections(struct pfs_ha_watch *w, const struct pfs_reports *r
 static void note_missed(struct pfs_ha_watch *w, const uint8_t *uuid)
 {
     const uint32_t named = w->named;
-    struct pfs_writer_news news;
+    struct pfs_writer_liveness news;
 
     pfs_writer_judge(&w->reports, uuid, named, w->ha->timeout_ms, &news);
     if (w->missed.branch != named || w->missed.term != news.term)
@@ -174,9 +174,9 @@ static void ask(struct pfs_ha_watch *w)
     struct pfs_report_wait wait = pfs_ha_report_wait(w->ha);
     struct pfs_members members;
     struct pfs_reports reports;
-    struct pfs_writer_news news;
+    struct pfs_writer_liveness news;
 
-    wait.meanwhile = look_meanwhile;
+    wait.meanwhile = poll_meanwhile;
     wait.ctx = w;
     pthread_mutex_lock(&w->mu);
     members = w->members;
@@ -219,16 +219,17 @@ static void *watch(void *arg)
 {
     struct pfs_ha_watch *w = arg;
 
-    w->looked_ms = pfs_mono_ms();
+    w->polled_ms = pfs_mono_ms();
     do
         ask(w);
-    while (look(w, LOOK_NS));
+    while (poll_once(w, POLL_NS));
     pfs_server_resume(&w->pause, 0);
     hang_up(w);
     return NULL;
 }
 
-uint64_t pfs_ha_watch_writer(struct pfs_ha_watch *w, uint32_t branch, struct pfs_writer_news *out)
+uint64_t pfs_ha_watch_writer(struct pfs_ha_watch *w, uint32_t branch,
+                             struct pfs_writer_liveness *out)
 {
     uint64_t asked_ms;
 

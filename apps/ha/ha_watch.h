@@ -13,7 +13,7 @@
 
 #include "apps/ha/ha.h"
 #include "apps/ha/server_pause.h"
-#include "apps/ha/writer_news.h"
+#include "apps/ha/writer_liveness.h"
 #include "consensus/link/trunks.h"
 #include "net/metrics_http.h"
 
@@ -38,7 +38,7 @@ struct pfs_ha_watch {
     struct pfs_server_pause pause;
     uint64_t lease_ms;   /* until this time, no other host takes over because our mount is silent */
     uint64_t unheard_ms; /* how long no quorum is known to have heard from the mount */
-    uint64_t looked_ms;
+    uint64_t polled_ms;
     pid_t mount;               /* the mount process that was last seen */
     uint64_t term;             /* that mount's term; 0: not known yet */
     bool replaced;             /* its branch has a later term */
@@ -74,7 +74,8 @@ int pfs_ha_watch_start(struct pfs_ha_watch *w, struct pfs_ha *ha) PFS_MUST_USE;
 void pfs_ha_watch_stop(struct pfs_ha_watch *w);
 
 /* What the last reports say about a branch's writer. Returns when they were asked for. */
-uint64_t pfs_ha_watch_writer(struct pfs_ha_watch *w, uint32_t branch, struct pfs_writer_news *out);
+uint64_t pfs_ha_watch_writer(struct pfs_ha_watch *w, uint32_t branch,
+                             struct pfs_writer_liveness *out);
 /* Since when all reports have shown the named branch's writer of this term as missing; or
  * UINT64_MAX. */
 uint64_t pfs_ha_watch_missed_since(struct pfs_ha_watch *w, uint32_t branch, uint64_t term);

@@ -62,13 +62,13 @@ static int find_replica(struct promotion *pr)
     int err = pfs_pg_place_cluster(pr->place, pr->name, pr->options, &pr->root, &pr->replica);
 
     if (err || (err = pfs_pg_mark_read(&pr->replica, PFS_PG_MARK_REPLICA, &pr->of)) ||
-        (err = pfs_look_for(pr->replica.data, "standby.signal", &is_standby)))
+        (err = pfs_check_exists(pr->replica.data, "standby.signal", &is_standby)))
         return err;
     if (!*pr->of.s)
         return pfs_fail(PFS_EINVAL,
                         "branch %s wasn't made by `pagefs pg replica`, or was already promoted",
                         pr->name);
-    pfs_pg_server_look(pr->replica.data, &pr->standby);
+    pfs_pg_server_inspect(pr->replica.data, &pr->standby);
     if (!pr->standby.ready)
         return pfs_fail(PFS_ENOENT, "its standby doesn't run here: pagefs pg start %s", pr->name);
     if (strcmp(pr->name, pr->of.s) != 0 && !is_standby)
@@ -91,7 +91,7 @@ static int find_primary(struct promotion *pr)
     int err = pfs_pg_branch_named(p->volume, pr->of.s, &pr->primary_id);
 
     if (!err)
-        err = *pr->url.s ? pfs_pg_primary_look(&where, &state)
+        err = *pr->url.s ? pfs_pg_primary_inspect(&where, &state)
                          : pfs_pg_place_root(p, pr->of.s, &state.root);
     if (err)
         return err;
@@ -103,7 +103,7 @@ static int find_primary(struct promotion *pr)
         pr->old.pid = state.server.pid;
         pr->old.bindir = pfs_path("%s", pr->replica.bindir);
     } else {
-        if ((err = pfs_pg_server_look(pr->primary.data, &state.server)))
+        if ((err = pfs_pg_server_inspect(pr->primary.data, &state.server)))
             return err;
         if (state.server.pid && !state.server.lost) {
             err = pfs_pg_outage_note(&state.server, &pr->old);
@@ -162,7 +162,7 @@ static int check_start(struct promotion *pr)
     if (!err)
         err = pfs_pg_cluster_find_config(&pr->primary, given, true);
     if (!err)
-        err = pfs_look_for("", pr->primary.config, &configured);
+        err = pfs_check_exists("", pr->primary.config, &configured);
     if (configured)
         err = pfs_pg_outage_check_config(&pr->primary, given);
     return err ? err : check_port(pr);
@@ -179,7 +179,7 @@ static int ask_synchrony(const struct promotion *pr, struct pfs_pg_synchrony *ou
     if (!*pr->url.s) {
         struct pfs_pg_server server;
 
-        pfs_pg_server_look(pr->primary.data, &server);
+        pfs_pg_server_inspect(pr->primary.data, &server);
         conninfo = pfs_pg_conninfo_local(&server);
     }
     if (err || (err = pfs_pg_sql_open(&pr->replica, conninfo.s, &s)))
@@ -224,9 +224,9 @@ static int check_synchrony(const struct promotion *pr)
 static int prepare_slots(struct promotion *pr)
 {
     struct pfs_pg_handover h = {.primary = &pr->primary,
-                                .heir = &pr->replica,
+                                .successor = &pr->replica,
                                 .primary_root = pr->primary_root.s,
-                                .heir_root = pr->root.s};
+                                .successor_root = pr->root.s};
     const int err = pfs_pg_slots_prepare(&h);
 
     pr->is_prepared = h.is_prepared;
@@ -275,7 +275,7 @@ static int remove_lock(const struct promotion *pr)
     struct pfs_path root;
     int err = pfs_pg_place_cluster(pr->place, pr->of.s, pr->options, &root, &c);
 
-    if (err || (err = pfs_pg_server_look(c.data, &server)))
+    if (err || (err = pfs_pg_server_inspect(c.data, &server)))
         return err;
     return server.pid ? 0 : pfs_pg_remove_as_owner(&c, "postmaster.pid");
 }
@@ -319,7 +319,7 @@ static int start_old(const struct promotion *pr, const struct pfs_pg_succession 
 
     if (*pr->url.s) /* otherwise it still runs, or a second attempt needs the standby */
         return s->only_fenced ? start_old_here(pr) : PFS_EBUSY;
-    if ((err = pfs_pg_server_look(pr->primary.data, &server)))
+    if ((err = pfs_pg_server_inspect(pr->primary.data, &server)))
         return err;
     if (server.pid)
         return server.ready ? 0 : PFS_EBUSY;

@@ -20,7 +20,7 @@
 #define REQUESTS        "from pg_stat_replication where application_name like '" PREFIX "%' "
 #define SUSPENDER       "pagefs maintenance" /* an application_name */
 #define GRANTED         "yes"
-#define LOOK_MS         250
+#define POLL_MS         250
 #define REQUEST_MAX_S   600 /* from asking until the fresh standby streams */
 #define CHECKPOINTS_MAX 4
 
@@ -57,7 +57,7 @@ static int read_answer(const struct pfs_agent_view *v, const char *name, struct 
     struct pfs_pg_primary_state state;
     struct pfs_ha_request_name answered;
     FILE *f;
-    int err = pfs_pg_primary_look(&where, &state);
+    int err = pfs_pg_primary_inspect(&where, &state);
 
     out->s[0] = '\0';
     if (err)
@@ -82,7 +82,7 @@ static int await_answer(const struct pfs_agent_view *v, const char *name,
         if (pfs_mono_ns() > until_ns)
             return pfs_fail(PFS_EAGAIN, "the primary's agent doesn't answer: if it is of an "
                                         "earlier release, upgrade it");
-        err = pfs_cancel_sleep(LOOK_MS * PFS_NS_PER_S / 1000);
+        err = pfs_cancel_sleep(POLL_MS * PFS_NS_PER_S / 1000);
         if (!err)
             err = pfs_ha_permit_check(request);
         if (!err)
@@ -230,7 +230,7 @@ int pfs_ha_permits_suspend(struct pfs_pg_session *primary)
         if (err || pfs_pg_sql_rows(primary) == 0)
             break;
         pfs_progress_waiting(&progress, "the renewal of a standby");
-        (void)poll(NULL, 0, LOOK_MS);
+        (void)poll(NULL, 0, POLL_MS);
         err = pfs_canceled();
     }
     pfs_progress_clear(&progress);

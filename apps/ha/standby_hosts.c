@@ -12,7 +12,7 @@
 #include "pg/replica/pg_replica.h"
 #include "pg/replica/succession.h"
 
-#define LOOK_MS     100
+#define POLL_MS     100
 #define PATIENCE_MS 600000
 #define TRIES_MAX   3 /* new standbys that may fail, before we stop waiting */
 
@@ -55,7 +55,7 @@ static int add_if_alive(const struct pfs_pg_place *p, const char *pgdata,
 {
     const struct pfs_pg_primary where = {p->volume, p->mount, standby.branch, pgdata, NULL};
     struct pfs_pg_primary_state state;
-    const int err = pfs_pg_primary_look(&where, &state);
+    const int err = pfs_pg_primary_inspect(&where, &state);
 
     if (err || !*state.writer.s)
         return err;
@@ -113,7 +113,7 @@ int pfs_ha_standby_await_new(const struct pfs_pg_place *p, struct pfs_pg_session
         if (err || (tries > 0 && pfs_pg_sql_rows(primary) > 0))
             break;
         pfs_progress_waiting(&progress, pfs_path("the standby on %s", old->node).s);
-        (void)poll(NULL, 0, LOOK_MS);
+        (void)poll(NULL, 0, POLL_MS);
         if (tries > TRIES_MAX || pfs_mono_ms() > until_ms)
             err = pfs_fail(PFS_EAGAIN,
                            "the standby on %s doesn't come back: `pagefs ha status` "

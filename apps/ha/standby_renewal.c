@@ -10,7 +10,7 @@
 #include "pg/replica/renewal_due.h"
 #include "pg/replica/renewal_ready.h"
 
-#define LOOK_MS       1000   /* poll interval for clients, or for requests */
+#define POLL_MS       1000   /* poll interval for clients, or for requests */
 #define TIDY_MAX_MS   600000 /* the longest pause between two tries to delete leftovers */
 #define HEARD_MS      1500   /* an idle writer is heard once a second */
 #define DOUBLINGS_MAX 4      /* of the pause after a failure */
@@ -120,12 +120,12 @@ static int check_no_recent_login(struct pfs_agent *a)
 static void prepare_if_unused(struct pfs_agent *a)
 {
     struct pfs_ha_renewal *r = &a->renewal;
-    const bool is_first_look = r->next_ms == r->step_ms;
+    const bool is_first_poll = r->next_ms == r->step_ms;
 
     if (check_no_recent_login(a) || check_unused(a)) {
-        if (!is_first_look) /* that only begins to count */
+        if (!is_first_poll) /* that only begins to count */
             show_last_error(r);
-        r->next_ms = pfs_mono_ms() + LOOK_MS;
+        r->next_ms = pfs_mono_ms() + POLL_MS;
         return;
     }
     if (!r->failures) /* otherwise the last failure says more */
@@ -191,7 +191,7 @@ static void turn_as_primary(struct pfs_agent *a)
 
     if (r->step != PFS_HA_RENEWAL_RESTING) /* it has taken over in the midst of its renewal */
         rest(a);
-    if (pfs_mono_ms() < r->polled_ms + LOOK_MS)
+    if (pfs_mono_ms() < r->polled_ms + POLL_MS)
         return;
     r->polled_ms = pfs_mono_ms();
     if (pfs_ha_permit_is_wanted(a->conn, &r->work.request))
@@ -226,7 +226,7 @@ bool pfs_ha_renewal_turn(struct pfs_agent *a)
     if (r->job.work || (!leads && !streams))
         return false;
     if (r->step == PFS_HA_RENEWAL_RESTING && pfs_mono_ms() >= r->tidy_ms) {
-        r->tidy_pause_ms = pfs_min64(2 * r->tidy_pause_ms + LOOK_MS, TIDY_MAX_MS);
+        r->tidy_pause_ms = pfs_min64(2 * r->tidy_pause_ms + POLL_MS, TIDY_MAX_MS);
         r->tidy_ms = pfs_mono_ms() + r->tidy_pause_ms;
         start_job(a, pfs_ha_renewal_tidy);
     } else if (leads) {

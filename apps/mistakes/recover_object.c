@@ -41,7 +41,7 @@ struct recovery_job {
 /* --- a table or a schema ---------------------------------------------------------------------- */
 
 /* The session's result then has a row for each object of that name. */
-static int look_in(struct recovery_job *j, const char *database)
+static int search_database(struct recovery_job *j, const char *database)
 {
     const struct pfs_object_recovery *r = j->r;
     int err;
@@ -65,7 +65,7 @@ static int find_database(struct recovery_job *j)
                  "datallowconn and not datistemplate and datconnlimit <> -2 and datname > $1",
                  pfs_path("%s", name).s, name, sizeof(name))) &&
            *name) {
-        if ((err = look_in(j, name)) || pfs_pg_sql_rows(j->side.sql) == 0)
+        if ((err = search_database(j, name)) || pfs_pg_sql_rows(j->side.sql) == 0)
             continue;
         if (*j->database.s)
             return pfs_fail(PFS_EINVAL, "both %s and %s have it; choose one with --database",
@@ -80,7 +80,7 @@ static int find_object(struct recovery_job *j, struct pfs_path *oid)
     const struct pfs_object_recovery *r = j->r;
     int err = r->database ? 0 : find_database(j);
 
-    if (err || (*j->database.s && (err = look_in(j, j->database.s))))
+    if (err || (*j->database.s && (err = search_database(j, j->database.s))))
         return err;
     if (!*j->database.s || pfs_pg_sql_rows(j->side.sql) == 0)
         return pfs_fail(

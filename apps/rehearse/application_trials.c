@@ -295,7 +295,7 @@ static int try_table(struct trials *t, struct pfs_existing_table *table, const j
     for (size_t i = 0; !err && !is_slow && i < json_array_size(statements); i++) {
         err = try_statement(t, table, statements, i, &is_slow);
         if (!err)
-            err = pfs_comparison_go_on(t->c);
+            err = pfs_comparison_check_canceled(t->c);
     }
     if (is_slow)
         note_untried(t, table, "one took more than 5 s");

@@ -16,7 +16,7 @@ PFS_EMBED(find_counterparts, "apps/rehearse/counterparts.sql");
 
 /* --- sessions --------------------------------------------------------------------------------- */
 
-int pfs_comparison_go_on(const struct pfs_comparison *c)
+int pfs_comparison_check_canceled(const struct pfs_comparison *c)
 {
     return c->r->config->go_on(c->r->config->ctx) ? 0 : pfs_fail(PFS_ECANCELED, "interrupted");
 }
@@ -64,7 +64,7 @@ static int open_both(struct pfs_comparison *c)
     int err = 0;
 
     for (int left = c->r->config->needs_baseline ? PATIENT_TRIES : 1; left > 0; left--) {
-        err = pfs_comparison_go_on(c);
+        err = pfs_comparison_check_canceled(c);
         if (!err)
             err = open_side(c, PFS_MIGRATED);
         if (err)

@@ -32,7 +32,7 @@ int pfs_comparison_ask(const struct pfs_comparison *c, const char *query, const 
 struct pfs_existing_table *pfs_comparison_table(const struct pfs_comparison *c, const json_t *rows,
                                                 size_t row);
 /* Check whether the comparison should continue. Errors: PFS_ECANCELED a signal has arrived. */
-int pfs_comparison_go_on(const struct pfs_comparison *c) PFS_MUST_USE;
+int pfs_comparison_check_canceled(const struct pfs_comparison *c) PFS_MUST_USE;
 
 /* schema_gaps.c */
 int pfs_compare_schemas(const struct pfs_comparison *c) PFS_MUST_USE;

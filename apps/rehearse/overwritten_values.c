@@ -285,7 +285,7 @@ static int compare_table(const struct pfs_comparison *c, struct pfs_existing_tab
     failure = err ? describe_failure(c) : NULL;
     if (failure)
         record(c->r, table, (struct pfs_overwrite){.unknown = failure});
-    return err && !failure ? err : pfs_comparison_go_on(c);
+    return err && !failure ? err : pfs_comparison_check_canceled(c);
 }
 
 static bool is_partly_cold(const struct pfs_rehearsal *r, const struct pfs_table_facts *whole)

@@ -46,7 +46,7 @@ static void *serve(void *client)
     pfs_pg_sql_close(&c->server);
     pthread_mutex_unlock(&c->r->mu);
     if (c->link.tls.ssl)
-        pfs_tls_say_goodbye(&c->link.tls);
+        pfs_tls_send_close_notify(&c->link.tls);
     (void)pfs_pg_end_flush(&c->link.client);
     close(c->link.client.fd);
     pfs_pg_link_release(&c->link);
@@ -99,9 +99,9 @@ static void *accept_clients(void *rehearsal)
     struct pfs_rehearsal *r = rehearsal;
 
     while (!atomic_load(&r->is_ending)) {
-        const bool has_room = collect_clients(r, false) < CLIENTS_MAX;
+        const bool has_capacity = collect_clients(r, false) < CLIENTS_MAX;
 
-        if (poll(&(struct pollfd){r->listener, POLLIN, 0}, has_room, PFS_REHEARSAL_WAIT_MS) > 0)
+        if (poll(&(struct pollfd){r->listener, POLLIN, 0}, has_capacity, PFS_REHEARSAL_WAIT_MS) > 0)
             take_client(r);
     }
     (void)collect_clients(r, true);

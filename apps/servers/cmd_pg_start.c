@@ -114,7 +114,7 @@ struct job {
     struct cmd_pg_options o;
     struct pfs_pg_place place;
     const char *branch;
-    struct pfs_pg_renewal_wish wish;
+    struct pfs_pg_renewal_options renewal;
     struct pfs_pg_started started;
 };
 
@@ -123,11 +123,11 @@ static int run_on_branch(const struct cmd *cmd, int argc, char **argv, int (*wor
     struct job j = {.o.pg.manager = getenv("PAGEFS_DELEGATED") ? PFS_PG_BY_GRANT : PFS_PG_BY_USER};
     int code = cmd_pg_read_options(cmd, argc, argv, 1, &j.o);
 
-    if (code < 0 && pfs_pg_renew_after_parse(j.o.renew_after, &j.wish.after_ns))
+    if (code < 0 && pfs_pg_renew_after_parse(j.o.renew_after, &j.renewal.after_ns))
         code = cmd_usage_error(cmd, argv, "%s", pfs_err_message());
-    j.wish.ends_idle = j.o.ends_idle;
+    j.renewal.ends_idle = j.o.ends_idle;
     if (j.o.renew_after || j.o.ends_idle || cmd == &cmd_pg_replica)
-        j.o.pg.renewal = &j.wish;
+        j.o.pg.renewal = &j.renewal;
     if (code < 0 && cmd == &cmd_pg_start)
         code = cmd_pg_delegate(&j.o, "pg.start", argv);
     if (code < 0) {

@@ -7,7 +7,7 @@
 #include "base/human_text.h"
 #include "base/json.h"
 #include "fs/client/client.h"
-#include "pg/policy/tune.h"
+#include "pg/policy/tune_cluster.h"
 #include "pg/policy/workload.h"
 
 static bool is_in(const json_t *setting, const char *state)
@@ -101,14 +101,14 @@ static int report(char **argv, const struct pfs_pg_place *p, const char *branch,
     return CMD_OK;
 }
 
-struct tune_wish {
+struct tune_options {
     const struct pfs_pg_workload *workload; /* or NULL */
     uint64_t memory_bytes;
     bool apply;
 };
 
-static int add_workload(const struct pfs_pg_place *p, const char *branch, const struct tune_wish *w,
-                        struct pfs_pg_tune *t)
+static int add_workload(const struct pfs_pg_place *p, const char *branch,
+                        const struct tune_options *w, struct pfs_pg_tune *t)
 {
     if (strcmp(branch, pfs_pg_place_default(p)) != 0)
         return pfs_fail(PFS_EINVAL, "--workload is for the server on the default branch, %s",
@@ -119,7 +119,7 @@ static int add_workload(const struct pfs_pg_place *p, const char *branch, const 
 }
 
 static int tune(char **argv, struct cmd_pg_options *o, const char *branch,
-                const struct tune_wish *w)
+                const struct tune_options *w)
 {
     const bool apply = w->apply;
     struct pfs_pg_place p = {0};
@@ -136,7 +136,7 @@ static int tune(char **argv, struct cmd_pg_options *o, const char *branch,
     if (!err && !branch)
         branch = pfs_pg_place_default(&p);
     if (!err)
-        err = pfs_pg_tune_look(&p, status, branch, &o->pg, &t);
+        err = pfs_pg_tune_inspect(&p, status, branch, &o->pg, &t);
     if (!err && w->workload)
         err = add_workload(&p, branch, w, &t);
     if (!err && (apply || !o->json))
@@ -165,7 +165,7 @@ static int take_config(void *settings, const char *text)
 
 static int take_workload(void *ctx, const char *name)
 {
-    struct tune_wish *w = ctx;
+    struct tune_options *w = ctx;
 
     w->workload = pfs_pg_workload_named(name);
     return w->workload ? 0
@@ -174,7 +174,7 @@ static int take_workload(void *ctx, const char *name)
 
 static int take_memory(void *ctx, const char *text)
 {
-    struct tune_wish *w = ctx;
+    struct tune_options *w = ctx;
 
     if (pfs_parse_size(text, &w->memory_bytes) || w->memory_bytes < PFS_PG_MEMORY_MIN)
         return pfs_fail(PFS_EINVAL, "--memory %s: must be a size of at least 256M, such as 16G",
@@ -185,7 +185,7 @@ static int take_memory(void *ctx, const char *text)
 static int run(const struct cmd *cmd, int argc, char **argv)
 {
     struct cmd_pg_options o = {0};
-    struct tune_wish w = {0};
+    struct tune_options w = {0};
     const struct pfs_option options[] = {
         CMD_VOLUME(&o.volume),
         CMD_PGDATA(&o.pg.pgdata),

@@ -15,19 +15,19 @@
 #include "base/json.h"
 #include "fs/client/locate.h"
 #include "pg/policy/keep_warm.h"
-#include "pg/policy/tune.h"
+#include "pg/policy/tune_cluster.h"
 
 #define PATIENCE_MS 2000
 
 /* --- in the child ----------------------------------------------------------------------------- */
 
-struct look {
+struct inspection {
     struct pfs_pg_place place;
     const json_t *status, *branch;
     struct pfs_path root;
 };
 
-static struct pfs_path command(const struct look *l, const char *relative)
+static struct pfs_path command(const struct inspection *l, const char *relative)
 {
     return pfs_path("pagefs pg tune %s%s%s -V %s",
                     pfs_shell_word(pfs_json_string(l->branch, "name")).s, *relative ? " -D " : "",
@@ -36,9 +36,9 @@ static struct pfs_path command(const struct look *l, const char *relative)
 }
 
 /* A cluster that this user can't look at is left out. */
-static int look_at(void *ctx, const char *relative)
+static int inspect_cluster(void *ctx, const char *relative)
 {
-    const struct look *l = ctx;
+    const struct inspection *l = ctx;
     const char *name = pfs_json_string(l->branch, "name");
     const bool is_default = pfs_json_bool(l->branch, "default");
     const struct pfs_pg_options o = {.pgdata = relative};
@@ -51,8 +51,8 @@ static int look_at(void *ctx, const char *relative)
         printf("\nLIMITED    on %s: %s\n", name, pfs_err_message());
         fflush(stdout);
     }
-    pfs_pg_server_look(pfs_path("%s/%s", l->root.s, relative).s, &t.server);
-    if ((!is_default && !t.server.pid) || pfs_pg_tune_look(&l->place, l->status, name, &o, &t))
+    pfs_pg_server_inspect(pfs_path("%s/%s", l->root.s, relative).s, &t.server);
+    if ((!is_default && !t.server.pid) || pfs_pg_tune_inspect(&l->place, l->status, name, &o, &t))
         return 0;
     json_array_foreach(t.settings, i, one) {
         if (strcmp(pfs_json_string(one, "state"), "unsafe") != 0)
@@ -76,24 +76,24 @@ static int look_at(void *ctx, const char *relative)
 
 /* Inspecting a branch counts as using it: the branch stays open and, on a served volume, is
  * unavailable to other machines. A branch with a server has open files, and is in use anyway. */
-static bool is_worth_a_look(const json_t *status, const json_t *branch)
+static bool is_worth_inspecting(const json_t *status, const json_t *branch)
 {
     return pfs_json_uint(json_object_get(branch, "tree"), "open_handles") > 0 ||
            (pfs_json_bool(branch, "default") && !json_object_get(status, "pageservers"));
 }
 
 /* The status lists the open branches. Asking for the list of all would open each of them. */
-static void look(const json_t *status)
+static void inspect_branches(const json_t *status)
 {
     const json_t *open = json_object_get(status, "branches");
-    struct look l = {.status = status, .place.list = json_pack("{s:O}", "branches", open)};
+    struct inspection l = {.status = status, .place.list = json_pack("{s:O}", "branches", open)};
 
     if (pfs_find_volume(pfs_json_string(status, "volume"), &l.place.volume) == 0 &&
         !pfs_pg_place_is_elsewhere(&l.place) && pfs_find_mount(l.place.volume, &l.place.mount) == 0)
         for (size_t i = 0; (l.branch = json_array_get(open, i)); i++)
-            if (is_worth_a_look(status, l.branch) &&
+            if (is_worth_inspecting(status, l.branch) &&
                 pfs_pg_place_root(&l.place, pfs_json_string(l.branch, "name"), &l.root) == 0)
-                (void)!pfs_pg_cluster_each(l.root.s, NULL, look_at, &l);
+                (void)!pfs_pg_cluster_each(l.root.s, NULL, inspect_cluster, &l);
     pfs_pg_place_close(&l.place);
 }
 
@@ -103,7 +103,7 @@ static _Noreturn void run_child(const json_t *status, int out)
 {
     if (dup2(out, STDOUT_FILENO) >= 0) {
         close(out);
-        look(status);
+        inspect_branches(status);
     }
     _exit(0);
 }

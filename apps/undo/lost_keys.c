@@ -103,12 +103,13 @@ int pfs_lost_keys_next(struct pfs_lost_keys *l, off_t *offset, char **out)
 {
     FILE *f = l->statements;
     char *text = NULL;
-    size_t room = 0;
+    size_t capacity = 0;
 
     *out = NULL;
     if (ftello(f) == *offset)
         return 0;
-    const ssize_t len = fseeko(f, *offset, SEEK_SET) == 0 ? getdelim(&text, &room, '\0', f) : -1;
+    const ssize_t len =
+        fseeko(f, *offset, SEEK_SET) == 0 ? getdelim(&text, &capacity, '\0', f) : -1;
 
     if (len <= 0 || fseeko(f, 0, SEEK_END) != 0) {
         const int err = file_error();

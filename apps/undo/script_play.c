@@ -369,7 +369,7 @@ static int play_once(struct undo_player *p)
 {
     FILE *f = p->job->script;
     char *piece = NULL;
-    size_t room = 0;
+    size_t capacity = 0;
     int err = send_sql(p, PFS_LIVE_BEGIN);
 
     if (!err)
@@ -381,7 +381,7 @@ static int play_once(struct undo_player *p)
     p->lost_keys = 0;
     if (p->sql)
         json_array_clear(json_object_get(p->job->result, "conflicts"));
-    while (!err && getdelim(&piece, &room, '\0', f) > 0)
+    while (!err && getdelim(&piece, &capacity, '\0', f) > 0)
         err = play_piece(p, (enum pfs_undo_piece)piece[0], piece + 1);
     if (!err && (ferror(f) || !feof(f)))
         err = pfs_fail_errno(errno, "a temporary file in /tmp");

@@ -56,7 +56,7 @@ struct pfs_pg_undo {
 };
 
 /* Return the flag in *u that a value of --on-conflict selects; NULL if the value is unknown. */
-bool *pfs_pg_undo_way(struct pfs_pg_undo *u, const char *word);
+bool *pfs_pg_undo_conflict_flag(struct pfs_pg_undo *u, const char *word);
 
 /* Print or apply the script, and fill in the object `result`, as pagefs(5) describes it; also after
  * an error. If the undo is refused, options that may help are rehearsed before they are

@@ -96,7 +96,7 @@ static int test_after_commit(struct pfs_undo_job *job, uint64_t xid, int state)
         err = pfs_pg_sides_start(job->u->volume, PFS_ARGS(pfs_json_string(commit, "after")), 1,
                                  &job->u->pg, &side);
     if (!err)
-        err = pfs_undo_equip(job, &side);
+        err = pfs_undo_load_survey(job, &side);
     const bool is_missing = err && err != PFS_ECANCELED;
 
     if (!err)

@@ -59,7 +59,7 @@ static bool add_option(struct remedy_search *s, const char *option, const char *
         if (strcmp(option, lists[i].option) == 0)
             return add_word(lists[i].words, value);
     if (strcmp(option, "on-conflict") == 0)
-        return turn_on(pfs_pg_undo_way(u, value));
+        return turn_on(pfs_pg_undo_conflict_flag(u, value));
     if (strcmp(option, "one-by-one") == 0)
         return u->n_turns && !s->follow_ups.n && !u->excepted.n && turn_on(&s->needs_turns);
     if (strcmp(option, "side-table") != 0 || u->side_table)
@@ -68,7 +68,7 @@ static bool add_option(struct remedy_search *s, const char *option, const char *
     return true;
 }
 
-bool *pfs_pg_undo_way(struct pfs_pg_undo *u, const char *word)
+bool *pfs_pg_undo_conflict_flag(struct pfs_pg_undo *u, const char *word)
 {
     return strcmp(word, "merge") == 0       ? &u->merge
            : strcmp(word, "overwrite") == 0 ? &u->overwrite

@@ -132,7 +132,7 @@ void pfs_undo_release(struct pfs_undo_job *job);
 /* Fill in the transaction, its files, its database, and the sets of XIDs. */
 int pfs_undo_find_transactions(struct pfs_undo_job *job) PFS_MUST_USE;
 
-/* --- undo_turns.c ----------------------------------------------------------------------------- */
+/* --- undo_one_by_one.c ------------------------------------------------------------------------ */
 
 /* Apply u->turns one by one to a throwaway branch. `result` is that of the last one tried. */
 int pfs_undo_rehearse_turns(const struct pfs_pg_undo *u, const struct pfs_undo_findings *found,
@@ -144,7 +144,7 @@ int pfs_undo_rehearse_turns(const struct pfs_pg_undo *u, const struct pfs_undo_f
  * Errors: PFS_ENOTSUP, with all reasons. */
 int pfs_undo_survey(struct pfs_undo_job *job) PFS_MUST_USE;
 /* Connect to a side, and define the functions of changes_survey.sql there. */
-int pfs_undo_equip(const struct pfs_undo_job *job, struct pfs_pg_side *side) PFS_MUST_USE;
+int pfs_undo_load_survey(const struct pfs_undo_job *job, struct pfs_pg_side *side) PFS_MUST_USE;
 /* Add the rows of the session's last result to the job's steps.
  * Errors: PFS_ENOTSUP one of the steps is a refusal. */
 int pfs_undo_take_steps(struct pfs_undo_job *job, const struct pfs_pg_session *s) PFS_MUST_USE;

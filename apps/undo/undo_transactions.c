@@ -112,7 +112,7 @@ static int find_writers(struct pfs_undo_job *job, const char *table, const char 
                      : pfs_fail(PFS_ENOMEM, "out of memory");
 
     if (!err)
-        err = pfs_undo_equip(job, before);
+        err = pfs_undo_load_survey(job, before);
     if (!err)
         err = pfs_pg_sql_run(before->sql, "set client_encoding = 'UTF8'", 0, NULL);
     if (!err)

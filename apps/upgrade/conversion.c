@@ -49,7 +49,7 @@ int pfs_conversion_stop(const struct pfs_pg_cluster *c, int err)
     struct pfs_pg_server server;
     int stop_err;
 
-    pfs_pg_server_look(c->data, &server);
+    pfs_pg_server_inspect(c->data, &server);
     stop_err = pfs_pg_server_stop(server.pid, err ? SIGQUIT : SIGINT, STOP_S);
     return err ? pfs_err_restore(err, &why) : stop_err;
 }
@@ -75,9 +75,9 @@ static int move(const char *from_dir, const char *name, const char *to)
 /* A copy's links must stay inside its branch, and pg_upgrade needs them to be absolute. */
 static int turn_links(const struct pfs_pg_cluster *c)
 {
-    const int err = pfs_pg_cluster_turn_links(c, false);
+    const int err = pfs_pg_cluster_redirect_links(c, false);
 
-    return err ? err : pfs_pg_cluster_turn_links(c, true);
+    return err ? err : pfs_pg_cluster_redirect_links(c, true);
 }
 
 static int make_work_dir(const struct pfs_pg_cluster *c)
@@ -279,7 +279,7 @@ static int replace_entries(const struct pfs_pg_cluster *c)
         err = move(work.s, "auto.conf", pfs_path("%s/" AUTO_CONF, c->data).s);
     if (!err)
         err = replace_entry(c, new.s, "global");
-    return err ? err : pfs_pg_cluster_turn_links(c, false); /* the branch will be renamed */
+    return err ? err : pfs_pg_cluster_redirect_links(c, false); /* the branch will be renamed */
 }
 
 /* Tablespaces have a directory for each version. They, and maybe the WAL, are behind links. */

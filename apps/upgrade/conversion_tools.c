@@ -78,7 +78,7 @@ static void quit_if_ready(const struct pfs_pg_cluster *c)
 {
     struct pfs_pg_server server;
 
-    pfs_pg_server_look(c->data, &server);
+    pfs_pg_server_inspect(c->data, &server);
     if (server.ready)
         pfs_pg_server_shut_down(server.pid, SIGQUIT);
 }

@@ -202,7 +202,7 @@ static int revive(const struct pfs_pg_cluster *c, const char *dir)
 {
     const struct pfs_path retired = pfs_path("%s" RETIRED, dir);
     bool has_copy;
-    int err = pfs_look_for(retired.s, PFS_PG_RETIRED_CONFIG, &has_copy);
+    int err = pfs_check_exists(retired.s, PFS_PG_RETIRED_CONFIG, &has_copy);
 
     if (has_copy)
         err = pfs_pg_run_tool(c, PFS_ARGS("cp", "-auT", retired.s, dir));

@@ -36,9 +36,9 @@ static int check_manager(const struct pfs_pg_deployment *d)
     bool is_standby, recovers, has_patroni;
     int err;
 
-    if ((err = pfs_look_for(data, "standby.signal", &is_standby)) ||
-        (err = pfs_look_for(data, "recovery.signal", &recovers)) ||
-        (err = pfs_look_for(data, "patroni.dynamic.json", &has_patroni)))
+    if ((err = pfs_check_exists(data, "standby.signal", &is_standby)) ||
+        (err = pfs_check_exists(data, "recovery.signal", &recovers)) ||
+        (err = pfs_check_exists(data, "patroni.dynamic.json", &has_patroni)))
         return err;
     if (is_standby || recovers)
         return pfs_fail(PFS_EINVAL, "the cluster is a standby, or has yet to finish a recovery: "
@@ -65,7 +65,7 @@ static bool has_agent(const struct pfs_pg_deployment *d)
 static int find_server(struct pfs_pg_deployment *d, const struct pfs_pg_options *o)
 {
     struct pfs_pg_server server;
-    int err = pfs_pg_server_look(d->cluster.data, &server);
+    int err = pfs_pg_server_inspect(d->cluster.data, &server);
 
     if (err)
         return err;
@@ -146,7 +146,7 @@ int pfs_pg_deployment_connect(const struct pfs_pg_deployment *d, struct pfs_pg_s
     *out = NULL;
     if (err)
         return err;
-    pfs_pg_server_look(now.data, &server);
+    pfs_pg_server_inspect(now.data, &server);
     if (!server.pid)
         return pfs_fail(PFS_EIO, "the server on %s has stopped", d->branch);
     return pfs_pg_sql_open_local(&now, &server, out);
@@ -241,7 +241,7 @@ int pfs_pg_deployment_stop(struct pfs_pg_deployment *d)
         return pfs_ha_maintenance_begin(&d->ha, &d->maintenance_fd);
     err = *d->server.unit ? pfs_pg_unit_stop(d->server.unit) : 0;
     if (!err)
-        err = pfs_pg_server_look(d->cluster.data, &server);
+        err = pfs_pg_server_inspect(d->cluster.data, &server);
     if (err || !server.pid)
         return err;
     err = pfs_pg_servers_stop(d->root.s, d->pgdata.s, &server, SIGINT);

@@ -30,7 +30,7 @@ static int add_if_running(struct pfs_pg_deployment *d, const char *name)
 
     if (err)
         return err;
-    err = pfs_pg_server_look(pfs_path("%s%s", root.s, d->pgdata.s).s, &server);
+    err = pfs_pg_server_inspect(pfs_path("%s%s", root.s, d->pgdata.s).s, &server);
     if (!server.pid)
         return err;
     err = pfs_array_grow(&d->replicas, d->n_replicas, 1, sizeof(*d->replicas));
@@ -131,25 +131,25 @@ static int renew(struct pfs_pg_deployment *d, const struct pfs_pg_local_replica 
 {
     const struct pfs_pg_outage *old = &replica->server;
     const char *name = replica->branch.s;
-    struct pfs_pg_renewal_wish wish;
+    struct pfs_pg_renewal_options renewal;
     struct pfs_pg_cluster cluster;
     struct pfs_pg_options o = {.pgdata = d->pgdata.s,
                                .bindir = programs->bindir,
                                .primary = replica->conninfo.s,
-                               .renewal = &wish,
+                               .renewal = &renewal,
                                .port = old->port};
     struct pfs_pg_started started;
     struct pfs_pg_server server;
     int err = *old->unit ? pfs_pg_unit_stop(old->unit) : 0;
 
     pfs_notice("replacing the replica %s", name);
-    pfs_pg_server_look(old->data.s, &server);
+    pfs_pg_server_inspect(old->data.s, &server);
     if (!err)
         err = pfs_pg_server_end(server.pid, SIGINT, STOP_S);
     if (!err)
         err = pfs_pg_cluster_find(old->data.s, "/", &cluster);
     if (!err)
-        err = pfs_pg_renewal_wish_read(&cluster, &wish);
+        err = pfs_pg_renewal_options_read(&cluster, &renewal);
     if (!err)
         err = remove_branch(&d->place, name);
     if (!err)

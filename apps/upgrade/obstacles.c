@@ -78,7 +78,7 @@ static int add_rows(struct pfs_pg_obstacles *o, enum pfs_pg_obstacle kind, struc
 
 /* --- the deployment --------------------------------------------------------------------------- */
 
-static int look_at_archive(struct pfs_pg_obstacles *o, const struct pfs_pg_deployment *d)
+static int check_archive(struct pfs_pg_obstacles *o, const struct pfs_pg_deployment *d)
 {
     const bool is_default = strcmp(pfs_pg_place_default(&d->place), d->branch) == 0;
     const bool is_original = d->server.pid ? d->server.spec.role == PFS_PG_ORIGINAL : is_default;
@@ -114,8 +114,8 @@ static bool has_own_rules(const struct pfs_pg_cluster *replica, const char *prim
                                   line, sizeof(line));
 }
 
-static int look_at_replica(struct pfs_pg_obstacles *o, const struct pfs_pg_deployment *d,
-                           const struct pfs_pg_local_replica *replica)
+static int check_replica(struct pfs_pg_obstacles *o, const struct pfs_pg_deployment *d,
+                         const struct pfs_pg_local_replica *replica)
 {
     struct pfs_pg_cluster c = d->cluster;
     json_t *own = NULL, *primarys = NULL, *unused;
@@ -179,8 +179,8 @@ static const char standbys_sql[] =
 static const char idle_slots_sql[] =
     "select slot_name from pg_replication_slots where not active and not temporary";
 
-static int look_at_server(struct pfs_pg_obstacles *o, const struct pfs_pg_deployment *d,
-                          bool goes_back)
+static int check_server(struct pfs_pg_obstacles *o, const struct pfs_pg_deployment *d,
+                        bool goes_back)
 {
     struct pfs_pg_session *s;
     int err = pfs_pg_deployment_connect(d, &s);
@@ -209,7 +209,7 @@ int pfs_pg_obstacles_of_deployment(struct pfs_pg_obstacles *o, const struct pfs_
 {
     const json_t *all = json_object_get(d->place.list, "branches"), *branch;
     const bool goes_back = atoi(version) < atoi(d->cluster.version);
-    int err = look_at_archive(o, d);
+    int err = check_archive(o, d);
 
     for (size_t i = 0; (branch = json_array_get(all, i)); i++) {
         const char *name = pfs_json_string(branch, "name");
@@ -221,11 +221,11 @@ int pfs_pg_obstacles_of_deployment(struct pfs_pg_obstacles *o, const struct pfs_
         if (!pfs_ha_standby_has_version(&d->standbys.all[i], version))
             add(o, PFS_OBSTACLE_HOSTS, d->standbys.all[i].node);
     for (size_t i = 0; !err && i < d->n_replicas; i++)
-        err = look_at_replica(o, d, &d->replicas[i]);
+        err = check_replica(o, d, &d->replicas[i]);
     if (!err)
         err = pfs_pg_cluster_each(d->root.s, NULL, add_other_cluster,
                                   &(struct cluster_search){o, d->pgdata.s});
-    return err || !d->server.pid ? err : look_at_server(o, d, goes_back);
+    return err || !d->server.pid ? err : check_server(o, d, goes_back);
 }
 
 /* --- the cluster ------------------------------------------------------------------------------ */

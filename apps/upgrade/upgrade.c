@@ -230,7 +230,7 @@ static int finish(struct pfs_pg_upgrade *u, bool analyzes)
     why = pfs_err_save();
     pfs_pg_outage_end();
     PFS_SET_TEXT(now.data, d->cluster.data);
-    pfs_pg_server_look(now.data, &server);
+    pfs_pg_server_inspect(now.data, &server);
     if (!server.pid)
         return pfs_fail(PFS_EIO, "no server runs in %s any more: see `pagefs pg list`", now.data);
     err = pfs_pg_commits_await(&now, &server, STANDBYS_MS);
@@ -294,7 +294,7 @@ static bool has_never_run(const struct pfs_pg_upgrade *u)
     struct pfs_pg_control control;
     bool is_locked;
 
-    return pfs_look_for(c->data, "postmaster.pid", &is_locked) == 0 && !is_locked &&
+    return pfs_check_exists(c->data, "postmaster.pid", &is_locked) == 0 && !is_locked &&
            pfs_pg_cluster_control(c, PFS_PG_CONTROL_HEAD, &control) == 0 &&
            control.state == PFS_PG_SHUT_DOWN && control.checkpoint == u->converted_at;
 }

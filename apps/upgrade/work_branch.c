@@ -16,7 +16,7 @@
 #include "fs/client/client.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
-#include "pg/copy/temp_life.h"
+#include "pg/copy/temp_lifecycle.h"
 #include "pg/replica/pg_replica.h"
 #include "pg/replica/succession.h"
 

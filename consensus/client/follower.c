@@ -184,7 +184,7 @@ int follower_queue(struct pfs_follower *f, struct f_branch *b, const struct pfs_
     if (!piece)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     data = (unsigned char *)(piece + 1);
-    memcpy(data, f->room->bytes, len);
+    memcpy(data, f->scratch->bytes, len);
     *piece = (struct f_piece){.shown = {.branch = b->id,
                                         .begin = m->begin,
                                         .end = m->end,
@@ -318,8 +318,8 @@ static int start(struct pfs_follower *f)
         pfs_trunks_join(&f->user);
         return 0;
     }
-    f->room = malloc(sizeof(*f->room));
-    err = f->room ? pfs_poller_init(&f->poller) : pfs_fail(PFS_ENOMEM, "out of memory");
+    f->scratch = malloc(sizeof(*f->scratch));
+    err = f->scratch ? pfs_poller_init(&f->poller) : pfs_fail(PFS_ENOMEM, "out of memory");
     return err ? err : pfs_thread_start(&f->thread, "follower", run, f);
 }
 
@@ -337,7 +337,7 @@ static void release(struct pfs_follower *f)
     pfs_links_release(&f->links);
     pfs_poller_release(&f->poller);
     if (!f->user.trunks)
-        free(f->room);
+        free(f->scratch);
     pthread_cond_destroy(&f->some);
     pthread_mutex_destroy(&f->mu);
     free(f);

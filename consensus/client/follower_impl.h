@@ -44,7 +44,7 @@ struct f_branch {
 };
 
 /* Work area for pfs_span_verify(). */
-struct f_room {
+struct f_scratch {
     unsigned char bytes[(size_t)PFS_MESSAGE_DATA_MAX + PFS_RECORD_MAX];
     struct pfs_entry entries[PFS_RECORD_ENTRIES_MAX];
 };
@@ -64,13 +64,13 @@ struct pfs_follower {
     struct f_branch *buckets[FOLLOWER_BUCKETS];
     struct f_branch *first_ready, *last_ready;
     uint64_t queued_bytes;
-    struct f_room *room; /* with trunks, this points to their scratch memory */
+    struct f_scratch *scratch; /* with trunks, this points to their scratch memory */
 };
 
 /* --- follower.c ------------------------------------------------------------------------------- */
 
 struct f_branch *follower_find(struct pfs_follower *f, uint32_t branch);
-/* Queue the journal that was verified in f->room, which is len bytes. Errors: PFS_ENOMEM. */
+/* Queue the journal that was verified in f->scratch, which is len bytes. Errors: PFS_ENOMEM. */
 int follower_queue(struct pfs_follower *f, struct f_branch *b, const struct pfs_message *m,
                    size_t len) PFS_MUST_USE;
 /* Queue the news that the journal begins only at `first`. */

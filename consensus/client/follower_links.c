@@ -112,18 +112,18 @@ int follower_links_set(struct pfs_follower *f, const struct pfs_members *members
 
 /* --- in --------------------------------------------------------------------------------------- */
 
-/* Copy the journal of a message to f->room and verify it there. */
+/* Copy the journal of a message to f->scratch and verify it there. */
 static int verify(struct pfs_follower *f, const struct pfs_segment_id *whose,
                   const struct pfs_message *m, size_t *len)
 {
     if (f->user.trunks)
-        f->room = pfs_trunks_scratch(f->user.trunks, sizeof(*f->room));
-    if (!f->room)
+        f->scratch = pfs_trunks_scratch(f->user.trunks, sizeof(*f->scratch));
+    if (!f->scratch)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     if (m->data_len > 0)
-        memcpy(f->room->bytes, m->data, m->data_len);
-    return pfs_span_verify(whose, f->room->bytes, m->data_len, m->begin, m->end, f->room->entries,
-                           len);
+        memcpy(f->scratch->bytes, m->data, m->data_len);
+    return pfs_span_verify(whose, f->scratch->bytes, m->data_len, m->begin, m->end,
+                           f->scratch->entries, len);
 }
 
 static void receive(void *ctx, struct pfs_link *link, const struct pfs_segment_id *whose,

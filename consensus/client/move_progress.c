@@ -128,8 +128,8 @@ static void count(const struct pfs_move_progress *p, struct pfs_branch_move *b,
     s->lack_bytes -= lack_of(b, 0) - lack_of(b, flush);
 }
 
-int pfs_move_progress_look(struct pfs_move_progress *p, const struct pfs_reports *reports,
-                           const uint8_t uuid[16], uint32_t limit)
+int pfs_move_progress_update(struct pfs_move_progress *p, const struct pfs_reports *reports,
+                             const uint8_t uuid[16], uint32_t limit)
 {
     const unsigned joining = count_joining(p);
     const uint32_t n = (uint32_t)pfs_min64(limit, PFS_BRANCH_SLOTS);

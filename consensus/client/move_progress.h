@@ -45,10 +45,10 @@ struct pfs_move_progress {
 /* Get the safekeepers to ask for reports. */
 void pfs_move_progress_members(const struct pfs_move_progress *p, struct pfs_members *out);
 /* Take in new reports about the branches with ids below `limit`. Errors: PFS_ENOMEM. */
-int pfs_move_progress_look(struct pfs_move_progress *p, const struct pfs_reports *reports,
-                           const uint8_t uuid[16], uint32_t limit) PFS_MUST_USE;
+int pfs_move_progress_update(struct pfs_move_progress *p, const struct pfs_reports *reports,
+                             const uint8_t uuid[16], uint32_t limit) PFS_MUST_USE;
 /* Get the entry of an existing branch, or check whether the branch has moved. Its id must be below
- * the `limit` of the last pfs_move_progress_look(). */
+ * the `limit` of the last pfs_move_progress_update(). */
 struct pfs_branch_move *pfs_move_progress_of(struct pfs_move_progress *p, uint32_t branch);
 bool pfs_move_progress_done(struct pfs_move_progress *p, uint32_t branch);
 /* Forget all branches. */

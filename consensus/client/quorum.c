@@ -88,16 +88,16 @@ static uint64_t run_timers(struct pfs_quorum *q)
 static uint64_t send_pending(struct pfs_quorum *q)
 {
     const uint64_t timers_ms = run_timers(q);
-    uint64_t due_ms, doze_ms;
+    uint64_t due_ms, idle_until_ms;
 
     pfs_quorum_send_live(q);
     pfs_quorum_send_published(q);
     due_ms = pfs_quorum_stream(q);
     due_ms = pfs_min64(due_ms, pfs_links_settle(&q->links, q->now_ms));
     due_ms = pfs_min64(due_ms, pfs_quorum_check(q));
-    doze_ms = pfs_quorum_doze_ms(q);
-    q->dozing = doze_ms > 0;
-    return pfs_min64(due_ms, pfs_max64(timers_ms, doze_ms));
+    idle_until_ms = pfs_quorum_idle_until_ms(q);
+    q->timers_paused = idle_until_ms > 0;
+    return pfs_min64(due_ms, pfs_max64(timers_ms, idle_until_ms));
 }
 
 /* Wait for events. Releases mu meanwhile. */
@@ -154,7 +154,7 @@ static uint64_t shared_turn(void *ctx)
 
     pthread_mutex_lock(&q->mu);
     atomic_store(&q->sleeping, false);
-    q->dozing = false;
+    q->timers_paused = false;
     q->now_ms = pfs_mono_ms();
     pfs_links_serve_all(&q->links, q->now_ms);
     due_ms = q->ending ? UINT64_MAX : send_pending(q);

@@ -131,7 +131,7 @@ void pfs_quorum_locate(struct pfs_quorum *q, struct pfs_members *members);
 void pfs_quorum_published(struct pfs_quorum *q, uint32_t branch, pfs_lsn lsn);
 /* List the connected safekeepers that don't drop published journal: "safekeeper 2 runs without
  * --trim; …", or "". */
-void pfs_quorum_name_keeping(struct pfs_quorum *q, char *text, size_t size);
+void pfs_quorum_list_untrimmed(struct pfs_quorum *q, char *text, size_t size);
 
 /* Whether too few safekeepers answer at the moment. */
 bool pfs_quorum_is_missing(struct pfs_quorum *q);

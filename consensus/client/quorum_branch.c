@@ -387,7 +387,7 @@ void pfs_quorum_branch_tick(struct q_branch *b)
          pfs_quorum_is_receiving(b->q, b->p.donor, &b->transfer)))
         return;
     pfs_quorum_branch_start(b);
-    if (!b->started || pfs_quorum_branch_rests(b) || pfs_quorum_give_up_if_written(b))
+    if (!b->started || pfs_quorum_branch_is_idle(b) || pfs_quorum_give_up_if_written(b))
         return;
     pfs_proposer_tick(&b->p, &b->actions);
     do_actions(b, before);

@@ -69,7 +69,7 @@ static bool has_donor(struct q_branch *b)
 static int settle(struct q_branch *b)
 {
     struct pfs_quorum *q = b->q;
-    uint64_t look_ms = 0; /* when to look for the donor */
+    uint64_t poll_ms = 0; /* when to look for the donor */
     int err = 0;
 
     while (!err) {
@@ -79,9 +79,9 @@ static int settle(struct q_branch *b)
             return 0;
         if (q->stopped || pfs_canceled())
             return pfs_fail(PFS_ECANCELED, "no longer waiting for a quorum of the safekeepers");
-        if (!b->leads || !look_ms)
-            look_ms = pfs_mono_ms() + 1000;
-        else if (pfs_mono_ms() >= look_ms && !has_donor(b))
+        if (!b->leads || !poll_ms)
+            poll_ms = pfs_mono_ms() + 1000;
+        else if (pfs_mono_ms() >= poll_ms && !has_donor(b))
             elect_again(b);
         err = pfs_quorum_await_turn(b);
         if (!err && b->leads && b->p.commit < b->p.start)

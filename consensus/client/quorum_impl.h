@@ -217,7 +217,7 @@ struct pfs_quorum {
     struct pfs_poller poller;
     struct pfs_trunks_user user; /* with trunks, these three replace the thread and the poller */
     struct pfs_task reporter, reader;
-    bool dozing;        /* see pfs_quorum_doze_ms() */
+    bool timers_paused; /* see pfs_quorum_idle_until_ms() */
     bool driven;        /* there is a driver */
     uint64_t driven_ns; /* when the current driver began */
     uint64_t waited_ns; /* when a thread last began to wait, or stopped driving */
@@ -375,13 +375,13 @@ uint64_t pfs_quorum_next_beat_ms(const struct pfs_quorum *q);
 void pfs_quorum_beat(struct pfs_quorum *q);
 /* Whether the branch needs no heartbeat of its own now: its safekeepers are up to date, so the
  * connection's BEAT is enough. */
-bool pfs_quorum_branch_rests(struct q_branch *b);
+bool pfs_quorum_branch_is_idle(struct q_branch *b);
 /* If the quorum is idle and the trunks' heartbeats are enough, the quorum may *doze*: its timers
  * need no turn before the returned time. Returns 0 if the quorum may not doze. */
-uint64_t pfs_quorum_doze_ms(const struct pfs_quorum *q);
+uint64_t pfs_quorum_idle_until_ms(const struct pfs_quorum *q);
 /* Wake a dozing quorum after a change that needs timers. Does nothing if the quorum isn't
  * dozing. */
-void pfs_quorum_rouse(struct pfs_quorum *q);
+void pfs_quorum_resume_timers(struct pfs_quorum *q);
 /* Remember the writer that a PRESENCE names. */
 void pfs_quorum_note_writer(struct q_branch *b, const struct pfs_message *m);
 /* Fail the branch with PFS_EBUSY if it still has another writer after `patience_ms`. Returns true

@@ -23,7 +23,7 @@ bool pfs_quorum_link_full(const struct pfs_quorum *q, struct pfs_link *link)
 void pfs_quorum_link_send(struct pfs_quorum *q, struct pfs_link *link,
                           const struct pfs_segment_id *whose, const struct pfs_message *m)
 {
-    pfs_quorum_rouse(q);
+    pfs_quorum_resume_timers(q);
     if (!q_link_of(link)->asked_ms)
         q_link_of(link)->asked_ms = q->now_ms;
     pfs_conn_send(link->conn, whose, m);

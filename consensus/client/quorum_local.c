@@ -90,7 +90,7 @@ static bool reaches_from(const struct pfs_acquire *how)
 
 /* A fresh journal lacks records below how->from, as it does if the layers have come from object
  * storage. Those above are nowhere else, so they stay, and the quorum's journal begins there. */
-static int look_above_layers(const struct pfs_acquire *how, pfs_lsn *first, pfs_lsn *have)
+static int scan_above_layers(const struct pfs_acquire *how, pfs_lsn *first, pfs_lsn *have)
 {
     struct scan scan;
     int err = scan_to(how, how->from, PFS_LSN_MAX, &scan);
@@ -107,7 +107,7 @@ static int look_above_layers(const struct pfs_acquire *how, pfs_lsn *first, pfs_
 
 /* A writer may have to send the records below how->from to a safekeeper. A follower has applied
  * them, and doesn't read them again. */
-static int look(const struct pfs_acquire *how, bool follows, pfs_lsn *first, pfs_lsn *have)
+static int scan_log(const struct pfs_acquire *how, bool follows, pfs_lsn *first, pfs_lsn *have)
 {
     struct scan scan;
     int err =
@@ -122,7 +122,7 @@ static int look(const struct pfs_acquire *how, bool follows, pfs_lsn *first, pfs
     if (err)
         return err;
     if (scan.end < how->from && how->fresh)
-        return look_above_layers(how, first, have);
+        return scan_above_layers(how, first, have);
     scan.committed = pfs_max64(scan.committed, how->known);
     *first = scan.end < how->from ? how->from : how->first;
     if (scan.end <= how->from)
@@ -135,7 +135,7 @@ static int look(const struct pfs_acquire *how, bool follows, pfs_lsn *first, pfs
 }
 
 /* Where to start looking for the log's end: not where a segment begins that doesn't exist yet. */
-static pfs_lsn look_from(const struct pfs_acquire *how, pfs_lsn first, pfs_lsn have)
+static pfs_lsn scan_start(const struct pfs_acquire *how, pfs_lsn first, pfs_lsn have)
 {
     if (have == first || pfs_segment_offset(&how->id, have) != 0)
         return have;
@@ -146,19 +146,19 @@ bool pfs_quorum_local_has(const struct pfs_acquire *how, pfs_lsn lsn, pfs_lsn *h
 {
     pfs_lsn first;
 
-    return look(how, true, &first, have_out) == 0 && *have_out >= lsn && first == how->first &&
+    return scan_log(how, true, &first, have_out) == 0 && *have_out >= lsn && first == how->first &&
            (*have_out > how->from || reaches_from(how));
 }
 
 int pfs_quorum_local_open(const struct pfs_acquire *how, bool keep, struct pfs_rawlog **out,
                           pfs_lsn *first_out, pfs_lsn *have_out)
 {
-    int err = look(how, keep, first_out, have_out);
+    int err = scan_log(how, keep, first_out, have_out);
 
     assert(how->first <= how->from && pfs_segment_offset(&how->id, how->first) == 0);
     if (!err)
         err = pfs_rawlog_open(how->io, how->dir, &how->id, *first_out,
-                              look_from(how, *first_out, *have_out), out);
+                              scan_start(how, *first_out, *have_out), out);
     if (err)
         return err;
     if (pfs_rawlog_end(*out) == 0)

@@ -62,7 +62,7 @@ static bool is_at_rest(const struct q_branch *b)
     return rests;
 }
 
-bool pfs_quorum_branch_rests(struct q_branch *b)
+bool pfs_quorum_branch_is_idle(struct q_branch *b)
 {
     if (is_at_rest(b))
         return true;
@@ -71,7 +71,7 @@ bool pfs_quorum_branch_rests(struct q_branch *b)
     return false;
 }
 
-uint64_t pfs_quorum_doze_ms(const struct pfs_quorum *q)
+uint64_t pfs_quorum_idle_until_ms(const struct pfs_quorum *q)
 {
     uint64_t until_ms = UINT64_MAX;
 
@@ -88,11 +88,11 @@ uint64_t pfs_quorum_doze_ms(const struct pfs_quorum *q)
     return until_ms;
 }
 
-void pfs_quorum_rouse(struct pfs_quorum *q)
+void pfs_quorum_resume_timers(struct pfs_quorum *q)
 {
-    if (!q->dozing)
+    if (!q->timers_paused)
         return;
-    q->dozing = false;
+    q->timers_paused = false;
     q->now_ms = pfs_mono_ms();
     pfs_quorum_wake(q);
 }

@@ -15,7 +15,7 @@
 #include "wal/branch_id.h"
 
 /* Called with mu. */
-static bool make_room(struct pfs_quorum *q, uint32_t slot)
+static bool ensure_capacity(struct pfs_quorum *q, uint32_t slot)
 {
     const uint32_t n = slot + slot / 2 + 16;
     struct q_published *all;
@@ -43,7 +43,7 @@ void pfs_quorum_published(struct pfs_quorum *q, uint32_t branch, pfs_lsn lsn)
 
     pthread_mutex_lock(&q->mu);
     /* If memory is short, the next call tries again. */
-    if (make_room(q, slot) && is_news(&q->published[slot], branch, lsn)) {
+    if (ensure_capacity(q, slot) && is_news(&q->published[slot], branch, lsn)) {
         q->published[slot] = (struct q_published){branch, lsn, ++q->published_serial};
         pfs_quorum_wake(q);
     }
@@ -86,7 +86,7 @@ void pfs_quorum_see_first(struct q_branch *b, const struct pfs_message *position
         pfs_proposer_trim(&b->p, b->p.first, lsn);
 }
 
-void pfs_quorum_name_keeping(struct pfs_quorum *q, char *text, size_t size)
+void pfs_quorum_list_untrimmed(struct pfs_quorum *q, char *text, size_t size)
 {
     size_t len = 0;
 

@@ -66,7 +66,7 @@ static void elsewhere(struct pfs_replica *base, pfs_lsn lsn)
     lsn = pfs_min64(lsn, b->p.commit);
     if (!b->err && lsn > b->p.trim) {
         pfs_proposer_trim(&b->p, b->p.first, lsn);
-        pfs_quorum_rouse(b->q);
+        pfs_quorum_resume_timers(b->q);
     }
     pthread_mutex_unlock(&b->q->mu);
 }

@@ -90,7 +90,7 @@ void pfs_conn_free(struct pfs_conn *c)
     pfs_conn_buf_free(&c->in);
     pfs_conn_buf_free(&c->out);
     pfs_packer_free(&c->packer);
-    pfs_packer_free(&c->room.unpacker);
+    pfs_packer_free(&c->storage.unpacker);
     free(c);
 }
 
@@ -143,11 +143,11 @@ static size_t read_some(struct pfs_conn *c, void *buf, size_t max)
 
 static void read_plain(struct pfs_conn *c)
 {
-    size_t room = pfs_conn_room(c), n;
+    size_t space_left = pfs_conn_input_space(c), n;
 
-    if (room == 0)
+    if (space_left == 0)
         return;
-    n = read_some(c, c->in.data + c->in.end, room);
+    n = read_some(c, c->in.data + c->in.end, space_left);
     if (n > 0)
         pfs_conn_input(c, n);
 }
@@ -157,7 +157,7 @@ static void read_tls(struct pfs_conn *c)
     unsigned char raw[TLS_READ];
 
     /* If a peer sends requests faster than it takes answers, buffer no more than without TLS. */
-    if (c->phase == PFS_PHASE_TALK && pfs_conn_room(c) == 0)
+    if (c->phase == PFS_PHASE_TALK && pfs_conn_input_space(c) == 0)
         return;
     for (unsigned i = 0; i < TLS_READS && c->state != PFS_CONN_CLOSED && !c->ended; i++) {
         size_t n = read_some(c, raw, sizeof(raw));
@@ -193,7 +193,7 @@ static void tidy(struct pfs_conn *c, uint64_t now_ms)
     if (!c->packed)
         pfs_packer_free(&c->packer);
     if (!c->unpacked)
-        pfs_packer_free(&c->room.unpacker);
+        pfs_packer_free(&c->storage.unpacker);
     c->packed = c->unpacked = false;
 }
 
@@ -249,7 +249,7 @@ uint64_t pfs_conn_due_ms(const struct pfs_conn *c)
     if (c->state == PFS_CONN_CONNECTING || c->closing)
         return c->deadline_ms;
     if (has_spare_memory(&c->in) || has_spare_memory(&c->out) || c->packer.cctx ||
-        c->room.unpacker.dctx)
+        c->storage.unpacker.dctx)
         return c->tidied_ms + TIDY_MS;
     return UINT64_MAX;
 }

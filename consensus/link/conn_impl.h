@@ -10,7 +10,7 @@
  *
  * The state is CONNECTING until TALK begins, then OPEN. It becomes CLOSED permanently from any
  * phase; `why` is then set, and nothing more happens. Input is processed as bytes, independent of
- * sockets: pfs_conn_room() and pfs_conn_input() without TLS, pfs_conn_input_tls() with it.
+ * sockets: pfs_conn_input_space() and pfs_conn_input() without TLS, pfs_conn_input_tls() with it.
  * Invariants: no input of TLS is left over between calls; the first `taken` bytes of `in` are those
  * of the message that the caller is using. */
 #ifndef PFS_CONSENSUS_LINK_CONN_IMPL_H
@@ -50,12 +50,12 @@ struct pfs_conn {
     uint64_t bytes_in, bytes_out;
     struct pfs_dial dial; /* TCP */
     struct pfs_tls_stream tls;
-    struct pfs_wire_room room; /* storage for the current message */
+    struct pfs_wire_storage storage; /* storage for the current message */
     struct pfs_packer packer;
     /* Compression or decompression was used since unused memory was last freed. */
     bool packed, unpacked;
     /* Number of messages still to send uncompressed, after one compressed poorly. */
-    unsigned in_vain;
+    unsigned skip_compression;
     uint64_t busy_us, waited_us, arrived; /* TCP's statistics, when last read */
     /* According to these statistics, the link is the bottleneck. */
     bool slow;
@@ -85,7 +85,7 @@ static inline bool pfs_conn_met_older(const struct pfs_conn *c)
 /* TCP is connected: continue with TLS or the greeting. */
 void pfs_conn_begin(struct pfs_conn *c);
 /* How many bytes may now be read to c->in.data + c->in.end; 0: none, or it was closed. */
-size_t pfs_conn_room(struct pfs_conn *c);
+size_t pfs_conn_input_space(struct pfs_conn *c);
 /* Process `n` bytes that were read to c->in.data + c->in.end. */
 void pfs_conn_input(struct pfs_conn *c, size_t n);
 /* Read from the channel, and process that. */

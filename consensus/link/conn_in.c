@@ -72,7 +72,7 @@ void pfs_conn_begin(struct pfs_conn *c)
 /* --- the greeting ----------------------------------------------------------------------------- */
 
 /* Is the peer another user of this machine? Without certificates, any user can connect. */
-static bool is_stranger(int fd)
+static bool is_other_user(int fd)
 {
     uid_t user;
     const int err = pfs_local_user(fd, &user);
@@ -116,7 +116,7 @@ static enum pfs_conn_refusal may_connect(const struct pfs_conn *c, char *why, si
     const struct pfs_greeting *g = &c->greeting;
     char uuid[PFS_UUID_TEXT];
 
-    if (c->own_user && is_stranger(c->fd)) {
+    if (c->own_user && is_other_user(c->fd)) {
         snprintf(why, size, "it belongs to another user of this machine and has no certificate");
         return PFS_CONN_NO_ROLE;
     }
@@ -320,7 +320,7 @@ static size_t wanted(struct pfs_conn *c)
     return have(c) > PFS_CONN_READ ? have(c) : PFS_CONN_READ;
 }
 
-size_t pfs_conn_room(struct pfs_conn *c)
+size_t pfs_conn_input_space(struct pfs_conn *c)
 {
     const size_t want = wanted(c);
 
@@ -445,7 +445,7 @@ static bool take_message(struct pfs_conn *c, struct pfs_segment_id *whose, struc
     }
     if (len == 0)
         return false;
-    if (pfs_wire_decode(c->in.data + c->in.begin, &header, &c->room, m)) {
+    if (pfs_wire_decode(c->in.data + c->in.begin, &header, &c->storage, m)) {
         pfs_conn_fail(c, "%s", pfs_err_message());
         return false;
     }

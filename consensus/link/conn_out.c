@@ -14,12 +14,12 @@
 #include "base/bytes.h"
 #include "consensus/link/conn_impl.h"
 
-#define RECORD_ADDS 64 /* more than TLS adds to a record */
-#define HOLD_MAX    ((size_t)16 << 10)
-#define PACK_MIN    4096
-#define IN_VAIN     15    /* messages not compressed after one that didn't get smaller */
-#define LOOK_US     10000 /* a link must be busy for this long before its statistics count */
-#define SLOW        150   /* bytes/µs: the speed of compression; 1 Gbit/s is slower */
+#define RECORD_ADDS      64 /* more than TLS adds to a record */
+#define HOLD_MAX         ((size_t)16 << 10)
+#define PACK_MIN         4096
+#define SKIP_COMPRESSION 15    /* messages not compressed after one that didn't get smaller */
+#define MIN_BUSY_US      10000 /* a link must be busy for this long before its statistics count */
+#define SLOW             150   /* bytes/µs: the speed of compression; 1 Gbit/s is slower */
 
 /* Returns how many bytes the socket accepted. If that isn't all, c->full is set. */
 static size_t send_now(struct pfs_conn *c, struct iovec *iov, size_t n_iov, size_t len)
@@ -153,7 +153,7 @@ bool pfs_conn_is_slow(struct pfs_conn *c)
     busy = info.tcpi_busy_time - c->busy_us;
     waited = info.tcpi_rwnd_limited - c->waited_us;
     arrived = info.tcpi_bytes_acked - c->arrived;
-    if (busy >= LOOK_US) {
+    if (busy >= MIN_BUSY_US) {
         c->slow = waited < busy / 2 && arrived < busy * SLOW;
         c->busy_us = info.tcpi_busy_time;
         c->waited_us = info.tcpi_rwnd_limited;
@@ -170,14 +170,14 @@ static void pack(struct pfs_conn *c, struct iovec *head, struct iovec *data)
 
     if (data->iov_len < PACK_MIN || !c->full || !pfs_conn_is_slow(c))
         return;
-    if (c->in_vain > 0) {
-        c->in_vain--;
+    if (c->skip_compression > 0) {
+        c->skip_compression--;
         return;
     }
     len = pfs_pack(&c->packer, data->iov_base, (uint32_t)data->iov_len, &packed);
     c->packed = true;
     if (len == 0) {
-        c->in_vain = IN_VAIN;
+        c->skip_compression = SKIP_COMPRESSION;
         return;
     }
     pfs_wire_say_packed(head->iov_base, head->iov_len, len);

@@ -38,7 +38,7 @@ void sk_warn(struct pfs_safekeeper *sk, const char *fmt, ...)
 
 bool sk_clients_full(const struct pfs_safekeeper *sk)
 {
-    return sk->n_clients + sk->peers.n >= SK_CLIENTS_MAX + pfs_idle_room(&sk->idle);
+    return sk->n_clients + sk->peers.n >= SK_CLIENTS_MAX + pfs_idle_slots(&sk->idle);
 }
 
 static bool watch(struct pfs_safekeeper *sk, struct sk_client *client)

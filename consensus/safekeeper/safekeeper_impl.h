@@ -212,7 +212,7 @@ struct pfs_safekeeper {
 
     uint64_t now_ms;
     uint64_t awake_ms;            /* a clock that doesn't advance while the loop is stalled */
-    uint64_t return_ms, doubt_ms; /* see struct pfs_hearing */
+    uint64_t return_ms, doubt_ms; /* see struct pfs_presence_timing */
     uint64_t tick_ms;             /* the earliest time for the next tick */
     bool bad;                     /* a disk failure was found in this tick */
     uint64_t accept_from_ms;      /* no connections are accepted before this time */

@@ -73,13 +73,13 @@ void sk_presence_before(struct sk_branch *b, const struct sk_client *client, str
             disconnect(b);
     }
     if (m->type == PFS_MSG_PROBE || m->type == PFS_MSG_CLAIM) {
-        const struct pfs_hearing hearing = {.now_ms = b->sk->now_ms,
-                                            .return_ms = b->sk->return_ms,
-                                            .doubt_ms = b->sk->doubt_ms,
-                                            .silence_ms = silence_ms(b),
-                                            .brief = is_brief(b->heard_on, state->leader)};
+        const struct pfs_presence_timing timing = {.now_ms = b->sk->now_ms,
+                                                   .return_ms = b->sk->return_ms,
+                                                   .doubt_ms = b->sk->doubt_ms,
+                                                   .silence_ms = silence_ms(b),
+                                                   .brief = is_brief(b->heard_on, state->leader)};
 
-        m->flags = pfs_presence_judge(&b->presence, state, m, &hearing);
+        m->flags = pfs_presence_judge(&b->presence, state, m, &timing);
     }
 }
 

@@ -47,7 +47,7 @@ static const char *why_branch_is_unready(struct sk_branch *b)
     return NULL;
 }
 
-static void look_at(void *ctx, struct sk_branch *b)
+static void check_branch(void *ctx, struct sk_branch *b)
 {
     const char **why = ctx, *own = why_branch_is_unready(b);
 
@@ -63,7 +63,7 @@ void sk_ready_tick(struct pfs_safekeeper *sk)
         why = "its disk is full\n";
     else if (*sk->missed_by || sk->now_ms < sk->mistaken_until_ms)
         why = "a volume expects this safekeeper's former disk: see `pagefs safekeeper replace`\n";
-    sk_table_each(sk, look_at, &why);
+    sk_table_each(sk, check_branch, &why);
     /* Whoever probes may not show the answer's text. */
     if (why && why == sk->why_unready && sk->now_ms >= sk->log_unready_ms) {
         pfs_log_info("safekeeper", "not ready: %.*s", (int)strlen(why) - 1, why);

@@ -58,9 +58,9 @@ static void add_branch(void *ctx, struct sk_branch *b)
 }
 
 static json_t *volume_object(struct pfs_safekeeper *sk, const struct sk_volume *v,
-                             struct pfs_acceptor *room, uint64_t until_ns)
+                             struct pfs_acceptor *storage, uint64_t until_ns)
 {
-    struct listing l = {sk, json_array(), json_array(), until_ns, room};
+    struct listing l = {sk, json_array(), json_array(), until_ns, storage};
 
     sk_volume_each(sk, v->uuid, add_branch, &l);
     return json_pack("{s:s, s:I, s:I, s:b, s:I, s:o, s:o}", "uuid", v->text, "bytes",
@@ -101,15 +101,15 @@ char *sk_report_make(struct pfs_safekeeper *sk, const struct pfs_rights *rights,
 {
     static const uint8_t any[16];
     const uint64_t until_ns = pfs_mono_ns() + OPENING_NS;
-    struct pfs_acceptor *room = malloc(sizeof(*room));
+    struct pfs_acceptor *storage = malloc(sizeof(*storage));
     json_t *volumes = json_array(), *doc;
     char *text;
 
     for (const struct sk_volume *v = sk->volumes; v; v = v->next)
         if (may_see(rights, v) &&
             (memcmp(uuid, any, 16) == 0 || pfs_uuid_same_volume(uuid, v->uuid)))
-            json_array_append_new(volumes, volume_object(sk, v, room, until_ns));
-    free(room);
+            json_array_append_new(volumes, volume_object(sk, v, storage, until_ns));
+    free(storage);
     doc = json_pack(
         "{s:I, s:o, s:s, s:s, s:{s:I, s:I, s:I, s:b}, s:o}", "id", (json_int_t)sk->node.id,
         "incarnation", hex(sk->node.incarnation), "version",

@@ -3,10 +3,10 @@
 #include <string.h>
 
 #include "base/peer_error.h"
+#include "fs/api/active_requests.h"
 #include "fs/api/forward.h"
 #include "fs/api/principal.h"
 #include "fs/api/scope.h"
-#include "fs/api/under_way.h"
 
 /* --- calls ------------------------------------------------------------------------------------ */
 
@@ -106,10 +106,10 @@ int pfs_api_stream(struct pfs_node *node, const struct pfs_principal *principal,
     const struct pfs_operation *op = pfs_operation_find(pfs_json_string(request, "op"));
     json_t *admitted = json_deep_copy(request);
     struct pfs_name_lock lock = {.name = ""};
-    struct pfs_under_way under_way;
+    struct pfs_active_request active;
     int err;
 
-    pfs_under_way_begin(&under_way, node, pfs_json_string(request, "op"));
+    pfs_active_request_begin(&active, node, pfs_json_string(request, "op"));
     *answer = json_object();
     err = *answer && admitted ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
     if (!err && principal)
@@ -119,7 +119,7 @@ int pfs_api_stream(struct pfs_node *node, const struct pfs_principal *principal,
     if (!err)
         err = carry_out(node, op, admitted, list, *answer);
     pfs_name_lock_release(node, &lock);
-    pfs_under_way_end(&under_way);
+    pfs_active_request_end(&active);
     json_decref(admitted);
     if (err) {
         json_decref(*answer);
@@ -190,7 +190,7 @@ json_t *pfs_api_answer(int err, json_t *answer)
     return json_pack("{s:o}", "error", pfs_peer_error_json(err));
 }
 
-int pfs_api_judge(json_t **reply)
+int pfs_api_take_error(json_t **reply)
 {
     const json_t *error = json_object_get(*reply, "error");
     int err;

@@ -57,6 +57,6 @@ int pfs_api_serve(void *ctx, const struct pfs_rights *rights, const char *text, 
  * message. Takes the answer, which may be NULL after an error. NULL: out of memory. */
 json_t *pfs_api_answer(int err, json_t *answer);
 /* If *answer has the field "error", free the answer and return that error. Otherwise return 0. */
-int pfs_api_judge(json_t **answer) PFS_MUST_USE;
+int pfs_api_take_error(json_t **answer) PFS_MUST_USE;
 
 #endif

@@ -39,7 +39,7 @@ struct pfs_control {
     bool has_thread; /* to be joined */
     /* Where many volumes are open, this task starts the thread only when a client knocks. */
     struct pfs_task starter;
-    struct pfs_task_socket knock;
+    struct pfs_task_socket listen_socket;
     int listen_fd;
     bool delegated;               /* for users who don't own the volume */
     int news_fd;                  /* readable when fields guarded by mu have changed */
@@ -193,7 +193,7 @@ static void start_client(struct pfs_control *c, int fd)
  * hang up. Returns the number of entries; 0: the thread is to end. */
 static nfds_t watch(struct pfs_control *c, struct pollfd *p)
 {
-    const unsigned max = PFS_CONTROL_CLIENTS_MAX + pfs_idle_room(&c->idle);
+    const unsigned max = PFS_CONTROL_CLIENTS_MAX + pfs_idle_slots(&c->idle);
     nfds_t n = 2;
 
     pthread_mutex_lock(&c->mu);
@@ -231,16 +231,16 @@ static bool has_clients(struct pfs_control *c)
 
 static void *serve_clients(void *arg)
 {
-    struct pollfd p[2 + PFS_CONTROL_CLIENTS_MAX + PFS_IDLE_ROOM_MAX];
+    struct pollfd p[2 + PFS_CONTROL_CLIENTS_MAX + PFS_IDLE_SLOTS_MAX];
     struct pfs_control *c = arg;
     uint64_t news;
     nfds_t n;
     int fd;
 
     while ((n = watch(c, p)) > 0) {
-        const int ready = poll(p, n, c->knock.task ? LINGER_MS : -1);
+        const int ready = poll(p, n, c->listen_socket.task ? LINGER_MS : -1);
 
-        if (ready == 0 && !has_clients(c) && pfs_task_socket_await(&c->knock, EPOLLIN))
+        if (ready == 0 && !has_clients(c) && pfs_task_socket_await(&c->listen_socket, EPOLLIN))
             break;
         if (ready <= 0)
             continue;
@@ -271,22 +271,22 @@ static int start_thread(struct pfs_control *c)
     return err;
 }
 
-static uint64_t answer_knock(void *arg)
+static uint64_t on_connection(void *arg)
 {
     struct pfs_control *c = arg;
 
     return start_thread(c) ? pfs_mono_ns() + PFS_NS_PER_S : PFS_NEVER;
 }
 
-static int await_knock(struct pfs_control *c)
+static int await_connection(struct pfs_control *c)
 {
-    const struct pfs_task_config config = {c->node->config.workers, PFS_LANE_VOLUME, answer_knock,
+    const struct pfs_task_config config = {c->node->config.workers, PFS_LANE_VOLUME, on_connection,
                                            c, 0};
     int err = pfs_task_start(&c->starter, &config, PFS_NEVER);
 
     if (!err)
-        err = pfs_task_socket_add(&c->knock, c->listen_fd, &c->starter);
-    if (!err && !pfs_task_socket_await(&c->knock, EPOLLIN))
+        err = pfs_task_socket_add(&c->listen_socket, c->listen_fd, &c->starter);
+    if (!err && !pfs_task_socket_await(&c->listen_socket, EPOLLIN))
         err = pfs_fail_errno(errno, "control socket");
     return err;
 }
@@ -342,8 +342,8 @@ static int listen_for_all(struct pfs_control *c, const char *device)
 static void close_all(struct pfs_control *c)
 {
     pfs_task_stop(&c->starter);
-    if (c->knock.task)
-        pfs_task_socket_remove(&c->knock);
+    if (c->listen_socket.task)
+        pfs_task_socket_remove(&c->listen_socket);
     if (c->listen_fd >= 0)
         close(c->listen_fd);
     if (c->news_fd >= 0)
@@ -371,7 +371,7 @@ int pfs_control_start(struct pfs_node *node, const char *device, struct pfs_cont
           : device       ? listen_for_all(c, device)
                          : listen_on(c);
     if (!err)
-        err = node->config.commons ? await_knock(c) : start_thread(c);
+        err = node->config.resources ? await_connection(c) : start_thread(c);
     if (err)
         close_all(c);
     else

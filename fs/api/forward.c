@@ -19,7 +19,7 @@ int pfs_forward_ask(struct pfs_served_volume *served, struct pfs_volume *vol, co
 
     if (!err) {
         reply = json_loads(said, 0, NULL);
-        err = json_is_object(reply) ? pfs_api_judge(&reply)
+        err = json_is_object(reply) ? pfs_api_take_error(&reply)
                                     : pfs_fail(PFS_ECORRUPT, "the pageserver's answer is not JSON");
         if (err == PFS_ECANCELED && pfs_request_changes(request)) /* it may have been half done */
             err = pfs_context(PFS_EIO, PFS_OUTCOME_UNKNOWN ": the pageserver is stopping");
@@ -126,5 +126,5 @@ int pfs_forward(struct pfs_node *node, const struct pfs_operation *op, const jso
     err = commit_all(node);
     return err ? err
                : pfs_branch_release(node->volume, name, *parent ? parent : NULL,
-                                    op->takes == PFS_TAKES_FOR_GOOD, commit_and_ask, &f);
+                                    op->takes == PFS_TAKES_AND_DELETES, commit_and_ask, &f);
 }

@@ -48,11 +48,11 @@ enum pfs_takes {
     PFS_TAKES_NOTHING,
     PFS_TAKES_BRANCH,     /* the branch in the field "name" */
     PFS_TAKES_AND_PARENT, /* that branch and its parent */
-    PFS_TAKES_FOR_GOOD,
+    PFS_TAKES_AND_DELETES,
 };
 
 /* What an operation does to branches. The role compute may not do this to reserved branches and
- * names (fs/volume/reserved.h). */
+ * names (fs/volume/owner_only.h). */
 enum pfs_effect {
     PFS_ADDS = 1,     /* adds a branch */
     PFS_ALTERS = 2,   /* alters the branch "name" */

@@ -11,7 +11,7 @@
 #include "fs/api/prefix_journals.h"
 #include "fs/layout/home.h"
 
-#define LOOK_NS     (2 * PFS_NS_PER_S) /* at the registry's copy, which takes no request */
+#define POLL_NS     (2 * PFS_NS_PER_S) /* at the registry's copy, which takes no request */
 #define ROUND_NS    (600 * PFS_NS_PER_S)
 #define CREATING_NS (60 * PFS_NS_PER_S) /* until then, a creation is left to whoever began it */
 #define SLACK_NS    (60 * PFS_NS_PER_S)
@@ -119,7 +119,7 @@ static int do_round(struct pfs_prefix_upkeep *u)
     return first_err ? pfs_fail(first_err, "%s", why.s) : err;
 }
 
-static uint64_t look(void *arg)
+static uint64_t poll_registry(void *arg)
 {
     struct pfs_prefix_upkeep *u = arg;
     struct pfs_problems *problems = pfs_node_table_problems(u->table);
@@ -128,7 +128,7 @@ static uint64_t look(void *arg)
 
     pfs_cancel_by(&u->task.stopping);
     if (pfs_mono_ns() < u->round_ns && pfs_registry_sequence(r) == u->sequence)
-        return pfs_mono_ns() + LOOK_NS;
+        return pfs_mono_ns() + POLL_NS;
     if (!u->has_scanned) /* only once: it may take a request for each volume */
         u->has_scanned = !(err = pfs_registry_scan(r));
     if ((round_err = do_round(u)))
@@ -140,14 +140,14 @@ static uint64_t look(void *arg)
         if (u->failures == 0)
             pfs_log_warn("registry", "%s", pfs_err_message());
         pfs_problem_set(problems, PFS_PROBLEM_STORE, u, 0, "%s", pfs_err_message());
-        u->round_ns = pfs_mono_ns() + pfs_backoff(u->failures++, LOOK_NS, ROUND_NS);
+        u->round_ns = pfs_mono_ns() + pfs_backoff(u->failures++, POLL_NS, ROUND_NS);
     }
-    return pfs_mono_ns() + LOOK_NS;
+    return pfs_mono_ns() + POLL_NS;
 }
 
 int pfs_prefix_upkeep_start(struct pfs_prefix_upkeep *u, struct pfs_node_table *t)
 {
-    const struct pfs_task_config config = {.lane = PFS_LANE_VOLUME, .run = look, .arg = u};
+    const struct pfs_task_config config = {.lane = PFS_LANE_VOLUME, .run = poll_registry, .arg = u};
 
     *u = (struct pfs_prefix_upkeep){
         .table = t, .began_wall_ns = pfs_wall_ns(), .began_boot_ns = pfs_clock_ns(CLOCK_BOOTTIME)};

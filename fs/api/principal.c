@@ -6,7 +6,7 @@
 #include "base/log.h"
 #include "fs/api/prefix.h"
 #include "fs/api/scope.h"
-#include "fs/volume/reserved.h"
+#include "fs/volume/owner_only.h"
 
 #define ON_A_BRANCH (PFS_GRANT_RESET | PFS_GRANT_DELETE | PFS_GRANT_START)
 #define OWNER_ONLY  "only root and the volume's owner may do this"
@@ -14,13 +14,13 @@
 /* --- certificates ----------------------------------------------------------------------------- */
 
 /* A fail-over that is complete may be asked for again, and changes nothing then. */
-static int check_heir(const struct pfs_catalog *c, const json_t *request)
+static int check_successor(const struct pfs_catalog *c, const json_t *request)
 {
     const json_int_t old = json_integer_value(json_object_get(request, "id"));
     const json_int_t id = json_integer_value(json_object_get(request, "heir"));
-    const struct pfs_branch_ref *heir = pfs_catalog_branch(c, (uint32_t)id);
+    const struct pfs_branch_ref *successor = pfs_catalog_branch(c, (uint32_t)id);
 
-    return heir && heir->replaced != old ? pfs_reserved_check_branch(c, heir) : 0;
+    return successor && successor->replaced != old ? pfs_owner_only_check_branch(c, successor) : 0;
 }
 
 static int check_effects(const struct pfs_catalog *c, const struct pfs_compute_rule *rule,
@@ -29,22 +29,22 @@ static int check_effects(const struct pfs_catalog *c, const struct pfs_compute_r
     const struct pfs_purpose_rules *purpose =
         pfs_purpose_rules(pfs_purpose_named(pfs_arg_text(request, "purpose")));
     const struct pfs_branch_ref *ref = NULL;
-    int err = pfs_reserved_check_scheduled(
+    int err = pfs_owner_only_check_scheduled(
         c, rule->new_name ? pfs_json_string(request, rule->new_name) : "");
 
     if (!err && rule->effects & PFS_ADDS)
-        err = pfs_reserved_check_room(c);
+        err = pfs_owner_only_check_capacity(c);
     if (!err && rule->effects & PFS_ALTERS)
         err = pfs_catalog_get_branch(c, pfs_json_string(request, "name"), &ref);
     if (err)
         return err;
-    err = ref ? pfs_reserved_check_branch(c, ref) : 0;
+    err = ref ? pfs_owner_only_check_branch(c, ref) : 0;
     if (!err && ref && rule->effects & PFS_REPLACES && ref->parent)
-        err = pfs_reserved_check_branch(c, pfs_catalog_branch(c, ref->parent));
+        err = pfs_owner_only_check_branch(c, pfs_catalog_branch(c, ref->parent));
     if (!err && purpose->needs_owner)
         err = pfs_fail(PFS_EACCES, "the purpose is '%s'", purpose->name);
     if (!err && rule->effects & PFS_SUCCEEDS)
-        err = check_heir(c, request);
+        err = check_successor(c, request);
     return err ? pfs_context(err, "this needs a certificate with the role writer") : 0;
 }
 
@@ -153,7 +153,7 @@ static int check_branch(struct pfs_node *node, const struct pfs_user *u, const c
     const struct pfs_branch_ref *ref;
     int err = pfs_catalog_get_branch(c, name, &ref);
 
-    if (!err && pfs_reserved_check_branch(c, ref))
+    if (!err && pfs_owner_only_check_branch(c, ref))
         err = pfs_fail(PFS_EACCES, "%s: " OWNER_ONLY, pfs_err_message());
     if (!err && ref->id == node->frontend->root(node->frontend_ctx))
         err = pfs_fail(PFS_EACCES, "branch '%s' is the mounted one: " OWNER_ONLY, name);

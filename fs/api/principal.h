@@ -5,7 +5,7 @@
  *     any role   list branches, snapshots and safekeepers, and see the cluster's status
  *     reader     send requests that change nothing
  *     compute    make branches; rename, reset, promote, delete and let expire those that aren't
- *                reserved (fs/volume/reserved.h); complete a fail-over
+ *                reserved (fs/volume/owner_only.h); complete a fail-over
  *     writer     make all other changes: snapshots, protection, retention, quotas, grants
  *     owner      clone, and change safekeepers
  *

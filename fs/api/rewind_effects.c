@@ -9,8 +9,8 @@
 
 /* Look at the clusters in a state. Returns whether all could be read: a restore has to go on
  * anyway, since it may be the way out of the damage. */
-static bool look_at(struct pfs_volume *vol, uint32_t branch, pfs_lsn lsn,
-                    struct pfs_timelines *found, struct pfs_buf *slots)
+static bool inspect_clusters(struct pfs_volume *vol, uint32_t branch, pfs_lsn lsn,
+                             struct pfs_timelines *found, struct pfs_buf *slots)
 {
     struct pfs_tree_config config = {.branch_id = branch,
                                      .name_seed =
@@ -23,7 +23,7 @@ static bool look_at(struct pfs_volume *vol, uint32_t branch, pfs_lsn lsn,
         return false;
     err = pfs_tree_open(&config, &tree);
     if (!err) {
-        err = pfs_timelines_look(tree, found);
+        err = pfs_timelines_scan(tree, found);
         if (!err)
             err = pfs_logical_slots_list(tree, slots);
         pfs_tree_close(tree);
@@ -49,10 +49,10 @@ uint32_t pfs_rewind_effects(struct pfs_volume *vol, const char *name, const stru
     pfs_volume_catalog_put(vol, c);
     pfs_buf_init(&slots, PFS_SLOT_NAMES_BYTES);
     /* A state that can't be read now may have clusters nevertheless. */
-    must_tell =
-        id && (!look_at(vol, state->branch, state->lsn, &next, &slots) || next.n || slots.len);
+    must_tell = id && (!inspect_clusters(vol, state->branch, state->lsn, &next, &slots) || next.n ||
+                       slots.len);
     if (must_tell)
-        (void)look_at(vol, id, PFS_LSN_MAX, &replaced, &slots);
+        (void)inspect_clusters(vol, id, PFS_LSN_MAX, &replaced, &slots);
     for (size_t at = 0; at < slots.len; at += strlen((char *)slots.data + at) + 1)
         json_array_append_new(lost, json_string((char *)slots.data + at));
     pfs_buf_release(&slots);

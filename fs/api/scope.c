@@ -4,7 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/path.h"
-#include "fs/volume/reserved.h"
+#include "fs/volume/owner_only.h"
 
 /* --- what is in reach ------------------------------------------------------------------------- */
 
@@ -85,7 +85,7 @@ int pfs_scope_check_change(const struct pfs_catalog *c, const json_t *request,
         return 0;
     if (roots && stands_for_root(c, roots, ref))
         pfs_fail(PFS_EACCES, "branch '%s' is the root of the token's subtree", ref->name);
-    else if (pfs_reserved_check_branch(c, ref) == 0)
+    else if (pfs_owner_only_check_branch(c, ref) == 0)
         return 0;
     return pfs_context(PFS_EACCES, "this needs a token with the right 'protected'");
 }
@@ -127,8 +127,8 @@ static int check_names(const struct pfs_catalog *c, const struct pfs_operation *
         if (f->type == PFS_FIELD_POINT && pfs_arg_given(request, f->name))
             err = check_point_name(c, roots_of(request), pfs_arg_text(request, f->name));
     if (!err && op->token.new_name)
-        err = pfs_reserved_check_room(c);
-    if (!err && new_name && pfs_reserved_check_name(c, new_name))
+        err = pfs_owner_only_check_capacity(c);
+    if (!err && new_name && pfs_owner_only_check_name(c, new_name))
         err = pfs_fail(PFS_EACCES,
                        "names like '%s' are for standbys or scheduled snapshots: "
                        "choose another",

@@ -11,7 +11,7 @@
  *    LSN. A branch is in reach if it is a root, or its first state is. Without roots, all are.
  * 2. What is out of reach looks as if it didn't exist, in answers and in errors. Only a name that
  *    is taken can't be hidden from a request that wants it.
- * 3. Without "protected", no root and no reserved branch (fs/volume/reserved.h) is changed.
+ * 3. Without "protected", no root and no reserved branch (fs/volume/owner_only.h) is changed.
  * 4. A point that is missing is the head of the branch "name", instead of the default branch's.
  *
  * There are several roots if the branch was reset: its earlier states may still have children.

@@ -49,7 +49,7 @@ bool pfs_unmount_result_promise(struct pfs_unmount_result *o, const char *line, 
     return kept >= 0;
 }
 
-void pfs_unmount_result_tell(struct pfs_unmount_result *o, int err)
+void pfs_unmount_result_send(struct pfs_unmount_result *o, int err)
 {
     json_t *answer = pfs_api_answer(err, json_object());
     char *text = answer ? json_dumps(answer, JSON_COMPACT) : NULL;

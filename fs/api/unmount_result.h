@@ -22,7 +22,7 @@ struct pfs_unmount_result {
     unsigned n;
 };
 
-/* Initialize *o without clients. pfs_unmount_result_tell() releases it. */
+/* Initialize *o without clients. pfs_unmount_result_send() releases it. */
 void pfs_unmount_result_init(struct pfs_unmount_result *o);
 
 /* If the client's line is this request, promise the result; the caller may then close fd. False:
@@ -31,6 +31,6 @@ bool pfs_unmount_result_promise(struct pfs_unmount_result *o, const char *line, 
 
 /* Send all clients the result: err with this thread's message, or 0. Call this once, when no client
  * can ask any more. */
-void pfs_unmount_result_tell(struct pfs_unmount_result *o, int err);
+void pfs_unmount_result_send(struct pfs_unmount_result *o, int err);
 
 #endif

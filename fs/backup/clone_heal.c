@@ -41,12 +41,12 @@ static int encode_piece(struct pfs_store *branch, struct pfs_piece_ref piece, st
 static int make_piece(struct pfs_volume *vol, const struct pfs_object_id *id, struct pfs_buf *out)
 {
     struct pfs_store *branch;
-    int err = pfs_mirror_look(vol, id->branch, &(struct pfs_mirrored){0}, &branch);
+    int err = pfs_mirror_borrow(vol, id->branch, &(struct pfs_mirrored){0}, &branch);
 
     if (err || !branch)
         return err ? err : PFS_ENOENT;
     err = encode_piece(branch, id->piece, out);
-    pfs_mirror_look_end(vol, branch);
+    pfs_mirror_borrow_end(vol, branch);
     return err;
 }
 

@@ -60,10 +60,10 @@ int pfs_clone_source_read_note(struct pfs_clone_source *source, const struct pfs
 /* --- marks ------------------------------------------------------------------------------------ */
 
 /* *out is NULL if the branch has just been deleted. */
-static int look(struct pfs_volume *vol, uint32_t id, struct pfs_store **out)
+static int borrow_store(struct pfs_volume *vol, uint32_t id, struct pfs_store **out)
 {
     return pfs_volume_unless_deleted(vol, id,
-                                     pfs_mirror_look(vol, id, &(struct pfs_mirrored){0}, out));
+                                     pfs_mirror_borrow(vol, id, &(struct pfs_mirrored){0}, out));
 }
 
 /* The last mark of a state, as in the note; NULL if that can't be told. */
@@ -101,12 +101,12 @@ int pfs_clone_state_note(struct pfs_objstore *store, const struct pfs_root *root
         const struct pfs_root_branch *b = &root->branches[i];
         struct pfs_store *branch;
 
-        err = look(source->volume, b->id, &branch);
+        err = borrow_store(source->volume, b->id, &branch);
         if (!branch)
             continue;
         json_object_set_new(json_object_get(note, "marks"), pfs_path("%u", (unsigned)b->id).s,
                             mark_at(branch, pfs_root_branch_end(b)));
-        pfs_mirror_look_end(source->volume, branch);
+        pfs_mirror_borrow_end(source->volume, branch);
     }
     if (!err && !source->is_backup &&
         pfs_clone_receipt_leave(source, store->place, pfs_clone_state_hash(root), root) == 0)
@@ -181,7 +181,7 @@ static void compare_journal(struct comparison *c, const struct pfs_root_branch *
     c->in_doubt |= !own || !noted;
     c->lacks |= head < end;
     c->lacks |= own && noted && !json_equal(own, noted);
-    c->lacks |= own && pfs_marks_right_after(store, end, &mark) == 0 && mark.before < end;
+    c->lacks |= own && pfs_marks_corrected_after(store, end, &mark) == 0 && mark.before < end;
     json_decref(own);
 }
 
@@ -203,10 +203,10 @@ static int compare_branch(struct comparison *c, const struct pfs_branch_ref *old
     }
     if (!stored)
         return 0;
-    err = look(c->volume, old->id, &store);
+    err = borrow_store(c->volume, old->id, &store);
     if (store) {
         compare_journal(c, stored, store);
-        pfs_mirror_look_end(c->volume, store);
+        pfs_mirror_borrow_end(c->volume, store);
     }
     return err;
 }
@@ -301,7 +301,7 @@ int pfs_clone_state_keep(struct pfs_objstore *store, const struct pfs_clone_stat
 {
     const struct pfs_root *root = state->root;
     const char *const tags[] = {root->refs, root->base};
-    char name[PFS_OBJ_NAME_ROOM];
+    char name[PFS_OBJ_NAME_SIZE];
     struct pfs_bundle bundle = {0};
     struct pfs_obj_info info;
     json_t *about = about_state(state);

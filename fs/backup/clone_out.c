@@ -310,7 +310,7 @@ static int stamp_generations(struct clone_run *x, const struct pfs_root *root,
 
 /* This runs before and after the upload: meanwhile, a merge may give pages up, and writes may
  * replace lost ones. */
-static int look_for_lost_pages(struct clone_run *x)
+static int check_lost_pages(struct clone_run *x)
 {
     struct pfs_lost_in lost;
     const int err = pfs_volume_find_lost(x->source.volume, &lost);
@@ -326,7 +326,7 @@ static int look_for_lost_pages(struct clone_run *x)
 static int confirm(struct clone_run *x, const struct pfs_root *root, const json_t *also)
 {
     struct pfs_generations all = {0};
-    int err = look_for_lost_pages(x);
+    int err = check_lost_pages(x);
 
     if (!err)
         err = pfs_clone_state_note(x->to, root, &x->source, x->descends ? &x->earlier : NULL);
@@ -431,7 +431,7 @@ int pfs_clone_out(struct pfs_volume *vol, struct pfs_objstore *to, unsigned flag
     if (!err)
         err = find_source(vol, &x.source);
     if (!err)
-        err = look_for_lost_pages(&x);
+        err = check_lost_pages(&x);
     if (!err)
         err = claim(&x);
     if (!err)

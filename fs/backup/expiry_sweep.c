@@ -238,7 +238,7 @@ static int list_needed(struct pfs_objstore *store, json_t *names)
 }
 
 /* Rule 5: note one of the removed objects that a state needs, unless it was sent again. */
-static int look_for_loss(struct backup_sweep *w, const char *const *removed, unsigned n)
+static int detect_loss(struct backup_sweep *w, const char *const *removed, unsigned n)
 {
     const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
     struct pfs_obj_info info;
@@ -296,7 +296,7 @@ static int remove_all_with(struct backup_sweep *w, enum object_fate fate)
         if (n == BATCH || (n > 0 && i + 1 == objects->n)) {
             err = remove_some(w, names, n);
             if (!err && fate == FATE_GOES_AS_DATA && !w->run->how->dry_run)
-                err = look_for_loss(w, names, n);
+                err = detect_loss(w, names, n);
             n = 0;
         }
     }

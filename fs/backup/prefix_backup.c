@@ -250,7 +250,7 @@ static int choose_place(const struct prefix_run *x, struct pfs_registry_entry *e
         e->is_later = there.is_later;
         return 0;
     }
-    err = pfs_place_look(to, e, &content, &info);
+    err = pfs_place_inspect(to, e, &content, &info);
     if (!err && content == PFS_HOLDS_VOLUME && memcmp(info.uuid, e->uuid, 16) != 0)
         e->is_later |= !pfs_registry_by_uuid(to, info.uuid, &there) ||
                        pfs_volume_list_by_uuid(&x->retired, info.uuid);
@@ -330,11 +330,11 @@ static void remove_all(struct pfs_volume_list *draft, const struct pfs_volume_li
 static int edit_list(void *ctx, struct pfs_volume_list *draft)
 {
     const struct prefix_run *x = ctx;
-    void *room = realloc(draft->entries, (draft->n + x->next.n + 1) * sizeof(*draft->entries));
+    void *grown = realloc(draft->entries, (draft->n + x->next.n + 1) * sizeof(*draft->entries));
 
-    if (!room)
+    if (!grown)
         return pfs_fail(PFS_ENOMEM, "out of memory");
-    draft->entries = room;
+    draft->entries = grown;
     remove_all(draft, &x->retired);
     remove_all(draft, &x->next);
     if (draft->n + x->next.n > PFS_REGISTRY_MAX)

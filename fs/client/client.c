@@ -62,7 +62,7 @@ int pfs_client_ask_holder(struct pfs_client *c, const json_t *request, unsigned 
 
     *held = true;
     if (*c->device && !about_process)
-        return (err = ask_socket(c, -1, request, 0, reply)) ? err : pfs_api_judge(reply);
+        return (err = ask_socket(c, -1, request, 0, reply)) ? err : pfs_api_take_error(reply);
     err = pfs_volume_dir_open(c->volume, PFS_VOLUME_PEEK, 0, &volume_dir);
     if (err)
         return pfs_mounts_explain_no_volume(err, c->volume);
@@ -92,7 +92,7 @@ int pfs_client_ask_holder(struct pfs_client *c, const json_t *request, unsigned 
     if (err == PFS_ECANCELED)
         return err;
     return err ? pfs_context(err, "%s is mounted (%s), but can't be asked", c->volume, holder)
-               : pfs_api_judge(reply);
+               : pfs_api_take_error(reply);
 }
 
 int pfs_client_mounted(const char *path, char *holder, size_t size, bool *out)

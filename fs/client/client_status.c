@@ -136,7 +136,7 @@ static int describe_local_part(const char *path, json_t **out)
 }
 
 /* For a volume that isn't mounted. After an error, *out has what could be read. */
-static int look(const char *path, json_t **out)
+static int read_unmounted(const char *path, json_t **out)
 {
     struct pfs_node *node;
     json_t *j, *list;
@@ -182,7 +182,7 @@ int pfs_client_status(struct pfs_client *c, json_t **out)
 
     json_decref(request);
     if (!err && !mounted)
-        err = look(c->volume, out);
+        err = read_unmounted(c->volume, out);
     if (err)
         return err;
     if (json_object_get(*out, "pageservers") || json_object_get(*out, "followed"))

@@ -18,7 +18,7 @@
 #include "base/clock.h"
 
 #define SILENT_MS    5000
-#define LOOK_MS      100 /* interval between checks whether the caller was canceled */
+#define POLL_MS      100 /* interval between checks whether the caller was canceled */
 #define CHILDREN_MAX 256
 
 static pthread_mutex_t mu = PTHREAD_MUTEX_INITIALIZER;
@@ -79,7 +79,7 @@ static int await_child(const char *dir, int pipe_fd, unsigned timeout_ms)
 {
     const uint64_t until_ms = pfs_mono_ms() + timeout_ms;
 
-    while (poll(&(struct pollfd){.fd = pipe_fd, .events = POLLIN}, 1, LOOK_MS) <= 0) {
+    while (poll(&(struct pollfd){.fd = pipe_fd, .events = POLLIN}, 1, POLL_MS) <= 0) {
         if (pfs_canceled_except(PFS_CANCEL_SIGNALS))
             return PFS_ECANCELED;
         if (pfs_mono_ms() >= until_ms)

@@ -18,7 +18,7 @@
 #include "fs/tree/tree.h"
 
 #define PATIENCE_MS 2000 /* as long as the mount would wait */
-#define LOOK_MS     100
+#define POLL_MS     100
 
 struct search {
     const char *name;
@@ -27,7 +27,7 @@ struct search {
 };
 
 /* Other filesystems, which may hang, aren't asked. */
-static bool look(const char *path, struct statx *st)
+static bool stat_cached(const char *path, struct statx *st)
 {
     return statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, STATX_INO, st) == 0;
 }
@@ -63,7 +63,7 @@ static bool find_descriptor(struct search *s, int pid, struct pfs_path *file)
         struct stat mode;
 
         /* The link of a descriptor with O_PATH, which opens nothing, has no permissions. */
-        found = look(link.s, &st) &&
+        found = stat_cached(link.s, &st) &&
                 is_of_branch(s, st.stx_dev_major, st.stx_dev_minor, st.stx_ino, link.s) &&
                 lstat(link.s, &mode) == 0 && (mode.st_mode & S_IRWXU) &&
                 readlink(link.s, file->s, sizeof(file->s) - 1) > 0;
@@ -135,9 +135,9 @@ int pfs_check_open_files(const char *root, const char *name, const pid_t *allowe
     struct search s = {.name = name};
     int err;
 
-    if (!look(root, &s.root))
+    if (!stat_cached(root, &s.root))
         return pfs_fail_errno(errno, "%s", root);
     while ((err = check_once(&s, allowed, n)) == PFS_EBUSY && pfs_mono_ms() < until_ms)
-        (void)poll(NULL, 0, LOOK_MS);
+        (void)poll(NULL, 0, POLL_MS);
     return err;
 }

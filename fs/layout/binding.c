@@ -76,7 +76,7 @@ bool pfs_binding_has(const struct pfs_binding *b, const struct pfs_objstore *sto
 /* --- two names of one place ------------------------------------------------------------------- */
 
 /* Errors: PFS_ENOENT the object, or the whole place, isn't there. */
-static int look_there(const struct pfs_binding *b, const char *options, const char *name)
+static int read_at_place(const struct pfs_binding *b, const char *options, const char *name)
 {
     const struct pfs_obj_call call = {.deadline_ns = pfs_mono_ns() + PROBE_NS,
                                       .cancel = pfs_cancel_flag()};
@@ -119,7 +119,7 @@ int pfs_binding_probe(const struct pfs_binding *b, struct pfs_objstore *store, c
     err = pfs_obj_put(store, &call, name, "\n", 1, PFS_OBJ_ALWAYS, NULL, NULL);
     if (err)
         return err;
-    err = look_there(b, options, name);
+    err = read_at_place(b, options, name);
     *same = !err;
     why = pfs_path("%s", pfs_err_message());
     (void)!pfs_obj_remove(store, &call, &(const char *){name}, 1);

@@ -32,7 +32,7 @@ static uint64_t read_record(struct pfs_volume_dir *dir, struct pfs_path *path)
 void pfs_dir_place_record(struct pfs_volume_dir *dir)
 {
     const struct pfs_path here = pfs_home_real_name(pfs_volume_dir_path(dir));
-    const uint64_t born_us = pfs_born_us(here.s);
+    const uint64_t born_us = pfs_birth_time_us(here.s);
     struct pfs_path text;
 
     if (!born_us || (read_record(dir, &text) == born_us && strcmp(text.s, here.s) == 0))
@@ -49,7 +49,7 @@ int pfs_dir_place_check(struct pfs_volume_dir *dir)
     const uint64_t born_us = read_record(dir, &there);
 
     /* The directory itself may have stayed, as the mount point of a disk does. */
-    if (!born_us || pfs_born_us(here) == born_us || pfs_born_us(there.s) != born_us ||
+    if (!born_us || pfs_birth_time_us(here) == born_us || pfs_birth_time_us(there.s) != born_us ||
         !pfs_exists(there.s, "volume"))
         return 0;
     return pfs_fail(PFS_ESTALE,

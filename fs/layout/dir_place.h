@@ -2,7 +2,8 @@
  * over from its safekeepers. But a copy of the directory can be recognized while the original is
  * still there:
  *
- *     VOLUME/branches/0/place    "BORN PATH\n": pfs_born_us() of the directory, and where it was
+ *     VOLUME/branches/0/place    "BORN PATH\n": pfs_birth_time_us() of the directory, and where it
+ *     was
  *
  * Threads: any. */
 #ifndef PFS_LAYOUT_DIR_PLACE_H

@@ -51,7 +51,7 @@ static int take_base(struct pfs_buf *text, char base[PFS_TAG_MAX])
 int pfs_fetch_refs(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *tag,
                    struct pfs_buf *out, char base[PFS_TAG_MAX])
 {
-    char name[PFS_OBJ_NAME_ROOM];
+    char name[PFS_OBJ_NAME_SIZE];
     int err;
 
     pfs_object_refs(name, tag);
@@ -64,7 +64,7 @@ int pfs_fetch_refs(struct pfs_objstore *store, const struct pfs_obj_call *call, 
 int pfs_fetch_chain(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *tag,
                     struct pfs_buf *out, char base[PFS_TAG_MAX])
 {
-    char name[PFS_OBJ_NAME_ROOM];
+    char name[PFS_OBJ_NAME_SIZE];
     struct pfs_buf change;
     int err = pfs_fetch_refs(store, call, tag, out, base);
 
@@ -96,7 +96,7 @@ int pfs_fetch_catalog(struct pfs_objstore *store, const struct pfs_obj_call *cal
 int pfs_fetch_manifest(struct pfs_objstore *store, const struct pfs_obj_call *call,
                        const struct pfs_root_branch *branch, struct pfs_manifest *out)
 {
-    char name[PFS_OBJ_NAME_ROOM];
+    char name[PFS_OBJ_NAME_SIZE];
     struct pfs_buf text;
     int err;
 

@@ -108,7 +108,7 @@ struct pfs_path pfs_generations_marked_object(const char *name);
 
 struct pfs_manifest_layer;
 struct pfs_needed_object {
-    char name[PFS_OBJ_NAME_ROOM];
+    char name[PFS_OBJ_NAME_SIZE];
     uint32_t branch;
     const struct pfs_manifest_layer *layer; /* or NULL */
     const struct pfs_piece_ref *piece;      /* or NULL */

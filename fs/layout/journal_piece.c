@@ -21,7 +21,7 @@ _Static_assert(sizeof(MAGIC) - 1 == 8, "the magic has 8 bytes");
 
 /* --- the object ------------------------------------------------------------------------------- */
 
-bool pfs_piece_is_right(const struct pfs_segment_id *whose, const struct pfs_piece_ref *piece,
+bool pfs_piece_is_valid(const struct pfs_segment_id *whose, const struct pfs_piece_ref *piece,
                         const void *bytes)
 {
     struct pfs_entry *entries = malloc(PFS_RECORD_ENTRIES_MAX * sizeof(*entries));
@@ -108,7 +108,7 @@ int pfs_piece_fetch(struct pfs_objstore *store, const struct pfs_obj_call *call,
                     const struct pfs_segment_id *whose, const struct pfs_piece_ref *piece,
                     struct pfs_buf *out)
 {
-    char name[PFS_OBJ_NAME_ROOM];
+    char name[PFS_OBJ_NAME_SIZE];
     struct pfs_buf data;
     int err;
 

@@ -30,7 +30,7 @@ int pfs_piece_encode(const struct pfs_segment_id *whose, struct pfs_piece_ref *p
                      const void *bytes, struct pfs_buf *out) PFS_MUST_USE;
 /* Whether these bytes are a valid part of a journal: whole records, each of which follows the
  * previous one. */
-bool pfs_piece_is_right(const struct pfs_segment_id *whose, const struct pfs_piece_ref *piece,
+bool pfs_piece_is_valid(const struct pfs_segment_id *whose, const struct pfs_piece_ref *piece,
                         const void *bytes);
 
 /* Decode a piece, and append piece->to - piece->from bytes to out. `name` is for messages. Errors:

@@ -13,7 +13,7 @@
 #include "objstore/bundle.h"
 
 #define PREFIX    "readers/"
-#define NAME_ROOM 80
+#define NAME_SIZE 80
 #define FIRST_NS  (5 * PFS_NS_PER_S) /* limit for the first attempt; pause after a failure */
 #define RENEW_NS  (120 * PFS_NS_PER_S)
 /* The lease has expired; allows for small differences of clocks. */
@@ -33,19 +33,19 @@ struct pfs_lease {
     unsigned failures; /* in a row */
 };
 
-static void name_of(const struct pfs_lease *l, uint64_t sequence, char name[NAME_ROOM])
+static void name_of(const struct pfs_lease *l, uint64_t sequence, char name[NAME_SIZE])
 {
-    const int len = snprintf(name, NAME_ROOM, PREFIX "%016" PRIx64 "-%" PRIx64, l->id, sequence);
+    const int len = snprintf(name, NAME_SIZE, PREFIX "%016" PRIx64 "-%" PRIx64, l->id, sequence);
 
     if (l->generation)
-        snprintf(name + len, NAME_ROOM - (size_t)len, "-g%" PRIu64, l->generation);
+        snprintf(name + len, NAME_SIZE - (size_t)len, "-g%" PRIu64, l->generation);
 }
 
 /* This isn't canceled when the reader ends: a lease that is left holds garbage until it expires. */
 static void give_back(const struct pfs_lease *l, uint64_t sequence)
 {
     const struct pfs_obj_call call = {.deadline_ns = pfs_mono_ns() + END_NS};
-    char name[NAME_ROOM];
+    char name[NAME_SIZE];
     const char *names[] = {name};
 
     name_of(l, sequence, name);
@@ -56,7 +56,7 @@ static void give_back(const struct pfs_lease *l, uint64_t sequence)
 /* Store the lease for this root, and only then remove the one for an earlier root. */
 static int put(struct pfs_lease *l, const struct pfs_obj_call *call, uint64_t sequence)
 {
-    char name[NAME_ROOM];
+    char name[NAME_SIZE];
     int err;
 
     name_of(l, sequence, name);

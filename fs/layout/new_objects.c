@@ -22,7 +22,7 @@ static int check_pieces(const struct check *c, const struct pfs_root_branch *bra
                         const struct pfs_root_branch *old, unsigned *n_found)
 {
     const unsigned n_old = old ? old->n_pieces : 0;
-    char name[PFS_OBJ_NAME_ROOM];
+    char name[PFS_OBJ_NAME_SIZE];
     unsigned at = 0;
 
     for (*n_found = 0; *n_found < branch->n_pieces; ++*n_found) {
@@ -59,7 +59,7 @@ static int check_layers(const struct check *c, const struct pfs_root_branch *bra
                         const struct pfs_root_branch *old)
 {
     struct pfs_layer_numbers known = {0};
-    char name[PFS_OBJ_NAME_ROOM];
+    char name[PFS_OBJ_NAME_SIZE];
     struct pfs_manifest manifest;
     int err = pfs_fetch_manifest(c->store, c->call, branch, &manifest);
 
@@ -99,7 +99,7 @@ int pfs_new_objects_check(struct pfs_objstore *store, const struct pfs_obj_call 
 {
     const struct check c = {store, call};
     const char *const tags[] = {root->refs, root->base};
-    char name[PFS_OBJ_NAME_ROOM];
+    char name[PFS_OBJ_NAME_SIZE];
     unsigned n_pieces;
     int err = 0;
 

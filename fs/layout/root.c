@@ -429,7 +429,7 @@ int pfs_root_put(struct pfs_objstore *store, const struct pfs_obj_call *call,
 int pfs_root_put_copy(struct pfs_objstore *store, const struct pfs_obj_call *call,
                       const struct pfs_root *root, char tag[PFS_TAG_MAX])
 {
-    char name[PFS_OBJ_NAME_ROOM], *text;
+    char name[PFS_OBJ_NAME_SIZE], *text;
     size_t len;
     int err = pfs_tag_make(tag, root->sequence);
 
@@ -455,31 +455,31 @@ int pfs_tag_make(char tag[PFS_TAG_MAX], uint64_t sequence)
     return 0;
 }
 
-void pfs_object_refs(char name[PFS_OBJ_NAME_ROOM], const char *tag)
+void pfs_object_refs(char name[PFS_OBJ_NAME_SIZE], const char *tag)
 {
-    snprintf(name, PFS_OBJ_NAME_ROOM, "refs-%s", tag);
+    snprintf(name, PFS_OBJ_NAME_SIZE, "refs-%s", tag);
 }
 
-void pfs_object_copy(char name[PFS_OBJ_NAME_ROOM], const char *tag)
+void pfs_object_copy(char name[PFS_OBJ_NAME_SIZE], const char *tag)
 {
-    snprintf(name, PFS_OBJ_NAME_ROOM, PFS_OBJECT_ROOT "-%s", tag);
+    snprintf(name, PFS_OBJ_NAME_SIZE, PFS_OBJECT_ROOT "-%s", tag);
 }
 
-void pfs_object_manifest(char name[PFS_OBJ_NAME_ROOM], uint32_t branch, const char *tag)
+void pfs_object_manifest(char name[PFS_OBJ_NAME_SIZE], uint32_t branch, const char *tag)
 {
-    snprintf(name, PFS_OBJ_NAME_ROOM, "branches/%" PRIu32 "/manifest-%s", branch, tag);
+    snprintf(name, PFS_OBJ_NAME_SIZE, "branches/%" PRIu32 "/manifest-%s", branch, tag);
 }
 
-void pfs_object_piece(char name[PFS_OBJ_NAME_ROOM], uint32_t branch, const struct pfs_piece_ref *p)
+void pfs_object_piece(char name[PFS_OBJ_NAME_SIZE], uint32_t branch, const struct pfs_piece_ref *p)
 {
-    snprintf(name, PFS_OBJ_NAME_ROOM,
+    snprintf(name, PFS_OBJ_NAME_SIZE,
              "branches/%" PRIu32 "/journal/%016" PRIx64 "-%016" PRIx64 "-%016" PRIx64, branch,
              p->from, p->to, p->checksum);
 }
 
 void pfs_object_parse(const char *name, struct pfs_object_id *out)
 {
-    char rest[PFS_OBJ_NAME_ROOM] = "", again[PFS_OBJ_NAME_ROOM] = "";
+    char rest[PFS_OBJ_NAME_SIZE] = "", again[PFS_OBJ_NAME_SIZE] = "";
 
     *out = (struct pfs_object_id){.kind = PFS_OBJECT_OTHER};
     if (strncmp(name, "readers/", strlen("readers/")) == 0 ||

@@ -60,7 +60,7 @@
 #include "wal/lsn.h"
 
 #define PFS_TAG_MAX         48
-#define PFS_OBJ_NAME_ROOM   256
+#define PFS_OBJ_NAME_SIZE   256
 #define PFS_OBJECT_ROOT     "root"
 #define PFS_OBJECT_VOLUME   "volume"
 #define PFS_OBJECT_VERIFIED "verified"
@@ -145,10 +145,10 @@ int pfs_root_parse(const char *name, const void *text, size_t len,
 int pfs_tag_make(char tag[PFS_TAG_MAX], uint64_t sequence) PFS_MUST_USE;
 
 /* Build the names of objects. */
-void pfs_object_refs(char name[PFS_OBJ_NAME_ROOM], const char *tag);
-void pfs_object_copy(char name[PFS_OBJ_NAME_ROOM], const char *tag);
-void pfs_object_manifest(char name[PFS_OBJ_NAME_ROOM], uint32_t branch, const char *tag);
-void pfs_object_piece(char name[PFS_OBJ_NAME_ROOM], uint32_t branch,
+void pfs_object_refs(char name[PFS_OBJ_NAME_SIZE], const char *tag);
+void pfs_object_copy(char name[PFS_OBJ_NAME_SIZE], const char *tag);
+void pfs_object_manifest(char name[PFS_OBJ_NAME_SIZE], uint32_t branch, const char *tag);
+void pfs_object_piece(char name[PFS_OBJ_NAME_SIZE], uint32_t branch,
                       const struct pfs_piece_ref *piece);
 
 /* The kinds of objects, recognized by their names. */

@@ -155,8 +155,8 @@ void pfs_writer_say(const struct pfs_root *root, char *out, size_t size)
     json_decref(writer);
 }
 
-int pfs_writer_put_out(struct pfs_volume *vol, const struct pfs_objstore *store,
-                       const struct pfs_root *root)
+int pfs_writer_report_fenced(struct pfs_volume *vol, const struct pfs_objstore *store,
+                             const struct pfs_root *root)
 {
     char why[1024], writer[512];
 
@@ -206,8 +206,9 @@ int pfs_root_check_free(const struct pfs_objstore *store, const struct pfs_root 
 
 /* It isn't known whether our root was stored: find out. Once another root has replaced the one
  * with the sequence `replaced`, our conditional write can no longer succeed. */
-static int look(struct pfs_objstore *store, const struct pfs_obj_call *call,
-                const struct pfs_root *root, uint64_t replaced, char etag[PFS_OBJ_ETAG_MAX])
+static int check_root_stored(struct pfs_objstore *store, const struct pfs_obj_call *call,
+                             const struct pfs_root *root, uint64_t replaced,
+                             char etag[PFS_OBJ_ETAG_MAX])
 {
     struct pfs_root now;
     bool ours, older;
@@ -264,6 +265,6 @@ int pfs_root_claim(struct pfs_objstore *store, const struct pfs_obj_call *call,
         return 0;
     err = pfs_root_put(store, call, root, etag);
     if (err == PFS_EUNKNOWN)
-        err = look(store, call, root, replaced, etag);
+        err = check_root_stored(store, call, root, replaced, etag);
     return err ? err : pfs_root_put_copy(store, call, root, copy);
 }

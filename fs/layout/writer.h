@@ -72,7 +72,7 @@ int pfs_root_claim(struct pfs_objstore *store, const struct pfs_obj_call *call,
 
 /* The current root shows that another process has become the writer. Makes the volume (may be
  * NULL) refuse further changes, and logs that. Returns PFS_EFENCED with the reason. */
-int pfs_writer_put_out(struct pfs_volume *vol, const struct pfs_objstore *store,
-                       const struct pfs_root *root) PFS_MUST_USE;
+int pfs_writer_report_fenced(struct pfs_volume *vol, const struct pfs_objstore *store,
+                             const struct pfs_root *root) PFS_MUST_USE;
 
 #endif

@@ -15,7 +15,7 @@
 #include "fs/mount/newest_state.h"
 #include "fs/mount/redo_tokens.h"
 #include "fs/mount/resume.h"
-#include "fs/mount/server_chores.h"
+#include "fs/mount/server_maintenance.h"
 #include "fs/mount/supervisor.h"
 #include "fs/mount/uring.h"
 #include "fs/postgres/fenced_servers.h"
@@ -30,7 +30,7 @@
 
 /* The volume's owner may make and delete branches. The directories that list branches and snapshots
  * have the time at which the newest of these was made. */
-static int look_at_volume(struct pfs_mount *m)
+static int stat_volume(struct pfs_mount *m)
 {
     const struct pfs_volume_info *info = pfs_volume_dir_info(m->node->volume_dir);
     const struct pfs_catalog *c;
@@ -90,7 +90,7 @@ static int open_root(struct pfs_mount *m)
     struct pfs_tree *tree;
     uint32_t id, branch;
     pfs_lsn lsn;
-    int err = look_at_volume(m);
+    int err = stat_volume(m);
 
     if (!err && opt->resumes)
         err = pfs_resume_numbers(m, &id);
@@ -119,9 +119,9 @@ static int open_root(struct pfs_mount *m)
 
 /* --- the frontend ----------------------------------------------------------------------------- */
 
-static uint64_t disk_room(void *volume_dir)
+static uint64_t disk_available(void *volume_dir)
 {
-    return pfs_reserve_room(pfs_volume_dir_reserve(volume_dir), pfs_volume_dir_io(volume_dir));
+    return pfs_reserve_available(pfs_volume_dir_reserve(volume_dir), pfs_volume_dir_io(volume_dir));
 }
 
 /* A new mount can do without scratch space. One that continues can't: servers rely on its files.
@@ -135,7 +135,7 @@ static int start_scratch(struct pfs_mount *m)
         .off = opt->no_scratch || is_older,
         .resumes = pfs_handover && pfs_handover->has_scratch,
         .max_bytes = opt->scratch_bytes,
-        .room = disk_room,
+        .available = disk_available,
         .ctx = m->node->volume_dir,
         .reserve = pfs_volume_dir_reserve(m->node->volume_dir),
         .is_server = pfs_caller_is_postgres,
@@ -238,7 +238,7 @@ static void status(void *ctx, json_t *j)
                                       "restarts", pfs_handover->restarts, "crashes",
                                       pfs_handover->crashes));
     pfs_redo_status(m, j);
-    pfs_server_chores_status(j);
+    pfs_server_maintenance_status(j);
     pfs_json_set_uint(j, "root_id", m->root);
     json_object_set_new(j, "uring", json_boolean(pfs_wire_has_uring()));
     json_object_set_new(j, "uring_built", json_boolean(pfs_uring_is_built));
@@ -251,7 +251,7 @@ static void check_health(void *ctx)
 {
     const struct pfs_mount *m = ctx;
 
-    pfs_supervisor_look(m->node->problems);
+    pfs_supervisor_poll(m->node->problems);
 }
 
 /* The next process wouldn't know what the kernel has yet to be told, nor which pages are

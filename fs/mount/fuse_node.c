@@ -112,7 +112,7 @@ bool pfs_fuse_node_to_change(fuse_req_t req, uint64_t nodeid, int errno_of_synth
 int pfs_fuse_node_tell(const struct pfs_mount *m, const struct pfs_fuse_node *node, uint64_t ino)
 {
     return !pfs_fuse_node_is_shared(m, node->branch) ||
-                   pfs_tree_tell(node->tree, ino, pfs_wire_request()->pid)
+                   pfs_tree_note_reported(node->tree, ino, pfs_wire_request()->pid)
                ? 0
                : PFS_ESTALE;
 }
@@ -122,7 +122,7 @@ int pfs_fuse_node_tell(const struct pfs_mount *m, const struct pfs_fuse_node *no
 bool pfs_fuse_node_is_current(const struct pfs_mount *m, const struct pfs_fuse_node *node)
 {
     if (!pfs_fuse_node_is_shared(m, node->branch) ||
-        pfs_tree_has_told(node->tree, node->ino, pfs_wire_request()->pid) ||
+        pfs_tree_was_reported(node->tree, node->ino, pfs_wire_request()->pid) ||
         pfs_request_is_repeated())
         return true;
     (void)pfs_fuse_node_tell(m, node, node->ino);
@@ -189,8 +189,8 @@ bool pfs_log_limit_pass(struct pfs_log_limit *limit)
 void pfs_reply_result(fuse_req_t req, const char *op, int err)
 {
     static struct pfs_log_limit limit = {.lines_a_second = 5};
-    bool grave = err == PFS_ECORRUPT || err == PFS_EIO || err == PFS_EVERSION ||
-                 err == PFS_EINTERNAL || err == PFS_ENOMEM;
+    bool is_severe = err == PFS_ECORRUPT || err == PFS_EIO || err == PFS_EVERSION ||
+                     err == PFS_EINTERNAL || err == PFS_ENOMEM;
 
     if (err && (pfs_request_is_parked() || pfs_request_defer(req, err))) {
         fuse_reply_none(req);
@@ -199,7 +199,7 @@ void pfs_reply_result(fuse_req_t req, const char *op, int err)
     if (err == PFS_ECORRUPT)
         pfs_problem_set(pfs_mount_of(req)->node->problems, PFS_PROBLEM_DAMAGE, &limit, 0,
                         "%s failed: %s", op, pfs_err_message());
-    if (grave && pfs_log_limit_pass(&limit))
+    if (is_severe && pfs_log_limit_pass(&limit))
         pfs_log_error("mount", "%s failed with %s: %s", op, pfs_err_name(err), pfs_err_message());
     fuse_reply_err(req, pfs_err_errno(err));
 }

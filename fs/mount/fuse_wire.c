@@ -33,7 +33,7 @@ static char kernel;
 #endif
 
 #define OPCODES    64
-#define WAS_OPCODE 39 /* a byte of padding in the header: the opcode before disguise() */
+#define WAS_OPCODE 39 /* a byte of padding in the header: the opcode before translate_request() */
 
 /* Part of the kernel's ABI, but in <linux/fuse.h> only since 6.x. */
 #define OPEN_KILL_SUIDGID      (1u << 0)
@@ -123,7 +123,7 @@ void *pfs_wire_scratch(size_t *size_out)
     return scratch;
 }
 
-size_t pfs_wire_room(const char *end)
+size_t pfs_wire_storage(const char *end)
 {
     return end < buffer_end ? (size_t)(buffer_end - end) : 0;
 }
@@ -204,7 +204,7 @@ static uint32_t word_at(const char *body, size_t len, size_t offset)
 
 /* Turn requests that libfuse 3.14 doesn't know into ones that it knows. A request that is repeated
  * (request_slot.h) may have been turned already. */
-static void disguise(char *request, struct fuse_in_header *header)
+static void translate_request(char *request, struct fuse_in_header *header)
 {
     if (header->opcode == OP_STATX || header->opcode == OP_TMPFILE) {
         request[WAS_OPCODE] = (char)header->opcode;
@@ -233,7 +233,7 @@ static void note(char *request, size_t len)
     current.gid = header.gid;
     current.kill_priv = current.kill_sgid = false;
     open_flags = 0;
-    disguise(request, &header);
+    translate_request(request, &header);
     switch (header.opcode) {
     case FUSE_WRITE:
         current.kill_priv =

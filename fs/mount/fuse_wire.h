@@ -43,7 +43,7 @@ const struct pfs_wire_request *pfs_wire_request(void);
 void *pfs_wire_scratch(size_t *size_out);
 
 /* How many bytes are free from `end` on, the end of the data of this thread's WRITE request. */
-size_t pfs_wire_room(const char *end);
+size_t pfs_wire_storage(const char *end);
 
 /* Add FOPEN_… bits to this thread's next answer, which must be to OPEN, CREATE or OPENDIR. */
 void pfs_wire_add_open_flags(uint32_t flags);

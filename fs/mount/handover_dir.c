@@ -114,12 +114,12 @@ static int ask_to_restart(const char *dir)
 
     pfs_close_quietly(volume);
     if (!err && pfs_control_answer(fd, &reply) == 0)
-        err = pfs_api_judge(&reply);
+        err = pfs_api_take_error(&reply);
     json_decref(reply);
     return err;
 }
 
-int pfs_handover_relieve(const char *dir)
+int pfs_handover_stop_supervisor(const char *dir)
 {
     const int err = pfs_handover_locker(dir, "ready") ? ask_to_restart(dir) : 0;
     const uint64_t until_ns = pfs_mono_ns() + RELIEVE_S * PFS_NS_PER_S;

@@ -50,6 +50,6 @@ int pfs_handover_failure(const char *dir);
  * caller holds the lock `successor`, and has ensured that some process keeps the FUSE connection
  * open.
  * Errors: PFS_EINVAL the worker refuses, and says why; PFS_EAGAIN it doesn't react. */
-int pfs_handover_relieve(const char *dir) PFS_MUST_USE;
+int pfs_handover_stop_supervisor(const char *dir) PFS_MUST_USE;
 
 #endif

@@ -33,7 +33,7 @@ int pfs_newest_state_find(struct pfs_mount *m, uint32_t *id)
     return err;
 }
 
-static void look(void *mount, struct pfs_point *shown)
+static void refresh_root(void *mount, struct pfs_point *shown)
 {
     struct pfs_mount *m = mount;
     uint32_t id;
@@ -56,7 +56,7 @@ void pfs_newest_state_begin(struct pfs_mount *m)
     if (!pfs_newest_state_is_shown(m))
         return;
     (void)!pfs_notifier_note_root(m); /* after a failure, the first poll tries again */
-    pfs_served_volume_watch(m->node->served, look, m);
+    pfs_served_volume_watch(m->node->served, refresh_root, m);
 }
 
 void pfs_newest_state_end(struct pfs_mount *m)

@@ -91,22 +91,22 @@ static void on_leaving(void *ctx, uint32_t branch, struct pfs_tree *tree)
 static void follow_root(struct pfs_mount *m, const struct pfs_catalog *c)
 {
     struct pfs_notifier *n = &m->notifier;
-    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, m->root), *heir;
+    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, m->root), *successor;
 
     if (!n->root_name[0] || (ref && strcmp(ref->name, n->root_name) == 0))
         return;
-    heir = n->gave == m->root ? pfs_catalog_find_branch(c, n->root_name) : NULL;
-    if (!heir) {
+    successor = n->gave == m->root ? pfs_catalog_find_branch(c, n->root_name) : NULL;
+    if (!successor) {
         if (ref)
             snprintf(n->root_name, sizeof(n->root_name), "%s", ref->name);
         pfs_branch_note_name(m->node->volume, m->root, n->root_name);
         return;
     }
-    pfs_branch_note_name(m->node->volume, heir->id, n->root_name);
+    pfs_branch_note_name(m->node->volume, successor->id, n->root_name);
     pfs_branches_let_go(m->node->volume, m->root);
-    pfs_branches_hold(m->node->volume, heir->id,
+    pfs_branches_hold(m->node->volume, successor->id,
                       m->node->opt->mountpoint); /* the next user opens it */
-    m->root = heir->id;
+    m->root = successor->id;
     n->gave = 0;
     n->root_is_stale = true;
 }

@@ -15,8 +15,8 @@
 #include "fs/mount/statx.h"
 #include "fs/mount/synthetic.h"
 #include "fs/store/layer/layers.h"
+#include "fs/store/space/disk_space.h"
 #include "fs/store/space/reserve.h"
-#include "fs/store/space/room.h"
 
 static void reply_stat(fuse_req_t req, const struct stat *st, struct timespec made,
                        double timeout_s)
@@ -198,17 +198,18 @@ static void sync_before_umount(fuse_req_t req)
 
 /* A served mount reports the free space of the volume. The local disk holds only a bounded amount
  * of journal, so it matters only when it is full. */
-static void show_served_room(struct pfs_mount *m, uint32_t branch, struct statvfs *sv)
+static void show_served_space(struct pfs_mount *m, uint32_t branch, struct statvfs *sv)
 {
     const struct pfs_layers_server *server = pfs_served_volume_server(m->node->served);
     const bool is_full = sv->f_blocks > 0 && sv->f_bavail == 0;
-    struct pfs_room room;
+    struct pfs_space space;
 
-    if (!server || !server->room->look(server->room, pfs_id_is_view(branch) ? 0 : branch, &room))
+    if (!server ||
+        !server->space->get_sizes(server->space, pfs_id_is_view(branch) ? 0 : branch, &space))
         return;
-    sv->f_files = sv->f_blocks = room.total_bytes / sv->f_frsize;
-    sv->f_ffree = sv->f_favail = sv->f_bfree = room.free_bytes / sv->f_frsize;
-    sv->f_bavail = is_full ? 0 : room.room_bytes / sv->f_frsize;
+    sv->f_files = sv->f_blocks = space.total_bytes / sv->f_frsize;
+    sv->f_ffree = sv->f_favail = sv->f_bfree = space.free_bytes / sv->f_frsize;
+    sv->f_bavail = is_full ? 0 : space.available_bytes / sv->f_frsize;
 }
 
 /* A branch with a capacity shows its files in that. What else limits it lowers only the available
@@ -243,7 +244,7 @@ void pfs_op_statfs(fuse_req_t req, fuse_ino_t nodeid)
     const uint64_t unit = m->node->page_size;
     struct pfs_io *io = pfs_volume_dir_io(m->node->volume_dir);
     struct statvfs sv = {.f_bsize = unit, .f_frsize = unit, .f_namemax = PFS_NAME_MAX};
-    uint64_t free_bytes, total_bytes, room;
+    uint64_t free_bytes, total_bytes, space;
     const uint32_t tree_id = pfs_st_ino_branch(nodeid) ? pfs_st_ino_branch(nodeid) : m->root;
     uint32_t branch = tree_id;
     pfs_lsn lsn;
@@ -254,13 +255,13 @@ void pfs_op_statfs(fuse_req_t req, fuse_ino_t nodeid)
     if (io->ops->space(io, &free_bytes, &total_bytes) == 0) {
         sv.f_blocks = total_bytes / unit;
         sv.f_bfree = free_bytes / unit;
-        room = pfs_reserve_room(pfs_volume_dir_reserve(m->node->volume_dir), io);
-        room -= pfs_min64(room, pfs_branch_headroom(m->node->volume, branch));
-        sv.f_bavail = pfs_min64(room, free_bytes) / unit;
+        space = pfs_reserve_available(pfs_volume_dir_reserve(m->node->volume_dir), io);
+        space -= pfs_min64(space, pfs_branch_headroom(m->node->volume, branch));
+        sv.f_bavail = pfs_min64(space, free_bytes) / unit;
         sv.f_ffree = sv.f_favail = sv.f_bfree;
         sv.f_files = sv.f_blocks;
     }
-    show_served_room(m, branch, &sv);
+    show_served_space(m, branch, &sv);
     show_capacity(req, tree_id, branch, &sv);
     fuse_reply_statfs(req, &sv);
 }

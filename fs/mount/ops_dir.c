@@ -14,7 +14,7 @@ static void set_caching(struct pfs_mount *m, fuse_ino_t nodeid, const struct pfs
 {
     if (m->node->opt->atime == PFS_ATIME_RELATIME && !(fi->flags & O_NOATIME))
         pfs_fuse_node_accessed(m, nodeid, node);
-    fi->cache_readdir = pfs_dir_may_be_kept(node->tree, handle);
+    fi->cache_readdir = pfs_dir_may_be_cached(node->tree, handle);
     fi->keep_cache =
         m->node->opt->atime != PFS_ATIME_STRICT && !pfs_fuse_node_is_shared(m, node->branch);
 }
@@ -88,7 +88,7 @@ static int fill(void *ctx, const char *name, const struct pfs_attr *attr, uint64
     struct filling *f = ctx;
     struct fuse_entry_param e = {0};
     char *at = f->buf + f->used;
-    size_t room = f->size - f->used, len;
+    size_t space_left = f->size - f->used, len;
 
     if (f->plus && !is_dots(name)) {
         pfs_attr_to_entry(f->m, f->branch, attr, &e);
@@ -99,10 +99,10 @@ static int fill(void *ctx, const char *name, const struct pfs_attr *attr, uint64
             e.attr.st_ino = f->above;
     }
     if (f->plus)
-        len = fuse_add_direntry_plus(f->req, at, room, name, &e, (off_t)off);
+        len = fuse_add_direntry_plus(f->req, at, space_left, name, &e, (off_t)off);
     else
-        len = fuse_add_direntry(f->req, at, room, name, &e.attr, (off_t)off);
-    if (len > room)
+        len = fuse_add_direntry(f->req, at, space_left, name, &e.attr, (off_t)off);
+    if (len > space_left)
         return 1;
     f->used += len;
     return 0;
@@ -114,13 +114,13 @@ static void read_dir(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t off, 
     struct pfs_open_handle *open = pfs_handles_get(req, fh);
     struct filling f = {.req = req, .m = pfs_mount_of(req), .plus = plus};
     struct pfs_fuse_node node;
-    size_t room;
+    size_t space_left;
     int err;
 
     if (!open)
         return;
-    f.buf = pfs_wire_scratch(&room);
-    f.size = size < room ? size : room;
+    f.buf = pfs_wire_scratch(&space_left);
+    f.size = size < space_left ? size : space_left;
     err = pfs_fuse_node_find(f.m, nodeid, &node);
     if (!err && off <= 0 && (nodeid == PFS_SYNTHETIC_BRANCHES || nodeid == PFS_SYNTHETIC_SNAPSHOTS))
         err = pfs_synthetic_refresh(f.m);

@@ -68,14 +68,14 @@ static void reply_xattr(fuse_req_t req, const char *op, int err, size_t size, co
 void pfs_op_getxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, size_t size)
 {
     struct pfs_fuse_node node;
-    size_t room, len = 0;
-    void *value = pfs_wire_scratch(&room);
+    size_t capacity, len = 0;
+    void *value = pfs_wire_scratch(&capacity);
     int err;
 
     if (refuse_xattr(req) || !pfs_fuse_node_preview(req, nodeid, ENODATA, &node))
         return;
-    if (size > room)
-        size = room;
+    if (size > capacity)
+        size = capacity;
     if (pfs_info_xattr_is(name))
         err = pfs_info_xattr_get(pfs_mount_of(req), &node, name, value, size, &len);
     else
@@ -107,8 +107,8 @@ static size_t hide_trusted(fuse_req_t req, char *list, size_t len)
 void pfs_op_listxattr(fuse_req_t req, fuse_ino_t nodeid, size_t size)
 {
     struct pfs_fuse_node node;
-    size_t room, len = 0;
-    void *list = pfs_wire_scratch(&room);
+    size_t capacity, len = 0;
+    void *list = pfs_wire_scratch(&capacity);
     int err;
 
     if (refuse_xattr(req))
@@ -119,7 +119,7 @@ void pfs_op_listxattr(fuse_req_t req, fuse_ino_t nodeid, size_t size)
     }
     if (!pfs_fuse_node_preview(req, nodeid, ENODATA, &node))
         return;
-    err = pfs_tree_listxattr(node.tree, node.ino, list, room, &len);
+    err = pfs_tree_listxattr(node.tree, node.ino, list, capacity, &len);
     pfs_fuse_node_end(pfs_mount_of(req), &node);
     if (!err)
         len = hide_trusted(req, list, len);

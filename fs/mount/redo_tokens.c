@@ -144,16 +144,16 @@ static void resume(void *token, void *request)
     pfs_request_resume(request, ((struct pfs_redo_token *)token)->buffer);
 }
 
-static int connect_to(const struct pfs_redo_wish *wish, uid_t caller, int *out)
+static int connect_to(const struct pfs_redo_options *options, uid_t caller, int *out)
 {
     struct ucred peer;
     int fd;
 
-    if (wish->address_bytes > sizeof(wish->address) || wish->address.sun_path[0] != '\0')
+    if (options->address_bytes > sizeof(options->address) || options->address.sun_path[0] != '\0')
         return PFS_EINVAL;
     fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (fd < 0 || !pfs_redo_make_cancelable(fd) ||
-        connect(fd, (const struct sockaddr *)&wish->address, wish->address_bytes) != 0 ||
+        connect(fd, (const struct sockaddr *)&options->address, options->address_bytes) != 0 ||
         getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &(socklen_t){sizeof(peer)}) != 0 ||
         peer.uid != caller) {
         pfs_close_quietly(fd);
@@ -165,7 +165,7 @@ static int connect_to(const struct pfs_redo_wish *wish, uid_t caller, int *out)
 
 /* A recovery takes the mount's memory and a thread, so not everybody may ask for one. If it fails,
  * its whole branch does for a moment, so that is never the default one. */
-static int check_wish(fuse_req_t req, uint32_t branch, const struct pfs_redo_wish *wish)
+static int check_options(fuse_req_t req, uint32_t branch, const struct pfs_redo_options *options)
 {
     const struct fuse_ctx *caller = fuse_req_ctx(req);
     const struct pfs_mount *m = pfs_mount_of(req);
@@ -175,22 +175,22 @@ static int check_wish(fuse_req_t req, uint32_t branch, const struct pfs_redo_wis
     pfs_volume_catalog_put(m->node->volume, c);
     if (caller->uid != 0 && caller->uid != m->owner_uid)
         return PFS_EPERM;
-    if (pfs_st_ino_branch(wish->data_st_ino) != branch || pfs_id_is_view(branch))
+    if (pfs_st_ino_branch(options->data_st_ino) != branch || pfs_id_is_view(branch))
         return PFS_EINVAL;
-    if (is_default || caller->pid != wish->thread || m->node->opt->threads < THREADS_MIN)
+    if (is_default || caller->pid != options->thread || m->node->opt->threads < THREADS_MIN)
         return PFS_ENOTSUP;
     return 0;
 }
 
 static int ask(fuse_req_t req, struct pfs_open_handle *open, uint64_t fh,
-               const struct pfs_redo_wish *wish)
+               const struct pfs_redo_options *options)
 {
     struct pfs_redo_token *t;
     struct pfs_fuse_node node;
     int fd,
         err = open->token ? PFS_EBUSY : pfs_fuse_node_find(pfs_mount_of(req), open->nodeid, &node);
 
-    if (err || (err = check_wish(req, node.branch, wish)) ||
+    if (err || (err = check_options(req, node.branch, options)) ||
         (err = pfs_fuse_node_acquire(pfs_mount_of(req), &node)))
         return err;
     if (!(t = calloc(1, sizeof(*t))))
@@ -199,10 +199,11 @@ static int ask(fuse_req_t req, struct pfs_open_handle *open, uint64_t fh,
     t->branch = node.branch;
     t->fh = fh;
     t->buffer = malloc(PFS_REQUEST_BYTES);
-    err = t->buffer ? connect_to(wish, fuse_req_ctx(req)->uid, &fd) : PFS_ENOMEM;
+    err = t->buffer ? connect_to(options, fuse_req_ctx(req)->uid, &fd) : PFS_ENOMEM;
     if (!err)
         err = pfs_lazy_recovery_create(t->mount->node->volume, node.tree,
-                                       pfs_st_ino_inode(wish->data_st_ino), wish, fd, &t->recovery);
+                                       pfs_st_ino_inode(options->data_st_ino), options, fd,
+                                       &t->recovery);
     if (err) {
         free(t->buffer);
         free(t);
@@ -258,20 +259,20 @@ static int check_over(uint32_t branch)
 bool pfs_redo_ioctl(fuse_req_t req, fuse_ino_t nodeid, uint64_t fh, unsigned cmd, const void *in,
                     size_t in_size)
 {
-    const bool asks = cmd == PFS_IOCTL_REDO_ASK && in_size == sizeof(struct pfs_redo_wish);
-    const bool looks = cmd == PFS_IOCTL_REDO_WAS_CLAIMED || cmd == PFS_IOCTL_REDO_IS_UNUSED ||
-                       cmd == PFS_IOCTL_REDO_IS_OVER;
+    const bool asks = cmd == PFS_IOCTL_REDO_ASK && in_size == sizeof(struct pfs_redo_options);
+    const bool is_query = cmd == PFS_IOCTL_REDO_WAS_CLAIMED || cmd == PFS_IOCTL_REDO_IS_UNUSED ||
+                          cmd == PFS_IOCTL_REDO_IS_OVER;
     struct pfs_open_handle *open;
-    struct pfs_redo_wish wish;
+    struct pfs_redo_options options;
     int err;
 
-    if (!pfs_st_ino_branch(nodeid) || (!asks && !looks && cmd != PFS_IOCTL_REDO_CLAIM))
+    if (!pfs_st_ino_branch(nodeid) || (!asks && !is_query && cmd != PFS_IOCTL_REDO_CLAIM))
         return false;
     if (!(open = pfs_handles_get(req, fh)))
         return true;
     pfs_blocking();
     if (asks)
-        err = ask(req, open, fh, memcpy(&wish, in, sizeof(wish)));
+        err = ask(req, open, fh, memcpy(&options, in, sizeof(options)));
     else if (cmd == PFS_IOCTL_REDO_CLAIM)
         err = claim(open, fuse_req_ctx(req)->pid);
     else if (cmd == PFS_IOCTL_REDO_IS_UNUSED)
@@ -427,16 +428,16 @@ int pfs_redo_before_rename(struct pfs_tree *tree, uint64_t ino, const char *name
 /* One that is over leaves the list a moment later; one that is lost, when its server has ended. */
 int pfs_redo_finish_all(void)
 {
-    enum { LOOKS_PER_S = 100 };
+    enum { POLLS_PER_S = 100 };
     struct pfs_redo_token *t;
     int err = 0;
 
-    for (unsigned looks = 0; !err && (t = get(0)); looks++) {
+    for (unsigned polls = 0; !err && (t = get(0)); polls++) {
         err = put(t, pfs_lazy_recovery_finish(t->recovery));
-        if (looks == PATIENCE_S * LOOKS_PER_S && !err)
+        if (polls == PATIENCE_S * POLLS_PER_S && !err)
             err = pfs_fail(PFS_EBUSY, "more copies keep starting");
-        if (looks < PATIENCE_S * LOOKS_PER_S && (!err || err == PFS_EBUSY || err == PFS_EIO))
-            err = pfs_cancel_sleep(PFS_NS_PER_S / LOOKS_PER_S);
+        if (polls < PATIENCE_S * POLLS_PER_S && (!err || err == PFS_EBUSY || err == PFS_EIO))
+            err = pfs_cancel_sleep(PFS_NS_PER_S / POLLS_PER_S);
     }
     return err ? pfs_context(err, "a copy's lazy recovery can't be finished") : 0;
 }

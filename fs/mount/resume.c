@@ -129,7 +129,7 @@ void pfs_resume_keep_retired(struct pfs_mount *m, uint32_t branch)
     if (!journal)
         return;
     if (m->node->opt->resumes)
-        pfs_branch_note_strangers(m->node->volume, branch);
+        pfs_branch_note_unknown_users(m->node->volume, branch);
     is_retired[slot] = pfs_branch_is_known(m->node->volume, branch);
     if (is_retired[slot] && !journal->term)
         keep_journal(branch, 0, 0);
@@ -175,7 +175,7 @@ static bool keep_change(struct pfs_volume *vol, const struct pfs_catalog *catalo
         return true;
     if (pfs_volume_change_text(vol, kept_chain.generation, catalog, &text, &len))
         return false;
-    fits = pfs_catalog_is_change(text, len) && len <= kept_chain.room;
+    fits = pfs_catalog_is_change(text, len) && len <= kept_chain.space_left;
     if (fits) {
         memcpy(known->text + known->len, text, len);
         atomic_signal_fence(memory_order_release);

@@ -27,7 +27,7 @@
 #include "fs/mount/parking.h"
 #include "fs/mount/redo_tokens.h"
 #include "fs/mount/resume.h"
-#include "fs/mount/server_chores.h"
+#include "fs/mount/server_maintenance.h"
 #include "fs/mount/supervisor.h"
 #include "fs/node/mountpoint.h"
 #include "fs/node/stop_signals.h"
@@ -153,7 +153,7 @@ static int start_services(struct services *s)
         pfs_control_start(s->m->node, device, &s->delegated) != 0)
         pfs_log_info("mount", "`pagefs allow` has no effect here: %s", pfs_err_message());
     if (s->control)
-        pfs_server_chores_start(s->m->node);
+        pfs_server_maintenance_start(s->m->node);
     return err;
 }
 
@@ -164,7 +164,7 @@ static void stop_services(struct services *s)
     pfs_node_ending(s->m->node);
     pfs_redo_stop();
     pfs_newest_state_end(s->m);
-    pfs_server_chores_stop();
+    pfs_server_maintenance_stop();
     pfs_control_stop(s->delegated);
     pfs_control_stop(s->control);
     pfs_notifier_stop(s->m);
@@ -314,7 +314,7 @@ static int run(struct pfs_mount *m, pfs_mount_ready_cb *ready, void *ctx)
     pfs_metrics_http_stop(metrics);
     pfs_relative_release(&m->relative);
     close_err = pfs_node_become(node, PFS_NODE_CLOSED);
-    pfs_unmount_result_tell(&m->outcome, close_err);
+    pfs_unmount_result_send(&m->outcome, close_err);
     if (err) /* the user wants to know what failed first */
         return pfs_fail(err, "%s", why);
     if (!close_err)

@@ -35,7 +35,7 @@ static bool is_scarce(const struct pfs_mount *m)
 {
     struct pfs_reserve *reserve = pfs_volume_dir_reserve(m->node->volume_dir);
 
-    (void)pfs_reserve_room(reserve, pfs_volume_dir_io(m->node->volume_dir));
+    (void)pfs_reserve_available(reserve, pfs_volume_dir_io(m->node->volume_dir));
     return reserve->scarce;
 }
 

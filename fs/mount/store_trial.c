@@ -103,7 +103,7 @@ int pfs_store_trial_run(const char *program, const char *cwd, const struct pfs_m
     const char *options = opt->home_options ? opt->home_options : "";
     const struct pfs_path self = pfs_path("/proc/%d/exe", (int)getpid());
     bool has_store;
-    int fd, err = pfs_look_for(opt->volume, "home", &has_store);
+    int fd, err = pfs_check_exists(opt->volume, "home", &has_store);
 
     if (err || !has_store)
         return err;

@@ -40,7 +40,7 @@ static int check_memory(const struct pfs_handover *h, size_t size, unsigned n_fd
 }
 
 /* Don't stop a worker for one that would only wait. */
-static int check_surroundings(const struct pfs_handover *h, const struct pfs_mount_options *opt)
+static int check_environment(const struct pfs_handover *h, const struct pfs_mount_options *opt)
 {
     const struct pfs_served_volume_config config = {
         .url = h->source, .ca_file = opt->ca, .cert_file = opt->cert, .key_file = opt->key};
@@ -71,7 +71,7 @@ static int check(const char *dir, const struct pfs_mount_options *opt,
         return pfs_fail_errno(errno, "the memory of its supervisor");
     err = check_memory(h, size, spare->n, opt);
     if (!err && pfs_handover_locker(dir, "supervisor"))
-        err = check_surroundings(h, opt);
+        err = check_environment(h, opt);
     munmap(h, size);
     return err;
 }
@@ -88,7 +88,7 @@ int pfs_successor_take(const char *dir, const struct pfs_mount_options *opt,
     if (!err)
         err = PFS_FAILPOINT("successor-checked");
     if (!err)
-        err = pfs_handover_relieve(dir);
+        err = pfs_handover_stop_supervisor(dir);
     if (!err)
         err = PFS_FAILPOINT("successor-relieved");
     if (!err)

@@ -15,9 +15,9 @@
 #include "fs/node/mount_options.h"
 
 /* Steps 1 to 4. The lock stays for the life of the process.
- * Errors: those of pfs_spare_fetch() and pfs_handover_relieve(); PFS_EVERSION; PFS_EBUSY there is
- * another successor; PFS_ESTALE no version could continue it; PFS_EINVAL; PFS_EIO and PFS_EACCES
- * the pageservers or the store can't be reached. */
+ * Errors: those of pfs_spare_fetch() and pfs_handover_stop_supervisor(); PFS_EVERSION; PFS_EBUSY
+ * there is another successor; PFS_ESTALE no version could continue it; PFS_EINVAL; PFS_EIO and
+ * PFS_EACCES the pageservers or the store can't be reached. */
 int pfs_successor_take(const char *dir, const struct pfs_mount_options *opt,
                        struct pfs_spare_fds *out) PFS_MUST_USE;
 

@@ -498,7 +498,7 @@ void pfs_supervisor_ending(void)
             continue;
 }
 
-void pfs_supervisor_look(struct pfs_problems *problems)
+void pfs_supervisor_poll(struct pfs_problems *problems)
 {
     if (pfs_handover && getppid() != pfs_handover->supervisor)
         pfs_problem_set(problems, PFS_PROBLEM_SUPERVISOR, pfs_handover, 0,

@@ -60,7 +60,7 @@ int pfs_supervisor_resumed(void) PFS_MUST_USE;
 void pfs_supervisor_failed(int err);
 
 /* If the supervisor is gone, report that in `problems`. */
-void pfs_supervisor_look(struct pfs_problems *problems);
+void pfs_supervisor_poll(struct pfs_problems *problems);
 /* Check that this worker can be replaced. Errors: PFS_EINVAL, with the reason. */
 int pfs_supervisor_check(const struct pfs_mount_options *opt,
                          struct pfs_problems *problems) PFS_MUST_USE;

@@ -306,7 +306,7 @@ static uint64_t size_limit(uint32_t pid)
 }
 
 /* Determine how many of the following bytes are wanted. */
-static uint64_t room_for(const struct pfs_write_part *part, uint64_t rest, uint32_t page_size)
+static uint64_t bytes_wanted(const struct pfs_write_part *part, uint64_t rest, uint32_t page_size)
 {
     const uint64_t end = part->off + part->size;
     const uint64_t limit = size_limit(part->pid);
@@ -344,7 +344,7 @@ size_t pfs_whole_write(const struct pfs_write_part *part, uint32_t page_size)
     done = part->off - start + part->size;
     if (done >= source.total)
         return part->size;
-    rest = room_for(part, source.total - done, page_size);
+    rest = bytes_wanted(part, source.total - done, page_size);
     skip_bytes(&source, done);
     for (size_t got = 1; n < rest && source.n > 0 && got > 0; n += got) {
         got = read_memory(part, source.pieces, pfs_min64(source.n, PIECES_MAX),

@@ -227,7 +227,7 @@ int pfs_due_work_do(struct pfs_node *node, uint64_t generation, struct pfs_remin
     if (!err && node->safekeepers)
         err = catch_up(node, &next);
     if (!err)
-        err = pfs_volume_do_timed_chores(node->volume, &next.due_ns);
+        err = pfs_volume_do_timed_maintenance(node->volume, &next.due_ns);
     if (!err && sweep_due_ns(node, r) <= now_ns) {
         err = sweep(node);
         next.swept_ns = now_ns;

@@ -10,7 +10,7 @@
 #include "fs/node/member_change_impl.h"
 #include "fs/volume/mirror.h"
 
-#define LOOK_NS (PFS_NS_PER_S / 4)
+#define POLL_NS (PFS_NS_PER_S / 4)
 
 void pfs_member_change_sets(struct pfs_member_change *mc, struct pfs_member_sets *out)
 {
@@ -21,7 +21,7 @@ void pfs_member_change_sets(struct pfs_member_change *mc, struct pfs_member_sets
     pfs_volume_catalog_put(mc->node->volume, c);
 }
 
-void pfs_member_change_tell(struct pfs_member_change *mc, const struct pfs_change_news *news)
+void pfs_member_change_report(struct pfs_member_change *mc, const struct pfs_change_progress *news)
 {
     pthread_mutex_lock(&mc->mu);
     mc->news = *news;
@@ -31,7 +31,7 @@ void pfs_member_change_tell(struct pfs_member_change *mc, const struct pfs_chang
 
 void pfs_member_change_status(struct pfs_member_change *mc, json_t *j)
 {
-    struct pfs_change_news news = {0};
+    struct pfs_change_progress news = {0};
     struct pfs_path lack = {""};
 
     if (mc) {
@@ -139,7 +139,7 @@ static uint64_t run(void *arg)
     if (!err)
         err = move_led(mc, &left);
     if (err == PFS_EFENCED || err == PFS_ECANCELED) {
-        pfs_member_change_tell(mc, &(struct pfs_change_news){.err = err});
+        pfs_member_change_report(mc, &(struct pfs_change_progress){.err = err});
         return PFS_NEVER;
     }
     if (err) {
@@ -150,7 +150,7 @@ static uint64_t run(void *arg)
         return pfs_member_moves_step(mc, left);
     /* A change that was taken back ends with the set that the catalog had before. */
     mc->moving = left || mc->seen.next.n;
-    return mc->moving ? pfs_mono_ns() + LOOK_NS : PFS_NEVER;
+    return mc->moving ? pfs_mono_ns() + POLL_NS : PFS_NEVER;
 }
 
 int pfs_member_change_start(struct pfs_node *node)
@@ -175,7 +175,7 @@ int pfs_member_change_start(struct pfs_node *node)
     err = connect_to(mc, &sets);
     if (err || node->config.use != PFS_NODE_SERVICE)
         return err;
-    return pfs_mirror_watch(node->volume, PFS_WATCH_MEMBERS, run, mc, LOOK_NS, &mc->task);
+    return pfs_mirror_watch(node->volume, PFS_WATCH_MEMBERS, run, mc, POLL_NS, &mc->task);
 }
 
 void pfs_member_change_close(struct pfs_member_change *mc)

@@ -14,7 +14,7 @@ struct pfs_member_sets {
 };
 
 /* The progress of a change of safekeepers. */
-struct pfs_change_news {
+struct pfs_change_progress {
     unsigned moved, branches;
     uint64_t lack_bytes;
     /* The change waits only for writers that don't take part, or a branch is damaged. */
@@ -37,14 +37,14 @@ struct pfs_member_change {
     struct pfs_move_progress progress;
 
     pthread_mutex_t mu;
-    pthread_cond_t changed;      /* the task has run; monotonic clock */
-    struct pfs_change_news news; /* guarded by mu; zeros: there is no change */
+    pthread_cond_t changed;          /* the task has run; monotonic clock */
+    struct pfs_change_progress news; /* guarded by mu; zeros: there is no change */
 };
 
 /* Read the sets in the current catalog. */
 void pfs_member_change_sets(struct pfs_member_change *mc, struct pfs_member_sets *out);
 /* Replace mc->news, and wake the threads that wait on mc->changed. */
-void pfs_member_change_tell(struct pfs_member_change *mc, const struct pfs_change_news *news);
+void pfs_member_change_report(struct pfs_member_change *mc, const struct pfs_change_progress *news);
 
 /* Check the progress of the branches, move those without a writer, and complete the change if all
  * have moved. led_left: a branch that this node leads hasn't moved yet. Returns when to call this

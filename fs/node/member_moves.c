@@ -21,7 +21,7 @@
 /* The state of one pass over all branches. */
 struct round {
     struct pfs_member_change *mc;
-    struct pfs_change_news news;
+    struct pfs_change_progress news;
     bool has_led; /* so the reports are out of date */
 };
 
@@ -133,10 +133,10 @@ static int complete_start(struct pfs_member_change *mc, uint32_t branch)
 {
     static const struct pfs_mirrored nothing;
     struct pfs_store *store;
-    const int err = pfs_mirror_look(mc->node->volume, branch, &nothing, &store);
+    const int err = pfs_mirror_borrow(mc->node->volume, branch, &nothing, &store);
 
     if (!err && store)
-        pfs_mirror_look_end(mc->node->volume, store);
+        pfs_mirror_borrow_end(mc->node->volume, store);
     return err;
 }
 
@@ -206,7 +206,7 @@ static void go_through(struct round *r, const struct pfs_catalog *c)
         r->news.lack_bytes += pfs_move_progress_of(p, ref->id)->seen.lack_bytes;
     }
     if (r->mc->news.branches == 0) /* an election may have to wait */
-        pfs_member_change_tell(r->mc, &r->news);
+        pfs_member_change_report(r->mc, &r->news);
     /* With many branches, look again in between: progress shows, and the catalog is heeded. */
     for (unsigned i = 0; i <= c->n_branches && !pfs_canceled(); i++) {
         if (!(ref = journal_at(r, c, i)) || pfs_move_progress_done(p, ref->id))
@@ -218,7 +218,7 @@ static void go_through(struct round *r, const struct pfs_catalog *c)
     r->news.needs_help |= only_writers && r->news.moved < r->news.branches;
 }
 
-static int look(struct round *r)
+static int poll_progress(struct round *r)
 {
     struct pfs_member_change *mc = r->mc;
     const struct pfs_safekeepers *sk = mc->node->safekeepers;
@@ -230,7 +230,7 @@ static int look(struct round *r)
     pfs_move_progress_members(&mc->progress, &asked);
     err = pfs_reports_ask_by(&asked, sk->tls, sk->trunks, sk->uuid, ASK_MS, &reports);
     if (!err)
-        err = pfs_move_progress_look(&mc->progress, &reports, sk->uuid, c->next_id);
+        err = pfs_move_progress_update(&mc->progress, &reports, sk->uuid, c->next_id);
     if (!err) {
         check_members(r, &reports);
         go_through(r, c);
@@ -261,16 +261,16 @@ uint64_t pfs_member_moves_step(struct pfs_member_change *mc, bool led_left)
 {
     const uint64_t began_ns = pfs_mono_ns();
     struct round r = {.mc = mc};
-    int err = look(&r);
+    int err = poll_progress(&r);
 
     /* A branch that was begun with the old set was led here until this catalog had it. */
     if (!err && !led_left && r.news.moved == r.news.branches && (err = finish(mc)) == 0) {
-        pfs_member_change_tell(mc, &(struct pfs_change_news){0});
+        pfs_member_change_report(mc, &(struct pfs_change_progress){0});
         return 0;
     }
     if (err)
         wait_for(&r, pfs_path("%s", pfs_err_message()));
-    pfs_member_change_tell(mc, &r.news);
+    pfs_member_change_report(mc, &r.news);
     if (r.has_led)
         return 0;
     /* Long reports cost the safekeepers time, so they are asked for less often. */

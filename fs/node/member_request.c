@@ -108,9 +108,9 @@ static int begin(struct pfs_member_change *mc, const uint64_t *id, const struct 
 
 /* --- waiting ---------------------------------------------------------------------------------- */
 
-static struct pfs_change_news next_news(struct pfs_member_change *mc)
+static struct pfs_change_progress next_progress(struct pfs_member_change *mc)
 {
-    struct pfs_change_news news;
+    struct pfs_change_progress news;
 
     pthread_mutex_lock(&mc->mu);
     (void)pfs_cond_wait_until(&mc->changed, &mc->mu, pfs_mono_ns() + PFS_NS_PER_S / 10);
@@ -121,11 +121,11 @@ static struct pfs_change_news next_news(struct pfs_member_change *mc)
 
 static int await_end(struct pfs_member_change *mc, const struct pfs_members *to)
 {
-    struct pfs_change_news last = {0};
+    struct pfs_change_progress last = {0};
     uint64_t moved_ms = pfs_mono_ms();
 
     for (;;) {
-        const struct pfs_change_news news = next_news(mc);
+        const struct pfs_change_progress news = next_progress(mc);
         struct pfs_member_sets sets;
 
         pfs_member_change_sets(mc, &sets);

@@ -4,9 +4,9 @@
 #include "base/clock.h"
 #include "base/log.h"
 
-#define LOOK_NS (3 * PFS_NS_PER_S)
+#define POLL_NS (3 * PFS_NS_PER_S)
 
-static uint64_t look(void *arg)
+static uint64_t poll_members(void *arg)
 {
     struct pfs_member_search *search = arg;
     struct pfs_members members = {0};
@@ -21,15 +21,15 @@ static uint64_t look(void *arg)
     }
     if (err)
         pfs_log_debug("pageserver", "can't look for new safekeepers: %s", pfs_err_message());
-    return pfs_mono_ns() + LOOK_NS;
+    return pfs_mono_ns() + POLL_NS;
 }
 
 int pfs_member_search_start(struct pfs_member_search *search)
 {
-    const struct pfs_task_config config = {search->node->config.workers, PFS_LANE_VOLUME, look,
-                                           search, 0};
+    const struct pfs_task_config config = {search->node->config.workers, PFS_LANE_VOLUME,
+                                           poll_members, search, 0};
 
-    return pfs_task_start(&search->task, &config, pfs_mono_ns() + LOOK_NS);
+    return pfs_task_start(&search->task, &config, pfs_mono_ns() + POLL_NS);
 }
 
 void pfs_member_search_stop(struct pfs_member_search *search)

@@ -49,7 +49,7 @@ void pfs_node_set_remote(struct pfs_node *node, struct pfs_remote *remote)
     unlock_hurrying(node);
 }
 
-void pfs_node_hurry(struct pfs_node *node)
+void pfs_node_cancel_waits(struct pfs_node *node)
 {
     pthread_mutex_lock(&node->mu);
     node->hurried = true;
@@ -221,7 +221,7 @@ int pfs_node_open(const struct pfs_node_config *config, enum pfs_node_role role,
     pthread_mutex_init(&node->mu, NULL);
     pthread_cond_init(&node->event, NULL);
     err = node->problems ? 0 : pfs_problems_create(&node->problems);
-    if (!err && config->commons && (err = pfs_workers_share(config->workers, &node->share)) == 0)
+    if (!err && config->resources && (err = pfs_workers_share(config->workers, &node->share)) == 0)
         node->config.workers = node->share;
     if (!err)
         err = pfs_node_become(node, role);

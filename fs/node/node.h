@@ -76,7 +76,7 @@ struct pfs_frontend {
     int (*inherited_control)(void *ctx);
 };
 
-struct pfs_commons;
+struct pfs_resources;
 struct pfs_node;
 struct pfs_peers;
 struct pfs_trunks;
@@ -108,7 +108,7 @@ struct pfs_node_config {
     /* A list of problems that is shared with other nodes. NULL: the node has its own list, which is
      * emptied whenever it leaves a role. */
     struct pfs_problems *problems;
-    struct pfs_commons *commons; /* commons.h */
+    struct pfs_resources *resources; /* shared_resources.h */
 };
 
 struct pfs_node {
@@ -150,7 +150,7 @@ struct pfs_node {
     /* Guarded by mu: the quorum of `safekeepers`, as soon as it exists. */
     struct pfs_quorum *quorum;
     atomic_bool stopped;       /* set by pfs_node_stop(); never cleared */
-    atomic_bool hurried;       /* all waits fail (pfs_node_hurry()); never cleared */
+    atomic_bool hurried;       /* all waits fail (pfs_node_cancel_waits()); never cleared */
     atomic_bool ready, ending; /* both refer to the current role */
     int lost;                  /* guarded by mu: why the volume can't be written here any more */
 };

@@ -23,8 +23,9 @@ int pfs_node_open_home(struct pfs_node *node) PFS_MUST_USE;
 /* --- node.c; threads: any --- */
 
 /* Make all of the node's current and future waits for other processes fail. */
-void pfs_node_hurry(struct pfs_node *node);
-/* Register a part whose waits pfs_node_hurry() cancels. Pass NULL before closing the part. */
+void pfs_node_cancel_waits(struct pfs_node *node);
+/* Register a part whose waits pfs_node_cancel_waits() cancels. Pass NULL before closing the
+ * part. */
 void pfs_node_set_quorum(struct pfs_node *node, struct pfs_quorum *quorum);
 void pfs_node_set_served(struct pfs_node *node, struct pfs_served_volume *served);
 void pfs_node_set_remote(struct pfs_node *node, struct pfs_remote *remote);

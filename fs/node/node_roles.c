@@ -9,12 +9,12 @@
 #include "consensus/client/follower.h"
 #include "fs/backup/clone_receipt.h"
 #include "fs/node/absent_branches.h"
-#include "fs/node/commons.h"
 #include "fs/node/member_change.h"
 #include "fs/node/mountpoint.h"
 #include "fs/node/node_impl.h"
 #include "fs/node/peers.h"
 #include "fs/node/safekeepers.h"
+#include "fs/node/shared_resources.h"
 #include "fs/node/standby.h"
 #include "fs/node/takeover_notice.h"
 #include "fs/node/unsettled_branches.h"
@@ -56,7 +56,7 @@ static int open_remote(struct pfs_node *node, struct pfs_remote_config config)
     config.workers = node->config.workers;
     config.cache_dir = node->opt->cache_dir;
     config.cache_bytes = node->opt->cache_bytes;
-    pfs_commons_join_remote(node->config.commons, &config);
+    pfs_resources_join_remote(node->config.resources, &config);
     err = pfs_remote_open(&config, &remote);
     if (!err)
         pfs_node_set_remote(node, remote);
@@ -136,20 +136,20 @@ static int open_dir(struct pfs_node *node, enum pfs_volume_mode mode)
     if (err)
         return err;
     pfs_volume_dir_io(volume_dir)->problems = node->problems;
-    pfs_commons_join_disk(node->config.commons, volume_dir);
+    pfs_resources_join_disk(node->config.resources, volume_dir);
     node->volume_dir = volume_dir;
     return 0;
 }
 
 /* Don't stop the current writer for a node that can't write itself. */
-static int look_for_safekeepers(struct pfs_node *node)
+static int probe_safekeepers(struct pfs_node *node)
 {
     struct pfs_members members;
     uint8_t uuid[16];
     int err = pfs_remote_members(node->remote, uuid, &members);
 
     if (!err && members.n > 0)
-        err = pfs_safekeepers_look(node, uuid, &members);
+        err = pfs_safekeepers_probe(node, uuid, &members);
     return err ? pfs_context(err, "%s can't be taken over: its safekeepers",
                              pfs_mount_options_source(node->opt))
                : 0;
@@ -160,7 +160,7 @@ static int open_to_write(struct pfs_node *node)
     char other[512];
     const bool takes_over =
         node->opt->takeover && pfs_remote_elsewhere(node->remote, other, sizeof(other));
-    int err = takes_over ? look_for_safekeepers(node) : 0;
+    int err = takes_over ? probe_safekeepers(node) : 0;
 
     if (!err)
         err = pfs_safekeepers_find(node);
@@ -170,7 +170,7 @@ static int open_to_write(struct pfs_node *node)
         err = pfs_safekeepers_start(node);
     node->writes_lost = takes_over && !node->safekeepers;
     if (!err && takes_over)
-        pfs_takeover_tell(node, other);
+        pfs_takeover_report(node, other);
     return err;
 }
 
@@ -312,7 +312,7 @@ static int open_volume(struct pfs_node *node)
         pfs_served_volume_set_page_size(node->served, node->page_size);
     if (node->served && !opt->no_disk_cache && node->config.use == PFS_NODE_SERVICE)
         open_disk_pages(node);
-    pfs_commons_join_volume(node->config.commons, &config);
+    pfs_resources_join_volume(node->config.resources, &config);
     pfs_safekeepers_configure(node->safekeepers, &config);
     err = pfs_volume_open(&config, &node->volume);
     if (err)

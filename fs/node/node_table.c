@@ -17,7 +17,7 @@
 
 #define RETRY_NS     (PFS_NS_PER_S / 4) /* before a call opens a volume that has failed, at first */
 #define RETRY_MAX_NS (10 * PFS_NS_PER_S)
-#define LOOK_NS      (PFS_NS_PER_S / 10) /* how soon a waiting thread sees that it is canceled */
+#define POLL_NS      (PFS_NS_PER_S / 10) /* how soon a waiting thread sees that it is canceled */
 
 /* --- entries ---------------------------------------------------------------------------------- */
 
@@ -219,7 +219,7 @@ int pfs_node_table_evict(struct pfs_node_table *t, const uint8_t uuid[16])
            !pfs_table_is_live(t, uuid)) {
         pfs_table_end(e);
         pfs_task_wake(&t->copy_closer);
-        (void)pfs_cond_wait_until(&t->event, &t->mu, pfs_mono_ns() + LOOK_NS);
+        (void)pfs_cond_wait_until(&t->event, &t->mu, pfs_mono_ns() + POLL_NS);
         err = pfs_canceled();
     }
     pthread_mutex_unlock(&t->mu);
@@ -244,7 +244,7 @@ int pfs_node_table_await_moves(struct pfs_node_table *t)
     int err = 0;
 
     while (!err && (pfs_node_table_leaving(t) > 0 || !pfs_peers_have_settled(t->peers))) {
-        err = pfs_cancel_sleep(LOOK_NS);
+        err = pfs_cancel_sleep(POLL_NS);
         pthread_mutex_lock(&t->mu);
         if (t->stopped)
             err = pfs_fail(PFS_EIO,

@@ -12,7 +12,7 @@
 #include "fs/serve/calls.h"
 
 /* Longest interval between checks whether a copy is in use. */
-#define LOOK_MAX_NS (5 * PFS_NS_PER_S)
+#define POLL_MAX_NS (5 * PFS_NS_PER_S)
 
 struct pfs_table_reader {
     struct pfs_registry_entry volume;
@@ -136,7 +136,7 @@ static void close_copy(struct pfs_table_entry *e)
 uint64_t pfs_table_close_copies(void *table)
 {
     struct pfs_node_table *t = table;
-    const uint64_t look_ns = pfs_min64(t->config.close_after_ns / 4, LOOK_MAX_NS);
+    const uint64_t poll_ns = pfs_min64(t->config.close_after_ns / 4, POLL_MAX_NS);
     uint64_t now_ns, next_ns = PFS_NEVER;
 
     pthread_mutex_lock(&t->mu);
@@ -148,7 +148,7 @@ uint64_t pfs_table_close_copies(void *table)
             close_copy(e);
             next_ns = 0; /* entries may have moved meanwhile, so one may be skipped */
         } else if (e->reader) {
-            next_ns = pfs_min64(next_ns, now_ns + look_ns);
+            next_ns = pfs_min64(next_ns, now_ns + poll_ns);
         }
     }
     pthread_mutex_unlock(&t->mu);

@@ -287,7 +287,7 @@ bool pfs_table_is_active(struct pfs_node_table *t)
 
 /* If one volume misses a copy, others may. And whoever replaces a disk wants to see the effect.
  * The grace period excludes volumes that are still connecting to their safekeepers. */
-static void hasten_survey(struct pfs_node_table *t)
+static void expedite_survey(struct pfs_node_table *t)
 {
     pthread_mutex_lock(&t->mu);
     for (size_t i = 0; i < t->n_entries; i++)
@@ -333,7 +333,7 @@ void pfs_table_close_if_recovered(struct pfs_table_entry *e)
         return;
     pfs_log_warn("pageserver", "volume %s was recovered, and is being reopened", volume.name);
     pfs_table_end(e);
-    pfs_node_hurry(e->node);
+    pfs_node_cancel_waits(e->node);
 }
 
 /* Only this task removes entries. */
@@ -345,7 +345,7 @@ static void close_recovered(struct pfs_node_table *t)
     pthread_mutex_unlock(&t->mu);
 }
 
-static uint64_t look_around(void *arg)
+static uint64_t run_surveyor(void *arg)
 {
     struct pfs_node_table *t = arg;
     const uint64_t now_ns = pfs_mono_ns();
@@ -367,7 +367,7 @@ static uint64_t look_around(void *arg)
         pfs_problem_clear(t->problems, PFS_PROBLEM_STORE, t);
     if (!err)
         close_recovered(t);
-    hasten_survey(t);
+    expedite_survey(t);
     pfs_task_wake(&t->keeper);
     return err || pfs_table_is_active(t) ? pfs_min64(t->survey_ns, pfs_mono_ns() + REFRESH_NS)
                                          : t->survey_ns;
@@ -381,7 +381,8 @@ void pfs_table_watch_registry(struct pfs_node_table *t)
 int pfs_table_upkeep_start(struct pfs_node_table *t)
 {
     const struct pfs_task_config keeper = {.lane = PFS_LANE_VOLUME, .run = keep, .arg = t};
-    const struct pfs_task_config surveyor = {.lane = PFS_LANE_VOLUME, .run = look_around, .arg = t};
+    const struct pfs_task_config surveyor = {
+        .lane = PFS_LANE_VOLUME, .run = run_surveyor, .arg = t};
     const struct pfs_task_config checker = {
         .lane = PFS_LANE_VOLUME, .run = pfs_table_check_fitness, .arg = t};
     const struct pfs_task_config scrubber = {

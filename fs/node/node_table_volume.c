@@ -19,10 +19,10 @@
 #include "fs/volume/scratch_dir.h"
 #include "fs/volume/unsent/unsent.h"
 
-#define LOOK_MAX_NS (5 * PFS_NS_PER_S)  /* longest interval between idle checks */
+#define POLL_MAX_NS (5 * PFS_NS_PER_S)  /* longest interval between idle checks */
 #define OPENING_NS  (10 * PFS_NS_PER_S) /* an opening that takes longer is a problem */
-#define LOOK_PARTS  4                   /* idle checks per `close_after_ns` */
-#define LOOK_SLACK  8                   /* a check may be early by the interval divided by this */
+#define POLL_PARTS  4                   /* idle checks per `close_after_ns` */
+#define POLL_SLACK  8                   /* a check may be early by the interval divided by this */
 
 struct session {
     struct pfs_node_table *table;
@@ -211,17 +211,17 @@ static int close_if_idle(struct session *s)
     return idle && err ? pfs_context(err, "its pending maintenance failed") : 0;
 }
 
-static uint64_t look_ns(const struct pfs_node_table *t)
+static uint64_t poll_ns(const struct pfs_node_table *t)
 {
-    return pfs_min64(t->config.close_after_ns / LOOK_PARTS, LOOK_MAX_NS);
+    return pfs_min64(t->config.close_after_ns / POLL_PARTS, POLL_MAX_NS);
 }
 
 /* Looks that are due at about the same time share one wake-up. */
-static uint64_t next_look_ns(const struct pfs_node_table *t)
+static uint64_t next_poll_ns(const struct pfs_node_table *t)
 {
-    const uint64_t ns = pfs_mono_ns() + look_ns(t);
+    const uint64_t ns = pfs_mono_ns() + poll_ns(t);
 
-    return ns - ns % (look_ns(t) / LOOK_SLACK + 1);
+    return ns - ns % (poll_ns(t) / POLL_SLACK + 1);
 }
 
 static void *resume(void *session);
@@ -232,7 +232,7 @@ static uint64_t watch(void *session)
     struct session *s = session;
     struct pfs_node_table *t = s->table;
     struct pfs_table_entry *e = s->entry;
-    uint64_t next_ns = next_look_ns(t);
+    uint64_t next_ns = next_poll_ns(t);
     bool has_thread, has_states, is_lost;
 
     pthread_mutex_lock(&t->mu);
@@ -254,7 +254,7 @@ static uint64_t watch(void *session)
 void pfs_table_note_use(struct pfs_table_entry *e)
 {
     e->used_ns = pfs_mono_ns();
-    pfs_task_wake_at(&e->watcher, e->used_ns + look_ns(e->table));
+    pfs_task_wake_at(&e->watcher, e->used_ns + poll_ns(e->table));
 }
 
 static int announce(struct session *s)
@@ -289,7 +289,7 @@ static bool leave_to_task(struct session *s)
     pthread_mutex_lock(&t->mu);
     stays = !s->entry->stop;
     s->has_thread = !stays;
-    s->retry_ns = pfs_mono_ns() + look_ns(t);
+    s->retry_ns = pfs_mono_ns() + poll_ns(t);
     if (stays)
         pfs_task_wake(&s->entry->watcher); /* it has ignored what has happened meanwhile */
     pthread_mutex_unlock(&t->mu);

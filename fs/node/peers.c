@@ -154,7 +154,7 @@ static int read_pong(const struct pfs_message *m, json_t **pong)
     int err = pfs_answer_read(m->data, m->data_len, &answer);
 
     if (!err && (pfs_answer_next(&answer, &v) || !(*pong = json_loadb(v.data, v.len, 0, NULL))))
-        err = pfs_answer_senseless();
+        err = pfs_answer_fail_mismatch();
     if (!err && json_object_get(*pong, "error"))
         err = pfs_fail(PFS_EIO, "%s", pfs_json_string(json_object_get(*pong, "error"), "text"));
     return err;

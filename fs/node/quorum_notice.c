@@ -8,7 +8,7 @@
 #include "base/json.h"
 #include "base/log.h"
 
-#define LOOK_NS       PFS_NS_PER_S
+#define POLL_NS       PFS_NS_PER_S
 #define TELL_AFTER_NS (2 * PFS_NS_PER_S)
 
 /* List the missing safekeepers: "127.0.0.1:5454 (connection refused), …". */
@@ -48,7 +48,7 @@ static uint64_t run(void *arg)
         w->tell("waiting for a quorum of the safekeepers; missing: %s",
                 *missing ? missing : "none, still asking them");
     strcpy(w->missing, missing);
-    return pfs_min64(w->limit_ns, pfs_mono_ns() + LOOK_NS);
+    return pfs_min64(w->limit_ns, pfs_mono_ns() + POLL_NS);
 }
 
 int pfs_quorum_wait_start(struct pfs_quorum_wait *w, struct pfs_quorum *quorum, pfs_tell_fn *tell,

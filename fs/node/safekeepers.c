@@ -47,7 +47,7 @@ void pfs_safekeepers_trim_status(struct pfs_safekeepers *sk, json_t *j)
     if (!sk || (sk->node->role != PFS_NODE_OWNER && sk->node->role != PFS_NODE_EMBEDDED))
         return;
     if (sk->node->remote)
-        pfs_quorum_name_keeping(sk->quorum, why, sizeof(why));
+        pfs_quorum_list_untrimmed(sk->quorum, why, sizeof(why));
     json_object_set_new(j, "trim_off", json_boolean(*why));
     pfs_json_set_text(j, "trim_why", why);
 }

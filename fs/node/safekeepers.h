@@ -42,8 +42,8 @@ int pfs_safekeepers_check_again(struct pfs_node *node) PFS_MUST_USE;
 
 /* Before a takeover: would the volume's safekeepers accept this machine? members: as recorded in
  * the object store. Errors: PFS_EBUSY too few answer; those of TLS files. */
-int pfs_safekeepers_look(struct pfs_node *node, const uint8_t uuid[16],
-                         const struct pfs_members *members) PFS_MUST_USE;
+int pfs_safekeepers_probe(struct pfs_node *node, const uint8_t uuid[16],
+                          const struct pfs_members *members) PFS_MUST_USE;
 
 /* Wait until the volume's owner is gone or hangs, and hold branch 0 in *term_out, which keeps other
  * standbys out. Ownership: the caller closes *out, which ends the hold. Errors: PFS_ECANCELED;

@@ -162,7 +162,7 @@ int pfs_safekeepers_find(struct pfs_node *node)
 
     if (!opt->safekeepers)
         return 0;
-    if ((err = pfs_look_for(opt->volume, "volume", &has_volume)) || has_volume)
+    if ((err = pfs_check_exists(opt->volume, "volume", &has_volume)) || has_volume)
         return err;
     err = new_safekeepers(node, &node->safekeepers);
     if (err)
@@ -353,8 +353,8 @@ int pfs_safekeepers_check_again(struct pfs_node *node)
     return err;
 }
 
-int pfs_safekeepers_look(struct pfs_node *node, const uint8_t uuid[16],
-                         const struct pfs_members *members)
+int pfs_safekeepers_probe(struct pfs_node *node, const uint8_t uuid[16],
+                          const struct pfs_members *members)
 {
     struct pfs_safekeepers *sk;
     int err = find_members(node, uuid, members, &sk);

@@ -6,7 +6,7 @@
 #include "base/log.h"
 #include "fs/node/node.h"
 
-#define LOOK_NS     (600 * PFS_NS_PER_S)
+#define POLL_NS     (600 * PFS_NS_PER_S)
 #define FIRST_NS    (60 * PFS_NS_PER_S) /* in a directory, where short mounts add up to a pass */
 #define BYTES_PER_S (UINT64_C(4) << 20)
 
@@ -20,7 +20,7 @@ void pfs_scrubber_configure(struct pfs_scrub *scrub, const struct pfs_mount_opti
 
 uint64_t pfs_scrubber_next_ns(const struct pfs_mount_options *opt)
 {
-    return pfs_mono_ns() + pfs_min64(pfs_max64(opt->verify_ns, PFS_NS_PER_S), LOOK_NS);
+    return pfs_mono_ns() + pfs_min64(pfs_max64(opt->verify_ns, PFS_NS_PER_S), POLL_NS);
 }
 
 void pfs_scrubber_status(uint64_t verified_ns, json_t *status)

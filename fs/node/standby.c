@@ -16,7 +16,7 @@
 #include "fs/volume/mirror.h"
 #include "fs/volume/volume_follow.h"
 
-#define LOOK_NS    (PFS_NS_PER_S / 4) /* how soon a branch that was asked for is opened */
+#define POLL_NS    (PFS_NS_PER_S / 4) /* how soon a branch that was asked for is opened */
 #define REFRESH_NS (5 * PFS_NS_PER_S)
 #define RETRY_NS   (5 * PFS_NS_PER_S)
 #define YIELD_NS   PFS_NS_PER_S /* to a new owner, between its root and its election */
@@ -113,11 +113,11 @@ static int open_branch(struct pfs_volume *vol, uint32_t branch)
 {
     static const struct pfs_mirrored nothing;
     struct pfs_store *store;
-    int err = is_followed(vol, branch) ? pfs_mirror_look(vol, branch, &nothing, &store)
+    int err = is_followed(vol, branch) ? pfs_mirror_borrow(vol, branch, &nothing, &store)
                                        : pfs_fail(PFS_EAGAIN, "nobody has written to it yet");
 
     if (!err)
-        pfs_mirror_look_end(vol, store);
+        pfs_mirror_borrow_end(vol, store);
     else if (err != PFS_ECANCELED)
         pfs_log_debug("pageserver", "branch %u isn't here yet: %s", branch, pfs_err_message());
     return err;
@@ -223,7 +223,7 @@ static void close_copy(struct pfs_standby *s)
     if (!copy)
         return;
     set_server(s, NULL);
-    pfs_node_hurry(copy); /* calls may be waiting for the safekeepers, or the store */
+    pfs_node_cancel_waits(copy); /* calls may be waiting for the safekeepers, or the store */
     pfs_member_search_stop(&s->search);
     (void)!pfs_node_become(copy, PFS_NODE_CLOSED);
     set_copy(s, NULL);
@@ -275,7 +275,7 @@ static uint64_t run(void *arg)
 static int start(const struct pfs_node_config *node, bool has_copy, struct pfs_standby **out)
 {
     struct pfs_standby *s = calloc(1, sizeof(*s));
-    const struct pfs_task_config config = {node->workers, PFS_LANE_VOLUME, run, s, LOOK_NS};
+    const struct pfs_task_config config = {node->workers, PFS_LANE_VOLUME, run, s, POLL_NS};
     int err;
 
     if (!s)
@@ -303,7 +303,7 @@ void pfs_standby_stop(struct pfs_standby *s)
     pthread_mutex_lock(&s->mu);
     s->stop = true;
     if (s->copy)
-        pfs_node_hurry(s->copy);
+        pfs_node_cancel_waits(s->copy);
     pthread_mutex_unlock(&s->mu);
     pfs_task_stop(&s->task);
     close_copy(s);
@@ -321,7 +321,7 @@ struct owner {
 };
 
 /* Find out who has the volume, and answer reads if it is another. */
-static int look(struct pfs_node *node, struct owner *out)
+static int poll_owner(struct pfs_node *node, struct owner *out)
 {
     int err;
 
@@ -346,7 +346,7 @@ int pfs_standby_begin(struct pfs_node *node)
     struct owner owner;
     const int err = pfs_node_open_home(node);
 
-    return err ? err : look(node, &owner);
+    return err ? err : poll_owner(node, &owner);
 }
 
 uint64_t pfs_standby_term(const struct pfs_standby *s)
@@ -357,7 +357,7 @@ uint64_t pfs_standby_term(const struct pfs_standby *s)
 int pfs_standby_await_turn(struct pfs_node *node)
 {
     struct owner owner, now;
-    int err = look(node, &owner);
+    int err = poll_owner(node, &owner);
 
     while (!err && owner.who[0]) {
         struct pfs_standby *s = node->standby;
@@ -367,7 +367,7 @@ int pfs_standby_await_turn(struct pfs_node *node)
         if (!err) /* the root is an old one */
             err = pfs_node_open_home(node);
         if (!err)
-            err = look(node, &now);
+            err = poll_owner(node, &now);
         if (err || !now.who[0] || strcmp(now.who, owner.who) == 0)
             break;
         /* Another has taken the root meanwhile, and may be about to be elected. */

@@ -32,7 +32,7 @@ static struct pfs_path describe_loss(const struct pfs_node *node)
     return text;
 }
 
-void pfs_takeover_tell(const struct pfs_node *node, const char *who)
+void pfs_takeover_report(const struct pfs_node *node, const char *who)
 {
     tell(node, PFS_LOG_INFO,
          pfs_path("taken over from %s%s", who, node->writes_lost ? describe_loss(node).s : ""));

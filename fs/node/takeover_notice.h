@@ -7,7 +7,7 @@
 
 /* Report that the volume was taken over from the writer `who`. The node's directory must be
  * open. */
-void pfs_takeover_tell(const struct pfs_node *node, const char *who);
+void pfs_takeover_report(const struct pfs_node *node, const char *who);
 
 /* Rescue the writes that opening the volume has set aside, if any. If that fails, they stay there,
  * and the node goes on. */

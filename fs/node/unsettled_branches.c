@@ -92,7 +92,7 @@ static int connect_and_follow(struct pfs_node *node, struct pfs_volume_dir *volu
 
     if (err)
         return err;
-    err = pfs_safekeepers_look(node, uuid, &c.safekeepers);
+    err = pfs_safekeepers_probe(node, uuid, &c.safekeepers);
     if (!err)
         err = pfs_safekeepers_join(node, uuid, &c.safekeepers);
     if (!err)

@@ -6,7 +6,7 @@
 
 #include "base/clock.h"
 
-#define LOOK_NS  (PFS_NS_PER_S / 10)
+#define POLL_NS  (PFS_NS_PER_S / 10)
 #define SAME_NS  PFS_NS_PER_S /* pause before asking again */
 #define TELL_NS  (2 * PFS_NS_PER_S)
 #define AGAIN_NS (5 * PFS_NS_PER_S) /* pause before another message */
@@ -21,8 +21,8 @@ static uint64_t run(void *arg)
     char what[sizeof(p->last)], most[48] = "";
     uint64_t until_ns;
 
-    if (!pfs_waiting_look(&p->waiting, TELL_NS, what, sizeof(what), &until_ns))
-        return ns + LOOK_NS;
+    if (!pfs_waiting_get(&p->waiting, TELL_NS, what, sizeof(what), &until_ns))
+        return ns + POLL_NS;
     pfs_waiting_ask(&p->waiting, what, sizeof(what));
     if (strcmp(what, p->last) == 0)
         return pfs_mono_ns() + SAME_NS;

@@ -210,7 +210,7 @@ int pfs_pg_cluster_state_check_version(const struct pfs_pg_cluster_state *s)
     return err ? err : pfs_pg_version_check(major, &s->control);
 }
 
-static int look(struct pfs_pg_cluster_state *s)
+static int read_state(struct pfs_pg_cluster_state *s)
 {
     const struct pfs_pg_lifetime *of = s->of;
     unsigned char control[PFS_PG_CONTROL_BYTES];
@@ -244,7 +244,7 @@ int pfs_pg_cluster_state_open(const struct pfs_pg_lifetime *of, pfs_lsn lsn,
     *out = (struct pfs_pg_cluster_state){.of = of};
     err = pfs_history_open(&of->history, lsn, &out->tree);
     if (!err)
-        err = look(out);
+        err = read_state(out);
     return err == PFS_ENOENT || err == PFS_ERANGE || err == PFS_ENAMETOOLONG ? 0 : err;
 }
 
@@ -262,7 +262,7 @@ int pfs_pg_wal_end_in(struct pfs_tree *tree, uint64_t data, uint64_t system_id, 
 {
     const struct pfs_pg_lifetime of = {.data = data, .system_id = system_id};
     struct pfs_pg_cluster_state s = {.of = &of, .tree = tree};
-    int err = look(&s);
+    int err = read_state(&s);
 
     *end = 0;
     *timeline = s.exists ? pfs_pg_control_timeline(&s.control) : 0;
@@ -277,7 +277,7 @@ int pfs_pg_wal_read_in(struct pfs_tree *tree, uint64_t data, uint32_t block_byte
 {
     const struct pfs_pg_lifetime of = {.data = data};
     struct pfs_pg_cluster_state s = {.of = &of, .tree = tree};
-    int err = look(&s);
+    int err = read_state(&s);
 
     if (!err && s.exists && s.block_bytes == block_bytes)
         err = pfs_pg_wal_read(&s.wal, s.control.redo, cb, ctx);

@@ -86,13 +86,13 @@ static uint16_t checksum_of(const unsigned char *page, uint32_t block)
     return (uint16_t)(sum % UINT16_MAX + 1);
 }
 
-void pfs_data_page_seal(unsigned char *page, uint32_t block)
+void pfs_data_page_set_checksum(unsigned char *page, uint32_t block)
 {
     if (!pfs_data_page_is_new(page))
         pfs_put16(page + CHECKSUM_AT, checksum_of(page, block));
 }
 
-bool pfs_data_page_is_sealed(const unsigned char *page, uint32_t block)
+bool pfs_data_page_checksum_ok(const unsigned char *page, uint32_t block)
 {
     return pfs_data_page_is_new(page) || pfs_get16(page + CHECKSUM_AT) == checksum_of(page, block);
 }

@@ -48,8 +48,8 @@ void pfs_data_page_init(unsigned char *page);
 bool pfs_data_page_is_new(const unsigned char *page);
 
 /* Set or verify the checksum. A page that isn't initialized has none. */
-void pfs_data_page_seal(unsigned char *page, uint32_t block);
-bool pfs_data_page_is_sealed(const unsigned char *page, uint32_t block);
+void pfs_data_page_set_checksum(unsigned char *page, uint32_t block);
+bool pfs_data_page_checksum_ok(const unsigned char *page, uint32_t block);
 
 /* The leaf of the free space map that covers a table's block, and the first block of a leaf. */
 uint32_t pfs_space_leaf_of(uint32_t block);

@@ -99,7 +99,7 @@ static int offer_gap(const struct table_map *map, pfs_map_page_cb *cb, void *ctx
                                           block % PFS_FILE_BLOCKS * PFS_REDO_PAGE, bytes};
 
         pfs_data_page_init(bytes);
-        pfs_data_page_seal(bytes, block);
+        pfs_data_page_set_checksum(bytes, block);
         err = cb(ctx, &page);
     }
     return err;

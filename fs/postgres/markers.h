@@ -40,7 +40,7 @@
 #define PFS_PG_PROGRAMS_MARK "pagefs.programs"
 #define PFS_PG_PERMIT_MARK   "pagefs.permit"  /* whether a standby may be renewed */
 #define PFS_PG_UPGRADE_FILE  "pagefs.upgrade" /* which branch has the previous major version */
-#define PFS_PG_WARM_WISH     "pagefs.warm"    /* see pg/policy/warm_wish.h */
+#define PFS_PG_WARM_SETTING  "pagefs.warm"    /* see pg/policy/warm_setting.h */
 /* Pids of the server, of the process that keeps it warm, and of that process's backend. */
 #define PFS_PG_WARM_PIDS     "pagefs.warm.pid"
 #define PFS_PG_COPY_PID_FILE "pagefs-postgres.pid" /* a copy's external_pid_file */

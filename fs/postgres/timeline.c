@@ -121,7 +121,7 @@ static bool take_control(const unsigned char *bytes, struct cluster *c)
 }
 
 /* c->timeline is 0 if this isn't a cluster. */
-static int look_at(struct pfs_tree *tree, uint64_t data, struct cluster *c)
+static int inspect_cluster(struct pfs_tree *tree, uint64_t data, struct cluster *c)
 {
     unsigned char control[PFS_PG_CONTROL_BYTES];
     bool standby = false, sealed = false, other = false, signal = false, ours = false, is_fit;
@@ -163,7 +163,7 @@ static int note_dir(void *ctx, uint64_t dir)
     return 0;
 }
 
-int pfs_timelines_look(struct pfs_tree *tree, struct pfs_timelines *out)
+int pfs_timelines_scan(struct pfs_tree *tree, struct pfs_timelines *out)
 {
     struct dirs dirs = {0};
     struct cluster c;
@@ -171,7 +171,7 @@ int pfs_timelines_look(struct pfs_tree *tree, struct pfs_timelines *out)
 
     *out = (struct pfs_timelines){0};
     for (unsigned i = 0; i < dirs.n && !err; i++) {
-        err = look_at(tree, dirs.all[i], &c);
+        err = inspect_cluster(tree, dirs.all[i], &c);
         out->n += c.begins;
         if (c.timeline > out->latest)
             out->latest = c.timeline;
@@ -206,7 +206,7 @@ static int status_before(struct pfs_tree *before, const struct cluster *c, uint6
 {
     struct pfs_attr status = {0};
     struct cluster was = {0};
-    int err = before ? look_at(before, c->data, &was) : 0;
+    int err = before ? inspect_cluster(before, c->data, &was) : 0;
 
     if (!err && was.system == c->system && was.wal)
         err = pfs_named_find(before, was.wal, "archive_status", &status);
@@ -372,7 +372,7 @@ int pfs_timelines_begin(struct pfs_tree *tree, const struct pfs_rewind *r, unsig
     int err = pfs_pgfiles_each_dir(tree, note_dir, &dirs);
 
     for (unsigned i = 0; i < dirs.n && !err; i++) {
-        err = look_at(tree, dirs.all[i], &c);
+        err = inspect_cluster(tree, dirs.all[i], &c);
         c.renewed = r->renewed;
         c.ctx = r->ctx;
         if (!err && c.begins)
@@ -395,7 +395,7 @@ void pfs_timeline_before_start(struct pfs_tree *tree, uint64_t data, pfs_renewed
 {
     struct cluster c;
 
-    if (look_at(tree, data, &c) || !c.was_cut_short || !c.wal)
+    if (inspect_cluster(tree, data, &c) || !c.was_cut_short || !c.wal)
         return;
     pfs_blocking();
     c.renewed = renewed;

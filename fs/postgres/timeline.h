@@ -35,7 +35,7 @@ struct pfs_timelines {
 };
 
 /* Find the timelines that the clusters in the tree have used. */
-int pfs_timelines_look(struct pfs_tree *tree, struct pfs_timelines *out) PFS_MUST_USE;
+int pfs_timelines_scan(struct pfs_tree *tree, struct pfs_timelines *out) PFS_MUST_USE;
 
 /* Prepare all clusters to begin a timeline later than r->timeline and than those that they have
  * used. *n_out is the number of prepared clusters. r->before tells what has been archived since.

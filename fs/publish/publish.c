@@ -66,7 +66,7 @@ static int take_branch(struct pfs_publisher *p, const struct pfs_root_branch *re
     return 0;
 }
 
-int pfs_pub_excuse(struct pfs_publisher *p, struct pub_branch *b, int err)
+int pfs_pub_tolerate_damage(struct pfs_publisher *p, struct pub_branch *b, int err)
 {
     bool known;
 
@@ -86,10 +86,10 @@ int pfs_pub_excuse(struct pfs_publisher *p, struct pub_branch *b, int err)
     return 0;
 }
 
-int pfs_pub_look(struct pfs_publisher *p, struct pub_branch *b, const struct pfs_mirrored *have,
-                 struct pfs_store **out)
+int pfs_pub_borrow(struct pfs_publisher *p, struct pub_branch *b, const struct pfs_mirrored *have,
+                   struct pfs_store **out)
 {
-    int err = pfs_mirror_look(p->config.volume, b->id, have, out);
+    int err = pfs_mirror_borrow(p->config.volume, b->id, have, out);
     const bool gone = err == PFS_ENOENT;
     bool damaged;
 
@@ -101,7 +101,7 @@ int pfs_pub_look(struct pfs_publisher *p, struct pub_branch *b, const struct pfs
         b->unseen = damaged;
     if (damaged && p->config.hold != PFS_HOLD_CLONE)
         err = PFS_ECORRUPT; /* the various errors of a failing disk */
-    return err ? pfs_pub_excuse(p, b, err) : 0;
+    return err ? pfs_pub_tolerate_damage(p, b, err) : 0;
 }
 
 bool pfs_pub_is_damaged(struct pfs_publisher *p, const struct pub_branch *b)

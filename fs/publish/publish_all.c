@@ -8,7 +8,7 @@
 #include "fs/publish/publish_impl.h"
 
 #define TRIES   10
-#define LOOK_NS (PFS_NS_PER_S / 20)
+#define POLL_NS (PFS_NS_PER_S / 20)
 
 /* --- once ------------------------------------------------------------------------------------- */
 
@@ -105,10 +105,10 @@ static void let_go(struct pfs_publisher *p)
     struct pfs_store *store;
 
     for (struct pub_branch *b = pfs_pub_branches(p); b; b = b->next) {
-        if (pfs_mirror_look(p->config.volume, b->id, NULL, &store) || !store)
+        if (pfs_mirror_borrow(p->config.volume, b->id, NULL, &store) || !store)
             continue;
         (void)pfs_store_hold_journal(store, p->config.hold, PFS_LSN_MAX);
-        pfs_mirror_look_end(p->config.volume, store);
+        pfs_mirror_borrow_end(p->config.volume, store);
     }
 }
 
@@ -145,12 +145,12 @@ static pfs_lsn sync_known_branch(struct pfs_publisher *p, const struct pub_branc
     pfs_lsn head;
 
     pfs_volume_catalog_put(p->config.volume, c);
-    if (!is_known || pfs_mirror_look(p->config.volume, b->id, NULL, &store) || !store)
+    if (!is_known || pfs_mirror_borrow(p->config.volume, b->id, NULL, &store) || !store)
         return 0;
     head = pfs_store_head(store);
     if (pfs_store_sync(store, head))
         head = 0;
-    pfs_mirror_look_end(p->config.volume, store);
+    pfs_mirror_borrow_end(p->config.volume, store);
     return head;
 }
 
@@ -188,7 +188,7 @@ static bool await_background(struct pfs_publisher *p, uint32_t id)
     for (pfs_lsn end; (end = b->end) < head;) {
         pfs_pub_show_progress(began_ns, head - end);
         pfs_publisher_stats(p, &stats);
-        if (*stats.error || stats.fenced || !stats.lag_bytes || pfs_cancel_sleep(LOOK_NS))
+        if (*stats.error || stats.fenced || !stats.lag_bytes || pfs_cancel_sleep(POLL_NS))
             return false;
     }
     return true;

@@ -33,7 +33,8 @@ int pfs_pub_fenced(struct pfs_publisher *p, const struct pfs_root *now)
                       "stays on this machine; see ROLLBACKS in pagefs(7)",
                       p->config.store->url);
     if (p->config.hold == PFS_HOLD_HOME)
-        return pfs_writer_put_out(p->hands_over ? NULL : p->config.volume, p->config.store, now);
+        return pfs_writer_report_fenced(p->hands_over ? NULL : p->config.volume, p->config.store,
+                                        now);
     pfs_writer_say(now, writer, sizeof(writer));
     return pfs_fail(PFS_EFENCED,
                     "%s: this clone isn't valid, because another was made there meanwhile by %s",

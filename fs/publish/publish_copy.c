@@ -10,7 +10,7 @@ int pfs_pub_copy_root(struct pfs_publisher *p, const struct pfs_root *next)
 {
     const struct pfs_obj_call call = pfs_pub_call(p);
     const uint64_t hash = pfs_root_hash_without_journal(next);
-    char old[PFS_OBJ_NAME_ROOM], tag[PFS_TAG_MAX];
+    char old[PFS_OBJ_NAME_SIZE], tag[PFS_TAG_MAX];
     int err = 0;
 
     if (hash == p->copied)

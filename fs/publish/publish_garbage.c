@@ -96,7 +96,7 @@ int pfs_pub_check_writer(struct pfs_publisher *p)
 
 struct batch {
     struct pfs_publisher *p;
-    char (*names)[PFS_OBJ_NAME_ROOM];
+    char (*names)[PFS_OBJ_NAME_SIZE];
     unsigned n;
     uint64_t removed;
     uint64_t before_ns; /* wall clock: younger objects stay */
@@ -142,7 +142,7 @@ static int add_to_batch(struct batch *b, const char *name)
         return err;
     assert(b->n < BATCH);
     assert(strcmp(name, PFS_OBJECT_ROOT) != 0 && strcmp(name, PFS_OBJECT_VOLUME) != 0);
-    snprintf(b->names[b->n++], PFS_OBJ_NAME_ROOM, "%s", name);
+    snprintf(b->names[b->n++], PFS_OBJ_NAME_SIZE, "%s", name);
     return b->n == BATCH ? remove_batch(b) : 0;
 }
 
@@ -152,10 +152,10 @@ static bool is_read(struct pfs_publisher *p, uint32_t branch)
     struct pfs_store *store;
     bool yes;
 
-    if (pfs_mirror_look(p->config.volume, branch, NULL, &store) || !store)
+    if (pfs_mirror_borrow(p->config.volume, branch, NULL, &store) || !store)
         return false;
     yes = pfs_store_has_old_layers(store);
-    pfs_mirror_look_end(p->config.volume, store);
+    pfs_mirror_borrow_end(p->config.volume, store);
     return yes;
 }
 
@@ -312,10 +312,10 @@ static bool is_in_use(struct pfs_publisher *p, const struct pub_branch *b)
     bool yes = b->others.n > 0;
     struct pfs_store *store;
 
-    if (yes || pfs_mirror_look(p->config.volume, b->id, NULL, &store) || !store)
+    if (yes || pfs_mirror_borrow(p->config.volume, b->id, NULL, &store) || !store)
         return yes;
     yes = pfs_store_has_old_layers(store) || pfs_store_layers_version(store) != b->sent.version;
-    pfs_mirror_look_end(p->config.volume, store);
+    pfs_mirror_borrow_end(p->config.volume, store);
     return yes;
 }
 

@@ -23,7 +23,7 @@ struct local {
     uint64_t number, size_bytes, heat;
 };
 
-struct look {
+struct layer_scan {
     struct local *at; /* heap: local layers that could be removed */
     size_t n;
     uint64_t bytes; /* of all local layers */
@@ -31,11 +31,11 @@ struct look {
     const struct pfs_root_branch *shown; /* b in the current root; or NULL */
 };
 
-static int add_local(struct look *look, const struct local *one)
+static int add_local(struct layer_scan *scan, const struct local *one)
 {
-    if (pfs_array_grow(&look->at, look->n, 1, sizeof(*look->at)))
+    if (pfs_array_grow(&scan->at, scan->n, 1, sizeof(*scan->at)))
         return PFS_ENOMEM; /* the layer stays */
-    look->at[look->n++] = *one;
+    scan->at[scan->n++] = *one;
     return 0;
 }
 
@@ -56,17 +56,17 @@ bool pfs_pub_root_has_layer(const struct pfs_root_branch *shown, const struct pu
 /* The caller holds p->mu. */
 static void note_layer(void *ctx, const struct pfs_store_layer *layer)
 {
-    struct look *look = ctx;
-    struct pub_layers *sent = &look->b->sent.layers;
+    struct layer_scan *scan = ctx;
+    struct pub_layers *sent = &scan->b->sent.layers;
     struct pub_layer *l =
         sent->n ? bsearch(&layer->number, sent->at, sent->n, sizeof(*l), cmp_number) : NULL;
 
-    look->bytes += layer->here ? layer->size_bytes : 0;
+    scan->bytes += layer->here ? layer->size_bytes : 0;
     if (!l)
         return;
     l->heat += layer->reads - l->heat / COOLING;
-    if (pfs_pub_root_has_layer(look->shown, look->b, l) && layer->here)
-        (void)add_local(look, &(struct local){look->b, layer->number, layer->size_bytes, l->heat});
+    if (pfs_pub_root_has_layer(scan->shown, scan->b, l) && layer->here)
+        (void)add_local(scan, &(struct local){scan->b, layer->number, layer->size_bytes, l->heat});
 }
 
 static int cmp_heat(const void *a, const void *b)
@@ -80,14 +80,14 @@ static void evict(struct pfs_publisher *p, const struct local *l)
 {
     struct pfs_store *store;
 
-    if (pfs_mirror_look(p->config.volume, l->b->id, NULL, &store) || !store)
+    if (pfs_mirror_borrow(p->config.volume, l->b->id, NULL, &store) || !store)
         return;
     if (pfs_store_evict_layer(store, l->number))
         pfs_log_debug("remote", "a layer can't be removed from this disk: %s", pfs_err_message());
-    pfs_mirror_look_end(p->config.volume, store);
+    pfs_mirror_borrow_end(p->config.volume, store);
 }
 
-bool pfs_pub_lacks_room(struct pfs_publisher *p)
+bool pfs_pub_lacks_space(struct pfs_publisher *p)
 {
     return p->config.local_bytes &&
            pfs_volume_dir_reserve(pfs_volume_get_dir(p->config.volume))->scarce;
@@ -95,7 +95,7 @@ bool pfs_pub_lacks_room(struct pfs_publisher *p)
 
 /* How much the local layers may take. Volumes that share a disk share the bound: each may have what
  * the others leave, or else an equal part. On a disk that is nearly full, half of them go. */
-static uint64_t limit_bytes(struct pfs_publisher *p, const struct look *look)
+static uint64_t limit_bytes(struct pfs_publisher *p, const struct layer_scan *scan)
 {
     struct pfs_volume_dir *dir = pfs_volume_get_dir(p->config.volume);
     struct pfs_reserve *disk = pfs_volume_dir_reserve(dir);
@@ -106,10 +106,10 @@ static uint64_t limit_bytes(struct pfs_publisher *p, const struct look *look)
     pthread_mutex_lock(&disk->copies.mu);
     others = pfs_disk_accounts_others(&disk->copies, pfs_volume_dir_path(dir));
     limit = pfs_max64(all - pfs_min64(all, others.bytes), all / (others.holders + 1));
-    if (pfs_pub_lacks_room(p))
-        limit = pfs_min64(limit, look->bytes / 2);
+    if (pfs_pub_lacks_space(p))
+        limit = pfs_min64(limit, scan->bytes / 2);
     (void)!pfs_disk_accounts_set(&disk->copies, pfs_volume_dir_path(dir),
-                                 (struct pfs_disk_balance){pfs_min64(limit, look->bytes), 1});
+                                 (struct pfs_disk_balance){pfs_min64(limit, scan->bytes), 1});
     pthread_mutex_unlock(&disk->copies.mu);
     return limit;
 }
@@ -122,35 +122,35 @@ static bool may_have_gone_back(struct pfs_publisher *p)
 
 void pfs_pub_take_heat(struct pfs_publisher *p)
 {
-    struct look look = {0};
+    struct layer_scan scan = {0};
     struct pfs_store *store;
     uint64_t limit;
 
-    if (pfs_pub_lacks_room(p)) /* a later round evicts their layers */
+    if (pfs_pub_lacks_space(p)) /* a later round evicts their layers */
         pfs_uploads_open_closed(p->config.volume);
     for (struct pub_branch *b = pfs_pub_branches(p); b; b = b->next) {
         const struct pfs_root_branch *ref = pfs_root_find(&p->root, b->id);
 
-        if (!b->busy || pfs_mirror_look(p->config.volume, b->id, NULL, &store) || !store)
+        if (!b->busy || pfs_mirror_borrow(p->config.volume, b->id, NULL, &store) || !store)
             continue;
-        look.b = b;
+        scan.b = b;
         pthread_mutex_lock(&p->mu);
-        look.shown = ref;
+        scan.shown = ref;
         /* Looking resets the counts of reads, so wait until it is known which layers were sent. */
         if (b->sent.version || !b->sent.tag[0])
-            pfs_store_layers(store, note_layer, &look);
+            pfs_store_layers(store, note_layer, &scan);
         pthread_mutex_unlock(&p->mu);
-        pfs_mirror_look_end(p->config.volume, store);
+        pfs_mirror_borrow_end(p->config.volume, store);
     }
-    limit = limit_bytes(p, &look);
-    if (p->config.local_bytes && look.n > 0 && look.bytes > limit && !may_have_gone_back(p)) {
-        qsort(look.at, look.n, sizeof(*look.at), cmp_heat);
-        for (size_t i = 0; i < look.n && look.bytes > limit; i++) {
-            evict(p, &look.at[i]);
-            look.bytes -= look.at[i].size_bytes;
+    limit = limit_bytes(p, &scan);
+    if (p->config.local_bytes && scan.n > 0 && scan.bytes > limit && !may_have_gone_back(p)) {
+        qsort(scan.at, scan.n, sizeof(*scan.at), cmp_heat);
+        for (size_t i = 0; i < scan.n && scan.bytes > limit; i++) {
+            evict(p, &scan.at[i]);
+            scan.bytes -= scan.at[i].size_bytes;
         }
     }
-    free(look.at);
+    free(scan.at);
 }
 
 int pfs_pub_put_heat(struct pfs_publisher *p)

@@ -79,7 +79,8 @@ struct pub_branch {
     pfs_lsn dated;          /* the newest uploaded data ends here, */
     uint64_t dated_ns;      /* and was written then */
 
-    char damage[256];     /* guarded by mu: why it can't be uploaded (pfs_pub_excuse()), or "" */
+    /* guarded by mu: why it can't be uploaded (pfs_pub_tolerate_damage()), or "" */
+    char damage[256];
     atomic_bool unseen;   /* the damage prevents the branch from being opened */
     _Atomic pfs_lsn end;  /* how far the current root shows the branch */
     _Atomic uint64_t lag; /* bytes of journal that weren't uploaded at the last check */
@@ -90,7 +91,7 @@ struct pub_garbage {
     struct pub_garbage *next;
     uint64_t since_ns; /* monotonic */
     uint64_t sequence; /* of the first root that doesn't refer to it */
-    char name[PFS_OBJ_NAME_ROOM];
+    char name[PFS_OBJ_NAME_SIZE];
 };
 
 #define PUB_BUCKETS 256
@@ -102,7 +103,7 @@ struct pub_garbage {
 enum pub_work { PUB_JOURNAL, PUB_LAYERS, PUB_WORKS };
 
 /* When the less urgent parts of a round were last done; monotonic. */
-struct pub_chores {
+struct pub_maintenance {
     uint64_t heat_ns, hot_ns, sweep_ns, owner_ns;
 };
 
@@ -164,7 +165,7 @@ struct pfs_publisher {
     int last_errors[PUB_WORKS];        /* each element is used only by its task */
     /* Only for the task that runs rounds: after a failure, it pauses this long, until retry_ns. */
     uint64_t pause_ns, retry_ns;
-    struct pub_chores done;
+    struct pub_maintenance done;
     atomic_bool runs;
     atomic_bool canceled; /* cancels running uploads of layers */
 };
@@ -184,11 +185,11 @@ int pfs_pub_busy(struct pfs_publisher *p, uint32_t **ids, unsigned *n) PFS_MUST_
 /* Handle the error of work on a branch. If the branch is damaged locally, others must not suffer:
  * the problem is logged, the store keeps what the root has, and the result is 0. For clones, which
  * must be complete, the error is returned. */
-int pfs_pub_excuse(struct pfs_publisher *p, struct pub_branch *b, int err) PFS_MUST_USE;
-/* pfs_mirror_look() with errors handled by pfs_pub_excuse(). *out is NULL after such an error, and
- * if the branch was deleted. */
-int pfs_pub_look(struct pfs_publisher *p, struct pub_branch *b, const struct pfs_mirrored *have,
-                 struct pfs_store **out) PFS_MUST_USE;
+int pfs_pub_tolerate_damage(struct pfs_publisher *p, struct pub_branch *b, int err) PFS_MUST_USE;
+/* pfs_mirror_borrow() with errors handled by pfs_pub_tolerate_damage(). *out is NULL after such an
+ * error, and if the branch was deleted. */
+int pfs_pub_borrow(struct pfs_publisher *p, struct pub_branch *b, const struct pfs_mirrored *have,
+                   struct pfs_store **out) PFS_MUST_USE;
 bool pfs_pub_is_damaged(struct pfs_publisher *p, const struct pub_branch *b);
 /* The branch was uploaded after all, or deleted. */
 void pfs_pub_forget_damage(struct pfs_publisher *p, struct pub_branch *b);
@@ -214,7 +215,7 @@ int pfs_pub_send_rest(struct pfs_publisher *p, uint32_t branch, bool leave) PFS_
 /* Upload the current layers of these branches (ascending ids), each with a manifest. Deleted
  * branches are skipped. */
 int pfs_pub_send_layers(struct pfs_publisher *p, const uint32_t *ids, unsigned n) PFS_MUST_USE;
-/* The same for a branch that may be damaged: see pfs_pub_excuse(). */
+/* The same for a branch that may be damaged: see pfs_pub_tolerate_damage(). */
 int pfs_pub_send_one(struct pfs_publisher *p, uint32_t id) PFS_MUST_USE;
 /* Make sure that a branch has a manifest, without waiting for its layers unless this is a clone. */
 int pfs_pub_send_first(struct pfs_publisher *p, struct pub_branch *b) PFS_MUST_USE;
@@ -351,7 +352,7 @@ bool pfs_pub_root_has_layer(const struct pfs_root_branch *shown, const struct pu
  * round_mu. */
 void pfs_pub_take_heat(struct pfs_publisher *p);
 /* Whether the disk is so full that pfs_pub_take_heat() should run after each round. */
-bool pfs_pub_lacks_room(struct pfs_publisher *p);
+bool pfs_pub_lacks_space(struct pfs_publisher *p);
 /* Store the list of hot layers. */
 int pfs_pub_put_heat(struct pfs_publisher *p) PFS_MUST_USE;
 

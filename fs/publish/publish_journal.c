@@ -33,7 +33,7 @@ static int add_piece(struct pub_branch *b, const struct pfs_piece_ref *piece)
 
 static void drop_piece(struct pfs_publisher *p, uint32_t id, const struct pfs_piece_ref *piece)
 {
-    char name[PFS_OBJ_NAME_ROOM];
+    char name[PFS_OBJ_NAME_SIZE];
 
     pfs_object_piece(name, id, piece);
     pfs_pub_drop(p, name);
@@ -187,7 +187,7 @@ static int read_next(struct pfs_publisher *p, struct pub_branch *b, struct pfs_s
         return err;
     leave_out(b, next);
     end_at_record(next, from, from + max_bytes);
-    return pfs_piece_is_right(&next->whose, &next->piece, next->raw.data)
+    return pfs_piece_is_valid(&next->whose, &next->piece, next->raw.data)
                ? 0
                : pass_over(b, store, next);
 }
@@ -239,13 +239,13 @@ static int set_target(struct pfs_publisher *p, struct pub_branch *b, struct pfs_
 }
 
 /* Look at the branch again to find the next piece. */
-static int look(struct pfs_publisher *p, struct pub_branch *b, struct next *next)
+static int find_next_piece(struct pfs_publisher *p, struct pub_branch *b, struct next *next)
 {
     pfs_lsn from = sent_to(p, b);
     const struct pfs_mirrored have = {
         .end = p->config.hold == PFS_HOLD_CLONE && !b->checked ? 0 : from};
     struct pfs_store *store;
-    int err = pfs_pub_look(p, b, &have, &store);
+    int err = pfs_pub_borrow(p, b, &have, &store);
 
     next->piece.to = 0;
     next->joins = 0;
@@ -262,7 +262,7 @@ static int look(struct pfs_publisher *p, struct pub_branch *b, struct next *next
     }
     if (!err)
         err = read_next(p, b, store, from, next);
-    pfs_mirror_look_end(p->config.volume, store);
+    pfs_mirror_borrow_end(p->config.volume, store);
     return err;
 }
 
@@ -294,7 +294,7 @@ static int put_over(struct pfs_publisher *p, const struct next *next, const char
 static int send(struct pfs_publisher *p, struct pub_branch *b, struct next *next)
 {
     const struct pfs_obj_call call = pfs_pub_call(p);
-    char name[PFS_OBJ_NAME_ROOM];
+    char name[PFS_OBJ_NAME_SIZE];
     struct pfs_buf object;
     int err;
 
@@ -360,7 +360,7 @@ int pfs_pub_send_journal(struct pfs_publisher *p, struct pub_branch *b, uint64_t
         return err;
     }
     pfs_buf_init(&next.raw, PFS_SEGMENT_SIZE);
-    while ((err = look(p, b, &next)) == 0 && next.piece.to != 0) {
+    while ((err = find_next_piece(p, b, &next)) == 0 && next.piece.to != 0) {
         err = next.damaged ? 0 : send_piece(p, b, &next);
         if (err)
             break;

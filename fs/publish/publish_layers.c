@@ -201,7 +201,7 @@ static int pin_if_changed(struct pfs_publisher *p, struct part *part)
         have.layers = 0;
     if (!have.layers) /* the first time, even if the branch was closed before */
         have.end = 0;
-    err = pfs_pub_look(p, part->b, &have, &store);
+    err = pfs_pub_borrow(p, part->b, &have, &store);
     if (err || !store)
         return err;
     if (!have.layers || pfs_store_layers_version(store) != have.layers) {
@@ -210,7 +210,7 @@ static int pin_if_changed(struct pfs_publisher *p, struct part *part)
             (void)pfs_store_hold_journal(store, p->config.hold, 1);
         err = pfs_store_pin_layers(store, &part->manifest, &part->pins);
     }
-    pfs_mirror_look_end(p->config.volume, store);
+    pfs_mirror_borrow_end(p->config.volume, store);
     if (!err && part->pins && part->b->sent.text_sum &&
         part->b->sent.text_sum == text_sum_of(&part->manifest)) {
         part->b->ours = true;
@@ -347,7 +347,7 @@ static int send_all(struct work *w)
 static int put_manifest(struct pfs_publisher *p, const struct pfs_manifest *m, const char *tag)
 {
     const struct pfs_obj_call call = pfs_pub_call(p);
-    char name[PFS_OBJ_NAME_ROOM], *text;
+    char name[PFS_OBJ_NAME_SIZE], *text;
     size_t len;
     int err = pfs_manifest_text(m, &text, &len);
 
@@ -503,7 +503,7 @@ int pfs_pub_send_first(struct pfs_publisher *p, struct pub_branch *b)
     if (!has_manifest(p, b))
         err = send_empty_manifest(p, b->id);
     pthread_mutex_unlock(&p->first_mu);
-    return pfs_pub_excuse(p, b, err);
+    return pfs_pub_tolerate_damage(p, b, err);
 }
 
 int pfs_pub_send_one(struct pfs_publisher *p, uint32_t id)
@@ -514,5 +514,5 @@ int pfs_pub_send_one(struct pfs_publisher *p, uint32_t id)
     if (!b)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     err = has_manifest(p, b) ? 0 : pfs_pub_send_first(p, b);
-    return err ? err : pfs_pub_excuse(p, b, pfs_pub_send_layers(p, &id, 1));
+    return err ? err : pfs_pub_tolerate_damage(p, b, pfs_pub_send_layers(p, &id, 1));
 }

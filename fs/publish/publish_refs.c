@@ -12,7 +12,7 @@
 static int compare_refs(struct pfs_publisher *p, const struct pfs_catalog *c, bool *same)
 {
     const struct pfs_obj_call call = pfs_pub_call(p);
-    char name[PFS_OBJ_NAME_ROOM], *text;
+    char name[PFS_OBJ_NAME_SIZE], *text;
     struct pfs_buf there;
     size_t len;
     int err;
@@ -45,7 +45,7 @@ static int encode(struct pfs_publisher *p, const struct pfs_catalog *c, char **t
     if (may_change(p, c)) {
         const int err = pfs_volume_change_text(p->config.volume, p->base_generation, c, text, len);
 
-        if (err || *len <= p->chain.room || !pfs_catalog_is_change(*text, *len))
+        if (err || *len <= p->chain.space_left || !pfs_catalog_is_change(*text, *len))
             return err;
         free(*text);
     }
@@ -55,7 +55,7 @@ static int encode(struct pfs_publisher *p, const struct pfs_catalog *c, char **t
 static int put(struct pfs_publisher *p, const char *tag, const char *text, size_t len)
 {
     const struct pfs_obj_call call = pfs_pub_call(p);
-    char name[PFS_OBJ_NAME_ROOM];
+    char name[PFS_OBJ_NAME_SIZE];
 
     pfs_object_refs(name, tag);
     return pfs_obj_put(p->config.store, &call, name, text, len, PFS_OBJ_IF_ABSENT, NULL, NULL);
@@ -113,7 +113,7 @@ int pfs_pub_send_refs(struct pfs_publisher *p, const struct pfs_catalog *c, stru
 void pfs_pub_drop_refs(struct pfs_publisher *p, const struct pfs_root *old)
 {
     const char *const tags[] = {old->refs, old->base};
-    char name[PFS_OBJ_NAME_ROOM];
+    char name[PFS_OBJ_NAME_SIZE];
 
     for (size_t i = 0; i < sizeof(tags) / sizeof(tags[0]); i++)
         if (*tags[i] && !pfs_root_has_refs(&p->root, tags[i])) {

@@ -17,10 +17,11 @@
 #include "fs/layout/writer.h"
 #include "fs/publish/publish_impl.h"
 
-/* Writers are slowed down if more journal than this isn't uploaded, by at most DRAG_NS_MAX. */
-#define LAG_BYTES   (UINT64_C(1) << 30)
-#define DRAG_NS_MAX (UINT64_C(50) * 1000000)
-#define QUICK_BYTES (UINT64_C(256) << 10) /* take only a moment on any link */
+/* Writers are slowed down if more journal than this isn't uploaded, by at most
+ * COMMIT_DELAY_NS_MAX. */
+#define LAG_BYTES           (UINT64_C(1) << 30)
+#define COMMIT_DELAY_NS_MAX (UINT64_C(50) * 1000000)
+#define QUICK_BYTES         (UINT64_C(256) << 10) /* take only a moment on any link */
 
 #define BEGIN_ANEW 1 /* the result of a round that was given up for a newer catalog */
 
@@ -34,13 +35,14 @@ static void update_store(struct pfs_publisher *p, struct pub_branch *b)
     struct pfs_store *store;
 
     if (p->config.hold != PFS_HOLD_HOME || /* a clone leaves no trace */
-        pfs_mirror_look(p->config.volume, b->id, NULL, &store) || !store)
+        pfs_mirror_borrow(p->config.volume, b->id, NULL, &store) || !store)
         return;
     if (shown)
-        pfs_store_note_elsewhere(store, shown->flushed);
+        pfs_store_note_published(store, shown->flushed);
     pfs_store_note_uploaded(store, b->end);
-    pfs_store_drag(store, pfs_min64(DRAG_NS_MAX, over / (LAG_BYTES / DRAG_NS_MAX)));
-    pfs_mirror_look_end(p->config.volume, store);
+    pfs_store_set_commit_delay(
+        store, pfs_min64(COMMIT_DELAY_NS_MAX, over / (LAG_BYTES / COMMIT_DELAY_NS_MAX)));
+    pfs_mirror_borrow_end(p->config.volume, store);
 }
 
 static void note_success(struct pfs_publisher *p)
@@ -175,7 +177,7 @@ static int send_journals(struct pfs_publisher *p, const struct pfs_catalog *c, u
             err = put_partial_root(p, c, &production_is_done);
         if (err)
             break;
-        if (pfs_pub_lacks_room(p)) /* writers may be waiting */
+        if (pfs_pub_lacks_space(p)) /* writers may be waiting */
             pfs_pub_take_heat(p);
         if (pfs_pub_production_has_changed(p, c))
             return BEGIN_ANEW;

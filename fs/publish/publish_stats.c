@@ -26,8 +26,8 @@ static void open_if_unknown(struct pfs_publisher *p, const struct pfs_catalog *c
 
     if (p->settled || c->safekeepers.n > 0)
         return;
-    if (pfs_mirror_look(p->config.volume, id, &anything, &store) == 0 && store)
-        pfs_mirror_look_end(p->config.volume, store);
+    if (pfs_mirror_borrow(p->config.volume, id, &anything, &store) == 0 && store)
+        pfs_mirror_borrow_end(p->config.volume, store);
 }
 
 void pfs_publisher_backlogs(struct pfs_publisher *p, pfs_backlog_cb *cb, void *ctx)

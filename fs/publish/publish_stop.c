@@ -78,13 +78,13 @@ static void shorten_journals(struct pfs_publisher *p)
     if (pfs_pub_busy(p, &ids, &n))
         return;
     for (unsigned i = 0; i < n; i++) {
-        if (pfs_mirror_look(p->config.volume, ids[i], NULL, &store) || !store)
+        if (pfs_mirror_borrow(p->config.volume, ids[i], NULL, &store) || !store)
             continue;
         pfs_store_stats(store, &stats);
         if (stats.head - stats.flushed > long_bytes && pfs_store_flush(store))
             pfs_log_info("remote", "branch %u: its long journal can't be turned into layers: %s",
                          ids[i], pfs_err_message());
-        pfs_mirror_look_end(p->config.volume, store);
+        pfs_mirror_borrow_end(p->config.volume, store);
     }
     for (unsigned i = 0; i < n; i++)
         if (pfs_pub_send_one(p, ids[i])) {

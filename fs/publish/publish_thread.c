@@ -47,7 +47,7 @@ static void report(struct pfs_publisher *p, int err, enum pub_work who)
  * round_mu. */
 static int tidy(struct pfs_publisher *p)
 {
-    struct pub_chores *done = &p->done;
+    struct pub_maintenance *done = &p->done;
     const uint64_t now = pfs_mono_ns();
     int err = pfs_pub_clean(p, p->config.garbage_ns);
 
@@ -57,7 +57,7 @@ static int tidy(struct pfs_publisher *p)
             err = 0;
         done->owner_ns = now;
     }
-    if (now - done->heat_ns >= HEAT_NS || pfs_pub_lacks_room(p)) {
+    if (now - done->heat_ns >= HEAT_NS || pfs_pub_lacks_space(p)) {
         pfs_pub_take_heat(p);
         done->heat_ns = now;
     }
@@ -73,7 +73,7 @@ static int tidy(struct pfs_publisher *p)
 }
 
 /* When tidy() next has something to do. The caller holds round_mu. */
-static uint64_t next_chore(const struct pfs_publisher *p, uint64_t round_began_ns)
+static uint64_t next_maintenance(const struct pfs_publisher *p, uint64_t round_began_ns)
 {
     uint64_t ns = p->done.owner_ns + OWNER_NS;
 
@@ -121,7 +121,7 @@ static uint64_t send_round(void *arg)
     err = pfs_pub_round(p, PUB_NONE, false);
     if (!err)
         err = tidy(p);
-    next_ns = next_chore(p, began_ns);
+    next_ns = next_maintenance(p, began_ns);
     /* After a new root, another round lets the stores drop the journal that it shows. */
     if (p->root.sequence != sequence || is_unfinished(p)) {
         next_ns = 0;

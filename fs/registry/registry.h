@@ -159,8 +159,8 @@ int pfs_registry_delete(struct pfs_registry *r, const uint8_t uuid[16], uint64_t
                         struct pfs_registry_entry *out) PFS_MUST_USE;
 /* Move a deleted volume's purge to the earlier time purge_ns, and update *entry. Errors: PFS_EBUSY
  * the volume was undeleted meanwhile. */
-int pfs_registry_hasten(struct pfs_registry *r, struct pfs_registry_entry *entry,
-                        uint64_t purge_ns) PFS_MUST_USE;
+int pfs_registry_advance_purge(struct pfs_registry *r, struct pfs_registry_entry *entry,
+                               uint64_t purge_ns) PFS_MUST_USE;
 /* Make a deleted volume live again. Errors: PFS_ENOENT also if it is purging; PFS_EEXIST its name
  * is taken. */
 int pfs_registry_undelete(struct pfs_registry *r, const uint8_t uuid[16],

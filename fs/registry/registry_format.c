@@ -45,7 +45,7 @@ static int put_branch(struct pfs_objstore *store, const struct pfs_volume_info *
                       const struct pfs_branch_ref *ref, struct pfs_root_branch *out)
 {
     struct pfs_manifest m = {.branch_id = ref->id, .next_ino = ref->first_ino, .next_layer = 1};
-    char name[PFS_OBJ_NAME_ROOM], *text;
+    char name[PFS_OBJ_NAME_SIZE], *text;
     size_t len;
     int err;
 
@@ -63,7 +63,7 @@ static int put_root(struct pfs_objstore *store, const struct pfs_volume_info *in
                     const struct pfs_catalog *c)
 {
     const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
-    char name[PFS_OBJ_NAME_ROOM], etag[PFS_OBJ_ETAG_MAX] = "", *text;
+    char name[PFS_OBJ_NAME_SIZE], etag[PFS_OBJ_ETAG_MAX] = "", *text;
     struct pfs_root_branch branch;
     struct pfs_root root = {.sequence = 1,
                             .generation = 1,
@@ -162,7 +162,7 @@ int pfs_place_fill(struct pfs_registry *r, const struct pfs_registry_entry *e)
     if (r->is_store)
         return fill_store(r, place.s, &info);
     if ((err = fill_dir(r, pfs_place_name(e).s, &info)) ||
-        (err = pfs_place_look(r, e, &content, &info)))
+        (err = pfs_place_inspect(r, e, &content, &info)))
         return err;
     return content == PFS_HOLDS_VOLUME && memcmp(info.uuid, e->uuid, 16) == 0
                ? 0

@@ -93,8 +93,8 @@ int pfs_place_info(struct pfs_objstore *store, struct pfs_volume_info *info) PFS
 int pfs_place_open(const struct pfs_registry *r, const char *url, bool make,
                    struct pfs_objstore **out) PFS_MUST_USE;
 /* Find out what an entry's place holds. info is set if that is a volume. */
-int pfs_place_look(const struct pfs_registry *r, const struct pfs_registry_entry *entry,
-                   enum pfs_place_content *out, struct pfs_volume_info *info) PFS_MUST_USE;
+int pfs_place_inspect(const struct pfs_registry *r, const struct pfs_registry_entry *entry,
+                      enum pfs_place_content *out, struct pfs_volume_info *info) PFS_MUST_USE;
 /* Create the entry's volume, unless it exists. Other processes may do the same concurrently, or may
  * have begun.
  * Errors: PFS_EEXIST something else is there. */

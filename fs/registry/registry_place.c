@@ -180,7 +180,7 @@ static int has(const struct pfs_registry *r, struct pfs_objstore *plain, const c
     int err;
 
     if (r->dir)
-        return pfs_look_for(plain->url + (r->dir - r->prefix), name, found);
+        return pfs_check_exists(plain->url + (r->dir - r->prefix), name, found);
     err = pfs_obj_head(plain, &call, name, &info);
     *found = !err;
     return err == PFS_ENOENT ? 0 : err;
@@ -216,8 +216,8 @@ int pfs_place_info(struct pfs_objstore *store, struct pfs_volume_info *info)
     return err;
 }
 
-int pfs_place_look(const struct pfs_registry *r, const struct pfs_registry_entry *entry,
-                   enum pfs_place_content *out, struct pfs_volume_info *info)
+int pfs_place_inspect(const struct pfs_registry *r, const struct pfs_registry_entry *entry,
+                      enum pfs_place_content *out, struct pfs_volume_info *info)
 {
     const struct pfs_path place = pfs_registry_place(r, entry);
     struct pfs_objstore *store;

@@ -28,7 +28,7 @@ static int examine(struct pfs_registry *r, struct pfs_registry_entry *e, bool *i
 {
     struct pfs_volume_info info;
     enum pfs_place_content content;
-    const int err = pfs_place_look(r, e, &content, &info);
+    const int err = pfs_place_inspect(r, e, &content, &info);
 
     *is_volume =
         !err && content == PFS_HOLDS_VOLUME && (!e->is_later || !memcmp(e->uuid, info.uuid, 16));
@@ -121,11 +121,11 @@ static int add_found(void *ctx, struct pfs_volume_list *draft)
 {
     struct search *s = ctx;
     const uint64_t now_ns = pfs_wall_ns();
-    void *room = realloc(draft->entries, (draft->n + s->n + 1) * sizeof(*s->found));
+    void *grown = realloc(draft->entries, (draft->n + s->n + 1) * sizeof(*s->found));
 
-    if (!room)
+    if (!grown)
         return pfs_fail(PFS_ENOMEM, "out of memory");
-    draft->entries = room;
+    draft->entries = grown;
     for (size_t i = s->n; i-- > 0;) {
         bool is_volume = true;
         const int err =

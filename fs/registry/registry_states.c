@@ -75,7 +75,7 @@ static int adopt(void *ctx, struct pfs_volume_list *draft)
 
     if (is_known(draft, s->entry.name))
         return 0;
-    err = pfs_place_look(s->r, &s->entry, &content, &info);
+    err = pfs_place_inspect(s->r, &s->entry, &content, &info);
     if (err || content != PFS_HOLDS_VOLUME)
         return err ? err : pfs_fail(PFS_ENOENT, "there is no volume %s", s->entry.name);
     pfs_place_describe(&s->entry, &info);
@@ -97,7 +97,7 @@ int pfs_registry_adopt(struct pfs_registry *r, const char *name)
         return err;
     strcpy(s.entry.name, name);
     /* Look first without the turn: names that mean nothing must not hold up changes. */
-    err = pfs_place_look(r, &s.entry, &content, &info);
+    err = pfs_place_inspect(r, &s.entry, &content, &info);
     if (err || content != PFS_HOLDS_VOLUME)
         return err ? err : pfs_fail(PFS_ENOENT, "there is no volume %s", name);
     return pfs_registry_change(r, adopt, &s);
@@ -116,7 +116,7 @@ static int begin(void *ctx, struct pfs_volume_list *draft)
 
     if (there && there->state <= PFS_REGISTRY_LIVE)
         return 0;
-    if (!pfs_volume_list_at(draft, e.name) && (err = pfs_place_look(s->r, &e, &content, &info)))
+    if (!pfs_volume_list_at(draft, e.name) && (err = pfs_place_inspect(s->r, &e, &content, &info)))
         return err;
     if (content == PFS_HOLDS_OTHER)
         return pfs_fail(PFS_ENOTEMPTY,
@@ -209,7 +209,7 @@ static int mark_deleted(void *ctx, struct pfs_volume_list *draft)
     return 0;
 }
 
-static int hasten(void *ctx, struct pfs_volume_list *draft)
+static int expedite(void *ctx, struct pfs_volume_list *draft)
 {
     struct step *s = ctx;
     struct pfs_registry_entry *e = pfs_volume_list_by_uuid(draft, s->entry.uuid);
@@ -289,10 +289,11 @@ int pfs_registry_delete(struct pfs_registry *r, const uint8_t uuid[16], uint64_t
     return err;
 }
 
-int pfs_registry_hasten(struct pfs_registry *r, struct pfs_registry_entry *entry, uint64_t purge_ns)
+int pfs_registry_advance_purge(struct pfs_registry *r, struct pfs_registry_entry *entry,
+                               uint64_t purge_ns)
 {
     struct step s = {.entry = *entry, .ns = purge_ns};
-    const int err = pfs_registry_change(r, hasten, &s);
+    const int err = pfs_registry_change(r, expedite, &s);
 
     *entry = s.entry;
     return err;
@@ -320,7 +321,7 @@ static int remove_own(struct pfs_registry *r, const struct pfs_registry_entry *e
 {
     struct pfs_volume_info info;
     enum pfs_place_content content;
-    const int err = pfs_place_look(r, e, &content, &info);
+    const int err = pfs_place_inspect(r, e, &content, &info);
 
     if (err && err != PFS_ECORRUPT && err != PFS_ENOENT)
         return err;
@@ -355,6 +356,6 @@ bool pfs_registry_was_purged(struct pfs_registry *r, const char *url, const uint
     return name && pfs_place_parse(name + 1, &e) &&
            (!e.is_later || memcmp(e.uuid, uuid, 16) == 0) &&
            strcmp(pfs_registry_place(r, &e).s, url) == 0 &&
-           pfs_place_look(r, &e, &content, &info) == 0 &&
+           pfs_place_inspect(r, &e, &content, &info) == 0 &&
            content == (e.is_later ? PFS_HOLDS_NOTHING : PFS_HOLDS_TOMBSTONE);
 }

@@ -130,7 +130,7 @@ static bool is_journal(struct pfs_store *store, pfs_lsn from)
     pfs_buf_init(&raw, PFS_SEGMENT_SIZE);
     yes = pfs_buf_reserve(&raw, (size_t)(all.to - all.from)) == 0 &&
           pfs_store_read_journal(store, all.from, all.to, raw.data) == 0 &&
-          pfs_piece_is_right(whose, &all, raw.data);
+          pfs_piece_is_valid(whose, &all, raw.data);
     pfs_buf_release(&raw);
     return yes;
 }
@@ -159,7 +159,7 @@ static int has_piece(struct pfs_remote *r, uint32_t branch, const struct pfs_pie
                      struct pfs_store *store, bool *yes)
 {
     const size_t len = (size_t)(piece->to - piece->from);
-    char name[PFS_OBJ_NAME_ROOM];
+    char name[PFS_OBJ_NAME_SIZE];
     struct pfs_buf here, there, object;
     int err;
 

@@ -124,7 +124,7 @@ bool pfs_remote_wrote_last(const struct pfs_home *home, const struct pfs_root *r
  * it could with the option offline, the message says so. */
 int pfs_remote_go_offline(struct pfs_remote *r, int err) PFS_MUST_USE;
 /* Start a task that asks the store until it answers. The volume must be open. */
-int pfs_remote_ask_on(struct pfs_remote *r) PFS_MUST_USE;
+int pfs_remote_start_reconnecting(struct pfs_remote *r) PFS_MUST_USE;
 /* Ask the store now. Returns 0 if there is a publisher. */
 int pfs_remote_reach(struct pfs_remote *r) PFS_MUST_USE;
 /* The mount is ending (`ending` is set): ask the store a last time. If there is no publisher

@@ -57,10 +57,10 @@ static int check_goes_on(struct pfs_remote *r, const struct pfs_root *root)
     int err = 0;
 
     for (unsigned i = 0; i < root->n_branches && yes && !err; i++) {
-        if (pfs_mirror_look(r->volume, root->branches[i].id, NULL, &store) || !store)
+        if (pfs_mirror_borrow(r->volume, root->branches[i].id, NULL, &store) || !store)
             continue; /* it is checked when it is opened again */
         err = pfs_remote_goes_on(r, &root->branches[i], store, &yes);
-        pfs_mirror_look_end(r->volume, store);
+        pfs_mirror_borrow_end(r->volume, store);
     }
     if (err || yes)
         return err;
@@ -88,7 +88,7 @@ static int claim(struct pfs_remote *r, const struct pfs_obj_call *call, struct p
     if (err == PFS_ESTALE)
         pfs_log_error("remote", "%s", pfs_err_message());
     if (is_taken_over || err == PFS_ESTALE)
-        err = pfs_writer_put_out(r->volume, r->store, root);
+        err = pfs_writer_report_fenced(r->volume, r->store, root);
     else if (!err)
         err = pfs_remote_claim_root(r, call, &self, state, &last, root, etag);
     pfs_root_release(&last);
@@ -174,7 +174,7 @@ static uint64_t ask(void *arg)
     return pfs_remote_reach(r) && !r->fenced ? pfs_mono_ns() + ASK_NS : PFS_NEVER;
 }
 
-int pfs_remote_ask_on(struct pfs_remote *r)
+int pfs_remote_start_reconnecting(struct pfs_remote *r)
 {
     const struct pfs_task_config config = {r->config.workers, PFS_LANE_VOLUME, ask, r, 0};
     const struct pfs_catalog *c = pfs_volume_catalog(r->volume);

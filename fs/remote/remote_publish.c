@@ -135,7 +135,7 @@ int pfs_remote_start(struct pfs_remote *r, struct pfs_volume *vol)
     if (err)
         return err;
     r->volume = vol;
-    err = r->offline ? pfs_remote_ask_on(r) : pfs_remote_publish(r);
+    err = r->offline ? pfs_remote_start_reconnecting(r) : pfs_remote_publish(r);
     if (err)
         return start_failed(r, err);
     if (r->new_here && r->config.mount && !r->config.cold) {

@@ -10,7 +10,7 @@
 
 /* A referenced object. */
 struct named {
-    char name[PFS_OBJ_NAME_ROOM];
+    char name[PFS_OBJ_NAME_SIZE];
     uint64_t size_bytes; /* 0: not known */
     bool there, wrong;
     bool is_marked, is_cold;

@@ -68,7 +68,7 @@ static int read_copy(struct recovery *r)
     int err = PFS_ENOENT;
 
     for (unsigned i = 0; i < r->n_copies && (err == PFS_ENOENT || err == PFS_ECORRUPT); i++) {
-        char name[PFS_OBJ_NAME_ROOM];
+        char name[PFS_OBJ_NAME_SIZE];
         struct pfs_buf text;
 
         pfs_object_copy(name, r->copies[i].tag);
@@ -225,7 +225,7 @@ static void detach(struct recovery *r)
 
 static int put_catalog(struct recovery *r)
 {
-    char name[PFS_OBJ_NAME_ROOM], *text;
+    char name[PFS_OBJ_NAME_SIZE], *text;
     size_t len;
     int err = pfs_tag_make(r->next.refs, r->next.sequence);
 

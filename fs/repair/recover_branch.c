@@ -79,7 +79,7 @@ static int check_runs(struct search *s, const struct pfs_manifest *m, struct rec
 
 static int read_manifest(const struct search *s, const char *tag, struct pfs_manifest *m)
 {
-    char name[PFS_OBJ_NAME_ROOM];
+    char name[PFS_OBJ_NAME_SIZE];
     struct pfs_buf text;
     int err;
 
@@ -196,7 +196,7 @@ static int reread_manifest(const struct rec_origin *origin, uint32_t branch, str
 int pfs_rec_put_manifest(struct recovery *r, const struct pfs_manifest *m, uint64_t sequence,
                          struct pfs_root_branch *b)
 {
-    char name[PFS_OBJ_NAME_ROOM], *text;
+    char name[PFS_OBJ_NAME_SIZE], *text;
     size_t len;
     int err = pfs_tag_make(b->manifest, sequence);
 

@@ -292,7 +292,7 @@ static bool continues(struct rec_way *way, const struct pfs_segment_id *id,
 {
     struct pfs_record rec;
 
-    if (!pfs_piece_is_right(id, piece, bytes))
+    if (!pfs_piece_is_valid(id, piece, bytes))
         return false;
     for (pfs_lsn at = piece->from; at + PFS_RECORD_HEADER <= piece->to; at += rec.len) {
         if (pfs_record_decode_header(bytes + (at - piece->from), at, &rec) ||
@@ -309,7 +309,7 @@ static bool continues(struct rec_way *way, const struct pfs_segment_id *id,
 static int add_piece(struct recovery *r, const struct pfs_segment_id *id,
                      struct pfs_piece_ref *piece, const void *bytes, struct pfs_root_branch *b)
 {
-    char name[PFS_OBJ_NAME_ROOM];
+    char name[PFS_OBJ_NAME_SIZE];
     struct pfs_piece_ref *all;
     struct pfs_buf object;
     int err;

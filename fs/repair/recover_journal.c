@@ -16,7 +16,7 @@
 
 /* --- one piece -------------------------------------------------------------------------------- */
 
-struct look {
+struct piece_check {
     struct recovery *r;
     struct rec_branch *b;
     const struct rec_line *line;
@@ -31,7 +31,7 @@ static bool same(uint64_t a, uint64_t b)
 }
 
 /* Check that a piece that overlaps the known one contains it completely, with the same bytes. */
-static bool agrees(const struct look *l, const struct rec_piece *p, const unsigned char *raw)
+static bool agrees(const struct piece_check *l, const struct rec_piece *p, const unsigned char *raw)
 {
     const struct pfs_piece_ref *known = &l->line->piece;
 
@@ -43,7 +43,7 @@ static bool agrees(const struct look *l, const struct rec_piece *p, const unsign
 }
 
 /* Read the records. *fits: one ends at base and has the checksum prev. Errors: PFS_ECORRUPT. */
-static int read_records(const struct look *l, struct rec_piece *p, const unsigned char *raw,
+static int read_records(const struct piece_check *l, struct rec_piece *p, const unsigned char *raw,
                         bool *fits)
 {
     const uint64_t size = pfs_segment_size(&l->whose);
@@ -82,9 +82,9 @@ static int read_records(const struct look *l, struct rec_piece *p, const unsigne
 }
 
 /* Errors: PFS_ENOENT, PFS_ECORRUPT the piece is useless; those of the store. */
-static int read_piece(const struct look *l, struct rec_piece *p, bool *fits)
+static int read_piece(const struct piece_check *l, struct rec_piece *p, bool *fits)
 {
-    char name[PFS_OBJ_NAME_ROOM];
+    char name[PFS_OBJ_NAME_SIZE];
     struct pfs_buf data, raw;
     int err;
 
@@ -103,7 +103,7 @@ static int read_piece(const struct look *l, struct rec_piece *p, bool *fits)
 
 static int check_piece(void *ctx, unsigned i)
 {
-    const struct look *l = ctx;
+    const struct piece_check *l = ctx;
     struct rec_piece *p = &l->b->pieces[i];
     const bool first = p->ref.from <= l->base;
     bool fits = false;
@@ -174,7 +174,7 @@ static bool is_better(const struct rec_line *line, const struct rec_piece *p,
 
 /* Visit the pieces in the order in which they begin, so that each one comes after all that it may
  * continue. Returns the last piece of the best path, or -1. */
-static int find_way(const struct look *l, const struct end *ends)
+static int find_way(const struct piece_check *l, const struct end *ends)
 {
     const struct rec_piece *best = NULL;
 
@@ -228,12 +228,12 @@ int pfs_rec_follow(struct recovery *r, struct rec_branch *b, const struct rec_li
                    uint64_t prev, struct rec_way *way, pfs_lsn *seen)
 {
     const pfs_lsn base = way->ref.flushed;
-    struct look l = {.r = r,
-                     .b = b,
-                     .line = line,
-                     .whose = {.branch = b->id, .size = r->how->segment_bytes},
-                     .base = base,
-                     .prev = prev};
+    struct piece_check l = {.r = r,
+                            .b = b,
+                            .line = line,
+                            .whose = {.branch = b->id, .size = r->how->segment_bytes},
+                            .base = base,
+                            .prev = prev};
     struct end *ends = calloc(b->n_pieces + 1, sizeof(*ends));
     int err = ends ? 0 : pfs_fail(PFS_ENOMEM, "out of memory"), last = -1;
 

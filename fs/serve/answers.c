@@ -9,7 +9,7 @@
 #include "base/peer_error.h"
 #include "base/problems.h"
 #include "consensus/message.h"
-#include "fs/serve/room_calls.h"
+#include "fs/serve/space_calls.h"
 #include "fs/volume/branch/branch_names.h"
 #include "fs/volume/volume_dir.h"
 
@@ -351,9 +351,9 @@ static int answer(struct pfs_answerer *a, uint32_t branch, const struct pfs_call
         return add_volume(a);
     if (call->kind == PFS_CALL_REQUEST)
         return carry_out(a, call);
-    if (call->kind == PFS_CALL_ROOM) {
+    if (call->kind == PFS_CALL_SPACE) {
         err = call->lsn ? pfs_rights_check(a->rights, PFS_MAY_WRITE, uuid, branch) : 0;
-        return err ? err : pfs_room_answer(a->grants, branch, call, &a->answer);
+        return err ? err : pfs_space_answer(a->grants, branch, call, &a->answer);
     }
     if (call->kind == PFS_CALL_REACH) {
         err = unless_replaced(pfs_volume_reach(a->config->volume, branch, call->lsn));
@@ -401,7 +401,7 @@ int pfs_answerer_call(struct pfs_answerer *a, uint32_t branch, const void *data,
 }
 
 void pfs_answerer_init(struct pfs_answerer *a, const struct pfs_pageserver_config *config,
-                       struct pfs_kept_states *kept, struct pfs_room_grants *grants,
+                       struct pfs_kept_states *kept, struct pfs_space_grants *grants,
                        const struct pfs_rights *rights)
 {
     *a = (struct pfs_answerer){.config = config, .kept = kept, .grants = grants, .rights = rights};

@@ -6,14 +6,14 @@
 #include "fs/serve/kept_states.h"
 #include "fs/serve/pageserver.h"
 #include "fs/store/store.h"
-#include "fs/volume/space/room_grants.h"
+#include "fs/volume/space/space_grants.h"
 
 /* Answers the calls of one client. Threads: one at a time. */
 struct pfs_answerer {
     const struct pfs_pageserver_config *config;
     struct pfs_kept_states *kept;
     uint64_t lease; /* the lease that this connection keeps from expiring; 0: none */
-    struct pfs_room_grants *grants;
+    struct pfs_space_grants *grants;
     const struct pfs_rights *rights;
     bool ending;           /* set by the caller: send the client to another pageserver */
     bool watches;          /* the client's further calls are for catalog_push.h */
@@ -27,7 +27,7 @@ struct pfs_answerer {
 
 /* Borrows its arguments. */
 void pfs_answerer_init(struct pfs_answerer *a, const struct pfs_pageserver_config *config,
-                       struct pfs_kept_states *kept, struct pfs_room_grants *grants,
+                       struct pfs_kept_states *kept, struct pfs_space_grants *grants,
                        const struct pfs_rights *rights);
 void pfs_answerer_release(struct pfs_answerer *a);
 /* Check and carry out an encoded call. a->answer is then to be sent in any case. Returns the error

@@ -93,7 +93,7 @@ int pfs_answer_fail(struct pfs_buf *answer, int err)
     return pfs_buf_add(answer, text, strlen(text));
 }
 
-int pfs_answer_senseless(void)
+int pfs_answer_fail_mismatch(void)
 {
     return pfs_fail(PFS_ECORRUPT, "the pageserver's answer makes no sense");
 }
@@ -104,10 +104,10 @@ int pfs_answer_read(const void *data, size_t len, struct pfs_answer *out)
     int err;
 
     if (len < PFS_ANSWER_HEAD)
-        return pfs_answer_senseless();
+        return pfs_answer_fail_mismatch();
     err = (int32_t)pfs_get32(buf);
     if (err > 0 || err <= PFS_ERR_LIMIT)
-        return pfs_answer_senseless();
+        return pfs_answer_fail_mismatch();
     if (err)
         return pfs_peer_error_take_text(pfs_fail(err, "%.*s", (int)(len - PFS_ANSWER_HEAD),
                                                  (const char *)buf + PFS_ANSWER_HEAD),
@@ -124,9 +124,9 @@ int pfs_answer_next(struct pfs_answer *a, struct pfs_version *v)
     const unsigned char *at = a->at;
 
     if (a->left == 0)
-        return a->at == a->end ? PFS_ENOENT : pfs_answer_senseless();
+        return a->at == a->end ? PFS_ENOENT : pfs_answer_fail_mismatch();
     if (a->end - at < PFS_ANSWER_VERSION)
-        return pfs_answer_senseless();
+        return pfs_answer_fail_mismatch();
     *v = (struct pfs_version){
         .lsn = pfs_get64(at),
         .key = {.type = at[28], .a = pfs_get64(at + 8), .b = pfs_get64(at + 16)},
@@ -135,7 +135,7 @@ int pfs_answer_next(struct pfs_answer *a, struct pfs_version *v)
         .depth = at[30]};
     at += PFS_ANSWER_VERSION;
     if ((size_t)(a->end - at) < v->len)
-        return pfs_answer_senseless();
+        return pfs_answer_fail_mismatch();
     v->data = v->len ? at : NULL;
     a->at = at + v->len;
     a->left--;
@@ -149,7 +149,7 @@ int pfs_answer_next_of(struct pfs_answer *a, const struct pfs_key *key, pfs_lsn 
 
     if (!err && (pfs_key_cmp(&v->key, key) != 0 || v->lsn > lsn ||
                  (v->lsn == 0 && key->type != PFS_KEY_PAGE)))
-        return pfs_answer_senseless();
+        return pfs_answer_fail_mismatch();
     return err;
 }
 
@@ -182,7 +182,7 @@ int pfs_served_state_read(struct pfs_answer *answer, struct pfs_served_state *ou
     int err = pfs_answer_next(answer, &v);
 
     if (err || v.len != STATE_BYTES)
-        return pfs_answer_senseless();
+        return pfs_answer_fail_mismatch();
     bytes = v.data;
     *out = (struct pfs_served_state){.end = pfs_get64(bytes),
                                      .end_prev = pfs_get64(bytes + 8),

@@ -22,7 +22,7 @@
  *            settled epoch; text: the mount's name in    known (0: none); one with a message for
  *            64 bytes, then branch u32 and LSN u64 of    each state that is no longer there
  *            each state that it reads
- *   ROOM     room on its disk: see room_calls.h          how far the branch may be written
+ *   SPACE    room on its disk: see space_calls.h         how far the branch may be written
  *
  * A call has 64 bytes: kind u8, from.type u8, to.type u8, 0 u8, count u32, lsn_from u64, lsn u64,
  * from.a, from.b, to.a, to.b and journals u64 each. Then the text follows, if any.
@@ -109,7 +109,7 @@ enum pfs_call_kind {
     PFS_CALL_REACH = 7,
     PFS_CALL_REQUEST = 8,
     PFS_CALL_KEEP = 10,
-    PFS_CALL_ROOM = 11,
+    PFS_CALL_SPACE = 11,
     PFS_CALL_LIMIT = 12,
 };
 
@@ -204,7 +204,7 @@ int pfs_answer_next(struct pfs_answer *answer, struct pfs_version *v) PFS_MUST_U
 int pfs_answer_next_of(struct pfs_answer *answer, const struct pfs_key *key, pfs_lsn lsn,
                        struct pfs_version *v) PFS_MUST_USE;
 /* Fail with PFS_ECORRUPT, because an answer doesn't fit its call. */
-int pfs_answer_senseless(void) PFS_MUST_USE;
+int pfs_answer_fail_mismatch(void) PFS_MUST_USE;
 
 /* Encode a state as an answer, and decode it: a version with 8 bytes for each of the first four
  * fields, and an empty one whose LSN is `published`, and whose key has `traits` in a and `backlog`

@@ -56,7 +56,7 @@ static void carry_out(struct pfs_copy_queue *q, const struct pfs_copy_job *job)
         pfs_obj_cache_credit(q->cache, &job->chunk);
         break;
     case PFS_COPY_GIVE_WAY:
-        pfs_obj_cache_give_way(q->cache);
+        pfs_obj_cache_clear_if_disk_full(q->cache);
         break;
     }
 }

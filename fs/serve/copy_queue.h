@@ -12,7 +12,7 @@ enum pfs_copy_action {
     PFS_COPY_PUT,      /* the bytes replace those of the chunk from `at` on */
     PFS_COPY_PATCH,    /* they are ranges (fs/store/delta.h) for the page at `at`, if it is there */
     PFS_COPY_CREDIT,   /* pfs_obj_cache_credit() */
-    PFS_COPY_GIVE_WAY, /* pfs_obj_cache_give_way() */
+    PFS_COPY_GIVE_WAY, /* pfs_obj_cache_clear_if_disk_full() */
 };
 
 struct pfs_copy_job {

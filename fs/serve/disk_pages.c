@@ -154,7 +154,7 @@ int pfs_disk_pages_open(const struct pfs_disk_pages_config *config, struct pfs_d
         pfs_disk_pages_close(disk);
         return err;
     }
-    pfs_obj_cache_give_way(disk->cache);
+    pfs_obj_cache_clear_if_disk_full(disk->cache);
     disk->base.put = put_copies;
     disk->base.patch = patch_copy;
     disk->base.is_busy = is_busy;

@@ -16,7 +16,7 @@
 #include "fs/volume/volume_follow.h"
 
 #define TAKERS    4                     /* so that one flush doesn't delay all branches */
-#define LOOK_NS   (PFS_NS_PER_S / 8)    /* a new branch is followed after this time at most */
+#define POLL_NS   (PFS_NS_PER_S / 8)    /* a new branch is followed after this time at most */
 #define RETRY_NS  (2 * PFS_NS_PER_S)    /* until the next attempt, if a branch can't be followed */
 #define LAG_BYTES (UINT64_C(256) << 20) /* size of a writer's memtable: soon the writer must wait */
 
@@ -84,11 +84,11 @@ static int apply(struct pfs_ingest *in, const struct pfs_followed *piece)
     if (piece->first)
         return pfs_fail(PFS_ENOENT, "the safekeepers have it only from LSN %s on",
                         pfs_lsn_print(piece->first).s);
-    err = pfs_mirror_look(in->volume, piece->branch, &nothing, &store);
+    err = pfs_mirror_borrow(in->volume, piece->branch, &nothing, &store);
     if (err)
         return pfs_volume_unless_deleted(in->volume, piece->branch, err);
     err = pfs_store_receive(store, piece->begin, piece->end, piece->data, piece->len);
-    pfs_mirror_look_end(in->volume, store);
+    pfs_mirror_borrow_end(in->volume, store);
     return err;
 }
 
@@ -168,14 +168,14 @@ static int fetch(struct pfs_ingest *in, const struct branch *b)
 {
     static const struct pfs_mirrored nothing;
     struct pfs_store *store;
-    int err = pfs_mirror_look(in->volume, b->id, &nothing, &store);
+    int err = pfs_mirror_borrow(in->volume, b->id, &nothing, &store);
 
     if (err)
         return err;
     err = pfs_store_follow(store, b->missing);
     if (err == PFS_ENOENT)
         in->cut_off = true;
-    pfs_mirror_look_end(in->volume, store);
+    pfs_mirror_borrow_end(in->volume, store);
     return err;
 }
 
@@ -321,7 +321,7 @@ static void follow_members(struct pfs_ingest *in, const struct pfs_catalog *c)
     in->members = members;
 }
 
-static uint64_t look_after(void *arg)
+static uint64_t poll_catalog(void *arg)
 {
     struct pfs_ingest *in = arg;
     const struct pfs_catalog *c;
@@ -349,7 +349,7 @@ static uint64_t look_after(void *arg)
     if (!failed)
         pfs_problem_clear(pfs_volume_problems(in->volume), PFS_PROBLEM_INGEST, in);
     pthread_mutex_unlock(&in->mu);
-    return pfs_max64(next_ns, pfs_mono_ns() + LOOK_NS);
+    return pfs_max64(next_ns, pfs_mono_ns() + POLL_NS);
 }
 
 /* --- the takers ------------------------------------------------------------------------------- */
@@ -446,7 +446,7 @@ int pfs_ingest_start(struct pfs_volume *vol, const struct pfs_follower_config *s
     pfs_volume_streams(vol);
     err = start_takers(in);
     if (!err)
-        err = pfs_mirror_watch(vol, PFS_WATCH_INGEST, look_after, in, LOOK_NS, &in->lister);
+        err = pfs_mirror_watch(vol, PFS_WATCH_INGEST, poll_catalog, in, POLL_NS, &in->lister);
     if (!err)
         pfs_task_wake(in->lister);
     if (err)

@@ -234,7 +234,7 @@ static void add_progress(struct pfs_kept_states *ks, uint32_t branch,
     if (!store)
         return;
     pfs_store_stats(store, &stats);
-    state->published = pfs_store_elsewhere(store);
+    state->published = pfs_store_published_lsn(store);
     state->backlog = stats.merge_total_bytes ? (uint32_t)stats.runs : 0;
     pfs_volume_put(ks->volume, store);
 }

@@ -260,13 +260,13 @@ static void *serve_client(void *arg)
 static bool enter(struct pfs_listener *l)
 {
     const unsigned most = l->has_many ? CONNECTIONS_MAX : PFS_VOLUME_CONNECTIONS_MAX;
-    bool room;
+    bool has_capacity;
 
     pthread_mutex_lock(&l->mu);
-    room = l->n_connections < most + pfs_idle_room(&l->idle);
-    l->n_connections += room;
+    has_capacity = l->n_connections < most + pfs_idle_slots(&l->idle);
+    l->n_connections += has_capacity;
     pthread_mutex_unlock(&l->mu);
-    return room;
+    return has_capacity;
 }
 
 static int begin_client(struct pfs_listener *l, int fd)

@@ -82,12 +82,12 @@ static int take(struct fetch *f, struct pfs_answer *answer, unsigned i, bool who
     if (err)
         return err;
     if (!whole && v.len != PFS_DIGEST_BYTES)
-        return pfs_answer_senseless();
+        return pfs_answer_fail_mismatch();
     *d = (struct pfs_page_digest){
         .lsn = v.lsn, .newest_at = f->query->lsn, .kind = v.kind, .depth = v.depth};
     d->len = whole ? v.len : pfs_get32(v.data);
     if (d->len > f->source->disk->config.page_size)
-        return pfs_answer_senseless();
+        return pfs_answer_fail_mismatch();
     if (!whole) {
         memcpy(d->sum, (const unsigned char *)v.data + 4, sizeof(d->sum));
         return 0;

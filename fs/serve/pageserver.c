@@ -10,22 +10,22 @@
 #include "fs/serve/catalog_push.h"
 #include "fs/serve/kept_states.h"
 #include "fs/serve/listener.h"
-#include "fs/volume/space/room_grants.h"
+#include "fs/volume/space/space_grants.h"
 #include "fs/volume/volume_dir.h"
 
 /* --- connections ------------------------------------------------------------------------------ */
 
 int pfs_pageserver_enter(struct pfs_pageserver *s)
 {
-    bool room;
+    bool has_capacity;
 
     pthread_mutex_lock(&s->mu);
-    room = s->n_connections < PFS_VOLUME_CONNECTIONS_MAX;
-    s->n_connections += room;
+    has_capacity = s->n_connections < PFS_VOLUME_CONNECTIONS_MAX;
+    s->n_connections += has_capacity;
     pthread_mutex_unlock(&s->mu);
-    return room ? 0
-                : pfs_fail(PFS_EAGAIN, "the volume has %d connections, the maximum",
-                           PFS_VOLUME_CONNECTIONS_MAX);
+    return has_capacity ? 0
+                        : pfs_fail(PFS_EAGAIN, "the volume has %d connections, the maximum",
+                                   PFS_VOLUME_CONNECTIONS_MAX);
 }
 
 void pfs_pageserver_leave(struct pfs_pageserver *s)
@@ -95,7 +95,7 @@ static int start(struct pfs_pageserver *s, const struct pfs_pageserver_config *c
         return pfs_fail_errno(errno, "eventfd");
     if (!config->has && (err = pfs_catalog_push_start(&s->config, &s->push)))
         return err;
-    err = pfs_room_grants_create(config->volume, &s->grants);
+    err = pfs_space_grants_create(config->volume, &s->grants);
     if (!err)
         err = pfs_kept_states_create(config->volume, &s->kept);
     return err || config->listener ? err : pfs_listener_start(s->own_listener);
@@ -106,7 +106,7 @@ static void release(struct pfs_pageserver *s)
     pfs_listener_destroy(s->own_listener);
     pfs_catalog_push_stop(s->push);
     pfs_kept_states_destroy(s->kept);
-    pfs_room_grants_destroy(s->grants);
+    pfs_space_grants_destroy(s->grants);
     if (s->stop_fd >= 0)
         close(s->stop_fd);
     pthread_mutex_destroy(&s->mu);

@@ -116,7 +116,7 @@ static int take_resolved(struct pfs_pageservers *ps, struct pfs_answer *answer)
     if (error)
         err = pfs_peer_error_take(error);
     else if (pfs_uuid_parse(pfs_json_string(doc, "uuid"), ps->own.uuid))
-        err = pfs_answer_senseless();
+        err = pfs_answer_fail_mismatch();
     json_array_foreach(json_object_get(doc, "pageservers"), i, address) {
         if (!err && !ps->only_these && json_is_string(address))
             (void)pfs_pageservers_add(ps, json_string_value(address), &index);

@@ -15,7 +15,7 @@ struct pfs_pageserver {
     int stop_fd;                         /* becomes readable when the connections must close */
     struct pfs_kept_states *kept;
     struct pfs_catalog_push *push; /* NULL: it stands by */
-    struct pfs_room_grants *grants;
+    struct pfs_space_grants *grants;
     _Atomic uint64_t calls, refused_calls, bytes_out;
 
     pthread_mutex_t mu;

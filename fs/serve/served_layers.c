@@ -147,7 +147,7 @@ static int take_version(struct stream *st, const struct pfs_key *from)
 
     if (!err && (pfs_key_cmp(&at->key, from) < 0 || pfs_key_cmp(&at->key, &st->last) > 0 ||
                  at->lsn > st->to))
-        err = pfs_answer_senseless();
+        err = pfs_answer_fail_mismatch();
     st->base.valid = !err;
     return err;
 }
@@ -221,7 +221,7 @@ static int round_down(const struct pfs_layers *layers, pfs_lsn lsn, pfs_lsn *out
     err = pfs_answer_next(&reply.answer, &v);
     pfs_buf_release(&reply.bytes);
     if (err == PFS_ENOENT)
-        err = pfs_answer_senseless();
+        err = pfs_answer_fail_mismatch();
     if (!err)
         *out = v.lsn;
     return err;

@@ -17,8 +17,8 @@
 #include "base/replace_file.h"
 #include "base/workers.h"
 #include "consensus/message.h"
-#include "fs/serve/room_calls.h"
 #include "fs/serve/served_layers.h"
+#include "fs/serve/space_calls.h"
 #include "fs/volume/catalog/catalog_change.h"
 #include "fs/volume/scratch_dir.h"
 #include "fs/volume/volume_dir.h"
@@ -27,7 +27,7 @@
 #define WATCH_MS     10000 /* the owner shows that it lives after so long without news */
 #define POLL_NS      (2 * PFS_NS_PER_S) /* between questions to an owner too old to push changes */
 #define AGAIN_NS     (PFS_NS_PER_S / 4) /* pause before looking for the owner again */
-#define LOOK_NS      (2 * PFS_NS_PER_S) /* shortest time between two calls of `look` */
+#define CHECK_NS     (2 * PFS_NS_PER_S) /* shortest time between two calls of `on_change` */
 #define FIRST_MS     10000     /* how long to wait for a pageserver that is just starting */
 #define URL_FILE     "url"     /* in the directory: where it was fetched from */
 #define DELETED_FILE "deleted" /* in the directory: the pageservers have the volume no more */
@@ -47,13 +47,13 @@ struct pfs_served_volume {
     bool has_owner;           /* only for the task: its last call was answered */
     bool is_deleted;          /* only for the task: DELETED_FILE was made */
 
-    pthread_mutex_t look_mu;  /* held while the callback runs */
-    pfs_served_look_fn *look; /* guarded by look_mu, like all below */
-    void *look_ctx;
+    pthread_mutex_t on_change_mu;    /* held while the callback runs */
+    pfs_served_change_fn *on_change; /* guarded by on_change_mu, like all below */
+    void *on_change_ctx;
     struct pfs_point shown; /* as the callback last set it */
     /* The catalog's generation before the last callback; 0: another callback is due. */
-    uint64_t looked_generation;
-    uint64_t next_look_ns; /* monotonic: not earlier */
+    uint64_t checked_generation;
+    uint64_t next_check_ns; /* monotonic: not earlier */
 };
 
 /* --- the directory ---------------------------------------------------------------------------- */
@@ -156,7 +156,7 @@ static int create(const struct pfs_served_volume_config *config, const char *dir
         return pfs_fail(PFS_ENOMEM, "out of memory");
     v->workers = config->workers;
     v->problems = config->problems;
-    pthread_mutex_init(&v->look_mu, NULL);
+    pthread_mutex_init(&v->on_change_mu, NULL);
     if (config->ca_file)
         err = pfs_tls_load(config->ca_file, config->cert_file, config->key_file, &v->tls);
     if (!err)
@@ -204,7 +204,7 @@ int pfs_served_volume_open(const struct pfs_served_volume_config *config, const 
     err = v->dir ? pfs_served_init(&v->served, pfs_pageservers_caller(v->ps))
                  : pfs_fail(PFS_ENOMEM, "out of memory");
     if (!err)
-        err = pfs_room_client_create(v->served.caller, config->workers, &v->served.base.room);
+        err = pfs_space_client_create(v->served.caller, config->workers, &v->served.base.space);
     if (err)
         pfs_served_volume_close(v);
     else
@@ -272,7 +272,7 @@ static int read_reply(struct pfs_served_volume *v, struct pfs_reply *reply, char
 
     v->owner_pushes = reply->answer.more;
     if (pfs_answer_next(&reply->answer, &said))
-        err = pfs_answer_senseless();
+        err = pfs_answer_fail_mismatch();
     else if (pfs_answer_next(&reply->answer, &catalog) == 0)
         err = take(ctx, &catalog);
     if (!err && answer) {
@@ -370,34 +370,34 @@ static int await_news(struct pfs_served_volume *v)
     uint32_t branch = 0;
     int err;
 
-    pthread_mutex_lock(&v->look_mu);
-    if (v->look && now_ns < v->next_look_ns) {
-        call.from.a = (v->next_look_ns - now_ns) / 1000000 + 1;
-    } else if (v->look) {
+    pthread_mutex_lock(&v->on_change_mu);
+    if (v->on_change && now_ns < v->next_check_ns) {
+        call.from.a = (v->next_check_ns - now_ns) / 1000000 + 1;
+    } else if (v->on_change) {
         branch = v->shown.branch;
         call.lsn_from = v->shown.lsn;
-        call.from.a = v->looked_generation == call.lsn ? WATCH_MS : 0;
+        call.from.a = v->checked_generation == call.lsn ? WATCH_MS : 0;
         /* Look even without news: a writer may have died before it has announced a commit. */
-        v->looked_generation = 0;
+        v->checked_generation = 0;
     }
-    pthread_mutex_unlock(&v->look_mu);
+    pthread_mutex_unlock(&v->on_change_mu);
     err = pfs_pageservers_watch(v->ps, branch, &call, &reply);
     return err ? err : read_reply(v, &reply, NULL, give_to_volume, v->volume);
 }
 
-static void look_if_due(struct pfs_served_volume *v, bool has_polled)
+static void notify_if_due(struct pfs_served_volume *v, bool has_polled)
 {
     const uint64_t generation = pfs_volume_generation(v->volume);
 
-    pthread_mutex_lock(&v->look_mu);
+    pthread_mutex_lock(&v->on_change_mu);
     if (has_polled)
-        v->looked_generation = 0;
-    if (v->look && v->looked_generation != generation && pfs_mono_ns() >= v->next_look_ns) {
-        v->looked_generation = generation;
-        v->next_look_ns = pfs_mono_ns() + LOOK_NS;
-        v->look(v->look_ctx, &v->shown);
+        v->checked_generation = 0;
+    if (v->on_change && v->checked_generation != generation && pfs_mono_ns() >= v->next_check_ns) {
+        v->checked_generation = generation;
+        v->next_check_ns = pfs_mono_ns() + CHECK_NS;
+        v->on_change(v->on_change_ctx, &v->shown);
     }
-    pthread_mutex_unlock(&v->look_mu);
+    pthread_mutex_unlock(&v->on_change_mu);
 }
 
 /* Tell people and commands that the volume was deleted, or is back. */
@@ -440,17 +440,18 @@ static uint64_t follow(void *arg)
     pfs_tls_refresh(v->tls);
     if (err && !polls)
         return pfs_mono_ns() + AGAIN_NS;
-    look_if_due(v, polls);
+    notify_if_due(v, polls);
     pfs_pageservers_find_nearby(v->ps);
     return !err && v->owner_pushes ? 0 : pfs_mono_ns() + POLL_NS;
 }
 
-void pfs_served_volume_watch(struct pfs_served_volume *v, pfs_served_look_fn *look, void *ctx)
+void pfs_served_volume_watch(struct pfs_served_volume *v, pfs_served_change_fn *on_change,
+                             void *ctx)
 {
-    pthread_mutex_lock(&v->look_mu);
-    v->look = look;
-    v->look_ctx = ctx;
-    pthread_mutex_unlock(&v->look_mu);
+    pthread_mutex_lock(&v->on_change_mu);
+    v->on_change = on_change;
+    v->on_change_ctx = ctx;
+    pthread_mutex_unlock(&v->on_change_mu);
     pfs_pageservers_interrupt(v->ps);
 }
 
@@ -505,16 +506,16 @@ void pfs_served_volume_close(struct pfs_served_volume *v)
     if (!v)
         return;
     pfs_served_volume_unfollow(v);
-    pfs_room_client_drain(v->served.base.room);
+    pfs_space_client_drain(v->served.base.space);
     pfs_pageservers_stop(v->ps);
-    pfs_room_client_destroy(v->served.base.room);
+    pfs_space_client_destroy(v->served.base.space);
     pfs_served_release(&v->served);
     pfs_pageservers_close(v->ps);
     pfs_tls_free(v->tls);
     if (v->dir)
         pfs_scratch_dir_remove(v->dir);
     free(v->dir);
-    pthread_mutex_destroy(&v->look_mu);
+    pthread_mutex_destroy(&v->on_change_mu);
     free(v);
     pfs_err_restore(0, &why);
 }

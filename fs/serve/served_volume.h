@@ -64,8 +64,9 @@ int pfs_served_volume_follow(struct pfs_served_volume *v, struct pfs_volume *vol
 /* Register a callback that runs in the task of pfs_served_volume_follow(): once soon, and again
  * whenever the catalog has changed or the branch has grown beyond the point that the callback has
  * stored in *shown. NULL removes the callback, and waits for a running call to return. */
-typedef void pfs_served_look_fn(void *ctx, struct pfs_point *shown);
-void pfs_served_volume_watch(struct pfs_served_volume *v, pfs_served_look_fn *look, void *ctx);
+typedef void pfs_served_change_fn(void *ctx, struct pfs_point *shown);
+void pfs_served_volume_watch(struct pfs_served_volume *v, pfs_served_change_fn *on_change,
+                             void *ctx);
 /* Stop following. v may be NULL. */
 void pfs_served_volume_unfollow(struct pfs_served_volume *v);
 /* Wait until a pageserver has all records of a branch below lsn, which must be committed. */

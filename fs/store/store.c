@@ -61,7 +61,7 @@ int pfs_store_create(const struct pfs_store_config *config)
 
 static void destroy(struct pfs_store *s)
 {
-    pfs_store_room_leave(s);
+    pfs_store_space_leave(s);
     pfs_store_grant_end(s);
     pfs_store_stream_end(s);
     if (s->replica)
@@ -91,7 +91,7 @@ static void destroy(struct pfs_store *s)
     pthread_mutex_destroy(&s->follow_mu);
     pthread_mutex_destroy(&s->commit_mu);
     pthread_mutex_destroy(&s->sources_mu);
-    pthread_mutex_destroy(&s->room_mu);
+    pthread_mutex_destroy(&s->space_mu);
     pthread_mutex_destroy(&s->flush_mu);
     pthread_mutex_destroy(&s->manifest_mu);
     pthread_mutex_destroy(&s->compact_mu);
@@ -113,7 +113,7 @@ static void init_locks(struct pfs_store *s)
     pthread_mutex_init(&s->follow_mu, NULL);
     pthread_mutex_init(&s->commit_mu, NULL);
     pthread_mutex_init(&s->sources_mu, NULL);
-    pthread_mutex_init(&s->room_mu, NULL);
+    pthread_mutex_init(&s->space_mu, NULL);
     pthread_mutex_init(&s->flush_mu, NULL);
     pthread_mutex_init(&s->manifest_mu, NULL);
     pthread_mutex_init(&s->compact_mu, NULL);
@@ -166,7 +166,7 @@ int pfs_store_open(const struct pfs_store_config *config, struct pfs_store **out
     if (!err)
         err = pfs_store_grant_begin(s);
     if (!err)
-        pfs_store_room_join(s);
+        pfs_store_space_join(s);
     if (!err && config->background && (config->role != PFS_STORE_READER || config->server))
         err = pfs_store_upkeep_start(s);
     if (err) {
@@ -320,7 +320,7 @@ static int stall(struct pfs_store *s)
 /* Ensure that the active memtable isn't full. The caller holds commit_mu. While flushes fail for
  * lack of space, operations that free space may still use the full memtable, up to twice its normal
  * size. */
-static int make_room(struct pfs_store *s, enum pfs_op op)
+static int ensure_memtable_space(struct pfs_store *s, enum pfs_op op)
 {
     while (pfs_store_memtable_full(s)) {
         int err;
@@ -381,7 +381,7 @@ static int try_commit(struct pfs_store *s, enum pfs_op op, struct pfs_entry *ent
     int err;
 
     pfs_mutex_lock(&s->commit_mu);
-    err = make_room(s, op);
+    err = ensure_memtable_space(s, op);
     if (!err && !pfs_store_is_granted(s, op, bytes)) {
         pthread_mutex_unlock(&s->commit_mu);
         return pfs_store_await_grant(s, op, bytes);
@@ -425,7 +425,7 @@ int pfs_store_commit(struct pfs_store *s, enum pfs_op op, const struct pfs_entry
     pfs_mark_recover(s);
     pfs_store_slow_down(s, entries, n_entries);
     pfs_store_compact_slow_down(s, entries, n_entries);
-    err = pfs_store_check_room(s, op);
+    err = pfs_store_check_space(s, op);
     if (!err && s->config.may_grow && !pfs_op_frees_space(op))
         err = s->config.may_grow(s->config.ctx, s->config.branch_id);
     if (!err)

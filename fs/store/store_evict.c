@@ -18,7 +18,7 @@ void pfs_store_layers(struct pfs_store *s, pfs_store_layer_cb *cb, void *ctx)
             cb(ctx, &(struct pfs_store_layer){.number = l->number,
                                               .size_bytes = pfs_layer_info(l->layer)->size_bytes,
                                               .reads = pfs_layer_take_reads(l->layer),
-                                              .here = pfs_layer_here(l->layer)});
+                                              .here = pfs_layer_is_local(l->layer)});
         }
     pfs_source_set_put(sources);
 }

@@ -269,7 +269,7 @@ bool pfs_store_drop_spares(struct pfs_store *s)
 /* Flush the oldest memtable. If the last attempt ran out of space, try again only when more is
  * free. Otherwise, on a disk that others have filled, the layer would be written, fail and be
  * removed again and again. */
-static int flush_in_room(struct pfs_store *s)
+static int flush_if_space(struct pfs_store *s)
 {
     uint64_t have, total, needs;
     int err;
@@ -301,7 +301,7 @@ int pfs_store_flush_one(struct pfs_store *s, bool *more_out)
 
     pthread_mutex_lock(&s->flush_mu);
     if (s->n_frozen > 0)
-        err = s->served ? pfs_store_flush_to_server(s) : flush_in_room(s);
+        err = s->served ? pfs_store_flush_to_server(s) : flush_if_space(s);
     *more_out = s->n_frozen > 0 && !s->served; /* a pageserver takes its time: don't wait for it */
     pthread_mutex_unlock(&s->flush_mu);
 

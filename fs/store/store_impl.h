@@ -1,7 +1,7 @@
 /* Internals of a store. Private to fs/store/store*.c and scan.c.
  *
- * Lock order: follow_mu, compact_mu, room_mu, flush_mu, commit_mu, manifest_mu, sources_mu;
- * stall_mu is a leaf. Only follow_mu, room_mu, flush_mu, manifest_mu and compact_mu
+ * Lock order: follow_mu, compact_mu, space_mu, flush_mu, commit_mu, manifest_mu, sources_mu;
+ * stall_mu is a leaf. Only follow_mu, space_mu, flush_mu, manifest_mu and compact_mu
  * may be held during a sync; commit_mu is held while one record is written.
  *
  * Invariants
@@ -37,7 +37,7 @@ struct pfs_frozen {
     uint64_t prev; /* checksum of that record, for continuing the journal */
 };
 
-/* How far a collection has come (store_collect.c). */
+/* How far a collection has come (store_gc_rewrite.c). */
 struct pfs_collection {
     pfs_lsn to;           /* the end of the current run; PFS_LSN_MAX at first, 0 when it is done */
     struct pfs_key after; /* if `any`: the last key of that run's last processed layer */
@@ -120,7 +120,7 @@ struct pfs_store {
     struct pfs_retain retain;  /* guarded by manifest_mu; horizon 0: keep everything */
     _Atomic pfs_lsn horizon;   /* that of the manifest */
     _Atomic pfs_lsn ceiling;   /* reads above it are refused (retain.h); 0: none */
-    _Atomic pfs_lsn elsewhere; /* pfs_store_note_elsewhere() */
+    _Atomic pfs_lsn elsewhere; /* pfs_store_note_published() */
 
     pthread_mutex_t compact_mu; /* held during a merge */
     /* Guarded by compact_mu: replaced by merges, but maybe still being read. */
@@ -148,7 +148,7 @@ struct pfs_store {
     atomic_bool is_reclaiming, flush_wanted, merge_all_wanted;
     atomic_bool reclaim_merges;           /* history has expired, so the full merge is needed */
     atomic_uint space_waiters;            /* writers that wait for compact_mu, or collect */
-    struct {                              /* store_garbage.c */
+    struct {                              /* store_gc_trigger.c */
         struct pfs_collection collection; /* used only by the compactor, like the next two */
         /* Size of the layers at the last check for garbage; 0: that check started no collection. */
         uint64_t began_bytes;
@@ -169,9 +169,9 @@ struct pfs_store {
     _Atomic pfs_lsn inherit_from; /* copy what ancestors wrote from here on; 0: nothing */
 
     _Atomic uint64_t touched[PFS_TOUCHED_MAX];
-    pfs_lsn holds[PFS_HOLD_LIMIT]; /* guarded by flush_mu: the journal is kept from there on */
-    atomic_uint served_backlog;    /* the merge backlog that the pageserver last reported */
-    _Atomic uint64_t drag_ns;      /* each commit is delayed by this */
+    pfs_lsn holds[PFS_HOLD_LIMIT];    /* guarded by flush_mu: the journal is kept from there on */
+    atomic_uint served_backlog;       /* the merge backlog that the pageserver last reported */
+    _Atomic uint64_t commit_delay_ns; /* each commit is delayed by this */
     /* Guarded by flush_mu: flushed memtables, oldest first, that may still have readers, who also
      * need their journal. */
     struct pfs_memtable_ref **retired;
@@ -198,11 +198,11 @@ struct pfs_store {
     int upkeep_error;     /* result of the task's last flush */
 
     struct pfs_reserve_store journaled; /* head NULL: it isn't counted in config.reserve */
-    _Atomic pfs_lsn room_until;         /* ordinary writes have enough space up to here */
+    _Atomic pfs_lsn space_until;        /* ordinary writes have enough space up to here */
     _Atomic pfs_lsn full_since;         /* the head when space ran out; 0: there is space */
     /* Held by the writer that is freeing disk space; taken before flush_mu. */
-    pthread_mutex_t room_mu;
-    struct { /* The grant of space on a pageserver (store_room.c); written under room_mu. */
+    pthread_mutex_t space_mu;
+    struct { /* The grant of space on a pageserver (store_space_grant.c); written under space_mu. */
         _Atomic pfs_lsn until; /* ordinary records end at or below; PFS_LSN_MAX: no limit */
         pfs_lsn since;         /* the head when the store was opened */
         pfs_lsn asked_head;    /* the head at the last request, and its time */
@@ -219,10 +219,10 @@ struct pfs_store {
 
 /* pfs_store_refuse_write() reports, as a problem with this thread's error message, that a write of
  * `bytes` has failed for lack of space. It returns PFS_ENOSPC. The upkeep task calls
- * pfs_store_recheck_room(), which clears the problem once there is space again, and returns when to
- * check next. */
+ * pfs_store_recheck_space(), which clears the problem once there is space again, and returns
+ * when to check next. */
 int pfs_store_refuse_write(struct pfs_store *store, uint32_t bytes);
-uint64_t pfs_store_recheck_room(struct pfs_store *store);
+uint64_t pfs_store_recheck_space(struct pfs_store *store);
 
 /* Take a reference on the current source set. Release it with pfs_source_set_put(). */
 struct pfs_source_set *pfs_store_sources(struct pfs_store *store);
@@ -389,12 +389,12 @@ void pfs_mark_made(struct pfs_store *store, const struct pfs_entry *entry, pfs_l
 void pfs_mark_recover(struct pfs_store *store);
 
 /* Disk space (store_disk_full.c): count the open store's journal in config.reserve. */
-void pfs_store_room_join(struct pfs_store *store);
-void pfs_store_room_leave(struct pfs_store *store);
+void pfs_store_space_join(struct pfs_store *store);
+void pfs_store_space_leave(struct pfs_store *store);
 /* Check whether there is space for a record of this kind. The caller holds no lock. Errors:
  * PFS_ENOSPC, after all that the store can free is free. */
-int pfs_store_check_room(struct pfs_store *store, enum pfs_op op) PFS_MUST_USE;
-/* Check for space before a follower adds `bytes` to its journal, like pfs_store_check_room().
+int pfs_store_check_space(struct pfs_store *store, enum pfs_op op) PFS_MUST_USE;
+/* Check for space before a follower adds `bytes` to its journal, like pfs_store_check_space().
  * Flushes if that frees space. The caller holds follow_mu. */
 int pfs_store_check_intake(struct pfs_store *store, uint64_t bytes) PFS_MUST_USE;
 /* How much free disk space the branch must leave to other branches. The caller holds no lock but
@@ -406,13 +406,13 @@ bool pfs_op_frees_space(enum pfs_op op);
 uint64_t pfs_store_flush_bytes(const struct pfs_store *store);
 /* How much disk space a merge may use before it frees any. Half of the free space, but at most 256
  * MiB, is left for writers and their flushes. */
-uint64_t pfs_store_merge_room(const struct pfs_store *store);
+uint64_t pfs_store_merge_space(const struct pfs_store *store);
 /* A record of this kind got PFS_ENOSPC: release some of the reserve if allowed. Returns whether to
  * try again. */
 bool pfs_store_use_reserve(struct pfs_store *store, enum pfs_op op);
 
-/* Grants of space on a pageserver (store_room.c). pfs_store_grant_begin() gets the first grant
- * after recovery; pfs_store_grant_end() gives back the unused part. */
+/* Grants of space on a pageserver (store_space_grant.c). pfs_store_grant_begin() gets the first
+ * grant after recovery; pfs_store_grant_end() gives back the unused part. */
 int pfs_store_grant_begin(struct pfs_store *store) PFS_MUST_USE;
 void pfs_store_grant_end(struct pfs_store *store);
 /* Whether the grant allows appending a record of this kind and length. The result stays valid only
@@ -438,13 +438,13 @@ void pfs_store_changed(struct pfs_store *store);
 int pfs_store_drop_unnamed(struct pfs_store *store, const struct pfs_manifest_run *run,
                            uint64_t fresh, int err);
 
-/* Collect history layer by layer, in place (store_collect.c). Errors: PFS_ENOSPC some of it
+/* Collect history layer by layer, in place (store_gc_rewrite.c). Errors: PFS_ENOSPC some of it
  * remains, because there was too little space. The caller holds compact_mu. */
 int pfs_store_collect(struct pfs_store *store) PFS_MUST_USE;
 /* Do the next piece of a collection, while no merge is unfinished. The caller holds compact_mu. */
 int pfs_store_collect_piece(struct pfs_store *store, struct pfs_collection *progress) PFS_MUST_USE;
 
-/* Garbage collection while the disk isn't short of space (store_garbage.c).
+/* Garbage collection while the disk isn't short of space (store_gc_trigger.c).
  * pfs_store_garbage_due_ns() returns when the compactor should next check for garbage.
  * pfs_store_garbage_step() runs that check, or one step of a collection, and returns when to call
  * it again. */

@@ -137,14 +137,14 @@ int pfs_store_read_journal(struct pfs_store *s, pfs_lsn from, pfs_lsn to, void *
     return pfs_journal_pread(s->journal, buf, (size_t)(to - from), from);
 }
 
-void pfs_store_note_elsewhere(struct pfs_store *s, pfs_lsn lsn)
+void pfs_store_note_published(struct pfs_store *s, pfs_lsn lsn)
 {
     s->elsewhere = lsn;
     if (s->replica)
         s->replica->ops->elsewhere(s->replica, lsn);
 }
 
-pfs_lsn pfs_store_elsewhere(const struct pfs_store *s)
+pfs_lsn pfs_store_published_lsn(const struct pfs_store *s)
 {
     return s->elsewhere;
 }
@@ -208,7 +208,7 @@ bool pfs_store_is_fenced(const struct pfs_store *s)
     return s->journal && s->role == PFS_STORE_WRITER && pfs_journal_fenced(s->journal);
 }
 
-void pfs_store_drag(struct pfs_store *s, uint64_t ns)
+void pfs_store_set_commit_delay(struct pfs_store *s, uint64_t ns)
 {
-    s->drag_ns = ns;
+    s->commit_delay_ns = ns;
 }

@@ -52,8 +52,8 @@ int pfs_store_read_journal(struct pfs_store *store, pfs_lsn from, pfs_lsn to,
 /* Report that everything below `lsn` is in the remote copy's layers, so safekeepers may drop that
  * journal. The branch's writer informs the safekeepers. If this store is only a follower, the
  * writer asks it for this LSN. */
-void pfs_store_note_elsewhere(struct pfs_store *store, pfs_lsn lsn);
-pfs_lsn pfs_store_elsewhere(const struct pfs_store *store); /* 0: not known */
+void pfs_store_note_published(struct pfs_store *store, pfs_lsn lsn);
+pfs_lsn pfs_store_published_lsn(const struct pfs_store *store); /* 0: not known */
 
 /* The part of a branch's journal that hasn't been uploaded to object storage yet. */
 struct pfs_backlog {
@@ -78,6 +78,6 @@ void pfs_store_fence(struct pfs_store *store, const char *why);
 bool pfs_store_is_fenced(const struct pfs_store *store);
 
 /* Delay each commit by `ns`, to slow down writers; 0 removes the delay. */
-void pfs_store_drag(struct pfs_store *store, uint64_t ns);
+void pfs_store_set_commit_delay(struct pfs_store *store, uint64_t ns);
 
 #endif

@@ -82,7 +82,7 @@ void pfs_store_slow_down(struct pfs_store *s, const struct pfs_entry *entries, u
         if (s->config.server)
             note_slow(s, ns > bytes * NS_PER_BYTE / 4);
     }
-    ts.tv_nsec = (long)(ns + s->drag_ns);
+    ts.tv_nsec = (long)(ns + s->commit_delay_ns);
     if (ts.tv_nsec == 0)
         return;
     pfs_blocking();

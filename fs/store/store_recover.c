@@ -92,7 +92,7 @@ int pfs_store_reopen_run(struct pfs_store *s, const struct pfs_manifest_run *fro
                                  &to->layer);
         /* A run in an unknown format, or of another volume, is refused at once. Once the store is
          * open, layers are new, and each must be readable before its sources are deleted. */
-        if (!err && (run->n == 0 || s->journal) && pfs_layer_here(to->layer))
+        if (!err && (run->n == 0 || s->journal) && pfs_layer_is_local(to->layer))
             err = pfs_layer_load(to->layer);
         if (err == PFS_ENOENT)
             err = pfs_fail(PFS_ECORRUPT, "%s: missing, but the manifest names it", name);

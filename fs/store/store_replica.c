@@ -273,7 +273,7 @@ static int recover_to_follow(struct pfs_store *s, struct pfs_journal_open *how)
     int err;
 
     if (s->config.reserve) /* the size of a piece depends on it */
-        (void)pfs_reserve_room(s->config.reserve, s->io);
+        (void)pfs_reserve_available(s->config.reserve, s->io);
     err = fetch(s, how->start, piece_end(s, known), &committed);
     if (err)
         return err;

@@ -113,7 +113,7 @@ static int take_over(struct pfs_store *s, struct pfs_layers_state *state)
     s->served_end = state->end;
     pthread_mutex_unlock(&s->sources_mu);
     pfs_layers_put(old);
-    pfs_store_note_elsewhere(s, state->published);
+    pfs_store_note_published(s, state->published);
     if (s->n_frozen == 0 && atomic_exchange(&s->slowed, false))
         pfs_log_info("store", "branch %u: the pageserver has caught up", s->config.branch_id);
     return 0;

@@ -103,7 +103,7 @@ void pfs_store_stats(struct pfs_store *s, struct pfs_store_stats *out)
         out->disk_free = out->disk_total = 0;
     out->disk_room = out->disk_free;
     if (s->config.reserve)
-        out->disk_room = pfs_min64(pfs_reserve_room(s->config.reserve, s->io), out->disk_free);
+        out->disk_room = pfs_min64(pfs_reserve_available(s->config.reserve, s->io), out->disk_free);
     if (s->is_view)
         return;
     sources = pfs_store_sources(s);

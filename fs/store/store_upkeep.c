@@ -42,7 +42,7 @@ static void prepare_segments(struct pfs_store *s)
 {
     bool more = s->role == PFS_STORE_WRITER;
 
-    if (more && s->config.reserve && s->config.reserve->room < READY_FROM) {
+    if (more && s->config.reserve && s->config.reserve->available < READY_FROM) {
         pthread_mutex_lock(&s->commit_mu);
         pfs_journal_drop_ready(s->journal);
         pthread_mutex_unlock(&s->commit_mu);
@@ -174,7 +174,7 @@ static uint64_t upkeep(void *arg)
     next_ns = pfs_min64(next_ns, sync_if_due(s));
     next_ns = pfs_min64(next_ns, pfs_store_copy_if_due(s));
     next_ns = pfs_min64(next_ns, pfs_store_renew_grant(s));
-    next_ns = pfs_min64(next_ns, pfs_store_recheck_room(s));
+    next_ns = pfs_min64(next_ns, pfs_store_recheck_space(s));
     return more ? 0 : pfs_max64(next_ns, pfs_mono_ns() + TICK_NS);
 }
 

@@ -190,7 +190,7 @@ static int load(struct diff *d, int i, uint64_t ino)
 
 /* Branches of the same parent give the same numbers to new inodes. Find out whether both sides have
  * the same file. */
-static int look_if_same(struct diff *d, struct diff_node *node, struct pfs_buf *value)
+static int check_same_file(struct diff *d, struct diff_node *node, struct pfs_buf *value)
 {
     struct pfs_key key = pfs_key(PFS_KEY_INODE, node->ino, 0);
     int err;
@@ -244,7 +244,7 @@ static int load_nodes(struct diff *d)
         for (int i = 0; i < 2 && !err; i++)
             err = load(d, i, d->nodes[k].ino);
         if (!err)
-            err = look_if_same(d, &d->nodes[k], &value);
+            err = check_same_file(d, &d->nodes[k], &value);
     }
     pfs_buf_release(&value);
     return err ? err : split_nodes(d);

@@ -131,7 +131,7 @@ int pfs_tree_open_dir(struct pfs_tree *tree, uint64_t ino, struct pfs_handle **o
     return pfs_tree_open_file(tree, ino, O_RDONLY | O_DIRECTORY, out);
 }
 
-bool pfs_dir_may_be_kept(struct pfs_tree *tree, struct pfs_handle *handle)
+bool pfs_dir_may_be_cached(struct pfs_tree *tree, struct pfs_handle *handle)
 {
     bool alone;
 

@@ -150,7 +150,7 @@ struct pfs_inode *pfs_inode_new(struct pfs_tree *tree, uint64_t ino, struct pfs_
     if (inode) {
         inode->v = *v;
         find_scratch(tree, inode);
-        inode->told = PFS_TOLD_ALL; /* it has no earlier state */
+        inode->told = PFS_REPORTED_TO_ALL; /* it has no earlier state */
         inode->last_lsn = lsn;
         inode->journaled_ns = v->mtime_ns;
     }

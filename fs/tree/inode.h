@@ -22,7 +22,7 @@
 #include "fs/tree/scratch_file.h"
 #include "fs/tree/tree.h"
 
-#define PFS_TOLD_ALL UINT64_MAX
+#define PFS_REPORTED_TO_ALL UINT64_MAX
 
 struct pfs_inode {
     uint64_t ino;

@@ -27,7 +27,7 @@ int pfs_named_has(struct pfs_tree *tree, uint64_t dir, const char *name, bool *o
 int pfs_named_read(struct pfs_tree *tree, uint64_t dir, const char *name, void *buf, size_t *len,
                    struct pfs_attr *attr)
 {
-    const size_t room = *len;
+    const size_t capacity = *len;
     struct pfs_handle *handle;
     int err = pfs_named_find(tree, dir, name, attr);
 
@@ -37,7 +37,7 @@ int pfs_named_read(struct pfs_tree *tree, uint64_t dir, const char *name, void *
     err = pfs_tree_open_file(tree, attr->ino, O_RDONLY | O_NOATIME, &handle);
     if (err)
         return err;
-    err = pfs_file_read(tree, handle, buf, room, 0, len);
+    err = pfs_file_read(tree, handle, buf, capacity, 0, len);
     pfs_tree_release(tree, handle);
     return err;
 }

@@ -113,7 +113,7 @@ static uint64_t bit_of(uint32_t thread)
 
 /* The note lasts only while the inode is in memory. If the user's reference is from before the tree
  * was opened, it is counted from now on. */
-bool pfs_tree_tell(struct pfs_tree *tree, uint64_t ino, uint32_t thread)
+bool pfs_tree_note_reported(struct pfs_tree *tree, uint64_t ino, uint32_t thread)
 {
     struct pfs_inode *inode;
     const int err = pfs_inode_get(tree, ino, &inode);
@@ -128,7 +128,7 @@ bool pfs_tree_tell(struct pfs_tree *tree, uint64_t ino, uint32_t thread)
     return true;
 }
 
-bool pfs_tree_has_told(struct pfs_tree *tree, uint64_t ino, uint32_t thread)
+bool pfs_tree_was_reported(struct pfs_tree *tree, uint64_t ino, uint32_t thread)
 {
     struct pfs_icache_stripe *stripe = pfs_icache_stripe(&tree->icache, ino);
     struct pfs_inode *inode;
@@ -138,7 +138,7 @@ bool pfs_tree_has_told(struct pfs_tree *tree, uint64_t ino, uint32_t thread)
     inode = pfs_icache_find(stripe, ino);
     told = inode && inode->told & bit_of(thread);
     if (told)
-        inode->told = PFS_TOLD_ALL;
+        inode->told = PFS_REPORTED_TO_ALL;
     pthread_mutex_unlock(&stripe->mu);
     return told;
 }

@@ -25,12 +25,12 @@ void pfs_tree_confirm(struct pfs_tree *tree, bool changed);
 /* Record that the inode's attributes, or the result of a lookup in it, are being reported to
  * `thread`. The tree's user must have a reference to the inode. Returns false if the current state
  * has no such inode. */
-bool pfs_tree_tell(struct pfs_tree *tree, uint64_t ino, uint32_t thread);
+bool pfs_tree_note_reported(struct pfs_tree *tree, uint64_t ino, uint32_t thread);
 /* Whether the inode's current state was reported to `thread`, which now requests a change. A report
  * to another thread isn't enough, because that thread may not have processed it yet. Once this has
  * returned true, it does so for all threads. Threads whose numbers are equal modulo 64 count as
  * one. */
-bool pfs_tree_has_told(struct pfs_tree *tree, uint64_t ino, uint32_t thread);
+bool pfs_tree_was_reported(struct pfs_tree *tree, uint64_t ino, uint32_t thread);
 /* Find the real end of a file for an append, whose caller believes that the file ends at `off`.
  * Errors: PFS_ESTALE the end isn't `off`, and a size that the tree reported while it was
  * provisional doesn't explain the difference. */

@@ -50,7 +50,7 @@ static uint64_t blocks_of(uint64_t size)
 }
 
 /* Find out how much lent files have grown since they were settled. The caller holds mu. */
-static void look_at_loans(struct pfs_scratch *s)
+static void measure_loans(struct pfs_scratch *s)
 {
     struct stat st;
 
@@ -66,28 +66,28 @@ static void look_at_loans(struct pfs_scratch *s)
     }
 }
 
-static uint64_t limit_of(const struct pfs_scratch *s, uint64_t room, uint64_t used)
+static uint64_t limit_of(const struct pfs_scratch *s, uint64_t available, uint64_t used)
 {
-    const uint64_t of_disk = (room / 4 + used / 4) * 3;
+    const uint64_t of_disk = (available / 4 + used / 4) * 3;
 
     return s->config.max_bytes ? pfs_min64(of_disk, s->config.max_bytes) : of_disk;
 }
 
 /* Check that the sum of the charges may grow by `more`, and renew the credit. The caller holds mu,
  * which is released meanwhile. */
-static int look_at_disk(struct pfs_scratch *s, uint64_t more, bool for_loan)
+static int check_disk_space(struct pfs_scratch *s, uint64_t more, bool for_loan)
 {
-    uint64_t room, limit, wanted;
+    uint64_t available, limit, wanted;
 
     pthread_mutex_unlock(&s->mu);
-    room = s->config.room(s->config.ctx);
+    available = s->config.available(s->config.ctx);
     pthread_mutex_lock(&s->mu);
     wanted = s->stats.charged_bytes + s->uncharged_bytes + more;
-    limit = limit_of(s, room, s->stats.used_bytes);
+    limit = limit_of(s, available, s->stats.used_bytes);
     if (wanted > limit && !for_loan) {
-        look_at_loans(s);
+        measure_loans(s);
         wanted = s->stats.charged_bytes + s->uncharged_bytes + more;
-        limit = limit_of(s, room, s->stats.used_bytes + s->unseen_bytes);
+        limit = limit_of(s, available, s->stats.used_bytes + s->unseen_bytes);
     }
     if (wanted <= (for_loan ? limit / 2 : limit)) {
         s->credit_bytes = pfs_min64(limit - wanted, CREDIT_MAX);
@@ -108,7 +108,7 @@ int pfs_scratch_admit(struct pfs_scratch_file *f, uint64_t size, bool for_loan)
         return 0;
     pthread_mutex_lock(&s->mu);
     if (for_loan || more > s->credit_bytes)
-        err = look_at_disk(s, more, for_loan);
+        err = check_disk_space(s, more, for_loan);
     else
         s->credit_bytes -= more;
     if (!err) {
@@ -152,25 +152,25 @@ bool pfs_scratch_may_overbook(struct pfs_scratch *s, uint64_t reach_bytes, bool 
         return false;
     pthread_mutex_lock(&s->mu);
     if (s->config.reserve->ballast_bytes == 0) /* otherwise the watch has looked recently */
-        look_at_loans(s);
+        measure_loans(s);
     used = s->stats.used_bytes + s->unseen_bytes;
     pthread_mutex_unlock(&s->mu);
-    limit = limit_of(s, s->config.room(s->config.ctx), used);
+    limit = limit_of(s, s->config.available(s->config.ctx), used);
     return is_lent || (used < limit / 4 && reach_bytes <= limit / 2);
 }
 
 uint64_t pfs_scratch_measure(struct pfs_scratch *s, struct pfs_scratch_stats *out)
 {
-    const uint64_t room = s->config.room(s->config.ctx);
+    const uint64_t available = s->config.available(s->config.ctx);
 
     pthread_mutex_lock(&s->mu);
-    look_at_loans(s);
+    measure_loans(s);
     *out = s->stats;
     out->used_bytes += s->unseen_bytes;
     out->charged_bytes += s->uncharged_bytes;
     pthread_mutex_unlock(&s->mu);
-    out->limit_bytes = limit_of(s, room, out->used_bytes);
-    return room;
+    out->limit_bytes = limit_of(s, available, out->used_bytes);
+    return available;
 }
 
 bool pfs_scratch_stats(struct pfs_scratch *s, struct pfs_scratch_stats *out)

@@ -47,11 +47,12 @@ struct pfs_scratch_id {
 };
 
 struct pfs_scratch_config {
-    struct pfs_io *io;           /* the volume's directory, of pfs_io_posix_create(); borrowed */
-    bool off;                    /* create no new files */
-    bool resumes;                /* an earlier process has left files: take them over */
-    uint64_t max_bytes;          /* 0: only the disk limits it */
-    uint64_t (*room)(void *ctx); /* the bytes that ordinary writes may still take on the disk */
+    struct pfs_io *io;  /* the volume's directory, of pfs_io_posix_create(); borrowed */
+    bool off;           /* create no new files */
+    bool resumes;       /* an earlier process has left files: take them over */
+    uint64_t max_bytes; /* 0: only the disk limits it */
+    /* the bytes that ordinary writes may still take on the disk */
+    uint64_t (*available)(void *ctx);
     void *ctx;
     struct pfs_reserve *reserve; /* of that disk, borrowed; NULL: every loan needs a reservation */
     bool (*is_server)(void);     /* whether this thread works for a database server */

@@ -24,7 +24,7 @@ static int open_file(const struct pfs_scratch_file *f)
 }
 
 /* Find out the file's size, and charge for it. */
-static bool look(struct pfs_scratch_file *f, struct stat *st)
+static bool refresh_size(struct pfs_scratch_file *f, struct stat *st)
 {
     if (f->removed ||
         (f->fd >= 0 ? fstat(f->fd, st) : fstatat(f->space->dir, f->name, st, AT_SYMLINK_NOFOLLOW)))
@@ -44,7 +44,7 @@ static int begin(struct pfs_scratch_file *f, int *fd)
         return pfs_fail(PFS_ESTALE, "the temporary file was removed");
     if (*fd < 0)
         *fd = open_file(f);
-    return *fd < 0 || (f->loan && !look(f, &st)) ? fail(f) : 0;
+    return *fd < 0 || (f->loan && !refresh_size(f, &st)) ? fail(f) : 0;
 }
 
 /* After an error, any part of a change may have been made. */
@@ -53,7 +53,7 @@ static int end(struct pfs_scratch_file *f, int fd, int err)
     struct stat st;
 
     if (err)
-        (void)look(f, &st);
+        (void)refresh_size(f, &st);
     if (fd >= 0 && fd != f->fd)
         close(fd);
     pthread_mutex_unlock(&f->mu);
@@ -171,7 +171,7 @@ void pfs_scratch_file_attr(struct pfs_scratch_file *f, struct pfs_attr *attr)
     struct stat st;
 
     pfs_mutex_lock(&f->mu);
-    if (look(f, &st))
+    if (refresh_size(f, &st))
         attr->mtime_ns = pfs_ns_of_timespec(&st.st_mtim);
     attr->size = f->size;
     attr->blocks = (f->size + 511) / 512;
@@ -257,7 +257,7 @@ int32_t pfs_scratch_file_leave(struct pfs_scratch_file *f)
     assert(f->users > 0);
     if (--f->users == 0 && f->loan) {
         ended = f->loan;
-        (void)look(f, &st);
+        (void)refresh_size(f, &st);
         pfs_scratch_settle(f, f->size, 0, 0);
         pfs_scratch_watch_remove(f);
     }

@@ -84,7 +84,7 @@ static void drop_ballast(struct pfs_scratch *s)
 
 /* Create the ballast. It also covers the free space that ordinary writes may not use, since lent
  * files could take that, too. */
-static bool make_ballast(struct pfs_scratch *s, uint64_t room)
+static bool make_ballast(struct pfs_scratch *s, uint64_t available)
 {
     uint64_t have, total, size;
     bool made;
@@ -92,10 +92,10 @@ static bool make_ballast(struct pfs_scratch *s, uint64_t room)
 
     if (s->config.io->ops->space(s->config.io, &have, &total))
         return false;
-    room = pfs_min64(room, have);
-    if (have - room >= room / BALLAST_PART)
+    available = pfs_min64(available, have);
+    if (have - available >= available / BALLAST_PART)
         return false;
-    size = have - room + pfs_min64(room / BALLAST_PART, BALLAST_MAX);
+    size = have - available + pfs_min64(available / BALLAST_PART, BALLAST_MAX);
     fd = openat(s->dir, BALLAST, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (fd < 0)
         return false;
@@ -127,11 +127,11 @@ static uint64_t step(struct pfs_scratch *s)
     struct pfs_scratch_watch *w = &s->watch;
     const uint64_t joins = w->joins;
     struct pfs_scratch_stats now;
-    uint64_t room, left;
+    uint64_t available, left;
 
     pthread_mutex_unlock(&w->mu); /* measuring the free space may recall the ballast */
     (void)!PFS_FAILPOINT("scratch-watch");
-    room = pfs_scratch_measure(s, &now);
+    available = pfs_scratch_measure(s, &now);
     pthread_mutex_lock(&w->mu);
     left = now.limit_bytes - pfs_min64(now.used_bytes, now.limit_bytes);
     if (!w->lent || (!w->unreserved && joins == w->joins && now.charged_bytes <= now.limit_bytes)) {
@@ -141,7 +141,7 @@ static uint64_t step(struct pfs_scratch *s)
     } else if (w->state == PFS_WATCH_WATCHING && left == 0) {
         freeze(s);
     } else if (w->state == PFS_WATCH_FROZEN && left > now.limit_bytes / 8 &&
-               make_ballast(s, room)) {
+               make_ballast(s, available)) {
         set_all(s, false);
         w->state = PFS_WATCH_WATCHING;
     }
@@ -179,13 +179,13 @@ static bool wake_thread(struct pfs_scratch *s)
 }
 
 /* Get ready for a loan without a reservation. Returns false if the watch stays idle. */
-static bool begin_watching(struct pfs_scratch *s, uint64_t room, bool is_lent)
+static bool begin_watching(struct pfs_scratch *s, uint64_t available, bool is_lent)
 {
     if (!can_freeze(s) || (s->watch.state == PFS_WATCH_IDLE && !wake_thread(s)))
         return false;
     if (s->watch.state != PFS_WATCH_IDLE)
         return true;
-    if (make_ballast(s, room))
+    if (make_ballast(s, available))
         s->watch.state = PFS_WATCH_WATCHING;
     else if (is_lent)
         freeze(s);
@@ -247,12 +247,12 @@ bool pfs_scratch_watch_add(struct pfs_scratch_file *f, bool is_reserved, bool is
 {
     struct pfs_scratch *s = f->space;
     struct pfs_scratch_watch *w = &s->watch;
-    const uint64_t room = is_reserved ? 0 : s->config.room(s->config.ctx);
+    const uint64_t available = is_reserved ? 0 : s->config.available(s->config.ctx);
     bool added;
 
     pfs_mutex_lock(&w->mu);
     added = (is_lent || w->state != PFS_WATCH_FROZEN) &&
-            (is_reserved || begin_watching(s, room, is_lent));
+            (is_reserved || begin_watching(s, available, is_lent));
     if (added) {
         f->next_lent = w->lent;
         w->lent = f;

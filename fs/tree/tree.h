@@ -231,7 +231,7 @@ int pfs_tree_open_dir(struct pfs_tree *tree, uint64_t ino, struct pfs_handle **o
 /* Whether the kernel may cache the entries that it reads through this handle, and show them to
  * other processes. The kernel checks whether its cache is current only when a process begins to
  * read. So the result is false if other processes are reading a directory that can change. */
-bool pfs_dir_may_be_kept(struct pfs_tree *tree, struct pfs_handle *handle);
+bool pfs_dir_may_be_cached(struct pfs_tree *tree, struct pfs_handle *handle);
 
 /* Receives one entry. A nonzero result stops before it (the buffer is full). off is the position
  * after it. With want_attr, *attr is complete, and the callee keeps the reference taken for it,

@@ -19,8 +19,8 @@ static int scan_between(struct pfs_tree *tree, const struct pfs_inode *inode,
 }
 
 /* Find out whether a hole for each of these pages would take much more journal than their data. */
-static int look_if_sparse(struct pfs_tree *tree, const struct pfs_inode *inode,
-                          const struct pfs_truncation t[2], bool *sparse)
+static int check_sparse(struct pfs_tree *tree, const struct pfs_inode *inode,
+                        const struct pfs_truncation t[2], bool *sparse)
 {
     const uint64_t pages = (t[1].size - t[0].size) / tree->page_size;
     uint64_t holes = PFS_ZERO_BATCH; /* that are acceptable */
@@ -75,7 +75,7 @@ static int retire_oldest(struct pfs_tree *tree, struct pfs_inode *inode, struct 
                          unsigned n)
 {
     bool sparse;
-    int err = look_if_sparse(tree, inode, t, &sparse);
+    int err = check_sparse(tree, inode, t, &sparse);
 
     if (!err && sparse) {
         err = rewrite_between(tree, inode, t);

@@ -89,7 +89,7 @@ static int count_page(struct writing *w, uint64_t block)
 }
 
 /* Where the next delta goes, and how long it may be. */
-static unsigned char *delta_room(struct writing *w, size_t *cap_out)
+static unsigned char *delta_buffer(struct writing *w, size_t *cap_out)
 {
     *cap_out = pfs_min64(w->tree->page_size / 2, sizeof(w->s->deltas) - w->delta_len);
     return w->s->deltas + w->delta_len;
@@ -112,7 +112,7 @@ static struct pfs_entry delta_entry(struct writing *w, uint64_t block, size_t le
 static struct pfs_entry cached_entry(struct writing *w, uint64_t block, const void *page, bool keep)
 {
     size_t cap, len;
-    unsigned char *delta = delta_room(w, &cap);
+    unsigned char *delta = delta_buffer(w, &cap);
     uint8_t depth;
 
     len = pfs_recent_replace(w->tree->recent, w->inode->epoch, block, page, keep, w->moves, delta,
@@ -149,7 +149,7 @@ static struct pfs_entry uncached_entry(struct writing *w, uint64_t block, const 
         return whole;
     if (find_base(w, block, &base)) {
         size_t cap;
-        unsigned char *delta = delta_room(w, &cap);
+        unsigned char *delta = delta_buffer(w, &cap);
         const size_t len =
             pfs_delta_encode(w->s->base, page, tree->page_size, w->moves, delta, cap);
 

@@ -57,12 +57,12 @@ static int examine(struct pfs_volume *vol, const struct pfs_catalog *c,
     const uint32_t id = pfs_catalog_origin(c, state->branch, &lsn);
     struct pfs_mirrored unused = {0};
     struct pfs_store *store;
-    int err = pfs_mirror_look(vol, id, opens ? &unused : NULL, &store);
+    int err = pfs_mirror_borrow(vol, id, opens ? &unused : NULL, &store);
 
     if (!store)
         return pfs_volume_unless_deleted(vol, id, err);
     err = pfs_tree_has_lost_pages(store, lsn, lost);
-    pfs_mirror_look_end(vol, store);
+    pfs_mirror_borrow_end(vol, store);
     return err;
 }
 

@@ -7,24 +7,24 @@
 #include "base/clock.h"
 #include "fs/volume/volume_impl.h"
 
-int pfs_mirror_look(struct pfs_volume *vol, uint32_t id, const struct pfs_mirrored *have,
-                    struct pfs_store **out)
+int pfs_mirror_borrow(struct pfs_volume *vol, uint32_t id, const struct pfs_mirrored *have,
+                      struct pfs_store **out)
 {
     struct pfs_branch_entry *entry;
-    int err = pfs_entry_look(vol, id, have, &entry);
+    int err = pfs_entry_borrow(vol, id, have, &entry);
 
     *out = err || !entry ? NULL : entry->store;
     return err;
 }
 
-void pfs_mirror_look_end(struct pfs_volume *vol, struct pfs_store *store)
+void pfs_mirror_borrow_end(struct pfs_volume *vol, struct pfs_store *store)
 {
     struct pfs_branch_entry *entry;
 
     pthread_mutex_lock(&vol->mu);
     entry = pfs_entry_of(vol, store);
     pthread_mutex_unlock(&vol->mu);
-    pfs_entry_look_end(vol, entry);
+    pfs_entry_borrow_end(vol, entry);
 }
 
 struct pfs_backlog pfs_mirror_backlog(struct pfs_volume *vol, uint32_t id, pfs_lsn uploaded)
@@ -32,11 +32,11 @@ struct pfs_backlog pfs_mirror_backlog(struct pfs_volume *vol, uint32_t id, pfs_l
     struct pfs_backlog backlog = {0};
     struct pfs_branch_entry *entry;
 
-    if (pfs_entry_look(vol, id, NULL, &entry))
+    if (pfs_entry_borrow(vol, id, NULL, &entry))
         return backlog; /* it is being deleted */
     if (entry) {
         backlog = pfs_store_upload_backlog(entry->store);
-        pfs_entry_look_end(vol, entry);
+        pfs_entry_borrow_end(vol, entry);
         return backlog;
     }
     pthread_mutex_lock(&vol->mu);
@@ -85,13 +85,13 @@ void pfs_mirror_limit_bytes(struct pfs_volume *vol, uint64_t bytes)
 
 int pfs_mirror_opened(struct pfs_volume *vol, uint32_t **ids, unsigned *n)
 {
-    unsigned room = 1;
+    unsigned capacity = 1;
 
     *n = 0;
     pthread_mutex_lock(&vol->mu);
     for (const struct pfs_branch_entry *e = NULL; (e = pfs_entry_next(vol, e)) != NULL;)
-        room++;
-    *ids = malloc(room * sizeof(**ids));
+        capacity++;
+    *ids = malloc(capacity * sizeof(**ids));
     for (const struct pfs_branch_entry *e = NULL; *ids && (e = pfs_entry_next(vol, e)) != NULL;)
         if (e->state != PFS_ENTRY_CLOSED || e->closed.end != 0)
             (*ids)[(*n)++] = e->id;

@@ -21,9 +21,9 @@ struct pfs_mirrored {
  * process, is closed, and contains no more than `have` says; or if it is closed and have is NULL.
  * This short reference never makes another operation fail with EBUSY: deleting the branch waits
  * until the reference is released, which must be soon. Errors: those of pfs_volume_branch(). */
-int pfs_mirror_look(struct pfs_volume *vol, uint32_t id, const struct pfs_mirrored *have,
-                    struct pfs_store **out) PFS_MUST_USE;
-void pfs_mirror_look_end(struct pfs_volume *vol, struct pfs_store *store);
+int pfs_mirror_borrow(struct pfs_volume *vol, uint32_t id, const struct pfs_mirrored *have,
+                      struct pfs_store **out) PFS_MUST_USE;
+void pfs_mirror_borrow_end(struct pfs_volume *vol, struct pfs_store *store);
 
 /* The part of a branch, open or closed, that isn't in object storage yet, given that the branch is
  * uploaded up to `uploaded`. Empty for a branch that this process hasn't opened. */

@@ -124,8 +124,8 @@ static int before_all(struct pfs_volume *vol, struct pfs_store *store,
     if (err)
         return err;
     begins = pfs_max64(begins, first->before);
-    if ((begins == first->before || pfs_marks_right_at_lsn(store, begins, &at)) &&
-        pfs_marks_right_at_lsn(store, first->lsn, &at))
+    if ((begins == first->before || pfs_marks_corrected_at_lsn(store, begins, &at)) &&
+        pfs_marks_corrected_at_lsn(store, first->lsn, &at))
         at = *first;
     return pfs_fail(PFS_ERANGE,
                     "branch '%s' didn't exist at %s, or that state is no longer kept: its history "
@@ -199,7 +199,7 @@ static int as_shown(struct pfs_store *store, bool is_right, struct pfs_target *t
 
     *last = pfs_store_head(store);
     if ((err = pfs_marks_at_lsn(store, target->near, &shown)) ||
-        (err = pfs_marks_right_at_lsn(store, target->near, &right)) ||
+        (err = pfs_marks_corrected_at_lsn(store, target->near, &right)) ||
         (err = pfs_marks_at_lsn(store, *last, &newest)))
         return err;
     target->before = shown.before;

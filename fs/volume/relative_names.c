@@ -78,7 +78,7 @@ static bool is_argument(const struct pfs_relative_name *n)
 }
 
 /* Find an entry to reuse. Called with mu. */
-static struct pfs_relative_name *find_room(struct pfs_relative_names *r)
+static struct pfs_relative_name *find_free_entry(struct pfs_relative_names *r)
 {
     for (unsigned tries = 1;; tries++) {
         struct pfs_relative_name *n = &r->names[0];
@@ -130,7 +130,7 @@ void pfs_relative_remember(struct pfs_relative_names *r, const char *name, pid_t
     pfs_mutex_lock(&r->mu);
     n = find(r, name, process);
     if (!n)
-        n = find_room(r);
+        n = find_free_entry(r);
     snprintf(n->name, sizeof(n->name), "%s", name);
     n->process = process;
     n->started = started;

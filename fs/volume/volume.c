@@ -107,7 +107,7 @@ int pfs_volume_abort(struct pfs_volume *vol, struct pfs_catalog *draft, int err)
  * happened. Otherwise write the old one again, so that what is on disk is what this process uses.
  * For a replicated volume, branch 0 decides: if it may have the new catalog, that can't be undone,
  * and no more changes are possible. */
-static void look_what_is_there(struct pfs_volume *vol, bool unknown)
+static void check_stored_catalog(struct pfs_volume *vol, bool unknown)
 {
     struct pfs_catalog found;
     char why[512];
@@ -135,7 +135,7 @@ int pfs_volume_commit(struct pfs_volume *vol, struct pfs_catalog *draft)
     int err = pfs_volume_write(vol, draft, &unknown);
 
     if (err) {
-        look_what_is_there(vol, unknown);
+        check_stored_catalog(vol, unknown);
         return pfs_volume_abort(vol, draft, err);
     }
     err = pfs_volume_show(vol, draft);
@@ -248,7 +248,7 @@ int pfs_volume_open(const struct pfs_volume_config *config, struct pfs_volume **
     if (!err && config->background && vol->role->manages)
         err = pfs_volume_pruning_start(vol);
     if (!err && config->background && vol->role->manages)
-        err = pfs_volume_chores_start(vol);
+        err = pfs_volume_maintenance_start(vol);
     if (err) {
         pfs_task_stop(&vol->pruning.task);
         pfs_idle_trees_stop(vol);
@@ -271,7 +271,7 @@ static void free_all(struct pfs_volume *vol)
 
 void pfs_volume_stop(struct pfs_volume *vol)
 {
-    pfs_volume_chores_stop(vol);
+    pfs_volume_maintenance_stop(vol);
     pfs_task_stop(&vol->pruning.task);
     pfs_idle_trees_stop(vol);
     pfs_volume_set_hooks(vol, NULL);

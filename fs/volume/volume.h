@@ -239,11 +239,12 @@ struct pfs_promote_plan {
  * PFS_ECHANGED: the plan is out of date. */
 int pfs_branch_promote(struct pfs_volume *vol, const char *child, const char *retired_name,
                        const struct pfs_promote_plan *plan) PFS_MUST_USE;
-/* Complete a fail-over (pg/replica/failover.h): the branch `heir` gets the name and settings of
- * `old`, while both may have writers elsewhere. `old` is renamed to retired_name, and expires with
- * its history. If this was done already, it succeeds. Returns 1 if `heir` is gone for good.
+/* Complete a fail-over (pg/replica/failover.h): the branch `successor` gets the name and
+ * settings of `old`, while both may have writers elsewhere. `old` is renamed to retired_name, and
+ * expires with its history. If this was done already, it succeeds. Returns 1 if `successor` is gone
+ * for good.
  * Errors: PFS_ESTALE `old` was deleted, or replaced by another; PFS_EBUSY it is in use here. */
-int pfs_branch_succeed(struct pfs_volume *vol, uint32_t old, uint32_t heir,
+int pfs_branch_succeed(struct pfs_volume *vol, uint32_t old, uint32_t successor,
                        const char *retired_name) PFS_MUST_USE;
 
 /* If a branch's name now stands for an older state than before, the branch is marked as `rewound`
@@ -302,7 +303,7 @@ void pfs_volume_expire(struct pfs_volume *vol, bool dry_run, pfs_expired_cb *cb,
 /* For a volume that will be closed for a long time: delete what has expired, and create the
  * scheduled snapshots. Sets *due_ns to the wall-clock time at which this maintenance is next due;
  * UINT64_MAX: never. Errors: those of creating a snapshot. */
-int pfs_volume_do_timed_chores(struct pfs_volume *vol, uint64_t *due_ns) PFS_MUST_USE;
+int pfs_volume_do_timed_maintenance(struct pfs_volume *vol, uint64_t *due_ns) PFS_MUST_USE;
 
 /* The time used for all expiry. It is never later than the wall clock, and is earlier if the clock
  * has jumped ahead (volume_clock.c). */

@@ -68,7 +68,7 @@ static int send_away(struct pfs_volume *vol, uint32_t id)
         if (!err)
             err = pfs_canceled();
         if (!err)
-            err = pfs_entry_alone(vol, id, remove_sent);
+            err = pfs_entry_run_exclusive(vol, id, remove_sent);
     }
     return err;
 }

@@ -12,13 +12,13 @@
 static bool gave_name(const struct pfs_catalog *old, const struct pfs_catalog *new,
                       const struct pfs_branch_ref *was)
 {
-    const struct pfs_branch_ref *heir = pfs_catalog_find_branch(new, was->name), *before;
+    const struct pfs_branch_ref *successor = pfs_catalog_find_branch(new, was->name), *before;
 
-    if (!*was->name || !heir || heir->id == was->id || heir->replaced ||
-        pfs_catalog_heir(new, was->id))
+    if (!*was->name || !successor || successor->id == was->id || successor->replaced ||
+        pfs_catalog_successor(new, was->id))
         return false;
-    before = pfs_catalog_branch(old, heir->id);
-    return !before || (heir->succeeds && !before->succeeds);
+    before = pfs_catalog_branch(old, successor->id);
+    return !before || (successor->succeeds && !before->succeeds);
 }
 
 struct news {

@@ -29,7 +29,7 @@ int pfs_volume_followed(struct pfs_volume *vol, uint32_t id, struct pfs_followed
 {
     struct pfs_store_stats stats;
     struct pfs_store *store;
-    int err = pfs_mirror_look(vol, id, NULL, &store);
+    int err = pfs_mirror_borrow(vol, id, NULL, &store);
 
     if (err)
         return err;
@@ -39,7 +39,7 @@ int pfs_volume_followed(struct pfs_volume *vol, uint32_t id, struct pfs_followed
         pfs_store_stats(store, &stats);
         *out = (struct pfs_followed_lsns){
             .applied = stats.head, .flushed = stats.flushed, .stores = stats.stores};
-        pfs_mirror_look_end(vol, store);
+        pfs_mirror_borrow_end(vol, store);
         return err;
     }
     return read_from_manifest(vol, id, out);
@@ -68,7 +68,7 @@ void pfs_volume_streams(struct pfs_volume *vol)
 }
 
 /* Wait until the store has reached lsn, or the stream delivers nothing for so long. Whoever applies
- * a piece of the stream then calls pfs_entry_look_end(), which signals `settled`. */
+ * a piece of the stream then calls pfs_entry_borrow_end(), which signals `settled`. */
 static bool wait_for_stream(struct pfs_volume *vol, const struct pfs_store *store, pfs_lsn lsn,
                             uint64_t patience_ns)
 {

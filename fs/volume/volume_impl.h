@@ -147,10 +147,10 @@ struct pfs_volume {
     } pruning;
 
     struct pfs_task watchers[PFS_WATCHERS]; /* mirror.h */
-    struct pfs_task chores;                 /* volume_chores.c */
+    struct pfs_task maintenance;            /* volume_maintenance.c */
     /* Only for that task. Monotonic: when it last moved horizons, when they can next move, and when
      * it last looked for old branches. */
-    uint64_t moved_ns, movable_ns, looked_ns;
+    uint64_t moved_ns, movable_ns, checked_ns;
     uint64_t lost_due_ns; /* monotonic: the earliest time of the next check for lost pages */
     /* A hash of the branch or snapshot in which any thread last found lost pages. */
     _Atomic uint64_t lost_state;
@@ -255,8 +255,8 @@ void pfs_volume_archive_old(struct pfs_volume *vol, uint64_t for_ns);
 int pfs_quota_watch(struct pfs_volume *vol) PFS_MUST_USE;
 /* Lower the total and free sizes to what the quotas leave for branch `id` (0: no particular
  * branch), if that is less. */
-struct pfs_room;
-void pfs_quota_limit_room(struct pfs_volume *vol, uint32_t id, struct pfs_room *room);
+struct pfs_space;
+void pfs_quota_limit_space(struct pfs_volume *vol, uint32_t id, struct pfs_space *space);
 
 /* Free what a branch needn't keep, if it is near its own quota (quota_reclaim.c). excess_bytes: by
  * how much it is over any quota. Sets entry->freeing.is_on. Only for the background task. */
@@ -281,14 +281,14 @@ int pfs_schedule_snapshots(struct pfs_volume *vol) PFS_MUST_USE;
  * call, if nothing changes. */
 uint64_t pfs_volume_watch_lost(struct pfs_volume *vol);
 
-/* The background task (volume_chores.c). */
-int pfs_volume_chores_start(struct pfs_volume *vol) PFS_MUST_USE;
-void pfs_volume_chores_stop(struct pfs_volume *vol);
+/* The background task (volume_maintenance.c). */
+int pfs_volume_maintenance_start(struct pfs_volume *vol) PFS_MUST_USE;
+void pfs_volume_maintenance_stop(struct pfs_volume *vol);
 /* Wake the background task and the watchers, because a store, the catalog or their set of users has
  * changed. Takes no lock of the volume. */
 void pfs_volume_nudge(void *volume);
 
-/* --- directories (volume_dirs.c) --- */
+/* --- directories (branch_dirs.c) --- */
 
 /* Create a new branch's directory, and remove leftovers of an earlier attempt. Durable on
  * return. */

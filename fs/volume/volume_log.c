@@ -34,8 +34,8 @@ struct pfs_volume_log {
     struct file files[N_FILES]; /* from the last record that was read */
     struct pfs_volume_texts last;
     bool any;
-    pfs_lsn trimmed; /* the first byte of a segment */
-    size_t room;     /* pfs_volume_log_room() */
+    pfs_lsn trimmed;   /* the first byte of a segment */
+    size_t space_left; /* pfs_volume_log_space_left() */
 };
 
 /* --- a record's contents ---------------------------------------------------------------------- */
@@ -432,9 +432,9 @@ int pfs_volume_log_append(struct pfs_volume_log *log, const struct pfs_volume_te
     if (!err)
         err = pfs_journal_sync(log->journal, end);
     if (!err && pfs_catalog_is_change(texts->refs, texts->refs_len)) {
-        log->room -= pfs_min64(log->room, texts->refs_len);
+        log->space_left -= pfs_min64(log->space_left, texts->refs_len);
     } else if (!err) {
-        log->room = (PFS_RECORD_MAX - pfs_record_len(p.entries, N_FILES)) / 2;
+        log->space_left = (PFS_RECORD_MAX - pfs_record_len(p.entries, N_FILES)) / 2;
         trim(log, end);
     }
     for (unsigned i = 0; i < N_FILES; i++)
@@ -442,7 +442,7 @@ int pfs_volume_log_append(struct pfs_volume_log *log, const struct pfs_volume_te
     return err ? pfs_context(err, "the volume's own journal") : 0;
 }
 
-size_t pfs_volume_log_room(const struct pfs_volume_log *log)
+size_t pfs_volume_log_space_left(const struct pfs_volume_log *log)
 {
-    return log->room;
+    return log->space_left;
 }

@@ -68,6 +68,6 @@ int pfs_volume_log_append(struct pfs_volume_log *log,
                           const struct pfs_volume_texts *texts) PFS_MUST_USE;
 /* How many bytes of changes may follow the last whole catalog that was appended. The catalog then
  * still fits into a record, as it must when the next writer opens the volume. */
-size_t pfs_volume_log_room(const struct pfs_volume_log *log);
+size_t pfs_volume_log_space_left(const struct pfs_volume_log *log);
 
 #endif

@@ -45,7 +45,7 @@ static int encode(const struct pfs_volume *vol, const struct pfs_catalog *c, cha
         assert(err == 0 || err == PFS_ENOMEM);
         if (!err)
             err = pfs_catalog_change_text(c, vol->stored.generation, keys, text, len);
-        if (err || *len <= vol->stored.room)
+        if (err || *len <= vol->stored.space_left)
             return err;
         free(*text);
     }
@@ -67,7 +67,8 @@ static int write_file(struct pfs_volume *vol, const struct pfs_catalog *c, const
     }
     pfs_catalog_chain_add(&vol->stored, c, text, len);
     if (vol->log)
-        vol->stored.room = pfs_min64(vol->stored.room, pfs_volume_log_room(vol->log));
+        vol->stored.space_left =
+            pfs_min64(vol->stored.space_left, pfs_volume_log_space_left(vol->log));
     return 0;
 }
 

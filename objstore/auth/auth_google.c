@@ -30,7 +30,7 @@
 #define FILE_MAX      65536
 /* Bytes in one part of a JWT, before encoding; enough for an RSA key of 8192 bits. */
 #define PART_MAX 1024
-#define JWT_ROOM (5 * PART_MAX)
+#define JWT_SIZE (5 * PART_MAX)
 
 static const char *token_url(const json_t *file)
 {
@@ -42,7 +42,7 @@ static const char *token_url(const json_t *file)
 /* --- a service account's key ------------------------------------------------------------------ */
 
 /* Append a part in Base64 for URLs, without padding. */
-static void add_part(char jwt[JWT_ROOM], const void *data, size_t len)
+static void add_part(char jwt[JWT_SIZE], const void *data, size_t len)
 {
     char *c = jwt + strlen(jwt);
 
@@ -56,7 +56,7 @@ static void add_part(char jwt[JWT_ROOM], const void *data, size_t len)
 }
 
 /* Takes the object, which may be NULL. */
-static int add_json(char jwt[JWT_ROOM], json_t *object)
+static int add_json(char jwt[JWT_SIZE], json_t *object)
 {
     char text[PART_MAX];
     const size_t len = object ? json_dumpb(object, text, sizeof(text), JSON_COMPACT) : 0;
@@ -68,7 +68,7 @@ static int add_json(char jwt[JWT_ROOM], json_t *object)
     return 0;
 }
 
-static int add_signature(char jwt[JWT_ROOM], const char *pem)
+static int add_signature(char jwt[JWT_SIZE], const char *pem)
 {
     char no_passphrase[] = ""; /* or OpenSSL would ask for one on the terminal */
     BIO *bio = BIO_new_mem_buf(pem, -1);
@@ -93,7 +93,7 @@ static int from_service_account(const struct pfs_auth_search *s, const json_t *f
                                 const char *scope, struct pfs_auth_keys *keys)
 {
     const json_int_t now = (json_int_t)(pfs_wall_ns() / PFS_NS_PER_S);
-    char jwt[JWT_ROOM] = "";
+    char jwt[JWT_SIZE] = "";
     const char *const form[] = {"grant_type", "urn:ietf:params:oauth:grant-type:jwt-bearer",
                                 "assertion", jwt, NULL};
     const struct pfs_token_request request = {.url = token_url(file), .form = form};

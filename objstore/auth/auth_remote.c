@@ -174,7 +174,7 @@ int pfs_auth_web_identity(struct pfs_http *http, const struct pfs_web_identity *
                           const struct pfs_aws_profile *profile, const char *region,
                           uint64_t deadline_ns, struct pfs_auth_keys *keys)
 {
-    const struct pfs_path amazons =
+    const struct pfs_path aws_endpoint =
         region ? pfs_path("https://sts.%s.%s", region, pfs_aws_domain(region))
                : pfs_path("https://sts.amazonaws.com");
     char token[PFS_AUTH_TOKEN_MAX * 4], form[PFS_AUTH_TOKEN_MAX * 4 + 2048];
@@ -185,12 +185,12 @@ int pfs_auth_web_identity(struct pfs_http *http, const struct pfs_web_identity *
     if (!err)
         err = sts_form(identity, token, form, sizeof(form));
     if (!err)
-        err = ask_sts(http, named ? named : amazons.s, form, deadline_ns, keys, &is_other);
+        err = ask_sts(http, named ? named : aws_endpoint.s, form, deadline_ns, keys, &is_other);
     if (!named || !is_general || !is_other)
         return err;
     const struct pfs_path first = pfs_path("%s", pfs_err_message());
 
-    err = ask_sts(http, amazons.s, form, deadline_ns, keys, &is_other);
+    err = ask_sts(http, aws_endpoint.s, form, deadline_ns, keys, &is_other);
     return err ? pfs_context(err, "%.400s; then", first.s) : 0;
 }
 

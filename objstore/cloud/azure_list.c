@@ -16,7 +16,7 @@
 #define PROPERTY    BLOB "/Properties/"
 #define PAGE        1000
 #define PAGE_MAX    ((size_t)8 << 20)
-#define MARKER_ROOM 2048
+#define MARKER_SIZE 2048
 
 struct blob {
     char *name; /* heap; without the store's prefix */
@@ -26,7 +26,7 @@ struct blob {
 struct listing {
     struct pfs_bucket *b;
     char prefix[PFS_BUCKET_PATH_MAX];
-    char marker[MARKER_ROOM], next_marker[MARKER_ROOM];
+    char marker[MARKER_SIZE], next_marker[MARKER_SIZE];
     struct pfs_buf body;
     struct blob *blobs;              /* heap: those that weren't passed on yet */
     size_t n, n_before;              /* the latter are from earlier pages */
@@ -131,7 +131,7 @@ static int check_page(void *ctx, const struct pfs_http_answer *answer)
 
 static int read_page(struct listing *l, const struct pfs_obj_call *call)
 {
-    char marker[3 * MARKER_ROOM], prefix[3 * PFS_BUCKET_PATH_MAX];
+    char marker[3 * MARKER_SIZE], prefix[3 * PFS_BUCKET_PATH_MAX];
     char query[sizeof(marker) + sizeof(prefix) + 100];
     const struct pfs_bucket_request r = {.method = "GET",
                                          .query = query,

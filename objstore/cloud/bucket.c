@@ -460,7 +460,7 @@ int pfs_obj_bucket_open(const char *url, struct pfs_obj_options *options, struct
         err = pfs_http_also_trust(b->http, pfs_ca_bundle_find(pfs_cloud_of(url), &b->options).s);
     if (!err)
         err = pfs_auth_create(b->dialect->find_keys, &b->options, b->http, &b->auth);
-    if (!err && b->options.as_of_ns && (err = pfs_s3_go_back(b, b->options.as_of_ns)))
+    if (!err && b->options.as_of_ns && (err = pfs_s3_open_as_of(b, b->options.as_of_ns)))
         err = pfs_context(err, "%s as of %s", url, pfs_time_print(b->options.as_of_ns).s);
     if (err) {
         b->store.ops->destroy(&b->store);

@@ -160,7 +160,7 @@ int pfs_s3_decode_key(const char *text, char *out, size_t size) PFS_MUST_USE;
 
 /* Turn the store into a view of an earlier time (s3_as_of.c). After an error it can only be
  * destroyed. Errors: PFS_ENOENT it had no objects; PFS_EINVAL; those of pfs_s3_list_versions(). */
-int pfs_s3_go_back(struct pfs_bucket *b, uint64_t time_ns) PFS_MUST_USE;
+int pfs_s3_open_as_of(struct pfs_bucket *b, uint64_t time_ns) PFS_MUST_USE;
 /* Like pfs_obj_get(), with a query string: "" for the current object, or a query that selects a
  * version. For a version, the range must include at least one byte of the object. */
 int pfs_bucket_get_version(struct pfs_objstore *store, const struct pfs_obj_call *call,

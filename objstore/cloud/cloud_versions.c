@@ -18,7 +18,7 @@
 #include "objstore/cloud/xml.h"
 
 #define PAGE_MAX     ((size_t)8 << 20)
-#define MARKER_ROOM  2048
+#define MARKER_SIZE  2048
 #define YEAR_2010_US UINT64_C(1262304000000000)
 #define AZURE_ENTRY  "EnumerationResults/Blobs/Blob"
 #define GOOGLE_ENTRY "ListBucketResult/Version"
@@ -42,13 +42,13 @@ struct version_listing {
 
     /* The page, which is parsed twice: to check it, and to take its entries. */
     struct pfs_buf body;
-    char marker[MARKER_ROOM], next_marker[MARKER_ROOM];
+    char marker[MARKER_SIZE], next_marker[MARKER_SIZE];
     bool is_checked, has_end, has_more;
-    char key[PFS_S3_KEY_ROOM];
+    char key[PFS_S3_KEY_SIZE];
     struct listed_version entry;
 
     /* The versions of one object, which may span pages. */
-    char object[PFS_S3_KEY_ROOM];
+    char object[PFS_S3_KEY_SIZE];
     struct listed_version *versions; /* heap */
     size_t n;
 };
@@ -255,7 +255,7 @@ static int check_page(void *ctx, const struct pfs_http_answer *answer)
 
 static int read_page(struct version_listing *l, const struct pfs_obj_call *call)
 {
-    char marker[3 * MARKER_ROOM], prefix[3 * sizeof(l->b->url.prefix)];
+    char marker[3 * MARKER_SIZE], prefix[3 * sizeof(l->b->url.prefix)];
     char query[sizeof(marker) + sizeof(prefix) + 100];
     const struct pfs_bucket_request r = {.method = "GET",
                                          .query = query,

@@ -19,7 +19,7 @@ static int is_set(const struct pfs_bucket *s3, const char *variable, const char 
 }
 
 /* The URL of Amazon's endpoint in the region. */
-static int amazons(const struct pfs_bucket *s3, char *out, size_t size)
+static int aws_endpoint(const struct pfs_bucket *s3, char *out, size_t size)
 {
     static const char scheme[] = "https://";
     bool dualstack, fips;
@@ -39,7 +39,7 @@ static int set_endpoint(struct pfs_bucket *s3, const char *endpoint)
 {
     const char *style = s3->options.style;
     char made[160];
-    const int err = *endpoint ? 0 : amazons(s3, made, sizeof(made));
+    const int err = *endpoint ? 0 : aws_endpoint(s3, made, sizeof(made));
 
     s3->is_virtual =
         style ? strcmp(style, "path") != 0 : !*endpoint && !strchr(s3->url.bucket, '.');

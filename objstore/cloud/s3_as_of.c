@@ -81,7 +81,7 @@ static int by_name_then_newest(const void *a, const void *b)
 /* Some stores list a page's delete markers apart from its versions, so the order isn't trusted. */
 static void keep_newest(struct pfs_s3_past *past)
 {
-    char name[PFS_S3_KEY_ROOM] = "";
+    char name[PFS_S3_KEY_SIZE] = "";
     size_t kept = 0;
 
     if (past->n > 0)
@@ -140,7 +140,7 @@ static int past_get(struct pfs_objstore *store, const struct pfs_obj_call *call,
     const struct pfs_s3_past *past = pfs_bucket_of(store)->past;
     const struct pfs_dialect *dialect = pfs_bucket_of(store)->dialect;
     const size_t i = seek(past, name);
-    char query[16 + 3 * PFS_S3_KEY_ROOM];
+    char query[16 + 3 * PFS_S3_KEY_SIZE];
     int err;
 
     if (i == past->n || strcmp(past->objects[i].name, name) != 0)
@@ -230,7 +230,7 @@ static int check_time(const struct pfs_bucket *s3)
                     pfs_time_print(past->oldest_ns).s);
 }
 
-int pfs_s3_go_back(struct pfs_bucket *s3, uint64_t time_ns)
+int pfs_s3_open_as_of(struct pfs_bucket *s3, uint64_t time_ns)
 {
     const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
     struct pfs_objstore *store = &s3->store;

@@ -11,7 +11,7 @@
 
 #define ROOT         "ListVersionsResult"
 #define PAGE_MAX     ((size_t)8 << 20)
-#define ENCODED_ROOM ((size_t)3 * PFS_S3_KEY_ROOM)
+#define ENCODED_SIZE ((size_t)3 * PFS_S3_KEY_SIZE)
 
 /* --- one page --------------------------------------------------------------------------------- */
 
@@ -22,9 +22,9 @@ struct page {
     bool more, is_last;
 };
 
-static int copy_id(const char *text, char out[PFS_S3_KEY_ROOM])
+static int copy_id(const char *text, char out[PFS_S3_KEY_SIZE])
 {
-    if (strlen(text) >= PFS_S3_KEY_ROOM)
+    if (strlen(text) >= PFS_S3_KEY_SIZE)
         return pfs_fail(PFS_EIO, "the list has a version's id that is too long");
     strcpy(out, text);
     return 0;
@@ -120,7 +120,7 @@ static int check_page(void *ctx, const struct pfs_http_answer *answer)
 
 static int read_page(struct listing *l, const struct pfs_obj_call *call)
 {
-    char prefix[ENCODED_ROOM], key[ENCODED_ROOM], id[ENCODED_ROOM], query[4 * ENCODED_ROOM];
+    char prefix[ENCODED_SIZE], key[ENCODED_SIZE], id[ENCODED_SIZE], query[4 * ENCODED_SIZE];
     const struct pfs_bucket_request r = {.method = "GET",
                                          .query = query,
                                          .into = &l->body,

@@ -5,11 +5,11 @@
 
 #include "objstore/objstore.h"
 
-#define PFS_S3_KEY_ROOM   1025   /* S3's limit for a key, and for a version's id */
+#define PFS_S3_KEY_SIZE   1025   /* S3's limit for a key, and for a version's id */
 #define PFS_NO_VERSION_ID "null" /* of an object that was written without versioning */
 
 struct pfs_s3_version {
-    char name[PFS_S3_KEY_ROOM], id[PFS_S3_KEY_ROOM];
+    char name[PFS_S3_KEY_SIZE], id[PFS_S3_KEY_SIZE];
     struct pfs_obj_info info; /* its time is by the store's clock */
     bool is_deletion;         /* a delete marker */
 };

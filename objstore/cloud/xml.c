@@ -71,8 +71,8 @@ static void on_end(void *arg, const char *name)
 static void on_text(void *arg, const char *text, int len)
 {
     struct parse *p = arg;
-    const size_t room = sizeof(p->text) - 1 - p->text_len;
-    const size_t n = (size_t)len < room ? (size_t)len : room;
+    const size_t space_left = sizeof(p->text) - 1 - p->text_len;
+    const size_t n = (size_t)len < space_left ? (size_t)len : space_left;
 
     memcpy(p->text + p->text_len, text, n);
     p->text_len += n;

@@ -147,8 +147,8 @@ static int copy_range(const struct span *span, uint64_t plain, const unsigned ch
  * block. */
 static size_t frames_max(const struct span *span, const struct pfs_buf *out)
 {
-    const uint64_t room = pfs_min64(out->max - out->len, 2 * PFS_CRYPT_PLAIN_MAX);
-    const struct span most = span_of(span->off, pfs_min64(span->len, room));
+    const uint64_t space_left = pfs_min64(out->max - out->len, 2 * PFS_CRYPT_PLAIN_MAX);
+    const struct span most = span_of(span->off, pfs_min64(span->len, space_left));
 
     return (size_t)((most.end - most.first) * PFS_CRYPT_FRAME);
 }

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "base/path.h"
-#include "pg/cluster/outside.h"
+#include "pg/cluster/external_dirs.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/pending_timeline.h"
 
@@ -256,7 +256,7 @@ static void remove_empty_slots(const struct pfs_pg_cluster *c)
 static int make_if_missing(const struct pfs_pg_cluster *c, const char *name, const char *text)
 {
     bool found;
-    const int err = pfs_look_for(c->data, name, &found);
+    const int err = pfs_check_exists(c->data, name, &found);
 
     return err || found ? err : pfs_pg_append_as_owner(c, name, text);
 }
@@ -288,7 +288,7 @@ static int end_recovery(const struct pfs_pg_cluster *c)
 
 static int detach(const struct pfs_pg_cluster *c)
 {
-    int err = pfs_pg_cluster_turn_links(c, false);
+    int err = pfs_pg_cluster_redirect_links(c, false);
 
     if (!err)
         err = end_recovery(c);
@@ -315,12 +315,12 @@ int pfs_pg_cluster_drop_slots(const struct pfs_pg_cluster *c)
 
 static int attach(const struct pfs_pg_cluster *c)
 {
-    if (pfs_pg_timeline_is_pending(c->data) && pfs_pg_outside_check(c))
+    if (pfs_pg_timeline_is_pending(c->data) && pfs_pg_external_dirs_check(c))
         return pfs_context(PFS_EINVAL, "the branch has gone back in time; return to the state that "
                                        "was kept with `pagefs branch reset`, or start the server "
                                        "with pg_ctl if you have rolled back its other parts, too");
     remove_empty_slots(c);
-    return pfs_pg_cluster_turn_links(c, true);
+    return pfs_pg_cluster_redirect_links(c, true);
 }
 
 int pfs_pg_cluster_attach(const struct pfs_pg_cluster *c)

@@ -102,7 +102,7 @@ int pfs_pg_cluster_attach(const struct pfs_pg_cluster *c) PFS_MUST_USE;
  * (cluster_links.c).
  * The links of an original may lead out of the volume and are absolute, as pg_basebackup expects.
  * Those of a copy are relative, because its branch may be renamed. */
-int pfs_pg_cluster_turn_links(const struct pfs_pg_cluster *c, bool original) PFS_MUST_USE;
+int pfs_pg_cluster_redirect_links(const struct pfs_pg_cluster *c, bool original) PFS_MUST_USE;
 
 /* Call cb for each directory of a cluster that may be a link, with its name below `data`: pg_wal,
  * each database, each tablespace, and so on. A nonzero result ends the loop and is returned. */

@@ -311,7 +311,7 @@ static int turn_part(void *original, const char *data, const char *name)
     return turn_link(data, name, *(const bool *)original);
 }
 
-int pfs_pg_cluster_turn_links(const struct pfs_pg_cluster *c, bool original)
+int pfs_pg_cluster_redirect_links(const struct pfs_pg_cluster *c, bool original)
 {
     char data[PATH_MAX];
     int err;

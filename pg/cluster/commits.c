@@ -11,7 +11,7 @@
 #include "base/peer_error.h"
 #include "base/progress.h"
 
-#define LOOK_MS 100
+#define POLL_MS 100
 #define SPACE   " \t\n\r\f\v"
 
 /* --- synchronous_standby_names: LIST, or [FIRST | ANY] NUMBER (LIST) -------------------------- */
@@ -163,7 +163,7 @@ int pfs_pg_commits_await(const struct pfs_pg_cluster *c, const struct pfs_pg_ser
     while ((err = pfs_pg_commits_check(s)) == PFS_EAGAIN && pfs_mono_ms() < until_ms &&
            !pfs_is_canceled()) {
         pfs_progress_waiting(&progress, "the synchronous standbys");
-        (void)poll(NULL, 0, LOOK_MS);
+        (void)poll(NULL, 0, POLL_MS);
     }
     pfs_progress_clear(&progress);
     pfs_pg_sql_close(&s);

@@ -27,8 +27,8 @@ int pfs_pg_debian_start(const struct pfs_pg_cluster *c, struct pfs_pg_server *se
     if (err)
         return err;
     /* It doesn't wait for a long recovery. */
-    for (pfs_pg_server_look(c->data, server); !err && server->pid && !server->ready;
-         pfs_pg_server_look(c->data, server)) {
+    for (pfs_pg_server_inspect(c->data, server); !err && server->pid && !server->ready;
+         pfs_pg_server_inspect(c->data, server)) {
         pfs_pg_pause();
         err = pfs_canceled();
     }
@@ -45,6 +45,6 @@ int pfs_pg_debian_stop(const struct pfs_pg_cluster *c, pid_t pid, int signal)
 
     if (*name.s && signal == SIGINT &&
         pfs_pg_run_tool(NULL, PFS_ARGS("pg_ctlcluster", c->version, name.s, "stop")) == 0)
-        pfs_pg_server_look(c->data, &server);
+        pfs_pg_server_inspect(c->data, &server);
     return server.pid ? pfs_pg_server_stop(pid, signal, STOP_S) : 0;
 }

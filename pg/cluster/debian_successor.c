@@ -81,7 +81,7 @@ static bool is_in_service(const struct debian_cluster *c)
 
     if (c->starts_at_boot)
         return true;
-    pfs_pg_server_look(c->data.s, &server);
+    pfs_pg_server_inspect(c->data.s, &server);
     return server.pid != 0;
 }
 

@@ -11,12 +11,12 @@ bool pfs_pg_timeline_has_settings(const char *data)
 {
     char *line = NULL;
     bool found = false;
-    size_t room = 0;
+    size_t capacity = 0;
     FILE *f;
 
     if (pfs_pg_read_as_owner(data, "postgresql.auto.conf", &f))
         return false;
-    while (!found && getline(&line, &room, f) > 0)
+    while (!found && getline(&line, &capacity, f) > 0)
         found = strstr(line, PFS_TIMELINE_MARK) != NULL;
     free(line);
     fclose(f);
@@ -39,7 +39,7 @@ int pfs_pg_timeline_resume(const struct pfs_pg_cluster *c)
     if (!pfs_pg_timeline_has_settings(c->data) || pfs_exists(c->data, "recovery.signal") ||
         pfs_exists(c->data, "standby.signal"))
         return 0;
-    err = pfs_pg_server_look(c->data, &server);
+    err = pfs_pg_server_inspect(c->data, &server);
     if (!err)
         err = pfs_pg_cluster_control(c, PFS_PG_CONTROL_HEAD, &control);
     if (err || server.pid ||

@@ -99,7 +99,7 @@ static void read_data(pid_t pid, char *out, size_t size)
 {
     static const char name[] = "postgres";
     char path[64], *arg = NULL;
-    size_t room = 0;
+    size_t capacity = 0;
     bool is_next = false;
     ssize_t n;
     FILE *f;
@@ -107,9 +107,9 @@ static void read_data(pid_t pid, char *out, size_t size)
     out[0] = '\0';
     snprintf(path, sizeof(path), "/proc/%d/cmdline", (int)pid);
     f = fopen(path, "re");
-    n = f ? getdelim(&arg, &room, '\0', f) : 0;
+    n = f ? getdelim(&arg, &capacity, '\0', f) : 0;
     if (n >= (ssize_t)sizeof(name) && strcmp(arg + n - sizeof(name), name) == 0)
-        while (!*out && getdelim(&arg, &room, '\0', f) > 0) {
+        while (!*out && getdelim(&arg, &capacity, '\0', f) > 0) {
             if (is_next)
                 snprintf(out, size, "%s", arg);
             is_next = strcmp(arg, "-D") == 0;
@@ -222,7 +222,7 @@ int pfs_pg_server_read(const char *data, struct pfs_pg_server *out)
     return err;
 }
 
-int pfs_pg_server_look(const char *data, struct pfs_pg_server *out)
+int pfs_pg_server_inspect(const char *data, struct pfs_pg_server *out)
 {
     const int err = pfs_pg_server_read(data, out);
 
@@ -236,14 +236,14 @@ int pfs_pg_server_look(const char *data, struct pfs_pg_server *out)
 int pfs_pg_last_spec(const char *data, struct pfs_pg_spec *out)
 {
     char *word = NULL;
-    size_t room = 0;
+    size_t capacity = 0;
     FILE *f;
     int err = pfs_pg_read_as_owner(data, "postmaster.opts", &f);
 
     *out = (struct pfs_pg_spec){0};
     if (err)
         return err == PFS_ENOENT ? 0 : err;
-    while (getdelim(&word, &room, '"', f) > 0) {
+    while (getdelim(&word, &capacity, '"', f) > 0) {
         word[strcspn(word, "\"")] = '\0';
         pfs_pg_spec_read(out, word);
     }
@@ -342,7 +342,7 @@ int pfs_pg_server_trim_log(const struct pfs_pg_cluster *c, const char *log_dir)
 }
 
 int pfs_pg_server_spawn(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
-                        const char *log_dir, bool mortal, struct pfs_pg_child *out)
+                        const char *log_dir, bool dies_with_parent, struct pfs_pg_child *out)
 {
     const struct pfs_path program = pfs_path("%s/postgres", c->bindir);
     const struct pfs_path config = pfs_path("config_file=%s", c->config);
@@ -355,7 +355,7 @@ int pfs_pg_server_spawn(const struct pfs_pg_cluster *c, const struct pfs_pg_sett
                               .in = PFS_CHILD_NULL,
                               .fourth = c->sandbox.pin,
                               .group = PFS_CHILD_OWN_SESSION,
-                              .death_signal = mortal ? SIGQUIT : 0,
+                              .death_signal = dies_with_parent ? SIGQUIT : 0,
                               .prepare = become_server,
                               .ctx = &setup};
     int err;
@@ -394,7 +394,7 @@ void pfs_pg_pause(void)
 int pfs_pg_server_promote(const struct pfs_pg_cluster *c, pid_t server)
 {
     bool is_standby;
-    int err = pfs_look_for(c->data, "standby.signal", &is_standby);
+    int err = pfs_check_exists(c->data, "standby.signal", &is_standby);
 
     if (is_standby && (err = pfs_pg_replace_as_owner(c, "promote", "")) == 0)
         kill(server, SIGUSR1); /* as pg_ctl does */
@@ -407,7 +407,7 @@ bool pfs_pg_server_is_ready(const char *data, const struct pfs_pg_child *child,
     /* Check this before reading the pid file, so that the old file isn't taken for the new one. */
     const bool is_old = child->old_file_ns && pid_file_ns(data) == child->old_file_ns;
 
-    pfs_pg_server_look(data, out);
+    pfs_pg_server_inspect(data, out);
     return !is_old && out->pid == child->pid && out->ready;
 }
 

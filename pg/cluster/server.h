@@ -35,16 +35,17 @@ int pfs_pg_settings_append(struct pfs_pg_settings *s,
 const char *pfs_pg_settings_find(const struct pfs_pg_settings *s, const char *name);
 void pfs_pg_settings_release(struct pfs_pg_settings *s);
 
-struct pfs_pg_renewal_wish;
+struct pfs_pg_renewal_options;
 
 /* The user's options for a cluster and its server. Strings are borrowed, or NULL. */
 struct pfs_pg_options {
-    const char *pgdata, *bindir;               /* see pfs_pg_cluster_open() */
-    const char *primary;                       /* a connection string, for a replica */
-    const struct pfs_pg_renewal_wish *renewal; /* for a replica; NULL: use its recorded options */
-    unsigned port;                             /* 0: not given */
-    bool copy, original;                       /* force this role, whatever the branch is */
-    enum pfs_pg_instance_role inherited;       /* from a server that it replaces (plan.h) */
+    const char *pgdata, *bindir; /* see pfs_pg_cluster_open() */
+    const char *primary;         /* a connection string, for a replica */
+    /* for a replica; NULL: use its recorded options */
+    const struct pfs_pg_renewal_options *renewal;
+    unsigned port;                       /* 0: not given */
+    bool copy, original;                 /* force this role, whatever the branch is */
+    enum pfs_pg_instance_role inherited; /* from a server that it replaces (plan.h) */
     enum pfs_pg_instance_manager manager;
     uint64_t limit_ms;  /* a server that takes longer to start is stopped again; 0: no limit */
     bool only_queried;  /* nobody reads the files of this temporary server */
@@ -64,7 +65,7 @@ struct pfs_pg_server {
 /* Find the server that runs on this data directory on this machine; out->pid is 0 if there is none.
  * Errors: PFS_EIO, PFS_ENOMEM the pid file can't be read. *out then shows no server, so check the
  * result before doing anything that would harm a running server. */
-int pfs_pg_server_look(const char *data, struct pfs_pg_server *out);
+int pfs_pg_server_inspect(const char *data, struct pfs_pg_server *out);
 /* Read postmaster.pid, without checking that the server runs on this machine. Errors: as above. */
 int pfs_pg_server_read(const char *data, struct pfs_pg_server *out);
 /* The spec of the last server on this data directory, from postmaster.opts; no role if there was
@@ -94,10 +95,11 @@ struct pfs_pg_child {
 };
 
 /* Start a server in its own session as the cluster's owner. Its output is appended to
- * PFS_PG_SERVER_LOG in log_dir, which that user must own. mortal: the server stops immediately when
- * this process exits. */
+ * PFS_PG_SERVER_LOG in log_dir, which that user must own. dies_with_parent: the server stops
+ * immediately when this process exits. */
 int pfs_pg_server_spawn(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
-                        const char *log_dir, bool mortal, struct pfs_pg_child *out) PFS_MUST_USE;
+                        const char *log_dir, bool dies_with_parent,
+                        struct pfs_pg_child *out) PFS_MUST_USE;
 
 /* Limit the size of the server's log, if it exists (base/log_file.h). Starting a server does so,
  * too. The mount trims the logs in data directories; a caller that keeps a server running with

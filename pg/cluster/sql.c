@@ -210,7 +210,7 @@ static int claim(struct pfs_pg_session *s, const struct login *l, enum route rou
 
     if (route == LOCAL || is_physical_replication(s->conn))
         return 0;
-    if ((err = pfs_pg_sql_meet(s->conn, &has_options, &is_direct)) || is_direct)
+    if ((err = pfs_pg_sql_probe_session(s->conn, &has_options, &is_direct)) || is_direct)
         return err;
     if (has_options || route == OWN_SESSION)
         err = try_sharing(s->conn, l, &is_shared);
@@ -374,7 +374,7 @@ struct pfs_path pfs_pg_sql_default_database(const struct pfs_pg_cluster *c)
     struct pfs_pg_session *s = NULL;
     struct pfs_pg_server server;
 
-    pfs_pg_server_look(c->data, &server);
+    pfs_pg_server_inspect(c->data, &server);
     if (server.pid && !getenv("PGDATABASE") && pfs_pg_sql_open_local(c, &server, &s) == 0)
         name = pfs_path("%s", PQdb(s->conn));
     pfs_pg_sql_close(&s);

@@ -10,7 +10,7 @@
 
 /* --- long statements and large results -------------------------------------------------------- */
 
-#define LOOK_MS 100 /* interval between checks for Ctrl-C */
+#define POLL_MS 100 /* interval between checks for Ctrl-C */
 
 static int go_on(struct pfs_pg_session *s)
 {
@@ -38,7 +38,7 @@ static int take_results(struct pfs_pg_session *s)
     s->n_succeeded = 0;
     while (!err) {
         if (PQisBusy(s->conn)) {
-            err = receive(s, LOOK_MS);
+            err = receive(s, POLL_MS);
             continue;
         }
         PGresult *result = PQgetResult(s->conn);
@@ -229,7 +229,7 @@ int pfs_pg_sql_copy(struct pfs_pg_session *from, struct pfs_pg_session *to, cons
 
     if (err)
         return err;
-    while (!err && !(err = take_message(from, LOOK_MS, &len)) && len >= 0)
+    while (!err && !(err = take_message(from, POLL_MS, &len)) && len >= 0)
         if (len > 0 && PQputCopyData(to->conn, from->message, len) != 1)
             err = fail(to->conn);
     const struct pfs_error why = pfs_err_save();
@@ -243,7 +243,7 @@ int pfs_pg_sql_copy(struct pfs_pg_session *from, struct pfs_pg_session *to, cons
 int pfs_pg_sql_receive(struct pfs_pg_session *s, bool waits, struct pfs_pg_wal_message *out)
 {
     int len;
-    const int err = take_message(s, waits ? LOOK_MS : 0, &len);
+    const int err = take_message(s, waits ? POLL_MS : 0, &len);
 
     if (err || len == 0)
         return err;

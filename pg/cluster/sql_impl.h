@@ -45,7 +45,7 @@ bool pfs_pg_conninfo_spills_password(const char *conninfo);
 struct pfs_path pfs_pg_sql_options(int version);
 /* Find out whether the session started with pfs_pg_sql_options() in effect, and whether the server
  * itself, rather than a pooler, answered the login. */
-int pfs_pg_sql_meet(PGconn *conn, bool *has_options, bool *is_direct) PFS_MUST_USE;
+int pfs_pg_sql_probe_session(PGconn *conn, bool *has_options, bool *is_direct) PFS_MUST_USE;
 /* Test whether two connections to the same address share server processes, as they may through a
  * pooler. */
 int pfs_pg_sql_is_shared(PGconn *one, PGconn *other, bool *is_shared) PFS_MUST_USE;

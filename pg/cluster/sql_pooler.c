@@ -62,7 +62,7 @@ static int ask_process(PGconn *conn, int *pid)
     return ask(conn, "select pg_catalog.pg_backend_pid()", pid);
 }
 
-int pfs_pg_sql_meet(PGconn *conn, bool *has_options, bool *is_direct)
+int pfs_pg_sql_probe_session(PGconn *conn, bool *has_options, bool *is_direct)
 {
     int count, pid = 0;
     int err = ask(conn,

@@ -59,7 +59,7 @@ static int each_fork(const char *dir, const char *init, pfs_pg_unlogged_cb *cb, 
             const struct pfs_path name = n ? pfs_path("%.*s%s.%u", len, init, forks[i], n)
                                            : pfs_path("%.*s%s", len, init, forks[i]);
 
-            if ((err = pfs_look_for(dir, name.s, &found)) || !found)
+            if ((err = pfs_check_exists(dir, name.s, &found)) || !found)
                 break;
             err = cb(ctx, dir, name.s);
         }

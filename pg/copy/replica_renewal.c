@@ -13,7 +13,7 @@
 #include "fs/client/client.h"
 #include "fs/client/open_files.h"
 #include "pg/cluster/commits.h"
-#include "pg/copy/temp_life.h"
+#include "pg/copy/temp_lifecycle.h"
 #include "pg/instance/systemd_unit.h"
 #include "pg/replica/config_files.h"
 #include "pg/replica/pg_replica.h"
@@ -173,7 +173,7 @@ static int make_draft(struct renewal *r)
         err = pfs_pg_replica_prepare(&fresh, old->of.s);
     if (!err)
         err = pfs_pg_config_hand_down(&old->cluster, &fresh);
-    return err ? err : pfs_pg_renewal_wish_write(&fresh, &old->wish);
+    return err ? err : pfs_pg_renewal_options_write(&fresh, &old->options);
 }
 
 static int show(struct pfs_pg_session *s, const char *statement, struct pfs_path *value)
@@ -377,7 +377,7 @@ int pfs_pg_replica_renew(struct pfs_pg_place *p, const struct pfs_pg_running_rep
                          bool ends_idle, struct pfs_pg_started *out)
 {
     struct renewal r = {
-        .place = p, .old = replica, .ends_idle = ends_idle || replica->wish.ends_idle};
+        .place = p, .old = replica, .ends_idle = ends_idle || replica->options.ends_idle};
     int turn = -1, err;
 
     pfs_cancel_on_signals();
@@ -432,7 +432,7 @@ int pfs_pg_replicas_renew_due(const char *volume)
         if (!pfs_json_bool(branch, "standby") ||
             pfs_pg_running_replica_find(&p, pfs_json_string(branch, "name"), NULL, &replica))
             continue;
-        if (replica.wish.after_ns != PFS_PG_RENEW_NEVER && renew_if_due(&p, &replica))
+        if (replica.options.after_ns != PFS_PG_RENEW_NEVER && renew_if_due(&p, &replica))
             pfs_notice("%s", pfs_err_message());
     }
     json_decref(branches);

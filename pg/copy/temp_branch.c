@@ -25,7 +25,7 @@
 #include "fs/client/locate.h"
 #include "fs/client/mount_launch.h"
 #include "fs/node/wait_notice.h"
-#include "pg/copy/temp_life.h"
+#include "pg/copy/temp_lifecycle.h"
 
 #define LIFE_NS      (3600 * PFS_NS_PER_S) /* if this process is killed */
 #define BUSY_SECONDS 30                    /* the kernel may still be closing files */
@@ -54,11 +54,11 @@ static int start_mount(struct pfs_temp_branch *t, int log_fd)
 static void listen_to(pfs_tell_fn *tell, FILE *log, char *last, size_t size)
 {
     char *line = NULL;
-    size_t room = 0;
+    size_t capacity = 0;
     long at = ftell(log);
     ssize_t n;
 
-    while ((n = getline(&line, &room, log)) > 0 && line[n - 1] == '\n') {
+    while ((n = getline(&line, &capacity, log)) > 0 && line[n - 1] == '\n') {
         if (tell && strncmp(line, WAITS, strlen(WAITS)) == 0)
             tell(PFS_WAIT_NOTICE "%.*s", (int)((size_t)n - 1 - strlen(WAITS)),
                  line + strlen(WAITS));

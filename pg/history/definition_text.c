@@ -53,15 +53,15 @@ static int by_text(const void *a, const void *b)
 /* The lines up to NULL, in one allocation. */
 static char **lines_of(const char *text, unsigned flags)
 {
-    size_t room = 2, n = 0;
+    size_t capacity = 2, n = 0;
 
     for (const char *p = text; *p; p++)
-        room += *p == '\n';
-    char **lines = calloc(room + strlen(text) / sizeof(*lines) + 1, sizeof(*lines));
+        capacity += *p == '\n';
+    char **lines = calloc(capacity + strlen(text) / sizeof(*lines) + 1, sizeof(*lines));
 
     if (!lines)
         return NULL;
-    for (char *to = (char *)(lines + room); *text; to += strlen(to) + 1)
+    for (char *to = (char *)(lines + capacity); *text; to += strlen(to) + 1)
         text = copy_line(text, flags, lines[n++] = to);
     if (flags & PFS_DEFINITION_ANY_ORDER)
         qsort(lines, n, sizeof(*lines), by_text);

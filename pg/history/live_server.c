@@ -69,7 +69,7 @@ static int open_local(struct pfs_live_server *live)
     const char *name = live->branch.s;
     int err;
 
-    pfs_pg_server_look(live->cluster.data, &live->server);
+    pfs_pg_server_inspect(live->cluster.data, &live->server);
     if (!live->server.pid)
         return pfs_fail(
             PFS_ENOENT,

@@ -88,7 +88,7 @@ static int compare_file(const struct redo_pair *p, const char *name)
 }
 
 /* The kernel doesn't know when the mount has redone a page. A missing file has the mode 0. */
-static int look_at(const char *data, const char *name, struct statx *out)
+static int stat_uncached(const char *data, const char *name, struct statx *out)
 {
     *out = (struct statx){0};
     if (statx(AT_FDCWD, pfs_path("%s/%s", data, name).s, AT_SYMLINK_NOFOLLOW | AT_STATX_FORCE_SYNC,
@@ -105,9 +105,9 @@ static int compare_dir(const struct redo_pair *p, unsigned way, const char *name
 static int compare_entry(const struct redo_pair *p, unsigned way, const char *name)
 {
     struct statx lazy, plain;
-    int err = look_at(p->data[LAZY], name, &lazy);
+    int err = stat_uncached(p->data[LAZY], name, &lazy);
 
-    if (err || (err = look_at(p->data[PLAIN], name, &plain)))
+    if (err || (err = stat_uncached(p->data[PLAIN], name, &plain)))
         return err;
     if (!lazy.stx_mode != !plain.stx_mode)
         differ(p, name, lazy.stx_mode ? "exists only after lazy redo" : "is missing");

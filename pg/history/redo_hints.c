@@ -93,11 +93,11 @@ bool pfs_hint_check_page(struct pfs_hint_check *c, const char *file, uint64_t bl
     unsigned char expected[PFS_REDO_PAGE];
 
     memcpy(expected, original, sizeof(expected));
-    if (c->has_checksums && !pfs_data_page_is_sealed(expected, first + (uint32_t)block))
+    if (c->has_checksums && !pfs_data_page_checksum_ok(expected, first + (uint32_t)block))
         return false;
     if (pfs_get16(expected + SPECIAL_AT) == PFS_REDO_PAGE)
         add_right_hints_to_page(c, expected, hinted);
     if (c->has_checksums)
-        pfs_data_page_seal(expected, first + (uint32_t)block);
+        pfs_data_page_set_checksum(expected, first + (uint32_t)block);
     return memcmp(expected, hinted, sizeof(expected)) == 0;
 }

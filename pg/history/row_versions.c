@@ -66,7 +66,7 @@ static void from_hex(const char *hex, size_t len_bytes, unsigned char *out)
 int pfs_row_versions_watch(struct pfs_row_versions *v, struct pfs_pg_session *sql, uint32_t oid,
                            const struct pfs_xid_set *only)
 {
-    int err = v->n_heaps ? 0 : pfs_table_storage_equip(sql);
+    int err = v->n_heaps ? 0 : pfs_table_storage_define_functions(sql);
 
     if (v->n_heaps == HEAPS_MAX)
         return pfs_fail(PFS_ENOTSUP, "the rows of more than %d tables can't be followed",

@@ -5,7 +5,7 @@
 
 #include "pg/history/schema_dump.h"
 
-#define LOOK_AHEAD 50 /* lines, for the place at which two definitions agree again */
+#define LOOKAHEAD 50 /* lines, for the place at which two definitions agree again */
 
 static int by_name(const struct pfs_pg_object *a, const struct pfs_pg_object *b)
 {
@@ -39,12 +39,12 @@ static bool is_same_line(const char *a, const char *b)
     return *a && *b && a_len == b_len && memcmp(a, b, a_len) == 0;
 }
 
-/* How many lines of the text come before this one; LOOK_AHEAD if it isn't near. */
+/* How many lines of the text come before this one; LOOKAHEAD if it isn't near. */
 static unsigned distance_to(const char *line, const char *text)
 {
     unsigned n = 0;
 
-    for (; n < LOOK_AHEAD && !is_same_line(line, text); n++)
+    for (; n < LOOKAHEAD && !is_same_line(line, text); n++)
         text = next_line(text);
     return n;
 }

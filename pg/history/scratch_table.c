@@ -73,7 +73,8 @@ static int write_pending(const struct pfs_scratch_table *t, struct scratch_heap 
         unsigned char *pages = h->pending.data + at;
 
         for (size_t i = 0; i < n && pfs_json_bool(h->file, "checksums"); i++)
-            pfs_data_page_seal(pages + i * h->page_bytes, (uint32_t)(h->written_blocks + i));
+            pfs_data_page_set_checksum(pages + i * h->page_bytes,
+                                       (uint32_t)(h->written_blocks + i));
         err = write_segment(t, h, pages, n * h->page_bytes);
         h->written_blocks += n;
         at += n * h->page_bytes;

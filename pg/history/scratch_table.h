@@ -12,7 +12,7 @@
 struct pfs_scratch_table;
 
 /* Create or replace pg_temp.NAME, with the columns of the table `model`, which has this layout. The
- * session needs pfs_table_storage_equip().
+ * session needs pfs_table_storage_define_functions().
  * Ownership: borrows the side and the layout's columns. Destroy *out, also after an error; the
  *            table stays in the session.
  * Errors:    PFS_ENOTSUP; PFS_ENOMEM; those of the session. */

@@ -34,11 +34,11 @@ static int check_file(FILE *f)
 int pfs_pg_script_catch_up(struct pfs_pg_script *s)
 {
     char *statement = NULL;
-    size_t room = 0;
+    size_t capacity = 0;
     int err = check_file(s->f);
 
     fseeko(s->f, s->run_bytes, SEEK_SET);
-    while (!err && getdelim(&statement, &room, '\0', s->f) > 0)
+    while (!err && getdelim(&statement, &capacity, '\0', s->f) > 0)
         if ((err = pfs_pg_sql_run(s->sides[0].sql, statement, 0, NULL)) == PFS_EIO)
             err = pfs_context(PFS_ENOTSUP, "the SQL would fail at `%.100s`", statement);
     free(statement);

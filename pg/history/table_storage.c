@@ -13,7 +13,7 @@ PFS_EMBED(table_storage_sql, "pg/history/table_storage.sql");
 
 #define PG_ATTRIBUTE_OID 1249
 
-int pfs_table_storage_equip(struct pfs_pg_session *sql)
+int pfs_table_storage_define_functions(struct pfs_pg_session *sql)
 {
     return pfs_pg_sql_run(sql, table_storage_sql, 0, NULL);
 }

@@ -8,7 +8,7 @@
 #include "pg/history/row_layout.h"
 
 /* Define the functions of table_storage.sql, which the others here need in the session. */
-int pfs_table_storage_equip(struct pfs_pg_session *sql) PFS_MUST_USE;
+int pfs_table_storage_define_functions(struct pfs_pg_session *sql) PFS_MUST_USE;
 
 /* Set *file to what stored_layout() says of a table, and fill in its layout. with_missing: also
  * load the value that each column has in rows from before it was added; the side then writes a

@@ -106,8 +106,8 @@ static bool begins_with_any(const char *sql, const char *const *starts)
 
 /* Why the load can go on after this statement has failed; "" if that needs no notice, since its
  * object was named already; or NULL. */
-static const char *excuse_for(const struct pfs_pg_import *im, const struct pfs_pg_session *session,
-                              const char *sql)
+static const char *reason_to_skip(const struct pfs_pg_import *im,
+                                  const struct pfs_pg_session *session, const char *sql)
 {
     const bool is_optional = begins_with_any(
         sql, PFS_ARGS("GRANT", "ALTER ROLE", "ALTER DATABASE", "ALTER SCHEMA public OWNER"));
@@ -176,15 +176,15 @@ static int run(const struct load *l, struct pfs_pg_session *session, const char 
 
     if (!err)
         return 0;
-    const char *excuse = err == PFS_EIO ? excuse_for(l->dump->im, session, sql) : NULL;
+    const char *skip_reason = err == PFS_EIO ? reason_to_skip(l->dump->im, session, sql) : NULL;
     const struct pfs_error why = pfs_err_save();
 
     /* In a transaction, the failure has undone other statements, too. */
-    if (!excuse || pfs_pg_sql_run(session, "select", 0, NULL))
+    if (!skip_reason || pfs_pg_sql_run(session, "select", 0, NULL))
         return failed(l, session, pfs_err_restore(err, &why), title);
     clear_progress(l, session);
-    if (*excuse)
-        pfs_notice("left out, since %s: %s (%s)", excuse, title, why.message);
+    if (*skip_reason)
+        pfs_notice("left out, since %s: %s (%s)", skip_reason, title, why.message);
     return 1;
 }
 
@@ -339,7 +339,7 @@ static bool builds_index(const struct pfs_dump_script *s)
 }
 
 /* A dump may bring its own version of a database that initdb has made. */
-static int make_room_for(struct load *l, const char *database)
+static int drop_initdb_database(struct load *l, const char *database)
 {
     const bool is_postgres = strcmp(database, "postgres") == 0;
     int err;
@@ -397,7 +397,7 @@ static int run_in_order(struct load *l, struct pfs_dump_script *s)
                         title_of(l, s).s, s->encoding, pfs_pg_sql_database(l->session));
     if (s->has_rows)
         return copy_table(l, s);
-    err = make_room_for(l, pfs_dump_created(s, "DATABASE").s);
+    err = drop_initdb_database(l, pfs_dump_created(s, "DATABASE").s);
     if (!err)
         err = provide_late_role(l, s);
     if (!err)

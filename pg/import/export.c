@@ -11,7 +11,7 @@
 #include "pg/policy/copy_settings.h"
 #include "pg/policy/import_source.h"
 #include "pg/policy/subscriptions.h"
-#include "pg/policy/tuning.h"
+#include "pg/policy/tuning_rules.h"
 
 static int copy_out(const struct pfs_pg_cluster *c, const char *target, struct pfs_pg_cluster *out)
 {
@@ -28,7 +28,7 @@ static int copy_out(const struct pfs_pg_cluster *c, const char *target, struct p
     if (!err) /* other filesystems tear pages */
         err = pfs_pg_append_as_owner(&t.to, "postgresql.auto.conf", "\nfull_page_writes = on\n");
     if (!err)
-        err = pfs_look_for(t.to.data, "recovery.signal", &recovers);
+        err = pfs_check_exists(t.to.data, "recovery.signal", &recovers);
     if (!err && recovers) /* see pfs_pg_cluster_detach() */
         err = pfs_pg_append_as_owner(&t.to, "postgresql.auto.conf", "restore_command = 'false'\n");
     if (!err)

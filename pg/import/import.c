@@ -59,10 +59,10 @@ static int find_here(const char *dir, const struct pfs_pg_options *o, struct pfs
         err = pfs_pg_cluster_open(data, NULL, o->bindir, &im->from);
     if (err)
         return err;
-    pfs_pg_server_look(data, &im->server);
+    pfs_pg_server_inspect(data, &im->server);
     if (im->server.pid)
         return find_running(o, im);
-    err = pfs_look_for(data, "postmaster.pid", &is_locked);
+    err = pfs_check_exists(data, "postmaster.pid", &is_locked);
     if (is_locked)
         return pfs_fail(
             PFS_EBUSY,
@@ -133,7 +133,7 @@ static int find_dump(const char *path, const struct pfs_pg_options *o, struct pf
 
 /* Only its files have all that a switch-over should keep. A process with the number of our backend
  * may be another server's, but no two have started in the same microsecond. */
-static void look_for_files(const struct pfs_pg_options *o, struct pfs_pg_import *im)
+static void find_source_files(const struct pfs_pg_options *o, struct pfs_pg_import *im)
 {
     struct pfs_pg_import here = {.advice = im->advice, .switches = true};
     char pid[16], started[64], started_here[64];
@@ -176,7 +176,7 @@ int pfs_pg_import_find(struct pfs_pg_import *im, const char *original, const cha
     if (!err && im->locale && !pfs_pg_has_locale(im->locale))
         err = pfs_fail(PFS_ENOENT, "there is no locale %s: `locale -a` lists them", im->locale);
     if (!err && !is_dir && im->switches)
-        look_for_files(o, im);
+        find_source_files(o, im);
     if (!err && !is_dump && atoi(im->from.version) < (im->conn ? 12 : 10))
         err = pfs_fail(PFS_ENOTSUP,
                        "Postgres %s is too old: import needs version 10 or later, or 12 or later "
@@ -209,7 +209,7 @@ static int copy_stopped(const struct pfs_pg_import *im)
     if ((err = pfs_pg_cluster_control(&im->from, PFS_PG_CONTROL_HEAD, &before)) ||
         (err = pfs_pg_import_drop_gathered(im)) || (err = pfs_pg_transfer_files(&im->transfer)) ||
         (err = pfs_pg_cluster_control(&im->from, PFS_PG_CONTROL_HEAD, &after)) ||
-        (err = pfs_look_for(im->from.data, "postmaster.pid", &is_locked)))
+        (err = pfs_check_exists(im->from.data, "postmaster.pid", &is_locked)))
         return err;
     if (is_locked || before.checkpoint != after.checkpoint)
         err = pfs_fail(PFS_EBUSY, "its server was started in the meantime: run this command again");
@@ -239,7 +239,7 @@ static int go_back(const struct pfs_pg_import *im, int err, bool is_replaced)
     bool failed = !im->outage.pid;
 
     if (!failed)
-        failed = pfs_pg_server_look(im->transfer.to.data, &server) || server.pid != 0;
+        failed = pfs_pg_server_inspect(im->transfer.to.data, &server) || server.pid != 0;
     if (!failed && pfs_exists(im->from.data, "global/pg_control.old"))
         failed = pfs_pg_run_tool(&im->from,
                                  PFS_ARGS("mv", "-n", pfs_path("%s.old", control.s).s, control.s));
@@ -264,7 +264,7 @@ static int check_still_stopped(const struct pfs_pg_import *im)
 
     if ((err = pfs_pg_cluster_control(&im->from, PFS_PG_CONTROL_HEAD, &theirs)) ||
         (err = pfs_pg_cluster_control(&im->transfer.to, PFS_PG_CONTROL_HEAD, &ours)) ||
-        (err = pfs_look_for(im->from.data, "postmaster.pid", &is_locked)))
+        (err = pfs_check_exists(im->from.data, "postmaster.pid", &is_locked)))
         return err;
     return is_locked || theirs.checkpoint != ours.checkpoint
                ? pfs_fail(PFS_ECHANGED, "the original was started again in the meantime")
@@ -309,7 +309,7 @@ static int await_commits(const struct pfs_pg_import *im)
 
     if (*pfs_pg_debian_name(&im->from).s)
         memcpy(copy.config, im->from.config, sizeof(copy.config));
-    pfs_pg_server_look(copy.data, &server);
+    pfs_pg_server_inspect(copy.data, &server);
     if (im->physical_slots)
         make_physical_slots(im, &server);
     if (pfs_exists(copy.data, "standby.signal")) /* so was the original */
@@ -324,7 +324,7 @@ static int await_commits(const struct pfs_pg_import *im)
     err = pfs_pg_commits_await(&copy, &server, STANDBYS_MS);
     if (err != PFS_EIO || *names)
         return err;
-    pfs_pg_server_look(copy.data, &server);
+    pfs_pg_server_inspect(copy.data, &server);
     return server.ready ? 0 : err;
 }
 
@@ -360,7 +360,7 @@ static int replace_original(const struct pfs_pg_import *im, const char *volume, 
     }
     if (!*im->from.data)
         pfs_notice("make sure that nothing starts the original again, such as a reboot");
-    pfs_pg_import_tell_boot(im, volume, branch);
+    pfs_pg_import_advise_boot(im, volume, branch);
     fflush(im->advice);
     err = await_commits(im);
     return err ? pfs_context(err, "the cluster runs on %s now, but isn't known to accept commits",
@@ -409,7 +409,7 @@ bool pfs_pg_import_is_unchanged(const struct pfs_pg_cluster *old)
     if (has_failed)
         return false;
     if (!is_known) /* without an XID, we can only tell whether a postmaster has run */
-        return pfs_look_for(old->data, "postmaster.opts", &has_run) == 0 && !has_run;
+        return pfs_check_exists(old->data, "postmaster.opts", &has_run) == 0 && !has_run;
     return strcmp(loaded, next_xid(old).s) == 0;
 }
 
@@ -424,7 +424,7 @@ static int check_replaceable(const struct pfs_pg_import *im, const char *root)
     snprintf(old.data, sizeof(old.data), "%s", pfs_path("%s/data", root).s);
     if (!im->replaces)
         return 0;
-    if ((err = pfs_look_for(old.data, "global/pg_control", &has_cluster)) || !has_cluster)
+    if ((err = pfs_check_exists(old.data, "global/pg_control", &has_cluster)) || !has_cluster)
         return err;
     if (!pfs_exists(old.data, im->mark ? PFS_PG_FOLLOWER_MARK : PFS_PG_DUMP_MARK))
         return pfs_fail(PFS_EEXIST,
@@ -433,7 +433,7 @@ static int check_replaceable(const struct pfs_pg_import *im, const char *root)
                         old.data);
     if (im->mark)
         return 0;
-    if ((err = pfs_pg_server_look(old.data, &server)))
+    if ((err = pfs_pg_server_inspect(old.data, &server)))
         return err;
     if (server.pid)
         return pfs_fail(PFS_EBUSY, "a server runs on %s: stop it with `pagefs pg stop`", old.data);

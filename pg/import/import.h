@@ -125,8 +125,8 @@ void pfs_pg_import_gather_wal(const struct pfs_pg_import *im);
 int pfs_pg_import_drop_gathered(const struct pfs_pg_import *im) PFS_MUST_USE;
 
 /* After a switch-over, advise the commands that are still needed for the next boot, if any. */
-void pfs_pg_import_tell_boot(const struct pfs_pg_import *im, const char *volume,
-                             const char *branch);
+void pfs_pg_import_advise_boot(const struct pfs_pg_import *im, const char *volume,
+                               const char *branch);
 /* The service of systemd that runs a server; or "". */
 struct pfs_path pfs_pg_import_service(pid_t server);
 /* A path as `systemd-escape --path` prints it. */

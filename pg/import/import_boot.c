@@ -197,7 +197,8 @@ static void tell_options(FILE *f, const struct pfs_pg_cluster *c, const char *br
             pfs_shell_word(pfs_path("/etc/pagefs/postgres-%s.conf", unit).s).s);
 }
 
-void pfs_pg_import_tell_boot(const struct pfs_pg_import *im, const char *volume, const char *branch)
+void pfs_pg_import_advise_boot(const struct pfs_pg_import *im, const char *volume,
+                               const char *branch)
 {
     const struct pfs_path debian = pfs_pg_debian_name(&im->from);
     struct mount m = {.data = im->transfer.to.data};

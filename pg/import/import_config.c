@@ -90,7 +90,7 @@ static int make_missing(const struct pfs_pg_cluster *copy)
     int err = 0;
 
     for (unsigned i = 0; i < 3 && !err; i++) {
-        if ((err = pfs_look_for(copy->data, files[i][0], &found)) || found)
+        if ((err = pfs_check_exists(copy->data, files[i][0], &found)) || found)
             continue;
         pfs_notice("warning: copy %s by hand, since only a superuser can read it", files[i][0]);
         err = pfs_pg_append_as_owner(copy, files[i][0], files[i][1]);

@@ -28,7 +28,7 @@
 #define SLOT        PFS_PG_IMPORT_SLOT
 #define CLOSE_BYTES (16 << 20) /* with no more WAL than this to replay, the pause is short */
 #define STANDBY_S   3600       /* for it to end */
-#define LOOK_MS     100
+#define POLL_MS     100
 #define GONE_PINGS  3 /* without an answer, in a row */
 
 #define NEW_TABLESPACE "a tablespace was made or dropped meanwhile: run this command again"
@@ -276,7 +276,7 @@ static int wait_a_moment(const struct pfs_pg_import *im, pid_t *standby)
 {
     const struct pfs_pg_cluster *copy = &im->transfer.to;
 
-    (void)poll(NULL, 0, LOOK_MS);
+    (void)poll(NULL, 0, POLL_MS);
     if (waitpid(*standby, NULL, WNOHANG) == 0)
         return pfs_canceled();
     *standby = 0;
@@ -366,7 +366,7 @@ static int await_stop(const struct pfs_pg_import *im, pid_t *standby)
     pfs_notice(NOW_STOP);
     while (!err && server.pid == im->server.pid) {
         err = wait_a_moment(im, standby);
-        pfs_pg_server_look(im->from.data, &server);
+        pfs_pg_server_inspect(im->from.data, &server);
     }
     return err;
 }
@@ -422,8 +422,8 @@ int pfs_pg_import_find_shutdown(const struct pfs_pg_cluster *copy, struct pfs_pg
     pfs_pg_owner_begin(copy);
     /* A standby's control file lags behind its source's failover. */
     for (bool has_next = true; !err && has_next; control.timeline += has_next)
-        err = pfs_look_for(copy->data, pfs_path("pg_wal/%08X.history", control.timeline + 1).s,
-                           &has_next);
+        err = pfs_check_exists(copy->data, pfs_path("pg_wal/%08X.history", control.timeline + 1).s,
+                               &has_next);
     if (!err)
         err = pfs_pg_wal_last(pfs_path("%s/pg_wal", copy->data).s, &control, control.timeline,
                               control.checkpoint, last);
@@ -533,7 +533,7 @@ static int find_earlier(const struct pfs_pg_import *im, bool *found)
 
     *found = false;
     if (!err && *value)
-        err = pfs_look_for(im->transfer.to.data, "standby.signal", found);
+        err = pfs_check_exists(im->transfer.to.data, "standby.signal", found);
     return err || *found ? err
                          : pfs_pg_sql(im->conn,
                                       "select pg_drop_replication_slot(slot_name) from "

@@ -116,9 +116,9 @@ int pfs_pg_transfer_begin(const struct pfs_pg_cluster *from, const char *target,
     t->work = pfs_path("%s/" WORK, t->target.s);
     place_copy(t, t->work.s);
     t->resumes = pfs_beneath_stat(t->target_fd, WORK "/data", &st) == 0;
-    if ((err = pfs_look_for(target, "PG_VERSION", &is_cluster)) ||
-        (err = pfs_look_for(target, "data", &has_data)) ||
-        (err = pfs_look_for(target, "tablespaces", &has_tablespaces)))
+    if ((err = pfs_check_exists(target, "PG_VERSION", &is_cluster)) ||
+        (err = pfs_check_exists(target, "data", &has_data)) ||
+        (err = pfs_check_exists(target, "tablespaces", &has_tablespaces)))
         return err;
     if (is_cluster || (!replaces && (has_data || (has_tablespaces && !t->resumes))))
         return pfs_fail(PFS_EEXIST, "the target already has a cluster, or a directory data or "

@@ -6,7 +6,7 @@
 #include "fs/client/client.h"
 #include "fs/client/locate.h"
 #include "fs/client/open_files.h"
-#include "pg/cluster/outside.h"
+#include "pg/cluster/external_dirs.h"
 #include "pg/cluster/owner.h"
 #include "pg/instance/branch_servers.h"
 #include "pg/instance/systemd_unit.h"
@@ -98,7 +98,7 @@ static int check_state(const char *state, const char *pgdata, const struct pfs_p
     if (!err)
         err = pfs_pg_cluster_find_config(&c, &settings, true);
     if (!err) /* a copy that has none gets one when it is started */
-        err = pfs_look_for("", c.config, &configured);
+        err = pfs_check_exists("", c.config, &configured);
     if (configured)
         err = pfs_pg_outage_check_config(&c, &settings);
     pfs_pg_settings_release(&settings);
@@ -110,8 +110,9 @@ static int check_outside(void *state, const char *relative)
 {
     struct pfs_pg_cluster c;
 
-    return pfs_pg_cluster_find(state, relative, &c) ? 0
-                                                    : pfs_pg_owner_run(&c, pfs_pg_outside_check);
+    return pfs_pg_cluster_find(state, relative, &c)
+               ? 0
+               : pfs_pg_owner_run(&c, pfs_pg_external_dirs_check);
 }
 
 /* A follower's cluster is always in the directory data. */
@@ -126,7 +127,7 @@ static int check_cutover(const struct pfs_pg_place *p, const char *state)
         return 0;
     int err = pfs_pg_place_root(p, pfs_pg_place_default(p), &root);
 
-    if (err || (err = pfs_look_for(root.s, "data/" PFS_PG_CUTOVER_MARK, &is_cut_over)) ||
+    if (err || (err = pfs_check_exists(root.s, "data/" PFS_PG_CUTOVER_MARK, &is_cut_over)) ||
         !is_cut_over)
         return err;
     return pfs_fail(PFS_EINVAL,
@@ -179,7 +180,8 @@ static int check_all(struct around *a, const struct pfs_pg_place *p, const json_
     if (!err && *state.s && is_default)
         err = check_cutover(p, state.s);
     for (unsigned i = 0; i < a->n; i++)
-        has_outside |= pfs_pg_outside_may_exist(pfs_path("%s%s", a->root.s, a->pgdata[i].s).s);
+        has_outside |=
+            pfs_pg_external_dirs_may_exist(pfs_path("%s%s", a->root.s, a->pgdata[i].s).s);
     if (!err && has_outside) {
         /* So that the check sees what the shutdown would write. It may be refused to us. */
         (void)!pfs_pg_servers_checkpoint(a->volume, a->branch);
@@ -207,7 +209,7 @@ static int stop_all(struct around *a)
 
         if (*unit && (err = pfs_pg_unit_stop(unit)))
             return err;
-        if ((err = pfs_pg_server_look(pfs_path("%s%s", a->root.s, pgdata).s, &server)))
+        if ((err = pfs_pg_server_inspect(pfs_path("%s%s", a->root.s, pgdata).s, &server)))
             return err;
         if (server.pid && (err = pfs_pg_servers_stop(a->root.s, pgdata + 1, &server, SIGINT)))
             return err;

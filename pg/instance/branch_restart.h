@@ -21,8 +21,8 @@ int pfs_pg_restart_around(const char *volume, const json_t *request, int (*work)
                           void *ctx, const struct pfs_pg_restart_report *report) PFS_MUST_USE;
 
 /* Refuse to set the default branch to a state that no longer matches the cluster's parts outside
- * the volume (outside.h), or to a state from before its cut-over. request: a request to reset,
- * restore or promote. */
+ * the volume (external_dirs.h), or to a state from before its cut-over. request: a request to
+ * reset, restore or promote. */
 int pfs_pg_check_going_back(const char *volume, const json_t *request) PFS_MUST_USE;
 
 #endif

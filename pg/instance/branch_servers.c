@@ -26,7 +26,7 @@ static int visit(void *ctx, const char *relative)
 {
     const struct walk *w = ctx;
     struct pfs_pg_server server;
-    const int err = pfs_pg_server_look(data_path(w->root, relative).s, &server);
+    const int err = pfs_pg_server_inspect(data_path(w->root, relative).s, &server);
 
     return server.pid ? w->cb(w->ctx, w->root, relative, &server) : err;
 }
@@ -148,7 +148,7 @@ static int checkpoint_one(void *ctx, const char *relative)
 
     if (err)
         return err;
-    err = pfs_pg_server_look(c.data, &server);
+    err = pfs_pg_server_inspect(c.data, &server);
     if (!server.pid || (err = pfs_pg_last_spec(c.data, &spec)))
         return err;
     if (spec.manager == PFS_PG_BY_GATEWAY)

@@ -19,7 +19,7 @@
 #include "pg/policy/import_source.h"
 #include "pg/policy/keep_warm.h"
 #include "pg/policy/listening.h"
-#include "pg/policy/tuning.h"
+#include "pg/policy/tuning_rules.h"
 #include "pg/replica/pg_replica.h"
 #include "pg/replica/succession.h"
 
@@ -66,17 +66,17 @@ static int decide_role(struct start *s, const json_t *branch, enum pfs_pg_instan
 static int check_seal(struct start *s)
 {
     const struct pfs_pg_cluster *c = &s->started.cluster;
-    struct pfs_path heir;
-    int err = pfs_pg_mark_read(c, PFS_PG_MARK_SEAL, &heir);
+    struct pfs_path successor;
+    int err = pfs_pg_mark_read(c, PFS_PG_MARK_SEAL, &successor);
 
-    if (!err && *heir.s && s->instance.spec.role == PFS_PG_ORIGINAL &&
-        !pfs_pg_place_branch_by_id(s->place, strtoull(heir.s, NULL, 10))) {
+    if (!err && *successor.s && s->instance.spec.role == PFS_PG_ORIGINAL &&
+        !pfs_pg_place_branch_by_id(s->place, strtoull(successor.s, NULL, 10))) {
         s->instance.spec.mode = PFS_PG_PROMOTING;
         err = pfs_pg_succession_resume(s->place->volume, c);
         if (!err)
-            err = pfs_pg_mark_read(c, PFS_PG_MARK_SEAL, &heir);
+            err = pfs_pg_mark_read(c, PFS_PG_MARK_SEAL, &successor);
     }
-    if (err || !*heir.s)
+    if (err || !*successor.s)
         return err;
     return pfs_fail(PFS_EPERM,
                     "a replica has taken over from %s, so no server may run on it: make a branch "
@@ -88,7 +88,7 @@ static int check_seal(struct start *s)
 static int find_primarys_data(const struct start *s, struct pfs_path *data, bool *is_here)
 {
     struct pfs_pg_primary_state state;
-    int err = pfs_pg_primary_look(&s->primary, &state);
+    int err = pfs_pg_primary_inspect(&s->primary, &state);
 
     *is_here = !err && !state.served;
     if (*is_here)
@@ -108,7 +108,7 @@ static int role_from_primary(const struct start *s, enum pfs_pg_instance_role *o
     int err = find_primarys_data(s, &data, &is_here);
 
     if (!err && is_here)
-        pfs_pg_server_look(data.s, &server);
+        pfs_pg_server_inspect(data.s, &server);
     if (server.pid)
         err = pfs_pg_outage_note(&server, &primary);
     else if (err || pfs_pg_last_spec(data.s, &primary.spec) || !primary.spec.role)
@@ -329,7 +329,7 @@ static int start_standby(struct start *s)
                                 control.state == PFS_PG_IN_ARCHIVE_RECOVERY))
         err = 0;
     if (!err && s->options->renewal)
-        err = pfs_pg_renewal_wish_write(c, s->options->renewal);
+        err = pfs_pg_renewal_options_write(c, s->options->renewal);
     if (!err)
         err = start_server(s);
     pfs_pg_sql_close(&hold);
@@ -367,7 +367,7 @@ static int start_primary(struct start *s)
 static int check_none_runs(const struct pfs_pg_cluster *c)
 {
     struct pfs_pg_server server;
-    const int err = pfs_pg_server_look(c->data, &server);
+    const int err = pfs_pg_server_inspect(c->data, &server);
 
     if (err)
         return err;

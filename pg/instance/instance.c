@@ -19,7 +19,7 @@
 #include "pg/policy/listening.h"
 #include "pg/policy/quick_recovery.h"
 #include "pg/policy/subscriptions.h"
-#include "pg/policy/tuning.h"
+#include "pg/policy/tuning_rules.h"
 #include "pg/policy/visibility_maps.h"
 #include "pg/replica/pg_replica.h"
 #include "pg/replica/slot_handover.h"
@@ -32,7 +32,7 @@ int pfs_pg_instance_role(const struct pfs_pg_cluster *c, const char *name,
 {
     struct pfs_path source = {""};
     const int err =
-        pfs_pg_role_needs_source(&facts) ? pfs_pg_source_look(c, &facts.source, &source) : 0;
+        pfs_pg_role_needs_source(&facts) ? pfs_pg_source_probe(c, &facts.source, &source) : 0;
 
     notice->s[0] = '\0';
     if (err)
@@ -61,7 +61,7 @@ int pfs_pg_instance_role(const struct pfs_pg_cluster *c, const char *name,
 /* Find out whether a copy's slots and subscriptions are its own: it has run on this branch, or is
  * the replica of such a copy and has taken over from it. If pg_ctl has run it as an original since,
  * they may be those of production. Its mark is made to agree. */
-static int look_at_copy(const struct pfs_pg_cluster *c, struct pfs_pg_plan_facts *f)
+static int inspect_copy(const struct pfs_pg_cluster *c, struct pfs_pg_plan_facts *f)
 {
     struct pfs_path mark, of;
     struct pfs_pg_spec last;
@@ -86,7 +86,7 @@ static int make_plan(struct pfs_pg_instance *i)
     if (i->has_plan)
         return 0;
     if (i->spec.role == PFS_PG_COPY && i->spec.mode != PFS_PG_STANDBY)
-        err = look_at_copy(i->cluster, &facts);
+        err = inspect_copy(i->cluster, &facts);
     i->plan = pfs_pg_plan(&i->spec, &facts);
     i->may_be_lazy &= i->plan.detach && !facts.ran_here; /* a lazy recovery may have failed here */
     i->has_plan = !err;
@@ -97,7 +97,7 @@ static int make_plan(struct pfs_pg_instance *i)
 
 static int turn_links_inward(const struct pfs_pg_cluster *c)
 {
-    return pfs_pg_cluster_turn_links(c, false);
+    return pfs_pg_cluster_redirect_links(c, false);
 }
 
 /* A copy that keeps its sockets among the original's files has to do without a sandbox. */
@@ -306,14 +306,14 @@ static int fall_back(struct pfs_pg_instance *i)
 
 static int spawn_server(struct pfs_pg_instance *i, const char *log_dir, struct pfs_pg_child *out)
 {
-    int err = pfs_pg_server_spawn(i->cluster, &i->settings, log_dir, i->plan.mortal, out);
+    int err = pfs_pg_server_spawn(i->cluster, &i->settings, log_dir, i->plan.dies_with_parent, out);
 
     if (err || !i->cluster->sandbox.is_token || !(err = await_lazy_server(i, out)))
         return err;
     discard_server(out, SIGINT); /* SIGQUIT would dump the core of one that has only just begun */
     if (i->lazy.is_required || (err = fall_back(i)))
         return err;
-    return pfs_pg_server_spawn(i->cluster, &i->settings, log_dir, i->plan.mortal, out);
+    return pfs_pg_server_spawn(i->cluster, &i->settings, log_dir, i->plan.dies_with_parent, out);
 }
 
 int pfs_pg_instance_spawn(struct pfs_pg_instance *i, const char *log_dir, struct pfs_pg_child *out)
@@ -352,7 +352,7 @@ int pfs_pg_instance_start(struct pfs_pg_instance *i, const char *log_dir, struct
     if ((err = pfs_pg_instance_prepare(i)) || (err = pfs_pg_instance_configure(i)))
         return err;
     /* Only now: a standby's subscriptions couldn't be disconnected. */
-    if (i->only_queried && i->recovery_bytes > 0 && !pfs_pg_recovery_is_steered(i->given))
+    if (i->only_queried && i->recovery_bytes > 0 && !pfs_pg_recovery_has_user_settings(i->given))
         err = pfs_pg_recovery_skip_checkpoint(i->cluster, &i->settings, &promotes);
     if (!err)
         err = pfs_pg_instance_spawn(i, log_dir, out);

@@ -15,28 +15,28 @@
 #include "pg/replica/pg_replica.h"
 #include "pg/replica/renewal_due.h"
 
-#define LOOK_MS 10000 /* for the server's end, on a kernel without pidfd */
+#define POLL_MS 10000 /* for the server's end, on a kernel without pidfd */
 
 /* --- the replica ------------------------------------------------------------------------------ */
 
-int pfs_pg_renewal_wish_read(const struct pfs_pg_cluster *c, struct pfs_pg_renewal_wish *out)
+int pfs_pg_renewal_options_read(const struct pfs_pg_cluster *c, struct pfs_pg_renewal_options *out)
 {
     struct pfs_path text;
     uint64_t after_ns;
     int ends_idle;
     const int err = pfs_pg_mark_read(c, PFS_PG_RENEWAL_MARK, &text);
 
-    *out = (struct pfs_pg_renewal_wish){.after_ns = PFS_PG_RENEW_NEVER};
+    *out = (struct pfs_pg_renewal_options){.after_ns = PFS_PG_RENEW_NEVER};
     if (!err && sscanf(text.s, "%" SCNu64 " %d", &after_ns, &ends_idle) == 2)
-        *out = (struct pfs_pg_renewal_wish){after_ns, ends_idle != 0};
+        *out = (struct pfs_pg_renewal_options){after_ns, ends_idle != 0};
     return err;
 }
 
-int pfs_pg_renewal_wish_write(const struct pfs_pg_cluster *c,
-                              const struct pfs_pg_renewal_wish *wish)
+int pfs_pg_renewal_options_write(const struct pfs_pg_cluster *c,
+                                 const struct pfs_pg_renewal_options *options)
 {
     return pfs_pg_mark_write(c, PFS_PG_RENEWAL_MARK,
-                             pfs_path("%" PRIu64 " %d", wish->after_ns, wish->ends_idle).s);
+                             pfs_path("%" PRIu64 " %d", options->after_ns, options->ends_idle).s);
 }
 
 /* A branch's users can write its marks, so the catalog has to agree with them. */
@@ -58,11 +58,11 @@ int pfs_pg_running_replica_find(const struct pfs_pg_place *p, const char *name, 
         return pfs_fail(PFS_EINVAL, "branch %s isn't a replica; `pagefs pg replica` makes one",
                         name);
     out->name = pfs_path("%s", name);
-    pfs_pg_server_look(out->cluster.data, &out->server);
+    pfs_pg_server_inspect(out->cluster.data, &out->server);
     if (!out->server.ready || out->server.lost)
         return pfs_fail(PFS_ENOENT, "no server is ready on branch %s on this machine", name);
     err = pfs_pg_cluster_pgdata(&out->cluster, &out->pgdata);
-    return err ? err : pfs_pg_renewal_wish_read(&out->cluster, &out->wish);
+    return err ? err : pfs_pg_renewal_options_read(&out->cluster, &out->options);
 }
 
 /* --- its watcher ------------------------------------------------------------------------------ */
@@ -80,7 +80,7 @@ int pfs_pg_renewal_watch_start(const struct pfs_pg_place *p, const char *name, c
                               .group = PFS_CHILD_OWN_SESSION};
     const int err = pfs_pg_running_replica_find(p, name, pgdata, &r);
 
-    if (err || r.wish.after_ns == PFS_PG_RENEW_NEVER)
+    if (err || r.options.after_ns == PFS_PG_RENEW_NEVER)
         return err;
     return pfs_child_start(&child);
 }
@@ -91,7 +91,7 @@ static bool server_outlasts(pid_t pid, int pidfd, uint64_t wait_ns)
     struct pollfd end = {.fd = pidfd, .events = POLLIN};
 
     for (uint64_t left_ms = wait_ns / 1000000; left_ms > 0;) {
-        const uint64_t step_ms = pfs_min64(left_ms, LOOK_MS);
+        const uint64_t step_ms = pfs_min64(left_ms, POLL_MS);
 
         if (poll(&end, 1, (int)step_ms) > 0 || kill(pid, 0) != 0)
             return false;
@@ -138,7 +138,7 @@ static struct pfs_path renew_if_due(const struct pfs_pg_place *p,
 
     if (pfs_pg_replica_cost_measure(p->volume, r->name.s, r->of.s, &cost))
         return pfs_path("can't find out whether the replica is due: %s", pfs_err_message());
-    reason = pfs_pg_renewal_reason(&cost, r->wish.after_ns);
+    reason = pfs_pg_renewal_reason(&cost, r->options.after_ns);
     if (!reason)
         return (struct pfs_path){""};
     if (run_renewal(p, r))
@@ -151,8 +151,8 @@ static struct pfs_path renew_if_due(const struct pfs_pg_place *p,
 void pfs_pg_renewal_watch(const struct pfs_pg_place *p, const struct pfs_pg_running_replica *r)
 {
     const int pidfd = (int)syscall(SYS_pidfd_open, r->server.pid, 0);
-    const uint64_t interval_ns = pfs_pg_renewal_interval_ns(r->wish.after_ns);
-    uint64_t wait_ns = r->wish.after_ns;
+    const uint64_t interval_ns = pfs_pg_renewal_interval_ns(r->options.after_ns);
+    uint64_t wait_ns = r->options.after_ns;
     struct pfs_path last = {""};
 
     while (server_outlasts(r->server.pid, pidfd, wait_ns)) {
@@ -163,7 +163,7 @@ void pfs_pg_renewal_watch(const struct pfs_pg_place *p, const struct pfs_pg_runn
                 &r->cluster, PFS_PG_SERVER_LOG,
                 pfs_path("%s pagefs: %s\n", pfs_time_print(pfs_wall_ns()).s, news.s).s);
         /* An attempt may cost the primary a checkpoint, so they get rarer while they fail. */
-        wait_ns = *news.s && *last.s ? pfs_min64(2 * wait_ns, r->wish.after_ns) : interval_ns;
+        wait_ns = *news.s && *last.s ? pfs_min64(2 * wait_ns, r->options.after_ns) : interval_ns;
         last = news;
     }
     pfs_close_quietly(pidfd);

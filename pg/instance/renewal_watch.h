@@ -8,14 +8,14 @@
 
 /* The user's renewal options for a replica. Without this record, the replica is never renewed
  * automatically. */
-struct pfs_pg_renewal_wish {
+struct pfs_pg_renewal_options {
     uint64_t after_ns;
     bool ends_idle;
 };
-int pfs_pg_renewal_wish_read(const struct pfs_pg_cluster *c,
-                             struct pfs_pg_renewal_wish *out) PFS_MUST_USE;
-int pfs_pg_renewal_wish_write(const struct pfs_pg_cluster *c,
-                              const struct pfs_pg_renewal_wish *wish) PFS_MUST_USE;
+int pfs_pg_renewal_options_read(const struct pfs_pg_cluster *c,
+                                struct pfs_pg_renewal_options *out) PFS_MUST_USE;
+int pfs_pg_renewal_options_write(const struct pfs_pg_cluster *c,
+                                 const struct pfs_pg_renewal_options *options) PFS_MUST_USE;
 
 /* A replica whose server runs on this machine. */
 struct pfs_pg_running_replica {
@@ -23,7 +23,7 @@ struct pfs_pg_running_replica {
     struct pfs_path pgdata;   /* below their roots, as "/data" or "/" */
     struct pfs_pg_cluster cluster;
     struct pfs_pg_server server;
-    struct pfs_pg_renewal_wish wish;
+    struct pfs_pg_renewal_options options;
 };
 /* Find the running replica on the branch `name`.
  * Errors: PFS_EINVAL the branch isn't a replica; PFS_ENOENT no server runs on it here. */

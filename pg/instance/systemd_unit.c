@@ -13,7 +13,7 @@
 #include "base/clock.h"
 #include "pg/cluster/run_tool.h"
 
-#define LOOK_MS   100
+#define POLL_MS   100
 #define STOP_S    60
 #define APPEAR_MS 60000 /* a unit may count as started before its server has a pid file */
 
@@ -140,12 +140,12 @@ int pfs_pg_unit_start(const char *unit, const char *data, struct pfs_pg_server *
     const uint64_t until_ms = pfs_mono_ms() + APPEAR_MS;
 
     while (!err) {
-        pfs_pg_server_look(data, out);
+        pfs_pg_server_inspect(data, out);
         if (out->ready)
             return 0;
         if (!out->pid && (pfs_mono_ms() > until_ms || !has_property(unit, "ActiveState", "active")))
             break;
-        (void)poll(NULL, 0, LOOK_MS);
+        (void)poll(NULL, 0, POLL_MS);
     }
     return pfs_fail(PFS_EIO, "systemd hasn't started a server in %s: see `journalctl -u '%s'`",
                     data, unit);

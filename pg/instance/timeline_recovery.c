@@ -78,7 +78,7 @@ static int read_auto_conf(const struct pfs_pg_cluster *c, struct pfs_buf *text)
 static int check_not_started(const struct pfs_pg_cluster *c)
 {
     bool is_locked;
-    const int err = pfs_look_for(c->data, "postmaster.pid", &is_locked);
+    const int err = pfs_check_exists(c->data, "postmaster.pid", &is_locked);
 
     return is_locked ? pfs_fail(PFS_EBUSY, "a server was started in the meantime") : err;
 }
@@ -144,7 +144,7 @@ static bool is_known_as_default(const char *root)
 /* Any other branch may be a copy, whose links out of the volume lead to its original's files. */
 static int turn_links_of_copy(const struct pfs_pg_cluster *c)
 {
-    return pfs_pg_cluster_turn_links(c, false);
+    return pfs_pg_cluster_redirect_links(c, false);
 }
 
 static int resume(void *root, const char *relative)
@@ -197,7 +197,7 @@ static int reconnect(void *root, const char *relative)
     struct pfs_pg_server server;
     struct pfs_pg_cluster c;
 
-    if (pfs_pg_server_look(data.s, &server) || server.pid ||
+    if (pfs_pg_server_inspect(data.s, &server) || server.pid ||
         !pfs_pg_subscriptions_are_disconnected(data.s) || !is_known_as_default(root))
         return 0;
     const unsigned ignored = pfs_cancel_ignore(PFS_CANCEL_ALL);

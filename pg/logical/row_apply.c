@@ -21,7 +21,7 @@ struct target {
 };
 
 /* In a window, a name may have been another table's for a while. */
-static int check_namesakes(struct pfs_applier *a, const struct pfs_pg_changed_table *named)
+static int check_name_reuse(struct pfs_applier *a, const struct pfs_pg_changed_table *named)
 {
     struct pfs_pg_session *sql = a->s->local.sql;
     const int err = pfs_pg_sql_run(sql, "select pg_temp.namesakes($1, $2) limit 1", 2,
@@ -37,7 +37,7 @@ static int load_layout(struct pfs_applier *a, const struct pfs_pg_changed_table 
                        const char *key)
 {
     struct pfs_subscriber *s = a->s;
-    int err = a->mode == PFS_APPLY_WINDOW ? check_namesakes(a, named) : 0;
+    int err = a->mode == PFS_APPLY_WINDOW ? check_name_reuse(a, named) : 0;
 
     if (!err)
         err =

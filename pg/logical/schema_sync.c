@@ -110,13 +110,13 @@ static void ease_contention(struct pfs_subscriber *s)
 
 /* Postgres prints some definitions as they are now, and not as in the snapshot. That can fail after
  * a later migration, which the next attempt will see. */
-static int excuse(struct pfs_subscriber *s, int err)
+static int tolerate_error(struct pfs_subscriber *s, int err)
 {
     if (err != PFS_EIO || !s->view)
         return err;
     const struct pfs_error why = pfs_err_save();
     const struct pfs_path before = pfs_path("%s", pfs_subscriber_view(s, PFS_VIEW_DEFINITIONS));
-    const bool has_changed = pfs_subscriber_look(s, s->source) == 0 &&
+    const bool has_changed = pfs_subscriber_refresh_view(s, s->source) == 0 &&
                              strcmp(before.s, pfs_subscriber_view(s, PFS_VIEW_DEFINITIONS)) != 0;
 
     return pfs_err_restore(has_changed ? PFS_EAGAIN : err, &why);
@@ -270,7 +270,7 @@ int pfs_subscriber_sync(struct pfs_subscriber *s)
         err = pfs_pg_sql_runf(s->local.sql, "%s %s %s %s", pfs_schema_compare_sql,
                               pfs_table_choice_sql, pfs_schema_window_sql, pfs_schema_converge_sql);
     if (!err && (err = read_theirs(&y))) {
-        err = excuse(s, pfs_source_reader_close(&s->reader, err));
+        err = tolerate_error(s, pfs_source_reader_close(&s->reader, err));
         note_contention(s);
     }
     if (!err)

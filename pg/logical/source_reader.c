@@ -14,7 +14,7 @@
 #include "pg/cluster/dump_archive.h"
 #include "pg/cluster/owner.h"
 
-#define LOOK_MS  10
+#define POLL_MS  10
 #define GUARD_MS 2000 /* for its end, after that of the reader */
 
 PFS_EMBED(scope_sql, "pg/logical/scope.sql");
@@ -25,9 +25,9 @@ PFS_EMBED(table_parts_sql, "pg/logical/table_parts.sql");
 PFS_EMBED(pfs_parts_sql, "pg/logical/parts.sql");
 PFS_EMBED(pfs_dump_exclusions_sql, "pg/logical/dump_exclusions.sql");
 PFS_EMBED(pfs_give_way_sql, "pg/logical/give_way.sql");
-PFS_EMBED(lock_room_sql, "pg/logical/lock_room.sql");
+PFS_EMBED(lock_capacity_sql, "pg/logical/lock_capacity.sql");
 
-enum { NEEDED, ROOM, ENOUGH }; /* the columns of lock_room.sql */
+enum { NEEDED, CAPACITY, ENOUGH }; /* the columns of lock_capacity.sql */
 
 const char *const pfs_scope_sql = scope_sql;
 const char *const pfs_table_parts_sql = table_parts_sql;
@@ -108,8 +108,8 @@ int pfs_source_reader_open(const struct pfs_logical_scope *scope, const char *sn
 
 static void ask_guard(struct pfs_source_reader *r)
 {
-    for (unsigned ms = 0; ms < GUARD_MS && pfs_pg_sql_is_busy(r->guard); ms += LOOK_MS)
-        (void)poll(NULL, 0, LOOK_MS);
+    for (unsigned ms = 0; ms < GUARD_MS && pfs_pg_sql_is_busy(r->guard); ms += POLL_MS)
+        (void)poll(NULL, 0, POLL_MS);
     if (!pfs_pg_sql_is_busy(r->guard))
         (void)!pfs_pg_sql(r->guard, "show pagefs.wanted", NULL, r->wanted, sizeof(r->wanted));
 }
@@ -133,28 +133,28 @@ int pfs_source_reader_close(struct pfs_source_reader *r, int err)
 /* --- the lock table --------------------------------------------------------------------------- */
 
 /* All sessions share that table. While it is full, the application's statements fail, too. */
-static int check_lock_room(struct pfs_pg_session *source)
+static int check_lock_capacity(struct pfs_pg_session *source)
 {
-    const int err = pfs_pg_sql_runf(source, "%s %s", pfs_scope_sql, lock_room_sql);
+    const int err = pfs_pg_sql_runf(source, "%s %s", pfs_scope_sql, lock_capacity_sql);
 
-    if (err || pfs_pg_sql_number(source, NEEDED) <= pfs_pg_sql_number(source, ROOM))
+    if (err || pfs_pg_sql_number(source, NEEDED) <= pfs_pg_sql_number(source, CAPACITY))
         return err;
     return pfs_fail(PFS_ERANGE,
                     "reading the schema would lock %s tables and views at once, but the source's "
                     "lock table has room for %s: set max_locks_per_transaction = %s on the source, "
                     "and restart it",
-                    pfs_pg_sql_value(source, 0, NEEDED), pfs_pg_sql_value(source, 0, ROOM),
+                    pfs_pg_sql_value(source, 0, NEEDED), pfs_pg_sql_value(source, 0, CAPACITY),
                     pfs_pg_sql_value(source, 0, ENOUGH));
 }
 
-int pfs_logical_check_lock_room(const struct pfs_logical_scope *scope,
-                                struct pfs_pg_session *source)
+int pfs_logical_check_lock_capacity(const struct pfs_logical_scope *scope,
+                                    struct pfs_pg_session *source)
 {
     int err = pfs_logical_prepare(scope, source);
 
     if (!err)
         err = pfs_pg_sql_runf(source, "set pagefs.left_out = '{}'");
-    return err ? err : check_lock_room(source);
+    return err ? err : check_lock_capacity(source);
 }
 
 static bool is_source(const struct pfs_logical_database *db)
@@ -208,9 +208,9 @@ static int run_dump(const struct pfs_logical_scope *scope, const char *const *ar
                               .cancelable = true};
     int err = pfs_pg_owner_start(scope->cluster, "PGTZ=UTC", &child);
 
-    for (unsigned ms = LOOK_MS; !err && !pfs_child_has_ended(child.pid) && !pfs_is_canceled();
-         ms += LOOK_MS) {
-        (void)poll(NULL, 0, LOOK_MS);
+    for (unsigned ms = POLL_MS; !err && !pfs_child_has_ended(child.pid) && !pfs_is_canceled();
+         ms += POLL_MS) {
+        (void)poll(NULL, 0, POLL_MS);
         if (scope->tick && ms % 1000 == 0)
             scope->tick(scope->ctx);
     }
@@ -322,7 +322,7 @@ int pfs_logical_read_objects(const struct pfs_logical_scope *scope,
         return pfs_fail_errno(errno, "a temporary file");
     err = pass_on_left_out(from->sql, to);
     if (!err && is_source(from))
-        err = check_lock_room(from->sql);
+        err = check_lock_capacity(from->sql);
     if (!err && is_source(from)) /* for parts.sql, when our objects are read */
         err = pfs_pg_sql_runf(to, "set pagefs.source_version = %d", pfs_pg_sql_version(from->sql));
     if (!err)

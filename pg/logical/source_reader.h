@@ -27,8 +27,8 @@ int pfs_logical_prepare(const struct pfs_logical_scope *scope,
 
 /* Check that the source's lock table has the capacity for a dump of the whole schema.
  * Errors: PFS_ERANGE it is too small. */
-int pfs_logical_check_lock_room(const struct pfs_logical_scope *scope,
-                                struct pfs_pg_session *source) PFS_MUST_USE;
+int pfs_logical_check_lock_capacity(const struct pfs_logical_scope *scope,
+                                    struct pfs_pg_session *source) PFS_MUST_USE;
 
 /* A database, for queries and for pg_dump. */
 struct pfs_logical_database {

@@ -208,7 +208,7 @@ int pfs_subscriber_add_gap(struct pfs_subscriber *s, const char *table, const ch
 
 /* --- views ------------------------------------------------------------------------------------ */
 
-int pfs_subscriber_look(struct pfs_subscriber *s, struct pfs_pg_session *source)
+int pfs_subscriber_refresh_view(struct pfs_subscriber *s, struct pfs_pg_session *source)
 {
     const int err =
         pfs_pg_sql_run(source, pfs_fingerprint_sql, 2, PFS_ARGS(s->scope->name, s->files));
@@ -227,7 +227,7 @@ int pfs_subscriber_open_reader(struct pfs_subscriber *s, pfs_lsn *until)
 {
     int err = pfs_source_reader_open(s->scope, NULL, &s->reader);
 
-    if (err || (err = pfs_subscriber_look(s, s->reader.db.sql)))
+    if (err || (err = pfs_subscriber_refresh_view(s, s->reader.db.sql)))
         return err;
     *until = strtoull(pfs_subscriber_view(s, PFS_VIEW_INSERTED), NULL, 10);
     /* An empty commit has the source flush its WAL up to there. */
@@ -270,7 +270,7 @@ static int take_view(struct round *r)
     r->began_ms = pfs_mono_ms();
     r->is_idle = s->view && strcmp(pfs_pg_sql_value(s->source, 0, 0),
                                    pfs_subscriber_view(s, PFS_VIEW_SNAPSHOT)) == 0;
-    return r->is_idle ? 0 : pfs_subscriber_look(s, s->source);
+    return r->is_idle ? 0 : pfs_subscriber_refresh_view(s, s->source);
 }
 
 static int needs_sync(const struct pfs_subscriber *s, bool *needs)
@@ -313,9 +313,9 @@ static int apply_round(const struct round *r)
     /* A crash may have come between a change of the ledger and that of the list. */
     int err = r->is_first ? pfs_subscriber_publish_gaps(s) : 0;
 
-    if (!err && (!r->is_idle || s->sequences_have_moved || r->began_ms > s->look_ms + IDLE_MS)) {
+    if (!err && (!r->is_idle || s->sequences_have_moved || r->began_ms > s->poll_ms + IDLE_MS)) {
         err = pfs_subscriber_sync_sequences(s);
-        s->look_ms =
+        s->poll_ms =
             r->began_ms + pfs_min64(REST_FACTOR * (pfs_mono_ms() - r->began_ms), REST_MAX_MS);
         if (!err)
             err = pfs_subscriber_mark(s);
@@ -365,14 +365,14 @@ int pfs_subscriber_advance(struct pfs_subscriber *s, uint64_t as_of_ns, pfs_lsn 
 {
     *position = 0;
     pfs_change_stream_tend(s);
-    if (pfs_mono_ms() < s->look_ms)
+    if (pfs_mono_ms() < s->poll_ms)
         return 0;
     set_time_after(s, as_of_ns);
     const int err = pfs_source_reader_close(&s->reader, run_round(s));
 
     s->n_yields = err == PFS_EAGAIN ? s->n_yields + 1 : 0;
     if (s->n_yields > QUICK_TRIES)
-        s->look_ms = pfs_mono_ms() + pfs_min64((uint64_t)s->n_yields * RETRY_MS, YIELD_REST_MAX_MS);
+        s->poll_ms = pfs_mono_ms() + pfs_min64((uint64_t)s->n_yields * RETRY_MS, YIELD_REST_MAX_MS);
     if (err)
         replace(&s->view, NULL);
     else

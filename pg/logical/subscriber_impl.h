@@ -79,7 +79,7 @@ struct pfs_subscriber {
     char files[64];  /* the hash of the tables' files that the ledger is known to have; or "" */
     pfs_lsn applied; /* the end of the last commit that was applied */
     char time[64];   /* for the next stamp */
-    uint64_t look_ms, copy_ms; /* when the source may next be asked for a view, and for rows */
+    uint64_t poll_ms, copy_ms; /* when the source may next be asked for a view, and for rows */
     unsigned n_yields;         /* rounds in a row that have given way */
     json_t *contended; /* by a table's OID on the source: how often a comparison has given way */
 
@@ -96,7 +96,8 @@ struct pfs_subscriber {
 
 /* Refresh s->view by running fingerprint.sql in a session with the source. The second function
  * returns one field of the view. */
-int pfs_subscriber_look(struct pfs_subscriber *s, struct pfs_pg_session *source) PFS_MUST_USE;
+int pfs_subscriber_refresh_view(struct pfs_subscriber *s,
+                                struct pfs_pg_session *source) PFS_MUST_USE;
 const char *pfs_subscriber_view(const struct pfs_subscriber *s, enum pfs_view_field field);
 /* Open the reader, with the savepoint "unlocked", and take its view. Close it in any case.
  * All commits of its snapshot are before *until. */

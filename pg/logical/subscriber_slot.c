@@ -10,7 +10,7 @@
 #include "pg/logical/subscriber_impl.h"
 
 #define DROP_TRIES 100 /* while the slot's sender ends */
-#define LOOK_MS    100
+#define POLL_MS    100
 #define FEW_LOCKS  "25" /* tables that one transaction adds to a publication, or takes out */
 
 #define IS_PUBLISHED                                                                               \
@@ -45,7 +45,7 @@ int pfs_subscriber_drop_slot(struct pfs_pg_session *source, const char *name)
                 "pg_replication_slots where slot_name = $1",
                 name, NULL, 0)) &&
            PFS_PG_FAILED_WITH(source, err, PFS_SQL_OBJECT_IN_USE) && ++tries < DROP_TRIES)
-        (void)poll(NULL, 0, LOOK_MS);
+        (void)poll(NULL, 0, POLL_MS);
     return err;
 }
 
@@ -170,7 +170,7 @@ static int await_older_transactions(struct pfs_pg_session *source)
     while (!err &&
            !(err = pfs_pg_sql_runf(source, "select txid_snapshot_xmin(txid_current_snapshot())")) &&
            pfs_pg_sql_number(source, 0) < xid)
-        (void)poll(NULL, 0, LOOK_MS);
+        (void)poll(NULL, 0, POLL_MS);
     return err;
 }
 

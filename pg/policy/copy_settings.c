@@ -13,7 +13,7 @@
 #include "pg/cluster/owner.h"
 #include "pg/cluster/prerequisites.h"
 #include "pg/policy/recovery_targets.h"
-#include "pg/policy/tuning.h"
+#include "pg/policy/tuning_rules.h"
 
 #define LIBRARIES      "shared_preload_libraries"
 #define PAGE_KB        8
@@ -201,11 +201,11 @@ static uint64_t rest_of(uint64_t all, uint64_t used)
 uint64_t pfs_pg_copy_buffers_kb(uint64_t configured_kb, uint64_t total_kb, uint64_t available_kb)
 {
     /* Buffers that the original hasn't touched yet still count as available. */
-    const uint64_t room_kb = pfs_min64(available_kb, rest_of(total_kb, configured_kb));
+    const uint64_t usable_kb = pfs_min64(available_kb, rest_of(total_kb, configured_kb));
 
-    if (configured_kb <= BUFFERS_MIN_KB || configured_kb <= room_kb / 2)
+    if (configured_kb <= BUFFERS_MIN_KB || configured_kb <= usable_kb / 2)
         return configured_kb;
-    return pfs_max64(room_kb / 4, BUFFERS_MIN_KB);
+    return pfs_max64(usable_kb / 4, BUFFERS_MIN_KB);
 }
 
 uint64_t pfs_pg_available_kb(void)

@@ -6,8 +6,8 @@
 #include "base/json_fields.h"
 #include "pg/cluster/owner.h"
 
-#define NAMED_MAX  5
-#define ROOM_BYTES 24 /* for " and N more" */
+#define NAMED_MAX    5
+#define SUFFIX_BYTES 24 /* for " and N more" */
 
 struct pfs_pg_gaps pfs_pg_gaps_read(const char *data, const char *kinds)
 {
@@ -16,7 +16,7 @@ struct pfs_pg_gaps pfs_pg_gaps_read(const char *data, const char *kinds)
     unsigned n_named = 0;
     FILE *f;
     bool exists;
-    int err = pfs_look_for(data, PFS_PG_GAPS_FILE, &exists);
+    int err = pfs_check_exists(data, PFS_PG_GAPS_FILE, &exists);
 
     if (!err)
         err = exists ? pfs_pg_read_as_owner(data, PFS_PG_GAPS_FILE, &f) : PFS_ENOENT;
@@ -34,7 +34,7 @@ struct pfs_pg_gaps pfs_pg_gaps_read(const char *data, const char *kinds)
             pfs_path("%s%s%s", gaps.text, gaps.n ? ", " : "", pfs_shown(gap.s));
 
         if (gaps.n++ == n_named && n_named < NAMED_MAX &&
-            strlen(all.s) + ROOM_BYTES < sizeof(gaps.text)) {
+            strlen(all.s) + SUFFIX_BYTES < sizeof(gaps.text)) {
             PFS_SET_TEXT(gaps.text, all.s);
             n_named++;
         }

@@ -51,19 +51,19 @@ struct pfs_path pfs_pg_source_describe(const char *data, const struct pfs_pg_ses
 /* --- looking ---------------------------------------------------------------------------------- */
 
 /* A lock file without a server may be that of a crash, or of a server in a container. */
-static enum pfs_pg_source_state look_at_directory(const char *data)
+static enum pfs_pg_source_state probe_directory(const char *data)
 {
     struct pfs_pg_server server;
     bool is_locked;
 
-    pfs_pg_server_look(data, &server);
+    pfs_pg_server_inspect(data, &server);
     if (server.pid)
         return PFS_PG_SOURCE_RUNS;
-    return pfs_look_for(data, "postmaster.pid", &is_locked) || is_locked ? PFS_PG_SOURCE_UNKNOWN
-                                                                         : PFS_PG_SOURCE_GONE;
+    return pfs_check_exists(data, "postmaster.pid", &is_locked) || is_locked ? PFS_PG_SOURCE_UNKNOWN
+                                                                             : PFS_PG_SOURCE_GONE;
 }
 
-static enum pfs_pg_source_state look_at_socket(const char *path)
+static enum pfs_pg_source_state probe_socket(const char *path)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     const int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
@@ -84,7 +84,7 @@ static enum pfs_pg_source_state look_at_socket(const char *path)
                                                         : PFS_PG_SOURCE_UNKNOWN;
 }
 
-static enum pfs_pg_source_state look_at_address(const char *address)
+static enum pfs_pg_source_state probe_address(const char *address)
 {
     const uint64_t until_ms = pfs_mono_ms() + ANSWER_MS;
     struct pfs_dial dial;
@@ -101,17 +101,17 @@ static enum pfs_pg_source_state look_at_address(const char *address)
 }
 
 /* What only the importing machine could see stays as it was, if it was stopped. */
-static enum pfs_pg_source_state look_at(const char *host, const char *kind, const char *place)
+static enum pfs_pg_source_state probe_source(const char *host, const char *kind, const char *place)
 {
     const bool is_address = strcmp(kind, "address") == 0, was_stopped = !strcmp(kind, "stopped");
 
     if (strcmp(host, this_host().s) != 0 && (!is_address || pfs_address_is_loopback(place)))
         return was_stopped ? PFS_PG_SOURCE_GONE : PFS_PG_SOURCE_UNKNOWN;
     if (is_address)
-        return look_at_address(place);
+        return probe_address(place);
     if (was_stopped || strcmp(kind, "running") == 0)
-        return look_at_directory(place);
-    return strcmp(kind, "socket") == 0 ? look_at_socket(place) : PFS_PG_SOURCE_UNKNOWN;
+        return probe_directory(place);
+    return strcmp(kind, "socket") == 0 ? probe_socket(place) : PFS_PG_SOURCE_UNKNOWN;
 }
 
 /* The user has made the import a standby since. pagefs numbers inodes in the order of creation. */
@@ -125,8 +125,8 @@ static bool was_made_standby(const char *data)
            !pfs_exists(data, PFS_SEAL_NAME);
 }
 
-int pfs_pg_source_look(const struct pfs_pg_cluster *c, enum pfs_pg_source_state *state,
-                       struct pfs_path *place)
+int pfs_pg_source_probe(const struct pfs_pg_cluster *c, enum pfs_pg_source_state *state,
+                        struct pfs_path *place)
 {
     char host[256], kind[16];
     struct pfs_pg_spec last;
@@ -142,7 +142,7 @@ int pfs_pg_source_look(const struct pfs_pg_cluster *c, enum pfs_pg_source_state 
         return err == PFS_ENOENT ? 0 : err;
     is_whole = fscanf(f, "%255[^\n] %15s %4095[^\n]", host, kind, place->s) == 3;
     fclose(f);
-    *state = is_whole ? look_at(host, kind, place->s) : PFS_PG_SOURCE_UNKNOWN;
+    *state = is_whole ? probe_source(host, kind, place->s) : PFS_PG_SOURCE_UNKNOWN;
     if (!is_whole)
         *place = pfs_path("see " PFS_PG_SOURCE_FILE);
     return 0;

@@ -19,8 +19,8 @@ struct pfs_path pfs_pg_source_describe(const char *data, const struct pfs_pg_ses
 
 /* Find out whether the source runs; that may take some seconds. It is gone if its directory has no
  * lock file, or its machine refuses connections. *place says where it is, for messages. */
-int pfs_pg_source_look(const struct pfs_pg_cluster *c, enum pfs_pg_source_state *state,
-                       struct pfs_path *place) PFS_MUST_USE;
+int pfs_pg_source_probe(const struct pfs_pg_cluster *c, enum pfs_pg_source_state *state,
+                        struct pfs_path *place) PFS_MUST_USE;
 
 /* Read a follower's mark file. name: PFS_PG_FOLLOWER_MARK or PFS_PG_FOLLOWED_MARK. *out is zeroed
  * if the file doesn't exist. */

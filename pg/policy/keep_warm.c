@@ -16,7 +16,7 @@
 #include "fs/postgres/markers.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
-#include "pg/policy/warm_keeper.h"
+#include "pg/policy/keep_warm_session.h"
 
 #define KEEPER_NAME  "pagefs-warm"
 #define FIRST_STEPS  2 /* each catches up with what was written during the last checkpoint */
@@ -194,7 +194,7 @@ static int end_keeper(const struct pfs_pg_cluster *c, int *lock, struct pfs_pg_s
 
     if (err)
         return err;
-    pfs_pg_server_look(c->data, server);
+    pfs_pg_server_inspect(c->data, server);
     keeper = find_keeper(c, server, &backend);
     return keeper ? pfs_pg_server_stop(keeper, SIGKILL, 60) : 0;
 }

@@ -3,7 +3,7 @@
  *
  * A process beside the server, its *keeper*, asks for the checkpoints (warm_pace.h). It runs as the
  * cluster's owner and exits with the server. It works by SQL alone, so it never keeps a branch or
- * the mount busy. warm_wish.h records whether the user wants it. */
+ * the mount busy. warm_setting.h records whether the user wants it. */
 #ifndef PFS_PG_POLICY_KEEP_WARM_H
 #define PFS_PG_POLICY_KEEP_WARM_H
 
@@ -11,7 +11,7 @@
 
 #include "fs/postgres/markers.h"
 #include "pg/cluster/server.h"
-#include "pg/policy/warm_wish.h"
+#include "pg/policy/warm_setting.h"
 
 #define PFS_PG_WARM_BYTES (UINT64_C(256) << 10) /* the default limit */
 /* Prefix of the keeper's slot, which no standby uses. */

@@ -21,7 +21,7 @@
 
 #define WAL_MIN_BYTES (16 << 20) /* less is replayed about as fast as a redo process starts */
 #define DRAIN_AFTER_S 10         /* busy CPUs are left to the first queries */
-#define LOOK_MS       50
+#define POLL_MS       50
 #define RELEASE_MS    60000
 
 enum lazy_mode { OFF, ON, ALWAYS, REQUIRE, MODES };
@@ -43,7 +43,7 @@ static int find_mode(const struct pfs_pg_settings *given, enum lazy_mode *out)
 
 static int check_suits(const struct pfs_pg_lazy_start *l, const struct pfs_pg_cluster *c)
 {
-    if (pfs_pg_recovery_is_steered(l->given) || pfs_pg_timeline_is_pending(c->data))
+    if (pfs_pg_recovery_has_user_settings(l->given) || pfs_pg_timeline_is_pending(c->data))
         return pfs_fail(PFS_ENOTSUP, "it has settings for recovery or archiving");
     if (pfs_pg_subscriptions_are_stored(c))
         return pfs_fail(PFS_ENOTSUP, "its subscriptions must be disconnected first");
@@ -51,34 +51,34 @@ static int check_suits(const struct pfs_pg_lazy_start *l, const struct pfs_pg_cl
 }
 
 /* The kernel chooses an abstract address. */
-static int listen_for_mount(struct pfs_redo_wish *wish, int *fd)
+static int listen_for_mount(struct pfs_redo_options *options, int *fd)
 {
-    struct sockaddr *address = (struct sockaddr *)&wish->address;
+    struct sockaddr *address = (struct sockaddr *)&options->address;
 
-    wish->address.sun_family = AF_UNIX;
-    wish->address_bytes = sizeof(wish->address);
+    options->address.sun_family = AF_UNIX;
+    options->address_bytes = sizeof(options->address);
     *fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (*fd < 0 || bind(*fd, address, sizeof(sa_family_t)) != 0 || listen(*fd, 4) != 0 ||
-        getsockname(*fd, address, &wish->address_bytes) != 0)
+        getsockname(*fd, address, &options->address_bytes) != 0)
         return pfs_fail_errno(errno, "creating a socket");
     return 0;
 }
 
 /* The mount has connected when the ioctl returns, also if it only has a reason to refuse. */
-static int send_wish(struct pfs_pg_lazy_start *l, struct pfs_pg_cluster *c,
-                     struct pfs_redo_wish *wish)
+static int send_options(struct pfs_pg_lazy_start *l, struct pfs_pg_cluster *c,
+                        struct pfs_redo_options *options)
 {
     struct stat data;
     int listener = -1, errnum, err = 0;
 
-    if (stat(c->data, &data) != 0 || getentropy(&wish->secret, sizeof(wish->secret)) != 0)
+    if (stat(c->data, &data) != 0 || getentropy(&options->secret, sizeof(options->secret)) != 0)
         return pfs_fail_errno(errno, "%s", c->data);
-    wish->data_st_ino = data.st_ino;
-    wish->thread = gettid();
+    options->data_st_ino = data.st_ino;
+    options->thread = gettid();
     if (!c->sandbox.pin)
         err = pfs_pg_open_as_owner(c->data, "PG_VERSION", O_RDONLY, &c->sandbox.pin);
-    if (!err && !(err = listen_for_mount(wish, &listener))) {
-        errnum = ioctl(c->sandbox.pin, PFS_IOCTL_REDO_ASK, wish) == 0 ? EPROTO : errno;
+    if (!err && !(err = listen_for_mount(options, &listener))) {
+        errnum = ioctl(c->sandbox.pin, PFS_IOCTL_REDO_ASK, options) == 0 ? EPROTO : errno;
         l->mount_fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC);
         if (l->mount_fd < 0)
             err = pfs_fail_errno(errnum, "the mount doesn't offer it here");
@@ -95,7 +95,7 @@ static int await_offer(struct pfs_pg_lazy_start *l, uint64_t secret)
     int type = 0;
 
     pfs_progress_start(&progress, true);
-    while (!type && poll(&mount, 1, LOOK_MS) <= 0) {
+    while (!type && poll(&mount, 1, POLL_MS) <= 0) {
         pfs_progress_waiting(&progress, "the mount to read the WAL");
         if (pfs_is_canceled())
             type = pfs_fail(PFS_ECANCELED, "interrupted");
@@ -116,19 +116,19 @@ static int await_offer(struct pfs_pg_lazy_start *l, uint64_t secret)
 
 int pfs_pg_lazy_ask(struct pfs_pg_lazy_start *l, struct pfs_pg_cluster *c)
 {
-    struct pfs_redo_wish wish = {.drain_after_s = l->is_kept ? DRAIN_AFTER_S : 0};
+    struct pfs_redo_options options = {.drain_after_s = l->is_kept ? DRAIN_AFTER_S : 0};
     enum lazy_mode mode;
     int err = find_mode(l->given, &mode);
 
     if (err || mode == OFF)
         return err;
     l->is_required = mode == REQUIRE;
-    wish.wal_min_bytes = mode == ON ? WAL_MIN_BYTES : 0;
+    options.wal_min_bytes = mode == ON ? WAL_MIN_BYTES : 0;
     err = check_suits(l, c);
     if (!err)
-        err = send_wish(l, c, &wish);
+        err = send_options(l, c, &options);
     if (!err)
-        err = await_offer(l, wish.secret);
+        err = await_offer(l, options.secret);
     c->sandbox.is_token = !err;
     if (!err || err == PFS_ECANCELED)
         return err;

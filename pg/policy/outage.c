@@ -10,7 +10,7 @@
 #include "pg/cluster/run_tool.h"
 #include "pg/cluster/sql.h"
 #include "pg/policy/listening.h"
-#include "pg/policy/tuning.h"
+#include "pg/policy/tuning_rules.h"
 
 /* --- before ----------------------------------------------------------------------------------- */
 
@@ -83,14 +83,14 @@ static int add_option(struct pfs_pg_settings *s, char letter, const char *argume
 int pfs_pg_outage_read(FILE *f, struct pfs_pg_outage *o)
 {
     char *arg = NULL, waiting = '\0'; /* the option whose argument comes next */
-    size_t room = 0;
+    size_t capacity = 0;
     int err = 0;
 
-    if (getdelim(&arg, &room, '\0', f) <= 0)
+    if (getdelim(&arg, &capacity, '\0', f) <= 0)
         err = pfs_fail(PFS_EIO, "the command line of process %d can't be read", (int)o->pid);
     else if (*arg == '/')
         o->bindir = pfs_path("%.*s", (int)(strrchr(arg, '/') - arg), arg);
-    while (!err && getdelim(&arg, &room, '\0', f) > 0) {
+    while (!err && getdelim(&arg, &capacity, '\0', f) > 0) {
         const char *at = *arg == '-' && !waiting ? arg + 1 : "";
 
         if (waiting)
@@ -132,7 +132,7 @@ static int check_hba(const struct pfs_pg_cluster *c)
     struct pfs_pg_server server;
     char mistake[256] = "";
 
-    pfs_pg_server_look(c->data, &server);
+    pfs_pg_server_inspect(c->data, &server);
     if (server.ready)
         (void)!pfs_pg_sql_once(
             c, &server,

@@ -70,8 +70,8 @@ static bool is_mount_beside_us(const char *pid, const struct pfs_path *process,
 
 /* The mount reads the rest of a page from the server's memory (fs/mount/whole_write.h), which the
  * rules of ptrace(2) must allow. */
-static void check_sight(const struct pfs_pg_cluster *c, const json_t *status,
-                        struct pfs_pg_need *need)
+static void check_ptrace_access(const struct pfs_pg_cluster *c, const json_t *status,
+                                struct pfs_pg_need *need)
 {
     const struct pfs_path pid = pfs_path("%u", (unsigned)pfs_json_uint(status, "pid"));
     const struct pfs_path process = read_proc(pid.s, "status");
@@ -131,7 +131,7 @@ void pfs_pg_need_of_storage(const struct pfs_pg_cluster *c, const json_t *status
     else if (status && control.block_bytes > pfs_json_uint(status, "page_size"))
         note(need, PFS_PG_NEEDED, "its pages of %u bytes are larger than the volume's",
              control.block_bytes);
-    check_sight(c, status, need);
+    check_ptrace_access(c, status, need);
 }
 
 /* --- settings and slots ----------------------------------------------------------------------- */
@@ -317,8 +317,8 @@ static void check_rules(const struct pfs_pg_cluster *c, const json_t *values,
     pfs_buf_release(&text);
 }
 
-void pfs_pg_need_of_visitors(const struct pfs_pg_cluster *c, const json_t *values,
-                             const json_t *line, struct pfs_pg_need *need)
+void pfs_pg_need_of_remote_standbys(const struct pfs_pg_cluster *c, const json_t *values,
+                                    const json_t *line, struct pfs_pg_need *need)
 {
     const char *addresses = pfs_pg_value(line, "listen_addresses", "");
 

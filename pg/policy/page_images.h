@@ -30,7 +30,7 @@ void pfs_pg_need_of_receivers(const struct pfs_pg_cluster *c, const json_t *valu
                               struct pfs_pg_need *need);
 
 /* Check whether a standby is connected, or a disconnected standby may exist. server: as from
- * pfs_pg_server_look(). mount: as in pg_place.h. This opens a session only if the server has a
+ * pfs_pg_server_inspect(). mount: as in pg_place.h. This opens a session only if the server has a
  * process that sends WAL. */
 void pfs_pg_need_of_standbys(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
                              const json_t *values, const char *mount, struct pfs_pg_need *need);
@@ -38,8 +38,8 @@ void pfs_pg_need_of_standbys(const struct pfs_pg_cluster *c, const struct pfs_pg
 /* Check whether a copy may have a standby on another machine. Other machines can reach a copy only
  * if its command line, `line`, allows that. values: the settings from its files and its command
  * line. */
-void pfs_pg_need_of_visitors(const struct pfs_pg_cluster *c, const json_t *values,
-                             const json_t *line, struct pfs_pg_need *need);
+void pfs_pg_need_of_remote_standbys(const struct pfs_pg_cluster *c, const json_t *values,
+                                    const json_t *line, struct pfs_pg_need *need);
 
 /* Whether Patroni manages the cluster. */
 bool pfs_pg_has_patroni(const struct pfs_pg_cluster *c);

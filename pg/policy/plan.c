@@ -77,7 +77,7 @@ struct pfs_pg_plan pfs_pg_plan(const struct pfs_pg_spec *spec, const struct pfs_
                                     .apart = true,
                                     .may_stand_by = true,
                                     .listening = PFS_PG_LISTEN_PRIVATE,
-                                    .mortal = true};
+                                    .dies_with_parent = true};
     /* A gateway's replica is confined like its other servers. It gets its WAL from the gateway, and
      * is of no use without that. */
     if (spec->manager == PFS_PG_BY_GATEWAY && copy && standby)
@@ -87,7 +87,7 @@ struct pfs_pg_plan pfs_pg_plan(const struct pfs_pg_spec *spec, const struct pfs_
                                     .small = true,
                                     .own_port = true,
                                     .listening = PFS_PG_LISTEN_PRIVATE,
-                                    .mortal = true};
+                                    .dies_with_parent = true};
     return (struct pfs_pg_plan){
         .resumes_promotion = !standby && !detach && (ha || spec->mode == PFS_PG_PROMOTING),
         .resumes_timeline = !standby && !detach,
@@ -108,6 +108,7 @@ struct pfs_pg_plan pfs_pg_plan(const struct pfs_pg_spec *spec, const struct pfs_
         .listening = is_private    ? PFS_PG_LISTEN_PRIVATE
                      : copy && !ha ? PFS_PG_LISTEN_LOOPBACK
                                    : PFS_PG_LISTEN_CONFIGURED,
-        .mortal = ha || spec->manager == PFS_PG_BY_ON_REQUEST || spec->manager == PFS_PG_BY_COMMAND,
+        .dies_with_parent =
+            ha || spec->manager == PFS_PG_BY_ON_REQUEST || spec->manager == PFS_PG_BY_COMMAND,
     };
 }

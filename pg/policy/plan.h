@@ -90,7 +90,7 @@ struct pfs_pg_plan {
     bool own_port;     /* unless a port is given, choose one other than the configured port */
     enum pfs_pg_listening_plan listening;
 
-    bool mortal; /* it exits with the process that has started it */
+    bool dies_with_parent; /* it exits with the process that has started it */
 };
 
 /* Plan the start of an instance whose role is known. */

@@ -73,7 +73,7 @@ static int visit(void *ctx, const char *pgdata)
     struct pfs_pg_spec spec;
     int err;
 
-    pfs_pg_server_look(data.s, &server);
+    pfs_pg_server_inspect(data.s, &server);
     if (!server.ready) /* until then, its files may describe the previous server */
         return 0;
     err = pfs_pg_last_spec(data.s, &spec);

@@ -18,7 +18,7 @@
 #define SEGMENT_BYTES      (UINT64_C(1) << 30)
 #define DEFAULT_TABLESPACE 1663
 #define READS_MIN          1024 /* fewer aren't worth sorting */
-#define STEPS_PER_LOOK     1024 /* for an interrupt */
+#define STEPS_PER_CHECK    1024 /* for an interrupt */
 
 struct redo_survey {
     const char *data;
@@ -39,7 +39,7 @@ uint64_t pfs_pg_recovery_budget(void)
 
 static bool is_canceled(struct redo_survey *s)
 {
-    if (++s->steps % STEPS_PER_LOOK == 0)
+    if (++s->steps % STEPS_PER_CHECK == 0)
         s->is_canceled |= pfs_is_canceled();
     return s->is_canceled;
 }
@@ -104,7 +104,7 @@ uint64_t pfs_pg_recovery_prepare(const struct pfs_pg_cluster *c, uint64_t budget
     return pfs_min64(needed_bytes, budget_bytes);
 }
 
-bool pfs_pg_recovery_is_steered(const struct pfs_pg_settings *given)
+bool pfs_pg_recovery_has_user_settings(const struct pfs_pg_settings *given)
 {
     static const char *const prefixes[] = {"recovery",     "restore",       "primary", "hot",
                                            "archive_mode", "wal_log_hints", NULL};

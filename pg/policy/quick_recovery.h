@@ -18,7 +18,7 @@ uint64_t pfs_pg_recovery_budget(void);
 uint64_t pfs_pg_recovery_prepare(const struct pfs_pg_cluster *c, uint64_t budget_bytes);
 
 /* Whether the user has given settings that rule out any but the usual kind of recovery. */
-bool pfs_pg_recovery_is_steered(const struct pfs_pg_settings *given);
+bool pfs_pg_recovery_has_user_settings(const struct pfs_pg_settings *given);
 
 /* Let the recovery of a detached copy end by a promotion, which accepts clients before it writes
  * its buffers. The server then has a new timeline, and its files lag behind. *out: whether that is

@@ -298,8 +298,8 @@ bool pfs_pg_subscriptions_are_stored(const struct pfs_pg_cluster *c)
 static bool may_have_built_in(const struct pfs_pg_cluster *c)
 {
     bool recovers, is_backup;
-    const bool is_behind = pfs_look_for(c->data, "recovery.signal", &recovers) || recovers ||
-                           pfs_look_for(c->data, "backup_label", &is_backup) || is_backup;
+    const bool is_behind = pfs_check_exists(c->data, "recovery.signal", &recovers) || recovers ||
+                           pfs_check_exists(c->data, "backup_label", &is_backup) || is_backup;
 
     return pfs_pg_subscriptions_are_stored(c) ||
            (is_behind && atoi(c->version) >= 10 && !c->sandbox.is_token);
@@ -358,8 +358,8 @@ int pfs_pg_subscriptions_reconnect(const struct pfs_pg_cluster *c, const struct 
     int err;
 
     if ((err = pfs_pg_remove_as_owner(c, PFS_PG_MARK_COPY)) ||
-        (err = pfs_look_for(c->data, PFS_PG_DISCONNECTED, &built_in)) ||
-        (err = pfs_look_for(c->data, PFS_PG_DISCONNECTED_PGLOGICAL, &pglogical)) ||
+        (err = pfs_check_exists(c->data, PFS_PG_DISCONNECTED, &built_in)) ||
+        (err = pfs_check_exists(c->data, PFS_PG_DISCONNECTED_PGLOGICAL, &pglogical)) ||
         (!built_in && !pglogical))
         return err;
     /* A standby gets them from its primary, and a user's recovery isn't ours to run. */

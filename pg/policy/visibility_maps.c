@@ -12,7 +12,7 @@
 #include "pg/cluster/server.h"
 #include "pg/cluster/unlogged.h"
 
-#define RECORDS_PER_LOOK 1024 /* for an interrupt */
+#define RECORDS_PER_CHECK 1024 /* for an interrupt */
 
 struct map_filling {
     const struct pfs_pg_cluster *cluster;
@@ -25,7 +25,7 @@ static int note_record(void *filling, const struct pfs_pg_record *record)
 {
     struct map_filling *f = filling;
 
-    if (++f->records % RECORDS_PER_LOOK == 0 && pfs_is_canceled())
+    if (++f->records % RECORDS_PER_CHECK == 0 && pfs_is_canceled())
         return PFS_ECANCELED;
     return pfs_map_repair_note_record(&f->repair, record);
 }
@@ -94,7 +94,7 @@ void pfs_pg_visibility_maps_fill(const struct pfs_pg_cluster *c)
     (void)!pfs_pg_wal_walk(pfs_path("%s/pg_wal", c->data).s, &control,
                            pfs_pg_control_timeline(&control), control.redo, note_record, &f);
     pfs_pg_owner_end();
-    const bool is_stopped = pfs_pg_server_look(c->data, &server) == 0 && !server.pid;
+    const bool is_stopped = pfs_pg_server_inspect(c->data, &server) == 0 && !server.pid;
 
     pfs_pg_owner_begin(c);
     if (is_stopped)

@@ -8,8 +8,8 @@
 #include "base/json.h"
 #include "fs/client/client.h"
 #include "pg/cluster/config_values.h"
-#include "pg/policy/buffer_room.h"
-#include "pg/policy/tuning.h"
+#include "pg/policy/buffer_limits.h"
+#include "pg/policy/tuning_rules.h"
 
 #define ENOUGH_PERCENT 90 /* of the advised buffers: a user who sets them by hand will round */
 

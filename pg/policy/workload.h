@@ -1,4 +1,4 @@
-/* The settings that depend on what a server mostly does. Unlike those in tuning.h they have a
+/* The settings that depend on what a server mostly does. Unlike those in tuning_rules.h they have a
  * price, so they are advised only to a user who names a workload, and then replace any value.
  *
  * A page that Postgres reads is cached twice by the kernel: as part of its file on the mount, and
@@ -7,7 +7,7 @@
 #ifndef PFS_PG_POLICY_WORKLOAD_H
 #define PFS_PG_POLICY_WORKLOAD_H
 
-#include "pg/policy/tune.h"
+#include "pg/policy/tune_cluster.h"
 
 #define PFS_PG_MEMORY_MIN (UINT64_C(256) << 20)
 
@@ -23,7 +23,7 @@ struct pfs_pg_workload {
 /* Find a workload by name. Returns NULL if there is none. */
 const struct pfs_pg_workload *pfs_pg_workload_named(const char *name);
 
-/* Add the workload's settings to those that pfs_pg_tune_look() has found for the default branch.
+/* Add the workload's settings to those that pfs_pg_tune_inspect() has found for the default branch.
  * memory_bytes: for the server and its mount; 0: all that the server may use.
  * Errors: PFS_EINVAL `memory_bytes` is more than the server may use, or is 0 while no server
  * runs. */

@@ -23,7 +23,7 @@
 #include "wal/lsn.h"
 
 #define WAL_PAGE 8192
-#define LOOK_MS  50
+#define POLL_MS  50
 #define CHUNK    (32 * WAL_PAGE)
 #define IS_DELAYED                                                                                 \
     "waits for recovery_min_apply_delay: reset that, or stop the replica and start it with --set " \
@@ -101,8 +101,8 @@ static int check_in_reach(const struct catch_up *u)
     bool theirs, ours;
     int err;
 
-    if ((err = pfs_look_for(u->from.s, name.s, &theirs)) ||
-        (err = pfs_look_for(u->to.s, name.s, &ours)))
+    if ((err = pfs_check_exists(u->from.s, name.s, &theirs)) ||
+        (err = pfs_check_exists(u->to.s, name.s, &ours)))
         return err;
     return theirs && ours
                ? 0
@@ -193,10 +193,10 @@ static int hand_over_archiving(struct catch_up *u, const char *name)
     bool is_here, is_whole, is_done, is_ready;
     int err;
 
-    if ((err = pfs_look_for(u->to.s, name, &is_here)) ||
-        (err = pfs_look_for(u->to.s, done.s, &is_whole)) ||
-        (err = pfs_look_for(u->from.s, done.s, &is_done)) ||
-        (err = pfs_look_for(u->from.s, ready.s, &is_ready)))
+    if ((err = pfs_check_exists(u->to.s, name, &is_here)) ||
+        (err = pfs_check_exists(u->to.s, done.s, &is_whole)) ||
+        (err = pfs_check_exists(u->from.s, done.s, &is_done)) ||
+        (err = pfs_check_exists(u->from.s, ready.s, &is_ready)))
         return err;
     if (is_done ? !is_here : !is_ready && !is_finished)
         return 0;
@@ -211,7 +211,7 @@ static int hand_over_archiving(struct catch_up *u, const char *name)
 
 /* --- the server ------------------------------------------------------------------------------- */
 
-static int look_at_standby(struct catch_up *u, struct pfs_pg_session *conn)
+static int poll_standby(struct catch_up *u, struct pfs_pg_session *conn)
 {
     const int err = pfs_pg_sql(conn,
                                "select pg_last_wal_replay_lsn(), "
@@ -307,12 +307,11 @@ static int replay_into_reach(struct catch_up *u, const struct pfs_pg_cluster *st
     bool found;
     int err;
 
-    while ((err = pfs_look_for(u->from.s, segment_at(u, u->replayed - 1).s, &found)) == 0 &&
+    while ((err = pfs_check_exists(u->from.s, segment_at(u, u->replayed - 1).s, &found)) == 0 &&
            !found) {
         struct catch_up now = *u;
 
-        if ((err = replay_past(u, standby, conn, u->replayed)) ||
-            (err = look_at_standby(&now, conn)))
+        if ((err = replay_past(u, standby, conn, u->replayed)) || (err = poll_standby(&now, conn)))
             break;
         u->replayed = now.replayed;
     }
@@ -372,7 +371,7 @@ static int begin(struct catch_up *u, const struct pfs_pg_cluster *standby, const
     int err = find_wal(u, standby->data, standby_root, primary_root);
 
     *conn = NULL;
-    pfs_pg_server_look(standby->data, &server);
+    pfs_pg_server_inspect(standby->data, &server);
     if (!err)
         err = pfs_pg_replica_check_primary(standby, primary->data);
     if (!err)
@@ -381,7 +380,7 @@ static int begin(struct catch_up *u, const struct pfs_pg_cluster *standby, const
         err = pfs_pg_sql_open_local(standby, &server, conn);
     if (!err)
         err = check_limits(u, *conn);
-    return err ? err : look_at_standby(u, *conn);
+    return err ? err : poll_standby(u, *conn);
 }
 
 /* --- while the primary runs ------------------------------------------------------------------- */
@@ -393,8 +392,8 @@ struct activity {
     uint64_t delay_ms;
 };
 
-static int look_at_activity(const struct catch_up *u, struct pfs_pg_session *conn,
-                            struct activity *out)
+static int poll_activity(const struct catch_up *u, struct pfs_pg_session *conn,
+                         struct activity *out)
 {
     const int err = pfs_pg_sql(
         conn,
@@ -441,7 +440,7 @@ static int wait_until_close(struct catch_up *u, const struct pfs_pg_cluster *sta
     struct activity now;
     int err;
 
-    while ((err = look_at_activity(u, conn, &now)) == 0) {
+    while ((err = poll_activity(u, conn, &now)) == 0) {
         if (!now.streams && (err = check_history(u, standby, is_live)))
             break;
         if (u->replayed >= target || now.is_idle)
@@ -451,8 +450,8 @@ static int wait_until_close(struct catch_up *u, const struct pfs_pg_cluster *sta
                             pfs_lsn_print(u->replayed).s, pfs_lsn_print(u->received).s,
                             now.delay_ms ? IS_DELAYED : "is too slow: try again later");
         pfs_progress_waiting(progress, "the standby to replay what it has received");
-        (void)poll(NULL, 0, LOOK_MS);
-        if ((err = look_at_standby(u, conn)))
+        (void)poll(NULL, 0, POLL_MS);
+        if ((err = poll_standby(u, conn)))
             break;
     }
     return err;
@@ -479,11 +478,11 @@ int pfs_pg_catch_up_check(const struct pfs_pg_cluster *standby, const char *stan
 
 int pfs_pg_catch_up(struct pfs_pg_handover *h, uint64_t patience_ms)
 {
-    const struct pfs_pg_cluster *standby = h->heir, *primary = h->primary;
+    const struct pfs_pg_cluster *standby = h->successor, *primary = h->primary;
     struct catch_up u = {.until_ms = pfs_mono_ms() + patience_ms};
     struct pfs_pg_session *conn;
     pfs_lsn last;
-    int err = begin(&u, standby, h->heir_root, primary, h->primary_root, &conn);
+    int err = begin(&u, standby, h->successor_root, primary, h->primary_root, &conn);
 
     pfs_pg_owner_begin(standby);
     if (!err)

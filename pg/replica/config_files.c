@@ -59,14 +59,14 @@ static int check_readable(const struct handing *h, const char *name)
 static int copy_file(const struct handing *h, const char *name)
 {
     char *text = NULL;
-    size_t room = 0;
+    size_t capacity = 0;
     ssize_t len;
     FILE *f;
     int err = open_regular(h, name, &f);
 
     if (!f)
         return err;
-    len = getdelim(&text, &room, '\0', f);
+    len = getdelim(&text, &capacity, '\0', f);
     if (ferror(f))
         err = pfs_fail_errno(errno, "%s/%s", h->from->data, name);
     else if (len <= 0 || text[len - 1] != '\0') /* otherwise it is no text */
@@ -141,8 +141,8 @@ int pfs_pg_config_hand_down(const struct pfs_pg_cluster *from, const struct pfs_
     if (!err)
         err = hand_down_keys(&h);
     if (!err)
-        err = pfs_exists(from->data, PFS_PG_WARM_WISH) ? copy_file(&h, PFS_PG_WARM_WISH)
-                                                       : remove_if_gone(&h, PFS_PG_WARM_WISH);
+        err = pfs_exists(from->data, PFS_PG_WARM_SETTING) ? copy_file(&h, PFS_PG_WARM_SETTING)
+                                                          : remove_if_gone(&h, PFS_PG_WARM_SETTING);
     if (err || !has_conf_d(from))
         return err;
     pfs_pg_owner_begin(to);

@@ -96,9 +96,9 @@ static bool is_ours(const char *line)
 static void rewrite(FILE *from, FILE *to, const char *conninfo, const char *more)
 {
     char *line = NULL;
-    size_t room = 0;
+    size_t capacity = 0;
 
-    while (getline(&line, &room, from) > 0)
+    while (getline(&line, &capacity, from) > 0)
         if (!is_ours(line))
             fprintf(to, "%.*s\n", (int)strcspn(line, "\n"), line);
     free(line);
@@ -199,7 +199,7 @@ int pfs_pg_replica_prepare(const struct pfs_pg_cluster *c, const char *of)
 
 /* The host is the one that writes the branch, and the rest is in its postmaster.pid. That is read
  * from a state: looking into the branch itself could make this machine its writer. */
-int pfs_pg_primary_look(const struct pfs_pg_primary *p, struct pfs_pg_primary_state *out)
+int pfs_pg_primary_inspect(const struct pfs_pg_primary *p, struct pfs_pg_primary_state *out)
 {
     const json_t *branch;
     json_t *reply;
@@ -224,7 +224,7 @@ static int find_primary(const struct pfs_pg_cluster *c, const struct pfs_pg_prim
                         struct pfs_pg_primary_state *s, struct pfs_path *conninfo)
 {
     char host[PFS_HOST_MAX] = "localhost", port[8];
-    const int err = pfs_pg_primary_look(p, s);
+    const int err = pfs_pg_primary_inspect(p, s);
 
     if (err)
         return err;
@@ -391,6 +391,6 @@ int pfs_pg_replica_resume_promotion(const struct pfs_pg_cluster *c)
     if (err || (err = pfs_pg_cluster_control(c, PFS_PG_CONTROL_HEAD, &control)) ||
         control.state != PFS_PG_IN_ARCHIVE_RECOVERY)
         return err;
-    err = pfs_look_for(c->data, "recovery.signal", &is_restored);
+    err = pfs_check_exists(c->data, "recovery.signal", &is_restored);
     return err || is_restored ? err : pfs_pg_append_as_owner(c, "standby.signal", "");
 }

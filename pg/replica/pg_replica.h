@@ -40,8 +40,8 @@ struct pfs_pg_primary_state {
     struct pfs_pg_server server; /* as in postmaster.pid; port 0: there is none */
     bool served;
 };
-int pfs_pg_primary_look(const struct pfs_pg_primary *p,
-                        struct pfs_pg_primary_state *out) PFS_MUST_USE;
+int pfs_pg_primary_inspect(const struct pfs_pg_primary *p,
+                           struct pfs_pg_primary_state *out) PFS_MUST_USE;
 
 /* Get the connection string by which the standby `c` reaches the primary. Errors: PFS_EAGAIN no
  * server runs on the primary's branch. */

@@ -225,7 +225,7 @@ static int install_one(struct job *j, const char *name)
     int err = 0;
 
     if (j->part == STATUS || j->part == WAL)
-        err = pfs_look_for(j->places[WAL].s, pfs_path("%.24s", name).s, &is_here);
+        err = pfs_check_exists(j->places[WAL].s, pfs_path("%.24s", name).s, &is_here);
     else if (j->part == SLOTS)
         err = remove_all(to.s);
     if (err || is_here)
@@ -290,11 +290,11 @@ static int find_primarys_places(struct job *j)
 {
     char root[PATH_MAX], real[PATH_MAX];
 
-    if (!realpath(j->h->heir_root, root))
-        return pfs_fail_errno(errno, "%s", j->h->heir_root);
+    if (!realpath(j->h->successor_root, root))
+        return pfs_fail_errno(errno, "%s", j->h->successor_root);
     for (enum part p = 0; p < PARTS; p++) {
-        if (!realpath(pfs_path("%s/%s", j->h->heir->data, parts[p].place).s, real))
-            return pfs_fail_errno(errno, "%s/%s", j->h->heir->data, parts[p].place);
+        if (!realpath(pfs_path("%s/%s", j->h->successor->data, parts[p].place).s, real))
+            return pfs_fail_errno(errno, "%s/%s", j->h->successor->data, parts[p].place);
         if (strncmp(real, root, strlen(root)) != 0)
             return pfs_fail(PFS_EINVAL, "%s is not in the branch", real);
         j->places[p] = pfs_path("%s%s", j->h->primary_root, real + strlen(root));
@@ -330,7 +330,7 @@ static int stage_segment(struct job *j, const char *name)
     if (!pfs_pg_is_segment_name(name) || !is_before(name, &j->last))
         return 0;
     if (j->h->archives)
-        err = pfs_look_for(j->places[STATUS].s, pfs_path("%s.done", name).s, &is_done);
+        err = pfs_check_exists(j->places[STATUS].s, pfs_path("%s.done", name).s, &is_done);
     if (err || (is_done && is_before(name, &j->first)))
         return err;
     err = write_file(j, staged(j, STATUS, pfs_path("%s.%s", name, is_done ? "done" : "ready").s).s,
@@ -375,7 +375,7 @@ static int find_slots(struct job *j)
     j->c = j->h->primary;
     if (!err)
         err = install(j);
-    j->c = j->h->heir;
+    j->c = j->h->successor;
     j->part = 0;
     return err ? err : each_name(j, j->places[SLOTS].s, count_slot);
 }
@@ -407,21 +407,21 @@ static int copy_all_early(struct job *j, const struct pfs_pg_control *control)
 
 int pfs_pg_slots_prepare(struct pfs_pg_handover *h)
 {
-    struct job j = {.h = h, .c = h->heir, .part = SLOTS};
+    struct job j = {.h = h, .c = h->successor, .part = SLOTS};
     struct pfs_pg_control control;
     bool is_staged; /* by an earlier attempt, which may have sealed the primary */
-    int err = pfs_pg_slots_are_staged(h->heir, &is_staged);
+    int err = pfs_pg_slots_are_staged(h->successor, &is_staged);
 
-    if (err || is_staged || (err = clear_stage(h->heir)) ||
+    if (err || is_staged || (err = clear_stage(h->successor)) ||
         (err = pfs_pg_cluster_control(h->primary, PFS_PG_CONTROL_ALL, &control)))
         return err;
-    pfs_pg_owner_begin(h->heir);
+    pfs_pg_owner_begin(h->successor);
     err = copy_all_early(&j, &control);
     pfs_pg_owner_end();
     h->is_prepared = !err;
     if (!err)
-        return pfs_pg_cluster_sync(h->heir);
-    (void)!clear_stage(h->heir);
+        return pfs_pg_cluster_sync(h->successor);
+    (void)!clear_stage(h->successor);
     return pfs_context(err, "copying the WAL of the replication slots");
 }
 
@@ -438,15 +438,15 @@ int pfs_pg_slots_stage(const struct pfs_pg_handover *h, bool *declined)
 {
     struct job j = {.h = h};
     struct pfs_pg_control control;
-    int err = h->is_prepared ? 0 : clear_stage(h->heir);
+    int err = h->is_prepared ? 0 : clear_stage(h->successor);
 
     *declined = false;
-    pfs_pg_owner_begin(h->heir);
+    pfs_pg_owner_begin(h->successor);
     if (!err)
         err = find_slots(&j);
     pfs_pg_owner_end();
     if (!err && !j.n_slots)
-        return h->is_prepared ? clear_stage(h->heir) : 0;
+        return h->is_prepared ? clear_stage(h->successor) : 0;
     if (err || (err = pfs_pg_cluster_control(h->primary, PFS_PG_CONTROL_ALL, &control)))
         return err;
     *declined = h->may_decline && is_recovery_faster(&j, &control);
@@ -456,9 +456,9 @@ int pfs_pg_slots_stage(const struct pfs_pg_handover *h, bool *declined)
     j.first = j.oldest ? pfs_pg_segment_name(0, j.oldest, control.shape.segment_bytes) : j.last;
     pfs_log_info("ha", "handing over %u replication slots, with %llu MiB of WAL", j.n_slots,
                  j.oldest && j.oldest < h->end ? (unsigned long long)(h->end - j.oldest) >> 20 : 0);
-    pfs_pg_owner_begin(h->heir);
+    pfs_pg_owner_begin(h->successor);
     err = stage_all(&j);
     pfs_pg_owner_end();
     return err ? pfs_context(err, "handing over the replication slots")
-               : pfs_pg_mark_write(h->heir, PFS_PG_SLOTS_MARK, "staged");
+               : pfs_pg_mark_write(h->successor, PFS_PG_SLOTS_MARK, "staged");
 }

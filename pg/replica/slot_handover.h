@@ -19,11 +19,11 @@
 #include "pg/cluster/server.h"
 
 struct pfs_pg_handover {
-    const struct pfs_pg_cluster *primary, *heir;
-    const char *primary_root, *heir_root; /* of their branches */
-    _Atomic uint64_t *stuck_ms;           /* reset to 0 whenever the work makes progress; or NULL */
-    bool is_prepared;                     /* from pfs_pg_slots_prepare() */
-    bool may_decline; /* the caller can run a server on the primary's branch instead */
+    const struct pfs_pg_cluster *primary, *successor;
+    const char *primary_root, *successor_root; /* of their branches */
+    _Atomic uint64_t *stuck_ms; /* reset to 0 whenever the work makes progress; or NULL */
+    bool is_prepared;           /* from pfs_pg_slots_prepare() */
+    bool may_decline;           /* the caller can run a server on the primary's branch instead */
 
     /* From pfs_pg_catch_up(). */
     pfs_lsn end;       /* end of the primary's WAL, which the successor has replayed */

@@ -76,7 +76,7 @@ static int stop_primary(struct run *r)
 {
     struct pfs_pg_server server;
     struct pfs_pg_control control;
-    int err = pfs_pg_server_look(r->primary.data, &server);
+    int err = pfs_pg_server_inspect(r->primary.data, &server);
 
     if (!err)
         err = pfs_pg_server_stop(server.pid, SIGINT, 300);
@@ -91,7 +91,7 @@ static int check_still_stopped(const struct run *r)
 {
     struct pfs_pg_server server;
     struct pfs_pg_control control;
-    int err = pfs_pg_server_look(r->primary.data, &server);
+    int err = pfs_pg_server_inspect(r->primary.data, &server);
 
     if (!err)
         err = pfs_pg_cluster_control(&r->primary, PFS_PG_CONTROL_HEAD, &control);
@@ -123,9 +123,9 @@ static int catch_up(const struct run *r)
 {
     struct pfs_pg_succession *s = r->s;
     struct pfs_pg_handover h = {.primary = &r->primary,
-                                .heir = s->replica,
+                                .successor = s->replica,
                                 .primary_root = r->root.s,
-                                .heir_root = s->root,
+                                .successor_root = s->root,
                                 .stuck_ms = s->stuck_ms,
                                 .is_prepared = s->is_prepared,
                                 .may_decline = s->may_decline};
@@ -142,8 +142,9 @@ static int catch_up(const struct run *r)
 /* standby.signal is for servers that are started by programs which don't know seals. */
 static int seal(struct run *r)
 {
-    const uint32_t heir = pfs_client_branch_id(r->s->root);
-    int err = heir ? pfs_pg_cluster_sync(r->s->replica) : pfs_fail_errno(errno, "%s", r->s->root);
+    const uint32_t successor = pfs_client_branch_id(r->s->root);
+    int err =
+        successor ? pfs_pg_cluster_sync(r->s->replica) : pfs_fail_errno(errno, "%s", r->s->root);
 
     if (err)
         return err;
@@ -151,7 +152,7 @@ static int seal(struct run *r)
     err = pfs_pg_append_as_owner(&r->primary, "standby.signal", "");
     if (!err && !r->s->url)
         err = check_still_stopped(r);
-    r->seal = pfs_path("%u", heir);
+    r->seal = pfs_path("%u", successor);
     return err ? err : pfs_pg_mark_write(&r->primary, PFS_PG_MARK_SEAL, r->seal.s);
 }
 
@@ -221,10 +222,10 @@ int pfs_pg_succession_run(struct pfs_pg_succession *s)
 }
 
 int pfs_pg_succession_hand_over(const char *volume, const struct pfs_pg_cluster *stopped,
-                                pfs_lsn checkpoint, const struct pfs_pg_cluster *heir,
+                                pfs_lsn checkpoint, const struct pfs_pg_cluster *successor,
                                 const char *follow)
 {
-    struct pfs_pg_succession s = {.volume = volume, .root = heir->data, .replica = heir};
+    struct pfs_pg_succession s = {.volume = volume, .root = successor->data, .replica = successor};
     struct run r = {.s = &s, .primary = *stopped, .checkpoint = checkpoint, .follow = follow};
 
     return run_from(&r, PFS_SUCCESSION_SEAL);
@@ -269,7 +270,7 @@ int pfs_pg_succession_resume(const char *volume, const struct pfs_pg_cluster *se
 int pfs_pg_succession_resume_upgrade(const struct pfs_pg_place *p, const char *name,
                                      const char *pgdata)
 {
-    struct pfs_pg_cluster sealed, heir;
+    struct pfs_pg_cluster sealed, successor;
     struct pfs_path root, seal;
     const json_t *branch;
 
@@ -282,7 +283,8 @@ int pfs_pg_succession_resume_upgrade(const struct pfs_pg_place *p, const char *n
         !pfs_json_uint(branch, "expires_ns"))
         return 0;
     if (pfs_pg_place_root(p, pfs_json_string(branch, "name"), &root) ||
-        pfs_pg_cluster_find(root.s, pgdata, &heir) || strcmp(heir.version, sealed.version) == 0)
+        pfs_pg_cluster_find(root.s, pgdata, &successor) ||
+        strcmp(successor.version, sealed.version) == 0)
         return 0;
     return resume(p->volume, &sealed, name);
 }

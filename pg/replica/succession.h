@@ -47,7 +47,7 @@ int pfs_pg_succession_fence(const struct pfs_pg_succession *s) PFS_MUST_USE;
  * name, as a local mount's root does; or NULL.
  * Errors: PFS_EBUSY the stopped cluster has run again since `checkpoint`. */
 int pfs_pg_succession_hand_over(const char *volume, const struct pfs_pg_cluster *stopped,
-                                pfs_lsn checkpoint, const struct pfs_pg_cluster *heir,
+                                pfs_lsn checkpoint, const struct pfs_pg_cluster *successor,
                                 const char *follow) PFS_MUST_USE;
 
 /* Undo a failed succession on a volume that isn't served, so that the old primary can be started.

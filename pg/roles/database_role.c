@@ -152,7 +152,7 @@ int pfs_db_role_hand_over(const struct pfs_db_login *l, struct pfs_pg_session *s
 
 typedef int step_fn(struct pfs_db_login *l, struct pfs_pg_session *s);
 
-struct tour {
+struct database_walk {
     struct pfs_db_login *login;
     step_fn *step;
     struct pfs_pg_session *first;
@@ -162,7 +162,7 @@ struct tour {
 
 static int visit(void *ctx, unsigned number)
 {
-    const struct tour *t = ctx;
+    const struct database_walk *t = ctx;
     const char *name = (const char *)t->names.data;
     struct pfs_pg_session *other = NULL;
     int err = 0;
@@ -182,10 +182,10 @@ static int visit(void *ctx, unsigned number)
 static int in_each(struct pfs_db_login *l, struct pfs_pg_session *first, const char *query,
                    step_fn *step)
 {
-    struct tour t = {.login = l,
-                     .step = step,
-                     .first = first,
-                     .first_name = pfs_path("%s", pfs_pg_sql_database(first))};
+    struct database_walk t = {.login = l,
+                              .step = step,
+                              .first = first,
+                              .first_name = pfs_path("%s", pfs_pg_sql_database(first))};
     int err = pfs_db_query_texts(first, query, NULL, &t.names);
 
     if (!err && t.names.len > 0)
@@ -194,7 +194,7 @@ static int in_each(struct pfs_db_login *l, struct pfs_pg_session *first, const c
     return err;
 }
 
-static int hand_over_and_look(struct pfs_db_login *l, struct pfs_pg_session *s)
+static int hand_over_and_check(struct pfs_db_login *l, struct pfs_pg_session *s)
 {
     int err = pfs_db_role_hand_over(l, s);
 
@@ -210,7 +210,7 @@ static int grant_to_stand_ins(struct pfs_db_login *l, struct pfs_pg_session *s)
 
 static int confine(struct pfs_db_login *l, struct pfs_pg_session *s)
 {
-    int err = in_each(l, s, list_databases, hand_over_and_look);
+    int err = in_each(l, s, list_databases, hand_over_and_check);
 
     if (!err && !(err = pfs_pg_sql(s, stand_ins, NULL, NULL, 0)) && pfs_pg_sql_rows(s) > 0 &&
         !(err = pfs_db_run_generated(s, stand_ins, NULL)))

@@ -78,7 +78,7 @@ static uint64_t waits_of(const char *pid)
     return at ? strtoull(at + strlen(field), NULL, 10) : 0;
 }
 
-struct pfs_pg_activity pfs_pg_activity_look(pid_t postmaster, pid_t ignored)
+struct pfs_pg_activity pfs_pg_activity_sample(pid_t postmaster, pid_t ignored)
 {
     FILE *f = fopen(pfs_path("/proc/%d/task/%d/children", postmaster, postmaster).s, "re");
     struct pfs_pg_activity a = {.n[PFS_PG_PROCESS_OTHER] = !f};
@@ -136,7 +136,7 @@ static bool workers_are_busy(struct pfs_pg_use *use)
  * by so often that a server would never be idle for long enough. */
 bool pfs_pg_is_idle(struct pfs_pg_use *use, pid_t postmaster, uint64_t idle_ns)
 {
-    const struct pfs_pg_activity a = pfs_pg_activity_look(
+    const struct pfs_pg_activity a = pfs_pg_activity_sample(
         postmaster, use->cluster ? pfs_pg_warm_backend(use->cluster, use->server) : 0);
     const bool is_used = a.n[PFS_PG_PROCESS_BUSY] || a.trace != use->trace;
 

@@ -26,7 +26,7 @@ struct pfs_pg_activity {
 
 /* Count a postmaster's children by kind, except `ignored`, which may be 0. If the children can't be
  * listed, the result has one process of the kind OTHER. */
-struct pfs_pg_activity pfs_pg_activity_look(pid_t postmaster, pid_t ignored);
+struct pfs_pg_activity pfs_pg_activity_sample(pid_t postmaster, pid_t ignored);
 
 /* What is known about a server's use between two polls. The caller sets the first three fields. */
 struct pfs_pg_use {

@@ -18,7 +18,7 @@
 #include "pg/wake/proxy.h"
 
 #define PASSED_FD 3 /* sd_listen_fds(3) */
-#define LOOK_MS   200
+#define POLL_MS   200
 #define SILENT_S  86400 /* the kernel makes about eight hours of it */
 #define LINGER_S  10    /* systemd gives up on a service that starts too often */
 
@@ -73,20 +73,20 @@ static void pass_on(struct pfs_pg_proxy *proxy, const struct pfs_pg_cluster *c,
                     const struct pfs_pg_server *server, uint64_t idle_ns)
 {
     struct pfs_pg_use use = {.cluster = c, .server = server, .used_ns = pfs_mono_ns()};
-    uint64_t look_ns = 0;
+    uint64_t poll_ns = 0;
     unsigned long arrivals = 0;
 
     while (!pfs_is_canceled()) {
         uint64_t now;
 
-        pfs_pg_proxy_step(proxy, server->port, LOOK_MS);
+        pfs_pg_proxy_step(proxy, server->port, POLL_MS);
         now = pfs_mono_ns();
         if (pfs_pg_proxy_clients(proxy) || pfs_pg_proxy_arrivals(proxy) != arrivals)
             use.used_ns = now;
         arrivals = pfs_pg_proxy_arrivals(proxy);
-        if (now < look_ns)
+        if (now < poll_ns)
             continue;
-        look_ns = now + LOOK_MS * (PFS_NS_PER_S / 1000);
+        poll_ns = now + POLL_MS * (PFS_NS_PER_S / 1000);
         if (pfs_child_has_ended(server->pid))
             return;
         if (use.used_ns != now && pfs_pg_is_idle(&use, server->pid, idle_ns))
@@ -99,7 +99,7 @@ static void pass_on(struct pfs_pg_proxy *proxy, const struct pfs_pg_cluster *c,
 static int stop(pid_t pid)
 {
     if (!pfs_is_canceled() && pfs_pg_server_shut_down(pid, SIGTERM) == 0)
-        while (!pfs_is_canceled() && pfs_pg_activity_look(pid, 0).n[PFS_PG_PROCESS_BUSY])
+        while (!pfs_is_canceled() && pfs_pg_activity_sample(pid, 0).n[PFS_PG_PROCESS_BUSY])
             pfs_pg_pause();
     return pfs_pg_server_stop(pid, SIGINT, 3600);
 }
@@ -131,7 +131,7 @@ static int serve(const struct pfs_pg_on_request *r, int fd, struct pfs_pg_proxy 
         (err = pfs_pg_cluster_find(root.s, r->options->pgdata, &c)) ||
         (err = find_port(&r->options->port)) || (err = r->start(r)))
         return err;
-    pfs_pg_server_look(c.data, &server);
+    pfs_pg_server_inspect(c.data, &server);
     if (!server.pid)
         return pfs_fail(PFS_EIO, "the server has stopped: see %s/" PFS_PG_SERVER_LOG, c.data);
     err = check_access(fd, &c, &server);
@@ -149,7 +149,7 @@ static int wait_for_clients(const struct pfs_pg_on_request *r, int fd, struct pf
     int err = 0;
 
     while (!err && !pfs_is_canceled()) {
-        pfs_pg_proxy_step(proxy, 0, LOOK_MS);
+        pfs_pg_proxy_step(proxy, 0, POLL_MS);
         if (pfs_pg_proxy_clients(proxy))
             err = serve(r, fd, proxy);
         else if (!r->listen && !pfs_pg_proxy_has_callers(proxy) &&

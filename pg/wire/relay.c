@@ -138,7 +138,7 @@ void pfs_pg_relay_close(struct pfs_pg_relay *r, struct pfs_pg_link *link)
     assert(!link->closed);
     r->owner->on_close(r->ctx, link);
     if (link->tls.ssl)
-        pfs_tls_say_goodbye(&link->tls);
+        pfs_tls_send_close_notify(&link->tls);
     flush(&link->client, &link->server);
     close_end(r, &link->client);
     close_end(r, &link->server);

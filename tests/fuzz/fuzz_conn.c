@@ -88,7 +88,7 @@ static void feed(struct pfs_conn *c, const unsigned char *bytes, size_t size, si
     size_t at = 0;
 
     while (at < size && pfs_conn_state(c) != PFS_CONN_CLOSED) {
-        size_t n = pfs_conn_room(c);
+        size_t n = pfs_conn_input_space(c);
 
         assert(c->phase != PFS_PHASE_GREETING || n <= PFS_GREETING_BYTES);
         if (n == 0)

@@ -100,18 +100,18 @@ static void give_to_proposer(const struct pfs_message *m)
 static void decode(const unsigned char *bytes, size_t size)
 {
     struct pfs_wire_header header;
-    struct pfs_wire_room room = {0};
+    struct pfs_wire_storage storage = {0};
     struct pfs_message m;
 
     if (size < PFS_WIRE_HEADER || pfs_wire_decode_header(bytes, &header) ||
         pfs_wire_len(&header) > size)
         return;
-    if (pfs_wire_decode(bytes, &header, &room, &m) == 0) {
+    if (pfs_wire_decode(bytes, &header, &storage, &m) == 0) {
         encode_again(bytes, &header, &m);
         give_to_acceptor(&m);
         give_to_proposer(&m);
     }
-    pfs_packer_free(&room.unpacker);
+    pfs_packer_free(&storage.unpacker);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -13,7 +13,7 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 struct server {
-    size_t room; /* what the client takes before it blocks */
+    size_t space_left; /* what the client takes before it blocks */
     struct pfs_grpc_stream *waiting;
     struct pfs_buf reply; /* for that stream */
 };
@@ -23,8 +23,8 @@ static ssize_t take(void *peer, const uint8_t *data, size_t len)
     struct server *s = peer;
 
     (void)data;
-    len = pfs_min64(len, s->room);
-    s->room -= len;
+    len = pfs_min64(len, s->space_left);
+    s->space_left -= len;
     return (ssize_t)len;
 }
 
@@ -86,7 +86,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     open = pfs_grpc_conn_receive(conn, (const uint8_t *)NGHTTP2_CLIENT_MAGIC,
                                  NGHTTP2_CLIENT_MAGIC_LEN);
     for (size_t at = 1; open && at < size; at += piece) {
-        s.room = piece;
+        s.space_left = piece;
         open = pfs_grpc_conn_receive(conn, data + at, pfs_min64(piece, size - at)) &&
                pfs_grpc_conn_send(conn);
         assert(site.n_streams <= PFS_GRPC_STREAMS_MAX);
@@ -94,7 +94,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (open && piece % 2) {
         answer(&s);
         pfs_grpc_conn_go_away(conn);
-        s.room = SIZE_MAX;
+        s.space_left = SIZE_MAX;
         (void)pfs_grpc_conn_send(conn);
     }
     pfs_grpc_conn_destroy(conn);

@@ -10,7 +10,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static int look(void *ctx, const char *path, const char *text)
+static int check_element(void *ctx, const char *path, const char *text)
 {
     unsigned *n = ctx;
 
@@ -30,7 +30,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     if (!text)
         abort();
-    err = pfs_xml_parse(data, size, look, &n);
+    err = pfs_xml_parse(data, size, check_element, &n);
     assert(err == 0 || err == PFS_EIO);
     assert(err || n > 0);
     err = pfs_s3_versions_parse(data, size, NULL, NULL, &more, &last);

@@ -152,7 +152,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct pfs_pageserver_config config = {.request = request};
     struct pfs_rights rights = {.grants = {{.all_volumes = true}}};
     struct pfs_kept_states *kept;
-    struct pfs_room_grants *grants;
+    struct pfs_space_grants *grants;
     struct pfs_answerer answerer;
     static struct pfs_node *node;
     static struct pfs_io *io;
@@ -168,7 +168,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     config.volume = node->volume;
     config.has = data[0] & 4 ? has_everything : NULL;
     must(pfs_kept_states_create(node->volume, &kept));
-    must(pfs_room_grants_create(node->volume, &grants));
+    must(pfs_space_grants_create(node->volume, &grants));
     pfs_answerer_init(&answerer, &config, kept, grants, &rights);
     for (size_t at = 1, n = 0, len; at + 3 <= size && n < CALLS_MAX; at += 3 + len, n++) {
         len = pfs_min64(pfs_get16(data + at + 1), size - at - 3);
@@ -176,7 +176,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     pfs_answerer_release(&answerer);
     pfs_kept_states_destroy(kept);
-    pfs_room_grants_destroy(grants);
+    pfs_space_grants_destroy(grants);
     if (changed) {
         close_node(node);
         io->ops->destroy(io);

@@ -11,7 +11,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void check_names(const struct pfs_root_branch *b)
 {
-    char name[PFS_OBJ_NAME_ROOM];
+    char name[PFS_OBJ_NAME_SIZE];
     struct pfs_object_id id;
 
     pfs_object_manifest(name, b->id, b->manifest);

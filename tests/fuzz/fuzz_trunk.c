@@ -61,7 +61,7 @@ static void serve(struct pfs_conn **slot)
 static void feed(struct pfs_conn *c, struct pfs_trunk *t, struct pfs_conn **slots,
                  const unsigned char *bytes, size_t size, size_t piece)
 {
-    for (size_t at = 0, n; at < size && (n = pfs_conn_room(c)) > 0; at += n) {
+    for (size_t at = 0, n; at < size && (n = pfs_conn_input_space(c)) > 0; at += n) {
         n = pfs_min64(pfs_min64(n, piece), size - at);
         memcpy(c->in.data + c->in.end, bytes + at, n);
         pfs_conn_input(c, n);

@@ -126,9 +126,9 @@ static void take_note(struct ack_log *log, const struct note *n)
 
     switch (n->type) {
     case NOTE_BEGIN:
-        if (m->pending_count == m->pending_room) {
-            m->pending_room = m->pending_room * 2 + 64;
-            m->pending = realloc(m->pending, m->pending_room * sizeof(*n));
+        if (m->pending_count == m->pending_capacity) {
+            m->pending_capacity = m->pending_capacity * 2 + 64;
+            m->pending = realloc(m->pending, m->pending_capacity * sizeof(*n));
             if (!m->pending)
                 ack_die("memory");
         }

@@ -46,7 +46,7 @@ struct model {
     struct file files[NAMES];
     uint32_t settled, acked, last; /* numbers of operations */
     struct note *pending;          /* those behind the settled one */
-    size_t pending_count, pending_room;
+    size_t pending_count, pending_capacity;
 };
 
 /* Load what the log holds and open it to append; prints why and exits with 2 if it can't. */

@@ -191,7 +191,7 @@ struct pfs_tls *pair_tls_safekeeper(const struct pair_certs *certs, const char *
                                     const char *host)
 {
     const char *hosts[] = {host, NULL};
-    const struct pfs_cert_order order = {.name = name, .safekeeper = true, .hosts = hosts};
+    const struct pfs_cert_request order = {.name = name, .safekeeper = true, .hosts = hosts};
 
     must(pfs_cert_make(certs->dir, &order));
     return pair_tls(certs, certs, name);
@@ -201,7 +201,7 @@ struct pfs_tls *pair_tls_writer(const struct pair_certs *certs, const char *name
                                 const char *volume)
 {
     const char *volumes[] = {volume, NULL};
-    const struct pfs_cert_order order = {.name = name, .volumes = volumes};
+    const struct pfs_cert_request order = {.name = name, .volumes = volumes};
 
     must(pfs_cert_make(certs->dir, &order));
     return pair_tls(certs, certs, name);

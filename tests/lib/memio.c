@@ -123,7 +123,7 @@ static uint64_t used(const struct memio *mem)
 }
 
 /* Is there room for a file to be so long? */
-static int check_room(const struct memio *mem, const struct node *node, uint64_t len)
+static int check_space(const struct memio *mem, const struct node *node, uint64_t len)
 {
     if (mem->total == TOTAL || len <= node->len || used(mem) + (len - node->len) <= mem->total)
         return 0;
@@ -227,7 +227,7 @@ static int mem_pwritev(struct pfs_file *base, const struct iovec *iov, int iovcn
     for (int i = 0; i < iovcnt; i++)
         to += iov[i].iov_len;
     file->mem->written += to - off;
-    if (!err && check_room(file->mem, node, to))
+    if (!err && check_space(file->mem, node, to))
         return end(file->mem, PFS_ENOSPC);
     for (int i = 0; i < iovcnt; i++) {
         size_t len = err ? iov[i].iov_len / 2 : iov[i].iov_len;
@@ -270,7 +270,7 @@ static int mem_allocate(struct pfs_file *base, uint64_t len)
     int err = begin_file(file, "allocate");
 
     if (!err)
-        err = check_room(file->mem, file->node, len);
+        err = check_space(file->mem, file->node, len);
     if (!err && len > file->node->len)
         resize(file->node, len);
     return end(file->mem, err);
@@ -282,7 +282,7 @@ static int mem_truncate(struct pfs_file *base, uint64_t len)
     int err = begin_file(file, "truncate");
 
     if (!err)
-        err = check_room(file->mem, file->node, len);
+        err = check_space(file->mem, file->node, len);
     if (!err)
         resize(file->node, len);
     return end(file->mem, err);

@@ -33,7 +33,7 @@ struct qscript {
     struct flush flushes[QUEUE];
     unsigned n_flushes;
     bool held[QSCRIPT_ACCEPTORS];
-    struct pfs_wire_room room;
+    struct pfs_wire_storage storage;
     char text[QSCRIPT_TEXT];
     size_t len;
 };
@@ -344,7 +344,7 @@ static bool deliver_one(struct qscript *s)
     letter = s->letters[at];
     memmove(s->letters + at, s->letters + at + 1, (--s->n_letters - at) * sizeof(letter));
     if (pfs_wire_decode_header(letter.bytes, &header) ||
-        pfs_wire_decode(letter.bytes, &header, &s->room, &m))
+        pfs_wire_decode(letter.bytes, &header, &s->storage, &m))
         abort();
     if (letter.to >= QSCRIPT_ACCEPTORS) {
         if (s->proposers[letter.to - QSCRIPT_ACCEPTORS].up)

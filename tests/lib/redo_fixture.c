@@ -186,7 +186,7 @@ void redo_store_page(struct redo_fixture *x, unsigned fork, uint32_t block, pfs_
     pfs_data_page_init(page);
     pfs_data_page_set_lsn(page, lsn);
     page[REDO_TEXT_AT] = 'S';
-    pfs_data_page_seal(page, block);
+    pfs_data_page_set_checksum(page, block);
     redo_write(x, redo_path(fork, block).s, page, sizeof(page),
                block % PFS_FILE_BLOCKS * PFS_REDO_PAGE);
 }

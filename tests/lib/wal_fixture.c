@@ -27,8 +27,8 @@ static void fill(struct content *c, const struct wal_record *rec)
     c->n = rec->exact ? 1 : (unsigned)(model_random(&r) % ENTRIES_MAX);
     for (unsigned i = 0; i < c->n; i++) {
         uint8_t kind = (uint8_t)(PFS_KIND_VALUE + model_random(&r) % 4);
-        uint32_t room = rec->max_payload / c->n;
-        uint32_t len = rec->exact ? rec->exact : (uint32_t)(model_random(&r) % (room + 1));
+        uint32_t capacity = rec->max_payload / c->n;
+        uint32_t len = rec->exact ? rec->exact : (uint32_t)(model_random(&r) % (capacity + 1));
 
         assert_in_range(len, 0, sizeof(c->data[0]));
         for (uint32_t k = 0; k < len; k++)

@@ -29,7 +29,7 @@ static struct {
 } task;
 
 /* A bucket has no time of creation, and the real one would differ between two runs of a seed. */
-WRAP(uint64_t, pfs_born_us, const char *path)
+WRAP(uint64_t, pfs_birth_time_us, const char *path)
 {
     (void)path;
     return 0;

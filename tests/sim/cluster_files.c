@@ -14,7 +14,7 @@
 
 #define FILE_NAME       "f"
 #define ENTRY_BYTES_MAX 16384
-#define LOOKED_AT       4 /* entries at the end of a file, unless all are */
+#define TAIL_ENTRIES    4 /* entries at the end of a file, unless all are */
 
 #define SILENT_NS (20 * SEC) /* a writer may wait so long without a problem */
 
@@ -126,7 +126,7 @@ static int read_file(struct file *f, bool whole, struct reading *out)
         os_fail("content: the file of %u ends within an entry", f->id);
     if (out->n > 0)
         err = read_entry(f, out->n - 1, &out->last);
-    for (uint64_t i = 1; !err && i < out->n && (whole || i < LOOKED_AT); i++) {
+    for (uint64_t i = 1; !err && i < out->n && (whole || i < TAIL_ENTRIES); i++) {
         err = read_entry(f, whole ? i - 1 : os_below(out->n), &entry);
         if (!err && !model_contains(out->last, entry))
             os_fail("content: the file of %u ends with entry %u, and has %u of another line", f->id,

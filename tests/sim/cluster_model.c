@@ -6,7 +6,7 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
-#include "fs/volume/space/room_ledger.h"
+#include "fs/volume/space/space_ledger.h"
 #include "tests/sim/cluster_world.h"
 
 #define REDIAL_NS (8 * SEC) /* after a fault, connections are back within this time */
@@ -139,14 +139,14 @@ void model_fenced(uint32_t branch, uint64_t since_ns)
 
 /* A grant that the owner has forgotten fills its disk only if much else comes together, so this
  * rule looks at its books. An overtaken request may name what its writer has given back. */
-WRAP(void, pfs_room_ledger_offer, const struct pfs_room_ledger *l, const struct pfs_promise *p,
-     const struct pfs_room_request *request, uint64_t room_bytes, struct pfs_room *out)
+WRAP(void, pfs_space_ledger_offer, const struct pfs_space_ledger *l, const struct pfs_promise *p,
+     const struct pfs_space_request *request, uint64_t available_bytes, struct pfs_space *out)
 {
     if (request->since >= p->since && request->number > p->number &&
         request->holds > pfs_max64(request->head, pfs_max64(p->until, p->applied)))
         model_broken("room: the writer of branch %u holds %" PRIu64 " bytes that aren't counted",
                      p->branch, request->holds - pfs_max64(request->head, p->until));
-    REAL(pfs_room_ledger_offer)(l, p, request, room_bytes, out);
+    REAL(pfs_space_ledger_offer)(l, p, request, available_bytes, out);
 }
 
 /* --- elections -------------------------------------------------------------------------------- */

@@ -71,7 +71,7 @@ static void disturb_servers(void)
 /* --- space ------------------------------------------------------------------------------------ */
 
 /* Two writers fill the disk of an owner that crashes, and get their room back. */
-static void room(void)
+static void full_disk(void)
 {
     world->hosts[OTHER].name = 1;
     have(OTHER, order_branch, 0);
@@ -373,7 +373,7 @@ static void stuck(void)
 }
 
 const struct trial trials[TRIALS] = {
-    {"room", room, .disk_mib = 24, .in_directory = true},
+    {"room", full_disk, .disk_mib = 24, .in_directory = true},
     {"late", .run = late},
     {"lease", .run = lease},
     {"flood", .run = flood},

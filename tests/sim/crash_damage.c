@@ -176,8 +176,8 @@ static void must_be_told(struct crash *c, const struct damage *d, const char *wh
 }
 
 /* An old state, by its LSN. */
-static void look_back(struct crash *c, const struct damage *d, struct pfs_store *store,
-                      const struct mstate *found)
+static void verify_old_state(struct crash *c, const struct damage *d, struct pfs_store *store,
+                             const struct mstate *found)
 {
     const uint64_t n = pfs_min64(c->n_states, found->number + 1); /* it may be the perhaps */
     const struct mstate *s = c->states[rng_below(&c->rng, n)];
@@ -222,7 +222,7 @@ static void read_all(struct crash *c, const struct damage *d, struct pfs_store *
     }
     if (found && found->number >= c->required) {
         c->result->damages_harmless++;
-        look_back(c, d, store, found);
+        verify_old_state(c, d, store, found);
         return;
     }
     if (!found && d->kind == STALE && is_of_older(c, store)) {

@@ -121,7 +121,7 @@ static void fault(void *ctx, const char *text)
 }
 
 /* What a reader sees who may not write is the same, and the disk stays as it is. */
-static void look_only(struct crash *c)
+static void verify_read_only(struct crash *c)
 {
     struct verify v;
     int err;
@@ -232,7 +232,7 @@ void crash_recover(struct crash *c, enum simdisk_cut cut, bool all)
     if (c->options->damages)
         crash_damage_remember(c);
     if (rng_one_in(&c->rng, 8))
-        look_only(c);
+        verify_read_only(c);
     open_store(c, &all);
     crash_adopt(c, all);
     crash_tell_retain(c);

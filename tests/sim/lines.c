@@ -245,7 +245,7 @@ static void live(struct lines *l)
             break;
         }
         if (!simdisk_is_off(l->io) && rng_one_in(&l->rng, 4))
-            lines_look(l);
+            lines_verify_past(l);
     }
 }
 
@@ -274,7 +274,7 @@ static void end_life(struct lines *l)
             (void)line_open(l, &l->lines[i], true, all);
     lines_learn(l);
     for (unsigned i = 0; i < 3; i++)
-        lines_look(l);
+        lines_verify_past(l);
 }
 
 static void clean_up(struct lines *l)

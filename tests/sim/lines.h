@@ -82,6 +82,6 @@ void lines_learn(struct lines *l);
 /* The catalog after an end: adopt what an interrupted change had done, or not done. */
 void lines_compare(struct lines *l);
 /* A state of the past, of a branch or snapshot, through a store of its own. */
-void lines_look(struct lines *l);
+void lines_verify_past(struct lines *l);
 
 #endif

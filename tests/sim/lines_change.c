@@ -444,7 +444,7 @@ static bool is_of_deleted(struct lines *l, uint32_t id, pfs_lsn lsn)
     return is_deleted;
 }
 
-void lines_look(struct lines *l)
+void lines_verify_past(struct lines *l)
 {
     struct snapshot *s = rng_one_in(&l->rng, 2) ? some_snapshot(l, true) : NULL;
     struct line *line = s ? line_of(l, s->branch) : some_line(l);

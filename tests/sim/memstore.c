@@ -19,7 +19,7 @@ struct memstore {
     struct pfs_objstore base;
     pthread_mutex_t mu; /* blocks are read ahead by threads */
     struct object *at;  /* sorted by name */
-    unsigned n, room;
+    unsigned n, capacity;
     uint64_t puts;
     memstore_put_cb *watch;
     void *ctx;
@@ -64,9 +64,9 @@ static struct object *add(struct memstore *s, const char *name)
 {
     const unsigned i = find(s, name);
 
-    if (s->n == s->room) {
-        s->room = s->room * 2 + 64;
-        s->at = need(realloc(s->at, s->room * sizeof(*s->at)));
+    if (s->n == s->capacity) {
+        s->capacity = s->capacity * 2 + 64;
+        s->at = need(realloc(s->at, s->capacity * sizeof(*s->at)));
     }
     memmove(&s->at[i + 1], &s->at[i], (s->n - i) * sizeof(*s->at));
     s->n++;

@@ -66,7 +66,7 @@ static void pick_file(struct op *op, const struct mstate *s, const struct op_run
     }
 }
 
-static bool is_room(const struct mstate *s)
+static bool has_capacity(const struct mstate *s)
 {
     int nodes = 0;
 
@@ -140,7 +140,7 @@ static uint64_t base_of(struct rng *rng)
 
 static void make_write(struct op *op, const struct mstate *s, struct rng *rng, size_t max_write)
 {
-    uint64_t base = base_of(rng), size = s->nodes[op->node]->size, room;
+    uint64_t base = base_of(rng), size = s->nodes[op->node]->size, space_left;
 
     op->flags = rng_one_in(rng, 4); /* kill_priv */
     op->len = 1 + rng_below(rng, rng_one_in(rng, 3) ? 300 : 9000);
@@ -166,8 +166,8 @@ static void make_write(struct op *op, const struct mstate *s, struct rng *rng, s
     }
     if (op->off % MODEL_FAR >= MODEL_STRETCH)
         op->off = base;
-    room = (op->off < MODEL_FAR ? 0 : MODEL_FAR) + MODEL_STRETCH;
-    op->len = pfs_min64(op->len, pfs_min64(max_write, room - op->off));
+    space_left = (op->off < MODEL_FAR ? 0 : MODEL_FAR) + MODEL_STRETCH;
+    op->len = pfs_min64(op->len, pfs_min64(max_write, space_left - op->off));
     fill(op, rng, (unsigned)rng_below(rng, 6));
 }
 
@@ -330,9 +330,9 @@ void op_make(struct op *op, const struct mstate *s, const struct op_run *run, st
     unsigned char *bytes = op->bytes;
 
     *op = (struct op){.kind = pick_kind(rng), .slot = -1, .bytes = bytes};
-    if (op->kind <= OP_LINK && !is_room(s))
+    if (op->kind <= OP_LINK && !has_capacity(s))
         op->kind = OP_UNLINK;
-    if (run->theme != OP_THEME_ALL && is_room(s) && !rng_one_in(rng, 4)) {
+    if (run->theme != OP_THEME_ALL && has_capacity(s) && !rng_one_in(rng, 4)) {
         make_by_theme(op, s, run, rng, max_write);
         return;
     }

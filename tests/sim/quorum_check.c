@@ -48,7 +48,7 @@ static void check_lead(struct world *w, unsigned node, pfs_lsn start)
         check_same(w, node, &p->log, w->truth.first, committed_before(w, term));
 }
 
-struct looking {
+struct search {
     struct world *w;
     struct qproposer *p;
     pfs_lsn lsn;
@@ -58,33 +58,34 @@ struct looking {
  * believed what it said. */
 static uint64_t say_durable(const void *ctx, struct pfs_peer_id node)
 {
-    const struct looking *look = ctx;
-    pfs_lsn begin = pfs_max64(look->p->log.first, look->w->truth.end);
+    const struct search *search = ctx;
+    pfs_lsn begin = pfs_max64(search->p->log.first, search->w->truth.end);
 
-    for (unsigned i = 0; i < look->w->n_acceptors; i++) {
-        struct qacceptor *a = &look->w->acceptors[i];
+    for (unsigned i = 0; i < search->w->n_acceptors; i++) {
+        struct qacceptor *a = &search->w->acceptors[i];
 
         if (!pfs_peer_id_same(a->node, node))
             continue;
         begin = pfs_max64(begin, a->log.first);
-        return a->log.durable >= look->lsn &&
-               (begin >= look->lsn || memcmp(qlog_at(&a->log, begin), qlog_at(&look->p->log, begin),
-                                             look->lsn - begin) == 0);
+        return a->log.durable >= search->lsn &&
+               (begin >= search->lsn ||
+                memcmp(qlog_at(&a->log, begin), qlog_at(&search->p->log, begin),
+                       search->lsn - begin) == 0);
     }
-    return look->w->options.plant != QUORUM_SAME_NODE &&
-           pfs_proposer_peer(&look->p->core, node)->flush >= look->lsn;
+    return search->w->options.plant != QUORUM_SAME_NODE &&
+           pfs_proposer_peer(&search->p->core, node)->flush >= search->lsn;
 }
 
 static void check_commit(struct world *w, unsigned node, pfs_lsn lsn)
 {
     struct qproposer *p = proposer_of(w, node);
-    struct looking look = {w, p, lsn};
+    struct search search = {w, p, lsn};
 
     w->result->commits++;
     if (lsn > p->log.end || lsn < w->nodes[node].commit)
         fail(w, "%s commits %" PRIx64 " after %" PRIx64, node_name(w, node), lsn,
              w->nodes[node].commit);
-    else if (!pfs_config_agreed(&p->core.config, say_durable, &look))
+    else if (!pfs_config_agreed(&p->core.config, say_durable, &search))
         fail(w, "%s commits %" PRIx64 ", which no quorum has on disk", node_name(w, node), lsn);
     if (w->result->failure[0])
         return;

@@ -85,7 +85,7 @@ static bool decode(struct world *w, unsigned node, const struct event *ev, struc
     struct pfs_wire_header header;
 
     if (pfs_wire_decode_header(ev->bytes, &header) ||
-        pfs_wire_decode(ev->bytes, &header, &w->nodes[node].room, m)) {
+        pfs_wire_decode(ev->bytes, &header, &w->nodes[node].storage, m)) {
         fail(w, "a message is not understood: %s", pfs_err_message());
         return false;
     }

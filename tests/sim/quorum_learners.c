@@ -179,7 +179,7 @@ static void receive(struct world *w, unsigned node, const struct event *ev)
     struct pfs_message m;
 
     if (pfs_wire_decode_header(ev->bytes, &header) ||
-        pfs_wire_decode(ev->bytes, &header, &w->nodes[node].room, &m)) {
+        pfs_wire_decode(ev->bytes, &header, &w->nodes[node].storage, &m)) {
         fail(w, "a message is not understood: %s", pfs_err_message());
         return;
     }

@@ -357,7 +357,7 @@ static void receive(struct world *w, unsigned node, struct event *ev)
     struct pfs_message m;
 
     if (pfs_wire_decode_header(ev->bytes, &header) ||
-        pfs_wire_decode(ev->bytes, &header, &n->room, &m)) {
+        pfs_wire_decode(ev->bytes, &header, &n->storage, &m)) {
         fail(w, "a message is not understood: %s", pfs_err_message());
         return;
     }

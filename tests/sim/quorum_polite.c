@@ -37,7 +37,8 @@ void presence_receive(struct world *w, unsigned node, const struct pfs_message *
 {
     struct pfs_acceptor *core = &w->acceptors[node].core;
     struct pfs_presence *presence = &w->presences[node];
-    const struct pfs_hearing hearing = {.now_ms = now_ms(w), .return_ms = w->doubts_ms[node]};
+    const struct pfs_presence_timing timing = {.now_ms = now_ms(w),
+                                               .return_ms = w->doubts_ms[node]};
     const unsigned leader = find_proposer(w, core->state.leader);
     const unsigned asker = find_proposer(w, m->from.id);
     const pfs_term term = core->state.term;
@@ -51,7 +52,7 @@ void presence_receive(struct world *w, unsigned node, const struct pfs_message *
         (presence->state == PFS_PRESENCE_LEADING || presence->state == PFS_PRESENCE_CANDIDATE) &&
         leader != asker && term > m->own_term;
     if (m->type == PFS_MSG_PROBE || m->type == PFS_MSG_CLAIM)
-        judged.flags = pfs_presence_judge(presence, &core->state, m, &hearing);
+        judged.flags = pfs_presence_judge(presence, &core->state, m, &timing);
     if (m->type == PFS_MSG_PROBE && !is_there && asker < PROPOSERS_MAX)
         w->words[asker][node] = pfs_max64(w->words[asker][node], term + 1);
     pfs_acceptor_receive(core, &judged, &w->nodes[node].actions);

@@ -48,7 +48,7 @@ struct node {
     unsigned next; /* of them */
     struct pfs_actions actions;
     unsigned char *bytes; /* the message they came of: what they borrow */
-    struct pfs_wire_room room;
+    struct pfs_wire_storage storage;
     unsigned slow;  /* a disk action takes that many times as long; 0: it hangs */
     pfs_lsn commit; /* last known in this life */
 };

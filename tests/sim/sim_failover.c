@@ -47,7 +47,7 @@ static struct world {
     struct branch branches[FAULT_STEPS + CALM_STEPS];
     uint32_t next_id, named;
     struct host hosts[HOSTS];
-    uint32_t late_old, late_heir; /* a request that is still on its way */
+    uint32_t late_old, late_successor; /* a request that is still on its way */
     const char *failure;
 } w;
 
@@ -83,7 +83,7 @@ static bool mount_named(struct mount *m)
     return m->term != 0;
 }
 
-static bool has_heir(uint32_t id)
+static bool has_successor(uint32_t id)
 {
     for (uint32_t i = 1; i < w.next_id; i++)
         if (w.branches[i].exists && w.branches[i].replaced == id)
@@ -92,29 +92,29 @@ static bool has_heir(uint32_t id)
 }
 
 /* As pfs_branch_succeed(). */
-static int rename_now(uint32_t old, uint32_t heir)
+static int rename_now(uint32_t old, uint32_t successor)
 {
-    struct branch *b = &w.branches[heir];
+    struct branch *b = &w.branches[successor];
 
     if (w.branches[old].exists && b->exists && b->replaced == old)
         return 0;
-    if (!w.branches[old].exists || has_heir(old))
+    if (!w.branches[old].exists || has_successor(old))
         return PFS_EIO;
-    if (!b->exists || heir == old || b->replaced || has_heir(heir))
+    if (!b->exists || successor == old || b->replaced || has_successor(successor))
         return PFS_ENOENT;
     b->replaced = old;
     if (w.named == old)
-        w.named = heir;
+        w.named = successor;
     successions++;
     return 0;
 }
 
-static int request_rename(uint32_t old, uint32_t heir)
+static int request_rename(uint32_t old, uint32_t successor)
 {
     if (!fault(4))
-        return rename_now(old, heir);
+        return rename_now(old, successor);
     w.late_old = old;
-    w.late_heir = heir;
+    w.late_successor = successor;
     return PFS_EIO;
 }
 
@@ -154,7 +154,7 @@ static bool go_on_succeeding(struct host *h, struct mount *held)
     return h->step == PFS_SUCCESSION_END;
 }
 
-static void look_at_seal(struct host *h)
+static void read_seal(struct host *h)
 {
     h->f.lost = !leads(&h->own);
     h->f.sealed = w.branches[h->own.branch].seal != 0;
@@ -179,7 +179,7 @@ static bool act(struct host *h)
     case PFS_FAILOVER_RESUME:
         if (h->action == PFS_FAILOVER_TAKE ? !mount_named(&h->own) : !go_on_succeeding(h, &h->own))
             return false;
-        look_at_seal(h);
+        read_seal(h);
         break;
     case PFS_FAILOVER_START:
         h->f.server = own->in_recovery ? PFS_SERVER_STANDBY : PFS_SERVER_PRIMARY;
@@ -247,7 +247,7 @@ static void step(void)
     const uint32_t recent = w.next_id - 1 - (uint32_t)rng_below(&w.rng, w.next_id < 4 ? 1 : 4);
 
     if (w.late_old && rng_one_in(&w.rng, 40)) {
-        (void)rename_now(w.late_old, w.late_heir);
+        (void)rename_now(w.late_old, w.late_successor);
         w.late_old = 0;
     } else if (fault(10) && recent != w.named && !is_written(recent)) {
         w.branches[recent].exists = false;

@@ -123,7 +123,7 @@ static void check_layers(struct world *w, const struct pfs_root_branch *b, const
 
 void check_named(struct world *w, const struct pfs_root *root, const char *who)
 {
-    char name[PFS_OBJ_NAME_ROOM];
+    char name[PFS_OBJ_NAME_SIZE];
 
     pfs_object_refs(name, root->refs);
     (void)is_there(w, name, who);

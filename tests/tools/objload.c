@@ -90,7 +90,7 @@ static bool matches(const struct object *o, unsigned i, bool there, const struct
                        (found->len == 0 || memcmp(found->data, o->bytes[i], found->len) == 0)));
 }
 
-static void look(struct worker *w, struct object *o, const char *name)
+static void check_object(struct worker *w, struct object *o, const char *name)
 {
     struct pfs_obj_call call = a_while();
     struct pfs_buf found;
@@ -110,7 +110,7 @@ static void look(struct worker *w, struct object *o, const char *name)
     pfs_buf_release(&found);
 }
 
-static void look_at_part(struct worker *w, struct object *o, const char *name)
+static void check_part(struct worker *w, struct object *o, const char *name)
 {
     struct pfs_obj_call call = a_while();
     const size_t off = next_random(&w->random) % (BYTES_MAX / 2), len = BYTES_MAX / 4;
@@ -231,7 +231,7 @@ static void *work(void *arg)
 
         name_of(w, i, name);
         if (!o->sure) {
-            look(w, o, name);
+            check_object(w, o, name);
             continue;
         }
         switch (next_random(&w->random) % 8) {
@@ -249,10 +249,10 @@ static void *work(void *arg)
             count_up(w);
             break;
         case 5:
-            look_at_part(w, o, name);
+            check_part(w, o, name);
             break;
         default:
-            look(w, o, name);
+            check_object(w, o, name);
         }
     }
     return NULL;

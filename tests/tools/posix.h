@@ -79,7 +79,7 @@ static inline bool holds(const char *path, const char *text)
     return same;
 }
 
-static inline struct stat look(const char *path)
+static inline struct stat must_lstat(const char *path)
 {
     struct stat st;
 

@@ -21,10 +21,10 @@ static void change_as_owner(void)
     FAILS(EACCES, unlink("readable/f"));
     FAILS(EACCES, rename("readable/f", "mine"));
     FAILS(EPERM, mknod("open/dev", S_IFCHR | 0600, 0x103));
-    MUST(mkdir("open/d", 0700) == 0 && look("open/d").st_uid == USER);
-    MUST(look("open/d").st_gid == USER);
+    MUST(mkdir("open/d", 0700) == 0 && must_lstat("open/d").st_uid == USER);
+    MUST(must_lstat("open/d").st_gid == USER);
     /* Only root keeps sgid for a group that it isn't in. */
-    MUST(chmod("grouped", 02755) == 0 && look("grouped").st_mode == (S_IFREG | 0755));
+    MUST(chmod("grouped", 02755) == 0 && must_lstat("grouped").st_mode == (S_IFREG | 0755));
 }
 
 static void permissions(void)
@@ -38,7 +38,7 @@ static void permissions(void)
     touch("grouped", 0600);
     MUST(chown("mine", USER, USER) == 0 && chown("grouped", USER, OTHER) == 0);
     as(USER, USER, change_as_owner);
-    MUST(look("mine").st_mode == (S_IFREG | 0640));
+    MUST(must_lstat("mine").st_mode == (S_IFREG | 0640));
 }
 
 static void in_sticky_directory(void)
@@ -61,7 +61,7 @@ static void sticky(void)
 
 static mode_t bits(void)
 {
-    return look("x").st_mode & 07777;
+    return must_lstat("x").st_mode & 07777;
 }
 
 /* A file with suid and sgid that everyone may write to; and what a write leaves of its mode. */
@@ -160,8 +160,8 @@ static void make_in_sgid_directory(void)
 {
     umask(0);
     MUST(close(open("d/f", O_CREAT | O_WRONLY, 02775)) == 0 && mkdir("d/e", 0777) == 0);
-    MUST(look("d/f").st_gid == OTHER && look("d/f").st_mode == (S_IFREG | 0775));
-    MUST(look("d/e").st_gid == OTHER && look("d/e").st_mode == (S_IFDIR | 02777));
+    MUST(must_lstat("d/f").st_gid == OTHER && must_lstat("d/f").st_mode == (S_IFREG | 0775));
+    MUST(must_lstat("d/e").st_gid == OTHER && must_lstat("d/e").st_mode == (S_IFDIR | 02777));
 }
 
 static void inherited_group(void)
@@ -169,7 +169,7 @@ static void inherited_group(void)
     MUST(chmod(".", 0777) == 0 && mkdir("d", 0777) == 0 && chown("d", 0, OTHER) == 0);
     MUST(chmod("d", 02777) == 0);
     as(USER, USER, make_in_sgid_directory);
-    MUST(chown("d", USER, OTHER) == 0 && look("d").st_mode == (S_IFDIR | 02777));
+    MUST(chown("d", USER, OTHER) == 0 && must_lstat("d").st_mode == (S_IFDIR | 02777));
 }
 
 static void modes(void)
@@ -180,9 +180,10 @@ static void modes(void)
         umask(masks[i]);
         MUST(close(open("f", O_CREAT | O_WRONLY, 0777)) == 0 && mkdir("d", 0777) == 0);
         MUST(mkfifo("p", 0777) == 0 && symlink("x", "s") == 0);
-        MUST((look("f").st_mode & 0777) == (0777 & ~masks[i]));
-        MUST((look("d").st_mode & 0777) == (0777 & ~masks[i]));
-        MUST((look("p").st_mode & 0777) == (0777 & ~masks[i]) && look("s").st_mode == 0120777);
+        MUST((must_lstat("f").st_mode & 0777) == (0777 & ~masks[i]));
+        MUST((must_lstat("d").st_mode & 0777) == (0777 & ~masks[i]));
+        MUST((must_lstat("p").st_mode & 0777) == (0777 & ~masks[i]) &&
+             must_lstat("s").st_mode == 0120777);
         MUST(unlink("f") == 0 && rmdir("d") == 0 && unlink("p") == 0 && unlink("s") == 0);
     }
 }
@@ -204,25 +205,25 @@ static void setting_times(void)
     touch("f", 0600);
     for (size_t i = 0; i < sizeof(when) / sizeof(when[0]); i++) {
         MUST(utimensat(AT_FDCWD, "f", times(when[i], 999999999, when[i], 1), 0) == 0);
-        st = look("f");
+        st = must_lstat("f");
         MUST(st.st_atim.tv_sec == when[i] && st.st_atim.tv_nsec == 999999999);
         MUST(st.st_mtim.tv_sec == when[i] && st.st_mtim.tv_nsec == 1);
     }
-    before = look("f");
+    before = must_lstat("f");
     tick();
     MUST(utimensat(AT_FDCWD, "f", times(0, UTIME_OMIT, 0, UTIME_OMIT), 0) == 0);
-    MUST(same_time(look("f").st_ctim, before.st_ctim));
+    MUST(same_time(must_lstat("f").st_ctim, before.st_ctim));
     MUST(utimensat(AT_FDCWD, "f", times(5, 6, 0, UTIME_OMIT), 0) == 0);
-    st = look("f");
+    st = must_lstat("f");
     MUST(st.st_atim.tv_sec == 5 && same_time(st.st_mtim, before.st_mtim));
     MUST(later(st.st_ctim, before.st_ctim));
     MUST(utimensat(AT_FDCWD, "f", times(0, UTIME_OMIT, 0, UTIME_NOW), 0) == 0);
-    st = look("f");
+    st = must_lstat("f");
     MUST(st.st_atim.tv_sec == 5 && later(st.st_mtim, before.st_ctim));
     FAILS(EINVAL, utimensat(AT_FDCWD, "f", times(1, 1000000000, 1, 1), 0));
     MUST(symlink("f", "s") == 0);
     MUST(utimensat(AT_FDCWD, "s", times(7, 7, 8, 8), AT_SYMLINK_NOFOLLOW) == 0);
-    MUST(look("s").st_mtim.tv_sec == 8 && look("f").st_mtim.tv_sec != 8);
+    MUST(must_lstat("s").st_mtim.tv_sec == 8 && must_lstat("f").st_mtim.tv_sec != 8);
 }
 
 /* What moves which time of a file. */
@@ -234,32 +235,32 @@ static void moving_times(void)
 
     put("f", "x");
     MUST(mkdir("d", 0700) == 0 && symlink("f", "s") == 0);
-    before = look("f");
+    before = must_lstat("f");
     tick();
-    MUST(chmod("f", 0600) == 0 && later(look("f").st_ctim, before.st_ctim));
-    MUST(same_time(look("f").st_mtim, before.st_mtim));
-    before = look("f");
+    MUST(chmod("f", 0600) == 0 && later(must_lstat("f").st_ctim, before.st_ctim));
+    MUST(same_time(must_lstat("f").st_mtim, before.st_mtim));
+    before = must_lstat("f");
     tick();
     fd = open("f", O_RDWR);
-    MUST(pwrite(fd, "y", 1, 0) == 1 && later(look("f").st_mtim, before.st_mtim));
-    MUST(later(look("f").st_ctim, before.st_ctim));
-    before = look("f");
+    MUST(pwrite(fd, "y", 1, 0) == 1 && later(must_lstat("f").st_mtim, before.st_mtim));
+    MUST(later(must_lstat("f").st_ctim, before.st_ctim));
+    before = must_lstat("f");
     tick();
-    MUST(write(fd, "", 0) == 0 && same_time(look("f").st_mtim, before.st_mtim));
-    MUST(setxattr("f", "user.a", "v", 1, 0) == 0 && later(look("f").st_ctim, before.st_ctim));
-    MUST(same_time(look("f").st_mtim, before.st_mtim));
-    before = look("f");
+    MUST(write(fd, "", 0) == 0 && same_time(must_lstat("f").st_mtim, before.st_mtim));
+    MUST(setxattr("f", "user.a", "v", 1, 0) == 0 && later(must_lstat("f").st_ctim, before.st_ctim));
+    MUST(same_time(must_lstat("f").st_mtim, before.st_mtim));
+    before = must_lstat("f");
     tick();
     close(open("f", O_RDWR));
-    MUST(same_time(look("f").st_atim, before.st_atim));
-    MUST(read(open("f", O_RDONLY), c, 1) == 1 && later(look("f").st_atim, before.st_atim));
+    MUST(same_time(must_lstat("f").st_atim, before.st_atim));
+    MUST(read(open("f", O_RDONLY), c, 1) == 1 && later(must_lstat("f").st_atim, before.st_atim));
     /* Also of files from before 1970. */
     MUST(utimensat(AT_FDCWD, "f", times(-100, 0, -200, 0), 0) == 0);
     tick();
-    MUST(read(open("f", O_RDONLY), c, 1) == 1 && look("f").st_atim.tv_sec > 0);
-    before = look("s");
+    MUST(read(open("f", O_RDONLY), c, 1) == 1 && must_lstat("f").st_atim.tv_sec > 0);
+    before = must_lstat("s");
     tick();
-    MUST(readlink("s", c, 2) == 1 && later(look("s").st_atim, before.st_atim));
+    MUST(readlink("s", c, 2) == 1 && later(must_lstat("s").st_atim, before.st_atim));
 }
 
 static void extended(void)

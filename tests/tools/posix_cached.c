@@ -113,7 +113,7 @@ static void read_mapped(void)
     (void)sum;
 }
 
-static void look_at_it(void)
+static void stat_it(void)
 {
     struct stat st;
 
@@ -281,7 +281,7 @@ static void async_seen_in_mappings(void)
 static void async_beside_readers(void)
 {
     begin();
-    TOGETHER(write_async, read_cached, read_mapped, look_at_it);
+    TOGETHER(write_async, read_cached, read_mapped, stat_it);
 }
 
 static void async_beside_writers(void)
@@ -293,7 +293,7 @@ static void async_beside_writers(void)
 static void async_beside_cuts(void)
 {
     begin();
-    TOGETHER(write_async, cut, read_cached, look_at_it);
+    TOGETHER(write_async, cut, read_cached, stat_it);
 }
 
 static void async_beside_holes(void)
@@ -311,7 +311,7 @@ static void direct_beside_all(void)
 static void cached_beside_cuts(void)
 {
     begin();
-    TOGETHER(write_cached, cut, copy, read_cached, look_at_it);
+    TOGETHER(write_cached, cut, copy, read_cached, stat_it);
 }
 
 int main(int argc, char **argv)

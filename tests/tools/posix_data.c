@@ -78,10 +78,10 @@ static void truncating(void)
     int fd = new_file("f"), read_only;
 
     MUST(write(fd, "0123456789", 10) == 10);
-    before = look("f");
+    before = must_lstat("f");
     tick();
     MUST(truncate("f", 4) == 0);
-    after = look("f");
+    after = must_lstat("f");
     MUST(after.st_size == 4 && later(after.st_mtim, before.st_mtim));
     MUST(later(after.st_ctim, before.st_ctim));
     MUST(ftruncate(fd, 100) == 0 && pread(fd, buf, 200, 0) == 100 && zeros(buf + 4, 96));
@@ -94,10 +94,11 @@ static void truncating(void)
     FAILS(ENOENT, truncate("none", 0));
     /* O_TRUNC of an empty file is a change too. */
     MUST(ftruncate(fd, 0) == 0);
-    before = look("f");
+    before = must_lstat("f");
     tick();
     MUST(close(open("f", O_WRONLY | O_TRUNC)) == 0);
-    MUST(later(look("f").st_mtim, before.st_mtim) && later(look("f").st_ctim, before.st_ctim));
+    MUST(later(must_lstat("f").st_mtim, before.st_mtim) &&
+         later(must_lstat("f").st_ctim, before.st_ctim));
 }
 
 static void allocating(void)
@@ -108,10 +109,10 @@ static void allocating(void)
 
     memset(buf, 'x', sizeof(buf));
     MUST(write(fd, buf, sizeof(buf)) == (ssize_t)sizeof(buf));
-    before = look("f");
+    before = must_lstat("f");
     tick();
     MUST(fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, 200000) == 0 && size_of(fd) == 100000);
-    MUST(later(look("f").st_ctim, before.st_ctim));
+    MUST(later(must_lstat("f").st_ctim, before.st_ctim));
     MUST(posix_fallocate(fd, 0, 150000) == 0 && size_of(fd) == 150000);
     MUST(fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, 1000, 50000) == 0);
     MUST(pread(fd, buf, 100000, 0) == 100000 && buf[999] == 'x' && buf[51000] == 'x');
@@ -159,7 +160,7 @@ static void mappings(void)
     int fd = new_file("f"), status;
 
     MUST(ftruncate(fd, 10000) == 0);
-    before = look("f");
+    before = must_lstat("f");
     tick();
     shared = map_of(fd, 10000, MAP_SHARED);
     private = map_of(fd, 10000, MAP_PRIVATE);
@@ -175,7 +176,7 @@ static void mappings(void)
     }
     MUST(wait(&status) > 0 && status == 0 && memcmp(shared + 300, "child", 5) == 0);
     MUST(msync(shared, 10000, MS_SYNC) == 0);
-    MUST(later(look("f").st_mtim, before.st_mtim));
+    MUST(later(must_lstat("f").st_mtim, before.st_mtim));
     /* The last page goes on as zeros, beyond it is nothing. */
     MUST(ftruncate(fd, 5003) == 0 && zeros(shared + 5003, 2 * PAGE - 5003));
     MUST(memcmp(shared + 5000, "wri", 3) == 0 && past_end(shared + 2 * PAGE));
@@ -202,7 +203,7 @@ static void dirty_pages(void)
     shared = map_of(fd, (size_t)size, MAP_SHARED);
     MUST(close(fd) == 0);
     memcpy(shared + at, "dirty", 5);
-    MUST(look("f").st_blocks > 0);
+    MUST(must_lstat("f").st_blocks > 0);
     MUST(lseek(reader, at, SEEK_DATA) == at && lseek(reader, at, SEEK_HOLE) >= at + 5);
     FAILS(ENXIO, (int)lseek(reader, size, SEEK_DATA));
     MUST(copy_file_range(reader, &(off_t){at}, new_file("copy"), NULL, 5, 0) == 5);

@@ -26,10 +26,10 @@ static void renames(void)
 
     put("a", "a");
     MUST(link("a", "b") == 0);
-    ino = look("a").st_ino;
+    ino = must_lstat("a").st_ino;
     /* Two names of one file: nothing happens. */
-    MUST(rename("a", "b") == 0 && look("a").st_ino == ino && look("b").st_nlink == 2);
-    MUST(rename2("a", "b", RENAME_EXCHANGE) == 0 && look("a").st_nlink == 2);
+    MUST(rename("a", "b") == 0 && must_lstat("a").st_ino == ino && must_lstat("b").st_nlink == 2);
+    MUST(rename2("a", "b", RENAME_EXCHANGE) == 0 && must_lstat("a").st_nlink == 2);
     MUST(rename("a", "a") == 0 && mkdir("d", 0700) == 0 && rename("d", "d") == 0);
     MUST(mkdir("d/e", 0700) == 0 && symlink("d", "s") == 0);
     FAILS(EINVAL, rename("d", "d/e/x"));
@@ -42,13 +42,13 @@ static void renames(void)
     FAILS(ENOTDIR, rename("a/x", "y"));
     FAILS(ENOTDIR, rename("a", "b/x"));
     FAILS(ENOTDIR, rename("a/", "y"));
-    MUST(rename("d/", "f/") == 0 && rename("f", "d/") == 0 && look("d").st_nlink == 3);
+    MUST(rename("d/", "f/") == 0 && rename("f", "d/") == 0 && must_lstat("d").st_nlink == 3);
     /* A symlink is renamed itself, and replaced itself. */
-    MUST(rename("s", "t") == 0 && S_ISLNK(look("t").st_mode) && rename("a", "t") == 0);
-    MUST(look("t").st_ino == ino);
+    MUST(rename("s", "t") == 0 && S_ISLNK(must_lstat("t").st_mode) && rename("a", "t") == 0);
+    MUST(must_lstat("t").st_ino == ino);
     /* ".." follows. */
     MUST(mkdir("g", 0700) == 0 && rename("d/e", "g/e") == 0);
-    MUST(look("g/e/..").st_ino == look("g").st_ino && look("d").st_nlink == 2);
+    MUST(must_lstat("g/e/..").st_ino == must_lstat("g").st_ino && must_lstat("d").st_nlink == 2);
 }
 
 static void renames_permitted(void)
@@ -76,7 +76,7 @@ static void opens(void)
     FAILS(ENOENT, open("dangling", O_RDONLY));
     FAILS(ELOOP, open("s", O_RDONLY | O_NOFOLLOW));
     FAILS(ELOOP, open("dangling", O_CREAT | O_WRONLY | O_NOFOLLOW, 0600));
-    MUST(close(open("dangling", O_CREAT | O_WRONLY, 0600)) == 0 && look("none").st_size == 0);
+    MUST(close(open("dangling", O_CREAT | O_WRONLY, 0600)) == 0 && must_lstat("none").st_size == 0);
     FAILS(EISDIR, open("d", O_CREAT | O_WRONLY, 0600));
     FAILS(EISDIR, open("d", O_RDWR));
     FAILS(EISDIR, open("new/", O_CREAT | O_WRONLY, 0600));
@@ -94,7 +94,7 @@ static void opens(void)
     in = open("p", O_RDONLY | O_NONBLOCK);
     out = open("p", O_WRONLY | O_NONBLOCK);
     MUST(in >= 0 && out >= 0 && write(out, "fifo", 4) == 4 && read(in, buf, 8) == 4);
-    MUST(look("p").st_size == 0);
+    MUST(must_lstat("p").st_size == 0);
     FAILS(ESPIPE, (int)lseek(in, 0, SEEK_SET));
 }
 
@@ -103,14 +103,16 @@ static void links_to_symlinks(void)
     char buf[64];
 
     put("f", "text");
-    MUST(symlink("f", "s") == 0 && link("s", "t") == 0 && look("s").st_nlink == 2);
-    MUST(S_ISLNK(look("t").st_mode) && look("t").st_ino == look("s").st_ino);
-    MUST(linkat(AT_FDCWD, "s", AT_FDCWD, "g", AT_SYMLINK_FOLLOW) == 0 && look("f").st_nlink == 2);
-    MUST(look("s").st_size == 1 && readlink("s", buf, sizeof(buf)) == 1);
+    MUST(symlink("f", "s") == 0 && link("s", "t") == 0 && must_lstat("s").st_nlink == 2);
+    MUST(S_ISLNK(must_lstat("t").st_mode) && must_lstat("t").st_ino == must_lstat("s").st_ino);
+    MUST(linkat(AT_FDCWD, "s", AT_FDCWD, "g", AT_SYMLINK_FOLLOW) == 0 &&
+         must_lstat("f").st_nlink == 2);
+    MUST(must_lstat("s").st_size == 1 && readlink("s", buf, sizeof(buf)) == 1);
     MUST(symlink("0123456789", "long") == 0 && readlink("long", buf, 4) == 4);
-    MUST(memcmp(buf, "0123", 4) == 0 && look("long").st_size == 10);
+    MUST(memcmp(buf, "0123", 4) == 0 && must_lstat("long").st_size == 10);
     FAILS(EINVAL, (int)readlink("f", buf, sizeof(buf)));
-    MUST(lchown("s", USER, OTHER) == 0 && look("s").st_uid == USER && look("f").st_uid == 0);
+    MUST(lchown("s", USER, OTHER) == 0 && must_lstat("s").st_uid == USER &&
+         must_lstat("f").st_uid == 0);
     MUST(mkdir("d", 0700) == 0);
     FAILS(EPERM, link("d", "e"));
     FAILS(ENOENT, link("f", "none/x"));
@@ -137,7 +139,7 @@ static void removals(void)
     MUST(chdir("d/e") == 0 && rmdir("../e") == 0);
     FAILS(ENOENT, mkdir("x", 0700));
     FAILS(ENOENT, open("x", O_CREAT | O_RDWR, 0600));
-    MUST(look(".").st_nlink == 0 && chdir("..") == 0 && rmdir("../d") == 0);
+    MUST(must_lstat(".").st_nlink == 0 && chdir("..") == 0 && rmdir("../d") == 0);
 }
 
 static void nodes_as_user(void)
@@ -146,7 +148,7 @@ static void nodes_as_user(void)
     FAILS(EPERM, mknod("block", S_IFBLK | 0600, 0x103));
     MUST(mknod("fifo", S_IFIFO | 0600, 0) == 0 && mknod("file", S_IFREG | 0600, 0) == 0);
     MUST(mknod("socket", S_IFSOCK | 0600, 0) == 0 && mknod("plain", 0600, 0) == 0);
-    MUST(S_ISREG(look("plain").st_mode) && S_ISSOCK(look("socket").st_mode));
+    MUST(S_ISREG(must_lstat("plain").st_mode) && S_ISSOCK(must_lstat("socket").st_mode));
 }
 
 static void nodes(void)
@@ -178,7 +180,7 @@ static void positions(void)
     d = opendir(".");
     MUST(d != NULL);
     for (long at = telldir(d); (e = readdir(d)); at = telldir(d)) {
-        MUST(n < N + 2 && e->d_ino == look(e->d_name).st_ino);
+        MUST(n < N + 2 && e->d_ino == must_lstat(e->d_name).st_ino);
         MUST(e->d_type == (e->d_name[0] == '.' ? DT_DIR : DT_REG) || e->d_type == DT_UNKNOWN);
         seen[n].before = at;
         snprintf(seen[n++].name, sizeof(seen[0].name), "%s", e->d_name);
@@ -203,8 +205,8 @@ static void positions(void)
 
 static void change_own(void)
 {
-    MUST(chown("suid", USER, (gid_t)-1) == 0 && look("suid").st_mode == (S_IFREG | 0755));
-    MUST(chown("sgid", (uid_t)-1, USER) == 0 && look("sgid").st_mode == (S_IFREG | 0755));
+    MUST(chown("suid", USER, (gid_t)-1) == 0 && must_lstat("suid").st_mode == (S_IFREG | 0755));
+    MUST(chown("sgid", (uid_t)-1, USER) == 0 && must_lstat("sgid").st_mode == (S_IFREG | 0755));
     /* Without execution by the group that bit is no set-group-id. */
     MUST(chown("locking", (uid_t)-1, USER) == 0);
     FAILS(EPERM, chown("suid", 0, (gid_t)-1));
@@ -222,9 +224,9 @@ static void owners(void)
         MUST(chown(names[i], USER, USER) == 0 && chmod(names[i], modes[i]) == 0);
     }
     as(USER, USER, change_own);
-    MUST(chown("root", 0, 0) == 0 && look("root").st_mode == (S_IFREG | 0755));
+    MUST(chown("root", 0, 0) == 0 && must_lstat("root").st_mode == (S_IFREG | 0755));
     MUST(mkdir("d", 0755) == 0 && chmod("d", 06755) == 0 && chown("d", USER, USER) == 0);
-    MUST(look("d").st_mode == (S_IFDIR | 06755));
+    MUST(must_lstat("d").st_mode == (S_IFDIR | 06755));
 }
 
 static void set_times_of_others(void)
@@ -241,7 +243,7 @@ static void set_times_of_others(void)
     FAILS(EACCES, utimensat(AT_FDCWD, "closed", NULL, 0));
     FAILS(EACCES, utimensat(AT_FDCWD, "closed", both_now, 0));
     FAILS(EPERM, utimensat(AT_FDCWD, "closed", some, 0));
-    MUST(futimens(open("mine", O_RDONLY), some) == 0 && look("mine").st_mtim.tv_nsec == 2);
+    MUST(futimens(open("mine", O_RDONLY), some) == 0 && must_lstat("mine").st_mtim.tv_nsec == 2);
 }
 
 static void times_permitted(void)

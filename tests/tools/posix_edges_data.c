@@ -47,7 +47,7 @@ static void mappings_and_sizes(void)
     /* What is written behind the end, in its page, isn't in the file. */
     MUST(ftruncate(fd, 100) == 0);
     mapped[200] = 'x';
-    MUST(msync(mapped, 4096, MS_SYNC) == 0 && look("f").st_size == 100);
+    MUST(msync(mapped, 4096, MS_SYNC) == 0 && must_lstat("f").st_size == 100);
     MUST(ftruncate(fd, 4096) == 0 && pread(fd, buf, 1, 200) == 1 && buf[0] == 0);
     MUST(unlink("f") == 0);
     mapped[5] = 'y';
@@ -83,7 +83,7 @@ static void appends(void)
         }
     for (int i = 0; i < 4; i++)
         MUST(wait(&status) > 0 && status == 0);
-    MUST(look("log").st_size == 4 * 100 * 101);
+    MUST(must_lstat("log").st_size == 4 * 100 * 101);
     for (int i = 0; i < 400; i++) {
         int who;
 
@@ -94,7 +94,7 @@ static void appends(void)
         MUST(memcmp(buf, want, 6) == 0 && buf[99] == 'a' + who);
     }
     /* Linux: O_APPEND is stronger than an offset. */
-    MUST(pwrite(fd, "end", 3, 0) == 3 && look("log").st_size == 4 * 100 * 101 + 3);
+    MUST(pwrite(fd, "end", 3, 0) == 3 && must_lstat("log").st_size == 4 * 100 * 101 + 3);
 }
 
 static void cutting(void)
@@ -123,7 +123,7 @@ static void cutting(void)
         MUST(error == EOPNOTSUPP || error == EINVAL);
     }
     MUST(holds("f", "0123456789"));
-    MUST(posix_fallocate(fd, 5, 20) == 0 && look("f").st_size == 25);
+    MUST(posix_fallocate(fd, 5, 20) == 0 && must_lstat("f").st_size == 25);
     FAILS(ENXIO, (int)lseek(fd, 25, SEEK_DATA));
     FAILS(ENXIO, (int)lseek(fd, 25, SEEK_HOLE));
     FAILS(ENXIO, (int)lseek(fd, -1, SEEK_DATA));
@@ -154,7 +154,7 @@ static void copying(void)
     from = 2;
     MUST(splice(in, &from, pipes[1], NULL, 100, 0) == 8 && from == 10);
     to = 3;
-    MUST(splice(pipes[0], NULL, out, &to, 4, 0) == 4 && to == 7 && look("out").st_size == 7);
+    MUST(splice(pipes[0], NULL, out, &to, 4, 0) == 4 && to == 7 && must_lstat("out").st_size == 7);
     MUST(read(pipes[0], buf, sizeof(buf)) == 4 && memcmp(buf, "1234", 4) == 0);
     MUST(pread(out, buf, 7, 0) == 7 && memcmp(buf, "\0\0\0002340", 7) == 0);
     from = 8;
@@ -168,7 +168,7 @@ static void vectors(void)
     int fd = open("f", O_CREAT | O_RDWR, 0600);
 
     MUST(writev(fd, two, 2) == 6 && preadv(fd, &one, 1, 1) == 5 && strcmp(c, "bcdef") == 0);
-    MUST(pwritev2(fd, two, 1, 0, RWF_APPEND) == 3 && look("f").st_size == 9);
+    MUST(pwritev2(fd, two, 1, 0, RWF_APPEND) == 3 && must_lstat("f").st_size == 9);
     MUST(pwritev2(fd, two, 1, 0, RWF_DSYNC) == 3 && preadv(fd, &one, 1, 9) == 0);
     FAILS(EINVAL, (int)pwrite(fd, a, 1, -1));
     MUST(write(fd, a, 0) == 0 && read(fd, a, 0) == 0);
@@ -186,7 +186,7 @@ static void over_the_limit(void)
     FAILS(EFBIG, (int)write(fd, buf, 1));
     FAILS(EFBIG, ftruncate(fd, 1001));
     FAILS(EFBIG, fallocate(fd, 0, 0, 1001));
-    MUST(ftruncate(fd, 1000) == 0 && look("f").st_size == 1000);
+    MUST(ftruncate(fd, 1000) == 0 && must_lstat("f").st_size == 1000);
 }
 
 static void size_limits(void)

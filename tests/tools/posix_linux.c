@@ -21,7 +21,7 @@ static int name_it(int fd, const char *name)
     return linkat(AT_FDCWD, path, AT_FDCWD, name, AT_SYMLINK_FOLLOW);
 }
 
-static struct stat look_at(int fd)
+static struct stat must_fstat(int fd)
 {
     struct stat st;
 
@@ -31,20 +31,21 @@ static struct stat look_at(int fd)
 
 static void nameless(void)
 {
-    struct stat before = look("."), st;
+    struct stat before = must_lstat("."), st;
     int fd = open(".", O_TMPFILE | O_RDWR, 0640), other;
 
     MUST(fd >= 0);
-    st = look_at(fd);
+    st = must_fstat(fd);
     MUST(st.st_nlink == 0 && st.st_mode == (S_IFREG | 0640) && st.st_size == 0);
-    MUST(same_time(look(".").st_mtim, before.st_mtim) && look(".").st_nlink == before.st_nlink);
+    MUST(same_time(must_lstat(".").st_mtim, before.st_mtim) &&
+         must_lstat(".").st_nlink == before.st_nlink);
     MUST(write(fd, "nameless", 8) == 8 && fsync(fd) == 0);
     MUST(name_it(fd, "named") == 0 && holds("named", "nameless"));
-    MUST(look_at(fd).st_nlink == 1 && look("named").st_ino == st.st_ino);
-    MUST(link("named", "again") == 0 && unlink("named") == 0 && look_at(fd).st_nlink == 1);
+    MUST(must_fstat(fd).st_nlink == 1 && must_lstat("named").st_ino == st.st_ino);
+    MUST(link("named", "again") == 0 && unlink("named") == 0 && must_fstat(fd).st_nlink == 1);
     put("taken", "x");
     other = open(".", O_TMPFILE | O_WRONLY, 0600);
-    MUST(other >= 0 && look_at(other).st_ino != st.st_ino);
+    MUST(other >= 0 && must_fstat(other).st_ino != st.st_ino);
     FAILS(EEXIST, name_it(other, "taken"));
     MUST(close(other) == 0);
     /* O_EXCL: it is never to have a name. */
@@ -56,18 +57,18 @@ static void nameless(void)
     FAILS(ENOTDIR, open("taken", O_TMPFILE | O_RDWR, 0600));
     FAILS(ENOENT, open("none", O_TMPFILE | O_RDWR, 0600));
     /* Once its last name is gone, it can't come back. */
-    MUST(unlink("again") == 0 && look_at(fd).st_nlink == 0);
+    MUST(unlink("again") == 0 && must_fstat(fd).st_nlink == 0);
     FAILS(ENOENT, name_it(fd, "again"));
     MUST(mkdir("d", 0700) == 0 && chmod("d", 02755) == 0 && chown("d", 0, OTHER) == 0);
     other = open("d", O_TMPFILE | O_RDWR, 0600);
-    MUST(other >= 0 && look_at(other).st_gid == OTHER && rmdir("d") == 0);
+    MUST(other >= 0 && must_fstat(other).st_gid == OTHER && rmdir("d") == 0);
     FAILS(ENOENT, name_it(other, "d/x"));
 }
 
 static void nameless_as_user(void)
 {
     FAILS(EACCES, open("closed", O_TMPFILE | O_RDWR, 0600));
-    MUST(look_at(open("open", O_TMPFILE | O_RDWR, 0600)).st_uid == USER);
+    MUST(must_fstat(open("open", O_TMPFILE | O_RDWR, 0600)).st_uid == USER);
 }
 
 static void nameless_permissions(void)
@@ -114,7 +115,7 @@ static void births(void)
     /* Both tell the same. */
     for (const char *const *p = (const char *const[]){"g", "d", "s", "p", "dev", NULL}; *p; p++) {
         sx = birth_of(*p);
-        st = look(*p);
+        st = must_lstat(*p);
         MUST(sx.stx_ino == st.st_ino && sx.stx_mode == st.st_mode && sx.stx_nlink == st.st_nlink);
         MUST(sx.stx_uid == st.st_uid && sx.stx_gid == st.st_gid);
         MUST(sx.stx_size == (uint64_t)st.st_size && sx.stx_blocks == (uint64_t)st.st_blocks);
@@ -195,10 +196,10 @@ static void at_the_limit(void)
     memset(buf, 'b', sizeof(buf));
     FAILS(EFBIG, (int)pwrite(fd, buf, 1, max));
     FAILS(EFBIG, (int)pwrite(fd, buf, sizeof(buf), max + 1));
-    MUST(look_at(fd).st_size == 0);
-    MUST(pwrite(fd, buf, 1, max - 1) == 1 && look_at(fd).st_size == max);
+    MUST(must_fstat(fd).st_size == 0);
+    MUST(pwrite(fd, buf, 1, max - 1) == 1 && must_fstat(fd).st_size == max);
     MUST(pwrite(fd, buf, 2, max - 1) == 1);
-    MUST(pwrite(fd, buf, sizeof(buf), max - 10000) == 10000 && look_at(fd).st_size == max);
+    MUST(pwrite(fd, buf, sizeof(buf), max - 10000) == 10000 && must_fstat(fd).st_size == max);
     MUST(pread(fd, got, sizeof(got), max - 10000) == 10000 && memcmp(buf, got, 10000) == 0);
     MUST(pread(fd, got, 1, max) == 0);
     MUST(lseek(fd, max - 5, SEEK_SET) == max - 5 && write(fd, buf, 100) == 5);
@@ -210,7 +211,7 @@ static void at_the_limit(void)
 
 static struct timespec accessed(void)
 {
-    return look("f").st_atim;
+    return must_lstat("f").st_atim;
 }
 
 /* relatime: the first read after a change counts, and then the next change's. */
@@ -251,10 +252,10 @@ static void whiteouts(void)
     put("d/f", "one");
     put("e/f", "two");
     MUST(syscall(SYS_renameat2, AT_FDCWD, "d/f", AT_FDCWD, "e/f", RENAME_WHITEOUT) == 0);
-    st = look("d/f");
+    st = must_lstat("d/f");
     MUST(S_ISCHR(st.st_mode) && st.st_rdev == 0 && st.st_nlink == 1 && holds("e/f", "one"));
     MUST(syscall(SYS_renameat2, AT_FDCWD, "e", AT_FDCWD, "g", RENAME_WHITEOUT) == 0);
-    MUST(S_ISCHR(look("e").st_mode) && holds("g/f", "one"));
+    MUST(S_ISCHR(must_lstat("e").st_mode) && holds("g/f", "one"));
     FAILS(EINVAL, (int)syscall(SYS_renameat2, AT_FDCWD, "d", AT_FDCWD, "g",
                                RENAME_WHITEOUT | RENAME_EXCHANGE));
     MUST(unlink("d/f") == 0 && rmdir("d") == 0 && unlink("e") == 0);
@@ -274,8 +275,10 @@ static void same_owner(void)
     touch("other", 0755);
     MUST(chown("own", USER, USER) == 0 && chmod("own", 06755) == 0 && chmod("other", 06755) == 0);
     as(USER, USER, change_nothing);
-    MUST((look("own").st_mode & 07777) == 0755 && (look("other").st_mode & 07777) == 06755);
-    MUST(chown("other", (uid_t)-1, (gid_t)-1) == 0 && (look("other").st_mode & 07777) == 0755);
+    MUST((must_lstat("own").st_mode & 07777) == 0755 &&
+         (must_lstat("other").st_mode & 07777) == 06755);
+    MUST(chown("other", (uid_t)-1, (gid_t)-1) == 0 &&
+         (must_lstat("other").st_mode & 07777) == 0755);
 }
 
 static void lists_that_are_not_there(void)

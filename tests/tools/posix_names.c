@@ -22,11 +22,12 @@ static void kinds(void)
     MUST(mkdir("dir", 01750) == 0 && mkfifo("fifo", 0604) == 0 && symlink("file", "sym") == 0);
     MUST(mknod("char", S_IFCHR | 0600, 0x103) == 0 && mknod("block", S_IFBLK | 0600, 0x702) == 0);
     MUST(bind(socket(AF_UNIX, SOCK_STREAM, 0), (void *)&address, sizeof(address)) == 0);
-    MUST(look("file").st_mode == (S_IFREG | 0640) && look("dir").st_mode == (S_IFDIR | 01750));
-    MUST(look("fifo").st_mode == (S_IFIFO | 0604) && S_ISSOCK(look("socket").st_mode));
-    MUST(S_ISCHR(look("char").st_mode) && look("char").st_rdev == 0x103);
-    MUST(S_ISBLK(look("block").st_mode) && look("block").st_rdev == 0x702);
-    MUST(S_ISLNK(look("sym").st_mode) && look("sym").st_size == 4);
+    MUST(must_lstat("file").st_mode == (S_IFREG | 0640) &&
+         must_lstat("dir").st_mode == (S_IFDIR | 01750));
+    MUST(must_lstat("fifo").st_mode == (S_IFIFO | 0604) && S_ISSOCK(must_lstat("socket").st_mode));
+    MUST(S_ISCHR(must_lstat("char").st_mode) && must_lstat("char").st_rdev == 0x103);
+    MUST(S_ISBLK(must_lstat("block").st_mode) && must_lstat("block").st_rdev == 0x702);
+    MUST(S_ISLNK(must_lstat("sym").st_mode) && must_lstat("sym").st_size == 4);
     FAILS(EEXIST, mkdir("file", 0700));
     FAILS(EEXIST, symlink("x", "sym"));
     FAILS(EEXIST, mknod("fifo", S_IFREG | 0600, 0));
@@ -106,45 +107,48 @@ static void links(void)
     struct stat before;
 
     put("a", "text");
-    before = look("a");
+    before = must_lstat("a");
     tick();
     MUST(link("a", "b") == 0);
-    MUST(look("b").st_ino == before.st_ino && look("a").st_nlink == 2);
-    MUST(later(look("a").st_ctim, before.st_ctim) && same_time(look("a").st_mtim, before.st_mtim));
+    MUST(must_lstat("b").st_ino == before.st_ino && must_lstat("a").st_nlink == 2);
+    MUST(later(must_lstat("a").st_ctim, before.st_ctim) &&
+         same_time(must_lstat("a").st_mtim, before.st_mtim));
     FAILS(EEXIST, link("a", "b"));
     MUST(mkdir("d", 0700) == 0);
     FAILS(EPERM, link("d", "e"));
     MUST(symlink("a", "s") == 0 && link("s", "s2") == 0);
-    MUST(S_ISLNK(look("s2").st_mode) && look("s").st_nlink == 2);
-    MUST(linkat(AT_FDCWD, "s", AT_FDCWD, "t", AT_SYMLINK_FOLLOW) == 0 && look("a").st_nlink == 3);
+    MUST(S_ISLNK(must_lstat("s2").st_mode) && must_lstat("s").st_nlink == 2);
+    MUST(linkat(AT_FDCWD, "s", AT_FDCWD, "t", AT_SYMLINK_FOLLOW) == 0 &&
+         must_lstat("a").st_nlink == 3);
     tick();
-    before = look("a");
+    before = must_lstat("a");
     MUST(unlink("b") == 0);
-    MUST(later(look("a").st_ctim, before.st_ctim) && look("a").st_nlink == 2);
+    MUST(later(must_lstat("a").st_ctim, before.st_ctim) && must_lstat("a").st_nlink == 2);
     for (int i = 0; i < 1000; i++) {
         char name[16];
 
         snprintf(name, sizeof(name), "l%d", i);
         MUST(link("a", name) == 0);
     }
-    MUST(look("a").st_nlink == 1002 && holds("l999", "text"));
+    MUST(must_lstat("a").st_nlink == 1002 && holds("l999", "text"));
     FAILS(EXDEV, link("a", "/dev/shm/pagefs-posix-a"));
     FAILS(EXDEV, rename("a", "/dev/shm/pagefs-posix-a"));
 }
 
 static void directory_links(void)
 {
-    MUST(mkdir("d", 0700) == 0 && look("d").st_nlink == 2);
-    MUST(mkdir("d/a", 0700) == 0 && mkdir("d/b", 0700) == 0 && look("d").st_nlink == 4);
+    MUST(mkdir("d", 0700) == 0 && must_lstat("d").st_nlink == 2);
+    MUST(mkdir("d/a", 0700) == 0 && mkdir("d/b", 0700) == 0 && must_lstat("d").st_nlink == 4);
     touch("d/f", 0600);
-    MUST(look("d").st_nlink == 4);
+    MUST(must_lstat("d").st_nlink == 4);
     MUST(mkdir("e", 0700) == 0 && rename("d/a", "e/a") == 0);
-    MUST(look("d").st_nlink == 3 && look("e").st_nlink == 3);
-    MUST(look("e/a/..").st_ino == look("e").st_ino);
+    MUST(must_lstat("d").st_nlink == 3 && must_lstat("e").st_nlink == 3);
+    MUST(must_lstat("e/a/..").st_ino == must_lstat("e").st_ino);
     MUST(rename2("e/a", "d/f", RENAME_EXCHANGE) == 0);
-    MUST(look("d").st_nlink == 4 && look("e").st_nlink == 2 && S_ISREG(look("e/a").st_mode));
+    MUST(must_lstat("d").st_nlink == 4 && must_lstat("e").st_nlink == 2 &&
+         S_ISREG(must_lstat("e/a").st_mode));
     MUST(mkdir("e/over", 0700) == 0 && rename("d/b", "e/over") == 0);
-    MUST(look("d").st_nlink == 3 && look("e").st_nlink == 3);
+    MUST(must_lstat("d").st_nlink == 3 && must_lstat("e").st_nlink == 3);
     FAILS(ENOTEMPTY, rmdir("d"));
     MUST(rmdir("d/f") == 0 && rmdir("d") == 0 && missing("d"));
 }
@@ -155,10 +159,10 @@ static void renaming(void)
 
     put("a", "one");
     put("b", "two");
-    before = look("a");
+    before = must_lstat("a");
     tick();
     MUST(rename("a", "b") == 0 && missing("a") && holds("b", "one"));
-    MUST(look("b").st_ino == before.st_ino && later(look("b").st_ctim, before.st_ctim));
+    MUST(must_lstat("b").st_ino == before.st_ino && later(must_lstat("b").st_ctim, before.st_ctim));
     MUST(link("b", "c") == 0 && rename("b", "c") == 0 && !missing("b")); /* one file: nothing */
     MUST(rename("b", "b") == 0);
     FAILS(ENOENT, rename("none", "x"));
@@ -170,19 +174,20 @@ static void renaming(void)
     FAILS(ENOTDIR, rename("d", "b"));
     FAILS(EBUSY, rename("d/.", "x"));
     FAILS(ENOTDIR, rename("b", "x/"));
-    dir = look("d");
+    dir = must_lstat("d");
     tick();
-    MUST(rename("d", "empty") == 0 && look("empty").st_ino == dir.st_ino && !missing("empty/e"));
-    dir = look(".");
+    MUST(rename("d", "empty") == 0 && must_lstat("empty").st_ino == dir.st_ino &&
+         !missing("empty/e"));
+    dir = must_lstat(".");
     tick();
-    MUST(rename("empty", "d") == 0 && later(look(".").st_mtim, dir.st_mtim));
+    MUST(rename("empty", "d") == 0 && later(must_lstat(".").st_mtim, dir.st_mtim));
     FAILS(EEXIST, rename2("b", "c", RENAME_NOREPLACE));
     MUST(rename2("b", "new", RENAME_NOREPLACE) == 0 && missing("b"));
     FAILS(ENOENT, rename2("new", "none", RENAME_EXCHANGE));
     FAILS(EINVAL, rename2("new", "d", RENAME_EXCHANGE | RENAME_NOREPLACE));
     FAILS(EINVAL, rename2("d", "d/e", RENAME_EXCHANGE));
     MUST(rename2("new", "d", RENAME_EXCHANGE) == 0);
-    MUST(S_ISDIR(look("new").st_mode) && holds("d", "one") && !missing("new/e"));
+    MUST(S_ISDIR(must_lstat("new").st_mode) && holds("d", "one") && !missing("new/e"));
 }
 
 /* Whoever looks for the name while it is replaced finds the old file or the new one. */
@@ -264,7 +269,7 @@ static void directory_times(void)
 
     MUST(mkdir("d", 0700) == 0);
     for (int i = 0; i < 7; i++) {
-        struct stat before = look("d");
+        struct stat before = must_lstat("d");
         int r = -1;
 
         tick();
@@ -291,8 +296,8 @@ static void directory_times(void)
             r = symlink("x", "d/s");
         }
         MUST(r == 0);
-        if (!later(look("d").st_mtim, before.st_mtim) ||
-            !later(look("d").st_ctim, before.st_ctim)) {
+        if (!later(must_lstat("d").st_mtim, before.st_mtim) ||
+            !later(must_lstat("d").st_ctim, before.st_ctim)) {
             printf("%s leaves the directory's times\n", steps[i]);
             exit(1);
         }

@@ -49,7 +49,7 @@ static int write_by(struct writing *w, const char *name, int (*print)(FILE *f, s
 static int write_once(struct writing *w, const char *name, int (*print)(FILE *f, struct writing *w))
 {
     bool exists;
-    const int err = pfs_look_for(w->c->dir, name, &exists);
+    const int err = pfs_check_exists(w->c->dir, name, &exists);
 
     return err || exists ? err : write_by(w, name, print);
 }
@@ -236,7 +236,8 @@ static int print_prometheus(FILE *f, struct writing *w)
  * whose numbers it keeps. */
 static int write_all(struct writing *w, bool is_new)
 {
-    const struct pfs_cert_order admin = {.name = ADMIN, .volumes = PFS_ARGS("*"), .replace = true};
+    const struct pfs_cert_request admin = {
+        .name = ADMIN, .volumes = PFS_ARGS("*"), .replace = true};
     struct cmd_cluster *c = w->c;
     int err;
 
@@ -256,25 +257,25 @@ static int write_all(struct writing *w, bool is_new)
     return write_by(w, "prometheus.yml", print_prometheus);
 }
 
-static int make_plan(struct cmd_cluster *c, const struct cmd_plan_wishes *wishes, bool *is_new)
+static int make_plan(struct cmd_cluster *c, const struct cmd_plan_options *options, bool *is_new)
 {
     int err;
 
     memset(&c->plan, 0, sizeof(c->plan));
     err = cmd_plan_read(pfs_path("%s/" CMD_PLAN_FILE, c->dir).s, &c->plan);
     *is_new = err == PFS_ENOENT;
-    if (*is_new && !*wishes->hosts && !wishes->store)
+    if (*is_new && !*options->hosts && !options->store)
         return pfs_fail(PFS_EINVAL,
                         "%s has no cluster: give its --dir, or for a new one its hosts and --store",
                         c->dir);
-    return err && !*is_new ? err : cmd_plan_extend(&c->plan, wishes);
+    return err && !*is_new ? err : cmd_plan_extend(&c->plan, options);
 }
 
-int cmd_cluster_dir_write(struct cmd_cluster *c, const struct cmd_plan_wishes *wishes)
+int cmd_cluster_dir_write(struct cmd_cluster *c, const struct cmd_plan_options *options)
 {
     struct writing w = {.c = c};
     bool is_new;
-    int err = make_plan(c, wishes, &is_new); /* a mistake leaves no directory */
+    int err = make_plan(c, options, &is_new); /* a mistake leaves no directory */
 
     if (err)
         return err;
@@ -284,7 +285,7 @@ int cmd_cluster_dir_write(struct cmd_cluster *c, const struct cmd_plan_wishes *w
         return err;
     if (flock(pfs_io_posix_dirfd(w.io), LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK)
         err = pfs_fail(PFS_EBUSY, "another command is writing to %s", c->dir);
-    if (!err && !(err = make_plan(c, wishes, &is_new)))
+    if (!err && !(err = make_plan(c, options, &is_new)))
         err = write_all(&w, is_new);
     w.io->ops->destroy(w.io);
     return err;

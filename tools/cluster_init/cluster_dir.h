@@ -19,6 +19,7 @@
  * error.
  * Errors: PFS_EINVAL the plan can't work, and nothing was changed; PFS_EBUSY another such command
  * runs; those of files. */
-int cmd_cluster_dir_write(struct cmd_cluster *c, const struct cmd_plan_wishes *wishes) PFS_MUST_USE;
+int cmd_cluster_dir_write(struct cmd_cluster *c,
+                          const struct cmd_plan_options *options) PFS_MUST_USE;
 
 #endif

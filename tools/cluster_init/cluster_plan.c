@@ -273,13 +273,14 @@ static int give_role(struct cmd_plan *plan, const char *list, enum cmd_role role
     return err;
 }
 
-static int give_zone(struct cmd_plan *plan, const char *wish)
+static int give_zone(struct cmd_plan *plan, const char *assignment)
 {
-    struct pfs_path text = pfs_path("%s", wish);
+    struct pfs_path text = pfs_path("%s", assignment);
     char *hosts = strchr(text.s, '=');
 
     if (!hosts || !hosts[1])
-        return pfs_fail(PFS_EINVAL, "--zone %s: name its hosts, as in --zone a=db1,db4", wish);
+        return pfs_fail(PFS_EINVAL, "--zone %s: name its hosts, as in --zone a=db1,db4",
+                        assignment);
     *hosts++ = '\0';
     return set_zone(plan, text.s, hosts);
 }
@@ -302,7 +303,7 @@ static bool has_role(const struct cmd_host *host)
 }
 
 /* The first n hosts were operands. Zones take turns in giving servers. */
-static int give_first_roles(struct cmd_plan *plan, const struct cmd_plan_wishes *w, unsigned n)
+static int give_first_roles(struct cmd_plan *plan, const struct cmd_plan_options *w, unsigned n)
 {
     const char *zones[CMD_PLAN_HOSTS] = {0};
     unsigned order[CMD_PLAN_HOSTS];
@@ -343,7 +344,7 @@ static int check(const struct cmd_plan *plan)
     return 0;
 }
 
-int cmd_plan_extend(struct cmd_plan *plan, const struct cmd_plan_wishes *w)
+int cmd_plan_extend(struct cmd_plan *plan, const struct cmd_plan_options *w)
 {
     const unsigned n_old = plan->n_hosts;
     struct cmd_host *host;

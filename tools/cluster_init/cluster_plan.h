@@ -57,7 +57,7 @@ struct cmd_plan {
 };
 
 /* What a command line asks for. Texts may be NULL; lists end with NULL. */
-struct cmd_plan_wishes {
+struct cmd_plan_options {
     const char *store, *pageserver_options;
     const char *const *hosts;
     const char *roles[CMD_ROLES];          /* hosts, separated by commas */
@@ -68,7 +68,7 @@ struct cmd_plan_wishes {
 /* Read a file into a plan that is zeroed. Errors: PFS_ENOENT; PFS_EINVAL, with the line. */
 int cmd_plan_read(const char *file, struct cmd_plan *plan) PFS_MUST_USE;
 /* Add to a plan, which may be zeroed, and check that it can work. Errors: PFS_EINVAL. */
-int cmd_plan_extend(struct cmd_plan *plan, const struct cmd_plan_wishes *wishes) PFS_MUST_USE;
+int cmd_plan_extend(struct cmd_plan *plan, const struct cmd_plan_options *options) PFS_MUST_USE;
 /* The hosts that have a role. The result borrows from the plan, and assumes that all hosts are
  * up. */
 struct pfs_zoned_servers cmd_plan_servers(const struct cmd_plan *plan, enum cmd_role role);

@@ -106,7 +106,7 @@ static void print_next_steps(const struct cmd_cluster *c)
 static int run(const struct cmd *cmd, int argc, char **argv)
 {
     static struct cmd_cluster cluster; /* too large for a stack */
-    struct cmd_plan_wishes w = {0};
+    struct cmd_plan_options w = {0};
     const struct pfs_option options[] = {
         {"store", 's', "URL",
          "s3://BUCKET/PREFIX, or az:// or gs://, for all volumes. The first run takes its keys and "

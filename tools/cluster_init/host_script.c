@@ -50,7 +50,7 @@ static void put(const struct script *s, const char *path, const char *owner, uns
 }
 
 static int put_certificate(const struct script *s, const char *name, const char *owner,
-                           struct pfs_cert_order order)
+                           struct pfs_cert_request order)
 {
     const struct pfs_path common_name = pfs_path("%s-%u", name, s->host->id);
     struct pfs_cert_pem pem;
@@ -103,7 +103,7 @@ void cmd_client_conf_print(FILE *f, const struct cmd_plan *plan, const char *dir
 static int put_safekeeper(const struct script *s)
 {
     static const char unit[] = SAFEKEEPER;
-    const struct pfs_cert_order order = {.safekeeper = true, .hosts = PFS_ARGS(s->host->name)};
+    const struct pfs_cert_request order = {.safekeeper = true, .hosts = PFS_ARGS(s->host->name)};
     const int err = put_certificate(s, "safekeeper", "pagefs", order);
 
     put(s, ETC "/safekeeper-cluster.conf", "root", 0644, unit);
@@ -119,8 +119,8 @@ static int put_safekeeper(const struct script *s)
 static int put_pageserver(const struct script *s)
 {
     static const char unit[] = PAGESERVER;
-    const struct pfs_cert_order order = {.hosts = PFS_ARGS(s->host->name),
-                                         .volumes = PFS_ARGS("*")};
+    const struct pfs_cert_request order = {.hosts = PFS_ARGS(s->host->name),
+                                           .volumes = PFS_ARGS("*")};
     const char *more = s->plan->pageserver_options.s;
     const int err = put_certificate(s, "pageserver", "root", order);
 
@@ -166,7 +166,7 @@ static void put_postgres(const struct script *s, unsigned i)
 /* The certificate of Postgres gives no right to any volume, since its owner can read the key. */
 static int put_agents(const struct script *s)
 {
-    const struct pfs_cert_order order = {.hosts = PFS_ARGS(s->host->name)};
+    const struct pfs_cert_request order = {.hosts = PFS_ARGS(s->host->name)};
 
     for (unsigned i = 0; i < s->plan->n_postgres; i++)
         put_postgres(s, i);
@@ -177,7 +177,7 @@ static int put_agents(const struct script *s)
 static int put_gateway(const struct script *s)
 {
     static const char unit[] = "pagefs-gateway";
-    const struct pfs_cert_order order = {.hosts = PFS_ARGS(s->host->name)};
+    const struct pfs_cert_request order = {.hosts = PFS_ARGS(s->host->name)};
     const int err = put_certificate(s, "gateway", "root", order);
 
     put(s, ETC "/gateway.conf", "root", 0644, unit);
@@ -192,7 +192,7 @@ static int put_gateway(const struct script *s)
 
 static int put_client(const struct script *s)
 {
-    const struct pfs_cert_order order = {.volumes = PFS_ARGS("*"), .right = PFS_MAY_WRITE};
+    const struct pfs_cert_request order = {.volumes = PFS_ARGS("*"), .right = PFS_MAY_WRITE};
 
     if (s->host->is[CMD_COMPUTE]) {
         put(s, CERTS "/" CMD_SECRET_FILE, "root", 0600, "");

@@ -142,7 +142,7 @@ static int check_server(void *ctx, const char *relative)
     struct pfs_pg_server server;
 
     snprintf(data, sizeof(data), "%s%s%s", root, *relative ? "/" : "", relative);
-    pfs_pg_server_look(data, &server);
+    pfs_pg_server_inspect(data, &server);
     if (!server.pid || strncmp(server.data, root, strlen(root)) != 0)
         return 0;
     return pfs_fail(

@@ -124,12 +124,12 @@ static int make_server(const char *dir, const char *name, const char *const *vol
     static const char *const loopback[] = {"localhost", "127.0.0.1", "::1"};
     char own[HOSTS_MAX][PFS_HOST_MAX], address[PFS_HOST_MAX + 8];
     const char *hosts[HOSTS_MAX + 4] = {NULL};
-    const struct pfs_cert_order what = {.name = name,
-                                        .safekeeper = !volumes,
-                                        .volumes = volumes,
-                                        .hosts = hosts,
-                                        .end = order->end,
-                                        .replace = order->replace};
+    const struct pfs_cert_request what = {.name = name,
+                                          .safekeeper = !volumes,
+                                          .volumes = volumes,
+                                          .hosts = hosts,
+                                          .end = order->end,
+                                          .replace = order->replace};
     bool is_local = false;
     int count = 0, err = 0;
 
@@ -160,11 +160,11 @@ static int make_mount(const char *dir, const char *name, const char *const *volu
 {
     char limited[PFS_GRANTS_MAX][PFS_GRANT_URI], what[64];
     const char *list[PFS_GRANTS_MAX + 1] = {NULL};
-    struct pfs_cert_order cert = {.name = name,
-                                  .volumes = order->n_branches ? list : volumes,
-                                  .right = order->right,
-                                  .end = order->end,
-                                  .replace = order->replace};
+    struct pfs_cert_request cert = {.name = name,
+                                    .volumes = order->n_branches ? list : volumes,
+                                    .right = order->right,
+                                    .end = order->end,
+                                    .replace = order->replace};
     int err;
 
     if (order->n_branches && volumes[1])

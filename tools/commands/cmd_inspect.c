@@ -95,15 +95,15 @@ static void print_stat(const json_t *reply)
            pages == 1 ? "" : "s", pfs_bytes(pfs_json_uint(stat, "bytes")).s);
 }
 
-static char *room_for(size_t bytes)
+static char *must_alloc(size_t bytes)
 {
-    char *room = malloc(bytes);
+    char *memory = malloc(bytes);
 
-    if (!room) {
+    if (!memory) {
         fputs("out of memory\n", stderr);
         exit(1);
     }
-    return room;
+    return memory;
 }
 
 /* Print [[3, 7], [9, 9]] as "3-7,9". */
@@ -111,7 +111,7 @@ static void add_ranges(struct cmd_table *t, const json_t *file, const char *fiel
 {
     const json_t *ranges = json_object_get(file, field);
     const size_t size = json_array_size(ranges) * 2 * sizeof("-18446744073709551615") + 1;
-    char *text = room_for(size);
+    char *text = must_alloc(size);
     const json_t *range;
     size_t i, len = 0;
 
@@ -133,7 +133,7 @@ static void add_path(struct cmd_table *t, const json_t *file, const char *field)
 {
     const char *path = pfs_json_string(file, field);
     const size_t size = strlen(path) * strlen("\\ooo") + 8; /* as pfs_quote_name() needs it */
-    char *text = room_for(size);
+    char *text = must_alloc(size);
 
     if (pfs_json_bool(file, "escaped"))
         snprintf(text, size, "%s", path);
@@ -353,4 +353,4 @@ static const struct cmd tree = {
     CMD_OP("tree", .table = true, .print = print_tree),
 };
 
-const struct cmd *const cmd_look[] = {&log_command, &diff, &tree, NULL};
+const struct cmd *const cmd_inspect[] = {&log_command, &diff, &tree, NULL};

@@ -29,7 +29,7 @@ struct object_change {
 struct object_changes {
     struct object_change *at; /* heap */
     size_t n;
-    char name[PFS_S3_KEY_ROOM]; /* of the last one's object */
+    char name[PFS_S3_KEY_SIZE]; /* of the last one's object */
 };
 
 static int note_version(void *ctx, const struct pfs_s3_version *v)

@@ -251,7 +251,7 @@ static int read_outcome(int fd)
         pfs_fail(err,
                  "the process that served the mount was killed while saving the remaining data");
     else
-        err = pfs_api_judge(&reply);
+        err = pfs_api_take_error(&reply);
     json_decref(reply);
     return err;
 }
@@ -327,7 +327,7 @@ static int sync_used_volume(const struct server *s, char **argv, bool answers)
 
     if (answers)
         say_still_used(s, argv);
-    err = pfs_look_for(s->volume, "home", &uploads);
+    err = pfs_check_exists(s->volume, "home", &uploads);
     if (!err && uploads)
         err = answers ? pfs_client_ask_new(s->volume, json_pack("{s:s}", "op", "sync"), NULL)
                       : pfs_fail(PFS_EIO, "the process that served the mount doesn't answer");

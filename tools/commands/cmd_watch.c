@@ -10,7 +10,7 @@
 #include "fs/node/mountpoint.h"
 #include "fs/postgres/fenced_servers.h"
 
-#define LOOK_MS 1000
+#define POLL_MS 1000
 #define STOP_S  60
 
 static int watch(const char *dir)
@@ -21,7 +21,7 @@ static int watch(const char *dir)
     if (!pfs_mountpoint_device(dir, device, sizeof(device)))
         return pfs_fail(PFS_ENOENT, "nothing is mounted on %s; give its full path", dir);
     while (statfs(dir, &sf) == 0 || errno != ENOTCONN) {
-        (void)poll(NULL, 0, LOOK_MS);
+        (void)poll(NULL, 0, POLL_MS);
         if (!pfs_mountpoint_device(dir, now, sizeof(now)) || strcmp(now, device) != 0)
             return 0;
     }

@@ -419,17 +419,17 @@ static void print_disk_cache(const json_t *c)
 #define SCARCE 16 /* warn if less than this part of the disk is left for writes */
 
 /* Print free disk space, and if the disk is filling up, how to free some. */
-static void print_room(const json_t *store, const char *volume, bool is_uploaded)
+static void print_free_space(const json_t *store, const char *volume, bool is_uploaded)
 {
-    const uint64_t room = pfs_json_uint(store, "disk_room"),
+    const uint64_t available = pfs_json_uint(store, "disk_room"),
                    total = pfs_json_uint(store, "disk_total");
 
     printf("disk       %s free of %s\n", pfs_bytes(pfs_json_uint(store, "disk_free")).s,
            pfs_bytes(total).s);
-    if (!has(store, "disk_room") || room >= total / SCARCE)
+    if (!has(store, "disk_room") || available >= total / SCARCE)
         return;
-    if (room > 0)
-        printf("  NEARLY FULL: files can take %s more", pfs_bytes(room).s);
+    if (available > 0)
+        printf("  NEARLY FULL: files can take %s more", pfs_bytes(available).s);
     else
         printf("  FULL: writes fail%s",
                is_uploaded ? ", or wait while uploads can free space" : "");
@@ -495,7 +495,7 @@ void cmd_status_print(const json_t *j)
     print_disk_cache(json_object_get(j, "disk_cache"));
     print_holders(json_object_get(j, "pageserver"));
     if (has(store, "disk_total") && !has(j, "pageservers")) /* then the disk here doesn't matter */
-        print_room(store, string(j, "volume"), has(j, "home") || has(j, "pageservers"));
+        print_free_space(store, string(j, "volume"), has(j, "home") || has(j, "pageservers"));
     for (size_t i = 0; i < json_array_size(branches); i++)
         print_branch(json_array_get(branches, i), fenced, replicated);
     print_cluster(j);

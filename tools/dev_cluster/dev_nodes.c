@@ -147,13 +147,13 @@ static int make_certs(const struct cmd_dev *dev)
 {
     static const char *const hosts[] = {"localhost", "127.0.0.1", "::1", NULL};
     static const char *const all[] = {"*", NULL};
-    const struct pfs_cert_order mounts = {.name = CMD_DEV_MOUNTS, .volumes = all};
+    const struct pfs_cert_request mounts = {.name = CMD_DEV_MOUNTS, .volumes = all};
     const struct pfs_path dir = cmd_dev_cert(dev, "", "");
     int err = pfs_cert_make_ca(dir.s, 0, false);
 
     for (unsigned i = 0; i < dev->n && !err; i++) {
         char name[32];
-        const struct pfs_cert_order order = {.name = name, .safekeeper = true, .hosts = hosts};
+        const struct pfs_cert_request order = {.name = name, .safekeeper = true, .hosts = hosts};
 
         snprintf(name, sizeof(name), "safekeeper-%u", dev->nodes[i].id);
         err = pfs_cert_make(dir.s, &order);

@@ -180,7 +180,7 @@ static int make_volume(const struct cmd_dev *dev)
 {
     static const char *const hosts[] = {"localhost", "127.0.0.1", "::1", NULL};
     static const char *const all[] = {"*", NULL};
-    const struct pfs_cert_order order = {
+    const struct pfs_cert_request order = {
         .name = CMD_DEV_PAGESERVER, .hosts = hosts, .volumes = all, .replace = true};
     const struct pfs_path volume = cmd_dev_volume(dev);
     int err = pfs_cert_make(cmd_dev_cert(dev, "", "").s, &order);

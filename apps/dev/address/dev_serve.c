@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 #include "apps/dev/address/dev_address.h"
-#include "apps/dev/address/dev_vacate.h"
+#include "apps/dev/address/dev_evict.h"
 #include "apps/dev/address/switchboard.h"
 #include "apps/dev/git/dev_git.h"
 #include "apps/dev/git/git_stamp.h"
@@ -183,7 +183,7 @@ static bool is_idle(struct serving *s, struct watched_server *server)
 {
     if (server->pid == s->routed && s->used_ns > server->use.used_ns)
         server->use.used_ns = s->used_ns;
-    if (pfs_pg_activity_look(server->pid, 0).n[PFS_PG_PROCESS_IDLE])
+    if (pfs_pg_activity_sample(server->pid, 0).n[PFS_PG_PROCESS_IDLE])
         server->use.used_ns = pfs_mono_ns();
     return pfs_pg_is_idle(&server->use, server->pid, s->idle_ns);
 }
@@ -264,12 +264,12 @@ static bool tick(struct serving *s)
 
 /* --- the process ------------------------------------------------------------------------------ */
 
-static void vacate_if_asked(struct serving *s)
+static void evict_if_asked(struct serving *s)
 {
-    const pid_t server = dev_vacate_asked(&s->project);
+    const pid_t server = dev_evict_asked(&s->project);
 
-    if (server && pfs_switchboard_vacate(s->board, server))
-        dev_vacate_done(&s->project);
+    if (server && pfs_switchboard_evict(s->board, server))
+        dev_evict_done(&s->project);
 }
 
 static void serve(struct serving *s)
@@ -282,7 +282,7 @@ static void serve(struct serving *s)
             s->used_ns = pfs_mono_ns();
         if (s->child.pid && pfs_child_has_ended(s->child.pid))
             take_answer(s);
-        vacate_if_asked(s);
+        evict_if_asked(s);
         if (s->child.pid)
             continue;
         const bool is_tick = pfs_mono_ms() >= tick_ms;
@@ -352,7 +352,7 @@ int dev_serve(void)
         unsetenv(*name);
     pfs_process_raise_file_limit();
     pfs_cancel_on_signals();
-    dev_vacate_listen();
+    dev_evict_listen();
     err = read_address(&s, &config);
     if (!err)
         err = pfs_switchboard_create(&config, &s.board);

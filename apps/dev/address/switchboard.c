@@ -36,7 +36,7 @@ static bool is_up(const struct pfs_switchboard_route *route, struct pfs_pg_serve
 {
     if (!route->pid)
         return false;
-    pfs_pg_server_look(route->data.s, server);
+    pfs_pg_server_inspect(route->data.s, server);
     return server->pid == route->pid && server->ready;
 }
 
@@ -206,7 +206,7 @@ void pfs_switchboard_fail(struct pfs_switchboard *b, const char *why)
     end_doubt(b, why);
 }
 
-bool pfs_switchboard_vacate(struct pfs_switchboard *b, pid_t server)
+bool pfs_switchboard_evict(struct pfs_switchboard *b, pid_t server)
 {
     const struct pfs_pg_link *link;
 

@@ -67,6 +67,6 @@ void pfs_switchboard_route(struct pfs_switchboard *b, const struct pfs_switchboa
  * error message `why`. */
 void pfs_switchboard_fail(struct pfs_switchboard *b, const char *why);
 /* Take all sessions off a server that is about to stop. Repeat this until it returns true. */
-bool pfs_switchboard_vacate(struct pfs_switchboard *b, pid_t server);
+bool pfs_switchboard_evict(struct pfs_switchboard *b, pid_t server);
 
 #endif

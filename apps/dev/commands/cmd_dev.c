@@ -165,10 +165,10 @@ static int find_reset_point(struct dev_call *c, struct pfs_path *point)
 /* A typo in the file must not be found only after the data was replaced. */
 static int check_description(const struct dev_project *p)
 {
-    struct dev_described described;
-    const int err = dev_describe_worktree(p, &described);
+    struct dev_gathered_spec described;
+    const int err = dev_spec_of_worktree(p, &described);
 
-    dev_described_release(&described);
+    dev_gathered_spec_release(&described);
     return err;
 }
 
@@ -213,16 +213,16 @@ static int stop(struct dev_call *c)
 
 static int upgrade(struct dev_call *c)
 {
-    struct dev_described described;
+    struct dev_gathered_spec described;
     struct pfs_pg_cluster programs;
     const char *bindir = c->bindir;
-    int err = dev_describe_worktree(&c->project, &described);
+    int err = dev_spec_of_worktree(&c->project, &described);
 
-    if (!err && !bindir && pfs_dev_described(&described.all, PFS_DEV_KEY_POSTGRES, NULL)) {
-        err = dev_described_programs(&described, NULL, &programs);
+    if (!err && !bindir && pfs_dev_spec_find(&described.all, PFS_DEV_KEY_POSTGRES, NULL)) {
+        err = dev_gathered_spec_programs(&described, NULL, &programs);
         bindir = programs.bindir;
     }
-    dev_described_release(&described);
+    dev_gathered_spec_release(&described);
     return err ? err : dev_upgrade(&c->project, bindir, c->old_bindir, &c->affected);
 }
 

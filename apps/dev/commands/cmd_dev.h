@@ -50,7 +50,8 @@ int dev_call_print_url(struct dev_call *c) PFS_MUST_USE;
  * Postgres programs to those that applied at that time. */
 int dev_call_find_past(struct dev_call *c, const char *when, struct pfs_path *point) PFS_MUST_USE;
 /* Create the open project's import from its files, as `dev init` without arguments does. */
-int dev_import_described(struct dev_project *p, const struct dev_described *described) PFS_MUST_USE;
+int dev_import_described(struct dev_project *p,
+                         const struct dev_gathered_spec *described) PFS_MUST_USE;
 /* Remember the database and role in c->db's URL as options for later imports, unless these options
  * are already set. */
 int dev_call_keep_names(const struct dev_call *c) PFS_MUST_USE;

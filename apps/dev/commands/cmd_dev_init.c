@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "apps/dev/commands/dev_init_options.h"
-#include "apps/dev/config/dev_settings.h"
-#include "apps/dev/config/dev_setup.h"
+#include "apps/dev/config/dev_post_import.h"
+#include "apps/dev/config/dev_postgresql_conf.h"
 #include "apps/dev/dev_space.h"
 #include "apps/servers/cmd_pg.h"
 #include "base/beneath.h"
@@ -32,17 +32,16 @@ static struct pfs_path name_for_database(const struct dev_project *p)
     return name;
 }
 
-static int write_empty_dump(const struct dev_project *p, const struct pfs_dev_description *d,
-                            struct pfs_dev_choices *choices, struct pfs_path *path)
+static int write_empty_dump(const struct dev_project *p, const struct pfs_dev_spec *d,
+                            struct pfs_dev_metadata *metadata, struct pfs_path *path)
 {
-    struct pfs_dev_options *options = pfs_dev_choices_options(choices);
+    struct pfs_dev_options *options = pfs_dev_metadata_options(metadata);
     FILE *f;
 
-    if (pfs_dev_choices_have_dump(choices) &&
-        !pfs_dev_described_has_data(d, pfs_dev_described_database(d)))
+    if (pfs_dev_metadata_has_dump(metadata) && !pfs_dev_spec_has_data(d, pfs_dev_spec_database(d)))
         return pfs_fail(PFS_EEXIST, "a dump was loaded already: name the one that is to replace "
                                     "it. `pagefs dev up` prints the URL");
-    if (!*options->database && !*pfs_dev_described_database(d))
+    if (!*options->database && !*pfs_dev_spec_database(d))
         pfs_set_text(options->database, sizeof(options->database), name_for_database(p).s);
     *path = pfs_path("%s/empty.sql", p->dir.s);
     f = fopen(path->s, "we");
@@ -59,31 +58,31 @@ static bool has_last_import(const struct dev_project *p)
 }
 
 /* Before the first import there is nothing to keep, and after a failed one it is kept already. */
-static int keep_last_import(struct dev_project *p, const struct pfs_dev_choices *choices)
+static int keep_last_import(struct dev_project *p, const struct pfs_dev_metadata *metadata)
 {
-    if (!*choices->secret || has_last_import(p))
+    if (!*metadata->secret || has_last_import(p))
         return 0;
     return dev_volume_snapshot(p, PFS_DEV_LAST_IMPORT, PFS_DEV_IMPORTED);
 }
 
 /* Storing the choices completes the import. The secret stays, and with it every password. */
-static int publish(struct dev_project *p, struct pfs_dev_choices *choices,
-                   const struct pfs_dev_setup *setup, const char *bindir)
+static int publish(struct dev_project *p, struct pfs_dev_metadata *metadata,
+                   const struct pfs_dev_post_import *setup, const char *bindir)
 {
     int err;
 
-    if (!*choices->secret) {
+    if (!*metadata->secret) {
         struct pfs_pg_password secret;
 
         err = pfs_pg_password_make(&secret);
         if (err)
             return err;
-        PFS_SET_TEXT(choices->secret, secret.s);
+        PFS_SET_TEXT(metadata->secret, secret.s);
     }
-    PFS_SET_TEXT(choices->bindir, bindir ? bindir : "");
-    PFS_SET_TEXT(choices->role, choices->options.role);
-    PFS_SET_TEXT(choices->database, setup->found.s);
-    err = pfs_dev_choices_save(dev_root(p, PFS_DEV_IMPORTED).s, choices);
+    PFS_SET_TEXT(metadata->bindir, bindir ? bindir : "");
+    PFS_SET_TEXT(metadata->role, metadata->options.role);
+    PFS_SET_TEXT(metadata->database, setup->found.s);
+    err = pfs_dev_metadata_save(dev_root(p, PFS_DEV_IMPORTED).s, metadata);
     if (!err && has_last_import(p))
         err = dev_volume_delete_snapshot(p, PFS_DEV_LAST_IMPORT);
     return err ? err : dev_history_adapt(p);
@@ -91,8 +90,8 @@ static int publish(struct dev_project *p, struct pfs_dev_choices *choices,
 
 /* Check the files' settings, and give them to the server that loads the data: an extension may need
  * its library. */
-static int settings_for_load(const struct pfs_pg_cluster *programs,
-                             const struct pfs_dev_description *d, struct pfs_pg_settings *out)
+static int settings_for_load(const struct pfs_pg_cluster *programs, const struct pfs_dev_spec *d,
+                             struct pfs_pg_settings *out)
 {
     int err = 0;
 
@@ -111,29 +110,29 @@ static int settings_for_load(const struct pfs_pg_cluster *programs,
 }
 
 /* A dump on the command line becomes the files' first database. */
-static struct pfs_dev_setup setup_for(const struct cmd_pg_options *o,
-                                      const struct pfs_dev_choices *choices,
-                                      const struct pfs_dev_description *d)
+static struct pfs_dev_post_import setup_for(const struct cmd_pg_options *o,
+                                            const struct pfs_dev_metadata *metadata,
+                                            const struct pfs_dev_spec *d)
 {
-    const char *database = pfs_dev_described_database(d);
-    const char *role = pfs_dev_described_role(d, database);
+    const char *database = pfs_dev_spec_database(d);
+    const char *role = pfs_dev_spec_role(d, database);
 
-    return (struct pfs_dev_setup){.database = *database ? database : o->database,
-                                  .role = *role ? role : o->role,
-                                  .options = &choices->options,
-                                  .files = d,
-                                  .is_described =
-                                      *database && choices->source == PFS_DEV_SOURCE_EMPTY};
+    return (struct pfs_dev_post_import){.database = *database ? database : o->database,
+                                        .role = *role ? role : o->role,
+                                        .options = &metadata->options,
+                                        .files = d,
+                                        .is_described =
+                                            *database && metadata->source == PFS_DEV_SOURCE_EMPTY};
 }
 
 /* Meanwhile the project is closed, and new databases begin with the last import. */
 static int load(struct dev_project *p, struct cmd_pg_options *o, const char *source,
-                const struct pfs_dev_description *d, struct pfs_dev_choices *choices)
+                const struct pfs_dev_spec *d, struct pfs_dev_metadata *metadata)
 {
-    struct pfs_dev_setup setup = setup_for(o, choices, d);
-    int err = dev_project_close(p, keep_last_import(p, choices));
+    struct pfs_dev_post_import setup = setup_for(o, metadata, d);
+    int err = dev_project_close(p, keep_last_import(p, metadata));
 
-    o->adjust = pfs_dev_set_up;
+    o->adjust = pfs_dev_post_import_run;
     o->adjust_ctx = &setup;
     if (!err)
         err = cmd_import_quietly(o, source, p->volume.s);
@@ -142,30 +141,31 @@ static int load(struct dev_project *p, struct cmd_pg_options *o, const char *sou
         pfs_err_restore(err, &setup.why);
     if (err && dev_disk_is_full(p))
         return pfs_context(err, DEV_FULL_DISK);
-    if (err == PFS_EIO && choices->source == PFS_DEV_SOURCE_EMPTY && !setup.has_started)
-        return pfs_dev_settings_blame(err, d);
+    if (err == PFS_EIO && metadata->source == PFS_DEV_SOURCE_EMPTY && !setup.has_started)
+        return pfs_dev_pgconf_blame(err, d);
     if (!err)
         err = dev_project_open(p, false);
-    return err ? err : publish(p, choices, &setup, o->pg.bindir);
+    return err ? err : publish(p, metadata, &setup, o->pg.bindir);
 }
 
 /* The same, with the programs and the settings that the files ask for. */
 static int load_described(struct dev_project *p, struct cmd_pg_options *o, const char *source,
-                          const struct dev_described *described, struct pfs_dev_choices *choices)
+                          const struct dev_gathered_spec *described,
+                          struct pfs_dev_metadata *metadata)
 {
     struct pfs_pg_settings settings = {0};
     struct pfs_pg_cluster programs = {0};
-    int err = pfs_dev_choices_set_conf(choices, described->text);
+    int err = pfs_dev_metadata_set_conf(metadata, described->text);
 
     if (!err && described->has_file)
-        err = dev_described_programs(described, o->pg.bindir, &programs);
+        err = dev_gathered_spec_programs(described, o->pg.bindir, &programs);
     if (!err)
         err = settings_for_load(&programs, &described->all, &settings);
     if (*programs.version)
         o->pg.bindir = programs.bindir;
     o->load_settings = &settings;
     if (!err)
-        err = load(p, o, source, &described->all, choices);
+        err = load(p, o, source, &described->all, metadata);
     o->load_settings = NULL;
     o->pg.bindir = NULL;
     pfs_pg_settings_release(&settings);
@@ -173,11 +173,11 @@ static int load_described(struct dev_project *p, struct cmd_pg_options *o, const
 }
 
 /* A project has one import, so a second service's dump would replace the first one's. */
-static int check_database(const struct cmd_pg_options *o, const struct pfs_dev_description *d,
-                          struct pfs_dev_choices *last)
+static int check_database(const struct cmd_pg_options *o, const struct pfs_dev_spec *d,
+                          struct pfs_dev_metadata *last)
 {
-    const char *described = pfs_dev_described_database(d);
-    const char *known = pfs_dev_choices_options(last)->database;
+    const char *described = pfs_dev_spec_database(d);
+    const char *known = pfs_dev_metadata_options(last)->database;
 
     if (!o->database)
         return 0;
@@ -186,7 +186,7 @@ static int check_database(const struct cmd_pg_options *o, const struct pfs_dev_d
                         "this would load the first database of " PFS_DEV_CONF_FILE
                         ", %s: name the dump in its section [database %s], and run `pagefs dev up`",
                         described, o->database);
-    if (*described || o->force || o->forget || !pfs_dev_choices_have_dump(last))
+    if (*described || o->force || o->forget || !pfs_dev_metadata_has_dump(last))
         return 0;
     if (!*known || strcmp(known, o->database) == 0)
         return 0;
@@ -199,9 +199,9 @@ static int check_database(const struct cmd_pg_options *o, const struct pfs_dev_d
 }
 
 static int import(struct dev_project *p, struct cmd_pg_options *o, const char *source,
-                  const struct dev_described *described)
+                  const struct dev_gathered_spec *described)
 {
-    struct pfs_dev_choices choices;
+    struct pfs_dev_metadata metadata;
     struct pfs_path empty;
     int lock_fd, err = dev_lock_take(p->dir.s, DEV_LOAD_LOCK, &lock_fd);
 
@@ -209,29 +209,28 @@ static int import(struct dev_project *p, struct cmd_pg_options *o, const char *s
         pfs_fail(err, "another `pagefs dev init` is loading a dump: wait for that");
     if (err)
         return err;
-    err = pfs_dev_choices_read(dev_root(p, PFS_DEV_IMPORTED).s, &choices);
+    err = pfs_dev_metadata_read(dev_root(p, PFS_DEV_IMPORTED).s, &metadata);
     if (!err)
-        err = check_database(o, &described->all, &choices);
+        err = check_database(o, &described->all, &metadata);
     if (!err)
-        err = dev_options_remember(pfs_dev_choices_options(&choices), o);
-    if (o->superuser && !*choices.options.role) /* so that no later file decides who that is */
-        PFS_SET_TEXT(
-            choices.options.role,
-            pfs_dev_described_role(&described->all, pfs_dev_described_database(&described->all)));
+        err = dev_options_remember(pfs_dev_metadata_options(&metadata), o);
+    if (o->superuser && !*metadata.options.role) /* so that no later file decides who that is */
+        PFS_SET_TEXT(metadata.options.role,
+                     pfs_dev_spec_role(&described->all, pfs_dev_spec_database(&described->all)));
     if (!err && !source)
-        err = write_empty_dump(p, &described->all, &choices, &empty);
-    choices.source = source ? PFS_DEV_SOURCE_DUMP : PFS_DEV_SOURCE_EMPTY;
+        err = write_empty_dump(p, &described->all, &metadata, &empty);
+    metadata.source = source ? PFS_DEV_SOURCE_DUMP : PFS_DEV_SOURCE_EMPTY;
     if (!err)
-        err = dev_options_recall(&choices.options, o);
+        err = dev_options_recall(&metadata.options, o);
     if (!err)
-        err = load_described(p, o, source ? source : empty.s, described, &choices);
+        err = load_described(p, o, source ? source : empty.s, described, &metadata);
     o->pg.bindir = o->database = o->role = o->locale = NULL; /* they were borrowed */
-    pfs_dev_choices_release(&choices);
+    pfs_dev_metadata_release(&metadata);
     pfs_close_quietly(lock_fd);
     return err;
 }
 
-int dev_import_described(struct dev_project *p, const struct dev_described *described)
+int dev_import_described(struct dev_project *p, const struct dev_gathered_spec *described)
 {
     struct cmd_pg_options o = {.logical = true, .replace = true};
     const int err = import(p, &o, NULL, described);
@@ -254,12 +253,12 @@ static int print_existing(struct dev_call *c)
 static int import_and_start(struct dev_call *c, struct cmd_pg_options *o, const char *source)
 {
     struct dev_project *p = &c->project;
-    struct dev_described described;
-    int err = dev_describe_worktree(p, &described);
+    struct dev_gathered_spec described;
+    int err = dev_spec_of_worktree(p, &described);
 
     if (!err)
         err = import(p, o, source, &described);
-    dev_described_release(&described);
+    dev_gathered_spec_release(&described);
     if (!err)
         err = dev_follow_git(p);
     if (!err)
@@ -275,15 +274,15 @@ static int import_and_start(struct dev_call *c, struct cmd_pg_options *o, const 
 static int init(struct dev_call *c, struct cmd_pg_options *o, const char *source)
 {
     struct dev_project *p = &c->project;
-    struct pfs_dev_choices before = {0};
+    struct pfs_dev_metadata before = {0};
     int err = dev_project_open(p, true);
 
     if (!err && !source && dev_options_need_no_load(o) && !dev_is_loading(p))
-        err = pfs_dev_choices_read(dev_root(p, PFS_DEV_IMPORTED).s, &before);
+        err = pfs_dev_metadata_read(dev_root(p, PFS_DEV_IMPORTED).s, &before);
     if (!err)
-        err = pfs_dev_choices_have_dump(&before) ? dev_options_change(c, o, &before)
+        err = pfs_dev_metadata_has_dump(&before) ? dev_options_change(c, o, &before)
                                                  : import_and_start(c, o, source);
-    pfs_dev_choices_release(&before);
+    pfs_dev_metadata_release(&before);
     return err;
 }
 

@@ -277,19 +277,19 @@ static int psql(const struct dev_database *db, char **argv)
 int dev_call_find_past(struct dev_call *c, const char *when, struct pfs_path *point)
 {
     struct dev_project *p = &c->project;
-    struct pfs_dev_choices choices;
+    struct pfs_dev_metadata metadata;
     struct pfs_path branch;
     int err = dev_past_point(p, c->db.branch.s, when, point);
 
     if (err)
         return err;
     branch = pfs_path("%.*s", (int)strcspn(point->s, "@"), point->s);
-    err = pfs_dev_choices_read(dev_root(p, branch.s).s, &choices);
+    err = pfs_dev_metadata_read(dev_root(p, branch.s).s, &metadata);
     if (!err)
-        err = dev_database_names(p, branch.s, &choices, &c->db.database, NULL);
+        err = dev_database_names(p, branch.s, &metadata, &c->db.database, NULL);
     if (!err)
-        err = dev_cluster_find(p, branch.s, choices.bindir, &c->db.at.cluster);
-    pfs_dev_choices_release(&choices);
+        err = dev_cluster_find(p, branch.s, metadata.bindir, &c->db.at.cluster);
+    pfs_dev_metadata_release(&metadata);
     return err;
 }
 

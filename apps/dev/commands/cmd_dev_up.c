@@ -23,7 +23,7 @@ static void warn_if_exposed(const struct pfs_dev_address *address)
 }
 
 /* Open the project. One that a file describes is created if necessary. */
-static int enter(struct dev_call *c, const struct dev_described *described)
+static int enter(struct dev_call *c, const struct dev_gathered_spec *described)
 {
     struct dev_project *p = &c->project;
     const bool creates = described->has_file && c->db.applies;
@@ -31,7 +31,7 @@ static int enter(struct dev_call *c, const struct dev_described *described)
     int err = dev_project_open(p, creates);
 
     if (!err && creates) /* an import would replace one that merely can't be seen */
-        err = pfs_look_for(dev_root(p, PFS_DEV_IMPORTED).s, PFS_DEV_CHOICES_FILE, &has_import);
+        err = pfs_check_exists(dev_root(p, PFS_DEV_IMPORTED).s, PFS_DEV_METADATA_FILE, &has_import);
     if (!err && !has_import)
         err = dev_import_described(p, described);
     if (!err)
@@ -42,17 +42,17 @@ static int enter(struct dev_call *c, const struct dev_described *described)
 static int up(struct dev_call *c)
 {
     struct dev_project *p = &c->project;
-    struct dev_described described = {0};
+    struct dev_gathered_spec described = {0};
     int err = dev_project_find(p);
 
     if (!err && c->db.applies)
-        err = dev_describe_worktree(p, &described);
+        err = dev_spec_of_worktree(p, &described);
     if (!err)
         err = enter(c, &described);
     if (!err)
-        err = dev_address_set(p, pfs_dev_described(&described.all, PFS_DEV_KEY_PORT, NULL),
+        err = dev_address_set(p, pfs_dev_spec_find(&described.all, PFS_DEV_KEY_PORT, NULL),
                               c->listen, c->idle_ns);
-    dev_described_release(&described);
+    dev_gathered_spec_release(&described);
     if (!err)
         err = dev_call_print_url(c);
     if (err)

@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "apps/dev/config/dev_settings.h"
+#include "apps/dev/config/dev_postgresql_conf.h"
 #include "base/json_fields.h"
 #include "base/notice.h"
 
@@ -65,18 +65,18 @@ int dev_options_recall(const struct pfs_dev_options *options, struct cmd_pg_opti
 int dev_call_keep_names(const struct dev_call *c)
 {
     const struct pfs_path root = dev_root(&c->project, PFS_DEV_IMPORTED);
-    struct pfs_dev_choices choices;
-    int err = pfs_dev_choices_read(root.s, &choices);
-    struct pfs_dev_options *options = pfs_dev_choices_options(&choices);
+    struct pfs_dev_metadata metadata;
+    int err = pfs_dev_metadata_read(root.s, &metadata);
+    struct pfs_dev_options *options = pfs_dev_metadata_options(&metadata);
     const bool lacks_a_name = !*options->database || !*options->role;
 
     if (!*options->database)
         remember_text(options->database, c->db.database.s);
     if (!*options->role)
         remember_text(options->role, c->db.role.s);
-    if (!err && lacks_a_name && *choices.secret) /* a damaged file is left to the next import */
-        err = pfs_dev_choices_save(root.s, &choices);
-    pfs_dev_choices_release(&choices);
+    if (!err && lacks_a_name && *metadata.secret) /* a damaged file is left to the next import */
+        err = pfs_dev_metadata_save(root.s, &metadata);
+    pfs_dev_metadata_release(&metadata);
     return err;
 }
 
@@ -91,47 +91,47 @@ bool dev_options_need_no_load(const struct cmd_pg_options *o)
     return o->superuser || o->role || o->pg.settings.n > 0;
 }
 
-static int check_options(const struct dev_project *p, const struct pfs_dev_choices *choices)
+static int check_options(const struct dev_project *p, const struct pfs_dev_metadata *metadata)
 {
-    struct pfs_dev_description d = {0};
+    struct pfs_dev_spec d = {0};
     struct pfs_pg_cluster cluster;
-    int err = dev_cluster_find(p, PFS_DEV_IMPORTED, choices->bindir, &cluster);
+    int err = dev_cluster_find(p, PFS_DEV_IMPORTED, metadata->bindir, &cluster);
 
     if (!err)
-        err = pfs_dev_description_add_options(&d, &choices->options, choices);
+        err = pfs_dev_spec_add_options(&d, &metadata->options, metadata);
     for (const struct pfs_dev_entry *e = d.entries; !err && e; e = e->next)
         if (e->key == PFS_DEV_KEY_SETTING)
             err = pfs_dev_setting_check(&cluster, e);
-    pfs_dev_description_release(&d);
+    pfs_dev_spec_release(&d);
     return err;
 }
 
 int dev_options_change(struct dev_call *c, const struct cmd_pg_options *o,
-                       const struct pfs_dev_choices *before)
+                       const struct pfs_dev_metadata *before)
 {
     struct dev_project *p = &c->project;
     const struct pfs_path root = dev_root(p, PFS_DEV_IMPORTED);
-    struct pfs_dev_choices choices;
-    int err = pfs_dev_choices_read(root.s, &choices);
+    struct pfs_dev_metadata metadata;
+    int err = pfs_dev_metadata_read(root.s, &metadata);
 
     if (!err)
-        err = dev_options_remember(pfs_dev_choices_options(&choices), o);
+        err = dev_options_remember(pfs_dev_metadata_options(&metadata), o);
     if (!err)
-        err = check_options(p, &choices);
+        err = check_options(p, &metadata);
     if (!err)
         err = dev_follow_git(p);
-    if (!err && o->superuser && !*choices.options.role) { /* a login finds out who is meant */
+    if (!err && o->superuser && !*metadata.options.role) { /* a login finds out who is meant */
         err = dev_call_start(c);
-        remember_text(choices.options.role, c->db.role.s);
+        remember_text(metadata.options.role, c->db.role.s);
     }
     if (!err)
-        err = pfs_dev_choices_save(root.s, &choices);
-    pfs_dev_choices_release(&choices);
+        err = pfs_dev_metadata_save(root.s, &metadata);
+    pfs_dev_metadata_release(&metadata);
     if (!err)
         err = dev_call_print_url(c);
     const struct pfs_error why = pfs_err_save();
 
-    if (err && pfs_dev_choices_save(root.s, before))
+    if (err && pfs_dev_metadata_save(root.s, before))
         pfs_notice("warning: %s", pfs_err_message());
     return pfs_err_restore(err, &why);
 }

@@ -16,6 +16,6 @@ bool dev_options_need_no_load(const struct cmd_pg_options *o);
 /* Remember the options, and apply them to the current database. The others get them at their next
  * start. Options with which the server fails are forgotten again. */
 int dev_options_change(struct dev_call *c, const struct cmd_pg_options *o,
-                       const struct pfs_dev_choices *before) PFS_MUST_USE;
+                       const struct pfs_dev_metadata *before) PFS_MUST_USE;
 
 #endif

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "apps/dev/config/dev_setup.h"
+#include "apps/dev/config/dev_post_import.h"
 #include "base/notice.h"
 #include "pg/cluster/prerequisites.h"
 #include "pg/cluster/sql_bulk.h"
@@ -31,7 +31,7 @@ int pfs_dev_run_generated(struct pfs_pg_session *s, const char *query, const cha
 
 struct applying {
     const struct pfs_dev_server *server;
-    const struct pfs_dev_description *description;
+    const struct pfs_dev_spec *description;
     struct pfs_pg_session *template1; /* unlike postgres, no application drops that */
 };
 
@@ -95,10 +95,10 @@ static int provide_extensions(const struct applying *a, const char *database, co
 
 static const char *owner_for_new(const struct applying *a, const char *database)
 {
-    const char *owner = pfs_dev_described_value(a->description, PFS_DEV_KEY_OWNER, database);
+    const char *owner = pfs_dev_spec_value(a->description, PFS_DEV_KEY_OWNER, database);
 
     if (!*owner)
-        owner = pfs_dev_described_role(a->description, database);
+        owner = pfs_dev_spec_role(a->description, database);
     return *owner ? owner : a->server->cluster->user;
 }
 
@@ -117,7 +117,7 @@ static int load(struct applying *a, const char *database, const char *owner)
 static int create_database(struct applying *a, const struct pfs_dev_entry *e)
 {
     const char *name = e->subject, *owner = owner_for_new(a, name);
-    const bool has_data = pfs_dev_described_has_data(a->description, name);
+    const bool has_data = pfs_dev_spec_has_data(a->description, name);
     int err;
 
     if (has_data && !a->server->is_draft) {
@@ -128,7 +128,7 @@ static int create_database(struct applying *a, const struct pfs_dev_entry *e)
         a->template1,
         "select format('create database %I owner %I template template0' || case when $3::text = '' "
         "then '' else ' locale %L' end, $1::text, $2::text, $3::text)",
-        PFS_ARGS(name, owner, pfs_dev_described_value(a->description, PFS_DEV_KEY_LOCALE, name)));
+        PFS_ARGS(name, owner, pfs_dev_spec_value(a->description, PFS_DEV_KEY_LOCALE, name)));
     if (err)
         return pfs_context(err, "%s: database %s", e->where, name);
     err = provide_extensions(a, name, owner);
@@ -160,7 +160,7 @@ static int change_owner(const struct applying *a, const struct pfs_dev_entry *e)
 static int provide_database(struct applying *a, const struct pfs_dev_entry *e)
 {
     const struct pfs_dev_entry *wanted =
-        pfs_dev_described(a->description, PFS_DEV_KEY_OWNER, e->subject);
+        pfs_dev_spec_find(a->description, PFS_DEV_KEY_OWNER, e->subject);
     struct pfs_path owner;
     int err = find_owner(a->template1, e->subject, &owner);
 
@@ -177,12 +177,12 @@ static int provide_database(struct applying *a, const struct pfs_dev_entry *e)
 
 /* --- all of it -------------------------------------------------------------------------------- */
 
-int pfs_dev_apply(const struct pfs_dev_server *server, const struct pfs_dev_description *d)
+int pfs_dev_apply(const struct pfs_dev_server *server, const struct pfs_dev_spec *d)
 {
     struct applying a = {server, d, NULL};
     int err;
 
-    if (!pfs_dev_described(d, PFS_DEV_KEY_ROLE, NULL) && !*pfs_dev_described_database(d))
+    if (!pfs_dev_spec_find(d, PFS_DEV_KEY_ROLE, NULL) && !*pfs_dev_spec_database(d))
         return 0;
     err = pfs_dev_connect(server, "template1", &a.template1);
     if (!err)
@@ -196,20 +196,20 @@ int pfs_dev_apply(const struct pfs_dev_server *server, const struct pfs_dev_desc
     return err;
 }
 
-int pfs_dev_needs_draft(const struct pfs_dev_server *server, const struct pfs_dev_description *d,
+int pfs_dev_needs_draft(const struct pfs_dev_server *server, const struct pfs_dev_spec *d,
                         bool *needs)
 {
     struct pfs_pg_session *s;
     int err;
 
     *needs = false;
-    if (!pfs_dev_described_has_data(d, NULL))
+    if (!pfs_dev_spec_has_data(d, NULL))
         return 0;
     err = pfs_dev_connect(server, "template1", &s);
     for (const struct pfs_dev_entry *e = d->entries; !err && !*needs && e; e = e->next) {
         struct pfs_path owner;
 
-        if (e->key != PFS_DEV_KEY_DATABASE || !pfs_dev_described_has_data(d, e->subject))
+        if (e->key != PFS_DEV_KEY_DATABASE || !pfs_dev_spec_has_data(d, e->subject))
             continue;
         err = find_owner(s, e->subject, &owner);
         *needs = !err && !*owner.s;

@@ -1,10 +1,10 @@
-/* Gives a running server the roles, databases and extensions of a description (dev_description.h).
- * It adds and alters, never drops, and writes nothing if nothing differs. dev_settings.h does the
- * same for settings. */
+/* Gives a running server the roles, databases and extensions of a description (dev_spec.h).
+ * It adds and alters, never drops, and writes nothing if nothing differs. dev_postgresql_conf.h
+ * does the same for settings. */
 #ifndef PFS_APPS_DEV_CONFIG_DEV_APPLY_H
 #define PFS_APPS_DEV_CONFIG_DEV_APPLY_H
 
-#include "apps/dev/config/dev_description.h"
+#include "apps/dev/config/dev_spec.h"
 #include "pg/cluster/sql.h"
 
 struct pfs_dev_server {
@@ -19,10 +19,9 @@ struct pfs_dev_server {
 
 /* Apply the description to the server. An error's message names the entry that failed. Entries that
  * were applied before it stay in effect. */
-int pfs_dev_apply(const struct pfs_dev_server *server,
-                  const struct pfs_dev_description *d) PFS_MUST_USE;
+int pfs_dev_apply(const struct pfs_dev_server *server, const struct pfs_dev_spec *d) PFS_MUST_USE;
 /* Find out whether the server lacks a database that can only be created on a draft. */
-int pfs_dev_needs_draft(const struct pfs_dev_server *server, const struct pfs_dev_description *d,
+int pfs_dev_needs_draft(const struct pfs_dev_server *server, const struct pfs_dev_spec *d,
                         bool *needs) PFS_MUST_USE;
 
 /* Open a session as the cluster's owner. */
@@ -37,15 +36,14 @@ int pfs_dev_run_generated(struct pfs_pg_session *s, const char *query,
 
 /* dev_roles.c: create and alter the roles; give them their memberships. */
 int pfs_dev_apply_roles(const struct pfs_dev_server *server, struct pfs_pg_session *s,
-                        const struct pfs_dev_description *d) PFS_MUST_USE;
-int pfs_dev_apply_memberships(struct pfs_pg_session *s,
-                              const struct pfs_dev_description *d) PFS_MUST_USE;
+                        const struct pfs_dev_spec *d) PFS_MUST_USE;
+int pfs_dev_apply_memberships(struct pfs_pg_session *s, const struct pfs_dev_spec *d) PFS_MUST_USE;
 /* Make a role a member of the role that owns most tables of a database. */
 int pfs_dev_share_tables(const struct pfs_dev_server *server, const char *database,
                          const char *role) PFS_MUST_USE;
 
 /* dev_load.c: load a new database's dump, and run its scripts, as its owner. */
-int pfs_dev_load(const struct pfs_dev_server *draft, const struct pfs_dev_description *d,
+int pfs_dev_load(const struct pfs_dev_server *draft, const struct pfs_dev_spec *d,
                  const char *database, const char *owner) PFS_MUST_USE;
 
 #endif

@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "apps/dev/config/dev_description.h"
+#include "apps/dev/config/dev_spec.h"
 #include "apps/dev/dev_state.h"
 #include "base/textfile.h"
 
@@ -51,7 +51,7 @@ static const struct conf_key {
 };
 
 struct conf_reader {
-    struct pfs_dev_description own; /* this file's entries */
+    struct pfs_dev_spec own; /* this file's entries */
     const char *path;
     bool is_trusted;
     struct pfs_path where;
@@ -62,8 +62,8 @@ struct conf_reader {
 
 static int add(struct conf_reader *r, enum pfs_dev_key key, const char *subject, const char *value)
 {
-    return pfs_dev_description_add(&r->own, (struct pfs_dev_entry){key, subject, value, r->where.s,
-                                                                   .is_trusted = r->is_trusted});
+    return pfs_dev_spec_add(&r->own, (struct pfs_dev_entry){key, subject, value, r->where.s,
+                                                            .is_trusted = r->is_trusted});
 }
 
 /* --- values ----------------------------------------------------------------------------------- */
@@ -194,7 +194,7 @@ static int read_section(struct conf_reader *r)
 static int add_once(struct conf_reader *r, enum pfs_dev_key key, const char *subject,
                     const char *value)
 {
-    const struct pfs_dev_entry *earlier = pfs_dev_described(&r->own, key, subject);
+    const struct pfs_dev_entry *earlier = pfs_dev_spec_find(&r->own, key, subject);
 
     if (earlier)
         return pfs_fail(PFS_EINVAL, "line %s has it already", strrchr(earlier->where, ':') + 1);
@@ -283,8 +283,7 @@ static int read_line(struct conf_reader *r, const char *text, size_t len)
     return err;
 }
 
-int pfs_dev_description_parse(struct pfs_dev_description *d, const char *text, const char *path,
-                              bool is_trusted)
+int pfs_dev_spec_parse(struct pfs_dev_spec *d, const char *text, const char *path, bool is_trusted)
 {
     struct conf_reader r = {.path = path, .is_trusted = is_trusted};
     int err = 0;
@@ -297,7 +296,7 @@ int pfs_dev_description_parse(struct pfs_dev_description *d, const char *text, c
         text += len + (text[len] == '\n');
     }
     for (const struct pfs_dev_entry *e = r.own.entries; !err && e; e = e->next)
-        err = pfs_dev_description_add(d, *e);
-    pfs_dev_description_release(&r.own);
+        err = pfs_dev_spec_add(d, *e);
+    pfs_dev_spec_release(&r.own);
     return err ? pfs_context(err, "%s", r.where.s) : 0;
 }

@@ -147,9 +147,9 @@ static int load_dump(const struct loading *l, const char *path)
     return pfs_dump_into(&im, &target);
 }
 
-static int load_all(const struct loading *l, const struct pfs_dev_description *d)
+static int load_all(const struct loading *l, const struct pfs_dev_spec *d)
 {
-    const struct pfs_dev_entry *dump = pfs_dev_described(d, PFS_DEV_KEY_DUMP, l->database);
+    const struct pfs_dev_entry *dump = pfs_dev_spec_find(d, PFS_DEV_KEY_DUMP, l->database);
     int err = dump ? load_dump(l, dump->value) : 0;
 
     if (err)
@@ -219,7 +219,7 @@ static int finish(const struct loading *l, const char *undo)
 }
 
 /* After an error nothing needs to be undone, since the draft is discarded. */
-int pfs_dev_load(const struct pfs_dev_server *draft, const struct pfs_dev_description *d,
+int pfs_dev_load(const struct pfs_dev_server *draft, const struct pfs_dev_spec *d,
                  const char *database, const char *owner)
 {
     const struct loading l = {draft, database, owner};

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "apps/dev/config/dev_apply.h"
-#include "apps/dev/config/dev_setup.h"
+#include "apps/dev/config/dev_post_import.h"
 #include "pg/cluster/sql_bulk.h"
 
 /* With a fixed salt, comparing two verifiers tells whether the password has changed. */
@@ -48,24 +48,24 @@ static int change(struct pfs_pg_session *s, const struct pfs_dev_entry *e, bool 
 
 /* --- attributes ------------------------------------------------------------------------------- */
 
-static bool is_role_of_url(const struct pfs_dev_description *d, const char *role)
+static bool is_role_of_url(const struct pfs_dev_spec *d, const char *role)
 {
     for (const struct pfs_dev_entry *e = d->entries; e; e = e->next)
-        if (e->key == PFS_DEV_KEY_DATABASE && !strcmp(pfs_dev_described_role(d, e->subject), role))
+        if (e->key == PFS_DEV_KEY_DATABASE && !strcmp(pfs_dev_spec_role(d, e->subject), role))
             return true;
-    return !*pfs_dev_described_database(d) && !strcmp(pfs_dev_described_role(d, ""), role);
+    return !*pfs_dev_spec_database(d) && !strcmp(pfs_dev_spec_role(d, ""), role);
 }
 
 /* Frameworks create a database for their tests. */
-static bool is_default(const struct pfs_dev_description *d, const char *role, enum pfs_dev_key key)
+static bool is_default(const struct pfs_dev_spec *d, const char *role, enum pfs_dev_key key)
 {
     return key == PFS_DEV_KEY_LOGIN || (key == PFS_DEV_KEY_CREATEDB && is_role_of_url(d, role));
 }
 
-static int set_attribute(struct pfs_pg_session *s, const struct pfs_dev_description *d,
+static int set_attribute(struct pfs_pg_session *s, const struct pfs_dev_spec *d,
                          const struct pfs_dev_entry *role, const struct role_attribute *a)
 {
-    const struct pfs_dev_entry *e = pfs_dev_described(d, a->key, role->subject);
+    const struct pfs_dev_entry *e = pfs_dev_spec_find(d, a->key, role->subject);
     const bool is_on = !e || strcmp(e->value, "on") == 0;
     const struct pfs_path query = pfs_path("select format('alter role %%I %s%s', rolname) "
                                            "from pg_authid where rolname = $1 and %s <> $2",
@@ -136,9 +136,9 @@ static int create_role(const struct pfs_dev_server *server, struct pfs_pg_sessio
 }
 
 static int provide_role(const struct pfs_dev_server *server, struct pfs_pg_session *s,
-                        const struct pfs_dev_description *d, const struct pfs_dev_entry *e)
+                        const struct pfs_dev_spec *d, const struct pfs_dev_entry *e)
 {
-    const struct pfs_dev_entry *password = pfs_dev_described(d, PFS_DEV_KEY_PASSWORD, e->subject);
+    const struct pfs_dev_entry *password = pfs_dev_spec_find(d, PFS_DEV_KEY_PASSWORD, e->subject);
     int err = create_role(server, s, e);
 
     if (!err && password)
@@ -149,7 +149,7 @@ static int provide_role(const struct pfs_dev_server *server, struct pfs_pg_sessi
 }
 
 int pfs_dev_apply_roles(const struct pfs_dev_server *server, struct pfs_pg_session *s,
-                        const struct pfs_dev_description *d)
+                        const struct pfs_dev_spec *d)
 {
     int err = 0;
 
@@ -159,7 +159,7 @@ int pfs_dev_apply_roles(const struct pfs_dev_server *server, struct pfs_pg_sessi
     return err;
 }
 
-int pfs_dev_apply_memberships(struct pfs_pg_session *s, const struct pfs_dev_description *d)
+int pfs_dev_apply_memberships(struct pfs_pg_session *s, const struct pfs_dev_spec *d)
 {
     int err = 0;
 

@@ -176,19 +176,19 @@ static bool is_ahead(const struct fit *detached, const char *tip)
 static int list_databases(const struct dev_project *p, const char *branch,
                           struct pfs_text_list *out)
 {
-    struct dev_described described = {0};
-    struct pfs_dev_choices choices;
-    int err = pfs_dev_choices_read(dev_root(p, branch).s, &choices);
+    struct dev_gathered_spec described = {0};
+    struct pfs_dev_metadata metadata;
+    int err = pfs_dev_metadata_read(dev_root(p, branch).s, &metadata);
 
     if (!err)
-        err = dev_describe_applied(p, branch, &choices, &described);
+        err = dev_spec_last_applied(p, branch, &metadata, &described);
     for (const struct pfs_dev_entry *e = described.all.entries; !err && e; e = e->next)
         if (e->key == PFS_DEV_KEY_DATABASE)
             err = pfs_text_list_add_once(out, e->subject);
     if (!err && out->n == 0)
-        err = pfs_text_list_add(out, choices.database);
-    dev_described_release(&described);
-    pfs_dev_choices_release(&choices);
+        err = pfs_text_list_add(out, metadata.database);
+    dev_gathered_spec_release(&described);
+    pfs_dev_metadata_release(&metadata);
     return err;
 }
 

@@ -15,7 +15,7 @@
 #include "base/json.h"
 #include "base/notice.h"
 
-static int follow(struct pfs_follow *f, const struct pfs_follow_order *order, bool foreground)
+static int follow(struct pfs_follow *f, const struct pfs_follow_options *order, bool foreground)
 {
     const struct pfs_path dir = pfs_shell_word(f->dir.s);
     int err = pfs_follow_set_up(f, order);
@@ -52,7 +52,7 @@ static int rehearse_undo(const struct pfs_follow *f, const char *on)
     return err ? pfs_context(err, "an undo with this --on wouldn't work") : 0;
 }
 
-static int verify(struct pfs_follow *f, const struct pfs_follow_order *o, const char *on)
+static int verify(struct pfs_follow *f, const struct pfs_follow_options *o, const char *on)
 {
     const uint64_t rate = o->max_rate ? o->max_rate : f->settings.max_rate;
     struct pfs_follower_verdict v = {.out = stdout};
@@ -95,7 +95,7 @@ static int add_names(void *name_list, const char *names)
 
 static int run_follow(const struct cmd *cmd, int argc, char **argv)
 {
-    struct pfs_follow_order o = {0};
+    struct pfs_follow_options o = {0};
     struct name_list schemas = {.given = &o.excluded_schemas},
                      extensions = {.given = &o.excluded_extensions};
     bool foreground = false, pause = false, verifies = false;
@@ -176,7 +176,7 @@ static const struct cmd follow_command = {
     .run = run_follow,
 };
 
-static int rehearse_cutover(struct pfs_follow *f, const struct pfs_cutover_order *o)
+static int rehearse_cutover(struct pfs_follow *f, const struct pfs_cutover_options *o)
 {
     uint64_t copy_ms;
     const int err = pfs_cutover_rehearse(f, o, &copy_ms);
@@ -201,11 +201,11 @@ static void print_production(const struct pfs_follow *f, const struct pfs_cutove
     if (r->pause_ms)
         printf("the pause was %.1f s\n", (double)r->pause_ms / 1000);
     PFS_SET_TEXT(im.from.bindir, r->cluster.bindir);
-    pfs_pg_import_tell_boot(&im, f->place.volume, f->branch.s);
+    pfs_pg_import_advise_boot(&im, f->place.volume, f->branch.s);
     fflush(stdout); /* clients can move while the source is checked again */
 }
 
-static int cut_over(struct pfs_follow *f, const struct pfs_cutover_order *o)
+static int cut_over(struct pfs_follow *f, const struct pfs_cutover_options *o)
 {
     struct pfs_cutover_result result;
     int err;
@@ -233,7 +233,7 @@ static int add_kinds(void *name_list, const char *kinds)
 
 static int run_cutover(const struct cmd *cmd, int argc, char **argv)
 {
-    struct pfs_cutover_order o = {.wait_ns = 10 * PFS_NS_PER_S};
+    struct pfs_cutover_options o = {.wait_ns = 10 * PFS_NS_PER_S};
     struct name_list kinds = {.given = &o.without};
     bool rehearses = false;
     const struct pfs_option options[] = {

@@ -156,7 +156,7 @@ static int back_out(struct pfs_cutover *c, bool has_paused, int err)
     return pfs_context(pfs_err_restore(err, &why), "the source is still production");
 }
 
-static int decide(struct pfs_follow *f, const struct pfs_cutover_order *o, uint64_t *quiet_ms)
+static int decide(struct pfs_follow *f, const struct pfs_cutover_options *o, uint64_t *quiet_ms)
 {
     struct pfs_cutover c;
     int err = pfs_cutover_prepare(f, o, &c);
@@ -208,7 +208,7 @@ static int start_original(struct pfs_follow *f, struct pfs_cutover_result *out)
                                      .manager = PFS_PG_BY_USER};
     struct pfs_pg_started started;
 
-    pfs_pg_server_look(out->cluster.data, &out->server);
+    pfs_pg_server_inspect(out->cluster.data, &out->server);
     if (out->server.pid)
         return 0;
     int err = pfs_pg_place_refresh(&f->place);
@@ -287,7 +287,7 @@ static int become_original(struct pfs_follow *f, uint64_t quiet_ms, struct pfs_c
     return pfs_follow_save(f);
 }
 
-int pfs_cutover_run(struct pfs_follow *f, const struct pfs_cutover_order *o,
+int pfs_cutover_run(struct pfs_follow *f, const struct pfs_cutover_options *o,
                     struct pfs_cutover_result *out)
 {
     uint64_t quiet_ms = 0;

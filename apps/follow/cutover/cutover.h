@@ -10,7 +10,7 @@
 #define PFS_CUTOVER_KINDS "passwords,databases,definitions,replication,jobs"
 
 /* What the user asks for. Texts may be NULL. */
-struct pfs_cutover_order {
+struct pfs_cutover_options {
     const char *without;   /* some of PFS_CUTOVER_KINDS, with commas */
     const char *passwords; /* a file with lines ROLE:PASSWORD */
     const char *branch;    /* a new branch that keeps the result of a rehearsal */
@@ -24,7 +24,7 @@ struct pfs_cutover_order {
 /* Do on a branch what a cut-over would do, while the source runs and is followed.
  * *copy_ms: how long it has taken to bring over what isn't streamed.
  * Errors: PFS_ENOENT something would be missing; PFS_ECHANGED the follower differs. */
-int pfs_cutover_rehearse(struct pfs_follow *f, const struct pfs_cutover_order *o,
+int pfs_cutover_rehearse(struct pfs_follow *f, const struct pfs_cutover_options *o,
                          uint64_t *copy_ms) PFS_MUST_USE;
 
 struct pfs_cutover_result {
@@ -36,7 +36,7 @@ struct pfs_cutover_result {
 /* Take over, or complete a run that was killed. After an error the source is still production,
  * unless f->has_taken_over.
  * Errors: those above; PFS_EBUSY the source has clients; PFS_ECHANGED it was written to. */
-int pfs_cutover_run(struct pfs_follow *f, const struct pfs_cutover_order *o,
+int pfs_cutover_run(struct pfs_follow *f, const struct pfs_cutover_options *o,
                     struct pfs_cutover_result *out) PFS_MUST_USE;
 
 /* After a cut-over: check that the source has no changes that the cut-over missed.

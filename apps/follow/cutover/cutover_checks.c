@@ -33,7 +33,7 @@ int pfs_cutover_check_kinds(const char *kinds)
     return 0;
 }
 
-void pfs_cutover_tell(struct pfs_cutover *c, const struct pfs_pg_session *s)
+void pfs_cutover_report_findings(struct pfs_cutover *c, const struct pfs_pg_session *s)
 {
     for (int i = 0; i < pfs_pg_sql_rows(s); i++) {
         const char *kind = pfs_pg_sql_value(s, i, 0), *text = pfs_pg_sql_value(s, i, 1);
@@ -66,7 +66,7 @@ int pfs_cutover_survey(struct pfs_cutover *c, struct pfs_pg_session *local, bool
 
     if (err)
         return err;
-    pfs_cutover_tell(c, c->source);
+    pfs_cutover_report_findings(c, c->source);
     err =
         pfs_pg_sql_runf(c->source, "select has_table_privilege('pg_authid', 'select'), "
                                    "jsonb_object_agg(extname, extversion), "
@@ -77,7 +77,7 @@ int pfs_cutover_survey(struct pfs_cutover *c, struct pfs_pg_session *local, bool
             PFS_ARGS(is_final ? "t" : "f", c->passwords, pfs_pg_sql_value(c->source, 0, 0),
                      pfs_pg_sql_value(c->source, 0, 1), pfs_pg_sql_value(c->source, 0, 2)));
     if (!err)
-        pfs_cutover_tell(c, local);
+        pfs_cutover_report_findings(c, local);
     return err;
 }
 
@@ -182,7 +182,7 @@ static int check_contents(struct pfs_cutover *c)
     return err;
 }
 
-int pfs_cutover_prepare(struct pfs_follow *f, const struct pfs_cutover_order *o,
+int pfs_cutover_prepare(struct pfs_follow *f, const struct pfs_cutover_options *o,
                         struct pfs_cutover *c)
 {
     *c = (struct pfs_cutover){.f = f, .order = o, .told = json_object()};

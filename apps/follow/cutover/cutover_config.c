@@ -144,7 +144,7 @@ static int find_locked_out(struct pfs_cutover *c, struct pfs_pg_session *local)
             local, cutover_locked_out_sql, 3,
             PFS_ARGS(pfs_pg_sql_value(c->source, 0, 0), c->passwords, c->cluster.data));
     if (!err)
-        pfs_cutover_tell(c, local);
+        pfs_cutover_report_findings(c, local);
     return err;
 }
 

@@ -9,7 +9,7 @@
 
 struct pfs_cutover {
     struct pfs_follow *f;
-    const struct pfs_cutover_order *order;
+    const struct pfs_cutover_options *order;
     struct pfs_pg_cluster cluster; /* the follower's */
     struct pfs_logical_scope scope;
     struct pfs_pg_session *source;
@@ -25,7 +25,7 @@ struct pfs_cutover {
 /* --- cutover_checks.c ------------------------------------------------------------------------- */
 
 /* Connect to the source, and check all that needs no branch. Release *c in any case. */
-int pfs_cutover_prepare(struct pfs_follow *f, const struct pfs_cutover_order *o,
+int pfs_cutover_prepare(struct pfs_follow *f, const struct pfs_cutover_options *o,
                         struct pfs_cutover *c) PFS_MUST_USE;
 void pfs_cutover_release(struct pfs_cutover *c);
 /* Open a session that has carry.sql, with the follower or a copy whose socket is in `dir`. */
@@ -34,7 +34,7 @@ int pfs_cutover_connect(const struct pfs_cutover *c, const char *dir,
 /* Print the findings in a session's result, whose rows are KIND and TEXT. A finding of the kind
  * "note" is a warning. Any other counts as missing, unless the user has listed its kind in
  * order->without. */
-void pfs_cutover_tell(struct pfs_cutover *c, const struct pfs_pg_session *s);
+void pfs_cutover_report_findings(struct pfs_cutover *c, const struct pfs_pg_session *s);
 /* Print the findings about the source, and the follower's gaps. is_final: also the gaps that
  * catching up would close. */
 int pfs_cutover_survey(struct pfs_cutover *c, struct pfs_pg_session *local,

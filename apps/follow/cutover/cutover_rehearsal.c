@@ -8,7 +8,7 @@
 #include "base/notice.h"
 #include "fs/client/client.h"
 #include "pg/cluster/owner.h"
-#include "pg/copy/temp_life.h"
+#include "pg/copy/temp_lifecycle.h"
 #include "pg/history/side.h"
 
 #define STOP_S 3600
@@ -104,7 +104,8 @@ int pfs_cutover_try(struct pfs_cutover *c, uint64_t *copy_ms)
     return pfs_err_restore(err, &why);
 }
 
-int pfs_cutover_rehearse(struct pfs_follow *f, const struct pfs_cutover_order *o, uint64_t *copy_ms)
+int pfs_cutover_rehearse(struct pfs_follow *f, const struct pfs_cutover_options *o,
+                         uint64_t *copy_ms)
 {
     struct pfs_cutover c;
     int err = pfs_follow_check_not_over(f);

@@ -10,7 +10,7 @@
 #include "pg/cluster/sql_states.h"
 #include "pg/logical/subscriber.h"
 
-#define LOOK_MS    20
+#define POLL_MS    20
 #define SLOT_TRIES 500 /* while the slot's sender ends */
 #define NAMED_MAX  10
 #define ANSWER_MS  5000
@@ -62,7 +62,7 @@ static int await_none(const struct pfs_cutover *c, const char *condition)
                             c->order->fences ? "" : ", or give --fence");
         if (is_first && !c->order->fences)
             pfs_notice("ready: waiting for the source's clients to disconnect");
-        (void)poll(NULL, 0, LOOK_MS);
+        (void)poll(NULL, 0, POLL_MS);
     }
 }
 
@@ -143,8 +143,8 @@ int pfs_cutover_fence(struct pfs_cutover *c)
 static bool answers(struct pfs_pg_session *s)
 {
     pfs_pg_sql_send(s, "select");
-    for (unsigned ms = 0; ms < ANSWER_MS && pfs_pg_sql_is_busy(s); ms += LOOK_MS)
-        (void)poll(NULL, 0, LOOK_MS);
+    for (unsigned ms = 0; ms < ANSWER_MS && pfs_pg_sql_is_busy(s); ms += POLL_MS)
+        (void)poll(NULL, 0, POLL_MS);
     /* A broken connection isn't busy either. */
     return !pfs_pg_sql_is_busy(s) && pfs_pg_sql(s, "select", NULL, NULL, 0) == 0;
 }
@@ -184,7 +184,7 @@ static int await_flush(struct pfs_pg_session *source)
         err = pfs_pg_sql_runf(source, "select pg_current_wal_flush_lsn() - '0/0'");
         if (err || pfs_pg_sql_number(source, 0) >= inserted)
             break;
-        (void)poll(NULL, 0, LOOK_MS);
+        (void)poll(NULL, 0, POLL_MS);
     }
     return err;
 }
@@ -216,7 +216,7 @@ static int find_late_rows(const struct pfs_follow *f, struct pfs_pg_session *sou
                               cutover_late_changes_sql);
         if (!PFS_PG_FAILED_WITH(source, err, PFS_SQL_OBJECT_IN_USE))
             break;
-        (void)poll(NULL, 0, LOOK_MS);
+        (void)poll(NULL, 0, POLL_MS);
     }
     for (int i = 0; !err && i < pfs_pg_sql_rows(source); i++)
         add_name(changed, pfs_pg_sql_value(source, i, 0));

@@ -150,7 +150,7 @@ static int carry_statements(const struct carrier *k, const struct unstreamed_par
         err = pfs_pg_sql_run(k->ours, "select $1::text, pg_temp.match_statements($2)", 2,
                              PFS_ARGS(p->finding, p->query));
     if (!err)
-        pfs_cutover_tell(k->c, k->ours);
+        pfs_cutover_report_findings(k->c, k->ours);
     return err;
 }
 
@@ -227,7 +227,7 @@ int pfs_unstreamed_carry(struct pfs_cutover *c, struct pfs_pg_session *local, js
                              PFS_ARGS(c->passwords));
     if (err)
         return err;
-    pfs_cutover_tell(c, local);
+    pfs_cutover_report_findings(c, local);
     return pfs_cutover_verdict(c);
 }
 

@@ -104,7 +104,7 @@ static int refusal(const struct gateway *g, const struct pfs_http_answer *a, boo
 
     *is_ours = json_is_object(json_object_get(body, "error"));
     if (*is_ours)
-        return pfs_api_judge(&body);
+        return pfs_api_take_error(&body);
     json_decref(body);
     if (a->status >= 300 && a->status <= 399)
         return pfs_fail(PFS_EIO,

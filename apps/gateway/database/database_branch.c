@@ -150,7 +150,7 @@ void pfs_db_guard(struct pfs_db *db, struct pfs_db_view *view)
                      pfs_db_decode(db->branch).s, pfs_err_message());
 }
 
-int pfs_db_look(struct pfs_db *db, struct pfs_db_view *view)
+int pfs_db_refresh(struct pfs_db *db, struct pfs_db_view *view)
 {
     json_t *answer;
     int err = pfs_db_lineage(view->volume, db->branch, false, &answer);
@@ -172,9 +172,9 @@ int pfs_db_look(struct pfs_db *db, struct pfs_db_view *view)
     return pfs_db_forget(db, view->volume);
 }
 
-int pfs_db_look_again(struct pfs_db *db, struct pfs_db_view *view)
+int pfs_db_revalidate(struct pfs_db *db, struct pfs_db_view *view)
 {
-    const int err = pfs_db_look(db, view);
+    const int err = pfs_db_refresh(db, view);
 
     return err || view->id
                ? err

@@ -56,7 +56,7 @@ void pfs_db_discard(struct pfs_db *temp, const char *volume)
     struct pfs_db_view view = {.volume = volume};
 
     pfs_db_server_stop(temp, SIGQUIT);
-    if (pfs_db_exists(temp) && pfs_db_look(temp, &view) == 0 && view.id &&
+    if (pfs_db_exists(temp) && pfs_db_refresh(temp, &view) == 0 && view.id &&
         pfs_db_remove(temp, &(struct pfs_db_caller){.volume = volume}, &view) == PFS_EBUSY) {
         pfs_temp_retire(volume, temp->branch);
         (void)!pfs_db_forget(temp, volume);
@@ -119,7 +119,7 @@ static int create_branch(struct pfs_db *db, const struct pfs_db_caller *caller,
     if ((err = pfs_db_save(db, &r)) || (err = PFS_FAILPOINT("db-claimed")))
         return err;
     err = pfs_db_ask(caller, pfs_temp_request(db->branch, plan->point, purpose, r.claim_ns), NULL);
-    if (err || (err = PFS_FAILPOINT("db-branched")) || (err = pfs_db_look_again(db, view)))
+    if (err || (err = PFS_FAILPOINT("db-branched")) || (err = pfs_db_revalidate(db, view)))
         return err;
     r = db->record;
     r.branch_id = view->id;
@@ -189,7 +189,7 @@ static int finish_mask(struct pfs_db *db, const struct pfs_db_view *view,
 
 /* *masks: it has come as far as the mask. */
 static int prepare(struct pfs_db *db, const struct pfs_db_plan *plan,
-                   const struct pfs_db_view *view, const struct pfs_db_heritage *h, bool *masks)
+                   const struct pfs_db_view *view, const struct pfs_db_ancestry *h, bool *masks)
 {
     struct pfs_db_record r = db->record;
     struct pfs_mask mask = {.text = plan->script, .key = pfs_db_mask_key(db), .known = r.columns};
@@ -345,19 +345,19 @@ int pfs_db_checkpoint(const struct pfs_db *db, const char *volume, const char *s
 int pfs_db_build(struct pfs_db *db, const struct pfs_db_caller *caller,
                  const struct pfs_db_plan *plan, struct pfs_db_view *view)
 {
-    struct pfs_db_heritage heritage;
+    struct pfs_db_ancestry ancestry;
     struct pfs_path why;
     bool masks = false;
     int err = create_branch(db, caller, plan, db->origin ? db->origin->role : "", view);
 
-    if (!err && !(err = pfs_db_check_branch(db, plan, view, &heritage)) &&
-        !(err = prepare(db, plan, view, &heritage, &masks))) {
+    if (!err && !(err = pfs_db_check_branch(db, plan, view, &ancestry)) &&
+        !(err = prepare(db, plan, view, &ancestry, &masks))) {
         pfs_db_guard(db, view);
         return 0;
     }
     why = why_now();
     pfs_db_server_stop(db, SIGQUIT);
-    if (!masks && pfs_db_look(db, view) == 0 && view->id)
+    if (!masks && pfs_db_refresh(db, view) == 0 && view->id)
         (void)!pfs_db_remove(db, caller, view);
     if (pfs_db_exists(db))
         (void)!pfs_db_save_stage(db, PFS_DB_FAILED, why.s);
@@ -365,7 +365,7 @@ int pfs_db_build(struct pfs_db *db, const struct pfs_db_caller *caller,
 }
 
 int pfs_db_inspect(const struct pfs_db_caller *caller, struct pfs_db *origin, const char *point,
-                   const char *database, pfs_db_look_fn *look, void *ctx)
+                   const char *database, pfs_db_inspect_fn *inspect, void *ctx)
 {
     const struct pfs_db_plan plan = {.from = point, .point = point, .database = database};
     struct pfs_db_view view = {.volume = caller->volume};
@@ -381,7 +381,7 @@ int pfs_db_inspect(const struct pfs_db_caller *caller, struct pfs_db *origin, co
     if (!(err = pfs_db_server_reserve(temp, PFS_DB_IN_TURN)) &&
         !(err = create_branch(temp, caller, &plan, origin ? origin->role : temp->role, &view)) &&
         !(err = start_and_set_up(temp, &plan, &view, "", &login, &chosen)))
-        err = look(&login, chosen.s, ctx);
+        err = inspect(&login, chosen.s, ctx);
     pfs_db_server_stop(temp, SIGQUIT);
     if (origin)
         pfs_db_reclaim(origin);
@@ -393,11 +393,11 @@ int pfs_db_build_standby(struct pfs_db *temp, const struct pfs_db_caller *caller
                          const struct pfs_db_plan *plan, struct pfs_db_login *login)
 {
     struct pfs_db_view view = {.volume = caller->volume};
-    struct pfs_db_heritage heritage;
+    struct pfs_db_ancestry ancestry;
     int err = create_branch(temp, caller, plan, temp->role, &view);
 
     if (!err)
-        err = pfs_db_check_branch(temp, plan, &view, &heritage);
+        err = pfs_db_check_branch(temp, plan, &view, &ancestry);
     if (!err)
         err = describe_login(temp, login);
     if (!err)

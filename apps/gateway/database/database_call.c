@@ -119,7 +119,7 @@ int pfs_db_call_hold(struct pfs_databases *d, struct pfs_db_call *c)
         if ((err = pfs_db_take(d, uuid.s, branch.s, c->intent, c->caller->who, &c->db)))
             break;
         existed = pfs_db_exists(c->db) && !pfs_db_call_has_set(c);
-        err = pfs_db_look(c->db, &c->view);
+        err = pfs_db_refresh(c->db, &c->view);
     }
     if (!err && *c->db->record.login)
         return pfs_fail(PFS_EBUSY, "'%s' is a temporary branch of the gateway", c->name);

@@ -31,7 +31,7 @@
 #include "base/uuid.h"
 #include "fs/api/scope.h"
 #include "pg/cluster/cluster.h"
-#include "pg/copy/temp_life.h"
+#include "pg/copy/temp_lifecycle.h"
 #include "pg/roles/database_role.h"
 
 #define PFS_DB_ROLE_PREFIX "pagefs_" /* followed by 20 hexadecimal digits */
@@ -181,14 +181,14 @@ uint32_t pfs_db_parent_in(const json_t *answer);
 /* Whether it is a real database that has a mask, or descends from a masked state. For the holder,
  * or under mu. */
 bool pfs_db_is_masked(const struct pfs_db *db);
-/* If the database is masked, have the volume record that (rule 7). Each pfs_db_look() tries this
+/* If the database is masked, have the volume record that (rule 7). Each pfs_db_refresh() tries this
  * again, so a failure is only logged. */
 void pfs_db_guard(struct pfs_db *db, struct pfs_db_view *view);
 /* Look up the database's branch. If the branch is gone, stop the server and forget the database. */
-int pfs_db_look(struct pfs_db *db, struct pfs_db_view *view) PFS_MUST_USE;
+int pfs_db_refresh(struct pfs_db *db, struct pfs_db_view *view) PFS_MUST_USE;
 /* The same, for a database that is known to have had a branch. Errors: also PFS_ESTALE the branch
  * is gone. */
-int pfs_db_look_again(struct pfs_db *db, struct pfs_db_view *view) PFS_MUST_USE;
+int pfs_db_revalidate(struct pfs_db *db, struct pfs_db_view *view) PFS_MUST_USE;
 /* Give its branch the expiry time of its record. */
 int pfs_db_apply_expiry(const struct pfs_db *db, const struct pfs_db_view *view) PFS_MUST_USE;
 /* Find the location of the database's volume. */
@@ -215,7 +215,7 @@ enum pfs_db_purpose {
 };
 
 /* How long to wait for a server slot. */
-enum pfs_db_patience {
+enum pfs_db_slot_wait {
     PFS_DB_AT_ONCE,
     PFS_DB_IN_TURN,      /* up to config.wait_ns */
     PFS_DB_WHILE_ROUTED, /* the same, as long as a client waits */
@@ -225,7 +225,7 @@ enum pfs_db_patience {
  * free slot; or the slot of a server without clients. The database's server is then STARTING, and
  * must be admitted or stopped.
  * Errors: PFS_EAGAIN; PFS_EBUSY the wait was interrupted; PFS_ECANCELED. */
-int pfs_db_server_reserve(struct pfs_db *db, enum pfs_db_patience patience) PFS_MUST_USE;
+int pfs_db_server_reserve(struct pfs_db *db, enum pfs_db_slot_wait patience) PFS_MUST_USE;
 /* Stop the server of `from`, and reserve its slot for `to`. The caller holds both databases, which
  * may be the same. */
 void pfs_db_server_pass(struct pfs_db *from, struct pfs_db *to);
@@ -241,7 +241,7 @@ int pfs_db_server_admit(struct pfs_db *db) PFS_MUST_USE;
 /* Reserve, start and admit the server of a database that is ready, unless it runs.
  * Errors: also PFS_ENOENT it has expired. */
 int pfs_db_server_wake(struct pfs_db *db, const struct pfs_db_view *view,
-                       enum pfs_db_patience patience) PFS_MUST_USE;
+                       enum pfs_db_slot_wait patience) PFS_MUST_USE;
 /* Give a database that is ready other settings, and restart its server with them. If that fails, it
  * keeps the old ones. Errors: also PFS_EBUSY it would lose the rows of unlogged tables. */
 int pfs_db_server_configure(struct pfs_db *db, const struct pfs_db_view *view,
@@ -312,8 +312,8 @@ struct pfs_db_template {
     bool may_bypass;   /* its role may bypass row security; see database_role.h */
 };
 
-/* What a database's branch has from its ancestors (database_heritage.c). */
-struct pfs_db_heritage {
+/* What a database's branch has from its ancestors (database_ancestry.c). */
+struct pfs_db_ancestry {
     bool masked;              /* it descends from a masked state */
     struct pfs_path database; /* the database name in the nearest ancestor's URL; or "" */
 };
@@ -324,7 +324,7 @@ struct pfs_db_heritage {
 int pfs_db_check_point(const struct pfs_db *db, const struct pfs_db_caller *caller,
                        const struct pfs_db_plan *plan) PFS_MUST_USE;
 int pfs_db_check_branch(const struct pfs_db *db, const struct pfs_db_plan *plan,
-                        const struct pfs_db_view *view, struct pfs_db_heritage *out) PFS_MUST_USE;
+                        const struct pfs_db_view *view, struct pfs_db_ancestry *out) PFS_MUST_USE;
 
 /* The record that the database has while it is being built from this plan. */
 struct pfs_db_record pfs_db_planned(const struct pfs_db *db, const struct pfs_db_caller *caller,
@@ -350,12 +350,12 @@ void pfs_db_discard(struct pfs_db *temp, const char *volume);
  * message. */
 int pfs_db_end_temp(struct pfs_db *temp, const char *volume, int err) PFS_MUST_USE;
 
-/* Call `look` with a server on a temporary copy of a point, which is within the caller's scope.
+/* Call `inspect` with a server on a temporary copy of a point, which is within the caller's scope.
  * origin: a database that the caller holds, whose role the copy gets; or NULL. database: as in a
  * plan. */
-typedef int pfs_db_look_fn(const struct pfs_db_login *login, const char *database, void *ctx);
+typedef int pfs_db_inspect_fn(const struct pfs_db_login *login, const char *database, void *ctx);
 int pfs_db_inspect(const struct pfs_db_caller *caller, struct pfs_db *origin, const char *point,
-                   const char *database, pfs_db_look_fn *look, void *ctx) PFS_MUST_USE;
+                   const char *database, pfs_db_inspect_fn *inspect, void *ctx) PFS_MUST_USE;
 
 /* Give a replica's database, whose server slot is reserved, a branch and a running standby that
  * isn't admitted yet. After an error the caller discards the database. */

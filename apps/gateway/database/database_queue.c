@@ -9,7 +9,7 @@
 #define SOON_NS                                                                                    \
     (30 * PFS_NS_PER_S) /* beyond config.wait_ns, for a place that is about to be free */
 #define PAUSE_NS (3 * PFS_NS_PER_S) /* a job may take between two connections, while others wait */
-#define LOOK_NS  (PFS_NS_PER_S / 10)
+#define POLL_NS  (PFS_NS_PER_S / 10)
 
 /* The server that has been without clients for longest, and at least for idle_ns. *soon: there may
  * be one in a moment. The caller holds mu, as for the next three. */
@@ -43,7 +43,7 @@ static bool is_head(const struct pfs_db *db)
     return TAILQ_FIRST(&db->all->queue) == db;
 }
 
-static int check_needed(const struct pfs_db *db, enum pfs_db_patience patience)
+static int check_needed(const struct pfs_db *db, enum pfs_db_slot_wait patience)
 {
     if (db->all->canceled)
         return pfs_fail(PFS_ECANCELED, "the gateway is stopping");
@@ -56,7 +56,7 @@ static int check_needed(const struct pfs_db *db, enum pfs_db_patience patience)
 }
 
 /* *idle: the database whose place is to be taken; NULL if one is free. */
-static int await_turn(struct pfs_db *db, enum pfs_db_patience patience, struct pfs_db **idle)
+static int await_turn(struct pfs_db *db, enum pfs_db_slot_wait patience, struct pfs_db **idle)
 {
     struct pfs_databases *d = db->all;
     const uint64_t since_ns = pfs_mono_ns();
@@ -77,12 +77,12 @@ static int await_turn(struct pfs_db *db, enum pfs_db_patience patience, struct p
                             d->servers);
         }
         idle_ns = patience == PFS_DB_WHILE_ROUTED ? 0 : PAUSE_NS;
-        pfs_cond_wait_until(&d->changed, &d->mu, pfs_mono_ns() + LOOK_NS);
+        pfs_cond_wait_until(&d->changed, &d->mu, pfs_mono_ns() + POLL_NS);
     }
     return err;
 }
 
-int pfs_db_server_reserve(struct pfs_db *db, enum pfs_db_patience patience)
+int pfs_db_server_reserve(struct pfs_db *db, enum pfs_db_slot_wait patience)
 {
     struct pfs_databases *d = db->all;
     struct pfs_db *idle = NULL;

@@ -155,7 +155,7 @@ static int replace(struct pfs_db *db, const struct pfs_db *temp, bool keeps,
          (err = try_replace(db, temp, keeps, view)) == PFS_EBUSY && tries < PFS_DB_CLOSE_TRIES;
          tries++) {
         pfs_pg_pause();
-        if ((err = pfs_db_look_again(db, view)))
+        if ((err = pfs_db_revalidate(db, view)))
             break;
         keeps = pfs_json_bool(view->answer, "needed"); /* it may have got a child */
     }
@@ -176,11 +176,11 @@ static int swap(struct pfs_db *db, struct pfs_db *temp, bool keeps, struct pfs_d
     if ((err = replace(db, temp, keeps, view))) {
         const struct pfs_path why = pfs_path("%s", pfs_err_message());
 
-        if (pfs_db_look(db, view) == 0 && view->id == old) /* nothing has happened */
+        if (pfs_db_refresh(db, view) == 0 && view->id == old) /* nothing has happened */
             (void)!pfs_db_save_stage(db, stage, "");
         return pfs_db_fail_again(err, why);
     }
-    if ((err = PFS_FAILPOINT("db-swapped")) || (err = pfs_db_look_again(db, view)) ||
+    if ((err = PFS_FAILPOINT("db-swapped")) || (err = pfs_db_revalidate(db, view)) ||
         (stage != PFS_DB_READY && (err = pfs_db_apply_expiry(db, view))) ||
         (err = note_end(db, next, floor, view->id)) || (err = announce(db)))
         return err;
@@ -220,7 +220,7 @@ static int build_and_swap(struct pfs_db *db, struct pfs_db *temp,
     is_child = pfs_db_parent_in(built.answer) == view->id;
     json_decref(built.answer);
     json_decref(storage);
-    if (err || (err = pfs_db_look_again(db, view)))
+    if (err || (err = pfs_db_revalidate(db, view)))
         return err;
     /* After a reset to its own past, the new branch is a child that needn't keep it. */
     return swap(db, temp, is_child ? had_children : pfs_json_bool(view->answer, "needed"), view);

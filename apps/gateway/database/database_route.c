@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "apps/gateway/database/database_impl.h"
-#include "apps/gateway/port_guests.h"
+#include "apps/gateway/port_prelogin.h"
 #include "apps/gateway/replica/replica_set.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -29,7 +29,7 @@ static int wake(struct pfs_db *db)
     struct pfs_db_view view = {.volume = volume.s};
     int err = pfs_db_find_volume(db, &volume);
 
-    if (!err && !(err = pfs_db_look(db, &view)))
+    if (!err && !(err = pfs_db_refresh(db, &view)))
         err = view.id ? pfs_db_server_wake(db, &view, PFS_DB_WHILE_ROUTED)
                       : pfs_fail(PFS_ENOENT, "it is gone");
     json_decref(view.answer);

@@ -123,7 +123,7 @@ static uint64_t borrow_buffers(struct pfs_db *db, uint64_t wanted_bytes)
 /* Whether all sessions and workers have ended, so that a shutdown only waits for storage. */
 static bool is_only_saving(pid_t server)
 {
-    const struct pfs_pg_activity activity = pfs_pg_activity_look(server, 0);
+    const struct pfs_pg_activity activity = pfs_pg_activity_sample(server, 0);
 
     for (int kind = 0; kind < PFS_PG_PROCESS_KINDS; kind++)
         if (kind != PFS_PG_PROCESS_SERVICE && activity.n[kind])
@@ -318,7 +318,7 @@ static void list_ancestors(const struct pfs_db *db, const json_t *answer,
 static int end_other_server(const struct pfs_db *db, const struct pfs_pg_cluster *c)
 {
     struct pfs_pg_server server;
-    const int err = pfs_pg_server_look(c->data, &server);
+    const int err = pfs_pg_server_inspect(c->data, &server);
 
     if (!server.pid)
         return err;
@@ -491,7 +491,7 @@ int pfs_db_server_open(struct pfs_db *db, const struct pfs_db_view *view)
 }
 
 int pfs_db_server_wake(struct pfs_db *db, const struct pfs_db_view *view,
-                       enum pfs_db_patience patience)
+                       enum pfs_db_slot_wait patience)
 {
     int err;
 

@@ -51,7 +51,7 @@ static bool is_unfinished(const struct pfs_db *db)
 
 static int check_branch(struct pfs_db *db, struct pfs_db_view *view)
 {
-    const int err = pfs_db_exists(db) ? pfs_db_look(db, view) : pfs_db_forget(db, view->volume);
+    const int err = pfs_db_exists(db) ? pfs_db_refresh(db, view) : pfs_db_forget(db, view->volume);
     const uint64_t expires_ns = pfs_json_uint(view->answer, "expires_ns");
 
     if (err || !view->id)

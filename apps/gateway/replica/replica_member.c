@@ -179,7 +179,7 @@ static int end_blocked_sessions(struct replica_life *l)
 }
 
 /* Keep its branch, and return why it is due for renewal, or NULL. */
-static const char *look_at_branch(struct replica_life *l)
+static const char *check_branch(struct replica_life *l)
 {
     const uint64_t after_ns = l->all->config.renew_after_ns;
     const char *volume = l->source.volume.s, *branch = l->replica->db->branch;
@@ -223,7 +223,7 @@ static int watch_replica(struct replica_life *l)
 {
     l->measured_ns = pfs_mono_ns();
     for (enum pfs_db_replica_phase phase = PFS_REPLICA_STARTING; phase != PFS_REPLICA_ENDING;) {
-        const char *why_due = look_at_branch(l);
+        const char *why_due = check_branch(l);
         int err = read_progress(l);
 
         if (!err)

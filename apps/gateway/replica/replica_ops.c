@@ -3,7 +3,7 @@
 
 #include "apps/gateway/replica/replica_set.h"
 
-#define LOOK_NS (PFS_NS_PER_S / 50)
+#define POLL_NS (PFS_NS_PER_S / 50)
 
 /* --- starting and stopping -------------------------------------------------------------------- */
 
@@ -30,7 +30,7 @@ static int await_replica(struct pfs_db *db)
             return pfs_fail(PFS_EBUSY, "the database was stopped or deleted while it started");
         if (pfs_mono_ns() - since_ns > limit_ns)
             return pfs_fail(PFS_EBUSY, "no replica has caught up: see the gateway's log");
-        pfs_cond_wait_until(&db->all->changed, &db->all->mu, pfs_mono_ns() + LOOK_NS);
+        pfs_cond_wait_until(&db->all->changed, &db->all->mu, pfs_mono_ns() + POLL_NS);
     }
     return err;
 }
@@ -116,7 +116,7 @@ static int check_source(struct pfs_db *db, const char *from)
 }
 
 /* All sets of a source must fit at once, each with its probes and a renewal. */
-static int check_room(struct pfs_db *db, uint64_t replicas, struct pfs_path *database)
+static int check_capacity(struct pfs_db *db, uint64_t replicas, struct pfs_path *database)
 {
     struct pfs_databases *d = db->all;
     uint64_t needed = PFS_SENDERS_RESERVED;
@@ -146,7 +146,7 @@ static int prove_and_save(struct pfs_db *db, struct pfs_db_record r)
     int err = pfs_db_replicas_start(db);
 
     if (!err)
-        err = check_room(db, r.replicas, &database);
+        err = check_capacity(db, r.replicas, &database);
     r.stage = PFS_DB_READY;
     r.database = database.s;
     return err ? err : pfs_db_save(db, &r);

@@ -10,7 +10,7 @@
 #include "fs/client/locate.h"
 #include "pg/replica/pg_replica.h"
 
-#define LOOK_NS (PFS_NS_PER_S / 2) /* between two checks of the branch, or attempts to connect */
+#define POLL_NS (PFS_NS_PER_S / 2) /* between two checks of the branch, or attempts to connect */
 
 enum { TIMELINE_COLUMN = 1, FLUSHED_COLUMN = 2 }; /* of IDENTIFY_SYSTEM */
 
@@ -70,7 +70,7 @@ static int find_server(const struct pfs_db_replica_set *set, const char *mount,
     struct pfs_pg_primary primary = {source->volume.s, mount, set->from.s, "", config->primary};
     struct pfs_pg_primary_state state;
     struct pfs_pg_cluster live;
-    int err = pfs_pg_primary_look(&primary, &state);
+    int err = pfs_pg_primary_inspect(&primary, &state);
 
     if (!err)
         err = pfs_pg_cluster_find(state.root.s, config->pgdata, c);
@@ -82,7 +82,7 @@ static int find_server(const struct pfs_db_replica_set *set, const char *mount,
     strcpy(live.data, pfs_path("%s/branches/%s%s", mount, set->from.s, primary.pgdata).s);
     if (!state.served) {
         /* A postmaster.pid that is left over may have the port of another server. */
-        pfs_pg_server_look(live.data, &state.server);
+        pfs_pg_server_inspect(live.data, &state.server);
         if (!state.server.pid)
             return pfs_fail(PFS_EAGAIN, "no server runs on branch %s", set->from.s);
     }
@@ -188,12 +188,12 @@ static int probe_primary(struct pfs_db_replica_set *set)
         err = pfs_pg_sql_run(s, "SHOW max_wal_senders", 0, NULL);
     if (!err)
         source.max_senders = (unsigned)atoi(pfs_pg_sql_value(s, 0, 0));
-    for (uint64_t looked_ns = pfs_mono_ns(); !err;) {
+    for (uint64_t checked_ns = pfs_mono_ns(); !err;) {
         err = take_sample(set, &source, s);
         /* A primary that was fenced may go on answering. */
-        if (!err && pfs_mono_ns() - looked_ns >= LOOK_NS) {
+        if (!err && pfs_mono_ns() - checked_ns >= POLL_NS) {
             err = follow_name(set, &source);
-            looked_ns = pfs_mono_ns();
+            checked_ns = pfs_mono_ns();
         }
     }
     pfs_pg_sql_close(&s);
@@ -206,7 +206,7 @@ void *pfs_db_replica_source_main(void *arg)
 
     for (bool goes_on = true; goes_on;) {
         const int err = probe_primary(set);
-        const uint64_t again_ns = pfs_mono_ns() + LOOK_NS;
+        const uint64_t again_ns = pfs_mono_ns() + POLL_NS;
 
         pthread_mutex_lock(&set->db->all->mu);
         pfs_db_replicas_note_failure(set, err);

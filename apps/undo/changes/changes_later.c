@@ -218,7 +218,7 @@ static int name_new_type(int err, const struct pfs_pg_table *then, const struct 
 /* --- later rows ------------------------------------------------------------------------------- */
 
 /* A table that is missing is left to the script, which says so. */
-static int look_at(struct pfs_undo_job *job, uint32_t oid, bool all_rows, json_t **log)
+static int inspect_table(struct pfs_undo_job *job, uint32_t oid, bool all_rows, json_t **log)
 {
     struct pfs_pg_session *now = job->sides[PFS_UNDO_NOW].sql;
     struct pfs_pg_table then = {0}, today = {0};
@@ -296,10 +296,10 @@ int pfs_undo_later_begin(struct pfs_undo_job *job)
                       pfs_json_string(job->transaction, "pg_lsn"));
     for (s = NULL; !err && (s = pfs_undo_step(job, "hold", s));)
         if (!(err = add_writers(job, s->oid)))
-            err = look_at(job, s->oid, true, &log);
+            err = inspect_table(job, s->oid, true, &log);
     for (s = NULL; !err && (s = pfs_undo_step(job, "table", s));)
         if (!(err = check_types(job, s->oid)) && !pfs_undo_has_step(job, "hold", s->later_oid))
-            err = look_at(job, s->later_oid, false, &log);
+            err = inspect_table(job, s->later_oid, false, &log);
     json_decref(log);
     /* The first read checkpoints the base, which is cheap until its rows have been compared. */
     return err || (err = find_undone(job)) ? err : pfs_undo_later_read(job);

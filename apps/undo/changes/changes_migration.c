@@ -108,7 +108,7 @@ static int start_trial(struct pfs_undo_job *job, struct pfs_undo_migration *m)
                                  PFS_ARGS(pfs_json_string(job->transaction, "after")), 1,
                                  &job->u->pg, trial);
 
-    if (err || (err = pfs_undo_equip(job, trial)))
+    if (err || (err = pfs_undo_load_survey(job, trial)))
         return err;
     m->sides[TRIAL] = *trial;
     m->sides[EARLIER] = job->sides[PFS_UNDO_BEFORE];
@@ -159,11 +159,11 @@ int pfs_undo_migration_put(struct pfs_undo_job *job)
     struct pfs_undo_migration *m = job->migration;
     FILE *f = m->engine.f, *to = job->script;
     char *statement = NULL;
-    size_t room = 0;
+    size_t capacity = 0;
 
     if (fseeko(f, m->put_bytes, SEEK_SET) != 0)
         return pfs_fail_errno(errno, "a temporary file in /tmp");
-    while (getdelim(&statement, &room, '\0', f) > 0) {
+    while (getdelim(&statement, &capacity, '\0', f) > 0) {
         fputs("CALL pg_temp.undo_migrate(", to);
         pfs_pg_put_value(to, statement);
         fputs(");\n", to);

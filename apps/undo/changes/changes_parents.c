@@ -300,7 +300,7 @@ static int start_side(const struct pfs_undo_job *job, const char *point, struct 
 {
     const int err = pfs_pg_sides_start(job->sides[0].branch.volume, &point, 1, &job->u->pg, side);
 
-    return err ? err : pfs_undo_equip(job, side);
+    return err ? err : pfs_undo_load_survey(job, side);
 }
 
 /* Returns 1 if a transaction has deleted rows or changed unique values in files that it made. */

@@ -33,7 +33,7 @@ bool pfs_undo_has_step(const struct pfs_undo_job *job, const char *kind, uint32_
     return s != NULL;
 }
 
-int pfs_undo_equip(const struct pfs_undo_job *job, struct pfs_pg_side *side)
+int pfs_undo_load_survey(const struct pfs_undo_job *job, struct pfs_pg_side *side)
 {
     const int err = pfs_undo_connect(job, side);
 
@@ -43,14 +43,14 @@ int pfs_undo_equip(const struct pfs_undo_job *job, struct pfs_pg_side *side)
 static int connect_sides(struct pfs_undo_job *job)
 {
     struct pfs_pg_side *before = &job->sides[PFS_UNDO_BEFORE], *now = &job->sides[PFS_UNDO_NOW];
-    int err = pfs_undo_equip(job, before);
+    int err = pfs_undo_load_survey(job, before);
 
     if (err)
         return err;
     pfs_json_set_text(job->result, "database", before->database);
     if (strcmp(pfs_json_string(job->transaction, "wal_level"), "minimal") == 0)
         return pfs_fail(PFS_ENOTSUP, "with wal_level=minimal, the WAL doesn't have all changes");
-    if ((err = pfs_undo_equip(job, &job->sides[PFS_UNDO_AFTER])) ||
+    if ((err = pfs_undo_load_survey(job, &job->sides[PFS_UNDO_AFTER])) ||
         (err = pfs_undo_connect(job, now)))
         return err;
     err = pfs_pg_sql_run(now->sql, "select txid_snapshot_xmax(txid_current_snapshot())", 0, NULL);

@@ -27,7 +27,7 @@ static int read_on_conflict(struct pfs_pg_undo *u, const char *value)
     char *rest = strcmp(value, "stop") == 0 ? NULL : list.s;
 
     for (const char *word; (word = strsep(&rest, ",")) != NULL;) {
-        bool *way = pfs_pg_undo_way(u, word);
+        bool *way = pfs_pg_undo_conflict_flag(u, word);
 
         if (!way)
             return pfs_fail(

@@ -232,9 +232,9 @@ void cmd_undo_print_refusal(const json_t *result, unsigned other_lines, bool is_
     const json_t *refusals = json_object_get(result, "refusals");
     const json_t *conflicts = json_object_get(result, "conflicts");
     const json_t *columns = json_object_get(result, "columns");
-    struct undo_screen room = {
+    struct undo_screen whole_screen = {
         .free_lines = other_lines + 2 < SCREEN_LINES ? SCREEN_LINES - 1 - other_lines : 1};
-    struct undo_screen *screen = &room;
+    struct undo_screen *screen = &whole_screen;
 
     print_reasons(screen, result);
     if (is_brief)
@@ -249,7 +249,7 @@ void cmd_undo_print_refusal(const json_t *result, unsigned other_lines, bool is_
     else
         print_conflicts(conflicts);
     fflush(stdout);
-    if (room.is_cut)
+    if (whole_screen.is_cut)
         fputs("With --json, the command lists all details.\n", stderr);
 }
 

@@ -395,18 +395,18 @@ static int succeed(struct pfs_node *node, const json_t *request, json_t *answer)
     char retired_name[PFS_REF_NAME_MAX + 1];
     const struct pfs_branch_ref *old;
     const struct pfs_catalog *c;
-    const uint64_t id = pfs_json_uint(request, "id"), heir = pfs_json_uint(request, "heir");
+    const uint64_t id = pfs_json_uint(request, "id"), successor = pfs_json_uint(request, "heir");
     unsigned tries = 0;
     int err;
 
-    if (id - 1 >= PFS_BRANCH_ID_MAX || heir - 1 >= PFS_BRANCH_ID_MAX)
+    if (id - 1 >= PFS_BRANCH_ID_MAX || successor - 1 >= PFS_BRANCH_ID_MAX)
         return pfs_fail(PFS_EINVAL, "'id' and 'heir' must be ids of branches");
     do { /* somebody else may take the name first */
         c = pfs_volume_catalog(vol);
         old = pfs_catalog_branch(c, (uint32_t)id);
         default_retired_name(vol, old ? old->name : "", retired_name);
         pfs_volume_catalog_put(vol, c);
-        err = pfs_branch_succeed(vol, (uint32_t)id, (uint32_t)heir, retired_name);
+        err = pfs_branch_succeed(vol, (uint32_t)id, (uint32_t)successor, retired_name);
     } while (err == PFS_EEXIST && ++tries < NAME_TRIES);
     pfs_json_set_bool(answer, "heir_gone", err > 0);
     return err > 0 ? 0 : err;
@@ -473,7 +473,7 @@ const struct pfs_operation pfs_branch_operations[] = {
     {"branch.rename", rename_branch,
      .fields = {NAME, {"to", PFS_FIELD_TEXT, "its new name", .required = true}},
      .role = PFS_MAY_MANAGE, .compute = {{"name to", PFS_ALTERS, "to"}}},
-    {"branch.delete", delete_branch, .takes = PFS_TAKES_FOR_GOOD, .fields = {NAME},
+    {"branch.delete", delete_branch, .takes = PFS_TAKES_AND_DELETES, .fields = {NAME},
      .role = PFS_MAY_MANAGE, .compute = {{"name", PFS_ALTERS}},
      .grant = {PFS_GRANT_DELETE, "name"},
      .token = {PFS_TOKEN_DELETE, "delete a branch", .branch = "name"}},

@@ -38,18 +38,18 @@ static int change_purpose(const json_t *request, struct pfs_branch_ref *in, unsi
     return pfs_purpose_check_change(&old, in->purpose);
 }
 
-static int read_warm(const json_t *request, struct pfs_warm_wish *wish, unsigned *what)
+static int read_warm(const json_t *request, struct pfs_warm_setting *setting, unsigned *what)
 {
     const char *pgdata = pfs_json_string(request, "warm_pgdata");
 
     if (!pfs_arg_given(request, "warm_pgdata") && !pfs_arg_given(request, "warm_bytes"))
         return 0;
-    if (*pgdata != '/' || strlen(pgdata) >= sizeof(wish->pgdata))
+    if (*pgdata != '/' || strlen(pgdata) >= sizeof(setting->pgdata))
         return pfs_fail(PFS_EINVAL,
                         "'warm_pgdata' must begin with '/' and be shorter than %zu bytes",
-                        sizeof(wish->pgdata));
-    *wish = (struct pfs_warm_wish){.limit_bytes = pfs_json_uint(request, "warm_bytes")};
-    snprintf(wish->pgdata, sizeof(wish->pgdata), "%s", pgdata);
+                        sizeof(setting->pgdata));
+    *setting = (struct pfs_warm_setting){.limit_bytes = pfs_json_uint(request, "warm_bytes")};
+    snprintf(setting->pgdata, sizeof(setting->pgdata), "%s", pgdata);
     *what |= PFS_BRANCH_SET_WARM;
     return 0;
 }

@@ -4,10 +4,10 @@
 #include "base/child.h"
 #include "base/path.h"
 #include "base/problems.h"
+#include "fs/api/active_requests.h"
 #include "fs/api/forward.h"
 #include "fs/api/operation.h"
 #include "fs/api/status.h"
-#include "fs/api/under_way.h"
 
 static int status(struct pfs_node *node, const json_t *request, json_t *answer)
 {
@@ -33,7 +33,7 @@ static int progress(struct pfs_node *node, const json_t *request, json_t *answer
 
     if (node->served && !pfs_problem_exists(node->problems, PFS_PROBLEM_PAGESERVER, NULL))
         (void)!pfs_forward_ask(node->served, NULL, request, answer); /* an older one refuses it */
-    else if (pfs_under_way_look(node, pfs_json_string(request, "of"), what, sizeof(what)))
+    else if (pfs_active_request_status(node, pfs_json_string(request, "of"), what, sizeof(what)))
         pfs_json_set_text(answer, "doing", what);
     pfs_problems_each(node->problems, add_problem, answer);
     return 0;

@@ -304,7 +304,7 @@ static void set_time(struct pfs_volume *vol, json_t *j, const char *key, uint32_
 
     if (pfs_volume_at(vol, branch, PFS_LSN_MAX, &view))
         return;
-    if (pfs_marks_right_at_lsn(view, lsn, &mark) == 0)
+    if (pfs_marks_corrected_at_lsn(view, lsn, &mark) == 0)
         pfs_json_set_uint(j, key, mark.time_ns);
     pfs_volume_put(vol, view);
 }

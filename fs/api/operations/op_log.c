@@ -120,7 +120,7 @@ static int add(struct logging *l, const struct event *event)
     grown = &l->events[l->n];
     *grown = *event;
     if (event->mark.lsn == 0) {
-        err = pfs_marks_right_at_lsn(l->store, event->lsn, &grown->mark);
+        err = pfs_marks_corrected_at_lsn(l->store, event->lsn, &grown->mark);
         if (err && err != PFS_ENOENT)
             return err;
     }

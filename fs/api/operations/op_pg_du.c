@@ -125,7 +125,7 @@ int pfs_op_pg_du(struct pfs_node *node, const json_t *request, json_t *answer)
     h.first = pfs_min64(h.first, h.last);
     range.since = pfs_min64(range.since, h.last);
     pfs_json_set_lsn(answer, "since", range.since);
-    if (pfs_marks_right_at_lsn(view, range.since, &mark) == 0)
+    if (pfs_marks_corrected_at_lsn(view, range.since, &mark) == 0)
         pfs_json_set_uint(answer, "since_ns", mark.time_ns);
     (void)pfs_arg_uint(request, "limit", &limit);
     err = pfs_pg_usage_measure(&h, view, &range, &usage);

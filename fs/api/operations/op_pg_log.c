@@ -142,7 +142,7 @@ static void set_beginning(struct pfs_volume *vol, const struct source *s, json_t
 
     if (pfs_volume_at(vol, s->point.branch, s->range.wal.life.history.last, &view))
         return;
-    if (pfs_marks_right_at_lsn(view, s->range.first_state, &mark) == 0)
+    if (pfs_marks_corrected_at_lsn(view, s->range.first_state, &mark) == 0)
         pfs_json_set_uint(answer, "history_begins_ns", mark.time_ns);
     pfs_volume_put(vol, view);
 }

@@ -81,7 +81,7 @@ static uint64_t beginning_of(struct pfs_volume *vol, uint32_t branch,
 
     if (pfs_volume_at(vol, branch, range->wal.life.history.last, &view))
         return 0;
-    if (pfs_marks_right_at_lsn(view, range->first_state, &mark))
+    if (pfs_marks_corrected_at_lsn(view, range->first_state, &mark))
         mark.time_ns = 0;
     pfs_volume_put(vol, view);
     return pfs_max64(mark.time_ns, range->mark.since_ns);

@@ -128,7 +128,7 @@ static int set_mark(struct pfs_volume *vol, const struct pfs_point *point, json_
 
     if (err)
         return err;
-    err = pfs_marks_right_at_lsn(view, point->lsn, &mark);
+    err = pfs_marks_corrected_at_lsn(view, point->lsn, &mark);
     pfs_volume_put(vol, view);
     if (!err) {
         pfs_json_set_uint(answer, "time_ns", mark.time_ns);

@@ -290,7 +290,7 @@ static int delete_volume(struct pfs_node_table *t, const struct pfs_rights *righ
         err = check_unused(t, &e, &facts);
     if (err || (err = take_away(t, &e, &facts, answer)))
         return err;
-    err = pfs_registry_hasten(r, &e, end_of(e.deleted_ns, purges ? 0 : facts.retention_ns));
+    err = pfs_registry_advance_purge(r, &e, end_of(e.deleted_ns, purges ? 0 : facts.retention_ns));
     if (err)
         return err;
     describe(r, &e, answer);

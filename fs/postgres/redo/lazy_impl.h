@@ -18,7 +18,7 @@ enum pfs_lazy_state {
 };
 
 struct pfs_lazy_recovery {
-    struct pfs_redo_wish wish;
+    struct pfs_redo_options options;
     struct pfs_lazy_host host;
     int fd;
     pthread_t thread;

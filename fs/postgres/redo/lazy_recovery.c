@@ -24,8 +24,8 @@
 
 #define PAGE_COST_BYTES (64 << 10) /* of WAL, which Postgres replays in the time of one page */
 #define START_NS        (60 * PFS_NS_PER_S) /* for the worker; then recovery is plain */
-#define LOOK_MS         250
-#define IDLE_LOOK_NS    (PFS_NS_PER_S / 50)
+#define POLL_MS         250
+#define IDLE_POLL_NS    (PFS_NS_PER_S / 50)
 #define REST_FACTOR     9 /* of the drain, while the CPUs are busy */
 
 /* --- endings ---------------------------------------------------------------------------------- */
@@ -137,7 +137,7 @@ static int check_worthwhile(const struct pfs_lazy_recovery *z)
 {
     const uint64_t wal_bytes = z->index.last.end - z->cluster.control.redo;
 
-    if (wal_bytes + z->pages * PAGE_COST_BYTES < z->wish.wal_min_bytes)
+    if (wal_bytes + z->pages * PAGE_COST_BYTES < z->options.wal_min_bytes)
         return pfs_fail(PFS_ENOTSUP, "there is little WAL to replay");
     return 0;
 }
@@ -174,7 +174,7 @@ static int prepare(struct pfs_lazy_recovery *z)
 
 static void offer(struct pfs_lazy_recovery *z)
 {
-    struct pfs_redo_offer o = {.secret = z->wish.secret,
+    struct pfs_redo_offer o = {.secret = z->options.secret,
                                .state = pfs_store_head(pfs_tree_store(z->cluster.tree)),
                                .magic = z->cluster.first.page.magic,
                                .control = z->cluster.image};
@@ -288,7 +288,7 @@ static uint64_t drain_in_background(struct pfs_lazy_recovery *z, uint64_t modest
     int result;
 
     if (began_ns < modest_ns && cpus_may_be_busy())
-        return began_ns + IDLE_LOOK_NS;
+        return began_ns + IDLE_POLL_NS;
     result = PFS_FAILPOINT("redo-drain");
     if (!result)
         result = pfs_lazy_drain_step(z);
@@ -307,20 +307,20 @@ static void work(struct pfs_lazy_recovery *z)
     uint64_t drain_ns = UINT64_MAX, modest_ns = 0;
 
     while (!fds[0].revents) {
-        const bool drains = z->wish.drain_after_s && z->state == PFS_LAZY_RUNNING;
+        const bool drains = z->options.drain_after_s && z->state == PFS_LAZY_RUNNING;
         const uint64_t now_ns = pfs_mono_ns();
         uint64_t wait_ms = 0;
 
         if (drains && drain_ns == UINT64_MAX) {
             drain_ns = now_ns;
-            modest_ns = now_ns + z->wish.drain_after_s * PFS_NS_PER_S;
+            modest_ns = now_ns + z->options.drain_after_s * PFS_NS_PER_S;
         }
         if (pfs_lazy_serve_next(z))
             wait_ms = 0;
         else if (now_ns >= drain_ns)
             drain_ns = drain_in_background(z, modest_ns);
         else
-            wait_ms = pfs_min64((drain_ns - now_ns) / (PFS_NS_PER_S / 1000) + 1, LOOK_MS);
+            wait_ms = pfs_min64((drain_ns - now_ns) / (PFS_NS_PER_S / 1000) + 1, POLL_MS);
         if (poll(fds, 2, (int)wait_ms) > 0 && fds[1].revents)
             (void)!eventfd_read(z->wake_fd, &(eventfd_t){0});
     }
@@ -358,7 +358,7 @@ static void *run(void *recovery)
 }
 
 int pfs_lazy_recovery_create(struct pfs_volume *volume, struct pfs_tree *tree, uint64_t data,
-                             const struct pfs_redo_wish *wish, int fd,
+                             const struct pfs_redo_options *options, int fd,
                              struct pfs_lazy_recovery **out)
 {
     struct pfs_lazy_recovery *z = calloc(1, sizeof(*z));
@@ -368,7 +368,7 @@ int pfs_lazy_recovery_create(struct pfs_volume *volume, struct pfs_tree *tree, u
         close(fd);
         return pfs_fail(PFS_ENOMEM, "out of memory");
     }
-    z->wish = *wish;
+    z->options = *options;
     z->fd = fd;
     z->server_pidfd = -1;
     pthread_mutex_init(&z->turn, NULL);

@@ -45,7 +45,7 @@ struct pfs_lazy_host {
  * Ownership: takes fd, the connection to the command.
  * Errors: any; Postgres then recovers by itself (a *plain* recovery). */
 int pfs_lazy_recovery_create(struct pfs_volume *volume, struct pfs_tree *tree, uint64_t data,
-                             const struct pfs_redo_wish *wish, int fd,
+                             const struct pfs_redo_options *options, int fd,
                              struct pfs_lazy_recovery **out) PFS_MUST_USE;
 /* Start the recovery's thread. Call this once the mount passes all requests for the tree to the
  * recovery. */

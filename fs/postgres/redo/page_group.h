@@ -38,7 +38,7 @@ static inline const struct pfs_redo_page *pfs_slot_page(const struct pfs_page_re
 
 static inline bool pfs_slot_is_intact(const struct pfs_page_redo *p, unsigned slot)
 {
-    return !p->has_checksums || pfs_data_page_is_sealed(p->pages[slot], p->first + slot);
+    return !p->has_checksums || pfs_data_page_checksum_ok(p->pages[slot], p->first + slot);
 }
 
 /* Begin to apply the missing records to these slots. Each slot must hold its stored page, unless

@@ -38,13 +38,13 @@ static int encode(const unsigned char *head, const struct pfs_pg_record_parts *p
                   struct pfs_buf *out)
 {
     const struct pfs_pg_block_ref *const end = parts->blocks + parts->n_blocks;
-    size_t room = PFS_RECORD_HEAD + PART_HEADER_MAX + parts->main_bytes;
+    size_t max_bytes = PFS_RECORD_HEAD + PART_HEADER_MAX + parts->main_bytes;
     unsigned char *record, *at;
     int err;
 
     for (const struct pfs_pg_block_ref *b = parts->blocks; b < end; b++)
-        room += (size_t)PART_HEADER_MAX + b->image_bytes + b->data_bytes;
-    if ((err = pfs_buf_reserve(out, room)))
+        max_bytes += (size_t)PART_HEADER_MAX + b->image_bytes + b->data_bytes;
+    if ((err = pfs_buf_reserve(out, max_bytes)))
         return err;
     record = out->data + out->len;
     at = put(record, head, PFS_RECORD_HEAD);

@@ -106,7 +106,7 @@ static int store_changed(struct pfs_page_redo *p, uint64_t slots)
 
     for (unsigned slot = 0; slot < PFS_GROUP_BLOCKS; slot++)
         if (p->has_checksums && changed >> slot & 1)
-            pfs_data_page_seal(p->pages[slot], p->first + slot);
+            pfs_data_page_set_checksum(p->pages[slot], p->first + slot);
     return err ? err : transfer(p, changed, true);
 }
 

@@ -17,7 +17,7 @@
 #include "base/buf.h"
 #include "fs/postgres/redo/control_image.h"
 
-struct pfs_redo_wish {
+struct pfs_redo_options {
     uint64_t data_st_ino; /* of the data directory */
     /* Lazy redo is used only if the WAL to replay, plus a fixed cost for each page, is at least
      * this large. */
@@ -31,7 +31,7 @@ struct pfs_redo_wish {
     struct sockaddr_un address; /* the command's socket, in the abstract namespace */
 };
 
-#define PFS_IOCTL_REDO_ASK _IOW(0xF7, 1, struct pfs_redo_wish)
+#define PFS_IOCTL_REDO_ASK _IOW(0xF7, 1, struct pfs_redo_options)
 /* The calling process is about to become the server. If this fails, its recovery is plain. */
 #define PFS_IOCTL_REDO_CLAIM _IO(0xF7, 2)
 /* Succeeds if PFS_IOCTL_REDO_CLAIM has succeeded. */

@@ -19,10 +19,10 @@
 #include "fs/postgres/redo/page_record.h"
 #include "fs/postgres/redo/record_kinds.h"
 
-#define PREFIX        "pagefs-redo-"
-#define ROOM_BYTES    ((uint64_t)512 << 20) /* servers need the shared memory more */
-#define SEGMENT_BYTES (1 << 20)
-#define WAKE_MS       10
+#define PREFIX         "pagefs-redo-"
+#define MIN_FREE_BYTES ((uint64_t)512 << 20) /* servers need the shared memory more */
+#define SEGMENT_BYTES  (1 << 20)
+#define WAKE_MS        10
 
 /* --- its directory ---------------------------------------------------------------------------- */
 
@@ -62,7 +62,7 @@ static int enter_new_dir(struct pfs_redo_process *p)
 {
     struct statvfs fs;
     const bool has_memory = access("/dev/shm", W_OK) == 0 && statvfs("/dev/shm", &fs) == 0 &&
-                            (uint64_t)fs.f_bavail * fs.f_frsize >= ROOM_BYTES;
+                            (uint64_t)fs.f_bavail * fs.f_frsize >= MIN_FREE_BYTES;
     const char *parent = has_memory ? "/dev/shm" : "/tmp";
 
     remove_orphans(parent);

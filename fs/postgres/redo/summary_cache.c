@@ -38,7 +38,7 @@ static uint64_t disk_limit(struct pfs_volume *volume)
 {
     struct pfs_volume_dir *dir = pfs_volume_get_dir(volume);
 
-    return pfs_reserve_room(pfs_volume_dir_reserve(dir), pfs_volume_dir_io(dir)) / DISK_PART;
+    return pfs_reserve_available(pfs_volume_dir_reserve(dir), pfs_volume_dir_io(dir)) / DISK_PART;
 }
 
 static bool punch_hole(int fd, uint64_t offset, uint64_t len)
@@ -138,7 +138,7 @@ static bool drop_beyond(uint64_t limit_bytes, uint64_t unused_ns)
     return !is_empty;
 }
 
-bool pfs_summary_cache_has_room(struct pfs_volume *volume)
+bool pfs_summary_cache_has_space(struct pfs_volume *volume)
 {
     return pfs_summary_cache_stats().disk_bytes < disk_limit(volume) / 2;
 }

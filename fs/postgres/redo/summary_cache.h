@@ -22,7 +22,7 @@ void pfs_summary_cache_put(struct pfs_wal_summary *s);
 bool pfs_summary_cache_trim(struct pfs_volume *volume, uint64_t unused_ns);
 
 /* Whether more summaries can be made in advance, without displacing others. */
-bool pfs_summary_cache_has_room(struct pfs_volume *volume);
+bool pfs_summary_cache_has_space(struct pfs_volume *volume);
 
 struct pfs_summary_stats {
     uint64_t disk_bytes;

@@ -21,7 +21,7 @@
 #define REST_FACTOR  9
 #define AHEAD_PART   50                    /* of all CPUs' time, for hot pages */
 #define WORK_NS      (PFS_NS_PER_S / 10)   /* before a rest */
-#define LOOK_NS      (10 * PFS_NS_PER_S)   /* at most: a deletion of the branch waits for it */
+#define POLL_NS      (10 * PFS_NS_PER_S)   /* at most: a deletion of the branch waits for it */
 #define TRIM_NS      (5 * PFS_NS_PER_S)    /* interval between checks of free disk space */
 #define UNUSED_NS    (900 * PFS_NS_PER_S)  /* after which a summary or a version is dropped */
 #define QUIET_NS     (3600 * PFS_NS_PER_S) /* after a warning */
@@ -79,7 +79,7 @@ static int summarize_until(const struct pfs_crashed_cluster *c, pfs_lsn end)
         if ((err = pfs_summary_cache_get(c, from, &s)) || !s)
             break;
         from = s->last.next;
-        if (!pfs_summary_cache_has_room(volume) || s->bytes.data)
+        if (!pfs_summary_cache_has_space(volume) || s->bytes.data)
             err = PFS_ENOSPC;
         else if (pfs_mono_ns() > until_ns &&
                  pfs_summary_cache_stats().summarized_bytes > done_bytes)
@@ -193,11 +193,11 @@ static void summarize_branch(uint32_t branch)
 
     pfs_impatient(!is_served && pfs_volume_remote_branches(volume) != NULL);
     pfs_cancel_by(&task.stopping);
-    pfs_cancel_at(pfs_mono_ns() + LOOK_NS);
-    if (pfs_mirror_look(volume, branch, NULL, &store) == 0 && store) {
+    pfs_cancel_at(pfs_mono_ns() + POLL_NS);
+    if (pfs_mirror_borrow(volume, branch, NULL, &store) == 0 && store) {
         if (pfs_store_role(store) == PFS_STORE_WRITER)
             summarize_head(branch, store);
-        pfs_mirror_look_end(volume, store);
+        pfs_mirror_borrow_end(volume, store);
     }
     pfs_cancel_at(0);
     pfs_cancel_by(NULL);
@@ -221,7 +221,7 @@ static uint64_t run(void *unused)
     if (!(branch = take_branch()))
         return has_summaries || has_versions ? began_ns + TRIM_NS : PFS_NEVER;
     ahead_ns = 0;
-    if (may_be_copied(branch) && pfs_summary_cache_has_room(volume))
+    if (may_be_copied(branch) && pfs_summary_cache_has_space(volume))
         summarize_branch(branch);
     rests_until_ns = pfs_mono_ns() + REST_FACTOR * (pfs_mono_ns() - began_ns - ahead_ns);
     return 0;

@@ -68,7 +68,7 @@ void pfs_summary_reader_release(struct pfs_summary_reader *r)
         pfs_buf_release(&r->loaded[i].raw);
 }
 
-static int make_room(struct pfs_summary_reader *r, const struct pfs_summary_frame *f)
+static int ensure_capacity(struct pfs_summary_reader *r, const struct pfs_summary_frame *f)
 {
     if (!r->zstd) {
         pfs_buf_init(&r->stored, UINT32_MAX);
@@ -97,7 +97,7 @@ static int load_frame(struct pfs_wal_summary *s, struct pfs_summary_reader *r,
                       const struct pfs_summary_frame *f)
 {
     struct pfs_loaded_frame *loaded = &r->loaded[r->place];
-    const int err = make_room(r, f);
+    const int err = ensure_capacity(r, f);
 
     if (err || loaded->frame == f)
         return err;

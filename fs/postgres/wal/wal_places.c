@@ -31,7 +31,7 @@ struct walk {
     pfs_lsn reached;  /* for a time: the `next` of the last record that was read */
     bool is_rolled_back, is_forced;
     /* A primary may write a commit well after its time. A replica has what it had then. */
-    bool looks_ahead;
+    bool scans_ahead;
     bool by_origin; /* only the commits of a publisher count, with its times */
     /* For a time: the first record after the last commit, and whether a database was made or
      * dropped since. */
@@ -78,7 +78,7 @@ static int see_time(void *ctx, const struct pfs_pg_record *record)
         return err;
     walk->reached = record->next;
     if (record->lsn >= walk->near_end &&
-        (!walk->looks_ahead || is_later_checkpoint(record, walk->target->value)))
+        (!walk->scans_ahead || is_later_checkpoint(record, walk->target->value)))
         return DONE;
     if (!walk->open_lsn) {
         walk->open_lsn = record->lsn;
@@ -133,7 +133,7 @@ static int find_time(struct pfs_pg_wal_history *w, struct walk *walk)
     int err;
 
     if ((err = end_in(w, w->life.history.first, &from, &is_primary)) ||
-        (err = end_in(w, walk->target->near, &walk->near_end, &walk->looks_ahead)) || !from)
+        (err = end_in(w, walk->target->near, &walk->near_end, &walk->scans_ahead)) || !from)
         return err;
     return walk_to_time(w, from, walk);
 }

@@ -10,7 +10,7 @@
 
 #define FIRST_XID   3
 #define DEPTH_MAX   256
-#define LOOK_BYTES  (1 << 20) /* bytes of WAL between two checks of the clock */
+#define CHECK_BYTES (1 << 20) /* bytes of WAL between two checks of the clock */
 #define PROGRESS_NS (PFS_NS_PER_S / 5)
 #define MARGIN_S    2 /* pg_control has whole seconds, rounded down, from a coarser clock */
 
@@ -273,7 +273,7 @@ int pfs_pg_wal_range_before_time(struct pfs_pg_wal_range *r, uint64_t time_ns,
 
 struct walk {
     struct pfs_pg_wal_range *range;
-    pfs_lsn from, until, reached, look_at;
+    pfs_lsn from, until, reached, check_at;
     pfs_pg_record_cb *cb;
     void *ctx;
     int result; /* of a callback */
@@ -284,7 +284,7 @@ static int tell_progress(struct walk *w)
     struct pfs_pg_wal_range *r = w->range;
     const uint64_t now_ns = pfs_mono_ns();
 
-    w->look_at = w->reached + LOOK_BYTES;
+    w->check_at = w->reached + CHECK_BYTES;
     if (!r->progress || now_ns - r->told_ns < PROGRESS_NS)
         return 0;
     r->told_ns = now_ns;
@@ -299,7 +299,7 @@ static int see_record(void *ctx, const struct pfs_pg_record *record)
     if (record->lsn >= w->until || record->end > w->range->end)
         return 1;
     w->result = w->cb(w->ctx, record);
-    if (!w->result && w->reached >= w->look_at)
+    if (!w->result && w->reached >= w->check_at)
         w->result = tell_progress(w);
     return w->result || w->reached >= w->until;
 }
@@ -307,7 +307,7 @@ static int see_record(void *ctx, const struct pfs_pg_record *record)
 int pfs_pg_wal_range_walk(struct pfs_pg_wal_range *r, pfs_lsn from, pfs_lsn until,
                           pfs_pg_record_cb *cb, void *ctx)
 {
-    struct walk w = {r, from, pfs_min64(until, r->end), from, from + LOOK_BYTES, cb, ctx, 0};
+    struct walk w = {r, from, pfs_min64(until, r->end), from, from + CHECK_BYTES, cb, ctx, 0};
     const int err =
         from < w.until ? pfs_pg_wal_read_ahead(&r->wal, from, w.until, see_record, &w) : 0;
 

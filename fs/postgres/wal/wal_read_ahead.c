@@ -11,7 +11,7 @@
 #define CHUNKS      16
 #define THREADS     2         /* to decompress takes longer than to decode */
 #define LEAST_BYTES (2 << 20) /* a shorter walk isn't worth a thread */
-#define LOOK_NS     (PFS_NS_PER_S / 10)
+#define POLL_NS     (PFS_NS_PER_S / 10)
 
 struct place {
     uint64_t chunk;
@@ -91,7 +91,7 @@ static int await_chunk(struct ahead *a, uint64_t i, size_t *got_bytes)
     if (a->next <= a->wanted + CHUNKS / 2)
         pthread_cond_broadcast(&a->freed);
     while (!err && i == a->wanted && i < a->end && a->n_running && !has_chunk(a, i)) {
-        (void)pfs_cond_wait_until(&a->filled, &a->mu, pfs_mono_ns() + LOOK_NS);
+        (void)pfs_cond_wait_until(&a->filled, &a->mu, pfs_mono_ns() + POLL_NS);
         err = pfs_canceled();
     }
     *got_bytes = i == a->wanted && has_chunk(a, i) ? a->places[i % CHUNKS].got_bytes : 0;

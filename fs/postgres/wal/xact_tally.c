@@ -59,7 +59,7 @@ static void put_into_bucket(struct pfs_pg_tally *t, uint32_t i)
 }
 
 /* Grow the table if it can't hold one more entry. */
-static int make_room(struct pfs_pg_tally *t)
+static int ensure_capacity(struct pfs_pg_tally *t)
 {
     const uint32_t capacity = t->capacity ? 2 * t->capacity : 256;
     struct pfs_pg_tally_entry *entries;
@@ -114,7 +114,7 @@ static struct pfs_pg_tally_entry *entry_of(struct pfs_pg_tally *t, uint32_t xid,
 int pfs_pg_tally_add(struct pfs_pg_tally *t, uint32_t xid, const struct pfs_pg_heap_change *change)
 {
     struct pfs_pg_tally_entry *e, *head;
-    const int err = make_room(t);
+    const int err = ensure_capacity(t);
     uint32_t first;
 
     if (err)

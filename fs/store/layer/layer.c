@@ -131,7 +131,7 @@ const char *pfs_layer_name(const struct pfs_layer *layer)
 
 /* --- the file --------------------------------------------------------------------------------- */
 
-bool pfs_layer_here(const struct pfs_layer *layer)
+bool pfs_layer_is_local(const struct pfs_layer *layer)
 {
     return !layer->away;
 }

@@ -113,7 +113,7 @@ int pfs_layer_load(struct pfs_layer *layer) PFS_MUST_USE;
  * error, the file may be deleted by another call, or used again by the next open. Threads: any,
  * alongside readers. */
 int pfs_layer_evict(struct pfs_layer *layer) PFS_MUST_USE;
-bool pfs_layer_here(const struct pfs_layer *layer); /* whether it has a local file */
+bool pfs_layer_is_local(const struct pfs_layer *layer); /* whether it has a local file */
 
 /* The number of blocks that page lookups have loaded into the cache since the last call. Inodes and
  * time marks don't count, because even an idle mount reads some. */

@@ -5,8 +5,8 @@
 #include "fs/store/layer/layer_impl.h"
 #include "fs/store/merge/low_priority.h"
 
-#define PLAIN_PART 8 /* valued parts must leave 1/8 of the parts' memory to the other parts */
-#define ROOM_PART  4 /* of the budget, which outlines can't take from the parts */
+#define PLAIN_PART    8 /* valued parts must leave 1/8 of the parts' memory to the other parts */
+#define RESERVED_PART 4 /* of the budget, which outlines can't take from the parts */
 
 /* The data follow it. */
 struct pfs_index_part {
@@ -112,10 +112,11 @@ static void drop_if_idle(struct pfs_layer_indexes *all, struct pfs_index_part *p
 static bool is_too_full(const struct pfs_layer_indexes *all, const struct pfs_index_ring *ring)
 {
     const size_t left = all->max_bytes - pfs_min64(all->outline_bytes, all->max_bytes);
-    const size_t room = pfs_max64(left, all->max_bytes / ROOM_PART);
-    const size_t share = ring == &all->plain ? room / PLAIN_PART : room - room / PLAIN_PART;
+    const size_t available = pfs_max64(left, all->max_bytes / RESERVED_PART);
+    const size_t share =
+        ring == &all->plain ? available / PLAIN_PART : available - available / PLAIN_PART;
 
-    return all->plain.bytes + all->valued.bytes > room && ring->bytes > share;
+    return all->plain.bytes + all->valued.bytes > available && ring->bytes > share;
 }
 
 static void trim(struct pfs_layer_indexes *all, struct pfs_index_ring *ring)

@@ -173,7 +173,7 @@ static int move_chain(struct pfs_layer_writer *w)
 }
 
 /* Begin another block if v doesn't fit into this one. */
-static int make_room(struct pfs_layer_writer *w, const struct pfs_version *v)
+static int ensure_block_space(struct pfs_layer_writer *w, const struct pfs_version *v)
 {
     if (w->count == 0 || fits(w, 0, v))
         return 0;
@@ -209,7 +209,8 @@ static int add(struct pfs_layer_writer *w, const struct pfs_version *v)
 
     if (newest)
         w->chain = 0;
-    err = newest && !w->has_whole && w->raw_len >= DELTA_BLOCK ? end_block(w) : make_room(w, v);
+    err = newest && !w->has_whole && w->raw_len >= DELTA_BLOCK ? end_block(w)
+                                                               : ensure_block_space(w, v);
     if (!err)
         err = add_hash(w, v);
     if (err)

@@ -95,7 +95,7 @@ struct pfs_layers_state {
     uint64_t end_prev; /* checksum of that record */
     pfs_lsn horizon;
     uint64_t next_ino;
-    pfs_lsn published; /* safekeepers may drop the journal below, see pfs_store_note_elsewhere() */
+    pfs_lsn published; /* safekeepers may drop the journal below, see pfs_store_note_published() */
     unsigned backlog;  /* the pageserver's number of runs while it is merging; otherwise 0 */
 };
 /* A cache of a served volume's pages on this machine's disk (fs/serve/disk_pages.h). Readers verify
@@ -125,8 +125,8 @@ struct pfs_layers_server {
      * to `end`. They are committed. Never waits. May be NULL. */
     void (*retiring)(struct pfs_layers_server *server, uint32_t branch,
                      const struct pfs_memtable *mt, pfs_lsn end);
-    /* Grants space on the server's disk (room.h); NULL: there is no limit. */
-    struct pfs_room_source *room;
+    /* Grants space on the server's disk (disk_space.h); NULL: there is no limit. */
+    struct pfs_space_source *space;
     struct pfs_page_copies *copies; /* or NULL */
 };
 

@@ -254,5 +254,5 @@ int pfs_marks_list(struct pfs_store *s, pfs_lsn from, pfs_lsn to, struct pfs_tim
 {
     int err = list(s, from, to, marks, max, n_out);
 
-    return err ? err : pfs_marks_set_right(s, marks, *n_out);
+    return err ? err : pfs_marks_correct_times(s, marks, *n_out);
 }

@@ -71,19 +71,19 @@ int pfs_marks_lsn_to_keep(struct pfs_store *store, uint64_t time_ns, pfs_lsn *ls
 /* Get the last mark at or before lsn, uncorrected. PFS_ENOENT. */
 int pfs_marks_at_lsn(struct pfs_store *store, pfs_lsn lsn, struct pfs_time_mark *out) PFS_MUST_USE;
 /* The same with the corrected time. */
-int pfs_marks_right_at_lsn(struct pfs_store *store, pfs_lsn lsn,
-                           struct pfs_time_mark *out) PFS_MUST_USE;
+int pfs_marks_corrected_at_lsn(struct pfs_store *store, pfs_lsn lsn,
+                               struct pfs_time_mark *out) PFS_MUST_USE;
 /* Find the first LSN known to contain all of Postgres's WAL below pg_lsn. PFS_ENOENT: that isn't
  * written yet. */
 int pfs_marks_lsn_of_pg(struct pfs_store *store, uint64_t pg_lsn, pfs_lsn *lsn_out) PFS_MUST_USE;
 
 /* The first mark after lsn, with its time corrected. Errors: PFS_ENOENT there is none. */
-int pfs_marks_right_after(struct pfs_store *store, pfs_lsn lsn,
-                          struct pfs_time_mark *out) PFS_MUST_USE;
+int pfs_marks_corrected_after(struct pfs_store *store, pfs_lsn lsn,
+                              struct pfs_time_mark *out) PFS_MUST_USE;
 
 /* Correct the times of marks, which are sorted from old to new. */
-int pfs_marks_set_right(struct pfs_store *store, struct pfs_time_mark *marks,
-                        unsigned n) PFS_MUST_USE;
+int pfs_marks_correct_times(struct pfs_store *store, struct pfs_time_mark *marks,
+                            unsigned n) PFS_MUST_USE;
 
 /* Whether a mark has reached the target `what`. If that is true of one mark, it must be true of all
  * later marks of the same stretch (clock_steps.h). */

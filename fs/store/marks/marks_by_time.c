@@ -105,7 +105,7 @@ int pfs_marks_lsn_to_keep(struct pfs_store *s, uint64_t time_ns, pfs_lsn *lsn_ou
     return err == PFS_ECORRUPT ? find_beside_damage(s, time_ns, lsn_out) : err;
 }
 
-int pfs_marks_set_right(struct pfs_store *s, struct pfs_time_mark *marks, unsigned n)
+int pfs_marks_correct_times(struct pfs_store *s, struct pfs_time_mark *marks, unsigned n)
 {
     const struct pfs_clock_stretch *stretch;
     struct pfs_clock_steps steps;
@@ -121,18 +121,18 @@ int pfs_marks_set_right(struct pfs_store *s, struct pfs_time_mark *marks, unsign
     return err == PFS_ENOENT ? 0 : err;
 }
 
-int pfs_marks_right_at_lsn(struct pfs_store *s, pfs_lsn lsn, struct pfs_time_mark *out)
+int pfs_marks_corrected_at_lsn(struct pfs_store *s, pfs_lsn lsn, struct pfs_time_mark *out)
 {
     int err = pfs_marks_at_lsn(s, lsn, out);
 
-    return err ? err : pfs_marks_set_right(s, out, 1);
+    return err ? err : pfs_marks_correct_times(s, out, 1);
 }
 
-int pfs_marks_right_after(struct pfs_store *s, pfs_lsn lsn, struct pfs_time_mark *out)
+int pfs_marks_corrected_after(struct pfs_store *s, pfs_lsn lsn, struct pfs_time_mark *out)
 {
     int err = pfs_marks_at_lsn(s, PFS_LSN_MAX, out);
 
     if (!err)
         err = out->lsn > lsn ? pfs_marks_search(s, lsn, pfs_mark_is_at, lsn + 1, out) : PFS_ENOENT;
-    return err ? err : pfs_marks_set_right(s, out, 1);
+    return err ? err : pfs_marks_correct_times(s, out, 1);
 }

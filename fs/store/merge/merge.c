@@ -99,7 +99,7 @@ static int end_key(struct merge *m)
 /* Only the last run is collected. For a key in it, find the next newer version in the other runs:
  * the oldest one in the nearest run that has any. If it is a delta, or a lost version that may have
  * been one, it is based on the last run's newest version. */
-static int look_above(struct merge *m, const struct pfs_key *key)
+static int find_newer_version(struct merge *m, const struct pfs_key *key)
 {
     int err = 0;
 
@@ -173,7 +173,7 @@ static int take(struct merge *m, const struct pfs_layer_cursor *cur)
         m->key = v->key;
         m->started = true;
         if (!err && m->collects)
-            err = look_above(m, &v->key);
+            err = find_newer_version(m, &v->key);
         if (!err && m->based && m->config->is_lookup)
             err = is_chain_hidden(m, v, &hidden);
         keep = m->based && !hidden; /* whatever the rule says */

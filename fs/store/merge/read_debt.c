@@ -7,7 +7,7 @@
 #define DIRECT_CREDIT 1
 #define WRITE_CREDIT  8 /* for each version */
 #define DEBT_MIN      768
-#define LOOK_EVERY    128
+#define CHECK_EVERY   128
 
 /* The newer runs must be this part of a merge, which limits what it writes for each new byte. */
 #define NEWER_PART 16
@@ -47,7 +47,7 @@ bool pfs_read_debt_note_read(const struct pfs_source_set *sources, pfs_lsn base_
         return false;
     }
     debt = atomic_fetch_add(&sources->runs[i]->read_debt, DETOUR_DEBT);
-    if (debt / LOOK_EVERY == (debt + DETOUR_DEBT) / LOOK_EVERY)
+    if (debt / CHECK_EVERY == (debt + DETOUR_DEBT) / CHECK_EVERY)
         return false;
     return pfs_read_debt_pick(sources, UINT64_MAX) > 0;
 }

@@ -80,7 +80,7 @@ static bool last_merge_due(struct pfs_store *s, const struct pfs_source_set *sou
           (sources->n_runs > 1 || s->manifest.runs[0].retain != pfs_retain_hash(&s->retain)) &&
           (oldest->to > s->retain.ceiling || oldest->size_bytes < all - all / 4);
     pthread_mutex_unlock(&s->manifest_mu);
-    return due && all <= pfs_store_merge_room(s);
+    return due && all <= pfs_store_merge_space(s);
 }
 
 /* Let compact.c choose from the runs of a source set that begin at or after an LSN. */
@@ -107,7 +107,7 @@ static bool choose(struct pfs_store *s, const struct pfs_source_set *sources, un
         *count = sources->n_runs;
         return true;
     }
-    return choose_above(sources, damaged_to, pfs_store_merge_room(s), first, count);
+    return choose_above(sources, damaged_to, pfs_store_merge_space(s), first, count);
 }
 
 /* How many of the newest runs to merge for the sake of reads (read_debt.h). */
@@ -115,7 +115,7 @@ static unsigned choose_for_reads(struct pfs_store *s, const struct pfs_source_se
 {
     if (s->damage.to || s->damage.stops_read_merges || s->inherit_from)
         return 0;
-    return pfs_read_debt_pick(sources, pfs_store_merge_room(s));
+    return pfs_read_debt_pick(sources, pfs_store_merge_space(s));
 }
 
 /* The same without the runs that a backup has. Asking for them may take requests, so that is done

@@ -71,7 +71,7 @@ bool pfs_store_damage_retry_due(struct pfs_store *s, const struct pfs_source_set
             bytes += sources->runs[i]->size_bytes;
         }
     }
-    return *count > 0 && bytes <= pfs_store_merge_room(s);
+    return *count > 0 && bytes <= pfs_store_merge_space(s);
 }
 
 bool pfs_store_accepts_loss(const struct pfs_store *s, const struct pfs_merge_job *j)

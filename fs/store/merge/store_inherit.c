@@ -27,7 +27,7 @@ struct link {
     pfs_lsn from;   /* they are newer than this */
 };
 
-static struct link look(const struct pfs_walk *walk)
+static struct link measure_link(const struct pfs_walk *walk)
 {
     const struct pfs_source_set *sources = walk->sources;
     const pfs_lsn flushed = pfs_memtable_start(sources->memtables[sources->n_memtables - 1]->mt);
@@ -55,7 +55,7 @@ static int chain_of(struct pfs_store *s, struct link **out, unsigned *n_out)
             continue;
         err = pfs_array_grow(out, *n_out, 1, sizeof(**out));
         if (!err)
-            (*out)[(*n_out)++] = look(&walk);
+            (*out)[(*n_out)++] = measure_link(&walk);
     }
     pfs_walk_end(&walk);
     return err;

@@ -429,25 +429,25 @@ static int check_space(struct pfs_merge_job *j)
 {
     struct pfs_store *s = j->s;
     const struct pfs_manifest_run *merge = j->made;
-    const uint64_t room = pfs_store_merge_room(s);
+    const uint64_t available = pfs_store_merge_space(s);
     uint64_t need = j->bytes, made = 0, expected;
     int err;
 
     for (unsigned i = 0; i < merge->n_layers; i++)
         made += merge->layers[i].info.size_bytes;
-    if (room >= need || made + room >= need)
+    if (available >= need || made + available >= need)
         return 0;
-    if (j->exact && room >= need / EXPECT_PART) {
+    if (j->exact && available >= need / EXPECT_PART) {
         err = pfs_merge_job_expect(j, &expected);
         if (err)
             return err;
         need = pfs_min64(need, expected + expected / 10);
-        if (made + room >= need)
+        if (made + available >= need)
             return 0;
     }
     need -= pfs_min64(made, need);
     return pfs_fail(PFS_ENOSPC, "%s: merging layers needs %llu MiB, but may use only %llu", s->dir,
-                    (unsigned long long)(need >> 20) + 1, (unsigned long long)room >> 20);
+                    (unsigned long long)(need >> 20) + 1, (unsigned long long)available >> 20);
 }
 
 static int merge(struct pfs_merge_job *j)

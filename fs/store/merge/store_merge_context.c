@@ -127,7 +127,7 @@ static bool may_be_newer(const struct pfs_merge_job *j, const struct pfs_key *ke
 }
 
 /* Get the current source set, unless the last one is recent enough. */
-static void look_again(struct pfs_merge_job *j)
+static void refresh_sources(struct pfs_merge_job *j)
 {
     uint64_t now_ns = pfs_mono_ns();
 
@@ -147,7 +147,7 @@ int pfs_merge_job_hidden(void *ctx, const struct pfs_version *v, pfs_lsn to, boo
 {
     struct pfs_merge_job *j = ctx;
 
-    look_again(j);
+    refresh_sources(j);
     *hidden = false;
     if (v->key.a == j->unreadable_ino) /* its pages stay */
         return 0;
@@ -253,7 +253,7 @@ int pfs_merge_job_extent(void *ctx, pfs_lsn from, uint64_t *ino, uint64_t *pages
 
     if (!j->live)
         return pfs_fail(PFS_ECORRUPT, "the sizes of files aren't known");
-    look_again(j);
+    refresh_sources(j);
     err = next_inode(j->s, ino);
     if (!err)
         err = feed_inode(j, *ino);

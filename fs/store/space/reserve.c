@@ -7,18 +7,18 @@
 #include "base/bytes.h"
 #include "base/log.h"
 
-#define MIB        (UINT64_C(1) << 20)
-#define FILE_MAX   (64 * MIB)
-#define LAYER_MIN  MIB
-#define LAYER_MAX  (256 * MIB) /* what a flush writes if nothing else limits the journal */
-#define LAYER_PART 32          /* 1/32 of the disk */
-#define OTHER      (24 * MIB)  /* a journal segment, and 8 MiB for manifests and the catalog */
-#define PART_MAX   8           /* the reserve takes at most 1/8 of the disk */
-#define LEAST      (2 * MIB)   /* the longest record, and the file system's overhead */
-#define SCARCE_MIN (16 * MIB)
-#define SCARCE     16 /* with less than 1/16 of the disk free, history is collected at once */
-#define SHRUNK     16 /* idle stores are nudged when the free space has shrunk by 1/16 */
-#define ROOM       4  /* this many times its size must be free when the file is created */
+#define MIB         (UINT64_C(1) << 20)
+#define FILE_MAX    (64 * MIB)
+#define LAYER_MIN   MIB
+#define LAYER_MAX   (256 * MIB) /* what a flush writes if nothing else limits the journal */
+#define LAYER_PART  32          /* 1/32 of the disk */
+#define OTHER       (24 * MIB)  /* a journal segment, and 8 MiB for manifests and the catalog */
+#define PART_MAX    8           /* the reserve takes at most 1/8 of the disk */
+#define LEAST       (2 * MIB)   /* the longest record, and the file system's overhead */
+#define SCARCE_MIN  (16 * MIB)
+#define SCARCE      16 /* with less than 1/16 of the disk free, history is collected at once */
+#define SHRUNK      16 /* idle stores are nudged when the free space has shrunk by 1/16 */
+#define FREE_FACTOR 4  /* this many times its size must be free when the file is created */
 
 #define HEADROOM_MAX (4096 * MIB)
 
@@ -88,7 +88,7 @@ bool pfs_reserve_recall(struct pfs_reserve *r)
 
 void pfs_reserve_init(struct pfs_reserve *r)
 {
-    *r = (struct pfs_reserve){.room = UINT64_MAX, .nudged_room = UINT64_MAX};
+    *r = (struct pfs_reserve){.available = UINT64_MAX, .nudged_available = UINT64_MAX};
     pfs_disk_accounts_init(&r->promised);
     pfs_disk_accounts_init(&r->copies);
     pthread_mutex_init(&r->grantors_mu, NULL);
@@ -195,9 +195,9 @@ static uint64_t held(struct place f)
     return size;
 }
 
-uint64_t pfs_reserve_room(struct pfs_reserve *r, struct pfs_io *io)
+uint64_t pfs_reserve_available(struct pfs_reserve *r, struct pfs_io *io)
 {
-    uint64_t have, total, reserve, leave, room;
+    uint64_t have, total, reserve, leave, available;
     const uint64_t ballast =
         r->ballast_bytes; /* first, or it may be freed and not be seen at all */
     bool scarce, shrunk;
@@ -213,15 +213,16 @@ uint64_t pfs_reserve_room(struct pfs_reserve *r, struct pfs_io *io)
     } else {
         have += ballast;
     }
-    room = have > leave ? have - leave : 0;
-    r->room = room = room < LEAST ? 0 : room;
-    scarce = room <= pfs_max64(total / SCARCE, SCARCE_MIN);
-    shrunk = atomic_exchange(&r->scarce, scarce) < scarce || room + room / SHRUNK < r->nudged_room;
-    if (shrunk || room > r->nudged_room)
-        r->nudged_room = room;
+    available = have > leave ? have - leave : 0;
+    r->available = available = available < LEAST ? 0 : available;
+    scarce = available <= pfs_max64(total / SCARCE, SCARCE_MIN);
+    shrunk = atomic_exchange(&r->scarce, scarce) < scarce ||
+             available + available / SHRUNK < r->nudged_available;
+    if (shrunk || available > r->nudged_available)
+        r->nudged_available = available;
     if (shrunk)
         pfs_reserve_nudge_stores(r);
-    return room;
+    return available;
 }
 
 void pfs_reserve_merge_begins(struct pfs_reserve *r)
@@ -276,7 +277,7 @@ static bool make(struct place f)
         return false;
     want = file_bytes(total);
     size = held(f);
-    if (size >= want || have / ROOM < want - size)
+    if (size >= want || have / FREE_FACTOR < want - size)
         return size >= want;
     err = f.io->ops->open(f.io, f.name, PFS_IO_RDWR | PFS_IO_CREATE, &file);
     if (err == PFS_EEXIST)

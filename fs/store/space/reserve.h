@@ -37,25 +37,25 @@ struct pfs_reserve_store {
     atomic_uint removals, closed;
 };
 
-struct pfs_room_grants;
+struct pfs_space_grants;
 
 /* Shared by all stores of a volume, or of all volumes in one directory. */
 struct pfs_reserve {
     struct pfs_io *parent; /* borrowed: the volumes' parent directory; NULL for a single volume */
     struct pfs_disk_accounts
-        promised; /* journal that writers may add (fs/volume/space/room_grants.h) */
+        promised; /* journal that writers may add (fs/volume/space/space_grants.h) */
     struct pfs_disk_accounts copies; /* local layers that object storage has, too */
     pthread_mutex_t grantors_mu;
-    struct pfs_room_grants *grantors; /* guarded by grantors_mu: the grants of the open volumes */
+    struct pfs_space_grants *grantors; /* guarded by grantors_mu: the grants of the open volumes */
 
     pthread_mutex_t mu;
-    struct pfs_reserve_store *stores; /* guarded by mu */
-    _Atomic uint64_t room;            /* the last result of pfs_reserve_room() */
-    atomic_bool scarce;               /* free space was low at the last measurement */
-    _Atomic uint64_t nudged_room;     /* the most free space since the stores were last nudged */
-    atomic_bool making;               /* a thread is creating the reserve file */
-    unsigned merges;                  /* guarded by mu: number of running merges */
-    pthread_cond_t merges_over;       /* with mu */
+    struct pfs_reserve_store *stores;  /* guarded by mu */
+    _Atomic uint64_t available;        /* the last result of pfs_reserve_available() */
+    atomic_bool scarce;                /* free space was low at the last measurement */
+    _Atomic uint64_t nudged_available; /* the most free space since the stores were last nudged */
+    atomic_bool making;                /* a thread is creating the reserve file */
+    unsigned merges;                   /* guarded by mu: number of running merges */
+    pthread_cond_t merges_over;        /* with mu */
     /* Written under mu: writers need the space that merges take. */
     atomic_bool claimed;
 
@@ -88,7 +88,7 @@ uint64_t pfs_reserve_headroom_bytes(struct pfs_io *io);
 
 /* How much space ordinary writes may still take. 0 if the longest record may not fit; UINT64_MAX if
  * it isn't known. Threads: any. */
-uint64_t pfs_reserve_room(struct pfs_reserve *r, struct pfs_io *io);
+uint64_t pfs_reserve_available(struct pfs_reserve *r, struct pfs_io *io);
 
 /* Call these before and after a merge. A merge needs space temporarily, and frees more in the end.
  * While running, it checks whether writers have claimed that space, and if so stops at once without

@@ -12,7 +12,7 @@
 #define MIB       (UINT64_C(1) << 20)
 #define PART      8          /* measure the free space again after 1/8 of it was written */
 #define FLUSH     32         /* flush after 1/32 of the free space, as in reserve.h */
-#define LOOK_MAX  (16 * MIB) /* but after this much at the latest */
+#define CHECK_MAX (16 * MIB) /* but after this much at the latest */
 #define FLUSH_MIN (4 * MIB)  /* but not before this much was written */
 #define LEAVE_MAX (256 * MIB)
 #define NAMES_MAX (MIB / 4) /* of journal, while data waits for uploads */
@@ -32,7 +32,7 @@ bool pfs_op_frees_space(enum pfs_op op)
     }
 }
 
-void pfs_store_room_join(struct pfs_store *s)
+void pfs_store_space_join(struct pfs_store *s)
 {
     if (!s->config.reserve || s->role == PFS_STORE_READER)
         return;
@@ -42,7 +42,7 @@ void pfs_store_room_join(struct pfs_store *s)
     pfs_reserve_join(s->config.reserve, &s->journaled);
 }
 
-void pfs_store_room_leave(struct pfs_store *s)
+void pfs_store_space_leave(struct pfs_store *s)
 {
     if (s->journaled.head)
         pfs_reserve_leave(s->config.reserve, &s->journaled);
@@ -56,15 +56,15 @@ uint64_t pfs_store_headroom(struct pfs_store *s)
     return c->headroom ? c->headroom(c->ctx, c->branch_id) : 0;
 }
 
-static bool has_room(struct pfs_store *s, uint64_t headroom)
+static bool has_space(struct pfs_store *s, uint64_t headroom)
 {
-    const uint64_t all = pfs_reserve_room(s->config.reserve, s->io);
-    const uint64_t room = all - pfs_min64(all, headroom);
+    const uint64_t all = pfs_reserve_available(s->config.reserve, s->io);
+    const uint64_t available = all - pfs_min64(all, headroom);
 
-    s->room_until = s->head + pfs_min64(room / PART, LOOK_MAX);
-    if (room > 0)
+    s->space_until = s->head + pfs_min64(available / PART, CHECK_MAX);
+    if (available > 0)
         s->full_since = 0;
-    return room > 0;
+    return available > 0;
 }
 
 /* Whether a flush would free space. It frees whole segments. What isn't flushed counts twice: for
@@ -88,20 +88,20 @@ static bool drop_replaced(struct pfs_store *s)
 
 /* Try to free disk space. A writer waits for a flush only if that helps; otherwise this returns
  * false at once. */
-static bool find_room(struct pfs_store *s, uint64_t headroom)
+static bool reclaim_space(struct pfs_store *s, uint64_t headroom)
 {
     bool found;
     int err = 0;
 
-    pfs_mutex_lock(&s->room_mu);
-    found = has_room(s, headroom) || (pfs_store_drop_spares(s) && has_room(s, headroom)) ||
-            (drop_replaced(s) && has_room(s, headroom));
+    pfs_mutex_lock(&s->space_mu);
+    found = has_space(s, headroom) || (pfs_store_drop_spares(s) && has_space(s, headroom)) ||
+            (drop_replaced(s) && has_space(s, headroom));
     while (!found && !err && flush_helps(s)) {
         pfs_blocking();
         err = pfs_store_flush(s);
-        found = has_room(s, headroom);
+        found = has_space(s, headroom);
     }
-    pthread_mutex_unlock(&s->room_mu);
+    pthread_mutex_unlock(&s->space_mu);
     return found;
 }
 
@@ -118,7 +118,7 @@ static int refuse_until_upload(struct pfs_store *s, enum pfs_op op, uint64_t hea
     if (atomic_compare_exchange_strong(&s->full_since, &since, s->head))
         since = s->head;
     if (op != PFS_OP_WRITE && s->head < since + NAMES_MAX &&
-        s->config.reserve->room >= headroom / 2)
+        s->config.reserve->available >= headroom / 2)
         return 0;
     if (!headroom) /* a copy doesn't stop production's merges */
         (void)pfs_reserve_stop_merges(s->config.reserve);
@@ -127,23 +127,23 @@ static int refuse_until_upload(struct pfs_store *s, enum pfs_op op, uint64_t hea
     return pfs_store_refuse_write(s, 0);
 }
 
-int pfs_store_check_room(struct pfs_store *s, enum pfs_op op)
+int pfs_store_check_space(struct pfs_store *s, enum pfs_op op)
 {
     uint64_t headroom;
 
-    if (!s->journaled.head || s->head < s->room_until || pfs_op_frees_space(op))
+    if (!s->journaled.head || s->head < s->space_until || pfs_op_frees_space(op))
         return 0;
     headroom = pfs_store_headroom(s);
-    if (has_room(s, headroom) || find_room(s, headroom))
+    if (has_space(s, headroom) || reclaim_space(s, headroom))
         return 0;
     if (s->config.remote_io || s->config.server)
         return refuse_until_upload(s, op, headroom);
     /* A copy that stays full doesn't keep stopping production's merges. */
     if (!(headroom && s->refused_bytes) && pfs_reserve_claim(s->config.reserve) &&
-        find_room(s, headroom))
+        reclaim_space(s, headroom))
         return 0;
     /* A collection reads all layers, so only the first write that doesn't fit waits for one. */
-    if (!s->refused_bytes && pfs_store_collect_for_writer(s) && find_room(s, headroom))
+    if (!s->refused_bytes && pfs_store_collect_for_writer(s) && reclaim_space(s, headroom))
         return 0;
     (void)pfs_fail(PFS_ENOSPC, "%s: the disk is full; what is left is reserved for %s", s->dir,
                    headroom ? "the default branch and protected ones"
@@ -158,7 +158,7 @@ static bool has_local_layers(struct pfs_store *s)
 
     for (unsigned r = 0; r < sources->n_runs && !any; r++)
         for (unsigned i = 0; i < sources->runs[r]->n && !any; i++)
-            any = pfs_layer_here(sources->runs[r]->layers[i].layer);
+            any = pfs_layer_is_local(sources->runs[r]->layers[i].layer);
     pfs_source_set_put(sources);
     return any;
 }
@@ -171,7 +171,7 @@ bool pfs_store_uploads_can_free(struct pfs_store *s)
 
     if (!s->journaled.head || !s->journal || pfs_store_is_fenced(s))
         return false;
-    if (s->config.reserve->room == 0)
+    if (s->config.reserve->available == 0)
         (void)pfs_store_drop_spares(s);
     if (s->head - s->flushed >= pfs_store_flush_bytes(s) || s->n_frozen > 0)
         return !pfs_journal_poisoned(s->journal);
@@ -186,10 +186,10 @@ bool pfs_store_uploads_can_free(struct pfs_store *s)
 void pfs_store_free_space(struct pfs_store *s)
 {
     (void)drop_replaced(s);
-    pfs_mutex_lock(&s->room_mu);
+    pfs_mutex_lock(&s->space_mu);
     if (flush_helps(s) ? pfs_store_flush(s) : pfs_store_trim(s))
         pfs_log_debug("store", "%s: %s", s->dir, pfs_err_message());
-    pthread_mutex_unlock(&s->room_mu);
+    pthread_mutex_unlock(&s->space_mu);
     (void)pfs_store_stream_trim(s);
 }
 
@@ -203,11 +203,11 @@ static uint64_t intake_headroom(struct pfs_store *s)
 
 /* Whether the journal and the layer made from it fit without the reserve, and the headroom is
  * still free. */
-static bool has_room_for(struct pfs_store *s, uint64_t bytes, uint64_t headroom)
+static bool has_space_for(struct pfs_store *s, uint64_t bytes, uint64_t headroom)
 {
-    if (has_room(s, headroom) && s->config.reserve->room >= 2 * bytes)
+    if (has_space(s, headroom) && s->config.reserve->available >= 2 * bytes)
         return true;
-    s->room_until = 0;
+    s->space_until = 0;
     return false;
 }
 
@@ -226,16 +226,16 @@ int pfs_store_check_intake(struct pfs_store *s, uint64_t bytes)
 {
     uint64_t headroom;
 
-    if (!s->journaled.head || s->head + bytes <= s->room_until)
+    if (!s->journaled.head || s->head + bytes <= s->space_until)
         return 0;
     headroom = intake_headroom(s);
-    if (has_room_for(s, bytes, headroom))
+    if (has_space_for(s, bytes, headroom))
         return 0;
     pfs_store_free_space(s);
     if (!headroom)
         (void)pfs_reserve_claim(s->config.reserve);
     pfs_store_stream_trim_locked(s);
-    if (has_room_for(s, bytes, headroom) || fits_into_reserve(s, bytes))
+    if (has_space_for(s, bytes, headroom) || fits_into_reserve(s, bytes))
         return 0;
     return pfs_fail(PFS_ENOSPC, "%s: the disk is full, so the journal waits on the safekeepers",
                     s->dir);
@@ -243,9 +243,9 @@ int pfs_store_check_intake(struct pfs_store *s, uint64_t bytes)
 
 uint64_t pfs_store_flush_bytes(const struct pfs_store *s)
 {
-    const uint64_t room = s->config.reserve ? s->config.reserve->room : UINT64_MAX;
+    const uint64_t available = s->config.reserve ? s->config.reserve->available : UINT64_MAX;
 
-    return pfs_min64(pfs_max64(room / FLUSH, FLUSH_MIN), s->config.flush_journal_bytes);
+    return pfs_min64(pfs_max64(available / FLUSH, FLUSH_MIN), s->config.flush_journal_bytes);
 }
 
 /* A writer that needs a flush gets the last one's error, but space may have been freed since. */
@@ -268,13 +268,13 @@ bool pfs_store_use_reserve(struct pfs_store *s, enum pfs_op op)
                                   pfs_reserve_release(s->config.reserve, s->io, PFS_RESERVE_STEP)));
 }
 
-uint64_t pfs_store_merge_room(const struct pfs_store *s)
+uint64_t pfs_store_merge_space(const struct pfs_store *s)
 {
-    uint64_t room, total;
+    uint64_t available, total;
 
     if (s->config.reserve)
-        room = pfs_reserve_room(s->config.reserve, s->io);
-    else if (s->io->ops->space(s->io, &room, &total))
-        room = UINT64_MAX;
-    return room - pfs_min64(room / 2, LEAVE_MAX);
+        available = pfs_reserve_available(s->config.reserve, s->io);
+    else if (s->io->ops->space(s->io, &available, &total))
+        available = UINT64_MAX;
+    return available - pfs_min64(available / 2, LEAVE_MAX);
 }

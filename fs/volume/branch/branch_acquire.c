@@ -138,14 +138,14 @@ static int mark_deleted(struct pfs_volume *vol, struct pfs_branch_change *change
 }
 
 /* Nothing of a released branch is open here, so the mount's root can safely follow a succession. */
-static void follow_heir(struct pfs_volume *vol, uint32_t id, const char *name)
+static void follow_successor(struct pfs_volume *vol, uint32_t id, const char *name)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
     const struct pfs_branch_ref *named = pfs_catalog_find_branch(c, name);
-    const bool has_heir = named && named->replaced == id;
+    const bool has_successor = named && named->replaced == id;
 
     pfs_volume_catalog_put(vol, c);
-    if (!has_heir)
+    if (!has_successor)
         return;
     pfs_volume_moved(vol, id, name);
     pfs_volume_changed(vol);
@@ -164,11 +164,11 @@ int pfs_branch_release(struct pfs_volume *vol, const char *name, const char *oth
     if (!err)
         err = pfs_branch_change_shut(vol, &change, goes);
     for (unsigned i = 0; i < change.n_taken && !err; i++)
-        err = pfs_entry_alone(vol, change.taken[i].id, nothing);
+        err = pfs_entry_run_exclusive(vol, change.taken[i].id, nothing);
     if (!err)
         err = call(ctx);
     if (!err)
-        follow_heir(vol, change.taken[0].id, name);
+        follow_successor(vol, change.taken[0].id, name);
     if (!err)
         err = mark_deleted(vol, &change);
     return pfs_branch_change_end(vol, &change, err);

@@ -18,8 +18,8 @@
 #define LEAVE_NS   (3 * PFS_NS_PER_S)  /* for a writer that is just letting go */
 #define QUORUM_NS  (20 * PFS_NS_PER_S) /* for the safekeepers */
 
-#define RELEASE_LOOK_NS (5 * 1000 * 1000)
-#define LEAVE_LOOK_NS   (PFS_NS_PER_S / 10)
+#define RELEASE_POLL_NS (5 * 1000 * 1000)
+#define LEAVE_POLL_NS   (PFS_NS_PER_S / 10)
 
 void pfs_branch_change_begin(struct pfs_volume *vol, struct pfs_branch_change *change)
 {
@@ -135,7 +135,7 @@ static void await_calls(struct pfs_volume *vol, const struct pfs_branch_entry *e
     const uint64_t until = pfs_mono_ns() + REVOKE_NS;
 
     while (vol->revoke && entry->users > 0 && pfs_mono_ns() < until)
-        (void)pfs_cond_wait_until(&vol->settled, &vol->mu, pfs_mono_ns() + RELEASE_LOOK_NS);
+        (void)pfs_cond_wait_until(&vol->settled, &vol->mu, pfs_mono_ns() + RELEASE_POLL_NS);
 }
 
 /* Close the trees of a shut branch, which no request uses any more. The caller holds mu, which is
@@ -169,7 +169,7 @@ int pfs_branch_change_take(struct pfs_branch_change *change, uint32_t id, const 
 static int check_all(struct pfs_volume *vol, const struct pfs_branch_change *change, bool goes,
                      unsigned *i)
 {
-    const struct timespec pause = {.tv_nsec = RELEASE_LOOK_NS};
+    const struct timespec pause = {.tv_nsec = RELEASE_POLL_NS};
     const uint64_t until = pfs_mono_ns() + RELEASE_NS;
     int err;
 
@@ -210,7 +210,7 @@ static int hold(struct pfs_volume *vol, struct pfs_taken_branch *taken)
     do {
         err = all->ops->hold(all, &id, PFS_ACQUIRE_IF_FREE, &end);
     } while (err == PFS_EBUSY && pfs_mono_ns() < began_ns + LEAVE_NS &&
-             (err = pfs_cancel_sleep(LEAVE_LOOK_NS)) == 0);
+             (err = pfs_cancel_sleep(LEAVE_POLL_NS)) == 0);
     pfs_cancel_at(0);
     taken->held = !err;
     if (err == PFS_ECANCELED && pfs_mono_ns() >= began_ns + QUORUM_NS)
@@ -268,14 +268,14 @@ static bool is_held(struct pfs_volume *vol, uint32_t id)
     entry = pfs_entry_find(vol, id);
     for (const struct pfs_branch_entry *e = NULL; (e = pfs_entry_next(vol, e)) != NULL;)
         children += e->state == PFS_ENTRY_OPEN && e->parent == entry;
-    held = entry->refs - entry->looks > children;
+    held = entry->refs - entry->borrows > children;
     pthread_mutex_unlock(&vol->mu);
     return held;
 }
 
 void pfs_branch_change_revoke(struct pfs_volume *vol, const struct pfs_branch_change *change)
 {
-    const struct timespec pause = {.tv_nsec = RELEASE_LOOK_NS};
+    const struct timespec pause = {.tv_nsec = RELEASE_POLL_NS};
     const uint64_t until = pfs_mono_ns() + REVOKE_NS;
 
     for (unsigned i = 0; vol->revoke && i < change->n_taken; i++)
@@ -336,7 +336,7 @@ static void open_up(struct pfs_volume *vol, const struct pfs_branch_change *chan
             entry->shut = change->in_doubt;
             entry->in_doubt = change->in_doubt;
         }
-    pfs_task_nudge(&vol->chores); /* it has passed over these branches */
+    pfs_task_nudge(&vol->maintenance); /* it has passed over these branches */
     pthread_cond_broadcast(&vol->settled);
     pthread_mutex_unlock(&vol->mu);
 }

@@ -37,11 +37,11 @@ struct pfs_branch_entry {
         *reader; /* the store from before the first write (pfs_entry_catch_up()); or NULL */
     struct pfs_branch_entry *parent; /* while open: the entry of the parent store; NULL: none */
     unsigned refs;     /* all references: tree, users, pins, short references, open children */
-    unsigned children; /* open children, as last counted (volume_chores.c) */
+    unsigned children; /* open children, as last counted (volume_maintenance.c) */
     unsigned users;    /* references to the store itself */
     /* Short references (mirror.h), which never make another operation fail with EBUSY. */
-    unsigned looks;
-    bool alone;                   /* pfs_entry_alone() is running */
+    unsigned borrows;
+    bool alone;                   /* pfs_entry_run_exclusive() is running */
     bool catching_up;             /* pfs_entry_catch_up() is running */
     _Atomic uint64_t first_label; /* pfs_mirror_first_label() */
     /* What the store contained when it was last closed; zeros: never closed. */
@@ -181,9 +181,9 @@ struct pfs_branch_entry *pfs_entry_peek(struct pfs_volume *vol, uint32_t id);
 void pfs_entry_put(struct pfs_volume *vol, struct pfs_branch_entry *entry);
 /* Take a short reference, which never makes another operation fail with EBUSY (mirror.h). *out is
  * NULL if the store is closed and contains no more than `have` says. */
-int pfs_entry_look(struct pfs_volume *vol, uint32_t id, const struct pfs_mirrored *have,
-                   struct pfs_branch_entry **out) PFS_MUST_USE;
-void pfs_entry_look_end(struct pfs_volume *vol, struct pfs_branch_entry *entry);
+int pfs_entry_borrow(struct pfs_volume *vol, uint32_t id, const struct pfs_mirrored *have,
+                     struct pfs_branch_entry **out) PFS_MUST_USE;
+void pfs_entry_borrow_end(struct pfs_volume *vol, struct pfs_branch_entry *entry);
 /* The entry to which a store belongs; NULL: it is a view's. The caller holds mu. */
 struct pfs_branch_entry *pfs_entry_of(const struct pfs_volume *vol, const struct pfs_store *store);
 
@@ -197,8 +197,8 @@ void pfs_entries_close_readers(struct pfs_volume *vol, uint64_t idle_ns);
 int pfs_entry_mark_deleted(struct pfs_volume *vol, uint32_t id) PFS_MUST_USE;
 /* Close the store if it is open, then run `call`, while nobody else can open the store. Errors:
  * PFS_EBUSY it has references; those of call. */
-int pfs_entry_alone(struct pfs_volume *vol, uint32_t id,
-                    int (*call)(struct pfs_volume *vol, uint32_t id)) PFS_MUST_USE;
+int pfs_entry_run_exclusive(struct pfs_volume *vol, uint32_t id,
+                            int (*call)(struct pfs_volume *vol, uint32_t id)) PFS_MUST_USE;
 /* A marked branch was deleted: close its store without a sync, and forget it. */
 void pfs_entry_free_deleted(struct pfs_volume *vol, uint32_t id);
 
@@ -222,8 +222,9 @@ void pfs_view_put_back(struct pfs_volume *vol, struct pfs_store *view);
 
 /* --- trees (branch_trees.c). The caller holds mu ---------------------------------------------- */
 
-#define PFS_OPEN_USUAL 128 /* if more trees are open, the least recently used are closed at once */
-#define PFS_OPEN_CROWD 256 /* from this number on, opening a tree closes another one first */
+/* if more trees are open, the least recently used are closed at once */
+#define PFS_OPEN_USUAL      128
+#define PFS_OPEN_TREES_HIGH 256 /* from this number on, opening a tree closes another one first */
 
 /* Called when the volume is opened, and when everything in it is closed. The caller holds no
  * locks. */

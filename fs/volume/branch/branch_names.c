@@ -66,7 +66,7 @@ void pfs_branch_note_forget(struct pfs_volume *vol, uint32_t id, uint64_t count)
     pthread_mutex_unlock(&vol->mu);
 }
 
-void pfs_branch_note_strangers(struct pfs_volume *vol, uint32_t id)
+void pfs_branch_note_unknown_users(struct pfs_volume *vol, uint32_t id)
 {
     struct pfs_branch_entry *entry = lock_entry(vol, id);
 

@@ -21,7 +21,7 @@ void pfs_branch_note_lookup(struct pfs_volume *vol, uint32_t id, const char *nam
 void pfs_branch_note_forget(struct pfs_volume *vol, uint32_t id, uint64_t count);
 /* Record that the branch may have users from an earlier process, who reached it by a name that it
  * no longer has. */
-void pfs_branch_note_strangers(struct pfs_volume *vol, uint32_t id);
+void pfs_branch_note_unknown_users(struct pfs_volume *vol, uint32_t id);
 /* This thread is about to acquire the branch. */
 void pfs_branch_note_writer(struct pfs_volume *vol, uint32_t id, uint32_t thread);
 /* Whether the kernel has references to the root. */

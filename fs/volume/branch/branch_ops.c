@@ -5,7 +5,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "fs/volume/branch/branch_impl.h"
-#include "fs/volume/reserved.h"
+#include "fs/volume/owner_only.h"
 #include "fs/volume/volume_impl.h"
 
 int pfs_catalog_name_free(const struct pfs_catalog *c, const char *name)
@@ -92,9 +92,9 @@ int pfs_pin_durable(struct pfs_volume *vol, const struct pfs_point *point, struc
 /* Check a draft in which somebody with a grant has added a branch; name is new, or NULL. */
 static int check_reserved(const struct pfs_catalog *draft, const char *name)
 {
-    const int err = name ? pfs_reserved_check_name(draft, name) : 0;
+    const int err = name ? pfs_owner_only_check_name(draft, name) : 0;
 
-    return err ? err : pfs_reserved_check_room(draft);
+    return err ? err : pfs_owner_only_check_capacity(draft);
 }
 
 /* What a new branch takes over from a parent that is marked as rewound. */
@@ -252,7 +252,7 @@ static void pass_name(struct pfs_catalog *draft, struct pfs_branch_ref *ref,
     ref->port = from->port;
     from->port = 0;
     ref->warm = from->warm;
-    from->warm = (struct pfs_warm_wish){0};
+    from->warm = (struct pfs_warm_setting){0};
     memcpy(ref->owner, from->owner, sizeof(ref->owner));
     rewind_branch(ref, from, timeline);
 }
@@ -353,10 +353,10 @@ static bool succeeds(const struct pfs_catalog *c, const struct pfs_branch_ref *o
 static void take_place(struct pfs_catalog *draft, struct pfs_branch_ref *ref,
                        struct pfs_branch_ref *old, const char *retired_name, uint32_t timeline)
 {
-    const struct pfs_branch_ref *founder = pfs_catalog_founder(draft, old);
+    const struct pfs_branch_ref *original = pfs_catalog_first_predecessor(draft, old);
 
     ref->succeeds = succeeds(draft, old, ref->parent);
-    ref->upstream = ref->parent == founder->parent ? founder->upstream : 0;
+    ref->upstream = ref->parent == original->parent ? original->upstream : 0;
     ref->expires_ns = old->expires_ns;
     pass_name(draft, ref, old, retired_name, timeline);
 }
@@ -411,7 +411,7 @@ static int reset_in(struct pfs_volume *vol, struct pfs_branch_change *change,
         (!given || id <= *old || given->succeeds || given->replaced || r->to->lsn != PFS_LSN_MAX))
         return pfs_fail(PFS_EINVAL, "'adopt' needs a branch that was created after '%s'", r->name);
     if (!err)
-        err = given ? pfs_reserved_check_branch(draft, given)
+        err = given ? pfs_owner_only_check_branch(draft, given)
                     : add_branch(draft, r->to, r->pin, &ref);
     if (err)
         return err;
@@ -495,50 +495,52 @@ int pfs_branch_check_reset(struct pfs_volume *vol, const char *name, struct pfs_
 
 /* --- fail-over -------------------------------------------------------------------------------- */
 
-enum { HEIR_GONE = 1, DONE_ALREADY };
+enum { SUCCESSOR_GONE = 1, DONE_ALREADY };
 
-static int check_succession(const struct pfs_catalog *c, uint32_t old_id, uint32_t heir_id)
+static int check_succession(const struct pfs_catalog *c, uint32_t old_id, uint32_t successor_id)
 {
     const struct pfs_branch_ref *old = pfs_catalog_branch(c, old_id);
-    const struct pfs_branch_ref *heir = pfs_catalog_branch(c, heir_id);
+    const struct pfs_branch_ref *successor = pfs_catalog_branch(c, successor_id);
 
-    if (old && heir && heir->replaced == old_id)
+    if (old && successor && successor->replaced == old_id)
         return DONE_ALREADY;
-    if (!old || !*old->name || pfs_catalog_heir(c, old_id))
+    if (!old || !*old->name || pfs_catalog_successor(c, old_id))
         return pfs_fail(PFS_ESTALE, "branch %u was replaced or deleted in the meantime", old_id);
-    if (heir_id >= c->next_id) /* another pageserver may have taken over, and made it */
-        return pfs_fail(PFS_EAGAIN, "branch %u isn't known here", heir_id);
-    if (!heir || !*heir->name || heir == old || heir->replaced || pfs_catalog_heir(c, heir_id))
-        return HEIR_GONE;
+    if (successor_id >= c->next_id) /* another pageserver may have taken over, and made it */
+        return pfs_fail(PFS_EAGAIN, "branch %u isn't known here", successor_id);
+    if (!successor || !*successor->name || successor == old || successor->replaced ||
+        pfs_catalog_successor(c, successor_id))
+        return SUCCESSOR_GONE;
     /* A seal is a file, which the owner of a branch could have written. */
-    if (heir_id == c->default_branch || (*old->owner && heir->parent != old_id))
-        return pfs_fail(PFS_EPERM, "branch '%s' isn't a replica of '%s'", heir->name, old->name);
-    if (pfs_purpose_check_not_masked(old) || pfs_purpose_check_not_masked(heir))
+    if (successor_id == c->default_branch || (*old->owner && successor->parent != old_id))
+        return pfs_fail(PFS_EPERM, "branch '%s' isn't a replica of '%s'", successor->name,
+                        old->name);
+    if (pfs_purpose_check_not_masked(old) || pfs_purpose_check_not_masked(successor))
         return PFS_EBUSY;
     return 0;
 }
 
 static void hand_down(struct pfs_catalog *draft, struct pfs_branch_ref *old,
-                      struct pfs_branch_ref *heir, const char *retired_name)
+                      struct pfs_branch_ref *successor, const char *retired_name)
 {
     const uint64_t kept_ns = old->retention_ns ? old->retention_ns : draft->retention_ns;
 
-    take_place(draft, heir, old, retired_name, 0);
-    heir->replaced = old->id;
-    heir->replaced_ns = pfs_wall_ns();
-    heir->protect = old->protect;
+    take_place(draft, successor, old, retired_name, 0);
+    successor->replaced = old->id;
+    successor->replaced_ns = pfs_wall_ns();
+    successor->protect = old->protect;
     old->protect = false;
-    old->expires_ns =
-        pfs_min64(heir->replaced_ns + (kept_ns ? kept_ns : PFS_RETENTION_NS_DEFAULT), INT64_MAX);
+    old->expires_ns = pfs_min64(
+        successor->replaced_ns + (kept_ns ? kept_ns : PFS_RETENTION_NS_DEFAULT), INT64_MAX);
 }
 
 static int succeed(struct pfs_volume *vol, struct pfs_branch_change *change, uint32_t old,
-                   uint32_t heir, const char *retired_name)
+                   uint32_t successor, const char *retired_name)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
     char name[PFS_REF_NAME_MAX + 1];
     struct pfs_catalog draft;
-    int err = check_succession(c, old, heir);
+    int err = check_succession(c, old, successor);
 
     if (!err)
         memcpy(name, pfs_catalog_branch(c, old)->name, sizeof(name));
@@ -555,21 +557,21 @@ static int succeed(struct pfs_volume *vol, struct pfs_branch_change *change, uin
     err = pfs_catalog_new_name(&draft, retired_name);
     if (!err)
         hand_down(&draft, pfs_catalog_edit_branch(&draft, old),
-                  pfs_catalog_edit_branch(&draft, heir), retired_name);
+                  pfs_catalog_edit_branch(&draft, successor), retired_name);
     err = pfs_branch_change_commit(vol, change, &draft, err);
     if (!err)
         pfs_volume_moved(vol, old, name);
     return err;
 }
 
-int pfs_branch_succeed(struct pfs_volume *vol, uint32_t old, uint32_t heir,
+int pfs_branch_succeed(struct pfs_volume *vol, uint32_t old, uint32_t successor,
                        const char *retired_name)
 {
     struct pfs_branch_change change;
     int err;
 
     pfs_branch_change_begin(vol, &change);
-    err = pfs_branch_change_end(vol, &change, succeed(vol, &change, old, heir, retired_name));
+    err = pfs_branch_change_end(vol, &change, succeed(vol, &change, old, successor, retired_name));
     if (!err)
         pfs_volume_changed(vol);
     return err;

@@ -59,7 +59,7 @@ static struct when time_at(struct pfs_store *store, pfs_lsn lsn)
     struct pfs_time_mark mark;
     struct when text = {""};
 
-    if (pfs_marks_right_at_lsn(store, lsn, &mark) == 0)
+    if (pfs_marks_corrected_at_lsn(store, lsn, &mark) == 0)
         snprintf(text.s, sizeof(text.s), " (%s)", pfs_time_print(mark.time_ns).s);
     return text;
 }
@@ -160,7 +160,7 @@ void pfs_pin_drop(struct pfs_volume *vol, struct pfs_pin *pin)
         assert(*at);
     *at = pin->next;
     pthread_mutex_unlock(&vol->mu);
-    pfs_task_nudge(&vol->chores); /* its store need not keep the state any more */
+    pfs_task_nudge(&vol->maintenance); /* its store need not keep the state any more */
     tell_server(vol);
     pfs_entry_put(vol, pin->entry);
     free(pin);

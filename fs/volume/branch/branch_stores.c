@@ -36,15 +36,15 @@ void pfs_entry_settle(struct pfs_volume *vol, struct pfs_branch_entry *entry,
 }
 
 /* The caller holds mu. */
-static void end_look(struct pfs_volume *vol, struct pfs_branch_entry *entry)
+static void end_borrow(struct pfs_volume *vol, struct pfs_branch_entry *entry)
 {
-    assert(entry->looks > 0);
-    entry->looks--;
+    assert(entry->borrows > 0);
+    entry->borrows--;
     pthread_cond_broadcast(&vol->settled);
 }
 
 /* Wait for a change of the entry, such as the release of a short reference. The caller holds mu. */
-static void wait_for_look(struct pfs_volume *vol, const struct pfs_branch_entry *entry)
+static void wait_for_borrow(struct pfs_volume *vol, const struct pfs_branch_entry *entry)
 {
     if (entry->is_held_for_pruning)
         vol->pruning.stop = true;
@@ -66,7 +66,7 @@ enum use {
     USE_INSIDE, /* to open something for others: doesn't wait while the branch is shut */
     USE_OUTSIDE,
     USE_STORE, /* like USE_OUTSIDE, and the branch can't be taken away meanwhile */
-    USE_LOOK   /* a short look (mirror.h): may return no entry */
+    USE_BORROW /* a short look (mirror.h): may return no entry */
 };
 
 /* Wait until the branch is available, and get its entry with one more reference. The caller holds
@@ -81,11 +81,11 @@ static int enter(struct pfs_volume *vol, uint32_t id, enum use use, struct pfs_b
     entry = pfs_entry_find_or_add(vol, id);
     if (!entry)
         return pfs_fail(PFS_ENOMEM, "out of memory");
-    if (use != USE_LOOK) /* its chain of stores may have to be shortened now */
-        pfs_task_nudge(&vol->chores);
+    if (use != USE_BORROW) /* its chain of stores may have to be shortened now */
+        pfs_task_nudge(&vol->maintenance);
     entry->refs++;
     entry->users += use == USE_STORE;
-    entry->looks += use == USE_LOOK;
+    entry->borrows += use == USE_BORROW;
     *out = entry;
     return 0;
 }
@@ -95,8 +95,8 @@ static void leave(struct pfs_volume *vol, struct pfs_branch_entry *entry, enum u
 {
     entry->refs--;
     entry->users -= use == USE_STORE;
-    if (use == USE_LOOK)
-        end_look(vol, entry);
+    if (use == USE_BORROW)
+        end_borrow(vol, entry);
 }
 
 static int get(struct pfs_volume *vol, uint32_t id, enum use use, const struct pfs_mirrored *have,
@@ -114,7 +114,7 @@ static int get(struct pfs_volume *vol, uint32_t id, enum use use, const struct p
         return err;
     }
     wait_settled(vol, entry);
-    if (use == USE_LOOK && entry->state == PFS_ENTRY_CLOSED && is_known(entry, have)) {
+    if (use == USE_BORROW && entry->state == PFS_ENTRY_CLOSED && is_known(entry, have)) {
         leave(vol, entry, use);
         pthread_mutex_unlock(&vol->mu);
         return 0;
@@ -155,10 +155,10 @@ int pfs_entry_acquire(struct pfs_volume *vol, uint32_t id, struct pfs_branch_ent
     return get(vol, id, USE_OUTSIDE, NULL, out);
 }
 
-int pfs_entry_look(struct pfs_volume *vol, uint32_t id, const struct pfs_mirrored *have,
-                   struct pfs_branch_entry **out)
+int pfs_entry_borrow(struct pfs_volume *vol, uint32_t id, const struct pfs_mirrored *have,
+                     struct pfs_branch_entry **out)
 {
-    return get(vol, id, USE_LOOK, have, out);
+    return get(vol, id, USE_BORROW, have, out);
 }
 
 int pfs_entry_catch_up(struct pfs_volume *vol, struct pfs_branch_entry *entry,
@@ -203,7 +203,7 @@ static bool drop_ref(struct pfs_branch_entry *entry)
 /* Close an entry's store. The caller has marked the entry as busy while nobody referenced it. The
  * entry loses its store and drops its reference to the parent at the same moment, so that anybody
  * who counts the parent's references sees both or neither. Then it is closed, unless
- * pfs_entry_alone() still needs it. */
+ * pfs_entry_run_exclusive() still needs it. */
 static int close_store(struct pfs_volume *vol, struct pfs_branch_entry *entry, bool sync)
 {
     struct pfs_mirrored closed;
@@ -350,7 +350,7 @@ int pfs_entry_mark_deleted(struct pfs_volume *vol, uint32_t id)
     entry = pfs_entry_find_or_add(vol, id);
     if (!entry)
         err = pfs_fail(PFS_ENOMEM, "out of memory");
-    else if (entry->refs - entry->looks > refs_of_deleted(vol, entry))
+    else if (entry->refs - entry->borrows > refs_of_deleted(vol, entry))
         err = pfs_fail(PFS_EBUSY, "it is in use: it has open files or is mounted");
     else
         entry->deleting = true;
@@ -358,8 +358,8 @@ int pfs_entry_mark_deleted(struct pfs_volume *vol, uint32_t id)
     return err;
 }
 
-int pfs_entry_alone(struct pfs_volume *vol, uint32_t id,
-                    int (*call)(struct pfs_volume *vol, uint32_t id))
+int pfs_entry_run_exclusive(struct pfs_volume *vol, uint32_t id,
+                            int (*call)(struct pfs_volume *vol, uint32_t id))
 {
     struct pfs_branch_entry *entry;
     bool open;
@@ -369,8 +369,8 @@ int pfs_entry_alone(struct pfs_volume *vol, uint32_t id,
     pthread_mutex_lock(&vol->mu);
     /* Nothing references the entry, so it may be removed while we wait. */
     while ((entry = pfs_entry_find_or_add(vol, id)) != NULL &&
-           (entry->looks > 0 || entry->alone || entry->state == PFS_ENTRY_BUSY))
-        wait_for_look(vol, entry);
+           (entry->borrows > 0 || entry->alone || entry->state == PFS_ENTRY_BUSY))
+        wait_for_borrow(vol, entry);
     if (!entry)
         err = pfs_fail(PFS_ENOMEM, "out of memory");
     else if (entry->refs > 0 || entry->deleting)
@@ -402,8 +402,8 @@ void pfs_entry_free_deleted(struct pfs_volume *vol, uint32_t id)
 
     pthread_mutex_lock(&vol->mu);
     entry = pfs_entry_find(vol, id);
-    while (entry->looks > 0 || entry->alone) /* no new ones can begin */
-        wait_for_look(vol, entry);
+    while (entry->borrows > 0 || entry->alone) /* no new ones can begin */
+        wait_for_borrow(vol, entry);
     /* Without references, an entry is busy only while it is being closed. */
     wait_settled(vol, entry);
     open = entry->state == PFS_ENTRY_OPEN;
@@ -424,12 +424,12 @@ void pfs_entry_free_deleted(struct pfs_volume *vol, uint32_t id)
 
 /* --- interface -------------------------------------------------------------------------------- */
 
-void pfs_entry_look_end(struct pfs_volume *vol, struct pfs_branch_entry *entry)
+void pfs_entry_borrow_end(struct pfs_volume *vol, struct pfs_branch_entry *entry)
 {
     bool idle;
 
     pthread_mutex_lock(&vol->mu);
-    end_look(vol, entry);
+    end_borrow(vol, entry);
     idle = --entry->refs == 0; /* a short reference doesn't count as use, so idle_ns stays */
     if (!entry->idle_ns)
         entry->idle_ns = pfs_mono_ns();

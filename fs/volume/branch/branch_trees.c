@@ -190,7 +190,7 @@ static int open_entry(struct pfs_volume *vol, struct pfs_branch_entry *entry)
 
     entry->tree_state = PFS_ENTRY_BUSY;
     pfs_blocking();
-    if (vol->trees.n_open >= PFS_OPEN_CROWD)
+    if (vol->trees.n_open >= PFS_OPEN_TREES_HIGH)
         (void)pfs_idle_trees_close_one(vol);
     pthread_mutex_unlock(&vol->mu);
     err = open_tree(vol, entry, &tree);

@@ -41,7 +41,7 @@ static void *copy_of(const void *from, unsigned n, size_t size)
 int pfs_catalog_copy(const struct pfs_catalog *from, struct pfs_catalog *to)
 {
     *to = *from;
-    to->branch_room = to->snapshot_room = (struct pfs_catalog_room){.after = 1};
+    to->branch_slack = to->snapshot_slack = (struct pfs_catalog_slack){.after = 1};
     to->index = NULL;
     to->branches = copy_of(from->branches, from->n_branches, sizeof(*to->branches));
     to->snapshots = copy_of(from->snapshots, from->n_snapshots, sizeof(*to->snapshots));
@@ -51,10 +51,10 @@ int pfs_catalog_copy(const struct pfs_catalog *from, struct pfs_catalog *to)
     return pfs_fail(PFS_ENOMEM, "out of memory for a catalog of %u branches", from->n_branches);
 }
 
-static void free_array(void *first, const struct pfs_catalog_room *room, size_t size)
+static void free_array(void *first, const struct pfs_catalog_slack *slack, size_t size)
 {
     if (first)
-        free((char *)first - room->before * size);
+        free((char *)first - slack->before * size);
 }
 
 void pfs_catalog_drop_safekeepers(struct pfs_catalog *c)
@@ -82,8 +82,8 @@ void pfs_catalog_rewind_all(struct pfs_catalog *c)
 void pfs_catalog_release(struct pfs_catalog *c)
 {
     pfs_catalog_unindex(c);
-    free_array(c->branches, &c->branch_room, sizeof(*c->branches));
-    free_array(c->snapshots, &c->snapshot_room, sizeof(*c->snapshots));
+    free_array(c->branches, &c->branch_slack, sizeof(*c->branches));
+    free_array(c->snapshots, &c->snapshot_slack, sizeof(*c->snapshots));
     *c = (struct pfs_catalog){0};
 }
 
@@ -217,18 +217,19 @@ pfs_lsn pfs_catalog_reach(const struct pfs_catalog *c, uint32_t id)
 struct array {
     void *first_at; /* points to the pointer to the first element */
     unsigned *n;
-    struct pfs_catalog_room *room;
+    struct pfs_catalog_slack *slack;
     size_t size;
 };
 
 static struct array branches_of(struct pfs_catalog *c)
 {
-    return (struct array){&c->branches, &c->n_branches, &c->branch_room, sizeof(*c->branches)};
+    return (struct array){&c->branches, &c->n_branches, &c->branch_slack, sizeof(*c->branches)};
 }
 
 static struct array snapshots_of(struct pfs_catalog *c)
 {
-    return (struct array){&c->snapshots, &c->n_snapshots, &c->snapshot_room, sizeof(*c->snapshots)};
+    return (struct array){&c->snapshots, &c->n_snapshots, &c->snapshot_slack,
+                          sizeof(*c->snapshots)};
 }
 
 static char *first_of(struct array a)
@@ -245,19 +246,19 @@ static void set_first(struct array a, char *first)
 }
 
 /* Move the elements to new memory, with spare capacity at both ends. */
-static int make_room(struct array a)
+static int grow_array(struct array a)
 {
-    const unsigned room = *a.n / 4 + 1;
-    char *all = malloc(((size_t)*a.n + 2 * (size_t)room) * a.size), *first;
+    const unsigned slack = *a.n / 4 + 1;
+    char *all = malloc(((size_t)*a.n + 2 * (size_t)slack) * a.size), *first;
 
     if (!all)
         return pfs_fail(PFS_ENOMEM, "out of memory for the catalog");
-    first = all + room * a.size;
+    first = all + slack * a.size;
     if (*a.n)
         memcpy(first, first_of(a), *a.n * a.size);
-    free_array(first_of(a), a.room, a.size);
+    free_array(first_of(a), a.slack, a.size);
     set_first(a, first);
-    *a.room = (struct pfs_catalog_room){room, room};
+    *a.slack = (struct pfs_catalog_slack){slack, slack};
     return 0;
 }
 
@@ -266,15 +267,15 @@ static int insert(struct array a, unsigned at, const void *element)
     const bool front = at < *a.n - at;
     char *first;
 
-    if ((front ? a.room->before : a.room->after) == 0 && make_room(a))
+    if ((front ? a.slack->before : a.slack->after) == 0 && grow_array(a))
         return PFS_ENOMEM;
     first = first_of(a);
     if (front) {
         first = memmove(first - a.size, first, at * a.size);
-        a.room->before--;
+        a.slack->before--;
     } else {
         memmove(first + (at + 1) * a.size, first + at * a.size, (*a.n - at) * a.size);
-        a.room->after--;
+        a.slack->after--;
     }
     memcpy(first + at * a.size, element, a.size);
     set_first(a, first);
@@ -289,10 +290,10 @@ static void take_out(struct array a, unsigned at)
     --*a.n;
     if (at < *a.n - at) {
         set_first(a, memmove(first + a.size, first, at * a.size));
-        a.room->before++;
+        a.slack->before++;
     } else {
         memmove(first + at * a.size, first + (at + 1) * a.size, (*a.n - at) * a.size);
-        a.room->after++;
+        a.slack->after++;
     }
 }
 
@@ -348,7 +349,7 @@ void pfs_catalog_remove_snapshot(struct pfs_catalog *c, const char *name)
 
 /* --- lines of succession ---------------------------------------------------------------------- */
 
-const struct pfs_branch_ref *pfs_catalog_heir(const struct pfs_catalog *c, uint32_t id)
+const struct pfs_branch_ref *pfs_catalog_successor(const struct pfs_catalog *c, uint32_t id)
 {
     for (unsigned i = 0; i < c->n_branches; i++)
         if (c->branches[i].replaced == id)
@@ -356,8 +357,8 @@ const struct pfs_branch_ref *pfs_catalog_heir(const struct pfs_catalog *c, uint3
     return NULL;
 }
 
-const struct pfs_branch_ref *pfs_catalog_founder(const struct pfs_catalog *c,
-                                                 const struct pfs_branch_ref *ref)
+const struct pfs_branch_ref *pfs_catalog_first_predecessor(const struct pfs_catalog *c,
+                                                           const struct pfs_branch_ref *ref)
 {
     while (ref->succeeds && ref->parent)
         ref = pfs_catalog_branch(c, ref->parent);
@@ -366,8 +367,8 @@ const struct pfs_branch_ref *pfs_catalog_founder(const struct pfs_catalog *c,
 
 uint32_t pfs_catalog_upstream(const struct pfs_catalog *c, const struct pfs_branch_ref *ref)
 {
-    const struct pfs_branch_ref *founder = pfs_catalog_founder(c, ref);
-    const struct pfs_branch_ref *upstream = pfs_catalog_branch(c, founder->upstream);
+    const struct pfs_branch_ref *original = pfs_catalog_first_predecessor(c, ref);
+    const struct pfs_branch_ref *upstream = pfs_catalog_branch(c, original->upstream);
 
-    return upstream && *upstream->name ? upstream->id : founder->parent;
+    return upstream && *upstream->name ? upstream->id : original->parent;
 }

@@ -39,7 +39,7 @@
 
 /* The options that the user has given to `pagefs pg keep-warm`. When the branch's name passes to
  * another branch, so do these options. */
-struct pfs_warm_wish {
+struct pfs_warm_setting {
     char pgdata[64];      /* the cluster, as "/data"; "": never requested */
     uint64_t limit_bytes; /* 0: it was turned off */
 };
@@ -84,7 +84,7 @@ struct pfs_branch_ref {
     /* If a name was passed from branch to branch: the id of the first branch that had it. 0: this
      * branch is the first. */
     uint32_t line;
-    struct pfs_warm_wish warm;
+    struct pfs_warm_setting warm;
     uint32_t port; /* the port that `pagefs pg start` has chosen for this name; 0: none */
 
     /* The user who created the branch under a grant; "": the volume's owner. */
@@ -109,7 +109,7 @@ struct pfs_snapshot_ref {
 };
 
 /* Unused elements at both ends of an array. */
-struct pfs_catalog_room {
+struct pfs_catalog_slack {
     unsigned before, after;
 };
 
@@ -132,7 +132,7 @@ struct pfs_catalog {
     unsigned n_branches, n_snapshots;
     struct pfs_branch_ref *branches;    /* sorted by id */
     struct pfs_snapshot_ref *snapshots; /* sorted by name */
-    struct pfs_catalog_room branch_room, snapshot_room;
+    struct pfs_catalog_slack branch_slack, snapshot_slack;
     /* An open volume's catalog has an index (catalog_index.c). NULL: queries scan all entries. */
     struct pfs_catalog_index *index;
 };
@@ -179,11 +179,11 @@ enum pfs_ref_kind { PFS_REF_BRANCH = 1, PFS_REF_SNAPSHOT = 2, PFS_REF_ANY = 3 };
 int pfs_catalog_no_name(const struct pfs_catalog *c, unsigned kinds, const char *name);
 
 /* The branch that has replaced this one by a fail-over, or NULL. */
-const struct pfs_branch_ref *pfs_catalog_heir(const struct pfs_catalog *c, uint32_t id);
+const struct pfs_branch_ref *pfs_catalog_successor(const struct pfs_catalog *c, uint32_t id);
 /* Follow the chain of branches that `ref` has replaced, and return the earliest; `ref` itself if it
  * has replaced none. */
-const struct pfs_branch_ref *pfs_catalog_founder(const struct pfs_catalog *c,
-                                                 const struct pfs_branch_ref *ref);
+const struct pfs_branch_ref *pfs_catalog_first_predecessor(const struct pfs_catalog *c,
+                                                           const struct pfs_branch_ref *ref);
 /* The id of the branch that users know as this one's parent, and to which it is reset by default.
  * A restore, promotion or fail-over of either of the two doesn't change that relation, although it
  * gives the name to another branch. 0: there is none. */

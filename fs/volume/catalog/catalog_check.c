@@ -182,7 +182,8 @@ static int check_touched_branch(const struct pfs_catalog *c, const struct pfs_ca
         return err;
     if ((err = check_branch(c, ref, 0)) || (err = check_name_and_journal(c, ref)))
         return err;
-    if (pfs_catalog_namesake(c, ref->name, ref->id) || pfs_catalog_find_snapshot(c, ref->name))
+    if (pfs_catalog_find_same_name(c, ref->name, ref->id) ||
+        pfs_catalog_find_snapshot(c, ref->name))
         return pfs_fail(PFS_ECORRUPT, "the name '%s' is used twice", ref->name);
     return check_needed(c, ref);
 }

@@ -17,7 +17,7 @@
 #define LINE_LEN   (BEGIN_LEN + 16 + 1 + 16 + 1)
 #define FILE_MAX   (LINE_LEN + PFS_SEALED_MAX)
 /* So that even a short catalog, which only tests call large, is followed by a few changes. */
-#define ROOM_MIN ((size_t)4 << 10)
+#define CAPACITY_MIN ((size_t)4 << 10)
 
 /* --- chains ----------------------------------------------------------------------------------- */
 
@@ -32,7 +32,7 @@ bool pfs_catalog_is_large(const struct pfs_catalog *c)
 
 bool pfs_catalog_chain_goes_on(const struct pfs_catalog_chain *chain, const struct pfs_catalog *c)
 {
-    return chain->room > 0 && pfs_catalog_is_large(c);
+    return chain->space_left > 0 && pfs_catalog_is_large(c);
 }
 
 void pfs_catalog_chain_add(struct pfs_catalog_chain *chain, const struct pfs_catalog *c,
@@ -41,12 +41,12 @@ void pfs_catalog_chain_add(struct pfs_catalog_chain *chain, const struct pfs_cat
     chain->generation = c->generation;
     if (pfs_catalog_is_change(text, len)) {
         chain->len += len;
-        chain->room -= len;
+        chain->space_left -= len;
         return;
     }
     chain->len = len;
-    chain->room =
-        pfs_catalog_is_large(c) ? pfs_min64(pfs_max64(len, ROOM_MIN), PFS_SEALED_MAX - len) : 0;
+    chain->space_left =
+        pfs_catalog_is_large(c) ? pfs_min64(pfs_max64(len, CAPACITY_MIN), PFS_SEALED_MAX - len) : 0;
 }
 
 /* --- writing ---------------------------------------------------------------------------------- */

@@ -27,10 +27,10 @@ bool pfs_catalog_is_large(const struct pfs_catalog *c);
 struct pfs_catalog_chain {
     uint64_t generation; /* the catalog's generation at the end of the chain */
     size_t len;          /* bytes */
-    size_t room;         /* bytes of changes that may follow */
+    size_t space_left;   /* bytes of changes that may follow */
 };
 
-/* Whether the next text may be a change, if it is at most chain->room long. */
+/* Whether the next text may be a change, if it is at most chain->space_left long. */
 bool pfs_catalog_chain_goes_on(const struct pfs_catalog_chain *chain, const struct pfs_catalog *c);
 /* Record that a text (a whole catalog or a change) was stored, so that the chain now yields c. */
 void pfs_catalog_chain_add(struct pfs_catalog_chain *chain, const struct pfs_catalog *c,

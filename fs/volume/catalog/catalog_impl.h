@@ -23,8 +23,8 @@ void pfs_catalog_touch_snapshot(struct pfs_catalog *c, const char *name);
 /* The entries that were touched since pfs_catalog_index(), borrowed. NULL: any may have been. */
 const struct pfs_catalog_keys *pfs_catalog_touched(const struct pfs_catalog *c);
 /* Find a branch with this name, other than the one with id `except`. */
-const struct pfs_branch_ref *pfs_catalog_namesake(const struct pfs_catalog *c, const char *name,
-                                                  uint32_t except);
+const struct pfs_branch_ref *pfs_catalog_find_same_name(const struct pfs_catalog *c,
+                                                        const char *name, uint32_t except);
 
 /* --- JSON (catalog_json.c) --- */
 

@@ -257,8 +257,8 @@ void pfs_catalog_index(struct pfs_catalog *c)
 
 /* --- queries ---------------------------------------------------------------------------------- */
 
-const struct pfs_branch_ref *pfs_catalog_namesake(const struct pfs_catalog *c, const char *name,
-                                                  uint32_t except)
+const struct pfs_branch_ref *pfs_catalog_find_same_name(const struct pfs_catalog *c,
+                                                        const char *name, uint32_t except)
 {
     const struct pfs_catalog_index *x = c->index;
     const struct pfs_branch_ref *ref;
@@ -276,7 +276,7 @@ const struct pfs_branch_ref *pfs_catalog_namesake(const struct pfs_catalog *c, c
 
 const struct pfs_branch_ref *pfs_catalog_find_branch(const struct pfs_catalog *c, const char *name)
 {
-    return pfs_catalog_namesake(c, name, 0);
+    return pfs_catalog_find_same_name(c, name, 0);
 }
 
 struct pfs_branch_uses pfs_catalog_uses(const struct pfs_catalog *c, uint32_t id)

@@ -37,16 +37,16 @@ struct want {
 __attribute__((format(printf, 2, 3))) static void say(struct want *w, const char *fmt, ...)
 {
     static const char more[] = ", ...";
-    const size_t len = strlen(w->why), room = sizeof(w->why) - sizeof(more);
+    const size_t len = strlen(w->why), capacity = sizeof(w->why) - sizeof(more);
     va_list ap;
     int n;
 
     if (w->full)
         return;
     va_start(ap, fmt);
-    n = vsnprintf(w->why + len, room - len, fmt, ap);
+    n = vsnprintf(w->why + len, capacity - len, fmt, ap);
     va_end(ap);
-    w->full = n < 0 || len + (size_t)n >= room;
+    w->full = n < 0 || len + (size_t)n >= capacity;
     if (w->full) /* instead of part of a name */
         memcpy(w->why + len, more, sizeof(more));
 }
@@ -420,7 +420,7 @@ static uint64_t movable_at(struct pfs_volume *vol, struct pfs_store *store, cons
         return 0;
     if (want->window_ns == 0 || horizon == pfs_store_head(store))
         return PFS_NEVER;
-    err = pfs_marks_right_after(store, horizon, &next);
+    err = pfs_marks_corrected_after(store, horizon, &next);
     if (!err) {
         now = pfs_volume_now(vol);
         age = now - pfs_min64(now, next.time_ns);
@@ -443,7 +443,7 @@ static bool report_short_history(struct pfs_volume *vol, const struct pfs_catalo
     window_of(c, ref, &ns, &bytes);
     is_spent = ref->capacity_bytes && bytes && pfs_store_head(store) - horizon >= bytes;
     if (!*ref->name || horizon <= ref->start || !(is_spent || ref->quota_trims) ||
-        pfs_marks_right_at_lsn(store, horizon, &oldest))
+        pfs_marks_corrected_at_lsn(store, horizon, &oldest))
         return false;
     kept_ns = now - pfs_min64(now, oldest.time_ns);
     if (kept_ns >= ns - ns / 16) /* marks are coarse */

@@ -1,6 +1,6 @@
 /* Scheduled snapshots of the default branch. Each is named after its hour, day or week in UTC, so
  * nothing has to be remembered: a snapshot is created whenever that name is missing. Users can't
- * take these names while the schedule is set (reserved.h). If a user took such a name earlier, a
+ * take these names while the schedule is set (owner_only.h). If a user took such a name earlier, a
  * number is appended. */
 #include <stdio.h>
 #include <time.h>
@@ -12,7 +12,7 @@
 #define HOUR_NS  (3600 * PFS_NS_PER_S)
 #define KEEP_MAX (100 * 365 * 24 * HOUR_NS)
 
-/* pfs_volume_do_timed_chores() and the volume's task may try at the same time. */
+/* pfs_volume_do_timed_maintenance() and the volume's task may try at the same time. */
 static bool is_made(struct pfs_volume *vol, const char *name)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(vol);

@@ -70,7 +70,8 @@ static int hold(const struct plan *plan, uint32_t id, struct pfs_branch_entry **
 {
     static const struct pfs_mirrored nothing = {0};
     struct pfs_volume *vol = plan->vol;
-    const int err = pfs_entry_look(vol, id, plan->purpose == FOR_BACKGROUND ? NULL : &nothing, out);
+    const int err =
+        pfs_entry_borrow(vol, id, plan->purpose == FOR_BACKGROUND ? NULL : &nothing, out);
 
     if (*out) {
         pthread_mutex_lock(&vol->mu);
@@ -97,7 +98,7 @@ static void let_go(struct pfs_volume *vol, struct pfs_branch_entry *entry)
     pthread_mutex_lock(&vol->mu);
     entry->is_held_for_pruning = false;
     pthread_mutex_unlock(&vol->mu);
-    pfs_entry_look_end(vol, entry);
+    pfs_entry_borrow_end(vol, entry);
 }
 
 /* --- planning --------------------------------------------------------------------------------- */

@@ -13,7 +13,7 @@
 #include "base/bytes.h"
 #include "base/epoch.h"
 #include "base/log.h"
-#include "fs/store/space/room.h"
+#include "fs/store/space/disk_space.h"
 #include "fs/volume/branch/branch_impl.h"
 #include "fs/volume/volume_impl.h"
 
@@ -80,9 +80,9 @@ struct usage {
     /* Of the owner's branches. Copies count all of these, and production what it is based on. */
     uint64_t of_class[PFS_CLASSES];
     struct usage_role {
-        bool has_heir; /* a branch with a name has taken this one's place, in some steps */
-        pfs_lsn base;  /* production is based on it up to here; 0: not at all */
-    } * roles;         /* by index */
+        bool has_successor; /* a branch with a name has taken this one's place, in some steps */
+        pfs_lsn base;       /* production is based on it up to here; 0: not at all */
+    } * roles;              /* by index */
 };
 
 /* The slot of a new branch may still have the size of a deleted one. */
@@ -123,7 +123,7 @@ static int usage_init(struct usage *u, const struct pfs_volume *vol, const struc
         if (ref->parent) {
             struct usage_role *parent = &u->roles[pfs_catalog_branch(c, ref->parent) - c->branches];
 
-            parent->has_heir |= ref->succeeds && (*ref->name || u->roles[i].has_heir);
+            parent->has_successor |= ref->succeeds && (*ref->name || u->roles[i].has_successor);
             parent->base = pfs_max64(parent->base, needed ? ref->fork : 0);
         }
     }
@@ -135,12 +135,12 @@ static int usage_init(struct usage *u, const struct pfs_volume *vol, const struc
 static uint64_t size_of(const struct usage *u, const struct pfs_branch_ref *ref)
 {
     uint64_t size = measured(u, ref)->bytes;
-    bool is_heir = ref->succeeds;
+    bool is_successor = ref->succeeds;
 
     while ((ref = pfs_catalog_branch(u->c, ref->parent)) && !*ref->name) {
-        if (is_heir || !u->roles[ref - u->c->branches].has_heir)
+        if (is_successor || !u->roles[ref - u->c->branches].has_successor)
             size += measured(u, ref)->bytes;
-        is_heir &= ref->succeeds;
+        is_successor &= ref->succeeds;
     }
     return size;
 }
@@ -167,18 +167,18 @@ static uint64_t excess_of(const struct usage *u, const struct pfs_branch_ref *re
                      quota ? beyond(quota, size_of(u, ref)) : 0);
 }
 
-static void limit_room(struct pfs_room *room, uint64_t quota, uint64_t used)
+static void limit_space(struct pfs_space *space, uint64_t quota, uint64_t used)
 {
     const uint64_t left = quota - pfs_min64(quota, used);
 
     if (!quota)
         return;
-    room->total_bytes = pfs_min64(room->total_bytes, quota);
-    room->free_bytes = pfs_min64(room->free_bytes, left);
-    room->room_bytes = pfs_min64(room->room_bytes, left);
+    space->total_bytes = pfs_min64(space->total_bytes, quota);
+    space->free_bytes = pfs_min64(space->free_bytes, left);
+    space->available_bytes = pfs_min64(space->available_bytes, left);
 }
 
-void pfs_quota_limit_room(struct pfs_volume *vol, uint32_t id, struct pfs_room *room)
+void pfs_quota_limit_space(struct pfs_volume *vol, uint32_t id, struct pfs_space *space)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
     const struct pfs_branch_ref *ref = pfs_catalog_branch(c, id);
@@ -186,8 +186,8 @@ void pfs_quota_limit_room(struct pfs_volume *vol, uint32_t id, struct pfs_room *
     struct usage u;
 
     if (vol->sizes && (quota || c->quota_bytes) && usage_init(&u, vol, c) == 0) {
-        limit_room(room, c->quota_bytes, sum_for(&u, ref));
-        limit_room(room, quota, ref ? size_of(&u, ref) : 0);
+        limit_space(space, c->quota_bytes, sum_for(&u, ref));
+        limit_space(space, quota, ref ? size_of(&u, ref) : 0);
         free(u.roles);
     }
     pfs_volume_catalog_put(vol, c);

@@ -22,14 +22,14 @@ static bool has_layer_files(struct pfs_volume *vol, uint32_t id)
 
 /* Get the store of the branch in a directory of branches/, or NULL if it is closed. Returns the
  * branch's id; 0 if it was deleted, or is known to be unusable. */
-static uint32_t look(struct pfs_volume *vol, const char *dir, struct pfs_store **out)
+static uint32_t borrow_store(struct pfs_volume *vol, const char *dir, struct pfs_store **out)
 {
     const uint32_t id = (uint32_t)strtoul(dir, NULL, 10);
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
     const bool exists = pfs_catalog_branch(c, id) != NULL;
 
     pfs_volume_catalog_put(vol, c);
-    return exists && pfs_mirror_look(vol, id, NULL, out) == 0 ? id : 0;
+    return exists && pfs_mirror_borrow(vol, id, NULL, out) == 0 ? id : 0;
 }
 
 static bool closed_can_free(struct pfs_volume *vol, uint32_t id)
@@ -46,7 +46,7 @@ static bool closed_can_free(struct pfs_volume *vol, uint32_t id)
 static int find_freeable(void *volume, const char *dir)
 {
     struct pfs_store *store;
-    const uint32_t id = look(volume, dir, &store);
+    const uint32_t id = borrow_store(volume, dir, &store);
     bool can_free;
 
     if (!id)
@@ -54,7 +54,7 @@ static int find_freeable(void *volume, const char *dir)
     if (!store)
         return closed_can_free(volume, id) ? FOUND : 0;
     can_free = pfs_store_uploads_can_free(store);
-    pfs_mirror_look_end(volume, store);
+    pfs_mirror_borrow_end(volume, store);
     return can_free ? FOUND : 0;
 }
 
@@ -79,14 +79,15 @@ static int open_if_closed(void *ctx, const char *dir)
     static const struct pfs_mirrored nothing;
     struct opening *o = ctx;
     struct pfs_store *store;
-    const uint32_t id = look(o->vol, dir, &store);
+    const uint32_t id = borrow_store(o->vol, dir, &store);
 
     if (!id)
         return 0;
-    if (!store && has_layer_files(o->vol, id) && pfs_mirror_look(o->vol, id, &nothing, &store) == 0)
+    if (!store && has_layer_files(o->vol, id) &&
+        pfs_mirror_borrow(o->vol, id, &nothing, &store) == 0)
         o->n_opened++;
     if (store)
-        pfs_mirror_look_end(o->vol, store);
+        pfs_mirror_borrow_end(o->vol, store);
     return o->n_opened == OPEN_MAX ? FOUND : 0;
 }
 

@@ -401,7 +401,7 @@ struct pfs_path subscriber_trace(void)
 void subscriber_begin_round(const struct sql_message *slot)
 {
     assert_int_equal(subscriber_begin(slot, 0), 0);
-    assert_int_equal(pfs_subscriber_look(fx.s, fx.source), 0);
+    assert_int_equal(pfs_subscriber_refresh_view(fx.s, fx.source), 0);
     pfs_subscriber_set_time(fx.s, 0);
     subscriber_trace();
 }

@@ -35,7 +35,7 @@ static void fill(struct crowd *c)
 {
     *c = (struct crowd){0};
     pfs_idle_init(&c->set);
-    assert_int_equal(pfs_idle_room(&c->set), 2 * PLACES);
+    assert_int_equal(pfs_idle_slots(&c->set), 2 * PLACES);
     while (c->n < PLACES) {
         assert_int_equal(pfs_idle_wait_ms(&c->set), 0);
         add(c);

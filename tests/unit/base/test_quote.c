@@ -36,7 +36,7 @@ static void test_quote__controls(void **state)
     check("\xe9t\xe9", "\xe9t\xe9"); /* Latin-1 */
 }
 
-static void test_quote__takes_what_has_room(void **state)
+static void test_quote__takes_what_fits(void **state)
 {
     char out[12];
 
@@ -60,7 +60,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_quote__controls),
-        cmocka_unit_test(test_quote__takes_what_has_room),
+        cmocka_unit_test(test_quote__takes_what_fits),
         cmocka_unit_test(test_quote__messages),
     };
 

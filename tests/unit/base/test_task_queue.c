@@ -14,7 +14,7 @@
 static struct pfs_task_queue queue;
 static struct pfs_task tasks[N];
 static struct pfs_lane_share shares[N];
-static uint64_t look_ns;
+static uint64_t poll_ns;
 
 static int set_up(void **state)
 {
@@ -41,7 +41,7 @@ static void add(unsigned task, unsigned share, uint64_t due_ns)
 /* Returns the number of the task that has started, or -1. */
 static int start(uint64_t now_ns)
 {
-    struct pfs_task *t = pfs_task_queue_next(&queue, now_ns, &look_ns);
+    struct pfs_task *t = pfs_task_queue_next(&queue, now_ns, &poll_ns);
 
     if (t)
         pfs_task_queue_begin(&queue, t, now_ns);
@@ -58,8 +58,8 @@ static void test_task_queue__deadlines_come_in_order(void **state)
         add(i, 0, 1 + i * 389 % N);
     for (unsigned i = 0; i < N; i += 4)
         pfs_task_queue_remove(&queue, &tasks[i]);
-    for (; start(last_ns) < 0 && look_ns != PFS_NEVER; n++) {
-        const int i = start(last_ns = look_ns);
+    for (; start(last_ns) < 0 && poll_ns != PFS_NEVER; n++) {
+        const int i = start(last_ns = poll_ns);
 
         assert_true(i > 0 && i % 4 != 0 && tasks[i].due_ns == last_ns);
         pfs_task_queue_end(&tasks[i]);
@@ -97,7 +97,7 @@ static void test_task_queue__only_a_first_run_passes_the_limit(void **state)
     assert_int_equal(start(0), 10);
     assert_int_equal(start(0), 12);
     assert_int_equal(start(0), -1);
-    assert_true(look_ns == PFS_NEVER);
+    assert_true(poll_ns == PFS_NEVER);
     tasks[20].hurried = true;
     add(20, 0, 0);
     assert_int_equal(start(0), 20);
@@ -113,7 +113,7 @@ static void test_task_queue__many_that_are_due_start_by_and_by(void **state)
         for (unsigned i = 0; i < queue.rules.most; i++)
             assert_int_equal(start(now_ns), n++);
         assert_int_equal(start(now_ns + 49), -1);
-        assert_true(look_ns == (n < N ? now_ns + 50 : PFS_NEVER));
+        assert_true(poll_ns == (n < N ? now_ns + 50 : PFS_NEVER));
     }
 }
 

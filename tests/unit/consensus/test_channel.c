@@ -19,7 +19,7 @@ static struct {
     struct conn_pair p;
     struct pfs_trunk *a, *b;
     struct pfs_conn *near[CHANNELS], *far[CHANNELS]; /* the ends of each channel, at a and at b */
-    unsigned n_near, n_far, room;
+    unsigned n_near, n_far, capacity;
     bool ignored[CHANNELS]; /* the far end isn't served */
     unsigned got[CHANNELS]; /* messages, there */
     uint64_t end_ms;
@@ -33,7 +33,7 @@ static void ready(void *ctx)
 static bool accept_channel(void *ctx, struct pfs_conn *conn, struct pfs_channel_watcher *out)
 {
     (void)ctx;
-    if (w.n_far == w.room)
+    if (w.n_far == w.capacity)
         return false;
     w.far[w.n_far++] = conn;
     out->ready = ready;
@@ -48,7 +48,7 @@ static void begin(struct pfs_tls *tls_a, struct pfs_tls *tls_b)
     const struct pfs_trunk_config config = {.accept = accept_channel};
 
     memset(&w, 0, sizeof(w));
-    w.room = CHANNELS;
+    w.capacity = CHANNELS;
     w.end_ms = pfs_mono_ms() + 60000;
     pair_start(&w.p, tls_a, &own, tls_b, &keeper);
     pair_until(&w.p, PFS_CONN_OPEN);
@@ -123,7 +123,7 @@ static void send_about(unsigned channel, const uint8_t volume[16], uint32_t len)
                                   .data_len = len};
     struct pfs_segment_id whose = {.branch = 1};
 
-    w.near[channel]->in_vain = 1; /* not compressed, however busy this machine is */
+    w.near[channel]->skip_compression = 1; /* not compressed, however busy this machine is */
     memcpy(whose.uuid, volume, 16);
     pfs_conn_send(w.near[channel], &whose, &m);
 }
@@ -225,7 +225,7 @@ static void test_channel__each_has_its_own_check_of_rights(void **state)
     send_about(0, pair_other_volume, 0);
     until(w.far[0], PFS_CONN_CLOSED);
     assert_int_equal(w.got[0], 0);
-    w.room = w.n_far;
+    w.capacity = w.n_far;
     assert_why(open_as(pair_writer(), PFS_CONN_CLOSED), "refused a channel");
     send_on(1, BULK_BYTES);
     until_got(1, 1);

@@ -200,7 +200,7 @@ static void test_tls__another_volume(void **state)
 static struct pfs_tls *valid(const char *name, time_t begin, time_t end)
 {
     const char *hosts[] = {"127.0.0.1", NULL};
-    const struct pfs_cert_order order = {
+    const struct pfs_cert_request order = {
         .name = name, .safekeeper = true, .hosts = hosts, .begin = begin, .end = end};
 
     assert_int_equal(pfs_cert_make(certs.dir, &order), 0);
@@ -248,7 +248,7 @@ static void test_tls__other_ca(void **state)
 static void test_tls__other_host(void **state)
 {
     const char *hosts[] = {"db.example", "10.0.0.1", "fe80::1", NULL};
-    const struct pfs_cert_order order = {.name = "far", .safekeeper = true, .hosts = hosts};
+    const struct pfs_cert_request order = {.name = "far", .safekeeper = true, .hosts = hosts};
     const struct pfs_greeting own_a = pair_writer(), own_b = pair_safekeeper();
     struct pfs_tls *far, *local = pair_tls_safekeeper(&certs, "local", "localhost");
     struct conn_pair p;
@@ -284,7 +284,7 @@ static void test_tls__other_host(void **state)
 static void test_tls__purpose(void **state)
 {
     const char *hosts[] = {"127.0.0.1", NULL}, *volumes[] = {"*", NULL};
-    struct pfs_cert_order order = {.name = "odd", .volumes = volumes, .replace = true};
+    struct pfs_cert_request order = {.name = "odd", .volumes = volumes, .replace = true};
     const struct pfs_greeting own = pair_writer();
     struct pfs_tls *odd;
 

@@ -40,7 +40,7 @@ static size_t encode_all(unsigned char *buf)
     return len;
 }
 
-static int decode(const unsigned char *buf, struct pfs_wire_room *room, struct pfs_message *m,
+static int decode(const unsigned char *buf, struct pfs_wire_storage *storage, struct pfs_message *m,
                   size_t *len_out)
 {
     struct pfs_wire_header header;
@@ -50,7 +50,7 @@ static int decode(const unsigned char *buf, struct pfs_wire_room *room, struct p
         return err;
     assert_memory_equal(header.whose.uuid, sample_whose.uuid, 16);
     *len_out = pfs_wire_len(&header);
-    return pfs_wire_decode(buf, &header, room, m);
+    return pfs_wire_decode(buf, &header, storage, m);
 }
 
 static void assert_same_config(const struct pfs_config *x, const struct pfs_config *y)
@@ -104,14 +104,14 @@ static void test_wire__golden_is_read(void **state)
 {
     static unsigned char golden[ALL_MAX];
     size_t len = golden_read(GOLDEN_WIRE, golden, sizeof(golden)), at = 0, one;
-    struct pfs_wire_room room;
+    struct pfs_wire_storage storage;
 
     (void)state;
     for (unsigned type = 1; type < PFS_MSG_LIMIT; type++) {
         struct pfs_message want = sample_message(type), m;
 
         assert_int_equal(pfs_message_check(&want), 0);
-        assert_int_equal(decode(golden + at, &room, &m, &one), 0);
+        assert_int_equal(decode(golden + at, &storage, &m, &one), 0);
         assert_same(&m, &want);
         at += one;
     }
@@ -121,7 +121,7 @@ static void test_wire__golden_is_read(void **state)
 static void test_wire__no_flipped_bit_is_taken(void **state)
 {
     static unsigned char buf[ALL_MAX];
-    struct pfs_wire_room room;
+    struct pfs_wire_storage storage;
 
     (void)state;
     for (unsigned type = 1; type < PFS_MSG_LIMIT; type++) {
@@ -137,7 +137,7 @@ static void test_wire__no_flipped_bit_is_taken(void **state)
             if (!err)
                 err = pfs_wire_len(&header) > sizeof(buf)
                           ? PFS_ECORRUPT
-                          : pfs_wire_decode(buf, &header, &room, &m);
+                          : pfs_wire_decode(buf, &header, &storage, &m);
             assert_true(err == PFS_ECORRUPT || (err == PFS_EVERSION && bit / 8 == 16));
             buf[bit / 8] ^= 1 << bit % 8;
         }
@@ -190,13 +190,13 @@ static size_t encode_packed(unsigned char *buf, unsigned char **data_out)
 static void test_wire__packed(void **state)
 {
     unsigned char buf[8 << 10], *data;
-    struct pfs_wire_room room = {0};
+    struct pfs_wire_storage storage = {0};
     struct pfs_wire_header header;
     size_t len = encode_packed(buf, &data), one;
     struct pfs_message m;
 
     (void)state;
-    assert_int_equal(decode(buf, &room, &m, &one), 0);
+    assert_int_equal(decode(buf, &storage, &m, &one), 0);
     assert_int_equal(one, len);
     assert_int_equal(m.data_len, 64 << 10);
     assert_memory_equal(m.data, data, m.data_len);
@@ -206,14 +206,14 @@ static void test_wire__packed(void **state)
         buf[bit / 8] ^= 1 << bit % 8;
         err = pfs_wire_decode_header(buf, &header);
         if (!err && pfs_wire_len(&header) <= len)
-            err = pfs_wire_decode(buf, &header, &room, &m);
+            err = pfs_wire_decode(buf, &header, &storage, &m);
         /* zstd has bits that say nothing; what comes out is what has to be right */
         assert_true(err || pfs_wire_len(&header) > len ||
                     (bit / 8 >= PFS_WIRE_HEADER + header.body_len &&
                      memcmp(m.data, data, m.data_len) == 0));
         buf[bit / 8] ^= 1 << bit % 8;
     }
-    pfs_packer_free(&room.unpacker);
+    pfs_packer_free(&storage.unpacker);
     free(data);
 }
 
@@ -221,7 +221,7 @@ static void test_wire__packed(void **state)
 static void test_wire__packed_lengths(void **state)
 {
     unsigned char buf[8 << 10], *data;
-    struct pfs_wire_room room = {0};
+    struct pfs_wire_storage storage = {0};
     size_t len = encode_packed(buf, &data), one;
     size_t head = PFS_WIRE_HEADER + pfs_get16(buf + 18);
     struct pfs_message m;
@@ -230,12 +230,12 @@ static void test_wire__packed_lengths(void **state)
     for (int by = -8; by <= 8; by += 16) {
         pfs_put32(buf + 20, (uint32_t)((64 << 10) + by));
         pfs_put64(buf, pfs_checksum(buf + 8, head - 8));
-        assert_int_equal(decode(buf, &room, &m, &one), PFS_ECORRUPT);
+        assert_int_equal(decode(buf, &storage, &m, &one), PFS_ECORRUPT);
     }
     pfs_put32(buf + 20, (uint32_t)(len - head));
     pfs_put64(buf, pfs_checksum(buf + 8, head - 8));
-    assert_int_equal(decode(buf, &room, &m, &one), PFS_ECORRUPT);
-    pfs_packer_free(&room.unpacker);
+    assert_int_equal(decode(buf, &storage, &m, &one), PFS_ECORRUPT);
+    pfs_packer_free(&storage.unpacker);
     free(data);
 }
 
@@ -263,7 +263,7 @@ static void test_wire__the_largest_message(void **state)
     static struct pfs_terms history;
     struct pfs_message m = sample_message(PFS_MSG_VOTE), back;
     unsigned char buf[PFS_WIRE_HEAD_MAX];
-    struct pfs_wire_room room;
+    struct pfs_wire_storage storage;
     size_t len;
 
     (void)state;
@@ -282,7 +282,7 @@ static void test_wire__the_largest_message(void **state)
     m.term = m.own_term = PFS_HISTORY_MAX;
     assert_int_equal(pfs_message_check(&m), 0);
     assert_true(pfs_wire_encode(&m, &sample_whose, buf) <= PFS_WIRE_HEAD_MAX);
-    assert_int_equal(decode(buf, &room, &back, &len), 0);
+    assert_int_equal(decode(buf, &storage, &back, &len), 0);
     assert_same(&m, &back);
 }
 

@@ -538,7 +538,7 @@ static void test_safekeeper__reloads_certificates(void **state)
     struct skwriter *w;
     char files[3][128];
     const char *const hosts[] = {"127.0.0.1", NULL};
-    const struct pfs_cert_order order = {
+    const struct pfs_cert_request order = {
         .name = "sk", .safekeeper = true, .hosts = hosts, .replace = true};
     struct reload r = {.nodes = &nodes};
 

@@ -48,7 +48,7 @@ static bool is_so(struct skwriter *w, void *ctx)
 static void writes_and_trims(enum pfs_right right)
 {
     const char *const volumes[] = {PAIR_VOLUME, NULL};
-    const struct pfs_cert_order order = {.name = "writer", .volumes = volumes, .right = right};
+    const struct pfs_cert_request order = {.name = "writer", .volumes = volumes, .right = right};
     const bool owns = right == PFS_MAY_OWN;
     struct pfs_message live = {.type = PFS_MSG_LIVE, .term = 1, .end = 9};
     struct pair_certs certs;

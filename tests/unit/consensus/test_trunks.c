@@ -432,10 +432,10 @@ static void test_trunks__a_channel_has_the_rights_of_a_new_connection(void **sta
     write_and_follow(open_volume(0), 100);
 
     /* A renewed certificate gives access to another volume. */
-    assert_int_equal(
-        pfs_cert_make(certs.dir,
-                      &(struct pfs_cert_order){.name = "writer", .volumes = both, .replace = true}),
-        0);
+    assert_int_equal(pfs_cert_make(certs.dir, &(struct pfs_cert_request){.name = "writer",
+                                                                         .volumes = both,
+                                                                         .replace = true}),
+                     0);
     write_and_follow(open_volume(1), 100);
     write_and_follow(&volumes[0], 100);
     assert_true(has_trunks(&(size_t){2}));

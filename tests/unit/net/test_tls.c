@@ -198,7 +198,7 @@ static bool said(FILE *log, const char *what)
 static void test_reload__warns_in_time(void **state)
 {
     const char *const volumes[] = {"*", NULL};
-    struct pfs_cert_order order = {.name = "ends", .volumes = volumes, .replace = true};
+    struct pfs_cert_request order = {.name = "ends", .volumes = volumes, .replace = true};
     const int standard_error = dup(STDERR_FILENO);
     FILE *log = tmpfile();
     struct pfs_tls *tls = NULL;

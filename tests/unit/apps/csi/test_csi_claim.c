@@ -277,11 +277,11 @@ static struct actor {
     pthread_t thread;
 } actors[ACTORS];
 
-static int create(struct csi_wish wish, struct csi_id *id)
+static int create(struct csi_item_spec spec, struct csi_id *id)
 {
     struct csi_session s = {.volumes = "/no-such-prefix"};
     struct csi_item item;
-    const int err = csi_item_create(&s, &wish, &item);
+    const int err = csi_item_create(&s, &spec, &item);
 
     *id = item.id;
     csi_item_release(&item);
@@ -299,11 +299,13 @@ static int act(const struct actor *a, struct csi_session *s)
 
     switch (a->deed) {
     case CREATE:
-        return create((struct csi_wish){.name = "new", .source = source, .required_bytes = 9}, &id);
+        return create((struct csi_item_spec){.name = "new", .source = source, .required_bytes = 9},
+                      &id);
     case SNAPSHOT:
-        return create(
-            (struct csi_wish){.name = "new", .is_snapshot = true, .source = ids[seed % 2].text},
-            &id);
+        return create((struct csi_item_spec){.name = "new",
+                                             .is_snapshot = true,
+                                             .source = ids[seed % 2].text},
+                      &id);
     case DELETE_NEW:
         return csi_claim_delete_named(s, "new");
     case DELETE:
@@ -379,10 +381,11 @@ static void run_seed(void)
     json_t *all;
 
     random_state = seed;
-    CHECK(!create((struct csi_wish){.name = "root", .required_bytes = 5}, &ids[0]));
-    CHECK(!create((struct csi_wish){.name = "clone", .source = ids[0].text}, &ids[1]));
-    CHECK(!create((struct csi_wish){.name = "s", .is_snapshot = true, .source = ids[pick(2)].text},
-                  &ids[2]));
+    CHECK(!create((struct csi_item_spec){.name = "root", .required_bytes = 5}, &ids[0]));
+    CHECK(!create((struct csi_item_spec){.name = "clone", .source = ids[0].text}, &ids[1]));
+    CHECK(!create(
+        (struct csi_item_spec){.name = "s", .is_snapshot = true, .source = ids[pick(2)].text},
+        &ids[2]));
     for (unsigned i = 0; i < 3; i++) /* often the source is the last user of its volume */
         CHECK(i == seed % 4 || pick(3) == 0 || !csi_item_delete(&s, ids[i].text));
     has_faults = true;
@@ -424,17 +427,17 @@ static void test_csi_claim__nothing_is_lost_or_left_in_any_order(void **state)
 
 static void test_csi_claim__a_while_ago_counts_from_the_first_call(void **state)
 {
-    struct csi_wish wish = {.name = "past", .source = ids[0].text, .class.point = "-5min"};
+    struct csi_item_spec spec = {.name = "past", .source = ids[0].text, .class.point = "-5min"};
     const uint64_t ago_ns = 300 * PFS_NS_PER_S, before_ns = pfs_wall_ns();
     uint64_t after_ns, ns;
 
     (void)state;
-    assert_int_equal(create((struct csi_wish){.name = "root"}, &ids[0]), 0);
+    assert_int_equal(create((struct csi_item_spec){.name = "root"}, &ids[0]), 0);
     refused_op = "branch.create";
-    assert_int_equal(create(wish, &ids[1]), PFS_EAGAIN);
+    assert_int_equal(create(spec, &ids[1]), PFS_EAGAIN);
     refused_op = NULL;
     after_ns = pfs_wall_ns();
-    assert_int_equal(create(wish, &ids[1]), 0);
+    assert_int_equal(create(spec, &ids[1]), 0);
     assert_int_equal(pfs_time_parse(pfs_json_string(ref_of(&ids[1]), "from") + 5, &ns), 0);
     assert_in_range(ns + ago_ns, before_ns, after_ns);
 }
@@ -460,7 +463,7 @@ static void test_csi_claim__any_name_gives_an_id_that_finds_it(void **state)
     (void)state;
     memset(longest, 'x', CSI_NAME_MAX);
     for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++) {
-        assert_int_equal(create((struct csi_wish){.name = names[i]}, &ids[0]), 0);
+        assert_int_equal(create((struct csi_item_spec){.name = names[i]}, &ids[0]), 0);
         assert_true(csi_key_of_id(&ids[0], &key));
         assert_string_equal(key.s, csi_key_of_name(names[i]).s);
         csi_id_make(&key, ids[0].volume, false, &ids[1]);
@@ -472,7 +475,7 @@ static void test_csi_claim__says_that_a_pageserver_is_too_old(void **state)
 {
     (void)state;
     is_old = true;
-    assert_int_equal(create((struct csi_wish){.name = "a"}, &ids[0]), PFS_ENOTSUP);
+    assert_int_equal(create((struct csi_item_spec){.name = "a"}, &ids[0]), PFS_ENOTSUP);
     is_old = false;
     assert_non_null(strstr(pfs_err_message(), "too old to keep the records of pagefs-csi"));
 }
@@ -482,8 +485,9 @@ static void test_csi_claim__a_replaced_pageserver_costs_no_clone(void **state)
     struct csi_session s = {.volumes = "pagefs://model"};
 
     (void)state;
-    assert_int_equal(create((struct csi_wish){.name = "root"}, &ids[0]), 0);
-    assert_int_equal(create((struct csi_wish){.name = "clone", .source = ids[0].text}, &ids[1]), 0);
+    assert_int_equal(create((struct csi_item_spec){.name = "root"}, &ids[0]), 0);
+    assert_int_equal(
+        create((struct csi_item_spec){.name = "clone", .source = ids[0].text}, &ids[1]), 0);
     is_replaced = true;
     assert_int_equal(csi_item_delete(&s, ids[0].text), PFS_EAGAIN);
     is_replaced = false;
@@ -498,12 +502,12 @@ static void test_csi_claim__a_chain_goes_without_refused_deletions(void **state)
 
     (void)state;
     refused_deletions = 0;
-    assert_int_equal(create((struct csi_wish){.name = "root"}, &ids[0]), 0);
+    assert_int_equal(create((struct csi_item_spec){.name = "root"}, &ids[0]), 0);
     for (unsigned i = 0; i < 10; i++, ids[0] = ids[1]) {
         const struct pfs_path name = pfs_path("clone%u", i);
 
-        assert_int_equal(create((struct csi_wish){.name = name.s, .source = ids[0].text}, &ids[1]),
-                         0);
+        assert_int_equal(
+            create((struct csi_item_spec){.name = name.s, .source = ids[0].text}, &ids[1]), 0);
         assert_int_equal(csi_item_delete(&s, ids[0].text), 0);
     }
     assert_int_equal(csi_item_delete(&s, ids[0].text), 0);
@@ -529,13 +533,14 @@ static void test_csi_claim__a_deletion_costs_the_same_among_many(void **state)
     unsigned first = 0;
 
     (void)state;
-    assert_int_equal(create((struct csi_wish){.name = "root"}, &root), 0);
+    assert_int_equal(create((struct csi_item_spec){.name = "root"}, &root), 0);
     for (unsigned i = 0; i < 8; i++) {
         const struct pfs_path name = pfs_path("clone%u", i);
 
-        assert_int_equal(create((struct csi_wish){.name = "kept", .source = root.text}, &kept), 0);
-        assert_int_equal(create((struct csi_wish){.name = name.s, .source = kept.text}, &clones[i]),
+        assert_int_equal(create((struct csi_item_spec){.name = "kept", .source = root.text}, &kept),
                          0);
+        assert_int_equal(
+            create((struct csi_item_spec){.name = name.s, .source = kept.text}, &clones[i]), 0);
         assert_in_range(requests_to_delete(&kept), 1, 8);
     }
     assert_in_range(requests_to_delete(&root), 1, 8);

@@ -189,11 +189,11 @@ static void exchange(struct client *c)
     assert_int_equal(nghttp2_session_mem_recv(c->session, data, (size_t)n), n);
 }
 
-static ssize_t read_body(nghttp2_session *s, int32_t id, uint8_t *out, size_t room, uint32_t *flags,
-                         nghttp2_data_source *source, void *ctx)
+static ssize_t read_body(nghttp2_session *s, int32_t id, uint8_t *out, size_t capacity,
+                         uint32_t *flags, nghttp2_data_source *source, void *ctx)
 {
     struct call *call = source->ptr;
-    const size_t left = call->body.len - call->sent, n = room < left ? room : left;
+    const size_t left = call->body.len - call->sent, n = capacity < left ? capacity : left;
 
     (void)s, (void)id, (void)ctx;
     memcpy(out, call->body.data + call->sent, n);

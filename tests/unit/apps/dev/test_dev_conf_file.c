@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "apps/dev/config/dev_description.h"
+#include "apps/dev/config/dev_spec.h"
 
 static void test_dev_conf_file__reads_values(void **state)
 {
@@ -28,12 +28,11 @@ static void test_dev_conf_file__reads_values(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
-        struct pfs_dev_description d = {0};
+        struct pfs_dev_spec d = {0};
 
-        assert_int_equal(pfs_dev_description_parse(&d, cases[i].text, "/top/f", true), 0);
-        assert_string_equal(pfs_dev_described_value(&d, cases[i].key, cases[i].subject),
-                            cases[i].value);
-        pfs_dev_description_release(&d);
+        assert_int_equal(pfs_dev_spec_parse(&d, cases[i].text, "/top/f", true), 0);
+        assert_string_equal(pfs_dev_spec_value(&d, cases[i].key, cases[i].subject), cases[i].value);
+        pfs_dev_spec_release(&d);
     }
 }
 
@@ -62,9 +61,9 @@ static void test_dev_conf_file__names_mistakes(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
-        struct pfs_dev_description d = {0};
+        struct pfs_dev_spec d = {0};
 
-        assert_int_equal(pfs_dev_description_parse(&d, cases[i][0], "/f", true), PFS_EINVAL);
+        assert_int_equal(pfs_dev_spec_parse(&d, cases[i][0], "/f", true), PFS_EINVAL);
         if (!strstr(pfs_err_message(), cases[i][1]))
             fail_msg("%s: %s", cases[i][0], pfs_err_message());
         assert_null(d.entries);

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "apps/dev/config/dev_choices.h"
+#include "apps/dev/config/dev_metadata.h"
 #include "apps/dev/dev_state.h"
 #include "base/json.h"
 
@@ -140,22 +140,22 @@ static void test_dev_files__removals_are_stored_and_unknown_keys_stay(void **sta
 
 /* --- dev.json --------------------------------------------------------------------------------- */
 
-static void choices_from(const char *text, struct pfs_dev_choices *c)
+static void choices_from(const char *text, struct pfs_dev_metadata *c)
 {
     put("dev.json", text);
-    assert_int_equal(pfs_dev_choices_read(".", c), 0);
+    assert_int_equal(pfs_dev_metadata_read(".", c), 0);
 }
 
-static void expect_saved(struct pfs_dev_choices *c, const char *text)
+static void expect_saved(struct pfs_dev_metadata *c, const char *text)
 {
-    assert_int_equal(pfs_dev_choices_save(".", c), 0);
-    pfs_dev_choices_release(c);
+    assert_int_equal(pfs_dev_metadata_save(".", c), 0);
+    pfs_dev_metadata_release(c);
     expect("dev.json", text);
 }
 
 static void test_dev_files__the_choices_have_every_stored_field(void **state)
 {
-    struct pfs_dev_choices c;
+    struct pfs_dev_metadata c;
 
     (void)state;
     choices_from(choices_0_6, &c);
@@ -165,18 +165,18 @@ static void test_dev_files__the_choices_have_every_stored_field(void **state)
 
 static void test_dev_files__the_choices_of_0_5_become_options(void **state)
 {
-    struct pfs_dev_choices c;
+    struct pfs_dev_metadata c;
 
     (void)state;
     choices_from("{'secret':'s','role':'web'}", &c);
-    assert_true(pfs_dev_choices_have_dump(&c));
-    assert_string_equal(pfs_dev_choices_options(&c)->role, "web");
+    assert_true(pfs_dev_metadata_has_dump(&c));
+    assert_string_equal(pfs_dev_metadata_options(&c)->role, "web");
     expect_saved(&c, "{'secret':'s','role':'web','options':{'role':'web'}}");
 }
 
 static void test_dev_files__a_setting_replaces_that_of_its_name(void **state)
 {
-    struct pfs_dev_choices c;
+    struct pfs_dev_metadata c;
 
     (void)state;
     choices_from("{'secret':'s','options':{'settings':{'ab':'1','a':'2'}}}", &c);

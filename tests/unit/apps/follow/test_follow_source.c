@@ -16,13 +16,13 @@
 
 #define COUNT(all) (sizeof(all) / sizeof(*(all)))
 
-#define SQL_FACTS "pg_control_system" /* wal_level|slots' limit|standbys|in recovery|system */
-#define SQL_ROOM  "max_wal_senders"   /* bytes of a segment|enough senders and slots */
-#define SQL_NAMES "application_name"  /* synchronous standbys|the spool's name */
+#define SQL_FACTS    "pg_control_system" /* wal_level|slots' limit|standbys|in recovery|system */
+#define SQL_CAPACITY "max_wal_senders"   /* bytes of a segment|enough senders and slots */
+#define SQL_NAMES    "application_name"  /* synchronous standbys|the spool's name */
 
 static const struct sql_rule rules[] = {{"pg_drop_replication_slot", "drop", ""},
                                         {"pg_create_physical", "create", ""},
-                                        {SQL_ROOM, NULL, "1048576|t"},
+                                        {SQL_CAPACITY, NULL, "1048576|t"},
                                         {"IDENTIFY_SYSTEM", NULL, "7|2|0/100010"},
                                         {"confirm 0/", SQL_AS_IS, ""},
                                         {0}};
@@ -173,7 +173,7 @@ static void test_follow_source__the_spool_names_only_whole_segments(void **state
         assert_int_equal(sql_mock_count(" 0/100000 TIMELINE 2"), 1);
     }
     sql_mock_begin(rules, NULL);
-    sql_mock_answer(SQL_ROOM, "1048576|f");
+    sql_mock_answer(SQL_CAPACITY, "1048576|f");
     assert_string_equal(spool(NULL, PFS_EBUSY).s, "");
 }
 

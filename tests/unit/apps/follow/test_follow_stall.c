@@ -73,7 +73,7 @@ static void expect_message(int err, const char *part)
         fail_msg("'%s' lacks '%s'", pfs_err_message(), part);
 }
 
-static void test_follow_stall__only_a_starved_standby_is_looked_at(void **state)
+static void test_follow_stall__only_a_starved_standby_is_inspected(void **state)
 {
     (void)state;
     begin(PFS_FOLLOW_STREAMING, "");
@@ -210,7 +210,7 @@ static void test_follow_stall__only_a_failover_changes_the_timeline(void **state
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_follow_stall__only_a_starved_standby_is_looked_at),
+        cmocka_unit_test(test_follow_stall__only_a_starved_standby_is_inspected),
         cmocka_unit_test(test_follow_stall__the_source_tells_why),
         cmocka_unit_test(test_follow_stall__lost_wal_may_still_be_archived),
         cmocka_unit_test(test_follow_stall__an_idle_archive_differs_from_a_broken_one),

@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 #include "apps/gateway/port.h"
-#include "apps/gateway/port_guests.h"
+#include "apps/gateway/port_prelogin.h"
 #include "base/clock.h"
 #include "net/address.h"
 #include "tests/lib/conn_pair.h"

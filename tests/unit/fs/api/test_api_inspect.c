@@ -158,7 +158,7 @@ static void build(struct hist *x)
 
 /* --- log -------------------------------------------------------------------------------------- */
 
-static void test_api_look__log(void **state)
+static void test_api_inspect__log(void **state)
 {
     struct hist *x = *state;
     unsigned marks = 0, snapshots = 0, branches = 0;
@@ -198,7 +198,7 @@ static void test_api_look__log(void **state)
 }
 
 /* Of a branch: its parent's part belongs to it, what the parent did later doesn't. */
-static void test_api_look__log_of_a_branch(void **state)
+static void test_api_inspect__log_of_a_branch(void **state)
 {
     struct hist *x = *state;
     unsigned own = 0;
@@ -223,7 +223,7 @@ static void test_api_look__log_of_a_branch(void **state)
     json_decref(answer);
 }
 
-static void test_api_look__log_limits(void **state)
+static void test_api_inspect__log_limits(void **state)
 {
     struct hist *x = *state;
     json_t *answer;
@@ -259,7 +259,7 @@ static void test_api_look__log_limits(void **state)
 
 /* --- diff ------------------------------------------------------------------------------------- */
 
-static void test_api_look__diff(void **state)
+static void test_api_inspect__diff(void **state)
 {
     struct hist *x = *state;
     json_t *answer, *stat, *pages;
@@ -299,7 +299,7 @@ static void test_api_look__diff(void **state)
 }
 
 /* Names that aren't UTF-8 still come out as text. */
-static void test_api_look__diff_of_odd_names(void **state)
+static void test_api_inspect__diff_of_odd_names(void **state)
 {
     struct hist *x = *state;
     struct branch b;
@@ -318,7 +318,7 @@ static void test_api_look__diff_of_odd_names(void **state)
 
 /* --- sizes, tree ------------------------------------------------------------------------------ */
 
-static void test_api_look__sizes(void **state)
+static void test_api_inspect__sizes(void **state)
 {
     struct hist *x = *state;
     json_t *answer, *main_sizes, *dev;
@@ -346,7 +346,7 @@ static void test_api_look__sizes(void **state)
 }
 
 /* What has been written over and deleted is history's. */
-static void test_api_look__sizes_of_history(void **state)
+static void test_api_inspect__sizes_of_history(void **state)
 {
     struct hist *x = *state;
     struct branch b = open_branch(x, "main");
@@ -369,7 +369,7 @@ static void test_api_look__sizes_of_history(void **state)
     close_branch(&b);
 }
 
-static void test_api_look__tree(void **state)
+static void test_api_inspect__tree(void **state)
 {
     struct hist *x = *state;
     json_t *answer;
@@ -385,7 +385,8 @@ static void test_api_look__tree(void **state)
     json_decref(answer);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(test_api_look__##name, hist_setup, hist_teardown)
+#define TEST(name)                                                                                 \
+    cmocka_unit_test_setup_teardown(test_api_inspect__##name, hist_setup, hist_teardown)
 
 int main(void)
 {

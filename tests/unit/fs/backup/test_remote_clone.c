@@ -203,7 +203,7 @@ static void test_remote_clone__generations_outlast_faults(void **state)
 
 struct layer_reads {
     unsigned n;
-    char name[PFS_OBJ_NAME_ROOM];
+    char name[PFS_OBJ_NAME_SIZE];
 };
 
 static void count_layer_reads(void *ctx, const char *what, const char *name)

@@ -18,15 +18,15 @@
 
 #include "fs/mount/whole_write.h"
 
-#define PAGE   8192u
-#define ROOM   (64u << 10)
-#define MEMORY (256u << 10)
+#define PAGE     8192u
+#define CAPACITY (64u << 10)
+#define MEMORY   (256u << 10)
 
 struct fixture {
     char *memory; /* shared with the writer; each 8 bytes say where they are */
     int pipe[2];
     pid_t writer;
-    char data[ROOM];
+    char data[CAPACITY];
 };
 
 static int set_up(void **state)
@@ -107,7 +107,7 @@ static void whole_write__adds_the_second_half_of_a_page(void **state)
     char *page = f->memory + 128;
 
     begin_write(f, &(struct iovec){page, PAGE}, 1, RLIM_INFINITY);
-    assert_int_equal(arrive(f, page, 0, 3968, ROOM), PAGE);
+    assert_int_equal(arrive(f, page, 0, 3968, CAPACITY), PAGE);
     assert_memory_equal(f->data, page, PAGE);
 }
 
@@ -122,11 +122,11 @@ static void whole_write__adds_to_a_part_in_the_middle(void **state)
     memcpy(all + 5000, pieces[1].iov_base, 100);
     memcpy(all + 5100, pieces[2].iov_base, 3 * PAGE);
     begin_write(f, pieces, 3, RLIM_INFINITY);
-    assert_int_equal(arrive(f, all + 4096, 4096, 950, ROOM), sizeof(all) - 4096);
+    assert_int_equal(arrive(f, all + 4096, 4096, 950, CAPACITY), sizeof(all) - 4096);
     assert_memory_equal(f->data, all + 4096, sizeof(all) - 4096);
 }
 
-static void whole_write__ends_with_a_page_where_room_ends(void **state)
+static void whole_write__ends_with_the_last_page_that_fits(void **state)
 {
     struct fixture *f = *state;
 
@@ -141,7 +141,7 @@ static void whole_write__ends_where_memory_ends(void **state)
 
     assert_int_equal(munmap(f->memory + 8192, 4096), 0);
     begin_write(f, &(struct iovec){f->memory + 4096, PAGE}, 1, RLIM_INFINITY);
-    assert_int_equal(arrive(f, f->memory + 4096, 0, 100, ROOM), 4096);
+    assert_int_equal(arrive(f, f->memory + 4096, 0, 100, CAPACITY), 4096);
 }
 
 static void whole_write__ends_where_a_file_may_end(void **state)
@@ -149,13 +149,13 @@ static void whole_write__ends_where_a_file_may_end(void **state)
     struct fixture *f = *state;
 
     begin_write(f, &(struct iovec){f->memory, PAGE}, 1, 5000);
-    assert_int_equal(arrive(f, f->memory, 0, 100, ROOM), 5000);
+    assert_int_equal(arrive(f, f->memory, 0, 100, CAPACITY), 5000);
 }
 
 static void whole_write__leaves_alone_what_is_whole(void **state)
 {
     struct fixture *f = *state;
-    struct pfs_write_part part = {.size = PAGE, .max = ROOM, .data = f->data};
+    struct pfs_write_part part = {.size = PAGE, .max = CAPACITY, .data = f->data};
 
     begin_write(f, &(struct iovec){f->memory, 1000}, 1, RLIM_INFINITY);
     assert_int_equal(pfs_whole_write(&part, PAGE), PAGE); /* nobody is asked */
@@ -185,7 +185,8 @@ static bool ends_now(void *ctx)
 static void whole_write__writes_nothing_if_the_mount_ends_first(void **state)
 {
     struct fixture *f = *state;
-    struct pfs_write_part part = {.size = 100, .max = ROOM, .data = f->data, .is_ending = ends_now};
+    struct pfs_write_part part = {
+        .size = 100, .max = CAPACITY, .data = f->data, .is_ending = ends_now};
     size_t whole = 100;
 
     begin_running(f);
@@ -205,7 +206,7 @@ static void count_unseen(void *ctx, enum pfs_problem_kind kind, unsigned count, 
 static void whole_write__only_a_caller_that_is_unseen_is_a_problem(void **state)
 {
     struct fixture *f = *state;
-    struct pfs_write_part part = {.size = 100, .max = ROOM, .data = f->data};
+    struct pfs_write_part part = {.size = 100, .max = CAPACITY, .data = f->data};
     unsigned n = 0;
 
     assert_int_equal(pfs_problems_create(&part.problems), 0);
@@ -231,7 +232,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(whole_write__adds_the_second_half_of_a_page),
         T(whole_write__adds_to_a_part_in_the_middle),
-        T(whole_write__ends_with_a_page_where_room_ends),
+        T(whole_write__ends_with_the_last_page_that_fits),
         T(whole_write__ends_where_memory_ends),
         T(whole_write__ends_where_a_file_may_end),
         T(whole_write__leaves_alone_what_is_whole),

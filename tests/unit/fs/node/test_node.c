@@ -14,12 +14,12 @@
 #include <cmocka.h>
 
 #include "base/problems.h"
-#include "fs/node/commons.h"
 #include "fs/node/node.h"
+#include "fs/node/shared_resources.h"
 #include "fs/store/layer/block_cache.h"
 #include "fs/store/space/reserve.h"
 #include "fs/store/store_impl.h"
-#include "fs/volume/space/room_grants.h"
+#include "fs/volume/space/space_grants.h"
 #include "fs/volume/volume_follow.h"
 #include "fs/volume/volume_impl.h"
 #include "tests/lib/held_port.h"
@@ -181,13 +181,13 @@ static void test_node__changes_its_role(void **state)
 static void test_node__two_share_a_cache_and_a_list(void **state)
 {
     struct fixture *f = *state;
-    struct pfs_commons *commons;
+    struct pfs_resources *resources;
     struct pfs_problems *list;
 
-    assert_int_equal(pfs_commons_create(&f->opt[0], f->dir, &commons), 0);
+    assert_int_equal(pfs_resources_create(&f->opt[0], f->dir, &resources), 0);
     assert_int_equal(pfs_problems_create(&list), 0);
     for (int i = 0; i < 2; i++) {
-        f->config[i].commons = commons;
+        f->config[i].resources = resources;
         f->config[i].problems = list;
     }
     open_both(f);
@@ -207,7 +207,7 @@ static void test_node__two_share_a_cache_and_a_list(void **state)
     assert_true(journal_has_failed(list));
     assert_int_not_equal(pfs_node_become(f->node[1], PFS_NODE_CLOSED), 0);
     pfs_problems_destroy(list);
-    pfs_commons_destroy(commons);
+    pfs_resources_destroy(resources);
 }
 
 static void *merge_until_stopped(void *reserve)
@@ -221,18 +221,18 @@ static void *merge_until_stopped(void *reserve)
 }
 
 /* Ask for room for one record while a merge runs. Returns whether that was stopped. */
-static bool stops_a_merge(struct pfs_room_grants *grants, struct pfs_reserve *r, bool full)
+static bool stops_a_merge(struct pfs_space_grants *grants, struct pfs_reserve *r, bool full)
 {
-    static struct pfs_room_request request = {.since = 1, .head = 1, .needs_bytes = 8192};
-    struct pfs_room room;
+    static struct pfs_space_request request = {.since = 1, .head = 1, .needs_bytes = 8192};
+    struct pfs_space space;
     pthread_t thread;
     bool stopped;
 
     pfs_reserve_merge_begins(r);
     assert_int_equal(pthread_create(&thread, NULL, merge_until_stopped, r), 0);
     request.number++;
-    assert_int_equal(pfs_room_grants_ask(grants, 1, &request, &room), 0);
-    assert_int_equal(room.full, full);
+    assert_int_equal(pfs_space_grants_ask(grants, 1, &request, &space), 0);
+    assert_int_equal(space.full, full);
     stopped = !pfs_reserve_claim(r);
     pthread_join(thread, NULL);
     return stopped;
@@ -245,7 +245,7 @@ static void promise_elsewhere(struct pfs_reserve *r, uint64_t bytes)
 }
 
 /* A store of another volume has removed journal files, but still has them open. */
-static void is_not_full_while_freeing(struct pfs_volume *vol, struct pfs_room_grants *grants)
+static void is_not_full_while_freeing(struct pfs_volume *vol, struct pfs_space_grants *grants)
 {
     struct pfs_reserve *r = pfs_volume_dir_reserve(vol->config.volume_dir);
     static const _Atomic pfs_lsn lsn = 1;
@@ -267,16 +267,16 @@ static void is_not_full_while_freeing(struct pfs_volume *vol, struct pfs_room_gr
 static void test_node__a_volume_that_stays_full_lets_others_merge(void **state)
 {
     struct fixture *f = *state;
-    struct pfs_room_grants *grants;
-    struct pfs_commons *commons;
+    struct pfs_space_grants *grants;
+    struct pfs_resources *resources;
     struct pfs_reserve *r;
 
-    assert_int_equal(pfs_commons_create(&f->opt[0], f->dir, &commons), 0);
-    f->config[0].commons = commons;
+    assert_int_equal(pfs_resources_create(&f->opt[0], f->dir, &resources), 0);
+    f->config[0].resources = resources;
     open_both(f);
     r = pfs_volume_dir_reserve(f->node[0]->volume_dir);
     f->node[0]->volume->config.role = PFS_AS_OWNER; /* grants have limits, without safekeepers */
-    assert_int_equal(pfs_room_grants_create(f->node[0]->volume, &grants), 0);
+    assert_int_equal(pfs_space_grants_create(f->node[0]->volume, &grants), 0);
     for (int i = 0; i < 2; i++) {
         promise_elsewhere(r, UINT64_C(1) << 55);
         assert_true(stops_a_merge(grants, r, true));
@@ -285,31 +285,31 @@ static void test_node__a_volume_that_stays_full_lets_others_merge(void **state)
         assert_false(stops_a_merge(grants, r, false));
     }
     is_not_full_while_freeing(f->node[0]->volume, grants);
-    pfs_room_grants_destroy(grants);
+    pfs_space_grants_destroy(grants);
     f->node[0]->volume->config.role = PFS_AS_EMBEDDED;
     assert_int_equal(pfs_node_become(f->node[0], PFS_NODE_CLOSED), 0);
-    pfs_commons_destroy(commons);
+    pfs_resources_destroy(resources);
 }
 
 /* Promise a writer the journal up to the end of the branch, as if none of it had arrived. That is
  * what the grants believe while this process writes the store itself. Closing the store then shows
  * them that all of it is applied. */
-static struct pfs_room_grants *promise_what_then_arrives(struct pfs_node *node)
+static struct pfs_space_grants *promise_what_then_arrives(struct pfs_node *node)
 {
-    struct pfs_room_request request = {.since = 1, .number = 1};
-    struct pfs_room_grants *grants;
+    struct pfs_space_request request = {.since = 1, .number = 1};
+    struct pfs_space_grants *grants;
     struct pfs_store *store;
-    struct pfs_room room;
+    struct pfs_space space;
 
     assert_int_equal(in_root(node, "written", true), 0);
     assert_int_equal(pfs_volume_branch(node->volume, 1, &store), 0);
     request.head = pfs_store_head(store);
     node->volume->config.role = PFS_AS_OWNER;
-    assert_int_equal(pfs_room_grants_create(node->volume, &grants), 0);
-    assert_int_equal(pfs_room_grants_ask(grants, 1, &request, &room), 0);
+    assert_int_equal(pfs_space_grants_create(node->volume, &grants), 0);
+    assert_int_equal(pfs_space_grants_ask(grants, 1, &request, &space), 0);
     request.number++;
     request.leaves = true;
-    assert_int_equal(pfs_room_grants_ask(grants, 1, &request, &room), 0);
+    assert_int_equal(pfs_space_grants_ask(grants, 1, &request, &space), 0);
     node->volume->config.role = PFS_AS_EMBEDDED;
     pfs_volume_put(node->volume, store);
     assert_int_equal(pfs_entries_close_idle(node->volume, true), 0);
@@ -324,57 +324,57 @@ static uint64_t promised_by_first(struct fixture *f)
     return pfs_disk_accounts_others(&r->promised, f->opt[1].volume).bytes;
 }
 
-static struct pfs_commons *open_both_on_one_disk(struct fixture *f)
+static struct pfs_resources *open_both_on_one_disk(struct fixture *f)
 {
-    struct pfs_commons *commons;
+    struct pfs_resources *resources;
 
-    assert_int_equal(pfs_commons_create(&f->opt[0], f->dir, &commons), 0);
-    f->config[0].commons = f->config[1].commons = commons;
+    assert_int_equal(pfs_resources_create(&f->opt[0], f->dir, &resources), 0);
+    f->config[0].resources = f->config[1].resources = resources;
     open_both(f);
-    return commons;
+    return resources;
 }
 
-static void close_both(struct fixture *f, struct pfs_commons *commons)
+static void close_both(struct fixture *f, struct pfs_resources *resources)
 {
     for (int i = 0; i < 2; i++)
         assert_int_equal(pfs_node_become(f->node[i], PFS_NODE_CLOSED), 0);
-    pfs_commons_destroy(commons);
+    pfs_resources_destroy(resources);
 }
 
 /* The second volume answers a request on a disk where nothing fits. */
 static void check_that_it_settles_its_neighbour(struct fixture *f, bool scarce,
-                                                const struct pfs_room_request *request)
+                                                const struct pfs_space_request *request)
 {
-    struct pfs_commons *commons = open_both_on_one_disk(f);
-    struct pfs_room_grants *first = promise_what_then_arrives(f->node[0]), *second;
+    struct pfs_resources *resources = open_both_on_one_disk(f);
+    struct pfs_space_grants *first = promise_what_then_arrives(f->node[0]), *second;
     struct pfs_reserve *r = pfs_volume_dir_reserve(f->node[0]->volume_dir);
-    struct pfs_room room;
+    struct pfs_space space;
 
     assert_true(promised_by_first(f) > 0);
     f->node[1]->volume->config.role = PFS_AS_OWNER;
-    assert_int_equal(pfs_room_grants_create(f->node[1]->volume, &second), 0);
+    assert_int_equal(pfs_space_grants_create(f->node[1]->volume, &second), 0);
     promise_elsewhere(r, UINT64_C(1) << 55);
     r->scarce = scarce;
-    assert_int_equal(pfs_room_grants_ask(second, 1, request, &room), 0);
+    assert_int_equal(pfs_space_grants_ask(second, 1, request, &space), 0);
     promise_elsewhere(r, 0);
     assert_int_equal(promised_by_first(f), 0);
 
-    pfs_room_grants_destroy(first);
-    pfs_room_grants_destroy(second);
+    pfs_space_grants_destroy(first);
+    pfs_space_grants_destroy(second);
     f->node[1]->volume->config.role = PFS_AS_EMBEDDED;
-    close_both(f, commons);
+    close_both(f, resources);
 }
 
 static void test_node__a_refusal_does_not_count_what_a_neighbour_has_applied(void **state)
 {
-    const struct pfs_room_request record = {.since = 1, .head = 1, .needs_bytes = 8192};
+    const struct pfs_space_request record = {.since = 1, .head = 1, .needs_bytes = 8192};
 
     check_that_it_settles_its_neighbour(*state, false, &record);
 }
 
-static void test_node__scarce_room_is_shown_without_what_a_neighbour_has_applied(void **state)
+static void test_node__low_space_is_shown_without_what_a_neighbour_has_applied(void **state)
 {
-    const struct pfs_room_request only_sizes = {0};
+    const struct pfs_space_request only_sizes = {0};
 
     check_that_it_settles_its_neighbour(*state, true, &only_sizes);
 }
@@ -382,17 +382,17 @@ static void test_node__scarce_room_is_shown_without_what_a_neighbour_has_applied
 static void test_node__a_volume_that_closes_leaves_no_promise_that_is_applied(void **state)
 {
     struct fixture *f = *state;
-    struct pfs_commons *commons = open_both_on_one_disk(f);
-    struct pfs_room_grants *grants = promise_what_then_arrives(f->node[0]);
+    struct pfs_resources *resources = open_both_on_one_disk(f);
+    struct pfs_space_grants *grants = promise_what_then_arrives(f->node[0]);
 
     assert_true(promised_by_first(f) > 0);
-    pfs_room_grants_destroy(grants);
+    pfs_space_grants_destroy(grants);
     assert_int_equal(promised_by_first(f), 0);
 
     /* A pageserver that starts finds the same. */
-    assert_int_equal(pfs_room_grants_count_all(pfs_volume_dir_reserve(f->node[0]->volume_dir)), 0);
+    assert_int_equal(pfs_space_grants_count_all(pfs_volume_dir_reserve(f->node[0]->volume_dir)), 0);
     assert_int_equal(promised_by_first(f), 0);
-    close_both(f, commons);
+    close_both(f, resources);
 }
 
 static atomic_bool has_asked_enough;
@@ -465,7 +465,7 @@ int main(void)
         TEST(two_share_a_cache_and_a_list),
         TEST(a_volume_that_stays_full_lets_others_merge),
         TEST(a_refusal_does_not_count_what_a_neighbour_has_applied),
-        TEST(scarce_room_is_shown_without_what_a_neighbour_has_applied),
+        TEST(low_space_is_shown_without_what_a_neighbour_has_applied),
         TEST(a_volume_that_closes_leaves_no_promise_that_is_applied),
         TEST(asking_what_is_applied_does_not_use_the_branch),
         TEST(a_stop_ends_the_wait_for_safekeepers),

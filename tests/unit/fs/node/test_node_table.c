@@ -278,7 +278,7 @@ static void test_node_table__a_branch_expires_in_a_closed_volume_after_a_restart
     assert_int_equal(create_branch(x, 0, "dev"), 0);
 }
 
-static void test_node_table__what_was_open_at_the_end_is_looked_at_after_it(void **state)
+static void test_node_table__what_was_open_at_the_end_is_checked_after_it(void **state)
 {
     struct fixture *x = *state;
 
@@ -376,7 +376,7 @@ int main(void)
         WITH_TABLE(test_node_table__a_hanging_or_damaged_volume_holds_up_no_other),
         WITH_TABLE(test_node_table__a_failed_opening_leaves_no_directory),
         WITH_TABLE(test_node_table__a_branch_expires_in_a_closed_volume_after_a_restart),
-        WITH_TABLE(test_node_table__what_was_open_at_the_end_is_looked_at_after_it),
+        WITH_TABLE(test_node_table__what_was_open_at_the_end_is_checked_after_it),
         WITH_TABLE(test_node_table__a_deleted_volume_is_closed_and_stays_so),
         WITH_TABLE(test_node_table__a_replaced_owner_cannot_remove_the_last_reminder),
         cmocka_unit_test(test_node_table__tidying_follows_changes_and_then_ends),

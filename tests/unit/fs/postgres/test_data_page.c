@@ -24,18 +24,18 @@ static void test_data_page__checksums_are_those_of_postgres(void **state)
 {
     (void)state;
     pfs_data_page_init(page);
-    pfs_data_page_seal(page, 0);
+    pfs_data_page_set_checksum(page, 0);
     assert_int_equal(page[8] | page[9] << 8, 25952);
-    pfs_data_page_seal(page, 7);
+    pfs_data_page_set_checksum(page, 7);
     assert_int_equal(page[8] | page[9] << 8, 25949);
-    assert_true(pfs_data_page_is_sealed(page, 7));
+    assert_true(pfs_data_page_checksum_ok(page, 7));
     page[PFS_REDO_PAGE - 1] = 1;
-    assert_false(pfs_data_page_is_sealed(page, 7));
+    assert_false(pfs_data_page_checksum_ok(page, 7));
 
     memset(page, 0, sizeof(page));
-    pfs_data_page_seal(page, 7);
+    pfs_data_page_set_checksum(page, 7);
     assert_int_equal(page[8] | page[9], 0);
-    assert_true(pfs_data_page_is_sealed(page, 7));
+    assert_true(pfs_data_page_checksum_ok(page, 7));
 }
 
 static void test_data_page__leaves_of_the_free_space_map_skip_their_parents(void **state)
@@ -51,7 +51,7 @@ static void test_data_page__leaves_of_the_free_space_map_skip_their_parents(void
     }
 }
 
-static void test_data_page__the_root_has_room_until_all_blocks_are_full(void **state)
+static void test_data_page__the_root_has_space_until_all_blocks_are_full(void **state)
 {
     enum { ROOT_AT = 28 };
 
@@ -71,7 +71,7 @@ int main(void)
         cmocka_unit_test(test_data_page__forks_have_postgres_names),
         cmocka_unit_test(test_data_page__checksums_are_those_of_postgres),
         cmocka_unit_test(test_data_page__leaves_of_the_free_space_map_skip_their_parents),
-        cmocka_unit_test(test_data_page__the_root_has_room_until_all_blocks_are_full),
+        cmocka_unit_test(test_data_page__the_root_has_space_until_all_blocks_are_full),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

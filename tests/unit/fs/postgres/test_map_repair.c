@@ -20,7 +20,7 @@ static int note_page(void *blocks, const struct pfs_map_page *page)
 
     assert_string_equal(page->name, "100_vm");
     assert_false(pfs_data_page_is_new(page->bytes));
-    assert_true(pfs_data_page_is_sealed(page->bytes, block));
+    assert_true(pfs_data_page_checksum_ok(page->bytes, block));
     *(unsigned *)blocks |= 1u << block;
     return 0;
 }

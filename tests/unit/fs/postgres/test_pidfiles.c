@@ -58,7 +58,7 @@ static void make_file(struct open *o, uint64_t parent, const char *name)
     pfs_tree_forget(o->tree, attr.ino, 1);
 }
 
-static int look(struct open *o, uint64_t parent, const char *name)
+static int look_up(struct open *o, uint64_t parent, const char *name)
 {
     struct pfs_attr attr;
     int err = pfs_tree_lookup(o->tree, parent, name, &attr);
@@ -109,10 +109,10 @@ static void test_tree_fresh__drops_pidfiles_once(void **state)
     close_branch(x, &o);
 
     o = open_branch(x, 2);
-    assert_int_equal(look(&o, PFS_ROOT_INO, "postmaster.pid"), PFS_ENOENT);
+    assert_int_equal(look_up(&o, PFS_ROOT_INO, "postmaster.pid"), PFS_ENOENT);
     for (unsigned i = 0; i < 3; i++) {
-        assert_int_equal(look(&o, data[i], "postmaster.pid"), i < 2 ? PFS_ENOENT : 0);
-        assert_int_equal(look(&o, data[i], "PG_VERSION"), 0);
+        assert_int_equal(look_up(&o, data[i], "postmaster.pid"), i < 2 ? PFS_ENOENT : 0);
+        assert_int_equal(look_up(&o, data[i], "PG_VERSION"), 0);
     }
     clean(&o);
     /* It is one record: whatever is asked for below its end is the fork. */
@@ -123,13 +123,13 @@ static void test_tree_fresh__drops_pidfiles_once(void **state)
     close_branch(x, &o);
     hist_reopen(x);
     o = open_branch(x, 2);
-    assert_int_equal(look(&o, data[0], "postmaster.pid"), 0);
-    assert_int_equal(look(&o, data[1], "postmaster.pid"), PFS_ENOENT);
+    assert_int_equal(look_up(&o, data[0], "postmaster.pid"), 0);
+    assert_int_equal(look_up(&o, data[1], "postmaster.pid"), PFS_ENOENT);
     clean(&o);
     close_branch(x, &o);
     o = open_branch(x, 1);
     for (unsigned i = 0; i < 3; i++)
-        assert_int_equal(look(&o, data[i], "postmaster.pid"), 0);
+        assert_int_equal(look_up(&o, data[i], "postmaster.pid"), 0);
     close_branch(x, &o);
 }
 
@@ -151,7 +151,7 @@ static void test_tree_fresh__orphans_do_not_hide_them(void **state)
     pfs_tree_forget(o.tree, attr.ino, 1);
     close_branch(x, &o);
     o = open_branch(x, 2);
-    assert_int_equal(look(&o, PFS_ROOT_INO, "postmaster.pid"), PFS_ENOENT);
+    assert_int_equal(look_up(&o, PFS_ROOT_INO, "postmaster.pid"), PFS_ENOENT);
     clean(&o);
     close_branch(x, &o);
 }
@@ -195,7 +195,7 @@ static void test_tree_fresh__whatever_fails(void **state)
         if (failed)
             hist_open(x);
         o = open_branch(x, config.branch_id);
-        assert_int_equal(look(&o, PFS_ROOT_INO, "postmaster.pid"), PFS_ENOENT);
+        assert_int_equal(look_up(&o, PFS_ROOT_INO, "postmaster.pid"), PFS_ENOENT);
         clean(&o);
         close_branch(x, &o);
     } while (failed);

@@ -95,7 +95,7 @@ static void test_tree_timeline__prepares(void **state)
     struct pfs_timelines found;
 
     calls_file(c, wal, "00000002.history");
-    assert_int_equal(pfs_timelines_look(c->tree, &found), 0);
+    assert_int_equal(pfs_timelines_scan(c->tree, &found), 0);
     assert_int_equal(found.latest, 1);
     assert_int_equal(found.n, 1);
     assert_int_equal(begin(c, 3), 1);
@@ -149,7 +149,7 @@ static void test_tree_timeline__unknown_control_files(void **state)
     put(c, calls_find(c, newer, "global"), "pg_control", bytes, sizeof(bytes));
     bytes[50] = 1;
     put(c, calls_find(c, damaged, "global"), "pg_control", bytes, sizeof(bytes));
-    assert_int_equal(pfs_timelines_look(c->tree, &found), 0);
+    assert_int_equal(pfs_timelines_scan(c->tree, &found), 0);
     assert_int_equal(found.latest, 5);
     assert_int_equal(begin(c, 9), 2);
     assert_true(calls_find(c, newer, "recovery.signal") &&

@@ -214,8 +214,8 @@ static void test_registry__deleting_can_be_undone_until_it_is_due(void **state)
     OK(pfs_registry_delete(w->b, old.uuid, 150, &e));
     OK(pfs_registry_delete(w->a, old.uuid, 50, &first));
     assert_int_equal(first.purge_ns, 150);
-    OK(pfs_registry_hasten(w->a, &first, 100));
-    OK(pfs_registry_hasten(w->b, &first, 200));
+    OK(pfs_registry_advance_purge(w->a, &first, 100));
+    OK(pfs_registry_advance_purge(w->b, &first, 200));
     assert_int_equal(first.purge_ns, 100);
     assert_int_equal(pfs_registry_purge(w->a, old.uuid, 99, forget, w), PFS_EAGAIN);
     OK(pfs_registry_scan(w->a));
@@ -228,7 +228,7 @@ static void test_registry__deleting_can_be_undone_until_it_is_due(void **state)
     OK(pfs_registry_undelete(w->b, old.uuid, &e));
     /* The copy of this one still says that it is deleted. */
     assert_int_equal(pfs_registry_purge(w->a, old.uuid, 100, forget, w), PFS_EAGAIN);
-    assert_int_equal(pfs_registry_hasten(w->a, &first, 0), PFS_EBUSY);
+    assert_int_equal(pfs_registry_advance_purge(w->a, &first, 0), PFS_EBUSY);
     assert_false(pfs_registry_was_purged(w->a, pfs_registry_place(w->a, &old).s, old.uuid));
     assert_false(pfs_registry_was_purged(w->a, pfs_registry_place(w->a, &next).s, next.uuid));
     assert_int_equal(w->forgotten, 0);

@@ -461,7 +461,7 @@ static void test_remote_mounts__a_reader_that_lags_prevents_no_sweep(void **stat
 {
     struct fixture *f = *state;
     struct pfs_remote_branches *remote_branches;
-    char tag[PFS_TAG_MAX], name[PFS_OBJ_NAME_ROOM], manifest[PFS_OBJ_NAME_ROOM];
+    char tag[PFS_TAG_MAX], name[PFS_OBJ_NAME_SIZE], manifest[PFS_OBJ_NAME_SIZE];
     struct pfs_obj_info info;
     uint64_t removed;
 

@@ -214,7 +214,7 @@ static void test_remote_prune__a_later_backup(void **state)
 
 static void lose_main_after_gc(struct fixture *f)
 {
-    char etag[PFS_OBJ_ETAG_MAX], name[PFS_OBJ_NAME_ROOM];
+    char etag[PFS_OBJ_ETAG_MAX], name[PFS_OBJ_NAME_SIZE];
     struct pfs_root root;
 
     copy_middle(f->a.volume);

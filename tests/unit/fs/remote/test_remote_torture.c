@@ -95,7 +95,7 @@ static int try_mount(struct machine *m, struct pfs_objstore *store, bool readonl
 }
 
 /* What somebody else finds, who only reads. */
-static void look_from_elsewhere(bool whole)
+static void verify_from_elsewhere(bool whole)
 {
     struct machine reader = {0};
 
@@ -264,7 +264,7 @@ static void unmount(bool elsewhere)
     writer = NULL; /* nobody writes any more */
     machine_leave(m);
     if (all_was_sent(m)) {
-        look_from_elsewhere(true);
+        verify_from_elsewhere(true);
         mount_on(elsewhere ? &machines[below(MACHINES)] : m, false);
     } else {
         mount_on(m, false);
@@ -445,7 +445,7 @@ static void step(unsigned i)
     objects_check_named(w.store);
     check_kept();
     if (below(3) == 0)
-        look_from_elsewhere(false);
+        verify_from_elsewhere(false);
 }
 
 /* --- a run ------------------------------------------------------------------------------------ */

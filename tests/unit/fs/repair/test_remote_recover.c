@@ -114,7 +114,7 @@ static pfs_lsn lose_piece(struct fixture *f, uint32_t branch)
 {
     const struct pfs_root_branch *b = pfs_root_find(&f->root, branch);
     const struct pfs_piece_ref *piece = &b->pieces[b->n_pieces - 1];
-    char name[PFS_OBJ_NAME_ROOM];
+    char name[PFS_OBJ_NAME_SIZE];
 
     assert_true(b->n_pieces > 1);
     pfs_object_piece(name, branch, piece);
@@ -269,7 +269,7 @@ static void test_remote_recover__what_stood_on_it_goes_too(void **state)
 static void test_remote_recover__without_a_catalog(void **state)
 {
     struct fixture *f = *state;
-    char name[PFS_OBJ_NAME_ROOM];
+    char name[PFS_OBJ_NAME_SIZE];
     struct pfs_catalog c;
     struct pfs_root now;
 
@@ -293,7 +293,7 @@ static void test_remote_recover__without_a_catalog(void **state)
 /* Make the root's catalog a change after the present one, as it is in a large volume. */
 static void put_change(struct fixture *f)
 {
-    char name[PFS_OBJ_NAME_ROOM], etag[PFS_OBJ_ETAG_MAX], all[4096], *text;
+    char name[PFS_OBJ_NAME_SIZE], etag[PFS_OBJ_ETAG_MAX], all[4096], *text;
     struct pfs_catalog c;
     size_t len;
 
@@ -323,7 +323,7 @@ static void damage_refs(struct fixture *f, const char *tag)
 {
     const struct pfs_object_check how = {.fault = on_fault, .ctx = f};
     struct pfs_object_check_result result;
-    char name[PFS_OBJ_NAME_ROOM];
+    char name[PFS_OBJ_NAME_SIZE];
 
     pfs_object_refs(name, tag);
     must(pfs_obj_put(f->store, NULL, name, "x", 1, PFS_OBJ_ALWAYS, NULL, NULL));
@@ -367,7 +367,7 @@ static void test_remote_recover__the_last_copy_is_damaged(void **state)
 {
     struct fixture *f = *state;
     struct pfs_root older;
-    char tag[PFS_TAG_MAX], name[PFS_OBJ_NAME_ROOM];
+    char tag[PFS_TAG_MAX], name[PFS_OBJ_NAME_SIZE];
 
     must(pfs_root_copy(&f->root, &older));
     older.sequence += 5;
@@ -446,7 +446,7 @@ static void claim(struct pfs_root *root)
 static void test_remote_recover__it_is_in_use(void **state)
 {
     struct fixture *f = *state;
-    char etag[PFS_OBJ_ETAG_MAX], name[PFS_OBJ_NAME_ROOM];
+    char etag[PFS_OBJ_ETAG_MAX], name[PFS_OBJ_NAME_SIZE];
     struct pfs_root root;
 
     must(pfs_root_get(f->store, NULL, &root, etag));

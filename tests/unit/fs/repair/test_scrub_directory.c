@@ -34,7 +34,7 @@ static bool on_check(void *ctx)
     return f.canceled;
 }
 
-static int look(void)
+static int run_scrub(void)
 {
     int err;
 
@@ -53,7 +53,7 @@ static bool is_damaged(void)
 
 static bool finds_damage(void)
 {
-    assert_int_equal(look(), 0);
+    assert_int_equal(run_scrub(), 0);
     return is_damaged();
 }
 
@@ -196,7 +196,7 @@ static void test_scrub_directory__ends_despite_restarts(void **state)
     assert_false(finds_damage());
     f.act_at = f.checks * 2 / 3;
     f.act = cancel;
-    while (look() == PFS_ECANCELED) {
+    while (run_scrub() == PFS_ECANCELED) {
         assert_false(is_damaged());
         assert_in_range(++runs, 1, 4);
         add_layer(PFS_COMPACT_NORMAL);
@@ -210,7 +210,7 @@ static void test_scrub_directory__is_slow_but_ends_when_told(void **state)
     (void)state;
     f.scrub.bytes_per_s = 1;
     pfs_cancel_at(pfs_mono_ns() + PFS_NS_PER_S / 20);
-    assert_int_equal(look(), PFS_ECANCELED);
+    assert_int_equal(run_scrub(), PFS_ECANCELED);
     pfs_cancel_at(0);
     assert_false(is_damaged());
 }

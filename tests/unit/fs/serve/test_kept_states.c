@@ -180,7 +180,7 @@ static void test_kept_states__tell_what_is_published(void **state)
     assert_int_equal(told.end, hist_head(x, 1));
     assert_int_equal(told.published, 0);
     assert_int_equal(pfs_volume_branch(x->volume, 1, &store), 0);
-    pfs_store_note_elsewhere(store, told.end);
+    pfs_store_note_published(store, told.end);
     pfs_volume_put(x->volume, store);
     assert_int_equal(request(PFS_LSN_MAX), 0);
     assert_int_equal(told.published, told.end);

@@ -353,35 +353,35 @@ static void test_served_requests__a_closed_branch_stays_busy_during_the_call(voi
     assert_int_equal(pfs_volume_branch(x->copy, 1, &store), 0);
     pfs_volume_put(x->copy, store);
     assert_true(is_open(x, 1));
-    assert_int_equal(pfs_entry_alone(x->copy, 1, check_busy), 0);
+    assert_int_equal(pfs_entry_run_exclusive(x->copy, 1, check_busy), 0);
     assert_false(is_open(x, 1));
 }
 
-struct looker {
+struct borrower {
     struct pfs_volume *vol;
     atomic_bool stop;
 };
 
-static void *keep_looking(void *arg)
+static void *keep_borrowing(void *arg)
 {
-    struct looker *looker = arg;
+    struct borrower *borrower = arg;
 
-    while (!looker->stop) {
-        (void)pfs_mirror_backlog(looker->vol, 1, 0);
+    while (!borrower->stop) {
+        (void)pfs_mirror_backlog(borrower->vol, 1, 0);
         usleep(1); /* lets the release in between two looks */
     }
     return NULL;
 }
 
 /* Some of the looks begin while the release is closing the store. */
-static void test_served_requests__a_look_does_not_prevent_a_release(void **state)
+static void test_served_requests__a_borrow_does_not_prevent_a_release(void **state)
 {
     struct fixture *x = *state;
-    struct looker looker = {.vol = x->copy};
+    struct borrower borrower = {.vol = x->copy};
     pthread_t thread;
     int err = 0;
 
-    assert_int_equal(pthread_create(&thread, NULL, keep_looking, &looker), 0);
+    assert_int_equal(pthread_create(&thread, NULL, keep_borrowing, &borrower), 0);
     for (unsigned round = 0; round < 3000 && !err; round++) {
         struct pfs_store *store;
 
@@ -391,7 +391,7 @@ static void test_served_requests__a_look_does_not_prevent_a_release(void **state
         pfs_volume_put(x->copy, store);
         err = pfs_branch_release(x->copy, "main", NULL, false, do_nothing, NULL);
     }
-    looker.stop = true;
+    borrower.stop = true;
     pthread_join(thread, NULL);
     assert_int_equal(err, 0);
 }
@@ -420,7 +420,7 @@ int main(void)
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(
             test_served_requests__a_closed_branch_stays_busy_during_the_call, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_served_requests__a_look_does_not_prevent_a_release,
+        cmocka_unit_test_setup_teardown(test_served_requests__a_borrow_does_not_prevent_a_release,
                                         setup, teardown),
     };
 

@@ -145,7 +145,7 @@ static void check(struct line *l)
 
         if (got != i)
             fail_msg("when number %u of %u was written, number %u is found", i, l->n, got);
-        assert_int_equal(pfs_marks_right_at_lsn(l->store, l->lsn[i], &m), 0);
+        assert_int_equal(pfs_marks_corrected_at_lsn(l->store, l->lsn[i], &m), 0);
         assert_in_range(m.time_ns, l->when[i] - l->pace_ns / 2, l->when[i] + l->pace_ns / 2);
     }
 }

@@ -28,7 +28,7 @@ struct fixture {
     struct pfs_store *store;
     struct pfs_io *objects;
     pfs_lsn snapshot, ceiling; /* or 0 */
-    uint64_t first_look_bytes, appended;
+    uint64_t first_check_bytes, appended;
 };
 
 static void commit(struct fixture *f, struct pfs_entry entry)
@@ -107,7 +107,7 @@ static void expire(struct fixture *f)
 }
 
 /* Let all history expire, and do the compactor's work. Returns the bytes downloaded. */
-static uint64_t look(struct fixture *f)
+static uint64_t expire_and_compact(struct fixture *f)
 {
     (void)memio_take_reads(f->objects);
     expire(f);
@@ -148,7 +148,7 @@ static int setup(void **state)
     write_noise(f, ARCHIVE, 0, FILE_PAGES);
     assert_int_equal(pfs_store_compact(f->store, PFS_COMPACT_FULL, NULL, NULL), 0);
     go_cold(f);
-    f->first_look_bytes = look(f);
+    f->first_check_bytes = expire_and_compact(f);
     return 0;
 }
 
@@ -175,7 +175,7 @@ static void test_cold_garbage__a_sample_is_small_and_heats_nothing(void **state)
     struct fixture *f = *state;
     struct pfs_ivalue inode;
 
-    assert_in_range(f->first_look_bytes, 1, 8 * MIB);
+    assert_in_range(f->first_check_bytes, 1, 8 * MIB);
     pfs_store_layers(f->store, assert_unread, NULL);
     go_cold(f);
     assert_int_equal(pfs_ivalue_get(f->store, TABLE, PFS_LSN_MAX, &inode, NULL), 0);
@@ -192,12 +192,12 @@ static void test_cold_garbage__appends_and_reopening_download_nothing(void **sta
 
         go_cold(f);
         published = pfs_store_layers_version(f->store);
-        assert_int_equal(look(f), 0);
+        assert_int_equal(expire_and_compact(f), 0);
         assert_int_equal(pfs_store_layers_version(f->store), published);
         put_inode(f, TABLE, false);
         append(f);
         published = pfs_store_layers_version(f->store);
-        assert_int_equal(look(f), 0);
+        assert_int_equal(expire_and_compact(f), 0);
         assert_int_not_equal(pfs_store_layers_version(f->store), published);
     }
 }
@@ -209,7 +209,7 @@ static void test_cold_garbage__deleted_file(void **state)
 
     delete_file(f, TABLE);
     /* Samples, and three of five layers; the two that are rewritten are read twice. */
-    assert_in_range(look(f), 1, 54 * MIB);
+    assert_in_range(expire_and_compact(f), 1, 54 * MIB);
     assert_files_stored(f, 1);
 }
 
@@ -220,7 +220,7 @@ static void test_cold_garbage__truncated_file(void **state)
     put_inode(f, TABLE, true);
     append(f);
     go_cold(f);
-    (void)look(f);
+    (void)expire_and_compact(f);
     assert_files_stored(f, 1);
 }
 
@@ -230,7 +230,7 @@ static void test_cold_garbage__overwritten_file(void **state)
     struct fixture *f = *state;
 
     overwrite_table(f, (struct pfs_entry){.kind = PFS_KIND_ZERO});
-    (void)look(f);
+    (void)expire_and_compact(f);
     assert_files_stored(f, 1);
 }
 
@@ -241,7 +241,7 @@ static void test_cold_garbage__file_that_came_and_went(void **state)
     write_noise(f, INGEST, 0, FILE_PAGES * 3 / 2);
     delete_file(f, INGEST);
     assert_int_equal(pfs_store_flush(f->store), 0);
-    (void)look(f);
+    (void)expire_and_compact(f);
     assert_files_stored(f, 2);
 }
 
@@ -253,10 +253,10 @@ static void test_cold_garbage__deleted_snapshot(void **state)
     f->snapshot = pfs_store_head(f->store);
     delete_file(f, TABLE);
     append(f);
-    assert_int_equal(look(f), 0);
+    assert_int_equal(expire_and_compact(f), 0);
     go_cold(f);
     f->snapshot = 0;
-    (void)look(f);
+    (void)expire_and_compact(f);
     assert_files_stored(f, 1);
 }
 
@@ -268,10 +268,10 @@ static void test_cold_garbage__deleted_branch(void **state)
     f->snapshot = pfs_store_head(f->store);
     write_noise(f, INGEST, 0, FILE_PAGES * 3 / 2);
     assert_int_equal(pfs_store_flush(f->store), 0);
-    (void)look(f);
+    (void)expire_and_compact(f);
     go_cold(f);
     f->ceiling = f->snapshot;
-    (void)look(f);
+    (void)expire_and_compact(f);
     assert_files_stored(f, 2);
 }
 
@@ -290,13 +290,13 @@ static void test_cold_garbage__pages_under_deltas(void **state)
     assert_int_equal(pfs_store_flush(f->store), 0);
     expire(f);
     assert_int_equal(pfs_store_collect(f->store), 0);
-    (void)look(f);
+    (void)expire_and_compact(f);
     go_cold(f);
-    assert_int_equal(look(f), 0);
+    assert_int_equal(expire_and_compact(f), 0);
     delete_file(f, TABLE);
-    (void)look(f); /* misses the deltas */
+    (void)expire_and_compact(f); /* misses the deltas */
     append(f);
-    (void)look(f);
+    (void)expire_and_compact(f);
     assert_files_stored(f, 1);
 }
 
@@ -310,7 +310,7 @@ static void test_cold_garbage__merge_drops_the_deletion(void **state)
     expire(f);
     assert_int_equal(pfs_store_compact(f->store, PFS_COMPACT_FULL, NULL, NULL), 0);
     delete_file(f, INGEST);
-    (void)look(f);
+    (void)expire_and_compact(f);
     assert_files_stored(f, 1);
 }
 

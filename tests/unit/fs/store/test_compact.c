@@ -53,7 +53,7 @@ static void test_compact__small_behind_large(void **state)
 }
 
 /* What has no room is left; what has is not held up by it. */
-static void test_compact__no_more_than_there_is_room_for(void **state)
+static void test_compact__no_more_than_fits(void **state)
 {
     static const uint64_t runs[] = {70, 80, 90, 100, 5000, 5000, 5000, 5000};
     unsigned f, c;
@@ -103,7 +103,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_compact__four_of_a_size),
         cmocka_unit_test(test_compact__small_behind_large),
-        cmocka_unit_test(test_compact__no_more_than_there_is_room_for),
+        cmocka_unit_test(test_compact__no_more_than_fits),
         cmocka_unit_test(test_compact__few_runs_little_writing),
     };
 

@@ -106,7 +106,7 @@ static void test_layer_objects__one_request_when_it_is_used(void **state)
     remove_file(f);
     layer = open_layer(f);
     assert_memory_equal(pfs_layer_info(layer), &f->info, sizeof(f->info));
-    assert_false(pfs_layer_here(layer));
+    assert_false(pfs_layer_is_local(layer));
     assert_int_equal(object_io_reads(f->remote_io), 0);
     for (size_t i = 0; i < f->m.count; i++)
         assert_true(pfs_layer_may_have(layer, &f->m.v[i].key));
@@ -128,7 +128,7 @@ static void test_layer_objects__a_file_needs_no_request(void **state)
     struct fixture *f = *state;
     struct pfs_layer *layer = open_layer(f);
 
-    assert_true(pfs_layer_here(layer));
+    assert_true(pfs_layer_is_local(layer));
     check(f, layer);
     assert_int_equal(pfs_layer_verify(layer, NULL, NULL), 0);
     assert_int_equal(object_io_reads(f->remote_io), 0);
@@ -195,7 +195,7 @@ static void test_layer_objects__a_file_that_vanishes(void **state)
     remove_file(f);
     check(f, layer);
     assert_true(layer->logged);
-    assert_false(pfs_layer_here(layer));
+    assert_false(pfs_layer_is_local(layer));
     pfs_layer_close(layer);
 }
 
@@ -285,7 +285,7 @@ static void test_layer_objects__is_tried_again_after_an_error(void **state)
     assert_true(nth > 3);
 }
 
-static void *look(void *layer)
+static void *query_filter(void *layer)
 {
     const struct pfs_key key = pfs_key(PFS_KEY_INODE, 0, 0);
 
@@ -303,7 +303,7 @@ static void test_layer_objects__one_request_for_many_threads(void **state)
         pthread_t threads[4];
 
         for (unsigned k = 0; k < 4; k++)
-            assert_int_equal(pthread_create(&threads[k], NULL, look, layer), 0);
+            assert_int_equal(pthread_create(&threads[k], NULL, query_filter, layer), 0);
         for (unsigned k = 0; k < 4; k++)
             pthread_join(threads[k], NULL);
         assert_int_equal(object_io_reads(f->remote_io), 1);

@@ -267,7 +267,7 @@ static void test_page_history__small_runs_merge_into_a_small_one(void **state)
         assert_int_equal(newest(block).kind, PFS_KIND_DELTA);
 }
 
-static void test_page_history__unrelated_writes_stop_looking(void **state)
+static void test_page_history__unrelated_writes_stop_searching(void **state)
 {
     (void)state;
     for (unsigned i = 0; i < 10; i++)
@@ -342,7 +342,7 @@ static void test_page_history__a_full_disk_gets_rid_of_chains(void **state)
 }
 
 /* The writer has the page in its cache, and doesn't learn that a merge has made a chain of it. */
-static void test_page_history__merges_leave_room_for_the_writer(void **state)
+static void test_page_history__merges_leave_space_for_the_writer(void **state)
 {
     (void)state;
     for (unsigned i = 0; i < 2 * PFS_DELTA_DEPTH_MAX; i++) {
@@ -493,11 +493,11 @@ int main(void)
         TEST(a_chain_spans_few_layers),
         TEST(moves_need_the_setting),
         TEST(small_runs_merge_into_a_small_one),
-        TEST(unrelated_writes_stop_looking),
+        TEST(unrelated_writes_stop_searching),
         TEST(a_held_write_blocks_no_read),
         TEST(long_chains_are_cut_to_fit_a_block),
         TEST(a_full_disk_gets_rid_of_chains),
-        TEST(merges_leave_room_for_the_writer),
+        TEST(merges_leave_space_for_the_writer),
         TEST(truncated_pages_and_holes_are_no_base),
         TEST(an_unreadable_base_fails_no_write),
         TEST(overwriting_a_log_reads_little),

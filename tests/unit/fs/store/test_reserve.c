@@ -35,7 +35,7 @@ static int write_some(struct pfs_store *store, enum pfs_op op, uint64_t block)
 
 /* The invariant of reserve.h, seen from outside: all that is in journals can be flushed, and the
  * reserve is there besides. */
-static void check_room(struct hist *x, const struct pfs_store *store)
+static void check_space(struct hist *x, const struct pfs_store *store)
 {
     uint64_t have, total, journal = store->head - store->flushed;
 
@@ -43,7 +43,7 @@ static void check_room(struct hist *x, const struct pfs_store *store)
     assert_true(have + MIB >= journal + pfs_reserve_bytes(total));
 }
 
-static void test_reserve__what_frees_space_always_has_room(void **state)
+static void test_reserve__what_frees_space_always_fits(void **state)
 {
     struct hist *x = *state;
     struct pfs_store *store;
@@ -54,12 +54,12 @@ static void test_reserve__what_frees_space_always_has_room(void **state)
     assert_int_equal(pfs_volume_branch(x->volume, 1, &store), 0);
     while ((err = write_some(store, PFS_OP_WRITE, n % 100)) == 0) {
         if (n++ % 100 == 0)
-            check_room(x, store);
+            check_space(x, store);
         assert_in_range(n, 0, 16384);
     }
     assert_int_equal(err, PFS_ENOSPC);
     assert_in_range(n, 4000, 16384); /* 16 MB at least */
-    check_room(x, store);
+    check_space(x, store);
     for (unsigned i = 0; i < 10000; i++)
         assert_int_equal(write_some(store, PFS_OP_UNLINK, i), 0);
     assert_int_equal(write_some(store, PFS_OP_WRITE, 0), PFS_ENOSPC);
@@ -205,7 +205,7 @@ static void test_reserve__replaced_layers_go_before_a_write_fails(void **state)
     pfs_source_set_put(reader);
     assert_int_not_equal(store->replaced_layers, 0);
     memio_leave(x->io, 0);
-    store->room_until = 0;
+    store->space_until = 0;
     assert_int_equal(write_some(store, PFS_OP_WRITE, 0), 0);
     pfs_volume_put(x->volume, store);
     memio_leave(x->io, UINT64_MAX);
@@ -214,7 +214,7 @@ static void test_reserve__replaced_layers_go_before_a_write_fails(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_reserve__what_frees_space_always_has_room, hist_setup,
+        cmocka_unit_test_setup_teardown(test_reserve__what_frees_space_always_fits, hist_setup,
                                         hist_teardown),
         cmocka_unit_test(test_reserve__merges_yield_to_writers),
         cmocka_unit_test_setup_teardown(test_reserve__a_claim_gets_all_that_a_merge_has_held,

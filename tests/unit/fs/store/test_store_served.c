@@ -80,7 +80,7 @@ static int tell_state(struct fixture *x, const struct pfs_call *call, struct pfs
     else if (x->back_at)
         state.end = x->back_at;
     state.horizon = pfs_store_horizon(x->follower);
-    state.published = pfs_store_elsewhere(x->follower);
+    state.published = pfs_store_published_lsn(x->follower);
     state.next_ino = stats.next_ino;
     return pfs_served_state_add(answer, &state);
 }
@@ -287,7 +287,7 @@ static void test_store_served__safekeepers_drop_what_is_published(void **state)
     stream(x);
     lsn = pfs_store_head(x->follower);
     commit_durably(x, 60);
-    pfs_store_note_elsewhere(x->follower, lsn);
+    pfs_store_note_published(x->follower, lsn);
     assert_int_equal(memquorum_first(x->q, 1), PFS_LSN_FIRST);
     assert_int_equal(pfs_store_flush(x->h.store), 0);
     assert_int_equal(memquorum_first(x->q, 1), lsn);

@@ -27,7 +27,7 @@ static struct pfs_tree *tree;
 static struct pfs_scratch *space;
 static struct pfs_io *io;
 static char dir[64];
-static uint64_t room_bytes, capacity_bytes;
+static uint64_t available_bytes, capacity_bytes;
 static bool by_server;
 
 static bool is_server(void)
@@ -35,10 +35,10 @@ static bool is_server(void)
     return by_server;
 }
 
-static uint64_t room(void *ctx)
+static uint64_t available(void *ctx)
 {
     (void)ctx;
-    return room_bytes;
+    return available_bytes;
 }
 
 static uint64_t capacity(void *ctx, uint32_t branch)
@@ -50,8 +50,11 @@ static uint64_t capacity(void *ctx, uint32_t branch)
 /* What a new process of a mount does. */
 static void begin(bool resumes, uint64_t max_bytes)
 {
-    const struct pfs_scratch_config config = {
-        .io = io, .resumes = resumes, .max_bytes = max_bytes, .room = room, .is_server = is_server};
+    const struct pfs_scratch_config config = {.io = io,
+                                              .resumes = resumes,
+                                              .max_bytes = max_bytes,
+                                              .available = available,
+                                              .is_server = is_server};
 
     if (tree)
         pfs_tree_close(tree);
@@ -142,7 +145,7 @@ static int setup(void **state)
     if (fixture_setup(state) || !mkdtemp(dir) || pfs_io_posix_create(dir, &io))
         return -1;
     x = *state;
-    room_bytes = 1000 * MIB;
+    available_bytes = 1000 * MIB;
     by_server = true;
     begin(false, 0);
     pfs_tree_release(tree, create("pg/global/pg_control"));
@@ -311,7 +314,7 @@ static void test_scratch__is_bounded_even_when_lent(void **state)
     OK(pfs_file_write(tree, b, "x", 1, 2 * MIB, 0));
     OK(resize(b, 0));
     assert_int_equal(pfs_scratch_file_enter(b->scratch, &loan), 0); /* it is open without a loan */
-    room_bytes = 2 * MIB; /* a quarter of it stays the journal's */
+    available_bytes = 2 * MIB; /* a quarter of it stays the journal's */
     assert_int_equal(resize(b, 3 * MIB / 2 + 4096), PFS_ENOSPC);
     OK(resize(b, 3 * MIB / 2 - 4096));
     for (int i = 0; i < 2; i++)

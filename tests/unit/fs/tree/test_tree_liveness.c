@@ -124,7 +124,7 @@ static void test_tree_liveness__truncated_files(void **state)
 }
 
 /* What memory has not flushed yet can bring nothing back, but an inode may live on in it. */
-static void test_tree_liveness__looks_at_memory_too(void **state)
+static void test_tree_liveness__checks_memory_too(void **state)
 {
     struct calls *c = *state;
     struct pfs_retain r = {0};
@@ -240,7 +240,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_tree_liveness__deleted_files),
         TEST(test_tree_liveness__truncated_files),
-        TEST(test_tree_liveness__looks_at_memory_too),
+        TEST(test_tree_liveness__checks_memory_too),
         TEST(test_tree_liveness__leaves_no_delta_in_the_air),
         TEST(test_tree_liveness__a_collected_page_stays_hidden_for_others),
         TEST(test_tree_liveness__the_same_in_a_huge_sparse_file),

@@ -23,7 +23,7 @@ static struct pfs_tree *read_then_write(struct fixture *x, uint64_t meanwhile, b
 
     assert_int_equal(pfs_store_view_open(x->store, pfs_store_head(x->store), &config.store), 0);
     assert_int_equal(pfs_tree_open(&config, &tree), 0);
-    pfs_tree_tell(tree, x->f, EARLY);
+    pfs_tree_note_reported(tree, x->f, EARLY);
     assert_int_equal(pfs_tree_open_file(tree, x->f, O_WRONLY, &handle), PFS_EROFS);
     assert_int_equal(pfs_tree_open_file(tree, x->f, O_RDONLY, &handle), 0);
     if (meanwhile) {
@@ -47,7 +47,7 @@ static void test_tree_provisional__what_was_told_holds_if_nobody_wrote(void **st
     struct pfs_tree *tree = read_then_write(x, 0, &changed);
 
     assert_false(changed);
-    assert_true(pfs_tree_has_told(tree, x->f, EARLY));
+    assert_true(pfs_tree_was_reported(tree, x->f, EARLY));
     pfs_tree_close(tree);
 }
 
@@ -61,10 +61,10 @@ static void test_tree_provisional__each_thread_must_learn_what_others_wrote(void
     assert_true(changed);
     assert_int_equal(pfs_tree_getattr(tree, x->f, &attr), 0);
     assert_int_equal(attr.size, 20000);
-    pfs_tree_tell(tree, x->f, LATE);
-    assert_false(pfs_tree_has_told(tree, x->f, EARLY));
-    assert_true(pfs_tree_has_told(tree, x->f, LATE));
-    assert_true(pfs_tree_has_told(tree, x->f, EARLY)); /* the kernel has taken note */
+    pfs_tree_note_reported(tree, x->f, LATE);
+    assert_false(pfs_tree_was_reported(tree, x->f, EARLY));
+    assert_true(pfs_tree_was_reported(tree, x->f, LATE));
+    assert_true(pfs_tree_was_reported(tree, x->f, EARLY)); /* the kernel has taken note */
     pfs_tree_close(tree);
     fixture_clean(x);
 }

@@ -110,7 +110,7 @@ static void *counting_malloc(size_t size)
 static bool was_copied(struct hist *x)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(x->volume);
-    const bool copied = c->branch_room.before == 0;
+    const bool copied = c->branch_slack.before == 0;
 
     pfs_volume_catalog_put(x->volume, c);
     return copied;
@@ -323,7 +323,7 @@ static void store_next(struct pfs_io *io, struct pfs_catalog_chain *chain, struc
     size_t len;
 
     c->generation++;
-    must(chain->room
+    must(chain->space_left
              ? pfs_catalog_change_text(c, chain->generation, pfs_catalog_touched(c), &text, &len)
              : pfs_catalog_text(c, &text, &len));
     must(pfs_catalog_store(io, chain, c, text, len));

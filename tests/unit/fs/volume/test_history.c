@@ -198,7 +198,7 @@ static void *come(void *arg)
     return NULL;
 }
 
-static void look_meanwhile(void *ctx, uint32_t old, const char *name)
+static void read_meanwhile(void *ctx, uint32_t old, const char *name)
 {
     struct comer *c = ctx;
     struct hist *x = c->x;
@@ -221,7 +221,7 @@ static void test_history__whoever_comes_waits_for_a_change(void **state)
     assert_int_equal(hist_create(x, "dev", "main"), 0);
     assert_int_equal(hist_create(x, "other", "main"), 0);
     pfs_volume_set_hooks(x->volume,
-                         &(struct pfs_volume_hooks){.moved = look_meanwhile, .ctx = &comer});
+                         &(struct pfs_volume_hooks){.moved = read_meanwhile, .ctx = &comer});
     assert_int_equal(pfs_branch_promote(x->volume, "dev", "main-old", NULL), 0);
     pfs_volume_set_hooks(x->volume, NULL);
     pthread_join(comer.thread, NULL);

@@ -281,7 +281,7 @@ static void test_pg_server__a_copy_is_kept_apart(void **state)
     pfs_pg_settings_release(&s);
 }
 
-static void test_pg_server__a_copy_leaves_its_original_room(void **state)
+static void test_pg_server__a_copy_leaves_its_original_space(void **state)
 {
     const uint64_t gb = 1 << 20;
 
@@ -299,7 +299,7 @@ int main(void)
         cmocka_unit_test(test_pg_server__later_settings_win),
         cmocka_unit_test(test_pg_server__connection_strings_are_quoted),
         cmocka_unit_test(test_pg_server__sees_a_bound_port),
-        cmocka_unit_test(test_pg_server__a_copy_leaves_its_original_room),
+        cmocka_unit_test(test_pg_server__a_copy_leaves_its_original_space),
         TEST(test_pg_server__no_session_without_a_server),
         TEST(test_pg_server__finds_one_cluster),
         TEST(test_pg_server__a_pid_file_proves_nothing),

@@ -13,7 +13,7 @@
 #include "fs/client/client.h"
 #include "fs/volume/volume_dir.h"
 #include "pg/copy/temp_branch.h"
-#include "pg/copy/temp_life.h"
+#include "pg/copy/temp_lifecycle.h"
 #include "tests/lib/pg_sample.h"
 
 #define MINUTE_NS (60 * PFS_NS_PER_S)

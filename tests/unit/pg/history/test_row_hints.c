@@ -113,8 +113,8 @@ static bool is_accepted(struct pfs_hint_check *c, size_t row, size_t at, uint16_
     make_page(row, original);
     make_page(row, hinted);
     pfs_put16(hinted + at, pfs_get16(hinted + at) ^ flipped);
-    pfs_data_page_seal(original, PFS_FILE_BLOCKS + 7);
-    pfs_data_page_seal(hinted, PFS_FILE_BLOCKS + 7);
+    pfs_data_page_set_checksum(original, PFS_FILE_BLOCKS + 7);
+    pfs_data_page_set_checksum(hinted, PFS_FILE_BLOCKS + 7);
     return pfs_hint_check_page(c, "base/5/100.1", 7, hinted, original);
 }
 

@@ -287,7 +287,7 @@ static void test_subscriber_apply__caches_are_bounded(void **state)
     for (size_t i = 0; i < COUNT(cases); i++) {
         subscriber_begin_round(cases[i].slot);
         sql_mock_answer(SQL_VIEW, "20000000:20000000:");
-        assert_int_equal(pfs_subscriber_look(fx.s, fx.source), 0);
+        assert_int_equal(pfs_subscriber_refresh_view(fx.s, fx.source), 0);
         for (unsigned k = 0; k < cases[i].n_prepared; k++)
             json_object_set_new(fx.s->statements, pfs_lsn_print(k).s, json_null());
         assert_int_equal(subscriber_apply(PFS_APPLY_PLAIN), 0);

@@ -371,7 +371,7 @@ static int copy_tables(const char *tables)
 {
     sql_mock_answer(SQL_TO_COPY, tables);
     assert_int_equal(pfs_source_reader_open(&fx.scope, NULL, &fx.s->reader), 0);
-    assert_int_equal(pfs_subscriber_look(fx.s, fx.source), 0);
+    assert_int_equal(pfs_subscriber_refresh_view(fx.s, fx.source), 0);
     subscriber_trace();
     const int err = pfs_subscriber_copy_tables(fx.s, false);
 

@@ -10,7 +10,7 @@
 
 #include "base/json.h"
 #include "pg/cluster/config_values.h"
-#include "pg/policy/tuning.h"
+#include "pg/policy/tuning_rules.h"
 #include "tests/lib/pg/pg_cluster.h"
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, pg_cluster_teardown)
@@ -216,7 +216,7 @@ static void test_pg_tuning__a_copy_that_listens_may_have_standbys(void **state)
         json_t *line = values_of(c, is_open ? "listen_addresses=*" : "listen_addresses=localhost");
         struct pfs_pg_need need = {0};
 
-        pfs_pg_need_of_visitors(c, line, line, &need);
+        pfs_pg_need_of_remote_standbys(c, line, line, &need);
         assert_int_equal(need.level, is_open ? PFS_PG_MAYBE_NEEDED : PFS_PG_NOT_NEEDED);
         json_decref(line);
     }

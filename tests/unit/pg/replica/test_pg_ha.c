@@ -125,23 +125,24 @@ static void test_pg_ha__unfollowing_keeps_the_users_settings(void **state)
                         "wal_retrieve_retry_interval = '1s'\nwork_mem = '7MB'\n");
 }
 
-static void test_pg_ha__an_heir_gets_the_configuration(void **state)
+static void test_pg_ha__a_successor_gets_the_configuration(void **state)
 {
     const struct pg_cluster *x = *state;
-    struct pfs_pg_cluster heir;
+    struct pfs_pg_cluster successor;
 
-    pg_cluster_add(x, "heir", 18, &heir);
+    pg_cluster_add(x, "heir", 18, &successor);
     pg_cluster_put(&x->c, "pg_hba.conf", "new");
     pg_cluster_put(&x->c, "server.key", "key");
     pg_cluster_put(&x->c, "notes", "");
     pg_cluster_put(&x->c, "conf.d/a.conf", "a");
-    pg_cluster_put(&heir, "pg_hba.conf", "old");
-    pg_cluster_put(&heir, "conf.d/gone.conf", "");
-    assert_int_equal(pfs_pg_config_hand_down(&x->c, &heir), 0);
-    assert_string_equal(pg_cluster_get(&heir, "pg_hba.conf").s, "new");
-    assert_string_equal(pg_cluster_get(&heir, "server.key").s, "key");
-    assert_string_equal(pg_cluster_get(&heir, "conf.d/a.conf").s, "a");
-    assert_false(pfs_exists(heir.data, "notes") || pfs_exists(heir.data, "conf.d/gone.conf"));
+    pg_cluster_put(&successor, "pg_hba.conf", "old");
+    pg_cluster_put(&successor, "conf.d/gone.conf", "");
+    assert_int_equal(pfs_pg_config_hand_down(&x->c, &successor), 0);
+    assert_string_equal(pg_cluster_get(&successor, "pg_hba.conf").s, "new");
+    assert_string_equal(pg_cluster_get(&successor, "server.key").s, "key");
+    assert_string_equal(pg_cluster_get(&successor, "conf.d/a.conf").s, "a");
+    assert_false(pfs_exists(successor.data, "notes") ||
+                 pfs_exists(successor.data, "conf.d/gone.conf"));
 }
 
 static void test_pg_ha__only_a_seal_leads_to_the_name(void **state)
@@ -189,7 +190,7 @@ int main(void)
         TEST(test_pg_ha__so_is_the_last_checkpoint_of_a_restore),
         TEST(test_pg_ha__a_server_may_obey_before_it_is_signaled),
         TEST(test_pg_ha__unfollowing_keeps_the_users_settings),
-        TEST(test_pg_ha__an_heir_gets_the_configuration),
+        TEST(test_pg_ha__a_successor_gets_the_configuration),
         cmocka_unit_test(test_pg_ha__only_a_seal_leads_to_the_name),
         cmocka_unit_test(test_pg_ha__names_of_synchronous_standbys),
     };

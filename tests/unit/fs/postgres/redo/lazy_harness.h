@@ -26,8 +26,8 @@
 #define PAGE PFS_REDO_PAGE
 
 #define await(condition)                                                                           \
-    for (unsigned looks = 0; !(condition); (void)poll(NULL, 0, 1))                                 \
-    assert_true(++looks < 20000)
+    for (unsigned polls = 0; !(condition); (void)poll(NULL, 0, 1))                                 \
+    assert_true(++polls < 20000)
 
 static struct redo_fixture *x;
 static struct pfs_lazy_recovery *z;
@@ -179,7 +179,7 @@ static inline void begin(void)
 }
 
 /* Returns whether there is an offer. */
-static inline bool ask(struct pfs_redo_wish wish)
+static inline bool ask(struct pfs_redo_options options)
 {
     const struct pfs_lazy_host host = {forget, await_forgotten, park, handle, leave, NULL};
 
@@ -187,7 +187,7 @@ static inline bool ask(struct pfs_redo_wish wish)
     forgotten = 0;
     redo_worker_start(&worker);
     assert_int_equal(
-        pfs_lazy_recovery_create(x->volume, x->tree, x->data, &wish, worker.mount_fd, &z), 0);
+        pfs_lazy_recovery_create(x->volume, x->tree, x->data, &options, worker.mount_fd, &z), 0);
     assert_int_equal(pfs_lazy_recovery_start(z, &host), 0);
     await(worker.has_offer || worker.has_ended);
     return worker.has_offer;
@@ -195,7 +195,7 @@ static inline bool ask(struct pfs_redo_wish wish)
 
 static inline void claim(void)
 {
-    assert_true(ask((struct pfs_redo_wish){0}));
+    assert_true(ask((struct pfs_redo_options){0}));
     redo_expect("the claim", pfs_lazy_recovery_claim(z, getpid()), NULL);
 }
 

@@ -11,23 +11,23 @@ static void test_lazy_recovery__an_offer_needs_enough_work(void **state)
     (void)state;
     begin();
     work_bytes = x->wal.at - x->lsn[0] + 4 * (UINT64_C(64) << 10); /* four pages are pending */
-    assert_false(ask((struct pfs_redo_wish){.wal_min_bytes = work_bytes + 1}));
+    assert_false(ask((struct pfs_redo_options){.wal_min_bytes = work_bytes + 1}));
     assert_non_null(strstr(worker.last_error.s, "little WAL"));
     assert_int_equal(pfs_lazy_recovery_claim(z, getpid()), PFS_ENOTSUP);
     begin();
-    assert_true(ask((struct pfs_redo_wish){.wal_min_bytes = work_bytes, .secret = 7}));
+    assert_true(ask((struct pfs_redo_options){.wal_min_bytes = work_bytes, .secret = 7}));
     assert_int_equal(worker.offer.secret, 7);
     assert_int_equal(worker.offer.blocks_max, 65);
 
     end_recovery();
     redo_begin(x);
     redo_add(x, (struct redo_record)CHANGE(0)); /* on the page of the checkpoint */
-    assert_false(ask((struct pfs_redo_wish){0}));
+    assert_false(ask((struct pfs_redo_options){0}));
     end_recovery();
     redo_add(x, (struct redo_record)NEXT_SEGMENT);
     redo_add(x, (struct redo_record){XLOG_CHECKPOINT_ONLINE});
     redo_set(x, CONTROL_CHECKPOINT, (uint32_t)x->lsn[3]);
-    assert_true(ask((struct pfs_redo_wish){0}));
+    assert_true(ask((struct pfs_redo_options){0}));
 }
 
 static void test_lazy_recovery__a_standbys_minimum_is_checked_and_raised(void **state)
@@ -35,7 +35,7 @@ static void test_lazy_recovery__a_standbys_minimum_is_checked_and_raised(void **
     (void)state;
     begin();
     redo_set(x, CONTROL_MINIMUM, (uint32_t)x->wal.at + 8);
-    assert_false(ask((struct pfs_redo_wish){0}));
+    assert_false(ask((struct pfs_redo_options){0}));
     assert_non_null(strstr(worker.last_error.s, "before the data is consistent"));
     for (unsigned behind = 0; behind <= 8; behind += 8) {
         begin();
@@ -54,7 +54,7 @@ static void test_lazy_recovery__nothing_changes_before_a_claim(void **state)
 {
     (void)state;
     begin();
-    assert_true(ask((struct pfs_redo_wish){0}));
+    assert_true(ask((struct pfs_redo_options){0}));
     assert_int_equal(settle(table(), 0, PAGE), 0);
     assert_int_equal(pfs_lazy_recovery_rename(z, segment(1)), 0);
     assert_int_equal(content_of(control_file(), O_RDONLY, startup), PFS_LAZY_STORED);
@@ -76,7 +76,7 @@ static void test_lazy_recovery__a_claim_resizes_files_and_drops_caches(void **st
     assert_int_equal(pfs_lazy_recovery_claim(z, getpid()), PFS_ENOTSUP);
 
     begin();
-    assert_true(ask((struct pfs_redo_wish){0}));
+    assert_true(ask((struct pfs_redo_options){0}));
     pfs_failpoint_set("forgotten", 1, PFS_EIO);
     assert_int_equal(pfs_lazy_recovery_claim(z, getpid()), PFS_EIO);
     expect_lost();
@@ -271,7 +271,7 @@ static void test_lazy_recovery__drains_by_itself(void **state)
 {
     (void)state;
     begin();
-    assert_true(ask((struct pfs_redo_wish){.drain_after_s = 1}));
+    assert_true(ask((struct pfs_redo_options){.drain_after_s = 1}));
     redo_expect("the claim", pfs_lazy_recovery_claim(z, getpid()), NULL);
     reach_production();
     expect_over();
@@ -289,7 +289,7 @@ static void test_lazy_recovery__drains_at_once_on_idle_cpus(void **state)
     (void)state;
     pfs_priority_start(PFS_PRIORITY_NORMAL); /* without urgent threads, it finds no pressure */
     begin();
-    assert_true(ask((struct pfs_redo_wish){.drain_after_s = is_niced() ? 1 : 3600}));
+    assert_true(ask((struct pfs_redo_options){.drain_after_s = is_niced() ? 1 : 3600}));
     redo_expect("the claim", pfs_lazy_recovery_claim(z, getpid()), NULL);
     reach_production();
     expect_over();

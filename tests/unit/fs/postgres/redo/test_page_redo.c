@@ -141,7 +141,7 @@ static void test_page_redo__a_page_gets_the_records_that_it_lacks(void **state)
         if (strcmp((char *)page + REDO_TEXT_AT, rows[i].text) != 0)
             fail_msg("%s: %s instead of %s", rows[i].name, page + REDO_TEXT_AT, rows[i].text);
         assert_int_equal(pfs_data_page_lsn(page), x->end[rows[i].last]);
-        assert_true(pfs_data_page_is_sealed(page, block));
+        assert_true(pfs_data_page_checksum_ok(page, block));
         assert_int_equal(pfs_lazy_file_pending(file_of(x, fork, block), block % PFS_FILE_BLOCKS,
                                                block % PFS_FILE_BLOCKS + 1),
                          0);
@@ -181,7 +181,7 @@ static void test_page_redo__only_the_wanted_pages_are_stored(void **state)
     assert_string_equal(redo_page_text(x, MAIN, 64).s, "");
     assert_int_equal(pfs_lazy_files_count(&x->files), 2);
     redo_read_page(x, MAIN, 4, page);
-    assert_false(pfs_data_page_is_sealed(page, 4)); /* the cluster has no checksums */
+    assert_false(pfs_data_page_checksum_ok(page, 4)); /* the cluster has no checksums */
 }
 
 static void test_page_redo__pages_of_a_map_go_alone_and_may_be_empty(void **state)
@@ -288,7 +288,7 @@ static void test_page_redo__pages_with_changed_rows_count_as_full(void **state)
         if (!maps[i].is_new)
             pfs_data_page_init(page);
         memset(page + LEAVES_AT, 7, PFS_SPACE_BLOCKS);
-        pfs_data_page_seal(page, maps[i].is_damaged ? 3 : 2);
+        pfs_data_page_set_checksum(page, maps[i].is_damaged ? 3 : 2);
         redo_write(x, redo_path(PFS_FORK_SPACE, 0).s, page, sizeof(page), 2 * sizeof(page));
         redo_expect("the map", run(x, PFS_FORK_SPACE, 2, 1, WORKER_ANSWERS), NULL);
         redo_read_page(x, PFS_FORK_SPACE, 2, page);
@@ -324,7 +324,7 @@ static void test_page_redo__only_intact_pages_of_tables_get_hints(void **state)
         pfs_data_page_init(page);
         pfs_data_page_set_lsn(page, x->end[pages[i].is_current]);
         pfs_put32(page + PRUNE_AT, 7);
-        pfs_data_page_seal(page, pages[i].is_damaged);
+        pfs_data_page_set_checksum(page, pages[i].is_damaged);
         redo_write(x, redo_path(MAIN, 0).s, page, sizeof(page), 0);
         memcpy(shown, page, sizeof(page));
         program = !pages[i].is_for_older;
@@ -334,7 +334,7 @@ static void test_page_redo__only_intact_pages_of_tables_get_hints(void **state)
         redo_read_page(x, MAIN, 0, page);
         assert_memory_equal(page, shown, sizeof(page));
         assert_int_equal(pfs_get32(page + PRUNE_AT), pages[i].is_hinted ? 0 : 7);
-        assert_int_equal(pfs_data_page_is_sealed(page, 0), !pages[i].is_damaged);
+        assert_int_equal(pfs_data_page_checksum_ok(page, 0), !pages[i].is_damaged);
     }
     sets_hints = false;
 }

@@ -1,0 +1,22 @@
+/* Evicts sessions from a server before a command stops it. The address processes (dev_address.h)
+ * must detach their sessions first, because only a running server can report a session's state.
+ *
+ * The command creates a symbolic link with the server's pid, and sends SIGURG to the address's
+ * process; a process of an older release ignores that signal. The process removes the link when it
+ * is done. */
+#ifndef PFS_APPS_DEV_ADDRESS_DEV_EVICT_H
+#define PFS_APPS_DEV_ADDRESS_DEV_EVICT_H
+
+#include "apps/dev/dev_project.h"
+
+/* In a command that has the project open: ask all addresses, and wait a few seconds at most. A
+ * session that hasn't left by then gets an error for its next statement. server may be 0. */
+void dev_evict(const struct dev_project *p, pid_t server);
+
+/* For an address's process. The first function installs the signal handler. The second returns the
+ * pid of the server whose sessions must be evicted, or 0. The third confirms the eviction. */
+void dev_evict_listen(void);
+pid_t dev_evict_asked(const struct dev_project *p);
+void dev_evict_done(const struct dev_project *p);
+
+#endif

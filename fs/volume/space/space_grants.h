@@ -1,0 +1,42 @@
+/* Grants disk space to the writers of a served volume: the owner's side of
+ * fs/store/space/disk_space.h.
+ *
+ * The promised space is recorded in the file VOLUME/granted, a sealed document (fs/store/sealed.h)
+ * with the magic "pagefs-granted" and version 1:
+ *
+ *   { "branches": [ { "id", "applied", "until" } ] }
+ *
+ * Volumes that share a reserve (fs/store/space/reserve.h) also share the free space:
+ *  1. Each volume counts what all others have promised, whether they are open or not. Before it
+ *     refuses a record, and whenever space is low, it subtracts what they have applied meanwhile.
+ *  2. Each volume leaves 1/16 of its own size free. So the largest volume is full first, and the
+ *     others can continue.
+ *  3. Each volume stops all running merges before it refuses a record. After a refusal it stops no
+ *     more merges until it has had free space again, so that other volumes' merges can finish.
+ *
+ * A volume in object storage needs no grants: uploads empty its disk, and until then the journal
+ * waits on the safekeepers. Threads: any. */
+#ifndef PFS_FS_VOLUME_SPACE_SPACE_GRANTS_H
+#define PFS_FS_VOLUME_SPACE_SPACE_GRANTS_H
+
+#include "fs/store/space/disk_space.h"
+#include "fs/volume/volume.h"
+
+struct pfs_space_grants;
+
+/* Count the promises of all volumes in reserve->parent, before any of them is opened. Errors:
+ * PFS_ENOMEM; those of listing. */
+int pfs_space_grants_count_all(struct pfs_reserve *reserve) PFS_MUST_USE;
+
+/* Borrows the volume. Errors: PFS_ENOMEM. */
+int pfs_space_grants_create(struct pfs_volume *vol, struct pfs_space_grants **out) PFS_MUST_USE;
+void pfs_space_grants_destroy(struct pfs_space_grants *g); /* g may be NULL */
+
+/* Answer a writer's request for disk space. If the writer's pending record doesn't fit, the branch
+ * is flushed first.
+ * Errors: PFS_ENOENT there is no such branch; PFS_EINVAL, PFS_ENOMEM. */
+int pfs_space_grants_ask(struct pfs_space_grants *g, uint32_t branch,
+                         const struct pfs_space_request *request,
+                         struct pfs_space *out) PFS_MUST_USE;
+
+#endif
