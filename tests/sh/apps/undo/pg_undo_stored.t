@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: quick
+# sanitizers: address
 # pagefs pg undo where it has only the bytes of rows, from the WAL, and a side has to decode them.
 # The cluster has data checksums.
 . "$(dirname "$0")/../../lib.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: quick
+# sanitizers: address
 # A fixed load takes a fixed number of the kernel's requests, and reading what it has left gets
 # cheaper without a command. tests/unit/fs/store/test_costs.c has the store's counts.
 . "$(dirname "$0")/../../lib.sh"

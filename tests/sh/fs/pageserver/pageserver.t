@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: quick
+# sanitizers: address
 # A pageserver, and mounts elsewhere that have nothing but its address: they see what was written,
 # write themselves, lose nothing with their directories, and wait while it is away.
 . "$(dirname "$0")/../../lib.sh"

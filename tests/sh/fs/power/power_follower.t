@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: quick
+# sanitizers: address
 # A logical follower confirms no position to its source that it could lose in a power cut. The
 # source never sends those changes again.
 . "$(dirname "$0")/../../lib.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: quick
+# sanitizers: address
 # What the gateway has answered still holds after a power cut: tokens, databases, repeated calls.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/../../gateway_lib.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: quick
+# sanitizers: address
 # A pageserver keeps its volumes, their layers and the CSI driver's records through a power cut.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/power.sh"

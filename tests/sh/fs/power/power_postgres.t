@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: quick
+# sanitizers: address
 # Postgres under load keeps every commit that its clients saw acknowledged through a power cut.
 . "$(dirname "$0")/../../lib.sh"
 need_postgres

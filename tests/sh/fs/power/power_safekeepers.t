@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: quick
+# sanitizers: address
 # What safekeepers have acknowledged survives a power cut of all of them, without the writer's disk.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/power.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: quick
+# sanitizers: address
 # What was stored in file:// survives a power cut: backups with their generations, a restored
 # volume, and the home of a volume whose machine is lost.
 . "$(dirname "$0")/../../lib.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: quick
+# sanitizers: address
 # Each way to sync keeps a write through a power cut, and so does a snapshot or a branch of it.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/power.sh"

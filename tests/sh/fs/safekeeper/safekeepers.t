@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: quick
+# sanitizers: address
 # A volume on three safekeepers: the machine with the mount may burn down, the one that takes over
 # has every byte that an fsync returned for, the old one is put out; and safekeepers come and go.
 . "$(dirname "$0")/../../lib.sh"

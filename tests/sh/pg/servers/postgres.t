@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: quick
+# sanitizers: address
 # Postgres and SQLite on a mount: killed under load, checked with Postgres' own tools, backed up,
 # linked, two clusters at once; and five crashes without full-page images and without a lost cent.
 . "$(dirname "$0")/../../lib.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: quick
+# sanitizers: address
 # A volume in S3 outlives its machine, and a backup there can be restored. The store is a stand-in;
 # the integration tier uses Ceph.
 . "$(dirname "$0")/../../lib.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: quick
+# sanitizers: address
 # The clone of a PersistentVolumeClaim is a branch. The test calls the CSI driver itself.
 . "$(dirname "$0")/../../lib.sh"
 need_mounts

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: quick
+# sanitizers: address
 # The README's three examples, one after the other, as an ordinary user types them, with their
 # output.
 . "$(dirname "$0")/../../dev_lib.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: quick
+# sanitizers: address
 # What the README offers beside production: a follower by replication, and one from a WAL archive.
 . "$(dirname "$0")/readme.sh"
 

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: quick
+# sanitizers: address
 # A gateway gives out a database with its personal data masked.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/../../gateway_lib.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: quick
+# sanitizers: address
 # What the README offers under production: import, rehearsal, undo, the past, a copy, the page in
 # the browser, and a restore in place.
 . "$(dirname "$0")/readme.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: quick
+# sanitizers: address
 # The demo of `make quickstart`, which checks each of its own steps, and its removal.
 . "$(dirname "$0")/readme.sh"
 

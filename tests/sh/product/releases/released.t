@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: quick
+# sanitizers: address
 # What released versions stored opens whole, and what they offered is still there: see
 # tests/released/make.sh.
 . "$(dirname "$0")/../../lib.sh"
