@@ -11,13 +11,14 @@
 
 /* An array of units ends with an empty element. */
 struct pfs_unit {
-    const char *names; /* separated by blanks; only names of several letters match in any case */
+    /* The unit's spellings, separated by blanks. Only one-letter names are case-sensitive. */
+    const char *names;
     uint64_t value;
 };
 
-/* Parse one or more numbers with units and add them up. `alone` is the value of a number without a
- * unit; 0 makes a unit mandatory. Errors: PFS_EINVAL; PFS_ERANGE the sum exceeds 64 bits. Sets no
- * message. */
+/* Parse one or more numbers with units and add them up. A number without a unit is multiplied by
+ * `alone`; 0 makes a unit mandatory. Errors: PFS_EINVAL; PFS_ERANGE the sum exceeds 64 bits. Sets
+ * no message. */
 int pfs_amount_parse(const char *text, const struct pfs_unit *units, uint64_t alone,
                      uint64_t *out) PFS_MUST_USE;
 

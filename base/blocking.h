@@ -1,6 +1,7 @@
 /* Lets code announce that its thread is about to block on a disk, a lock or a flush. The threads
- * that answer FUSE requests take turns at reading them; a thread that is about to block passes its
- * turn on first. Any code may call pfs_blocking(); it costs one load. */
+ * that handle FUSE requests take turns reading them from the kernel, and a thread that is about to
+ * block first lets another thread take over the reading. Any code may call pfs_blocking(); it costs
+ * one memory load. */
 #ifndef PFS_BASE_BLOCKING_H
 #define PFS_BASE_BLOCKING_H
 
@@ -22,9 +23,10 @@ void pfs_blocking(void);
 void pfs_impatient(bool on);
 bool pfs_is_impatient(void);
 
-/* Like pread(), but calls pfs_blocking() if the bytes aren't in memory. An impatient thread gets
- * EAGAIN after a millisecond, and immediately while disks have been slower than that. A filesystem
- * that can't tell what is in memory, such as tmpfs, is always read. */
+/* Like pread(), but calls pfs_blocking() if the bytes aren't in memory. An impatient thread instead
+ * waits up to a millisecond for the bytes, and then gets EAGAIN. If recent reads have taken longer
+ * than that, it gets EAGAIN without waiting. A filesystem that can't tell what is in memory, such
+ * as tmpfs, is always read. */
 ssize_t pfs_pread(int fd, void *buf, size_t len, off_t off);
 
 /* Lock mu; calls pfs_blocking() first if the lock is taken. */

@@ -1,4 +1,4 @@
-/* Starts other programs. Nothing else in pagefs does.
+/* Runs other programs as child processes. No other module of pagefs starts programs.
  *
  * A child begins with no signal blocked and with no descriptors but its standard streams. Signals
  * that this process ignores, as under nohup, stay ignored only if the child shares our process
@@ -48,7 +48,7 @@ struct pfs_child {
     const char *(*prepare)(void *ctx);
     void *ctx;
 
-    /* For pfs_child_wait(). */
+    /* Options for pfs_child_wait(). */
     uint64_t deadline_ns; /* when the child is killed, by pfs_mono_ns(); 0: never */
     bool cancelable;      /* it gets SIGTERM if the waiting thread is canceled (base/cancel.h) */
     size_t capture_max;   /* bytes kept of each captured stream; 0: 16 MiB */

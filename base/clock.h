@@ -17,7 +17,7 @@ static inline uint64_t pfs_clock_ns(clockid_t id)
     return (uint64_t)ts.tv_sec * PFS_NS_PER_S + (uint64_t)ts.tv_nsec;
 }
 
-/* Wall time since 1970: file times and the journal's marks. */
+/* Wall-clock time since 1970, for file times and for timestamps in the journal. */
 static inline uint64_t pfs_wall_ns(void)
 {
     return pfs_clock_ns(CLOCK_REALTIME);
@@ -40,14 +40,15 @@ static inline int pfs_timeout_ms(uint64_t now_ms, uint64_t until_ms)
     return until_ms <= now_ms ? 0 : until_ms - now_ms <= INT32_MAX ? (int)(until_ms - now_ms) : -1;
 }
 
-/* Monotonic time at the kernel's last tick, up to a few milliseconds ago; a third of the cost. */
+/* Like pfs_mono_ns() at a third of the cost, but returns the time of the kernel's last tick, up to
+ * a few milliseconds ago. */
 static inline uint64_t pfs_mono_coarse_ns(void)
 {
     return pfs_clock_ns(CLOCK_MONOTONIC_COARSE);
 }
 
-/* ns is signed: negative values are times before 1970. Times before 1677 or after 2262 are
- * clamped. */
+/* Convert between nanoseconds and a timespec. `ns` is treated as signed: negative values are times
+ * before 1970. Times before 1677 or after 2262 are clamped. */
 static inline struct timespec pfs_timespec_of_ns(uint64_t ns)
 {
     const int64_t s = (int64_t)PFS_NS_PER_S, t = (int64_t)ns;

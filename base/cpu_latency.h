@@ -4,8 +4,9 @@
  * idle CPUs halt (a virtual machine without halt polling, deep C-states), each wake-up takes 25 to
  * 60 us, several times as long as the request itself. Linux lets a process ask for fast wake-ups by
  * holding /dev/cpu_dma_latency open (Documentation/power/pm_qos_interface). Idle CPUs then spin, so
- * pagefs asks for it only while it pays: from PFS_CPU_LATENCY_MIN requests in a window of
- * PFS_CPU_LATENCY_WINDOW_NS on, until a window has fewer than a quarter of that.
+ * pagefs requests fast wake-ups only under load. It starts when PFS_CPU_LATENCY_MIN requests arrive
+ * within a window of PFS_CPU_LATENCY_WINDOW_NS, and stops when a window has fewer than a quarter as
+ * many.
  *
  * Only root may open the file; without permission, this module does nothing. Threads: any. */
 #ifndef PFS_BASE_CPU_LATENCY_H

@@ -7,9 +7,9 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/* Whether neither the process's cgroup nor any above it has a CPU quota, or less than the default
- * weight. False if that can't be found out, as in a container that sees only its own cgroup.
- * `root` is the directory that has proc and sys: "", except in tests. Threads: any. */
+/* Returns false if the process's cgroup or one of its ancestors has a CPU quota, or less than the
+ * default weight. Also false if that can't be found out, as in a container that sees only its own
+ * cgroup. `root` is the directory that has proc and sys: "", except in tests. Threads: any. */
 bool pfs_cpu_is_unlimited(const char *root);
 /* Whether the caller can use a CPU now without delaying another thread: there are no more runnable
  * threads than CPUs, and no cgroup limits the CPU time. */

@@ -28,9 +28,11 @@ void pfs_daemon_tell(const char *fmt, ...) __attribute__((format(printf, 1, 2)))
  * them. Recovery needs the mount to be ready. */
 void pfs_daemon_unrecovered(const char *branch);
 
-/* In the child: let the parent exit with success, and leave its terminal and directory. */
+/* In the child: make the parent exit with success, then detach from the terminal and the working
+ * directory. */
 void pfs_daemon_ready(struct pfs_daemon *d);
-/* In a child that has forked again: leave terminal and directory; its own child will report. */
+/* For a child that has forked again: detach from the terminal and the working directory without
+ * reporting to the parent. The grandchild reports instead. */
 void pfs_daemon_leave_to_child(struct pfs_daemon *d);
 
 /* In the child: let the parent exit with this code and message. Does nothing if the parent has

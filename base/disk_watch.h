@@ -18,7 +18,8 @@ int pfs_disk_probe(const char *dir) PFS_MUST_USE;
  * the first four fields, which are borrowed, and zeroes the others. */
 struct pfs_disk_watch {
     const char *dir;
-    struct pfs_problems *problems; /* gets PFS_PROBLEM_JOURNAL; may be NULL */
+    /* A failure is listed here as PFS_PROBLEM_JOURNAL; may be NULL. */
+    struct pfs_problems *problems;
     void (*on_failure)(void *ctx); /* called once, by another thread; may be NULL */
     void *ctx;
 
@@ -27,7 +28,7 @@ struct pfs_disk_watch {
     struct pfs_error why;
 };
 
-/* Errors: no thread can be started. */
+/* Start probing in the background. Errors: no thread can be started. */
 int pfs_disk_watch_start(struct pfs_disk_watch *watch) PFS_MUST_USE;
 /* Stop the watch, which needn't have been started. Returns PFS_EIO with its message if the disk has
  * failed, since that explains later errors. Otherwise returns err. */

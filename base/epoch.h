@@ -28,8 +28,8 @@ void pfs_epoch_wait(uint64_t epoch);
 /* Whether this thread is in a request of that epoch or an earlier one. */
 bool pfs_epoch_is_within(uint64_t epoch);
 
-/* Between pause and resume, nobody waits for this thread's request, if it is in one. The request
- * must not use anything that it looked up before. */
+/* Between pause and resume, this thread's current request, if any, doesn't delay reclamation. The
+ * request must not use any object that it looked up before the pause. */
 void pfs_epoch_pause(void);
 void pfs_epoch_resume(void);
 

@@ -2,8 +2,9 @@
  *
  * A function that can fail returns int: 0, or a negative enum pfs_err. The function that detects
  * the failure sets the message with pfs_fail(); callers may prepend context with pfs_context().
- * Tools print the message, and the log shows it. Programs never read it: where a caller needs more
- * than the code, the error also has a reason and a subject. */
+ * Tools print the message, and the log shows it. Code never parses the message. Where a caller
+ * needs more than the error code, the error also has a *reason* (enum pfs_reason) and a *subject*,
+ * a string whose meaning depends on the reason. */
 #ifndef PFS_BASE_ERR_H
 #define PFS_BASE_ERR_H
 
@@ -45,7 +46,8 @@ enum pfs_err {
     PFS_ERR_LIMIT = -33, /* one past the last */
 };
 
-/* Why something failed, where callers act on that. peer_error.h has their names on the wire. */
+/* Machine-readable causes of errors, for callers that handle them specially. peer_error.h encodes
+ * them for other processes. */
 enum pfs_reason {
     PFS_REASON_NONE,
     PFS_REASON_UNKNOWN_OPERATION, /* the mount or pageserver is older than the request */
@@ -85,7 +87,8 @@ int pfs_fail(int err, const char *fmt, ...) __attribute__((format(printf, 2, 3))
 /* Like pfs_fail(), with the code and text of an errno: "<message>: No space left on device". */
 int pfs_fail_errno(int errnum, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 
-/* Report the output of another program, line by line below a title. */
+/* Like pfs_fail(), but the message has several lines: `title`, followed by `lines`, the output of
+ * another program. */
 int pfs_fail_lines(int err, const char *title, const char *lines);
 
 /* Put "<context>: " in front of the message and return err. The reason stays. */

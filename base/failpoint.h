@@ -24,8 +24,8 @@ extern atomic_bool pfs_failpoint_is_set;
          ? pfs_failpoint_pass((name), NULL)                                                        \
          : 0)
 
-/* The same for a step of replacing a file. The failpoint's name begins with the file's:
- * "manifest-renamed". */
+/* Like PFS_FAILPOINT(), for a step of replacing the file at `path`. The failpoint's name is the
+ * file's base name followed by the step, such as "manifest-renamed". */
 #define PFS_FAILPOINT_FILE(path, step)                                                             \
     (__builtin_expect(atomic_load_explicit(&pfs_failpoint_is_set, memory_order_relaxed), 0)        \
          ? pfs_failpoint_pass((path), (step))                                                      \

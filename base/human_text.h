@@ -7,7 +7,7 @@
 
 #include "base/err.h"
 
-/* Returned by value, like pfs_lsn_print(). */
+/* A short string that is returned by value, so that callers need no buffer. */
 struct pfs_text {
     char s[48];
 };
@@ -37,8 +37,8 @@ int pfs_parse_count(const char *text, uint64_t *count_out) PFS_MUST_USE;
 /* Make a path or name safe for a terminal: control characters become \n, \t, \ooo. */
 void pfs_quote_name(const char *text, char *out, size_t size);
 
-/* The same for use in a sentence, where backslashes stay as they are. Returns text itself, or a
- * copy that is valid until the eighth call from now. */
+/* Like pfs_quote_name(), but leaves backslashes unchanged, for use in a sentence. Returns `text`
+ * itself, or a copy that is valid until the eighth call from now. */
 const char *pfs_shown(const char *text);
 
 /* The number of terminal columns that UTF-8 text takes. */

@@ -19,7 +19,8 @@
 
 #define PFS_IDLE_SLOTS_MAX 1024 /* the largest result of pfs_idle_slots() */
 
-/* Embedded in what the server keeps for a connection; begins as zeros. Guarded by the set's mu. */
+/* Embedded in the server's per-connection state, and initialized with zeros. Guarded by the set's
+ * `mu`. */
 struct pfs_idle_socket {
     struct pfs_idle_socket *next;
     int fd;

@@ -32,7 +32,7 @@ struct pfs_io_ops {
     /* Read exactly len bytes. Errors: PFS_ECORRUPT ("truncated") the file ends before that. */
     int (*pread)(struct pfs_file *file, void *buf, size_t len, uint64_t off);
     /* Drop cached copies of this range, whose checksum was wrong. Returns whether reading it again
-     * may give other bytes. May be NULL: it never does. */
+     * may give other bytes. May be NULL if rereading always gives the same bytes. */
     bool (*distrust)(struct pfs_file *file, uint64_t off, uint64_t len);
     /* Write everything. After a failure any part of it may have been written. */
     int (*pwritev)(struct pfs_file *file, const struct iovec *iov, int iovcnt, uint64_t off);

@@ -1,3 +1,4 @@
+/* Implements the file I/O interface (io.h) with system calls, on the files below one directory. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>

@@ -19,10 +19,11 @@ void pfs_json_set_text(json_t *object, const char *field, const char *text);
 void pfs_json_set_uint(json_t *object, const char *field, uint64_t value);
 void pfs_json_set_bool(json_t *object, const char *field, bool value);
 
-/* Convert bytes that are usually but not always UTF-8; they are escaped if they aren't. NULL only
- * if out of memory. Ownership: the caller's. */
+/* Create a JSON string from `text`, which is escaped if it isn't valid UTF-8. Returns NULL only if
+ * out of memory. Ownership: the caller owns the result. */
 json_t *pfs_json_text(const char *text);
-/* Write control characters, backslashes and non-ASCII bytes as \xHH. */
+/* Create a JSON string in which control characters, backslashes and non-ASCII bytes are written as
+ * \xHH. */
 json_t *pfs_json_escaped(const char *text);
 
 #endif

@@ -31,13 +31,14 @@ struct pfs_metric {
     /* Where the value is in the structure that the table describes: a bool, or one or more
      * uint64_t. */
     size_t offset, size;
-    bool optional; /* 0 means "none" */
+    bool optional; /* the value 0 means "none", and is omitted from the JSON */
 };
 
 #define PFS_METRIC_AT(type, field)                                                                 \
     .offset = offsetof(type, field), .size = sizeof(((type *)NULL)->field)
 
-/* Value i of a metric; `of` points to the structure. */
+/* Read a metric's value from the structure `of`. `i` is the index if the metric has several values,
+ * otherwise 0. */
 uint64_t pfs_metric_value(const struct pfs_metric *metric, const void *of, size_t i);
 /* Set a metric that has a single value. Used for settings. */
 void pfs_metric_set(const struct pfs_metric *metric, void *of, uint64_t value);

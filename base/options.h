@@ -34,8 +34,8 @@ struct pfs_option {
     /* Custom parser; its error message must name the option. */
     int (*take)(void *ctx, const char *value);
     bool version; /* another spelling of --version */
-    /* The request field that the option sets; the caller converts such a row into one with
-     * `take`. */
+    /* The field of an API request that the option sets. The caller must convert such a row into one
+     * that uses `take`. */
     const char *field;
 
     uint64_t min, max;
@@ -46,13 +46,14 @@ struct pfs_option {
 
 /* The help texts and command-line conventions of a program or command. */
 struct pfs_usage {
-    const char *program;    /* for --version */
-    const char *title;      /* begins messages: "pagefs branch create" */
-    const char *synopsis;   /* what follows the title in the first line of --help */
-    const char *help;       /* the text between the synopsis and the options */
-    const char *exit_codes; /* the end of --help; NULL: the usual three */
-    int code;               /* exit code for a wrong command line */
-    bool options_first;     /* stop parsing options at the first operand */
+    const char *program;  /* for --version */
+    const char *title;    /* begins messages: "pagefs branch create" */
+    const char *synopsis; /* what follows the title in the first line of --help */
+    const char *help;     /* the text between the synopsis and the options */
+    /* Exit codes, for the end of --help; NULL: the standard text for 0, 1 and 2. */
+    const char *exit_codes;
+    int code;           /* exit code for a wrong command line */
+    bool options_first; /* stop parsing options at the first operand */
 };
 
 /* Read the options of a command line, as getopt_long() does; -h, --help and --version are always

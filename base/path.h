@@ -9,15 +9,16 @@
 
 #include "base/err.h"
 
-/* A path, returned by value. One that doesn't fit becomes an error value, which spreads to all that
- * is built from it, as a NaN does. It is too long for a file name, and is refused as a program's
- * argument, as SQL, as a setting, and as the content of a cluster's file. */
+/* A path or short string, returned by value. A result that doesn't fit becomes a special error
+ * string, which propagates like a NaN into every string built from it. The error string is too long
+ * to be a file name. pagefs also rejects it in a program's arguments, in SQL, in settings, and in
+ * the content of a cluster's files. */
 struct pfs_path {
     char s[PATH_MAX];
 };
 struct pfs_path pfs_path(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
-/* Check a text before any other use than those above. Errors: PFS_ENAMETOOLONG the text contains
- * the error value of a path that didn't fit. */
+/* Check that `text` didn't overflow. Call this before any use that isn't listed above. Errors:
+ * PFS_ENAMETOOLONG the text contains the error value of a path that didn't fit. */
 int pfs_path_check(const char *text) PFS_MUST_USE;
 
 /* The birth time of a file or directory, in microseconds since 1970. No tool that copies files can

@@ -1,8 +1,9 @@
 /* Encodes and decodes errors that are sent between processes.
  *
- * In JSON, an error carries its reason. Released programs send only a message, as does the
- * pageserver's binary protocol, and they recognize some messages by their words. So the words below
- * are part of the protocols and must never change. Only this module looks for them. */
+ * In JSON, an error carries a machine-readable reason (enum pfs_reason). Older releases and the
+ * pageserver's binary protocol send no reason, so the receiver recognizes some errors by their
+ * message text. The phrases below are therefore part of the protocols and must never change. Only
+ * this module matches messages against them. */
 #ifndef PFS_BASE_PEER_ERROR_H
 #define PFS_BASE_PEER_ERROR_H
 

@@ -8,10 +8,10 @@
  * 6.12 and later run a thread sooner, but not longer. (A nice value wouldn't do: it counts only
  * within the process's cgroup or autogroup.) Without pressure that thread doesn't exist.
  *
- * Invariants. The first two rest only on the thread "priority", which outranks those that it
- * raises. While they are real-time, it calls nothing but the kernel, and takes one lock, whose
- * holder inherits its priority. So they hold whatever an urgent thread does, and whether or not
- * the kernel throttles real-time threads.
+ * Invariants. The first two depend only on the thread "priority", which has a higher priority than
+ * the urgent threads. While those are real-time, the thread "priority" makes only system calls, and
+ * takes one lock, whose holder inherits its priority. So these two invariants hold whatever an
+ * urgent thread does, and whether or not the kernel throttles real-time threads.
  * 1. In the last PFS_PRIORITY_REST_NS of each period, no thread is real-time. Periods are counted
  *    by the machine's clock, so all processes rest together, however many there are.
  * 2. A thread that has used more than half of a period isn't real-time until it has made up for
@@ -56,8 +56,8 @@ void pfs_priority_urgent(void);
 /* Act as if an urgent thread had just noticed pressure. */
 void pfs_priority_press(void);
 
-/* Whether there is pressure. Urgent threads must not poll then: they would lose their CPU for a
- * whole time slice, or keep it from the thread that they wait for. */
+/* Whether there is pressure. Urgent threads must not busy-wait then: they would lose their CPU for
+ * a whole time slice, or take CPU time from the thread that they wait for. */
 bool pfs_priority_is_pressed(void);
 /* Let another thread run for a moment: sched_yield(), or under pressure a short sleep. */
 void pfs_priority_yield(void);

@@ -67,7 +67,8 @@ bool pfs_problem_counts(struct pfs_problems *list, enum pfs_problem_kind kind);
 typedef void pfs_problem_cb(void *ctx, enum pfs_problem_kind kind, unsigned count,
                             uint64_t lasts_ns, const char *text);
 void pfs_problems_each(struct pfs_problems *list, pfs_problem_cb *cb, void *ctx);
-/* The same as a JSON array of { "kind", "count", "lasts_s", "text", "advice" }. */
+/* Return what pfs_problems_each() reports, as a JSON array of { "kind", "count", "lasts_s", "text",
+ * "advice" }. */
 struct json_t *pfs_problems_json(struct pfs_problems *list);
 
 #endif

@@ -1,5 +1,7 @@
-/* Decides in which order the tasks of one lane (workers.h) start. The threads, the lock and the
- * clock are in workers.c. Private to base/workers.c.
+/* Decides in which order the tasks of one *lane* start: a class of tasks with its own threads
+ * (workers.h). Each volume's tasks form a *share*, and shares are served round-robin. *Hurried*
+ * tasks start first, and ignore the concurrency limits. The threads, the lock and the clock are in
+ * workers.c. Private to base/workers.c.
  *
  *     timers ──(deadline)──▶ its share's due tasks ──(the share's turn)──▶ running
  *                      └───▶ hurried tasks ─────────────────────────────────┘ */
@@ -22,9 +24,11 @@ struct pfs_lane_share {
 };
 
 struct pfs_lane_rules {
-    unsigned limit; /* with this many counted runs in the lane, no share starts a second run */
-    unsigned most;  /* with this many counted runs, no share starts any run */
-    /* After this time a run no longer counts against the limits; 0: it always counts. */
+    /* With this many running tasks in the lane, only a share that has none may start a task. */
+    unsigned limit;
+    unsigned most; /* with this many running tasks in the lane, no share may start a task */
+    /* A task that has run for this long no longer counts against `limit` and `most`; 0: it always
+     * counts. */
     uint64_t patience_ns;
 };
 

@@ -10,10 +10,11 @@
  * Errors: PFS_EINVAL it isn't text; PFS_ENOMEM out's maximum would be exceeded. */
 int pfs_textfile_decode(const void *bytes, size_t len, struct pfs_buf *out) PFS_MUST_USE;
 
-/* The same for a whole file or pipe. Errors, with the file's name in the message: as above;
- * PFS_ENOENT, PFS_EACCES, PFS_EIO. */
+/* Read a whole file or pipe, and convert it with pfs_textfile_decode(). Errors, with the file's
+ * name in the message: those of pfs_textfile_decode(); PFS_ENOENT, PFS_EACCES, PFS_EIO. */
 int pfs_textfile_read(const char *path, struct pfs_buf *out) PFS_MUST_USE;
-/* The same below a directory that another user may own (beneath.h). */
+/* Like pfs_textfile_read(), for the file `name` below `dir`, which another user may own
+ * (beneath.h). */
 int pfs_textfile_read_in(const char *dir, const char *name, struct pfs_buf *out) PFS_MUST_USE;
 
 /* Overwrite and release a buffer that may have held a secret. */

@@ -8,8 +8,9 @@
 
 #include "base/path.h"
 
-/* Find "local", "Europe/Berlin" or "CEST". An abbreviation with several meanings, such as IST,
- * counts only if the user's zone has used it in the year before `now`. Errors: PFS_EINVAL. */
+/* Look up a zone by a name such as "local", "Europe/Berlin" or "CEST". An abbreviation with several
+ * meanings, such as IST, counts only if the user's zone has used it in the year before `now`.
+ * Errors: PFS_EINVAL. */
 int pfs_zone_find(const char *name, time_t now, struct pfs_path *zone) PFS_MUST_USE;
 
 /* The zone that is always this many seconds ahead of UTC. */

@@ -1,4 +1,4 @@
-/* Times and durations as people write them. */
+/* Parses and formats ISO 8601 times, and durations such as "1h30m". */
 #ifndef PFS_BASE_TIMETEXT_H
 #define PFS_BASE_TIMETEXT_H
 
@@ -21,7 +21,7 @@ struct pfs_time_str pfs_time_print(uint64_t ns);
 int pfs_time_parse(const char *text, uint64_t *ns_out) PFS_MUST_USE;
 
 /* Parse a duration: "90s", "5min", "1h30m", "7 days", "1.5 h" (see base/amount.h). A month has 30
- * days, a year 365. alone_ns: the value of a number without a unit; 0 makes a unit mandatory.
+ * days, a year 365. A number without a unit is multiplied by `alone_ns`; 0 makes a unit mandatory.
  * Errors: PFS_EINVAL. */
 int pfs_duration_parse(const char *text, uint64_t alone_ns, uint64_t *ns_out) PFS_MUST_USE;
 

@@ -25,8 +25,8 @@ struct pfs_typed_time {
     bool clock_only;    /* the text named no day */
 };
 
-/* Whether the text begins like a time. Other ways to specify a point in history never do, except
- * that a name may. */
+/* Whether `text` begins like a time. Of the other ways to specify a point in history, only the name
+ * of a branch or snapshot can begin like that. */
 bool pfs_typed_time_is_meant(const char *text);
 
 /* Parse a time. A time of day without a date means today, and must lie before or after `now_ns`, as

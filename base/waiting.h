@@ -14,7 +14,8 @@
  * answered. */
 typedef bool pfs_waiting_ask_fn(void *ctx, char *what, size_t size);
 
-/* Begin with PFS_WAITING_INIT. */
+/* Holds the reports of one waiting thread, which another thread (the *listener*) reads. Initialize
+ * with PFS_WAITING_INIT. */
 struct pfs_waiting {
     pthread_mutex_t ask_mu;  /* held while `ask` runs */
     pfs_waiting_ask_fn *ask; /* guarded by ask_mu, like the next two; may be NULL */

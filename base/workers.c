@@ -1,8 +1,10 @@
-/* A lane is a queue of tasks (task_queue.h), and the threads that run them. There is no timer
- * thread: one of the lane's sleeping threads has its alarm set for the next task.
+/* Implements the thread pools of workers.h. Each lane (class of tasks) has a queue (task_queue.h),
+ * and threads that run the queued tasks. There is no timer thread: one of the lane's idle threads
+ * sleeps until the next task's deadline.
  *
- * A thread that takes a task first makes sure that another one is left for the queue. So waking a
- * task never has to start a thread, and threads inherit a lowered priority only within a lane. */
+ * A thread that takes a task first makes sure that another thread is left to watch the queue. So
+ * waking a task never has to start a thread, and threads inherit a lowered priority only within a
+ * lane. */
 #include "base/workers.h"
 
 #include <assert.h>

@@ -64,7 +64,7 @@ struct pfs_task_config {
     /* Returns the deadline of the next run, by pfs_mono_ns(): 0 is at once. */
     uint64_t (*run)(void *arg);
     void *arg;
-    uint64_t period_ns; /* for pfs_task_nudge() */
+    uint64_t period_ns; /* the longest time by which pfs_task_nudge() defers a run */
 };
 
 /* Embedded in its owner, and zeroed at first. Before it is started and after it was stopped, waking
@@ -93,15 +93,15 @@ int pfs_task_start(struct pfs_task *task, const struct pfs_task_config *config,
  * stop itself; it returns PFS_NEVER instead. */
 void pfs_task_stop(struct pfs_task *task);
 
-/* Make the task due at once, or at ns unless it is due earlier. Each run begins without a deadline,
- * so a run must return the deadlines that it still needs. */
+/* Make the task due at once, or at `ns` unless it is due earlier. The deadline is cleared when a
+ * run starts, so `run` must return any deadline that is still needed. */
 void pfs_task_wake(struct pfs_task *task);
 void pfs_task_wake_at(struct pfs_task *task, uint64_t ns);
 /* Let the task's next run ignore the limit of its lane. This doesn't wake it. */
 void pfs_task_hurry(struct pfs_task *task);
-/* Make the task due within its period, counted from the end of a current run. This is for frequent
- * events: while they keep coming, the task runs once a period, and a call takes no lock and makes
- * no system call. After the last event there is one run more than needed. */
+/* Make the task due within `period_ns`, counted from the end of its run if it is running. This is
+ * for frequent events: while they keep coming, the task runs once a period, and a call takes no
+ * lock and makes no system call. After the last event there is one run more than needed. */
 void pfs_task_nudge(struct pfs_task *task);
 
 #endif

@@ -1,4 +1,6 @@
-/* The acceptor of one branch: stores the branch's journal and its votes.
+/* The acceptor of one branch: the safekeeper's side of consensus, which stores the branch's journal
+ * and its own votes. Names in capitals are messages (message.h) or actions (actions.h). A *history*
+ * lists the LSN at which each term began (terms.h).
  *
  * A pure state machine: events in (a message, a finished sync, a tick), actions out (actions.h). It
  * uses no clock, I/O, threads, or memory outside the struct.
@@ -21,7 +23,7 @@
 
 #include "consensus/actions.h"
 
-/* The contents of the control file. */
+/* The acceptor's persistent state, stored in its control file (control_file.h). */
 struct pfs_acceptor_state {
     struct pfs_peer_id node;
     pfs_term term;
@@ -37,7 +39,7 @@ struct pfs_acceptor {
     pfs_lsn write;                   /* end of the journal */
     pfs_lsn flush;                   /* end of the durable part */
     uint64_t epoch;                  /* incremented whenever the journal is truncated */
-    pfs_lsn leader_commit;           /* everything below is committed, says the leader */
+    pfs_lsn leader_commit;           /* the commit LSN that the leader has reported */
     pfs_lsn fetch_end;               /* fetch journal from peers up to here; 0: nothing to fetch */
     pfs_lsn fetch_seen;              /* `write` at the last tick, to notice progress */
     unsigned fetch_peer;             /* index of the peer that was asked */
@@ -49,9 +51,9 @@ struct pfs_acceptor {
 void pfs_acceptor_state_init(struct pfs_acceptor_state *state, struct pfs_peer_id node);
 
 /* Start from a state read from disk (or a new one) and a recovered journal that ends at `end`, the
- * end of a whole record (0: there is no journal). If it ends below state->first, a crash came
- * between PERSIST and RESET, and the caller must first carry out that RESET. Errors: PFS_ECORRUPT
- * the journal ends before the committed LSN: this disk has lost data. */
+ * end of a whole record (0: there is no journal). If the journal ends below state->first, a crash
+ * came between PERSIST and RESET, and the caller must first carry out that RESET. Errors:
+ * PFS_ECORRUPT the journal ends before the committed LSN: this disk has lost data. */
 int pfs_acceptor_init(struct pfs_acceptor *a, const struct pfs_acceptor_state *state,
                       pfs_lsn end) PFS_MUST_USE;
 
@@ -60,7 +62,7 @@ void pfs_acceptor_receive(struct pfs_acceptor *a, const struct pfs_message *m,
                           struct pfs_actions *out);
 
 /* Call this instead of pfs_acceptor_receive() if there is no disk space for the journal in an
- * APPEND. Tells the sender, and does nothing else. */
+ * APPEND. Sends a refusal, and changes nothing. */
 void pfs_acceptor_full(struct pfs_acceptor *a, const struct pfs_message *m,
                        struct pfs_actions *out);
 
@@ -73,14 +75,15 @@ void pfs_acceptor_trim(struct pfs_acceptor *a, pfs_lsn lsn, struct pfs_actions *
 void pfs_acceptor_flushed(struct pfs_acceptor *a, pfs_lsn lsn, uint64_t epoch,
                           struct pfs_actions *out);
 
-/* There is no connection to this node, or it has broken: if it was asked for journal, the next tick
- * asks another. */
+/* Report that there is no connection to `node`, or that the connection has broken. If journal was
+ * requested from that node, the next tick requests it from another peer. */
 void pfs_acceptor_unreachable(struct pfs_acceptor *a, struct pfs_peer_id node);
 
 /* Call this about once a second. If a fetch is stuck, asks another peer. */
 void pfs_acceptor_tick(struct pfs_acceptor *a, struct pfs_actions *out);
 
-/* Whether the acceptor has adopted the history of its own term. */
+/* Whether the acceptor has adopted the history of its current term's leader, so that its journal is
+ * a prefix of that leader's. */
 bool pfs_acceptor_adopted(const struct pfs_acceptor *a);
 
 /* Assert all invariants of an acceptor. Every step calls this; tests also call it directly. */

@@ -2,8 +2,9 @@
  *
  * The journal of an acceptor that has adopted term t is a prefix of the journal of t's leader. So
  * two acceptors that have adopted the same term may exchange any journal, committed or not, as if
- * the leader had sent it. The donor of an election is read in the same way: since its vote it is in
- * the new leader's term and accepts no appends, so its journal doesn't change. */
+ * the leader had sent it. A new leader reads in the same way from the *donor*, the voter with the
+ * most advanced journal. After voting, the donor is in the new leader's term and accepts no
+ * appends, so its journal doesn't change. */
 #include "base/bytes.h"
 #include "consensus/acceptor_impl.h"
 #include "consensus/survey.h"

@@ -1,4 +1,5 @@
-/* Functions shared by the acceptor's files. Private to consensus/. */
+/* Functions shared by the acceptor's files. Names in capitals are messages (message.h), or actions
+ * (actions.h) that the functions add to `out`. Private to consensus/. */
 #ifndef PFS_CONSENSUS_ACCEPTOR_IMPL_H
 #define PFS_CONSENSUS_ACCEPTOR_IMPL_H
 
@@ -21,7 +22,8 @@ void pfs_acceptor_learn_commit(struct pfs_acceptor *a, pfs_lsn leader_commit,
 void pfs_acceptor_fetch_below(struct pfs_acceptor *a, pfs_lsn first, struct pfs_actions *out);
 /* Ask a peer for the missing journal. */
 void pfs_acceptor_fetch(struct pfs_acceptor *a, struct pfs_actions *out);
-/* The peer refused, or had nothing: the next tick asks another one. */
+/* Record that the peer refused a fetch, or had no journal to send. The next tick tries another
+ * peer. */
 void pfs_acceptor_fetch_failed(struct pfs_acceptor *a);
 
 /* One handler per message type (acceptor_vote.c, acceptor_follow.c, acceptor_log.c,

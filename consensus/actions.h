@@ -1,4 +1,5 @@
-/* The actions that an acceptor or a proposer requests.
+/* The actions that the consensus state machines request. In the table, "a" is the acceptor
+ * (acceptor.h), and "p" is the proposer (proposer.h).
  *
  * The state machines do nothing by themselves. Each is given an event, changes its state in memory,
  * and fills a list of actions. The caller carries them out **in order, finishing each one before

@@ -1,4 +1,5 @@
-/* The encoding of configurations and histories, in messages and in the control file.
+/* The encoding of membership configurations (config.h) and term histories (terms.h), in messages
+ * and in an acceptor's control file.
  *
  *   configuration                        history
  *   size  field                          size  field

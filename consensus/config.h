@@ -39,7 +39,7 @@
 
 struct pfs_config {
     pfs_term term;
-    uint64_t generation; /* 0: none exists yet; `now` may then list nodes to ask */
+    uint64_t generation; /* 0: no configuration exists yet; `now` may then list nodes to contact */
     struct pfs_members now;
     struct pfs_members next; /* empty unless this is a joint configuration */
 };
@@ -56,16 +56,17 @@ int pfs_config_cmp(pfs_term x_term, uint64_t x_generation, pfs_term y_term, uint
 /* Whether the node is in one of the sets. */
 bool pfs_config_has(const struct pfs_config *config, struct pfs_peer_id node);
 
-/* Whether the configuration is valid: its sets are (members.h), and it has members unless its
- * generation is 0. */
+/* Whether the configuration is valid: both sets pass pfs_members_valid() (members.h), and there are
+ * members unless the generation is 0. */
 bool pfs_config_valid(const struct pfs_config *config);
 
-/* Returns a node's value: a position, or 1 for yes and 0 for no. */
+/* A callback that returns one node's value for the functions below: an LSN, or 1 for yes and 0 for
+ * no. */
 typedef uint64_t pfs_member_value_fn(const void *ctx, struct pfs_peer_id node);
 
-/* The highest value that a quorum has reached: the quorum-th highest of the members' values, in a
- * joint configuration the lower result of the two sets. 0 if there are no members. For positions,
- * that is how much a quorum holds; for yes and no, it is 1 iff a quorum says yes. */
+/* Return the highest value that a majority of the members has reached, or 0 if there are no
+ * members. For a joint configuration, return the lower of the two sets' results. With LSNs, the
+ * result is how much journal a quorum holds; with yes and no, it is 1 iff a quorum says yes. */
 uint64_t pfs_members_agreed(const struct pfs_members *members, pfs_member_value_fn *say,
                             const void *ctx);
 uint64_t pfs_config_agreed(const struct pfs_config *config, pfs_member_value_fn *say,

@@ -30,7 +30,8 @@
 size_t pfs_control_encode(const struct pfs_acceptor_state *state,
                           const struct pfs_segment_id *whose, unsigned char buf[PFS_CONTROL_MAX]);
 
-/* Errors: PFS_ECORRUPT it is damaged, or belongs to another volume or branch; PFS_EVERSION. */
+/* Decode the control file of the journal `whose`. Errors: PFS_ECORRUPT the file is damaged, or
+ * belongs to another volume or branch; PFS_EVERSION. */
 int pfs_control_decode(const void *buf, size_t len, const struct pfs_segment_id *whose,
                        struct pfs_acceptor_state *out) PFS_MUST_USE;
 

@@ -1,13 +1,15 @@
-/* The safekeeper's side of FOLLOW: what to send to one follower of one branch.
+/* Decides which journal a safekeeper sends to one follower of one branch, such as a pageserver. The
+ * follower controls the flow with FOLLOW messages (message.h):
  *
  *   FOLLOW begin, end   I have everything below begin. Send what follows, up to end
  *   FOLLOW 0, end       continue where you are, up to end
  *   FOLLOW 0, 0         send nothing more
  *
  * Nothing past the acceptor's own commit is ever sent, so whatever arrives is committed, whichever
- * safekeeper sent it. A record is sent whole, even if it ends past `end`. When a follower's credit
- * is used up, it is told once that there is more. With end = begin that makes a cheap watch: one
- * small message when the branch moves, and no journal.
+ * safekeeper sent it. A record is sent whole, even if it ends past `end`. Once `end` is reached,
+ * the follower is notified once if more journal is committed. So a FOLLOW with end = begin is a
+ * cheap way to watch a branch: the follower gets one small message when the commit LSN advances,
+ * and no journal.
  *
  * Pure: the caller knows the acceptor's positions, reads the journal and sends the messages. */
 #ifndef PFS_CONSENSUS_FEED_H
@@ -19,11 +21,11 @@
 
 struct pfs_feed {
     pfs_lsn next;  /* first LSN that wasn't sent yet */
-    pfs_lsn end;   /* the follower's credit ends here */
+    pfs_lsn end;   /* the follower has requested journal up to this LSN */
     bool notified; /* the follower knows that there is more, or that `next` was trimmed */
 };
 
-/* A FOLLOW arrived. */
+/* Handle a FOLLOW message. */
 void pfs_feed_follow(struct pfs_feed *feed, const struct pfs_message *m);
 
 /* Is there something to send, given that the acceptor holds [first, commit) and all of that is

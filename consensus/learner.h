@@ -17,8 +17,9 @@
  *     survey ──▶ REFUSED ──▶ HELLO ──▶ WELCOME: term, commit, flush ──▶ READ … DATA …
  *
  * Acceptors hear of a commit with the leader's next message, and never if it dies first. So if the
- * goal lies past their commit LSNs, the learner proves from a quorum's answers that it is committed
- * (learner_barrier.c). With a goal of 0 it reads up to the highest commit LSN that a quorum states.
+ * *goal*, the LSN up to which the learner is to read, lies past their commit LSNs, the learner
+ * proves from a quorum's answers that it is committed (learner_barrier.c). With a goal of 0 it
+ * reads up to the highest commit LSN that a quorum states.
  *
  * A barrier is a learner that reads no journal. It finds an LSN that is committed, and is at or
  * past everything that was committed when it began. */
@@ -30,7 +31,8 @@
 enum pfs_learner_phase {
     PFS_LEARNER_READ, /* reading */
     PFS_LEARNER_DONE, /* the local journal has reached the goal, or the barrier has its result */
-    PFS_LEARNER_GONE, /* a quorum has dropped the part that comes next; it now begins at `gone` */
+    /* A quorum has dropped the journal needed next; what remains begins at `gone`. */
+    PFS_LEARNER_GONE,
 };
 
 /* An acceptor that the learner is connected to. */
@@ -40,11 +42,11 @@ struct pfs_learner_peer {
     /* The acceptor had no journal to send, or took too long. It isn't asked again before the next
      * tick. */
     bool failed;
-    bool surveyed; /* it answers surveys */
+    bool surveyed; /* the acceptor supports surveys (survey.h) */
     bool in_term;  /* `flush` is known to be at or past the start of the term `adopted` */
-    bool current;  /* it answered when the learner's configuration existed already */
+    bool current;  /* the acceptor replied after the learner's `config` was created */
     pfs_term term;
-    pfs_term adopted; /* the last term whose history it has adopted */
+    pfs_term adopted; /* the last term whose history (terms.h) the acceptor has adopted */
     /* Its journal below this LSN is committed, as it has reported or the learner has proven. */
     pfs_lsn commit;
     pfs_lsn flush; /* end of its data on disk at its last answer, committed or not */
@@ -94,12 +96,12 @@ const struct pfs_learner_peer *pfs_learner_peer(const struct pfs_learner *l,
 void pfs_learner_receive(struct pfs_learner *l, const struct pfs_message *m,
                          struct pfs_actions *out);
 
-/* Call this when no journal has come for a while. Repeats questions, and asks another acceptor for
- * journal. */
+/* Call this when no journal has arrived for a while. Repeats requests, and switches to another
+ * acceptor as the source of journal. */
 void pfs_learner_tick(struct pfs_learner *l, struct pfs_actions *out);
 
-/* Whether the learner can't go on before a leader has settled the journal's tail. If the journal
- * has no leader, the caller should have one elected. */
+/* Whether the learner is stuck until a leader commits or discards the journal's last records. If
+ * the journal has no leader, the caller should start an election. */
 bool pfs_learner_needs_leader(const struct pfs_learner *l);
 
 /* Assert all invariants of a learner. Every step calls this. */

@@ -1,5 +1,5 @@
-/* Finds out what is committed without asking the leader. Two rules give a lower and an upper limit,
- * and a barrier is done when they meet.
+/* Determines a branch's commit LSN from the acceptors' replies, without contacting the leader. Rule
+ * 1 gives a lower limit and rule 2 an upper limit. A barrier is done when the limits meet.
  *
  * 1. What a quorum has flushed in one term, at or past that term's start, is committed, whether or
  *    not its leader knows: every later election has a voter with that journal. This is the leader's
@@ -11,8 +11,9 @@
  *    configuration existed don't count: its members may still have been catching up.
  *
  * With all answers the limits meet at once, unless an election is under way. If an acceptor is
- * missing, it may have helped to commit what only one of the others has. That must then reach a
- * quorum: from the leader, from peers (survey.h), or by an election. */
+ * missing, it may have helped to commit records that only one of the other acceptors has. These
+ * records must then be copied to a quorum: from the leader, from peers (survey.h), or by an
+ * election. */
 #include "base/bytes.h"
 #include "consensus/learner_impl.h"
 

@@ -1,4 +1,5 @@
-/* Nodes, and sets of acceptors. */
+/* Identifies the participants in consensus, and compares and combines sets of acceptors
+ * (safekeepers). */
 #ifndef PFS_CONSENSUS_MEMBERS_H
 #define PFS_CONSENSUS_MEMBERS_H
 

@@ -1,4 +1,5 @@
-/* The messages between acceptors, proposers and learners, and the fields of each type.
+/* The messages between acceptors (a), proposers (p), followers (f) and learners, and the fields of
+ * each type. config.h defines configurations and their generations, and terms.h defines histories.
  *
  *   type          from  to   says
  *   ------------  ----  ---  ----------------------------------------------------------------------
@@ -50,7 +51,7 @@
  * LIVE is about the whole volume, is sent for branch 0, and isn't handled by the state machines.
  * Branch ids are never reused, so a LIVE message stays true however late it arrives and whoever
  * sent it. Its data: ids of 4 bytes, ascending. If it is sent for another branch, with `end` 0, it
- * says that this one no longer exists; safekeepers of version 2 would ignore that. With `end`
+ * says that this branch no longer exists; safekeepers of version 2 would ignore that. With `end`
  * PFS_LIVE_NOTHING and no data, the whole volume is gone; older safekeepers keep its branch 0.
  *
  *   field        meaning
@@ -121,7 +122,7 @@ enum pfs_refusal {
     PFS_REFUSED_TERM = 1,   /* the acceptor is in a higher term: the sender is fenced */
     PFS_REFUSED_NODE = 2,   /* addressed to another node or incarnation */
     PFS_REFUSED_BEHIND = 3, /* READ: the acceptor isn't in that term yet */
-    PFS_REFUSED_BROKEN = 4, /* it would break an invariant; nothing was done */
+    PFS_REFUSED_BROKEN = 4, /* the request would break an invariant; nothing was done */
     PFS_REFUSED_SPACE = 5,  /* APPEND: no space for more journal; may be sent again */
     PFS_REFUSED_LIMIT = 6,
 };

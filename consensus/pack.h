@@ -1,5 +1,5 @@
 /* Compresses journal bytes with zstd at its fastest level, for network links that are slower than
- * that. wire.h says how a message contains them, conn.h when they are compressed.
+ * the compression. wire.h describes compressed messages, and conn.h says when compression is used.
  *
  * Threads: one at a time per packer. A zeroed struct is an empty packer. */
 #ifndef PFS_CONSENSUS_PACK_H

@@ -1,7 +1,8 @@
 /* Decides whether the leader of an acceptor's term is still active. The result, called the
- * *finding*, is sent in a PRESENCE, and determines whether a CLAIM is granted (message.h). The code
- * that runs an acceptor keeps this state beside it, in memory only. Like the state machines it is
- * pure: all times are passed in.
+ * *finding*, is sent in a PRESENCE, and determines whether a CLAIM is granted (message.h). The
+ * finding is WRITTEN (the branch has a writer), UNSURE (retry later) or free. The code that runs an
+ * acceptor keeps this state beside it, in memory only. Like the state machines it is pure: all
+ * times are passed in.
  *
  *   the leader                                             finding
  *   -----------------------------------------------------  ----------------------------------------
@@ -30,7 +31,7 @@ enum pfs_presence_state {
     PFS_PRESENCE_LOST,      /* the leader's connection has closed */
 };
 
-/* Begins as zeros. */
+/* What is known about the leader. Initialize with zeros. */
 struct pfs_presence {
     enum pfs_presence_state state;
     uint64_t lost_ms;

@@ -14,8 +14,9 @@
  * proposers should tick at random times, so that one of them wins. A leader that hears of a higher
  * term is fenced permanently.
  *
- * With `if_free`, it asks by PROBE and campaigns by CLAIM (proposer_probe.c). It requests a new
- * term only after a quorum has reached the previous term, and has found that term's leader gone.
+ * With `if_free`, the proposer must not fence an active leader. It then sends PROBE instead of
+ * HELLO, and CLAIM instead of VOTE_REQUEST (message.h, proposer_probe.c). It requests a new term
+ * only after a quorum has reached the previous term, and has found that term's leader gone.
  *
  * - Votes and positions count only from members with the right incarnation (config.h).
  * - A newer configuration is adopted before an election is won (proposer_elect.c).
@@ -43,18 +44,20 @@ enum pfs_proposer_phase {
 /* An acceptor as the proposer sees it. */
 struct pfs_peer {
     struct pfs_peer_id node;
-    bool welcomed;       /* has answered HELLO or PROBE since ASK began */
-    uint32_t finding;    /* if `welcomed`: the flags of its PRESENCE */
-    pfs_term term;       /* if `welcomed`: the acceptor's term */
-    bool granted;        /* has given us its vote in this term */
-    bool adopted;        /* follows us in this term; the fields below are valid only then */
-    bool rewound;        /* `next` was moved back since the last tick */
-    uint64_t generation; /* of the configuration that it has on disk, if from our term */
-    pfs_lsn write;       /* end of its journal, as last reported */
-    pfs_lsn flush;       /* end of its durable journal; never decreases */
-    pfs_lsn commit;      /* as last reported on the current connection */
-    pfs_lsn next;        /* the LSN to send from next */
-    uint64_t stranger;   /* if another incarnation of this node has answered, that incarnation */
+    bool welcomed; /* has answered HELLO or PROBE since ASK began */
+    /* If `welcomed`: whether the acceptor considers its leader active (presence.h). */
+    uint32_t finding;
+    pfs_term term; /* if `welcomed`: the acceptor's term */
+    bool granted;  /* has given us its vote in this term */
+    bool adopted;  /* follows us in this term; the fields below are valid only then */
+    bool rewound;  /* `next` was moved back since the last tick */
+    /* Generation (config.h) of the configuration on its disk, if that is from our term. */
+    uint64_t generation;
+    pfs_lsn write;     /* end of its journal, as last reported */
+    pfs_lsn flush;     /* end of its durable journal; never decreases */
+    pfs_lsn commit;    /* as last reported on the current connection */
+    pfs_lsn next;      /* the LSN to send from next */
+    uint64_t stranger; /* if another incarnation of this node has answered, that incarnation */
 };
 
 struct pfs_proposer {
@@ -77,15 +80,19 @@ struct pfs_proposer {
     pfs_lsn commit;
     pfs_lsn trim; /* everything below is durable elsewhere */
     struct pfs_config config;
-    struct pfs_members hint;  /* the nodes we were told to ask: one may know more than the others */
-    struct pfs_terms history; /* CAMPAIGN: that of the best vote. LEAD: our own */
-    struct pfs_peer_id donor; /* sender of the best vote so far */
+    /* The nodes given at the start; any of them may know a newer configuration. */
+    struct pfs_members hint;
+    /* The term history (terms.h). CAMPAIGN: the donor's. LEAD: our own. */
+    struct pfs_terms history;
+    struct pfs_peer_id donor; /* the voter with the highest (last term, flush) so far */
     pfs_lsn donor_first, donor_flush;
     pfs_lsn votes_commit; /* the highest commit LSN in any vote */
 
     struct pfs_members target; /* the requested new members; n is 0 if no change was requested */
     bool changing;             /* the change isn't complete yet */
-    pfs_lsn barrier;           /* the commit LSN when the configuration was made */
+    /* The LSN that a quorum must have on disk before `config` may be replaced. It is at least the
+     * commit LSN at the time when `config` was created. */
+    pfs_lsn barrier;
 
     unsigned ticks;  /* since the phase began, or since FETCH last made progress */
     bool refused;    /* go back to ASK at the next tick */
@@ -105,9 +112,9 @@ struct pfs_proposer_start {
     pfs_lsn have;  /* where it ends, counting only what is known to be committed */
     pfs_lsn trim;  /* everything below is durable elsewhere; at most `have` */
     /* Only this writer, on this disk, has ever appended to the journal, and the acceptors hold at
-     * most a prefix of it. So the journal continues at its local end (`have`), whatever they
-     * report. This is how a journal without acceptors moves to a quorum; it holds until the quorum
-     * first acknowledges anything. */
+     * most a prefix of it. So the journal continues at its local end (`have`), whatever the
+     * acceptors report. This is how a local journal is first replicated; the flag applies until the
+     * quorum first acknowledges anything. */
     bool complete;
     /* There is no local journal, and nothing will be written; `first` and `have` are
      * PFS_LSN_FIRST. The leader fetches nothing, and acceptors get what they lack from each
@@ -154,7 +161,7 @@ void pfs_proposer_leave(struct pfs_proposer *p, struct pfs_actions *out);
 /* LEAD: the local journal was appended to, up to lsn, the end of a record. */
 void pfs_proposer_written(struct pfs_proposer *p, pfs_lsn lsn);
 
-/* LEAD: the next message for an acceptor, to be called when its connection can accept more data. m
+/* LEAD: get the next message for an acceptor. Call this when its connection can accept more data. m
  * is an APPEND of [begin, end), to which the caller adds the journal. To keep the limits of
  * message.h the caller may lower m->end to the end of an earlier record. After sending, it reports
  * the end with pfs_proposer_sent(). Returns false if there is nothing to send. Each connection thus

@@ -1,4 +1,5 @@
-/* After the election: reads missing journal from the donor. Handles DATA. */
+/* Lets a newly elected proposer fetch the journal that it lacks from the *donor*, the voter with
+ * the most advanced journal. Sends READ, and handles DATA. */
 #include <assert.h>
 
 #include "base/bytes.h"

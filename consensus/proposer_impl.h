@@ -1,4 +1,5 @@
-/* Functions shared by the proposer's files. Private to consensus/. */
+/* Functions shared by the proposer's files. A *peer* is the proposer's state for one acceptor
+ * (proposer.h). Private to consensus/. */
 #ifndef PFS_CONSENSUS_PROPOSER_IMPL_H
 #define PFS_CONSENSUS_PROPOSER_IMPL_H
 
@@ -9,12 +10,13 @@ struct pfs_peer *pfs_proposer_find(struct pfs_proposer *p, struct pfs_peer_id no
 /* Add a SEND; the caller fills in the rest of the message. */
 struct pfs_message *pfs_proposer_send(struct pfs_proposer *p, enum pfs_message_type type,
                                       struct pfs_peer_id to, struct pfs_actions *out);
-/* Update the list of peers: the members of the configuration and of the target, and until the
- * election also the nodes we were told to ask. All others are removed. */
+/* Update the list of peers to the members of p->config and p->target and, until the election, the
+ * initial nodes in p->hint. All other peers are removed. */
 void pfs_proposer_set_peers(struct pfs_proposer *p);
 void pfs_proposer_enter(struct pfs_proposer *p, enum pfs_proposer_phase phase);
 void pfs_proposer_break(struct pfs_proposer *p, const char *why, struct pfs_actions *out);
-/* A node that isn't a peer has answered. It may be a peer that has lost its disk. */
+/* Handle a reply from a node that isn't a peer. If a peer has the same id, that peer may have lost
+ * its disk: record the sender's incarnation in the peer's `stranger` field. */
 void pfs_proposer_see_stranger(struct pfs_proposer *p, struct pfs_peer_id node);
 /* A term above ours was seen, which belongs to the proposer `leader`. If we lead, we are fenced. */
 void pfs_proposer_see_term(struct pfs_proposer *p, pfs_term term, uint64_t leader,

@@ -1,10 +1,12 @@
-/* The pre-vote of an election that may not disturb a writer: handles PRESENCE.
+/* Implements the pre-vote of an election that must not fence an active writer. Handles PRESENCE, in
+ * which an acceptor reports whether its leader is gone.
  *
  * One acceptor in a higher term is enough to fence a leader. So term T + 1 is requested only after
- * a quorum has said, each in term T or later, that its leader is gone. Such a quorum has a voter of
- * every leader up to T. If the acceptors that find the branch free aren't all in the same term,
- * those that lag are first brought to the term of the others, which fences nobody anew. So of two
- * contenders the loser never goes on to a term that would fence the winner. */
+ * a quorum of acceptors, each in term T or later, has reported that the leader is gone. For every
+ * leader up to term T, such a quorum includes an acceptor that voted for it. If the acceptors that
+ * report no leader are in different terms, the lagging ones are first raised to the term of the
+ * others, which fences no additional leader. So when two proposers compete, the loser never
+ * requests a term that would fence the winner. */
 #include "base/bytes.h"
 #include "consensus/proposer_impl.h"
 

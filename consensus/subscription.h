@@ -1,7 +1,8 @@
 /* Following one branch: receives its committed journal from one of several safekeepers.
  *
- * A pure state machine. The caller numbers the safekeepers. Connections keep the order of messages,
- * and lose some only when they break.
+ * A pure state machine. It requests journal with FOLLOW messages, and receives JOURNAL messages
+ * (message.h). The caller identifies each safekeeper by an index. Connections keep the order of
+ * messages, and lose some only when they break.
  *
  *   - One safekeeper is the source and sends journal, as far as the window allows. The others are
  *     watches: each reports once that the branch has moved, and is armed again at the next tick. So
@@ -51,8 +52,9 @@ struct pfs_subscription {
 
 enum pfs_subscription_news {
     PFS_SUBSCRIPTION_NOTHING,
-    PFS_SUBSCRIPTION_JOURNAL, /* *m is the new part, and `have` its end */
-    PFS_SUBSCRIPTION_GONE,    /* the journal begins at `first` by now: this subscription is over */
+    PFS_SUBSCRIPTION_JOURNAL, /* *m holds the new journal, which ends at `have` */
+    /* The journal needed next was dropped up to `first`; the subscription is over. */
+    PFS_SUBSCRIPTION_GONE,
 };
 
 /* Start at `from`, the end of a record. window: how many bytes may wait here to be consumed. */
@@ -66,13 +68,15 @@ void pfs_subscription_disconnected(struct pfs_subscription *s, unsigned source,
 /* A JOURNAL arrived from this source. */
 enum pfs_subscription_news pfs_subscription_receive(struct pfs_subscription *s, unsigned source,
                                                     struct pfs_message *m, struct pfs_follows *out);
-/* The journal that this source sent is damaged. It is treated as if it didn't have the branch. */
+/* Report that `source` has sent damaged journal. That safekeeper is then treated as if it didn't
+ * have the branch. */
 void pfs_subscription_damaged(struct pfs_subscription *s, unsigned source, struct pfs_follows *out);
 
 /* Record that everything up to `lsn` was consumed, which opens the window for more. */
 void pfs_subscription_consumed(struct pfs_subscription *s, pfs_lsn lsn, struct pfs_follows *out);
 
-/* About a second has passed. coming: bytes keep arriving from the source, if only slowly. */
+/* Call this about once a second. Replaces a lagging source, and rearms the watches. Set `coming` if
+ * bytes keep arriving from the source, however slowly. */
 void pfs_subscription_tick(struct pfs_subscription *s, bool coming, struct pfs_follows *out);
 
 /* Assert all invariants of a subscription. Every step calls this. */

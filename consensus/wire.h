@@ -7,7 +7,7 @@
  *    16    1  version of this format: 1
  *    17    1  type, enum pfs_message_type
  *    18    2  length of the body, a multiple of 8
- *    20    4  length of the data behind the body
+ *    20    4  length of the data after the body
  *    24    8  checksum of the data, XXH3-64; 0 for none
  *    32   16  uuid of the volume
  *    48    4  branch id

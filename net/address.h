@@ -20,7 +20,7 @@ bool pfs_address_is_loopback(const char *address);
  * one). Errors: PFS_EINVAL, PFS_ENOENT, PFS_EBUSY the port is taken, PFS_EACCES, PFS_EIO. */
 int pfs_address_listen(const char *address, int *fd_out) PFS_MUST_USE;
 
-/* Format the address of a socket, or of its peer, as "127.0.0.1:5454". */
+/* Format a socket's local address, or its peer's if `other` is set, as "127.0.0.1:5454". */
 void pfs_address_print(int fd, bool other, char *text, size_t size);
 
 /* Set options for all connections: no delay, and an error within a minute if the peer is gone. */
@@ -48,7 +48,7 @@ struct pfs_dial {
  * resolved yet; PFS_ENOMEM; PFS_EIO. */
 int pfs_dial_begin(const char *address, struct pfs_dial *dial) PFS_MUST_USE;
 /* For event loops: whether pfs_dial_begin() would block, or use addresses that may be out of date.
- * The name is being resolved then. */
+ * If so, the name is being resolved in the background. */
 bool pfs_dial_would_block(const char *address);
 
 /* Continue connecting. Returns 1 if connected, 0 if not yet (wait for EPOLLOUT), or PFS_EIO with

@@ -11,9 +11,9 @@
  * PFS_ENOENT, PFS_EACCES, PFS_EIO; PFS_EINVAL there is none. */
 int pfs_cert_read(const char *file, X509 **out) PFS_MUST_USE;
 
-/* The rights that a certificate gives (NULL: none). */
+/* Get the access rights (rights.h) that a certificate grants. If `cert` is NULL, there are none. */
 void pfs_cert_rights(X509 *cert, struct pfs_rights *out);
-/* List its DNS names and IP addresses, separated by ", "; "" if there are none. */
+/* List the certificate's DNS names and IP addresses, separated by ", "; "" if there are none. */
 void pfs_cert_hosts(X509 *cert, char *text, size_t size);
 /* Get the common name of a subject or an issuer. */
 void pfs_cert_name(const X509_NAME *name, char *text, size_t size);

@@ -19,7 +19,8 @@ enum pfs_cert_kind {
 /* Record the expiry time, in nanoseconds since 1970, of the certificate that is now in use from
  * this file. At most 16 files are tracked; if there are more, those that expire first are kept. */
 void pfs_cert_expiry_note(enum pfs_cert_kind kind, const char *file, uint64_t end_ns);
-/* The same for the first certificate in a file, if it has one. */
+/* Like pfs_cert_expiry_note(), but reads the expiry time from the first certificate in `file`, if
+ * there is one. */
 void pfs_cert_expiry_note_file(enum pfs_cert_kind kind, const char *file);
 
 /* A list of {kind, file, expires_s}. Ownership: the caller's. */

@@ -60,7 +60,7 @@ int pfs_grpc_fail(enum pfs_grpc_code code, const char *fmt, ...)
 
 /* The code for what a handler has returned. */
 enum pfs_grpc_code pfs_grpc_code_of(int result);
-/* Its name, as in "NOT_FOUND". */
+/* The code's name, such as "NOT_FOUND". */
 const char *pfs_grpc_code_name(enum pfs_grpc_code code);
 
 /* Set the reply. It is encoded at once, so it may point to the stack. A handler that succeeds

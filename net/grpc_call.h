@@ -1,4 +1,4 @@
-/* A call and its thread; private to the gRPC server. */
+/* Runs the handler of each gRPC call on a thread of its own. Private to the gRPC server. */
 #ifndef PFS_NET_GRPC_CALL_H
 #define PFS_NET_GRPC_CALL_H
 
@@ -36,7 +36,8 @@ struct pfs_grpc_call {
     atomic_bool canceled, done;
     atomic_int canceled_as; /* enum pfs_grpc_code; set before `canceled` */
 
-    char *guards[PFS_GRPC_GUARDS_MAX]; /* changed by the call's thread, under calls->mu */
+    /* Resources locked by pfs_grpc_guard(). Changed by the call's thread, under calls->mu. */
+    char *guards[PFS_GRPC_GUARDS_MAX];
 
     /* These belong to the call's thread until it is done. */
     ProtobufCMessage *request;

@@ -39,24 +39,26 @@ struct pfs_grpc_site {
     ssize_t (*send)(void *peer, const uint8_t *data, size_t len);
     /* The method at a path, or NULL. */
     void *(*find)(void *ctx, const char *path);
-    /* A request is complete; it is borrowed. Either answer it at once and return NULL, or return a
-     * tag and answer later. */
+    /* Called when a whole request has arrived; `request` is borrowed. Either respond at once and
+     * return NULL, or return a *tag*, any pointer that identifies the call, and respond later. */
     void *(*begin)(void *ctx, const struct pfs_grpc_request *request);
-    /* The stream of this tag has ended before its answer, and must not be used any more. */
+    /* Called when the stream of this tag has closed before the response. The stream must not be
+     * used any more. */
     void (*abandon)(void *tag);
     void *ctx;
     unsigned n_streams; /* open streams; the connections update this count */
 };
 
-/* The site is borrowed. Errors: PFS_ENOMEM. */
+/* Create a connection. `site` is borrowed, and `peer` is passed to site->send. Errors:
+ * PFS_ENOMEM. */
 int pfs_grpc_conn_create(struct pfs_grpc_site *site, void *peer,
                          struct pfs_grpc_conn **out) PFS_MUST_USE;
-/* Abandons the streams that have no answer yet. */
+/* Free the connection, and call site->abandon for each call that has no response yet. */
 void pfs_grpc_conn_destroy(struct pfs_grpc_conn *conn);
 
 /* Take bytes from the peer. Returns false if the connection has to be closed. */
 bool pfs_grpc_conn_receive(struct pfs_grpc_conn *conn, const uint8_t *data, size_t len);
-/* Send what is due. Returns false if the connection has to be closed. */
+/* Send pending output. Returns false if the connection has to be closed. */
 bool pfs_grpc_conn_send(struct pfs_grpc_conn *conn);
 /* Whether the last pfs_grpc_conn_send() left output that the peer didn't accept. */
 bool pfs_grpc_conn_is_blocked(const struct pfs_grpc_conn *conn);

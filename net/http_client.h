@@ -71,8 +71,8 @@ static inline bool pfs_http_is_2xx(const struct pfs_http_answer *a)
 int pfs_http_create(const char *place, const char *ca, uint64_t max_send, uint64_t max_receive,
                     struct pfs_http **out) PFS_MUST_USE;
 void pfs_http_destroy(struct pfs_http *http);
-/* Also accept servers whose certificate this file or directory of certificates vouches for; "":
- * none. Call this before the first request. Errors: PFS_ENOMEM. */
+/* Also trust the CA certificates in `bundle`, a file or a directory; "": none. Call this before the
+ * first request. Errors: PFS_ENOMEM. */
 int pfs_http_also_trust(struct pfs_http *http, const char *bundle) PFS_MUST_USE;
 /* Whether the latest request of any thread has failed because of the server's certificate. */
 bool pfs_http_distrusts(const struct pfs_http *http);

@@ -34,7 +34,7 @@ int pfs_http_server_start(const char *address, const struct pfs_http_site *site,
                           struct pfs_http_server **out) PFS_MUST_USE;
 void pfs_http_server_stop(struct pfs_http_server *server); /* waits for answers under way */
 
-/* Its address, with the actual port. */
+/* The address on which the server listens, with the actual port. */
 const char *pfs_http_server_address(const struct pfs_http_server *server);
 
 /* For site.answer: the request's body, or NULL if it is too long. */

@@ -1,5 +1,6 @@
-/* Serves /metrics and /health over plain HTTP (http_server.h). The source is called by one thread
- * at a time. The expiry of certificates (cert_expiry.h) is added to its metrics. */
+/* Serves /metrics and /health over plain HTTP (http_server.h). The content comes from the callbacks
+ * in a `pfs_metrics_source`, which are called by one thread at a time. The expiry times of
+ * certificates (cert_expiry.h) are added to the metrics. */
 #ifndef PFS_NET_METRICS_HTTP_H
 #define PFS_NET_METRICS_HTTP_H
 
@@ -25,7 +26,7 @@ int pfs_metrics_http_start(const char *address, const struct pfs_metrics_source 
                            struct pfs_metrics_http **out) PFS_MUST_USE;
 void pfs_metrics_http_stop(struct pfs_metrics_http *http); /* http may be NULL */
 
-/* Its address, with the actual port. */
+/* The address on which the server listens, with the actual port. */
 const char *pfs_metrics_http_address(const struct pfs_metrics_http *http);
 
 #endif

@@ -16,7 +16,8 @@ struct pfs_poller {
 };
 #define PFS_POLLER_CLOSED ((struct pfs_poller){-1, -1})
 
-/* Errors: those of the system; the poller is then PFS_POLLER_CLOSED. */
+/* Create the poller's descriptors. Errors: those of the system; the poller is then
+ * PFS_POLLER_CLOSED. */
 int pfs_poller_init(struct pfs_poller *p) PFS_MUST_USE;
 /* p may be PFS_POLLER_CLOSED. */
 void pfs_poller_release(struct pfs_poller *p);

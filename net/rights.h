@@ -47,8 +47,8 @@ struct pfs_rights {
     struct pfs_grant grants[PFS_GRANTS_MAX];
 };
 
-/* May the holder do this to a branch? Branch 0: to the volume as a whole. PFS_ANY_BRANCH: to at
- * least one branch. */
+/* Whether `rights` include `right` on a branch of the volume. Branch 0 means the volume as a whole,
+ * and PFS_ANY_BRANCH means at least one of its branches. */
 bool pfs_rights_allow(const struct pfs_rights *rights, enum pfs_right right,
                       const uint8_t volume[16], uint32_t branch);
 /* Like pfs_rights_allow(), but fails with PFS_EACCES if the right is missing. The message names the

@@ -1,10 +1,10 @@
-/* Finds the system's certificates for a libcurl that came with pagefs. Such a libcurl looks for
- * them where the distribution that built it has them. */
+/* Finds the system's CA bundle, for a libcurl that is shipped with pagefs. That libcurl's default
+ * path is the one of the distribution on which it was built, and may not exist on this machine. */
 #ifndef PFS_NET_SYSTEM_CA_H
 #define PFS_NET_SYSTEM_CA_H
 
-/* built_in: the file that libcurl would use, or NULL. Returns this machine's file, or NULL if
- * libcurl needs no help. */
+/* Return the path of this machine's CA bundle if `built_in`, libcurl's default path, doesn't exist.
+ * Returns NULL if `built_in` exists or is NULL, or if no bundle is found. */
 const char *pfs_system_ca_find(const char *built_in);
 
 #endif

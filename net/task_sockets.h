@@ -1,7 +1,7 @@
 /* Wakes tasks (base/workers.h) when their sockets are ready, so that a task can keep connections
  * without keeping a thread. One thread, named "sockets", waits for all sockets of the process, and
- * does nothing else. It exists while any socket is added. Threads: any; its lock is taken before
- * those of the lanes. */
+ * does nothing else. It exists while any socket is added. Threads: any; this module's lock is taken
+ * before the locks of base/workers.h. */
 #ifndef PFS_NET_TASK_SOCKETS_H
 #define PFS_NET_TASK_SOCKETS_H
 

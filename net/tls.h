@@ -11,15 +11,15 @@
 /* The loaded certificates and key, shared by many connections; threads: any. Before each new
  * connection, files that have changed are loaded again. If they can't be used, or our certificate
  * isn't accepted by our own CA file any more, what was loaded before stays in use. Both outcomes
- * are logged. Existing connections keep what they need. */
+ * are logged. Existing connections continue with the old certificates. */
 struct pfs_tls;
 
 /* Load PEM files: one or more CA certificates; our own certificate, optionally followed by its
  * chain up to the CA; and our key. Logs if our certificate has expired or soon will. Errors, with
  * the file's name: PFS_EACCES, PFS_ENOENT, PFS_EINVAL it can't be read, isn't PEM, key and
  * certificate don't match, or others than its owner have access to the key's file.
- * ca_file NULL: for a server whose clients are other people's programs. They show no certificate,
- * and may use TLS 1.2. */
+ * Pass NULL as `ca_file` for a server with third-party clients. Such clients present no
+ * certificate, and may use TLS 1.2. */
 int pfs_tls_load(const char *ca_file, const char *cert_file, const char *key_file,
                  struct pfs_tls **out) PFS_MUST_USE;
 /* Create a TLS context with a new self-signed certificate, which no client can verify, for a server
@@ -33,8 +33,9 @@ void pfs_tls_refresh(struct pfs_tls *tls);
 /* Load the files again, even if they look the same. */
 void pfs_tls_reload(struct pfs_tls *tls);
 
-/* Does our own certificate allow this (rights.h)? tls NULL: everything is allowed. Errors:
- * PFS_EACCES; the message names the file, the right, and how to get it. */
+/* Check that our own certificate grants `right` on this volume and branch (rights.h). If `tls` is
+ * NULL, everything is allowed. Errors: PFS_EACCES; the message names the file, the right, and how
+ * to get it. */
 int pfs_tls_check(struct pfs_tls *tls, enum pfs_right right, const uint8_t volume[16],
                   uint32_t branch) PFS_MUST_USE;
 

@@ -1,6 +1,7 @@
-/* TLS as a filter of bytes: the caller reads ciphertext from the socket, and sends ciphertext from
- * a queue. So the socket is read and written in large pieces, whatever the size of TLS records, and
- * no received data is left inside OpenSSL, where it might never be noticed. */
+/* Encrypts and decrypts a TLS stream in memory, without socket I/O. The caller reads ciphertext
+ * from the socket, and sends ciphertext from a queue. So the socket is read and written in large
+ * pieces, whatever the size of TLS records, and no received data is left inside OpenSSL, where it
+ * might never be noticed. */
 #ifndef PFS_NET_TLS_IMPL_H
 #define PFS_NET_TLS_IMPL_H
 
@@ -20,8 +21,9 @@ struct pfs_tls_stream {
     size_t in_len;
     /* Name or address that the other side's certificate must have; "" on the accepting side. */
     char host[PFS_HOST_MAX];
-    const char *protocol; /* what the accepting side agrees to by ALPN; set after begin */
-    char why[320];        /* why the peer's certificate was refused; "": it wasn't */
+    /* The ALPN protocol that the accepting side supports. Set it after pfs_tls_begin(). */
+    const char *protocol;
+    char why[320]; /* why the peer's certificate was refused; "": it wasn't */
 };
 
 enum pfs_tls_result {
@@ -31,8 +33,8 @@ enum pfs_tls_result {
     PFS_TLS_FAILED, /* see pfs_tls_why(); out may contain an alert for the other side */
 };
 
-/* host: a name or an address; NULL: we are the accepting side. Returns false if there is no
- * memory. */
+/* Start a TLS stream that writes its ciphertext to `out`. `host` is the server's name or address,
+ * or NULL on the accepting side. Returns false if there is no memory. */
 bool pfs_tls_begin(struct pfs_tls_stream *s, struct pfs_tls *tls, const char *host,
                    struct pfs_conn_buf *out);
 void pfs_tls_end(struct pfs_tls_stream *s);

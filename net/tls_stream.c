@@ -1,4 +1,5 @@
-/* TLS as a filter of bytes, and its error messages. */
+/* Encrypts and decrypts a TLS stream in memory (tls_impl.h), and turns TLS failures into readable
+ * messages. */
 #include <arpa/inet.h>
 #include <openssl/err.h>
 #include <openssl/x509v3.h>

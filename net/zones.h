@@ -18,17 +18,17 @@ int pfs_zone_check(const char *name) PFS_MUST_USE;
 /* The zone that the environment names; NULL: none. It isn't checked. */
 const char *pfs_zone_from_environment(void);
 
-/* Rearrange `order`, which has n indexes into `zones`, so that zones take turns: the first of each
- * zone, then the second of each, and so on. Otherwise the order stays. Returns the number of zones
- * among them, without "". */
+/* Reorder the servers in `order`, which holds `n` indexes into `zones`, round-robin by zone: the
+ * first server of each zone, then the second of each, and so on. The order is otherwise preserved.
+ * Returns the number of distinct zones, not counting "". */
 unsigned pfs_zones_alternate(const char *const *zones, unsigned *order, unsigned n);
 
 /* --- the loss of a zone ----------------------------------------------------------------------- */
 
 enum pfs_zoned_state {
     PFS_ZONED_THERE,
-    PFS_ZONED_SILENT, /* it may or may not work */
-    PFS_ZONED_GONE,   /* it is known not to count, like a safekeeper that has lost its disk */
+    PFS_ZONED_SILENT, /* it is unknown whether the server works */
+    PFS_ZONED_GONE,   /* known to be unusable, like a safekeeper that has lost its disk */
 };
 
 /* The safekeepers of a volume, or its pageservers. The strings are borrowed. */

@@ -5,8 +5,8 @@
  *         8  pfs_checksum() of all that
  *
  * The URL STORE/.generations/N opens a read-only view of a store, in which the members of the
- * bundle of that name replace the store's objects. fs/layout/generations.h says what
- * this is for. Threads: any. */
+ * bundle of that name replace the store's objects. Backups use bundles to preserve their earlier
+ * states (fs/layout/generations.h). Threads: any. */
 #ifndef PFS_OBJSTORE_BUNDLE_H
 #define PFS_OBJSTORE_BUNDLE_H
 
@@ -16,7 +16,7 @@
 #define PFS_BUNDLE_DIR ".generations/"
 
 struct pfs_bundle_member {
-    char *name; /* heap; the data follow it */
+    char *name; /* heap; `data` is in the same allocation */
     const unsigned char *data;
     size_t len;
 };
@@ -51,7 +51,7 @@ int pfs_bundle_get(struct pfs_objstore *store, uint64_t number,
 /* Parse the URL of a view: return the bundle's number, and set *store_url to the URL of the
  * underlying store. Returns 0 if `url` doesn't name a view. */
 uint64_t pfs_bundle_parse_url(const char *url, struct pfs_path *store_url);
-/* Open a view, which takes over the store, also after an error. */
+/* Open the view of bundle `number`. Takes ownership of `store`, also after an error. */
 int pfs_bundle_view_open(struct pfs_objstore *store, uint64_t number,
                          struct pfs_objstore **out) PFS_MUST_USE;
 /* Return the number of the bundle that a view shows, and set *below to the underlying store, which

@@ -41,7 +41,8 @@ struct pfs_obj_cache_stats {
 int pfs_obj_cache_open(const char *dir, uint64_t size_bytes,
                        struct pfs_obj_cache **out) PFS_MUST_USE;
 /* Like pfs_obj_cache_open() in dir/sub, but checks that no other user can read the file, or has
- * redirected the path to it. Errors: the same; PFS_EACCES also if that check fails. */
+ * redirected the path to it. Errors: those of pfs_obj_cache_open(); PFS_EACCES also if that check
+ * fails. */
 int pfs_obj_cache_open_private(const char *dir, const char *sub, uint64_t size_bytes,
                                struct pfs_obj_cache **out) PFS_MUST_USE;
 void pfs_obj_cache_close(struct pfs_obj_cache *cache); /* may be NULL */
@@ -62,8 +63,8 @@ uint32_t pfs_obj_cache_expect(struct pfs_obj_cache *cache, const struct pfs_obj_
 /* Store a chunk of 1 to PFS_OBJ_CHUNK bytes. Returns false if it wasn't stored. */
 bool pfs_obj_cache_put(struct pfs_obj_cache *cache, const struct pfs_obj_key *key, const void *data,
                        uint32_t len);
-/* Store or replace whole parts of a chunk, at [at, at + len), and keep its other parts. Does
- * nothing while the disk is short of space. */
+/* Store or replace whole parts (PFS_OBJ_PART bytes each) of a chunk, at [at, at + len), and keep
+ * its other parts. Does nothing while the disk is short of space. */
 void pfs_obj_cache_put_parts(struct pfs_obj_cache *cache, const struct pfs_obj_key *key,
                              uint32_t at, const void *data, uint32_t len);
 /* Return a bitmap of the chunk's parts that a get will probably find. With `soon`, the kernel also

@@ -1,4 +1,5 @@
-/* A set of the disk cache: 16 chunks and their eviction policy. No I/O.
+/* One set of the set-associative disk cache (cache.h): the entries of 16 chunks, and their eviction
+ * policy. No I/O.
  *
  * The policy is S3-FIFO (Yang et al., "FIFO queues are all you need for cache eviction", SOSP 2023)
  * within a set. A new chunk has frequency 0, and the next chunk with frequency 0 in clock order is
@@ -51,7 +52,8 @@ struct pfs_cache_entry *pfs_cache_set_find(struct pfs_cache_set *set,
 struct pfs_cache_entry *pfs_cache_set_insert(struct pfs_cache_set *set,
                                              const struct pfs_obj_key *key, const void *data,
                                              uint32_t len, bool may_grow);
-/* The same for whole pages at [at, at + len) of a chunk of full length. Other pages stay. */
+/* Like pfs_cache_set_insert(), but only for the whole pages at [at, at + len) of a full-length
+ * chunk. The chunk's other pages stay cached. */
 struct pfs_cache_entry *pfs_cache_set_insert_pages(struct pfs_cache_set *set,
                                                    const struct pfs_obj_key *key, uint32_t at,
                                                    const void *data, uint32_t len);

@@ -1,5 +1,6 @@
-/* Checks whether a store honours the conditions of pfs_obj_put(). Some stores ignore them, and
- * report success to both of two writers that replace the same object. */
+/* Checks whether an object store honours conditional puts (PFS_OBJ_IF_ABSENT and PFS_OBJ_IF_MATCH
+ * in pfs_obj_put()). Some stores ignore the conditions, and report success to both of two writers
+ * that replace the same object. */
 #ifndef PFS_OBJSTORE_CONDITIONS_H
 #define PFS_OBJSTORE_CONDITIONS_H
 

@@ -23,14 +23,15 @@ struct pfs_obj_io_stats {
     uint64_t ahead_bytes;   /* the part of `fetched_bytes` that was read ahead */
 };
 
-/* open() makes no request, so a missing object is noticed only when it is read. size() makes one
- * request per file. Calls that would change something, list and space fail with PFS_EROFS.
- * distrust() drops chunks from memory and from the cache.
+/* Create an I/O object (base/io.h) whose files are the store's objects. Its open() sends no
+ * request, so a missing object is noticed only when it is read. size() makes one request per file.
+ * list(), space() and all calls that would change something fail with PFS_EROFS. distrust() drops
+ * chunks from memory and from the cache.
  *
  * A read fails with the store's error after the store's timeout, for all threads that waited for
- * the same request. A thread that waited for read-ahead that failed sends a request of its own
- * first. PFS_ENOENT: the object was deleted, and these bytes aren't cached; PFS_ECORRUPT: the
- * object is shorter.
+ * the same request. If that request was read-ahead, a waiting thread first retries with a request
+ * of its own. PFS_ENOENT: the object was deleted, and these bytes aren't cached; PFS_ECORRUPT: the
+ * object ends before the requested range does.
  *
  * Memory: at most 64 MiB of fetched chunks, or more only while that many reads are running, plus 32
  * MiB of spare buffers.

@@ -1,3 +1,5 @@
+/* Read-ahead for objects: detects sequential reads (*streams*), and fetches the following chunks in
+ * background tasks. */
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "objstore/objio_impl.h"

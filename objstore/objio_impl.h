@@ -1,4 +1,5 @@
-/* Internals of objio.h. Private to objstore/objio*.c.
+/* Internals of objio.h, which reads objects as files, in chunks of 64 KiB. A *part* is a range of
+ * chunks that one request fetches into memory. Private to objstore/objio*.c.
  *
  *   objio.c         files: splits a read into what is in memory, cached, or missing
  *   objio_parts.c   chunks in memory or being fetched; one request for all threads that need them
@@ -46,8 +47,8 @@ struct pfs_objio_part {
     bool listed;
     bool ahead;            /* fetched by read-ahead */
     struct pfs_task *task; /* the read-ahead task that fetches the part */
-    bool used_up;          /* a read has reached its end */
-    bool stored;           /* all of it is in the cache */
+    bool used_up;          /* a read has reached the part's end */
+    bool stored;           /* the whole part is in the disk cache */
     unsigned users;        /* reference count */
     uint64_t at_ns;        /* when it was last used */
     int err;               /* the error if FAILED; 0: check the cache again */
@@ -106,8 +107,9 @@ struct pfs_obj_key pfs_obj_chunk_key(const struct pfs_obj_key *object, uint64_t 
  * if there is none. */
 struct pfs_objio_part *pfs_objio_part_get(struct pfs_obj_io *io, const struct pfs_obj_key *object,
                                           uint64_t chunk);
-/* The same, but if there is none, start a part of at most n chunks and set *mine. The new part is
- * COMING, and the caller must fetch it or give it up. Returns NULL if there is no memory. */
+/* Like pfs_objio_part_get(), but if no part contains the chunk, create a part of at most `n` chunks
+ * and set *mine. The new part is COMING, and the caller must call pfs_objio_part_fetch() or
+ * pfs_objio_part_give_up(). Returns NULL if out of memory. */
 struct pfs_objio_part *pfs_objio_part_get_or_begin(struct pfs_obj_file *file, uint64_t chunk,
                                                    uint32_t n, bool *mine);
 /* The first chunk at or after this one that is in no part. The caller holds io->mu. */
@@ -131,10 +133,11 @@ void pfs_objio_part_fetch(struct pfs_obj_io *io, struct pfs_objio_part *part);
 void pfs_objio_part_give_up(struct pfs_obj_io *io, struct pfs_objio_part *part);
 /* Drop a reference; used_up: its holder has read the part's last byte. */
 void pfs_objio_part_put(struct pfs_obj_io *io, struct pfs_objio_part *part, bool used_up);
-/* Drop the parts that are HERE with any of the chunks [first, end). They may still be in use. */
+/* Drop the fetched (HERE) parts that contain any of the chunks [first, end). Other threads may
+ * still hold references to these parts. */
 void pfs_objio_parts_drop(struct pfs_obj_io *io, const struct pfs_obj_key *object, uint64_t first,
                           uint64_t end);
-/* Free all parts. Nobody may use any. */
+/* Free all parts. No part may be in use. */
 void pfs_objio_parts_release(struct pfs_obj_io *io);
 
 /* --- objio_ahead.c ---------------------------------------------------------------------------- */

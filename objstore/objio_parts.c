@@ -1,3 +1,6 @@
+/* Manages *parts*: ranges of an object's chunks that are fetched by one request and shared by
+ * concurrent readers. Parts are copied to the cache, and evicted from memory when they are stale or
+ * exceed the budget. */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>

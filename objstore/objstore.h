@@ -35,7 +35,7 @@
 
 #define PFS_OBJ_NAME_MAX 512
 #define PFS_OBJ_ETAG_MAX 80
-#define PFS_OBJ_SCRATCH  ".pagefs-check/" /* objects put to test the store are below this */
+#define PFS_OBJ_SCRATCH  ".pagefs-check/" /* name prefix of the objects that test the store */
 
 struct pfs_objstore;
 
@@ -53,13 +53,13 @@ struct pfs_obj_info {
 
 /* Limits for a call. NULL means {0}. */
 struct pfs_obj_call {
-    /* Monotonic. 0: the store's timeout from now on; for a list, or a removal of many objects, that
-     * long for each 1,000. */
+    /* Monotonic. 0: the deadline is the store's timeout from now on; a list or a bulk removal gets
+     * that timeout for each 1,000 objects. */
     uint64_t deadline_ns;
     /* An idle timeout, used instead of a deadline: a call to a bucket may take any time, but fails
      * after this long without progress. */
     uint64_t patience_ns;
-    /* NULL, or a flag: the call ends with PFS_ECANCELED soon after it is set. */
+    /* NULL, or a flag: the call fails with PFS_ECANCELED soon after the flag is set. */
     const atomic_bool *cancel;
 };
 
@@ -98,10 +98,12 @@ struct pfs_objstore {
     const struct pfs_objstore_ops *ops;
     char *url; /* for messages: the URL it was opened with */
     /* A hash of the store's location and of whether its objects are encrypted. It is the same each
-     * time the store is opened, and different for any store in which a name means other bytes.
-     * Roots record it (fs/layout/binding.h), so it must never be computed differently. */
+     * time the store is opened, and different for any store in which a name means other bytes. A
+     * volume's root object records the hash (fs/layout/binding.h), so it must never be computed
+     * differently. */
     uint64_t place;
-    const char *endpoint; /* of a bucket, as the option endpoint= spells it; NULL for a directory */
+    /* The bucket's endpoint, in the form of the option endpoint=; NULL for a directory. */
+    const char *endpoint;
     uint64_t born_us;  /* the directory's birth time, which a copy doesn't inherit; 0: not known */
     bool is_past;      /* it was opened with as_of= */
     bool is_directory; /* on this machine, and not encrypted */
@@ -109,12 +111,14 @@ struct pfs_objstore {
     uint64_t timeout_ns; /* the option `timeout`, or its default */
     /* After a put, the store may refuse another put to the same name for this long. */
     uint64_t pace_ns;
-    /* Where calls that get no answer are reported; borrowed, or NULL. */
+    /* The list to which calls that get no response are reported (base/problems.h); borrowed, or
+     * NULL. */
     struct pfs_problems *problems;
 };
 
 /* Open a bucket (bucket_url.h) or a directory (a path, or file://PATH). options is NULL or
- * "key=value,…". pagefs-objstore(8) has those for a bucket's address and keys. Others are:
+ * "key=value,…". pagefs-objstore(8) describes the options for a bucket's address and credentials.
+ * The other options are:
  *
  *   storage_class=, sse=, sse_kms_key_id=   of new objects
  *   ca=FILE                 certificates that sign the endpoint's, else the system's
@@ -131,12 +135,14 @@ struct pfs_objstore {
  * read its file; PFS_ENOMEM; for the key ring also those of a get, PFS_ECORRUPT, PFS_EVERSION,
  * PFS_EINTERNAL. */
 int pfs_objstore_open(const char *url, const char *options, struct pfs_objstore **out) PFS_MUST_USE;
-/* Like pfs_objstore_open(), and report problems to this list (base/problems.h). Having a list also
- * marks the store as that of a running volume, which may replace a refused key (auth_azure.c). */
+/* Like pfs_objstore_open(), but report problems to the list `problems` (base/problems.h). A list
+ * also marks the store as belonging to a running volume. Such a store may switch to other
+ * credentials if the server refuses the configured ones (auth_azure.c). */
 int pfs_objstore_open_watched(const char *url, const char *options, struct pfs_problems *problems,
                               struct pfs_objstore **out) PFS_MUST_USE;
-/* Call this before using a store that was opened without a key. Errors: PFS_EPERM the store has a
- * key ring, so unencrypted objects would end up among encrypted ones; those of a get. */
+/* Check that a store that was opened without an encryption key isn't encrypted. Call this before
+ * using such a store. Errors: PFS_EPERM the store has a key ring, so unencrypted objects would end
+ * up among encrypted ones; those of a get. */
 int pfs_objstore_check_plain(struct pfs_objstore *store,
                              const struct pfs_obj_call *call) PFS_MUST_USE;
 void pfs_objstore_close(struct pfs_objstore *store);
@@ -154,7 +160,7 @@ int pfs_obj_put(struct pfs_objstore *store, const struct pfs_obj_call *call, con
 int pfs_obj_get(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *name,
                 uint64_t off, uint64_t len, struct pfs_buf *out,
                 struct pfs_obj_info *info_out) PFS_MUST_USE;
-/* Errors: PFS_ENOENT. */
+/* Get an object's size, modification time and etag. Errors: PFS_ENOENT. */
 int pfs_obj_head(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *name,
                  struct pfs_obj_info *info_out) PFS_MUST_USE;
 /* List the objects whose names begin with prefix (which may end within a part) and come after
@@ -167,7 +173,8 @@ int pfs_obj_list(struct pfs_objstore *store, const struct pfs_obj_call *call, co
  * removed. */
 int pfs_obj_remove(struct pfs_objstore *store, const struct pfs_obj_call *call,
                    const char *const *names, unsigned n) PFS_MUST_USE;
-/* Whether this error of a removal means that the keys lack the permission to delete. */
+/* Whether this error from pfs_obj_remove() means that the credentials lack the permission to
+ * delete. */
 bool pfs_obj_is_denied(int err);
 void pfs_obj_stats(struct pfs_objstore *store, struct pfs_obj_stats *out);
 

@@ -10,8 +10,8 @@
 /* Whether the value of this option is a path. */
 bool pfs_obj_option_names_file(const char *key, const char *value);
 
-/* Copy a list of options with its paths made absolute. The caller frees *out. Errors: PFS_EINVAL
- * such a path would have a comma, which the list can't hold; PFS_ENOMEM. */
+/* Copy a comma-separated list of options, and make its paths absolute. The caller frees *out.
+ * Errors: PFS_EINVAL an absolute path would contain a comma; PFS_ENOMEM. */
 int pfs_obj_options_absolute(const char *options, char **out) PFS_MUST_USE;
 
 #endif

@@ -17,18 +17,19 @@ struct pfs_obj_options {
     char *credentials_file; /* Google's */
     char *sse, *sse_kms_key_id, *storage_class;
     char *ca;
-    char *key_file, *passphrase_file; /* not both */
+    char *key_file, *passphrase_file; /* at most one of the two is set */
     char *style;                      /* "path", "virtual" or NULL */
     uint64_t timeout_ns;              /* 0: default */
     uint64_t as_of_ns;                /* 0: now */
     uint64_t max_send, max_receive;   /* per request, in bytes per second; 0: no limit */
 };
 
-/* text may be NULL. Errors: PFS_EINVAL (the message lists what is understood), PFS_ENOMEM; *out
- * needn't be released then. */
+/* Parse `text`, which may be NULL. Errors: PFS_EINVAL (the message lists the valid options),
+ * PFS_ENOMEM; *out needn't be released after an error. */
 int pfs_obj_options_parse(const char *text, struct pfs_obj_options *out) PFS_MUST_USE;
 void pfs_obj_options_release(struct pfs_obj_options *o);
-/* Refuse an option of another cloud. Errors: PFS_EINVAL. */
+/* Check that no option is set that only applies to a cloud other than `cloud`. Errors:
+ * PFS_EINVAL. */
 int pfs_obj_options_check(const struct pfs_obj_options *o, enum pfs_cloud cloud) PFS_MUST_USE;
 
 /* Whether any secret option is set. Secret options must be neither stored nor shown. */

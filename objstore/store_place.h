@@ -14,7 +14,7 @@
 
 struct pfs_store_place {
     /* Such as "me.blob.core.windows.net/data/shop". Local directories record it, so it must never
-     * be spelled differently. "": nothing names Azure's account. */
+     * be spelled differently. "": no Azure storage account is configured. */
     char name[PFS_PLACE_NAME_MAX];
     char endpoint[200]; /* same as pfs_objstore.endpoint */
     /* pfs_objstore.place without encryption, for this and other spellings of the endpoint. */

@@ -1,5 +1,6 @@
-/* The environment variables that say where a store is, and whose keys to use. They are all read
- * through one table, so nothing outside objstore needs a list of them. Threads: any. */
+/* The environment variables that say where a store is, and which credentials ("keys") to use. They
+ * are all read through one table, so nothing outside objstore needs a list of them. Threads:
+ * any. */
 #ifndef PFS_OBJSTORE_STORE_VARIABLES_H
 #define PFS_OBJSTORE_STORE_VARIABLES_H
 

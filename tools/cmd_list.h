@@ -83,7 +83,7 @@
     SECTION("Automatic failover", "ha")                                                            \
     GROUP(ha)
 
-/* What the commands' files define, as the list says. */
+/* Declare the variables of all commands in CMD_LIST. */
 #define CMD_NO_SECTION(title, page)
 #define CMD_DECLARE_ONE(name)   extern const struct cmd cmd_##name;
 #define CMD_DECLARE_GROUP(name) extern const struct cmd *const cmd_##name[];

@@ -8,10 +8,11 @@
  *                       (fs/volume/branch/branches.h)
  *   1 << 20  511 << 20  branches with *wide* ids, which pagefs 0.4 and older refuse
  *
- * Tables with an entry for each branch are indexed by its *slot*, so they don't grow with the age
- * of the volume. Invariant: branches that exist at the same time have different slots, because an
- * id whose slot is taken is skipped. So if two ids meet in one entry, the smaller one is that of a
- * deleted branch. At most a quarter of the slots is taken, which leaves 400 million ids. */
+ * Tables with an entry for each branch are indexed by the branch's *slot*, its id modulo
+ * PFS_BRANCH_SLOTS, so they don't grow with the age of the volume. Invariant: branches that exist
+ * at the same time have different slots, because an id whose slot is taken is skipped. So if two
+ * ids map to the same slot, the smaller one is that of a deleted branch. At most a quarter of the
+ * slots is taken, which leaves 400 million ids. */
 #ifndef PFS_WAL_BRANCH_ID_H
 #define PFS_WAL_BRANCH_ID_H
 

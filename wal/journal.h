@@ -51,10 +51,12 @@ struct pfs_journal_open {
     uint64_t prev;   /* checksum of the last record; 0: there is none */
     pfs_lsn durable; /* everything below is known to have been synced */
     bool readonly;   /* only pread works */
-    /* Like readonly, but pfs_journal_extend() will extend it; it may have no file yet. */
+    /* Like `readonly`, but another process writes the journal, and pfs_journal_extend() advances
+     * its end. The journal may have no file yet. */
     bool follows;
-    /* Decides what is durable; nothing is synced here. NULL: the local disk decides. Borrowed; its
-     * owner releases it before the journal is closed. pfs_journal_attach() must follow. */
+    /* If set, the safekeepers decide what is durable (replica.h), and the local files aren't
+     * synced. NULL: the local disk decides. Borrowed; its owner releases the replica before the
+     * journal is closed. Call pfs_journal_attach() after opening. */
     struct pfs_replica *replica;
 };
 
@@ -70,8 +72,8 @@ void pfs_journal_close(struct pfs_journal *journal); /* doesn't sync */
  * with readers. */
 int pfs_journal_extend(struct pfs_journal *journal, pfs_lsn end, uint64_t prev) PFS_MUST_USE;
 
-/* Append one record. Sets *end_out to the LSN after it, and each entry's pos. The payloads must
- * have been sealed (pfs_record_seal_payloads()).
+/* Append one record. Sets *end_out to the LSN after it, and each entry's pos. The payloads'
+ * checksums must have been set by pfs_record_seal_payloads().
  * Errors: PFS_EAGAIN the next segment doesn't exist yet; PFS_ENOSPC; PFS_ENOMEM; PFS_EIO poisoned.
  * After an error the record isn't in the journal, but an empty one may have taken its place.
  * Threads: one appender at a time. */
@@ -104,7 +106,7 @@ int pfs_journal_sync(struct pfs_journal *journal, pfs_lsn lsn) PFS_MUST_USE;
 void pfs_journal_fence(struct pfs_journal *journal, const char *why);
 
 /* Ask the kernel to start writing back what was appended since the last call, if that is a lot.
- * This keeps the next sync short; with a replica there is none. Threads: any; cheap. */
+ * This keeps the next sync short; a journal with a replica is never synced. Threads: any; cheap. */
 void pfs_journal_writeback(struct pfs_journal *journal);
 
 /* The LSN after the last record; the LSN below which everything is durable; whether the journal is
@@ -112,7 +114,7 @@ void pfs_journal_writeback(struct pfs_journal *journal);
 pfs_lsn pfs_journal_end(const struct pfs_journal *journal);
 pfs_lsn pfs_journal_durable(const struct pfs_journal *journal);
 bool pfs_journal_poisoned(const struct pfs_journal *journal);
-/* Whether another process is known to have become its writer. Threads: any. */
+/* Whether another process is known to have become the journal's writer. Threads: any. */
 bool pfs_journal_fenced(const struct pfs_journal *journal);
 /* Checksum of the last record. Threads: the appender. */
 uint64_t pfs_journal_prev(const struct pfs_journal *journal);
@@ -138,8 +140,8 @@ bool pfs_journal_drop_spares(struct pfs_journal *journal);
  * is written. Sets *wanted_out if there is more to do: call it again. Threads: one at a time; the
  * upkeep task calls it. */
 int pfs_journal_prepare(struct pfs_journal *journal, bool *wanted_out) PFS_MUST_USE;
-/* Remove the prepared segments, because others need the space. Never waits for a sync. Threads:
- * any, while nobody appends. */
+/* Remove the prepared segments, to free disk space. Never waits for a sync. Threads: any, while
+ * nobody appends. */
 void pfs_journal_drop_ready(struct pfs_journal *journal);
 /* Like pfs_journal_drop_ready(), and prepare no new segments until enough has been written again
  * (PFS_JOURNAL_AHEAD). */

@@ -15,8 +15,8 @@ struct pfs_journal {
     struct pfs_problems *problems; /* the problem list of the journal's `pfs_io` */
     struct pfs_replica *replica;   /* NULL: the disk decides what is durable */
     atomic_bool poisoned;
-    atomic_int lost;   /* the error that poisoned it */
-    pfs_lsn opened_at; /* its end when it was opened */
+    atomic_int lost;   /* the error that poisoned the journal (journal.h) */
+    pfs_lsn opened_at; /* the journal's end when it was opened */
     /* `opened_at`, or the journal's end at the last pfs_journal_rest(). */
     _Atomic pfs_lsn rested_at;
     _Atomic pfs_lsn end;          /* written only by the appender */

@@ -58,9 +58,9 @@ static inline struct pfs_key pfs_key(enum pfs_key_type type, uint64_t a, uint64_
     return (struct pfs_key){.type = (uint8_t)type, .a = a, .b = b};
 }
 
-/* What a version of a key says. */
+/* The kinds of versions that a key can have. */
 enum pfs_kind {
-    PFS_KIND_VALUE = 1,  /* the whole value; of a page: its bytes, zeros from len to the end */
+    PFS_KIND_VALUE = 1,  /* the whole value; a page that is stored shorter is padded with zeros */
     PFS_KIND_ZERO = 2,   /* page: written, all zeros; no payload */
     PFS_KIND_DELTA = 3,  /* page: changed ranges over the version before (fs/store/delta.h) */
     PFS_KIND_DELETE = 4, /* the key is gone; of a page: a hole */

@@ -28,8 +28,9 @@ void pfs_rawlog_close(struct pfs_rawlog *log); /* doesn't sync */
 /* The LSN after the last record; 0: the log has no position yet. */
 pfs_lsn pfs_rawlog_end(const struct pfs_rawlog *log);
 
-/* Check whether this can be written: whole records, within one segment, and enough disk space. If
- * so, the space is reserved. Errors: PFS_ECORRUPT, PFS_ENOSPC, PFS_EIO; nothing has changed. */
+/* Check that pfs_rawlog_write() would accept these arguments: the data are whole records within one
+ * segment, and there is enough disk space. If so, the space is reserved. Errors: PFS_ECORRUPT,
+ * PFS_ENOSPC, PFS_EIO; nothing has changed. */
 int pfs_rawlog_check(struct pfs_rawlog *log, const void *data, uint32_t data_len,
                      pfs_lsn end) PFS_MUST_USE;
 
@@ -38,9 +39,10 @@ int pfs_rawlog_check(struct pfs_rawlog *log, const void *data, uint32_t data_len
 int pfs_rawlog_write(struct pfs_rawlog *log, const void *data, uint32_t data_len,
                      pfs_lsn end) PFS_MUST_USE;
 
-/* Make the log continue from `begin` (first <= begin <= end) with the journal [begin, end), given
- * as to pfs_rawlog_write(). Records that the log already holds are left alone; from the first one
- * that differs, the log is truncated and written anew. Errors: those of pfs_rawlog_write(). */
+/* Like pfs_rawlog_write(), but the data cover [begin, end), which may overlap the log: `begin` may
+ * be anywhere from the log's first LSN to its current end. Records that the log already holds are
+ * left alone; from the first one that differs, the log is truncated and written anew. Errors: those
+ * of pfs_rawlog_write(). */
 int pfs_rawlog_put(struct pfs_rawlog *log, const void *data, uint32_t data_len, pfs_lsn begin,
                    pfs_lsn end) PFS_MUST_USE;
 

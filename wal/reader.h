@@ -15,11 +15,11 @@ int pfs_reader_create(struct pfs_io *io, const char *dir, const struct pfs_segme
                       pfs_lsn lsn, uint64_t prev, struct pfs_reader **out) PFS_MUST_USE;
 void pfs_reader_destroy(struct pfs_reader *reader);
 
-/* Say that the valid record ending at lsn has this checksum. A different record in its place is a
- * leftover of an earlier run and ends the journal. */
+/* Tell the reader the checksum of the valid record that ends at `lsn`. The reader treats a
+ * different record there as left over from an earlier run, and thus as the end of the journal. */
 void pfs_reader_expect(struct pfs_reader *reader, pfs_lsn lsn, uint64_t checksum);
 
-/* Say that the journal ends at lsn. Whatever follows is ignored. */
+/* Make the reader stop at `lsn`, and ignore any records after it. */
 void pfs_reader_limit(struct pfs_reader *reader, pfs_lsn lsn);
 
 /* Read the next record; pads are skipped. *entries_out (rec->n_entries of them) and the data they

@@ -23,8 +23,8 @@ struct pfs_replica; /* replicates one branch's journal */
 
 /* What to do if the journal has a writer. */
 enum pfs_acquire_mode {
-    PFS_ACQUIRE_TAKEOVER, /* fence it */
-    PFS_ACQUIRE_IF_FREE,  /* fail with PFS_EBUSY, without disturbing it */
+    PFS_ACQUIRE_TAKEOVER, /* fence the current writer */
+    PFS_ACQUIRE_IF_FREE,  /* fail with PFS_EBUSY, without disturbing the writer */
 };
 
 struct pfs_acquire {
@@ -39,8 +39,8 @@ struct pfs_acquire {
     /* Everything in the local journal below this is known to be committed. 0: derive this LSN from
      * the journal's records. */
     pfs_lsn known;
-    /* The quorum has never acknowledged any of this journal: the local one is complete, and the
-     * quorum takes it over. */
+    /* The quorum has never acknowledged any of this journal. The local files are complete, and are
+     * copied to the safekeepers. */
     bool fresh;
     enum pfs_acquire_mode mode;
 };
@@ -54,29 +54,29 @@ struct pfs_replication_ops {
     /* Become the only writer of the journal and fence the previous one. On return the local files
      * hold the journal from `from` to *end_out, including everything that was ever acknowledged,
      * and no one else can append to it; a fresh journal is committed completely. Waits while there
-     * is no quorum, unless the object is being stopped. Errors: PFS_EFENCED a newer writer is
+     * is no quorum, unless replication is being stopped. Errors: PFS_EFENCED a newer writer is
      * active; PFS_ENOENT the quorum no longer has a part that is missing here (the message names
-     * the range): its journal begins at *end_out, 0 if that isn't known; PFS_EBUSY already
-     * acquired here, or see how->mode (the message says where the writer is); PFS_ECANCELED
-     * stopped; PFS_EIO, PFS_ENOSPC, PFS_ECORRUPT, PFS_ENOMEM.
+     * the range): its journal begins at *end_out, 0 if that isn't known; PFS_EBUSY this process has
+     * already acquired the journal, or how->mode forbids fencing its writer (the message says where
+     * the writer is); PFS_ECANCELED stopped; PFS_EIO, PFS_ENOSPC, PFS_ECORRUPT, PFS_ENOMEM.
      * Ownership: the caller frees *out with ops->release. */
     int (*acquire)(struct pfs_replication *all, const struct pfs_acquire *how,
                    struct pfs_replica **out, pfs_lsn *end_out);
-    /* Become the leader of a journal that the safekeepers have, without its files and without
-     * writing to it. On return it ends at *end_out, all of it is committed, and nobody can acquire
-     * it IF_FREE until the caller lets go. It may be fetched meanwhile. Threads of one process
-     * share a hold. Waits while there is no quorum, unless the object is being stopped. Errors:
-     * PFS_EBUSY acquired here, or see mode; PFS_EFENCED, PFS_ESTALE, PFS_ECANCELED, PFS_EIO,
-     * PFS_ENOMEM. Threads: any. */
+    /* Become the leader of a journal that the safekeepers have, without local files and without
+     * writing. On return the journal ends at *end_out and is fully committed. Until `let_go` is
+     * called, nobody can acquire it with PFS_ACQUIRE_IF_FREE, but it may be fetched. Threads of one
+     * process share a hold. Waits while there is no quorum, unless replication is being stopped.
+     * Errors: PFS_EBUSY this process has acquired the journal, or `mode` forbids fencing its
+     * writer; PFS_EFENCED, PFS_ESTALE, PFS_ECANCELED, PFS_EIO, PFS_ENOMEM. Threads: any. */
     int (*hold)(struct pfs_replication *all, const struct pfs_segment_id *id,
                 enum pfs_acquire_mode mode, pfs_lsn *end_out);
     /* Release a journal after a successful `hold`. Never waits. */
     void (*let_go)(struct pfs_replication *all, uint32_t branch);
     /* Fetch committed journal without becoming its writer and without disturbing the current one.
      * On return the local files hold it from how->from to *end_out, the end of a record at or past
-     * `to` (0: as far as a quorum of the safekeepers knows now). What was here before stays, and
-     * may be read meanwhile; what follows *end_out may be uncommitted. how->fresh is ignored. Waits
-     * while no reachable safekeeper has the journal, unless the object is being stopped. Errors:
+     * `to` (0: as far as a quorum of the safekeepers knows now). Existing local data stays, and may
+     * be read meanwhile; what follows *end_out may be uncommitted. how->fresh is ignored. Waits
+     * while no reachable safekeeper has the journal, unless replication is being stopped. Errors:
      * PFS_ENOENT the safekeepers no longer have a part that is missing here: their journal begins
      * at *end_out, 0 if that isn't known; PFS_EBUSY it is acquired, or another thread is fetching
      * it; PFS_EAGAIN most safekeepers have no such journal, and this process doesn't own the
@@ -85,14 +85,15 @@ struct pfs_replication_ops {
                  pfs_lsn *end_out);
     /* Find an LSN that is committed, can be fetched, and covers everything that was acknowledged
      * before the call, whether the writer lives, stalls or is dead. Never disturbs a writer. If
-     * there is none, and only an election can settle the tail, holds the journal for a moment.
-     * Waits while it can't find out, unless the object is being stopped or the caller is canceled.
+     * there is no writer, and only an election can decide whether the last records are committed,
+     * this briefly holds the journal. Waits until the LSN can be determined, unless replication is
+     * being stopped or the caller is canceled.
      * Errors: PFS_EAGAIN as for fetch; PFS_ECANCELED, PFS_ENOMEM. Threads: any. */
     int (*barrier)(struct pfs_replication *all, const struct pfs_segment_id *id, pfs_lsn *out);
-    /* Report which branches still exist among those with ids below `limit` (ascending, never 0;
-     * copied). The others can't be written here any more. If this process leads branch 0,
-     * safekeepers may delete their journals for good; those that can't be reached now are told at a
-     * later call. Never waits. */
+    /* Report which of the branches with ids below `limit` still exist. `ids` lists them in
+     * ascending order, without branch 0, and is copied. This process can no longer write the other,
+     * deleted branches. If this process leads branch 0, safekeepers may delete their journals for
+     * good; those that can't be reached now are told at a later call. Never waits. */
     void (*live)(struct pfs_replication *all, const uint32_t *ids, uint32_t n, uint32_t limit);
     /* Like `live`, but report a single branch that no longer exists. */
     void (*deleted)(struct pfs_replication *all, uint32_t id);
@@ -114,16 +115,16 @@ struct pfs_replica_ops {
      * commit lock, so it never waits. */
     void (*written)(struct pfs_replica *r, pfs_lsn end);
     /* Return once everything below lsn is committed. Waits while there is no quorum. Errors:
-     * PFS_EFENCED, PFS_ESTALE the branch was deleted, PFS_EIO, all permanent; PFS_ECANCELED the
-     * object is being stopped. Threads: any, without locks. */
+     * PFS_EFENCED, PFS_ESTALE the branch was deleted, PFS_EIO, all permanent; PFS_ECANCELED
+     * replication is being stopped. Threads: any, without locks. */
     int (*wait)(struct pfs_replica *r, pfs_lsn lsn);
     /* The LSN below which everything is committed. Threads: any; cheap. */
     pfs_lsn (*committed)(const struct pfs_replica *r);
     /* The local journal is about to drop everything below `first`, the first byte of a segment. On
      * return the replica no longer reads below it. */
     void (*trim)(struct pfs_replica *r, pfs_lsn first);
-    /* Safekeepers may drop everything below lsn: it is in layers in object storage, or nobody needs
-     * it (branch 0). */
+    /* Allow the safekeepers to drop the journal below `lsn`. That part is in layers in object
+     * storage or, for branch 0 (the volume's own journal), is no longer needed. */
     void (*elsewhere)(struct pfs_replica *r, pfs_lsn lsn);
     /* The journal is about to be closed. On return the replica no longer reads it. Frees r. */
     void (*release)(struct pfs_replica *r);

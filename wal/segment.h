@@ -9,7 +9,7 @@
  *    32        8     LSN of the first byte
  *    40        8     checksum, XXH3-64 of bytes 0 to 39
  *    48     4048     zeros
- * 4096 16 MiB the journal's bytes [first LSN, first LSN + 16 MiB)
+ *  4096   16 MiB     the journal's bytes [first LSN, first LSN + 16 MiB)
  *
  * A segment gets its name only when it is complete: full size, header written, synced. So a segment
  * that is too short or has a bad header was damaged later. Records never cross a segment boundary:
@@ -65,8 +65,9 @@ int pfs_segment_parse_name(const struct pfs_segment_id *id, const char *name,
 /* The header block of the segment that begins at start. */
 void pfs_segment_encode_header(unsigned char buf[PFS_SEGMENT_HEADER],
                                const struct pfs_segment_id *id, pfs_lsn start);
-/* Errors: PFS_ECORRUPT the segment is damaged, foreign or misplaced (the message says which);
- * PFS_EVERSION. */
+/* Verify that `buf` is the header of the segment of journal `id` that begins at `start`. Errors:
+ * PFS_ECORRUPT the segment is damaged, or belongs to another journal or LSN (the message says
+ * which); PFS_EVERSION. */
 int pfs_segment_check_header(const unsigned char buf[PFS_SEGMENT_HEADER],
                              const struct pfs_segment_id *id, pfs_lsn start,
                              const char *name) PFS_MUST_USE;
@@ -76,7 +77,8 @@ int pfs_segment_check_header(const unsigned char buf[PFS_SEGMENT_HEADER],
 int pfs_segment_open(struct pfs_io *io, const char *dir, const struct pfs_segment_id *id,
                      pfs_lsn start, int flags, struct pfs_file **out) PFS_MUST_USE;
 
-/* The number of journal bytes in an open segment after which it is known to have only zeros. */
+/* The offset, in an open segment's journal bytes, from which the segment is known to contain only
+ * zeros. */
 uint64_t pfs_segment_filled(const struct pfs_segment_id *id, struct pfs_file *file);
 
 /* The first LSNs of a directory's segments, ascending. *starts_out is the caller's to free(). */

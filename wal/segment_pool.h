@@ -18,8 +18,9 @@ size_t pfs_segment_fill_bytes(const struct pfs_segment_id *id, pfs_lsn lsn, uint
 
 struct pfs_segment_pool;
 
-/* Segments wholly below `start` become spare. Those from `start` to `end` must all exist, except
- * one that begins at `end`. Later ones count as prepared as long as there is no gap. */
+/* Open the segments in `dir`. Segments wholly below `start` become spares. The segments from
+ * `start` to `end` must all exist, except one that begins at `end`. Later segments count as
+ * prepared, up to the first gap. */
 int pfs_segment_pool_open(struct pfs_io *io, const char *dir, const struct pfs_segment_id *id,
                           pfs_lsn start, pfs_lsn end, bool readonly,
                           struct pfs_segment_pool **out) PFS_MUST_USE;
@@ -68,12 +69,13 @@ int pfs_segment_pool_cut(struct pfs_segment_pool *pool, pfs_lsn lsn) PFS_MUST_US
  * created, nothing is deleted. */
 int pfs_segment_pool_drop(struct pfs_segment_pool *pool, pfs_lsn lsn) PFS_MUST_USE;
 
-/* Sync the segments that have these bytes; they must not be dropped meanwhile. */
+/* Sync the segments that contain [from, to); they must not be dropped meanwhile. */
 int pfs_segment_pool_sync_range(struct pfs_segment_pool *pool, pfs_lsn from,
                                 pfs_lsn to) PFS_MUST_USE;
 
-/* Prepare one more segment after `active` if there are too few, unless the disk is nearly full and
- * no spare segment exists. */
+/* If too few segments are prepared after the one that begins at `active`, prepare one more. Does
+ * nothing if the disk is nearly full and there is no spare segment. Sets *wanted_out if still more
+ * are needed. */
 int pfs_segment_pool_prepare(struct pfs_segment_pool *pool, pfs_lsn active,
                              bool *wanted_out) PFS_MUST_USE;
 

@@ -17,20 +17,22 @@ struct pfs_span {
     uint32_t data_len;  /* bytes of data; the rest up to `end` are zeros */
 };
 
-/* buf holds len bytes of the journal from `begin`, the end of a record. Finds the last record that
- * is complete in buf and ends at or below limit, and how many bytes before its end are zeros. A
- * span ends at the first pad at the latest; for a pad only the header must be in buf, and for a
- * segment's rest that is too short for a header, nothing. With `elided`, the bytes after buf are
- * known to be zeros. Checks only headers: each must name its own LSN and a possible length. Errors:
- * PFS_ETORN no record ends in buf, because bytes are missing or aren't a record. */
+/* Find the longest run of whole records in `buf` that ends at or below `limit`. `buf` holds `len`
+ * bytes of the journal from `begin`, a record boundary. out->data_len excludes trailing zeros. Set
+ * `elided` if the bytes after `buf` are known to be zeros.
+ *
+ * A span never continues past the padding at the end of a segment. Only the header of a pad record
+ * needs to be in `buf`, and padding that is too short for a header needn't be there at all. Only
+ * record headers are checked: each must have its own LSN and a possible length.
+ * Errors: PFS_ETORN no record ends in `buf`, because bytes are missing or aren't a record. */
 int pfs_span_find(const struct pfs_segment_id *id, const void *buf, size_t len, bool elided,
                   pfs_lsn begin, pfs_lsn limit, struct pfs_span *out) PFS_MUST_USE;
 
 /* Verify every record of [begin, end). Its first data_len bytes are in buf, the others are zeros.
  * `buf` needs space for PFS_RECORD_MAX further bytes, into which zeros are written as far as a
- * record extends past data_len. *len_out is the end of the last record, or of the last pad's
- * header. `entries` holds PFS_RECORD_ENTRIES_MAX elements, and is used as a work area. Errors:
- * PFS_ECORRUPT. */
+ * record extends past data_len. *len_out is the offset in `buf` after the last record; of a pad
+ * record, only the header counts. `entries` holds PFS_RECORD_ENTRIES_MAX elements, and is used as a
+ * work area. Errors: PFS_ECORRUPT. */
 int pfs_span_verify(const struct pfs_segment_id *id, void *buf, uint32_t data_len, pfs_lsn begin,
                     pfs_lsn end, struct pfs_entry *entries, size_t *len_out) PFS_MUST_USE;
 

@@ -28,15 +28,19 @@ struct cmd {
     const char *help;       /* printed by --help below the usage */
     const char *exit_codes; /* for --help; NULL: those of enum cmd_exit */
     /* If several commands share a table of options: the names of the options that this command
-     * accepts, between blanks. */
+     * accepts, separated by spaces. */
     const char *shared_options;
     int usage_code;  /* exit code for a wrong command line; 0: CMD_USAGE */
     int failed_code; /* exit code if the reply can't be written; 0: CMD_FAILED */
-    /* May wait for a store or a pageserver, and reports that, like commands with an op. */
+    /* The command may wait for a store or a pageserver, so the user is notified of long waits.
+     * Commands with `op` get these notices without this flag. */
     bool asks_store;
-    bool takes_url;           /* the volume may be pagefs://…, so it has --ca, --cert and --key */
-    bool points_are_operands; /* so -2m is an operand even after an option */
-    bool options_first;       /* what follows the first operand is for another program */
+    /* The volume may be a pagefs:// URL, so the command accepts --ca, --cert and --key. */
+    bool takes_url;
+    /* Operands are points in history, so -2m (two minutes ago) is an operand even after an
+     * option. */
+    bool points_are_operands;
+    bool options_first; /* what follows the first operand is for another program */
     /* argv[0] is the command as the user called it. Returns the exit code. */
     int (*run)(const struct cmd *cmd, int argc, char **argv);
     const void *data;        /* for a `run` that several commands share */
@@ -53,7 +57,7 @@ static inline int cmd_failed_code(const struct cmd *cmd)
     return cmd->failed_code ? cmd->failed_code : CMD_FAILED;
 }
 
-/* The rows of the options that many commands have. */
+/* Initializers of struct pfs_option for the options that many commands have. */
 #define CMD_ROW(...)                                                                               \
     {                                                                                              \
         __VA_ARGS__                                                                                \
@@ -78,18 +82,20 @@ static inline int cmd_failed_code(const struct cmd *cmd)
 /* Read a command's options (base/options.h). Returns -1 to continue, with the operands from
  * argv[optind] on, or else the exit code. */
 int cmd_options(const struct cmd *cmd, int argc, char **argv, const struct pfs_option *options);
-/* The same, and then check that there are min to max operands. missing: the message if there are
- * too few, or NULL for a general one. */
+/* Like cmd_options(), and then check that there are min to max operands. missing: the message if
+ * there are too few, or NULL for a general one. */
 int cmd_options_and_operands(const struct cmd *cmd, int argc, char **argv,
                              const struct pfs_option *options, int min, int max,
                              const char *missing);
 #define CMD_NO_VOLUME "which volume? Its directory is missing"
-/* The same for a command whose only operand is the volume, see cmd_volume(). *volume is NULL at
- * first; the table may put the value of -V there. */
+/* Like cmd_options(), for a command whose only operand is the volume; sets *volume as cmd_volume()
+ * does. *volume must be NULL before the call; an entry of `options` may store the value of -V
+ * there. */
 int cmd_options_and_volume(const struct cmd *cmd, int argc, char **argv,
                            const struct pfs_option *options, const char **volume);
 
-/* Print "TITLE: <message>" and where to find help. Returns the command's usage_code. */
+/* Print "TITLE: <message>" and where to find help. TITLE is argv[0]. Returns the command's
+ * usage_code. */
 int cmd_usage_error(const struct cmd *cmd, char **argv, const char *fmt, ...)
     __attribute__((format(printf, 3, 4)));
 

@@ -1,5 +1,6 @@
-/* Generates a command for each operation whose row has a summary: its name, operands, options, help
- * and output all follow from the row. */
+/* Generates a command for each operation whose definition (its row; see fs/api/operation.h) has a
+ * summary. The command's name, operands, options, help and output are all derived from that
+ * definition. */
 #include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>

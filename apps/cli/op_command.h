@@ -1,8 +1,10 @@
-/* Commands that consist of one request. The operation's row (fs/api/operation.h) has its fields and
- * their types; a command says how they are spelt, and how the reply is put into words. Fields whose
- * names begin with a dot aren't sent: they are flags or texts for the command's own functions. All
- * of these commands have -V VOLUME, for which the field .volume may stand, and --json; and -H if
- * they print tables. */
+/* Implements commands that consist of one API request. The operation's row (its definition; see
+ * fs/api/operation.h) lists the request's fields and their types. A struct cmd_op maps operands and
+ * options to these fields, and says how to print the reply.
+ *
+ * Fields whose names begin with a dot aren't sent: they are flags or strings for the command's own
+ * callbacks. All of these commands accept --json and -V VOLUME, and -H if they print tables. The
+ * field ".volume" can name the volume instead of -V. */
 #ifndef PFS_APPS_CLI_OP_COMMAND_H
 #define PFS_APPS_CLI_OP_COMMAND_H
 
@@ -13,19 +15,21 @@
 /* The input of a command's `print` function. */
 struct cmd_output {
     const json_t *request, *reply;
-    bool script; /* -H */
+    bool script; /* -H was given: print for scripts */
 };
 
 struct cmd_op {
     const char *op;
-    const char *operands[PFS_FIELDS_MAX + 1];      /* the request field that each operand sets */
-    unsigned optional;                             /* how many of the last ones may be missing */
-    struct pfs_option options[PFS_FIELDS_MAX + 1]; /* up to the first without a name */
+    const char *operands[PFS_FIELDS_MAX + 1]; /* the request field that each operand sets */
+    unsigned optional; /* the number of trailing operands that may be omitted */
+    struct pfs_option options[PFS_FIELDS_MAX + 1]; /* terminated by an entry without a name */
     bool table;                                    /* prints tables, so -H is available */
-    /* A boolean field that asks for more than -H prints, and that older mounts lack; or NULL. */
+    /* The name of a boolean field that requests extra details; or NULL. It is set unless -H is
+     * given, and dropped if an older mount doesn't know it. */
     const char *extra;
-    const char *points_of; /* the field with the branch to which a time alone refers; or NULL */
-    /* The field that is the command's target (target.h) if it is missing; or NULL. */
+    /* The field that names the branch for points that consist only of a time; or NULL. */
+    const char *points_of;
+    /* The field that defaults to the command's target branch (target.h); or NULL. */
     const char *target;
     /* Convert the parsed options to a request that the operation understands. NULL: no conversion
      * is needed. Returns 0, or an error with a message about the command line. */
@@ -34,21 +38,22 @@ struct cmd_op {
     int (*check)(const char *volume, const json_t *request);
     /* Do more after the request, and possibly add to the reply. NULL: nothing. */
     void (*then)(const char *volume, json_t *reply);
-    /* With the field .restart, if the operation deletes or replaces a branch: do `work` while
-     * nothing uses the branch. */
+    /* Called if the request has the field ".restart" and the operation deletes or replaces a
+     * branch. It must call `work` while nothing uses the branch. */
     int (*around)(const char *volume, const json_t *request, int (*work)(void *ctx), void *ctx);
-    /* With the field .all: does the whole work for the volumes of these pageservers, and returns
-     * the exit code. */
+    /* Called if the request has the field ".all". It runs the whole command for the volumes of the
+     * pageservers in `cluster`, and returns the exit code. */
     int (*for_all)(const struct cmd_op *op, char **argv, const char *cluster, json_t *request,
                    bool json);
-    const char *doing; /* is shown on a terminal while a long request runs; or NULL */
+    const char *doing; /* a progress message, shown on a terminal during a long request; or NULL */
     /* The human-readable output: the line `says` (see cmd_op_sentence()), followed by the output of
      * `print`. */
     const char *says;
     void (*print)(const struct cmd_output *o);
 };
 
-/* The end of a struct cmd; the arguments are those of a struct cmd_op. */
+/* The last initializers of a struct cmd for such a command. The arguments initialize its struct
+ * cmd_op. */
 #define CMD_OP(...)                                                                                \
     .takes_url = true, .run = cmd_op_run, .op = &(const struct cmd_op)                             \
     {                                                                                              \
@@ -57,7 +62,7 @@ struct cmd_op {
 
 int cmd_op_run(const struct cmd *cmd, int argc, char **argv);
 
-/* Whether any of its fields is a point in history. */
+/* Whether any of the command's request fields is a point in history. */
 bool cmd_op_has_points(const struct cmd_op *op);
 
 /* Set a field of a request from what a user has typed. Errors: PFS_EINVAL; PFS_ECANCELED. */
@@ -69,7 +74,8 @@ int cmd_op_set(const struct cmd_op *op, json_t *request, const char *field,
 int cmd_op_perform(const struct cmd_op *op, const char *volume, json_t *request,
                    json_t **reply) PFS_MUST_USE;
 
-/* op->says, with each {field} replaced by its text in the request, or else in the reply. */
+/* Return op->says, with each {field} replaced by that field's value in the request, or else in the
+ * reply. */
 struct pfs_path cmd_op_sentence(const struct cmd_op *op, const json_t *request,
                                 const json_t *reply);
 
@@ -77,8 +83,9 @@ struct pfs_path cmd_op_sentence(const struct cmd_op *op, const json_t *request,
  * the end of a record, and when the thing expires. */
 void cmd_print_made(const struct cmd_output *o);
 
-/* The commands that are derived from rows with a summary, by number from 0; NULL after the last.
- * Required fields are operands, and the others options. Threads: one. */
+/* Return a command that was generated from an operation's row (derived_commands.c), by its index
+ * from 0; NULL after the last. Required fields become operands, and the other fields become
+ * options. Threads: one. */
 const struct cmd *cmd_derived(unsigned number);
 
 #endif

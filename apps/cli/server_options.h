@@ -21,7 +21,8 @@ struct cmd_pg_options {
     bool superuser, forget;
     bool operand_is_optional;
     bool has_failures; /* set by an import with keep_going */
-    int (*adjust)(const struct pfs_pg_import *im, bool is_loaded); /* see import.h */
+    /* Called before and after a dump is loaded; see pg/import/import.h. */
+    int (*adjust)(const struct pfs_pg_import *im, bool is_loaded);
     void *adjust_ctx;
     const struct pfs_pg_settings *load_settings; /* for the server that loads a dump; or NULL */
 };
@@ -29,7 +30,7 @@ struct cmd_pg_options {
 /* Parse the options. Returns an exit code, or -1 to continue. */
 int cmd_pg_read_options(const struct cmd *cmd, int argc, char **argv, unsigned operands,
                         struct cmd_pg_options *o);
-/* For a row of options: add NAME=VALUE to a struct pfs_pg_settings. */
+/* The `take` callback of an option: add NAME=VALUE to a struct pfs_pg_settings. */
 int cmd_pg_take_setting(void *settings, const char *text);
 #define CMD_PG_SET(to)                                                                             \
     CMD_ROW("set", 0, "NAME=VALUE", "a Postgres setting, such as config_file=PATH; repeatable",    \

@@ -31,7 +31,7 @@ void cmd_table_plain(struct cmd_table *t, const char *text);
 void cmd_table_bytes(struct cmd_table *t, uint64_t bytes);
 void cmd_table_number(struct cmd_table *t, uint64_t number);
 
-/* The same with a field of a JSON object; a missing field gives an empty cell. */
+/* Add the next cell from a field of a JSON object; a missing field gives an empty cell. */
 typedef void cmd_cell_fn(struct cmd_table *t, const json_t *object, const char *field);
 cmd_cell_fn cmd_table_text_of, cmd_table_bytes_of, cmd_table_number_of, cmd_table_when_of;
 
@@ -45,7 +45,8 @@ struct cmd_column {
     const char *field; /* for `cell` */
 };
 
-/* Print a table with a row for each object in the list. The last column has no title. */
+/* Print a table with a row for each object in the list. `columns` is terminated by an entry whose
+ * title is NULL. */
 void cmd_table_list(const json_t *list, const struct cmd_column *columns, bool script);
 
 #endif

@@ -1,4 +1,4 @@
-/* Shared by all commands: errors and help. */
+/* Helpers that all commands share: parse options and operands, and print errors and help. */
 #include <assert.h>
 #include <errno.h>
 #include <stdarg.h>

@@ -1,4 +1,5 @@
-/* Claims and snapshots, independent of gRPC. Both are called *items*, and have the same life cycle:
+/* Creates, finds and deletes claims and snapshots, independent of gRPC. Both are called *items*. An
+ * item's state is stored in a *record* on the pageservers (csi_record.h):
  *
  *     (no record) ──▶ creating ──▶ ready ──▶ deleting ──▶ (no record)
  *                        └──────────────────────▲
@@ -24,21 +25,23 @@ struct csi_class {
     uint64_t retention_ns;
     uint64_t history_percent; /* of the capacity */
     uint64_t page_size;
-    char point[CSI_POINT_MAX + 1]; /* what follows the '@', as in "-5min" */
+    char point[CSI_POINT_MAX + 1]; /* a point in history: the part after the '@', such as "-5min" */
 };
 
 struct csi_item {
     struct csi_id id;
     enum csi_state state;
     char name[CSI_NAME_MAX + 1];
-    struct csi_id source;    /* its text is "" if it has none */
+    /* The item that this one was created from; source.text is "" if there is none. */
+    struct csi_id source;
     uint64_t capacity_bytes; /* the claim's size, or that of a snapshot's source; 0: no limit */
     uint64_t created_ns;
     struct csi_class class;
     /* The source's point, in a form that doesn't depend on the current time; "": now. */
     char point[CSI_POINT_MAX + 1];
-    json_t *note;     /* of an inline volume, which isn't listed; otherwise NULL */
-    uint64_t version; /* of its record */
+    /* The pod of an inline volume (csi_inline.h), which isn't listed; otherwise NULL. */
+    json_t *note;
+    uint64_t version; /* the version of the item's record */
 };
 
 /* Release an item, which may be zeroed or already released. Every function that fills in an item
@@ -61,9 +64,9 @@ struct csi_item_spec {
 /* Create an item. If an item of this name exists, complete its creation if necessary, and return
  * it.
  * Errors: PFS_EEXIST the existing item doesn't match the request; PFS_ENOENT the source doesn't
- * exist; PFS_ERANGE the size is out of range, or the point isn't kept; PFS_EINVAL; PFS_ENOSPC,
- * PFS_EDQUOT. These errors leave nothing behind; after any other, repeat the call or delete the
- * item. */
+ * exist; PFS_ERANGE the size is out of range, or the point is outside the retained history;
+ * PFS_EINVAL; PFS_ENOSPC, PFS_EDQUOT. These errors leave nothing behind; after any other, repeat
+ * the call or delete the item. */
 int csi_item_create(struct csi_session *s, const struct csi_item_spec *spec,
                     struct csi_item *out) PFS_MUST_USE;
 
@@ -77,21 +80,22 @@ int csi_ref_describe(struct csi_session *s, const struct csi_id *id, json_t **ou
 int csi_claim_find_named(struct csi_session *s, const char *name,
                          struct csi_item *out) PFS_MUST_USE;
 
-/* The field of a described branch that has its size as a claim: its capacity, or else its quota. */
+/* Given a branch's description from csi_ref_describe(), return the name of the field that holds the
+ * claim's size: "capacity_bytes" if that is set, or else "quota_bytes". */
 const char *csi_ref_size_field(const json_t *ref);
 
 /* Delete an item in any state. Its branch stays as long as others need it. Succeeds if the item is
  * static or doesn't exist. Errors: PFS_EBUSY it has a writer, is protected or held, and stays. */
 int csi_item_delete(struct csi_session *s, const char *id) PFS_MUST_USE;
-/* The same for the claim that was created with this name. */
+/* Like csi_item_delete(), for the claim that was created with this name. */
 int csi_claim_delete_named(struct csi_session *s, const char *name) PFS_MUST_USE;
 
 /* Complete the deletions that others have begun, and remove what is no longer needed. An item that
  * fails is logged. */
 int csi_sweep(struct csi_session *s) PFS_MUST_USE;
 
-/* Raise a claim's size to at least required_bytes; *capacity_bytes is what it has then.
- * Errors: PFS_ENOENT; PFS_ERANGE it is above limit_bytes already. */
+/* Raise a claim's size to at least required_bytes; *capacity_bytes receives the resulting size.
+ * Errors: PFS_ENOENT; PFS_ERANGE the size already exceeds limit_bytes. */
 int csi_claim_expand(struct csi_session *s, const char *id, uint64_t required_bytes,
                      uint64_t limit_bytes, uint64_t *capacity_bytes) PFS_MUST_USE;
 

@@ -1,4 +1,4 @@
-/* Internals of csi_claim.h. */
+/* Internals of csi_claim.h: loads and stores the records of items (claims and snapshots). */
 #ifndef PFS_APPS_CSI_CSI_CLAIM_IMPL_H
 #define PFS_APPS_CSI_CSI_CLAIM_IMPL_H
 
@@ -9,7 +9,8 @@
 /* Read the record with this key. If there is none, *out is all zero, so its version is 0. */
 int csi_item_load(struct csi_session *s, bool is_snapshot, const struct csi_key *key,
                   struct csi_item *out) PFS_MUST_USE;
-/* The same by id. The record of another item of that name doesn't count. */
+/* Like csi_item_load(), but by id. A record with the same key but another id is treated as
+ * missing. */
 int csi_item_load_id(struct csi_session *s, const struct csi_id *id,
                      struct csi_item *out) PFS_MUST_USE;
 /* Write an item's record with this state; CSI_STATIC removes it. Errors: PFS_ECHANGED. */

@@ -1,4 +1,5 @@
-/* The records of items, and finding items by them. A record has the fields of struct csi_item:
+/* Reads and writes the records of items (claims and snapshots), and looks items up. A record has
+ * the fields of struct csi_item:
  *
  *     id, name, state          "creating", "ready" or "deleting"
  *     source, point            an id, and what follows the '@'; "" if there is none

@@ -1,13 +1,16 @@
-/* What requests may ask of a claim or snapshot: the parameters of its class, and capabilities. */
+/* Parses and validates the parameters of storage and snapshot classes, and the volume capabilities
+ * in CSI requests. */
 #ifndef PFS_APPS_CSI_CSI_CLASS_H
 #define PFS_APPS_CSI_CSI_CLASS_H
 
 #include "apps/csi/csi_claim.h"
 #include "apps/csi/csi_driver.h"
 
-#define CSI_HISTORY_PERCENT 50 /* unless the class says otherwise */
+/* The default for history_percent: history's share of a claim's capacity. */
+#define CSI_HISTORY_PERCENT 50
 
-/* Errors: PFS_EINVAL a parameter is unknown, or its value is bad. */
+/* Parse the parameters of a storage class or, with `is_snapshot`, of a snapshot class. Errors:
+ * PFS_EINVAL a parameter is unknown, or its value is bad. */
 int csi_class_parse(Csi__V1__Pair *const *parameters, size_t n, bool is_snapshot,
                     struct csi_class *out) PFS_MUST_USE;
 /* Whether two classes have the same parameters. */

@@ -1,5 +1,5 @@
-/* The Controller service of CSI: it checks requests, and turns items (csi_claim.h) into replies. It
- * has no state, so any number of controllers may run at once. */
+/* The Controller service of CSI: it checks requests, and turns items (claims and snapshots; see
+ * csi_claim.h) into replies. It has no state, so any number of controllers may run at once. */
 #ifndef PFS_APPS_CSI_CSI_CONTROLLER_H
 #define PFS_APPS_CSI_CSI_CONTROLLER_H
 
@@ -10,7 +10,8 @@ extern const struct csi_part csi_controller_part;
 
 /* --- what its files share --------------------------------------------------------------------- */
 
-/* The messages about one item. They point to each other and to the item, so neither may move. */
+/* The protobuf messages that describe one item. They point to each other and to the item, so
+ * neither the struct nor the item may move in memory. */
 struct csi_volume_reply {
     Csi__V1__Volume volume;
     Csi__V1__VolumeContentSource source;

@@ -1,4 +1,5 @@
-/* The calls of the Controller service that describe items. Lists open no volume. */
+/* Handles the Controller service's calls that list or describe claims and snapshots. Listing
+ * doesn't open any pagefs volume. */
 #include "apps/csi/csi_controller.h"
 
 #include <stdio.h>

@@ -1,5 +1,5 @@
-/* What the parts of pagefs-csi share: its options, and how a part joins the program.
- * docs/design/csi.md has the design. */
+/* The configuration of pagefs-csi, and the interface by which it starts and stops its components
+ * (*parts*), such as the CSI services. docs/design/csi.md has the design. */
 #ifndef PFS_APPS_CSI_CSI_DRIVER_H
 #define PFS_APPS_CSI_CSI_DRIVER_H
 
@@ -29,12 +29,13 @@ struct csi_driver {
     const char *volumes;
     const char *node_id;
 
-    const char *state_dir;     /* absolute; what is kept about this node's mounts */
+    const char *state_dir; /* absolute; holds the state of this node's mounts (csi_mount_dir.h) */
     const char *mount_options; /* for all mounts, separated by commas; or NULL */
 
     const char *authority, *issue[CSI_ISSUE_MAX + 1]; /* for CSI_ROLE_CERTIFICATES */
 
-    /* Patterns of the ids from which any pod may have an inline volume; NULL ends them. */
+    /* Patterns for the ids that any pod may use as the source of an inline volume (csi_inline.h).
+     * NULL-terminated. */
     const char *inline_from[CSI_INLINE_FROM_MAX + 1];
 
     struct kube_api *kube; /* NULL outside of Kubernetes */
@@ -44,13 +45,14 @@ struct csi_driver {
  * tools/pagefs-csi.c, before the socket is opened, and stop in reverse after the last call. */
 struct csi_part {
     unsigned roles; /* the roles in which the part runs */
-    /* *ctx is what the handlers and the other functions get; it is the driver unless start() sets
-     * it. SIGTERM and SIGINT are blocked in all threads. */
+    /* Start the part. *ctx is later passed to the part's handlers and other callbacks; it points to
+     * the driver unless start() changes it. SIGTERM and SIGINT are blocked in all threads. */
     int (*start)(struct csi_driver *driver, void **ctx);
     void (*stop)(void *ctx);
     const struct pfs_grpc_method *methods; /* or NULL */
 
-    /* For Probe and /health: false, or true and a line that says why. Must not block. */
+    /* For Probe and /health: return true if the part is unhealthy, and write a one-line reason to
+     * `why`. Must not block. */
     bool (*unhealthy)(void *ctx, char *why, size_t size);
     /* Print its metrics (base/metrics.h), with the prefix CSI_METRICS. Must not block. */
     void (*metrics)(void *ctx, FILE *f);
@@ -58,7 +60,8 @@ struct csi_part {
 
 #define CSI_METRICS "pagefs_csi_"
 
-/* The path and request of a row of methods: {CSI_METHOD(Node, NodeGetInfo, node_get_info), run}. */
+/* The gRPC path and request descriptor for an entry of `methods`, as in {CSI_METHOD(Node,
+ * NodeGetInfo, node_get_info), run}. */
 #define CSI_METHOD(service, Name, name)                                                            \
     "/csi.v1." #service "/" #Name, &csi__v1__##name##_request__descriptor
 
@@ -68,9 +71,9 @@ const char *csi_value(Csi__V1__Pair *const *pairs, size_t n, const char *key);
 
 /* --- the running program ---------------------------------------------------------------------- */
 
-/* Start those of the parts (NULL ends the list) that have the driver's role, then listen at its
- * endpoint and, unless that is NULL, at the address for metrics. Call this once for each process,
- * and csi_driver_stop() also if it fails. */
+/* Start the parts that run in the driver's role; `parts` is NULL-terminated. Then listen at the
+ * driver's endpoint, and serve metrics at the address `metrics` unless it is NULL. Call this once
+ * per process. Call csi_driver_stop() even if this function fails. */
 int csi_driver_start(struct csi_driver *driver, const struct csi_part *const *parts,
                      const char *metrics) PFS_MUST_USE;
 /* Cancel all calls, and stop the parts. Returns false, and leaves the parts running, if a handler

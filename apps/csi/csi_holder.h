@@ -1,4 +1,5 @@
-/* Which publication may write a branch. A record of the kind CSI_HOLDERS says so:
+/* Decides which publication, the *holder*, may write to a branch. The decision is stored in a
+ * record of the kind CSI_HOLDERS (csi_record.h):
  *
  *     {"holder": {"place": …, "node": …, "pod": {…}}, "former": [{"place": …, "uid": …}, …]}
  *
@@ -30,7 +31,7 @@ struct csi_holder {
     struct csi_session *session;
     const char *id; /* of the claim */
     const char *target;
-    const json_t *pod; /* csi_pod.h; or NULL */
+    const json_t *pod; /* the publication's pod (csi_pod.h); or NULL */
 };
 
 /* Enter this publication in the record. Call this before mounting. *options receives the mount
@@ -40,7 +41,8 @@ struct csi_holder {
 int csi_holder_enter(const struct csi_holder *me, struct pfs_path *options,
                      bool *is_new) PFS_MUST_USE;
 
-/* Call this after mounting, before the mount is used. Errors: the same. */
+/* Confirm this publication as the holder. Call this after mounting, before the mount is used.
+ * Errors: as for csi_holder_enter(). */
 int csi_holder_confirm(const struct csi_holder *me) PFS_MUST_USE;
 
 /* Remove this publication from the record, after unmounting. me->pod isn't needed. Succeeds if the

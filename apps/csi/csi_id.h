@@ -1,4 +1,5 @@
-/* The ids of CSI, and the names in pagefs that they consist of.
+/* Parses and generates the CSI ids of *items* (claims and snapshots). An id consists of pagefs
+ * names:
  *
  *     VOLUME/BRANCH     a volume of CSI, here called a claim
  *     VOLUME@SNAPSHOT   a snapshot
@@ -16,7 +17,7 @@
 #include "base/err.h"
 
 #define CSI_VOLUME_MAX 63  /* bytes, as in pagefs */
-#define CSI_REF_MAX    255 /* likewise */
+#define CSI_REF_MAX    255 /* bytes of a branch's or snapshot's name, as in pagefs */
 #define CSI_KEY_MAX    54
 
 struct csi_id {
@@ -30,7 +31,7 @@ struct csi_key {
     char s[CSI_KEY_MAX + 1];
 };
 
-/* Errors: PFS_ENOENT nothing can have this id. */
+/* Parse an id. Errors: PFS_ENOENT the id is malformed, so no item can have it. */
 int csi_id_parse(const char *text, struct csi_id *out) PFS_MUST_USE;
 
 /* The key for a name, which may be any text. */
@@ -42,7 +43,7 @@ bool csi_key_of_id(const struct csi_id *id, struct csi_key *out);
 /* Generate a new id within `volume`. If `volume` is NULL, the id names a new volume. */
 void csi_id_make(const struct csi_key *key, const char *volume, bool is_snapshot,
                  struct csi_id *out);
-/* Whether it is the branch with which a volume begins. */
+/* Whether the id names a volume's initial branch, main. */
 bool csi_id_is_main(const struct csi_id *id);
 
 #endif

@@ -1,11 +1,13 @@
 /* The keeper: for each mount of the node, a thread ensures that the mount is served, and that its
- * supervisor belongs to the newest keeper. docs/design/mount.md has the rules. */
+ * supervisor process (csi_mount_launch.h) belongs to the newest keeper. docs/design/mount.md has
+ * the rules. */
 #ifndef PFS_APPS_CSI_CSI_MOUNT_KEEPER_H
 #define PFS_APPS_CSI_CSI_MOUNT_KEEPER_H
 
 #include "apps/csi/csi_driver.h"
 
-/* As in struct csi_part. Once for each process, after csi_mount_root_open(). */
+/* The keeper's counterparts of the callbacks in struct csi_part (csi_driver.h). Start the keeper
+ * once per process, after csi_mount_root_open(). */
 int csi_keeper_start(const struct csi_driver *driver) PFS_MUST_USE;
 void csi_keeper_stop(void);
 bool csi_keeper_unhealthy(char *why, size_t size);

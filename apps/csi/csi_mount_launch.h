@@ -1,4 +1,6 @@
-/* Starts the supervisors of a keeper, which are its children, and may outlive it. Threads: any. */
+/* Starts and signals a keeper's *supervisors*. A supervisor is the process that holds one mount and
+ * runs the worker process that serves it. Supervisors are the keeper's children, and may outlive
+ * it. Threads: any. */
 #ifndef PFS_APPS_CSI_CSI_MOUNT_LAUNCH_H
 #define PFS_APPS_CSI_CSI_MOUNT_LAUNCH_H
 
@@ -11,8 +13,8 @@
 /* Start a supervisor for a record (csi_mount_dir.h), and wait until its worker answers requests.
  * With `continues`, it takes over the existing mount (fs/mount/successor.h); otherwise it mounts.
  * The caller holds the lock from csi_mount_turn().
- * Errors: those of the mount; PFS_EAGAIN limit_s has passed, unless it is 0; PFS_ECANCELED. The
- * supervisor is gone then; but see csi_supervisors_leave(). */
+ * Errors: those of the mount; PFS_EAGAIN limit_s has passed, unless it is 0; PFS_ECANCELED. After
+ * an error, the supervisor has exited; but see csi_supervisors_leave(). */
 int csi_supervisor_launch(const char *dir, const json_t *record, bool continues,
                           unsigned limit_s) PFS_MUST_USE;
 /* Call this when the process is about to exit. From then on, cancellation doesn't stop a supervisor

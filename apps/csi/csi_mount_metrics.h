@@ -1,4 +1,4 @@
-/* The metrics of this node's mounts, which have no port of their own. */
+/* Exports the metrics of this node's mounts, which have no metrics port of their own. */
 #ifndef PFS_APPS_CSI_CSI_MOUNT_METRICS_H
 #define PFS_APPS_CSI_CSI_MOUNT_METRICS_H
 

@@ -10,22 +10,24 @@
 #include "apps/csi/csi_driver.h"
 
 enum csi_mount_state {
-    CSI_MOUNT_SERVING, /* it answers; see `status` for its problems */
-    CSI_MOUNT_PAUSED,  /* programs wait: it is starting, being handed over, or doesn't answer */
+    CSI_MOUNT_SERVING, /* the mount serves requests; see `status` for its problems */
+    CSI_MOUNT_PAUSED,  /* I/O blocks: the mount is starting, being handed over, or unresponsive */
     CSI_MOUNT_DEAD,    /* programs get errors; the keeper mounts it again if it can */
-    CSI_MOUNT_FENCED,  /* another writer has had the branch: it never comes back */
+    CSI_MOUNT_FENCED,  /* another writer has acquired the branch; this state is final */
 };
 
 struct csi_mount {
     const char *target;  /* absolute */
     const char *url;     /* pagefs://HOSTS/VOLUME */
     const char *options; /* as after -o, without supervise, local and certificates */
-    const json_t *note;  /* anything that the caller wants to get back; or NULL */
+    /* The caller's own data, which is stored with the mount and returned by look-ups; or NULL. */
+    const json_t *note;
 
-    /* Results, in a mount that was found. */
+    /* Set by csi_mount_find() and csi_mount_each(). */
     enum csi_mount_state state;
     char why[1024]; /* what is wrong; for a serving mount, its first problem; "": nothing */
-    json_t *status; /* of `pagefs status --json`, if it was asked and has answered; or NULL */
+    /* As from `pagefs status --json`; NULL if not requested, or if the mount didn't respond. */
+    json_t *status;
     json_t *record; /* private: owns the texts */
 };
 

@@ -1,6 +1,6 @@
-/* CSI's Node service. A publication is one mount at the target path (csi_mounts.h), whose note says
- * what was asked for. csi_holder.h decides who may write, and csi_inline.h creates the branches of
- * inline volumes. */
+/* CSI's Node service. A publication is one mount at the target path (csi_mounts.h), whose field
+ * `note` records what the request asked for. csi_holder.h decides who may write, and csi_inline.h
+ * creates the branches of inline volumes. */
 #ifndef PFS_APPS_CSI_CSI_NODE_H
 #define PFS_APPS_CSI_CSI_NODE_H
 

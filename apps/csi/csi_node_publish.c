@@ -4,9 +4,10 @@
  *                 holder, apply fsGroup
  *     unpublish   unmount, then leave the holder's record or delete the inline branch
  *
- * Each step is idempotent, and a repeated call runs all steps again. After an error, the kubelet
- * unpublishes only if the error's code says that the call may have taken effect. So after any other
- * error, a publish rolls back its own steps, but not the steps of a call from before a reboot. */
+ * The holder is the publication that may write to the branch (csi_holder.h). Each step is
+ * idempotent, and a repeated call runs all steps again. After an error, the kubelet unpublishes
+ * only if the error's code says that the call may have taken effect. So after any other error, a
+ * publish rolls back its own steps, but not the steps of a call from before a reboot. */
 #include <string.h>
 
 #include "apps/csi/csi_holder.h"

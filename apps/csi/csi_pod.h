@@ -1,6 +1,6 @@
-/* Pods, as the driver notes them in its records, and what has become of them.
+/* Identifies pods in the driver's records, and finds out whether a pod still runs.
  *
- * A pod is a JSON object with "namespace", "name", "uid" and "cluster". The last is the uid of the
+ * A pod is a JSON object with "namespace", "name", "uid" and "cluster". "cluster" is the uid of the
  * namespace kube-system, or "" if that can't be read. It keeps clusters that share pageservers from
  * mistaking each other's pods for deleted ones. Threads: any. */
 #ifndef PFS_APPS_CSI_CSI_POD_H

@@ -1,4 +1,4 @@
-/* What a NodePublishVolume asks for, once its fields are checked. */
+/* Parses and validates NodePublishVolume requests. */
 #ifndef PFS_APPS_CSI_CSI_PUBLICATION_H
 #define PFS_APPS_CSI_CSI_PUBLICATION_H
 
@@ -17,12 +17,13 @@ struct csi_publication {
     struct pfs_path flags; /* for mount.pagefs, each with a comma before it */
 };
 
-/* Errors: PFS_EINVAL; PFS_EBUSY no volume has such a capability. No message has the value of a
- * flag that isn't allowed, which may be a secret. */
+/* Parse a request. Errors: PFS_EINVAL; PFS_EBUSY the requested capability isn't supported. Messages
+ * never include the value of a rejected mount flag, which may be a secret. */
 int csi_publication_read(const Csi__V1__NodePublishVolumeRequest *request,
                          struct csi_publication *out) PFS_MUST_USE;
 
-/* Check the two fields with which all calls about a publication begin. Errors: PFS_EINVAL. */
+/* Check the volume id and the path, which every request about a publication has. Errors:
+ * PFS_EINVAL. */
 int csi_publication_check(const char *id, const char *path) PFS_MUST_USE;
 
 #endif

@@ -1,5 +1,6 @@
-/* The driver's requests to pageservers, and the records that they keep for it below the prefix
- * (fs/registry/records.h). A record is a small JSON object, found by its kind and key.
+/* Sends the driver's requests to pageservers, and accesses the records that they store for the
+ * driver below the prefix (fs/registry/records.h). A record is a small JSON object, found by its
+ * kind and key.
  *
  *     struct csi_session s = {.volumes = driver->volumes};
  *     …
@@ -16,13 +17,13 @@
 #include "apps/csi/csi_id.h"
 #include "base/json.h"
 
-/* The kinds. */
-#define CSI_CLAIMS    "csi-claims"    /* by key: csi_claim.h */
-#define CSI_SNAPSHOTS "csi-snapshots" /* likewise */
+/* The kinds of records, and their keys. */
+#define CSI_CLAIMS    "csi-claims"    /* by the claim's key (csi_id.h); see csi_claim.h */
+#define CSI_SNAPSHOTS "csi-snapshots" /* by the snapshot's key */
 #define CSI_RETIRED   "csi-retired"   /* by VOLUME/NAME: csi_retired.h */
 #define CSI_HOLDERS   "csi-holders"   /* by a claim's id; removed with the claim's branch */
 
-/* The connections of one call, which are made when they are needed. */
+/* The pageserver connections of one CSI call, which are opened on demand. */
 struct csi_session {
     const char *volumes; /* "pagefs://HOSTS"; borrowed */
     struct pfs_client *prefix, *volume;
@@ -33,7 +34,7 @@ struct csi_session {
 void csi_session_release(struct csi_session *s);
 
 /* Send a request about a volume or, if that is NULL, about the prefix. Ownership: takes the
- * request, which may be NULL if it couldn't be made; the caller releases *reply. reply may be
+ * request, which may be NULL if building it failed; the caller releases *reply. reply may be
  * NULL. */
 int csi_ask(struct csi_session *s, const char *volume, json_t *request,
             json_t **reply) PFS_MUST_USE;
@@ -42,9 +43,10 @@ int csi_ask(struct csi_session *s, const char *volume, json_t *request,
 int csi_record_get(struct csi_session *s, const char *kind, const char *key, json_t **value,
                    uint64_t *version) PFS_MUST_USE;
 
-/* Replace a record if it has *version (0: if there is none), and set *version to the new one.
- * value: borrowed, at most 4 KiB as text; NULL removes the record. Errors: PFS_ECHANGED it has
- * another version by now, perhaps after this change: read it again. */
+/* Replace a record if its version is *version (0: if it doesn't exist), and set *version to the new
+ * version. value: borrowed, at most 4 KiB as text; NULL removes the record. Errors: PFS_ECHANGED
+ * the record has another version now. This change may still have been applied, so read the record
+ * again. */
 int csi_record_put(struct csi_session *s, const char *kind, const char *key, const json_t *value,
                    uint64_t *version) PFS_MUST_USE;
 

@@ -11,26 +11,28 @@
 
 struct kube_api;
 
-/* url: https://HOST[:PORT], or http:// on loopback. If it is NULL, the server is the one that
- * Kubernetes names in a pod's environment; outside of a pod *out is NULL then. account_dir has the
- * files `token`, which is read for each request since it is replaced, and `ca.crt`. Nothing is sent
- * yet. Errors: PFS_EINVAL; PFS_ENOENT or PFS_EACCES about these files. */
+/* Create a client. url: https://HOST[:PORT], or http:// on loopback. If it is NULL, the server is
+ * the one that Kubernetes names in a pod's environment; outside of a pod *out is NULL then.
+ * account_dir has the files `token`, which is read for each request since Kubernetes rotates it,
+ * and `ca.crt`. Nothing is sent yet. Errors: PFS_EINVAL; PFS_ENOENT or PFS_EACCES about these
+ * files. */
 int kube_api_open(const char *url, const char *account_dir, struct kube_api **out) PFS_MUST_USE;
 void kube_api_close(struct kube_api *api); /* api may be NULL */
 
-/* Get the current state of an object of the core group; no cache answers. resource: "pods",
+/* Get the current state of an object of the core API group, bypassing caches. resource: "pods",
  * "persistentvolumeclaims", or with a NULL namespace "persistentvolumes" or "nodes". It takes at
  * most ten seconds, and can be canceled (base/cancel.h).
  * Ownership: the caller releases *out, which is NULL after an error.
  * Errors:    PFS_ENOENT only if the API server itself says that this object doesn't exist;
- *            PFS_EINVAL no object can have such a name; PFS_EACCES the account may not ask;
+ *            PFS_EINVAL no object can have such a name; PFS_EACCES the account lacks permission;
  *            PFS_EIO anything else, so nothing is known; PFS_ECANCELED. */
 int kube_api_get(struct kube_api *api, const char *resource, const char *namespace,
                  const char *name, json_t **out) PFS_MUST_USE;
 
 /* Replace an object that kube_api_get() has returned, unless it has changed since; or create one
- * that has no resourceVersion, unless it exists. Errors: PFS_ECHANGED somebody else was first;
- * those above. After PFS_EIO it may have been written. */
+ * that has no resourceVersion, unless it exists. Errors: PFS_ECHANGED another client changed or
+ * created the object first; those of kube_api_get(). After PFS_EIO the object may have been
+ * written. */
 int kube_api_put(struct kube_api *api, const char *resource, const char *namespace,
                  const json_t *object) PFS_MUST_USE;
 

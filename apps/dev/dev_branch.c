@@ -56,7 +56,7 @@ struct pfs_path dev_fork_point(const struct pfs_dev_branch *b)
     return pfs_path("%s@%s", *b->parent ? b->parent : b->name, b->fork);
 }
 
-/* An import stores its choices last. */
+/* An import stores its metadata last. */
 bool dev_has_import(const struct dev_project *p)
 {
     return pfs_exists(dev_root(p, PFS_DEV_IMPORTED).s, PFS_DEV_METADATA_FILE);

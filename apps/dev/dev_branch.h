@@ -1,5 +1,6 @@
-/* Creates, replaces, renames and removes the branches of an open project. As in dev_volume.h, each
- * change invalidates what was borrowed from p->catalog, so no argument may point into it. */
+/* Creates, replaces, renames and removes the branches of an open `pagefs dev` project
+ * (dev_project.h). dev_catalog.h describes the kinds of branches. As in dev_volume.h, each change
+ * invalidates what was borrowed from p->catalog, so no argument may point into it. */
 #ifndef PFS_APPS_DEV_DEV_BRANCH_H
 #define PFS_APPS_DEV_DEV_BRANCH_H
 
@@ -9,40 +10,44 @@
 struct pfs_path dev_root(const struct dev_project *p, const char *branch);
 /* Whether the volume has a branch of this name. */
 bool dev_branch_exists(const struct dev_project *p, const char *branch);
-/* Copy its entry out of the catalog. Errors: PFS_ENOENT; *out is zeroed. */
+/* Copy a branch's entry out of the catalog. Errors: PFS_ENOENT; *out is zeroed. */
 int dev_branch_get(const struct dev_project *p, const char *branch,
                    struct pfs_dev_branch *out) PFS_MUST_USE;
 /* The branch that an existing database was given when it was last created, reset or upgraded. */
 const struct pfs_dev_branch *dev_branch_begun(const struct dev_project *p, const char *branch);
 
-/* The point with which a branch began. */
+/* The point in history at which a branch was forked, as BRANCH@LSN. */
 struct pfs_path dev_fork_point(const struct pfs_dev_branch *b);
-/* Whether an import has ever been completed. */
+/* Whether `dev init` has ever completed an import of the project's initial data. */
 bool dev_has_import(const struct dev_project *p);
-/* Check that a point in history has a complete import. Errors: PFS_ENOENT. */
+/* Check that a point in history exists, and that an import was complete by then. Errors:
+ * PFS_ENOENT. */
 int dev_check_origin(const struct dev_project *p, const char *point) PFS_MUST_USE;
-/* The point at which a database had a state, even if it was reset since. when: what the user has
- * written after the @. Errors: PFS_ERANGE that state is no longer kept. */
+/* Find the point that has a database's data as of the time `when`, even if the database was reset
+ * since. when: what the user typed after the @. Errors: PFS_ERANGE that state is no longer
+ * retained. */
 int dev_past_point(const struct dev_project *p, const char *branch, const char *when,
                    struct pfs_path *point) PFS_MUST_USE;
-/* The same for a point as cmd_point_plain() gives it, in place. */
+/* Like dev_past_point(), but takes a point from cmd_point_plain(), and rewrites it in place. */
 int dev_point_across_resets(const struct dev_project *p, struct pfs_path *point) PFS_MUST_USE;
 
 /* Create a database at a point, with a port of its own. */
 int dev_branch_create(struct dev_project *p, const char *branch, const char *from) PFS_MUST_USE;
-/* Delete a branch's snapshots, of which each undo leaves one. Its server may be running. */
+/* Delete a branch's snapshots; each undo leaves one. The branch's server may be running. */
 int dev_branch_drop_snapshots(struct dev_project *p, const char *branch) PFS_MUST_USE;
 
 /* --- these stop the branch's server first ----------------------------------------------------- */
 
-/* Give a branch the state at a point, and keep the old one under the name *kept. */
+/* Reset a branch to the point `from`. Its previous state remains as a branch, whose name is
+ * returned in *kept. */
 int dev_branch_replace(struct dev_project *p, const char *branch, const char *from,
                        struct pfs_path *kept) PFS_MUST_USE;
 /* Like dev_branch_replace(), but the existing branch `newer` takes the branch's place. That avoids
  * a recovery, which would empty unlogged tables. */
 int dev_branch_adopt(struct dev_project *p, const char *branch, const char *newer,
                      struct pfs_path *kept) PFS_MUST_USE;
-/* Rename a branch. If another branch has the name `to`, it is set aside. */
+/* Rename a branch. If another branch has the name `to`, that branch is renamed as by
+ * dev_branch_set_aside(). */
 int dev_branch_rename(struct dev_project *p, const char *branch, const char *to) PFS_MUST_USE;
 /* Rename a branch to free its name: fix becomes fix~1, or fix~2 if that is taken. */
 int dev_branch_set_aside(struct dev_project *p, const char *branch) PFS_MUST_USE;

@@ -1,6 +1,8 @@
-/* The branches and snapshots of a project's volume, as the mount has listed them.
+/* An in-memory list of the branches and snapshots in the volume of a `pagefs dev` project, as the
+ * mount has reported them.
  *
- * The default branch has the import. Each other branch is one of these:
+ * The default branch has the *import*, the data that `dev init` loaded. Each other branch is one of
+ * these:
  *
  *     a database   its present state
  *     kept         an earlier state, which a reset has replaced. It has the database's line_id
@@ -16,7 +18,7 @@
 struct pfs_dev_branch {
     char name[PFS_REF_NAME_MAX + 1]; /* "": it was deleted while a temporary branch needs it */
     uint64_t id;
-    uint64_t line_id;                  /* the id of its database's first branch */
+    uint64_t line_id; /* identifies the database across resets: the id of its first branch */
     char parent[PFS_REF_NAME_MAX + 1]; /* "": it has none, or one without a name */
     uint64_t parent_id;
     char fork[24]; /* the parent's LSN at which it begins, such as "0/16B3748" */
@@ -45,7 +47,7 @@ struct pfs_dev_catalog {
 int pfs_dev_catalog_decode(const struct json_t *reply, struct pfs_dev_catalog *out) PFS_MUST_USE;
 /* Make a copy, to walk it while the volume changes. Errors: PFS_ENOMEM; *out is empty. */
 int pfs_dev_catalog_copy(const struct pfs_dev_catalog *c, struct pfs_dev_catalog *out) PFS_MUST_USE;
-/* Free all that it holds, and leave it empty. */
+/* Free the catalog's memory, and leave the catalog empty. */
 void pfs_dev_catalog_release(struct pfs_dev_catalog *c);
 
 /* Find a branch; NULL if there is none. This thread's error stays as it is. */
@@ -61,8 +63,9 @@ bool pfs_dev_is_retired(const struct pfs_dev_branch *b, uint64_t now_ns);
 /* The point that has the last complete import: a branch's or a snapshot's name. */
 const char *pfs_dev_import_point(const struct pfs_dev_catalog *c);
 
-/* The branch in whose history a database's data of a past moment is; NULL if that is no longer
- * kept. Say that main was made at 9:00 and reset at 11:00, and fix was made from it at 12:00:
+/* Find the branch whose history has the data of the database `line_id` at `time_ns`; NULL if that
+ * data is no longer retained. Say that main was made at 9:00 and reset at 11:00, and fix was made
+ * from it at 12:00:
  *
  *     main at 11:30   main
  *     main at 10:00   the branch that the reset has kept

@@ -1,4 +1,5 @@
-/* Frees what a project no longer needs: on the user's request, and after killed commands. */
+/* Frees the branches, history and records that a `pagefs dev` project no longer needs: on the
+ * user's request, and after killed commands. */
 #ifndef PFS_APPS_DEV_DEV_CLEANUP_H
 #define PFS_APPS_DEV_DEV_CLEANUP_H
 
@@ -9,7 +10,7 @@
 struct pfs_dev_usage dev_usage_of(const struct dev_project *p, const struct dev_target *current,
                                   const struct pfs_dev_branch *branch);
 
-/* Free the history of all branches, and the files of a load that has failed. */
+/* Free the history of all branches, and the files of a dump whose load has failed. */
 int dev_drop_history(struct dev_project *p) PFS_MUST_USE;
 
 /* The name of the lock that a `dev run` holds on its copy. */

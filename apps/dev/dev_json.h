@@ -1,4 +1,4 @@
-/* What the encoders and decoders of `pagefs dev` share.
+/* JSON helpers for the files that `pagefs dev` stores, and for the mount's replies.
  *
  * A stored file is encoded by updating the document that it was decoded from. So its keys keep
  * their order, and those that only a later release knows are preserved. */

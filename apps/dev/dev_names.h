@@ -1,5 +1,5 @@
-/* The names of databases, and of their branches in the volume. A database is named after its git
- * branch, but git allows names that a volume doesn't:
+/* Maps the names of `pagefs dev` databases to the names of their branches in the volume, and back.
+ * A database is named after its git branch, but git allows names that a volume doesn't:
  *
  *     database            branch
  *     fix/login           fix%2Flogin   the characters / @ : and % are always escaped
@@ -11,7 +11,8 @@
 
 #include "base/path.h"
 
-#define PFS_DEV_IMPORTED "imported" /* the default branch */
+/* The default branch, which has the import: the data that `dev init` loaded. */
+#define PFS_DEV_IMPORTED "imported"
 /* While a dump is loaded, and after that has failed, this snapshot has the last complete import. */
 #define PFS_DEV_LAST_IMPORT PFS_DEV_IMPORTED "~last"
 

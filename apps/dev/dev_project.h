@@ -1,4 +1,5 @@
-/* A developer's databases for one git repository, or for one directory outside git:
+/* Finds, opens and locks a *project*: a developer's databases for one git repository, or for one
+ * directory outside git. A project has these files:
  *
  *     DATA/pagefs/dev/NAME-HASH/volume         the hash is that of the repository's path
  *                              /mount          where it is mounted while it is needed
@@ -6,8 +7,8 @@
  *                              /project.json   its state (apps/dev/dev_state.h)
  *                              /NAME.lock      locked by a process for as long as it does NAME
  *
- * The default branch has the import, and never runs a server, so it can always be replaced. The
- * other branches are described in apps/dev/dev_catalog.h. */
+ * The default branch has the *import* (the data that `dev init` loaded), and never runs a server,
+ * so it can always be replaced. The other branches are described in apps/dev/dev_catalog.h. */
 #ifndef PFS_APPS_DEV_DEV_PROJECT_H
 #define PFS_APPS_DEV_DEV_PROJECT_H
 
@@ -35,7 +36,8 @@ struct dev_project {
 /* The directory of all projects. */
 struct pfs_path dev_projects_dir(void);
 
-/* Only find the working directory's project, which needn't exist. */
+/* Determine the paths of the working directory's project, without opening it. The project needn't
+ * exist. */
 int dev_project_find(struct dev_project *p) PFS_MUST_USE;
 /* Find the project, wait for its lock, and mount its volume. The caller closes the project even
  * after an error.
@@ -46,14 +48,14 @@ int dev_project_open(struct dev_project *p, bool creates) PFS_MUST_USE;
 int dev_project_peek(struct dev_project *p, const char *dir) PFS_MUST_USE;
 /* Whether this process holds the project's lock. */
 bool dev_project_is_open(const struct dev_project *p);
-/* Store its state, if that has changed. */
+/* Save p->state, if it has changed. */
 int dev_project_save(struct dev_project *p) PFS_MUST_USE;
 /* Save the project's state, and release its lock. Returns err, with advice if the disk is full. May
  * be called more than once. */
 int dev_project_close(struct dev_project *p, int err);
 
-/* Give each database in the catalog a record, unless it has one. dev_follow_git() and each change
- * of the volume do this, and the two functions below rely on it. Errors: PFS_ENOMEM. */
+/* Give each database in the catalog a record in p->state, unless it has one. dev_follow_git() and
+ * each change of the volume do this, and the two functions below rely on it. Errors: PFS_ENOMEM. */
 int dev_project_add_records(struct dev_project *p) PFS_MUST_USE;
 /* A database's record. NULL if there is no such branch, or it isn't a database. */
 struct pfs_dev_record *dev_record_of(const struct dev_project *p,
@@ -72,7 +74,8 @@ int dev_lock_take(const char *dir, const char *name, int *fd) PFS_MUST_USE;
  * lock itself, the call releases it. */
 pid_t dev_lock_holder(const char *dir, const char *name);
 
-/* Whether a `dev init` is loading a dump. It holds this lock, but not the project's. */
+/* Whether a `dev init` is loading a dump. During the load it holds DEV_LOAD_LOCK, but not the
+ * project's lock. */
 #define DEV_LOAD_LOCK "load"
 bool dev_is_loading(const struct dev_project *p);
 

@@ -4,7 +4,7 @@
 
 #include "apps/dev/dev_catalog.h"
 
-/* The worktree in which a detached HEAD got its database. */
+/* For the database of a detached HEAD: the worktree in which it was created. */
 enum pfs_dev_worktree {
     PFS_DEV_NOT_DETACHED,
     PFS_DEV_THIS_WORKTREE,
@@ -34,9 +34,9 @@ enum pfs_dev_kind {
     PFS_DEV_KIND_KEPT,     /* a database's state before a reset */
 };
 
-/* What a branch is to the user. */
+/* Classify a branch in the terms that are shown to the user. */
 enum pfs_dev_kind pfs_dev_kind_of(const struct pfs_dev_usage *u);
-/* Whether it is a database that git no longer needs. */
+/* Whether the branch is a database that git no longer needs. */
 bool pfs_dev_is_abandoned(const struct pfs_dev_usage *u);
 
 struct pfs_dev_prune_options {
@@ -63,7 +63,7 @@ struct pfs_dev_prune_plan {
     bool drops_history; /* of the whole volume, after the steps */
 };
 
-/* Make the plan for the volume's n branches, the oldest first.
+/* Plan the prune. `all` has the volume's n branches, the oldest first.
  * Ownership: the plan borrows their names. The caller frees plan->steps in any case.
  * Errors:    PFS_ENOMEM. */
 int pfs_dev_prune_plan(const struct pfs_dev_usage *all, size_t n, struct pfs_dev_prune_options o,

@@ -1,14 +1,15 @@
-/* Decides how databases follow their git branches. Nothing here does I/O.
+/* Decides what happens to a `pagefs dev` database when its git branch is renamed, deleted or
+ * created again. Nothing here does I/O.
  *
- * A database is *tied* to the git branch that has a record of it (git_repo.h). git moves the record
- * with a rename and removes it with the branch, so the record takes precedence over the branch's
- * name. */
+ * A database is *tied* to the git branch that has a *record* of it: a variable in git's
+ * configuration of that branch (git_repo.h). git moves the record with a rename and removes it with
+ * the branch, so the record takes precedence over the branch's name. */
 #ifndef PFS_APPS_DEV_DEV_RULES_H
 #define PFS_APPS_DEV_DEV_RULES_H
 
 #include <stdbool.h>
 
-/* These numbers are stored. */
+/* These values are stored on disk, and must not change. */
 enum pfs_dev_tie {
     PFS_DEV_UNTIED = 0,   /* the database isn't known to have belonged to a git branch */
     PFS_DEV_TIED = 1,     /* a git branch has a record of the database */
@@ -33,7 +34,7 @@ enum pfs_dev_action {
     PFS_DEV_SET_ASIDE, /* as PFS_DEV_ORPHAN, and also free its name */
 };
 
-/* What has to be done about a database. For that of the git branch fix:
+/* Decide what to do with a database. For example, for the database of the git branch fix:
  *
  *     after                                   the record is with   action
  *     git branch -c fix copy                  fix and copy         LEAVE

@@ -1,5 +1,6 @@
-/* A project's state: what `pagefs dev` knows about its databases and addresses, and a reset must
- * not change. It is therefore stored outside the volume. dev_state_file.c has the format.
+/* A project's state: what `pagefs dev` knows about its databases and its worktrees' addresses.
+ * Resetting a database must not change this state, so it is stored outside the volume.
+ * dev_state_file.c has the format.
  *
  * Threads: one. Processes lock the project before they change it. */
 #ifndef PFS_APPS_DEV_DEV_STATE_H
@@ -20,8 +21,8 @@
 #define PFS_DEV_FIRST_WORKTREE "first"
 #define PFS_DEV_WORKTREE_BYTES 16
 
-/* A server that was started on demand, and that an address stops when it is idle. Any other server
- * is *pinned*: it runs until the user stops it. */
+/* A server that was started on demand, and that the proxy at a worktree's address (see below) stops
+ * when it is idle. Any other server is *pinned*: it runs until the user stops it. */
 struct pfs_dev_on_demand {
     char worktree[PFS_DEV_WORKTREE_BYTES]; /* the key of that address's worktree */
     char branch[PFS_REF_NAME_MAX + 1];
@@ -38,17 +39,22 @@ struct pfs_dev_reset {
 struct pfs_dev_record {
     uint64_t line_id; /* identifies the database, across resets and renames */
     enum pfs_dev_tie tie;
-    bool tie_failed; /* it is untied because git's configuration couldn't be written */
-    bool run;        /* it is the temporary copy of a `dev run` */
+    /* The database isn't tied to its git branch (dev_rules.h), because git's configuration couldn't
+     * be written. */
+    bool tie_failed;
+    bool run; /* it is the temporary copy of a `dev run` */
     /* If it was renamed: its branch's original name, from which its passwords are derived. */
     char first_name[PFS_REF_NAME_MAX + 1];
-    /* If it belongs to a detached HEAD: which visit (git_origin.h), and in which worktree. */
+    /* For the database of a detached HEAD: the identifier of that checkout (a *visit*; see
+     * git_origin.h), and the worktree's git directory. */
     char visit[128];
     char git_dir[PATH_MAX];
-    char birth[128];   /* of its git branch (git_origin.h); or "" */
+    /* Identifies the oldest reflog entry of its git branch (git_origin.h); or "". */
+    char birth[128];
     uint64_t begun_id; /* the branch with which its data began, if a load has replaced that; or 0 */
     struct pfs_commit_log commits;
-    /* A description for the user, if it began with older data than its parent's. */
+    /* If the database began with older data than its parent had: a description of that data, for
+     * the user. */
     char origin[512];
     struct pfs_dev_on_demand on_demand;
     struct pfs_dev_reset *resets;
@@ -81,8 +87,8 @@ struct pfs_dev_state {
     struct pfs_dev_record *records;
     struct pfs_dev_address *addresses;
     size_t n_addresses;
-    /* `dev up` was run, though its address may be gone. Since then a new git branch begins with its
-     * parent's data, and never with that of a deleted branch of the same name. */
+    /* `dev up` was run, though its address may be gone. From then on, a new git branch begins with
+     * its parent's data, and never with the data of a deleted branch of the same name. */
     bool goes_by_identity;
     /* `dev prune --history` has turned history off, and this retention has to be restored. */
     bool history_is_off;
@@ -93,7 +99,7 @@ struct pfs_dev_state {
     struct json_t *stored;  /* private: the file's content */
 };
 
-/* Free all that it holds, and zero it. */
+/* Free the state's memory, and zero *s. */
 void pfs_dev_state_release(struct pfs_dev_state *s);
 
 /* A database's record; or NULL. It stays valid until it is removed. */
@@ -105,7 +111,7 @@ void pfs_dev_record_remove(struct pfs_dev_state *s, struct pfs_dev_record *recor
 /* Note that a reset has replaced one of the database's branches. Errors: PFS_ENOMEM. */
 int pfs_dev_record_add_reset(struct pfs_dev_record *record,
                              struct pfs_dev_reset reset) PFS_MUST_USE;
-/* When a reset has replaced this branch; 0 if none is recorded. */
+/* The time at which a reset replaced this branch; 0 if none is recorded. */
 uint64_t pfs_dev_record_reset_ns(const struct pfs_dev_record *record, uint64_t branch_id);
 
 /* A worktree's address; or NULL. It stays valid until any address is added or removed. */

@@ -1,6 +1,6 @@
 /* The requests that `pagefs dev` sends to the mount of an open project.
  *
- * Each one that changes the volume then reads p->catalog again. Pointers into the old catalog
+ * Each function that changes the volume then reads p->catalog again. Pointers into the old catalog
  * become invalid, so don't pass a name that is borrowed from it. Errors are those of the mount. */
 #ifndef PFS_APPS_DEV_DEV_VOLUME_H
 #define PFS_APPS_DEV_DEV_VOLUME_H
@@ -22,8 +22,8 @@ int dev_volume_is_needed(const struct dev_project *p, const char *branch,
 /* Create a branch at a point. expires_ns: when the volume deletes it; 0: never. */
 int dev_volume_create(struct dev_project *p, const char *branch, const char *from,
                       uint64_t expires_ns) PFS_MUST_USE;
-/* Give a branch's name to a new branch at a point; with `adopts`, to the branch `to` itself. *kept
- * is the old branch's new name. */
+/* Replace `branch` by a new branch at the point `to`. With `adopts`, `to` is an existing branch,
+ * which itself takes over the name. *kept receives the old branch's new name. */
 int dev_volume_reset(struct dev_project *p, const char *branch, const char *to, bool adopts,
                      struct pfs_path *kept) PFS_MUST_USE;
 /* Rename or delete a branch on which no server runs. */
@@ -36,15 +36,15 @@ int dev_volume_set_port(struct dev_project *p, const char *branch, unsigned port
 int dev_volume_keep_no_history(struct dev_project *p, const char *branch) PFS_MUST_USE;
 /* Have the volume delete a branch after this time, once nothing depends on it. */
 int dev_volume_expire(struct dev_project *p, const char *branch, uint64_t time_ns) PFS_MUST_USE;
-/* The same, and give up its history and its port now. */
+/* Like dev_volume_expire(), and also give up the branch's history and port now. */
 int dev_volume_retire(struct dev_project *p, const char *branch, uint64_t time_ns) PFS_MUST_USE;
 
 /* Create a snapshot of a branch; delete a snapshot. */
 int dev_volume_snapshot(struct dev_project *p, const char *name, const char *of) PFS_MUST_USE;
 int dev_volume_delete_snapshot(struct dev_project *p, const char *name) PFS_MUST_USE;
 
-/* How the schema of one of a branch's Postgres databases ("": of any) was changed within these
- * times. The caller frees out->items in any case. */
+/* List the schema changes between since_ns and until_ns in one of a branch's Postgres databases
+ * ("": in any of them). The caller frees out->items even after an error. */
 int dev_volume_schema_changes(const struct dev_project *p, const char *branch, const char *database,
                               uint64_t since_ns, uint64_t until_ns,
                               struct pfs_schema_changes *out) PFS_MUST_USE;

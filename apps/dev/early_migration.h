@@ -1,10 +1,12 @@
-/* People run a migration before they commit it, so a database may be ahead of its commit. This
- * finds such a migration among the changes of a schema. Nothing here does I/O.
+/* People run a migration before they commit it to git, so a database's schema may be ahead of its
+ * git commit. This module finds such a migration among the changes of a schema. Nothing here does
+ * I/O.
  *
  * Changes that follow each other within a second are one *run* of a migration tool. A run belongs
- * to later commits if their diff names at least half of its tables. Code spells a table as its
- * framework does, so only the last word counts, without a plural's ending: shop_categories is named
- * by "class Category". A false positive only costs the new database some recent rows. */
+ * to later commits if their diff names at least half of its tables. Frameworks spell table names
+ * differently in code, so only the name's last word is compared, without its plural ending:
+ * shop_categories is named by "class Category". A false positive only costs the new database some
+ * recent rows. */
 #ifndef PFS_APPS_DEV_EARLY_MIGRATION_H
 #define PFS_APPS_DEV_EARLY_MIGRATION_H
 

@@ -1,4 +1,4 @@
-/* A list of strings that owns them: lines of git's output, names of branches or roles. */
+/* A list that owns its strings, such as lines of git's output or names of branches or roles. */
 #ifndef PFS_APPS_DEV_TEXT_LIST_H
 #define PFS_APPS_DEV_TEXT_LIST_H
 
@@ -15,7 +15,7 @@ struct pfs_text_list {
 
 /* Append a copy of the text. Errors: PFS_ENOMEM; the list is unchanged. */
 int pfs_text_list_add(struct pfs_text_list *list, const char *text) PFS_MUST_USE;
-/* The same, unless the list has it already. */
+/* Like pfs_text_list_add(), but does nothing if the list already contains the text. */
 int pfs_text_list_add_once(struct pfs_text_list *list, const char *text) PFS_MUST_USE;
 /* Whether one of the items equals the text. */
 bool pfs_text_list_has(const struct pfs_text_list *list, const char *text);

@@ -1,5 +1,7 @@
-/* A follower: the default branch of a volume replicates a Postgres server that runs elsewhere.
- * docs/design/following.md has the reasons. Beside its mount point DIR there are:
+/* A follower: the default branch of a volume replicates a Postgres server that runs elsewhere, the
+ * *source*. A long-running process, the *agent*, keeps the replication going. In a *cut-over*, the
+ * follower replaces its source as production. docs/design/following.md has the reasons. Beside the
+ * follower's mount point DIR there are:
  *
  *     DIR.pagefs/               the volume, unless the user has mounted one on DIR
  *     DIR.follow/settings       struct pfs_follow_settings, as JSON
@@ -31,17 +33,18 @@
 enum pfs_follow_kind { PFS_FOLLOW_STREAMING, PFS_FOLLOW_LOGICAL, PFS_FOLLOW_ARCHIVE };
 extern const char *const pfs_follow_kinds[3];
 
-/* Zeros if nothing is followed yet. */
+/* A follower's stored settings and state. All fields are zero if nothing is followed yet. */
 struct pfs_follow_settings {
     char source[PATH_MAX]; /* a connection string without its password, or where the backups are */
     char shown[PATH_MAX];  /* `source` as it is shown to users */
-    char name[64];         /* names all that the follower creates on the source */
-    char system[32];       /* the source's identifier */
-    char schema[64];       /* the hash of the source's tables that pagefs 0.4 has stored */
-    char collations[PATH_MAX];           /* how the source sorts (pg/cluster/collations.h) */
-    bool copied;                         /* the first copy of the source is complete */
-    bool is_copying;                     /* the agent has begun another copy */
-    bool is_rewound;                     /* the source has gone back in time since the last copy */
+    /* The name of the slot and of all else that the follower creates on the source. */
+    char name[64];
+    char system[32];           /* the source's system identifier */
+    char schema[64];           /* the hash of the source's tables that pagefs 0.4 has stored */
+    char collations[PATH_MAX]; /* how the source sorts (pg/cluster/collations.h) */
+    bool copied;               /* the first copy of the source is complete */
+    bool is_copying;           /* the agent has begun another copy */
+    bool is_rewound;           /* the source has gone back in time since the last copy */
     uint64_t resync_ns, resync_delay_ns; /* time of the last resync; minimum delay until the next */
 
     /* For an archive. timeline: the timeline to follow, or 0. other_timeline: the newest timeline
@@ -81,7 +84,7 @@ struct pfs_follow {
     struct pfs_wal_spool *spool; /* from a base backup until the standby streams; or NULL */
 };
 
-/* What the user asks for. Texts may be NULL. */
+/* The user's options. Strings may be NULL. */
 struct pfs_follow_options {
     const char *source, *restore_command, *mount_options;
     const char *excluded_schemas, *excluded_extensions;
@@ -96,7 +99,7 @@ struct pfs_follow_options {
 /* --- follow.c --------------------------------------------------------------------------------- */
 
 /* Lock the follower on this mount point, and read its settings. Close it in any case.
- * Errors: PFS_ENOENT there is none, unless `creates`; PFS_EBUSY another command has it. */
+ * Errors: PFS_ENOENT there is none, unless `creates`; PFS_EBUSY another command holds the lock. */
 int pfs_follow_open(const char *dir, bool creates, struct pfs_follow *f) PFS_MUST_USE;
 void pfs_follow_close(struct pfs_follow *f);
 /* The mount point of a volume if this branch of it is a follower; or "". */
@@ -105,9 +108,10 @@ struct pfs_path pfs_follow_of(const struct pfs_pg_place *p, const char *branch);
 const char *pfs_follow_bindir(const struct pfs_follow *f);
 /* Save the follower's settings durably. */
 int pfs_follow_save(const struct pfs_follow *f) PFS_MUST_USE;
-/* The same for another file in DIR.follow. Errors: also PFS_ENOMEM if the text is NULL. */
+/* Durably write `text` to the file `name` in DIR.follow. Errors: those of writing; PFS_ENOMEM
+ * `text` is NULL. */
 int pfs_follow_store(const struct pfs_follow *f, const char *name, const char *text) PFS_MUST_USE;
-/* Save its settings, and record in one durable step that it has taken over. */
+/* Save the follower's settings, and record in one durable step that it has replaced its source. */
 int pfs_follow_take_over(struct pfs_follow *f) PFS_MUST_USE;
 /* Check that the follower hasn't taken over from its source. Errors: PFS_EPERM it has. */
 int pfs_follow_check_not_over(const struct pfs_follow *f) PFS_MUST_USE;
@@ -115,21 +119,23 @@ int pfs_follow_check_not_over(const struct pfs_follow *f) PFS_MUST_USE;
 int pfs_follow_mount(struct pfs_follow *f) PFS_MUST_USE;
 /* Find the follower's cluster and its programs. */
 int pfs_follow_cluster(const struct pfs_follow *f, struct pfs_pg_cluster *c) PFS_MUST_USE;
-/* Overwrite the cluster's follower mark. pfs_follow_unmark() only records in the mark that the
- * branch no longer follows. */
+/* Overwrite the cluster's mark file, which records the span of time that the follower covers
+ * (fs/postgres/follower_mark.h). pfs_follow_unmark() only records in the mark that the branch no
+ * longer follows. */
 int pfs_follow_write_mark(const struct pfs_pg_cluster *c,
                           const struct pfs_follow_mark *mark) PFS_MUST_USE;
 int pfs_follow_unmark(const struct pfs_follow *f) PFS_MUST_USE;
 /* Stop the follower's agent and server, if they run. */
 int pfs_follow_pause(const struct pfs_follow *f) PFS_MUST_USE;
-/* Whether its agent runs. */
+/* Whether the follower's agent is running. */
 bool pfs_follow_has_agent(const struct pfs_follow *f);
 /* Take the command's lock again, or give it up. */
 int pfs_follow_lock(const struct pfs_follow *f) PFS_MUST_USE;
 int pfs_follow_unlock(const struct pfs_follow *f) PFS_MUST_USE;
 /* Exchange the command's lock for the agent's. */
 int pfs_follow_become_agent(const struct pfs_follow *f) PFS_MUST_USE;
-/* Start an agent in the background, and wait until it follows. Gives up the lock. */
+/* Release the command's lock, start an agent in the background, and wait until the follower
+ * replicates. */
 int pfs_follow_resume(struct pfs_follow *f) PFS_MUST_USE;
 /* The name of the follower's systemd unit. */
 struct pfs_path pfs_follow_unit(const struct pfs_follow *f);
@@ -140,7 +146,8 @@ struct pfs_logical_scope pfs_follow_scope(const struct pfs_follow *f,
 bool pfs_follow_remove_tree(const char *dir);
 /* Make the follower's branch an ordinary one, and remove the report in the volume's status. */
 int pfs_follow_release_branch(const struct pfs_follow *f) PFS_MUST_USE;
-/* The same, and remove DIR.follow. */
+/* Like pfs_follow_release_branch(), and also remove DIR.follow. A failure to release the branch is
+ * only a warning. */
 int pfs_follow_remove(const struct pfs_follow *f) PFS_MUST_USE;
 
 /* --- follow_source.c: all that is done on the source ------------------------------------------ */
@@ -155,7 +162,7 @@ int pfs_follow_check_cluster(const struct pfs_follow *f, const struct pfs_pg_clu
 /* Check that a session is in the database that a logical follower has copied.
  * Errors: PFS_EINVAL it isn't. */
 int pfs_follow_check_database(const struct pfs_follow *f, struct pfs_pg_session *s) PFS_MUST_USE;
-/* Connect, and check that it is the server that was followed before. */
+/* Connect to the source, and check that it is the server that was followed before. */
 int pfs_follow_connect(const struct pfs_follow *f, struct pfs_pg_session **out) PFS_MUST_USE;
 /* If a logical follower has several hosts, have its connections go to the one that is primary. */
 void pfs_follow_seek_primary(struct pfs_follow *f);
@@ -167,8 +174,9 @@ struct pfs_follow_slot {
     bool is_permanent; /* the standby streams from a permanent slot, not a temporary one */
     bool is_unbounded; /* nothing limits the WAL that a slot keeps */
 };
-/* Check the source's settings again. For streaming, also have a permanent slot if, and only if, it
- * can't fill the source's disk. Errors: PFS_EPERM following could harm the source. */
+/* Check the source's settings again. For streaming, also create or drop the permanent slot, so that
+ * it exists exactly if it can't fill the source's disk. Errors: PFS_EPERM following could harm the
+ * source. */
 int pfs_follow_keep_slot(const struct pfs_follow *f, struct pfs_pg_session *s,
                          struct pfs_follow_slot *out) PFS_MUST_USE;
 /* Record the source's collation order in the settings. Returns 1 if that has changed them. */
@@ -200,7 +208,8 @@ int pfs_follow_promote(struct pfs_follow *f, const struct pfs_pg_options *o,
 
 /* --- follow_agent.c --------------------------------------------------------------------------- */
 
-/* Keep mount and server running, and report, until this process is interrupted. */
+/* Run the agent until this process is interrupted: keep the mount and the server running, and
+ * report the follower's status. */
 int pfs_follow_agent(struct pfs_follow *f) PFS_MUST_USE;
 
 #endif

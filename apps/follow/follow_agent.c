@@ -1,8 +1,9 @@
-/* The agent of a follower. Once a second, it restarts a mount or a server that has exited, compares
- * the follower with its source, and reports. A physical follower is replicated by Postgres, a
- * logical one by the agent's subscriber.
+/* The *agent*: the process that keeps a follower replicating from its source server. Once a second,
+ * it restarts a mount or a server that has exited, compares the follower with its source, and
+ * reports. A physical follower is replicated by Postgres, a logical one by the agent's subscriber.
  *
- * Invariant: the branch has every commit that the source had logged by the time in its mark. */
+ * Invariant: the branch has every commit that the source had logged by the time in the follower's
+ * mark file (fs/postgres/follower_mark.h). */
 #include <fcntl.h>
 #include <poll.h>
 #include <stdlib.h>

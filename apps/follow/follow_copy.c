@@ -1,5 +1,5 @@
-/* Copies the source: for the first time, or again. A later copy stores only what differs, unless
- * the source may be another cluster by now. */
+/* Copies the source server's data into the follower's branch, for the first time or for a resync. A
+ * later copy stores only what differs, unless the source may be another cluster by now. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,5 +1,5 @@
-/* Computes how up to date a follower is, from the positions that its agent sees in each iteration
- * of its loop.
+/* Computes how up to date a follower is, from the positions that its agent (the supervising
+ * process, follow.h) sees in each iteration of its loop.
  *
  * The agent sets a *goal*: the end of the source's WAL, paired with a time such that all commits up
  * to that time lie before that position. Once the follower reaches the position, it has all commits
@@ -15,7 +15,7 @@ struct pfs_follow_position {
     uint32_t timeline; /* 0: the source is a standby, or the follower doesn't stream */
 };
 
-/* Zeros at first. */
+/* The state that is kept between iterations. Initially zeroed. */
 struct pfs_follow_progress {
     struct pfs_follow_position seen;    /* the source's flushed position in the last iteration */
     struct pfs_follow_position goal;    /* lsn 0: none is set */
@@ -29,7 +29,8 @@ struct pfs_follow_progress {
 
 enum pfs_follow_source_state {
     PFS_FOLLOW_SOURCE_IS_FINE,
-    PFS_FOLLOW_SOURCE_MUST_FLUSH, /* or the goal won't be reached soon */
+    /* Unless the source flushes its WAL, the goal won't be reached soon. */
+    PFS_FOLLOW_SOURCE_MUST_FLUSH,
     PFS_FOLLOW_SOURCE_IS_REWOUND, /* it lacks WAL that the follower has */
 };
 
@@ -44,13 +45,14 @@ struct pfs_follow_step {
     bool is_following; /* it is known to get WAL */
 };
 
-/* Record the follower's position. Its time is that of its last commit; its lsn is 0 if a logical
- * follower hasn't completed a round. */
+/* Record the follower's position. at.time_ns is the time of its last commit. at.lsn is 0 if a
+ * logical follower hasn't yet completed a round of applying commits. */
 struct pfs_follow_step pfs_follow_see_follower(struct pfs_follow_progress *p,
                                                enum pfs_follow_kind kind, bool has_archive,
                                                struct pfs_follow_position at);
 
-/* How long the agent must wait after the copy that it begins now, until it makes another. */
+/* The minimum delay between the resync (a new copy of the source) that the agent begins now and the
+ * next resync. */
 uint64_t pfs_follow_next_delay_ns(const struct pfs_follow_settings *settings, uint64_t now_ns);
 
 #endif

@@ -1,4 +1,5 @@
-/* The Postgres server of a follower. Only its agent can connect to it. */
+/* Starts and stops the Postgres server of a follower. Only the follower's agent (its supervising
+ * process, follow.h) can connect to this server. */
 #ifndef PFS_APPS_FOLLOW_FOLLOW_SERVER_H
 #define PFS_APPS_FOLLOW_FOLLOW_SERVER_H
 

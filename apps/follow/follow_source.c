@@ -1,4 +1,5 @@
-/* All that a follower asks of its source, or creates there. */
+/* Connects a follower to its source server, checks that the source can be followed safely, and
+ * manages the follower's replication slot there. */
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>

@@ -5,16 +5,18 @@
 
 #include "apps/follow/follow_server.h"
 
-/* The state of the diagnosis, kept by the agent. Initially zeroed. */
+/* The state of the diagnosis, kept by the follower's agent (follow.h). Initially zeroed. */
 struct pfs_follow_stall {
-    /* Set by the agent in each turn. */
+    /* Set by the agent in each iteration of its loop. */
     bool is_starved; /* the standby has found no WAL, and pauses before it asks again */
     bool is_source_primary;
 
     pfs_lsn at; /* how far the standby has replayed */
     /* Iterations in which it was seen at `at`, after all its WAL sources had failed. */
     unsigned turns;
-    int verdict; /* holds until the next check, or until the standby makes progress */
+    /* The last check's error, or 0; valid until the next check, or until the standby makes
+     * progress. */
+    int verdict;
     struct pfs_error why;
     pfs_lsn fork;     /* with PFS_ESTALE: the source's history leaves the follower's here; or 0 */
     uint64_t doubted; /* the newest timeline in the archive that may or may not be production's */

@@ -15,8 +15,8 @@ struct pfs_slot_wait {
     struct pfs_path text;  /* the blocking transaction, and how to end it; or "" */
 };
 
-/* Call this about once a second during the wait. It gives a notice for each transaction that takes
- * seconds, and keeps this thread's error message. */
+/* Call this about once a second during the wait. It prints a notice for each transaction that
+ * blocks the slot for seconds. The thread's error message is preserved. */
 void pfs_slot_wait_poll(struct pfs_slot_wait *w);
 /* Call this when the wait is over. */
 void pfs_slot_wait_end(struct pfs_slot_wait *w);

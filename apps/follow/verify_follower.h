@@ -1,6 +1,7 @@
 /* Compares a follower with its source: the schema, the sequences, and a checksum of each table's
- * rows. It takes a snapshot of the source, and starts a side at the point that has exactly the same
- * commits, so both keep running meanwhile. Threads: as for side.h. */
+ * rows. It takes a snapshot of the source, and starts a temporary server at the point in the
+ * follower's history that has exactly the same commits, so source and follower keep running
+ * meanwhile. Threads: as for side.h. */
 #ifndef PFS_APPS_FOLLOW_VERIFY_FOLLOWER_H
 #define PFS_APPS_FOLLOW_VERIFY_FOLLOWER_H
 
@@ -12,10 +13,10 @@ struct pfs_follower_verdict {
     uint64_t n_differences, n_unchecked;
 };
 
-/* The follower must be mounted. url: a login that may read the source's tables; NULL: the
- * follower's own login.
- * Errors: PFS_EAGAIN the comparison has given way to a migration, or the follower doesn't catch up;
- * PFS_EIO. */
+/* Run the comparison. The follower must be mounted. url: a login that may read the source's tables;
+ * NULL: the follower's own login.
+ * Errors: PFS_EAGAIN the comparison was aborted because of a lock conflict with a migration, or the
+ * follower doesn't catch up; PFS_EIO. */
 int pfs_follower_verify(const struct pfs_follow *f, const char *url, uint64_t bytes_per_s,
                         struct pfs_follower_verdict *v) PFS_MUST_USE;
 

@@ -1,8 +1,10 @@
-/* A call to the gateway: a token, a volume, and one row of a table of operations. The HTTP API
- * (http_api.h) and `pagefs token` only find out who asks, and carry the request here.
+/* Authorizes and runs calls to the gateway. A call consists of a token (token.h), a volume, and an
+ * operation, which is defined by a row of a table. The HTTP API (http_api.h) and `pagefs token`
+ * only identify the caller, and pass the request to this module.
  *
- * Before an operation runs, the token has been checked for the row's right and for the volume. Its
- * subtree is checked by the process that has the volume's catalog (fs/api/scope.h).
+ * Before an operation runs, the token is checked for the right that the row requires, and for
+ * access to the volume. A token may be confined to a *subtree* of branches; the process that has
+ * the volume's catalog enforces that (fs/api/scope.h).
  * Threads: any. */
 #ifndef PFS_APPS_GATEWAY_GATEWAY_H
 #define PFS_APPS_GATEWAY_GATEWAY_H
@@ -18,7 +20,7 @@ struct pfs_databases;
 struct pfs_gateway {
     const char *state_dir;
     struct pfs_gateway_volumes volumes;
-    struct pfs_databases *databases; /* NULL in a command */
+    struct pfs_databases *databases; /* NULL in a command-line process, such as `pagefs token` */
     bool hides_traffic;              /* refuse pg.traffic to tokens with a subtree */
 };
 
@@ -32,7 +34,7 @@ struct pfs_gateway_call {
 
     /* Set by pfs_call_enter(). */
     struct pfs_gateway_volume volume;
-    json_t *scope; /* for the field "within"; NULL: nothing is out of bounds */
+    json_t *scope; /* the token's scope, sent as the request field "within"; NULL: unrestricted */
 };
 
 /* The gateway's own operations (token_ops.c), and the operations that need no gateway. */
@@ -41,8 +43,8 @@ extern const struct pfs_operation pfs_token_operations[], pfs_caller_operations[
 const struct pfs_operation *const *pfs_gateway_tables(void);
 
 /* Check the token, and carry out a request whose fields were checked. Ownership: the caller
- * releases *answer, which is NULL after an error. Errors: PFS_EACCES; PFS_ENOENT the volume; those
- * of the operation. */
+ * releases *answer, which is NULL after an error. Errors: PFS_EACCES; PFS_ENOENT no such volume;
+ * those of the operation. */
 int pfs_call_run(struct pfs_gateway_call *call, const struct pfs_operation *op,
                  const json_t *request, json_t **answer) PFS_MUST_USE;
 
@@ -51,7 +53,7 @@ int pfs_call_run(struct pfs_gateway_call *call, const struct pfs_operation *op,
 /* Select the call's volume. This is done before an operation runs, unless its row has `no_volume`.
  * Errors: PFS_ENOENT. */
 int pfs_call_enter(struct pfs_gateway_call *call, const char *volume_name) PFS_MUST_USE;
-/* Send a request of fs/api to that volume, within the token's scope. */
+/* Send a request of fs/api to the call's volume, within the token's scope. */
 int pfs_call_ask(struct pfs_gateway_call *call, const json_t *request, json_t **reply) PFS_MUST_USE;
 /* The names of the volumes that the token can see. Ownership: the caller releases the array. */
 int pfs_call_volumes(const struct pfs_gateway_call *call, json_t **names) PFS_MUST_USE;
@@ -63,18 +65,19 @@ int pfs_call_volumes(const struct pfs_gateway_call *call, json_t **names) PFS_MU
 int pfs_call_take_branch(struct pfs_gateway_call *call, const json_t *request,
                          json_t **reply) PFS_MUST_USE;
 
-/* The branch's name for the name of a branch or a database. */
+/* Convert the name of a database or branch to the branch's name in the volume (pfs_db_encode()). */
 struct pfs_path pfs_gateway_branch_name(const char *name);
-/* The first LSN of a branch at which it is masked, for a scope; 0: no mask is known. branch:
- * as for pfs_databases_floor(). */
+/* Return a branch's *floor*, for use in a scope: the first LSN at which its data is masked; 0: no
+ * mask is known. branch: as for pfs_databases_floor(). */
 uint64_t pfs_gateway_floor(struct pfs_gateway *gateway, const char *uuid, uint32_t id,
                            const char *branch);
 
-/* For `replaced` and `find_volume` of databases.h; ctx is the gateway. */
+/* The callbacks `replaced` and `find_volume` of databases.h; ctx is the gateway. After a reset, the
+ * first moves tokens whose subtree began at the old branch to the new branch. */
 void pfs_gateway_follow_reset(void *ctx, const char *uuid, uint32_t old_id, uint64_t old_floor,
                               uint32_t new_id);
 int pfs_gateway_find_volume(void *ctx, const char *name, struct pfs_path *dir) PFS_MUST_USE;
-/* For `is_needed` of gateway_mounts.h. */
+/* The callback `is_needed` of gateway_mounts.h. */
 bool pfs_gateway_needs_volume(void *ctx, const char *name);
 
 #endif

@@ -1,4 +1,5 @@
-/* Connects calls and tokens with the gateway's databases (databases.h). */
+/* Adapts gateway calls (gateway.h) to the operations on databases (databases.h), and updates tokens
+ * when a database is reset. */
 #include <assert.h>
 #include <pthread.h>
 #include <string.h>

@@ -21,10 +21,11 @@ struct pfs_gateway_mount;
 /* All pointers are borrowed. */
 struct pfs_gateway_mounts_config {
     const char *url;     /* pagefs://HOSTS */
-    const char *options; /* or NULL */
+    const char *options; /* mount options; or NULL */
     const char *dir;     /* an absolute path without links */
     uint64_t idle_ns;
-    /* Whether anything but its users needs a volume's mount. New users wait during this call. */
+    /* Whether a volume's mount is still needed although nobody holds a reference to it.
+     * pfs_gateway_mount_get() waits during this call. */
     bool (*is_needed)(void *ctx, const char *name);
     void *ctx;
 };
@@ -35,7 +36,7 @@ int pfs_gateway_mounts_create(const struct pfs_gateway_mounts_config *config,
 /* Start and stop the thread that removes idle mounts. pfs_gateway_mounts_unwatch() accepts NULL. */
 int pfs_gateway_mounts_watch(struct pfs_gateway_mounts *all) PFS_MUST_USE;
 void pfs_gateway_mounts_unwatch(struct pfs_gateway_mounts *all);
-/* Free the table, which has no users; the mounts stay. all may be NULL. */
+/* Free the table; no references may remain. The volumes stay mounted. `all` may be NULL. */
 void pfs_gateway_mounts_destroy(struct pfs_gateway_mounts *all);
 
 /* Take a reference to a volume's mount, and mount the volume if necessary. Ownership: the caller
@@ -43,7 +44,7 @@ void pfs_gateway_mounts_destroy(struct pfs_gateway_mounts *all);
  * PFS_ENOENT no volume has that name; PFS_EIO; PFS_ECANCELED. */
 int pfs_gateway_mount_get(struct pfs_gateway_mounts *all, const char *name,
                           struct pfs_gateway_mount **out, char **dir) PFS_MUST_USE;
-/* m may be NULL. */
+/* Release a reference to a mount. m may be NULL. */
 void pfs_gateway_mount_put(struct pfs_gateway_mount *m);
 
 #endif

@@ -1,4 +1,4 @@
-/* The HTTP adapter for the table of operations, and for the files of a web page:
+/* An HTTP server for the API's operations, and for the files of a web page:
  *
  *     POST [/VOLUME]/v1/OPERATION       a JSON object of fields; "Authorization: Bearer TOKEN"
  *     GET  [/VOLUME]/v1/openapi.json    no token is needed for these
@@ -20,7 +20,8 @@
 #define PFS_HTTP_BURST_S     10  /* a burst may have this many seconds' worth of calls */
 #define PFS_HTTP_TOKEN_CALLS 64  /* concurrent calls for each token */
 #define PFS_HTTP_CALLS       256 /* concurrent calls in total */
-#define PFS_HTTP_BAD_LOGINS  20  /* a burst from one address; then one a second */
+/* Failed logins allowed in a burst from one address; after that, one per second. */
+#define PFS_HTTP_BAD_LOGINS 20
 
 struct pfs_http_file {
     const char *name; /* "": the page itself */
@@ -30,8 +31,9 @@ struct pfs_http_file {
 /* All pointers are borrowed. */
 struct pfs_http_api_config {
     const char *address;
-    const struct pfs_http_file *files;      /* the last has no name; or NULL */
-    const struct pfs_operation *operations; /* further rows, which come first; or NULL */
+    const struct pfs_http_file *files; /* terminated by an entry without a name; or NULL */
+    /* Additional operations, which take precedence; or NULL. */
+    const struct pfs_operation *operations;
 
     /* For a gateway, with its tokens: */
     struct pfs_gateway *gateway;
@@ -41,8 +43,8 @@ struct pfs_http_api_config {
 
     /* Or for one volume, with one token that has the rights of this process: */
     const char *volume, *secret;
-    /* NULL, or answers /api/NAME for the holder of that token. Returns the status, and a text that
-     * the caller frees. */
+    /* A handler for the paths /api/NAME, for clients with the token `secret`; or NULL. It returns
+     * the HTTP status, and sets *text to the body, which the caller frees. */
     unsigned (*old_path)(const char *volume, struct MHD_Connection *c, const char *method,
                          const char *name, char **text);
 };
@@ -56,7 +58,7 @@ int pfs_http_api_start(const struct pfs_http_api_config *config,
 /* Wait for the calls under way, and stop the server. api may be NULL. */
 void pfs_http_api_stop(struct pfs_http_api *api);
 
-/* Its address, with the actual port. */
+/* The server's listening address, with the actual port. */
 const char *pfs_http_api_address(const struct pfs_http_api *api);
 /* Print its metrics for Prometheus. Threads: any. */
 void pfs_http_api_print_metrics(struct pfs_http_api *api, FILE *f);

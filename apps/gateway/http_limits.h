@@ -1,6 +1,6 @@
-/* Limits on the rate of requests, for each token or each address: a bucket that is refilled at a
- * steady rate, and a number of calls that may be under way. The table has a fixed size; if it is
- * full, the fullest bucket that isn't in use is forgotten. Threads: any. */
+/* Limits requests per key, which is an API token or a client's address. Each key has a token bucket
+ * that is refilled at a steady rate, and a limit on concurrent calls. The table has a fixed size;
+ * if it is full, the fullest bucket that isn't in use is forgotten. Threads: any. */
 #ifndef PFS_APPS_GATEWAY_HTTP_LIMITS_H
 #define PFS_APPS_GATEWAY_HTTP_LIMITS_H
 
@@ -19,7 +19,7 @@ struct pfs_limits_rule {
 
 struct pfs_limits {
     struct pfs_limits_rule rule;
-    pthread_mutex_t mu; /* a leaf; guards all below */
+    pthread_mutex_t mu; /* a leaf lock; guards the fields below */
     unsigned calls;
     struct pfs_limits_bucket {
         char key[PFS_LIMITS_KEY_LEN];

@@ -6,8 +6,9 @@
 #include "apps/gateway/token.h"
 
 #define PFS_HTTP_BODY_MAX ((size_t)256 << 10)
-#define PFS_HTTP_MASK_MAX ((size_t)8 << 20) /* for a body that may have a mask */
-#define PFS_HTTP_KEY_MAX  128               /* bytes of an Idempotency-Key */
+/* The limit for a body that may contain a masking script. */
+#define PFS_HTTP_MASK_MAX ((size_t)8 << 20)
+#define PFS_HTTP_KEY_MAX  128 /* bytes of an Idempotency-Key */
 
 /* A path is [/VOLUME][/v1]/NAME. */
 struct pfs_http_route {
@@ -26,7 +27,7 @@ const struct pfs_operation *pfs_http_operation_at(const struct pfs_operation *co
                                                   unsigned number);
 const struct pfs_operation *pfs_http_operation_find(const struct pfs_operation *const *tables,
                                                     const char *name);
-/* Whether a token may send this field of the row. */
+/* Whether an HTTP client may send this field of the operation. */
 bool pfs_http_takes_field(const struct pfs_operation *op, const char *field);
 /* Whether sending a request twice has no other effect than sending it once. */
 bool pfs_http_is_repeatable(const struct pfs_operation *op);
@@ -41,7 +42,7 @@ const char *pfs_http_bearer(const char *value);
 /* Check an Idempotency-Key. Errors: PFS_EINVAL. */
 int pfs_http_check_key(const char *key) PFS_MUST_USE;
 
-/* The status that stands for an error of an operation, or for 0. */
+/* The HTTP status for an operation's result, which is 0 or an error. */
 unsigned pfs_http_status(int err);
 
 #endif

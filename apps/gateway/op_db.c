@@ -1,4 +1,6 @@
-/* The operations db.*. Each holds its database, and has the volume check the caller's scope. */
+/* Implements the gateway's operations db.*. Each takes an exclusive hold on its database
+ * (database_impl.h), and has the volume check that the caller may access the branch
+ * (fs/api/scope.h). */
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>

@@ -6,12 +6,13 @@
  *     LOGIN      the server has the packet; the port follows its answers
  *     SESSION    the server has asked for a password and accepted it; bytes are only passed on
  *
- * Only sessions on replicas are still parsed after the login, so that they can be closed safely
- * (port_session.h).
+ * Concurrent logins are limited per source address, so a connection may have to wait its turn
+ * (port_prelogin.h). Only sessions on replicas are still parsed after the login, so that they can
+ * be closed safely (port_session.h).
  * A request to cancel goes from GREETING to CANCEL, where it waits for the server to hang up.
  *
  * A server gets nothing but the startup packet until it has asked for a password. So even a server
- * that trusts everybody runs no statement of a guest. */
+ * that trusts everybody runs no statement of a client that hasn't logged in. */
 #include "apps/gateway/port.h"
 
 #include <assert.h>

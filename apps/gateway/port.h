@@ -1,6 +1,7 @@
-/* The gateway's one Postgres port. It reads a client's startup packet, has the server of that user
- * woken, and passes the packet and all further bytes on. Postgres checks the password. Of a user
- * name with a dot, the server gets only the part after the first dot.
+/* The proxy that serves all of the gateway's databases on one Postgres port. It reads a client's
+ * startup packet, finds the database by the user name, has its server woken, and passes the packet
+ * and all further bytes on. Postgres checks the password. If the user name contains a dot, the
+ * server gets only the part after the first dot.
  * Clients need TLS, unless they come from this machine. One thread serves all connections.
  *
  * A connection is a guest until its server has accepted the password. port_prelogin.h has the
@@ -16,17 +17,20 @@
 #include "net/tls.h"
 
 /* The callbacks by which the port reaches databases. All are called by the port's thread, and none
- * may block. A route is one connection's hold on one database. */
+ * may block. A *route* is one connection's reference to one database. */
 struct pfs_port_servers {
-    /* Find the database of a login role, and have its server woken. Errors: PFS_ENOENT, which is
-     * answered like a wrong password; PFS_EAGAIN too many servers run; any other: it isn't ready.
-     * The client gets the message of these, though it hasn't logged in.
-     * min_lsn: its pagefs.min_lsn, or "". */
+    /* Find the database of a login role, and have its server woken. min_lsn: the client's setting
+     * pagefs.min_lsn, or "".
+     * Errors: PFS_ENOENT, which the client sees as a wrong password; PFS_EAGAIN too many servers
+     * run; any other: the database isn't ready. For errors other than PFS_ENOENT, the client gets
+     * the message, though it hasn't logged in. */
     int (*route)(void *ctx, const char *user, const char *min_lsn, void **route);
-    /* Returns 1 and the path of the server's socket, or 0 if the port is to ask again in a few
-     * milliseconds, or an error as above. It also asks again if nothing listens there. */
+    /* Returns 1 and the path of the server's socket; 0 if the port should poll again in a few
+     * milliseconds; or an error as route() does. The port also polls again if nothing listens on
+     * the socket. */
     int (*poll)(void *route, struct pfs_path *socket);
-    /* The server has accepted the password. Only from here on does the route count as use. */
+    /* The server has accepted the password. Only from here on does the route count as activity on
+     * the database. */
     void (*logged_in)(void *route);
     /* The connection has ended. Called once for each route. */
     void (*release)(void *route);
@@ -37,7 +41,7 @@ struct pfs_port_servers {
     enum pfs_session_end (*session_end)(void *route);
 };
 
-/* For a ctx that is a struct pfs_databases (port_databases.c). */
+/* The callbacks for a ctx that is a struct pfs_databases (port_databases.c). */
 extern const struct pfs_port_servers pfs_port_databases;
 
 struct pfs_port_config {
@@ -47,7 +51,7 @@ struct pfs_port_config {
     void *ctx;
     /* The maximum number of logged-in clients; 0: 10,000. The limit on open files may lower it. */
     unsigned sessions_max;
-    uint64_t queue_ns; /* how long a server may wait its turn before it starts */
+    uint64_t queue_ns; /* how long a server's start may be queued because too many servers run */
 };
 
 struct pfs_port;

@@ -1,4 +1,5 @@
-/* Connects the Postgres port with the gateway's databases. */
+/* Implements the callbacks of the Postgres port (port.h) with the gateway's databases
+ * (databases.h). */
 #include "apps/gateway/database/databases.h"
 #include "apps/gateway/port.h"
 

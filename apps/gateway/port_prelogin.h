@@ -11,7 +11,8 @@
 
 #include "base/path.h"
 
-/* Beyond this, the source with the most guests loses its oldest. */
+/* The maximum number of guests. Beyond it, the oldest guest of the source with the most guests is
+ * evicted. */
 #define PFS_GUESTS_MAX       1024
 #define PFS_GUEST_GREETING_S 60 /* for TLS and the startup packet, as in Postgres */
 #define PFS_GUEST_WAITING_S  60 /* for its server to start */
@@ -30,7 +31,8 @@
 struct pfs_guest_source {
     unsigned char key[16];
     unsigned guests, logins, earned_turns;
-    uint64_t forgiven_ns; /* when all its failures are forgiven, at the allowed rate */
+    /* The time at which the source's failure count has decayed to zero, at the allowed rate. */
+    uint64_t forgiven_ns;
 };
 
 struct pfs_guest {
@@ -47,7 +49,7 @@ struct pfs_guests {
     struct pfs_guest_source sources[2 * PFS_GUESTS_MAX];
 };
 
-/* max: at most PFS_GUESTS_MAX. */
+/* Initialize *g for up to `max` guests, which must not exceed PFS_GUESTS_MAX. */
 void pfs_guests_init(struct pfs_guests *g, unsigned max);
 
 /* Add a guest. Returns NULL, or another guest that the caller must evict to stay within the
@@ -57,14 +59,16 @@ struct pfs_guest *pfs_guests_add(struct pfs_guests *g, struct pfs_guest *guest,
 /* Remove a guest. failed: it counts against its source. */
 void pfs_guests_remove(struct pfs_guests *g, struct pfs_guest *guest, bool failed, uint64_t now_ns);
 
-/* Note that the server has accepted the guest's password, this long after it got the guest. */
+/* Record a successful login. took_ns: the time from passing the guest to its server until the
+ * server accepted the password. */
 void pfs_guest_succeed(struct pfs_guest *guest, uint64_t took_ns);
 /* The guest's source, for the log. */
 struct pfs_path pfs_guest_address(const struct pfs_guest *guest);
 
 /* Whether the guest's source has failed too often of late. */
 bool pfs_guest_is_barred(const struct pfs_guest *guest, uint64_t now_ns);
-/* Whether the guest may go to its server now. */
+/* Whether the guest's source is below its limit on concurrent logins, so that the guest may be
+ * passed to its server now. */
 bool pfs_guest_has_turn(const struct pfs_guest *guest);
 /* Like pfs_guest_has_turn(); if true, the guest counts as logging in at its server until it is
  * removed. */

@@ -11,21 +11,23 @@
 
 struct pfs_pg_end;
 
-/* The value of that setting in a StartupMessage: a parameter, or a part of "options"; or "". */
+/* Get the value of pagefs.min_lsn from a StartupMessage, where it is a parameter or a part of
+ * "options"; "" if it isn't set. */
 struct pfs_path pfs_session_min_lsn(struct pfs_startup s);
 
 /* When to close a session. No session is closed within a statement or a transaction. */
 enum pfs_session_end {
-    PFS_SESSION_STAYS,         /* never, so the port needn't track its messages */
-    PFS_SESSION_MAY_END,       /* not now, but possibly later */
-    PFS_SESSION_ENDS_IF_QUIET, /* once it lies unused in a pool, which can replace it unnoticed */
-    PFS_SESSION_ENDS_NEXT,     /* also when it begins its next transaction */
+    PFS_SESSION_STAYS,   /* never, so the port needn't track its messages */
+    PFS_SESSION_MAY_END, /* not now, but possibly later */
+    /* Once it has been idle for a while, as in a client's pool, which can replace it unnoticed. */
+    PFS_SESSION_ENDS_IF_QUIET,
+    PFS_SESSION_ENDS_NEXT, /* also when it begins its next transaction */
 };
 
 struct pfs_port_session {
     enum pfs_session_end end;
     struct pfs_conversation conversation;
-    uint64_t followed_bytes; /* of the client's stream */
+    uint64_t followed_bytes; /* how much of the client's stream has been tracked */
     uint64_t active_ns;
 };
 

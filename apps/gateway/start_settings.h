@@ -1,4 +1,5 @@
-/* The settings with which a database's server starts. Threads: the database's holder. */
+/* Chooses the Postgres settings with which the server of a gateway's database starts. Threads: only
+ * the thread that holds the database (database_impl.h). */
 #ifndef PFS_APPS_GATEWAY_START_SETTINGS_H
 #define PFS_APPS_GATEWAY_START_SETTINGS_H
 

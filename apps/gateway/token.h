@@ -31,35 +31,39 @@ struct pfs_token {
     unsigned rights;                 /* enum pfs_token_right */
     unsigned n_volumes;              /* 0: all */
     char volumes[PFS_TOKEN_VOLUMES_MAX][PFS_GATEWAY_NAME_MAX + 1];
-    char roles[PFS_ROLE_LIST_BYTES]; /* it gets URLs only for these (role_list.h); "": for all */
+    /* The roles for which the token can get URLs (role_list.h); "": all roles. */
+    char roles[PFS_ROLE_LIST_BYTES];
     /* The ids of the token that created this token, of that token's creator, and so on. Revoking
      * any of them also revokes this token. */
     unsigned n_makers;
     char makers[PFS_TOKEN_MAKERS_MAX][PFS_TOKEN_ID_LEN + 1];
 
-    /* A subtree is bound to a volume's uuid and to branch ids, so a volume or branch that later
-     * reuses a name isn't included. */
-    char subtree[PFS_REF_NAME_MAX + 1]; /* its root's name; "": it has none */
+    /* A token may be confined to a *subtree*: a root branch and its descendants. The subtree is
+     * bound to a volume's uuid and to branch ids, so a volume or branch that later reuses a name
+     * isn't included. */
+    char subtree[PFS_REF_NAME_MAX + 1]; /* the root branch's name; "": the token has no subtree */
     char uuid[PFS_UUID_TEXT];
     unsigned n_roots;
     struct pfs_token_root {
         uint32_t id;
-        uint64_t floor;           /* as last known (fs/api/scope.h) */
-    } roots[PFS_TOKEN_ROOTS_MAX]; /* the current one, then those that resets have replaced */
+        uint64_t floor; /* the branch's first accessible LSN, as last known (fs/api/scope.h) */
+        /* The current root branch, then the earlier roots that resets have replaced. */
+    } roots[PFS_TOKEN_ROOTS_MAX];
 };
 
 /* Give a token a new id and secret, and set its text. Errors: PFS_EIO no random numbers. */
 int pfs_token_generate(struct pfs_token *token, char text[PFS_TOKEN_TEXT_LEN + 1]) PFS_MUST_USE;
-/* Whether a text has the form of a token; then its id is set. */
+/* Whether `text` has the form of a token. If so, the token's id is copied to `id`. */
 bool pfs_token_id_of(const char *text, char id[PFS_TOKEN_ID_LEN + 1]);
 /* Whether `text` is this token's text. The time taken doesn't depend on the secret. */
 bool pfs_token_matches(const struct pfs_token *token, const char *text);
 
 /* Check a token's name: letters, digits and "._-@". Errors: PFS_EINVAL. */
 int pfs_token_check_name(const char *name) PFS_MUST_USE;
-/* Parse rights, separated by commas, or "all". Errors: PFS_EINVAL, with the list. */
+/* Parse rights, separated by commas, or "all". Errors: PFS_EINVAL, with a message that lists the
+ * valid rights. */
 int pfs_token_parse_rights(const char *text, unsigned *out) PFS_MUST_USE;
-/* The name of the lowest of these rights. */
+/* The name of the right with the lowest bit in `rights`. */
 const char *pfs_token_right_name(unsigned rights);
 
 /* Check that the token has all of these rights. Errors: PFS_EACCES. */
@@ -70,7 +74,8 @@ bool pfs_token_has_volume(const struct pfs_token *token, const char *name);
 /* Encode a token as JSON: only the fields that may be shown or, with `stored`, all fields.
  * Ownership: the caller's. */
 json_t *pfs_token_json(const struct pfs_token *token, bool stored);
-/* Read what was stored. Errors: PFS_ECORRUPT, also for a limit that this program doesn't know. */
+/* Decode a stored token. Errors: PFS_ECORRUPT, also if the token has a restriction that this
+ * version doesn't know. */
 int pfs_token_from_json(const json_t *json, struct pfs_token *out) PFS_MUST_USE;
 
 #endif

@@ -26,7 +26,8 @@ int pfs_tokens_authenticate(const char *state_dir, const char *text,
 int pfs_tokens_each(const char *state_dir, int (*visit)(void *ctx, struct pfs_token *token),
                     void *ctx) PFS_MUST_USE;
 
-/* Store a new token. It takes the place of expired ones that have its name or are in the way.
+/* Store a new token. Expired tokens are removed if they have the same name, if they expired over 30
+ * days ago, or to stay within the limit on tokens.
  * Errors: PFS_EEXIST its name is taken; PFS_ENOSPC; PFS_EACCES the token that creates it was
  * revoked meanwhile. */
 int pfs_tokens_add(const char *state_dir, const struct pfs_token *token) PFS_MUST_USE;
@@ -35,8 +36,9 @@ int pfs_tokens_add(const char *state_dir, const struct pfs_token *token) PFS_MUS
  * the tokens that it had created. */
 int pfs_tokens_remove(const char *state_dir, const char *id, json_t *made) PFS_MUST_USE;
 
-/* In the tokens whose current root is the branch `old` of this volume, note its floor, and then
- * make `root` the current one, unless that is the same branch. */
+/* Update each token whose subtree (token.h) currently has the branch old.id of this volume as its
+ * root: store old.floor for that branch, and then make `root` the current root, unless it is the
+ * same branch. */
 int pfs_tokens_set_root(const char *state_dir, const char *uuid, struct pfs_token_root old,
                         struct pfs_token_root root) PFS_MUST_USE;
 

@@ -1,5 +1,7 @@
 /* What the agent of `pagefs ha` knows about the branch's writer and about its own host, and how it
- * finds that out. Private to the agent (ha_agent.c), which acts on it. Threads: the agent's. */
+ * finds that out. The *agent* is the process that manages fail-over on one host. The *named* branch
+ * is the primary's: it currently has the name that the user gave (pg/replica/failover.h). Private
+ * to the agent (ha_agent.c), which acts on these facts. Threads: the agent's. */
 #ifndef PFS_APPS_HA_AGENT_FACTS_H
 #define PFS_APPS_HA_AGENT_FACTS_H
 
@@ -21,7 +23,7 @@ struct pfs_agent {
     uint64_t yield_ms;                 /* until this time, leave any takeover to other hosts */
     /* When our own mount was stopped. Older reports may still show it as the writer. */
     uint64_t dropped_ms;
-    uint64_t retry_ms, pause_ms; /* when a standby may be tried again; the last pause */
+    uint64_t retry_ms, pause_ms; /* when a standby may be tried again; the last backoff interval */
     uint32_t copied;             /* the last replica that this agent made */
 
     struct pfs_pg_child child;
@@ -38,7 +40,7 @@ struct pfs_agent {
     unsigned stalled, failures;
     bool has_granted;     /* this primary has set up the replication role */
     uint64_t grant_ms;    /* if not: when to try again */
-    bool in_maintenance;  /* see maintenance.h */
+    bool in_maintenance;  /* a command keeps the primary stopped (maintenance.h) */
     uint64_t programs_ms; /* when installed Postgres versions were last checked */
 
     int status_fd, maintenance_fd;
@@ -48,12 +50,14 @@ struct pfs_agent {
     bool counted; /* this server's takeover is counted in watch.takeovers */
 };
 
-/* Log the last error, unless it is the same as before, and slow down. */
+/* Log the last error, unless it is the same as before, and double the delay before the next retry,
+ * up to a limit. */
 void pfs_agent_note_failure(struct pfs_agent *a);
 /* After a failed start: find out whether the configuration is to blame. The error message is
  * preserved. */
 void pfs_agent_check_configuration(struct pfs_agent *a);
-/* Whether recovering on the branch itself is faster than waiting for this host's standby. */
+/* Whether crash recovery on the primary's branch is faster than waiting for this host's standby to
+ * catch up. */
 bool pfs_agent_is_delayed(const struct pfs_agent *a);
 /* Find out whether the named branch has a writer, or is vacant. Errors: PFS_EAGAIN the
  * pageserver can't tell which branch has the name. */

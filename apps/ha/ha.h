@@ -1,5 +1,6 @@
 /* `pagefs ha`: the state and operations of one of the hosts that together keep a branch's Postgres
- * server running. */
+ * server running. Each host runs an *agent* process, which mounts either the branch itself, for the
+ * primary, or a replica of it, for a standby. */
 #ifndef PFS_APPS_HA_HA_H
 #define PFS_APPS_HA_HA_H
 
@@ -31,24 +32,28 @@ struct pfs_ha {
 /* ha_host.c. Connect to the pageservers. Call pfs_ha_release() in any case. */
 int pfs_ha_connect(struct pfs_ha *ha) PFS_MUST_USE;
 void pfs_ha_release(struct pfs_ha *ha);
-/* How long the safekeepers get for their reports. */
+/* How long to wait for the safekeepers' status reports. */
 struct pfs_report_wait pfs_ha_report_wait(const struct pfs_ha *ha);
-/* Get the current catalog, and the id of the branch. Waits while no pageserver answers. */
+/* Fetch the current catalog, and set *named to the id of the branch that is now named ha->branch.
+ * Waits while no pageserver responds. */
 int pfs_ha_refresh(struct pfs_ha *ha, uint32_t *named) PFS_MUST_USE;
-/* Mount the branch itself, or a new replica of it. After an error nothing is mounted. */
+/* pfs_ha_take() mounts the branch itself. pfs_ha_copy() creates and mounts a new replica of it.
+ * After an error nothing is mounted. */
 int pfs_ha_take(struct pfs_ha *ha) PFS_MUST_USE;
 int pfs_ha_copy(struct pfs_ha *ha) PFS_MUST_USE;
 /* As pfs_ha_copy(), but with the configuration files of the old replica, which must be synced. The
  * old replica is kept under the name pfs_ha_renewal_name(). */
 int pfs_ha_renew(struct pfs_ha *ha) PFS_MUST_USE;
-/* The names of this host's replica, unless it is delayed, and of its branch for renewals. */
+/* The branch names of this host: BRANCH-standby-NODE for its replica (unless the standby is
+ * delayed), and BRANCH-renewal-NODE for the branch that it uses during a renewal. */
 struct pfs_path pfs_ha_standby_name(const struct pfs_ha *ha);
 struct pfs_path pfs_ha_renewal_name(const struct pfs_ha *ha);
 /* The replica with this host's name, as of the last pfs_ha_refresh(); or NULL. */
 const struct pfs_branch_ref *pfs_ha_replica(const struct pfs_ha *ha);
 /* Delete this host's replica and its branch for renewals. keep: only rename the replica. */
 int pfs_ha_discard(struct pfs_ha *ha, bool keep) PFS_MUST_USE;
-/* The host whose replica of a branch has this name; or NULL. */
+/* Return the host's name within `replica`, the name of a host's replica of `branch`; NULL if it
+ * isn't such a name. */
 const char *pfs_ha_node_of(const char *branch, const char *replica, bool *is_delayed);
 /* Whether this is the name of any host's replica of a branch, or of its branch for renewals. */
 bool pfs_ha_is_agents_branch(const char *branch, const char *name);
@@ -64,7 +69,8 @@ int pfs_ha_agent(struct pfs_ha *ha) PFS_MUST_USE;
 /* ha_control.c. Replace *status, which may be NULL, by the agent's current one; the caller frees
  * it. Errors: PFS_ENOENT no agent runs. */
 int pfs_ha_status(const struct pfs_ha *ha, json_t **status) PFS_MUST_USE;
-/* What such a status says: the host has this role; another host has become the primary. */
+/* Test a status from pfs_ha_status(): whether the host has this role, and whether another host has
+ * become the primary. */
 bool pfs_ha_has_role(const json_t *status, const char *role);
 bool pfs_ha_has_handed_over(const json_t *status);
 /* Have the primary on this host step down, or, with `here`, this host take over. Waits until that
@@ -73,13 +79,13 @@ bool pfs_ha_has_handed_over(const json_t *status);
 int pfs_ha_switch_over(const struct pfs_ha *ha, bool here, json_t **out) PFS_MUST_USE;
 
 /* ha_restart.c. On the primary's host: restart all servers with the present configuration.
- * *out: the agent's status, as above. Errors: PFS_EINVAL this isn't the primary, or Postgres
- * refuses the configuration; PFS_EAGAIN a server hasn't come back. */
+ * *out: the agent's status, as for pfs_ha_status(). Errors: PFS_EINVAL this isn't the primary, or
+ * Postgres refuses the configuration; PFS_EAGAIN a server hasn't come back. */
 int pfs_ha_restart(const struct pfs_ha *ha, json_t **out) PFS_MUST_USE;
 
 /* ha_patroni.c. pfs_ha_mount() mounts a new replica on `dir`, or the branch itself if it has no
- * writer, in a process that keeps running. pfs_ha_claim() carries out a succession for the replica
- * on `dir`. */
+ * writer, in a process that keeps running. pfs_ha_claim() lets the replica on `dir` take the place
+ * of the primary's branch (pg/replica/succession.h). */
 int pfs_ha_mount(struct pfs_ha *ha) PFS_MUST_USE;
 int pfs_ha_claim(struct pfs_ha *ha) PFS_MUST_USE;
 

@@ -1,4 +1,5 @@
-/* Talks to the agent of this host: reads its status, and has it step down or take over. */
+/* Talks to the `pagefs ha` agent of this host: reads its status, and has it step down or take
+ * over. */
 #include <fcntl.h>
 #include <string.h>
 #include <sys/wait.h>

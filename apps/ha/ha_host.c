@@ -1,7 +1,8 @@
-/* What a host mounts: the branch itself, or its replica, the branch BRANCH-standby-NODE. A replica
- * costs nothing to make, so one that was unmounted is never used again. That of a delayed standby
- * is BRANCH-delayed-NODE, so that other hosts don't wait for it. BRANCH-renewal-NODE exists only
- * during a renewal: first for the rehearsal, and then as the old replica. */
+/* Creates, mounts and deletes the branches of one `pagefs ha` host. A host mounts either the
+ * primary's branch or its own replica, the branch BRANCH-standby-NODE. A replica costs nothing to
+ * create, so one that was unmounted is never used again. A delayed standby's replica is named
+ * BRANCH-delayed-NODE, so that other hosts don't wait for it. BRANCH-renewal-NODE exists only
+ * during a renewal: first for a trial start, and then as the old replica. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,6 +1,7 @@
-/* The two steps of the agent that concern the volume, for a cluster manager that does the rest.
- * Patroni makes a new replica whenever its data directory is empty, so a mount that has become
- * useless removes itself. */
+/* Lets a cluster manager such as Patroni replace the `pagefs ha` agent. This file provides the two
+ * steps that concern the volume: mounting a host's branch, and letting a replica take the place of
+ * the primary's branch. Patroni makes a new replica whenever its data directory is empty, so a
+ * mount that has become useless removes itself. */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>

@@ -1,5 +1,6 @@
-/* A rolling restart. A standby has the configuration files of the moment when it was made, so it is
- * restarted by having its agent make a new one.
+/* A rolling restart of all servers that `pagefs ha` runs for a branch. A standby has the
+ * configuration files of the moment when it was made, so it is restarted by having its agent make a
+ * new one.
  *
  * Postgres needs limits such as max_connections to be at least as high on a standby as on its
  * primary, and a new standby starts with the higher of the running and the configured value. So

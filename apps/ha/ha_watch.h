@@ -1,6 +1,6 @@
-/* The agent's watchdog thread. It asks the safekeepers which writers they hear from, handles
- * signals, and feeds systemd's watchdog. It never accesses a mount or a server, so it can stop them
- * when they hang, or when this host is cut off.
+/* The watchdog thread of the `pagefs ha` agent. It asks the safekeepers which writers they hear
+ * from, handles signals, and feeds systemd's watchdog. It never accesses a mount or a server, so it
+ * can stop them when they hang, or when this host is cut off.
  *
  * Another host takes over when a majority of the safekeepers hasn't heard from the primary's mount
  * for the timeout. So the primary runs for only one timeout after a majority is last known to have
@@ -24,15 +24,17 @@ struct pfs_ha_watch {
     /* Written by the agent. */
     struct pfs_compute fence;
     _Atomic pid_t server;
-    _Atomic uint32_t named; /* the branch that has the name */
-    atomic_bool reads;      /* the agent is reading much WAL, so its turn has no time limit */
+    _Atomic uint32_t named; /* the *named* branch: the one that currently has the name ha->branch */
+    /* The agent is reading much WAL, so this iteration of its loop has no time limit. */
+    atomic_bool reads;
     _Atomic enum pfs_ha_role role;
     atomic_bool commits;           /* the primary on this host accepts commits */
     atomic_bool bad_configuration; /* Postgres refused it, and no server has run since */
     _Atomic uint64_t takeovers;
-    _Atomic uint64_t stuck_ms; /* increased by this thread; the agent resets it to 0 in each turn */
+    /* Increased by the watchdog; the agent resets it to 0 in each iteration. */
+    _Atomic uint64_t stuck_ms;
 
-    /* Written by the thread. */
+    /* Written by the watchdog thread. */
     atomic_bool stop, step_down, step_up;
     atomic_bool cut_off; /* the primary is paused */
     struct pfs_server_pause pause;
@@ -73,7 +75,8 @@ void pfs_ha_watch_signals(void);
 int pfs_ha_watch_start(struct pfs_ha_watch *w, struct pfs_ha *ha) PFS_MUST_USE;
 void pfs_ha_watch_stop(struct pfs_ha_watch *w);
 
-/* What the last reports say about a branch's writer. Returns when they were asked for. */
+/* Set *out to the state of a branch's writer, according to the safekeepers' last reports. Returns
+ * the time at which those reports were requested. */
 uint64_t pfs_ha_watch_writer(struct pfs_ha_watch *w, uint32_t branch,
                              struct pfs_writer_liveness *out);
 /* Since when all reports have shown the named branch's writer of this term as missing; or

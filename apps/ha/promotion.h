@@ -1,13 +1,14 @@
-/* A fail-over by hand, in the three steps of pg/policy/outage.h. */
+/* A manual fail-over: check what can be checked while the primary runs, stop the primary, and start
+ * a replica in its place (pg/policy/outage.h). */
 #ifndef PFS_APPS_HA_PROMOTION_H
 #define PFS_APPS_HA_PROMOTION_H
 
 #include "pg/instance/branch_start.h"
 
 /* Let the replica on a branch take its primary's place, and start it as the primary. If that fails
- * before the replica has got the name, the old primary is started again. *out is set if the new
- * primary runs. If an error is returned all the same, that server lacks the port and settings given
- * in `o`, or accepts no commits. */
+ * before the replica has got the name of the primary's branch, the old primary is started again.
+ * *out is set if the new primary runs. If an error is returned all the same, that server lacks the
+ * port and settings given in `o`, or accepts no commits. */
 int pfs_pg_promote(struct pfs_pg_place *p, const char *name, const struct pfs_pg_options *o,
                    struct pfs_pg_started *out) PFS_MUST_USE;
 

@@ -6,9 +6,9 @@
  *     and so has a host that must take over without one.
  *
  * A standby's role may run no SQL on the primary. So its *request* is an idle replication
- * connection with a special application_name, and the answer is a mark in the primary's branch. The
- * primary answers the next request once that connection has closed, which also happens if the
- * standby's agent dies. */
+ * connection with a special application_name, and the answer is a small file in the primary's
+ * branch (a mark, pg/replica/pg_replica.h). The primary answers the next request once that
+ * connection has closed, which also happens if the standby's agent dies. */
 #ifndef PFS_APPS_HA_RENEWAL_PERMIT_H
 #define PFS_APPS_HA_RENEWAL_PERMIT_H
 
@@ -19,9 +19,9 @@ struct pfs_ha_request_name {
     char s[64];
 };
 
-/* On a standby: ask, and wait for the answer. The permit lasts until the caller closes *out, which
- * is NULL after an error. Errors: PFS_EAGAIN it is refused, or there is no answer; PFS_ECANCELED;
- * those of SQL. */
+/* On a standby: request a permit, and wait for the response. The permit lasts until the caller
+ * closes *out, which is NULL after an error. Errors: PFS_EAGAIN it is refused, or there is no
+ * answer; PFS_ECANCELED; those of SQL. */
 int pfs_ha_permit_ask(const struct pfs_agent_view *standby,
                       struct pfs_pg_session **out) PFS_MUST_USE;
 /* Check that the primary hasn't closed the request's connection. Doesn't block. Errors:

@@ -1,12 +1,15 @@
-/* Decides when the agent of `pagefs ha` renews its standby (pg/replica/renewal_due.h).
+/* Decides when the agent of `pagefs ha` renews its standby (pg/replica/renewal_due.h). Slow steps
+ * run as *jobs* on a separate thread (renewal_jobs.h). The states are:
  *
- *     RESTING     now and then, a job measures the standby
- *     DUE         it waits for the standby's clients; a job then gets a permit, and rehearses
- *     PERMITTED   it waits for them again, but only while the primary's checkpoint is recent
- *     REPLACING   the agent has dropped the standby, and makes another as it does after any loss
+ *     RESTING     a job periodically measures the standby's storage
+ *     DUE         wait for the standby's clients to leave; a job then gets a permit from the
+ *                 primary, and tests that a new standby would start
+ *     PERMITTED   wait for the clients again, but only while the primary's checkpoint is recent
+ *     REPLACING   the agent has dropped the standby, and creates another as after any loss
  *
  * So a renewal adds no step to pg/replica/failover.h. If the primary fails while there is no
- * standby, a host recovers on the branch itself, which the permit makes quick (renewal_permit.h).
+ * standby, a host runs crash recovery on the primary's branch. That is quick, since the primary
+ * makes a checkpoint for each permit (renewal_permit.h).
  * Private to the agent. Threads: the agent's. */
 #ifndef PFS_APPS_HA_STANDBY_RENEWAL_H
 #define PFS_APPS_HA_STANDBY_RENEWAL_H
@@ -30,7 +33,7 @@ struct pfs_ha_renewal {
     struct pfs_agent_job job;
     struct pfs_ha_renewal_work work; /* belongs to the job while one runs */
     unsigned tries;         /* attempts to create a replica since the standby was dropped */
-    uint64_t tidy_ms;       /* when to look for leftovers; UINT64_MAX: there are none */
+    uint64_t tidy_ms;       /* when to look for leftover branches; UINT64_MAX: there are none */
     uint64_t tidy_pause_ms; /* grows with each try */
     uint64_t polled_ms;     /* when the primary last polled for requests */
     uint64_t sessions;      /* the standby's session counter at the last poll */
@@ -40,8 +43,8 @@ struct pfs_ha_renewal {
     uint64_t count;
 };
 
-/* Call this in each turn, with current facts. It waits for nothing but the host's own server.
- * Returns whether the standby is to be dropped now. */
+/* Call this in each iteration of the agent's loop, after updating a->f. It waits for nothing but
+ * the host's own server. Returns whether the standby is to be dropped now. */
 bool pfs_ha_renewal_turn(struct pfs_agent *a);
 
 /* Whether the fresh standby must wait, because the primary's host has fallen silent. Connecting to

@@ -1,5 +1,6 @@
-/* What the safekeepers' reports say about the writer of a branch. A safekeeper that doesn't answer
- * says nothing: each finding needs the agreement of a majority. */
+/* Decides from the safekeepers' status reports whether the writer of a branch is alive. A
+ * safekeeper that doesn't respond counts neither way: each result needs the agreement of a
+ * majority. */
 #ifndef PFS_APPS_HA_WRITER_LIVENESS_H
 #define PFS_APPS_HA_WRITER_LIVENESS_H
 
@@ -20,7 +21,7 @@ struct pfs_writer_liveness {
     uint64_t silence_ms;     /* with PFS_WRITER_HEARD: a majority heard it within this time */
 };
 
-/* What reports say about the writer of a branch. */
+/* Evaluate the reports for the writer of `branch`. */
 void pfs_writer_judge(const struct pfs_reports *reports, const uint8_t uuid[16], uint32_t branch,
                       uint64_t timeout_ms, struct pfs_writer_liveness *out);
 

@@ -1,5 +1,5 @@
-/* Masks a copy of a cluster: applies a user's rules or script, and then removes what else would
- * show the unmasked data to a role that is no superuser:
+/* Masks (anonymizes) a copy of a cluster: applies a user's rules or script, and then removes
+ * everything else that would reveal the unmasked data to a non-superuser:
  *
  *     other databases          dropped; postgres and template1 are made anew, with extensions
  *     materialized views       refreshed
@@ -19,17 +19,19 @@ struct pfs_mask {
     const char *known;   /* the columns that a script was written for, as a JSON array; or "" */
 
     /* Results. */
-    char *columns;           /* for `known`, if that was empty; or NULL. The caller frees it */
+    /* If `known` was empty, the value to pass as `known` in later runs; or NULL. The caller frees
+     * it. */
+    char *columns;
     struct pfs_path warning; /* what the mask's author should look at; or "" */
 };
 
-/* Run the mask as the role, in this database, clean up, and check the result (mask_check.sql).
- * The server must have no autovacuum.
+/* Run the mask in this database as the role of `l`, clean up, and check the result
+ * (mask_check.sql). The server must have no autovacuum.
  * Errors: PFS_EINVAL the mask has failed, with Postgres' message; PFS_EIO. */
 int pfs_mask_run(const struct pfs_db_login *l, const char *database,
                  struct pfs_mask *mask) PFS_MUST_USE;
 
-/* Write rules for all columns of a database. Ownership: the caller frees *text. */
+/* Generate draft masking rules for all columns of a database. Ownership: the caller frees *text. */
 int pfs_mask_draft(const struct pfs_db_login *l, const char *database, char **text) PFS_MUST_USE;
 
 /* Call this after the server has exited: remove the logs and the files of pg_stat_statements, and

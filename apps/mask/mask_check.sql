@@ -1,8 +1,8 @@
--- A mask checks its own result. Before it runs, distinctive values are sampled; afterwards all
--- columns are searched for them. Findings name columns, never values.
+-- Checks whether original values have survived masking. Before the mask runs, distinctive values
+-- are sampled; afterwards all columns are searched for them. Findings name columns, never values.
 --
--- To search for all values in one pass, each is filed under its rarest word. A column's text is
--- split into words, and compared only with the values that are filed under these.
+-- To search for all values in one pass, each value is indexed by its rarest word. A column's text
+-- is split into words, and compared only with the values that are indexed by these words.
 
 -- Values are in lower case.
 create temp table mask_samples (id oid, source text, value text collate "C");

@@ -1,4 +1,5 @@
--- As a superuser, after a mask: drop the other databases and the statistics. $1 is the role.
+-- Drops the other databases and the statistics, which could reveal unmasked data. It runs as a
+-- superuser after masking. $1 is the database's login role.
 with version as (select current_setting('server_version_num')::int / 10000 as major),
 others as (select * from pg_database where datname not in (current_database(), 'template0')),
 -- Copying files writes half as much as the newer way through the WAL.

@@ -1,5 +1,5 @@
--- A first draft of a mask's rules: a guess for each column (mask_guess.sql), adjusted to its
--- constraints. It runs in a temporary copy.
+-- Generates a first draft of a mask's rules: a guess for each column (mask_guess.sql), adjusted to
+-- its constraints. It runs in a temporary copy.
 create temp table mask_guesses (id oid, attnum int2, rule text, why text);
 
 -- The distinct values in some of a table's rows, by column number. An array gives its first

@@ -1,6 +1,7 @@
--- Guesses a column's rule from its name, its type and a sample of its distinct values. A guess is
--- {rule, reason}, and never quotes a value. A column of text is kept only if its name and its
--- values agree that it is harmless; other text keeps only its vocabulary (mask_vocabulary.sql).
+-- Guesses a column's masking rule from its name, its type and a sample of its distinct values. A
+-- guess is {rule, reason}, and never quotes a value. A column of text is left unmasked only if its
+-- name and its values agree that it is harmless; in other text, only the application's non-personal
+-- vocabulary stays (mask_vocabulary.sql).
 
 -- What data_model.sql has found: the integers that are times, and the texts that are lower() of the
 -- column `original` in their row.

@@ -1,5 +1,6 @@
--- The rule "redact", and how rules reach into JSON. Redacting keeps vocabulary
--- (mask_vocabulary.sql), and replaces any other value by one that the application can still parse.
+-- Implements the masking rule "redact", and applies rules to values inside JSON. Redacting
+-- preserves the application's non-personal vocabulary (mask_vocabulary.sql), and replaces any other
+-- value by one that the application can still parse.
 
 -- A scrambled value that happens to be vocabulary would equal one that is kept. Going on until it
 -- isn't is still a permutation.

@@ -1,6 +1,7 @@
--- The built-in rules. A replacement depends only on the value and the key, so equal values stay
--- equal in all columns and across refreshes. The key has a fixed length, and no hash is shown
--- whole, so hashing with the key as a prefix is as good as an HMAC here.
+-- Implements the built-in masking rules. A replacement depends only on the value and the mask's
+-- hash key, so equal values stay equal in all columns and across refreshes. The key has a fixed
+-- length, and no hash is shown whole, so hashing with the key as a prefix is as good as an HMAC
+-- here.
 create function pg_temp.keyed(value text) returns text language sql stable as $$
   select encode(sha256(convert_to(current_setting('pagefs.mask_key') || value,
     getdatabaseencoding())), 'hex')

@@ -1,5 +1,5 @@
--- Which values are the application's vocabulary, and so say nothing about a person. These are facts
--- about the schema and the data; the rules that act on them are in mask_redact.sql.
+-- Determines which values are the application's vocabulary, and so say nothing about a person.
+-- These are facts about the schema and the data; the rules that act on them are in mask_redact.sql.
 --
 -- 1. What the schema shows anyway: defaults, the labels of enums, the names of tables and columns.
 -- 2. Words that many rows share, and the keys that many JSON documents share, unless a column uses

@@ -1,8 +1,9 @@
-/* The answer of a user's query at a point in history, from a temporary server.
+/* Runs a user's query on a temporary server at a point in history, and returns its *answer*.
  *
  * An answer is a set of rows of any size, in any order, or an error that follows from what the
  * database contains: a missing table or database, a division by zero, an exception that a function
- * raises. Any other error is a failure to find out. Threads: as in side.h. */
+ * raises. Any other error means that the answer couldn't be determined. Threads: only the main
+ * thread (pg/history/side.h). */
 #ifndef PFS_APPS_MISTAKES_BISECT_ANSWER_H
 #define PFS_APPS_MISTAKES_BISECT_ANSWER_H
 
@@ -23,7 +24,7 @@ struct pfs_bisect_answer {
 
 /* Run the query at `point`.
  * Ownership: the caller releases out->shown, which is NULL after an error.
- * Errors: those of side.h; PFS_EIO the query has no answer. */
+ * Errors: those of side.h; PFS_EIO the answer couldn't be determined. */
 int pfs_bisect_ask(const struct pfs_bisect_question *q, const char *point,
                    struct pfs_bisect_answer *out) PFS_MUST_USE;
 

@@ -1,4 +1,5 @@
-/* Compares the databases of two sides, and reports what differs, or writes SQL for it. */
+/* Compares the databases of two *sides*: temporary servers at two points in history
+ * (pg/history/side.h). It reports the differences, or writes them as SQL. */
 #ifndef PFS_APPS_MISTAKES_PG_DIFF_H
 #define PFS_APPS_MISTAKES_PG_DIFF_H
 
@@ -10,12 +11,15 @@ struct pfs_pg_table_change {
     const char *name;
     const char *old_name; /* NULL unless it was renamed */
     uint64_t inserted, updated, deleted;
-    bool unlogged;       /* the table is unlogged, so it can't be compared */
-    bool columns_differ; /* see pfs_pg_changed_rows() */
+    bool unlogged; /* the table is unlogged, so it can't be compared */
+    /* The two sides have different columns; pfs_pg_changed_rows() says how rows are compared
+     * then. */
+    bool columns_differ;
 };
 
-/* All texts are borrowed, and UTF-8 unless the database has no encoding. Calls come in this order
- * for each database. A nonzero result of `row` ends the comparison. */
+/* Callbacks that receive the differences. All texts are borrowed, and UTF-8 unless the database has
+ * no encoding. Calls come in this order for each database. A nonzero result of `row` ends the
+ * comparison. */
 struct pfs_pg_diff_report {
     void *ctx;
     void (*database)(void *ctx, const char *name);
@@ -25,7 +29,8 @@ struct pfs_pg_diff_report {
      * totals. */
     int (*row)(void *ctx, const struct pfs_pg_table *table, const struct pfs_pg_row_change *change);
     void (*table)(void *ctx, const struct pfs_pg_table_change *change);
-    /* "42, true" as for setval(); "" on a side that lacks it. */
+    /* A sequence's state has the form of setval()'s arguments, such as "42, true". It is "" on a
+     * side that lacks the sequence. */
     void (*sequence)(void *ctx, const char *name, const char *old_state, const char *new_state);
     /* Called periodically with the name of a table, and with NULL at the end. */
     void (*progress)(void *ctx, const char *what);

@@ -19,7 +19,8 @@ struct pfs_object_recovery {
     struct pfs_pg_options pg;
 };
 
-/* Fills in the object `result`, as pagefs(5) describes it. Nothing that exists is replaced.
+/* Restore the object, and fill in the JSON object `result`, as pagefs(5) describes it. Nothing that
+ * exists is replaced.
  * Errors: PFS_ENOENT; PFS_EEXIST the name is in use; PFS_EINVAL it is ambiguous; PFS_EIO. */
 int pfs_recover_object(const struct pfs_object_recovery *r, json_t *result) PFS_MUST_USE;
 

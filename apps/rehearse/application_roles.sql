@@ -1,6 +1,6 @@
--- Runs on the baseline (comparison.h). If we may log in as other roles ($1), it lists the roles
--- that an application probably uses; roles that may write to the most tables come first. The last
--- row, which has no name, stands for our own role.
+-- Lists the roles that an application probably uses, if we may log in as other roles ($1). It runs
+-- on the baseline, the unmigrated copy (comparison.h). Roles that may write to the most tables come
+-- first. The last row, which has no name, stands for our own role.
 (select r.oid, rolname
  from pg_roles r, pg_class c
  where $1::bool and rolcanlogin and not rolsuper and rolname <> session_user

@@ -1,7 +1,8 @@
 /* Checks that the old application, which keeps running during a deployment, still works after the
  * migration. It reads each table as the old application knows it, and writes production's recent
  * rows again, in transactions that are rolled back. A statement is reported only if it fails on the
- * migrated copy and succeeds on the baseline, so a badly generated statement causes no finding. */
+ * migrated copy and succeeds on the baseline (the unmigrated copy), so a badly generated statement
+ * causes no finding. */
 #include <inttypes.h>
 #include <stdlib.h>
 

@@ -1,6 +1,6 @@
--- Pairs each table and column of the baseline with its *counterpart* on the migrated copy. This
--- text is appended to catalog.sql, and runs on the migrated copy. $1 is the result of
--- baseline_catalog.sql.
+-- Pairs each table and column of the baseline (the unmigrated copy) with its *counterpart* on the
+-- migrated copy. This text is appended to catalog.sql, and runs on the migrated copy. $1 is the
+-- result of baseline_catalog.sql.
 --
 -- Production refers to a table or column by name. So the counterpart is the object that has the
 -- name now, or else the original object under its new name. `is_replaced` is true if the

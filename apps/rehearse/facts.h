@@ -1,11 +1,13 @@
-/* What a rehearsal has observed, as plain values:
+/* The observations (*facts*) of a rehearsal, a trial run of a migration on a copy of production:
  *
  *     facts ─┬─ tables ─── columns
  *            ├─ overwrites, missing objects, index gaps, failed trials
  *            └─ transactions ─┬─ locks                   each on one table
- *                             └─ statements ─── effects  the same
+ *                             └─ statements ─── effects  each on one table
  *
- * All lists are linked by `next`, in the order of observation. All texts are UTF-8. */
+ * "At the start" and "at the end" mean before and after the migration. The *baseline* is a second
+ * copy, which isn't migrated. All lists are linked by `next`, in the order of observation. All
+ * texts are UTF-8. */
 #ifndef PFS_APPS_REHEARSE_FACTS_H
 #define PFS_APPS_REHEARSE_FACTS_H
 
@@ -36,8 +38,9 @@ struct pfs_column_facts {
     unsigned number;
     const char *name;
     struct pfs_count values; /* the number of non-null values at the start */
-    bool is_dropped;         /* at the end, from a table that is still there */
-    bool is_preserved;       /* the column that has its name at the end has all its values */
+    bool is_dropped;         /* the migration has dropped the column, but not its table */
+    /* At the end, the column of this name still has all of the original values. */
+    bool is_preserved;
 };
 
 struct pfs_table_link {
@@ -51,7 +54,8 @@ struct pfs_table_facts {
 
     /* The table's properties when it was first surveyed. */
     const char *name, *owner;
-    /* The name that production uses: `name` without the mark of a successor. */
+    /* The name that production uses: `name` without the " (new)" that is appended if
+     * `is_successor`. */
     const char *known_as;
     const char *bare_name; /* without its schema and quotes */
     uint64_t bytes;
@@ -59,7 +63,8 @@ struct pfs_table_facts {
     bool is_cold;      /* it has storage, but wasn't read, so nothing in it is counted */
     bool is_successor; /* it is a new table that has taken another table's name */
     struct pfs_count rows;
-    struct pfs_count production_writes; /* transactions, within production.span_ns */
+    /* The number of transactions that wrote to the table within production.span_ns. */
+    struct pfs_count production_writes;
     struct pfs_column_facts *columns;
 
     /* Its topmost parent, or NULL. A partition that is detached still counts for that table. */
@@ -76,24 +81,26 @@ struct pfs_table_facts {
     bool is_preserved;  /* all of its columns are preserved */
     bool is_unreadable; /* counting its rows has failed */
     struct pfs_count rows_left;
-    /* A publication, and a new column that it sends; or NULL. */
+    /* A logical replication publication, and a new column of this table that it publishes; or
+     * NULL. */
     const char *publication, *published_column;
     const char *untried; /* why not all of the application's statements were tried; or NULL */
 };
 
-/* The table under which limits apply: t, or its partitioned table. t may be NULL. */
+/* Return the *whole table*, to which limits apply: t's topmost parent if t is a partition, or else
+ * t. t may be NULL. */
 static inline const struct pfs_table_facts *pfs_whole_table(const struct pfs_table_facts *t)
 {
     return t && t->partition_of ? t->partition_of : t;
 }
 
-/* A table with at least this many rows isn't small. Among this many rows, production's writers are
- * bound to need one. */
+/* A table with at least this many rows counts as large. If this many rows are locked, production's
+ * writers are bound to need one of them. */
 #define PFS_MANY_ROWS 10000
 
 /* The work of reading a table, in rows. Wide rows count several times. */
 uint64_t pfs_table_weight(const struct pfs_table_facts *t);
-/* Whether history shows that production hasn't written to it lately. */
+/* Whether history shows that production hasn't written to the table recently. */
 bool pfs_table_is_unwritten(const struct pfs_table_facts *t);
 /* Whether a migration tool records its progress in this table. */
 bool pfs_table_is_bookkeeping(const struct pfs_table_facts *t);
@@ -112,7 +119,8 @@ enum pfs_storage_change {
     PFS_STORAGE_DROPPED,
 };
 
-/* The parts of an effect. The first six are Postgres' counters for a table. */
+/* The parts of a statement's effect on a table (struct pfs_effect). The first six are Postgres'
+ * counters for a table. */
 enum pfs_effect_part {
     PFS_EFFECT_SCANS,
     PFS_EFFECT_ROWS_SCANNED,
@@ -136,7 +144,8 @@ struct pfs_dropped_column {
 struct pfs_effect {
     struct pfs_effect *next;
     const struct pfs_table_facts *table; /* NULL: the total for all new and ignored tables */
-    enum pfs_lock_level lock;            /* if stronger than what the transaction held */
+    /* The lock that the statement took, if stronger than what the transaction already held. */
+    enum pfs_lock_level lock;
     enum pfs_storage_change storage;
     uint64_t counts[PFS_EFFECT_COUNTERS];
     struct pfs_dropped_column *dropped_columns;
@@ -151,13 +160,14 @@ struct pfs_statement_facts {
     uint64_t number; /* from 1, across all connections */
     const char *sql;
     const char *command; /* its command tag without numbers; NULL: it hasn't succeeded */
-    uint64_t start_ns;   /* within the transaction */
+    uint64_t start_ns;   /* relative to the start of the transaction */
     struct pfs_costs costs;
-    bool is_sampled;         /* it may have released locks before they were read */
-    bool may_have_committed; /* it may even have ended transactions */
-    uint64_t commits;        /* the number of commits, if it is a routine that has succeeded */
-    const char *sqlstate;    /* NULL: neither it nor its commit has failed */
-    const char *message;     /* of that error; NULL: it is hidden */
+    bool is_sampled;         /* the statement may have released locks before they were read */
+    bool may_have_committed; /* the statement may also have ended transactions */
+    /* The number of commits, if the statement is a routine (such as DO or CALL) that succeeded. */
+    uint64_t commits;
+    const char *sqlstate; /* NULL: neither it nor its commit has failed */
+    const char *message;  /* the error's message; NULL if it is hidden (`hides_values`) */
     struct pfs_effect *effects;
     /* 0: no timeout. Known if the statement has taken a blocking lock. */
     struct pfs_count lock_timeout_ms;
@@ -216,7 +226,7 @@ struct pfs_overwrite {
     bool has_key; /* the table has a primary key */
 };
 
-/* Something that is gone, though no DROP has named it. */
+/* An object that the migration has removed, though no DROP statement named it. */
 struct pfs_missing_object {
     struct pfs_missing_object *next;
     const struct pfs_table_facts *table; /* NULL: it is about a function */
@@ -244,7 +254,7 @@ struct pfs_failed_trial {
     const char *object;
     const char *role; /* NULL: it is known without a trial to fail for all roles */
     const char *action, *sqlstate;
-    const char *message; /* NULL: it is hidden */
+    const char *message; /* the error's message; NULL if it is hidden (`hides_values`) */
 };
 
 /* --- the whole -------------------------------------------------------------------------------- */
@@ -284,11 +294,11 @@ struct pfs_rehearsal_facts {
     uint64_t deadlock_timeout_ms;
     struct pfs_copy_traits copy;
     bool hides_values;
-    bool has_exact_counts; /* of rows and scans */
+    bool has_exact_counts; /* the counts of rows and scans are exact */
     struct pfs_production_span production;
 
     uint64_t connections, other_connections; /* to this database, and to others */
-    struct pfs_table_facts *tables;          /* those that were touched, and their parents */
+    struct pfs_table_facts *tables; /* the tables that the migration touched, and their parents */
     struct pfs_transaction_facts *transactions;
     struct pfs_intentions intentions;
     const char *incomplete; /* why something couldn't be observed; or NULL */
@@ -302,10 +312,11 @@ struct pfs_rehearsal_facts {
 
     /* Set by whoever has run the migration's command. */
     const char *machine;
-    /* 0 if the command succeeded, and if no signal killed it, respectively. */
+    /* The command's exit status (0: success), and the signal that killed it (0: none). */
     int exit_status, signal;
     struct pfs_blocked_connection *blocked;
-    const char *unguarded; /* why its connections couldn't be stopped; or NULL */
+    /* Why the command's connections to other servers couldn't be blocked; or NULL. */
+    const char *unguarded;
 
     struct pfs_memory_pool pool; /* owns the memory of all of the above */
 };
@@ -313,7 +324,7 @@ struct pfs_rehearsal_facts {
 /* Free all that the facts point to. */
 void pfs_rehearsal_facts_release(struct pfs_rehearsal_facts *facts);
 
-/* The words that reports use. */
+/* Return the names by which reports show these values. */
 const char *pfs_transaction_outcome_name(enum pfs_transaction_outcome outcome);
 const char *pfs_storage_change_name(enum pfs_storage_change change);
 const char *pfs_effect_counter_name(enum pfs_effect_part counter);

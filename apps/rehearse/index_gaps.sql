@@ -1,5 +1,6 @@
 -- Lists indexes that the planner lacks, or has no statistics for, each with its enum
--- pfs_index_gap_kind, and whether the baseline has it. This text is appended to counterparts.sql.
+-- pfs_index_gap_kind, and whether the baseline (the unmigrated copy) has it. This text is appended
+-- to counterparts.sql.
 , old_indexes as (
   select * from json_to_recordset($1::json -> 'indexes') i(oid oid, relation oid, name text,
     is_valid bool, first_number int2, first_key text))

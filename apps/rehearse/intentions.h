@@ -1,5 +1,5 @@
 /* What a migration says that it means to do: the names that it drops, and the hazards that it
- * acknowledges. Both are read from its statements before any value is hidden.
+ * acknowledges. Both are read from its statements before --hide-values removes their literals.
  *
  *     ALTER TABLE users DROP CONSTRAINT users_phone_key
  *     SET pagefs.allow = 'data-loss users.phone: moved to contacts in May'
@@ -17,14 +17,17 @@ struct pfs_acknowledgement {
     const char *rule, *object, *reason; /* each may be "" */
 };
 
-/* Zeros at first. The owner releases the map. */
+/* Initially zeroed. The owner releases `dropped_names`. */
 struct pfs_intentions {
     struct pfs_acknowledgement *acknowledgements;
-    unsigned n_drops;                  /* the number of statements that contain DROP */
-    struct pfs_name_map dropped_names; /* all names in them, as keys "NUMBER NAME" */
+    unsigned n_drops; /* the number of statements that contain DROP */
+    /* All names in those statements, as keys "NUMBER NAME"; NUMBER identifies the statement. */
+    struct pfs_name_map dropped_names;
 };
 
-/* Add what one statement says. The list is in `pool`, which also notes any lack of memory. */
+/* Add one statement's dropped names and acknowledgements to *in. Acknowledgements are allocated
+ * from `pool`, which also records any allocation failure. escapes: standard_conforming_strings is
+ * off. */
 void pfs_intentions_read(struct pfs_intentions *in, struct pfs_memory_pool *pool, const char *sql,
                          bool escapes);
 

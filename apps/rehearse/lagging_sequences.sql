@@ -1,6 +1,6 @@
--- Finds sequences that lag behind the values of their unique column. On the baseline, $1 is null.
--- On the migrated copy, $1 is the JSON in the last column of the baseline's result, and only
--- sequences that now lag are listed.
+-- Finds sequences that lag behind the values of their unique column. On the baseline (the
+-- unmigrated copy), $1 is null. On the migrated copy, $1 is the JSON in the last column of the
+-- baseline's result, and only sequences that now lag are listed.
 with sources(sequence, relation, number) as (
   select objid, refobjid, refobjsubid from pg_depend -- of an identity column
   where classid = 'pg_class'::regclass and refclassid = classid and deptype = 'i'

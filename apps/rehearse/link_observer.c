@@ -1,6 +1,7 @@
-/* Records one connection's transactions and statements. A second session, the watcher, samples its
- * locks from pg_locks: after each statement, while they are still held, and periodically while a
- * statement runs. All times are those of migration_clock.h. */
+/* Records the transactions and statements of one connection of a rehearsed migration. A second
+ * session, the watcher, samples the connection's locks from pg_locks: after each statement, while
+ * they are still held, and periodically while a statement runs. All times are those of
+ * migration_clock.h. */
 #include <assert.h>
 #include <stdlib.h>
 

@@ -5,8 +5,8 @@
 
 #include <stdint.h>
 
-/* Postgres' modes for a table, by what they block. The planner locks all indexes of a table, so an
- * exclusive lock on one of those blocks its readers, too. */
+/* Postgres' table lock modes, ordered by what they block. The planner locks all indexes of a table,
+ * so an exclusive lock on an index blocks the table's readers, too. */
 enum pfs_lock_level {
     PFS_LEVEL_NONE,
     PFS_LEVEL_ACCESS_SHARE,
@@ -21,7 +21,8 @@ enum pfs_lock_level {
     PFS_LEVELS,
 };
 
-/* The level of a mode in pg_locks; a level's name in SQL; what it blocks. */
+/* Convert a mode in pg_locks to a level; return a level's name in SQL; describe in words what a
+ * level blocks. */
 enum pfs_lock_level pfs_lock_level_of(const char *mode);
 const char *pfs_lock_level_name(enum pfs_lock_level level);
 const char *pfs_lock_level_blocks(enum pfs_lock_level level);

@@ -1,11 +1,12 @@
-/* Turns samples of one session's locks into facts: which statement took each, and for how long its
- * transaction held it. It does no I/O. Threads: the connection's; the caller holds mu. */
+/* Turns samples of one session's locks into a rehearsal's facts (facts.h): which statement took
+ * each lock, and how long its transaction held the lock. It does no I/O. Threads: the connection's
+ * thread; the caller holds r->mu. */
 #ifndef PFS_APPS_REHEARSE_LOCK_TRACKER_H
 #define PFS_APPS_REHEARSE_LOCK_TRACKER_H
 
 #include "apps/rehearse/rehearsal_impl.h"
 
-/* A table, index or other relation, whether or not production knows it. */
+/* A locked table, index or other relation, including relations that the migration has created. */
 struct pfs_locked_relation {
     struct pfs_locked_relation *next;
     uint32_t oid;
@@ -33,14 +34,15 @@ struct pfs_lock_tracker {
     uint64_t gap_ns;    /* the statement's longest interval without a sample */
 };
 
-/* A statement begins. Locks that appear from now on are its own. */
+/* Note the start of a statement. Locks that appear from now on are attributed to it. */
 void pfs_lock_tracker_begin(struct pfs_lock_tracker *t, struct pfs_statement_facts *statement,
                             bool is_concurrent, uint64_t now_ns);
 /* Add a sample. `locks` are all the locks that the session has now. */
 void pfs_lock_tracker_sample(struct pfs_lock_tracker *t, const struct pfs_lock_reading *locks,
                              size_t n, uint64_t now_ns);
-/* A table can't be rewritten, emptied or dropped without the strongest lock. Where this connection
- * has done so and no sample had that lock, count it as held during the longest gap. */
+/* Add locks that the samples have missed. Rewriting, truncating or dropping a table needs ACCESS
+ * EXCLUSIVE. If this connection has done so and no sample showed that lock, count the lock as held
+ * for t->gap_ns. */
 void pfs_lock_tracker_infer(struct pfs_lock_tracker *t, uint64_t connection);
 /* The transaction has ended. Returns its locks, which belong to the facts. */
 struct pfs_lock_facts *pfs_lock_tracker_finish(struct pfs_lock_tracker *t, uint64_t now_ns);

@@ -1,5 +1,5 @@
-/* Memory for records that point to each other, and are all freed together. A pool of zeros is
- * empty. Threads: one at a time. */
+/* An arena allocator for records that point to each other, and are all freed together. A zeroed
+ * pool is empty. Threads: one at a time. */
 #ifndef PFS_APPS_REHEARSE_MEMORY_POOL_H
 #define PFS_APPS_REHEARSE_MEMORY_POOL_H
 
@@ -11,7 +11,7 @@ struct pfs_memory_pool {
     bool has_failed; /* an allocation has failed; the owner checks this once, at the end */
 };
 
-/* Zeroed memory, or NULL. */
+/* Allocate zeroed memory. Returns NULL if out of memory. */
 void *pfs_memory_pool_alloc(struct pfs_memory_pool *pool, size_t size);
 /* A copy of a string; "" if there is no memory. */
 const char *pfs_memory_pool_copy(struct pfs_memory_pool *pool, const char *text);

@@ -35,7 +35,7 @@ struct pfs_migration_clock {
     bool was_quiet; /* no connection was busy */
 };
 
-/* End the current turn, and begin another. A connection's last one must be the client's. */
+/* End the current turn, and begin another. A connection's last turn must be PFS_TURN_CLIENT. */
 void pfs_migration_clock_turn(struct pfs_migration_clock *c, struct pfs_migration_clocks *all,
                               enum pfs_migration_turn turn, uint64_t now_ns);
 /* Read the elapsed time. The clock never goes back, so a turn of the client is counted only once it

@@ -1,5 +1,6 @@
-/* Passes one connection's requests on, a statement at a time, so that the observer can read each
- * statement's locks before they are released. "Message Flow" in Postgres' manual has the rules.
+/* Proxies one connection of a rehearsed migration. It forwards requests one statement at a time, so
+ * that the observer (link_observer.c) can read each statement's locks before they are released.
+ * "Message Flow" in Postgres' manual has the rules.
  *
  * 1. After Execute, the server commits only at Sync. So a client's Sync waits for the observer.
  * 2. A Query outside a transaction block would commit at once. If the protocol matters to its

@@ -1,5 +1,6 @@
-/* The server's side of one of the migration's connections. The client and the observer share this
- * session, so each answer has to go to the one who asked. Threads: the connection's. */
+/* The Postgres session of one proxied connection of the migration. Both the client (the migration
+ * tool) and the rehearsal's observer, which reads the locks, send requests in this session, so each
+ * response must be routed to the sender of its request. Threads: the connection's. */
 #ifndef PFS_APPS_REHEARSE_MIGRATION_SESSION_H
 #define PFS_APPS_REHEARSE_MIGRATION_SESSION_H
 
@@ -7,8 +8,9 @@
 
 /* Whose request the server is answering. */
 enum pfs_request_origin {
-    PFS_FROM_CLIENT,       /* the client's, as it was sent */
-    PFS_FROM_SPLIT_QUERY,  /* one statement of the client's Query, which we have sent in our way */
+    PFS_FROM_CLIENT, /* the client's, as it was sent */
+    /* One statement of the client's Query, sent separately or by the extended protocol. */
+    PFS_FROM_SPLIT_QUERY,
     PFS_FROM_REHEARSAL,    /* the rehearsal's own request */
     PFS_FROM_SYNTAX_CHECK, /* the rehearsal's own request, which is expected to fail */
 };
@@ -33,7 +35,8 @@ struct pfs_migration_session {
     enum pfs_statement_encoding encoding; /* the client's */
     char tag[80];                         /* of the last CommandComplete for the client */
 
-    bool is_asking;    /* a query is running that the migration doesn't need */
+    /* The observer's query or a syntax check is running; it isn't timed as the migration's work. */
+    bool is_asking;
     bool is_malformed; /* the result of a syntax check */
     char *answer;      /* the value that the query of pfs_migration_ask() has returned */
 };
@@ -47,8 +50,10 @@ static inline bool pfs_migration_is_ok(const struct pfs_migration_session *s)
  * session is over. */
 bool pfs_migration_next_request(struct pfs_migration_session *s, struct pfs_pg_message *m);
 
-/* Handle answers up to ReadyForQuery; or up to the last one to an Execute. The observer samples
- * locks meanwhile. Both invalidate the client's last message, since a COPY reads further ones. */
+/* pfs_migration_await_ready() handles the server's responses up to ReadyForQuery, and
+ * pfs_migration_await_executed() up to the response that completes an Execute. The observer samples
+ * locks meanwhile. Both functions invalidate the last message read from the client, since a COPY
+ * reads further messages. */
 void pfs_migration_await_ready(struct pfs_migration_session *s, enum pfs_request_origin origin);
 void pfs_migration_await_executed(struct pfs_migration_session *s, enum pfs_request_origin origin);
 
@@ -59,7 +64,8 @@ void pfs_migration_catch_up(struct pfs_migration_session *s);
  * transaction as it is. The session must be synced. */
 bool pfs_migration_can_parse(struct pfs_migration_session *s, const char *sql);
 
-/* Tell the clock whose turn it is. The functions above do so themselves. Takes mu. */
+/* Attribute the time from now on to the client, the server or the rehearsal (migration_clock.h).
+ * The functions above call this themselves. Takes s->r->mu. */
 void pfs_migration_turn(struct pfs_migration_session *s, enum pfs_migration_turn turn);
 
 /* Run a query that gives one value, unnoticed by the client. With `syncs`, no transaction is open,

@@ -1,7 +1,7 @@
--- Lists the objects that the baseline has and the migrated copy lacks, and for each whether a DROP
--- with its name would explain the loss. If other tables can have an object of the same name, that
--- DROP must also contain one of the table's names. The last column says whether the object's column
--- is in an index. This text is appended to counterparts.sql.
+-- Lists the objects that the baseline (the unmigrated copy) has and the migrated copy lacks, and
+-- for each whether a DROP with its name would explain the loss. If other tables can have an object
+-- of the same name, that DROP must also contain one of the table's names. The last column says
+-- whether the object's column is in an index. This text is appended to counterparts.sql.
 , old_objects as (
   select row_number() over () as n, *
   from json_to_recordset($1::json -> 'objects') o(relation oid, kind text, name text, id text,

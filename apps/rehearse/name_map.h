@@ -11,9 +11,11 @@ struct pfs_name_map {
 
 /* The value of a name, or NULL. */
 void *pfs_name_map_get(const struct pfs_name_map *map, const char *name);
-/* Give a name a new value of value_bytes zeros, and free its old one. NULL: there is no memory. */
+/* Allocate a zeroed value of value_bytes for `name`, and free its old value. Returns the new value,
+ * or NULL if out of memory. */
 void *pfs_name_map_put(struct pfs_name_map *map, const char *name, size_t value_bytes);
-/* Remove a name, if the map has it; remove all. */
+/* pfs_name_map_remove() removes one name, if the map has it. pfs_name_map_release() removes all
+ * names. */
 void pfs_name_map_remove(struct pfs_name_map *map, const char *name);
 void pfs_name_map_release(struct pfs_name_map *map);
 

@@ -1,5 +1,6 @@
 /* Counts the values that a migration has changed, in all rows of the tables that it has updated or
- * rewritten. Filling in a NULL overwrites nothing. Only hashes leave the servers.
+ * rewritten. Filling in a NULL overwrites nothing. The two *sides* are the migrated and the
+ * unmigrated copy; only hashes leave their servers.
  *
  * 1. Both sides add up the hashes of each column. Where the sums are equal, nothing has changed.
  * 2. For the other columns, both send their rows in the order of the key's hash, and we merge them.

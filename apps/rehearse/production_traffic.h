@@ -16,11 +16,12 @@ struct pfs_production_writes {
     uint64_t transactions; /* that have written to this table */
     /* XIDs of the latest transactions that inserted, and that updated. */
     struct pfs_id_list inserters, updaters;
-    /* Oids of the tables that any of its writers wrote afterwards. */
+    /* OIDs of the tables that a transaction first wrote after it had written to this table. */
     struct pfs_id_list later_tables;
 };
 
-/* If the span is unknown, the rest isn't used. */
+/* Production's writes by table. If span.unknown is set, no history is available, and the other
+ * fields aren't used. */
 struct pfs_production_traffic {
     struct pfs_production_span span;
     const char *system_id; /* of its cluster */

@@ -9,7 +9,7 @@
 
 #define PFS_TABLE_COLUMNS_MAX 1600 /* as in Postgres, including the dropped ones */
 
-/* What the catalog says about a table's data. Zeros: the table is gone. */
+/* What the catalog says about a table's data. A zeroed struct means that the table is gone. */
 struct pfs_table_state {
     bool exists;
     uint32_t file; /* relfilenode: a rewrite and a truncation both make a new one */
@@ -23,7 +23,7 @@ bool pfs_table_state_equals(const struct pfs_table_state *a, const struct pfs_ta
 /* A map's keys as an array for Postgres. The caller frees it. NULL: there is no memory. */
 char *pfs_oid_array_text(const struct pfs_oid_map *map);
 
-/* A time as SHOW prints it, such as "0", "500ms" or "2min". */
+/* Parse a duration as SHOW prints it, such as "0", "500ms" or "2min", into milliseconds. */
 uint64_t pfs_setting_ms(const char *shown);
 
 /* --- existing_tables.sql and remaining_tables.sql --------------------------------------------- */
@@ -44,7 +44,7 @@ struct pfs_table_reading {
     struct pfs_table_reading *next;
     uint32_t oid;
     struct pfs_table_state state;
-    uint64_t counts[PFS_EFFECT_COUNTERS]; /* since the session last reported them */
+    uint64_t counts[PFS_EFFECT_COUNTERS]; /* since the session last flushed its statistics */
     struct pfs_count bytes;
 };
 
@@ -55,7 +55,8 @@ struct pfs_session_reading {
     struct pfs_oid_map by_oid; /* the same tables, by oid */
 };
 
-/* Ownership: the caller releases it. After an error it is empty. */
+/* Decode the result of table_changes.sql. Ownership: the caller releases *out, which is empty after
+ * an error. */
 int pfs_session_reading_decode(const char *json, struct pfs_session_reading *out) PFS_MUST_USE;
 void pfs_session_reading_release(struct pfs_session_reading *reading);
 
@@ -70,12 +71,13 @@ struct pfs_lock_reading {
 struct pfs_lock_sample {
     uint64_t wal_lsn;
     uint64_t xact;   /* the local id of the session's transaction; 0: none is open */
-    bool is_waiting; /* for a lock */
+    bool is_waiting; /* the session is waiting for a lock */
     struct pfs_lock_reading *locks;
     size_t n_locks;
 };
 
-/* Ownership: the caller frees `locks`, also after an error. */
+/* Decode the result of session_locks.sql. Ownership: the caller frees out->locks, also after an
+ * error. */
 int pfs_lock_sample_decode(const char *json, struct pfs_lock_sample *out) PFS_MUST_USE;
 
 #endif

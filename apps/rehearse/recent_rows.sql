@@ -1,11 +1,11 @@
--- Runs on the baseline, and generates a query that finds rows of table $1 for application_trials.c
--- to write again. The generated query reads the last $2 pages of the table, or of a few partitions,
--- preferably those in $3.
+-- Runs on the baseline (the unmigrated copy), and generates a query that finds rows of table $1 for
+-- application_trials.c to write again. The generated query reads the last $2 pages of the table, or
+-- of a few partitions, preferably those in $3.
 --
--- Its parameters are the transactions that have recently inserted and updated rows, and a limit. It
--- returns JSON: for each row its origin, its values as text, and which values may have come from a
--- default. If history has no insertion, the most complete of the newest rows is returned as
--- 'typical'.
+-- The generated query's parameters are the transactions that have recently inserted and updated
+-- rows, and a limit. It returns JSON: for each row its origin, its values as text, and which values
+-- may have come from a default. If history has no insertion, the most complete of the newest rows
+-- is returned as 'typical'.
 with columns as (
   select attnum, quote_ident(attname) as name,
     case

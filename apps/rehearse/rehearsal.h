@@ -16,25 +16,30 @@ struct pfs_rehearsal_config {
     const char *no_baseline; /* if there is no baseline: the reason */
     bool needs_baseline;     /* keep retrying to connect to the baseline */
     struct pfs_copy_traits copy;
-    const char *warm;             /* a regular expression: the tables to read first; NULL: all */
-    const char *ignore;           /* a regular expression: the tables not to observe; NULL: none */
-    bool hides_values;            /* keep no literal and no error message */
-    bool refuses_foreign_servers; /* the copy could reach them, and the user hasn't allowed that */
+    const char *warm;   /* a regular expression: the tables to read first; NULL: all */
+    const char *ignore; /* a regular expression: the tables not to observe; NULL: none */
+    bool hides_values;  /* record no literals and no error messages */
+    /* Fail if the copy has foreign servers: it could reach them, and the user hasn't allowed
+     * that. */
+    bool refuses_foreign_servers;
     const struct pfs_production_traffic *traffic;
-    bool (*go_on)(void *ctx); /* called now and then while the tables are read */
+    /* Called periodically while the tables are read; returning false cancels the rehearsal. */
+    bool (*go_on)(void *ctx);
     void *ctx;
 };
 
-/* Read the copy's tables, and listen on loopback. The config is borrowed until the end.
- * Errors: PFS_EIO; PFS_ECANCELED; PFS_EPERM it has a foreign server. *out is NULL then. */
+/* Read the copy's tables, and listen on loopback. The config is borrowed until
+ * pfs_rehearsal_finish().
+ * Errors: PFS_EIO; PFS_ECANCELED; PFS_EPERM the copy has a foreign server. *out is NULL after an
+ * error. */
 int pfs_rehearsal_create(const struct pfs_rehearsal_config *config,
                          struct pfs_rehearsal **out) PFS_MUST_USE;
-/* Where the migration is to connect. */
+/* The URL of the rehearsal's proxy, to which the migration must connect. */
 struct pfs_path pfs_rehearsal_url(const struct pfs_rehearsal *r);
 /* Begin to accept connections. The environment must not change from now on. */
 int pfs_rehearsal_start(struct pfs_rehearsal *r) PFS_MUST_USE;
-/* Close all connections, survey what is left of the tables, and free r. Returns the facts, which
- * the caller releases. */
+/* Close all connections, survey what is left of the tables, and free r. Returns the observations
+ * (facts.h), which the caller releases. */
 struct pfs_rehearsal_facts pfs_rehearsal_finish(struct pfs_rehearsal *r);
 
 #endif

@@ -1,5 +1,6 @@
-/* What the parts of rehearsal.h share. Each connection of the migration has a thread, a link, and
- * an observer. */
+/* Internals of rehearsal.h. Each connection of the migration has a thread, a *link* that relays its
+ * messages to the server, and an *observer* that records its statements and locks in the
+ * rehearsal's facts (facts.h). */
 #ifndef PFS_APPS_REHEARSE_REHEARSAL_IMPL_H
 #define PFS_APPS_REHEARSE_REHEARSAL_IMPL_H
 
@@ -23,10 +24,10 @@
  * since taken the name of such a table or become a partition of one. Guarded by `mu`. */
 struct pfs_existing_table {
     struct pfs_table_facts facts;
-    bool is_listed;       /* in the rehearsal's facts */
-    size_t index;         /* in the rehearsal's tables */
+    bool is_listed;       /* the table is in the list r->facts.tables */
+    size_t index;         /* the table's index in r->tables */
     const char *name_key; /* its first name in hex, which needs no quoting in any encoding */
-    bool is_view;         /* also a materialized one: it has no data of its own */
+    bool is_view;         /* a view or materialized view, which has no data of its own */
     struct pfs_existing_table *parent;
 
     struct pfs_survey_reading first;
@@ -40,9 +41,10 @@ struct pfs_existing_table {
     /* These include writes by transactions that were rolled back. */
     bool was_written;
     uint64_t inserted;
-    bool may_have_new_values; /* known at the end */
+    bool may_have_new_values; /* set only after the migration has finished */
 
-    const struct pfs_production_writes *traffic; /* or NULL */
+    /* production's recent writes to the table; or NULL. */
+    const struct pfs_production_writes *traffic;
 };
 
 struct pfs_database_list {
@@ -105,7 +107,7 @@ void pfs_rehearsal_give_up(struct pfs_rehearsal *r, const char *why);
 /* For the other functions in this section, the caller holds `mu`. If memory runs out, they return
  * NULL or "", and the rehearsal doesn't pass. */
 
-/* Zeroed memory, and a copy of a text, which last as long as the facts. */
+/* Allocate zeroed memory, or copy a string. The results live as long as the facts. */
 void *pfs_rehearsal_alloc(struct pfs_rehearsal *r, size_t size);
 const char *pfs_rehearsal_text(struct pfs_rehearsal *r, const char *text);
 /* A map's value for an oid, which is added as zeros if it is missing. */
@@ -124,7 +126,8 @@ struct pfs_effect *pfs_rehearsal_effect(struct pfs_rehearsal *r, struct pfs_stat
 
 /* List and read the tables. */
 int pfs_existing_survey(struct pfs_rehearsal *r, struct pfs_pg_session *s) PFS_MUST_USE;
-/* After a commit: do the same for new tables that have taken the place of others. */
+/* Like pfs_existing_survey(), but for new tables that have replaced existing tables. Call this
+ * after a commit. */
 int pfs_existing_adopt(struct pfs_rehearsal *r, struct pfs_pg_session *s) PFS_MUST_USE;
 /* The table with this oid, or NULL. Under mu. */
 struct pfs_existing_table *pfs_existing_table(const struct pfs_rehearsal *r, uint32_t oid);
@@ -137,7 +140,7 @@ int pfs_rehearsal_describe_server(struct pfs_rehearsal *r, struct pfs_pg_session
 
 /* --- remaining_tables.c ----------------------------------------------------------------------- */
 
-/* Add to the tables' facts what is left of them. */
+/* Survey the tables after the migration, and record their final state in the facts. */
 int pfs_remaining_survey(struct pfs_rehearsal *r, struct pfs_pg_session *s) PFS_MUST_USE;
 
 /* --- migration_login.c and migration_link.c --------------------------------------------------- */
@@ -152,7 +155,7 @@ struct pfs_migration_client {
     atomic_bool is_done;
     struct pfs_pg_link link;
 
-    /* Once it has logged in. */
+    /* Set once the client has logged in. */
     uint64_t number;               /* from 1 */
     struct pfs_pg_session *server; /* changed under mu */
 };
@@ -176,10 +179,10 @@ void pfs_link_observer_destroy(struct pfs_link_observer *o);
 
 /* The client has sent this statement, to be run now or later. */
 void pfs_link_observer_read(struct pfs_link_observer *o, const char *sql, bool escapes);
-/* A statement is about to be sent. */
+/* A statement is about to be sent. shown: its text for the report, from pfs_statement_shown(). */
 void pfs_link_observer_begin(struct pfs_link_observer *o, const char *shown,
                              enum pfs_statement_kind kind);
-/* The server is still at work. */
+/* Called periodically while the server runs the statement, to sample its locks. */
 void pfs_link_observer_tick(struct pfs_link_observer *o);
 /* The statement has succeeded, with this command tag. Unless it has committed, its locks are still
  * held. */

@@ -1,5 +1,5 @@
--- The tables of the database as existing_tables.sql sees them, each with a query that counts up to
--- $1 of its rows. This takes no lock.
+-- Lists the tables that remain after the migration, as existing_tables.sql sees them, each with a
+-- query that counts up to $1 of its rows. This takes no lock.
 select oid,
   json_build_object('file', relfilenode::int8, 'deleted', pg_stat_get_tuples_deleted(oid),
     'updated', pg_stat_get_tuples_updated(oid),

@@ -1,5 +1,5 @@
-/* What a rehearsal needs to know of SQL's text: where statements end, of which kind they are, and
- * how to show them. Locks are never guessed from it. */
+/* Lexical analysis of SQL for a rehearsal: finds where statements end, classifies them, and formats
+ * them for the report. Locks are never inferred from a statement's text. */
 #ifndef PFS_APPS_REHEARSE_STATEMENT_TEXT_H
 #define PFS_APPS_REHEARSE_STATEMENT_TEXT_H
 
@@ -26,7 +26,7 @@ enum pfs_statement_kind {
 /* In some encodings that only clients can have, a character's second byte may look like ASCII. */
 enum pfs_statement_encoding { PFS_ENCODING_ASCII_SAFE, PFS_ENCODING_SJIS, PFS_ENCODING_PAIRS };
 
-/* name: as the server reports client_encoding; or NULL. */
+/* Classify an encoding. name: client_encoding as the server reports it; or NULL. */
 enum pfs_statement_encoding pfs_statement_encoding_named(const char *name);
 /* Copy `sql` for the functions below, replacing second bytes that look like ASCII by bytes above
  * 127. The length stays the same.
@@ -42,8 +42,8 @@ enum pfs_statement_kind pfs_statement_kind(const char *sql, bool escapes);
 /* Whether the statement may give a different result in the extended protocol than in a simple
  * Query. All such statements can run in a transaction block. */
 bool pfs_statement_needs_query(const char *sql, bool escapes);
-/* A statement on one line, without comments and passwords, and cut if it is long. With
- * hides_values, each string, number and body of a function is a question mark. */
+/* Format a statement for the report: on one line, without comments and passwords, and cut if it is
+ * long. With hides_values, each string, number and body of a function is a question mark. */
 struct pfs_path pfs_statement_shown(const char *sql, bool escapes, bool hides_values);
 /* Whether the statement begins with the first of these words, and contains the others later, in
  * this order. */

@@ -1,5 +1,5 @@
-/* Finds what each statement has done to tables, by comparing what its session sees before and
- * after. Threads: the connection's; these functions take mu. */
+/* Finds what each statement of a rehearsed migration has done to tables, by comparing what its
+ * session sees before and after. Threads: the connection's; these functions take r->mu. */
 #ifndef PFS_APPS_REHEARSE_TABLE_CHANGES_H
 #define PFS_APPS_REHEARSE_TABLE_CHANGES_H
 
@@ -19,15 +19,16 @@ struct pfs_table_changes {
 /* A statement that has just succeeded. */
 struct pfs_table_step {
     struct pfs_statement_facts *statement;
-    const struct pfs_locked_relations *locked; /* all that it can have changed; NULL: any table */
+    /* The only relations that the statement can have changed; NULL: any table. */
+    const struct pfs_locked_relations *locked;
     bool truncates;
     bool has_committed;
 };
 
-/* Add the changes since the last call to a statement. */
+/* Record the table changes since the last call as effects of step->statement. */
 void pfs_table_changes_collect(struct pfs_table_changes *c, const struct pfs_table_step *step);
-/* Read again what may have been rolled back. is_over: no transaction is open. is_undone: something
- * was rolled back, so sizes have changed. */
+/* Read the state of the touched tables again, since their changes may have been rolled back.
+ * is_over: no transaction is open. is_undone: something was rolled back, so sizes have changed. */
 void pfs_table_changes_settle(struct pfs_table_changes *c, bool is_over, bool is_undone);
 /* Release the state once the connection has closed. is_undone: it closed with an uncommitted
  * transaction. */

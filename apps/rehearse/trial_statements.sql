@@ -1,6 +1,7 @@
--- Runs on the baseline, and generates statements like those that the running application sends for
--- table $1, each with the number of a role in $5 that may run it. $2 has the rows from
--- recent_rows.sql. Unless $6 is true, they only read. $7: the migration has touched the table.
+-- Runs on the baseline (the unmigrated copy), and generates statements like those that the running
+-- application sends for table $1, each with the number of a role in $5 that may run it. $2 has the
+-- rows from recent_rows.sql. Unless $6 is true, they only read. $7: the migration has touched the
+-- table.
 --
 -- A migration that drops the table ($3) or columns ($4) claims that they are no longer used. Only
 -- a recent insertion can refute that, so all other statements leave them out.

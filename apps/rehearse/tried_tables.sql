@@ -1,7 +1,8 @@
--- This text is appended to counterparts.sql. It returns, for each table and view of the baseline:
--- whether it is gone, and the numbers of its dropped columns; whether it has triggers; and a column
--- that a publication now sends, though its subscribers haven't heard of it. A follower copies new
--- columns by itself.
+-- Lists the tables on which application_trials.c tries the application's statements. This text is
+-- appended to counterparts.sql. It returns, for each table and view of the baseline (the unmigrated
+-- copy): whether it is gone, and the numbers of its dropped columns; whether it has triggers; and a
+-- column that a publication now sends, though its subscribers haven't heard of it. A follower
+-- copies new columns by itself.
 , published as (
   select distinct on (r.oid) r.oid, pubname, c.name
   from pg_publication_tables p

@@ -1,4 +1,5 @@
-/* Judges a rehearsal: a pure function from its facts and the limits to findings. */
+/* Judges the rehearsal of a migration: a pure function from its observations (facts.h) and the
+ * user's limits to a report with findings. */
 #ifndef PFS_APPS_REHEARSE_VERDICT_H
 #define PFS_APPS_REHEARSE_VERDICT_H
 
@@ -45,7 +46,8 @@ enum pfs_finding_kind {
     PFS_FINDING_ACKNOWLEDGEMENT, /* an acknowledgement that matches no finding */
 };
 
-/* A finding that breaks one of these is a hazard. */
+/* A finding that breaks one of these rules is a *hazard*. A migration can acknowledge a hazard by
+ * the rule's name (intentions.h). */
 enum pfs_hazard_rule {
     PFS_RULE_NONE,
     PFS_RULE_DATA_LOSS,
@@ -87,12 +89,13 @@ struct pfs_rehearsal_report {
 
     struct pfs_finding *findings; /* the worst first: by severity, kind and amount */
     size_t n_findings;
-    const char **caveats; /* sentences on what the report doesn't know */
+    const char **caveats; /* sentences that say what the rehearsal couldn't determine */
     size_t n_caveats;
     struct pfs_memory_pool pool; /* owns the strings */
 };
 
-/* Ownership: the report points into the facts; the caller releases it, unless this fails.
+/* Build the report.
+ * Ownership: the report points into the facts; the caller releases it, unless this fails.
  * Errors:    PFS_ENOMEM. */
 int pfs_rehearsal_judge(const struct pfs_rehearsal_facts *facts,
                         const struct pfs_rehearsal_limits *limits,
@@ -101,7 +104,7 @@ void pfs_rehearsal_report_release(struct pfs_rehearsal_report *report);
 
 /* "error", "warning" or "note". */
 const char *pfs_finding_severity_name(enum pfs_finding_severity severity);
-/* Such as "data-loss"; NULL for PFS_RULE_NONE. */
+/* A rule's name, such as "data-loss"; NULL for PFS_RULE_NONE. */
 const char *pfs_hazard_rule_name(enum pfs_hazard_rule rule);
 /* A duration with three digits at most: "0.4 ms", "12 ms", "8.2 s", "140 s". */
 struct pfs_text pfs_rehearsal_span(uint64_t ns);

@@ -1,4 +1,4 @@
-/* pagefs pg stop and pg list, and what the commands that know Postgres share. */
+/* pagefs pg stop and pg list, and the helpers that the Postgres-specific commands share. */
 #include "apps/servers/cmd_pg.h"
 
 #include <stdlib.h>

@@ -1,10 +1,10 @@
-/* Shared by the commands that know Postgres. */
+/* Helpers that the Postgres-specific commands share. */
 #ifndef PFS_APPS_SERVERS_CMD_PG_H
 #define PFS_APPS_SERVERS_CMD_PG_H
 
 #include "apps/cli/server_options.h"
 
-#define CMD_IMPORT_INCOMPLETE 4 /* an exit code */
+#define CMD_IMPORT_INCOMPLETE 4 /* the exit code of an import that has continued after failures */
 
 /* Do what `pagefs import` does, without its advice on standard output. */
 int cmd_import_quietly(struct cmd_pg_options *o, const char *source,
@@ -14,11 +14,13 @@ int cmd_import_quietly(struct cmd_pg_options *o, const char *source,
  * exit code, or -1 to continue. */
 int cmd_pg_delegate(const struct cmd_pg_options *o, const char *op, char **argv);
 
-/* Print for people what pfs_pg_timelines_changed() has done, and what to do about standbys and
- * subscribers. is_own_past: the new state has no WAL that a copy wrote. */
+/* After a branch was set back to an older state, print how pfs_pg_timelines_changed() has recovered
+ * its clusters, and what to do about standbys and subscribers. is_own_past: the new state has no
+ * WAL that a copy wrote. */
 void cmd_pg_print_timelines(const json_t *reply, bool is_own_past);
 
-/* For --restart: pfs_pg_restart_around(), with its report on standard error. */
+/* For --restart: stop the branch's servers, call `work`, and start them again
+ * (pfs_pg_restart_around()). The report goes to standard error. */
 int cmd_pg_restart_around(const char *volume, const json_t *request, int (*work)(void *ctx),
                           void *ctx);
 

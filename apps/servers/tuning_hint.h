@@ -6,8 +6,8 @@
 #include <jansson.h>
 
 /* Print these hints for the volume with this status: if a cluster on its default branch could be
- * faster, and if that or any running server has an unsafe setting. Waits two seconds at most,
- * whatever the mount and the servers do. Threads: the process must have no others. */
+ * faster, and if that cluster or any running server has an unsafe setting. Waits two seconds at
+ * most, whatever the mount and the servers do. Threads: the process must have no others. */
 void cmd_tuning_hint(const json_t *status);
 
 #endif

@@ -1,5 +1,6 @@
--- Learns from a database's rows what its schema doesn't declare. It reads a sample of the tables
--- that it is given, and looks values up by unique keys. So it scans no other table.
+-- Infers facts, such as references and unique keys, that hold in a database's rows but that its
+-- schema doesn't declare. An undo uses them to find conflicts. It reads a sample of the tables that
+-- it is given, and looks values up by unique keys. So it scans no other table.
 --
 -- A fact is of one of these kinds:
 --     reference    the values of a column are keys of a parent

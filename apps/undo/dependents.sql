@@ -1,5 +1,5 @@
--- Finds out which later transactions depend on which mistakes, and how each transaction can be
--- either undone completely or kept completely.
+-- Finds out which later transactions depend on which mistakes (the transactions to undo), and how
+-- each transaction can be either undone completely or kept completely.
 --
 -- A *dependent* has written a row that a mistake added, or has made a row refer to such a row, or
 -- has cleaned up after a delete. It is a *follow-up* if it did only what applications do

@@ -1,6 +1,6 @@
--- Proposes invariants that hold in a sample of one state of the database. It reads only the touched
--- tables, their parents and the tables that join them; large tables are read only through an index.
--- plan_formulas.sql explains the kinds of invariants.
+-- Proposes invariants that hold in a sample of one state of the database. It reads only the tables
+-- that the undo touches, their parents and the tables that join them; large tables are read only
+-- through an index. plan_formulas.sql explains the kinds of invariants.
 
 CREATE TEMP TABLE proposals OF pg_temp.undo_invariant;
 

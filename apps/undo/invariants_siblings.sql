@@ -1,7 +1,7 @@
 -- Proposes invariants of the kind "sibling": a parent's child rows in one table show whether it has
--- child rows in another table, which the mistakes changed. Such an invariant is the only trace of
--- later work that read the changed table and wrote the sibling table. This file is loaded after
--- invariants_propose.sql.
+-- child rows in another table, which the transactions to undo have changed. Such an invariant is
+-- the only trace of later work that read the changed table and wrote the sibling table. This file
+-- is loaded after invariants_propose.sql.
 
 -- What may be said about a parent's rows in a table. Today's state already has the mistakes, and
 -- any first use of a column under their parent would fit. So it proposes only the plainest trait.

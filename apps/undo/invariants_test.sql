@@ -1,6 +1,7 @@
 -- Tests the proposed invariants on several states of the database, and grades the invariants that
--- pass. Each side runs invariant_test(); the side with the current state also collects the
--- proposals and the results. The states are:
+-- pass. The *mistakes* are the transactions to undo. Each side (a temporary server on one state)
+-- runs invariant_test(); the side with the current state also collects the proposals and the
+-- results. The states are:
 --     1, 2   earlier states, if history has them
 --     3      before the mistakes: the invariant must hold in every row. If the names suggest it,
 --            a few rows may have drifted, or be in the middle of a request; its grade is then

@@ -1,6 +1,6 @@
-/* Lists the keys that rows have lost, by a delete or an update. A foreign key can't distinguish
- * such a row from a later row that reuses the key. The list is SQL that fills undo_key_events; see
- * plan_identity.sql. Threads: only the main one. */
+/* Lists, for an undo, the key values that rows have lost by a delete or an update. A foreign key
+ * can't distinguish the original row from a later row that reuses the key. The list is SQL that
+ * fills undo_key_events; see plan_identity.sql. Threads: only the main one. */
 #ifndef PFS_APPS_UNDO_LOST_KEYS_H
 #define PFS_APPS_UNDO_LOST_KEYS_H
 
@@ -41,8 +41,9 @@ void pfs_lost_keys_add(struct pfs_lost_keys *l, const char *oid, const char *num
 int pfs_lost_keys_watch(struct pfs_lost_keys *l, struct pfs_pg_side *base) PFS_MUST_USE;
 int pfs_lost_keys_collect(struct pfs_lost_keys *l) PFS_MUST_USE;
 
-/* Compare two sides, for rows that can't be tracked through the WAL. A row of `from` counts as
- * having lost its key if `to` lacks the row or has it with other values.
+/* Compare two sides (temporary servers at points in history), for rows that can't be tracked
+ * through the WAL. A row of `from` counts as having lost its key if `to` lacks the row or has it
+ * with other values.
  * oid: the table on `to`. If `from` has no such OID, its table of the same name is used. */
 int pfs_lost_keys_compare(struct pfs_lost_keys *l, const struct pfs_pg_side *from,
                           const struct pfs_pg_side *to, const char *oid, uint64_t xid,

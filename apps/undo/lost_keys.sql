@@ -1,5 +1,5 @@
--- The functions that lost_keys.c runs on a temporary server. Keys and digests must match those that
--- undo_is_intruder() computes.
+-- The functions that lost_keys.c runs on a temporary server, to list the keys that rows have lost
+-- by a delete or an update. Keys and digests must match those that undo_is_intruder() computes.
 
 -- origin: where this side has the row. place: where the scratch table lost_keys_OID has a row with
 -- only the key.

@@ -1,4 +1,5 @@
-/* Prints the script of an undo, or runs it: in the rehearsal, or on the branch's server.
+/* Prints the script of an undo, or runs it: in the rehearsal (a trial run on a temporary copy), or
+ * on the branch's server.
  *
  * Clients of that server go on writing. So once the rows are locked, the WAL is read up to its end,
  * to find out what was done to the rows meanwhile. If a lock isn't granted soon, the undo releases

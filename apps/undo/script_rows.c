@@ -1,4 +1,5 @@
-/* Writes the changed rows to the script, in batches, in the form that plan_input.sql expects.
+/* Writes the changed rows to the undo's SQL script, in batches, in the form that plan_input.sql
+ * expects.
  *
  * Rows are written as literals: if a COPY failed, psql would interpret its data as commands. */
 #include <assert.h>

@@ -1,5 +1,5 @@
-/* Writes all of the undo script except the rows: the plan's SQL, the options, and changes of the
- * schema.
+/* Writes all of the undo script except the rows: the SQL in plan/ that decides what to restore, the
+ * options, and changes of the schema.
  * A script that is cut short has no COMMIT, and so changes nothing. */
 #include <errno.h>
 #include <inttypes.h>

@@ -1,4 +1,5 @@
--- The repairs that this role can't make, each with the statement that would allow it.
+-- Lists the repairs that an undo can't make on a follower's source because the current role lacks
+-- privileges, each with the statement that would allow the repair.
 SELECT * FROM (VALUES
     ('changed keys that other rows refer to, and rows that refer to each other in a cycle',
      pg_temp.undo_missing_grant('replica')),

@@ -1,6 +1,6 @@
--- Runs on a logical follower, and builds the argument of undo_watch(). $1 is
--- `pfs_lost_keys.tables`, and $2 is `pfs_lost_keys.watched`. A table with a replication gap doesn't
--- receive all changes.
+-- Runs on a logical follower, and builds the argument of undo_watch(), which tells the undo on the
+-- follower's source which keys are tracked (lost_keys.h). $1 is `pfs_lost_keys.tables`, and $2 is
+-- `pfs_lost_keys.watched`. A table with a replication gap doesn't receive all changes.
 select coalesce(jsonb_agg(jsonb_build_object(
     'source', t.key || ' ' || k.key,
     'name', name,

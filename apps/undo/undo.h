@@ -18,7 +18,8 @@
 #define PFS_PG_UNDO_CONFLICTS_MAX 1000 /* the most conflicts that a result lists */
 
 struct pfs_pg_undo_turn {
-    uint64_t order; /* the position of its commit if that is known, or else the XID */
+    /* The sort key for --one-by-one: the position of the commit if it is known, or else the XID. */
+    uint64_t order;
     uint64_t xid;
 };
 
@@ -26,12 +27,13 @@ struct pfs_pg_undo {
     const char *volume;      /* from pfs_find_volume() */
     const char *branch;      /* NULL: the default one */
     const char *on;          /* the URL of a follower's source; or NULL */
-    struct pfs_xid_set xids; /* sorted, and not empty */
-    const char *where;       /* a condition for the rows; or NULL */
+    struct pfs_xid_set xids; /* the transactions to undo; sorted, and not empty */
+    const char *where;       /* an SQL condition that selects the rows to restore; or NULL */
     uint64_t batch_rows;     /* rows per commit; 0: commit only at the end */
     bool dry_run;            /* only rehearse */
-    bool only_model;         /* stop the rehearsal once the data model is known */
-    /* NULL-terminated, as are the lists below; empty: all tables. */
+    /* Stop the rehearsal once the undeclared references and keys are inferred (data_model.sql). */
+    bool only_model;
+    /* The tables to restore; empty: all tables. NULL-terminated, as are the lists below. */
     const char *tables[PFS_PG_UNDO_TABLES_MAX + 1];
     bool overwrite, merge, skip, keep, renumber;        /* how conflicts are settled */
     const char *counters[PFS_PG_UNDO_TABLES_MAX + 1];   /* each is TABLE.COLUMN */
@@ -40,15 +42,18 @@ struct pfs_pg_undo {
     const char *unique[PFS_PG_UNDO_TABLES_MAX + 1];     /* each is TABLE.COLUMN[,COLUMN...] */
     const char *references[PFS_PG_UNDO_TABLES_MAX + 1]; /* each is TABLE.COLUMN=TABLE */
     const char *fills[PFS_PG_UNDO_TABLES_MAX + 1];      /* each is TABLE.COLUMN=VALUE */
-    const char *ignored[PFS_PG_UNDO_TABLES_MAX + 1];    /* names of doubts (plan_doubts.sql) */
-    const char *checks[PFS_PG_UNDO_TABLES_MAX + 1];     /* queries that must return true */
-    const char *check_command;                          /* must succeed on the rehearsal; or NULL */
+    /* The names of the *doubts* to override: reasons, other than row conflicts, that stop an undo
+     * (plan_doubts.sql). */
+    const char *ignored[PFS_PG_UNDO_TABLES_MAX + 1];
+    const char *checks[PFS_PG_UNDO_TABLES_MAX + 1]; /* queries that must return true */
+    const char *check_command;                      /* must succeed on the rehearsal; or NULL */
     struct pfs_xid_set excepted; /* sorted; advice never suggests undoing these transactions */
     /* This is one of a series of undos, so advice must not name other transactions. */
     bool is_one_turn;
-    bool is_throwaway;                    /* the branch is temporary, so it gets no snapshot */
-    const struct pfs_pg_undo_turn *turns; /* `xids`, in the order of --one-by-one */
-    size_t n_turns;                       /* 0: --one-by-one can't be added */
+    bool is_throwaway; /* the branch is temporary, so it gets no snapshot */
+    /* `xids`, in the order in which --one-by-one would undo them. */
+    const struct pfs_pg_undo_turn *turns;
+    size_t n_turns;         /* 0: the advice must not suggest --one-by-one */
     const char *side_table; /* a table that saves the values which the undo can't keep; or NULL */
     struct pfs_pg_options pg;
     FILE *script; /* where to print the script; NULL: run the script */

@@ -1,4 +1,4 @@
-/* Runs the user's program on the result of the rehearsal. */
+/* Runs the user's --check-command against the temporary copy on which an undo was rehearsed. */
 #include <signal.h>
 #include <stdlib.h>
 #include <unistd.h>

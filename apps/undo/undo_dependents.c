@@ -1,6 +1,8 @@
-/* Loads the input of dependents.sql into the side with the current state: the ties between rows
- * (plan_ties.sql) that a refused rehearsal found, which XID has written which row since the first
- * mistake, and the transactions to which these XIDs belong. */
+/* Finds the later transactions that depend on the mistakes (the transactions to undo), by running
+ * dependents.sql on the temporary server with the current state. This file loads its input: the
+ * dependencies between rows (*ties*; see plan_ties.sql) that a refused rehearsal found, which XID
+ * has written which row since the first mistake, and the transactions to which these XIDs
+ * belong. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

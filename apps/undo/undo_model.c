@@ -1,5 +1,5 @@
 /* Runs data_model.sql on the temporary servers, to infer undeclared facts about the tables that the
- * mistakes and later work have touched. */
+ * transactions to undo and later transactions have touched. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,4 +1,6 @@
-/* The stages of an undo, and the job that they fill in.
+/* The stages of an undo (undo.h), and the job that they fill in. The *mistakes* are the
+ * transactions to undo. A *side* is a temporary server at one point in history. The *rehearsal* is
+ * a trial run of the script on the side with the current state.
  *
  *     stage    input                               output
  *     changes  the WAL, and the sides              steps; each row before and after the mistakes;
@@ -7,8 +9,8 @@
  *     plan     all that, options, today's rows     for each row a write or a conflict; advice
  *     script   the plan's SQL, and its input       one text, printed or run on a server
  *
- * After a refusal, undo_remedies.c runs them again with the advised options, until a rehearsal
- * succeeds.
+ * After a refusal, undo_remedies.c runs the stages again with the advised options, until a
+ * rehearsal succeeds.
  *
  * The plan is all SQL, since it must decide under the locks of the transaction that writes. */
 #ifndef PFS_APPS_UNDO_UNDO_STAGES_H
@@ -19,7 +21,8 @@
 #include "pg/history/live_server.h"
 #include "pg/history/row_versions.h"
 
-/* A result of changes_survey.sql, which explains the kinds. Texts have the database's encoding. */
+/* A *step*: one finding or action in the result of changes_survey.sql, which explains the kinds.
+ * Texts have the database's encoding. */
 struct pfs_undo_step {
     char *kind, *words, *pages;
     uint32_t oid, later_oid; /* a table's OID before and after the transactions */
@@ -46,8 +49,9 @@ enum pfs_undo_piece {
 
 /* What dependents.sql has found out about the transactions. The sets are sorted. */
 struct pfs_undo_verdicts {
-    struct pfs_xid_set staying;    /* mistakes that can't be undone completely */
-    struct pfs_xid_set follow_ups; /* the follow-up transactions of the other mistakes */
+    struct pfs_xid_set staying; /* mistakes that can't be undone completely */
+    /* Automatic follow-ups of the other mistakes, which are undone with them. */
+    struct pfs_xid_set follow_ups;
 };
 
 /* What an attempt passes on to the next attempt, besides its result. Initially zeroed. */
@@ -64,7 +68,7 @@ struct pfs_undo_job {
     json_t *result;
     json_t *transaction; /* the reply to pg.transaction or pg.transactions */
     char *files;         /* the field `files` of `transaction`, as text */
-    json_t *typed;       /* see pfs_undo_typed() */
+    json_t *typed;       /* the user's option values, in hexadecimal; see pfs_undo_typed() */
     json_t *truncations; /* the reply to pg.log for the mistakes' truncations; read on demand */
     uint32_t database;
     struct pfs_xid_set xids, own; /* the mistakes; `own` includes their subtransactions */
@@ -78,7 +82,7 @@ struct pfs_undo_job {
     char encoding[32];
     size_t n_steps;
     struct pfs_undo_step *steps;
-    char *definitions;                    /* of dropped tables and views; or NULL */
+    char *definitions;                    /* the definitions of dropped tables and views; or NULL */
     struct pfs_undo_migration *migration; /* replaces `definitions` for all other DDL; or NULL */
 
     struct pfs_row_versions later; /* versions of the changed rows since the last mistake */
@@ -87,14 +91,18 @@ struct pfs_undo_job {
     json_t *changes;       /* {oid: its entry in the result's `tables`} */
     uint64_t n_changes;    /* including the changes of earlier batches */
     json_t *later_pages;   /* the reply to pg.pages for all other work; read on demand */
-    char *model;           /* the statement that gives the script its facts */
-    bool needs_history;    /* some checks of these facts need the earlier sides */
+    /* The statement that gives the script the facts that data_model.sql has inferred. */
+    char *model;
+    bool needs_history; /* some checks of these facts need the earlier sides */
     struct pfs_undo_parents *parents;
-    char *ties;   /* the ties between rows that the rehearsal found, as JSON; or NULL */
-    char *doubts; /* the rehearsal's doubts, as statements for the printed script; or NULL */
+    /* The dependencies between rows (plan_ties.sql) that the rehearsal found, as JSON; or NULL. */
+    char *ties;
+    /* The rehearsal's *doubts* (reasons to stop other than row conflicts; see plan_doubts.sql), as
+     * statements for the printed script; or NULL. */
+    char *doubts;
 
     FILE *script;
-    char run[17];               /* a hash of what is taken back */
+    char run[17];               /* a hash that identifies what is being undone */
     uint64_t resumed_rows;      /* rows that earlier batches have written, which the script omits */
     bool was_live;              /* the rehearsal has passed, and the real run has begun */
     uint64_t committed_batches; /* on the branch's server */
@@ -120,7 +128,7 @@ const char *pfs_undo_typed(const struct pfs_undo_job *job, const char *option);
 bool pfs_undo_is_ignored(const struct pfs_undo_job *job, const char *name);
 /* Add a note to the result. */
 void pfs_undo_note(struct pfs_undo_job *job, const char *text);
-/* Add to the result that the transactions can be taken back one by one. */
+/* Add to the result that the transactions can be undone one by one. */
 void pfs_undo_advise_separately(struct pfs_undo_job *job);
 /* Connect a side to the mistakes' database, whatever it is called there. */
 int pfs_undo_connect(const struct pfs_undo_job *job, struct pfs_pg_side *side) PFS_MUST_USE;
@@ -129,12 +137,14 @@ void pfs_undo_release(struct pfs_undo_job *job);
 
 /* --- undo_transactions.c ---------------------------------------------------------------------- */
 
-/* Fill in the transaction, its files, its database, and the sets of XIDs. */
+/* Look the mistakes up, and fill in job->transaction, job->files, job->database and the sets of
+ * XIDs. */
 int pfs_undo_find_transactions(struct pfs_undo_job *job) PFS_MUST_USE;
 
 /* --- undo_one_by_one.c ------------------------------------------------------------------------ */
 
-/* Apply u->turns one by one to a throwaway branch. `result` is that of the last one tried. */
+/* Undo the transactions in u->turns one by one, on a throwaway branch. `result` describes the last
+ * undo that was tried. */
 int pfs_undo_rehearse_turns(const struct pfs_pg_undo *u, const struct pfs_undo_findings *found,
                             json_t *result) PFS_MUST_USE;
 
@@ -148,7 +158,8 @@ int pfs_undo_load_survey(const struct pfs_undo_job *job, struct pfs_pg_side *sid
 /* Add the rows of the session's last result to the job's steps.
  * Errors: PFS_ENOTSUP one of the steps is a refusal. */
 int pfs_undo_take_steps(struct pfs_undo_job *job, const struct pfs_pg_session *s) PFS_MUST_USE;
-/* The first step of a kind after `after`, which may be NULL; or NULL. */
+/* Find the next step of this kind after `after`, or the first such step if `after` is NULL. Returns
+ * NULL if there is none. */
 const struct pfs_undo_step *pfs_undo_step(const struct pfs_undo_job *job, const char *kind,
                                           const struct pfs_undo_step *after);
 /* Whether the job has a step of this kind for the table `oid`. */
@@ -166,7 +177,7 @@ int pfs_undo_migration_put(struct pfs_undo_job *job) PFS_MUST_USE;
 int pfs_undo_migration_finish(struct pfs_undo_job *job) PFS_MUST_USE;
 /* Check the schema after the rehearsal. Errors: PFS_ENOTSUP later work would be lost. */
 int pfs_undo_migration_check(struct pfs_undo_job *job) PFS_MUST_USE;
-/* m may be NULL. */
+/* Free the state of pfs_undo_migration_begin(). m may be NULL. */
 void pfs_undo_migration_destroy(struct pfs_undo_migration *m);
 
 /* --- changes_later.c -------------------------------------------------------------------------- */
@@ -201,15 +212,16 @@ int pfs_undo_read_window(const struct pfs_undo_job *job, const char *point,
 
 /* --- changes_parents.c ------------------------------------------------------------------------ */
 
-/* List the keys that rows have lost in the tables that job->restored may refer to. */
+/* Begin the list of keys that were deleted or changed (lost_keys.h) in the parent tables to which
+ * the columns in job->restored may refer. */
 int pfs_undo_parents_begin(struct pfs_undo_job *job) PFS_MUST_USE;
 /* Extend the list to the end of the WAL. flush: include the server's newest commits. */
 int pfs_undo_parents_read(struct pfs_undo_job *job, bool flush) PFS_MUST_USE;
-/* Tell the plan on a logical follower's source which keys that list covers. */
+/* Tell the plan on a logical follower's source which keys the list of lost keys covers. */
 int pfs_undo_parents_announce(struct pfs_undo_job *job, struct pfs_pg_session *source) PFS_MUST_USE;
-/* As pfs_lost_keys_next(). */
+/* Get the next SQL statement of the list of lost keys, as pfs_lost_keys_next() does. */
 int pfs_undo_parents_next(struct pfs_undo_job *job, off_t *offset, char **out) PFS_MUST_USE;
-/* p may be NULL. */
+/* Free the state of pfs_undo_parents_begin(). p may be NULL. */
 void pfs_undo_parents_destroy(struct pfs_undo_parents *p);
 
 /* --- changes_spared.c ------------------------------------------------------------------------- */
@@ -220,16 +232,17 @@ int pfs_undo_refuse_shared(struct pfs_undo_job *job, const char *table) PFS_MUST
 /* Refuse in the same way if other work may have filled a column that the migrations added, since
  * its values would be lost. */
 int pfs_undo_check_new_columns(struct pfs_undo_job *job) PFS_MUST_USE;
-/* As pfs_pg_changed_rows() for the earlier side and the trial, but without the other work between
- * the migrations. Returns 1, before reporting any change, if the migrations can only be taken back
- * one by one. */
+/* Like pfs_pg_changed_rows() for the sides PFS_UNDO_BEFORE and PFS_UNDO_TRIAL, but leaves out the
+ * changes that other transactions made between the migrations. Returns 1, before reporting any
+ * change, if the migrations can only be undone one by one. */
 int pfs_undo_compare_spared(struct pfs_undo_job *job, struct pfs_pg_side sides[2],
                             const struct pfs_pg_table *const tables[2], pfs_pg_row_cb *cb,
                             void *ctx) PFS_MUST_USE;
 
 /* --- changes_replay.c ------------------------------------------------------------------------- */
 
-/* As pfs_pg_changed_rows(), but only what the mistakes did, and only the rows for --where. */
+/* Like pfs_pg_changed_rows(), but reports only the changes that the mistakes made, and only in rows
+ * that match --where. */
 int pfs_undo_replay(struct pfs_undo_job *job, const struct pfs_pg_table *t, pfs_pg_row_cb *cb,
                     void *ctx) PFS_MUST_USE;
 /* Load a table's rows, as other work alone would have left them, into the earlier side for
@@ -244,7 +257,8 @@ int pfs_undo_replay_writers(struct pfs_undo_job *job, uint32_t oid, const char *
                             struct pfs_xid_set *out) PFS_MUST_USE;
 /* --- undo_model.c ----------------------------------------------------------------------------- */
 
-/* Once job->changes is known: set job->model, and add the steps for it. */
+/* Infer the undeclared facts (data_model.sql), set job->model, and add the resulting steps.
+ * job->changes must be filled in. */
 int pfs_undo_model(struct pfs_undo_job *job) PFS_MUST_USE;
 
 /* --- undo_invariants.c ------------------------------------------------------------------------ */
@@ -297,7 +311,7 @@ int pfs_undo_find_progress(struct pfs_undo_job *job) PFS_MUST_USE;
 int pfs_undo_script_begin(struct pfs_undo_job *job) PFS_MUST_USE;
 /* Add the changes of each table, and fill in job->changes and job->restored. */
 int pfs_undo_script_rows(struct pfs_undo_job *job) PFS_MUST_USE;
-/* Add what follows the rows. Errors: PFS_ENOTSUP. */
+/* Append the part of the script that follows the rows. Errors: PFS_ENOTSUP. */
 int pfs_undo_script_end(struct pfs_undo_job *job) PFS_MUST_USE;
 /* End a piece, and begin the next. */
 int pfs_undo_next_piece(struct pfs_undo_job *job, enum pfs_undo_piece kind) PFS_MUST_USE;

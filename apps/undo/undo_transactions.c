@@ -1,4 +1,4 @@
-/* Looks the mistakes up in the WAL, and chooses among transactions by what they did. */
+/* Looks up the transactions to undo in the WAL, and selects transactions by what they did. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -17,13 +17,14 @@ struct pfs_update_chunks {
     size_t row_bytes; /* the approximate size of the rows as literals */
 };
 
-/* Add a copy of a change. Returns 1 if the change isn't a plain update, or is too large. Errors:
- * PFS_ENOMEM. */
+/* Add a copy of a change. Returns 1, and adds nothing, if the change isn't a plain update, or is
+ * too large. Errors: PFS_ENOMEM. */
 int pfs_update_chunks_add(struct pfs_update_chunks *c,
                           const struct pfs_pg_row_change *change) PFS_MUST_USE;
 /* The values of a row, before the update or after it. */
 const char *const *pfs_update_chunks_row(const struct pfs_update_chunks *c, size_t row, bool after);
-/* Write the chunks, separated by commas. scratch is overwritten. Errors: PFS_ENOMEM. */
+/* Write the rows to `f` in chunks, separated by commas. A chunk is an array of the old and new
+ * columns of a group of rows. scratch is overwritten. Errors: PFS_ENOMEM. */
 int pfs_update_chunks_put(const struct pfs_update_chunks *c, struct pfs_buf *scratch,
                           FILE *f) PFS_MUST_USE;
 /* Drop the rows; n_columns stays. */

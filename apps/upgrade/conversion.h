@@ -11,7 +11,7 @@
 #include "apps/upgrade/each_database.h"
 
 struct pfs_pg_conversion {
-    const char *root;                      /* of the branch */
+    const char *root;                      /* the root directory of the branch */
     struct pfs_pg_cluster *cluster;        /* with its configuration; it gets the new programs */
     const struct pfs_pg_cluster *programs; /* the new version and bindir */
     const struct pfs_pg_settings *given;   /* on its server's command line; or NULL */
@@ -21,7 +21,7 @@ struct pfs_pg_conversion {
 
     const char *hba_file; /* check that the new version accepts this file; or NULL */
     bool keeps_slots;     /* pg_upgrade carries logical slots over, from Postgres 17 on */
-    bool analyzes_fully;  /* otherwise only as far as the first queries need it */
+    bool analyzes_fully;  /* analyze all tables fully, and not just enough for the first queries */
     bool may_dump;        /* if pg_upgrade fails, dump the cluster and load it */
     bool is_quiet;        /* don't report the settings that are removed */
 

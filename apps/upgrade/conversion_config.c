@@ -1,4 +1,5 @@
-/* The configuration of a cluster during and after its conversion. */
+/* Adapts a cluster's configuration for its conversion to a newer major version (conversion.h):
+ * removes obsolete settings, and configures the private servers that run meanwhile. */
 #include <stdlib.h>
 #include <string.h>
 

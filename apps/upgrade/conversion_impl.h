@@ -1,4 +1,5 @@
-/* Shared by the files that implement conversion.h. Below the data directory, PFS_PG_UPGRADE_DIR has
+/* Shared by the files that convert a cluster to a newer major version (conversion.h). Below the
+ * data directory, PFS_PG_UPGRADE_DIR has
  *
  *     new/          the new cluster
  *     old/          the files that the new cluster has replaced
@@ -28,8 +29,9 @@ int pfs_conversion_configure(const struct pfs_converter *v, struct pfs_pg_cluste
 /* Add `max_locks` to the VERSION.conf of both clusters. */
 int pfs_conversion_raise_locks(const struct pfs_converter *v) PFS_MUST_USE;
 
-/* conversion.c. Start a private server, with one more setting unless that is NULL. Stop the one
- * that runs on a cluster, if any, and return `err` if that is an error. */
+/* conversion.c. pfs_conversion_start() starts a private server, with the additional `setting`
+ * unless that is NULL. pfs_conversion_stop() stops the cluster's server, if one runs, and returns
+ * `err` if that is an error. */
 int pfs_conversion_start(const struct pfs_pg_cluster *c, const char *setting) PFS_MUST_USE;
 int pfs_conversion_stop(const struct pfs_pg_cluster *c, int err) PFS_MUST_USE;
 

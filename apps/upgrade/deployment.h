@@ -54,15 +54,16 @@ int pfs_pg_deployment_stop(struct pfs_pg_deployment *d) PFS_MUST_USE;
 int pfs_pg_deployment_start(struct pfs_pg_deployment *d,
                             const struct pfs_pg_cluster *programs) PFS_MUST_USE;
 
-/* deployment_replicas.c. Find the replicas; and replace each by one of the new cluster. */
+/* deployment_replicas.c. The first function finds the cluster's replicas. The second replaces each
+ * of them with a replica of the new cluster. */
 int pfs_pg_deployment_find_replicas(struct pfs_pg_deployment *d) PFS_MUST_USE;
 int pfs_pg_deployment_renew_replicas(struct pfs_pg_deployment *d,
                                      const struct pfs_pg_cluster *programs) PFS_MUST_USE;
 /* Whether `branch`, an element of the list of branches, is a replica of the cluster that `pagefs pg
  * replica` has created. */
 bool pfs_pg_deployment_is_replica(const struct pfs_pg_deployment *d, const json_t *branch);
-/* Whether the standby with this application_name will be replaced, or is only an agent's request
- * for a renewal permit. */
+/* Whether the replication connection with this application_name is a standby that the upgrade will
+ * replace, or is no standby but only a request of `pagefs ha` (apps/ha/renewal_permit.h). */
 bool pfs_pg_deployment_renews(const struct pfs_pg_deployment *d, const char *name);
 
 #endif

@@ -1,6 +1,6 @@
-/* Replaces a deployment's replicas after an upgrade. No standby can replay a major upgrade, but a
- * new replica costs nothing. The old ones answer queries until they are replaced. Agents replace
- * theirs by themselves. */
+/* Replaces a cluster's replicas after a major upgrade. No standby can replay a major upgrade, but a
+ * new replica costs nothing. The old replicas serve queries until they are replaced. The agents of
+ * `pagefs ha` replace their own replicas. */
 #include <string.h>
 
 #include "apps/ha/renewal_permit.h"

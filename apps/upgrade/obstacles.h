@@ -1,5 +1,5 @@
-/* What a major upgrade would break, although pg_upgrade succeeds. Each kind stops the upgrade,
- * until the user has removed it or names it with --ignore. */
+/* Finds *obstacles*: things that a major upgrade would break, although pg_upgrade succeeds. Each
+ * kind stops the upgrade, until the user has removed it or names it with --ignore. */
 #ifndef PFS_APPS_UPGRADE_OBSTACLES_H
 #define PFS_APPS_UPGRADE_OBSTACLES_H
 
@@ -22,7 +22,8 @@ struct pfs_pg_obstacles {
     char found[PFS_OBSTACLES][512]; /* the names of what is affected, with commas; "": nothing */
 };
 
-/* A kind's name, and a text on what was found of it and what to do. */
+/* Return the name of a kind of obstacle, and a message that says what was found and what to do
+ * about it. */
 const char *pfs_pg_obstacle_name(enum pfs_pg_obstacle kind);
 struct pfs_path pfs_pg_obstacle_text(const struct pfs_pg_obstacles *o, enum pfs_pg_obstacle kind);
 
@@ -33,13 +34,15 @@ int pfs_pg_obstacles_of_deployment(struct pfs_pg_obstacles *o, const struct pfs_
 /* Find obstacles inside the cluster, through a session with a copy of it.
  * Errors: PFS_EBUSY it has prepared transactions. */
 int pfs_pg_obstacles_of_cluster(struct pfs_pg_obstacles *o, struct pfs_pg_session *s) PFS_MUST_USE;
-/* Note the versions of the collations that an old database's indexes use, in an object; and compare
- * them with those that the new programs have for it. */
+/* The first function records, in the JSON object `versions`, the versions of the collations that
+ * the indexes of an old database use. The second runs in the upgraded database, and adds an
+ * obstacle for each collation whose version has changed. */
 int pfs_pg_obstacles_note_collations(json_t *versions, struct pfs_pg_session *s) PFS_MUST_USE;
 int pfs_pg_obstacles_of_collations(struct pfs_pg_obstacles *o, const json_t *versions,
                                    struct pfs_pg_session *s) PFS_MUST_USE;
 
-/* Errors: PFS_EINVAL an obstacle was found that isn't ignored. */
+/* Check that the upgrade may proceed. Errors: PFS_EINVAL an obstacle was found that isn't
+ * ignored. */
 int pfs_pg_obstacles_check(const struct pfs_pg_obstacles *o) PFS_MUST_USE;
 
 #endif

@@ -59,7 +59,7 @@ void pfs_pg_upgrade_close(struct pfs_pg_upgrade *u)
     pfs_pg_deployment_release(&u->deployment);
 }
 
-/* Look again: a rehearsal takes long enough for a restart or a new replica. */
+/* Inspect the deployment again: a rehearsal takes long enough for a restart or a new replica. */
 static int find_again(struct pfs_pg_upgrade *u)
 {
     struct pfs_pg_deployment *d = &u->deployment;

@@ -8,7 +8,7 @@
 /* The caller sets the first group of fields and obstacles.is_ignored, and leaves the rest zeros. */
 struct pfs_pg_upgrade {
     const char *volume, *branch;
-    struct pfs_pg_options current; /* about the cluster as it is */
+    struct pfs_pg_options current; /* the user's options for the existing cluster */
     const char *version, *bindir;  /* of the programs to change to; NULL: the newest installed */
 
     struct pfs_pg_deployment deployment;
@@ -32,9 +32,9 @@ struct pfs_pg_upgrade {
 int pfs_pg_upgrade_open(struct pfs_pg_upgrade *u) PFS_MUST_USE;
 void pfs_pg_upgrade_close(struct pfs_pg_upgrade *u);
 
-/* Upgrade a copy, while the server keeps running. That sets the programs, the obstacles and the
- * expected downtime. Errors: PFS_EEXIST the cluster has that version already; any error that the
- * real upgrade would have. */
+/* Upgrade a copy, while the server keeps running. This sets u->programs, u->obstacles (what the
+ * upgrade would break), and the expected downtime, u->expected_ns. Errors: PFS_EEXIST the cluster
+ * has that version already; any error that the real upgrade would have. */
 int pfs_pg_upgrade_rehearse(struct pfs_pg_upgrade *u) PFS_MUST_USE;
 /* Run the real upgrade, after a rehearsal. Unless has_changed, the old server runs again after an
  * error. */

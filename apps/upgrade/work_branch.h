@@ -1,10 +1,11 @@
 /* The branch on which an upgrade or a rollback prepares the next cluster, and the step in which
- * this branch replaces the deployment's branch.
+ * this branch replaces the branch of the *deployment*: the existing cluster with its server
+ * (deployment.h).
  *
  * Invariant: the branch name refers to the whole old cluster or the whole new one, whatever is
- * killed, and it moves only if no server has run on the old one since the branch was made. That is
- * a succession as in a fail-over (pg/replica/failover.h), so the old branch is kept for the
- * retention time, and earlier times are still found under the name. */
+ * killed, and it moves only if no server has run on the old one since the branch was made. The name
+ * moves as in a fail-over (pg/replica/failover.h), so the old branch is kept for the retention
+ * time, and earlier times are still found under the name. */
 #ifndef PFS_APPS_UPGRADE_WORK_BRANCH_H
 #define PFS_APPS_UPGRADE_WORK_BRANCH_H
 

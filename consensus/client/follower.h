@@ -5,9 +5,9 @@
  *
  * There is one connection to each safekeeper for all branches. Each branch has one safekeeper as
  * its source (consensus/subscription.h), and switches to another when that one dies, lags, or sends
- * damaged journal. Every record is verified on arrival and then waits until the user asks for it.
- * At most window_bytes of a branch and buffer_bytes in all wait, plus what it takes to keep records
- * whole.
+ * damaged journal. Every record is verified on arrival, and is queued until pfs_follower_next()
+ * returns it. The queues hold at most `window_bytes` per branch and `buffer_bytes` in total,
+ * rounded up to whole records.
  *
  * Safekeepers that are too old to know FOLLOW refuse the connection; the log and the status then
  * name both versions.
@@ -29,8 +29,9 @@ struct pfs_follower_config {
     uint8_t uuid[16];           /* of the volume */
     struct pfs_members members; /* only the addresses count */
     struct pfs_tls *tls;        /* borrowed; NULL: plain */
-    /* Borrowed, or NULL. Followers with the same trunks share buffer_bytes, but one that has
-     * nothing waiting always gets another piece. */
+    /* The process's shared connections and their thread (consensus/link/trunks.h); borrowed, or
+     * NULL. Followers with the same trunks share `buffer_bytes`, but a follower with an empty queue
+     * may always receive one more piece. */
     struct pfs_trunks *trunks;
     uint64_t window_bytes; /* 0: 4 MiB */
     uint64_t buffer_bytes; /* 0: 64 MiB */
@@ -54,7 +55,7 @@ struct pfs_followed {
 /* Starts the thread. Doesn't wait for connections. Errors: PFS_EINVAL, PFS_ENOMEM, PFS_EIO. */
 int pfs_follower_create(const struct pfs_follower_config *config,
                         struct pfs_follower **out) PFS_MUST_USE;
-/* All pieces must have been given back. */
+/* Free the follower. All pieces must have been released with pfs_follower_done(). */
 void pfs_follower_destroy(struct pfs_follower *f);
 /* next() returns PFS_ECANCELED from now on. */
 void pfs_follower_stop(struct pfs_follower *f);

@@ -18,9 +18,9 @@
 
 #define FOLLOWER_BUCKETS 1024
 
-/* A safekeeper, under the number that subscriptions know it by. */
+/* A safekeeper. Subscriptions (consensus/subscription.h) identify it by its index in `sources`. */
 struct f_source {
-    struct pfs_link *link; /* NULL: the number is free */
+    struct pfs_link *link; /* NULL: this entry is unused */
     uint64_t in_bytes;     /* received up to the last tick */
 };
 
@@ -36,10 +36,10 @@ struct f_branch {
     struct pfs_subscription core;
     bool over;                    /* the journal is gone: nothing more will arrive */
     bool logged_damage;           /* the log says that its journal is damaged somewhere */
-    struct f_piece *first, *last; /* waiting for a user */
+    struct f_piece *first, *last; /* received journal, queued for pfs_follower_next() */
     bool ready;                   /* in the list of branches that next() chooses from */
     struct f_branch *next_ready;
-    struct f_piece *out; /* in use; NULL: none */
+    struct f_piece *out; /* the piece that the user is applying; NULL: none */
     bool removed;        /* free the branch when `out` is given back */
 };
 
@@ -55,8 +55,9 @@ struct pfs_follower {
     pthread_cond_t some; /* a branch is ready, or the follower was stopped; monotonic clock */
     pthread_t thread;
     struct pfs_poller poller;
-    struct pfs_trunks_user user; /* with trunks, this replaces the thread and the poller */
-    uint64_t tick_ms;            /* time of the next tick; UINT64_MAX: the subscriptions are idle */
+    /* With shared connections (trunks.h), this replaces the thread and the poller. */
+    struct pfs_trunks_user user;
+    uint64_t tick_ms; /* time of the next tick; UINT64_MAX: the subscriptions are idle */
     bool ending, stopped;
     uint64_t id;            /* of this follower as a node */
     struct pfs_links links; /* paused while too much received journal is queued */
@@ -73,7 +74,8 @@ struct f_branch *follower_find(struct pfs_follower *f, uint32_t branch);
 /* Queue the journal that was verified in f->scratch, which is len bytes. Errors: PFS_ENOMEM. */
 int follower_queue(struct pfs_follower *f, struct f_branch *b, const struct pfs_message *m,
                    size_t len) PFS_MUST_USE;
-/* Queue the news that the journal begins only at `first`. */
+/* Queue an empty piece, which tells the user that the safekeepers have dropped the journal below
+ * `first`. */
 void follower_queue_end(struct pfs_follower *f, struct f_branch *b, pfs_lsn first);
 /* Whether messages can be sent to this source. */
 static inline bool follower_is_open(const struct pfs_follower *f, unsigned source)

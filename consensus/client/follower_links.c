@@ -1,4 +1,5 @@
-/* A follower's links, one to each safekeeper: what it asks for on them, and what arrives. */
+/* Manages a follower's connections, one to each safekeeper: sends the requests for committed
+ * journal, and verifies and queues the journal that arrives. */
 #include <assert.h>
 #include <string.h>
 

@@ -1,11 +1,12 @@
-/* The quorum object, and its event loop.
+/* Creates the quorum object, through which a writer replicates its journals to the safekeepers
+ * (quorum.h), and runs its event loop.
  *
  * One turn of the loop sends what is pending, waits for events and handles them. One thread at a
  * time runs the turns: the driver. A thread that waits for a commit becomes the driver if there is
  * none. So no other thread has to be woken to send the journal or to receive the answer; apart from
- * the disks, that is most of what a commit costs. When it stops driving, it wakes another waiting
- * thread to go on. If there is none, the role stays free for a moment, for the next thread that
- * waits. Our own thread drives if none comes for a while.
+ * the disks, that is most of what a commit costs. When the driver stops, it wakes another waiting
+ * thread to take over. If there is none, the role stays free for a moment, for the next thread that
+ * waits. If no thread takes the role for a while, the quorum's own thread drives.
  *
  * With trunks (consensus/link/trunks.h) their thread is always the driver. */
 #include "consensus/client/quorum.h"

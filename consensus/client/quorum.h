@@ -4,8 +4,9 @@
  *
  * Journal is sent as it is written. A thread that waits for a commit continues when a quorum has
  * synced it. One epoll loop serves all connections and proposers. It has a thread of its own, but a
- * thread that waits for a commit runs the loop itself (quorum.c explains why). With trunks, their
- * thread does all that instead. A lost connection is made again (consensus/link/links.h). When the
+ * thread that waits for a commit runs the loop itself (quorum.c explains why). If the quorum uses
+ * *trunks*, the connections that all volumes of a process share (consensus/link/trunks.h), only the
+ * trunks' thread runs the loop. A lost connection is made again (consensus/link/links.h). When the
  * quorum is lost, the log names the missing safekeepers, and it reports when the quorum is back.
  * Meanwhile waiting threads keep waiting.
  *
@@ -28,9 +29,10 @@ struct pfs_trunks;
 struct pfs_workers;
 
 struct pfs_quorum_config {
-    uint8_t uuid[16];           /* of the journals: pfs_uuid_of_journals() */
-    struct pfs_members members; /* addresses are required; unknown nodes are zeros */
-    struct pfs_tls *tls;        /* borrowed; NULL: plain */
+    uint8_t uuid[16]; /* of the journals: pfs_uuid_of_journals() */
+    /* Addresses are required; node ids that aren't known yet are zeros. */
+    struct pfs_members members;
+    struct pfs_tls *tls; /* borrowed; NULL: plain */
     /* Borrowed. If set, the quorum has no thread and no connections of its own, and `lost` is
      * called by a task of `workers` (NULL: the default pool). */
     struct pfs_trunks *trunks;
@@ -59,7 +61,7 @@ struct pfs_quorum_config {
 
 /* Starts the thread. Doesn't wait for connections. Errors: PFS_EINVAL, PFS_ENOMEM, PFS_EIO. */
 int pfs_quorum_create(const struct pfs_quorum_config *config, struct pfs_quorum **out) PFS_MUST_USE;
-/* All replicas must have been released. */
+/* Free the quorum. Every `pfs_replica` acquired from it must have been released. */
 void pfs_quorum_destroy(struct pfs_quorum *q);
 /* From now on, threads that wait for a quorum, or would have to, get PFS_ECANCELED. This lets a
  * mount shut down without a quorum. */
@@ -72,12 +74,12 @@ void pfs_quorum_leaving(struct pfs_quorum *q);
  * PFS_QUORUM_PATIENCE_MS. */
 #define PFS_QUORUM_PATIENCE_MS 1000
 void pfs_quorum_set_patience(struct pfs_quorum *q, unsigned ms);
-/* From now on branch 0 is acquired only if it is free, whatever the mode. The branch also counts as
- * free if its leader's term is at most `own_term`, or its leader has been silent for three
- * seconds. */
+/* From now on branch 0 is acquired only if it is free (has no active leader), even with
+ * PFS_ACQUIRE_TAKEOVER. The branch also counts as free if its leader's term is at most `own_term`,
+ * or its leader has been silent for three seconds. */
 void pfs_quorum_spare_owner(struct pfs_quorum *q, uint64_t own_term);
 /* Wait until branch 0 is free or its leader hangs, then hold the branch, and set *term_out to the
- * term of the hold. Release the hold with `let_go`.
+ * term of the hold. Release the hold with pfs_replication_ops.let_go.
  * Errors: those of `hold`, but never PFS_EBUSY. */
 int pfs_quorum_await_volume(struct pfs_quorum *q, uint64_t *term_out) PFS_MUST_USE;
 
@@ -87,13 +89,13 @@ struct pfs_replication *pfs_quorum_replication(struct pfs_quorum *q);
 /* A process on this machine led the journal in `term`, and has died. Send and commit all that the
  * process wrote to the local files; acquiring the journal would drop the uncommitted part.
  * how->from is known to be committed. The leaders of later terms don't matter if they are gone, and
- * wrote nothing. `always`: have an election even if there is nothing to send. Errors: PFS_EFENCED
- * another writer came between; those of `acquire`. */
+ * wrote nothing. If `always` is set, run an election even if there is nothing to send. Errors:
+ * PFS_EFENCED the journal has had another writer since; those of `acquire`. */
 int pfs_quorum_resend(struct pfs_quorum *q, const struct pfs_acquire *how, uint64_t term,
                       bool always) PFS_MUST_USE;
 
-/* Learn the nodes (ids, incarnations) at the addresses, and wait until all have answered. For a new
- * volume, whose first configuration they become. Errors: PFS_ECANCELED; PFS_EBUSY some haven't
+/* Wait until the safekeeper at each configured address has reported its id and incarnation. A new
+ * volume uses the result as its first configuration. Errors: PFS_ECANCELED; PFS_EBUSY some haven't
  * answered within timeout_ms; the message names them. */
 int pfs_quorum_learn(struct pfs_quorum *q, unsigned timeout_ms,
                      struct pfs_members *out) PFS_MUST_USE;
@@ -107,17 +109,19 @@ int pfs_quorum_change(struct pfs_quorum *q, uint32_t branch, const struct pfs_me
 /* Whether the branch is open, or being acquired. */
 bool pfs_quorum_has(struct pfs_quorum *q, uint32_t branch);
 /* Set the current members: connect to them, and disconnect from all others except those that an
- * open branch's configuration still has. Unknown nodes are learned. Errors: PFS_EINVAL. */
+ * open branch's configuration still has. Missing node ids are filled in when the safekeepers reply.
+ * Errors: PFS_EINVAL. */
 int pfs_quorum_set_members(struct pfs_quorum *q, const struct pfs_members *members) PFS_MUST_USE;
-/* The same while the members change to `next`, which may be empty: connect to both sets, and begin
- * new branches with `next`. */
+/* Like pfs_quorum_set_members(), during a membership change to `next`, which may be empty: connect
+ * to both sets, and create new branches on `next`. */
 int pfs_quorum_set_change(struct pfs_quorum *q, const struct pfs_members *members,
                           const struct pfs_members *next) PFS_MUST_USE;
 /* Mark the branches that this process leads now, for pfs_quorum_move(). Returns whether any of them
  * hadn't been marked in its current term yet. */
 bool pfs_quorum_mark_led(struct pfs_quorum *q);
-/* Begin to change the members of all marked branches, without waiting. *left: a branch that is led,
- * or about to be, doesn't have these members yet; call this again later. Errors: PFS_EFENCED. */
+/* Begin to change the members of all marked branches, without waiting. Sets *left if a branch that
+ * this process leads or is acquiring doesn't have these members yet; call this again later in that
+ * case. Errors: PFS_EFENCED. */
 int pfs_quorum_move(struct pfs_quorum *q, const struct pfs_members *members,
                     bool *left) PFS_MUST_USE;
 /* Fill in the addresses at which known members answer, which may be newer than those in a
@@ -126,8 +130,8 @@ void pfs_quorum_locate(struct pfs_quorum *q, struct pfs_members *members);
 
 /* Tell the safekeepers that the branch's journal below `lsn` is in layers in object storage, so
  * that they drop it, whoever writes the branch. Only the volume's owner may call this. For branch
- * 0, `lsn` is the sequence number of the volume's root, and the safekeepers are asked whether they
- * drop journal at all. Never waits. */
+ * 0, `lsn` is the sequence number of the volume's root object (fs/layout/root.h), and the
+ * safekeepers are asked whether they drop journal at all. Never waits. */
 void pfs_quorum_published(struct pfs_quorum *q, uint32_t branch, pfs_lsn lsn);
 /* List the connected safekeepers that don't drop published journal: "safekeeper 2 runs without
  * --trim; …", or "". */

@@ -1,6 +1,6 @@
-/* Becoming the writer of a branch. The loop drives the proposer. Slow work on the disk is done
- * here, by the thread that wants the branch, so that the loop can go on. Meanwhile the branch is
- * `busy`, and nothing else happens to it. */
+/* Makes this process the writer of a branch. The quorum's event loop runs the election
+ * (consensus/proposer.h). The calling thread does the slow disk work, so that the loop isn't
+ * blocked. During that work the branch is marked `busy`, and the loop leaves it alone. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>

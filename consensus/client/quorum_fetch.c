@@ -1,9 +1,9 @@
 /* Copies the journal of a branch that others write to the local files, and runs barriers. The loop
  * drives a learner (consensus/learner.h), and the calling thread does the slow work: it writes the
- * files, and settles the journal's tail if that takes an election.
+ * files, and runs an election if one is needed to decide whether the last records are committed.
  *
- * While that thread writes, the learner can't be told of new and lost connections. So whenever it
- * is free, sync_peers() compares its list with the actual connections. */
+ * While that thread writes, the learner can't be told of new and lost connections. So between
+ * writes, sync_peers() compares the learner's list of peers with the actual connections. */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,5 +1,6 @@
-/* Holding a branch: leading it without its files, and without writing. The election settles the
- * tail that the last writer left, and the term keeps other writers out. */
+/* Holds a branch: becomes the leader of its journal without local files, and without writing. The
+ * election commits or discards the previous writer's last records, and the new term keeps other
+ * writers out. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>

@@ -8,6 +8,7 @@
  *   quorum_hold.c     becoming its leader, without its files
  *   quorum_presence.c heartbeats of the connections; waiting for another writer to leave
  *   quorum_writer_poll.c  detects a writer from the reports of older safekeepers
+ *   quorum_writer_name.c  takeovers that may fence only a writer with a given name
  *   quorum_local.c    a branch's files before it is open
  *   quorum_fetch.c    reading a branch that others write
  *   quorum_replica.c  the functions that the journal calls
@@ -19,7 +20,9 @@
  *
  * All state is guarded by mu, except atomics. One thread at a time is the driver (quorum.c): only
  * it waits in epoll, and frees links and connections. Other threads wake the driver when they have
- * changed something that it looks at. */
+ * changed something that the loop acts on. A *turn* is one iteration of the loop. *Trunks* are
+ * connections that all volumes of a process share (consensus/link/trunks.h). Names in capitals are
+ * messages (consensus/message.h). */
 #ifndef PFS_CONSENSUS_CLIENT_QUORUM_IMPL_H
 #define PFS_CONSENSUS_CLIENT_QUORUM_IMPL_H
 
@@ -65,9 +68,9 @@ struct q_waiter {
     struct q_waiter *next;
     pfs_lsn lsn;
     sem_t woken;
-    bool asked; /* it was asked to drive, but hasn't noticed yet */
-    bool over;  /* it is no longer in a list */
-    bool done;  /* committed; if `over` is set without this, it never will be */
+    bool asked; /* the thread was woken to become the driver, but hasn't noticed yet */
+    bool over;  /* the wait is over, and the waiter was removed from its list */
+    bool done;  /* `lsn` is committed; if only `over` is set, it never will be */
 };
 
 /* Progress of requested journal, which may take long to arrive. */
@@ -107,7 +110,9 @@ struct q_branch {
     struct pfs_segment_id id;
     bool fresh;
     enum pfs_acquire_mode mode;
-    pfs_term overruled; /* see pfs_proposer_start, also for the next */
+    /* Ignore the leaders up to this term, or silent for longer than `silence_ms`
+     * (pfs_proposer_start). */
+    pfs_term overruled;
     uint64_t silence_ms;
     bool endless;        /* wait without a time limit for another writer to leave */
     bool logged_waiting; /* the wait has been logged */
@@ -118,13 +123,14 @@ struct q_branch {
 
     /* If the branch is only held (quorum_hold.c): the number of threads that hold it. */
     unsigned holders;
-    bool resends;     /* the local files have all that the safekeepers have, and more */
-    pfs_lsn first;    /* where the local journal begins; nothing below is read */
-    pfs_lsn have;     /* where it ended before it was acquired */
-    pfs_lsn from;     /* of a fresh branch: the safekeepers get the journal from here on */
+    bool resends;  /* pfs_quorum_resend() is sending a dead writer's uncommitted local journal */
+    pfs_lsn first; /* where the local journal begins; nothing below is read */
+    pfs_lsn have;  /* where it ended before it was acquired */
+    /* If `fresh` (never replicated before): the safekeepers get the journal from this LSN on. */
+    pfs_lsn from;
     bool started;     /* the proposer was started */
     bool leads;       /* the proposer was elected */
-    unsigned n_asked; /* number of nodes that it was told to ask */
+    unsigned n_asked; /* number of safekeepers that the proposer was started with */
     uint64_t began_ms;
     uint64_t tick_ms;
     uint64_t announce_ms; /* when to tell the safekeepers the last commit; 0: they know it */
@@ -137,7 +143,8 @@ struct q_branch {
 
     /* Until the branch is acquired, the thread in acquire() carries out slow actions. */
     struct pfs_rawlog *log;
-    /* The thread is carrying out actions.at[carried]; nothing else may happen. */
+    /* The acquiring thread is carrying out actions.at[carried]; the proposer must get no events
+     * meanwhile. */
     bool busy;
     unsigned char *copy; /* a copy of that action's data */
     struct q_transfer transfer;
@@ -160,8 +167,8 @@ struct q_branch {
     bool unreported; /* config.lost must still be called */
 };
 
-/* A branch that is being fetched, or on which a caller waits at a barrier. A separate thread
- * does the slow work. */
+/* The state of one fetch or barrier on a branch. The calling thread does the slow work, outside the
+ * event loop. */
 struct q_learner {
     struct pfs_quorum *q;
     struct q_learner *next;
@@ -172,7 +179,8 @@ struct q_learner {
     struct pfs_learner core;
     struct pfs_actions actions;
     unsigned carried; /* number of actions already carried out */
-    /* The thread is carrying out actions.at[carried]; nothing else may happen. */
+    /* The calling thread is carrying out actions.at[carried]; the learner must get no events
+     * meanwhile. */
     bool busy;
     unsigned char *copy; /* a copy of that action's data */
     struct pfs_rawlog *log;
@@ -197,7 +205,7 @@ struct q_batch {
 struct q_published {
     uint32_t branch; /* the last branch that used this slot */
     pfs_lsn lsn;
-    uint64_t serial; /* counts the changes of all branches; 0: nothing is known */
+    uint64_t serial; /* `published_serial` at this entry's last change; 0: nothing is known */
 };
 
 struct pfs_quorum {
@@ -227,9 +235,12 @@ struct pfs_quorum {
     uint64_t now_ms;
     unsigned beat_ms; /* heartbeats are sent this many milliseconds before each full second */
     uint64_t next_beat_ms;
-    bool leaving;         /* see pfs_quorum_leaving() */
-    unsigned patience_ms; /* see pfs_quorum_set_patience() */
-    bool spares_owner;    /* see pfs_quorum_spare_owner(), also for the next */
+    bool leaving; /* all branches are about to be released (pfs_quorum_leaving()) */
+    /* How long to wait for another writer to leave (pfs_quorum_set_patience()). */
+    unsigned patience_ms;
+    /* Don't fence an active leader of branch 0 whose term is above `own_term`
+     * (pfs_quorum_spare_owner()). */
+    bool spares_owner;
     pfs_term own_term;
     uint64_t check_ms; /* the earliest time to check again whether there is a quorum */
     bool unchecked;    /* links or members have changed since the last check */
@@ -240,7 +251,7 @@ struct pfs_quorum {
     struct q_batch batch;
     unsigned char *live; /* data of the LIVE message (message.h), for all links; NULL: none yet */
     uint32_t live_len, live_end;
-    /* A deleted branch that the list already sent on the links still contains; or 0. */
+    /* A branch that was deleted after `live` was sent to the safekeepers; or 0. */
     uint32_t deleted;
     struct q_published *published; /* indexed by the branch's slot (wal/branch_id.h) */
     uint32_t n_published;
@@ -259,10 +270,11 @@ struct pfs_quorum {
 
 /* Wake the driver if it is waiting. Threads: any, with or without mu. */
 bool pfs_quorum_wake_driver(struct pfs_quorum *q);
-/* The same, but if there is no driver, make some thread become it. The caller holds mu. */
+/* Like pfs_quorum_wake_driver(), but if there is no driver, make some thread become the driver. The
+ * caller holds mu. */
 void pfs_quorum_wake(struct pfs_quorum *q);
-/* Become the driver, run one turn of the loop, or turns until *over is set, and give up the role.
- * Releases mu while waiting for events. */
+/* Become the driver, run the loop until *over is set (for one turn if `over` is NULL), and give up
+ * the role. Releases mu while waiting for events. */
 void pfs_quorum_drive(struct pfs_quorum *q, const bool *over);
 
 /* --- quorum_links.c --------------------------------------------------------------------------- */
@@ -316,13 +328,14 @@ void pfs_quorum_branch_free(struct q_branch *b, bool listed);
 /* Send available journal, as much as the connections accept. Returns when it must be called
  * again (monotonic, in ms). */
 uint64_t pfs_quorum_stream(struct pfs_quorum *q);
-/* This safekeeper has no disk space for the branch's journal. Send it only probes until it accepts
- * one. */
+/* Record that this safekeeper has no disk space for the branch's journal. It then gets only an
+ * occasional small batch (a *probe*), until it accepts one. */
 void pfs_quorum_stream_refused(struct q_branch *b, struct pfs_peer_id node);
 /* Allocate a batch. False: out of memory; it must be released even then. */
 bool pfs_quorum_batch_init(struct q_batch *batch);
 void pfs_quorum_batch_release(struct q_batch *batch);
-/* The function of q->reader. */
+/* Run the task q->reader, which reads and sends older journal, so that the trunks' thread needn't
+ * wait for the disk. */
 uint64_t pfs_quorum_run_reader(void *quorum);
 /* Wait until the reader task isn't reading this branch. Call this before freeing the branch or
  * removing one of its files. The caller holds mu, which may be released meanwhile. */
@@ -335,7 +348,7 @@ void pfs_quorum_await_reader(struct q_branch *b);
 int pfs_quorum_acquire(struct pfs_replication *all, const struct pfs_acquire *how,
                        struct pfs_replica **out, pfs_lsn *end_out) PFS_MUST_USE;
 extern const struct pfs_replica_ops pfs_quorum_replica_ops;
-/* The caller holds no lock. */
+/* Wait until everything below `lsn` is committed. The caller holds no lock. */
 int pfs_quorum_wait(struct pfs_replica *base, pfs_lsn lsn) PFS_MUST_USE;
 /* Wake the threads whose LSN is now committed, or all of them if the branch is lost. */
 void pfs_quorum_wake_waiters(struct q_branch *b);
@@ -347,7 +360,8 @@ int pfs_quorum_begin(struct pfs_quorum *q, struct q_branch *b) PFS_MUST_USE;
 
 /* --- quorum_hold.c, quorum_writer_poll.c ------------------------------------------------------ */
 
-/* pfs_replication_ops.hold and let_go. */
+/* Lead a branch without writing to it, and release it again. These implement
+ * pfs_replication_ops.hold and `let_go`. */
 int pfs_quorum_hold(struct pfs_replication *all, const struct pfs_segment_id *id,
                     enum pfs_acquire_mode mode, pfs_lsn *end_out) PFS_MUST_USE;
 void pfs_quorum_let_go(struct pfs_replication *all, uint32_t branch);
@@ -404,14 +418,16 @@ int pfs_quorum_local_open(const struct pfs_acquire *how, bool keep, struct pfs_r
 
 /* --- quorum_fetch.c --------------------------------------------------------------------------- */
 
-/* pfs_replication_ops.fetch. */
+/* Copy committed journal to the local files. Implements pfs_replication_ops.fetch. */
 int pfs_quorum_fetch(struct pfs_replication *all, const struct pfs_acquire *how, pfs_lsn to,
                      pfs_lsn *end_out) PFS_MUST_USE;
-/* pfs_replication_ops.barrier. */
+/* Find a committed LSN that covers all acknowledged writes. Implements
+ * pfs_replication_ops.barrier. */
 int pfs_quorum_barrier(struct pfs_replication *all, const struct pfs_segment_id *id,
                        pfs_lsn *out) PFS_MUST_USE;
-/* Call these after connections were made or lost, for each message, and regularly; the last one
- * returns when to call it again. */
+/* Pass events to the running fetches and barriers. Call the first function after connections were
+ * made or lost, the second for each message, and the third regularly; it returns when to call it
+ * again. */
 void pfs_quorum_learners_sync_peers(struct pfs_quorum *q);
 void pfs_quorum_learners_receive(struct pfs_quorum *q, uint32_t branch,
                                  const struct pfs_message *m);
@@ -419,11 +435,11 @@ uint64_t pfs_quorum_learners_tick(struct pfs_quorum *q);
 
 /* --- quorum_live.c ---------------------------------------------------------------------------- */
 
-/* pfs_replication_ops.live. */
+/* Record which branches still exist. Implements pfs_replication_ops.live. */
 void pfs_quorum_live(struct pfs_replication *all, const uint32_t *ids, uint32_t n, uint32_t limit);
 /* Whether the branch was deleted, according to the last pfs_quorum_live(). The caller holds mu. */
 bool pfs_quorum_is_deleted(const struct pfs_quorum *q, uint32_t branch);
-/* pfs_replication_ops.deleted. */
+/* Record that one branch was deleted. Implements pfs_replication_ops.deleted. */
 void pfs_quorum_deleted(struct pfs_replication *all, uint32_t id);
 /* Send LIVE to safekeepers that haven't received it yet. */
 void pfs_quorum_send_live(struct pfs_quorum *q);
@@ -432,8 +448,9 @@ void pfs_quorum_send_live(struct pfs_quorum *q);
 
 /* Send PUBLISHED to safekeepers that haven't received the newest yet. */
 void pfs_quorum_send_published(struct pfs_quorum *q);
-/* A POSITION says where a member's journal begins. What it has dropped is durable elsewhere, so
- * members that lag must skip it: they couldn't fetch it. */
+/* Advance the branch's trim LSN to the start of a member's journal, as reported in `position`.
+ * Journal that a member has dropped is durable elsewhere, and lagging members must skip it, because
+ * they couldn't fetch it. */
 void pfs_quorum_see_first(struct q_branch *b, const struct pfs_message *position);
 
 /* --- quorum_status.c -------------------------------------------------------------------------- */

@@ -1,4 +1,5 @@
-/* The quorum's links to safekeepers: which ones it needs, and what arrives on them. */
+/* Manages a writer's connections to safekeepers: decides which connections are needed, and
+ * dispatches the messages that arrive. */
 #include <string.h>
 
 #include "consensus/client/quorum_impl.h"

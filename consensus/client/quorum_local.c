@@ -1,10 +1,10 @@
-/* The local files of a journal whose writer is yet to be elected.
+/* Recovers the local files of a replicated journal before this process is elected its writer.
  *
- * Commits don't sync these files, and the last records may belong to a history that lost against
- * another writer's. But each record says what was committed when it was written. So all valid
- * records below the highest of these LSNs are history. The rest is dropped, durably, so that it is
- * never mistaken for the continuation of records that are later written before it (rawlog.c). In a
- * fresh journal, which nobody else has, all valid records count. */
+ * Commits don't sync these files, and the last records may have been superseded by another
+ * writer's. But each record says what was committed when it was written. So all valid records below
+ * the highest of these LSNs are committed. The rest is dropped, durably, so that it is never
+ * mistaken for the continuation of records that are later written before it (rawlog.c). In a
+ * *fresh* journal, which was never replicated, all valid records are kept. */
 #include <assert.h>
 #include <stdlib.h>
 

@@ -1,10 +1,11 @@
 /* Tells the safekeepers how much of each branch is in layers in object storage, so that they drop
- * that journal. Only the volume's owner knows this, and only its certificate is believed. It takes
- * no election, and doesn't concern the branch's writer.
+ * that journal. Only the volume's owner knows this, and safekeepers accept the PUBLISHED message
+ * only with an owner's certificate. The message needs no election, and doesn't involve the branch's
+ * writer.
  *
  * Each connection gets all branches once, and from then on those that change. Branch 0 is never
- * trimmed this way: its PUBLISHED has the sequence of the root, and asks whether the safekeeper
- * drops journal at all. */
+ * trimmed this way: its PUBLISHED has the sequence number of the volume's root object
+ * (fs/layout/root.h), and asks whether the safekeeper drops journal at all. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

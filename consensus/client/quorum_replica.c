@@ -1,4 +1,5 @@
-/* The functions that a branch's journal calls (wal/replica.h). */
+/* Implements `pfs_replica_ops` (wal/replica.h), through which a branch's journal reports appends
+ * and trims to the quorum, and learns what is committed. */
 #include <assert.h>
 
 #include "base/bytes.h"

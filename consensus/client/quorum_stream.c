@@ -1,8 +1,8 @@
 /* Sends the journal in batches of whole records, each read once for all safekeepers that need it.
  *
  * Batches are small, so that new journal doesn't wait behind a lot of old. Safekeepers that are up
- * to date come first; of the others, each gets one batch per turn. The queue of a connection is
- * bounded, so a safekeeper that accepts nothing costs no more memory than that.
+ * to date come first; of the others, each gets one batch per iteration of the event loop. The queue
+ * of a connection is bounded, so a safekeeper that accepts nothing costs no more memory than that.
  *
  * Each batch costs every safekeeper a wake-up and a sync, during which a commit has to wait. So
  * after new journal has gone out, more is collected for a moment, unless somebody waits for it, or
@@ -12,9 +12,10 @@
  * as a probe, until it has taken one. Each branch probes by itself, since a small record may fit
  * where a large one doesn't.
  *
- * The thread of the trunks serves all volumes, so it must not wait for the disk of one. It reads
- * only journal that this process has written and that isn't committed yet. Older journal is read
- * and sent by a task, the reader, which doesn't hold mu while it reads. */
+ * With shared connections (consensus/link/trunks.h), one thread serves all volumes, so it must not
+ * wait for any volume's disk. It reads only journal that this process has written and that isn't
+ * committed yet. Older journal is read and sent by a task, the reader, which doesn't hold mu while
+ * it reads. */
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -1,5 +1,6 @@
-/* Waiting for a commit. A thread drives the loop if no other does. Otherwise it sleeps until it is
- * woken, because the commit is done or because it is to drive. */
+/* Lets a thread wait until a quorum of safekeepers has committed an LSN. The thread runs the
+ * quorum's event loop itself if no other thread does (quorum.c). Otherwise it sleeps until the
+ * commit is done, or until it must take over the loop. */
 #include <assert.h>
 #include <errno.h>
 
@@ -72,7 +73,7 @@ static void leave(struct pfs_quorum *q)
 {
     q->waited_ns = pfs_mono_ns();
     if (!pfs_quorum_pass_on(q) && q->waited_ns - q->driven_ns > PFS_QUORUM_LEASE_NS)
-        pthread_cond_signal(&q->idle); /* by now, our thread looks only rarely */
+        pthread_cond_signal(&q->idle); /* by now, the quorum's own thread polls only rarely */
 }
 
 /* Wait until w is over. Called with mu, which is released. */

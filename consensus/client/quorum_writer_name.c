@@ -2,7 +2,7 @@
  *
  * The upper half of a named writer's id is a hash of its name; the lower half is random as usual.
  * So the safekeepers store the hash with the term and report it, without knowing about names. A
- * takeover overrules the term in which the named writer leads, and no later term. A writer that was
+ * takeover may fence the term in which the named writer leads, but no later term. A writer that was
  * elected since then is as safe from the takeover as from any other mount, however long ago the
  * takeover was decided. */
 #include <stdlib.h>

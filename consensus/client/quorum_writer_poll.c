@@ -1,7 +1,7 @@
-/* Detects another writer by polling the safekeepers' reports. Safekeepers that speak an older
- * version of the protocol know neither PROBE nor CLAIM. The reports of a majority stand in for
- * their answers: after a poll they are sent a HELLO, and their WELCOME counts as a PRESENCE with
- * the finding of the poll. */
+/* Detects whether a branch has another writer by polling the safekeepers' status reports. This is
+ * the fallback for safekeepers that are too old for PROBE and CLAIM (consensus/message.h). After
+ * polling a majority, the quorum sends such a safekeeper a HELLO instead of a PROBE, and converts
+ * its WELCOME into a PRESENCE that carries the result of the poll. */
 #include <stdio.h>
 #include <string.h>
 

@@ -13,7 +13,8 @@
  *                 "next": [] } } ] } ] }
  *
  * Each incarnation of a volume is listed by itself, with the id of its journals (base/uuid.h).
- * root: the highest root sequence number that the volume's owners have reported.
+ * root: the highest sequence number of a root object (fs/layout/root.h) that the volume's owners
+ * have reported.
  * heard_ms: time since the last message from the leader of the term, which connects from `writer`;
  * -1: this process has received none. connected: the leader is still connected, and hasn't
  * announced that it stopped writing. Random 64-bit IDs are hexadecimal strings.

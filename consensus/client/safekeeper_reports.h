@@ -22,9 +22,9 @@ struct pfs_reports {
     struct pfs_report at[PFS_MEMBERS_MAX];
 };
 
-/* Ask the members at their addresses. timeout_ms limits the whole call. uuid: the volume, or zeros
- * for all volumes that we may see. Ownership: the caller releases *out. Errors: PFS_ENOMEM. Missing
- * answers are no error. */
+/* Request a status report from each member. timeout_ms limits the whole call. uuid: the volume, or
+ * zeros for all volumes that we may see. Ownership: the caller releases *out. Errors: PFS_ENOMEM.
+ * Missing answers are no error. */
 int pfs_reports_ask(const struct pfs_members *members, struct pfs_tls *tls, const uint8_t uuid[16],
                     unsigned timeout_ms, struct pfs_reports *out) PFS_MUST_USE;
 /* Like pfs_reports_ask(), with more control over how long to wait (consensus/link/conn.h). */
@@ -32,16 +32,16 @@ struct pfs_report_wait;
 int pfs_reports_await(const struct pfs_members *members, struct pfs_tls *tls,
                       const uint8_t uuid[16], const struct pfs_report_wait *wait,
                       struct pfs_reports *out) PFS_MUST_USE;
-/* Like pfs_reports_ask(), but uses open trunks where there are any. `trunks` may be NULL, here and
- * in the functions below. */
+/* Like pfs_reports_ask(), but uses the process's shared connections (consensus/link/trunks.h) where
+ * they are open. `trunks` may be NULL, here and in the functions below. */
 struct pfs_trunks;
 int pfs_reports_ask_by(const struct pfs_members *members, struct pfs_tls *tls,
                        struct pfs_trunks *trunks, const uint8_t uuid[16], unsigned timeout_ms,
                        struct pfs_reports *out) PFS_MUST_USE;
 void pfs_reports_release(struct pfs_reports *reports);
 
-/* Do more than half of these members answer now, with their original disk? Errors: PFS_EBUSY no;
- * the message says who is missing and why. */
+/* Check that a majority of the members responds now, each with its original disk. Errors: PFS_EBUSY
+ * too few do; the message says who is missing and why. */
 int pfs_reports_quorum(const struct pfs_members *members, struct pfs_tls *tls,
                        struct pfs_trunks *trunks, const uint8_t uuid[16]) PFS_MUST_USE;
 
@@ -54,9 +54,9 @@ int pfs_reports_ask_majority(struct pfs_members *members, struct pfs_tls *tls,
                              struct pfs_trunks *trunks, const uint8_t uuid[16],
                              struct pfs_reports *out) PFS_MUST_USE;
 
-/* Find the highest root sequence number that was reported to the members; 0: none. Once a majority
- * has answered, the others aren't waited for long. Returns whether a majority has answered; *out is
- * set in any case. */
+/* Find the highest sequence number of the volume's root object (fs/layout/root.h) that was reported
+ * to the members; 0: none. Once a majority has answered, the others aren't waited for long. Returns
+ * whether a majority has answered; *out is set in any case. */
 bool pfs_reports_newest_root(const struct pfs_members *members, struct pfs_tls *tls,
                              struct pfs_trunks *trunks, const uint8_t uuid[16], uint64_t *out);
 
@@ -82,8 +82,9 @@ struct pfs_config pfs_reports_config(const struct pfs_reports *reports, const ui
  * PFS_ENOENT. */
 int pfs_reports_members(const struct pfs_reports *reports, const uint8_t uuid[16],
                         struct pfs_members *out) PFS_MUST_USE;
-/* Can the volume be restored from the safekeepers alone? Data from before the volume had
- * safekeepers may be in layers on another machine's disk. Errors: PFS_ENOENT no. */
+/* Check that the volume can be restored from the safekeepers alone. Data from before the volume had
+ * safekeepers may be in layers on another machine's disk. Errors: PFS_ENOENT the safekeepers lack
+ * some of the data. */
 int pfs_reports_whole(const struct pfs_reports *reports, const uint8_t uuid[16]) PFS_MUST_USE;
 /* Update the addresses of members that answered at another address. */
 void pfs_reports_locate(const struct pfs_reports *reports, struct pfs_members *members);
@@ -93,7 +94,7 @@ void pfs_reports_locate(const struct pfs_reports *reports, struct pfs_members *m
  * "disk", "zone", "volume": the member's report about this volume }. NULL: out of memory. */
 json_t *pfs_reports_list(const struct pfs_members *members, struct pfs_tls *tls,
                          struct pfs_trunks *trunks, const uint8_t uuid[16]);
-/* One element of that list. */
+/* Describe one member, as an element of the result of pfs_reports_list(). */
 json_t *pfs_report_describe(const struct pfs_member *member, const struct pfs_report *report,
                             const uint8_t uuid[16]);
 

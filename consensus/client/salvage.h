@@ -1,8 +1,9 @@
 /* Reads what is left of a volume's journals from whichever safekeepers answer, without an election
- * and without a quorum. Unless it is told to seal them, it changes nothing there.
+ * and without a quorum. Nothing is changed on the safekeepers unless the caller *seals* a journal,
+ * which prevents it from ever having a writer again.
  *
- * Of the copies of a journal it takes the one that an election would: that with the latest term,
- * and then the longest. If a majority has answered, this has all that was acknowledged.
+ * A journal's copy is chosen as in an election: by the latest term, and then by length. If a
+ * majority has answered, that copy has all that was acknowledged.
  *
  * Threads: one at a time. Waits end when the thread is canceled (base/cancel.h). */
 #ifndef PFS_CONSENSUS_CLIENT_SALVAGE_H
@@ -29,9 +30,10 @@ struct pfs_salvage_state {
     bool lost; /* so many members have lost their disks that there can never be a majority again */
     /* Some journal can never have a majority again, if damaged copies also count as lost. */
     bool damaged;
-    bool exists;       /* a safekeeper has the volume's own journal */
-    bool sealed;       /* a safekeeper has sealed the volume's own journal */
-    uint64_t root;     /* the highest root sequence number that the safekeepers know */
+    bool exists; /* a safekeeper has the volume's own journal */
+    bool sealed; /* a safekeeper has sealed the volume's own journal */
+    /* Highest sequence number of a root object (fs/layout/root.h) that the safekeepers know. */
+    uint64_t root;
     char writer[128];  /* the address of a connected writer; "": there is none */
     char missing[768]; /* which members don't answer, and why */
 };
@@ -49,9 +51,9 @@ struct pfs_salvage_range {
 int pfs_salvage_choose(struct pfs_salvage *s, uint32_t branch, bool seal,
                        struct pfs_salvage_range *out) PFS_MUST_USE;
 
-/* Append the bytes [from, to) of the chosen copy to out, unverified. Both are ends of records or of
- * segments. *end is less than `to` if the rest can't be read there. Errors: PFS_EIO; PFS_EAGAIN
- * the journal has had an election since; PFS_ENOMEM, PFS_ECANCELED. */
+/* Append the bytes [from, to) of the chosen copy to out, unverified. `from` and `to` are ends of
+ * records or of segments. *end is less than `to` if the rest can't be read from that copy. Errors:
+ * PFS_EIO; PFS_EAGAIN the journal has had an election since; PFS_ENOMEM, PFS_ECANCELED. */
 int pfs_salvage_read(struct pfs_salvage *s, pfs_lsn from, pfs_lsn to, struct pfs_buf *out,
                      pfs_lsn *end) PFS_MUST_USE;
 

@@ -1,7 +1,7 @@
-/* Multiplexes many connections over one. A *trunk* is a connection (conn.h) whose greeting wants
- * PFS_WANT_CHANNELS. It carries *channels*, which are bidirectional byte streams that a struct
- * pfs_conn can use in place of a socket. So a channel has its own greeting, check of rights, queues
- * and end. It has the rights of the trunk's certificate.
+/* Multiplexes many connections over one. A *trunk* is a connection (conn.h) whose greeting (its
+ * handshake message) requests PFS_WANT_CHANNELS. It carries *channels*, which are bidirectional
+ * byte streams that a struct pfs_conn can use in place of a socket. So a channel has its own
+ * greeting, check of rights, queues and end. It has the rights of the trunk's certificate.
  *
  * After the greetings, a trunk carries frames:
  *
@@ -52,8 +52,8 @@ struct pfs_trunk;
 struct pfs_channel;
 
 /* Replaces epoll for a channel. `ready` is called when the channel has become readable or writable,
- * or has closed. After a step, use pfs_conn_is_ready() to check whether the channel is still
- * ready. */
+ * or has closed. After pfs_conn_step(), use pfs_conn_is_ready() to check whether the channel is
+ * still ready. */
 struct pfs_channel_watcher {
     void (*ready)(void *ctx);
     void *ctx;
@@ -69,8 +69,8 @@ struct pfs_trunk_config {
     void *ctx;
 };
 
-/* Use an open connection as a trunk. The caller still owns the connection, and polls and steps it
- * as before, but takes no messages from it. NULL: out of memory. */
+/* Use an open connection as a trunk. The caller still owns the connection, and polls it and calls
+ * pfs_conn_step() as before, but takes no messages from it. NULL: out of memory. */
 struct pfs_trunk *pfs_trunk_create(struct pfs_conn *conn, const struct pfs_trunk_config *config);
 /* Free the trunk, and close all its channels with the reason `why`. The channels' users must still
  * free them. `trunk` may be NULL. */
@@ -80,7 +80,8 @@ void pfs_trunk_destroy(struct pfs_trunk *trunk, const char *why);
  * there are too many. */
 int pfs_trunk_open(struct pfs_trunk *trunk, const struct pfs_greeting *own,
                    struct pfs_channel_watcher watcher, struct pfs_conn **out) PFS_MUST_USE;
-/* Pass what has arrived to the channels. Call this after each step of the connection. */
+/* Pass received frames to the channels. Call this after each pfs_conn_step() on the trunk's
+ * connection. */
 void pfs_trunk_receive(struct pfs_trunk *trunk);
 /* Send what the channels have, as far as the socket accepts it. Nothing is sent without this, so
  * the messages of all channels since the last call share a system call. */
@@ -109,7 +110,8 @@ ssize_t pfs_channel_receive(struct pfs_channel *ch, struct pfs_conn_buf *buf, si
                             const char **why_out);
 /* Whether the channel is ready for one of these epoll events. */
 bool pfs_channel_is_ready(struct pfs_channel *ch, uint32_t events);
-/* pfs_conn_is_slow() of the trunk. */
+/* Whether the trunk's network link is slow enough to make compression worthwhile
+ * (pfs_conn_is_slow()). */
 bool pfs_channel_is_slow(struct pfs_channel *ch);
 /* Close and free the channel. Its watcher isn't called any more. */
 void pfs_channel_close(struct pfs_channel *ch);

@@ -4,19 +4,19 @@
  * connection (channel.h).
  *
  * After the TLS handshake, the connecting side sends a greeting (conn_greeting.h has the format):
- * the protocol's version, its role, its node, the volume, and whether it wants to talk or to get a
- * report (report.h). The other side checks that its certificate gives the right to that (tls.h),
- * and answers with its own greeting, or with a refusal, which ends the connection. Then both sides
- * exchange messages (consensus/wire.h). A writer's messages must be about the volume in its
- * greeting.
+ * the protocol's version, its role, its node, the volume, and whether it wants to exchange messages
+ * or to get a status report (report.h). The accepting side checks that the client's certificate
+ * allows this (tls.h), and answers with its own greeting, or with a refusal, which ends the
+ * connection. Then both sides exchange messages (consensus/wire.h). A writer's messages must be
+ * about the volume in its greeting.
  *
  * Limits: the greeting must arrive within PFS_CONN_GREETING_MS, and nothing after it is read before
- * it was accepted. Of the input, one message is kept, plus whatever came with the same read: at
+ * it was accepted. The input buffer holds one message, plus whatever came with the same read: at
  * most PFS_WIRE_HEAD_MAX + PFS_MESSAGE_DATA_MAX and some hundred KiB. Memory grows only with what
  * was received. Output waits in a queue of pfs_conn_queued() bytes. A sender must stop at
  * PFS_CONN_QUEUE_MAX. An accepted connection mostly answers requests, so it reads no more input
  * while that much is queued. Invalid input, a wrong version or missing rights end the connection,
- * with a reason. While the link is slower than its users, journal is sent compressed
+ * with a reason. While the network is the bottleneck, journal is sent compressed
  * (consensus/pack.h).
  *
  * Threads: one at a time per connection. */
@@ -44,8 +44,9 @@ enum pfs_conn_role {
 enum pfs_conn_want {
     PFS_WANT_TALK = 1,
     PFS_WANT_REPORT = 2,
-    PFS_WANT_CALLS = 3,    /* requests to a pageserver */
-    PFS_WANT_CHANNELS = 4, /* it is a trunk (channel.h); only in version 4 */
+    PFS_WANT_CALLS = 3, /* requests to a pageserver */
+    /* A trunk, which multiplexes other connections (channel.h); only in version 4. */
+    PFS_WANT_CHANNELS = 4,
 };
 
 struct pfs_greeting {
@@ -151,7 +152,8 @@ struct pfs_report_wait {
     /* Called at least ten times a second; false ends the wait. May be NULL. */
     bool (*meanwhile)(void *ctx);
     void *ctx;
-    /* If not NULL, its open trunks are used instead of new connections. */
+    /* If not NULL, these shared connections (trunks.h) are used where they are open, instead of new
+     * connections. */
     struct pfs_trunks *trunks;
 };
 /* Like pfs_conn_ask_report(), for up to PFS_MEMBERS_MAX safekeepers at once. */

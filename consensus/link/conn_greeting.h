@@ -42,8 +42,8 @@ enum pfs_conn_refusal {
 void pfs_greeting_encode(const struct pfs_greeting *greeting, enum pfs_conn_refusal refused,
                          unsigned char buf[PFS_GREETING_BYTES]);
 
-/* Errors: PFS_ECORRUPT it isn't a greeting; PFS_EVERSION the version isn't supported (the message
- * names both versions). */
+/* Decode a greeting. Errors: PFS_ECORRUPT `buf` isn't a greeting; PFS_EVERSION the version isn't
+ * supported (the message names both versions). */
 int pfs_greeting_decode(const unsigned char buf[PFS_GREETING_BYTES], struct pfs_greeting *out,
                         enum pfs_conn_refusal *refused_out) PFS_MUST_USE;
 

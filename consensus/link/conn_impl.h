@@ -29,9 +29,13 @@
 enum pfs_conn_phase { PFS_PHASE_TCP, PFS_PHASE_TLS, PFS_PHASE_GREETING, PFS_PHASE_TALK };
 
 struct pfs_conn {
-    int fd; /* -1 without a channel: for tests, which supply input directly; output stays queued */
-    struct pfs_channel *channel; /* used instead of fd; then empty queues have no memory */
-    bool cut;                    /* it was closed because the channel's trunk broke */
+    /* The socket, or -1. Tests use neither a socket nor a channel: they supply input directly, and
+     * output stays queued. */
+    int fd;
+    /* If set, replaces the socket (channel.h); `in` and `out` are then freed whenever they are
+     * empty. */
+    struct pfs_channel *channel;
+    bool cut; /* closed because the connection that carried `channel` broke */
     bool accepted;
     enum pfs_conn_phase phase;
     enum pfs_conn_state state;
@@ -48,7 +52,7 @@ struct pfs_conn {
     bool corked;
     bool closing; /* close once the queue was sent */
     uint64_t bytes_in, bytes_out;
-    struct pfs_dial dial; /* TCP */
+    struct pfs_dial dial; /* state of the TCP connection attempt */
     struct pfs_tls_stream tls;
     struct pfs_wire_storage storage; /* storage for the current message */
     struct pfs_packer packer;
@@ -64,14 +68,15 @@ struct pfs_conn {
     bool is_wrong_program; /* a pageserver was expected, but another program answered */
 };
 
-/* Create a connection in its first phase; host: for the connecting side. NULL: out of memory. */
+/* Create a connection in its first phase. `host` is the server's name or address, or NULL on the
+ * accepting side. Returns NULL if out of memory. */
 struct pfs_conn *pfs_conn_make(int fd, struct pfs_tls *tls, const char *host,
                                const struct pfs_greeting *own);
 
 /* Close the connection. The first reason is kept. Queued output is sent if the socket accepts
  * it. */
 void pfs_conn_fail(struct pfs_conn *c, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-/* The same for an error of the socket. */
+/* Like pfs_conn_fail(), with the socket error `errnum` as the reason. */
 void pfs_conn_fail_errno(struct pfs_conn *c, int errnum);
 
 /* Whether the other side has greeted with an older version than we offered. */

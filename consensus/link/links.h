@@ -9,16 +9,18 @@
  *         pfs_links_serve(links, link, now_ms) for each link among the tags;
  *     }
  *
- * If the set's user has joined trunks (trunks.h), the set opens channels instead of sockets, and
- * needs no loop of its own: each of the user's turns serves all links, and settles them.
+ * The set can also use *trunks*, connections that the whole process shares (trunks.h). It then
+ * opens channels in the trunks instead of sockets, and needs no loop of its own: the user's `turn`
+ * callback serves all links, and calls pfs_links_settle().
  *
  * The pause before dialling again is 50 ms, and doubles up to the set's maximum; a random part of
  * up to half of it is left out. The pause is reset after a useful connection: one that brought a
  * message, or stayed open for a second. The log says once that a safekeeper is missing, and when it
  * is back.
  *
- * Threads: one at a time. Only pfs_links_settle() frees links and connections, so others may use
- * the set while the loop's thread waits. They wake it if they have changed something. */
+ * Threads: one at a time. Only pfs_links_settle() frees links and connections, so other threads may
+ * use the set while the loop's thread waits. They must wake the loop if they have changed
+ * something. */
 #ifndef PFS_CONSENSUS_LINK_LINKS_H
 #define PFS_CONSENSUS_LINK_LINKS_H
 
@@ -60,7 +62,7 @@ struct pfs_links_config {
     struct pfs_tls *tls;          /* NULL: plain */
     struct pfs_trunks_user *user; /* if it has trunks, these replace the poller; may be NULL */
     struct pfs_greeting own;
-    bool any_version;      /* the first version of the protocol will do, too */
+    bool any_version;      /* fall back to protocol version 1 if the peer refuses ours */
     unsigned pause_max_ms; /* at most PFS_LINKS_PAUSE_MAX_MS */
     size_t link_bytes;     /* size of the user's struct, which begins with a struct pfs_link */
     /* link->open has changed. */
@@ -101,7 +103,7 @@ struct pfs_link *pfs_links_to(const struct pfs_links *links, struct pfs_peer_id 
 /* Send and receive data, and pass messages on. Call this when the poller reports the link. */
 void pfs_links_serve(struct pfs_links *links, struct pfs_link *link, uint64_t now_ms);
 
-/* The same for all links. */
+/* Call pfs_links_serve() for every link. */
 void pfs_links_serve_all(struct pfs_links *links, uint64_t now_ms);
 
 /* Call this before each wait: dials, closes connections, frees unwanted links, and tells the poller

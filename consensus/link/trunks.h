@@ -1,5 +1,6 @@
-/* Connections to safekeepers that all volumes of a process share. There is one trunk (channel.h) to
- * each address, and one thread, which drives the trunks and all their users, such as quorums and
+/* Connections to safekeepers that all volumes of a process share. A *trunk* is a connection that
+ * multiplexes many logical connections, its *channels* (channel.h). There is one trunk to each
+ * address, and one thread, which drives the trunks and all their users, such as quorums and
  * followers. A user then needs no thread and no descriptor.
  *
  * A trunk is dialled while some link (links.h) holds it, with pauses of up to a second, and kept
@@ -13,9 +14,9 @@
  * A trunk with channels has a heartbeat each second, so its users need none while they are idle. If
  * a heartbeat isn't answered before the next, the trunk is *silent*, and all users are woken.
  *
- * The thread works in rounds: it reads the trunks, gives one turn to each user that is woken or
- * due, and then sends what the users have queued. Deadlines that are far away are put off a little,
- * so that users share wake-ups.
+ * The thread works in rounds: it reads the trunks, gives a *turn* (one call of the `turn` callback)
+ * to each user that is woken or due, and then sends what the users have queued. Deadlines that are
+ * far away are put off a little, so that users share wake-ups.
  *
  * Threads: any. The lock isn't held during a turn; only that of net/tls.h is taken under it. */
 #ifndef PFS_CONSENSUS_LINK_TRUNKS_H
@@ -58,10 +59,10 @@ static inline uint64_t pfs_next_beat_ms(uint64_t now_ms, unsigned beat_ms)
     return now_ms + PFS_BEAT_MS - (now_ms + beat_ms) % PFS_BEAT_MS;
 }
 
-/* Lives as long as the trunks. */
+/* Get the state that all users share. It lives as long as `trunks`. */
 struct pfs_trunks_shared *pfs_trunks_shared(struct pfs_trunks *trunks);
 
-/* Embedded in its owner. */
+/* A user of the trunks, such as a quorum or a follower, which embeds this struct. */
 struct pfs_trunks_user {
     struct pfs_trunks *trunks; /* NULL: it hasn't joined any */
     /* Runs one turn of the user. Must not wait for the network or a disk. Returns when the next

@@ -23,13 +23,15 @@ struct pfs_trunks {
     uint64_t due_ms; /* no user is due before this time */
 };
 
-/* Make the thread begin another round. The second function also gives one user a turn, and the
- * third gives all users a turn. The first two serve as callbacks for channel.h. */
+/* Wake the trunks' thread for another iteration of its loop. pfs_trunks_wake_user() also makes the
+ * thread call one user's `turn` callback, and pfs_trunks_wake_users() that of every user. The first
+ * two functions serve as callbacks for channel.h. */
 void pfs_trunks_wake_thread(void *trunks);
 void pfs_trunks_wake_user(void *user);
 void pfs_trunks_wake_users(struct pfs_trunks *all);
 
-/* Read the trunk that the poller has reported. False: the tag is a user's. */
+/* Read from the trunk for which the poller has returned `tag`. Returns false if the tag identifies
+ * a user instead of a trunk. */
 bool pfs_trunks_serve(struct pfs_trunks *all, const void *tag, uint64_t now_ms);
 /* Before each wait: dial, send, and close connections. Returns when this is due again. */
 uint64_t pfs_trunks_settle(struct pfs_trunks *all, uint64_t now_ms);

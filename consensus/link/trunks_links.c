@@ -1,4 +1,5 @@
-/* The trunks of trunks.h: dialling them, their heartbeats, and opening channels in them. */
+/* Maintains the process's shared connections to safekeepers (trunks.h): connects them, sends their
+ * heartbeats, and opens channels in them. */
 #include <assert.h>
 #include <errno.h>
 #include <stdio.h>

@@ -37,9 +37,9 @@ struct pfs_disk_acceptor_config {
     void *ctx;
 };
 
-/* Errors: PFS_ENOENT it doesn't exist, and `create` isn't set; PFS_ECORRUPT it is damaged, or has
- * lost committed journal (the message names the file and the remedy); PFS_EVERSION, PFS_EIO,
- * PFS_ENOSPC. */
+/* Open or create the acceptor in config->dir. Errors: PFS_ENOENT it doesn't exist, and `create`
+ * isn't set; PFS_ECORRUPT it is damaged, or has lost committed journal (the message names the file
+ * and the remedy); PFS_EVERSION, PFS_EIO, PFS_ENOSPC. */
 int pfs_disk_acceptor_open(const struct pfs_disk_acceptor_config *config,
                            struct pfs_disk_acceptor **out) PFS_MUST_USE;
 void pfs_disk_acceptor_close(struct pfs_disk_acceptor *hosted); /* doesn't sync */
@@ -55,16 +55,18 @@ int pfs_disk_acceptor_peek(const struct pfs_disk_acceptor_config *config,
 int pfs_disk_acceptor_receive(struct pfs_disk_acceptor *hosted, const struct pfs_message *m,
                               bool may_trim) PFS_MUST_USE;
 int pfs_disk_acceptor_tick(struct pfs_disk_acceptor *hosted, bool *rests) PFS_MUST_USE;
-/* See pfs_acceptor_trim(). Takes a sync. */
+/* Drop the committed journal below `lsn`, which is durable elsewhere (pfs_acceptor_trim()). Waits
+ * for a disk sync. */
 int pfs_disk_acceptor_trim(struct pfs_disk_acceptor *hosted, pfs_lsn lsn) PFS_MUST_USE;
-/* See pfs_acceptor_unreachable(). May be called from `send`. */
+/* Report that there is no connection to `node`, so that journal is fetched from another peer
+ * (pfs_acceptor_unreachable()). May be called from `send`. */
 void pfs_disk_acceptor_unreachable(struct pfs_disk_acceptor *hosted, struct pfs_peer_id node);
 /* Record the commit LSN on disk, so that a loss of committed journal is noticed. Call this when the
  * tick says that the branch is idle, and before closing. Takes a sync. */
 int pfs_disk_acceptor_settle(struct pfs_disk_acceptor *hosted) PFS_MUST_USE;
 
-/* The first function returns whether a FLUSH is pending. The second syncs everything written, and
- * then lets the state machine continue. */
+/* pfs_disk_acceptor_wants_sync() returns whether the state machine is waiting for a sync.
+ * pfs_disk_acceptor_sync() syncs everything written, and then lets the state machine continue. */
 bool pfs_disk_acceptor_wants_sync(const struct pfs_disk_acceptor *hosted);
 int pfs_disk_acceptor_sync(struct pfs_disk_acceptor *hosted) PFS_MUST_USE;
 
@@ -73,8 +75,9 @@ int pfs_disk_acceptor_upkeep(struct pfs_disk_acceptor *hosted) PFS_MUST_USE;
 /* Free the space that is kept for further appends; see pfs_rawlog_shrink(). May take syncs. */
 int pfs_disk_acceptor_shrink(struct pfs_disk_acceptor *hosted) PFS_MUST_USE;
 
-/* Add journal of [m->begin, m->end) to the message: whole records of at most `most` bytes, or one
- * record that is longer. m->end becomes the end of the last. The data is valid until the next call.
+/* Read journal from [m->begin, m->end) as the message's data: whole records of up to `most` bytes
+ * in total, or more if the first record is longer. m->end becomes the end of the last record read.
+ * The data is valid until the next call.
  * Errors: PFS_ENOENT, PFS_ECORRUPT, PFS_EIO; the acceptor stays usable. */
 int pfs_disk_acceptor_load(struct pfs_disk_acceptor *hosted, struct pfs_message *m,
                            size_t most) PFS_MUST_USE;

@@ -34,14 +34,14 @@ struct pfs_safekeeper_config { /* strings are borrowed for its lifetime */
     const char *version;    /* of the program, for reports; NULL: none */
 };
 
-/* Errors: PFS_EINVAL; PFS_EBUSY another process uses DATA, or the port is taken; PFS_EACCES,
- * PFS_ECORRUPT, PFS_EIO. The message names the cause. */
+/* Open the data directory, and start listening. Errors: PFS_EINVAL; PFS_EBUSY another process uses
+ * DATA, or the port is taken; PFS_EACCES, PFS_ECORRUPT, PFS_EIO. The message names the cause. */
 int pfs_safekeeper_create(const struct pfs_safekeeper_config *config,
                           struct pfs_safekeeper **out) PFS_MUST_USE;
 /* Returns the error of the last writes, if any; always frees sk. */
 int pfs_safekeeper_destroy(struct pfs_safekeeper *sk);
 
-/* Its address, such as "127.0.0.1:5454", with the actual port. */
+/* The address on which the safekeeper listens, such as "127.0.0.1:5454", with the actual port. */
 const char *pfs_safekeeper_address(const struct pfs_safekeeper *sk);
 
 /* Run until stopped. Returns 0, or the error that ended it. */

@@ -1,4 +1,5 @@
-/* The acceptors of a safekeeper: opened when they are needed, served, and closed again. */
+/* Manages a safekeeper's acceptors, one for each branch: opens them on demand, passes messages to
+ * them, and closes them when they are idle or have failed. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>

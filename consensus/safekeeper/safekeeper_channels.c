@@ -1,6 +1,7 @@
-/* Trunks, and the channels in them (consensus/link/channel.h). A channel is a client like any
- * other, but it is in a list of its own, and is served when its trunk says so. So a turn costs
- * nothing for the channels that are quiet. */
+/* Serves a safekeeper's multiplexed connections: *trunks*, each of which carries many *channels*
+ * (consensus/link/channel.h). A channel is treated like any other client, but is kept in a separate
+ * list, and is served only when its trunk reports it ready. So idle channels cost the event loop
+ * nothing. */
 #include <stdlib.h>
 
 #include "base/bytes.h"

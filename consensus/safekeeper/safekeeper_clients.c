@@ -1,6 +1,6 @@
-/* Accepted connections, and which of them leads to which node. Node IDs of proposers are random,
- * and one connection carries many branches, each with its own proposer. So each branch learns from
- * incoming messages where to send its answers. */
+/* Accepts and serves a safekeeper's client connections, and routes each reply to the right
+ * connection. Node IDs of proposers are random, and one connection carries many branches, each with
+ * its own proposer. So each branch learns from incoming messages where to send its answers. */
 #include <errno.h>
 #include <stdarg.h>
 #include <stdlib.h>

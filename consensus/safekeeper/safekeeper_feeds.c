@@ -1,11 +1,13 @@
-/* Sends committed journal to followers (consensus/feed.h). This happens at the end of a turn, after
- * the syncs and the answers to writers, and only a bounded amount goes out in each turn, so commits
- * don't wait for it. Old journal is first read by a thread, so that the loop finds it in memory.
+/* Sends committed journal to followers (consensus/feed.h). This happens at the end of each
+ * iteration of the event loop, after the syncs and the replies to writers. Each iteration sends a
+ * bounded amount, so that commits aren't delayed. A helper thread reads old journal ahead, so that
+ * the loop finds it in memory.
  *
- * A follower that has caught up gets more only after a pause, so that a stream of commits doesn't
- * cost a message and its wake-ups for each.
+ * A follower that has caught up gets more only after a pause, so that frequent commits don't each
+ * cost a message and its wake-ups.
  *
- * A feed is queued when its branch has moved, so idle branches cost nothing and can stay closed. */
+ * A *feed* is the state of one follower of one branch. It is queued only when the branch has new
+ * commits, so idle branches cost nothing and can stay closed. */
 #include <stdlib.h>
 
 #include "base/bytes.h"

@@ -13,11 +13,16 @@
  *   safekeeper_feeds.c     sends committed journal to followers
  *   safekeeper_space.c     quota and reserve
  *   safekeeper_trim.c      drops journal that is in object storage
+ *   safekeeper_root.c      records the newest root of each volume
  *   safekeeper_threads.c   threads for slow operations
  *   safekeeper_report.c    the report as JSON; safekeeper_metrics.c: for Prometheus
  *
- * Everything belongs to the loop's thread, unless said otherwise. While syncs run in other threads,
- * the loop waits for them, so they may use its data, one at a time under send_mu. */
+ * A *turn* is one iteration of the event loop, and a *tick* is its periodic maintenance. A *trunk*
+ * is a connection that multiplexes *channels* (consensus/link/channel.h). A *feed* sends one branch
+ * to one follower. A *root* lists a volume's objects in object storage (fs/layout/root.h). Names in
+ * capitals are messages (consensus/message.h). Everything belongs to the loop's thread, unless said
+ * otherwise. While syncs run in other threads, the loop waits for them, so they may use its data,
+ * one at a time under send_mu. */
 #ifndef PFS_CONSENSUS_SAFEKEEPER_SAFEKEEPER_IMPL_H
 #define PFS_CONSENSUS_SAFEKEEPER_SAFEKEEPER_IMPL_H
 
@@ -34,17 +39,17 @@
 #include "consensus/safekeeper/disk_acceptor.h"
 #include "consensus/safekeeper/safekeeper.h"
 
-#define SK_CLIENTS_MAX      1024  /* besides those that haven't greeted */
+#define SK_CLIENTS_MAX      1024  /* not counting clients that haven't sent their greeting yet */
 #define SK_CHANNELS_MAX     32768 /* in all trunks */
 #define SK_ROUTES           8
 #define SK_VOLUMES_MAX      4096
 #define SK_VOLUME_BRANCHES  65536  /* per volume */
 #define SK_BRANCHES_MAX     262144 /* in total */
 #define SK_BUCKETS          4096
-#define SK_SETTLING_MAX     8      /* branches per tick */
+#define SK_SETTLING_MAX     8      /* idle branches whose commit LSN is saved per tick */
 #define SK_OPEN_MAX         1024   /* if more are open, unused ones are closed sooner */
 #define SK_IDLE_MS          600000 /* after this time an unused branch is closed */
-#define SK_IDLE_FULL_MS     10000  /* the same if too many are open */
+#define SK_IDLE_FULL_MS     10000  /* replaces SK_IDLE_MS if too many branches are open */
 #define SK_DAMAGED_RETRY_MS 10000
 #define SK_FAILED_RETRY_MS  1000
 #define SK_LOG_AGAIN_MS     60000 /* a persistent problem is logged again after this time */
@@ -82,7 +87,7 @@ void sk_work_release(struct sk_work *work);
 int sk_work_start(struct sk_work *work) PFS_MUST_USE;
 /* Wait for running jobs, and drop queued ones. */
 void sk_work_stop(struct sk_work *work);
-/* Returns false if it is queued already. */
+/* Queue a job. Returns false if it is queued already. */
 bool sk_work_add(struct sk_work *work, enum sk_kind kind, struct sk_job *job);
 /* Remove a job from its queue, or wait until it has finished. Only for kinds that run one at a
  * time. */
@@ -99,9 +104,9 @@ struct sk_client {
     uint32_t watched; /* the events that epoll waits for */
     struct pfs_idle_socket socket;
     bool greeted;
-    bool routed;      /* a route may refer to it */
-    bool follows;     /* it has feeds */
-    bool ending;      /* its leaders are about to leave */
+    bool routed;      /* a branch's `routes` may point to this client */
+    bool follows;     /* the client has feeds */
+    bool ending;      /* the leaders on this connection have announced their shutdown */
     uint64_t beat_ms; /* when its last BEAT came, by sk->awake_ms */
     const char *cut;  /* why we are closing the connection; NULL: we aren't */
 
@@ -127,7 +132,7 @@ struct sk_volume {
     bool over; /* its quota is exhausted: appends are refused */
 };
 
-/* The connection that leads to a node. */
+/* The connection on which replies to a node are sent. */
 struct sk_route {
     struct pfs_peer_id node;
     struct sk_client *client;
@@ -217,7 +222,8 @@ struct pfs_safekeeper {
     bool bad;                     /* a disk failure was found in this tick */
     uint64_t accept_from_ms;      /* no connections are accepted before this time */
     unsigned warnings;            /* since the last tick */
-    uint64_t stranger_logged_ms;  /* when it was last logged that the wrong peer answers */
+    /* When it was last logged that an unexpected node replies at a peer's address. */
+    uint64_t stranger_logged_ms;
     /* Not ready until this time, because a leader has addressed another incarnation of this
      * node. */
     uint64_t mistaken_until_ms;
@@ -230,7 +236,7 @@ struct pfs_safekeeper {
     struct sk_client *channels; /* not among the clients */
     unsigned n_channels;
     struct sk_client *first_ready, *last_ready;
-    bool channel_ended;           /* in this turn */
+    bool channel_ended;           /* a channel has closed in this turn */
     struct pfs_idle_sockets idle; /* accepted clients that haven't greeted */
     struct pfs_links peers;
     struct sk_volume *volumes;
@@ -249,7 +255,7 @@ struct pfs_safekeeper {
 
     pthread_mutex_t metrics_mu;
     char *metrics;                   /* guarded by metrics_mu: as of the last tick */
-    _Atomic uint64_t turn_ms;        /* of the last turn */
+    _Atomic uint64_t turn_ms;        /* time of the last turn */
     atomic_bool failing;             /* a disk failure was found in the last tick, or since */
     const char *_Atomic why_unready; /* as of the last tick; NULL: it is ready */
 };
@@ -270,7 +276,8 @@ void sk_deliver(struct pfs_safekeeper *sk, struct sk_client *client,
 void sk_warn(struct pfs_safekeeper *sk, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /* Whether the client's connection has closed, so that the client only remains to be freed. */
 bool sk_client_has_ended(const struct sk_client *client);
-/* Free a client that has ended and is in no list, and what refers to it. */
+/* Free a client whose connection has closed and that is in no list. Also removes its routes and
+ * feeds. */
 void sk_client_free(struct pfs_safekeeper *sk, struct sk_client *client);
 /* At the end of a turn: update epoll, and free ended connections. */
 void sk_clients_settle(struct pfs_safekeeper *sk);
@@ -311,21 +318,23 @@ void sk_peers_tick(struct pfs_safekeeper *sk);
 
 /* Read the directories of volumes and branches, without opening any. */
 int sk_table_scan(struct pfs_safekeeper *sk) PFS_MUST_USE;
-/* Write what must still be recorded, and free the tables. Returns the last error. */
+/* Save the commit LSNs of the open branches, close them, and free the tables. Errors: PFS_EIO a
+ * commit LSN couldn't be saved. */
 int sk_table_release(struct pfs_safekeeper *sk);
 struct sk_branch *sk_table_find(struct pfs_safekeeper *sk, const struct pfs_segment_id *whose);
-/* Returns NULL and sets the message if there are too many, or no memory. */
+/* Add a branch to the table. Returns NULL and sets the error message if the table is full, or there
+ * is no memory. */
 struct sk_branch *sk_table_add(struct pfs_safekeeper *sk, const struct pfs_segment_id *whose);
 /* Remove the files of deleted branches, a few per tick. */
 void sk_table_remove_deleted(struct pfs_safekeeper *sk);
 /* Call cb for each branch. */
 void sk_table_each(struct pfs_safekeeper *sk, void (*cb)(void *ctx, struct sk_branch *b),
                    void *ctx);
-/* The same for those of one volume. */
+/* Call `cb` for each branch of the volume `uuid`. */
 void sk_volume_each(struct pfs_safekeeper *sk, const uint8_t uuid[16],
                     void (*cb)(void *ctx, struct sk_branch *b), void *ctx);
-/* Whether a client may begin journals under this id. Each incarnation counts as a volume with a
- * quota of its own, so a certificate for one volume may begin only a few. */
+/* Whether a client may create journals under `uuid`. Each incarnation of a volume has its own uuid
+ * and quota here, so a certificate for one volume may create only a few incarnations. */
 bool sk_volume_may_add(const struct pfs_safekeeper *sk, const struct pfs_rights *rights,
                        const uint8_t uuid[16]);
 
@@ -339,7 +348,8 @@ int sk_branch_peek(struct sk_branch *b, struct pfs_acceptor *out) PFS_MUST_USE;
 void sk_branch_close(struct sk_branch *b);
 /* The branch has failed: close it, so that only what is on disk counts, as after a crash. */
 void sk_branch_give_up(struct sk_branch *b, int err, const char *why);
-/* client NULL: the message is a peer's answer. */
+/* Pass a message to the branch's acceptor. `client` is NULL if the message is a reply from another
+ * safekeeper. */
 void sk_branch_receive(struct sk_branch *b, struct sk_client *client, const struct pfs_message *m);
 /* Handle a LIVE message: mark the branches that the volume has deleted. */
 void sk_branches_live(struct pfs_safekeeper *sk, const struct pfs_segment_id *whose,
@@ -355,25 +365,29 @@ void sk_presence_turn(struct pfs_safekeeper *sk, uint64_t now_ms);
 /* Handle a BEAT. */
 void sk_presence_beat(struct pfs_safekeeper *sk, struct sk_client *client,
                       const struct pfs_segment_id *whose, const struct pfs_message *m);
-/* Call these before and after the acceptor handles a client's message. The first puts the finding
- * into a PROBE or CLAIM. */
+/* Call these before and after the acceptor handles a client's message. sk_presence_before() sets
+ * the flags of a PROBE or CLAIM to say whether the current leader is still active
+ * (consensus/presence.h). */
 void sk_presence_before(struct sk_branch *b, const struct sk_client *client, struct pfs_message *m);
 void sk_presence_after(struct sk_branch *b, const struct sk_client *client,
                        const struct pfs_message *m);
 /* Add to a PRESENCE what is known of the writer. */
 void sk_presence_describe(const struct sk_branch *b, struct pfs_message *answer);
-/* The client's connection has ended. */
+/* Call this when a client's connection has closed. If the branch's leader used that connection, the
+ * leader is marked as disconnected. */
 void sk_presence_hang_up(struct sk_branch *b, const struct sk_client *client);
-/* Milliseconds since a message of its term's leader; -1: there was none. */
+/* Milliseconds since the last message from the leader of the branch's current term; -1: there was
+ * none. */
 int64_t sk_branch_heard(const struct sk_branch *b);
 
 /* --- safekeeper_ready.c ----------------------------------------------------------------------- */
 
 #define SK_JUST_STARTED "it has just started, and writers may not have found it yet\n"
 
-/* A message has come about a branch, which may be unknown here. */
+/* Inspect a message about any branch, even an unknown one. If a leader has addressed it to another
+ * incarnation of this node, the safekeeper isn't ready for a while. */
 void sk_ready_note(struct pfs_safekeeper *sk, const struct pfs_message *m);
-/* A PUBLISHED of branch 0 has come, from the volume's owner. */
+/* Set or clear sk->missed_by according to a PUBLISHED for branch 0 from the volume's owner. */
 void sk_ready_note_owner(struct pfs_safekeeper *sk, const uint8_t uuid[16],
                          const struct pfs_message *m);
 /* Set sk->why_unready. */
@@ -381,7 +395,7 @@ void sk_ready_tick(struct pfs_safekeeper *sk);
 
 /* --- safekeeper_sync.c ------------------------------------------------------------------------ */
 
-/* The branch may need a sync now. */
+/* Queue the branch for sk_sync_all(), if it needs a sync. */
 void sk_sync_later(struct sk_branch *b);
 /* Sync all branches that need it. */
 void sk_sync_all(struct pfs_safekeeper *sk);
@@ -392,9 +406,11 @@ void sk_sync_job(struct sk_job *job);
 /* Handle a FOLLOW. */
 void sk_feed_follow(struct pfs_safekeeper *sk, struct sk_client *client,
                     const struct pfs_segment_id *whose, const struct pfs_message *m);
-/* More of the branch's journal may be committed. */
+/* Queue the branch's feeds that have something to send. Call this when the commit LSN may have
+ * advanced. */
 void sk_feeds_moved(struct sk_branch *b);
-/* End the feeds of a client; or if client is NULL, of the whole branch, and tell its followers. */
+/* Close the client's feeds of this branch. If `client` is NULL, close all feeds of the branch, and
+ * notify their followers. */
 void sk_feeds_end(struct sk_branch *b, const struct sk_client *client);
 /* Send available journal, up to a limit. Returns when more can be sent (monotonic, in ms). */
 uint64_t sk_feeds_serve(struct pfs_safekeeper *sk);
@@ -405,7 +421,8 @@ void sk_feeds_release(struct pfs_safekeeper *sk);
 
 /* Measure the size of the branch's journal. */
 void sk_space_measure(struct sk_branch *b);
-/* pfs_disk_acceptor_config.may_grow */
+/* Whether the quota and the free disk space let the journal grow by `bytes`. Implements
+ * pfs_disk_acceptor_config.may_grow. */
 bool sk_space_may_grow(void *ctx, struct pfs_disk_acceptor *hosted, uint64_t bytes);
 void sk_space_check(struct pfs_safekeeper *sk);
 
@@ -414,7 +431,8 @@ void sk_space_check(struct pfs_safekeeper *sk);
 void sk_root_load(struct pfs_safekeeper *sk, struct sk_volume *v);
 /* Record the root sequence number that the volume's owner has reported. */
 void sk_root_note(struct pfs_safekeeper *sk, struct sk_volume *v, uint64_t root);
-/* Call this before journal of the volume is dropped. */
+/* Make the recorded root sequence number durable. Call this before any journal of the volume is
+ * dropped. */
 void sk_root_sync(struct pfs_safekeeper *sk, struct sk_volume *v);
 void sk_root_remove(struct pfs_safekeeper *sk, const struct sk_volume *v);
 

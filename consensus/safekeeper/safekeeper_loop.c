@@ -1,5 +1,5 @@
-/* The event loop. One turn takes the messages of all connections and writes them, syncs each
- * journal that needs it once, and sends the answers. */
+/* The safekeeper's event loop. Each iteration (a *turn*) reads the messages of all connections,
+ * writes the received journal, syncs each journal that needs it once, and sends the replies. */
 #include <stdlib.h>
 
 #include "base/bytes.h"

@@ -1,6 +1,6 @@
-/* Stores the sequence number of each volume's newest root in object storage. The number reveals
- * when a copy that is used under the volume's own name is out of date
- * (docs/design/object-storage.md).
+/* Records, on the safekeeper's disk, the sequence number of each volume's newest *root*: the object
+ * that lists the volume's current objects in object storage. The number reveals when a copy that is
+ * used under the volume's own name is out of date (docs/design/object-storage.md).
  *
  * The file has the number and its checksum, 8 bytes each, and is overwritten in place. A volume may
  * get a new root each second, so the file is synced only before journal is dropped. Until then,

@@ -1,5 +1,6 @@
-/* At the end of a turn, each journal that was written to is synced once, however many messages wait
- * for that. Several journals are synced in parallel, as the disk allows. */
+/* Implements the safekeeper's group commit. At the end of each iteration of the event loop, each
+ * journal that was written to is synced once, however many messages wait for that. Several journals
+ * are synced in parallel, as the disk allows. */
 #include <stdlib.h>
 #include <string.h>
 

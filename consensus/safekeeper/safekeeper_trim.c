@@ -1,9 +1,11 @@
-/* Drops journal that the volume's owner says is in object storage. Recording where a journal begins
- * takes syncs, for which everything else waits, so only a few branches are trimmed in each tick.
- * What is published isn't remembered across a restart: the owner says it on each connection.
+/* Drops journal that the volume's owner has reported as *published*: stored in object storage.
+ * Recording a journal's new start needs syncs, which block the event loop, so only a few branches
+ * are trimmed in each tick. The published LSNs aren't persisted, because the owner repeats them on
+ * each new connection.
  *
- * A branch without a writer also gives up the space that it keeps for further appends, so a closed
- * volume takes only what isn't published. On a full disk, all branches do. */
+ * A branch without a writer also frees the disk space that is preallocated for appends, so a closed
+ * volume uses space only for its unpublished journal. On a full disk, all branches free their
+ * preallocated space. */
 #include <stdlib.h>
 
 #include "base/bytes.h"

@@ -30,7 +30,8 @@ struct pfs_principal {
 int pfs_api_call(struct pfs_node *node, const struct pfs_principal *principal,
                  const json_t *request, json_t **answer) PFS_MUST_USE;
 
-/* The same for the owner, without an answer. Takes the request; NULL: it couldn't be built. */
+/* Like pfs_api_call(), but as the volume's owner, and the answer is discarded. Takes ownership of
+ * `request`; NULL means that the caller couldn't build it. */
 int pfs_api_change(struct pfs_node *node, json_t *request) PFS_MUST_USE;
 
 /* Callbacks that receive a possibly very long list (the files of a diff) element by element. */
@@ -49,7 +50,8 @@ int pfs_api_stream(struct pfs_node *node, const struct pfs_principal *principal,
                    const json_t *request, const struct pfs_api_list *list,
                    json_t **answer) PFS_MUST_USE;
 
-/* The adapter for a pageserver's calls (its config.request). ctx: the struct pfs_node. */
+/* Carry out a request that a pageserver has received as JSON text. This is the pageserver's
+ * config.request. ctx: the struct pfs_node. */
 int pfs_api_serve(void *ctx, const struct pfs_rights *rights, const char *text, size_t len,
                   char **answer) PFS_MUST_USE;
 

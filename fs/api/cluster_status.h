@@ -4,8 +4,8 @@
  *     written ──▶ committed ──▶ applied ──▶ published
  *     writer      safekeepers   pageserver  object storage, or layers in the volume's directory
  *
- * The process that has the volume answers it, since only that one knows the last two stages. It
- * learns the first two from the safekeepers. Threads: any. */
+ * The process that owns the volume handles the request, since no other knows the last two stages.
+ * It learns the first two from the safekeepers. Threads: any. */
 #ifndef PFS_API_CLUSTER_STATUS_H
 #define PFS_API_CLUSTER_STATUS_H
 
@@ -14,8 +14,8 @@
 
 extern const struct pfs_metric pfs_stage_metrics[]; /* the last row has no name */
 
-/* Ask the pageserver that has the volume, like pfs_forward_ask(), and add how the pageservers look
- * from here. */
+/* Send the request to the pageserver that owns the volume, like pfs_forward_ask(). Then add the
+ * field "pageservers": their status as probed from this machine. */
 int pfs_cluster_status_ask(struct pfs_served_volume *served, struct pfs_volume *vol,
                            const json_t *request, json_t *answer) PFS_MUST_USE;
 

@@ -25,7 +25,8 @@ void pfs_json_set_commit(json_t *j, const struct pfs_pg_commit *c);
 
 /* Add the fields "inserted", "updated" and "deleted". */
 void pfs_json_set_rows(json_t *j, const struct pfs_pg_row_counts *rows);
-/* A new array of {"schema", "table", "inserted", "updated", "deleted"}. */
+/* Convert the changes that a logical follower didn't apply to a new array of {"schema", "table",
+ * "inserted", "updated", "deleted"}. */
 json_t *pfs_json_skipped(const struct pfs_pg_skipped *skipped);
 
 #endif

@@ -13,15 +13,16 @@
 int pfs_control_ask(int volume_dirfd, const char *line, unsigned timeout_s,
                     int *fd_out) PFS_MUST_USE;
 /* Wait for the answer, and close the connection. Ownership: the caller decrefs *reply_out, an
- * object of any size. Errors: PFS_EIO no answer, or it is no object; PFS_ENOMEM. */
+ * object of any size. Errors: PFS_EIO no answer, or the answer isn't a JSON object; PFS_ENOMEM. */
 int pfs_control_answer(int fd, json_t **reply_out) PFS_MUST_USE;
-/* The same, but a long list (control_peer.h) goes to `list` as it arrives, and *reply_out has the
- * fields that follow the list. Errors: also those of `list`. */
+/* Like pfs_control_answer(), but a long list (control_peer.h) goes to `list` as it arrives, and
+ * *reply_out has the fields that follow the list. Errors: also those of `list`. */
 struct pfs_api_list;
 int pfs_control_answer_list(int fd, const struct pfs_api_list *list,
                             json_t **reply_out) PFS_MUST_USE;
 
-/* Ask and wait for the answer, as a user who doesn't own the volume. device: of its mount. */
+/* Send a line and wait for the answer, as a user who doesn't own the volume (delegation.h). device:
+ * the device number of the volume's mount, as "0:52". */
 int pfs_control_delegate(const char *device, const char *line, json_t **reply_out) PFS_MUST_USE;
 
 #endif

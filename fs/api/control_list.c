@@ -1,5 +1,6 @@
-/* Reads an answer with a long list as it arrives. The sender (control_peer.c) gives each field and
- * each element a line of its own, and only the list's key is followed by a bare '['. */
+/* Parses a response from the control socket incrementally, for responses that contain a long list.
+ * The sender (control_peer.c) gives each field and each element a line of its own, and only the
+ * list's key is followed by a bare '['. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>

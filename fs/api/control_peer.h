@@ -1,5 +1,5 @@
-/* One client of the control socket: reads its line, and sends the answer while it is being
- * produced.
+/* The server's side of one connection to the control socket: reads the client's request line, and
+ * sends the answer while it is being produced.
  *
  * An answer may be too long to hold in memory: a diff has an element for each changed file. So the
  * elements of such a list are sent one by one, after the fields that the answer has before the
@@ -28,7 +28,7 @@ bool pfs_peer_read_line(int fd, char *line);
 
 /* Begin an answer to the client on fd, which is borrowed. */
 void pfs_peer_init(struct pfs_control_peer *peer, int fd);
-/* A consumer for the elements of a long list. It borrows peer. */
+/* Callbacks that send the elements of a long list to the client. The result borrows `peer`. */
 struct pfs_api_list pfs_peer_list(struct pfs_control_peer *peer);
 /* Send the rest of the answer, or all of it. */
 void pfs_peer_end(struct pfs_control_peer *peer, const json_t *answer);

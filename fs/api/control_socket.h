@@ -30,7 +30,8 @@ bool pfs_control_is_word(const char *op);
 /* Listen, and answer in separate threads. The caller holds the volume's write lock, so an existing
  * socket belongs to a dead daemon and is replaced. node is borrowed until stop. Errors: those of
  * sockets; a mount works without a control socket.
- * device: NULL, or the mount's, to listen for other users instead (delegation.h). */
+ * device: NULL, or the mount's device number, to listen on the socket for other users instead
+ * (delegation.h). */
 int pfs_control_start(struct pfs_node *node, const char *device,
                       struct pfs_control **out) PFS_MUST_USE;
 

@@ -9,8 +9,8 @@
 #define PFS_DELEGATION_DIR "/run/pagefs"
 
 /* Find out who is at the other end of the connection fd, and what is granted to that user. The
- * caller releases out->identity. Waits for the owner of a served volume. Errors: PFS_ENOMEM;
- * PFS_ECANCELED; those of sockets. Threads: any. */
+ * caller releases out->identity. On a served volume, this waits for the pageserver that owns the
+ * volume. Errors: PFS_ENOMEM; PFS_ECANCELED; those of sockets. Threads: any. */
 int pfs_delegation_identify(struct pfs_node *node, int fd, struct pfs_user *out) PFS_MUST_USE;
 
 #endif

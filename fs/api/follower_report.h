@@ -10,7 +10,7 @@
 
 struct pfs_node;
 
-/* Texts are "" if there is none. Times are by the agent's clock, except for as_of_ns. */
+/* A string without a value is "". Times are by the agent's clock, except for as_of_ns. */
 struct pfs_follow_report {
     bool exists;
     char kind[16], dir[PATH_MAX], branch[256], source[1024];
@@ -18,7 +18,7 @@ struct pfs_follow_report {
     uint64_t pid;
     uint64_t turn_ns, checked_ns; /* when the agent's last iteration began, and when it reported */
     uint64_t as_of_ns;            /* the branch has the source's commits until then */
-    uint64_t fresh_ns;            /* the same by the agent's clock */
+    uint64_t fresh_ns;            /* like as_of_ns, but by the agent's clock */
     uint64_t source_lsn;
     char gaps[1024]; /* what may differ from the source (pg/policy/follower_gaps.h) */
     uint64_t n_gaps; /* number of gaps, excluding objects that are only copied once */
@@ -32,9 +32,10 @@ struct pfs_follow_report {
 void pfs_follow_report_write(const char *volume, const struct pfs_follow_report *report);
 /* Read the report. Returns zeros if there is none. */
 struct pfs_follow_report pfs_follow_report_read(const char *volume);
-/* Whether its agent still runs and reports. */
+/* Whether the agent that wrote the report is still running and reporting. */
 bool pfs_follow_report_is_live(const struct pfs_follow_report *report);
-/* For the users of new copies: how old the data is, if the follower has stopped or lags; or "". */
+/* A warning for the users of new copies that says how old the data is, if the follower has stopped
+ * or lags; otherwise "". */
 struct pfs_path pfs_follow_age_warning(const char *volume);
 
 /* Update the node's problems, and return the field "follower" of its status, or NULL. */

@@ -1,12 +1,12 @@
-/* Passes requests to the pageserver that has the volume. Threads: any. */
+/* Forwards API requests to the pageserver that owns the volume. Threads: any. */
 #ifndef PFS_API_FORWARD_H
 #define PFS_API_FORWARD_H
 
 #include "fs/api/operation.h"
 
-/* Send a request, and add the pageserver's answer to `answer`. vol: NULL, or the volume as it is
- * open here, whose catalog then has the changes. Errors: those of the operation; PFS_EIO it is
- * unknown whether it was carried out. */
+/* Send a request, and add the fields of the pageserver's response to `answer`. vol: NULL, or the
+ * volume as it is open in this process; its catalog is then updated with the request's changes.
+ * Errors: those of the operation; PFS_EIO it is unknown whether the request was carried out. */
 int pfs_forward_ask(struct pfs_served_volume *served, struct pfs_volume *vol, const json_t *request,
                     json_t *answer) PFS_MUST_USE;
 

@@ -1,7 +1,9 @@
-/* The table of operations. Each row stands beside its function, at the end of a file op_*.c.
+/* The table of API operations, and helpers to read their requests. Each *row* (struct
+ * pfs_operation) declares one operation's fields and permissions. It is defined with its handler,
+ * at the end of a file op_*.c.
  *
  * Fields that a row omits have the safest defaults: the operation changes the volume, runs in the
- * process that has the volume, and is refused to all but the owner. */
+ * process that owns the volume, and is refused to all but the owner. */
 #ifndef PFS_API_OPERATION_H
 #define PFS_API_OPERATION_H
 
@@ -35,10 +37,10 @@ struct pfs_field {
 };
 
 enum pfs_place {
-    PFS_AT_OWNER, /* the process that has the volume; others forward the request */
+    PFS_AT_OWNER, /* runs in the process that owns the volume; others forward the request */
     /* Any process that reads the volume, since the answer may not fit into a message. */
     PFS_AT_READER,
-    PFS_AT_DAEMON, /* the mount or pageserver that is asked */
+    PFS_AT_DAEMON, /* the mount or pageserver that receives the request */
     PFS_AT_LOCAL,  /* like PFS_AT_DAEMON, but never for another machine */
     PFS_AT_PREFIX, /* any pageserver of a prefix; the request is about all its volumes (prefix.h) */
 };
@@ -113,8 +115,8 @@ struct pfs_operation {
      * the right to read is enough if the request changes nothing, and the role compute is enough if
      * the request has only the fields of a rule in `compute`. */
     int role;
-    /* It uses the host's other files and stores. Below a prefix, that needs the right to all
-     * volumes (prefix.h). */
+    /* The operation uses files or object stores of the host besides the volume's. On a pageserver
+     * of a prefix, the caller then needs the right to all volumes (prefix.h). */
     bool uses_host;
     struct pfs_compute_rule {
         const char *fields;
@@ -130,7 +132,8 @@ struct pfs_operation {
 
     /* Instead of run, for an operation of the gateway itself. */
     int (*serve)(struct pfs_gateway_call *call, const json_t *request, json_t *answer);
-    /* What a token needs. Without a right, the operation isn't part of the HTTP API. */
+    /* What a gateway's token needs for this operation. If `right` is 0, the operation isn't part of
+     * the HTTP API. */
     struct {
         enum pfs_token_right right;
         const char *about;             /* for the OpenAPI file, if there is no summary */
@@ -138,8 +141,8 @@ struct pfs_operation {
         const char *branch, *new_name; /* the fields that name a branch, and a new one (scope.h) */
         bool whole;                    /* the operation can't be confined to a subtree */
         bool no_volume;                /* the operation is about the gateway */
-        bool repeats;                  /* a second request has no further effect */
-        /* The answer's fields, up to one without a name; NULL: see pagefs(5). */
+        bool repeats;                  /* the operation is idempotent */
+        /* The answer's fields, terminated by an entry without a name; NULL: see pagefs(5). */
         const struct pfs_field *answer;
     } token;
 };
@@ -161,9 +164,10 @@ const struct pfs_field *pfs_operation_field(const struct pfs_operation *op, cons
 /* Check a request against its row; op may be NULL. Unknown fields are refused: one may be an
  * important field, misspelt. Errors: PFS_EINVAL. */
 int pfs_operation_check(const struct pfs_operation *op, const json_t *request) PFS_MUST_USE;
-/* Whether the request may change the volume. Unknown ones may. */
+/* Whether the request may change the volume. True for an unknown operation. */
 bool pfs_request_changes(const json_t *request);
-/* Whether the request has no fields but "op", a scope (scope.h) and these. */
+/* Whether the request has no fields except "op", a scope (scope.h), and those in the
+ * blank-separated list `fields`. */
 bool pfs_request_within(const json_t *request, const char *fields);
 
 /* Check that a field has this type, or is missing. Errors: PFS_EINVAL. */
@@ -174,14 +178,15 @@ bool pfs_arg_given(const json_t *request, const char *key);
 const char *pfs_arg_text(const json_t *request, const char *key);
 /* Set *value if the field is given, and return whether it is. */
 bool pfs_arg_uint(const json_t *request, const char *key, uint64_t *value);
-/* The point that a field names. If the field is missing: the default branch's head. It is
- * within the request's scope. */
+/* Resolve the point in history that the field `key` names; if the field is missing, the default
+ * branch's head. The point must be within the request's scope (scope.h). */
 int pfs_arg_point(struct pfs_volume *vol, const json_t *request, const char *key,
                   struct pfs_point *out) PFS_MUST_USE;
 
 /* Set a field to a branch's name, or to null if it has none. */
 void pfs_json_set_branch(json_t *j, const char *key, const struct pfs_catalog *c, uint32_t id);
-/* Say whether the point in the field `key` was rounded and, if so, what was asked for. */
+/* Add fields to j that say whether the point in the request's field `key` was rounded and, if so,
+ * which point was requested. */
 void pfs_json_set_rounded(json_t *j, const json_t *request, const char *key,
                           const struct pfs_point *point);
 /* Add the fields of a clone's answer. */

@@ -1,7 +1,7 @@
 /* What a pageserver does for its prefix in the background: it finds volumes that other commands
- * have created, completes creations that were interrupted, purges deleted volumes when their time
- * has come, and removes its local directories of purged volumes. All pageservers do so; any step
- * may be repeated. */
+ * have created, completes creations that were interrupted, purges deleted volumes when their purge
+ * is due, and removes its local directories of purged volumes. All pageservers do so; any step may
+ * be repeated. */
 #ifndef PFS_API_PREFIX_UPKEEP_H
 #define PFS_API_PREFIX_UPKEEP_H
 

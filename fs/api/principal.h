@@ -1,4 +1,4 @@
-/* Checks that the caller has the rights that an operation's row requires.
+/* Checks that the caller has the rights that an operation requires (operation.h).
  *
  * The holder of a certificate (net/rights.h) may, with
  *
@@ -13,7 +13,7 @@
  * protected branch, or any setting. About files, such a user learns only where Postgres servers
  * run, and their messages if they fail to start.
  *
- * A mount of a served volume passes such a request on with the field
+ * A mount of a served volume passes such a user's request on to the pageserver with the field
  *
  *     "as": {"user": "ann", "groups": ["@dev"], "rights": 0}
  *
@@ -36,7 +36,8 @@ int pfs_principal_user(struct pfs_node *node, const json_t *as, struct pfs_user 
 
 /* Check that the principal may send this request. This may add a field to the request. op is NULL
  * if the operation is unknown. The caller releases the lock when the request is done, also after an
- * error; until then no name that was checked passes to a branch that the principal must not touch.
+ * error; until then, no branch name that was checked can be reassigned to a branch that the
+ * principal must not touch.
  * Errors: PFS_EACCES; PFS_EINVAL; PFS_ENOENT; PFS_ENOSPC; PFS_ECANCELED. Threads: any. */
 int pfs_principal_admit(struct pfs_node *node, const struct pfs_principal *principal,
                         const struct pfs_operation *op, json_t *request,

@@ -1,5 +1,5 @@
-/* How the production database is doing, as `pagefs pg production` finds it and a mount reports it.
- * pg/policy/production.h decides that. */
+/* The health of the production database, as `pagefs pg production` determines it and a mount
+ * reports it. The rules for each state are in pg/policy/production.h. */
 #ifndef PFS_API_PRODUCTION_STATE_H
 #define PFS_API_PRODUCTION_STATE_H
 
@@ -25,7 +25,8 @@ struct pfs_production_health {
     struct pfs_path text;
 };
 
-/* The field "production" of a status (pagefs(5)), and back. Anything else reads as unknown. */
+/* Convert to and from the field "production" of a status (pagefs(5)). Unrecognized JSON gives
+ * PFS_PRODUCTION_UNKNOWN. */
 json_t *pfs_production_to_json(const struct pfs_production_health *health);
 struct pfs_production_health pfs_production_from_json(const json_t *j);
 

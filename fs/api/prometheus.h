@@ -1,6 +1,6 @@
 /* The metrics of a mount or pageserver, for Prometheus (option metrics). They are its status
- * (status.h) in another form, so the two always agree; with a zone, zone_loss.h is added.
- * docs/metrics.md lists them. */
+ * (status.h) in another form, so the two always agree; if the process has a zone, the results of
+ * zone_loss.h are added. docs/metrics.md lists them. */
 #ifndef PFS_API_PROMETHEUS_H
 #define PFS_API_PROMETHEUS_H
 
@@ -9,10 +9,12 @@
 #include "fs/node/node_table.h"
 #include "net/metrics_http.h"
 
-/* Serve them, if the options say so. Errors: those of pfs_metrics_http_start(). */
+/* Serve the node's metrics over HTTP, if the option `metrics` is set. Errors: those of
+ * pfs_metrics_http_start(). */
 int pfs_prometheus_start(struct pfs_node *node, struct pfs_metrics_http **out) PFS_MUST_USE;
-/* The same for all open volumes of a table, each with the label "volume". A volume that can't be
- * opened has a problem of the kind "pageserver". Any problem but "history" fails /health. */
+/* Like pfs_prometheus_start(), for all open volumes of a pageserver's node table, each with the
+ * label "volume". A volume that can't be opened has a problem of the kind "pageserver". Any problem
+ * but "history" fails /health. */
 int pfs_prometheus_start_table(struct pfs_node_table *t,
                                struct pfs_metrics_http **out) PFS_MUST_USE;
 

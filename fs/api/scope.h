@@ -5,7 +5,8 @@
  *
  * The field only restricts rights, so any principal may send it, except another user of the
  * machine. It is checked where the request is carried out, against ids and resolved points.
- * Programs that don't know it refuse it.
+ * Programs that don't know the field refuse the request. A *root* is a branch at the top of the
+ * subtree, and what the request may access is *in reach*.
  *
  * 1. A state is in reach if it derives from a root at or after that root's fork and its floor, an
  *    LSN. A branch is in reach if it is a root, or its first state is. Without roots, all are.
@@ -23,13 +24,13 @@
 #include "fs/api/operation.h"
 
 #define PFS_SCOPE_FIELD  "within"
-#define PFS_SCOPE_CLOSED INT64_MAX /* a floor: no state of that root is in reach */
+#define PFS_SCOPE_CLOSED INT64_MAX /* as a root's floor: no state of that root is in reach */
 
-/* All of the following accept everything if the request has no such field. */
+/* The functions below allow everything if the request has no field "within". */
 
-/* Check that the operation may be confined, and the names in the request. The caller releases the
- * lock when the request is done, also after an error; lock may be NULL. Errors: PFS_EACCES;
- * PFS_ENOENT; PFS_EINVAL; PFS_ENOSPC; PFS_ECANCELED. */
+/* Check that the operation can be confined to a subtree, and that the scope allows the names in the
+ * request. The caller releases the lock when the request is done, also after an error; lock may be
+ * NULL. Errors: PFS_EACCES; PFS_ENOENT; PFS_EINVAL; PFS_ENOSPC; PFS_ECANCELED. */
 int pfs_scope_admit(struct pfs_node *node, const struct pfs_operation *op, const json_t *request,
                     struct pfs_name_lock *lock) PFS_MUST_USE;
 

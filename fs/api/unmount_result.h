@@ -25,8 +25,9 @@ struct pfs_unmount_result {
 /* Initialize *o without clients. pfs_unmount_result_send() releases it. */
 void pfs_unmount_result_init(struct pfs_unmount_result *o);
 
-/* If the client's line is this request, promise the result; the caller may then close fd. False:
- * the line is another request, or too many clients are waiting. Threads: any. */
+/* If the client's line is "outcome", acknowledge it, and register the client to receive the result;
+ * the caller may then close fd. False: the line is another request, or too many clients are
+ * waiting. Threads: any. */
 bool pfs_unmount_result_promise(struct pfs_unmount_result *o, const char *line, int fd);
 
 /* Send all clients the result: err with this thread's message, or 0. Call this once, when no client

@@ -1,9 +1,9 @@
-/* Clones a volume to object storage while it is in use, copying only what is new if there is an
- * earlier clone; and turns a clone into a volume in a directory. A clone is a volume in object
- * storage (root.h) without a writer, so it can also be mounted.
+/* Backs up (clones) a volume to object storage while it is in use, copying only what is new if
+ * there is an earlier clone; and turns a clone into a volume in a directory. A clone is a volume in
+ * object storage (root.h) without a writer, so it can also be mounted.
  *
- * A clone replaces only an earlier one that nobody has opened for writing, and keeps that as a
- * generation (generations.h). A volume made from a clone has the uuid of the
+ * A clone replaces only an earlier one that nobody has opened for writing, and saves that earlier
+ * clone as a numbered generation (generations.h). A volume made from a clone has the uuid of the
  * original, but not its safekeepers. */
 #ifndef PFS_BACKUP_CLONE_H
 #define PFS_BACKUP_CLONE_H
@@ -17,9 +17,10 @@
 #include "objstore/objstore.h"
 
 struct pfs_clone_stats {
-    uint64_t sequence; /* number of this clone at this place, from 1 on */
-    uint64_t
-        held; /* the generation that was held, since this clone doesn't descend from it; or 0 */
+    uint64_t sequence; /* the number of this clone in its destination, starting at 1 */
+    /* The generation that was *held* (exempted from expiry), since this clone doesn't descend from
+     * it; or 0. */
+    uint64_t held;
     /* If `held` is incomplete: the last complete generation, which was held, too. */
     uint64_t held_complete;
     bool went_back; /* the store lacks the last clone that this source had made there */
@@ -31,8 +32,9 @@ struct pfs_clone_stats {
     bool is_incomplete;             /* the clone lacks blocks, or the source has lost data */
     /* A branch or snapshot whose files have lost pages, if one is known. */
     struct pfs_lost_in lost_in;
-    uint64_t resent;       /* objects that were lost, damaged or in cold storage */
-    uint64_t lost_earlier; /* marked objects of generations, which the source lacks, too */
+    /* Objects that were uploaded again, because they were lost, damaged or in cold storage. */
+    uint64_t resent;
+    uint64_t lost_earlier; /* faulty objects of earlier generations that the source lacks, too */
 };
 
 enum pfs_clone_flags {
@@ -49,12 +51,12 @@ enum pfs_clone_flags {
 typedef void pfs_clone_progress(void *ctx, uint64_t done_bytes, uint64_t total_bytes);
 
 /* Clone the volume to the store, make sure that the result can be restored, and then let
- * generations expire. The volume may be read-only. Errors: PFS_EAGAIN see rule 4 in expiry.h;
- * PFS_EEXIST the store holds another volume, or this one but no earlier clone; PFS_ENOTEMPTY it
- * holds something else; PFS_ESTALE the volume has gone back to a state older than its clone;
- * PFS_EBUSY the clone is mounted; PFS_EFENCED another clone was started meanwhile; PFS_ECORRUPT a
- * layer is damaged, or the store has lost objects that can't be sent again; those of the volume and
- * the store.
+ * generations expire. The volume may be read-only. Errors: PFS_EAGAIN a concurrent expiry may
+ * remove an object of the clone (rule 4 in expiry.h); PFS_EEXIST the store holds another volume, or
+ * a copy of this volume that isn't an earlier clone; PFS_ENOTEMPTY it holds something else;
+ * PFS_ESTALE the volume has gone back to a state older than its clone; PFS_EBUSY the clone is
+ * mounted; PFS_EFENCED another clone was started meanwhile; PFS_ECORRUPT a layer is damaged, or the
+ * store has lost objects that can't be sent again; those of the volume and the store.
  * Threads: any; starts worker threads. keep and progress may be NULL. */
 int pfs_clone_out(struct pfs_volume *vol, struct pfs_objstore *to, unsigned flags,
                   const struct pfs_keep_rule *keep, pfs_clone_progress *progress, void *ctx,

@@ -1,25 +1,28 @@
-/* Determines whether a volume descends from its backup's current state, and saves that state as a
- * generation.
+/* Determines whether a volume (the source) descends from its backup's current state, and saves that
+ * state as a generation: a numbered earlier state (fs/layout/generations.h). A clone is one run
+ * that copies the source to the backup.
  *
- * Copies of a volume that have diverged use the same LSNs for different records. But each puts a
- * time mark (fs/store/marks/marks.h) into its first record, so a branch continues a state if it has
- * the same last mark there, and no mark's record straddles the state's end. Each clone notes these
- * marks in .generations/last:
+ * Copies of a volume that have diverged use the same LSNs for different records. But each copy puts
+ * a time mark (fs/store/marks/marks.h) into its first record. So a source's branch descends from
+ * the backup's branch if, at the backup's end LSN, both have the same last mark, and no record with
+ * a mark straddles that LSN. Each clone records these marks in a JSON *note*, .generations/last:
  *
- *     state          hex   a hash of the root's contents, to which the rest applies
+ *     state          hex   a hash of the root's contents; the note is valid only for that root
  *     number, time_ns, source
  *     source_endpoint      of a source in a bucket (store_place.h); older versions omit it
  *     incarnation          of the source, which a recovery changes
- *     receipt        hex   the place under which the source has one (clone_receipt.h); omitted if
+ *     receipt        hex   the ID of the receipt left in the source (clone_receipt.h); omitted if
  *                          the source is a backup, or couldn't be written
  *     marks                by a branch's id: [LSN, time_ns]
  *     incomplete           the source had lost data
- *     ancestors      hex   an array: the hashes of the last states that it descends from
- *     origin         hex   if the source is a backup: the hash of its state
+ *     ancestors      hex   an array: the hashes of the latest states that this one descends from
+ *     origin         hex   if the source is a backup: the hash of the source's state
  *
- * Where history has expired, or a branch was deleted, only the same source in the same incarnation
- * is trusted, and only if it got a receipt and still has it. A backup gets no receipts; it is
- * trusted if the origin is its state, or one of its ancestors.
+ * Marks can't be compared where history has expired or a branch was deleted. Descent is then
+ * assumed only for the same source in the same incarnation, and only if it still has its receipt. A
+ * source that is itself a backup gets no receipts; instead, `origin` must be its state or one of
+ * its ancestors. For an older version's backup without a note, only the source's name is compared,
+ * if it was recorded.
  * Errors: those of the store and the volume. Threads: any. */
 #ifndef PFS_BACKUP_CLONE_LINEAGE_H
 #define PFS_BACKUP_CLONE_LINEAGE_H
@@ -52,8 +55,9 @@ enum pfs_lineage {
     PFS_LINEAGE_BEHIND, /* the source lacks part of the backup's state, and has nothing newer */
 };
 
-/* Refuse a source that has the same URL as the source recorded in a backup's note or `about`, but
- * another account or endpoint. This happens when a backup job is copied from production to staging.
+/* Refuse a source that has the same URL as the source recorded in `note` (a backup's note, or a
+ * generation's JSON summary `about`), but another account or endpoint. This happens when a backup
+ * job is copied from production to staging.
  * Errors: PFS_EEXIST. */
 int pfs_clone_check_endpoint(const char *backup, const json_t *note, const char *source,
                              const char *endpoint) PFS_MUST_USE;
@@ -65,7 +69,8 @@ int pfs_clone_check_unrecorded_endpoint(const char *backup, const json_t *note,
 int pfs_clone_state_compare(const struct pfs_clone_state *state,
                             const struct pfs_clone_source *source,
                             enum pfs_lineage *out) PFS_MUST_USE;
-/* Store a state as a generation. `objects` was listed before the state was read. */
+/* Save the backup's current state as a generation, so that it stays readable after it is replaced.
+ * `objects` is a listing of the store, taken before the state was read. */
 int pfs_clone_state_keep(struct pfs_objstore *store, const struct pfs_clone_state *state,
                          const struct pfs_object_list *objects) PFS_MUST_USE;
 /* Write the note on a root that was just made from this source. parent: the previous state if the
@@ -76,9 +81,10 @@ int pfs_clone_state_note(struct pfs_objstore *store, const struct pfs_root *root
 /* Set `line` of a source that is a backup with this root. The caller releases source->line. */
 int pfs_clone_source_read_note(struct pfs_clone_source *source,
                                const struct pfs_root *root) PFS_MUST_USE;
-/* Describe the current state as a generation's `about` does: number, time_ns, source, and the names
- * of its branches; and whether it was `written` to. The caller releases *out. Errors: PFS_ENOENT
- * there is no volume. */
+/* Describe a backup's current state as JSON, with the fields of a generation's summary (`about` in
+ * generations.h): number, time_ns, source, incomplete, and the names of its branches. The field
+ * `written` says whether the backup was opened for writing since the clone. The caller releases
+ * *out. Errors: PFS_ENOENT there is no volume. */
 int pfs_clone_describe(struct pfs_objstore *store, json_t **out) PFS_MUST_USE;
 /* The URL at which a generation can be read, which may be the current one. */
 int pfs_clone_generation_url(const char *url, const char *options, uint64_t number,

@@ -1,4 +1,5 @@
-/* Creates or updates a clone, by running the publisher once. */
+/* Creates or updates a volume's backup in object storage (a clone), by running the publisher
+ * (fs/publish) once. */
 #include <stdlib.h>
 #include <string.h>
 

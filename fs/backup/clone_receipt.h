@@ -1,12 +1,13 @@
-/* A clone leaves a receipt in its source, with a hash of the state that it has made. A source that
- * is rolled back to an earlier time loses the receipt. So the rollback can be detected even after
- * the history that would prove the divergence has expired. If the backup is rolled back instead,
- * the receipt has a higher number than the backup's last clone. A receipt also tells the source
- * which of its layers a backup has, so that it doesn't rewrite them only because they are read
- * (fs/store/merge/read_debt.h).
+/* Each run of a backup (a clone) leaves a *receipt* in its source volume, with a hash of the backup
+ * state that the run has created. A source that is rolled back to an earlier time loses the
+ * receipt. So the rollback can be detected even after the history that would prove the divergence
+ * has expired. If the backup is rolled back instead, the receipt has a higher number than the
+ * backup's last clone. A receipt also tells the source which of its layers a backup has, so that
+ * the source doesn't merge these layers just to speed up reads (fs/store/merge/read_debt.h).
  *
- * A receipt is sealed JSON, named after the backup's place: the object .generations/sent-ID of a
- * volume in a store, and otherwise the file sent-ID.
+ * A receipt is sealed JSON, named after the backup's *place*, the ID of its location
+ * (pfs_objstore.place): the object .generations/sent-ID of a volume in a store, and otherwise the
+ * file sent-ID.
  *
  *     state     hex
  *     number          of the clone; older versions omit it, and may omit the next two
@@ -37,8 +38,8 @@ bool pfs_clone_receipt_is_for(const struct pfs_clone_source *source, uint64_t pl
 uint64_t pfs_clone_receipt_number(const struct pfs_clone_source *source, uint64_t place);
 
 /* The highest LSN up to which a backup has a branch in layers, by the receipts that haven't lapsed
- * at now_ns. 0: there is none; PFS_LSN_MAX: they can't be read now. io is the volume's directory;
- * remote is NULL unless the volume is in a store. It can be canceled. */
+ * at now_ns. 0: there is none; PFS_LSN_MAX: the receipts can't be read now. io is the volume's
+ * directory; remote is NULL unless the volume is in a store. The call can be canceled. */
 pfs_lsn pfs_clone_receipts_reach(struct pfs_io *io, struct pfs_remote *remote, uint32_t branch,
                                  uint64_t now_ns);
 

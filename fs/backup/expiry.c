@@ -1,5 +1,6 @@
-/* Gathers the facts for expiry_rule.h, and removes the bundles of expired generations. The numbered
- * rules are those of expiry.h.
+/* Finds a backup's expired generations (earlier states, generations.h) by expiry_rule.h, and
+ * removes their bundles, the objects that hold their metadata. The numbered rules are those of
+ * expiry.h.
  *
  * An example. A backup with --keep 3d gets a nightly clone at 02:00, with credentials that can't
  * delete. An expiry with other credentials runs on 7 March at 14:00, when state 7 is current and

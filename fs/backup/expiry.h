@@ -1,6 +1,9 @@
 /* Removes the expired generations of a backup, and the objects that no state needs any more. Expiry
  * needs neither the source volume nor a successful write, so it can also run on its own: with other
- * credentials, and on a full disk. A clone calls the same function as its last step.
+ * credentials, and on a full disk. A clone (one run of the backup) calls the same function as its
+ * last step. A *generation* is an earlier state of the backup. It is stored as a *bundle*, one
+ * object with the state's metadata, and a *stamp*, an object whose name has the state's times
+ * (generations.h).
  *
  * Invariant: however long any step of an expiry is delayed, these states keep all their objects:
  * the state of a successful clone, each remaining generation, and each state that a reader has a
@@ -38,8 +41,9 @@
 struct pfs_keep_rule {
     bool is_given; /* keep_ns becomes the backup's rule */
     uint64_t keep_ns;
-    /* For a volume below a prefix: an array with the numbers that the prefix's generations need, in
-     * which 0 stands for a generation that can't be read. NULL: as they were last noted. */
+    /* For a volume below a prefix: an array with the numbers of the volume's generations that the
+     * prefix's generations need. 0 stands for a generation that can't be read. NULL: use the
+     * numbers that pfs_expiry_note_needed() recorded last. */
     const json_t *also;
     /* NULL, or an object that receives what was done; see `expiry` in pagefs(5). */
     json_t *report;
@@ -47,12 +51,14 @@ struct pfs_keep_rule {
 
 struct pfs_expiry {
     struct pfs_keep_rule keep;
-    bool is_prefix; /* the store is a registry */
+    bool is_prefix; /* the store is a prefix's registry, not a volume */
     bool dry_run;
     /* Assume that no clone is running, and also remove what an interrupted clone has left. With
      * `only`: remove that generation even if it is being read. */
     bool force;
-    uint64_t only; /* remove just this generation, held or not; 0: those that have expired */
+    /* Remove just this generation, even if it is held (exempt from expiry); 0: those that have
+     * expired. */
+    uint64_t only;
     /* This expiry is the last step of a clone. Credentials that can't delete then aren't an error,
      * and the report omits the generations that are kept for routine reasons. */
     bool ends_clone;
@@ -66,7 +72,8 @@ struct pfs_expiry {
  * keeps changing; PFS_ECORRUPT see rule 5. */
 int pfs_expire(struct pfs_objstore *store, const struct pfs_expiry *how) PFS_MUST_USE;
 
-/* Record the rule, if one is given. For a volume, pfs_expire() does that. */
+/* Store how->keep as the backup's rule, if `is_given` is set. For a volume, pfs_expire() does that
+ * itself. */
 int pfs_expiry_note_rule(struct pfs_objstore *store, const struct pfs_expiry *how) PFS_MUST_USE;
 /* Record whether the state with this number is complete. The last complete state and all later
  * states never expire. */

@@ -1,4 +1,5 @@
-/* Decides whether a generation of a backup has expired, from plain values. Threads: any. */
+/* Decides whether a generation (an earlier state of a backup, generations.h) has expired. Does no
+ * I/O. Threads: any. */
 #ifndef PFS_BACKUP_EXPIRY_RULE_H
 #define PFS_BACKUP_EXPIRY_RULE_H
 
@@ -14,7 +15,7 @@ enum pfs_verdict {
     PFS_KEPT_YOUNG,
     /* The generation is due to expire, but is kept: */
     PFS_KEPT_SUSPENDED,
-    PFS_KEPT_LATEST, /* it is keeps_from, or later */
+    PFS_KEPT_LATEST, /* its number is at least `keeps_from` */
     PFS_KEPT_NEEDED,
     PFS_KEPT_READ,
     /* The generation is removed: */
@@ -30,12 +31,12 @@ struct pfs_expiry_facts {
 };
 
 /* Decide whether generation all->at[i] expires. Its age counts from when it was replaced. The
- * longest pause between clones counts only as much as the second longest, since it may be a jump of
- * the clock. */
+ * longest pause between runs of the backup counts only as much as the second longest, since it may
+ * be a jump of the clock. */
 enum pfs_verdict pfs_expiry_decide(const struct pfs_generations *all, size_t i,
                                    const struct pfs_expiry_facts *facts);
 
-/* One word for JSON, and a phrase for people. */
+/* A verdict as one word for JSON, and as a phrase for people. */
 const char *pfs_verdict_name(enum pfs_verdict verdict);
 const char *pfs_verdict_text(enum pfs_verdict verdict);
 

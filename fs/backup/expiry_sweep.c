@@ -1,5 +1,5 @@
-/* Removes the objects of a backup that no state needs, by the rules in expiry.h. It first gives
- * each listed object a fate, and then removes them fate by fate.
+/* Removes the objects of a backup that no state needs, by the rules in expiry.h. It first assigns
+ * each listed object to a class (its *fate*), and then removes the objects class by class.
  *
  * In the example of expiry.c, generations 2 and 3 have just lost their bundles on 7 March. Say that
  * the root names layer F, and that an interrupted clone has left layer X on 5 March:

@@ -26,25 +26,27 @@
 
 struct pfs_client;
 
-/* volume: a path or URL, or NULL, as for pfs_find_volume(). Errors: those of that function; PFS_EIO
- * no pageserver answers; PFS_EACCES they refuse the certificate. The messages say what to do. */
+/* Open a client. volume: a path or URL, or NULL, as for pfs_find_volume(). Errors: those of that
+ * function; PFS_EIO no pageserver answers; PFS_EACCES they refuse the certificate. The messages say
+ * what to do. */
 int pfs_client_open(const char *volume, struct pfs_client **out) PFS_MUST_USE;
-/* The same for a pagefs:// URL whose pageservers are asked even if it is mounted here. */
+/* Like pfs_client_open(), for a pagefs:// URL. Requests go to the pageservers even if the volume is
+ * mounted here. */
 int pfs_client_open_served(const char *url, struct pfs_client **out) PFS_MUST_USE;
-/* The same for requests about a prefix (fs/api/prefix.h): talk to the pageservers of the volume, or
- * of a URL that names none. Errors: also PFS_EINVAL the volume isn't served. */
+/* Like pfs_client_open(), for requests about a prefix (fs/api/prefix.h): talk to the pageservers of
+ * the volume, or of a URL that names no volume. Errors: also PFS_EINVAL the volume isn't served. */
 int pfs_client_open_prefix(const char *volume, struct pfs_client **out) PFS_MUST_USE;
 /* client may be NULL. The thread's error message stays as it is. */
 void pfs_client_close(struct pfs_client *client);
 
 /* Send a request (fs/api/api.h). timeout_s limits the wait for another process; 0: no limit.
  * Ownership: borrows the request; the caller releases *reply, which is NULL after an error. Errors:
- * those of the operation; PFS_EBUSY it changes something, but the volume is mounted read-only or
- * elsewhere; PFS_EACCES; PFS_EIO. */
+ * those of the operation; PFS_EBUSY the request changes something, but the volume is mounted
+ * read-only or elsewhere; PFS_EACCES; PFS_EIO. */
 int pfs_client_call(struct pfs_client *client, const json_t *request, unsigned timeout_s,
                     json_t **reply) PFS_MUST_USE;
-/* The same without a limit, for an answer with a long list: see pfs_api_stream(). A mount gives up
- * if `list` takes no element for ten seconds. */
+/* Like pfs_client_call(), but without a timeout, and for an answer with a long list: see
+ * pfs_api_stream(). A mount gives up if `list` takes no element for ten seconds. */
 struct pfs_api_list;
 int pfs_client_stream(struct pfs_client *client, const json_t *request,
                       const struct pfs_api_list *list, json_t **reply) PFS_MUST_USE;
@@ -54,16 +56,17 @@ int pfs_client_call_op(struct pfs_client *client, const char *op, unsigned timeo
 
 /* Open the right kind of client for a request, send the request, and close the client. */
 int pfs_client_ask(const char *volume, const json_t *request, json_t **reply) PFS_MUST_USE;
-/* The same, but takes the request, which may be NULL if it couldn't be made. reply may be NULL. */
+/* Like pfs_client_ask(), but takes ownership of `request`, which is NULL if the caller couldn't
+ * build it. `reply` may be NULL. */
 int pfs_client_ask_new(const char *volume, json_t *request, json_t **reply) PFS_MUST_USE;
 
 /* Whether a request that has just failed might succeed without its optional fields: an older
  * version doesn't know one, or the caller may not send it. */
 bool pfs_client_field_is_refused(int err);
 
-/* Open the volume in this process, to read its files. The node is the client's; if the volume isn't
- * served, it answers all later requests. Errors: PFS_EBUSY it is mounted writable; those of
- * pfs_node_open(). */
+/* Open the volume in this process, to read its files. The client owns the node. Unless pageservers
+ * serve the volume, the node handles all later requests. Errors: PFS_EBUSY the volume is mounted
+ * writable; those of pfs_node_open(). */
 int pfs_client_node(struct pfs_client *client, struct pfs_node **out) PFS_MUST_USE;
 
 /* The volume's directory on this machine or, if it has none, its pagefs:// URL. */

@@ -1,4 +1,4 @@
-/* What the parts of a client share. */
+/* The state of a client (client.h). Private to fs/client. */
 #ifndef PFS_CLIENT_CLIENT_IMPL_H
 #define PFS_CLIENT_CLIENT_IMPL_H
 
@@ -18,12 +18,13 @@ struct pfs_client {
  * found NULL means out of memory. */
 int pfs_client_open_found(char *found, struct pfs_client **out) PFS_MUST_USE;
 
-/* Ask the process that holds the volume on this machine. *held is false, and there is no error, if
- * there is none. */
+/* Send a request to the process that holds the volume on this machine. If there is no such process,
+ * this succeeds and sets *held to false. */
 int pfs_client_ask_holder(struct pfs_client *c, const json_t *request, unsigned timeout_s,
                           bool *held, json_t **reply) PFS_MUST_USE;
 
-/* client_served.c: what opening, a call and pfs_client_node() do for a URL. */
+/* client_served.c: the implementations of pfs_client_open(), pfs_client_call() and
+ * pfs_client_node() for a pagefs:// URL. */
 int pfs_client_connect(struct pfs_client *c) PFS_MUST_USE;
 int pfs_client_ask_served(struct pfs_client *c, const json_t *request, unsigned timeout_s,
                           json_t **reply) PFS_MUST_USE;

@@ -10,24 +10,26 @@
 #include "base/path.h"
 
 struct pfs_compute {
-    _Atomic pid_t pid; /* 0: nothing is mounted; any thread may kill it */
+    _Atomic pid_t pid; /* the mount's process, which any thread may kill; 0: nothing is mounted */
     _Atomic uint32_t branch;
     char device[32];
     struct pfs_path dir;
-    struct pfs_path volume; /* its directory on this machine, for pfs_client_ask() */
+    struct pfs_path volume; /* the volume's directory on this machine, for pfs_client_ask() */
 };
 
-/* The id of the branch that has this file, as its mount says now. 0: it can't be reached. */
+/* The id of the branch that contains `path`, as the mount reports it now. 0: the path can't be
+ * reached. */
 uint32_t pfs_client_branch_id(const char *path);
 
-/* A name under /run that belongs to this directory. */
+/* The path /run/pagefs/KIND-HASH, where HASH is derived from `dir`. Creates /run/pagefs if
+ * necessary. */
 struct pfs_path pfs_runtime_path(const char *kind, const char *dir);
 
 /* Remove a dead mount from dir, and stop its servers. Errors: PFS_EBUSY a live mount is there. */
 int pfs_compute_clear(const char *dir) PFS_MUST_USE;
 
-/* Mount a branch on dir, an absolute path without links, and fence its writer. The mount logs to
- * our standard error. Errors: PFS_EBUSY; PFS_EIO the mount failed; PFS_ECANCELED
+/* Mount a branch on dir, an absolute path without links, and fence the branch's previous writer.
+ * The mount logs to our standard error. Errors: PFS_EBUSY; PFS_EIO the mount failed; PFS_ECANCELED
  * (base/cancel.h). */
 int pfs_compute_mount(struct pfs_compute *m, const char *url, const char *options,
                       const char *branch, const char *dir) PFS_MUST_USE;

@@ -13,8 +13,9 @@ struct pfs_local_dir {
     struct pfs_path mountpoint; /* of the volume's last mount; "": none was found */
 };
 
-/* url: as from pfs_home_full_url(). options: of the store, or NULL. with_mounts: prefer the
- * directory of a mount, wherever that is, to the default one.
+/* Find the local directory of the volume at `url`. url: as from pfs_home_full_url(). options: of
+ * the store, or NULL. with_mounts: prefer the directory of a mount, wherever that is, to the
+ * default one.
  * Errors: PFS_EINVAL it isn't clear which place is meant; those of pfs_store_place_resolve(). */
 int pfs_local_dir_find(const char *url, const char *options, bool with_mounts,
                        struct pfs_local_dir *out) PFS_MUST_USE;
@@ -26,11 +27,11 @@ struct pfs_local_dir_facts {
     bool has_same_url;
     /* The directory's options record the endpoint, so commands needn't repeat it. */
     bool stores_endpoint;
-    bool is_active; /* it is mounted, or has unsent writes */
+    bool is_active; /* the directory's volume is mounted, or has writes that aren't uploaded */
     bool caller_names_place;
     /* There is a default place, as with S3 and Google; Azure has no default account. */
     bool caller_has_default;
-    bool caller_has_keys; /* in its environment */
+    bool caller_has_keys; /* the caller's environment has credentials for the store */
 };
 
 enum pfs_local_dir_fit {

@@ -16,10 +16,12 @@
 /* Find the volume. `given` is its directory, any path on a mount of it, or a URL. If it is NULL:
  * what $PAGEFS_VOLUME names in the same way; else the volume whose mount contains the working
  * directory; else the only volume mounted on this machine. *out is its directory here, except that
- * a pagefs:// URL stays one if no mount of it answers. Ownership: the caller frees *out. Errors:
- * PFS_EINVAL it isn't clear which one is meant; those of its mount or its store. */
+ * a pagefs:// URL is returned as a URL if no mount of it responds. Ownership: the caller frees
+ * *out. Errors: PFS_EINVAL it isn't clear which volume is meant; those of its mount or its
+ * store. */
 int pfs_find_volume(const char *given, char **out) PFS_MUST_USE;
-/* Let a function choose the volume before the only mounted one is taken; it returns "" for none. */
+/* Register a function that pfs_find_volume() calls before it falls back to the only mounted volume.
+ * The function returns the volume to use, or "" for none. */
 typedef struct pfs_path pfs_preferred_volume_fn(void);
 void pfs_find_volume_prefer(pfs_preferred_volume_fn *fn);
 /* Like pfs_find_volume(), but a pagefs:// URL doesn't stand for a read-only mount, which refuses
@@ -37,7 +39,7 @@ int pfs_check_local(const char *volume) PFS_MUST_USE;
  * also after an error. */
 int pfs_find_local_dir(const char *url, const char *options, const char *local,
                        char **out) PFS_MUST_USE;
-/* The same, and create it. */
+/* Like pfs_find_local_dir(), but also create the directory. */
 int pfs_make_local_dir(const char *url, const char *options, const char *local,
                        char **out) PFS_MUST_USE;
 

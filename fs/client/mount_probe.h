@@ -6,10 +6,10 @@
 
 #include "fs/node/mountpoint.h"
 
-/* Call fn in a child process, and get back its changes of `data`, which has from 1 to PIPE_BUF
- * bytes. Other threads may have held locks, so fn must make nothing but system calls.
- * Errors: PFS_EAGAIN it hasn't returned in time; PFS_ECANCELED (base/cancel.h); others: there is no
- * process to spare, also because too many earlier ones still hang. */
+/* Call fn(dir, data) in a child process, and copy the child's `data` back. `size` is from 1 to
+ * PIPE_BUF bytes. Other threads may have held locks at the fork, so fn must only make system calls.
+ * Errors: PFS_EAGAIN fn hasn't returned in time; PFS_ECANCELED (base/cancel.h); others: no child
+ * can be started, for example because too many earlier children still hang. */
 typedef void pfs_mount_visit_fn(const char *dir, void *data);
 int pfs_mount_visit(const char *dir, pfs_mount_visit_fn *fn, void *data, size_t size,
                     unsigned timeout_ms) PFS_MUST_USE;

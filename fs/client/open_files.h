@@ -8,9 +8,9 @@
 
 #include "base/err.h"
 
-/* Check that the branch with this root and name, and its past states, are used by none but these n
- * processes and their descendants. Others get a moment to close their files. Errors: PFS_EBUSY; the
- * message names a process and a file. */
+/* Check that the branch `name`, whose root directory is `root`, and its past states are used only
+ * by the n processes in `allowed` and their descendants. Others get a moment to close their files.
+ * Errors: PFS_EBUSY; the message names a process and a file. */
 int pfs_check_open_files(const char *root, const char *name, const pid_t *allowed,
                          unsigned n) PFS_MUST_USE;
 

@@ -22,7 +22,8 @@ struct pfs_point_file {
 typedef int pfs_name_cb(void *ctx, const char *name);
 
 struct pfs_point_files_ops {
-    /* dir NULL: the root. Errors: PFS_ENOENT, PFS_ENOTDIR, PFS_ELOOP, PFS_EACCES. */
+    /* Open `path` relative to `dir`, or to the branch's root if `dir` is NULL. Errors: PFS_ENOENT,
+     * PFS_ENOTDIR, PFS_ELOOP, PFS_EACCES. */
     int (*open)(struct pfs_point_files *f, const struct pfs_point_file *dir, const char *path,
                 bool follow, struct pfs_point_file *out);
     void (*close)(struct pfs_point_files *f, struct pfs_point_file *file);
@@ -40,13 +41,13 @@ struct pfs_point_files {
     const struct pfs_point_files_ops *ops;
 };
 
-/* volume: from pfs_find_volume(); point: a point in history as users write it. Ownership: the
- * caller destroys *out. Errors: those of parsing the point and of opening the volume; PFS_ENOENT
- * the mount can't be seen from here. */
+/* Open a state of a branch for reading. volume: from pfs_find_volume(); point: a point in history
+ * as users write it. Ownership: the caller destroys *out. Errors: those of parsing the point and of
+ * opening the volume; PFS_ENOENT the mount can't be seen from here. */
 int pfs_point_files_open(const char *volume, const char *point,
                          struct pfs_point_files **out) PFS_MUST_USE;
 
-/* The same for a volume that is known to be mounted. */
+/* Like pfs_point_files_open(), for a volume that is known to be mounted. */
 int pfs_point_files_open_mounted(const char *volume, const char *point,
                                  struct pfs_point_files **out) PFS_MUST_USE;
 

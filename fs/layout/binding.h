@@ -1,10 +1,10 @@
-/* Binds a volume's journals to one *place*: the location of the volume's objects. The root records
- * that place, so the same objects anywhere else are known to be a copy, whatever tool has made it.
- * docs/design/object-storage.md has the rules.
+/* Binds a volume's journals to one *place*: the location of the volume's objects. The root object
+ * (root.h) records that place, so the same objects anywhere else are known to be a copy, whatever
+ * tool has made it. docs/design/object-storage.md has the rules.
  *
  * Safekeepers keep the journals of a volume by its uuid and an *incarnation* (base/uuid.h). A copy
- * gets a new one before it is written to, and so does a volume that has lost its safekeepers
- * (recover.h). Threads: any. */
+ * gets a new incarnation before it is written to, and so does a volume that has lost its
+ * safekeepers (recover.h). Threads: any. */
 #ifndef PFS_LAYOUT_BINDING_H
 #define PFS_LAYOUT_BINDING_H
 
@@ -19,8 +19,9 @@
 #define PFS_BINDING_SEALED_MAX 8
 
 struct pfs_binding {
-    /* pfs_objstore.place of each name by which the place is known. If there are none, the root is
-     * unbound, because an older program has written it. */
+    /* A place may have several *names*, each a URL with an endpoint. `ids` has the
+     * pfs_objstore.place of each known name. If there are none, the root is *unbound*, because an
+     * older program has written it. */
     unsigned n_ids;
     uint64_t ids[PFS_BINDING_IDS_MAX];
     char url[1024], endpoint[200]; /* the last of these names; "": too long, or a directory */
@@ -29,13 +30,14 @@ struct pfs_binding {
     /* The incarnation for the journals that are created when the volume gets safekeepers. From then
      * on, the catalog records the incarnation. */
     uint32_t incarnation;
-    /* The last incarnations that a recovery at this place has sealed. Their journals belong to this
-     * place, and are deleted when the volume is purged. */
+    /* The last incarnations that a recovery at this place has sealed (fenced permanently). Their
+     * journals belong to this place, and are deleted when the volume is purged. */
     unsigned n_sealed;
     uint32_t sealed[PFS_BINDING_SEALED_MAX];
 };
 
-/* A random incarnation; never 0, which is that of a volume that was never copied. */
+/* Generate a random incarnation. It is never 0, which is the incarnation of a volume that was never
+ * copied. */
 uint32_t pfs_incarnation_make(void);
 
 /* A binding to this store. */
@@ -56,9 +58,9 @@ int pfs_binding_probe(const struct pfs_binding *binding, struct pfs_objstore *st
  * Errors: those of pfs_root_get() and pfs_root_put(). */
 int pfs_binding_add_name(struct pfs_objstore *store) PFS_MUST_USE;
 
-/* Returns NULL if out of memory. */
+/* Encode a binding as JSON. Returns NULL if out of memory. */
 json_t *pfs_binding_to_json(const struct pfs_binding *binding);
-/* doc NULL: unbound. Errors: PFS_ECORRUPT. */
+/* Decode a binding. A NULL `doc` gives an unbound one. Errors: PFS_ECORRUPT. */
 int pfs_binding_from_json(const json_t *doc, struct pfs_binding *out) PFS_MUST_USE;
 
 #endif

@@ -27,7 +27,7 @@ int pfs_clone_state_read(struct pfs_objstore *store, const struct pfs_root *root
 void pfs_clone_state_release(struct pfs_clone_state *state);
 /* A hash of a root's contents. */
 uint64_t pfs_clone_state_hash(const struct pfs_root *root);
-/* Whether a root has the same contents. */
+/* Whether `root` has the same contents as state->root, according to pfs_clone_state_hash(). */
 bool pfs_clone_state_equals(const struct pfs_clone_state *state, const struct pfs_root *root);
 /* Find out whether the source volume had lost pages when the clone with this root was made. */
 int pfs_clone_lacks_data(struct pfs_objstore *store, const struct pfs_root *root,

@@ -1,4 +1,6 @@
-/* Fetches branches and metadata of a volume from object storage into a local directory. */
+/* Fetches branches and metadata of a volume from object storage into a local directory. root.h
+ * describes the objects: the root lists the current ones, and a *tag* is the unique suffix of an
+ * object's name. */
 #ifndef PFS_LAYOUT_FETCH_H
 #define PFS_LAYOUT_FETCH_H
 
@@ -11,8 +13,9 @@
 int pfs_fetch_text(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *name,
                    struct pfs_buf *out) PFS_MUST_USE;
 
-/* Fetch the object refs-TAG, as pfs_fetch_text() does. If it is a change, `base` is set to the tag
- * of the catalog before it, otherwise to "". Errors: PFS_ENOENT, PFS_ECORRUPT. */
+/* Fetch the catalog object refs-TAG, as pfs_fetch_text() does. If the object holds only a change
+ * (catalog_change.h), `base` is set to the tag of the whole catalog to which the change applies,
+ * otherwise to "". Errors: PFS_ENOENT, PFS_ECORRUPT. */
 int pfs_fetch_refs(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *tag,
                    struct pfs_buf *out, char base[PFS_TAG_MAX]) PFS_MUST_USE;
 /* Like pfs_fetch_refs(), but if the object is a change, its base catalog is put before it, as
@@ -28,9 +31,9 @@ int pfs_fetch_manifest(struct pfs_objstore *store, const struct pfs_obj_call *ca
                        const struct pfs_root_branch *branch, struct pfs_manifest *out) PFS_MUST_USE;
 
 /* Create the directory branches/ID below io: the journal, then the manifest. Layers aren't fetched.
- * With with_layers, existing ones are kept; otherwise everything in the directory is removed first.
- * Durable on return, except its name in branches/. segment_bytes: of the journal, 0 except in
- * tests. */
+ * If `with_layers` is set, existing layer files are kept; otherwise everything in the directory is
+ * removed first. Durable on return, except for the directory's entry in branches/. `segment_bytes`:
+ * the journal's segment size; 0 except in tests. */
 int pfs_fetch_branch(struct pfs_objstore *store, const struct pfs_obj_call *call,
                      const struct pfs_root_branch *branch, const struct pfs_manifest *manifest,
                      bool with_layers, uint32_t segment_bytes, struct pfs_io *io) PFS_MUST_USE;

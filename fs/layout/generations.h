@@ -1,5 +1,6 @@
-/* The generations of a backup: its earlier states, each with the number of the clone that made it.
- * A volume's store and a prefix's registry (prefix_backup.h) use the same layout:
+/* The generations of a backup: its earlier states, each with the number of the clone (one run of
+ * the backup) that made it. root.h describes a state's root and its other objects. A volume's store
+ * and a prefix's registry (prefix_backup.h) use the same layout:
  *
  *     .generations/N        a bundle (objstore/bundle.h). Its member `about` is JSON for listings.
  *                           A volume's bundle contains its root, catalog and manifests
@@ -42,7 +43,8 @@ struct pfs_generation {
     uint64_t state_ns, replaced_ns; /* as in its stamp; 0: not known */
     bool held;
     bool is_cold; /* its bundle is in cold storage */
-    /* A reader is using it; its prefix needs it. Only expiry sets these two. */
+    /* is_read: a reader is using the generation. is_needed: a generation of the prefix's backup
+     * refers to it. Only expiry sets these two. */
     bool is_read, is_needed;
 };
 
@@ -57,20 +59,21 @@ struct pfs_generations {
 int pfs_generations_list(struct pfs_objstore *store, struct pfs_generations *out) PFS_MUST_USE;
 int pfs_generations_in(const struct pfs_object_list *objects,
                        struct pfs_generations *out) PFS_MUST_USE;
-/* NULL: there is none with this number. */
+/* Find a generation by its number; NULL if there is none. */
 struct pfs_generation *pfs_generations_find(const struct pfs_generations *all, uint64_t number);
-/* Append the `about` of each generation to an array, with `number`, `held`, `damaged` and
- * `cold`. */
+/* Append each generation's JSON summary (`about`) to the array `list`, with the added fields
+ * `number`, `held`, `damaged` and `cold`. */
 int pfs_generations_describe(struct pfs_objstore *store, json_t *list) PFS_MUST_USE;
 
 /* Add `about` to the bundle, and store it. */
 int pfs_generation_put(struct pfs_objstore *store, uint64_t number, const json_t *about,
                        struct pfs_bundle *bundle) PFS_MUST_USE;
-/* Read a generation's bundle. Errors: those of pfs_bundle_get(); PFS_ECORRUPT also if it is
- * cold. */
+/* Read a generation's bundle. Errors: those of pfs_bundle_get(); PFS_ECORRUPT also if the bundle is
+ * in cold storage. */
 int pfs_generation_get(struct pfs_objstore *store, const struct pfs_generation *g,
                        struct pfs_bundle *out) PFS_MUST_USE;
-/* Decode a bundle's `about`. The caller releases it; NULL: it has none. */
+/* Decode a bundle's member `about`. The caller releases the result; NULL: the bundle has no such
+ * member. */
 json_t *pfs_generation_about(const struct pfs_bundle *bundle);
 int pfs_generation_hold(struct pfs_objstore *store, uint64_t number, bool held) PFS_MUST_USE;
 
@@ -91,13 +94,14 @@ int pfs_generations_date(struct pfs_objstore *store, struct pfs_generations *all
 
 /* --- notes and marks -------------------------------------------------------------------------- */
 
-/* Store or read the sealed document .generations/NAME. Errors: PFS_ENOENT, PFS_ECORRUPT. */
+/* Store or read a *note*: the JSON document .generations/NAME, sealed with a checksum
+ * (fs/store/sealed.h). Errors: PFS_ENOENT, PFS_ECORRUPT. */
 int pfs_generations_put_note(struct pfs_objstore *store, const char *name,
                              const json_t *doc) PFS_MUST_USE;
 int pfs_generations_get_note(struct pfs_objstore *store, const char *name,
                              json_t **doc) PFS_MUST_USE;
 
-/* Set or clear the mark of an object. */
+/* Set or clear the mark that says that an object is incomplete and needs repair. */
 int pfs_generations_mark_incomplete(struct pfs_objstore *store, const char *object,
                                     bool incomplete) PFS_MUST_USE;
 bool pfs_generations_is_marked(const struct pfs_object_list *objects, const char *object);
@@ -115,21 +119,23 @@ struct pfs_needed_object {
 };
 
 struct pfs_needs_walk {
-    int (*use)(void *ctx, const struct pfs_needed_object *object); /* or NULL */
+    /* Called for each needed object; or NULL. */
+    int (*use)(void *ctx, const struct pfs_needed_object *object);
     void *ctx;
     json_t *names;     /* NULL, or a JSON object that receives the needed objects' names as keys */
     bool is_partial;   /* is set if a manifest or the catalog is lost */
     uint64_t sequence; /* is set to the root's sequence */
 };
 
-/* Visit the layers and pieces of a generation. Errors: those of pfs_generation_get(). */
+/* Visit the layers and journal pieces of a generation. Errors: those of pfs_generation_get(). */
 int pfs_generation_walk(struct pfs_objstore *store, const struct pfs_generation *g,
                         struct pfs_needs_walk *walk) PFS_MUST_USE;
-/* The same for a root whose manifests are in the store. These and the catalog are visited, too. */
+/* Like pfs_generation_walk(), but for a root whose manifests are separate objects in the store. The
+ * manifests and the catalog are visited, too. */
 int pfs_root_walk(struct pfs_objstore *store, const struct pfs_root *root,
                   struct pfs_needs_walk *walk) PFS_MUST_USE;
 
-/* What all generations need. Zeros: not loaded. */
+/* The set of objects that any generation needs. All zeros: not loaded. */
 struct pfs_generation_needs {
     json_t *names; /* a JSON object whose keys are the names of layers and pieces */
     bool unknown;  /* a generation can't be read, so all objects count as needed */

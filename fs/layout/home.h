@@ -1,14 +1,17 @@
-/* VOLUME/home: marks a directory as this machine's local part of a volume in object storage. Sealed
- * JSON:
+/* The file VOLUME/home marks a directory as this machine's local part of a volume in object
+ * storage. It is JSON with a checksum (fs/store/sealed.h):
  *
- *     url, options          the store (objstore.h), without keys that were given
- *     place                 of a bucket (store_place.h); older versions ignore and drop it
+ *     url, options          the object store (objstore.h); secret keys are left out
+ *     place                 for a bucket: its endpoint, name and prefix (store_place.h); older
+ *                           versions ignore and drop this field
  *     owner           hex   this directory's id as a writer
- *     generation            in which it last wrote to the volume; 0: the directory is out of date,
- *                           and unsent data isn't part of the volume
+ *     generation            the writer generation (root.h) in which this directory last wrote to
+ *                           the volume; 0: the directory is out of date, and the data that it
+ *                           hasn't uploaded isn't part of the volume
  *     settled               true: everything in the directory is in the store, too
- *     unsent                the reason, if that failed when the volume was unmounted
- *     checked               which store (hex) was found to honour conditions, and when (ns) */
+ *     unsent                the error, if the last upload failed when the volume was unmounted
+ *     checked               which store (hex) passed the test of conditional writes, and when
+ *                           (ns) */
 #ifndef PFS_LAYOUT_HOME_H
 #define PFS_LAYOUT_HOME_H
 
@@ -30,7 +33,8 @@ struct pfs_home {
     uint64_t checked_place, checked_ns;
 };
 
-/* Errors: PFS_ENOENT the directory is itself the volume; PFS_ECORRUPT, PFS_EVERSION. */
+/* Read the file. Errors: PFS_ENOENT there is none, so the directory is itself the volume;
+ * PFS_ECORRUPT, PFS_EVERSION. */
 int pfs_home_read(struct pfs_io *io, struct pfs_home *out) PFS_MUST_USE;
 int pfs_home_write(struct pfs_io *io, const struct pfs_home *home) PFS_MUST_USE;
 void pfs_home_release(struct pfs_home *home);
@@ -41,8 +45,8 @@ void pfs_home_release(struct pfs_home *home);
 int pfs_home_check_store(struct pfs_home *home, struct pfs_objstore *store,
                          const struct pfs_obj_call *call) PFS_MUST_USE;
 
-/* Read the file of the directory `path`, which may not exist. Errors: as above; PFS_ENOENT sets no
- * message, because it isn't a failure. */
+/* Like pfs_home_read(), but for the directory `path`, which needn't exist. PFS_ENOENT sets no
+ * message here, because it isn't a failure. */
 int pfs_home_find(const char *path, struct pfs_home *out) PFS_MUST_USE;
 
 /* Combine the options stored in the directory with those given now, which take precedence. The
@@ -67,7 +71,8 @@ struct pfs_path pfs_home_real_name(const char *given);
  * fs/client/local_dir.h. The caller frees *out. Errors: PFS_ENOMEM. */
 int pfs_home_default_dir(const char *url, char **out) PFS_MUST_USE;
 
-/* Call cb for each such directory that this user has for a bucket, whatever its URL. */
+/* Call cb for each of this user's default local directories that belongs to a bucket, whatever its
+ * URL. */
 typedef void pfs_home_dir_cb(void *ctx, const char *dir);
 void pfs_home_each_default_dir(pfs_home_dir_cb *cb, void *ctx);
 

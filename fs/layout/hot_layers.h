@@ -27,8 +27,8 @@ struct pfs_hot_layers {
 /* Store the PFS_HOT_MAX hottest layers. Sorts `hot`. */
 int pfs_hot_put(struct pfs_objstore *store, const struct pfs_obj_call *call,
                 struct pfs_hot_layers *hot) PFS_MUST_USE;
-/* The list is empty if the object doesn't exist. Ownership: the caller frees out->at. Errors: those
- * of the store, PFS_ECORRUPT. */
+/* Read the list, which is empty if the object doesn't exist. Ownership: the caller frees out->at.
+ * Errors: those of the store, PFS_ECORRUPT. */
 int pfs_hot_get(struct pfs_objstore *store, const struct pfs_obj_call *call,
                 struct pfs_hot_layers *out) PFS_MUST_USE;
 

@@ -1,5 +1,5 @@
-/* A piece of a branch's journal as an object. Together, the pieces contain what was written since
- * the branch's layers.
+/* A *piece* is a range of a branch's journal, stored as one object in object storage. Together, a
+ * branch's pieces contain the writes that its uploaded layers don't cover.
  *
  *     0   8  magic "pfspiece"
  *     8   4  version: 1
@@ -34,13 +34,14 @@ bool pfs_piece_is_valid(const struct pfs_segment_id *whose, const struct pfs_pie
                         const void *bytes);
 
 /* Decode a piece, and append piece->to - piece->from bytes to out. `name` is for messages. Errors:
- * PFS_ECORRUPT it is damaged, or another piece; PFS_EVERSION. */
+ * PFS_ECORRUPT the object is damaged, or isn't the expected piece; PFS_EVERSION. */
 int pfs_piece_decode(const char *name, const struct pfs_segment_id *whose,
                      const struct pfs_piece_ref *piece, const void *data, size_t len,
                      struct pfs_buf *out) PFS_MUST_USE;
 
-/* Append the journal's bytes of a piece to out: from its object, verified; or from the segments in
- * a volume's directory, unverified. Errors: PFS_ENOENT, PFS_ECORRUPT; those of reading. */
+/* Append a piece's journal bytes to out. pfs_piece_fetch() reads them from the piece's object, and
+ * verifies them. pfs_piece_read() reads them from the segments in a volume's directory, without
+ * verifying them. Errors: PFS_ENOENT, PFS_ECORRUPT; those of reading. */
 int pfs_piece_fetch(struct pfs_objstore *store, const struct pfs_obj_call *call,
                     const struct pfs_segment_id *whose, const struct pfs_piece_ref *piece,
                     struct pfs_buf *out) PFS_MUST_USE;
@@ -48,7 +49,8 @@ int pfs_piece_read(struct pfs_io *disk, const struct pfs_segment_id *whose,
                    const struct pfs_piece_ref *piece, struct pfs_buf *out) PFS_MUST_USE;
 
 /* Create a journal in an existing, empty directory from the branch's pieces, fetched from the
- * store. If there are none, creates an empty one that continues at `flushed`. Durable on return.
+ * store. Without pieces, creates an empty journal that continues at branch->flushed. Durable on
+ * return.
  * Errors: PFS_ENOENT a piece is missing; PFS_ECORRUPT; those of the store and of io. */
 int pfs_pieces_fetch(struct pfs_objstore *store, const struct pfs_obj_call *call,
                      const struct pfs_segment_id *whose, const struct pfs_root_branch *branch,

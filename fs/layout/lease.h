@@ -1,13 +1,14 @@
-/* Leases of processes that read a volume in object storage: objects
- * `readers/ID-SEQUENCE`, which their owners renew. While a lease exists, the publisher removes
- * nothing to which a root with that SEQUENCE or a later one refers. Without leases, garbage of a
- * volume in use stays for ten minutes, but that of a clone is removed at once.
+/* Leases protect the objects that a process reads in object storage from garbage collection. A
+ * lease is an object `readers/ID-SEQUENCE`, which the reader renews. SEQUENCE is the sequence
+ * number of the root object (root.h) that is being read. While the lease exists, the volume's
+ * writer removes nothing to which that root or a later root refers. Without leases, unreferenced
+ * objects stay for ten minutes in a volume that is in use, and are removed at once in a backup.
  *
- * The reader of an earlier generation N has `readers/ID-SEQUENCE-gN`, which only keeps that
- * generation from expiring. Such a lease lasts a week without renewal, since a generation that has
- * expired may have had the last copy of something. A lease object is empty; a reader whose
- * credentials can't delete ends its lease by writing data into it.
- * */
+ * A reader of a backup's earlier generation N (generations.h) has the lease
+ * `readers/ID-SEQUENCE-gN`, which only keeps that generation from expiring. Such a lease lasts a
+ * week without renewal, since the generation may hold the last copy of some data. A lease object is
+ * empty; a reader whose credentials can't delete releases its lease by writing data into the
+ * object. */
 #ifndef PFS_LAYOUT_LEASE_H
 #define PFS_LAYOUT_LEASE_H
 
@@ -20,15 +21,15 @@
 
 struct pfs_lease;
 
-/* Take a lease for reading *root, and renew it until pfs_lease_end(). The writer may have moved on
- * before the lease was there, so the root is read again afterwards, and *root and its etag are
- * replaced. A reader that can't write its lease goes on without: objects may then be missing, but
- * are never wrong. The store is borrowed, like the workers, which may be NULL. Errors: those of
- * pfs_root_get(); PFS_ENOMEM, PFS_EIO (no thread). */
+/* Take a lease for reading *root, and renew it until pfs_lease_end(). The writer may have replaced
+ * the root before the lease was stored, so the root is read again afterwards, and *root and its
+ * etag are replaced. A reader that can't write its lease continues without a lease: objects may
+ * then be missing, but are never wrong. The store is borrowed, like the workers, which may be NULL.
+ * Errors: those of pfs_root_get(); PFS_ENOMEM, PFS_EIO (no thread). */
 int pfs_lease_take(struct pfs_objstore *store, struct pfs_root *root, char etag[PFS_OBJ_ETAG_MAX],
                    struct pfs_workers *workers, struct pfs_lease **out) PFS_MUST_USE;
-/* Take a lease for a generation of a prefix, in its registry. Errors: PFS_ENOENT it has just
- * expired; the others as above. */
+/* Take a lease on a generation of a prefix's backup. `store` is the store of the prefix's registry.
+ * Errors: PFS_ENOENT the generation has just expired; those of pfs_lease_take(). */
 int pfs_lease_take_generation(struct pfs_objstore *store, uint64_t number,
                               struct pfs_lease **out) PFS_MUST_USE;
 /* Declare that the reader now needs only objects to which the root with this sequence refers.
@@ -45,9 +46,9 @@ struct pfs_lease_info {
 struct pfs_lease_info pfs_lease_parse(const char *name, const struct pfs_obj_info *info,
                                       uint64_t now_ns);
 
-/* Find the oldest root that has a reader, apart from generations; UINT64_MAX if none has. Removes
- * expired leases. now_ns comes from pfs_volume_now(), so that a clock that has leapt ahead expires
- * no lease. */
+/* Find the sequence of the oldest root that has a lease, ignoring leases on generations; UINT64_MAX
+ * if there is none. Removes expired leases. now_ns comes from pfs_volume_now(), so that a clock
+ * that has leapt ahead expires no lease. */
 int pfs_lease_oldest(struct pfs_objstore *store, const struct pfs_obj_call *call, uint64_t now_ns,
                      uint64_t *sequence_out) PFS_MUST_USE;
 

@@ -1,5 +1,5 @@
-/* One listing of a whole store, kept in memory, so that questions about its objects cost no
- * requests. Threads: any, once it is loaded. */
+/* A listing of a whole object store, cached in memory, so that looking up an object costs no
+ * request. Threads: any, once it is loaded. */
 #ifndef PFS_LAYOUT_OBJECT_LIST_H
 #define PFS_LAYOUT_OBJECT_LIST_H
 
@@ -16,10 +16,11 @@ struct pfs_object_list {
     size_t n;
 };
 
-/* Replace the list by a new one. Release it also after an error. Errors: those of the store. */
+/* List the store, replacing the contents of `list`. The caller releases `list`, also after an
+ * error. Errors: those of the store. */
 int pfs_object_list_load(struct pfs_objstore *store, struct pfs_object_list *list) PFS_MUST_USE;
 void pfs_object_list_release(struct pfs_object_list *list);
-/* NULL: there is no such object. */
+/* Find an object by name; NULL if there is none. */
 const struct pfs_obj_info *pfs_object_list_find(const struct pfs_object_list *list,
                                                 const char *name);
 

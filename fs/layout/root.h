@@ -1,5 +1,6 @@
 /* The layout of a volume in object storage. One object, `root`, determines which others are
- * current.
+ * current. A *tag* is a unique suffix of an object's name. A *clone* is one run of a backup
+ * (fs/backup/clone.h). Sealed JSON is JSON with a checksum (fs/store/sealed.h).
  *
  *     volume                            the volume file; never changes
  *     root                              sealed JSON, replaced by compare-and-swap:
@@ -45,8 +46,8 @@
  *
  * All objects except `root` are immutable, and are stored before the root refers to them. They are
  * removed only after a new root no longer does. So after any interruption, everything to which the
- * root refers exists. The same objects under another prefix, or in another store, are a copy
- * of the volume, which has no right to its journals. */
+ * root refers exists. The same objects under another prefix, or in another store, are a copy of the
+ * volume, which must not use the original's journals on the safekeepers. */
 #ifndef PFS_LAYOUT_ROOT_H
 #define PFS_LAYOUT_ROOT_H
 
@@ -67,7 +68,8 @@
 #define PFS_OBJECT_SEALING  "sealing"
 #define PFS_ROOT_TEXT_MAX   ((size_t)64 << 20)
 #define PFS_REFS_AFTER      "pagefs-refs 3 after "
-/* Per branch; normally a few, except after its layers were lost. */
+/* The maximum number of journal pieces per branch. A branch normally has a few, except after its
+ * layers were lost. */
 #define PFS_ROOT_PIECE_MAX (1 << 17)
 
 struct pfs_piece_ref {
@@ -102,7 +104,7 @@ struct pfs_root {
     struct pfs_root_branch *branches; /* heap: sorted by id */
 };
 
-/* The LSN up to which the root shows the branch. */
+/* The LSN up to which the root's layers and journal pieces cover the branch. */
 pfs_lsn pfs_root_branch_end(const struct pfs_root_branch *branch);
 /* Whether the object refs-TAG is part of the root's catalog. */
 bool pfs_root_has_refs(const struct pfs_root *root, const char *tag);
@@ -110,11 +112,11 @@ bool pfs_root_has_refs(const struct pfs_root *root, const char *tag);
 uint64_t pfs_root_hash_without_journal(const struct pfs_root *root);
 /* Find a branch; NULL if it isn't there. */
 struct pfs_root_branch *pfs_root_find(const struct pfs_root *root, uint32_t id);
-/* Append a branch; ids must ascend. Takes over its pieces, even after an error. Errors:
+/* Append a branch; ids must ascend. Takes ownership of branch->pieces, even after an error. Errors:
  * PFS_ENOMEM. */
 int pfs_root_add(struct pfs_root *root, const struct pfs_root_branch *branch) PFS_MUST_USE;
 void pfs_root_release(struct pfs_root *root);
-/* Errors: PFS_ENOMEM. */
+/* Make a deep copy of a root's branch, or of a whole root. Errors: PFS_ENOMEM. */
 int pfs_root_branch_copy(const struct pfs_root_branch *from,
                          struct pfs_root_branch *to) PFS_MUST_USE;
 int pfs_root_copy(const struct pfs_root *from, struct pfs_root *to) PFS_MUST_USE;
@@ -127,12 +129,13 @@ int pfs_root_get(struct pfs_objstore *store, const struct pfs_obj_call *call, st
  * found instead: nothing, followed by `hint`; a volume that has lost its root; or no bucket. May
  * also return errors of the store. */
 int pfs_root_none(struct pfs_objstore *store, const char *hint) PFS_MUST_USE;
-/* Replace the root with this etag ("": there is none yet), and set etag to the new one. Errors:
- * PFS_ECHANGED another process has replaced it; PFS_EUNKNOWN it isn't known which one is there. */
+/* Replace the stored root if it still has `etag` ("": if there is no root yet), and set `etag` to
+ * that of the new root. Errors: PFS_ECHANGED another process has replaced the root; PFS_EUNKNOWN it
+ * isn't known whether the old or the new root is stored. */
 int pfs_root_put(struct pfs_objstore *store, const struct pfs_obj_call *call,
                  const struct pfs_root *root, char etag[PFS_OBJ_ETAG_MAX]) PFS_MUST_USE;
 
-/* Store a copy of the root, in case it is lost, and set its tag. */
+/* Store a copy of the root as root-TAG, in case the root is lost. `tag` receives the copy's tag. */
 int pfs_root_put_copy(struct pfs_objstore *store, const struct pfs_obj_call *call,
                       const struct pfs_root *root, char tag[PFS_TAG_MAX]) PFS_MUST_USE;
 

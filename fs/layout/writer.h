@@ -1,5 +1,7 @@
-/* Makes this process the only writer of a volume in object storage: it replaces the root by
- * compare-and-swap with one of a new generation, which fences the previous writer. */
+/* Makes this process the only writer of a volume in object storage. The process replaces the root
+ * object (root.h) by compare-and-swap, and increments the root's `generation`, which fences the
+ * previous writer. The root also holds a JSON description of its writer, which this module builds
+ * and reads. */
 #ifndef PFS_LAYOUT_WRITER_H
 #define PFS_LAYOUT_WRITER_H
 
@@ -18,16 +20,16 @@ struct pfs_writer {
 /* Create a unique id for a writer. Errors: PFS_EINTERNAL. */
 int pfs_writer_id_make(uint64_t *out) PFS_MUST_USE;
 
-/* Describe this process as JSON, with its mount point and the address at which it serves the
- * volume, or NULL. replicates: it acknowledges nothing before the root names safekeepers.
- * The caller frees *out. */
+/* Describe this process as JSON, with its mount point and `listen`, the address at which it serves
+ * the volume, or NULL. `replicates`: the process acknowledges no write until the root names
+ * safekeepers. The caller frees *out. */
 int pfs_writer_text(const char *mount, const char *listen, bool replicates,
                     char **out) PFS_MUST_USE;
 /* Whether the root's writer has described itself with `replicates` set. */
 bool pfs_writer_replicates(const struct pfs_root *root);
 
-/* Describe this process as one that clones the volume at `source`, whose journals are where
- * that catalog says. The caller frees *out. */
+/* Describe this process as a *clone*: a run that backs up the volume at `source`. The catalog
+ * `journals` supplies the source's safekeepers and incarnation. The caller frees *out. */
 struct pfs_catalog;
 int pfs_writer_clone_text(const char *source, const struct pfs_catalog *journals,
                           char **out) PFS_MUST_USE;
@@ -53,25 +55,26 @@ void pfs_writer_say(const struct pfs_root *root, char *out, size_t size);
 /* The time and age of the newest data that a root has of a branch, in words. */
 struct pfs_path pfs_writer_say_newest(const struct pfs_root *root, uint32_t branch);
 
-/* Check whether this process may become the writer. Errors: PFS_EBUSY there is another one; the
+/* Check whether this process may become the writer. Errors: PFS_EBUSY there is another writer; the
  * message describes it. */
 int pfs_root_check_free(const struct pfs_objstore *store, const struct pfs_root *root,
                         const struct pfs_writer *self) PFS_MUST_USE;
 
-/* Make this process the owner of a root that its directory has stored before, in the same
- * generation. Nothing is written. Errors: PFS_ENOMEM. */
+/* Make this process the writer in *root, without starting a new generation. The root must have been
+ * stored from this process's local directory. Nothing is written to the store. Errors:
+ * PFS_ENOMEM. */
 int pfs_root_resume(const struct pfs_writer *self, struct pfs_root *root) PFS_MUST_USE;
 
-/* Claim the root for this process. *root and etag are those that were read, and are updated. If
- * there is no root yet (etag ""), nothing is written; *root becomes the first one, to be stored
- * later. Errors: PFS_EEXIST it belongs to another volume; PFS_EBUSY there is another writer,
- * described in the message; PFS_ECHANGED another process was faster; those of a put. */
+/* Claim the root for this process. The caller passes *root and `etag` as read from the store; both
+ * are updated. If there is no root yet (etag ""), nothing is written; *root becomes the first one,
+ * to be stored later. Errors: PFS_EEXIST it belongs to another volume; PFS_EBUSY there is another
+ * writer, described in the message; PFS_ECHANGED another process was faster; those of a put. */
 int pfs_root_claim(struct pfs_objstore *store, const struct pfs_obj_call *call,
                    const struct pfs_writer *self, struct pfs_root *root,
                    char etag[PFS_OBJ_ETAG_MAX]) PFS_MUST_USE;
 
-/* The current root shows that another process has become the writer. Makes the volume (may be
- * NULL) refuse further changes, and logs that. Returns PFS_EFENCED with the reason. */
+/* Call this when `root` shows that another process has become the writer. Makes `vol` (may be NULL)
+ * refuse further changes, and logs that. Returns PFS_EFENCED with the reason. */
 int pfs_writer_report_fenced(struct pfs_volume *vol, const struct pfs_objstore *store,
                              const struct pfs_root *root) PFS_MUST_USE;
 

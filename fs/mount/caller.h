@@ -1,5 +1,5 @@
-/* Facts about the calling process that a request's uid, gid and pid don't tell; they are read from
- * /proc. */
+/* Reads facts about the process that sent a FUSE request from /proc. The request itself has only a
+ * uid, gid and pid. */
 #ifndef PFS_MOUNT_CALLER_H
 #define PFS_MOUNT_CALLER_H
 

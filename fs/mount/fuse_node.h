@@ -1,5 +1,6 @@
-/* Translates between the kernel's node IDs and inodes of branches, and between the attributes of
- * both.
+/* Translates between the kernel's node IDs and inodes of branches, converts their attributes, and
+ * sends replies. Here a *node* is a FUSE node, and a *view* is a read-only state of a branch. A
+ * *synthetic* node belongs to no branch (synthetic.h).
  *
  *   nodeid                   meaning
  *   -----------------------  ------------------------------------------------------------------
@@ -35,13 +36,13 @@ struct pfs_fuse_node {
     struct pfs_tree *preview;
 };
 
-/* Errors: PFS_ENOENT the ID was never assigned, or its branch or view is gone; those of opening a
- * branch, since an NFS client may ask for nodes from before the last mount. */
+/* Resolve a node ID. Errors: PFS_ENOENT the ID was never assigned, or its branch or view is gone;
+ * those of opening a branch, since an NFS client may ask for nodes from before the last mount. */
 int pfs_fuse_node_find(struct pfs_mount *m, uint64_t nodeid,
                        struct pfs_fuse_node *out) PFS_MUST_USE;
 
-/* A node is being opened for reading: update its access time if the mount's rule says so, and make
- * the kernel ask for its attributes again (cached pages stay valid). */
+/* A node is being opened for reading: update its access time if the mount's atime option says so,
+ * and make the kernel ask for its attributes again (cached pages stay valid). */
 void pfs_fuse_node_accessed(const struct pfs_mount *m, uint64_t nodeid,
                             const struct pfs_fuse_node *node);
 
@@ -54,17 +55,20 @@ bool pfs_fuse_node_in_tree(fuse_req_t req, uint64_t nodeid, int errno_of_synthet
  * acquires the branch. Nodes that the request has found before are no longer valid. */
 bool pfs_fuse_node_to_change(fuse_req_t req, uint64_t nodeid, int errno_of_synthetic,
                              struct pfs_fuse_node *out);
-/* The same for a node that was found, without answering. Errors: PFS_EROFS another machine writes
- * the branch; PFS_ESTALE it is gone; those of acquiring. */
+/* Like pfs_fuse_node_to_change(), but for a node that was already resolved, and without replying to
+ * the request. Errors: PFS_EROFS another machine writes the branch; PFS_ESTALE the branch is gone;
+ * those of acquiring. */
 int pfs_fuse_node_acquire(struct pfs_mount *m, struct pfs_fuse_node *node) PFS_MUST_USE;
-/* Note that this request's answer tells the kernel about an inode of the node's tree. Errors:
- * PFS_ESTALE the inode is from an earlier state; the kernel then walks the whole path again. */
+/* Record that the reply to this request reports the inode `ino` of the node's tree to the kernel.
+ * Errors: PFS_ESTALE the inode is from an earlier state; the kernel then walks the whole path
+ * again. */
 int pfs_fuse_node_tell(const struct pfs_mount *m, const struct pfs_fuse_node *node, uint64_t ino);
-/* Whether the kernel has prepared this request with the present state of a file that it opens, or
- * of a directory whose names it changes. If not, the caller must answer ESTALE,
- * upon which the kernel repeats the whole system call. */
+/* Whether the kernel's cached state of the node was up to date when the kernel built this request.
+ * The node is a file that the request opens, or a directory whose entries it changes. If not, the
+ * caller must reply ESTALE, which makes the kernel repeat the whole system call. */
 bool pfs_fuse_node_is_current(const struct pfs_mount *m, const struct pfs_fuse_node *node);
-/* pfs_fuse_node_to_change() for a directory whose names change, which must be current. */
+/* Like pfs_fuse_node_to_change(), for a directory whose entries change. The directory must also
+ * pass pfs_fuse_node_is_current(). */
 bool pfs_fuse_dir_to_change(fuse_req_t req, uint64_t nodeid, struct pfs_fuse_node *out);
 
 /* Like pfs_fuse_node_in_tree(), for operations that only read a node. It doesn't open a branch just
@@ -89,8 +93,8 @@ static inline bool pfs_fuse_node_is_root(const struct pfs_fuse_node *node)
     return node->tree && node->ino == PFS_ROOT_INO;
 }
 
-/* Whether another machine has taken over the branch from which a file was opened. What this mount
- * has of it is an old state, so reading and writing the file fail with ESTALE. */
+/* Whether another machine has taken over the branch from which a file was opened. This mount then
+ * has only an old state of the branch, so reading and writing the file fail with ESTALE. */
 bool pfs_handle_is_lost(const struct pfs_mount *m, const struct pfs_open_handle *open);
 
 static inline struct pfs_mount *pfs_mount_of(fuse_req_t req)

@@ -42,7 +42,8 @@ const struct pfs_wire_request *pfs_wire_request(void);
  * whose data may fill the buffer. */
 void *pfs_wire_scratch(size_t *size_out);
 
-/* How many bytes are free from `end` on, the end of the data of this thread's WRITE request. */
+/* The number of free bytes in the request buffer after `end`, which is the end of the data of this
+ * thread's WRITE request. */
 size_t pfs_wire_storage(const char *end);
 
 /* Add FOPEN_… bits to this thread's next answer, which must be to OPEN, CREATE or OPENDIR. */
@@ -62,15 +63,18 @@ int pfs_wire_shake_hands(struct fuse_session *se) PFS_MUST_USE;
  * session has ended, or a negative errno. */
 int pfs_wire_receive(struct fuse_session *se, struct fuse_buf *buf);
 
-/* This thread is about to answer the request of `len` bytes at the start of a buffer of `size`. */
+/* Make `request` this thread's current request, before handling it. The request takes the first
+ * `len` bytes of a buffer of `size` bytes. */
 void pfs_wire_take(char *request, size_t len, size_t size);
-/* The same for a request that has arrived earlier (parking.h). */
+/* Like pfs_wire_take(), for a request that arrived earlier, at began_ns, and was set aside
+ * (parking.h). */
 void pfs_wire_take_again(char *request, size_t len, size_t size, uint64_t began_ns);
 
 /* Whether INIT has agreed on io_uring, and on passthrough. */
 bool pfs_wire_has_uring(void);
 bool pfs_wire_has_passthrough(void);
-/* The minor version of the protocol that the kernel has offered. Threads: those of requests. */
+/* The minor version of the protocol that the kernel has offered. Threads: any that handles
+ * requests. */
 uint32_t pfs_wire_kernel_minor(void);
 
 /* Call cb for each kind of request that has arrived, with the number of requests. */

@@ -1,5 +1,6 @@
-/* What a supervised mount keeps in memory that outlives its process (supervisor.h): all that the
- * kernel believes about the mount, and that can't be read from the volume.
+/* The layout of the shared memory through which a supervised mount's process passes its state to
+ * the process that replaces it (supervisor.h). It holds all state that the kernel relies on and
+ * that can't be read from the volume.
  *
  *   part       what it has                                        who writes it
  *   ---------  -------------------------------------------------  ---------------
@@ -30,8 +31,9 @@
 #include "fs/volume/branch/branches.h"
 
 #define PFS_HANDOVER_FORMAT 1
-/* The following numbers have the same layout, but the next process must support them instead while
- * a feature is in use. This one is required while has_scratch is set. */
+/* The following format numbers have the same layout as PFS_HANDOVER_FORMAT. Each stands for a
+ * feature; while the feature is in use, the next process must support its number instead.
+ * PFS_HANDOVER_SCRATCH is required while `has_scratch` is set. */
 #define PFS_HANDOVER_SCRATCH 2
 #define PFS_HANDOVER_CATALOG 3 /* required while the catalog has version 4 or 5 */
 #define PFS_HANDOVER_SLICES  4 /* required while the catalog has version 6 */
@@ -44,13 +46,14 @@
 #define PFS_SLOT_NOTES    255u
 
 struct pfs_parked_note {
-    _Atomic uint64_t unique; /* 0: neither this note nor a later one was ever used */
+    /* The FUSE ID of the parked request; 0: neither this entry nor a later one was ever used. */
+    _Atomic uint64_t unique;
     uint64_t nodeid;
 };
 
 struct pfs_request_slot {
     _Atomic uint64_t noted_unique; /* the request that `noted` is about */
-    uint64_t noted;                /* see pfs_request_was_done() */
+    uint64_t noted; /* the `state` that pfs_request_was_done() saved at the first attempt */
     /* The arrays of all slots together form one table of parked requests. Older versions leave
      * zeros here. */
     struct pfs_parked_note parked[PFS_SLOT_NOTES];
@@ -59,7 +62,7 @@ struct pfs_request_slot {
 
 struct pfs_kept_handle {
     _Atomic uint64_t nodeid; /* 0: the entry is free */
-    uint64_t unique;         /* of the request that opened it */
+    uint64_t unique;         /* the FUSE ID of the request that opened the file */
     uint64_t open;           /* address of the handle in this process; 0: it couldn't be reopened */
     int32_t flags;           /* of open(2) */
     union {
@@ -69,7 +72,7 @@ struct pfs_kept_handle {
 };
 
 struct pfs_kept_view {
-    _Atomic uint64_t lookups; /* 0: the kernel doesn't know it */
+    _Atomic uint64_t lookups; /* the kernel's lookup count; 0: the kernel doesn't know the view */
     uint64_t lsn;
     uint32_t branch, generation;
 };

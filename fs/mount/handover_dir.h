@@ -1,5 +1,6 @@
-/* The directory of a supervised mount that another supervisor may continue (--handover). It has
- * the sockets of spare_fds.h, and these files:
+/* The directory of a supervised mount that another supervisor may continue (--handover). The
+ * *worker* is the supervisor's child that serves the mount (supervisor.h). The directory has the
+ * sockets of spare_fds.h, and the following lock files and *notes* (short named texts):
  *
  *   lock        who holds it
  *   ----------  -------------------------------------------------------------------------------
@@ -30,8 +31,8 @@
 
 /* Take a lock, until *fd is closed. Errors: PFS_EBUSY another process has it, and !wait. */
 int pfs_handover_lock(const char *dir, const char *name, bool wait, int *fd) PFS_MUST_USE;
-/* The process that holds a lock. 0: none does; -1: it can't be seen from here, or that is unknown
- * for lack of descriptors. */
+/* The pid of the process that holds a lock. 0: the lock is free; -1: the holder isn't visible from
+ * this process, or no descriptor was available to test the lock. */
 pid_t pfs_handover_locker(const char *dir, const char *name);
 /* Signal the process that holds a lock, if there is one. */
 void pfs_handover_signal(const char *dir, const char *name, int signal);
@@ -41,9 +42,10 @@ int pfs_handover_put(const char *dir, const char *name, const char *text) PFS_MU
 /* The text of a note; "" if the note doesn't exist. */
 struct pfs_path pfs_handover_note(const char *dir, const char *name);
 
-/* Note this error with the thread's message. */
+/* Store `err` and the thread's error message in the note `failure`. */
 void pfs_handover_put_failure(const char *dir, int err);
-/* The error that was noted, with its message; or 0. */
+/* Return the error in the note `failure`, and set the thread's error message; 0 if there is no such
+ * note. */
 int pfs_handover_failure(const char *dir);
 
 /* Make the worker exit as for `pagefs restart`, and wait until its supervisor has exited. The

@@ -1,5 +1,5 @@
-/* What the mount requests from the kernel, and the table of operations. Features that are newer
- * than libfuse are in init_patch.c. */
+/* The features that the mount requests from the kernel in FUSE's INIT, and the table of FUSE
+ * operations. Features that are newer than libfuse are in init_patch.c. */
 #include "fs/mount/fuse_node.h"
 #include "fs/mount/ops.h"
 #include "fs/mount/parking.h"

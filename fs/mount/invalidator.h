@@ -1,9 +1,10 @@
-/* Sends the kernel the notifications that may block, from a process of their own.
+/* Sends FUSE cache invalidations, which may block, to the kernel from a separate process.
  *
  * To drop a name or a page, the kernel takes a lock that a request may hold until it is answered.
  * No signal interrupts that wait, and the descriptor that was written to keeps the connection
  * alive. If a thread of the mount waited like that when the mount was killed, the process could
- * never exit: nobody would answer the request, and no supervisor would learn that it should. So:
+ * never exit: nobody would answer the request, and no supervisor would learn that it should replace
+ * the process. So:
  *
  * 1. A child process waits instead. The mount's process can always end, and be replaced.
  * 2. The child has a descriptor only while it sends a notification, and it is a clone. So when the
@@ -33,9 +34,9 @@ void pfs_invalidator_attach(int fuse_fd);
  * so must not use io_uring. */
 bool pfs_invalidator_allow_uring(const char *device);
 
-/* Make the kernel forget a name; or an inode's attributes, and its content from off on (len 0: to
- * the end). They return when that is done: 0, also if the kernel didn't know it or nothing is
- * mounted, or a negative errno. */
+/* Invalidate a dentry in the kernel; or an inode's attributes, and its content from `off` on (len
+ * 0: to the end). Both functions wait until that is done. They return 0, also if nothing was cached
+ * or nothing is mounted, or a negative errno. */
 int pfs_invalidate_name(uint64_t dir, const char *name);
 int pfs_invalidate_inode(uint64_t node, uint64_t off, uint64_t len);
 

@@ -39,7 +39,8 @@ static inline void pfs_known_size_written(struct pfs_known_size *known, uint64_t
         atomic_store_explicit(&known->bytes, end, memory_order_relaxed);
 }
 
-/* Call this before answering a GETATTR for an open file that has size_bytes. Never blocks. */
+/* Invalidate the file's attributes if the rules above allow it. Call this before answering a
+ * GETATTR for an open file whose size is size_bytes. Never blocks. */
 void pfs_known_size_keep(struct pfs_open_handle *open, const struct pfs_mount *m,
                          uint64_t size_bytes);
 

@@ -1,11 +1,11 @@
-/* The threads that read and answer requests.
+/* The threads that read and answer FUSE requests.
  *
  * Normally one thread reads: it takes a request, answers it, and reads the next one, without a
- * wake-up in between. Before it waits for a disk, a lock or a flush (base/blocking.h), it has the
- * next request wake another thread. When requests arrive faster than one thread can answer them,
- * several threads read, at most one per CPU. A reader that finds no request polls for some
- * microseconds before it sleeps, and yields to any thread that needs the CPU: waking a thread on
- * another CPU takes longer than most requests. It stops polling while that rarely succeeds, and
+ * wake-up in between. Before it waits for a disk, a lock or a flush (base/blocking.h), it arranges
+ * for the next request to wake another thread. When requests arrive faster than one thread can
+ * answer them, several threads read, at most one per CPU. A reader that finds no request polls for
+ * some microseconds before it sleeps, and yields to any thread that needs the CPU: waking a thread
+ * on another CPU takes longer than most requests. It stops polling while that rarely succeeds, and
  * while the CPUs are busy (base/priority.h). */
 #ifndef PFS_MOUNT_LOOP_H
 #define PFS_MOUNT_LOOP_H

@@ -27,7 +27,9 @@ struct pfs_mount {
     gid_t owner_gid;
     _Atomic uint64_t changed_ns; /* when a branch or snapshot was last created or deleted */
     atomic_uint asking;          /* requests in pfs_synthetic_refresh() */
-    atomic_bool had_direct;      /* as in handover.h, for a mount without a supervisor */
+    /* The setting direct_io has applied to a file; a supervised mount records this in handover.h
+     * instead. */
+    atomic_bool had_direct;
 };
 
 #endif

@@ -23,7 +23,7 @@ struct pfs_notifier {
     pthread_mutex_t mu;
     pthread_cond_t cond; /* wanted, done or stop have changed */
     uint64_t wanted;     /* number of changes so far; guarded by mu, like all fields below */
-    uint64_t done;       /* number of changes that the kernel knows */
+    uint64_t done;       /* number of changes that the kernel has been notified of */
     bool stop;
     char root_name[PFS_REF_NAME_MAX + 1]; /* name of the branch that is the root; "": none */
     /* Names in the root that belonged to its former branch; NUL-terminated. */
@@ -33,14 +33,15 @@ struct pfs_notifier {
     uint32_t noted_root;
     struct pfs_buf root_names;
     bool root_is_stale;
-    struct pfs_buf stale_ranges; /* parts of files */
+    struct pfs_buf stale_ranges; /* file ranges to invalidate */
     /* The root's branch, if its name went to another branch, which then becomes the root. */
     uint32_t gave;
     const struct pfs_catalog
         *known; /* used only by the thread: the catalog that the kernel knows */
 };
 
-/* Start when the mount is ready. From now on its volume reports changes. Errors: PFS_ENOMEM. */
+/* Start the notifier, once the mount is ready. From then on, the volume reports its changes to the
+ * notifier. Errors: PFS_ENOMEM. */
 int pfs_notifier_start(struct pfs_mount *m) PFS_MUST_USE;
 /* Stop notifying the kernel, and end the thread. Call this while requests are still answered: the
  * thread may wait for a directory that a request has locked. May be called twice. */
@@ -49,21 +50,22 @@ void pfs_notifier_stop(struct pfs_mount *m);
  * after the last request. */
 void pfs_notifier_release(struct pfs_mount *m);
 
-/* Make this view the root of the mount, whose root is a view. Takes over the caller's reference to
- * it from pfs_branches_view(). Errors: those of reading the old root and opening the new one; then
- * nothing has changed. */
+/* Replace the view (a read-only state of a branch) at the mount's root by `view`. Takes over the
+ * caller's reference to `view` from pfs_branches_view(). Errors: those of reading the old root and
+ * opening the new one; then nothing has changed. */
 int pfs_notifier_replace_root(struct pfs_mount *m, uint32_t view) PFS_MUST_USE;
 /* Save the names in the view that is the mount's root, so that the view can be replaced even after
  * its branch was deleted. */
 int pfs_notifier_note_root(struct pfs_mount *m) PFS_MUST_USE;
 
-/* Make the kernel forget a part of a file, and wait for that at most wait_ns. Requests may call
- * this: the time limit keeps them from waiting for themselves. */
+/* Invalidate a range of a file in the kernel's cache, and wait at most wait_ns for that. Request
+ * handlers may call this: the time limit prevents a deadlock if the invalidation waits for their
+ * own request. */
 void pfs_notifier_forget_range(struct pfs_notifier *n, uint64_t node, uint64_t off, uint64_t len,
                                uint64_t wait_ns);
 
-/* Wait until the kernel knows all changes made so far, but at most wait_ns, as above. Returns
- * whether it does. */
+/* Like pfs_notifier_wait(), but wait at most wait_ns, so request handlers may call this. Returns
+ * whether the kernel has been notified of all changes. */
 bool pfs_notifier_wait_for(struct pfs_notifier *n, uint64_t wait_ns);
 /* Wait until the kernel knows all changes made so far. Must not be called from a request. */
 void pfs_notifier_wait(struct pfs_notifier *n);

@@ -1,4 +1,4 @@
-/* Requests that wait without a thread.
+/* Lets FUSE requests wait without occupying a thread.
  *
  * An operation that has changed nothing yet can *park* its request: the request is copied, and
  * isn't answered yet. Later another thread *resumes* it, from its start. Meanwhile it holds no

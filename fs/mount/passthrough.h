@@ -17,14 +17,15 @@
 
 #include "fs/mount/handles.h"
 
-/* These do nothing unless the handle is of a scratch file. */
+/* The functions below do nothing unless the handle refers to a scratch file. */
 
 /* This thread is about to answer the OPEN or CREATE that made the handle. If the file is lent, set
  * open->backing_id, and make the answer say so. */
 void pfs_passthrough_open(fuse_req_t req, struct pfs_open_handle *open, struct fuse_file_info *fi);
 /* Restore a handle whose OPEN or CREATE an earlier process answered, with this backing id or 0. */
 void pfs_passthrough_resume(struct pfs_open_handle *open, int32_t backing_id);
-/* The handle is being closed. connection: -1 if it has ended. */
+/* Call this when the handle is being closed. connection: the descriptor of the FUSE connection; -1
+ * if it is closed. */
 void pfs_passthrough_close(int connection, struct pfs_open_handle *open);
 
 #endif

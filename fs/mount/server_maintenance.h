@@ -12,7 +12,8 @@
 struct pfs_fuse_node;
 struct pfs_mount;
 
-/* Call these while the node's control socket answers. A failure to start is only logged. */
+/* Start and stop the maintenance. The node's control socket must be serving during both calls. A
+ * failure to start is only logged. */
 void pfs_server_maintenance_start(struct pfs_node *node);
 void pfs_server_maintenance_stop(void);
 
@@ -21,9 +22,11 @@ void pfs_server_maintenance_stop(void);
  * new such file. */
 void pfs_server_maintenance_status(json_t *status);
 
-/* The current request has written this range of a file that is open with these flags. */
+/* Call this after the current request has written this range of a file that is open with these
+ * flags. Schedules trimming if the file looks like a server's log that has grown too large. */
 void pfs_server_maintenance_written(int flags, uint64_t offset, size_t len_bytes);
-/* The current request has created this file, and isn't answered yet. May block. */
+/* Call this after the current request has created a file, and before the reply. If the file is a
+ * postmaster.pid, this prepares the server's start (pfs_timeline_before_start()). May block. */
 void pfs_server_maintenance_created(struct pfs_mount *m, const struct pfs_fuse_node *dir,
                                     const char *name);
 

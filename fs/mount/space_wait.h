@@ -1,10 +1,10 @@
 /* Requests that wait for disk space.
  *
- * If a volume's home is object storage or a pageserver, uploads empty this machine's disk. So a
- * request that gets ENOSPC isn't answered while an upload can still free space. It has changed
- * nothing, and its thread handles it again from its start. Between two attempts, the request holds
- * no lock of pagefs and is in no epoch (base/epoch.h). So files can be read and removed, branches
- * can be deleted and restored, and a supervised mount can be restarted.
+ * If a volume is stored in object storage or on a pageserver, uploads free space on this machine's
+ * disk. So a request that gets ENOSPC isn't answered while an upload can still free space. It has
+ * changed nothing, and its thread handles it again from its start. Between two attempts, the
+ * request holds no lock of pagefs and is in no epoch (base/epoch.h). So files can be read and
+ * removed, branches can be deleted and restored, and a supervised mount can be restarted.
  *
  * The request fails with ENOSPC after all if
  * - nothing is left to be freed;
@@ -19,7 +19,8 @@
 
 #include "fs/mount/fuse_api.h"
 
-/* Handle the request in buf, within an epoch, as often as its operation defers it. */
+/* Handle the request in buf within an epoch, and retry it whenever its handler defers it by
+ * pfs_request_defer(). */
 void pfs_request_handle(struct fuse_session *se, const struct fuse_buf *buf);
 
 /* An operation has failed with err. Returns true if its request is to be handled again; the

@@ -1,6 +1,7 @@
-/* Spare descriptors of a supervised mount: the connection first, then all else that a supervisor
- * needs to continue it. While any process holds them, programs on the mount wait for a worker, and
- * get no error. Holding gives no right to serve; the locks of handover_dir.h do.
+/* Keeps a supervised mount (supervisor.h) alive by letting processes hold duplicates of its
+ * descriptors: the FUSE connection first, then all others that a supervisor needs to continue the
+ * mount. While any process holds them, programs on the mount wait for a new process to serve it,
+ * and get no error. Holding gives no right to serve; the locks of handover_dir.h do.
  *
  * Each holder listens at a socket held.WHO.RANDOM in the mount's handover directory. It sends one
  * byte with the descriptors to whoever connects, and reads nothing. As nobody knows all holders, a

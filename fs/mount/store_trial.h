@@ -12,12 +12,13 @@
 int pfs_store_trial_run(const char *program, const char *cwd,
                         const struct pfs_mount_options *opt) PFS_MUST_USE;
 
-/* The other side, `mount.pagefs --try-store DIR`. The options come on standard input. The program
- * prints an error on standard output, and then exits with a code above 1. */
+/* The child's side of pfs_store_trial_run(): `mount.pagefs --try-store DIR`. The options come on
+ * standard input. The program prints an error on standard output, and then exits with a code above
+ * 1. */
 int pfs_store_trial_answer(const char *dir) PFS_MUST_USE;
 
-/* Test access to the store in this process: read the root, and write an object. dir: the volume's
- * local directory.
+/* Test access to the store in this process: read the volume's root object, and write an object.
+ * dir: the volume's local directory.
  * Errors: those of pfs_home_open_store() and of the store. */
 int pfs_store_trial_here(const char *dir, const char *options) PFS_MUST_USE;
 

@@ -1,5 +1,7 @@
-/* A supervisor that continues the mount of another one, which may run in another container, or may
- * be gone. The steps, and what is left if either side is killed after one:
+/* Lets a new supervisor (supervisor.h) take over the mount of an old one, which may run in another
+ * container, or may be gone. The *worker* is the supervisor's child that serves the mount; the
+ * locks are those of handover_dir.h. The steps, and what is left if either side is killed after
+ * one:
  *
  *   1. fetch spare descriptors (spare_fds.h)         nothing has changed
  *   2. check that this program could continue        nothing has changed
@@ -14,10 +16,10 @@
 #include "fs/mount/spare_fds.h"
 #include "fs/node/mount_options.h"
 
-/* Steps 1 to 4. The lock stays for the life of the process.
+/* Carry out steps 1 to 4. The lock `supervisor` is held until this process exits.
  * Errors: those of pfs_spare_fetch() and pfs_handover_stop_supervisor(); PFS_EVERSION; PFS_EBUSY
- * there is another successor; PFS_ESTALE no version could continue it; PFS_EINVAL; PFS_EIO and
- * PFS_EACCES the pageservers or the store can't be reached. */
+ * there is another successor; PFS_ESTALE no version could continue the mount; PFS_EINVAL; PFS_EIO
+ * and PFS_EACCES the pageservers or the store can't be reached. */
 int pfs_successor_take(const char *dir, const struct pfs_mount_options *opt,
                        struct pfs_spare_fds *out) PFS_MUST_USE;
 

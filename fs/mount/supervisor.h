@@ -12,7 +12,8 @@
  * on the mount and exits. That leaves a dead mount, as a crash without a supervisor does.
  *
  * With a handover directory (handover_dir.h), the supervisor can be replaced as well (successor.h).
- * Then its worker dies with it, and it ends the mount by aborting the connection. */
+ * In that mode the worker dies with its supervisor, and the supervisor shuts the mount down by
+ * aborting the connection. */
 #ifndef PFS_MOUNT_SUPERVISOR_H
 #define PFS_MOUNT_SUPERVISOR_H
 
@@ -29,8 +30,8 @@ enum pfs_held_fd { PFS_HELD_FUSE, PFS_HELD_LOCK, PFS_HELD_CONTROL, PFS_HELD_LIMI
 void pfs_supervisor_use_dir(const char *dir);
 /* The handover directory, or NULL. */
 const char *pfs_supervisor_dir(void);
-/* Become the supervisor of the mount that has this directory. Returns only with an error: those of
- * pfs_successor_take(). */
+/* Take over as the supervisor of the mount whose handover directory was set by
+ * pfs_supervisor_use_dir(). Returns only with an error: those of pfs_successor_take(). */
 int pfs_supervisor_continue(const struct pfs_mount_options *opt, char **argv) PFS_MUST_USE;
 
 /* Become the supervisor, which exits with the exit code of its last worker. Returns in the first
@@ -41,12 +42,14 @@ int pfs_supervisor_start(const struct pfs_mount_options *opt, char **argv,
 /* --- for workers ------------------------------------------------------------------------------ */
 
 /* If a supervisor has started this program to continue a mount: set pfs_handover, and complete opt,
- * including `resumes`. Errors: PFS_EVERSION it is of a version that this one can't continue. */
+ * including `resumes`. Errors: PFS_EVERSION this version can't continue from the format of the
+ * mount's saved state. */
 int pfs_supervisor_join(struct pfs_mount_options *opt) PFS_MUST_USE;
 /* A descriptor that the supervisor has passed on; -1: none. Ownership: the caller's. */
 int pfs_supervisor_fd(enum pfs_held_fd which);
-/* The file behind pfs_handover, whose open file description the supervisor and all its workers
- * share; -1: there is no supervisor. Ownership: borrowed. */
+/* The descriptor of the file that backs the shared memory `pfs_handover` (handover.h), whose open
+ * file description the supervisor and all its workers share; -1: there is no supervisor. Ownership:
+ * borrowed. */
 int pfs_supervisor_memory(void);
 
 /* Send READY or ENDING to the supervisor. These do nothing without a supervisor. */

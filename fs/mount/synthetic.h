@@ -31,7 +31,8 @@ int pfs_synthetic_lookup(struct pfs_mount *m, enum pfs_synthetic dir, const char
 
 /* The attributes of a synthetic directory, for stat(2). */
 void pfs_synthetic_stat(struct pfs_mount *m, enum pfs_synthetic dir, struct stat *st);
-/* The same as a directory entry, with the time for which the kernel may cache it. */
+/* Like pfs_synthetic_stat(), but fill in a directory entry, with the time for which the kernel may
+ * cache it. */
 void pfs_synthetic_entry(struct pfs_mount *m, enum pfs_synthetic dir, struct fuse_entry_param *e);
 /* The target of a synthetic symlink. */
 const char *pfs_synthetic_link(const struct pfs_mount *m, enum pfs_synthetic link);
@@ -52,7 +53,7 @@ size_t pfs_synthetic_readdir(fuse_req_t req, enum pfs_synthetic dir, struct pfs_
 int pfs_synthetic_mkdir(struct pfs_mount *m, enum pfs_synthetic dir, const char *name,
                         struct fuse_entry_param *e) PFS_MUST_USE;
 /* Delete a branch or snapshot. Errors: PFS_EBUSY in use or held; PFS_ENOTEMPTY other branches
- * depend on it; PFS_EPERM protected, or a state that is no snapshot; PFS_ENOENT. */
+ * depend on it; PFS_EPERM protected, or a state that isn't a snapshot; PFS_ENOENT. */
 int pfs_synthetic_rmdir(struct pfs_mount *m, enum pfs_synthetic dir, const char *name) PFS_MUST_USE;
 /* Rename a branch or snapshot. flags as in renameat2(2). Errors: PFS_EEXIST, PFS_EINVAL, PFS_EPERM,
  * PFS_ENOENT. */

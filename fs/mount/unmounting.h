@@ -10,7 +10,8 @@
 #include "fs/node/mount_options.h"
 
 /* Call this when the volume was mounted in the background. Does nothing if the helper isn't
- * installed or the caller isn't root: umount(8) then unmounts by itself, and returns earlier. */
+ * installed, the caller isn't root, or the mountpoint is a file descriptor: umount(8) then unmounts
+ * by itself, and returns earlier. */
 void pfs_unmounting_note(const struct pfs_mount_options *opt);
 
 #endif

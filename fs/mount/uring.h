@@ -29,16 +29,19 @@ struct pfs_uring_entry;
 /* False if pagefs was built without liburing 2.3 or later. */
 extern const bool pfs_uring_is_built;
 
-/* Whether this process may use io_uring at all. Ask before INIT promises it. */
+/* Whether this process may use io_uring at all. Check this before the reply to INIT accepts the
+ * feature. */
 bool pfs_uring_is_allowed(void);
 
-/* Serve until stop_fd is readable, with up to max_threads for each CPU. All is borrowed until stop,
- * which waits for the threads; u may be NULL. Errors: PFS_ENOMEM; call stop then, too. */
+/* Serve requests until stop_fd is readable, with up to max_threads for each CPU. All arguments are
+ * borrowed until pfs_uring_stop(), which waits for the threads and accepts NULL. Errors:
+ * PFS_ENOMEM; call pfs_uring_stop() then, too. */
 int pfs_uring_start(struct fuse_session *se, int stop_fd, unsigned max_threads,
                     struct pfs_cpu_latency *latency, struct pfs_uring **out) PFS_MUST_USE;
 void pfs_uring_stop(struct pfs_uring *u);
 
-/* If this thread's request came by a ring, take its answer and return its length. Otherwise 0. */
+/* If this thread's request arrived by io_uring, accept `iov` as its reply, and return the reply's
+ * length. Otherwise return 0. */
 size_t pfs_uring_answer(const struct iovec *iov, int count);
 
 /* Park this thread's entry, and return it; NULL if the thread has no entry. A request can only be

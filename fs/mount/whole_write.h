@@ -1,4 +1,4 @@
-/* Makes one write(2) one record, even if the kernel sends it in parts.
+/* Journals each write(2) as a single record, even if the kernel sends it in parts.
  *
  * The kernel copies from the caller's memory until it meets a memory page that isn't mapped in the
  * calling process, and sends what it has copied as a separate WRITE request. It sends the next part
@@ -7,9 +7,9 @@
  *
  * Meanwhile the caller waits in its system call. /proc/PID/syscall shows the address and the size
  * of the write, so pagefs reads the rest from the caller's memory and journals it with the first
- * part. That read also maps the memory, so the kernel then sends the whole rest in one request. It
- * has nothing left to write and can't fail, so the caller is never told that less was written than
- * there is. */
+ * part. That read also maps the memory, so the kernel then sends the whole rest in one request.
+ * That request has nothing left to write and can't fail, so write(2) never reports fewer bytes than
+ * were journaled. */
 #ifndef PFS_MOUNT_WHOLE_WRITE_H
 #define PFS_MOUNT_WHOLE_WRITE_H
 
@@ -50,14 +50,15 @@ int pfs_whole_write_admit(uint32_t pid, bool strict, struct pfs_problems *proble
  * number of bytes at part->data: part->size if nothing was missing, or if that can't be determined.
  * If the rest doesn't fit into part->max, the data ends at a multiple of page_size.
  *
- * A caller that has lost its CPU before it went to sleep can't be inspected, so this waits for it
- * without a limit. Meanwhile the request is outside its epoch (base/epoch.h). If the mount ends
+ * A writing thread that was preempted before it went to sleep can't be inspected, so this waits for
+ * it without a limit. Meanwhile the request is outside its epoch (base/epoch.h). If the mount ends
  * first, the result is 0, and nothing must be written.
  *
- * The caller must be waiting for this very request. So don't use this for writeback; for O_DIRECT,
- * which may be asynchronous; or for O_APPEND, where the offset at which the call began is unknown.
- * The rest also can't be determined for writes by io_uring, io_submit and 32-bit programs, or if
- * this process may not inspect the caller; that is reported as a problem until the unmount. */
+ * The writing thread must be waiting for this very request. So don't use this for writeback; for
+ * O_DIRECT, which may be asynchronous; or for O_APPEND, where the offset at which the call began is
+ * unknown. The rest also can't be determined for writes by io_uring, io_submit and 32-bit programs,
+ * or if this process may not inspect the thread; that is reported as a problem until the
+ * unmount. */
 size_t pfs_whole_write(const struct pfs_write_part *part, uint32_t page_size);
 
 #endif

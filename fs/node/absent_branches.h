@@ -8,7 +8,7 @@
 #include "base/err.h"
 
 /* Fetch the missing branches of the volume at path, if any. For this, the process becomes the
- * volume's writer for a moment, as a mount would, but not while another writer is at work. Errors:
+ * volume's writer for a moment, as a mount would, but not while another writer is active. Errors:
  * PFS_EBUSY another process writes, or too few safekeepers answer; those of opening a volume and
  * its branches. */
 int pfs_absent_branches_fetch(const char *path) PFS_MUST_USE;

@@ -29,7 +29,8 @@ int pfs_client_conf_read(struct pfs_client_conf *out) PFS_MUST_USE;
  * Ownership: the caller frees the strings, also after an error.
  * Errors: those of pfs_client_conf_read(); PFS_ENOMEM. */
 int pfs_client_conf_complete(const char *url, char **ca, char **cert, char **key) PFS_MUST_USE;
-/* The zone that the file names; NULL: none, or it can't be read. The caller frees it. */
+/* The zone that client.conf names; NULL if it names none or can't be read. The caller frees the
+ * result. */
 char *pfs_client_conf_zone(void);
 
 #endif

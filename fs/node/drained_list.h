@@ -1,9 +1,10 @@
-/* The pageservers that are drained, as sealed JSON (fs/store/sealed.h) in the registry's store,
- * replaced by compare-and-swap:
+/* Stores the list of *drained* pageservers: those that should hand their volumes over to other
+ * pageservers. The list is sealed JSON (fs/store/sealed.h) in the prefix's object store, replaced
+ * by compare-and-swap:
  *
  *     pageservers/drained    {"sequence": 3, "drained": ["HOST:PORT"], "by": a random number}
  *
- * Errors: those of the store; PFS_ECORRUPT. Threads: any; base/cancel.h ends the waits. */
+ * Errors: those of the store; PFS_ECORRUPT. Threads: any; base/cancel.h cancels the waits. */
 #ifndef PFS_NODE_DRAINED_LIST_H
 #define PFS_NODE_DRAINED_LIST_H
 
@@ -12,7 +13,8 @@
 
 struct pfs_drained {
     uint64_t sequence; /* grows with each change; 0: the list was never changed */
-    unsigned which;    /* the drained pageservers: a bit for each index of the placement */
+    /* The drained pageservers: bit i stands for addresses[i] of struct pfs_placement. */
+    unsigned which;
 };
 
 /* Read the list. */

@@ -1,5 +1,6 @@
-/* The work that a volume needs although nobody uses it. It is done before the volume is closed, and
- * its reminder (reminders.h) says when there will be more.
+/* Maintenance that a volume needs even while it is unused. A pageserver does this work before it
+ * closes the volume. The volume's *reminder*, a stored object (reminders.h), says when more work is
+ * due. "Window" below means the retention window.
  *
  *   work                             is due
  *   -------------------------------  ----------------------------------------------------------
@@ -8,16 +9,17 @@
  *   removing garbage in the store    an hour after a change; hourly while changes go on
  *   retention                        a window after a change; once a window while changes go on
  *
- * Threads: any; base/cancel.h ends the waits. */
+ * Threads: any; base/cancel.h cancels the waits. */
 #ifndef PFS_NODE_DUE_WORK_H
 #define PFS_NODE_DUE_WORK_H
 
 #include "fs/node/node.h"
 #include "fs/node/reminders.h"
 
-/* Do what is due in an open node, and update its reminder. generation: of its catalog when it was
- * opened. Errors: PFS_EAGAIN it must stay open for a while, since mounts may still ask for states
- * that retention would remove; those of the work. *r is then unchanged. */
+/* Do the work that is due on an open node, and update the reminder *r. generation: the generation
+ * that the volume's catalog had when the node was opened. *r is unchanged after an error.
+ * Errors: PFS_EAGAIN the node must stay open for a while, since mounts may still request states
+ * that retention would remove; those of the work. */
 int pfs_due_work_do(struct pfs_node *node, uint64_t generation,
                     struct pfs_reminder *r) PFS_MUST_USE;
 

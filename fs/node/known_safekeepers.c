@@ -56,7 +56,8 @@ static int get(struct pfs_objstore *store, const struct pfs_obj_call *call, json
     return *doc ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
 }
 
-/* What another pageserver has added meanwhile is lost until it looks again. */
+/* This overwrites entries that another pageserver has added meanwhile. That pageserver adds them
+ * again at its next merge. */
 static int put(struct pfs_objstore *store, const struct pfs_obj_call *call, const json_t *doc)
 {
     char *text;

@@ -1,13 +1,13 @@
 /* Records which safekeeper was last seen at each address. A volume's first configuration names the
  * disks of all its members, so this record lets a volume be created while some members are
- * unavailable. The record is sealed JSON (fs/store/sealed.h) in the registry's store:
+ * unavailable. The record is sealed JSON (fs/store/sealed.h) in the prefix's object store:
  *
  *     pageservers/safekeepers    {"HOST:PORT": {"id": hex, "incarnation": hex}}
  *
  * The record may be out of date. The new volume is then in the same state as a volume whose member
  * has just lost its disk: a majority has answered, and one member must be replaced.
  *
- * Threads: any; base/cancel.h ends the waits. */
+ * Threads: any; base/cancel.h cancels the waits. */
 #ifndef PFS_NODE_KNOWN_SAFEKEEPERS_H
 #define PFS_NODE_KNOWN_SAFEKEEPERS_H
 

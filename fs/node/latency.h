@@ -1,4 +1,5 @@
-/* Histograms of the time from reading a request to answering it. Threads: any. */
+/* Latency histograms of FUSE requests, from reading a request to sending its reply. Threads:
+ * any. */
 #ifndef PFS_NODE_LATENCY_H
 #define PFS_NODE_LATENCY_H
 

@@ -9,10 +9,10 @@
 #include "consensus/client/safekeeper_reports.h"
 #include "fs/registry/registry.h"
 
-/* What was found in one set of reports; zeroed at first. */
+/* The findings for each safekeeper, from one set of reports. Starts out zeroed. */
 struct pfs_lost_disks {
     struct {
-        /* Of the safekeeper's former disk; 0: no volume expects a former disk. */
+        /* The incarnation of the safekeeper's former disk; 0: no volume expects a former disk. */
         uint64_t incarnation;
         uint8_t uuid[16];
         /* The volume that the safekeeper reports as "missed_by" is among the volumes checked. */

@@ -1,4 +1,5 @@
-/* The task that keeps a node's quorum, and the branches that it leads, in line with the catalog. */
+/* The task that applies changes of the catalog's set of safekeepers to a node's quorum, and to the
+ * branches that the node leads. */
 #include <stdlib.h>
 #include <string.h>
 

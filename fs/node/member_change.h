@@ -1,4 +1,5 @@
-/* Changes of a volume's safekeepers. Each node that has safekeepers runs a task for them.
+/* Changes the set of a volume's safekeepers (a membership change). Each node that has safekeepers
+ * runs a task for this.
  *
  *   1. The owner records the new set in the catalog, as next_safekeepers. Every node then connects
  *      to both sets, and new branches begin with the new one.
@@ -7,9 +8,10 @@
  *   3. When the safekeepers report that all branches have moved (consensus/client/move_progress.h),
  *      the owner makes the new set the catalog's.
  *
- * The catalog and the safekeepers have all the state of a change, so whoever has the volume next
- * completes it. A compute moves a branch only by a catalog that it has fetched since it became its
- * writer: an older one might lead back to safekeepers that have been switched off.
+ * The catalog and the safekeepers have all the state of a change, so the volume's next owner
+ * completes it. A compute moves a branch only according to a catalog that it has fetched since it
+ * became the branch's writer: an older catalog might lead back to safekeepers that have been
+ * switched off.
  * Threads: any, except start and close. */
 #ifndef PFS_NODE_MEMBER_CHANGE_H
 #define PFS_NODE_MEMBER_CHANGE_H
@@ -21,11 +23,12 @@ struct pfs_member_change; /* NULL: the node has no safekeepers */
 /* Connect to the safekeepers in the catalog of node->volume, and follow their changes. Sets
  * node->member_change. Errors: PFS_EINVAL, PFS_ENOMEM, PFS_EIO (no thread). */
 int pfs_member_change_start(struct pfs_node *node) PFS_MUST_USE;
-/* Call this when no more requests come, before the volume is closed. NULL is fine. */
+/* Stop the task and free mc, which may be NULL. Call this after the last request, and before the
+ * volume is closed. */
 void pfs_member_change_close(struct pfs_member_change *mc);
 
 /* Remove the safekeeper *id, add the one at `address`, or both; either may be NULL. Returns when
- * the old members are no longer needed. Only for the node that has the volume. Errors: PFS_ENOENT,
+ * the old members are no longer needed. Only for the node that owns the volume. Errors: PFS_ENOENT,
  * PFS_EEXIST, PFS_EINVAL nothing was changed; PFS_EBUSY the message says whether nothing was
  * changed, or what holds the change up; PFS_ECANCELED, PFS_EFENCED the change continues. */
 int pfs_member_change_run(struct pfs_member_change *mc, const uint64_t *id,

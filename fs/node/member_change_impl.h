@@ -1,5 +1,6 @@
-/* Private to member_change.c (the task of every node), member_moves.c (its part on the node that
- * has the volume) and member_request.c (begins a change, and waits for it).
+/* The state of a change of a volume's safekeepers. Private to member_change.c (the task of every
+ * node), member_moves.c (the task's part on the node that owns the volume) and member_request.c
+ * (begins a change, and waits for it).
  * Lock order: edit_mu, the volume's locks; mu is a leaf. */
 #ifndef PFS_NODE_MEMBER_CHANGE_IMPL_H
 #define PFS_NODE_MEMBER_CHANGE_IMPL_H
@@ -20,7 +21,7 @@ struct pfs_change_progress {
     /* The change waits only for writers that don't take part, or a branch is damaged. */
     bool needs_help;
     int err;             /* nonzero: why this node can no longer complete the change */
-    char waits_for[512]; /* "": nothing that needs attention */
+    char waits_for[512]; /* what the change is waiting for; "": nothing that needs attention */
 };
 
 struct pfs_member_change {
@@ -29,7 +30,7 @@ struct pfs_member_change {
     struct pfs_task *task;
     pthread_mutex_t edit_mu; /* held while the catalog's sets are read in order to change them */
 
-    /* Only for the task. */
+    /* Only the task uses these fields. */
     struct pfs_member_sets seen; /* the sets in the catalog that was read last */
     struct pfs_members target;   /* the newest of these sets, with addresses that work from here */
     bool moving;      /* a branch that this node leads may not have moved to `target` yet */

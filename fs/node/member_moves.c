@@ -207,7 +207,8 @@ static void go_through(struct round *r, const struct pfs_catalog *c)
     }
     if (r->mc->news.branches == 0) /* an election may have to wait */
         pfs_member_change_report(r->mc, &r->news);
-    /* With many branches, look again in between: progress shows, and the catalog is heeded. */
+    /* With many branches, stop at the deadline, so that the next poll reports progress and sees
+     * changes to the catalog. */
     for (unsigned i = 0; i <= c->n_branches && !pfs_canceled(); i++) {
         if (!(ref = journal_at(r, c, i)) || pfs_move_progress_done(p, ref->id))
             continue;

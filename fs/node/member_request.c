@@ -1,5 +1,6 @@
-/* A request to change the safekeepers: determines the new set, records it, and waits until the
- * task has completed the change. The same request may come again at any time, and then waits. */
+/* Handles a request to change the safekeepers: determines the new set, records it in the catalog,
+ * and waits until the task in member_change.c has completed the change. A request may be repeated
+ * at any time; the repetition waits for the same change. */
 #include <inttypes.h>
 #include <string.h>
 

@@ -30,11 +30,13 @@ enum pfs_allow {
 #define PFS_MOUNT_ARCHIVE_NS      (7 * 86400 * PFS_NS_PER_S)
 
 struct pfs_mount_options {
-    char *volume;                /* absolute path; set by the caller, owned */
-    char *mountpoint;            /* like `volume`, or /dev/fd/N; NULL: the node isn't a mount */
-    char *branch;                /* NULL: the whole volume, unless there is a point */
+    char *volume;     /* absolute path; set by the caller, owned */
+    char *mountpoint; /* like `volume`, or /dev/fd/N; NULL: the node isn't a mount */
+    /* The branch to mount; NULL: the whole volume, unless one of the next three fields is set. */
+    char *branch;
     char *snapshot, *lsn, *time; /* at most one: the state to mount, read-only */
-    /* In the form read by pfs_mount_options_address(); NULL: those the volume has. */
+    /* Addresses in the form read by pfs_mount_options_address(); NULL: use the volume's current
+     * safekeepers. */
     char *safekeepers;
     char *pageservers;     /* all pageservers of a prefix, in the same form (node_table.h) */
     unsigned readers;      /* how many pageservers answer a volume's reads; 0: one per zone */
@@ -73,16 +75,18 @@ struct pfs_mount_options {
     bool standby;   /* a pageserver waits until the volume has no other writer */
     char *log_file; /* NULL: syslog, or stderr in the foreground */
     bool readonly;
-    bool isolate;       /* nothing but the mounted branch or state can be reached */
-    bool refuse_unseen; /* only callers that can be inspected may write (whole_write.h) */
-    bool supervise;     /* a supervisor holds the connection (supervisor.h) */
-    bool resumes;       /* this process continues the mount of an earlier one (resume.h) */
+    bool isolate; /* nothing but the mounted branch or state can be reached */
+    /* Only processes that the mount can inspect in /proc may write (whole_write.h). */
+    bool refuse_unseen;
+    bool supervise; /* a supervisor holds the connection (supervisor.h) */
+    bool resumes;   /* this process continues the mount of an earlier one (resume.h) */
     bool no_xattr; /* refuse extended attributes and ACLs, so that the kernel never asks for them */
     enum pfs_cache_mode cache;
     enum pfs_atime atime;
     enum pfs_allow allow;
-    unsigned threads;     /* maximum number of threads that answer requests */
-    unsigned spin_us;     /* how long an idle reader polls before it sleeps; 0: not at all */
+    unsigned threads; /* maximum number of threads that answer requests */
+    /* How long an idle thread polls for a request before it sleeps; 0: not at all. */
+    unsigned spin_us;
     bool no_awake;        /* let idle CPUs halt (cpu_latency.h) */
     bool no_priority;     /* never raise the priority of request threads (base/priority.h) */
     bool no_uring;        /* use /dev/fuse even if the kernel offers io_uring (uring.h) */
@@ -111,13 +115,14 @@ int pfs_mount_options_add(struct pfs_mount_options *opt, const char *list,
 /* Check, after all options were added, that they can be combined. A mount of a point of history is
  * always read-only. The environment may name the zone. Errors: PFS_EINVAL; PFS_ENOMEM. */
 int pfs_mount_options_check(struct pfs_mount_options *opt) PFS_MUST_USE;
-/* The same for the options of a pageserver. */
+/* Like pfs_mount_options_check(), for the options of a pageserver. */
 int pfs_mount_options_check_pageserver(struct pfs_mount_options *opt) PFS_MUST_USE;
 
 /* Read the next safekeeper address from *next. Returns 1, 0 at the end, or -1 if the address is
  * empty or too long. Addresses are separated by '+', ',', ';' or blanks. */
 int pfs_mount_options_address(const char **next, char address[PFS_ADDRESS_MAX]);
-/* Get the addresses in the option safekeepers. Their nodes aren't known yet. */
+/* Fill in *out with the addresses in the option `safekeepers`. The members' identities (`node`)
+ * aren't known yet. */
 struct pfs_members;
 void pfs_mount_options_safekeepers(const struct pfs_mount_options *opt, struct pfs_members *out);
 

@@ -8,16 +8,18 @@
 #include "base/err.h"
 
 #define PFS_MOUNT_TYPE "fuse.pagefs"
-/* In the mount of a branch: leads to the volume's other branches and snapshots. */
+/* The hidden directory in the mount of a branch that gives access to the volume's other branches
+ * and snapshots. */
 #define PFS_HIDDEN_NAME ".pagefs"
-/* In .pagefs, or in the mount of a whole volume: leads to the volume's directory here. */
+/* The symlink to the volume's local directory. It is in .pagefs, or in the root of the mount of a
+ * whole volume. */
 #define PFS_LOCAL_NAME "local"
 
 struct pfs_mount_entry {
     const char *device; /* "0:52", of the filesystem */
     const char *dir;
     bool readonly;
-    bool slave;         /* it follows mounts and unmounts in another namespace */
+    bool slave;         /* mounts and unmounts propagate to this mount from another namespace */
     const char *type;   /* PFS_MOUNT_TYPE for pagefs */
     const char *source; /* for pagefs: the volume's absolute path, or its URL */
     unsigned user;      /* uid of the user who mounted a FUSE filesystem; else 0 */
@@ -32,8 +34,9 @@ int pfs_mounts_walk(pfs_mounts_cb *cb, void *ctx) PFS_MUST_USE;
 bool pfs_mounts_parse(char *line, struct pfs_mount_entry *out);
 
 /* The absolute path of the volume's directory on this machine, for a pagefs mount. If the source is
- * a URL, this asks the mount; if the mount is dead, it returns the default directory that it has
- * used, or else its mount point. Ownership: the caller frees *out. Errors: PFS_ENOMEM. */
+ * a URL, this asks the mount; if the mount is dead, the result is the default directory if the
+ * mount has used that, or else the mount point. Ownership: the caller frees *out. Errors:
+ * PFS_ENOMEM; PFS_ENOENT the mount of a served volume does not respond. */
 int pfs_mounts_volume(const struct pfs_mount_entry *entry, char **out) PFS_MUST_USE;
 
 /* Does the table have a pagefs mount, dead or alive, that uses this volume directory (absolute

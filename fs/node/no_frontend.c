@@ -1,5 +1,5 @@
-/* The no-op frontend of pageservers and commands, which have no kernel to notify and no
- * supervisor. */
+/* A struct pfs_frontend (a node's callbacks into its mount) whose functions do nothing. Pageservers
+ * and commands use it, since they have no kernel to notify and no supervisor. */
 #include "fs/node/latency.h"
 #include "fs/node/node_impl.h"
 

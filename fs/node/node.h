@@ -47,7 +47,7 @@ enum pfs_node_role {
 enum pfs_node_use {
     PFS_NODE_SERVICE, /* a mount or a pageserver: flushes, merges and retention run by themselves */
     PFS_NODE_COMMAND, /* nothing runs in the background, and a replicated volume can only be read */
-    PFS_NODE_FETCH,   /* the same, but it connects to the safekeepers (absent_branches.h) */
+    PFS_NODE_FETCH, /* like PFS_NODE_COMMAND, but connects to the safekeepers (absent_branches.h) */
 };
 
 /* Callbacks of the frontend, the mount that presents a node's files to programs. Each function gets
@@ -55,7 +55,7 @@ enum pfs_node_use {
 struct pfs_frontend {
     /* The volume is open, and nothing else uses it yet. An error fails pfs_node_become(). */
     int (*attach)(void *ctx);
-    /* The volume is about to be closed, perhaps without an attach. */
+    /* The volume is about to be closed. May be called even if `attach` wasn't. */
     void (*detach)(void *ctx);
     /* Another machine has taken a branch over, or deleted it; 0: the volume. Threads: any. */
     void (*lost)(void *ctx, uint32_t branch);
@@ -81,22 +81,24 @@ struct pfs_node;
 struct pfs_peers;
 struct pfs_trunks;
 
-/* Everything is borrowed until the node is closed. Only opt is needed. */
+/* Everything is borrowed until the node is closed. All fields except `opt` are optional. */
 struct pfs_node_config {
     const struct pfs_mount_options *opt;
     enum pfs_node_use use;
     const struct pfs_frontend *frontend;
     void *frontend_ctx;
     const struct pfs_trees_config *trees; /* for a frontend that reads files */
-    /* With the option listen: the pageserver's `request`. Its context is the node. */
+    /* With the option listen: handles the API requests that this node's pageserver receives. Its
+     * context is the node. */
     int (*request)(void *node, const struct pfs_rights *rights, const char *text, size_t len,
                    char **answer);
     /* For the role compute: have the owner make a change. Takes the request, which may be NULL. */
     int (*change)(struct pfs_node *node, json_t *request);
     /* With the option listen: a port that several nodes share, instead of one for this node alone.
-     * Such a node keeps no copy of the volume while it is a standby; the table of nodes does. */
+     * While such a node is a standby, it doesn't open a read-only copy of the volume; node_table.h
+     * does that. */
     struct pfs_listener *listener;
-    /* With `listener`: the store of the registry, for known_safekeepers.h. */
+    /* With `listener`: the prefix's object store, for known_safekeepers.h. */
     struct pfs_objstore *prefix_store;
     struct pfs_peers *peers;     /* with `listener`: all pageservers of the prefix */
     pfs_tell_fn *tell;           /* prints messages for the user who waits for the node to open */
@@ -108,7 +110,7 @@ struct pfs_node_config {
     /* A list of problems that is shared with other nodes. NULL: the node has its own list, which is
      * emptied whenever it leaves a role. */
     struct pfs_problems *problems;
-    struct pfs_resources *resources; /* shared_resources.h */
+    struct pfs_resources *resources; /* shared by all nodes of the process (shared_resources.h) */
 };
 
 struct pfs_node {
@@ -123,13 +125,13 @@ struct pfs_node {
     /* The parts of the role; NULL where it has none. A standby has only `remote` and `standby`. */
     struct pfs_volume_dir *volume_dir;
     struct pfs_volume *volume;
-    struct pfs_remote *remote;               /* the volume's home in object storage */
+    struct pfs_remote *remote;               /* access to the volume in object storage */
     struct pfs_served_volume *served;        /* the pageservers that have the volume's files */
     struct pfs_safekeepers *safekeepers;     /* a reader has none */
     struct pfs_member_change *member_change; /* follows changes of the safekeepers */
     struct pfs_ingest *ingest;               /* follows the journals that others write */
     struct pfs_pageserver *pageserver;       /* serves the volume to other machines */
-    struct pfs_standby *standby;             /* answers reads until this node has the volume */
+    struct pfs_standby *standby;             /* serves reads until this node owns the volume */
     struct pfs_scrubber scrubber;            /* verifies `remote`, or else `volume_dir` */
     struct pfs_name_lock *name_locks;        /* the locks held by requests in progress (fs/api) */
     struct { /* the cached answer of pg.traffic; guarded by the lock PFS_LOCK_TRAFFIC */
@@ -143,7 +145,7 @@ struct pfs_node {
 
     /* Private to fs/node. The flags are written under mu, and so are `served` and `remote`. */
     struct pfs_mount_options *own_opt;
-    /* With commons: this node's share of the worker pool; replaces config.workers. */
+    /* With config.resources: this node's share of the worker pool; replaces config.workers. */
     struct pfs_workers *share;
     pthread_mutex_t mu;
     pthread_cond_t event; /* stopped, ending or lost has changed */
@@ -168,14 +170,14 @@ int pfs_node_open_dir(const char *dir, const char *url, const char *store_option
 
 /* Leave the current role, saving all that was written, and take another. Waits for a quorum, the
  * store or the pageservers. A standby that is to become the owner waits until the volume has no
- * writer, and answers reads meanwhile. Nothing may use the parts during the call. After an error,
- * the role is PFS_NODE_CLOSED.
+ * writer, and answers reads meanwhile. Nothing may use the node's parts (`volume`, `remote` and so
+ * on) during the call. After an error, the role is PFS_NODE_CLOSED.
  * Errors: PFS_ECANCELED the node was stopped; PFS_EBUSY another process has the volume;
  * PFS_EFENCED another standby was faster; those of saving, and of opening the parts. */
 int pfs_node_become(struct pfs_node *node, enum pfs_node_role role) PFS_MUST_USE;
 
 /* Leave the role, and free the node, which may be NULL. Returns an error if written data may be
- * lost; without one, the thread's error message stays as it was. */
+ * lost; on success, the thread's error message stays as it was. */
 int pfs_node_close(struct pfs_node *node);
 
 /* Ask the node to stop, which makes pfs_node_wait() return. If the node isn't ready, is already
@@ -188,7 +190,7 @@ void pfs_node_stop(struct pfs_node *node);
  * since its programs can still read. Errors: PFS_EFENCED another node has taken over; other errors
  * of replication. Threads: any. */
 int pfs_node_wait(struct pfs_node *node);
-/* The same, but return 0 at the latest at this time of pfs_mono_ns(). */
+/* Like pfs_node_wait(), but return 0 at the deadline `ns`, a time of pfs_mono_ns(). */
 int pfs_node_wait_until(struct pfs_node *node, uint64_t ns);
 
 /* Mark the node as shutting down: no new work will come, and waits for a quorum get a time limit.

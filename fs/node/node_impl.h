@@ -1,4 +1,6 @@
-/* Private to fs/node. Lock order: a standby's mu, node->mu, then the locks of the parts. */
+/* Functions that the files of a node (node.h) share. A node's *parts* are the components that its
+ * role needs, such as `volume`, `remote` and `safekeepers`. Private to fs/node.
+ * Lock order: a standby's mu, node->mu, then the locks of the parts. */
 #ifndef PFS_NODE_NODE_IMPL_H
 #define PFS_NODE_NODE_IMPL_H
 
@@ -13,11 +15,13 @@ extern const struct pfs_frontend pfs_no_frontend;
 int pfs_node_open_parts(struct pfs_node *node) PFS_MUST_USE;
 /* Open the parts of a closed node as the copy of the volume from which a standby answers reads. */
 int pfs_node_open_copy(struct pfs_node *node) PFS_MUST_USE;
-/* Where and how a pageserver of this node listens. The caller adds its functions. */
+/* The configuration of this node's pageserver: where and how it listens. The caller adds the
+ * callbacks. */
 struct pfs_pageserver_config pfs_node_listener(const struct pfs_node *node);
 /* Close all parts that are open. Returns an error if written data may be lost. */
 int pfs_node_close_parts(struct pfs_node *node);
-/* Open node->remote as a writer would, if the volume is in object storage; or read it anew. */
+/* If the volume is in object storage, open node->remote as a writer would. If node->remote is
+ * already open, read its state from the store again. */
 int pfs_node_open_home(struct pfs_node *node) PFS_MUST_USE;
 
 /* --- node.c; threads: any --- */

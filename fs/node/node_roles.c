@@ -1,4 +1,5 @@
-/* What each role consists of, and the order in which its parts are opened and closed. */
+/* Opens and closes the components that a node needs in each role (node.h), in the required
+ * order. */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>

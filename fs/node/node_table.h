@@ -1,12 +1,13 @@
-/* The table of nodes: serves all volumes below a prefix (fs/registry/registry.h) at one port.
+/* The table of nodes lets one pageserver process serve all volumes below a prefix
+ * (fs/registry/registry.h) at one port.
  *
  *     closed ──▶ opening ──▶ open ──▶ closing ──▶ closed
  *                   └──────▶ closed, with an error that its callers get until the next attempt
  *
  * A volume opens when a call arrives for it or it has work due (due_work.h), if this pageserver is
- * the one that should have it (placement.h). It closes when it was unused for a while, belongs to
+ * the one that should own it (placement.h). It closes when it was unused for a while, belongs to
  * another pageserver, or is deleted. While it isn't open, a pageserver that is one of its readers
- * answers reads from a copy (node_table_reader.c).
+ * answers reads from a read-only copy of the volume (node_table_reader.c).
  *
  * Invariants
  * 1. A volume is opened and closed by a thread of its own, which holds no lock meanwhile. An open
@@ -70,8 +71,9 @@ struct pfs_problems *pfs_node_table_problems(struct pfs_node_table *t);
  * itself a local directory. */
 struct pfs_path pfs_node_table_local(const struct pfs_node_table *t);
 
-/* Use a volume until pfs_node_table_put(); it is opened if necessary. Errors: PFS_EAGAIN it is
- * another pageserver's, or takes long to open; PFS_ENOENT there is none; those of opening it. */
+/* Get a volume's node, and pin it until pfs_node_table_put(). The volume is opened if necessary.
+ * Errors: PFS_EAGAIN the volume belongs to another pageserver, or is slow to open; PFS_ENOENT there
+ * is no such volume; those of opening it. */
 int pfs_node_table_open(struct pfs_node_table *t, const uint8_t uuid[16],
                         struct pfs_node **out) PFS_MUST_USE;
 /* Like pfs_node_table_open(), but only if the volume is already open here. This use doesn't keep
@@ -79,13 +81,13 @@ int pfs_node_table_open(struct pfs_node_table *t, const uint8_t uuid[16],
 bool pfs_node_table_peek(struct pfs_node_table *t, const uint8_t uuid[16], struct pfs_node **out);
 void pfs_node_table_put(struct pfs_node_table *t, struct pfs_node *node);
 
-/* The local copy of the registry has changed: make the table act on the change now. */
+/* The registry's cached list of volumes has changed: make the table act on the change now. */
 void pfs_node_table_changed(struct pfs_node_table *t);
-/* Wait until a volume that the registry's copy shows as deleted is closed here. Other pageservers
- * close it within seconds. Errors: PFS_ECANCELED. */
+/* Wait until a volume that the registry's cached list shows as deleted is closed here. Other
+ * pageservers close it within seconds. Errors: PFS_ECANCELED. */
 int pfs_node_table_evict(struct pfs_node_table *t, const uint8_t uuid[16]) PFS_MUST_USE;
 
-/* How many volumes aren't closed here, although another pageserver should have them. */
+/* How many volumes aren't closed here, although another pageserver should own them. */
 unsigned pfs_node_table_leaving(struct pfs_node_table *t);
 /* Wait until pfs_node_table_leaving() is 0, here and on all pageservers that answer. Errors:
  * PFS_ECANCELED; PFS_EIO the table was stopped. */
@@ -93,7 +95,7 @@ int pfs_node_table_await_moves(struct pfs_node_table *t) PFS_MUST_USE;
 
 enum pfs_volume_state {
     PFS_VOLUME_CLOSED,
-    PFS_VOLUME_OPENING, /* or waiting until its owner is gone */
+    PFS_VOLUME_OPENING, /* also while waiting for the volume's current owner to go away */
     PFS_VOLUME_OPEN,
     PFS_VOLUME_CLOSING,
 };

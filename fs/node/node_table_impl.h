@@ -1,5 +1,8 @@
-/* Private to the table of nodes. Lock order: the table's mu, then the locks of a standby, of a
- * node, of its pageserver, of the registry's copy, and of the peers. */
+/* The internal state of the table of nodes (node_table.h). Here a volume's *copy* is the read-only
+ * instance from which a pageserver that isn't the owner serves reads (standby.h). A *survey* polls
+ * the store and the safekeepers for changes that other processes have made.
+ * Lock order: the table's mu, then the locks of a standby, of a node, of its pageserver, of the
+ * registry's cache, and of the peers. */
 #ifndef PFS_NODE_NODE_TABLE_IMPL_H
 #define PFS_NODE_NODE_TABLE_IMPL_H
 
@@ -12,8 +15,8 @@
  * considers the pageserver unresponsive. */
 #define CALL_WAIT_NS (PFS_NS_PER_S * 8 / 10)
 
-/* A volume that has received a call, or has a reminder. Guarded by the table's mu. Times are
- * monotonic, except for due_ns. */
+/* A volume that has received a call, or has a reminder of future work (reminders.h). Guarded by the
+ * table's mu. Times are monotonic, except for due_ns. */
 struct pfs_table_entry {
     struct pfs_node_table *table;
     uint8_t uuid[16];
@@ -27,7 +30,7 @@ struct pfs_table_entry {
     /* The copy that answers reads, in any state of the entry; or NULL. */
     struct pfs_table_reader *reader;
 
-    uint64_t due_ns;        /* wall clock: when it has work; UINT64_MAX: never */
+    uint64_t due_ns;        /* wall clock: when the volume next has work due; UINT64_MAX: never */
     uint64_t journal_found; /* the digest of the volume's journal in the last survey */
     uint64_t journal_seen;  /* `journal_found` when the volume last closed with its work done */
 
@@ -49,15 +52,15 @@ struct pfs_node_table {
     struct pfs_problems *problems;
     struct pfs_registry *registry;
     struct pfs_listener *listener;
-    struct pfs_tls *tls; /* to ask peers and safekeepers */
+    struct pfs_tls *tls; /* for connections to peers and safekeepers */
     struct pfs_peers *peers;
     struct pfs_task keeper;   /* opens and closes volumes; it never waits */
-    struct pfs_task surveyor; /* reads the store, and asks the safekeepers */
+    struct pfs_task surveyor; /* runs the surveys */
     struct pfs_task copy_closer;
     atomic_bool survey_now;
     uint64_t survey_ns;               /* for the surveyor: when the next survey is due */
     uint64_t surveyed_ns;             /* for the surveyor: when the last survey finished */
-    struct pfs_task scrubber;         /* verifies its volumes, without opening them */
+    struct pfs_task scrubber;         /* verifies this pageserver's volumes, without opening them */
     bool has_tried_binding, is_bound; /* only for the scrubber */
 
     struct pfs_task checker;        /* checks whether this pageserver could open volumes */
@@ -79,11 +82,12 @@ struct pfs_node_table {
 
 /* Find a volume's entry; NULL: it has none. */
 struct pfs_table_entry *pfs_table_find(const struct pfs_node_table *t, const uint8_t uuid[16]);
-/* The same, but add one if necessary. NULL: out of memory. */
+/* Like pfs_table_find(), but add the entry if it is missing. NULL: out of memory. */
 struct pfs_table_entry *pfs_table_get(struct pfs_node_table *t, const uint8_t uuid[16]);
 /* Free an entry that is in no table. */
 void pfs_table_free(struct pfs_table_entry *e);
-/* Whether the registry's copy has the volume, and it isn't deleted. This one needs no lock. */
+/* Whether the volume is in the registry's cached list, and isn't deleted. The caller needn't hold
+ * mu. */
 bool pfs_table_is_live(struct pfs_node_table *t, const uint8_t uuid[16]);
 
 /* --- node_table_volume.c; the caller holds mu --- */
@@ -98,7 +102,8 @@ void pfs_table_end(struct pfs_table_entry *e);
 /* --- node_table_reader.c --- */
 
 /* If the call is a read that this pageserver should answer from its copy of the volume, and the
- * copy is ready, enter the copy's pageserver. Starts the copy if necessary. Takes mu. */
+ * copy is ready, pin the copy's pageserver with pfs_pageserver_enter(), and return it in *out.
+ * Starts the copy if necessary. Takes mu. */
 bool pfs_table_enter_copy(struct pfs_node_table *t, const uint8_t uuid[16], uint32_t branch,
                           const struct pfs_call *call, struct pfs_pageserver **out);
 /* Whether the volume has a copy here that can't be opened. The caller holds mu. */

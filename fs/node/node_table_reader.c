@@ -1,6 +1,6 @@
 /* Serves the volumes for which this pageserver is a reader (placement.h) but which it doesn't have
- * open. Like any standby, it answers their reads from a copy (standby.h). The first read starts the
- * copy; reads go to another pageserver until the copy is ready. */
+ * open. Like any standby, it answers their reads from a read-only copy of the volume (standby.h).
+ * The first read starts the copy; reads go to another pageserver until the copy is ready. */
 #include "fs/node/node_table_impl.h"
 
 #include <stdlib.h>

@@ -216,7 +216,7 @@ static uint64_t poll_ns(const struct pfs_node_table *t)
     return pfs_min64(t->config.close_after_ns / POLL_PARTS, POLL_MAX_NS);
 }
 
-/* Looks that are due at about the same time share one wake-up. */
+/* Polls that are due at about the same time share one wake-up. */
 static uint64_t next_poll_ns(const struct pfs_node_table *t)
 {
     const uint64_t ns = pfs_mono_ns() + poll_ns(t);

@@ -1,4 +1,4 @@
-/* The mount options as text, for libfuse, mount(2) and the volume. */
+/* Formats the mount options as text, for libfuse, mount(2) and the volume. */
 #include <stdio.h>
 
 #include "base/text_builder.h"

@@ -1,7 +1,8 @@
-/* One pageserver's view of all pageservers of its prefix: which are alive, which are drained, and
- * which report that they are unfit to open volumes. Placement (placement.h) depends on nothing
- * else. The choice of readers also depends on their zones, and on which of them keep copies. An
- * unfit pageserver is skipped while there is another that isn't drained.
+/* One pageserver's view of all pageservers of its prefix: which are alive, which are drained (told
+ * to hand their volumes over), and which report that they are unfit to open volumes. Placement
+ * (placement.h) depends on nothing else. The choice of readers also depends on their zones, and on
+ * which of them keep read-only copies of volumes. An unfit pageserver is skipped while there is
+ * another that isn't drained.
  *
  * For each peer, a thread keeps a connection and sends pageserver.ping twice a second. A peer
  * counts as unavailable if its connection closes or it is silent for three seconds. This may be
@@ -19,12 +20,12 @@
 struct pfs_peers;
 
 struct pfs_peers_config {
-    const char *list;      /* the option pageservers; NULL: this is the only one */
+    const char *list;      /* the option `pageservers`; NULL: this is the only pageserver */
     const char *listen;    /* where this pageserver listens, with the actual port */
-    const char *advertise; /* its entry in the list; NULL: find it */
+    const char *advertise; /* this pageserver's entry in `list`; NULL: detect it */
     const char *zone;      /* this pageserver's zone; NULL: none */
     unsigned readers;      /* the value of the option readers */
-    struct pfs_tls *tls;   /* borrowed; NULL: plain */
+    struct pfs_tls *tls;   /* borrowed; NULL: no TLS */
     /* borrowed; holds the list of drained pageservers (drained_list.h). */
     struct pfs_objstore *store;
     /* Called when placement has changed; must not block. Threads: any. */
@@ -58,7 +59,9 @@ bool pfs_peers_is_reader(struct pfs_peers *p, const uint8_t uuid[16]);
 /* The addresses of a volume's readers, as in pfs_placement_readers(). NULL: this pageserver has
  * neither a zone nor the option readers, or is the only one. */
 json_t *pfs_peers_readers(struct pfs_peers *p, const uint8_t uuid[16]);
-/* The field "pageservers" of fs/serve/calls.h. NULL in the same cases as pfs_peers_readers(). */
+/* The list of pageservers that is sent to a volume's mounts: each one's address and zone, and
+ * whether it is a reader (the field "pageservers" in fs/serve/calls.h). NULL in the same cases as
+ * pfs_peers_readers(). */
 json_t *pfs_peers_for_mounts(struct pfs_peers *p, const uint8_t uuid[16]);
 
 /* Reread the list of drained pageservers. Errors: those of pfs_drained_read(). */
@@ -71,8 +74,8 @@ int pfs_peers_drain(struct pfs_peers *p, const char *host, bool drained,
  * volumes that they shouldn't have. */
 bool pfs_peers_have_settled(struct pfs_peers *p);
 
-/* Begin the answer to pageserver.ping. The caller then counts its volumes that belong to others,
- * and sets "leaving". */
+/* Fill in the response to pageserver.ping, except for "leaving". The caller sets that field
+ * afterwards, to the number of its volumes that other pageservers should own. */
 void pfs_peers_pong(struct pfs_peers *p, json_t *answer);
 /* A list with an object for each pageserver, including this one: "address", "live", "drained",
  * "unfit", "why" it isn't live, and its "zone" if it has reported one. */

@@ -1,8 +1,9 @@
-/* Which pageserver should have a volume: rendezvous hashing (Thaler and Ravishankar, 1996). Each
- * pair of a pageserver and a volume has a score, and the highest wins. So all pageservers come to
- * the same result, whatever the order of their lists. When one goes, only its volumes move, evenly
- * to all others; when it returns, only these move back. The scores must never change, since
- * pageservers of different versions work together. Threads: any. */
+/* Chooses the pageserver that should own a volume, by rendezvous hashing (Thaler and Ravishankar,
+ * 1996). Each pair of a pageserver and a volume has a score, and the highest wins. So all
+ * pageservers come to the same result, whatever the order of their lists. When a pageserver becomes
+ * unavailable, only its volumes move, evenly to all others; when it returns, only these move back.
+ * The scores must never change, since pageservers of different versions work together. Threads:
+ * any. */
 #ifndef PFS_NODE_PLACEMENT_H
 #define PFS_NODE_PLACEMENT_H
 
@@ -22,18 +23,19 @@ struct pfs_placement {
 int pfs_placement_parse(const char *list, struct pfs_placement *out) PFS_MUST_USE;
 
 /* Find the pageserver that "HOST:PORT" or "HOST" means. Errors: PFS_ENOENT; PFS_EINVAL the host has
- * several. */
+ * several pageservers. */
 int pfs_placement_find(const struct pfs_placement *p, const char *host, unsigned *out) PFS_MUST_USE;
 
 /* The index of the pageserver that should own the volume. `live` and `drained` have a bit for each
- * index, and `live` isn't 0. A drained pageserver is chosen only if no other is alive. */
+ * index, and `live` isn't 0. A drained pageserver (drained_list.h) is chosen only if no other is
+ * alive. */
 unsigned pfs_placement_choose(const struct pfs_placement *p, unsigned live, unsigned drained,
                               const uint8_t uuid[16]);
 
 /* Who may answer a volume's reads besides its owner, and how many should. */
 struct pfs_reader_choice {
     unsigned owner;
-    unsigned candidates; /* a bit for each index */
+    unsigned candidates; /* bit i stands for the pageserver with index i */
     unsigned wanted; /* number of readers, including the owner; 0: one for each of their zones */
     const char *zones[PFS_PAGESERVERS_MAX];
 };

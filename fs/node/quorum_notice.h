@@ -10,16 +10,17 @@
 
 struct pfs_quorum_wait {
     struct pfs_quorum *quorum;
-    pfs_tell_fn *tell; /* NULL: nobody is told */
+    pfs_tell_fn *tell; /* prints messages for the user; may be NULL */
     uint64_t limit_ns; /* monotonic */
     struct pfs_task task;
     char missing[1024]; /* the members that the user was last told about */
 };
 
-/* limit_ms 0: no limit. Errors: those of starting a thread. */
+/* Start monitoring. limit_ms: cancel the wait after this time; 0: no limit. Errors: those of
+ * starting a thread. */
 int pfs_quorum_wait_start(struct pfs_quorum_wait *w, struct pfs_quorum *quorum, pfs_tell_fn *tell,
                           unsigned limit_ms) PFS_MUST_USE;
-/* Does nothing if it wasn't started. */
+/* Stop monitoring. Does nothing if `w` wasn't started. */
 void pfs_quorum_wait_stop(struct pfs_quorum_wait *w);
 
 #endif

@@ -1,15 +1,16 @@
-/* Reminders say when a closed volume must be opened again. They are objects in the registry's
- * store, with all their data in their names, so one listing finds the work of all volumes:
+/* Reminders say when a closed volume must be opened again for maintenance (due_work.h). They are
+ * objects in the prefix's store, with all their data in their names, so one listing finds the work
+ * of all volumes:
  *
  *     pageservers/reminders/UUID.DUE.CHANGED.SWEPT.COLLECTED.JOURNAL.RANDOM.INCARNATION
  *
- * Numbers are hexadecimal; older programs omit the last.
+ * Numbers are hexadecimal; older programs omit INCARNATION.
  *
  * Only a volume's owner replaces its reminder. It first stores a new one, and then removes those
  * that it has seen since it became the owner. So after any interruption there is at least one, and
  * an owner that was replaced can't remove the last. A volume with several reminders counts as due.
  *
- * Errors: those of the store; PFS_ENOMEM. Threads: any; base/cancel.h ends the waits. */
+ * Errors: those of the store; PFS_ENOMEM. Threads: any; base/cancel.h cancels the waits. */
 #ifndef PFS_NODE_REMINDERS_H
 #define PFS_NODE_REMINDERS_H
 
@@ -24,7 +25,7 @@ struct pfs_reminder { /* times are in ns of the wall clock */
     uint64_t changed_ns;          /* when the volume was last found to have changed */
     uint64_t swept_ns;            /* when its garbage in the store was last removed */
     uint64_t collected_ns;        /* when retention was last applied to all its branches */
-    uint64_t journal;             /* pfs_journal_digest() of what is published */
+    uint64_t journal;             /* pfs_journal_digest() of the journal that has been published */
     uint32_t incarnation;         /* of that journal */
     char name[PFS_REMINDER_NAME]; /* name of the reminder's object; "": it isn't stored */
 };

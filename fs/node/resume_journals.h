@@ -1,5 +1,6 @@
-/* Lets a node continue the journals of a process that has died, without losing a write that this
- * process had answered. A supervisor keeps what is needed for that (fs/mount/resume.h). */
+/* Lets a node continue the journals of a mount process that has died, without losing a write that
+ * the dead process had acknowledged. The mount's supervisor preserves the state that this needs
+ * (fs/mount/resume.h). */
 #ifndef PFS_NODE_RESUME_JOURNALS_H
 #define PFS_NODE_RESUME_JOURNALS_H
 
@@ -12,18 +13,21 @@
 struct pfs_quorum;
 struct pfs_tls;
 
-/* A part of the layout in fs/mount/handover.h. */
+/* The state of one journal that is saved for the next process. Part of the shared memory layout in
+ * fs/mount/handover.h. */
 struct pfs_kept_journal {
     _Atomic uint64_t term; /* the term in which this mount leads the journal; 0: not the leader */
     uint64_t from; /* a committed LSN; at the election, the local journal had everything after it */
 };
 
 struct pfs_node_handover {
-    /* Keeps an entry for the next process: `leads` of consensus/client/quorum.h. May be NULL. */
+    /* Saves a struct pfs_kept_journal for the next process. This is the quorum's callback `leads`
+     * (consensus/client/quorum.h). May be NULL. */
     void (*keep_journal)(uint32_t branch, uint64_t term, pfs_lsn from);
     /* Called if the node can't be opened, before its parts are closed. May be NULL. */
     void (*failed)(int err);
-    /* For a new mount that replaces a dead one: the quorum's `after_branch` and `after_term`. */
+    /* For a new mount that replaces a dead one: the branch that the dead mount led, and its term.
+     * Acquiring the branch fails if it has had another writer since (consensus/client/quorum.h). */
     uint32_t after_branch;
     uint64_t after_term;
     /* The rest is the state of the previous process; only with the option `resumes`. */

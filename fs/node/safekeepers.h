@@ -9,13 +9,13 @@
  *   5. ending: no new requests come. Code that still waits for a quorum gives up after 10 s.
  *   6. close.
  *
- * Another writer is fenced only if the user asks for that. Otherwise the volume's own journal is
- * acquired only if it is free. An earlier daemon on this directory doesn't count as another writer:
- * it held the lock that we hold now, and VOLUME/branches/0/term has its term.
+ * Another writer is fenced only if the user asks for that. Otherwise the volume's own journal
+ * (branch 0) is acquired only if it is free. An earlier daemon on this directory doesn't count as
+ * another writer: it held the lock that we hold now, and VOLUME/branches/0/term has its term.
  *
  * Every uuid here is the id of the journals (base/uuid.h).
  * find, start and join set node->safekeepers, which the node closes also after an error.
- * Threads: one at a time, except for status and change. */
+ * Threads: one at a time, except for status. */
 #ifndef PFS_NODE_SAFEKEEPERS_H
 #define PFS_NODE_SAFEKEEPERS_H
 
@@ -32,8 +32,10 @@ struct pfs_safekeepers; /* NULL: a local volume without safekeepers; all functio
 
 #define PFS_ENDING_MS 10000
 
-/* Before anything else: pfs_remote_check_place() and pfs_remote_check_current() for node->remote,
- * which may be NULL. Errors: theirs; those of TLS files. */
+/* Check that the journals belong to this location of the volume (pfs_remote_check_place()), and
+ * that the volume's root object isn't older than the safekeepers report
+ * (pfs_remote_check_current()). Call this first. node->remote may be NULL. Errors: those of both
+ * checks, and of TLS files. */
 int pfs_safekeepers_check_place(struct pfs_node *node) PFS_MUST_USE;
 /* Repeat pfs_remote_check_current() if too few safekeepers had answered it. Call this after the
  * election, and before anything is published or trimmed. Waits until a majority answers, or the
@@ -45,9 +47,9 @@ int pfs_safekeepers_check_again(struct pfs_node *node) PFS_MUST_USE;
 int pfs_safekeepers_probe(struct pfs_node *node, const uint8_t uuid[16],
                           const struct pfs_members *members) PFS_MUST_USE;
 
-/* Wait until the volume's owner is gone or hangs, and hold branch 0 in *term_out, which keeps other
- * standbys out. Ownership: the caller closes *out, which ends the hold. Errors: PFS_ECANCELED;
- * those of TLS files. */
+/* Wait until the volume's owner is gone or hangs, and hold branch 0, which keeps other standbys
+ * out. *term_out is the term of the hold. Ownership: the caller closes *out, which ends the hold.
+ * Errors: PFS_ECANCELED; those of TLS files. */
 int pfs_safekeepers_await_volume(struct pfs_node *node, const uint8_t uuid[16],
                                  const struct pfs_members *members, struct pfs_safekeepers **out,
                                  uint64_t *term_out) PFS_MUST_USE;
@@ -63,17 +65,19 @@ int pfs_safekeepers_join(struct pfs_node *node, const uint8_t uuid[16],
  * them); PFS_EBUSY another mount writes to it; PFS_ECANCELED the node was stopped. */
 int pfs_safekeepers_find(struct pfs_node *node) PFS_MUST_USE;
 
-/* Call this when node->volume_dir is open for writing. Errors: those of find. */
+/* Connect the volume to its safekeepers, or begin to replicate it. Call this when node->volume_dir
+ * is open for writing. Errors: those of pfs_safekeepers_find(). */
 int pfs_safekeepers_start(struct pfs_node *node) PFS_MUST_USE;
 
 /* Fill in a volume's `replication`, `safekeepers` and `writer`, which are borrowed from sk. */
 struct pfs_volume_config;
 void pfs_safekeepers_configure(struct pfs_safekeepers *sk, struct pfs_volume_config *config);
 
-/* ready: everything is acquired. ending: the node is about to leave its role. */
+/* Steps 4 and 5 above. Call pfs_safekeepers_ready() once the node has acquired its journals, and
+ * pfs_safekeepers_ending() when it is about to leave its role. */
 void pfs_safekeepers_ready(struct pfs_safekeepers *sk);
 void pfs_safekeepers_ending(struct pfs_safekeepers *sk);
-/* All stores must be closed before. */
+/* Shut down the quorum, and free sk. The stores of all branches must be closed first. */
 void pfs_safekeepers_close(struct pfs_safekeepers *sk);
 
 /* Fill in what a follower of these members' journals needs: their addresses, and our identity. *out
@@ -85,9 +89,10 @@ void pfs_safekeepers_follower(struct pfs_safekeepers *sk, const struct pfs_membe
 /* The result of pfs_quorum_status(); NULL: no safekeepers. */
 json_t *pfs_safekeepers_status(struct pfs_safekeepers *sk);
 
-/* pfs_quorum_published(). */
+/* Tell the safekeepers that the branch's journal below `lsn` is in object storage, so that they can
+ * drop it. See pfs_quorum_published(). */
 void pfs_safekeepers_published(struct pfs_safekeepers *sk, uint32_t branch, pfs_lsn lsn);
-/* On the node that has the volume, set the fields "trim_off" and "trim_why" of j: whether any of
+/* On the node that owns the volume, set the fields "trim_off" and "trim_why" of j: whether any of
  * the safekeepers keeps all journal, and why. */
 void pfs_safekeepers_trim_status(struct pfs_safekeepers *sk, json_t *j);
 
@@ -102,10 +107,11 @@ void pfs_safekeepers_locate(struct pfs_safekeepers *sk, struct pfs_members *memb
 /* The members' reports about themselves (safekeeper_reports.h); each member is asked at its
  * address. */
 json_t *pfs_safekeepers_list(struct pfs_safekeepers *sk, const struct pfs_members *members);
-struct pfs_tls *pfs_safekeepers_tls(struct pfs_safekeepers *sk); /* borrowed; NULL: plain */
+struct pfs_tls *pfs_safekeepers_tls(struct pfs_safekeepers *sk); /* borrowed; NULL: no TLS */
 /* Which safekeeper answers at an address? Errors: PFS_ENOENT none. */
 int pfs_safekeepers_who(struct pfs_safekeepers *sk, const char *address,
                         struct pfs_member *out) PFS_MUST_USE;
-bool pfs_safekeepers_has(struct pfs_safekeepers *sk, uint32_t branch); /* pfs_quorum_has() */
+/* Whether the branch is open in the quorum, or is being acquired (pfs_quorum_has()). */
+bool pfs_safekeepers_has(struct pfs_safekeepers *sk, uint32_t branch);
 
 #endif

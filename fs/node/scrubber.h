@@ -1,5 +1,6 @@
-/* The task that has a node's volume verified in the background (fs/repair/scrub.h). A table of
- * nodes has one task for all its volumes instead, which uses the last three functions. */
+/* The task that verifies a node's volume in the background (fs/repair/scrub.h). A pageserver with
+ * many volumes (node_table.h) has one task for all of them instead, which uses the last three
+ * functions here. */
 #ifndef PFS_NODE_SCRUBBER_H
 #define PFS_NODE_SCRUBBER_H
 
@@ -17,8 +18,8 @@ struct pfs_scrubber {
     struct pfs_task task;
 };
 
-/* Does nothing unless the node is a service, and its options ask for it. Errors: no thread
- * can be started. */
+/* Start the task, if the node is a mount or pageserver (PFS_NODE_SERVICE) and its options enable
+ * verification. Errors: no thread can be started. */
 int pfs_scrubber_start(struct pfs_node *node) PFS_MUST_USE;
 void pfs_scrubber_stop(struct pfs_scrubber *scrubber);
 

@@ -27,11 +27,11 @@ struct pfs_resources;
  * sizes in opt are for all volumes together. Errors: PFS_ENOMEM; those of opening dir. */
 int pfs_resources_create(const struct pfs_mount_options *opt, const char *dir,
                          struct pfs_resources **out) PFS_MUST_USE;
-/* All its nodes must be closed. commons may be NULL. */
+/* Free `resources`, which may be NULL. All nodes that use them must be closed. */
 void pfs_resources_destroy(struct pfs_resources *resources);
 
 /* Make a part of a node use the shared resources. Call these before the part is opened or used.
- * They do nothing if commons is NULL. */
+ * They do nothing if `resources` is NULL. */
 void pfs_resources_join_remote(struct pfs_resources *resources, struct pfs_remote_config *config);
 void pfs_resources_join_disk(struct pfs_resources *resources, struct pfs_volume_dir *volume_dir);
 void pfs_resources_join_volume(struct pfs_resources *resources, struct pfs_volume_config *config);

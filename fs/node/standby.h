@@ -1,9 +1,9 @@
-/* Answers reads of other machines while this pageserver stands by. The volume is opened a second
- * time, in a temporary directory: layers come from object storage, and the branches' journals from
- * the safekeepers, as they are written. Nothing is changed in either. A branch is opened when
- * somebody writes to it or asks for it. Until the branch is open here, clients ask the pageserver
- * that has the volume. A node that shares its port with others only waits to become the owner; the
- * table of nodes has the copy. Threads: one at a time. */
+/* Serves reads to other machines while this pageserver is a standby. For this it opens a read-only
+ * *copy* of the volume in a temporary directory: layers come from object storage, and the branches'
+ * journals from the safekeepers, as they are written. A branch is opened when it is written to or
+ * requested. Until the branch is open here, clients read from the volume's owner. A node that
+ * shares its port with others only waits to become the owner; node_table.h manages its copy.
+ * Threads: one at a time. */
 #ifndef PFS_NODE_STANDBY_H
 #define PFS_NODE_STANDBY_H
 
@@ -11,14 +11,16 @@
 
 struct pfs_standby;
 
-/* Open node->remote. If another pageserver has the volume, start node->standby, which answers at
- * the address of the option listen as soon as that is possible: whatever fails there is logged, and
- * tried again. Errors: PFS_EINVAL the volume has no safekeepers; those of the store. */
+/* Open node->remote. If another pageserver owns the volume, start node->standby, which serves reads
+ * at the address in the option listen as soon as it can. The standby logs its own failures, and
+ * retries. Errors: PFS_EINVAL the volume has no safekeepers; those of the store. */
 int pfs_standby_begin(struct pfs_node *node) PFS_MUST_USE;
-/* Wait until the writer that node->remote names is gone, and hold the volume's own journal until
- * pfs_standby_stop(). Errors: the same; PFS_ECANCELED. */
+/* Wait until the owner that is recorded in object storage is gone. Then hold the volume's own
+ * journal (branch 0) until pfs_standby_stop(). Errors: those of pfs_standby_begin();
+ * PFS_ECANCELED. */
 int pfs_standby_await_turn(struct pfs_node *node) PFS_MUST_USE;
-/* The term in which pfs_standby_await_turn() holds the journal; 0: it doesn't, or s is NULL. */
+/* The term in which pfs_standby_await_turn() holds the journal; 0: the journal isn't held, or s is
+ * NULL. */
 uint64_t pfs_standby_term(const struct pfs_standby *s);
 /* This pageserver now owns the volume, as `vol`. Open in `vol` the branches that are being read
  * from the standby, so that reads needn't wait when the standby stops. */
@@ -30,8 +32,8 @@ void pfs_standby_stop(struct pfs_standby *s);                              /* s 
  * Errors: PFS_ENOMEM; no thread can be started. */
 int pfs_standby_start_copy(const struct pfs_node_config *config,
                            struct pfs_standby **out) PFS_MUST_USE;
-/* Enter the copy's pageserver (pfs_pageserver_enter()) to read a branch. False: the copy isn't
- * ready; it will open the branch once it is. Threads: any. */
+/* Pin the copy's pageserver (pfs_pageserver_enter()) to read a branch. False: the copy isn't ready;
+ * it will open the branch when it becomes ready. Threads: any. */
 bool pfs_standby_enter(struct pfs_standby *s, uint32_t branch, struct pfs_pageserver **out);
 /* Whether a mount is connected to the copy's pageserver. Threads: any. */
 bool pfs_standby_is_used(struct pfs_standby *s);

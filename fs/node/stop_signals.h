@@ -1,5 +1,5 @@
-/* Turns SIGTERM, SIGINT and SIGHUP into pfs_node_stop(), or the like for several nodes. A thread
- * receives them, since a signal handler could take no lock. */
+/* Turns SIGTERM, SIGINT and SIGHUP into a call of pfs_node_stop(), or of a callback that stops
+ * several nodes. A thread receives the signals, since a signal handler can't take locks. */
 #ifndef PFS_NODE_STOP_SIGNALS_H
 #define PFS_NODE_STOP_SIGNALS_H
 
@@ -23,7 +23,7 @@ void pfs_stop_signals_block(void);
 /* Until pfs_stop_signals_end(), each of the signals stops the node, including a signal that is
  * already pending. */
 int pfs_stop_signals_start(struct pfs_stop_signals *s, struct pfs_node *node) PFS_MUST_USE;
-/* The same, but each of them calls stop(ctx). */
+/* Like pfs_stop_signals_start(), but each signal calls stop(ctx). */
 int pfs_stop_signals_call(struct pfs_stop_signals *s, void (*stop)(void *ctx),
                           void *ctx) PFS_MUST_USE;
 void pfs_stop_signals_end(struct pfs_stop_signals *s);

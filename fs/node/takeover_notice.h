@@ -1,5 +1,6 @@
-/* What a mount says about a takeover: which writes it lacks, and on the machine that was replaced,
- * where those writes are now. Private to fs/node. */
+/* Informs the user after one machine has taken a volume over from another. The new writer reports
+ * which writes it lacks, and the replaced machine reports where those writes are now. Private to
+ * fs/node. */
 #ifndef PFS_NODE_TAKEOVER_NOTICE_H
 #define PFS_NODE_TAKEOVER_NOTICE_H
 
@@ -9,8 +10,9 @@
  * open. */
 void pfs_takeover_report(const struct pfs_node *node, const char *who);
 
-/* Rescue the writes that opening the volume has set aside, if any. If that fails, they stay there,
- * and the node goes on. */
+/* If opening the volume has set aside local writes that were never uploaded, turn them into a
+ * branch. If that fails, the user is told which directory still has them, and the node
+ * continues. */
 void pfs_takeover_rescue(struct pfs_node *node);
 
 #endif

@@ -22,12 +22,12 @@ struct pfs_tls_files {
     bool given;            /* from the options or the environment, and not yet recorded */
 };
 
-/* dir: the volume's directory, which may not exist yet. opt may be NULL. Ownership: the caller
- * releases *out, also after an error. Errors: PFS_EINVAL, PFS_EIO, PFS_ENOMEM. Only
- * pfs_tls_files_load() reports missing files. */
+/* Find the paths of the TLS files. dir: the volume's directory, which may not exist yet. opt may be
+ * NULL. Ownership: the caller releases *out, also after an error. Errors: PFS_EINVAL, PFS_EIO,
+ * PFS_ENOMEM. Only pfs_tls_files_load() reports missing files. */
 int pfs_tls_files_find(const struct pfs_mount_options *opt, const char *dir,
                        struct pfs_tls_files *out) PFS_MUST_USE;
-/* The same, but look only at the environment. */
+/* Like pfs_tls_files_find(), but use only the environment. */
 int pfs_tls_files_from_environment(struct pfs_tls_files *out) PFS_MUST_USE;
 void pfs_tls_files_release(struct pfs_tls_files *files);
 
@@ -36,7 +36,7 @@ void pfs_tls_files_release(struct pfs_tls_files *files);
 int pfs_tls_files_load(const struct pfs_tls_files *files, const struct pfs_members *members,
                        struct pfs_tls **out) PFS_MUST_USE;
 
-/* Record the files if they were given. A failure is only logged. */
+/* Record the paths in VOLUME/tls, if files->given is set. A failure is only logged. */
 void pfs_tls_files_save(const struct pfs_tls_files *files, const char *dir);
 
 #endif

@@ -17,11 +17,11 @@ struct pfs_pg_lifetime {
 
 struct pfs_pg_cluster_state {
     const struct pfs_pg_lifetime *of;
-    bool lacks_wal; /* a server runs, whose pg_wal is outside the branch */
+    bool lacks_wal; /* a server is running, but its pg_wal is outside the branch */
     /* The cluster exists, and has the WAL of its last checkpoint. If not, nothing below is
      * valid. */
     bool exists;
-    bool runs; /* a server is writing it, or was when it crashed */
+    bool runs; /* a server is running on the cluster, or has crashed */
     struct pfs_pg_control control;
     uint64_t next_xid;            /* at its last checkpoint, with the epoch; 0: not known */
     struct pfs_pg_wal_source wal; /* of the newest timeline */
@@ -43,12 +43,12 @@ int pfs_pg_cluster_state_open(const struct pfs_pg_lifetime *of, pfs_lsn lsn,
 /* May be called twice, or on a zeroed struct. */
 void pfs_pg_cluster_state_close(struct pfs_pg_cluster_state *s);
 
-/* Call this before decoding the contents of its WAL records or catalogs. Errors: those of
- * pfs_pg_version_check() and of reading. */
+/* Check that pagefs supports the cluster's version. Call this before decoding the contents of its
+ * WAL records or catalogs. Errors: those of pfs_pg_version_check() and of reading. */
 int pfs_pg_cluster_state_check_version(const struct pfs_pg_cluster_state *s) PFS_MUST_USE;
 
-/* Find where the WAL of the cluster in a tree's directory ends, and its latest timeline. Both are 0
- * if the tree has no cluster with this identifier there. */
+/* Find the end of the WAL and the latest timeline of the cluster whose data directory has the inode
+ * `data`. Both results are 0 if that directory has no cluster with this system_id. */
 int pfs_pg_wal_end_in(struct pfs_tree *tree, uint64_t data, uint64_t system_id, pfs_lsn *end,
                       uint32_t *timeline) PFS_MUST_USE;
 
@@ -75,8 +75,8 @@ int pfs_pg_cluster_state_is_copying(struct pfs_pg_cluster_state *s, bool *out) P
  * epoch of their own, so for them the xid must include the epoch. Errors: PFS_ERANGE. */
 int pfs_pg_cluster_state_check_xid(struct pfs_pg_cluster_state *s, uint64_t xid) PFS_MUST_USE;
 
-/* Whether the files say that a transaction has ended. They do at the latest when a checkpoint that
- * began after its end is complete. */
+/* Whether the cluster's files show that a transaction has ended. They show it at the latest once a
+ * checkpoint that began after the transaction's end is complete. */
 int pfs_pg_cluster_state_has_ended(struct pfs_pg_cluster_state *s, uint64_t xid,
                                    bool *out) PFS_MUST_USE;
 

@@ -7,7 +7,8 @@
 
 /* Extend the checksum of the bytes so far, which is 0 for none, by more bytes. Threads: any. */
 uint32_t pfs_crc32c(uint32_t crc, const void *bytes, size_t len_bytes);
-/* The same without the processor's instruction for it, which only x86-64 is known to have. */
+/* Like pfs_crc32c(), but always uses lookup tables instead of the CPU's CRC instruction, which
+ * pagefs uses only on x86-64. */
 uint32_t pfs_crc32c_by_tables(uint32_t crc, const void *bytes, size_t len_bytes);
 
 #endif

@@ -25,7 +25,8 @@ enum { PFS_FORK_MAIN, PFS_FORK_SPACE, PFS_FORK_VISIBLE, PFS_FORK_INIT };
 
 enum { PFS_TABLESPACE_DEFAULT = 1663, PFS_TABLESPACE_GLOBAL };
 
-/* Where a relation is unless the user has created a tablespace for it. */
+/* The tablespace of a relation that isn't in a user-created one: pg_default, or pg_global for
+ * database 0. */
 static inline uint32_t pfs_usual_tablespace(uint32_t database)
 {
     return database ? PFS_TABLESPACE_DEFAULT : PFS_TABLESPACE_GLOBAL;
@@ -51,7 +52,8 @@ bool pfs_data_page_is_new(const unsigned char *page);
 void pfs_data_page_set_checksum(unsigned char *page, uint32_t block);
 bool pfs_data_page_checksum_ok(const unsigned char *page, uint32_t block);
 
-/* The leaf of the free space map that covers a table's block, and the first block of a leaf. */
+/* pfs_space_leaf_of() returns the leaf page of the free space map that covers a table's block.
+ * pfs_space_first_of() returns the first table block that a leaf covers. */
 uint32_t pfs_space_leaf_of(uint32_t block);
 uint32_t pfs_space_first_of(uint32_t leaf);
 /* Note in a leaf that a table's block is full. Postgres corrects the pages above it by itself. */

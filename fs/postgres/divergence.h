@@ -11,8 +11,8 @@
 
 #include "fs/tree/observer.h"
 
-/* Whether both sides have written WAL since they forked. What can't be read counts as written.
- * data: the cluster's directory in the tree. */
+/* Whether the cluster in `tree` and the cluster that it replaces have both written WAL since they
+ * forked. Unreadable WAL counts as written. data: the inode of the data directory. */
 bool pfs_pg_has_diverged(struct pfs_tree *tree, uint64_t data, uint64_t system_id,
                          const struct pfs_rewind *rewind);
 

@@ -13,8 +13,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* The mount is ready. fuse_fd: its connection, borrowed until this is called with -1; device: as
- * "0:52". */
+/* Register the mount, once it is ready. fuse_fd: its FUSE connection, borrowed until this is called
+ * with -1. device: its device number, as "0:52". */
 void pfs_fenced_servers_watch(int fuse_fd, const char *device);
 
 /* Stop the servers on this branch; 0: on all branches. Makes no request to the mount. */
@@ -23,8 +23,8 @@ void pfs_fenced_servers_stop(uint32_t branch);
  * many processes there were. */
 unsigned pfs_fenced_servers_stop_dead(const char *device);
 
-/* Whether a process, given by its directory in /proc, is a Postgres that works in a branch of the
- * watched mount. */
+/* Whether a process is a Postgres process whose working directory is in this branch of the
+ * registered mount. process: a descriptor of its directory in /proc. */
 bool pfs_postgres_works_in(int process, uint32_t branch);
 
 #endif

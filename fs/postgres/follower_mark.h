@@ -17,8 +17,8 @@
 struct pfs_follow_mark {
     uint32_t branch; /* the branch that follows the source; 0: none does any more */
     bool is_logical;
-    /* By the source's clock: the time of the first copy, or 0; and a time up to which the cluster
-     * has all commits, or 1. */
+    /* Both are by the source's clock. since_ns: the time of the initial copy, or 0. as_of_ns: a
+     * time up to which the cluster has all of the source's commits, or 1. */
     uint64_t since_ns, as_of_ns;
 };
 

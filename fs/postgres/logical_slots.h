@@ -30,7 +30,8 @@ bool pfs_slot_decode(const void *bytes, size_t len_bytes, struct pfs_slot *out);
 int pfs_logical_slots_list(struct pfs_tree *tree, struct pfs_buf *names) PFS_MUST_USE;
 
 /* Invalidate the logical slots in a tree, and append their names as pfs_logical_slots_list() does.
- * Each slot is changed by a single write. May be repeated. Nobody else may use the tree yet. */
+ * Each slot is changed by a single write. `renewed` is called for each changed file. May be
+ * repeated. Nobody else may use the tree yet. */
 int pfs_logical_slots_invalidate(struct pfs_tree *tree, pfs_renewed_cb *renewed, void *ctx,
                                  struct pfs_buf *names) PFS_MUST_USE;
 

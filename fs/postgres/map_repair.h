@@ -15,13 +15,13 @@
 #include "fs/postgres/wal/pg_record_parts.h"
 #include "fs/tree/observer.h"
 
-/* The pages that a recovery may miss. Zeros at first. */
+/* The visibility map pages that may be missing during a recovery. Starts out zeroed. */
 struct pfs_map_repair {
     struct pfs_oid_map tables;
 };
 
-/* Take note of a record that Postgres will replay; pass them in their order.
- * Errors: PFS_ENOMEM. */
+/* Examine a WAL record that Postgres will replay. Pass the records in WAL order. Errors:
+ * PFS_ENOMEM. */
 int pfs_map_repair_note(struct pfs_map_repair *r, unsigned type,
                         const struct pfs_pg_record_parts *parts) PFS_MUST_USE;
 /* pfs_map_repair_note() in the form of a pfs_pg_record_cb. Errors: also PFS_ECORRUPT. */
@@ -42,8 +42,8 @@ typedef int pfs_map_page_cb(void *ctx, const struct pfs_map_page *page);
 int pfs_map_repair_each(const struct pfs_map_repair *r, pfs_map_page_cb *cb,
                         void *ctx) PFS_MUST_USE;
 
-/* Write the missing pages for the cluster in the directory `data` of a tree, and report each
- * changed file. */
+/* Write the missing pages for the cluster in the directory `data` of a tree, and call `renewed` for
+ * each changed file. */
 int pfs_map_repair_in_tree(const struct pfs_map_repair *r, struct pfs_tree *tree, uint64_t data,
                            pfs_renewed_cb *renewed, void *ctx) PFS_MUST_USE;
 

@@ -8,14 +8,17 @@
 #define PFS_FS_POSTGRES_MARKERS_H
 
 /* Facts that hold for every copy of the cluster's data. */
-#define PFS_PG_SOURCE_FILE   "pagefs.source"   /* the server that the cluster was imported from */
-#define PFS_PG_DUMP_MARK     "pagefs.dump"     /* it was loaded from a dump */
-#define PFS_PG_MASKED_MARK   "pagefs.masked"   /* a random id of the last masking */
-#define PFS_PG_FOLLOWED_MARK "pagefs.followed" /* it was a follower until the time in this file */
-/* The server that the cluster has replaced by a cutover; it has what a logical follower lacks. */
-#define PFS_PG_CUTOVER_MARK  "pagefs.cutover"
-#define PFS_PG_GAPS_FILE     "pagefs.gaps"     /* what may differ from the source */
-#define PFS_PG_POSITION_FILE "pagefs.position" /* how much of the source's WAL it has */
+#define PFS_PG_SOURCE_FILE "pagefs.source" /* the server that the cluster was imported from */
+#define PFS_PG_DUMP_MARK   "pagefs.dump"   /* the cluster was loaded from a dump */
+#define PFS_PG_MASKED_MARK "pagefs.masked" /* a random id of the last masking */
+/* The cluster was a follower until the time in this file. */
+#define PFS_PG_FOLLOWED_MARK "pagefs.followed"
+/* Names the server that the cluster has replaced by a cutover. While the default branch has this
+ * file, it can't be given a state of the former follower. */
+#define PFS_PG_CUTOVER_MARK "pagefs.cutover"
+#define PFS_PG_GAPS_FILE    "pagefs.gaps" /* what may differ from the source */
+/* How far a logical follower has read its source's WAL. */
+#define PFS_PG_POSITION_FILE "pagefs.position"
 #define PFS_PG_DIVERGED_FILE "pagefs.diverged" /* a script for the end of its next recovery */
 #define PFS_PG_LAZY_MARK     "pagefs.lazy"     /* states that were recovered lazily; not exported */
 #define PFS_PG_ACCESS_MARK   "pagefs.access"   /* pagefs ha may set up access for standbys */
@@ -25,12 +28,14 @@
 #define PFS_PG_DISCONNECTED           "pagefs.disconnected"
 #define PFS_PG_DISCONNECTED_PGLOGICAL "pagefs.disconnected-pglogical"
 
-/* Each of these files names a branch or a process, and has no effect on any other. */
+/* Each of the following files names a branch or a process, and has no effect on other branches or
+ * processes. */
 /* The span of its source's time that a follower covers. */
 #define PFS_PG_FOLLOWER_MARK "pagefs.follower"
 /* The branch that has cleaned up inherited slots and subscriptions; not exported. */
-#define PFS_PG_MARK_COPY    "pagefs.copy"
-#define PFS_REPLICA_NAME    "pagefs.replica" /* its primary is on another branch */
+#define PFS_PG_MARK_COPY "pagefs.copy"
+/* The cluster is a standby whose primary is on another branch. */
+#define PFS_REPLICA_NAME    "pagefs.replica"
 #define PFS_PG_RENEWAL_MARK "pagefs.renewal" /* when that replica is renewed */
 /* The branch that has replaced this primary in a fail-over; the cluster isn't a standby. */
 #define PFS_SEAL_NAME      "pagefs.heir"
@@ -48,7 +53,7 @@
 
 /* Work in progress, which means nothing in a copy. */
 #define PFS_PG_DRAFT        "pagefs.tmp"      /* the new content of a file that is being replaced */
-#define PFS_PG_KEY_DRAFT    "pagefs.tmp.key"  /* the same, with a private key */
+#define PFS_PG_KEY_DRAFT    "pagefs.tmp.key"  /* like PFS_PG_DRAFT, for a file with a private key */
 #define PFS_PG_UNLOGGED_DIR "pagefs.unlogged" /* unlogged tables, during a recovery */
 #define PFS_PG_UPGRADE_DIR  "pagefs.upgrade.d" /* the new cluster, during a major upgrade */
 #define PFS_PG_RECOVER_DUMP "pagefs.recover"   /* on the scratch branch of `pg recover` */

@@ -44,7 +44,7 @@ struct pfs_pg_wal_shape {
 };
 
 struct pfs_pg_control {
-    /* The head. */
+    /* The head: the fields in the table above. */
     uint64_t system_id;
     uint32_t layout;
     enum pfs_pg_state state;
@@ -65,8 +65,9 @@ struct pfs_pg_control {
     /* At the latest checkpoint; zeros before Postgres 12. */
     uint32_t oldest_xid;
     uint64_t next_xid;     /* with its epoch */
-    uint64_t checkpoint_s; /* when it began */
-    /* Settings that a recovering server needs at least as high as they were. */
+    uint64_t checkpoint_s; /* when the checkpoint began */
+    /* Settings that must be at least as high on a recovering server as on the server that wrote the
+     * WAL. */
     struct pfs_pg_limit {
         const char *setting;
         uint32_t value;    /* 0 if this version doesn't record it */
@@ -78,13 +79,13 @@ struct pfs_pg_control {
 enum pfs_pg_control_part { PFS_PG_CONTROL_HEAD, PFS_PG_CONTROL_ALL };
 
 /* Decode the start of a control file. *out is zeros after an error.
- * Errors: PFS_ENOTSUP that part can't be read in this version; PFS_ECORRUPT the file is cut short,
- *         its checksum is wrong, or a value is impossible. */
+ * Errors: PFS_ENOTSUP the part in `need` can't be read in this version; PFS_ECORRUPT the file is
+ *         cut short, its checksum is wrong, or a value is impossible. */
 int pfs_pg_control_decode(const void *bytes, size_t len_bytes, enum pfs_pg_control_part need,
                           struct pfs_pg_control *out) PFS_MUST_USE;
 
-/* The same for the file in a data directory, whose server may run. Errors: also those of
- * reading. */
+/* Like pfs_pg_control_decode(), but read the file from the data directory `data`, whose server may
+ * be running. Errors: also those of reading. */
 int pfs_pg_control_read(const char *data, enum pfs_pg_control_part need,
                         struct pfs_pg_control *out) PFS_MUST_USE;
 

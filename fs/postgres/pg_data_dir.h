@@ -1,16 +1,16 @@
-/* Where a cluster in a tree keeps the files of its relations: in global/, base/DATABASE/ and
- * pg_tblspc/TABLESPACE/PG_VERSION_DATE/DATABASE/. Threads: any. */
+/* Finds the directories with a Postgres cluster's relation files in a branch's tree: global/,
+ * base/DATABASE/ and pg_tblspc/TABLESPACE/PG_VERSION_DATE/DATABASE/. Threads: any. */
 #ifndef PFS_FS_POSTGRES_PG_DATA_DIR_H
 #define PFS_FS_POSTGRES_PG_DATA_DIR_H
 
 #include "fs/tree/tree.h"
 
 struct pfs_pg_database_dir {
-    uint32_t tablespace, database; /* the database 0: shared catalogs */
+    uint32_t tablespace, database; /* database 0 holds the shared catalogs */
     uint64_t ino;
 };
 
-/* The major version of the cluster in a data directory, or 0. */
+/* Get the major version of the cluster whose data directory has the inode `data`, or 0. */
 int pfs_pg_data_dir_version(struct pfs_tree *tree, uint64_t data, unsigned *out) PFS_MUST_USE;
 
 /* Call cb for each database directory that is in the tree. An error stops the loop. */

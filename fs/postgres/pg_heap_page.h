@@ -1,5 +1,6 @@
-/* The rows of a page of a Postgres table, each cut down to its first bytes, and the redo of the
- * records that add and remove rows. Numbers have the machine's byte order. A page begins with
+/* Decodes a heap page into the first bytes of each row, which is enough to read Postgres' catalogs,
+ * and replays the WAL records that add and remove rows. Numbers have the machine's byte order. A
+ * page begins with
  *
  *      0  8  the end of the last record that changed it: the high half first
  *     12  2  the end of the item pointers
@@ -12,8 +13,9 @@
  *     20  2  flags
  *     22  1  where its columns begin
  *
- * Pruning, freezing, locks and updates in place need no redo. A row keeps its number until it is
- * dead and another takes it, and Postgres changes no name, file or kind in place. */
+ * Pruning, freezing, locks and updates in place need no redo. A row keeps its item number until it
+ * is dead and another row reuses the number, and Postgres never updates a relation's name, file or
+ * kind in place. */
 #ifndef PFS_FS_POSTGRES_PG_HEAP_PAGE_H
 #define PFS_FS_POSTGRES_PG_HEAP_PAGE_H
 
@@ -42,7 +44,7 @@ enum {
     PFS_PG_HEAP_NEW_PAGE = 0x80, /* a flag in the type */
 };
 
-/* Flags in their main data. */
+/* Flags in the main data of these records. */
 enum {
     PFS_PG_HEAP_LEAVES_PARTITION = 1 << 4, /* of a delete */
     PFS_PG_HEAP_HAS_PREFIX = 1 << 5,       /* of an update */
@@ -75,8 +77,9 @@ void pfs_pg_heap_page_release(struct pfs_pg_heap_page *page);
 /* Whether a record adds or removes rows, or consists of images of pages. */
 bool pfs_pg_heap_has_redo(const struct pfs_pg_record *record);
 
-/* Redo such a record on one of its blocks, unless the page has it already. Then call cb for each
- * row that it has added (+1) or removed (-1) there; a row that the page lacks has no known bytes.
+/* Replay a record that pfs_pg_heap_has_redo() accepts on one of its blocks, unless the page already
+ * reflects the record. Then call cb for each row that the record has added (sign +1) or removed
+ * (-1) in that block. A row that the page lacks has known_bytes 0.
  * Errors: PFS_ECORRUPT, PFS_ENOMEM; those of cb. */
 struct pfs_pg_heap_redo {
     const struct pfs_pg_record *record;

@@ -17,7 +17,8 @@
 
 #include "fs/volume/history.h"
 
-/* Find the exact point for a target. This is a pfs_target_finder. */
+/* Find the exact point for a target: a time, a Postgres LSN, a transaction or a restore point
+ * (fs/volume/history.h). This is a pfs_target_finder. */
 int pfs_pg_points_find(const struct pfs_history *h, const struct pfs_target *target,
                        struct pfs_target_found *out) PFS_MUST_USE;
 

@@ -1,4 +1,5 @@
-/* What Postgres will replay from pg_wal when it next starts on a data directory. */
+/* Finds the tablespaces that Postgres will create when it next starts on a data directory and
+ * replays its pg_wal. */
 #ifndef PFS_FS_POSTGRES_PG_RECOVERY_H
 #define PFS_FS_POSTGRES_PG_RECOVERY_H
 

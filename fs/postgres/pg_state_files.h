@@ -1,6 +1,6 @@
-/* Maps the files in the last state of a history to the relations of the Postgres clusters there.
- * Catalogs are read when the first name is requested. A file that can't be identified isn't an
- * error: it just has no name. Threads: one at a time. */
+/* Maps the files in the last state of a branch's history (fs/volume/history.h) to the relations of
+ * the Postgres clusters there. Catalogs are read when the first name is requested. A file that
+ * can't be identified isn't an error: it just has no name. Threads: one at a time. */
 #ifndef PFS_FS_POSTGRES_PG_STATE_FILES_H
 #define PFS_FS_POSTGRES_PG_STATE_FILES_H
 
@@ -27,8 +27,8 @@ struct pfs_pg_state_files {
     bool has_dirs;
 };
 
-/* Call pfs_pg_state_files_destroy() in any case. Errors: PFS_ECANCELED, PFS_ENOMEM; those of
- * reading. */
+/* Create the map for the last state of `h`. Call pfs_pg_state_files_destroy() even after an error.
+ * Errors: PFS_ECANCELED, PFS_ENOMEM; those of reading. */
 int pfs_pg_state_files_create(const struct pfs_history *h,
                               struct pfs_pg_state_files **out) PFS_MUST_USE;
 /* files may be NULL. */

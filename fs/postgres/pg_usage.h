@@ -1,4 +1,4 @@
-/* Sums the space of a branch's files up by table. Threads: any. */
+/* Computes the disk space that each Postgres table takes in a branch. Threads: any. */
 #ifndef PFS_FS_POSTGRES_PG_USAGE_H
 #define PFS_FS_POSTGRES_PG_USAGE_H
 
@@ -27,9 +27,9 @@ struct pfs_pg_usage {
     size_t n_rows;
 };
 
-/* Measure the clusters that a history has at its end. view: of that state. If tables have been
- * dropped or rewritten within the range, the WAL since then is read for their names. Call
- * pfs_pg_usage_release() in any case.
+/* Measure the clusters that exist in the last state of `h`. view: a read-only store of that state.
+ * If tables have been dropped or rewritten within the range, the WAL since then is read for their
+ * names. Call pfs_pg_usage_release() even after an error.
  * Errors: PFS_ENOENT there is no cluster; PFS_ECANCELED; PFS_ENOMEM; those of reading. */
 int pfs_pg_usage_measure(const struct pfs_history *h, struct pfs_store *view,
                          const struct pfs_usage_range *range,

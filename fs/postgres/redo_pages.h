@@ -1,5 +1,6 @@
-/* The pages of tables and indexes that a recovery will change, and those of them that it has to
- * read first. This is only an estimate, for speed: no result of a recovery depends on it. */
+/* Collects, from WAL records, the pages of tables and indexes that a Postgres recovery will change,
+ * and which of them it has to read first. This is only an estimate, for speed: no result of a
+ * recovery depends on it. */
 #ifndef PFS_FS_POSTGRES_REDO_PAGES_H
 #define PFS_FS_POSTGRES_REDO_PAGES_H
 
@@ -22,7 +23,7 @@ typedef void pfs_redo_run_cb(void *ctx, const struct pfs_pg_file_id *file, uint3
 int pfs_redo_pages_each_run(const struct pfs_redo_pages *p, pfs_redo_run_cb *cb,
                             void *ctx) PFS_MUST_USE;
 
-/* Free its memory. */
+/* Free the memory of *p. */
 void pfs_redo_pages_release(struct pfs_redo_pages *p);
 
 #endif

@@ -1,5 +1,6 @@
-/* A logical follower doesn't apply changes to a table that it must copy again, or doesn't follow.
- * So that the transaction's WAL still shows them, it writes one message for each such table, with
+/* Encodes and decodes the WAL messages about changes that a logical follower (apps/follow) has
+ * skipped. It skips the changes to tables that it must copy again or doesn't follow. So that the
+ * transaction's WAL still shows them, it writes one message for each such table, with
  * pg_logical_emit_message():
  *
  *     INSERTED UPDATED DELETED IS_TRUNCATED OID LENGTH_OF_SCHEMA SCHEMA.TABLE
@@ -32,7 +33,7 @@ struct pfs_pg_skipped_table *pfs_pg_skipped_find(struct pfs_pg_skipped *s, uint3
 
 /* The content of a table's message. */
 struct pfs_path pfs_pg_skipped_encode(const struct pfs_pg_skipped_table *t);
-/* If a record is such a message, add what it says. Errors: PFS_ENOMEM. */
+/* If the WAL record is such a message, add the message's changes to *s. Errors: PFS_ENOMEM. */
 int pfs_pg_skipped_decode(const struct pfs_pg_record *record,
                           struct pfs_pg_skipped *s) PFS_MUST_USE;
 

@@ -26,7 +26,7 @@
 #include "fs/postgres/markers.h"
 #include "fs/tree/observer.h"
 
-/* The end of each of these settings' lines in postgresql.auto.conf. */
+/* The suffix of each line that this module adds to postgresql.auto.conf. */
 #define PFS_TIMELINE_MARK " # pagefs: for a new timeline"
 
 struct pfs_timelines {
@@ -38,18 +38,20 @@ struct pfs_timelines {
 int pfs_timelines_scan(struct pfs_tree *tree, struct pfs_timelines *out) PFS_MUST_USE;
 
 /* Prepare all clusters to begin a timeline later than r->timeline and than those that they have
- * used. *n_out is the number of prepared clusters. r->before tells what has been archived since.
- * May be repeated. Nobody else may use the tree yet. */
+ * used. *n_out is the number of prepared clusters. r->before, the newer state that was replaced,
+ * shows which WAL has been archived since. May be repeated. Nobody else may use the tree yet. */
 int pfs_timelines_begin(struct pfs_tree *tree, const struct pfs_rewind *r,
                         unsigned *n_out) PFS_MUST_USE;
 
-/* Let a provisional tree show the settings and signal files that pfs_timelines_begin() will create.
- * Postgres reads its settings before its first write, and commands look for the signals. */
+/* Let a provisional tree, whose branch this process hasn't acquired yet (fs/tree/provisional.h),
+ * show the settings and signal files that pfs_timelines_begin() will create. Postgres reads its
+ * settings before its first write, and commands look for the signals. */
 int pfs_timelines_show(struct pfs_tree *tree) PFS_MUST_USE;
 
-/* A server is about to start in the directory `data`. If an earlier one was stopped in the recovery
- * that was prepared here, it may have truncated the visibility maps again: repair them once more,
- * and report each changed file. That reads the WAL since the checkpoint. */
+/* A server is about to start in the directory `data`. If an earlier server was stopped during the
+ * recovery that pfs_timelines_begin() prepared, it may have truncated the visibility maps again:
+ * repair them once more, and call `renewed` for each changed file. That reads the WAL since the
+ * checkpoint. */
 void pfs_timeline_before_start(struct pfs_tree *tree, uint64_t data, pfs_renewed_cb *renewed,
                                void *ctx);
 

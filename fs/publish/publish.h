@@ -1,5 +1,7 @@
 /* The publisher keeps a volume's copy in object storage (root.h) up to date while the volume is in
- * use.
+ * use. The *root* is the object that lists the current objects; data is *published* once a root
+ * refers to it. A *clone* is a backup made by running the publisher once. *Production* means the
+ * default, protected and mounted branches.
  *
  *     layers     whenever a branch's layers change: uploads missing ones, then a manifest
  *     journal    every few seconds: uploads what is durable and new, as pieces
@@ -13,7 +15,8 @@
  * finds an earlier root, or finds that a new root's objects are missing, uploads again what the
  * store has lost.
  *
- * Threads: create, once, start, stop and destroy one at a time; the others any. */
+ * Threads: one at a time for creating, starting, stopping and destroying, and for
+ * pfs_publish_once(); any for the other functions. */
 #ifndef PFS_PUBLISH_PUBLISH_H
 #define PFS_PUBLISH_PUBLISH_H
 
@@ -27,25 +30,28 @@ struct pfs_publisher;
 typedef void pfs_publish_progress(void *ctx, uint64_t done_bytes, uint64_t total_bytes);
 
 struct pfs_publisher_config {
-    struct pfs_volume *volume;   /* borrowed; must stay open until after stop */
-    struct pfs_objstore *store;  /* borrowed */
-    const struct pfs_root *root; /* the current root, with us as its owner; borrowed for create */
-    const char *etag;            /* of the root; "": there is none yet */
+    struct pfs_volume *volume;  /* borrowed; must stay open until after stop */
+    struct pfs_objstore *store; /* borrowed */
+    /* The current root, which names this process as its writer; borrowed during creation. */
+    const struct pfs_root *root;
+    const char *etag; /* of the root; "": there is none yet */
     /* NULL, unless the store has lost `root` or some of its objects: an earlier root whose objects
      * all exist. The rest is then uploaded again. Borrowed for create. */
     const struct pfs_root *intact;
     enum pfs_hold hold; /* the kind of hold that keeps local journal until it is uploaded */
-    bool alone;         /* the copy is a volume without safekeepers */
-    bool rewinds;       /* with alone: its branches are marked as rewound */
+    bool alone;         /* publish the copy as a volume without safekeepers */
+    /* With `alone`: mark the copy's branches as rewound (fs/volume/catalog/catalog.h). */
+    bool rewinds;
     /* For a clone: the volume descends from the root's state, so the manifests there that haven't
      * changed are kept. Otherwise new manifests are written, to distinguish the two states
      * (clone_lineage.c). */
     bool descends;
     bool vouches;         /* set `vouched` in the roots that it stores (root.h) */
     bool settled;         /* branches that this process hasn't opened are fully uploaded already */
-    uint64_t interval_ns; /* between two roots; 0: 5 s */
-    uint64_t max_lag_ns;  /* production's writers wait while older data is unsent; 0: never */
-    uint64_t garbage_ns;  /* how long unreferenced objects are kept */
+    uint64_t interval_ns; /* time between two roots; 0: 5 s */
+    /* production's writers wait while data older than this isn't uploaded; 0: never. */
+    uint64_t max_lag_ns;
+    uint64_t garbage_ns; /* how long unreferenced objects are kept */
     /* Maximum of uploaded layers to keep on this machine; 0: no limit. */
     uint64_t local_bytes;
     unsigned threads;               /* number of layers to upload in parallel, up to 8; 0: 2 */
@@ -67,7 +73,7 @@ int pfs_publish_once(struct pfs_publisher *p, const struct pfs_root **root) PFS_
 
 /* Start publishing in the background. */
 int pfs_publisher_start(struct pfs_publisher *p) PFS_MUST_USE;
-/* Stop publishing in the background, publish the rest, and leave the copy without an owner. There
+/* Stop publishing in the background, publish the rest, and store a root that names no writer. There
  * is no time limit: the call gives up only when the store refuses a request, or has accepted no
  * data for its timeout. `hands_over`: the safekeepers have everything, so another process may claim
  * the root, which stops the upload. Returns 0 if everything was published. Errors: PFS_EFENCED;
@@ -78,16 +84,17 @@ int pfs_publisher_stop(struct pfs_publisher *p, bool hands_over) PFS_MUST_USE;
  * catalog). Waits and fails like pfs_publisher_stop(). */
 int pfs_publish_sync(struct pfs_publisher *p, uint32_t branch) PFS_MUST_USE;
 
-/* Publish everything written so far, including layers, but keep owning the copy. Errors: the
- * same. */
+/* Publish everything written so far, including layers, but remain the root's writer. Errors: those
+ * of pfs_publisher_stop(). */
 int pfs_publish_all(struct pfs_publisher *p) PFS_MUST_USE;
-/* Publish the current catalog, with as little else as possible. Errors: the same. */
+/* Publish the current catalog, with as little else as possible. Errors: those of
+ * pfs_publisher_stop(). */
 int pfs_publish_catalog(struct pfs_publisher *p) PFS_MUST_USE;
 /* Publish the current state of one branch, including layers. Errors: PFS_EFENCED, those of the
  * volume and the store. */
 int pfs_publish_branch(struct pfs_publisher *p, uint32_t branch) PFS_MUST_USE;
-/* Whether this manifest, with this version of the layers, was the last one uploaded, and no other
- * upload is running. */
+/* Whether the branch's last uploaded manifest has the tag `manifest` and the layer version
+ * `layers`, and no other upload is running. */
 bool pfs_publisher_sent(struct pfs_publisher *p, uint32_t branch, const char *manifest,
                         uint64_t layers);
 /* Remove unreferenced objects older than garbage_ns, or with `now`, of any age. */
@@ -106,8 +113,9 @@ struct pfs_publisher_stats {
     uint64_t garbage;             /* number of objects to be removed */
     unsigned branches;            /* number of branches in the root */
     bool fenced;
-    /* With fenced: the volume has gone on from an older root, or with other journals (binding.h).
-     * So this machine may have the only copy of some commits, even with safekeepers. */
+    /* With fenced: the new writer has continued from an older root, or with other journals
+     * (binding.h). So this machine may have the only copy of some commits, even with
+     * safekeepers. */
     bool diverged;
     char error[256]; /* of the last attempt; "": none */
 };
@@ -115,12 +123,13 @@ struct pfs_publisher_stats {
  * overdue. */
 void pfs_publisher_stats(struct pfs_publisher *p, struct pfs_publisher_stats *out);
 
-/* Call cb for each branch that this process may have written. */
+/* Call cb with the backlog (data that isn't uploaded yet) of each branch that this process may have
+ * written. */
 typedef void pfs_backlog_cb(void *ctx, const struct pfs_branch_ref *ref, bool is_production,
                             const struct pfs_backlog *backlog);
 void pfs_publisher_backlogs(struct pfs_publisher *p, pfs_backlog_cb *cb, void *ctx);
 
-/* How far the root in the store shows a branch; 0: not at all. */
+/* The LSN up to which the stored root covers a branch; 0: not at all. */
 pfs_lsn pfs_publisher_end(struct pfs_publisher *p, uint32_t branch);
 
 #endif

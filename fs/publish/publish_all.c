@@ -1,5 +1,5 @@
-/* Publishes until everything is uploaded: for a clone, for a branch that leaves this disk, for a
- * sync, and at the end of a mount. */
+/* Runs the publisher until everything is uploaded to object storage: for a backup, for a branch
+ * that is being archived, for a sync, and at unmount. */
 #include <stdlib.h>
 #include <string.h>
 

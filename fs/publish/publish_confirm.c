@@ -1,4 +1,5 @@
-/* Decides what the root in the store means for this publisher:
+/* Checks the root object (root.h) that the object store has, and decides how the publisher
+ * continues:
  *
  *     the store has                              the publisher
  *     our new root, with all its objects         makes it the current root

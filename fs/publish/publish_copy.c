@@ -1,7 +1,7 @@
-/* Keeps a copy of the root under another name, `root-TAG`, because without the root the other
- * objects can't be interpreted. A copy is stored before each root that changes more than the
- * journal; pieces of journal can be found without a root. recover.h creates a new root from the
- * copy. The previous copy is removed like other garbage. */
+/* Stores a copy of the root object (root.h) under another name, `root-TAG`, because without the
+ * root the other objects can't be interpreted. A copy is stored before each root that changes more
+ * than the journal; pieces of journal can be found without a root. recover.h creates a new root
+ * from the copy. The previous copy is removed like other garbage. */
 #include <string.h>
 
 #include "fs/publish/publish_impl.h"

@@ -1,5 +1,6 @@
-/* Drafts the next root from what is uploaded. The draft gets the new catalog only if all states to
- * which that catalog refers are uploaded; otherwise it keeps the previous catalog. */
+/* Builds a draft of the next root object (root.h) from what is uploaded. The draft gets the new
+ * catalog only if all states to which that catalog refers are uploaded; otherwise it keeps the
+ * previous catalog. */
 #include <stdlib.h>
 #include <string.h>
 

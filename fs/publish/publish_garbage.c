@@ -1,9 +1,10 @@
-/* Removes objects to which the root no longer refers, in three steps. An object is first dropped:
- * no future root will refer to it. It becomes garbage when such a root was stored. It is removed
- * after a while, because others may still be reading it, and only while the root is ours.
+/* Removes objects to which the root object (root.h) no longer refers, in three steps. An object is
+ * first dropped: no future root will refer to it. It becomes garbage when such a root was stored.
+ * It is removed after a while, because others may still be reading it, and only while this process
+ * is the root's writer.
  *
- * If the process exits before the removal, a sweep finds the object, as well as those left by
- * failed attempts. */
+ * If the process exits before the removal, a sweep, which lists the whole store, finds the object,
+ * as well as those left by failed attempts. */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,4 +1,5 @@
-/* Tracks how much layers are read.
+/* Tracks how much each layer is read (its *heat*), to decide which layers to evict from the local
+ * disk, and which to prefetch.
  *
  * Layers created on this machine stay here, because new data is likely to be read soon, until they
  * exceed their limit or fill the disk. Then the coldest are removed, if the current root refers

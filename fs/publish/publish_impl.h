@@ -1,4 +1,7 @@
-/* Internals of the publisher. Private to fs/publish.
+/* Internals of the publisher (publish.h). Private to fs/publish. A *round* uploads new journal, the
+ * catalog and a new root object (root.h). It uploads the journal in *slices* of a few seconds, as
+ * objects called *pieces*. A root *shows* the data that its objects cover. A *draft* is a root that
+ * isn't stored yet. A *clone* is one run of a backup.
  *
  *     publish.c          branches, creation and destruction
  *     publish_stats.c    statistics, and the age of what isn't uploaded
@@ -33,8 +36,9 @@
 /* A layer in the store. */
 struct pub_layer {
     uint64_t number, checksum, size_bytes;
-    uint64_t heat;  /* how much it was read lately */
-    uint64_t since; /* in `sent`: every manifest from this serial on has listed the layer */
+    uint64_t heat; /* how much it was read lately */
+    /* In pub_branch.sent: every manifest with this `serial` or a later one lists the layer. */
+    uint64_t since;
 };
 
 struct pub_layers {
@@ -46,20 +50,25 @@ struct pub_layers {
 struct pub_manifest {
     char tag[PFS_TAG_MAX]; /* "": there is none yet */
     pfs_lsn flushed;
-    uint64_t serial;  /* counts the manifests that this publisher has uploaded for the branch */
-    uint64_t version; /* 0: uploaded by an earlier publisher; its layers aren't known yet */
+    uint64_t serial; /* counts the manifests that this publisher has uploaded for the branch */
+    /* The manifest's pfs_manifest_version(). 0: an earlier publisher uploaded it, and its layers
+     * aren't known yet. */
+    uint64_t version;
     struct pub_layers layers;
-    uint64_t text_sum; /* the checksum of an earlier clone's text, if that may be kept; or 0 */
+    /* For an earlier clone's manifest that may be reused if unchanged: its checksum; otherwise
+     * 0. */
+    uint64_t text_sum;
 };
 
 struct pub_branch {
     struct pub_branch *next, *next_in_bucket;
     uint32_t id;
     pthread_mutex_t layers_mu; /* held while its layers are uploaded */
-    struct pub_manifest sent;  /* guarded by mu; changed only while also holding layers_mu */
-    struct pub_layers others;  /* guarded by layers_mu: in the store, but not in `sent` */
-    bool listed;               /* guarded by layers_mu: `others` was determined */
-    bool ours; /* guarded by layers_mu: this publisher has uploaded or compared it */
+    /* The last uploaded manifest. Guarded by mu; changed only while also holding layers_mu. */
+    struct pub_manifest sent;
+    struct pub_layers others; /* guarded by layers_mu: in the store, but not in `sent` */
+    bool listed;              /* guarded by layers_mu: `others` was determined */
+    bool ours;                /* guarded by layers_mu: this publisher has uploaded or compared it */
 
     /* Guarded by round_mu: */
     char tag[PFS_TAG_MAX];        /* of the manifest for the next root; "": there is none yet */
@@ -71,13 +80,15 @@ struct pub_branch {
     pfs_lsn journal;     /* end of the uploaded journal */
     uint64_t generation; /* of the writer that uploaded it last */
     bool checked;        /* the pieces are known to belong to this branch's journal */
-    pfs_lsn reach;       /* a root that ends earlier is incomplete */
+    pfs_lsn reach;       /* a root that covers the branch only up to an earlier LSN is incomplete */
     pfs_lsn needed;      /* this round uploads at least this far; PFS_LSN_MAX: to the head */
     /* The publisher's counter `turns` when a piece of this branch was last uploaded. */
     uint64_t turn;
-    _Atomic uint64_t label; /* pfs_mirror_label() in the published catalog; 0: not known */
-    pfs_lsn dated;          /* the newest uploaded data ends here, */
-    uint64_t dated_ns;      /* and was written then */
+    /* A hash of the branch's name and purpose in the published catalog (pfs_mirror_label()); 0: not
+     * known. */
+    _Atomic uint64_t label;
+    pfs_lsn dated;     /* the newest uploaded data ends here, */
+    uint64_t dated_ns; /* and was written then */
 
     /* guarded by mu: why it can't be uploaded (pfs_pub_tolerate_damage()), or "" */
     char damage[256];
@@ -96,7 +107,8 @@ struct pub_garbage {
 
 #define PUB_BUCKETS 256
 
-/* Whose writes a round must publish completely: a branch's id, or one of these. */
+/* Values of the parameter `whole`, which is otherwise the id of the branch whose writes a round
+ * must publish completely. */
 #define PUB_ALL  0
 #define PUB_NONE UINT32_MAX
 
@@ -119,14 +131,17 @@ struct pfs_publisher {
      * but only the objects of `intact` are known to exist. */
     atomic_bool resends;
     struct pfs_root intact;
-    bool leaving; /* the next root must say that we are leaving */
-    /* The root refers to an older catalog, because the new one isn't covered completely yet. */
+    /* The next root must say that its writer was unmounted, and is uploading the rest. */
+    bool leaving;
+    /* The root refers to an older catalog, because not all data that the new catalog needs is
+     * uploaded yet. */
     bool behind;
     /* For a clone: the store's catalog was compared with this volume's, and matches. */
     bool compared;
-    bool needs_nothing_older; /* the store is known to have no generations with objects */
-    bool keeps;               /* keep pieces that are in layers, as the catalog demands */
-    atomic_bool settled;      /* branches that this process hasn't opened are fully uploaded */
+    /* It is known that no earlier backup generation (generations.h) needs any object. */
+    bool needs_nothing_older;
+    bool keeps;          /* retain pieces even if layers cover them (the setting `keep_journal`) */
+    atomic_bool settled; /* branches that this process hasn't opened are fully uploaded */
     /* The last whole catalog that this process has uploaded: its tag, or "", and its generation.
      * Each later catalog is uploaded as a change against this base, until these changes together
      * reach the size limit in `chain`. */
@@ -136,13 +151,13 @@ struct pfs_publisher {
     /* Tag of the root's copy, and a hash of its contents; "": none was uploaded yet. */
     char copy[PFS_TAG_MAX];
     uint64_t copied;
-    struct pub_garbage *garbage; /* no root refers to it */
+    struct pub_garbage *garbage; /* objects to which the root no longer refers */
     uint64_t first_sequence;     /* of the root with which this process began */
 
     /* Guarded by round_mu, too (publish_slice.c): */
     uint64_t bytes_per_s; /* upload speed for journal, measured on the last long pieces */
     uint64_t root_ns;     /* how long it took to store the last root */
-    uint64_t stored_ns;   /* monotonic: when the store last took a piece or a root */
+    uint64_t stored_ns;   /* monotonic: when the store last accepted a piece or a root */
     uint64_t turns;
     bool has_more; /* the last slice ended before all durable journal was uploaded */
 
@@ -151,14 +166,15 @@ struct pfs_publisher {
     pthread_mutex_t mu;
     struct pub_branch *branches; /* the list is guarded by mu; entries stay until the end */
     struct pub_branch *by_id[PUB_BUCKETS]; /* guarded by mu */
-    struct pub_garbage *dropped;           /* guarded by mu: no future root will refer to it */
+    struct pub_garbage *dropped; /* guarded by mu: objects to which no future root will refer */
     /* Guarded by mu, like `errors`, which has each task's problem. */
     struct pfs_publisher_stats stats;
     char errors[PUB_WORKS][256];
     uint64_t until_ns; /* guarded by mu: deadline of requests that nothing depends on; 0: none */
     /* A stop or a sync is running the rounds, so requests get the store's full timeout. */
     atomic_bool is_awaited;
-    atomic_bool hands_over; /* as told to pfs_publisher_stop() */
+    /* The argument of pfs_publisher_stop(): another process may claim the root. */
+    atomic_bool hands_over;
     atomic_bool is_overdue; /* the problem of an overdue upload was raised and logged */
 
     struct pfs_task *tasks[PUB_WORKS]; /* while `runs` is set */
@@ -172,26 +188,26 @@ struct pfs_publisher {
 
 /* --- publish.c --- */
 
-/* Limits for a request. */
+/* The timeout and the cancellation flag for a request to the store. */
 struct pfs_obj_call pfs_pub_call(struct pfs_publisher *p);
 /* Find or create the entry of a branch. NULL: out of memory. */
 struct pub_branch *pfs_pub_branch(struct pfs_publisher *p, uint32_t id);
 /* The newest entry; the others follow by `next`. */
 struct pub_branch *pfs_pub_branches(struct pfs_publisher *p);
-/* The ids of branches that may have changed: those opened since the volume was, and until the
- * publisher is settled, all local ones. The caller frees *ids. */
+/* The ids of branches that may have changed: those that this process has opened, and, until
+ * p->settled is set, all local branches. The caller frees *ids. */
 int pfs_pub_busy(struct pfs_publisher *p, uint32_t **ids, unsigned *n) PFS_MUST_USE;
 
-/* Handle the error of work on a branch. If the branch is damaged locally, others must not suffer:
- * the problem is logged, the store keeps what the root has, and the result is 0. For clones, which
- * must be complete, the error is returned. */
+/* Handle the error of work on a branch. If the branch is damaged locally, other branches must still
+ * be uploaded: the problem is logged, the branch keeps its last published state, and the result is
+ * 0. For clones, which must be complete, the error is returned. */
 int pfs_pub_tolerate_damage(struct pfs_publisher *p, struct pub_branch *b, int err) PFS_MUST_USE;
-/* pfs_mirror_borrow() with errors handled by pfs_pub_tolerate_damage(). *out is NULL after such an
- * error, and if the branch was deleted. */
+/* Get a branch's store like pfs_mirror_borrow(), but handle errors with pfs_pub_tolerate_damage().
+ * *out is NULL after such an error, and if the branch was deleted. */
 int pfs_pub_borrow(struct pfs_publisher *p, struct pub_branch *b, const struct pfs_mirrored *have,
                    struct pfs_store **out) PFS_MUST_USE;
 bool pfs_pub_is_damaged(struct pfs_publisher *p, const struct pub_branch *b);
-/* The branch was uploaded after all, or deleted. */
+/* Clear a branch's recorded damage, because it was uploaded after all, or deleted. */
 void pfs_pub_forget_damage(struct pfs_publisher *p, struct pub_branch *b);
 
 /* --- publish_stats.c --- */
@@ -206,8 +222,8 @@ void pfs_pub_stop_tasks(struct pfs_publisher *p);
 
 /* --- publish_all.c --- */
 
-/* Run rounds until everything written to a branch is uploaded (0: to all). `leave`: then leave the
- * copy without an owner. */
+/* Run rounds until everything written to `branch` (0: to all branches) is uploaded. With `leave`,
+ * the last root names no writer. */
 int pfs_pub_send_rest(struct pfs_publisher *p, uint32_t branch, bool leave) PFS_MUST_USE;
 
 /* --- publish_layers.c --- */
@@ -215,7 +231,8 @@ int pfs_pub_send_rest(struct pfs_publisher *p, uint32_t branch, bool leave) PFS_
 /* Upload the current layers of these branches (ascending ids), each with a manifest. Deleted
  * branches are skipped. */
 int pfs_pub_send_layers(struct pfs_publisher *p, const uint32_t *ids, unsigned n) PFS_MUST_USE;
-/* The same for a branch that may be damaged: see pfs_pub_tolerate_damage(). */
+/* Like pfs_pub_send_layers(), but for one branch, and with errors handled by
+ * pfs_pub_tolerate_damage(). */
 int pfs_pub_send_one(struct pfs_publisher *p, uint32_t id) PFS_MUST_USE;
 /* Make sure that a branch has a manifest, without waiting for its layers unless this is a clone. */
 int pfs_pub_send_first(struct pfs_publisher *p, struct pub_branch *b) PFS_MUST_USE;
@@ -226,7 +243,7 @@ const struct pub_layer *pfs_pub_find_layer(const struct pub_layers *layers, uint
 
 /* --- publish_slice.c; the caller holds round_mu --- */
 
-/* A branch of a slice. */
+/* A branch that waits for its turn to be uploaded in a slice. */
 struct pub_turn {
     struct pub_branch *b;
     bool is_production;
@@ -251,13 +268,14 @@ void pfs_pub_note_speed(struct pfs_publisher *p, uint64_t bytes, uint64_t ns);
 
 /* --- publish_journal.c --- */
 
-/* The functions of this file need round_mu. Upload the durable journal of a branch, except what the
- * planned manifest covers. After until_ns, no piece but the first is begun; with 0, none at all.
- * Lowers b->needed to 0 once that is reached. */
+/* Upload the durable journal of a branch, except what the next root's manifest covers. After
+ * `until_ns` (monotonic), no piece but the first is begun; if `until_ns` is 0, none is. Resets
+ * b->needed to 0 once the upload has reached that LSN. All functions in this section need
+ * round_mu. */
 int pfs_pub_send_journal(struct pfs_publisher *p, struct pub_branch *b,
                          uint64_t until_ns) PFS_MUST_USE;
-/* The branch as a root with this manifest describes it. Ownership: *out has its own copy of the
- * pieces. */
+/* Build the branch's entry for a root, with the manifest `tag`, whose layers end at `flushed`.
+ * Ownership: *out has its own copy of the pieces. */
 int pfs_pub_state(const struct pfs_publisher *p, const struct pub_branch *b, const char *tag,
                   pfs_lsn flushed, struct pfs_root_branch *out) PFS_MUST_USE;
 /* A root now refers to a manifest that covers everything up to `flushed`: earlier pieces are no
@@ -275,7 +293,8 @@ void pfs_pub_drop_refs(struct pfs_publisher *p, const struct pfs_root *old);
 
 /* --- publish_production.c; the caller holds round_mu --- */
 
-/* Turn the published catalog into a partial one. is_production: for each branch of `current`.
+/* Turn *published into a *partial* catalog, by applying only those changes of `current` that
+ * concern production branches. `is_production` has one flag for each branch of `current`.
  * Errors: PFS_ENOMEM; PFS_ECORRUPT the result isn't a consistent catalog. */
 int pfs_pub_compose_partial(const struct pfs_catalog *current, const bool *is_production,
                             struct pfs_catalog *published) PFS_MUST_USE;
@@ -283,7 +302,8 @@ int pfs_pub_compose_partial(const struct pfs_catalog *current, const bool *is_pr
  * releases *out. Errors: those of the store. */
 int pfs_pub_partial_catalog(struct pfs_publisher *p, const struct pfs_catalog *c,
                             struct pfs_catalog *out) PFS_MUST_USE;
-/* Whether production's part of the catalog has changed since c, and could be published ahead. */
+/* Whether production's part of the catalog has changed since c, and could be published ahead of the
+ * other changes. */
 bool pfs_pub_production_has_changed(struct pfs_publisher *p, const struct pfs_catalog *c);
 
 /* --- publish_draft.c; the caller holds round_mu, and releases *next even after an error --- */
@@ -292,11 +312,12 @@ bool pfs_pub_production_has_changed(struct pfs_publisher *p, const struct pfs_ca
  * catalog. */
 int pfs_pub_draft_root(struct pfs_publisher *p, const struct pfs_catalog *c, struct pfs_root *next,
                        bool *old_names) PFS_MUST_USE;
-/* Draft a root with the journal that is uploaded, but without c, if that is a new catalog. */
+/* Draft a root that adds the uploaded journal, but keeps the previous catalog even if c is
+ * newer. */
 int pfs_pub_draft_interim(struct pfs_publisher *p, const struct pfs_catalog *c,
                           struct pfs_root *next) PFS_MUST_USE;
 /* Draft a root with a partial catalog, and upload that catalog. *is_ready is false, and the draft
- * useless, if not all is uploaded that the catalog needs. */
+ * useless, if some data that the catalog needs isn't uploaded yet. */
 int pfs_pub_draft_partial(struct pfs_publisher *p, const struct pfs_catalog *partial,
                           struct pfs_root *next, bool *is_ready) PFS_MUST_USE;
 /* Whether a draft differs from the current root. */
@@ -307,19 +328,21 @@ bool pfs_pub_has_news(const struct pfs_publisher *p, const struct pfs_root *next
 /* Whether a root shows everything written to a branch. Journal that was dropped before it was
  * uploaded is in layers, which must be uploaded first. The caller holds round_mu. */
 bool pfs_pub_is_whole(const struct pfs_root *root, const struct pub_branch *b);
-/* Publish journal, catalog and root. `leave`: leave the root without an owner if it shows
- * everything written. The caller holds round_mu. Errors: PFS_EFENCED; PFS_EBUSY another round may
- * succeed. */
+/* Publish journal, catalog and root. `whole`: see PUB_ALL. With `leave`, the root names no writer
+ * if it shows everything written. The caller holds round_mu. Errors: PFS_EFENCED; PFS_EBUSY another
+ * round may succeed. */
 int pfs_pub_round(struct pfs_publisher *p, uint32_t whole, bool leave) PFS_MUST_USE;
 
 /* --- publish_confirm.c; the caller holds round_mu --- */
 
-/* The store has taken this new root. Make it the current one, if the store still has its objects.
- * Takes over *next. Errors: PFS_EBUSY some are missing, and will be uploaded again. */
+/* Call this after the store has accepted the root *next. Makes *next the current root, if the store
+ * still has its objects. Takes ownership of *next. Errors: PFS_EBUSY some objects are missing, and
+ * will be uploaded again. */
 int pfs_pub_confirm_root(struct pfs_publisher *p, struct pfs_root *next,
                          const char *etag) PFS_MUST_USE;
-/* Read the store's root. Another writer may have replaced ours, or we did and never received the
- * response, or the store has gone back. Errors: PFS_EFENCED; those of pfs_pub_confirm_root(). */
+/* Read the store's root to find out what has happened: another writer may have replaced the root,
+ * or our own replacement succeeded but its response was lost, or the store was rolled back. Errors:
+ * PFS_EFENCED; those of pfs_pub_confirm_root(). */
 int pfs_pub_read_root(struct pfs_publisher *p) PFS_MUST_USE;
 /* Record that this root of another writer has replaced ours. Returns PFS_EFENCED. */
 int pfs_pub_fenced(struct pfs_publisher *p, const struct pfs_root *now) PFS_MUST_USE;
@@ -338,7 +361,8 @@ bool pfs_pub_shows_all_again(const struct pfs_publisher *p, const struct pfs_roo
 
 /* --- publish_copy.c --- */
 
-/* Store a copy of the next root if it says something new. The caller holds round_mu. */
+/* Store a spare copy of the next root, if more than its journal has changed. The caller holds
+ * round_mu. */
 int pfs_pub_copy_root(struct pfs_publisher *p, const struct pfs_root *next) PFS_MUST_USE;
 
 /* --- publish_heat.c --- */
@@ -348,8 +372,8 @@ int pfs_pub_copy_root(struct pfs_publisher *p, const struct pfs_root *next) PFS_
  * mu. */
 bool pfs_pub_root_has_layer(const struct pfs_root_branch *shown, const struct pub_branch *b,
                             const struct pub_layer *l);
-/* Record which layers were read, and remove local ones above local_bytes. The caller holds
- * round_mu. */
+/* Record which layers were read, and evict local layers that exceed config.local_bytes. The caller
+ * holds round_mu. */
 void pfs_pub_take_heat(struct pfs_publisher *p);
 /* Whether the disk is so full that pfs_pub_take_heat() should run after each round. */
 bool pfs_pub_lacks_space(struct pfs_publisher *p);

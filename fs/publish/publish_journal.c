@@ -1,13 +1,14 @@
-/* Uploads new durable journal in pieces. A piece absorbs the previous one if that isn't longer. So
- * there are few pieces, however slowly a branch is written, and each byte is uploaded only a few
- * times.
+/* Uploads new durable journal as objects called pieces (journal_piece.h). A new piece includes and
+ * replaces the previous piece, unless the previous piece is longer. So there are few pieces,
+ * however slowly a branch is written, and each byte is uploaded only a few times.
  *
- * Journal is kept locally until a root shows it (mirror.h). Where some is missing nevertheless,
- * there is a gap: between two clones nobody holds the journal, and a disk may damage it. The root
- * then shows the branch up to the gap, until the layers that fill it are uploaded.
+ * Journal is kept locally until a root object covers it (mirror.h). The uploaded journal can still
+ * have a gap, because nothing retains journal between two runs of a backup, and a disk may damage
+ * it. The root then covers the branch up to the gap, until the layers that fill it are uploaded.
  *
  * If the catalog says so (keep_journal), all journal is uploaded, even if layers cover it, and
- * pieces to which the root no longer refers are kept: those of a full segment as one piece. */
+ * pieces to which the root no longer refers are retained; the pieces of a full segment are combined
+ * into one. */
 #include <stdlib.h>
 #include <string.h>
 

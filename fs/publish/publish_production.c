@@ -1,9 +1,11 @@
-/* Publishes production's changes of the catalog ahead of those of copies.
+/* Publishes the catalog changes of production (the default, protected and mounted branches) ahead
+ * of those of the other branches, the copies.
  *
- * A root gets a new catalog only with all the data that the catalog names. That can take long: a
- * snapshot of a copy needs the whole load before it. If production is restored meanwhile, its
- * commits go to a new branch, which the published catalog doesn't have. So an interim root gets a
- * *partial* catalog: the published one, with only these changes of the current one:
+ * A root object (root.h) gets a new catalog only with all the data that the catalog names. That can
+ * take long: a snapshot of a copy needs all data that was loaded into the copy before the snapshot.
+ * If production is restored meanwhile, its commits go to a new branch, which the published catalog
+ * doesn't have. So an interim root gets a *partial* catalog: the published one, with only these
+ * changes of the current one:
  *
  * 1. Production's branches and their snapshots are as they are now.
  * 2. Ancestors of these branches are added, if they are missing.

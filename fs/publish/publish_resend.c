@@ -1,8 +1,9 @@
-/* Uploads again what a store has lost by going back in time.
+/* Uploads again the objects that an object store has lost in a rollback.
  *
- * The publisher then knows two roots. `root` is the last one that it has stored, and some of its
- * objects are missing. `intact` is an earlier one, whose objects all exist. Each branch is compared
- * with `intact`, and one that lacks an object is uploaded again from this machine's disk.
+ * The publisher then knows two root objects (root.h). `root` is the last one that it has stored,
+ * and some of its objects are missing. `intact` is an earlier one, whose objects all exist. Each
+ * branch is compared with `intact`, and one that lacks an object is uploaded again from this
+ * machine's disk.
  *
  * No root is stored, and nothing is removed from the store, until one root can show everything
  * that was published before. So if this fails or is interrupted, both states remain. */

@@ -1,11 +1,13 @@
-/* A round: uploads the journal of all branches in use, the catalog if it has changed, and the root.
+/* Runs one *round* of the publisher: uploads the journal of all branches in use, the catalog if it
+ * has changed, and the root object (root.h).
  *
- * Manifests are those from before the catalog was read, journal is from after it. So everything in
- * the catalog is covered: it was written already, and no merge has dropped it yet.
+ * A round chooses the manifests before it reads the catalog, and reads the journal afterwards. So
+ * everything in the catalog is covered: it was written already, and no merge has dropped it yet.
  *
  * If the journal that the round needs takes more than one slice (publish_slice.c), an interim root
- * follows each. It has the new journal, but keeps the previous catalog, except for production's
- * changes (publish_production.c). If production changes again meanwhile, the round begins anew. */
+ * is stored after each slice. That root has the new journal, but keeps the previous catalog, except
+ * for production's changes (publish_production.c). If production changes again meanwhile, the round
+ * begins anew. */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,7 +1,9 @@
-/* Decides whose journal is uploaded first, and how much of it between two roots.
+/* Decides which branch's journal is uploaded first, and how much is uploaded between two updates of
+ * the root object (root.h). Production means the default, protected and mounted branches; the
+ * others are copies.
  *
- * Uploaded journal counts only once a root shows it. So a long upload is cut into slices of a few
- * seconds, each followed by a root, and pieces are sized to fit. In each slice:
+ * Uploaded journal is visible only once a root refers to it. So a long upload is cut into slices of
+ * a few seconds, each followed by a root, and pieces are sized to fit. In each slice:
  *
  * 1. Production goes first.
  * 2. Then the copies that the catalog is waiting for, and then the others.

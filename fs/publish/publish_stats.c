@@ -1,8 +1,8 @@
 /* The publisher's statistics, and how old the data is that the store lacks.
  *
- * A branch's lag is the age of its oldest write that no root shows. So it measures the writes that
- * would be lost with this machine right now. It is 0 for an idle, fully uploaded branch, however
- * old its last write is. */
+ * A branch's lag is the age of its oldest write that no root object (root.h) covers. So it measures
+ * the writes that would be lost with this machine right now. It is 0 for an idle, fully uploaded
+ * branch, however old its last write is. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,4 +1,4 @@
-/* Stops a publisher: uploads the rest, and leaves the root without an owner.
+/* Stops a publisher: uploads the rest, and stores a root object (root.h) that names no writer.
  *
  * Stopping waits as long as the store accepts data, and fails when the store has accepted none for
  * its timeout. Only work that no data depends on has a deadline. */

@@ -1,10 +1,11 @@
 /* Records: small JSON objects that programs keep below a prefix, each with a kind and a key.
  * pagefs-csi has one for each claim. Nothing here knows what they mean.
  *
- * No store can remove an object on a condition, and a removal may take effect at any later time
+ * No object store supports conditional deletion, and a removal may take effect at any later time
  * (objstore.h). So a record isn't stored as a separate object. Each kind has PFS_RECORD_SHARDS
- * objects in the registry's store, which appear when they are first needed and are only ever
- * replaced, by compare-and-swap. That also bounds the requests of a listing.
+ * objects (shards) in the registry's store (registry.h), which are created when they are first
+ * needed and are only ever replaced, by compare-and-swap. That also bounds the requests of a
+ * listing.
  *
  *     records/KIND/NN    a sealed document (fs/store/sealed.h):
  *                        {"change": random, "records": {KEY: {"version": N, "value": {…}}, …}}
@@ -26,15 +27,16 @@
 #define PFS_RECORD_KIND_MAX  32   /* bytes: small letters, digits and '-' */
 #define PFS_RECORD_KEY_MAX   512  /* bytes of UTF-8 */
 #define PFS_RECORD_VALUE_MAX 4096 /* bytes of compact JSON */
-#define PFS_RECORDS_PAGE     256  /* records in one part of a list */
+#define PFS_RECORDS_PAGE     256  /* the most records that one pfs_records_list() returns */
 
 /* Read a record. If there is none, *value is NULL and *version 0. The caller releases *value. */
 int pfs_records_get(struct pfs_objstore *store, const char *kind, const char *key, json_t **value,
                     uint64_t *version) PFS_MUST_USE;
 
-/* Replace a record if it has *version (0: if there is none), and set *version to the new one, which
- * is random. value: borrowed; NULL removes the record. Errors: PFS_ECHANGED it has another version,
- * perhaps after this change; PFS_ENOSPC the shard is full; PFS_EAGAIN others keep changing it. */
+/* Replace a record if its version is *version (0: if the record doesn't exist), and set *version to
+ * the new version, which is random. `value` is borrowed; NULL removes the record. Errors:
+ * PFS_ECHANGED the record has another version, although this change may have been stored and then
+ * overwritten; PFS_ENOSPC the shard is full; PFS_EAGAIN other processes keep changing the shard. */
 int pfs_records_put(struct pfs_objstore *store, const char *kind, const char *key,
                     const json_t *value, uint64_t *version) PFS_MUST_USE;
 
@@ -44,8 +46,8 @@ int pfs_records_put(struct pfs_objstore *store, const char *kind, const char *ke
 int pfs_records_list(struct pfs_objstore *store, const char *kind, const char *group,
                      const char *after, json_t *list, bool *more) PFS_MUST_USE;
 
-/* pfs_records_save() adds all shards to a bundle. pfs_records_restore() replaces a store's shards
- * by those in a bundle; nobody may use the store meanwhile. */
+/* pfs_records_save() adds all shards to a bundle (objstore/bundle.h). pfs_records_restore()
+ * replaces a store's shards by those in a bundle; nobody may use the store meanwhile. */
 int pfs_records_save(struct pfs_objstore *store, struct pfs_bundle *bundle) PFS_MUST_USE;
 int pfs_records_restore(const struct pfs_bundle *bundle, struct pfs_objstore *store) PFS_MUST_USE;
 

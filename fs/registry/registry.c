@@ -1,4 +1,4 @@
-/* The stored list of volumes, and this process's copy of it. */
+/* Reads and replaces the stored list of the volumes below a prefix, and caches it in memory. */
 #include "fs/registry/registry_impl.h"
 
 #include <errno.h>

@@ -43,7 +43,7 @@
 
 #define PFS_VOLUME_NAME_MAX 63
 #define PFS_REGISTRY_MAX    10000                 /* entries */
-#define PFS_REGISTRY_NEVER  ((uint64_t)INT64_MAX) /* as purge_ns */
+#define PFS_REGISTRY_NEVER  ((uint64_t)INT64_MAX) /* a value of `purge_ns`: never purge */
 
 enum pfs_registry_state {
     PFS_REGISTRY_CREATING,
@@ -80,13 +80,15 @@ void pfs_registry_close(struct pfs_registry *r); /* r may be NULL */
 /* Whether a store has a list of volumes. False also if that can't be found out. */
 bool pfs_registry_is_at(const char *url, const char *options);
 
-/* The store PREFIX/.registry, borrowed. Others may keep objects there, below a name and a '/'. */
+/* The object store at PREFIX/.registry, borrowed. Other modules may store objects in subdirectories
+ * of it. */
 struct pfs_objstore *pfs_registry_store(struct pfs_registry *r);
 /* Where a volume is: its directory, or its URL if the prefix is one. */
 struct pfs_path pfs_registry_place(const struct pfs_registry *r,
                                    const struct pfs_registry_entry *entry);
 
-/* Prepare a volume's place for a clone: create its directory and its key ring, if it needs them. */
+/* Prepare a volume's place to receive a backup: create its directory and its key ring, if it needs
+ * them. */
 int pfs_registry_make_place(const struct pfs_registry *r,
                             const struct pfs_registry_entry *entry) PFS_MUST_USE;
 
@@ -95,26 +97,28 @@ int pfs_registry_make_place(const struct pfs_registry *r,
 int pfs_registry_refresh(struct pfs_registry *r) PFS_MUST_USE;
 /* The number of the copy's version, which grows with each change. */
 uint64_t pfs_registry_sequence(struct pfs_registry *r);
-/* All entries of the copy, by name and age. The caller frees *out. Errors: PFS_ENOMEM. */
+/* All entries of the copy, sorted by name and then by creation time. The caller frees *out. Errors:
+ * PFS_ENOMEM. */
 int pfs_registry_list(struct pfs_registry *r, struct pfs_registry_entry **out,
                       unsigned *n) PFS_MUST_USE;
-/* Find an entry of the copy, in any state. By name: the one that is creating or live, or else the
- * one that was deleted last. */
+/* Find an entry in the copy, in any state. If several entries have the name, pfs_registry_by_name()
+ * returns the one that is creating or live, or else the one that was deleted last. */
 bool pfs_registry_by_uuid(struct pfs_registry *r, const uint8_t uuid[16],
                           struct pfs_registry_entry *out);
 bool pfs_registry_by_name(struct pfs_registry *r, const char *name, struct pfs_registry_entry *out);
 
 /* Add the volume that another command has created at PREFIX/NAME, unless the copy has that name or
- * place. Errors: PFS_ENOENT there is none; PFS_EEXIST it is a clone of one in the list. */
+ * place. Errors: PFS_ENOENT there is no volume; PFS_EEXIST the volume is a clone of a listed
+ * volume. */
 int pfs_registry_adopt(struct pfs_registry *r, const char *name) PFS_MUST_USE;
 /* Adopt all unlisted volumes below the prefix, including those at NAME.UUID. Volumes that can't be
  * added are logged. If several new volumes have the same uuid, none of them is added. A volume
  * whose name is in doubt, or that has a deletion mark, is added as deleted, and is never purged. */
 int pfs_registry_scan(struct pfs_registry *r) PFS_MUST_USE;
 
-/* Create a volume, or complete its creation. *made: it didn't exist when the call began. page_size
- * 0: the default, or that of the volume that exists. Errors: PFS_EINVAL; PFS_EEXIST it exists with
- * another page size; PFS_ENOSPC the list is full. */
+/* Create a volume, or complete its creation. *made is set if the volume didn't exist when the call
+ * began. A `page_size` of 0 means the default, or the existing volume's page size. Errors:
+ * PFS_EINVAL; PFS_EEXIST it exists with another page size; PFS_ENOSPC the list is full. */
 int pfs_registry_create(struct pfs_registry *r, const char *name, uint32_t page_size,
                         struct pfs_registry_entry *out, bool *made) PFS_MUST_USE;
 
@@ -139,12 +143,15 @@ struct pfs_registry_facts {
     enum pfs_journal_claim claim;
     bool has_root;
     bool delta_moves, sliced_layers; /* its settings */
-    uint64_t vouched;                /* from its root (root.h) */
-    struct pfs_binding binding;      /* from its root */
+    /* The root object's field `vouched`: the root sequence that the safekeepers are told
+     * (root.h). */
+    uint64_t vouched;
+    /* The place to which the volume's journals belong, from its root object. */
+    struct pfs_binding binding;
     char mount[512]; /* describes a mount that writes it without a pageserver; or "" */
 };
-/* Read these facts from a volume's files, without opening it. After an error, *out has the
- * defaults, or what the root says. */
+/* Read a volume's facts from its files, without opening the volume. After an error, *out has the
+ * defaults, or the values from the root object. */
 int pfs_registry_inspect(struct pfs_registry *r, const struct pfs_registry_entry *entry,
                          struct pfs_registry_facts *out) PFS_MUST_USE;
 

@@ -1,5 +1,5 @@
-/* Changes the stored list. Changes that wait together share one write, as in a group commit: Google
- * Cloud Storage accepts only one write a second to an object.
+/* Changes the stored list of the volumes below a prefix. Changes that wait together share one
+ * write, as in a group commit: Google Cloud Storage accepts only one write a second to an object.
  *
  * The thread that gets the turn (exclusive access to the stored list) applies all waiting edits in
  * order, and stores the result. An edit may depend on those before it, so its outcome counts only

@@ -1,4 +1,5 @@
-/* What the files of a volume below a prefix say about it, without opening it. */
+/* Reads the retention, safekeepers and other facts of a volume below a prefix from its files,
+ * without opening the volume. */
 #include "fs/registry/registry_impl.h"
 
 #include <string.h>

@@ -1,4 +1,6 @@
-/* Internals of registry.h. Backups and repairs of a whole prefix use them, too. */
+/* Internals of registry.h. Backups and repairs of a whole prefix use them, too. "The copy" is the
+ * in-memory cache of the stored list of volumes, and a *draft* is a private duplicate of it that is
+ * being edited. A volume's *place* is its location below the prefix. */
 #ifndef PFS_REGISTRY_REGISTRY_IMPL_H
 #define PFS_REGISTRY_REGISTRY_IMPL_H
 
@@ -9,8 +11,8 @@
 
 struct pfs_registry {
     char *prefix;    /* an absolute path, or a URL; without a trailing '/' */
-    const char *dir; /* the same as a path; NULL: it is in a bucket */
-    bool is_store;   /* it is a URL, so its volumes consist of objects */
+    const char *dir; /* the prefix as a local path; NULL: the prefix is in a bucket */
+    bool is_store;   /* the prefix is a URL, so its volumes consist of objects */
     char *options;   /* may be NULL */
     struct pfs_problems *problems;
     struct pfs_objstore *store;
@@ -43,12 +45,14 @@ int pfs_registry_draft(const struct pfs_volume_list *list,
 /* Replace the stored list, and swap the draft with the copy. The caller has the turn. Errors:
  * PFS_ECHANGED. */
 int pfs_registry_replace(struct pfs_registry *r, struct pfs_volume_list *draft) PFS_MUST_USE;
-/* Read the stored list, unless the copy is current. The caller has the turn. */
+/* Read the stored list into the copy, unless the copy is current; *is_new is false in that case.
+ * The caller has the turn. */
 int pfs_registry_load(struct pfs_registry *r, bool *is_new) PFS_MUST_USE;
 /* Give up the turn. is_fresh: the copy was found to be current. */
 void pfs_registry_end_turn(struct pfs_registry *r, bool is_fresh);
 
-/* Add to a draft of the copy what pfs_registry_scan() would. The caller has the turn. */
+/* Add the unlisted volumes below the prefix to a draft, as pfs_registry_scan() would. The caller
+ * has the turn. */
 int pfs_registry_add_all(struct pfs_registry *r, struct pfs_volume_list *draft) PFS_MUST_USE;
 
 /* Make the volumes that are live in the copy live in a stored list, too (registry_rollback.c).
@@ -58,7 +62,8 @@ int pfs_registry_revive(const struct pfs_volume_list *copy, struct pfs_volume_li
 
 /* --- the marks of deletions (registry_deletion.c) --------------------------------------------- */
 
-/* Store the mark of a deleted entry, unless it is there; or remove it. */
+/* Store a volume's deletion mark, unless it exists; or remove the mark. The mark is an object whose
+ * age shows, by the store's clock, how long the volume has been deleted. */
 int pfs_deletion_mark(struct pfs_registry *r, const struct pfs_registry_entry *entry) PFS_MUST_USE;
 int pfs_deletion_unmark(struct pfs_registry *r,
                         const struct pfs_registry_entry *entry) PFS_MUST_USE;
@@ -99,13 +104,13 @@ int pfs_place_inspect(const struct pfs_registry *r, const struct pfs_registry_en
  * have begun.
  * Errors: PFS_EEXIST something else is there. */
 int pfs_place_fill(struct pfs_registry *r, const struct pfs_registry_entry *entry) PFS_MUST_USE;
-/* Remove the volume's branches, which leaves its catalog; or all of it, which leaves a tombstone at
- * PREFIX/NAME. Errors: PFS_EBUSY its directory is in use. */
+/* Remove the volume's branches, but not its catalog. With `all`, remove the whole volume, which
+ * leaves a tombstone at PREFIX/NAME. Errors: PFS_EBUSY its directory is in use. */
 int pfs_place_remove(const struct pfs_registry *r, const struct pfs_registry_entry *entry,
                      bool all) PFS_MUST_USE;
 /* Open a directory, and wait for its lock, which lasts until the caller destroys *out. */
 int pfs_place_lock(const char *path, struct pfs_io **out) PFS_MUST_USE;
-/* pfs_io_remove_tree() of something that may be missing. */
+/* Like pfs_io_remove_tree(), but succeeds if `name` doesn't exist. */
 int pfs_place_remove_tree(struct pfs_io *io, const char *name) PFS_MUST_USE;
 /* Call cb for the names of all places below the prefix, and perhaps for other names. */
 int pfs_place_each(const struct pfs_registry *r, pfs_io_list_cb *cb, void *ctx) PFS_MUST_USE;

@@ -1,4 +1,5 @@
-/* Repairs a stored list that has gone back in time, with the copy that this process has.
+/* Repairs the stored list of volumes after the store was rolled back, using the copy of the list
+ * that this process has in memory.
  *
  * An older list lacks the volumes that were created since, so their pageservers would close them.
  * And it may list a volume as deleted that has since been undeleted, so that volume would be

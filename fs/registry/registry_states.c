@@ -1,4 +1,5 @@
-/* Takes the volumes of a registry from one state to the next. */
+/* Moves the volumes of a registry between the states creating, live, deleted and purging
+ * (registry.h). */
 #include "fs/registry/registry_impl.h"
 
 #include <string.h>
@@ -96,7 +97,8 @@ int pfs_registry_adopt(struct pfs_registry *r, const char *name)
     if (err || known)
         return err;
     strcpy(s.entry.name, name);
-    /* Look first without the turn: names that mean nothing must not hold up changes. */
+    /* Check that the volume exists before starting a registry change, so that requests for unknown
+     * names don't delay other changes. */
     err = pfs_place_inspect(r, &s.entry, &content, &info);
     if (err || content != PFS_HOLDS_VOLUME)
         return err ? err : pfs_fail(PFS_ENOENT, "there is no volume %s", name);

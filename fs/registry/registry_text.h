@@ -29,18 +29,19 @@ struct pfs_volume_list {
 /* Encode the list as text, which the caller frees. Errors: PFS_ENOMEM. */
 int pfs_volume_list_text(const struct pfs_volume_list *list, uint64_t change, char **text,
                          size_t *len) PFS_MUST_USE;
-/* Decode it, and check rule 1 of registry.h. `name` is for messages. The caller frees out->entries
- * after success. Errors: PFS_ECORRUPT, PFS_EVERSION, PFS_ENOMEM. */
+/* Decode a list, and check that its entries are unique (rule 1 of registry.h). `name` is for
+ * messages. The caller frees out->entries after success. Errors: PFS_ECORRUPT, PFS_EVERSION,
+ * PFS_ENOMEM. */
 int pfs_volume_list_parse(const char *name, const void *text, size_t len,
                           struct pfs_volume_list *out) PFS_MUST_USE;
 
-/* Add an entry at its position. The array must have room for it. */
+/* Insert an entry at its sorted position. The array must have capacity for it. */
 void pfs_volume_list_insert(struct pfs_volume_list *list, const struct pfs_registry_entry *entry);
-/* Remove one of its entries. */
+/* Remove `entry`, which points into the list. */
 void pfs_volume_list_remove(struct pfs_volume_list *list, struct pfs_registry_entry *entry);
 
-/* Find an entry, as pfs_registry_by_uuid() and pfs_registry_by_name() do; or the one whose place is
- * PREFIX/NAME. NULL: there is none. */
+/* Find an entry, as pfs_registry_by_uuid() and pfs_registry_by_name() do. pfs_volume_list_at()
+ * finds the volume that is stored at PREFIX/NAME. All return NULL if there is none. */
 struct pfs_registry_entry *pfs_volume_list_by_uuid(const struct pfs_volume_list *list,
                                                    const uint8_t uuid[16]);
 struct pfs_registry_entry *pfs_volume_list_by_name(const struct pfs_volume_list *list,

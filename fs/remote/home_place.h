@@ -1,5 +1,5 @@
-/* Keeps a local directory (fs/layout/home.h) from being used with the objects of another place
- * (objstore/store_place.h). Threads: any. */
+/* Prevents a volume's local directory (fs/layout/home.h) from being used with the objects at
+ * another *place*: another endpoint, bucket or prefix (objstore/store_place.h). Threads: any. */
 #ifndef PFS_REMOTE_HOME_PLACE_H
 #define PFS_REMOTE_HOME_PLACE_H
 
@@ -21,8 +21,9 @@ bool pfs_home_has_other_volume(const char *dir, const char *uuid);
 /* Whether the directory's volume has safekeepers. False also if that can't be read. */
 bool pfs_home_has_safekeepers(const char *dir);
 
-/* Open the directory's store, with its own options and then these (or NULL). Errors: PFS_EEXIST the
- * environment leads to another place; those of pfs_objstore_open_watched(). */
+/* Open the directory's object store with the options in `home`, followed by `options` (may be
+ * NULL). Errors: PFS_EEXIST in this environment, the URL resolves to another place; those of
+ * pfs_objstore_open_watched(). */
 int pfs_home_open_store(const char *dir, const struct pfs_home *home, const char *options,
                         struct pfs_problems *problems, struct pfs_objstore **out) PFS_MUST_USE;
 

@@ -1,6 +1,8 @@
 /* A volume in object storage, as used by this machine. A local directory holds what was written
  * here and isn't uploaded yet, and layers that were created here; everything else is fetched on
- * demand. If the directory is lost, everything uploaded is still in the store.
+ * demand. If the directory is lost, everything uploaded is still in the store. The *root* is the
+ * object that lists the volume's current objects (fs/layout/root.h), and the *publisher* does the
+ * uploads (fs/publish/publish.h). The calls are made in this order:
  *
  *     open     read the root from the store; create the directory if necessary
  *     volume   open the volume in the directory. For writing, this makes us its only writer; if
@@ -27,7 +29,8 @@
 #include "fs/volume/volume.h"
 #include "objstore/objio.h"
 
-/* NULL: the volume is in a local directory; accepted by all functions except open. */
+/* A NULL remote stands for a volume in a local directory. Many functions accept NULL, but some need
+ * a store, for example pfs_remote_store() and pfs_remote_copy_root(). */
 struct pfs_remote;
 
 /* What the volumes below a prefix share; the first volume to be opened determines where the cache
@@ -40,7 +43,7 @@ struct pfs_remote_shared {
     /* When their bucket was found to honour conditional writes (home.h). */
     _Atomic uint64_t checked_ns;
 };
-/* Initialize it; release it when all its volumes are closed. */
+/* Initialize the shared state; release it after all its volumes are closed. */
 void pfs_remote_shared_init(struct pfs_remote_shared *shared);
 void pfs_remote_shared_release(struct pfs_remote_shared *shared);
 
@@ -55,7 +58,8 @@ struct pfs_remote_config {
     const char *cache_dir; /* for fetched blocks, shared by mounts; NULL: the default */
     uint64_t cache_bytes;  /* on disk; 0: the default */
     uint64_t interval_ns;  /* between uploads of journal; 0: 5 s; UINT64_MAX: only on request */
-    uint64_t max_lag_ns;   /* as for the publisher */
+    /* Writers of production branches wait while data older than this isn't uploaded; 0: never. */
+    uint64_t max_lag_ns;
     struct pfs_workers *workers;      /* borrowed: for background work; NULL: the default pool */
     struct pfs_remote_shared *shared; /* borrowed; NULL: nothing is shared */
     bool readonly;
@@ -73,23 +77,24 @@ struct pfs_remote_config {
     void *ctx;
 };
 
-/* *out is NULL if the directory itself is the volume. Errors: PFS_ENOENT there is no volume;
- * PFS_ENOTEMPTY; those of the store. */
+/* Open the store, and read its root. *out is NULL if the directory itself is the volume. Errors:
+ * PFS_ENOENT there is no volume; PFS_ENOTEMPTY; those of the store. */
 int pfs_remote_open(const struct pfs_remote_config *config, struct pfs_remote **out) PFS_MUST_USE;
 
 /* Whether the root is known to be at the place to which its journals belong (binding.h). */
 bool pfs_remote_is_in_place(const struct pfs_remote *r);
-/* Determine whose journals the volume refers to. If pfs_remote_is_in_place() is false, a writer
- * calls this before it asks any safekeeper for anything. Afterwards the catalog names no
- * safekeepers, or journals that belong here. given: the safekeepers in the options. tls: for them,
- * or NULL. Errors: PFS_ESTALE only the user can tell a copy from a move; PFS_EAGAIN too few
- * safekeepers answer; those of pfs_recover_store(). */
+/* Determine whether the journals that the catalog names belong to these objects, or to an original
+ * from which the objects were copied. If pfs_remote_is_in_place() is false, a writer calls this
+ * before it asks any safekeeper for anything. Afterwards the catalog names no safekeepers, or
+ * journals that belong here. `given`: the safekeepers in the options. `tls`: for connections to
+ * safekeepers, or NULL. Errors: PFS_ESTALE only the user can tell a copy from a move; PFS_EAGAIN
+ * too few safekeepers answer; those of pfs_recover_store(). */
 struct pfs_tls;
 int pfs_remote_check_place(struct pfs_remote *r, const struct pfs_members *given,
                            struct pfs_tls *tls) PFS_MUST_USE;
-/* The writer's next check: compare the root with `newest`, the highest sequence that the
- * safekeepers have just reported. Errors: PFS_ESTALE the root is behind; those of
- * pfs_root_get(). */
+/* For a writer, after pfs_remote_check_place(): compare the root's sequence with `newest`, the
+ * highest sequence that the safekeepers have just reported. Errors: PFS_ESTALE the root is behind;
+ * those of pfs_root_get(). */
 int pfs_remote_check_current(struct pfs_remote *r, uint64_t newest) PFS_MUST_USE;
 /* Whether the volume is in a store that has answered, as pfs_remote_check_current() requires. */
 bool pfs_remote_is_online(const struct pfs_remote *r);
@@ -105,8 +110,9 @@ struct pfs_members pfs_remote_former_members(const struct pfs_remote *r);
 uint32_t pfs_remote_incarnation(struct pfs_remote *r);
 
 /* Open the volume, like pfs_volume_dir_open_held(). Errors: its errors, and PFS_EBUSY another mount
- * writes to the volume, and takeover wasn't requested; PFS_EFENCED (standby) another was faster;
- * PFS_ESTALE the store has gone back in time, and the user must choose a state. */
+ * writes to the volume, and takeover wasn't requested; PFS_EFENCED with config.standby, another
+ * process has taken the volume over first; PFS_ESTALE the store has gone back in time, and the user
+ * must choose a state. */
 int pfs_remote_volume(struct pfs_remote *r, unsigned wait_ms, int lock_fd,
                       struct pfs_volume_dir **out) PFS_MUST_USE;
 
@@ -119,17 +125,19 @@ uint64_t pfs_remote_newest_ns(struct pfs_remote *r, uint32_t branch);
 /* Describe the time and age of that newest data in words. Only before pfs_remote_start(). */
 struct pfs_path pfs_remote_say_newest(const struct pfs_remote *r, uint32_t branch);
 
-/* The directory in which opening the volume has set unsent writes aside; or "". */
+/* The directory into which pfs_remote_volume() has moved writes that were never uploaded; or "". */
 struct pfs_path pfs_remote_set_aside(const struct pfs_remote *r);
 
 /* Whether the writer named in the root has `replicates` in its configuration. */
 bool pfs_remote_writer_replicates(const struct pfs_remote *r);
 
-/* Where the volume's writer serves it, as of the last refresh; "": nowhere, or it doesn't say.
+/* The address at which the volume's writer serves the volume, as of the last pfs_remote_refresh();
+ * "": the root names none.
  * Threads: any. */
 struct pfs_path pfs_remote_writer_address(struct pfs_remote *r);
 
-/* Read the volume's safekeepers from the store; n is 0 if it has none. uuid: of its journals.
+/* Read the volume's safekeepers from the store; n is 0 if it has none. `uuid` receives the uuid of
+ * its journals.
  * Errors: those of the store. */
 int pfs_remote_members(struct pfs_remote *r, uint8_t uuid[16],
                        struct pfs_members *out) PFS_MUST_USE;
@@ -139,22 +147,24 @@ int pfs_remote_members(struct pfs_remote *r, uint8_t uuid[16],
 int pfs_remote_newer_members(struct pfs_remote *r, uint64_t *catalog,
                              struct pfs_members *out) PFS_MUST_USE;
 
-/* Whether the volume has continued without unsent data of this machine. */
+/* Whether another writer has continued the volume without data that this machine hadn't
+ * uploaded. */
 bool pfs_remote_left_behind(const struct pfs_remote *r);
 
 /* For a reader: whether the store has gone back in time, and lacks what this machine uploaded. */
 bool pfs_remote_went_back(const struct pfs_remote *r);
 
-/* Whether a store with this root is known to lack roots that a local directory has uploaded. */
+/* Whether the store, whose current root is `stored`, is known to have lost roots that were uploaded
+ * from the local directory `dir`. */
 struct pfs_root;
 bool pfs_remote_dir_is_ahead(const char *dir, const struct pfs_root *stored);
 /* Log a warning if the store lacks roots that the local directory has uploaded, or if that can't be
  * determined. */
 void pfs_remote_warn_of_rollback(const char *dir, struct pfs_objstore *store);
 
-/* For a reader whose history follows the branches' journals (a standby): use the newest root
- * and its catalog, report the branches that were written since the last call, and advance the
- * lease. Errors: those of the store. */
+/* For a standby, which reads the store and follows the branches' journals: switch to the newest
+ * root and its catalog, report the branches that were written since the last call, and advance the
+ * reader's lease (lease.h). Errors: those of the store. */
 typedef void pfs_written_cb(void *ctx, uint32_t branch);
 int pfs_remote_refresh(struct pfs_remote *r, struct pfs_volume *vol, pfs_written_cb *written,
                        void *ctx) PFS_MUST_USE;
@@ -164,15 +174,17 @@ bool pfs_remote_is_old(struct pfs_remote *r);
 /* Cancel all waits for the store. Threads: any. */
 void pfs_remote_cancel(struct pfs_remote *r);
 
-/* The branches in the store, for the volume. */
+/* The interface through which the volume fetches and uploads branches
+ * (fs/volume/remote_branches.h). */
 struct pfs_remote_branches *pfs_remote_branches(struct pfs_remote *r);
 /* The remote to which remote_branches belongs; NULL for NULL. */
 struct pfs_remote *pfs_remote_of(struct pfs_remote_branches *remote_branches);
 
 /* Start the background work for the open volume. Errors: PFS_ENOMEM, PFS_EIO (no thread). */
 int pfs_remote_start(struct pfs_remote *r, struct pfs_volume *vol) PFS_MUST_USE;
-/* Before the stop, for a volume with safekeepers: let another process take it over at once. If one
- * does, the stop ends without an error, since that process has all data from the safekeepers. */
+/* Call this before pfs_remote_stop(), for a volume with safekeepers: lets another process take the
+ * volume over at once. If a process does so, pfs_remote_stop() succeeds, since that process gets
+ * all data from the safekeepers. */
 void pfs_remote_hand_over(struct pfs_remote *r);
 /* Upload the rest, for as long as that makes progress. After an error, some data exists only on
  * this machine. It is uploaded when the volume is next mounted on this machine. Errors: those of
@@ -181,8 +193,8 @@ void pfs_remote_hand_over(struct pfs_remote *r);
 int pfs_remote_stop(struct pfs_remote *r);
 void pfs_remote_close(struct pfs_remote *r);
 
-/* Create the directory of this machine's disk caches, if possible, and return it. dir NULL and
- * *bytes 0 are replaced by their defaults. */
+/* Create the directory for this machine's disk caches, if possible, and return its path. A NULL
+ * `dir` selects the default directory. If *bytes is 0, it is set to the default cache size. */
 struct pfs_path pfs_remote_cache_place(const char *dir, uint64_t *bytes);
 /* For how long an object stays after the last root that refers to it. */
 uint64_t pfs_remote_garbage_ns(void);
@@ -204,7 +216,8 @@ struct pfs_remote_stats {
 };
 bool pfs_remote_stats(struct pfs_remote *r, struct pfs_remote_stats *out);
 
-/* pfs_publisher_backlogs(), if there is a publisher. r must not be NULL. Threads: any. */
+/* Report each branch's data that isn't uploaded yet, as pfs_publisher_backlogs() does. Does nothing
+ * without a publisher. r must not be NULL. Threads: any. */
 void pfs_remote_backlogs(struct pfs_remote *r, pfs_backlog_cb *cb, void *ctx);
 
 /* Return when the store has all that was written to a branch (0: to any). Errors: PFS_EROFS; those
@@ -215,7 +228,7 @@ int pfs_remote_sync(struct pfs_remote *r, uint32_t branch) PFS_MUST_USE;
  * any. */
 int pfs_remote_publish_catalog(struct pfs_remote *r) PFS_MUST_USE;
 
-/* How far a branch is in the store; 0: not at all, or not known. r must not be NULL. */
+/* The LSN up to which a branch is uploaded; 0: not at all, or not known. r must not be NULL. */
 pfs_lsn pfs_remote_published(struct pfs_remote *r, uint32_t branch);
 
 #endif

@@ -1,4 +1,4 @@
-/* Checks that the local directory is that of the store which is being opened. */
+/* Checks that a volume's local directory belongs to the object store that is being opened. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,4 +1,7 @@
-/* Internals of remote.h. Private to fs/remote.
+/* Internals of remote.h, a volume in object storage. The *root* is the object that lists the
+ * current objects (fs/layout/root.h). A *place* is the location of the objects, to which the root
+ * *binds* the volume's journals (binding.h). `home` is the local directory's record of its store
+ * (home.h). Private to fs/remote.
  *
  *     remote.c           the store, the cache; opening and closing
  *     remote_publish.c   starting and stopping the publisher
@@ -36,7 +39,7 @@ struct pfs_remote {
     bool fresh;       /* the directory was created from the current root */
     uint64_t catalog; /* for writers: generation of the directory's catalog when it was opened */
     bool past;        /* the directory was older than what was uploaded from it */
-    bool has_moved;   /* the store has another address than the one that the directory had */
+    bool has_moved;   /* the store's address differs from the address recorded in the directory */
     bool went_back;   /* for readers: the store lacks what was uploaded from the directory */
     /* For a writer whose store has lost data: the last root whose objects all exist; else zeros. */
     struct pfs_root intact;
@@ -70,20 +73,24 @@ struct pfs_remote {
     struct pfs_warmer *warmer; /* guarded by warm_mu; NULL: not running */
     struct pfs_task warm_up;
     atomic_bool ending;
-    bool hands_over;              /* pfs_remote_hand_over() */
-    struct pfs_unsent_name aside; /* what was set aside when the volume was opened; or "" */
-    pthread_mutex_t reach_mu; /* outermost lock: held while asking a store that hasn't answered */
+    /* Another process may take the volume over while this one stops (pfs_remote_hand_over()). */
+    bool hands_over;
+    /* The directory to which writes that were never uploaded were moved at opening; or "". */
+    struct pfs_unsent_name aside;
+    /* Outermost lock: held while trying to reach the store from an offline mount. */
+    pthread_mutex_t reach_mu;
     /* The store hasn't answered since the volume was mounted: there is no publisher. */
     atomic_bool offline;
     atomic_bool fenced;  /* the store has answered, and another process is the writer */
-    char unreached[256]; /* guarded by mu: the error */
+    char unreached[256]; /* guarded by mu: why the store couldn't be reached */
     struct pfs_task asker;
     /* For an unbound root. `binds`: the volume is about to use safekeepers, so the root must be
      * bound. `uuid_taken`: these safekeepers may have journals of another copy of the volume. */
     bool binds, uuid_taken;
-    bool vouches;              /* the safekeepers know of no root that is later than ours */
-    struct pfs_members former; /* its safekeepers, if it was detached when it was opened */
-    struct {                   /* what the catalog with this tag says; "": none was read */
+    bool vouches; /* the safekeepers know of no root that is later than ours */
+    /* The safekeepers from which the volume was detached when it was opened, if any. */
+    struct pfs_members former;
+    struct { /* cached from the catalog whose tag is `refs`; "": none was read */
         char refs[PFS_TAG_MAX];
         struct pfs_members safekeepers;
         uint32_t incarnation;
@@ -111,8 +118,8 @@ void pfs_remote_unpublish(struct pfs_remote *r);
  * backup or its disk has lost writes. Branches are checked when they are opened. */
 bool pfs_remote_is_past(const struct pfs_remote *r, const struct pfs_root *root);
 
-/* Find out whether a local branch continues what the root has of it. Compares only the last piece
- * of journal, because records are chained: if it is the same, so are earlier ones. */
+/* Find out whether a local branch continues its uploaded state, `there`. Compares only the last
+ * piece of journal, because records are chained: if it is the same, so are earlier ones. */
 struct pfs_store;
 int pfs_remote_goes_on(struct pfs_remote *r, const struct pfs_root_branch *there,
                        struct pfs_store *store, bool *yes) PFS_MUST_USE;
@@ -120,33 +127,38 @@ int pfs_remote_goes_on(struct pfs_remote *r, const struct pfs_root_branch *there
 /* Whether this directory's mount was the last one to write to the volume. */
 bool pfs_remote_wrote_last(const struct pfs_home *home, const struct pfs_root *root);
 
-/* Reading the root has failed with err. Returns 0 if the mount can continue offline, else err; if
- * it could with the option offline, the message says so. */
+/* Call this when reading the root has failed with err. Returns 0 if the mount can continue offline,
+ * otherwise err. If the option `offline` would have let it continue, the message says so. */
 int pfs_remote_go_offline(struct pfs_remote *r, int err) PFS_MUST_USE;
-/* Start a task that asks the store until it answers. The volume must be open. */
+/* Start a task that tries to reach the store until the store responds. The volume must be open. */
 int pfs_remote_start_reconnecting(struct pfs_remote *r) PFS_MUST_USE;
-/* Ask the store now. Returns 0 if there is a publisher. */
+/* If the mount is offline, try to reach the store now. Returns 0 if there is a publisher
+ * afterwards. */
 int pfs_remote_reach(struct pfs_remote *r) PFS_MUST_USE;
-/* The mount is ending (`ending` is set): ask the store a last time. If there is no publisher
- * afterwards, there will be none. */
+/* The mount is shutting down (`ending` is set): try to reach the store one last time. If that
+ * starts no publisher, none will be started later. */
 void pfs_remote_stop_asking(struct pfs_remote *r);
 
-/* Remember a root that this directory's writer has stored, and whose objects exist. A failure is
- * only logged, since the upload may be what frees the disk. */
+/* Save a root in the local file `last_root`, so that a rollback of the store can be detected. This
+ * directory's writer must have stored the root, and its objects must exist. A failure is only
+ * logged, since the upload may be what frees the disk. */
 void pfs_remote_remember(struct pfs_remote *r, const struct pfs_root *root);
 
-/* Remember the current root even if it has only added journal. Threads: any. */
+/* Save the current root locally even if it has only added journal; pfs_remote_remember() skips such
+ * roots. Threads: any. */
 int pfs_remote_remember_journal(struct pfs_remote *r) PFS_MUST_USE;
 
 /* Replace r->root and r->etag by what the store has now. */
 int pfs_remote_read_root_again(struct pfs_remote *r) PFS_MUST_USE;
 
-/* For a reader: check whether the store has gone back. If so, set r->went_back and *reads_dir, and
- * make r->root the root that belongs to the state which is read. */
+/* For a reader: check whether the store was rolled back. If so, set r->went_back, set *reads_dir to
+ * whether the local directory is read instead of the store, and make r->root the root of the state
+ * that is read. */
 int pfs_remote_check_to_read(struct pfs_remote *r, bool *reads_dir) PFS_MUST_USE;
 
-/* The store has no root. Returns true, and sets r->root and r->went_back, if it has lost the whole
- * volume, and this is a reader of the local directory, which is all that is left. */
+/* Call this if the store has no root. Returns true, and sets r->root and r->went_back, if the store
+ * has lost the whole volume, and this process only reads the local directory, which is all that is
+ * left. */
 bool pfs_remote_reads_without_root(struct pfs_remote *r);
 
 enum pfs_store_state {
@@ -155,9 +167,10 @@ enum pfs_store_state {
     PFS_STORE_LACKS_OBJECTS, /* it has our newest root, but not all of its objects */
     PFS_STORE_RECOVERED,     /* it lacks roots of ours, and the user has accepted that */
 };
-/* For a writer that has read the root `stored`: check whether the store has gone back in time. The
- * caller releases *last, also after an error. Errors: PFS_ESTALE only the user can choose a state;
- * PFS_ECHANGED that root has been replaced; those of the store and the disk. */
+/* For a writer that has read the root `stored`: check whether the store has gone back in time.
+ * *last receives the last root that was saved in the local directory; the caller releases it, also
+ * after an error. Errors: PFS_ESTALE only the user can choose a state; PFS_ECHANGED that root has
+ * been replaced; those of the store and the disk. */
 int pfs_remote_check_to_write(struct pfs_remote *r, const struct pfs_obj_call *call,
                               const struct pfs_root *stored, const char *etag,
                               struct pfs_root *last, enum pfs_store_state *out) PFS_MUST_USE;
@@ -169,8 +182,8 @@ int pfs_remote_claim_root(struct pfs_remote *r, const struct pfs_obj_call *call,
                           struct pfs_root *last, struct pfs_root *root,
                           char etag[PFS_OBJ_ETAG_MAX]) PFS_MUST_USE;
 
-/* Bind r->root to this place before it is claimed, if need be. Errors: PFS_EAGAIN it has the
- * journals of another place. */
+/* Bind r->root to this place before it is claimed, if need be. Errors: PFS_EAGAIN the root refers
+ * to the journals of another place. */
 int pfs_remote_bind(struct pfs_remote *r) PFS_MUST_USE;
 
 /* Record in the directory that it may have unsent data from now on. home.settled keeps its value,

@@ -1,9 +1,9 @@
-/* Mounts that work without the store for a while (option offline).
+/* Lets a mount work while its object store is unreachable (the option `offline`).
  *
  * The machine that wrote last has everything that is needed: data newer than the store is on its
- * disk anyway. But it can't know whether another machine has written since. So it keeps asking the
- * store. If nobody else has written, the volume becomes ours, as if it had been mounted at that
- * moment. Otherwise this mount is fenced like any other. */
+ * disk anyway. But it can't know whether another machine has written since. So it keeps trying to
+ * reach the store. If nobody else has written, this mount becomes the writer, as if the volume had
+ * been mounted at that moment. Otherwise this mount is fenced like any other. */
 #include <stdio.h>
 #include <string.h>
 

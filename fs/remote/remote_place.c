@@ -1,4 +1,5 @@
-/* Keeps a writer from using journals that belong to another place (binding.h). */
+/* Prevents the writer of a copied volume from using the journals on the safekeepers that belong to
+ * the original's location (binding.h). */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,12 +1,12 @@
-/* Notices when a store has gone back in time while its volume wasn't mounted here. The local
+/* Detects that an object store was rolled back while its volume wasn't mounted here. The local
  * directory may then have the only copy of some commits, so it must not be treated as a cache.
  *
- * The file `last_root` is a copy of the newest root that this directory's writer has stored. It is
- * written before anything leaves this disk because of that root. A root that only adds journal is
- * skipped, since that journal stays here until a root has it in layers, or its branch is archived.
- * In the latter case the root goes to `last_journal_root`. That file can show that the store is
- * behind, but not that it has diverged: `pagefs recover` starts from a copy of the root, and such a
- * root has no copy in the store.
+ * The file `last_root` is a copy of the newest root object (root.h) that this directory's writer
+ * has stored. It is written before any local data is deleted because that root covers it. A root
+ * that only adds journal is skipped, since that journal stays here until a root has it in layers,
+ * or its branch is archived. In the latter case the root goes to `last_journal_root`. That file can
+ * show that the store is behind, but not that it has diverged: `pagefs recover` starts from a copy
+ * of the root, and such a root has no copy in the store.
  *
  *     the store's root   a writer                                 a reader
  *     continues it       goes on as usual                         reads as usual

@@ -1,5 +1,7 @@
-/* Checks a volume in object storage: whether all objects to which its root refers exist, and which
- * objects are unreferenced. The volume may be in use. */
+/* Checks a volume in object storage: whether all objects to which its root object
+ * (fs/layout/root.h) refers exist, and which objects are unreferenced. It can also repair them. The
+ * volume may be in use. The *generations* of a backup are its earlier states, and a *marked* object
+ * is one that the backup's next run (a clone) tries to repair (generations.h). */
 #ifndef PFS_REPAIR_OBJECT_CHECK_H
 #define PFS_REPAIR_OBJECT_CHECK_H
 
@@ -21,7 +23,7 @@ enum pfs_object_fault {
 };
 
 enum pfs_check_purpose {
-    PFS_CHECK_STATE, /* only the state of the root */
+    PFS_CHECK_STATE, /* check only the current state, which the root describes */
     /* Also all generations. In a backup, faulty objects are marked (generations.h), if the
      * credentials allow that. */
     PFS_CHECK_TO_VERIFY,
@@ -32,13 +34,14 @@ enum pfs_check_purpose {
 
 struct pfs_object_check {
     enum pfs_check_purpose purpose;
-    const struct pfs_root *root; /* NULL, or what to use instead of a root that is lost */
+    const struct pfs_root *root; /* NULL, or a root to use because the stored root is lost */
     bool read_all; /* read and verify each object, instead of only checking its size */
     /* Read one object at a time, at no more than this average rate; 0: no limit. */
     uint64_t bytes_per_s;
     /* Receives each fault: the object's name, and what is wrong. May be NULL. */
     void (*fault)(void *ctx, enum pfs_object_fault fault, const char *name, const char *text);
-    /* Receives each object of the root's state that can't be used afterwards. May be NULL. */
+    /* Receives each object of the root's state that is still unusable after any repairs. May be
+     * NULL. */
     void (*unusable)(void *ctx, const char *name, const char *text);
     /* Reports how many objects were checked, and how many there are. May be NULL. Threads: any, one
      * at a time. */
@@ -62,19 +65,19 @@ struct pfs_object_check {
 struct pfs_object_check_result {
     uint64_t objects, bytes; /* referenced objects */
     uint64_t missing, damaged, leaked, leaked_bytes, repaired;
-    uint64_t given_up;    /* blocks that are still lacking, in the layers that were read */
+    uint64_t given_up;    /* blocks that are still lost, in the layers that were read */
     uint64_t generations; /* number of earlier generations that were checked */
     uint64_t cold;
     uint64_t cold_from, cold_to; /* the first and last earlier generation with cold objects; or 0 */
     /* Objects that are still faulty: those of the root's state, and those that only generations
      * need, unless they are cold. */
     uint64_t unusable, unusable_earlier;
-    bool lacks_data;  /* the source of a backup that is verified had lost pages */
+    bool lacks_data;  /* when verifying a backup: its source volume had lost pages */
     bool is_unmarked; /* a faulty object couldn't be marked */
 };
 
-/* Faults of objects aren't errors. Errors: PFS_ENOENT the store has no volume; PFS_ECHANGED the
- * volume kept changing; those of the store. */
+/* Run the check. Faulty objects are counted in *out, and don't fail the call. Errors: PFS_ENOENT
+ * the store has no volume; PFS_ECHANGED the volume kept changing; those of the store. */
 int pfs_check_objects(struct pfs_objstore *store, const struct pfs_object_check *how,
                       struct pfs_object_check_result *out) PFS_MUST_USE;
 

@@ -1,4 +1,5 @@
-/* Private to object_check.c, which finds faults, and object_repair.c. */
+/* The state of one check of a volume's objects (object_check.h). Private to object_check.c, which
+ * finds faults, and object_repair.c, which repairs them. */
 #ifndef PFS_REPAIR_OBJECT_CHECK_IMPL_H
 #define PFS_REPAIR_OBJECT_CHECK_IMPL_H
 
@@ -14,9 +15,10 @@ struct named {
     uint64_t size_bytes; /* 0: not known */
     bool there, wrong;
     bool is_marked, is_cold;
-    /* If the root's state doesn't need it: the first and the last generation that do. */
+    /* If the current state doesn't need the object: the first and the last of the backup's
+     * generations (generations.h) that need it. */
     uint64_t first, last;
-    bool is_spare;     /* a piece that is only kept as a second copy of history */
+    bool is_spare;     /* a journal piece that is retained only as a second copy of history */
     unsigned given_up; /* number of a layer's blocks that are recorded as lost */
     uint32_t branch;
     struct pfs_manifest_layer layer; /* number 0: not a layer */
@@ -46,7 +48,7 @@ int pfs_object_verify_piece(struct examine *x, struct pfs_objstore *store,
                             const struct named *n) PFS_MUST_USE;
 /* Copy an object from the backup. */
 int pfs_object_put_back(struct examine *x, const char *name) PFS_MUST_USE;
-/* Repair an object that is faulty, or complete one that has given up blocks, as far as x->how
+/* Repair a faulty object, or restore the blocks that a layer records as lost, as far as x->how
  * allows. Returns whether that was done. */
 bool pfs_object_repair(struct examine *x, struct named *n, bool is_faulty);
 

@@ -1,5 +1,5 @@
 /* Recovers a volume in object storage after objects were lost or damaged, by creating a new root
- * from what still exists.
+ * object (fs/layout/root.h) from what still exists.
  *
  *     objects     first, those that a backup or a local directory still has are put back; then
  *                 layers are repaired with the versions that any copy has (repair.h)
@@ -11,10 +11,10 @@
  *                 Failing that, damaged blocks of layers are given up, which costs only their pages
  *     dependents  snapshots and branches that need something lost are removed from the catalog
  *
- * A volume with safekeepers is *detached* from them if they can't take commits any more, if its
- * objects alone would lose something, or if it isn't at the place to which its journals belong
- * (binding.h): its new root has as much of the journals as can still be read, no safekeepers, and a
- * new incarnation for its future journals.
+ * A volume with safekeepers is *detached* from them if they can't take commits any more, if
+ * recovering from its objects alone would lose data, or if it isn't at the place to which its
+ * journals belong (binding.h): its new root has as much of the journals as can still be read, no
+ * safekeepers, and a new incarnation for its future journals.
  *
  * No objects are removed. Those to which the new root doesn't refer are collected after the volume
  * was written to. The new root has a new generation, which fences the previous writer. */
@@ -47,7 +47,8 @@ struct pfs_recovered_branch {
 enum pfs_recover_as {
     PFS_RECOVER_IN_PLACE, /* not specified: objects at another place are an error */
     PFS_RECOVER_COPY,     /* a copy; the original's journals aren't even read */
-    PFS_RECOVER_MOVED,    /* the volume itself; its old journals are read, and sealed */
+    /* The volume itself; its old journals are read, and then sealed (fenced permanently). */
+    PFS_RECOVER_MOVED,
     /* A copy or the volume itself, which nobody uses; its old journals are only read. */
     PFS_RECOVER_UNUSED,
 };
@@ -72,11 +73,13 @@ struct pfs_recover {
     bool takeover; /* recover even if another mount writes to the volume */
     bool dry_run;  /* only report what would be recovered */
     /* Writer id of a local directory of this volume that isn't mounted (home.h); 0: there is none.
-     * If it wrote last, it can continue with its unsent data. */
+     * If that directory was the last writer, its next mount can continue with the data that it
+     * hasn't uploaded. */
     uint64_t writer_id;
-    /* Create a root even if something is lost; otherwise nothing is changed then. */
+    /* Create a root even if data is lost. Without this flag, a recovery that would lose data
+     * changes nothing. */
     bool accept_loss;
-    uint32_t segment_bytes; /* of journals; 0 except in tests */
+    uint32_t segment_bytes; /* the journals' segment size; 0 except in tests */
     /* Called one at a time; each may be NULL. `lost` describes something that is lost. */
     void (*branch)(void *ctx, const struct pfs_recovered_branch *branch);
     void (*lost)(void *ctx, const char *text);
@@ -95,25 +98,29 @@ struct pfs_recovered {
      * reason. Otherwise "". */
     char no_quorum[768];
     unsigned branches, lost;
-    uint64_t put_back; /* number of objects */
-    bool lost_layers; /* a branch goes back, or is lost, although some of its files may be intact */
+    uint64_t put_back; /* number of objects that were restored from other copies */
+    /* A branch reverts to an earlier state, or is lost, although some of its files may be
+     * intact. */
+    bool lost_layers;
     bool repair_failed; /* no copy had what a layer lacks */
     /* Layers still have lost versions after the repair; files may be unaffected (lost_data.h). */
     bool has_lost_versions;
     uint64_t generation; /* of the new root */
 };
 
-/* Errors: PFS_ENOENT there is no volume, or nothing from which to recover it; PFS_EBUSY another
- * mount writes to it; PFS_ECHANGED the root was replaced meanwhile; PFS_ESTALE it isn't at its
- * place, and `as` doesn't say what it is; PFS_EINVAL the backup is of another volume; PFS_EAGAIN,
- * PFS_EIO of safekeepers; those of the store. */
+/* Recover the volume in `store`. Errors: PFS_ENOENT there is no volume, or nothing from which to
+ * recover it; PFS_EBUSY another mount writes to it; PFS_ECHANGED the root was replaced meanwhile;
+ * PFS_ESTALE the volume isn't at its recorded place, and how->as doesn't say whether it was copied
+ * or moved; PFS_EINVAL the backup is of another volume; PFS_EAGAIN, PFS_EIO of safekeepers; those
+ * of the store. */
 int pfs_recover_store(struct pfs_objstore *store, const struct pfs_recover *how,
                       struct pfs_recovered *out) PFS_MUST_USE;
 
 /* Fail with PFS_ESTALE, and a message that asks the user to state whether the objects in this store
  * are a copy or the moved volume. The message begins with `why`. */
 int pfs_recover_ask_which(const struct pfs_objstore *store, const char *why) PFS_MUST_USE;
-/* The same for a root with this sequence, if the safekeepers know of a newer one. */
+/* Like pfs_recover_ask_which(), for the case that the root has `sequence`, but the safekeepers know
+ * of the later root `newest`. */
 int pfs_recover_ask_behind(const struct pfs_objstore *store, uint64_t sequence,
                            uint64_t newest) PFS_MUST_USE;
 

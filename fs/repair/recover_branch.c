@@ -1,8 +1,9 @@
 /* Recovers a branch from its newest manifest whose layers all exist, and the journal after it. If
- * there are signs that the branch went further than that leads, tries older manifests, and the
- * journal from the branch's start, if it was kept. If a manifest has a lost layer, the runs older
- * than that layer are used. Next, the safekeepers and the local directories of pageservers and
- * mounts are tried. Only if all that falls short are damaged blocks given up. */
+ * there are signs that the branch had later writes than this recovers, tries older manifests, and
+ * the journal from the branch's start, if it was kept. If a manifest has a lost layer, the sorted
+ * runs of layers that are older than that layer are used. Next, the safekeepers and the local
+ * directories of pageservers and mounts are tried. As a last resort, damaged blocks are recorded as
+ * lost. */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>

@@ -112,7 +112,8 @@ static int find_gap(struct recovery *r, bool *gap)
     return confirm(r, gap);
 }
 
-/* A seal can't be taken back. So without permission to lose anything, look first. */
+/* Sealing is irreversible. So unless the user accepts data loss, first check whether any data would
+ * be lost. */
 static int rehearse(struct recovery *r)
 {
     bool loses = false;

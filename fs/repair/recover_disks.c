@@ -1,8 +1,9 @@
-/* Reads what the local directories of pageservers and mounts have of a volume.
+/* Reads a volume's layers and journal from the local directories of pageservers and mounts, for a
+ * recovery.
  *
- * A directory counts if its catalog names the same incarnation. Its layers then have only committed
- * records of the same journals. Its journal may end in records that were never committed, so it is
- * used only where the safekeepers have none. */
+ * A directory is used only if its catalog names the same incarnation. Its layers then have only
+ * committed records of the same journals. Its journal may end in records that were never committed,
+ * so it is used only where the safekeepers have none. */
 #include <errno.h>
 #include <glob.h>
 #include <stdlib.h>

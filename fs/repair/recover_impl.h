@@ -1,4 +1,5 @@
-/* Internals of recovery. Private to fs/repair/recover*.c.
+/* Internals of recovery (recover.h). fs/layout/root.h defines the root object, tags, and the pieces
+ * of a journal. Private to fs/repair/recover*.c.
  *
  *     recover.c          the whole process: from the old root to the new one
  *     recover_repair.c   repairs layers with the versions of other copies
@@ -34,14 +35,14 @@ struct rec_layer {
 
 struct rec_piece {
     struct pfs_piece_ref ref;
-    bool read, right; /* it was read; it is valid, */
-    bool strange;     /* but belongs to a writer that had been fenced */
+    bool read, right; /* read: the piece was read; right: it is valid */
+    bool strange;     /* the piece is valid, but its writer had been fenced */
     uint64_t before;  /* checksum of the record before its first one; 0: not known */
     uint64_t last;    /* checksum of its last record; 0: none begins in it */
     uint64_t time_ns; /* when the last record was written */
 
     /* Used while searching a path through the pieces: */
-    bool reached;  /* it continues something known */
+    bool reached;  /* the piece continues journal that is known to be valid */
     int via;       /* the previous piece; -1: none */
     uint64_t tail; /* checksum of the last record up to its end */
     uint64_t when; /* the newest time up to its end */
@@ -49,13 +50,14 @@ struct rec_piece {
 
 /* What is known about a branch's journal. */
 struct rec_line {
-    struct pfs_piece_ref piece; /* a part of it; `to` 0: none is known */
+    struct pfs_piece_ref piece; /* a piece that belongs to the journal; `to` 0: none is known */
     pfs_lsn known_end; /* a record with the checksum known_end_prev ends here; 0: not known */
     uint64_t known_end_prev;
     pfs_lsn limit; /* the journal doesn't extend past this */
 };
 
-/* Where the runs of a new manifest come from. Zeros: it has none. */
+/* The manifest from which a new manifest takes its runs of layers. All zeros: the new manifest has
+ * no layers. */
 struct rec_origin {
     char tag[PFS_TAG_MAX];       /* a manifest in the store, */
     struct pfs_volume_dir *disk; /* or that of a local directory, */
@@ -85,7 +87,8 @@ struct recovery {
     char etag[PFS_OBJ_ETAG_MAX]; /* of the root, even if it is damaged; "": there is none */
     struct pfs_root next;
     struct pfs_catalog catalog;
-    bool other_catalog;  /* it must be stored, because it differs from the one in the store */
+    /* `catalog` must be stored, because it differs from the catalog in the store. */
+    bool other_catalog;
     bool other_layers;   /* a branch has other layers than in the old root */
     bool has_new_layers; /* `old` refers to repaired layers, which the root in the store doesn't */
 
@@ -99,11 +102,11 @@ struct recovery {
 
     bool intact;  /* the root exists, and so does all that it refers to */
     bool writes;  /* it isn't a dry run */
-    bool foreign; /* the root's owner, if any, writes at another place */
-    /* The objects are a clone that replaces its source, and continues with the source's
+    bool foreign; /* the root's writer, if any, writes to objects at another location (binding.h) */
+    /* The objects are a backup that replaces its source volume, and continues with the source's
      * journals. */
     bool is_clone;
-    bool seals; /* the old journals are to be sealed */
+    bool seals; /* the old journals are to be sealed (fenced permanently) */
     /* The safekeepers, if the volume is detached and their journals are read; otherwise NULL. */
     struct pfs_salvage *salvage;
     /* Local directories that belong to the same journals. */
@@ -115,7 +118,7 @@ struct recovery {
 struct rec_way {
     struct pfs_root_branch ref;     /* if ref.manifest is "", the branch gets a new manifest */
     struct rec_origin origin;       /* supplies that new manifest's runs, up to ref.flushed */
-    struct pfs_closed_forks closed; /* of its manifest */
+    struct pfs_closed_forks closed; /* the forks that its manifest records as closed by pruning */
     uint64_t lost_blocks;
     uint64_t when_ns, layers;
     uint64_t tail; /* checksum of its last record; 0: not known */
@@ -125,10 +128,10 @@ struct rec_way {
 /* Report that something is lost. */
 void pfs_rec_lost(struct recovery *r, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 
-/* Report what a copy has. */
+/* Report the contents of one surviving copy, through the callback how->copy. */
 void pfs_rec_copy(const struct recovery *r, const char *text);
 
-/* Set r->volume. Errors: PFS_ENOENT, PFS_ECORRUPT; those of the store. */
+/* Read the volume file into r->volume. Errors: PFS_ENOENT, PFS_ECORRUPT; those of the store. */
 int pfs_rec_read_volume(struct recovery *r) PFS_MUST_USE;
 
 /* --- recover_repair.c --- */
@@ -143,7 +146,7 @@ int pfs_rec_repair(struct recovery *r, const struct pfs_object_check_result *fou
 int pfs_rec_list(struct recovery *r) PFS_MUST_USE;
 /* Free the list. */
 void pfs_rec_release_list(struct recovery *r);
-/* NULL: the branch has no objects. */
+/* Find the listed objects of a branch; NULL if it has none. */
 struct rec_branch *pfs_rec_find(const struct recovery *r, uint32_t id);
 
 /* Find or add a branch; other pointers to branches become invalid. Errors: PFS_ENOMEM. */
@@ -161,7 +164,7 @@ int pfs_rec_follow(struct recovery *r, struct rec_branch *b, const struct rec_li
 
 /* Recover a branch of the catalog for the new root. *found is false if nothing can be recovered. */
 int pfs_rec_branch(struct recovery *r, const struct pfs_branch_ref *ref, bool *found) PFS_MUST_USE;
-/* Store a manifest under a new tag, which the branch gets. */
+/* Store a manifest under a new tag, and set b->manifest to that tag. */
 int pfs_rec_put_manifest(struct recovery *r, const struct pfs_manifest *m, uint64_t sequence,
                          struct pfs_root_branch *b) PFS_MUST_USE;
 /* Store manifests for branches that have lost layers. */
@@ -169,8 +172,9 @@ int pfs_rec_put_manifests(struct recovery *r) PFS_MUST_USE;
 
 /* --- recover_detach.c --- */
 
-/* Decide whether a volume with this catalog is detached, and set out->detached. The catalog of a
- * clone that replaces its source gets the source's safekeepers. */
+/* Decide whether a volume with this catalog is to be detached from its safekeepers, and set
+ * r->out->detached. The catalog of a clone that replaces its source gets the source's
+ * safekeepers. */
 int pfs_rec_decide(struct recovery *r, struct pfs_catalog *c) PFS_MUST_USE;
 /* Replace r->catalog by that on the safekeepers, if it is newer. */
 int pfs_rec_salvage_catalog(struct recovery *r) PFS_MUST_USE;
@@ -203,8 +207,8 @@ void pfs_rec_close_disks(struct recovery *r);
 /* Read a branch's manifest from a local directory. Errors: those of pfs_manifest_read(). */
 int pfs_rec_disk_manifest(struct pfs_volume_dir *disk, uint32_t branch,
                           struct pfs_manifest *out) PFS_MUST_USE;
-/* Find the disk whose journal continues a way furthest, but not far past `limit`, and where that
- * ends. NULL: none does. */
+/* Find the local directory whose journal extends `way` furthest, but not far past `limit`. Sets
+ * *end to the LSN that this journal reaches. Returns NULL if no directory extends `way`. */
 struct pfs_volume_dir *pfs_rec_disk_after(const struct recovery *r, const struct pfs_segment_id *id,
                                           const struct rec_way *way, pfs_lsn limit, pfs_lsn *end);
 /* Report what each disk has of a branch. */
@@ -215,11 +219,12 @@ void pfs_rec_report_disks(const struct recovery *r, const struct pfs_segment_id 
 
 /* Find the newest intact catalog, or create one. */
 int pfs_rec_catalog(struct recovery *r) PFS_MUST_USE;
-/* Account for branches that have objects, but are younger than the catalog. */
+/* Handle branches that have objects, but were created after the catalog: reserve their ids, and
+ * report them as lost unless r->intact is set. */
 void pfs_rec_note_unknown(struct recovery *r);
 const char *pfs_rec_name(const struct pfs_branch_ref *ref); /* for messages */
-/* Remove from the catalog what depends on something that `next` doesn't have. Errors: PFS_ENOENT
- * nothing is left. */
+/* Remove from the catalog what depends on something that the new root, r->next, doesn't have.
+ * Errors: PFS_ENOENT nothing is left. */
 int pfs_rec_prune(struct recovery *r) PFS_MUST_USE;
 
 #endif

@@ -1,7 +1,8 @@
-/* Finds out how far the pieces of a journal lead. There may be surplus pieces: left by failed
- * attempts, contained in longer ones, or uploaded by a writer after it was fenced. Each record
- * contains the checksum of the previous one, which shows which pieces follow each other. The last
- * root shows which pieces belong to the valid writer. */
+/* Finds out how far a branch's journal can be recovered from its pieces in object storage
+ * (journal_piece.h). There may be surplus pieces: left by failed attempts, contained in longer
+ * ones, or uploaded by a writer after it was fenced. Each record contains the checksum of the
+ * previous one, which shows which pieces follow each other. The last root shows which pieces belong
+ * to the valid writer. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,12 +1,13 @@
 /* Repairs a branch by key and LSN (fs/store/layer/layer_repair.h): damaged blocks, missing layers
- * and the lost versions that merges have left. The donors are, in this order:
+ * and the versions that merges have recorded as lost. The data comes from these copies, in this
+ * order:
  *
  *     the backup and each of its generations, newest first
  *     the local directories of pageservers and mounts
  *     the journal alone, if all of it exists
  *
- * Each is continued with any journal that follows it: in the backup, in the volume's own store, on
- * those disks or on the safekeepers. All of them are only read. Threads: any. */
+ * Each copy is extended with any journal that follows it: in the backup, in the volume's own store,
+ * on those disks or on the safekeepers. All of them are only read. Threads: any. */
 #ifndef PFS_REPAIR_REPAIR_H
 #define PFS_REPAIR_REPAIR_H
 
@@ -15,18 +16,18 @@
 #include "net/tls.h"
 #include "objstore/objstore.h"
 
-/* Where copies may be. All is borrowed, and may be NULL. */
+/* Where to look for copies. All pointers are borrowed, and may be NULL. */
 struct pfs_repair_sources {
     struct pfs_objstore *backup;
-    const char *backup_options;  /* for its generations */
-    struct pfs_io *const *disks; /* up to a NULL */
+    const char *backup_options; /* the store options for opening the backup's earlier generations */
+    struct pfs_io *const *disks; /* local directories of pageservers and mounts; NULL-terminated */
     /* Also read journal from the catalog's safekeepers, and from more_safekeepers. */
     bool asks_safekeepers;
     const struct pfs_members *more_safekeepers;
     struct pfs_tls *tls;
 };
 
-/* Which layers are read to find gaps; each includes the ones before. */
+/* Which layers are read to find missing data. Each scope includes the scopes before it. */
 enum pfs_repair_scope {
     PFS_REPAIR_LOST,    /* those with lost pages, according to the manifest */
     PFS_REPAIR_MISSING, /* those whose index can't be read */

@@ -8,14 +8,15 @@
 
 struct pfs_repair_journal;
 
-/* Lists the pieces in the stores; asks the safekeepers only when they are needed. */
+/* Prepare to read a branch's journal: lists the journal's objects (pieces) in the object stores.
+ * The safekeepers are contacted only when they are needed. */
 int pfs_repair_journal_open(const struct pfs_repair *how, uint32_t branch,
                             struct pfs_repair_journal **out) PFS_MUST_USE;
 void pfs_repair_journal_close(struct pfs_repair_journal *j); /* j may be NULL */
 
-/* Extend the copy by a run built from the journal that follows it, up to `limit` at most. The copy
- * is unchanged if there is no such journal. `own`: the copy's own pieces in the backup, which are
- * tried first; or NULL. */
+/* Extend the copy by a run of layers built from the journal that follows it, up to `limit` at most.
+ * The copy is unchanged if there is no such journal. `own`: the copy's own pieces in the backup,
+ * which are tried first; or NULL. */
 int pfs_repair_journal_extend(struct pfs_repair_journal *j, const struct pfs_root_branch *own,
                               struct pfs_branch_copy *copy, pfs_lsn limit) PFS_MUST_USE;
 

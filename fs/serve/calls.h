@@ -1,5 +1,6 @@
-/* The calls of mounts to pageservers, and their answers: the data of the messages CALL and ANSWER
- * (consensus/message.h). The message names the volume and the branch.
+/* The RPC protocol between mounts and pageservers. A *state* is a branch at an LSN; to *keep* a
+ * state is to protect it from garbage collection. Calls and their answers are the payloads of the
+ * messages CALL and ANSWER (consensus/message.h). The message names the volume and the branch.
  *
  *   call     requests                                    answer
  *   -------  ------------------------------------------  ------------------------------------------
@@ -22,7 +23,7 @@
  *            settled epoch; text: the mount's name in    known (0: none); one with a message for
  *            64 bytes, then branch u32 and LSN u64 of    each state that is no longer there
  *            each state that it reads
- *   SPACE    room on its disk: see space_calls.h         how far the branch may be written
+ *   SPACE    spare disk space: see space_calls.h         how far the branch may be written
  *
  * A call has 64 bytes: kind u8, from.type u8, to.type u8, 0 u8, count u32, lsn_from u64, lsn u64,
  * from.a, from.b, to.a, to.b and journals u64 each. Then the text follows, if any.
@@ -32,8 +33,9 @@
  *
  * A REQUEST with PFS_REQUEST_WATCH is answered when the catalog is newer, when the message's branch
  * (0: none) has grown beyond lsn_from, or after from.a ms. The first one on a connection is
- * answered at once, and only such calls may follow there. A pageserver that knows this, and the
- * field "as" of requests (fs/api/principal.h), sets the bit "more" in its answers to all REQUESTs.
+ * answered at once, and only such calls may follow there. A pageserver that supports such calls,
+ * and the field "as" of requests (fs/api/principal.h), sets the bit "more" in its answers to all
+ * REQUESTs.
  *
  * A PAGES call with to.type PFS_PAGES_CHOSEN has a count of at most 64, and a bit for each page in
  * to.a and to.b. The answer has the pages selected by to.a, and for each page selected only by to.b
@@ -44,9 +46,9 @@
  * with PFS_EAGAIN: ask another pageserver. It names the owner if it can (pfs_fail_not_owner()).
  *
  * A REQUEST without text and with PFS_REQUEST_READERS is answered with a JSON object instead of an
- * empty text: the pageserver's "zone", the volume's "journals", and among many volumes
- * "pageservers", each with "address", "zone", and whether it is a "reader" of this one. Reads then
- * name these journals, and a pageserver that follows other journals refuses the reads: after a
+ * empty text: the pageserver's "zone", the volume's "journals", and, if it serves many volumes,
+ * "pageservers", each with "address", "zone", and whether it is a "reader" of this volume. Reads
+ * then name these journals, and a pageserver that follows other journals refuses the reads: after a
  * recovery, the same LSN means other data.
  *
  * A pageserver with many volumes answers a greeting that names no volume with a greeting that names
@@ -55,14 +57,17 @@
  * serves reads only if it is a reader of the volume, and the reads name their journals.
  *
  * A state is kept for as long as a mount's lease has it, and for PFS_SERVED_KEEP_S after a STATE
- * call, unless that has a lease and asks for the newest with PFS_STATE_HERE, as writers do.
+ * call, unless that call names a lease and requests the newest state with PFS_STATE_HERE, as
+ * writers do.
  *
- * A lease is a random number, and its epoch counts the lists that the mount has made. A STATE
- * call names both as KEEP does, which adds its state to the lease. A KEEP adds its list, and
- * removes what was last wanted before the settled epoch, so a call that arrives late does no harm.
- * A lease lasts while a connection that has carried it is open, and PFS_SERVED_KEEP_S longer. Each
- * list is complete, so the next one restores a lease that has expired or was lost with its
- * pageserver. Reading a state that is no longer kept gives PFS_ERANGE, never wrong data. */
+ * A lease is identified by a random number, and its *epoch* counts the lists of states that the
+ * mount has built. All STATE calls from before the *settled* epoch have finished. A STATE call
+ * names the lease and epoch in the same fields as KEEP, and so adds its state to the lease. A KEEP
+ * adds its list, and removes the states that were last requested before the settled epoch, so a
+ * call that arrives late does no harm. A lease lasts while a connection that has carried it is
+ * open, and PFS_SERVED_KEEP_S longer. Each list is complete, so the next one restores a lease that
+ * has expired or was lost with its pageserver. Reading a state that is no longer kept gives
+ * PFS_ERANGE, never wrong data. */
 #ifndef PFS_SERVE_CALLS_H
 #define PFS_SERVE_CALLS_H
 
@@ -86,18 +91,20 @@
 #define PFS_PAGES_CHOSEN 1
 #define PFS_DIGEST_BYTES (4 + PFS_PAGE_MAC_BYTES)
 
-/* Bits of the traits of a state. */
+/* Bits of pfs_served_state.traits. */
 #define PFS_SERVED_DIGESTS   1 /* the pageserver knows PFS_PAGES_CHOSEN */
 #define PFS_SERVED_ENCRYPTED 2 /* the volume is encrypted in object storage */
 #define PFS_SERVED_DAMAGED   4 /* it may be unable to read versions that it has sent before */
 
 /* Bits of a REQUEST's count, which older pageservers ignore. */
-#define PFS_REQUEST_CONFIRMED 1 /* check with a quorum first that you still have the volume */
+/* The pageserver must first check with a quorum that it still owns the volume. */
+#define PFS_REQUEST_CONFIRMED 1
 #define PFS_REQUEST_WATCH     2 /* wait for a change; only without text and PFS_REQUEST_CONFIRMED */
-#define PFS_REQUEST_CHANGES   4 /* instead of the catalog, its changes will do (catalog_change.h) */
-#define PFS_REQUEST_REPEATS   8 /* its text may be carried out any number of times */
-#define PFS_REQUEST_READERS   16 /* report the zone and the readers; only without text */
-#define PFS_REQUEST_ANY       32 /* a standby reports its zone, too, without the bit "more" */
+/* The answer may have the catalog's changes (catalog_change.h) instead of the whole catalog. */
+#define PFS_REQUEST_CHANGES 4
+#define PFS_REQUEST_REPEATS 8  /* the request is idempotent, and may be sent again */
+#define PFS_REQUEST_READERS 16 /* report the zone and the readers; only without text */
+#define PFS_REQUEST_ANY     32 /* a standby reports its zone, too, without the bit "more" */
 
 enum pfs_call_kind {
     PFS_CALL_VOLUME = 1,
@@ -118,8 +125,9 @@ struct pfs_call {
     uint32_t count;
     pfs_lsn lsn_from, lsn;
     struct pfs_key from, to;
-    uint64_t journals; /* pfs_call_journals(), or 0; older pageservers ignore it */
-    const char *text;  /* for REQUEST and KEEP: borrowed, not NUL-terminated */
+    /* The expected incarnation (pfs_call_journals()), or 0; older pageservers ignore it. */
+    uint64_t journals;
+    const char *text; /* for REQUEST and KEEP: borrowed, not NUL-terminated */
     size_t text_len;
 };
 
@@ -131,7 +139,9 @@ struct pfs_served_state {
     uint64_t next_ino;
     pfs_lsn published; /* layers in object storage cover everything below; 0: not known */
     uint64_t traits;   /* PFS_SERVED_… */
-    uint32_t backlog;  /* the branch's number of runs while a merge is running there; otherwise 0 */
+    /* The branch's number of sorted runs of layers while the pageserver merges them; otherwise
+     * 0. */
+    uint32_t backlog;
 };
 
 /* A bitmask of the first n pages; n is at most 64. */
@@ -147,7 +157,7 @@ static inline bool pfs_call_reads(enum pfs_call_kind kind)
     return kind >= PFS_CALL_GET && kind <= PFS_CALL_ROUND;
 }
 
-/* How calls name an incarnation of a volume's journals (base/uuid.h); never 0. */
+/* Encode an incarnation of a volume's journals (base/uuid.h) for pfs_call.journals; never 0. */
 static inline uint64_t pfs_call_journals(uint32_t incarnation)
 {
     return UINT64_C(1) << 32 | incarnation;
@@ -167,16 +177,17 @@ static inline bool pfs_call_watches(const struct pfs_call *call)
            (call->count & (PFS_REQUEST_WATCH | PFS_REQUEST_CONFIRMED)) == PFS_REQUEST_WATCH;
 }
 
-/* Whether it may change something, and must therefore be sent only once. */
+/* Whether the call may change something, and must therefore be sent only once. */
 static inline bool pfs_call_changes(const struct pfs_call *call)
 {
     return call->kind == PFS_CALL_REQUEST && call->text_len != 0 &&
            !(call->count & PFS_REQUEST_REPEATS);
 }
 
-/* Encode a call without its text. Decode a call with its text, which points into data. */
+/* Encode a call's fixed part, without its text. */
 void pfs_call_encode(const struct pfs_call *call, unsigned char buf[PFS_CALL_BYTES]);
-/* Errors: PFS_EINVAL this program doesn't know such a call. */
+/* Decode a call; out->text points into `data`. Errors: PFS_EINVAL this program doesn't know such a
+ * call. */
 int pfs_call_decode(const void *data, size_t len, struct pfs_call *out) PFS_MUST_USE;
 
 /* Build an answer: begin with an empty one, then add versions. Errors: PFS_ENOMEM. */
@@ -195,12 +206,14 @@ struct pfs_answer {
     uint32_t left; /* number of remaining versions */
     bool more;
 };
-/* Returns the other side's error, with its text. PFS_ECORRUPT: the answer is malformed. */
+/* Begin decoding an answer. If it contains the pageserver's error, returns that error, with its
+ * message. PFS_ECORRUPT: the answer is malformed. */
 int pfs_answer_read(const void *data, size_t len, struct pfs_answer *out) PFS_MUST_USE;
 /* Get the next version; v->data points into the answer. PFS_ENOENT, without a message: there are no
  * more. */
 int pfs_answer_next(struct pfs_answer *answer, struct pfs_version *v) PFS_MUST_USE;
-/* The same for a GET or PAGES: the version must be of this key, and at or below lsn. */
+/* Like pfs_answer_next(), but for a GET or PAGES: checks that the version has this key, and is at
+ * or below lsn. */
 int pfs_answer_next_of(struct pfs_answer *answer, const struct pfs_key *key, pfs_lsn lsn,
                        struct pfs_version *v) PFS_MUST_USE;
 /* Fail with PFS_ECORRUPT, because an answer doesn't fit its call. */
@@ -218,7 +231,8 @@ struct pfs_reply {
     struct pfs_answer answer; /* points into bytes */
 };
 
-/* Makes calls: a pool of connections, or for tests something simpler. */
+/* The interface for making calls. A pool of connections implements it; tests use something
+ * simpler. */
 struct pfs_caller {
     /* Errors: those of the call, as reported by the other side; PFS_ECANCELED. After an error there
      * is nothing to release. Threads: any. */

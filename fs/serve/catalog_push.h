@@ -1,6 +1,7 @@
-/* Notifies mounts of changes as they happen. A mount keeps one REQUEST with PFS_REQUEST_WATCH
- * (calls.h) waiting here, on a connection of its own. One task has all of these connections, and
- * answers a call when the catalog or the watched branch changes, or when the call times out.
+/* Lets a pageserver notify mounts of changes as they happen, by long polling. A mount keeps one
+ * REQUEST with PFS_REQUEST_WATCH (calls.h) waiting here, on a connection of its own. One task has
+ * all of these connections, and answers a call when the catalog or the watched branch changes, or
+ * when the call times out.
  * Threads: any, except start and stop. */
 #ifndef PFS_SERVE_CATALOG_PUSH_H
 #define PFS_SERVE_CATALOG_PUSH_H

@@ -1,8 +1,8 @@
 /* Copies of a served volume's pages on this machine's disk, in a cache of objstore/cache.h. They
  * outlive the mount, and the mounts of a machine share the file.
  *
- * A copy is only a guess. It is stored under its place (volume, branch, inode, block), and may be
- * of any age, uncommitted, or of another volume with the same uuid. page_fetch.h uses it only if it
+ * A copy isn't trusted. It is stored under the key (volume, branch, inode, block), and may be of
+ * any age, uncommitted, or of another volume with the same uuid. page_fetch.h uses it only if it
  * has the checksum that the pageserver gives for the wanted version. So nothing is ever synced,
  * recovered or invalidated here. Writes are queued (copy_queue.h). Threads: any. */
 #ifndef PFS_SERVE_DISK_PAGES_H
@@ -31,15 +31,16 @@ struct pfs_disk_pages {
     _Atomic uint64_t hits, misses; /* pages; counted by whoever verifies them */
 };
 
-/* Open the cache. It isn't used until a pageserver's traits allow that (pfs_disk_pages_review()).
+/* Open the cache. It isn't used until a pageserver has reported flags that allow it
+ * (pfs_disk_pages_review()).
  * Errors: those of pfs_obj_cache_open_private(). */
 int pfs_disk_pages_open(const struct pfs_disk_pages_config *config,
                         struct pfs_disk_pages **out) PFS_MUST_USE;
 /* Waits for the queued writes. NULL is fine. */
 void pfs_disk_pages_close(struct pfs_disk_pages *disk);
 
-/* Take note of what the pageserver has said about itself (PFS_SERVED_…), and of the disk's free
- * space. Call this now and then. disk may be NULL. */
+/* Update the cache's state from `traits`, the flags that the pageserver has reported (PFS_SERVED_…
+ * in calls.h), and from the disk's free space. Call this periodically. `disk` may be NULL. */
 void pfs_disk_pages_review(struct pfs_disk_pages *disk, uint64_t traits);
 
 /* Returns a bit for each of n pages (at most 64) of which there probably is a copy. soon: all of
@@ -59,7 +60,7 @@ struct pfs_disk_pages_stats {
     bool in_use;
 };
 extern const struct pfs_metric pfs_disk_pages_metrics[]; /* the last row has no name */
-/* An object with the fields above. */
+/* A JSON object with the fields of struct pfs_disk_pages_stats. */
 json_t *pfs_disk_pages_status(struct pfs_disk_pages *disk);
 
 #endif

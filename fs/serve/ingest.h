@@ -4,12 +4,12 @@
  *     safekeepers ──▶ pfs_follower ──▶ a few tasks ──▶ stores: journal, memtables, layers
  *
  * If a branch can't continue this way (the safekeepers no longer have the next record, or a disk is
- * full), the piece that failed is fetched instead, and then the branch is followed again. This is
- * retried every few seconds.
+ * full), the range of journal that failed is fetched instead, and then the branch is followed
+ * again. This is retried every few seconds.
  *
  * Memory is bounded by the follower's buffer and the stores' memtables. Backpressure slows down
- * writers that are faster than this: they keep whatever hasn't arrived here, and wait when that is
- * too much. Threads: any, except start and stop. */
+ * writers that are faster than the pageserver: they retain the journal that hasn't arrived here,
+ * and wait when it grows too large. Threads: any, except start and stop. */
 #ifndef PFS_SERVE_INGEST_H
 #define PFS_SERVE_INGEST_H
 
@@ -25,8 +25,8 @@ struct pfs_ingest;
  * or standby). Errors: those of pfs_follower_create(). */
 int pfs_ingest_start(struct pfs_volume *vol, const struct pfs_follower_config *safekeepers,
                      struct pfs_ingest **out) PFS_MUST_USE;
-/* Returns when the current pieces are applied. If no quorum is available, cancel all fetches first,
- * with pfs_quorum_stop(). NULL is fine. */
+/* Stop following. Returns once the ranges of journal in progress are applied. If no quorum is
+ * available, cancel all fetches first, with pfs_quorum_stop(). NULL is fine. */
 void pfs_ingest_stop(struct pfs_ingest *in);
 
 /* Whether the safekeepers have dropped journal that is missing here. `in` may be NULL. */

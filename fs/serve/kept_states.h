@@ -1,5 +1,6 @@
-/* Keeps the states of branches that mounts on other machines read. Each is pinned for one
- * mount, as long as calls.h says, or until its branch is deleted. Threads: any. */
+/* On a pageserver, protects the branch states that mounts on other machines read from garbage
+ * collection. Each such *kept* state is pinned for one mount, while that mount's lease lists it or
+ * until a timeout (calls.h has the rules), or until its branch is deleted. Threads: any. */
 #ifndef PFS_SERVE_KEPT_STATES_H
 #define PFS_SERVE_KEPT_STATES_H
 
@@ -11,15 +12,17 @@
 
 struct pfs_kept_states;
 
-/* Borrows the volume. Its horizons don't pass a kept state, nor move before mounts had time to
- * request the states again that an earlier process kept for them, here or on another machine.
- * A branch whose journal this process has begun has no such states, and doesn't wait. */
+/* Create the set of kept states; borrows the volume. The volume's horizons (the LSNs at which
+ * readable history begins) never pass a kept state. At first they don't move at all, so that mounts
+ * have time to request the states again that an earlier process kept for them, here or on another
+ * machine. This delay doesn't apply to a branch whose journal this process has begun, which has no
+ * such states. */
 int pfs_kept_states_create(struct pfs_volume *vol, struct pfs_kept_states **out) PFS_MUST_USE;
-/* Ks may be NULL; all connections must be closed. */
+/* `ks` may be NULL; all connections must be closed. */
 void pfs_kept_states_destroy(struct pfs_kept_states *ks);
 
 /* Keep the state that a call of kind STATE requests, and add its description to the answer, with
- * the pageserver's traits. Errors: those of pfs_volume_at(). */
+ * `traits`, the pageserver's PFS_SERVED_… flags. Errors: those of pfs_volume_at(). */
 int pfs_kept_states_ask(struct pfs_kept_states *ks, uint32_t branch, const struct pfs_call *call,
                         uint64_t traits, struct pfs_buf *answer) PFS_MUST_USE;
 
@@ -27,12 +30,13 @@ int pfs_kept_states_ask(struct pfs_kept_states *ks, uint32_t branch, const struc
  * the call is malformed; PFS_ENOMEM. */
 int pfs_kept_states_list(struct pfs_kept_states *ks, const struct pfs_rights *rights,
                          const struct pfs_call *call, struct pfs_buf *answer) PFS_MUST_USE;
-/* A connection has carried a call of this lease, which therefore can't expire. *held is the lease
- * that the connection holds, 0 at first. When the connection closes, call this with lease 0. */
+/* Record that a connection has carried a call with this lease; the lease can't expire while the
+ * connection is open. *held is the lease that the connection holds, 0 at first. When the connection
+ * closes, call this with lease 0. */
 void pfs_kept_states_connect(struct pfs_kept_states *ks, uint64_t *held, uint64_t lease);
 
 /* A list with an object for each mount and branch: "mount", "connected", "branch", "lsn" of its
- * oldest state, and "holds_back": whether collecting history has stopped there. */
+ * oldest state, and "holds_back": whether that state is holding back garbage collection. */
 json_t *pfs_kept_states_holders(struct pfs_kept_states *ks);
 
 /* Release what has expired. Call this every few seconds. */

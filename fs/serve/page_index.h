@@ -1,6 +1,6 @@
-/* Remembers which version of a page the pageserver has named, and its checksum, so that the page's
- * copy on this machine's disk can be used without a call. It is only in memory, and bounded; it may
- * forget anything at any time. Threads: any. */
+/* Caches the version and checksum that the pageserver has reported for each page, so that the
+ * page's copy on this machine's disk can be used without a call to the pageserver. The index is
+ * only in memory, and bounded; it may evict any entry at any time. Threads: any. */
 #ifndef PFS_SERVE_PAGE_INDEX_H
 #define PFS_SERVE_PAGE_INDEX_H
 
@@ -12,10 +12,10 @@
 
 #define PFS_EXTENT_PAGES 64 /* an extent is an aligned group of this many pages of a file */
 
-/* The state in which a reader wants pages. */
+/* The branch and LSN at which a reader wants pages. */
 struct pfs_page_query {
     uint32_t branch;
-    /* Entries that were recorded with another value of this counter are ignored
+    /* An invalidation counter: entries that were recorded with another value are ignored
      * (served_layers.c). */
     uint32_t era;
     pfs_lsn lsn;
@@ -40,8 +40,8 @@ struct pfs_page_index;
 struct pfs_page_index *pfs_page_index_create(void);
 void pfs_page_index_destroy(struct pfs_page_index *index); /* NULL is fine */
 
-/* Look up n pages of one extent, beginning with `first`. Returns a bit for each page whose digest
- * answers the query, and is in out[]. */
+/* Look up n pages of one extent, beginning with `first`. Returns a bit for each page that has a
+ * digest valid for the query; these digests are stored in out[]. */
 uint64_t pfs_page_index_get(struct pfs_page_index *index, const struct pfs_page_query *query,
                             const struct pfs_key *first, unsigned n, struct pfs_page_digest *out);
 /* Remember digests[i] for the page first + i, for each bit i of `which`. They are in one extent. */

@@ -1,4 +1,5 @@
-/* The checksum by which a copy of a page is accepted in place of the pageserver's version.
+/* The keyed checksum with which a mount verifies that its cached copy of a page equals the
+ * pageserver's version.
  *
  * The copy is often an older version of the same page, and whoever writes files chooses the bytes
  * of both. Two pages with the same XXH3 are easy to make, so this is GMAC (NIST SP 800-38D) with

@@ -2,9 +2,9 @@
  *
  * Its connections come from a listener (listener.h), which is its own or shared with other volumes.
  * Every state is read through a pin, so garbage collection can't interfere; a state that can no
- * longer be pinned is refused. A mount has its states kept by a lease (PFS_CALL_KEEP). After a
- * restart nothing is collected for PFS_SERVED_KEEP_S, to give all mounts time to register theirs
- * again.
+ * longer be pinned is refused. A mount protects the states that it reads (its *kept* states) by a
+ * lease (PFS_CALL_KEEP). After a restart nothing is collected for PFS_SERVED_KEEP_S, to give all
+ * mounts time to register theirs again.
  *
  * Threads: any, except start and stop. */
 #ifndef PFS_SERVE_PAGESERVER_H
@@ -39,17 +39,19 @@ struct pfs_pageserver_config { /* strings are borrowed for the call */
     int (*request)(void *ctx, const struct pfs_rights *rights, const char *text, size_t len,
                    char **answer);
     /* NULL if this pageserver owns the volume. Otherwise it is a standby: it answers only reads,
-     * and only if this function says that the branch is here up to lsn. Threads: any. */
+     * and only if this function says that this machine has the branch up to lsn. Threads: any. */
     bool (*has)(void *ctx, uint32_t branch, pfs_lsn lsn);
     /* For a standby; may be NULL. Returns the address of the volume's owner; "": unknown. Threads:
      * any. */
     struct pfs_path (*owner)(void *ctx);
-    /* NULL, or a function that returns the list "pageservers" of calls.h, or NULL. Threads: any. */
+    /* Returns the list "pageservers" for PFS_REQUEST_READERS (calls.h), or NULL. The callback
+     * itself may be NULL. Threads: any. */
     json_t *(*readers)(void *ctx);
     void *ctx; /* for all callbacks */
 };
 
-/* Errors: PFS_EINVAL, PFS_EBUSY the port is taken, PFS_EACCES; those of TLS files. */
+/* Start serving the volume. Errors: PFS_EINVAL, PFS_EBUSY the port is taken, PFS_EACCES; those of
+ * TLS files. */
 int pfs_pageserver_start(const struct pfs_pageserver_config *config,
                          struct pfs_pageserver **out) PFS_MUST_USE;
 /* Drain: calls that have begun are answered, and later ones are sent to other pageservers. Then all
@@ -75,7 +77,7 @@ struct pfs_pageserver_stats {
 extern const struct pfs_metric pfs_serving_metrics[]; /* the last row has no name */
 /* Counters since the start. */
 void pfs_pageserver_stats(struct pfs_pageserver *server, struct pfs_pageserver_stats *out);
-/* pfs_kept_states_holders(). */
+/* A JSON list of the mounts for which states are kept; see pfs_kept_states_holders(). */
 json_t *pfs_pageserver_holders(struct pfs_pageserver *s);
 
 #endif

@@ -3,9 +3,10 @@
  * One pageserver owns the volume; the others stand by, and answer reads. Each mount picks a random
  * pageserver to ask first for reads, so that the pageservers share the load. If a server doesn't
  * answer, or can't yet, the next one is asked, and so on: reads have no side effects, and readers
- * wait while no pageserver is available. So a call ends only with an answer, or when the mount
- * ends; a REQUEST or KEEP also when its thread is canceled (base/cancel.h). Only a REQUEST that may
- * change something is sent once; PFS_EIO then means that its answer was lost.
+ * wait while no pageserver is available. So a call (calls.h) returns only with an answer, or when
+ * the mount shuts down; a REQUEST or KEEP also returns when its thread is canceled (base/cancel.h).
+ * A REQUEST that may change something is the only call that isn't retried; PFS_EIO then means that
+ * its answer was lost.
  *
  * Pageservers of many volumes name the volume's owner, which needn't be among those that were
  * given. The owner names its readers, if it has several. A mount spreads its reads over these, and
@@ -21,7 +22,7 @@
 #include "fs/serve/pageserver_pool.h"
 #include "fs/serve/read_order.h"
 
-/* Begins the message of a request that changes something, and has no definite answer. */
+/* The start of the error message when a request that changes something got no definite answer. */
 #define PFS_OUTCOME_UNKNOWN "it is unknown whether the request was carried out"
 
 struct pfs_tls;
@@ -29,8 +30,8 @@ struct pfs_pageservers;
 
 struct pfs_pageservers_config {
     const char *addresses; /* "host:port+host:port" */
-    struct pfs_tls *tls;   /* borrowed; NULL: plain */
-    uint8_t uuid[16];      /* of the volume; zeros: the one that they serve */
+    struct pfs_tls *tls;   /* borrowed; NULL: no TLS */
+    uint8_t uuid[16];      /* of the volume; zeros: the only volume that the pageservers serve */
     const char *name;      /* NULL, or the volume's name; a uuid takes precedence */
     /* Without uuid and name: if the pageservers serve many volumes, calls are about their
      * prefix. */
@@ -46,21 +47,22 @@ struct pfs_pageservers_config {
 };
 
 /* Connect, and find the pageserver that owns the volume; it may still be starting. If the owner
- * isn't in `addresses`, but a standby knows its address, it is added. Errors: PFS_EINVAL, also if a
- * name is missing, or means nothing to them; PFS_ENOENT no such volume, or none that we may see;
- * PFS_EIO none of them answers, or they all stand by; PFS_EACCES none of them accepts us; the
- * message says why. */
+ * isn't in `addresses`, but a standby knows its address, it is added. Errors: PFS_EINVAL, also if
+ * the pageservers need a volume name and none is given, or don't use names and one is given;
+ * PFS_ENOENT no such volume, or none that we may see; PFS_EIO none of them answers, or they all
+ * stand by; PFS_EACCES none of them accepts us; the message says why. */
 int pfs_pageservers_open(const struct pfs_pageservers_config *config,
                          struct pfs_pageservers **out) PFS_MUST_USE;
 /* Fail with PFS_EINVAL, because these pageservers serve many volumes, and none was named. */
 int pfs_pageservers_need_name(const char *addresses) PFS_MUST_USE;
 /* Cancel waiting and future calls: they return PFS_ECANCELED. */
 void pfs_pageservers_stop(struct pfs_pageservers *ps);
-/* The same, but only ms from now on: until then whoever waits may still get an answer. */
+/* Like pfs_pageservers_stop(), but takes effect after `ms` milliseconds. Until then, waiting calls
+ * may still get an answer. */
 void pfs_pageservers_stop_in(struct pfs_pageservers *ps, unsigned ms);
 void pfs_pageservers_close(struct pfs_pageservers *ps); /* no call may be running */
 
-/* The uuid of the volume that they serve; zeros: calls are about their prefix. */
+/* The uuid of the served volume; zeros: calls are about the pageservers' whole prefix. */
 const uint8_t *pfs_pageservers_uuid(const struct pfs_pageservers *ps);
 
 /* The object for making calls. */
@@ -91,8 +93,8 @@ void pfs_pageservers_probe(struct pfs_pageservers *ps);
 void pfs_pageservers_find_nearby(struct pfs_pageservers *ps);
 /* Whether the pageservers are known to serve many volumes. */
 bool pfs_pageservers_have_many(const struct pfs_pageservers *ps);
-/* A list with an object for each pageserver: "address", and the fields above; "zone" if it has one;
- * "reader" if the owner has named the readers. */
+/* A list with an object for each pageserver: "address", and the fields of struct
+ * pfs_pageserver_use; "zone" if it has one; "reader" if the owner has named the readers. */
 json_t *pfs_pageservers_status(struct pfs_pageservers *ps);
 
 #endif

@@ -8,10 +8,11 @@
 #include "fs/serve/pageserver_client.h"
 #include "net/zones.h"
 
-#define SILENT_MS 10000 /* after this long without an answer, ask again */
-#define SLOW_MS   1000  /* the same for reads at first, if there are others to ask */
-#define GREET_MS  500   /* the same for a greeting, while the volume is first looked for */
-#define PAUSE_MS  100   /* before trying all servers again */
+#define SILENT_MS 10000 /* timeout after which a call is retried */
+#define SLOW_MS   1000  /* initial timeout of a read, if there are other servers to try */
+/* Timeout of a connection's handshake, during the first search for the volume. */
+#define GREET_MS 500
+#define PAUSE_MS 100 /* pause before trying all servers again */
 
 #define PFS_SERVER_ADDRESS 300
 
@@ -19,7 +20,7 @@ struct pfs_known_server {
     char address[PFS_SERVER_ADDRESS];
     struct pfs_pool *pool;
     _Atomic uint64_t not_before_ms;       /* monotonic: don't send it calls before this time */
-    _Atomic uint64_t reads_not_before_ms; /* the same, but only for reads */
+    _Atomic uint64_t reads_not_before_ms; /* monotonic: don't send it reads before this time */
     _Atomic uint64_t calls;               /* number of calls that it has answered */
     atomic_bool away;                     /* it didn't answer the last call */
     uint64_t id;                          /* a hash of the address */
@@ -54,26 +55,28 @@ struct pfs_pageservers {
     pthread_mutex_t mu;      /* a leaf lock; the next three fields are written under it */
     atomic_uint listed;      /* a bit for each server that the owner names as a reader */
     atomic_uint nearby;      /* a bit for each server in this machine's zone */
-    /* pfs_call_journals() as the owner has reported it; 0: not reported. */
+    /* The incarnation of the volume's journals (pfs_call_journals()) that the owner has reported;
+     * 0: not reported. */
     _Atomic uint64_t journals;
 
     /* For pfs_pageservers_watch(). */
-    struct pfs_pooled *line; /* NULL: none */
+    struct pfs_pooled *line; /* the dedicated connection; NULL: none */
     unsigned line_to;        /* index of its server */
     int interrupt_fd;
 };
 
-/* A call that is tried on one server after the other. */
+/* A *question*: a call that is tried on one server after the other. */
 struct pfs_question {
     uint32_t branch;
     const struct pfs_call *call;
     struct pfs_reply *reply;
     bool reads;           /* any server may answer it */
-    uint64_t patience_ms; /* how long to wait for each */
+    uint64_t patience_ms; /* the timeout for each server */
     bool is_hasty;        /* wait only GREET_MS for a new connection */
     bool is_first;        /* no pageserver has accepted us yet */
-    char *owner;          /* PFS_SERVER_ADDRESS bytes: gets the address that a server names */
-    bool *waits;          /* set once the call is reported as waiting; NULL: it never is */
+    /* A buffer of PFS_SERVER_ADDRESS bytes for the owner's address, if a server reports it. */
+    char *owner;
+    bool *waits; /* set once the call is reported as waiting; NULL: it never is */
 };
 
 /* Find the server with this address, or add it. Errors: PFS_EINVAL there are too many; PFS_EBUSY
@@ -82,22 +85,23 @@ int pfs_pageservers_add(struct pfs_pageservers *ps, const char *address, unsigne
 /* Get a connection for a question, and note whether the server is unavailable. */
 int pfs_pageservers_connect(struct pfs_known_server *s, const struct pfs_question *q,
                             struct pfs_pooled **pooled);
-/* Ask one server. *over: the return value is the call's result. Otherwise another may answer. A
- * request, which may change something, is sent only once. */
+/* Send the call to one server. Sets *over if the return value is the call's final result; otherwise
+ * the caller may try another server. A request that may change something is sent only once. */
 int pfs_pageservers_call_one(struct pfs_pageservers *ps, struct pfs_known_server *s,
                              const struct pfs_question *q, bool *over);
 /* Like pfs_pageservers_call_one(), but tries each server in turn. */
 int pfs_pageservers_call_each(struct pfs_pageservers *ps, const struct pfs_question *q, bool *over);
-/* The call of struct pfs_caller: ask until one of them answers. */
+/* Implements `call` of struct pfs_caller: retries until a server answers. */
 int pfs_pageservers_call(struct pfs_caller *caller, uint32_t branch, const struct pfs_call *call,
                          struct pfs_reply *reply);
 
 /* --- pageserver_readers.c --- */
 
-/* Take a server's answer to PFS_REQUEST_READERS. This may add servers. */
+/* Record the zones and readers from a server's answer to PFS_REQUEST_READERS. This may add
+ * servers. */
 void pfs_pageservers_learn(struct pfs_pageservers *ps, struct pfs_known_server *s,
                            struct pfs_answer answer);
-/* A server has just answered a read. */
+/* Record the latency of a read that a server has just answered. */
 void pfs_pageservers_note_read(struct pfs_known_server *s, uint64_t began_ms);
 /* Fill in the indexes of all servers, in the order in which to ask them. Returns their number. */
 unsigned pfs_pageservers_order(const struct pfs_pageservers *ps, const struct pfs_question *q,

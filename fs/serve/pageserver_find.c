@@ -1,5 +1,5 @@
-/* Opening and closing a volume's pageservers: finds out which volume they serve, and which of them
- * has it. */
+/* Opens and closes the client of a volume's pageservers. Opening finds out which volume they serve,
+ * and which pageserver owns it. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>

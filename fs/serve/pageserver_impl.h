@@ -1,4 +1,4 @@
-/* What the listener needs of a pageserver. Private to fs/serve. */
+/* A pageserver's internal state, which the listener (listener.h) uses, too. Private to fs/serve. */
 #ifndef PFS_SERVE_PAGESERVER_IMPL_H
 #define PFS_SERVE_PAGESERVER_IMPL_H
 
@@ -11,10 +11,10 @@
 
 struct pfs_pageserver {
     struct pfs_pageserver_config config; /* without the strings, which aren't copied */
-    struct pfs_listener *own_listener;   /* NULL: it has config.listener */
+    struct pfs_listener *own_listener;   /* NULL: the shared config.listener is used */
     int stop_fd;                         /* becomes readable when the connections must close */
     struct pfs_kept_states *kept;
-    struct pfs_catalog_push *push; /* NULL: it stands by */
+    struct pfs_catalog_push *push; /* notifies mounts of changes; NULL on a standby */
     struct pfs_space_grants *grants;
     _Atomic uint64_t calls, refused_calls, bytes_out;
 

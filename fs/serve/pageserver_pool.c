@@ -10,8 +10,9 @@
 #include "base/clock.h"
 #include "net/address.h"
 
-#define TURN_NS   (PFS_NS_PER_S / 10) /* how often a thread that waits for its turn looks around */
-#define REDIAL_MS 1000                /* until an attempt to connect counts as lost, at first */
+/* How often a thread that waits for a connection checks whether to give up. */
+#define TURN_NS   (PFS_NS_PER_S / 10)
+#define REDIAL_MS 1000 /* until an attempt to connect counts as lost, at first */
 
 struct pfs_pool {
     struct pfs_pool_config config;

@@ -23,8 +23,8 @@ struct pfs_wait_end {
     int fd;              /* when this is readable, */
     _Atomic uint64_t ms; /* or from this moment on (monotonic; 0: never) */
 };
-/* Wait until the connection is ready (NULL: none), for up to ms. Errors: PFS_ECANCELED all waiting
- * must end; PFS_EIO. */
+/* Wait up to `ms` milliseconds until `conn` is ready; if `conn` is NULL, only sleep. Errors:
+ * PFS_ECANCELED a condition in `end` is met; PFS_EIO. */
 int pfs_wait_for(const struct pfs_wait_end *end, struct pfs_conn *conn, unsigned ms) PFS_MUST_USE;
 
 /* A connection of a pool. */
@@ -39,7 +39,7 @@ struct pfs_pool;
 
 struct pfs_pool_config {
     const char *address; /* borrowed, like the rest */
-    struct pfs_tls *tls; /* NULL: plain */
+    struct pfs_tls *tls; /* NULL: no TLS */
     const struct pfs_greeting *own;
     const struct pfs_wait_end *end;
     struct pfs_pool_size size;
@@ -49,10 +49,10 @@ struct pfs_pool_config {
 int pfs_pool_create(const struct pfs_pool_config *config, struct pfs_pool **out) PFS_MUST_USE;
 void pfs_pool_destroy(struct pfs_pool *pool); /* all connections must have been given back */
 
-/* Get a connection that nobody uses, or open one, which takes patience_ms at most; if there are as
- * many as allowed, wait for one. `apart`: always open a new connection. Errors: PFS_EIO nobody
- * answers; PFS_EACCES the other side refuses us, or isn't a pageserver; PFS_ECHANGED it has hung up
- * without saying why; PFS_ECANCELED; PFS_ENOMEM. */
+/* Get an idle connection, or open a new one with a timeout of `patience_ms`. If the pool is at its
+ * maximum size, wait for a connection. `apart`: always open a new connection. Errors: PFS_EIO
+ * nobody answers; PFS_EACCES the other side refuses us, or isn't a pageserver; PFS_ECHANGED it has
+ * hung up without saying why; PFS_ECANCELED; PFS_ENOMEM. */
 int pfs_pool_take(struct pfs_pool *pool, bool apart, uint64_t patience_ms,
                   struct pfs_pooled **out) PFS_MUST_USE;
 /* Return a connection to the pool. It is reused if `good`, and closed otherwise. */
@@ -61,7 +61,7 @@ void pfs_pool_put(struct pfs_pool *pool, struct pfs_pooled *pooled, bool good);
 int pfs_pool_dial(struct pfs_pool *pool, uint64_t patience_ms,
                   struct pfs_pooled **out) PFS_MUST_USE;
 void pfs_pool_hang_up(struct pfs_pooled *pooled);
-/* Call this every now and then: closes what was idle for too long. */
+/* Close the connections that have been idle for too long. Call this periodically. */
 void pfs_pool_tidy(struct pfs_pool *pool);
 /* Close all idle connections. */
 void pfs_pool_empty(struct pfs_pool *pool);

@@ -1,4 +1,4 @@
-/* In which order a mount asks its pageservers for a read:
+/* Decides the order in which a mount tries its pageservers for a read:
  *
  *   1. the volume's readers in the mount's zone
  *   2. its other readers
@@ -18,7 +18,8 @@
 #include "fs/serve/calls.h"
 
 #define PFS_PAGESERVERS_MAX 32
-#define PFS_READ_PART_PAGES 512 /* several times what a mount reads ahead */
+/* Pages in one part of a file; several times what a mount reads ahead. */
+#define PFS_READ_PART_PAGES 512
 
 /* What a mount knows of a pageserver. */
 struct pfs_read_candidate {
@@ -28,7 +29,8 @@ struct pfs_read_candidate {
     unsigned calls;   /* number of calls in flight to it */
 };
 
-/* Fill `order` with the n indexes into `all`. The last group begins at index `first`. */
+/* Fill `order` with the n indexes into `all`, in the order in which to try them for `key`. Group 4
+ * is tried starting from all[first]. */
 void pfs_read_order(const struct pfs_read_candidate *all, unsigned n, unsigned first,
                     const struct pfs_key *key, unsigned *order);
 

@@ -1,6 +1,6 @@
-/* Replaces the layers of a branch (fs/store/layer/layers.h) by a pageserver, which has all versions
- * up to an LSN, including those of the branch's ancestors. So a mount that reads through a
- * pageserver needs no stores of ancestors, and makes only one call per key. */
+/* Implements the interface to a branch's layers (fs/store/layer/layers.h) by calls to a pageserver,
+ * which has all versions up to an LSN, including those of the branch's ancestors. So a mount that
+ * reads through a pageserver needs no stores of ancestors, and makes only one call per key. */
 #ifndef PFS_SERVE_SERVED_LAYERS_H
 #define PFS_SERVE_SERVED_LAYERS_H
 
@@ -17,12 +17,13 @@ struct pfs_served {
     struct pfs_caller *caller;
     struct pfs_page_source source;
     struct pfs_read_ahead *pages;
-    /* Each branch's era (page_index.h); several branches share a counter. */
+    /* Counters that are incremented to invalidate a branch's cached page versions (`era` in
+     * page_index.h). Several branches share a counter. */
     _Atomic uint32_t eras[PFS_SERVED_ERAS];
-    atomic_bool damaged; /* PFS_SERVED_DAMAGED, in the latest state */
+    atomic_bool damaged; /* the pageserver has last reported PFS_SERVED_DAMAGED (calls.h) */
     struct pfs_state_lease lease;
 };
-/* Borrows the caller. */
+/* Initialize `served`. Borrows `caller`. */
 int pfs_served_init(struct pfs_served *served, struct pfs_caller *caller) PFS_MUST_USE;
 /* Keep copies of pages on this machine's disk. No store may be open yet. Errors: those of
  * pfs_disk_pages_open(). */

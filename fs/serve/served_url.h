@@ -17,8 +17,8 @@
 
 struct pfs_served_url {
     struct pfs_path addresses; /* "host:port+host:port" */
-    struct pfs_path name;      /* "": it has none, or a uuid */
-    uint8_t uuid[16];          /* zeros: it has none */
+    struct pfs_path name;      /* the volume's name; "": the URL names no volume, or has a uuid */
+    uint8_t uuid[16];          /* zeros: the URL has no uuid */
 };
 
 /* Whether the text looks like such a URL. */

@@ -357,8 +357,7 @@ bool pfs_served_volume_is_one_of_many(const struct pfs_served_volume *v)
 
 /* --- in the background ------------------------------------------------------------------------ */
 
-/* Wait until the catalog has changed, the branch that is looked at has grown, or it is time to
- * look. */
+/* Wait until the catalog has changed, the watched branch has grown, or `on_change` is due. */
 static int await_news(struct pfs_served_volume *v)
 {
     struct pfs_call call = {.kind = PFS_CALL_REQUEST,
@@ -377,7 +376,8 @@ static int await_news(struct pfs_served_volume *v)
         branch = v->shown.branch;
         call.lsn_from = v->shown.lsn;
         call.from.a = v->checked_generation == call.lsn ? WATCH_MS : 0;
-        /* Look even without news: a writer may have died before it has announced a commit. */
+        /* Call `on_change` even if no change is reported: a writer may have died before it
+         * announced a commit. */
         v->checked_generation = 0;
     }
     pthread_mutex_unlock(&v->on_change_mu);

@@ -1,6 +1,7 @@
-/* A volume served by pageservers, as used by a mount on another machine. Its temporary local
- * directory has the URL, the volume's file, its catalog as of the mount, and journal on its way to
- * the safekeepers. It has nothing that can't be fetched again, and is deleted with the mount. */
+/* A volume served by pageservers, as used by a mount on another machine. A temporary local
+ * directory holds the URL, the file "volume", the catalog as of mount time, and journal records
+ * that are being sent to the safekeepers. The directory has nothing that can't be fetched again,
+ * and is deleted at unmount. */
 #ifndef PFS_SERVE_SERVED_VOLUME_H
 #define PFS_SERVE_SERVED_VOLUME_H
 
@@ -14,7 +15,8 @@ struct pfs_served_volume; /* NULL: the volume isn't served; accepted by close an
 
 struct pfs_served_volume_config {
     const char *url; /* served_url.h */
-    /* The URL may stand for all volumes below a prefix; then only requests can be sent. */
+    /* Also accept a URL that names all volumes below a prefix. Such a connection can only send API
+     * requests. */
     bool or_all;
     const char *ca_file, *cert_file, *key_file; /* all NULL: plain */
     struct pfs_pool_size pool;                  /* for each pageserver; max 0: the default */
@@ -53,8 +55,8 @@ struct pfs_disk_pages *pfs_served_volume_disk(struct pfs_served_volume *v);
 /* The pageservers for the volume's stores; NULL: it isn't served. */
 struct pfs_layers_server *pfs_served_volume_server(struct pfs_served_volume *v);
 
-/* Have a state kept for PFS_SERVED_KEEP_S, before it is mounted. Errors: PFS_ERANGE it is no longer
- * kept. */
+/* Ask the pageserver to retain a branch's state at `lsn` for PFS_SERVED_KEEP_S seconds, so that it
+ * can be mounted. Errors: PFS_ERANGE the state is no longer retained. */
 int pfs_served_volume_keep(struct pfs_served_volume *v, uint32_t branch, pfs_lsn lsn) PFS_MUST_USE;
 
 /* From now on, keep the catalog of `vol` up to date with the pageserver's, and have the pageserver
@@ -63,7 +65,8 @@ int pfs_served_volume_keep(struct pfs_served_volume *v, uint32_t branch, pfs_lsn
 int pfs_served_volume_follow(struct pfs_served_volume *v, struct pfs_volume *vol) PFS_MUST_USE;
 /* Register a callback that runs in the task of pfs_served_volume_follow(): once soon, and again
  * whenever the catalog has changed or the branch has grown beyond the point that the callback has
- * stored in *shown. NULL removes the callback, and waits for a running call to return. */
+ * stored in *shown. It also runs periodically without a change. NULL removes the callback, and
+ * waits for a running call to return. */
 typedef void pfs_served_change_fn(void *ctx, struct pfs_point *shown);
 void pfs_served_volume_watch(struct pfs_served_volume *v, pfs_served_change_fn *on_change,
                              void *ctx);
@@ -81,13 +84,15 @@ int pfs_served_volume_request(struct pfs_served_volume *v, struct pfs_volume *vo
 /* Bring the volume's catalog up to date: on return it has all changes that were complete before the
  * call. Waits while no owner answers. v may be NULL. Errors: PFS_ECANCELED, PFS_ECORRUPT. */
 int pfs_served_volume_refresh(struct pfs_served_volume *v, struct pfs_volume *vol) PFS_MUST_USE;
-/* The same, even if the owner was replaced and doesn't know yet. This needs a quorum. */
+/* Like pfs_served_volume_refresh(), but the pageserver first confirms with a quorum that it is
+ * still the owner, so a replaced owner can't return a stale catalog. v must not be NULL. */
 int pfs_served_volume_confirm(struct pfs_served_volume *v, struct pfs_volume *vol) PFS_MUST_USE;
-/* Whether the owner that has answered last knows the field "as" of requests. v may be NULL. */
+/* Whether the owner that answered last supports the request field "as", which names the user whose
+ * grants it must check (fs/api/principal.h). v may be NULL. */
 bool pfs_served_volume_checks_users(const struct pfs_served_volume *v);
 
-/* Requests for a program that mounts nothing, and has neither directory nor history. The caller
- * keeps its own catalog, which is all zeros at first. */
+/* Connect and send API requests without mounting the volume or creating a local directory. The
+ * caller keeps its own catalog, initially zeroed, which pfs_served_volume_ask() updates. */
 int pfs_served_volume_connect(const struct pfs_served_volume_config *config,
                               struct pfs_served_volume **out) PFS_MUST_USE;
 int pfs_served_volume_ask(struct pfs_served_volume *v, struct pfs_catalog *catalog,
@@ -96,9 +101,10 @@ const uint8_t *pfs_served_volume_uuid(const struct pfs_served_volume *v);
 bool pfs_served_volume_is_all(const struct pfs_served_volume *v); /* see or_all */
 bool pfs_served_volume_is_one_of_many(const struct pfs_served_volume *v);
 
-/* pfs_pageservers_status(). */
+/* A JSON array with the status of each pageserver; see pfs_pageservers_status(). */
 json_t *pfs_served_volume_status(struct pfs_served_volume *v);
-void pfs_served_volume_probe(struct pfs_served_volume *v); /* pfs_pageservers_probe() */
+/* Check whether unavailable pageservers are back; see pfs_pageservers_probe(). */
+void pfs_served_volume_probe(struct pfs_served_volume *v);
 
 /* Cancel all waiting for pageservers, now or ms from now on. */
 void pfs_served_volume_stop(struct pfs_served_volume *v);

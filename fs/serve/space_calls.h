@@ -21,7 +21,8 @@
 int pfs_space_answer(struct pfs_space_grants *grants, uint32_t branch, const struct pfs_call *call,
                      struct pfs_buf *answer) PFS_MUST_USE;
 
-/* Create the mount's side. Borrows its arguments. Errors: PFS_ENOMEM. */
+/* Create the client through which a mount requests space. Borrows its arguments. Errors:
+ * PFS_ENOMEM. */
 int pfs_space_client_create(struct pfs_caller *caller, struct pfs_workers *workers,
                             struct pfs_space_source **out) PFS_MUST_USE;
 /* Wait for what is being sent in the background, a second at most. source may be NULL. */

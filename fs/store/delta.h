@@ -26,8 +26,9 @@
  * do. */
 #define PFS_DELTA_DEPTH_MAX 16
 
-/* The depth of a page that is journaled whole only because its previous version isn't at hand. It
- * lets merges, which have that version, store the difference after all (repack.h). */
+/* The depth that is assigned to a page that is journaled whole only because its previous version
+ * isn't quickly available. A merge has the previous version, and this nonzero depth allows it to
+ * store the page as a delta (repack.h). */
 #define PFS_DELTA_DEPTH_SPARE (PFS_DELTA_DEPTH_MAX / 2)
 
 /* A chain of deltas also ends before a read would need more than PFS_DELTA_LAYERS_MAX layers, and
@@ -35,8 +36,9 @@
 #define PFS_DELTA_LAYERS_MAX 3
 #define PFS_DELTA_PAGES_MAX  2
 
-/* A writer whose layers are on a pageserver can't count them. Instead, a base from the pageserver
- * counts as this much deeper, so a chain has at most four such bases. */
+/* A writer whose layers are on a pageserver can't count the layers that a read needs. Instead, it
+ * adds this to the depth of each base version from the pageserver, so a chain has at most four such
+ * bases. */
 #define PFS_DELTA_DEPTH_SERVED 3
 
 /* Write the delta from `old_page` to `new_page` (`page_size` bytes each) to `out`. The delta may

@@ -1,5 +1,7 @@
 /* The manifest of a branch determines its layers, from where its journal must be replayed, and how
- * far back its history can be read. Layers that it doesn't list are garbage.
+ * far back its history can be read. Layers that it doesn't list are garbage. Layers are grouped
+ * into *runs*: the layers of a run cover the same LSN range and disjoint key ranges. The oldest
+ * runs may be *copies* of data that the branch inherits from its ancestors.
  *
  * Version 4 of the format: sealed JSON (sealed.h); 64-bit numbers are 16 hex digits ("hex"), keys
  * are TT:AAAAAAAAAAAAAAAA:BBBBBBBBBBBBBBBB in hex digits.
@@ -37,9 +39,10 @@
  *         probes            array of key, from and to (hex), and bytes (number)
  *
  * A layer's LSN range is that of its run. After a crash, a merge continues after the last key of
- * its last layer; readers ignore it. Version 3 had no closed forks, and version 2 no copies either;
- * the oldest version that fits is written. Instead of start, horizon, runs and merge, version 1 had
- * "layers", each of which was a run with from and to, and without keys. */
+ * its last layer; readers ignore an unfinished merge. Version 3 had no closed forks, and version 2
+ * no copies either; a manifest is written in the oldest version that can represent it. Instead of
+ * start, horizon, runs and merge, version 1 had "layers", each of which was a run with from and to,
+ * and without keys. */
 #ifndef PFS_STORE_MANIFEST_H
 #define PFS_STORE_MANIFEST_H
 
@@ -74,7 +77,8 @@ struct pfs_manifest_run {
 /* A sampled version, which represents `bytes` bytes of layers. */
 struct pfs_probe {
     struct pfs_key key;
-    pfs_lsn from, to; /* it is visible in [from, to); PFS_LSN_MAX: it still is */
+    /* The version is visible in [from, to); `to` is PFS_LSN_MAX if it is still current. */
+    pfs_lsn from, to;
     uint64_t bytes;
 };
 
@@ -96,7 +100,8 @@ struct pfs_closed_forks {
     struct pfs_closed_fork at[PFS_CLOSED_FORKS_MAX];
 };
 
-/* The stamp that a child's manifest must have at least; 0: any will do. */
+/* The minimum stamp that a child's manifest must have; 0: any stamp is accepted. A stamp is a
+ * counter that is raised before an ancestor is pruned (store_prune.h). */
 uint64_t pfs_closed_forks_stamp(const struct pfs_closed_forks *closed, uint32_t child);
 
 struct pfs_manifest {
@@ -144,8 +149,9 @@ pfs_lsn pfs_manifest_begin(const struct pfs_manifest *m);
 bool pfs_manifest_copies(const struct pfs_manifest *m);
 
 /* Compute the manifest in which the running merge replaces the runs that it merges, runs[*first_out
- * .. *first_out + *count_out): none if it makes a copy. `next` shares its layers with m. To use it,
- * call pfs_manifest_adopt(); to discard it, free(next->runs). Errors: PFS_ENOMEM. */
+ * .. *first_out + *count_out): no runs if the merge copies ancestors' data. `next` shares its
+ * layers with m. To use it, call pfs_manifest_adopt(); to discard it, free(next->runs). Errors:
+ * PFS_ENOMEM. */
 int pfs_manifest_merged(const struct pfs_manifest *m, struct pfs_manifest *next,
                         unsigned *first_out, unsigned *count_out) PFS_MUST_USE;
 void pfs_manifest_adopt(struct pfs_manifest *m, const struct pfs_manifest *next);
@@ -177,7 +183,7 @@ bool pfs_layer_numbers_have(const struct pfs_layer_numbers *numbers, uint64_t nu
 /* The number of layers in the complete runs. */
 size_t pfs_manifest_layers(const struct pfs_manifest *m);
 
-/* "DIR/layers/000000000000000a.delta" */
+/* Format a layer's file name, such as "DIR/layers/000000000000000a.delta". */
 void pfs_manifest_layer_name(char name[256], const char *dir, uint64_t number);
 /* The name of the same layer as an object: "branches/1/layers/000000000000000a-CHECKSUM.delta" */
 void pfs_manifest_object_name(char name[256], uint32_t branch,

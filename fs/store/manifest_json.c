@@ -1,3 +1,4 @@
+/* Writes a branch's manifest as JSON, and parses the current and older versions of that format. */
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdio.h>

@@ -32,7 +32,7 @@ struct pfs_mem_version {
 
 /* The combined size of the memtables of many stores. */
 struct pfs_index_memory {
-    size_t max; /* if this is exceeded, the larger ones should be flushed */
+    size_t max; /* if `bytes` exceeds this, the larger memtables should be flushed */
     _Atomic size_t bytes;
     atomic_uint n_memtables;
 };

@@ -8,7 +8,8 @@
 /* Gets the data of a version, which must stay valid until the next call. */
 typedef int pfs_payload_cb(void *ctx, const struct pfs_mem_version *v, const void **out);
 
-/* Add all versions, and the ends of the records (record_ends.h), in the order of their keys.
+/* Add the memtable's versions, and the end LSNs of its journal records (record_ends.h), to `w` in
+ * the order of their keys.
  * Errors: those of the callback and the writer. */
 int pfs_memtable_write(const struct pfs_memtable *mt, pfs_payload_cb *payload, void *ctx,
                        struct pfs_layer_writer *w) PFS_MUST_USE;

@@ -1,5 +1,6 @@
 /* Remembers where records end after their journal was deleted, so that an LSN given by a user can
- * be rounded down to the end of a record, and the result reported.
+ * be rounded down to the end of a record, and the result reported. The end LSNs are stored in
+ * *stretches*, lists of consecutive ends, under a special key (wal/key.h):
  *
  *   key        a    b    value
  *   ---------  ---  ---  ------------------------------------------------------------------------

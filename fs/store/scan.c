@@ -1,3 +1,6 @@
+/* Scans a key range at an LSN by merging the memtables and layers of a store and its ancestors.
+ * Yields the newest visible version of each key, or only of the keys that changed between two
+ * LSNs. */
 #include <stdlib.h>
 
 #include "base/array.h"

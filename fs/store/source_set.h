@@ -22,8 +22,8 @@ struct pfs_store;
 struct pfs_source_set {
     atomic_uint refs;
     unsigned n_memtables, n_runs;
-    struct pfs_layers *layers; /* below the memtables */
-    struct pfs_run **runs;     /* of the layers, newest first; for the code that creates them */
+    struct pfs_layers *layers; /* the flushed data, older than the memtables */
+    struct pfs_run **runs; /* the runs (run.h) of `layers`, newest first; for flushes and merges */
     /* The ancestor in which a search continues if these sources lack the key, and the LSN up to
      * which that ancestor is visible. NULL: there is nothing older. */
     struct pfs_store *below;
@@ -31,7 +31,8 @@ struct pfs_source_set {
     struct pfs_memtable_ref *memtables[];
 };
 
-/* Takes over the memtable, unless it returns NULL (out of memory). */
+/* Wrap a memtable, and take ownership of it. Returns NULL if out of memory; the caller then still
+ * owns `mt`. */
 struct pfs_memtable_ref *pfs_memtable_ref_create(struct pfs_memtable *mt);
 void pfs_memtable_ref_put(struct pfs_memtable_ref *memtable);
 

@@ -4,7 +4,9 @@
  *   get, read_page, scan at any LSN ◀── memtable, frozen memtables, layers
  *
  * get(key, lsn) is a pure function of history: the newest version whose record ended at or below
- * lsn. PFS_LSN_MAX reads the head. */
+ * lsn. PFS_LSN_MAX reads the *head*, the state after the last commit. A *retention rule* (retain.h)
+ * says which earlier states stay readable: all from its *horizon* LSN on, and the *pinned* LSNs
+ * below that. A *run* is a group of layers that cover the same LSNs (run.h). */
 #ifndef PFS_STORE_STORE_H
 #define PFS_STORE_STORE_H
 
@@ -65,19 +67,21 @@ struct pfs_store_config {
     pfs_lsn start;            /* of the branch's own journal (0: PFS_LSN_FIRST) */
     pfs_lsn reaches;          /* the journal is known to be durable up to here (0: not known) */
     uint64_t first_ino;       /* for a new branch; 0: 2 */
-    struct pfs_block_cache *cache;       /* borrowed, shared by stores; NULL: create one */
-    struct pfs_index_memory *index;      /* borrowed, shared by stores; NULL: none */
-    const struct pfs_liveness *liveness; /* finds hidden pages (liveness.h); NULL: none */
+    struct pfs_block_cache *cache;  /* borrowed, shared by stores; NULL: create one */
+    struct pfs_index_memory *index; /* borrowed, shared by stores; NULL: none */
+    /* Finds the pages of deleted and truncated files (liveness.h); NULL: none. */
+    const struct pfs_liveness *liveness;
     uint64_t layer_bytes; /* raw size at which a merge starts another layer (0: 128 MiB) */
     /* The volume's replication (wal/replica.h), borrowed. It decides what is durable: opening and
      * syncing wait for it, and the local journal files are a cache. NULL: there is none. */
     struct pfs_replication *replication;
-    /* The journal is replicated, even if it is only read, without `replication`. Then only what is
-     * known to be committed is shown. */
+    /* The journal is replicated. This is also set for a store that only reads and has no
+     * `replication`; such a store shows only the records that are known to be committed. */
     bool replicated;
-    bool if_free;     /* a writer fails with PFS_EBUSY instead of fencing another one */
-    bool fresh;       /* the start of the journal hasn't been recorded on the safekeepers yet */
-    uint64_t mark_ns; /* minimum time between time marks (0: 100 ms; UINT64_MAX: no marks) */
+    bool if_free; /* a writer fails with PFS_EBUSY instead of fencing another one */
+    bool fresh;   /* the start of the journal hasn't been recorded on the safekeepers yet */
+    /* Minimum time between time marks, the journal's timestamps (0: 100 ms; UINT64_MAX: none). */
+    uint64_t mark_ns;
     pfs_lsn hold; /* keep journal from here on until it was uploaded (store_mirror.h); 0: don't */
     pfs_lsn uploaded; /* object storage has the branch up to here; 0: nothing is uploaded */
     /* Borrowed: object storage as files, including layers (pfs_manifest_object_name()). Layers
@@ -85,8 +89,8 @@ struct pfs_store_config {
     struct pfs_io *remote_io;
     struct pfs_reserve *reserve; /* borrowed: keeps some disk space free; NULL: none */
     /* Borrowed: a pageserver that has the layers of the branch and its ancestors, and creates them
-     * from the committed journal. Then `parent` is NULL, and `dir` contains only journal, for a
-     * reader not even that. NULL: the store has its own layers. */
+     * from the committed journal. Then `parent` is NULL, and `dir` contains only the journal, or
+     * nothing for a reader. NULL: the store has its own layers. */
     struct pfs_layers_server *server;
     /* For a reader with a `server`: a writer's store is about to replace this store. So the reader
      * requests its first state as a writer does, and the server keeps that state only while it is
@@ -94,9 +98,11 @@ struct pfs_store_config {
     bool precedes_writer;
     /* Merged layers will be discarded, as on a standby, so don't merge just to speed up reads. */
     bool layers_are_temporary;
-    const atomic_bool *delta_moves; /* borrowed: new deltas may contain moves; NULL: no */
+    /* borrowed: new deltas may contain moves (delta.h); NULL: they may not. */
+    const atomic_bool *delta_moves;
     const atomic_uint *layer_style; /* borrowed: the style of new layers (layer.h); NULL: 0 */
-    /* Asked before each commit that frees no space; its error refuses the commit. May be NULL. */
+    /* Called before each commit that frees no space; an error makes the commit fail. May be
+     * NULL. */
     int (*may_grow)(void *ctx, uint32_t branch_id);
     /* Returns how many bytes of free disk space the branch must leave to other branches
      * (reserve.h). May be NULL. */
@@ -108,7 +114,7 @@ struct pfs_store_config {
     /* Called after each commit, and when the layers have changed, perhaps under the store's locks.
      * It must be as cheap as pfs_task_nudge(). May be NULL. */
     void (*changed)(void *ctx);
-    void *ctx; /* for these functions */
+    void *ctx; /* passed to the callbacks above */
 };
 
 /* Create an empty branch in an existing, empty directory. Durable on return. */
@@ -121,15 +127,17 @@ int pfs_store_open(const struct pfs_store_config *config, struct pfs_store **out
 /* The first LSN of the journal of a child forked at `fork`. */
 pfs_lsn pfs_store_child_start(const struct pfs_store *store, pfs_lsn fork);
 
-/* Open a read-only store that shows the parent as it was at lsn (<= its head). It has no directory,
- * journal or task of its own. Close it with pfs_store_close(). The caller must keep lsn pinned.
+/* Open a *view*: a read-only store that shows the parent as it was at lsn (<= its head). It has no
+ * directory, journal or task of its own. Close it with pfs_store_close(). The caller must keep lsn
+ * pinned.
  * Errors: PFS_ENOMEM. */
 int pfs_store_view_open(struct pfs_store *parent, pfs_lsn lsn, struct pfs_store **out) PFS_MUST_USE;
 
 /* The end of the last record, and its checksum: needed to continue the journal from here. */
 void pfs_store_end(struct pfs_store *store, pfs_lsn *end, uint64_t *prev);
 
-/* As configured; fork is 0 if there is no parent. */
+/* Return `parent`, `fork` and `start` from the store's configuration. The fork is 0 if there is no
+ * parent. */
 struct pfs_store *pfs_store_parent(const struct pfs_store *store);
 pfs_lsn pfs_store_fork(const struct pfs_store *store);
 pfs_lsn pfs_store_start(const struct pfs_store *store);
@@ -151,22 +159,23 @@ int pfs_store_barrier(struct pfs_store *store, pfs_lsn *out) PFS_MUST_USE;
  * alongside readers. */
 int pfs_store_follow(struct pfs_store *store, pfs_lsn lsn) PFS_MUST_USE;
 /* Apply a piece of committed journal that the caller has: [begin, end), verified whole records and
- * pads of one segment; len bytes of data, followed by zeros. Records that the store already has are
- * skipped. Readers may see each record as soon as it is applied. If flushing is far behind, this
- * thread flushes. Errors: PFS_ENOENT journal before `begin` is missing, call pfs_store_follow();
- * PFS_ENOSPC, PFS_EIO, PFS_ENOMEM, PFS_ECORRUPT: the store is valid up to its head, and the call
- * can be repeated. Threads: any, alongside readers. */
+ * padding of one segment; len bytes of data, followed by zeros. Records that the store already has
+ * are skipped. Readers may see each record as soon as it is applied. If flushing is far behind,
+ * this thread flushes. Errors: PFS_ENOENT journal before `begin` is missing, call
+ * pfs_store_follow(); PFS_ENOSPC, PFS_EIO, PFS_ENOMEM, PFS_ECORRUPT: the store is valid up to its
+ * head, and the call can be repeated. Threads: any, alongside readers. */
 int pfs_store_receive(struct pfs_store *store, pfs_lsn begin, pfs_lsn end, const void *data,
                       size_t len) PFS_MUST_USE;
 /* Whether closing an unused follower would cost more than it saves: its branch is being written, or
- * opening it again would replay much journal. Upkeep flushes that within minutes. Threads: any. */
+ * opening it again would replay much journal. The store's background task flushes that journal
+ * within minutes. Threads: any. */
 bool pfs_store_stays_open(const struct pfs_store *store);
 /* For a store that reads through a pageserver: move its head to the pageserver's current one.
  * Errors: those of the server. Threads: one at a time, alongside readers. */
 int pfs_store_follow_server(struct pfs_store *store) PFS_MUST_USE;
-/* Become the writer. On return, everything acknowledged is here, and nobody else can append. Does
- * nothing if the store is already the writer. Errors: those of acquiring (wal/replica.h). Threads:
- * one at a time, alongside readers. */
+/* Become the writer. On return, this store has every acknowledged record, and nobody else can
+ * append. Does nothing if the store is already the writer. Errors: those of acquiring
+ * (wal/replica.h). Threads: one at a time, alongside readers. */
 int pfs_store_lead(struct pfs_store *store) PFS_MUST_USE;
 
 uint32_t pfs_store_page_size(const struct pfs_store *store); /* as configured */
@@ -208,7 +217,8 @@ struct pfs_page_version {
 };
 
 /* Read a page as it was at lsn into `page`, which has page_size bytes (NULL: get only *version_out,
- * without reading data). Holes and zeros read as zeros. The tree applies truncations. */
+ * without reading data). Holes and zeros read as zeros. File truncations aren't applied; fs/tree
+ * does that. */
 int pfs_store_read_page(struct pfs_store *store, uint64_t ino, uint64_t block, pfs_lsn lsn,
                         void *page, struct pfs_page_version *version_out) PFS_MUST_USE;
 /* Like pfs_store_read_page(), as part of a long sequential read that began at the page `first`.
@@ -219,11 +229,11 @@ int pfs_store_sweep_page(struct pfs_store *store, uint64_t ino, uint64_t first, 
 
 /* Read the newest version of a page, to journal the next one as a delta. Never waits for a busy
  * disk or the network (base/blocking.h). Returns false if the read would have to wait, if it fails,
- * or if the page's chain of deltas must end (delta.h). The tree applies truncations. Threads: any;
- * the caller keeps others from writing the page. */
+ * or if the page's chain of deltas must end (delta.h). File truncations aren't applied; fs/tree
+ * does that. Threads: any; the caller keeps others from writing the page. */
 bool pfs_store_delta_base(struct pfs_store *store, uint64_t ino, uint64_t block, void *page,
                           struct pfs_page_version *version_out);
-/* Whether new deltas may contain moves. */
+/* Whether new deltas may contain moves, which shift bytes within a page (delta.h). */
 bool pfs_store_delta_moves(const struct pfs_store *store);
 
 /* For serving other machines: get the newest version of any key at lsn, including deletes. A page
@@ -239,21 +249,21 @@ int pfs_store_versions(struct pfs_store *store, const struct pfs_key *key, pfs_l
                        pfs_versions_cb *cb, void *ctx) PFS_MUST_USE;
 
 /* Find the end of the last record that ends at or below lsn (<= head). The head counts as the end
- * of a record. So does the fork, or the LSN that it was rounded to, of a child that has no records
- * yet. For history flushed before layers recorded these ends, lsn is returned unchanged, which
- * shows the same state. */
+ * of a record. For a child branch that has no records yet, its fork LSN, or the LSN that the fork
+ * was rounded to, also counts. For history flushed before layers recorded these ends, lsn is
+ * returned unchanged, which shows the same state. */
 int pfs_store_round(struct pfs_store *store, pfs_lsn lsn, pfs_lsn *out) PFS_MUST_USE;
 
 /* --- scans: the newest version at lsn of each key in [from, to], without deletes -------------- */
 
 struct pfs_scan;
 
-/* Ownership: the caller frees *out with pfs_scan_end(). A scan pins what it reads, so keep it
- * short. */
+/* Start a scan. Ownership: the caller frees *out with pfs_scan_end(). A scan pins what it reads, so
+ * keep it short. */
 int pfs_scan_begin(struct pfs_store *store, const struct pfs_key *from, const struct pfs_key *to,
                    pfs_lsn lsn, struct pfs_scan **out) PFS_MUST_USE;
-/* Scan for changes instead: the keys with a version in (lsn_from, lsn_to], each with its newest
- * version there, including deletes. */
+/* Like pfs_scan_begin(), but scan for changes: the keys with a version in (lsn_from, lsn_to], each
+ * with its newest version there, including deletes. */
 int pfs_scan_changes_begin(struct pfs_store *store, const struct pfs_key *from,
                            const struct pfs_key *to, pfs_lsn lsn_from, pfs_lsn lsn_to,
                            struct pfs_scan **out) PFS_MUST_USE;
@@ -267,26 +277,28 @@ void pfs_scan_end(struct pfs_scan *scan);
 /* Freeze the memtable, and write all frozen memtables to layers in this thread. */
 int pfs_store_flush(struct pfs_store *store) PFS_MUST_USE;
 
-/* Set what must stay readable. Until the first call after opening, that is everything. A running
+/* Set the retention rule. Until the first call after opening, all states stay readable. A running
  * merge keeps what the previous rule needed, so if an LSN is readable when it is pinned, it stays
  * readable. The horizon only grows; a lower one is ignored. On return, the horizon and the journal
- * up to it are durable, and only then is anything below it removed. Ownership: copies. Errors:
- * PFS_EINVAL the horizon is past the head; PFS_EROFS, PFS_ENOSPC, PFS_EIO, PFS_ENOMEM. After an
- * error nothing has changed. Threads: any. */
+ * up to it are durable, and only then is anything below it removed. Ownership: copies `retain`.
+ * Errors: PFS_EINVAL the horizon is past the head; PFS_EROFS, PFS_ENOSPC, PFS_EIO, PFS_ENOMEM.
+ * After an error nothing has changed. Threads: any. */
 int pfs_store_set_retain(struct pfs_store *store, const struct pfs_retain *retain) PFS_MUST_USE;
 
-/* Refuse reads above the ceiling of a rule (retain.h) with PFS_ESTALE. pfs_store_set_retain() does
- * that, too; this is for a store whose layers another process collects. Threads: any. */
+/* Make reads above `ceiling`, the last LSN that a deleted branch retains (retain.h), fail with
+ * PFS_ESTALE. pfs_store_set_retain() also sets the ceiling; this function is for a store whose
+ * layers another process garbage-collects. Threads: any. */
 void pfs_store_set_ceiling(struct pfs_store *store, pfs_lsn ceiling);
 /* The newest state that can be read: the head, or the ceiling. */
 pfs_lsn pfs_store_last_kept(const struct pfs_store *store);
 
-/* Every LSN at or above this can be read; below it, only pinned ones. For a child it is never below
- * its start, because the parent decides which earlier LSNs are kept. */
+/* The horizon: every LSN at or above it can be read; below it, only pinned LSNs. A child's horizon
+ * is never below its `start`, because the parent decides which earlier LSNs are retained. */
 pfs_lsn pfs_store_horizon(const struct pfs_store *store);
 
-/* Whether an earlier head, which nobody has pinned, may be gone: it is below the horizon, or below
- * the state that a pageserver keeps for this store. */
+/* Whether the state at `lsn`, an earlier head that nobody has pinned, may have been
+ * garbage-collected: `lsn` is below the horizon, or below the state that a pageserver retains for
+ * this store. */
 bool pfs_store_has_moved_on(const struct pfs_store *store, pfs_lsn lsn);
 
 enum pfs_compact_mode {
@@ -308,16 +320,17 @@ int pfs_store_compact(struct pfs_store *store, enum pfs_compact_mode mode, pfs_c
 
 struct pfs_store_layer {
     uint64_t number, size_bytes;
-    uint64_t reads; /* number of blocks read from it for the cache since the last call */
+    uint64_t reads; /* blocks loaded into the cache since the last pfs_store_layers() */
     bool here;      /* it has a local file */
 };
 /* Call cb for each layer, newest first. */
 typedef void pfs_store_layer_cb(void *ctx, const struct pfs_store_layer *layer);
 void pfs_store_layers(struct pfs_store *store, pfs_store_layer_cb *cb, void *ctx);
 
-/* Delete the file of a layer whose object the caller knows to be durable and intact; it is read
- * from there from now on. Does nothing if there is no file. Errors: PFS_ENOENT the branch doesn't
- * have this layer, or no longer; PFS_EIO the file may remain, and the call can be repeated.
+/* Delete the file of a layer whose object the caller knows to be durable and intact; the layer is
+ * read from object storage from now on. Does nothing if there is no file. Errors: PFS_ENOENT the
+ * branch doesn't have this layer, or no longer; PFS_EIO the file may remain, and the call can be
+ * repeated.
  * Threads: any, alongside all other calls. */
 int pfs_store_evict_layer(struct pfs_store *store, uint64_t number) PFS_MUST_USE;
 
@@ -326,7 +339,7 @@ int pfs_store_evict_layer(struct pfs_store *store, uint64_t number) PFS_MUST_USE
  * Errors: PFS_ENOSPC; those of the pageserver. Threads: any. */
 int pfs_store_check_granted(struct pfs_store *store, uint64_t bytes) PFS_MUST_USE;
 /* Call this when disk space is low: removes replaced layers, and flushes if that frees space. The
- * store must have a reserve, and must not be a reader. Threads: any. */
+ * store must have `config.reserve`, and must not be a reader. Threads: any. */
 void pfs_store_free_space(struct pfs_store *store);
 /* Delete the files that the journal keeps for reuse. Returns whether there were any. */
 bool pfs_store_drop_spares(struct pfs_store *store);
@@ -340,7 +353,7 @@ void pfs_store_shorten_chain(struct pfs_store *store, unsigned max);
 
 /* Estimate how many bytes of layers a full compaction would free with this rule. It reads samples,
  * unless the store is small, or damage is met or suspected (store_estimate.c). cb: may be NULL.
- * Errors: PFS_ECORRUPT also if versions would be given up. */
+ * Errors: PFS_ECORRUPT, also if the compaction would lose versions in damaged blocks. */
 int pfs_store_gc_estimate(struct pfs_store *store, const struct pfs_retain *retain,
                           bool suspects_damage, pfs_compact_progress *cb, void *ctx,
                           uint64_t *bytes_out) PFS_MUST_USE;

@@ -1,8 +1,8 @@
-/* Copies the pages that a served store has written to the cache on this machine's disk (struct
- * pfs_page_copies), so that they needn't be fetched from the pageserver when their memtable is
- * gone. The cache is best-effort, so a page that can't be copied is skipped. If the disk is too
- * slow, all remaining pages are skipped: the memtable can't be dropped during the copy, and commits
- * must not wait for it. */
+/* For a store whose layers are on a pageserver: copies the pages that the store has written to the
+ * cache on this machine's disk (struct pfs_page_copies), so that they needn't be fetched from the
+ * pageserver when their memtable is gone. The cache is best-effort, so a page that can't be copied
+ * is skipped. If the disk is too slow, all remaining pages are skipped: the memtable can't be
+ * dropped during the copy, and commits must not wait for it. */
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>

@@ -1,4 +1,4 @@
-/* Lists layers that have local files, and removes these files. */
+/* Lists a store's layers, and evicts the local files of layers that are also in object storage. */
 #include <assert.h>
 #include <inttypes.h>
 

@@ -1,3 +1,5 @@
+/* Flushes frozen memtables to layer files, adds these to the manifest, and trims the part of the
+ * journal that is no longer needed. */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>

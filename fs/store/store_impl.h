@@ -1,4 +1,7 @@
-/* Internals of a store. Private to fs/store/store*.c and scan.c.
+/* Internals of a store (store.h). A *source set* is a snapshot of the store's memtables and layers
+ * (source_set.h). A *run* is a group of layers that cover the same LSNs (run.h). A *collection*
+ * rewrites layers without the versions that the retention *rule* (retain.h) doesn't need. Private
+ * to fs/store/store*.c and scan.c.
  *
  * Lock order: follow_mu, compact_mu, space_mu, flush_mu, commit_mu, manifest_mu, sources_mu;
  * stall_mu is a leaf. Only follow_mu, space_mu, flush_mu, manifest_mu and compact_mu
@@ -37,7 +40,7 @@ struct pfs_frozen {
     uint64_t prev; /* checksum of that record, for continuing the journal */
 };
 
-/* How far a collection has come (store_gc_rewrite.c). */
+/* The progress of a garbage collection (store_gc_rewrite.c). */
 struct pfs_collection {
     pfs_lsn to;           /* the end of the current run; PFS_LSN_MAX at first, 0 when it is done */
     struct pfs_key after; /* if `any`: the last key of that run's last processed layer */
@@ -72,7 +75,7 @@ struct pfs_store {
     /* Guarded by follow_mu: work area for the entries of a record. */
     struct pfs_entry *incoming_entries;
     unsigned cap_incoming_entries;
-    _Atomic uint64_t received_ns; /* monotonic: when journal last arrived; 0: none has */
+    _Atomic uint64_t received_ns; /* monotonic: when journal data last arrived; 0: never */
 
     /* Never held while syncing, or waiting for a sync: all writers of the branch would wait for the
      * disk. Appends to the journal don't sync; pfs_journal_settle() does, without this lock. */
@@ -106,24 +109,25 @@ struct pfs_store {
         *served; /* guarded by sources_mu: the layers of config.server; NULL: there is none */
     _Atomic uint64_t asked_ns;  /* when `served` was last requested from the server */
     _Atomic pfs_lsn served_end; /* at that request, the server had everything below this */
-    atomic_bool slowed;         /* writers wait for the server; this was logged */
-    pfs_lsn copied;             /* guarded by flush_mu: see pfs_store_copy_pages() */
-    pfs_lsn copied_early;       /* guarded by flush_mu: see pfs_store_copy_if_due() */
-    uint64_t copied_ns;         /* guarded by flush_mu: when pages were last copied */
+    atomic_bool slowed;         /* we have logged that the pageserver slows writers down */
+    pfs_lsn copied;       /* guarded by flush_mu: pfs_store_copy_pages() is done up to this LSN */
+    pfs_lsn copied_early; /* guarded by flush_mu: pfs_store_copy_if_due() is done up to this LSN */
+    uint64_t copied_ns;   /* guarded by flush_mu: when pages were last copied */
 
     pthread_mutex_t flush_mu;
     pthread_mutex_t manifest_mu;
     struct pfs_manifest manifest; /* guarded by manifest_mu */
     /* Guarded by sources_mu, written under manifest_mu: the manifest's runs, but newest first. */
     struct pfs_run **runs;
-    atomic_uint n_runs;        /* written under sources_mu */
-    struct pfs_retain retain;  /* guarded by manifest_mu; horizon 0: keep everything */
-    _Atomic pfs_lsn horizon;   /* that of the manifest */
-    _Atomic pfs_lsn ceiling;   /* reads above it are refused (retain.h); 0: none */
-    _Atomic pfs_lsn elsewhere; /* pfs_store_note_published() */
+    atomic_uint n_runs;       /* written under sources_mu */
+    struct pfs_retain retain; /* guarded by manifest_mu; horizon 0: keep everything */
+    _Atomic pfs_lsn horizon;  /* a copy of manifest.horizon */
+    _Atomic pfs_lsn ceiling;  /* reads above it are refused (retain.h); 0: none */
+    /* Layers in remote storage cover the journal up to here (pfs_store_note_published()). */
+    _Atomic pfs_lsn elsewhere;
 
     pthread_mutex_t compact_mu; /* held during a merge */
-    /* Guarded by compact_mu: replaced by merges, but maybe still being read. */
+    /* Guarded by compact_mu: runs that merges have replaced, but that may still have readers. */
     struct pfs_run **replaced;
     unsigned n_replaced; /* guarded by compact_mu */
     /* Guarded by compact_mu: we have logged that a backup prevents merges for reads. */
@@ -131,9 +135,10 @@ struct pfs_store {
     struct pfs_task compactor;
     atomic_bool compact_stop; /* the store is being closed */
     atomic_int compact_error; /* of the last background merge */
-    /* Written under compact_mu (store_damage.c); times are monotonic. */
+    /* Damage that keeps runs from being merged (store_damage.c). Written under compact_mu; times
+     * are monotonic. */
     struct {
-        _Atomic pfs_lsn to; /* of the runs that couldn't be merged; 0: there are none */
+        _Atomic pfs_lsn to; /* end LSN of the runs that couldn't be merged; 0: there are none */
         _Atomic pfs_lsn from;
         _Atomic uint64_t found_ns, tried_ns;
         atomic_bool stops_read_merges;
@@ -146,9 +151,9 @@ struct pfs_store {
      * requests, a flush and then a full merge. */
     _Atomic pfs_lsn reclaimed;
     atomic_bool is_reclaiming, flush_wanted, merge_all_wanted;
-    atomic_bool reclaim_merges;           /* history has expired, so the full merge is needed */
-    atomic_uint space_waiters;            /* writers that wait for compact_mu, or collect */
-    struct {                              /* store_gc_trigger.c */
+    atomic_bool reclaim_merges; /* history has expired, so the full merge is needed */
+    atomic_uint space_waiters;  /* writers that wait for compact_mu, or run a collection */
+    struct {                    /* background collection (store_gc_trigger.c) */
         struct pfs_collection collection; /* used only by the compactor, like the next two */
         /* Size of the layers at the last check for garbage; 0: that check started no collection. */
         uint64_t began_bytes;
@@ -162,14 +167,15 @@ struct pfs_store {
 
     /* The closed forks (store_prune.h), zero-terminated. They include those in the manifest. */
     _Atomic pfs_lsn closed_forks[PFS_CLOSED_FORKS_MAX];
-    /* Guarded by manifest_mu: the layout at the last pfs_store_stamp(); 0: the store hasn't been
-     * stamped since it was opened. */
+    /* Guarded by manifest_mu: the hash of the layers (pfs_store_layout()) at the last
+     * pfs_store_stamp(); 0: the store hasn't been stamped since it was opened. */
     uint64_t stamped_layout;
 
     _Atomic pfs_lsn inherit_from; /* copy what ancestors wrote from here on; 0: nothing */
 
     _Atomic uint64_t touched[PFS_TOUCHED_MAX];
-    pfs_lsn holds[PFS_HOLD_LIMIT];    /* guarded by flush_mu: the journal is kept from there on */
+    /* Guarded by flush_mu: for each holder, the LSN from which the journal is retained. */
+    pfs_lsn holds[PFS_HOLD_LIMIT];
     atomic_uint served_backlog;       /* the merge backlog that the pageserver last reported */
     _Atomic uint64_t commit_delay_ns; /* each commit is delayed by this */
     /* Guarded by flush_mu: flushed memtables, oldest first, that may still have readers, who also
@@ -178,7 +184,7 @@ struct pfs_store {
     atomic_uint n_retired;
     _Atomic pfs_lsn flushed;
 
-    struct {                /* pfs_store_upload_backlog() */
+    struct {                /* state of pfs_store_upload_backlog() */
         pthread_mutex_t mu; /* held while one header is read from the journal */
         pfs_lsn end;        /* guarded by mu, like since_ns: end of the uploaded journal */
         uint64_t since_ns;  /* the time of the first record after `end`; 0: not read yet */
@@ -197,15 +203,19 @@ struct pfs_store {
     uint64_t written_ns;  /* when the task last saw the head move */
     int upkeep_error;     /* result of the task's last flush */
 
-    struct pfs_reserve_store journaled; /* head NULL: it isn't counted in config.reserve */
-    _Atomic pfs_lsn space_until;        /* ordinary writes have enough space up to here */
-    _Atomic pfs_lsn full_since;         /* the head when space ran out; 0: there is space */
+    /* The store's entry in config.reserve; its `head` is NULL if it isn't registered. */
+    struct pfs_reserve_store journaled;
+    _Atomic pfs_lsn space_until; /* ordinary writes have enough space up to here */
+    _Atomic pfs_lsn full_since;  /* the head when space ran out; 0: there is space */
     /* Held by the writer that is freeing disk space; taken before flush_mu. */
     pthread_mutex_t space_mu;
-    struct { /* The grant of space on a pageserver (store_space_grant.c); written under space_mu. */
-        _Atomic pfs_lsn until; /* ordinary records end at or below; PFS_LSN_MAX: no limit */
-        pfs_lsn since;         /* the head when the store was opened */
-        pfs_lsn asked_head;    /* the head at the last request, and its time */
+    /* The *grant*: the pageserver's permission to write journal up to an LSN (store_space_grant.c).
+     * Written under space_mu. */
+    struct {
+        /* Records that free no space must end at or below this; PFS_LSN_MAX: no limit. */
+        _Atomic pfs_lsn until;
+        pfs_lsn since;      /* the head when the store was opened */
+        pfs_lsn asked_head; /* the head at the last request, and its time */
         uint64_t asked_ns, requests;
     } grant;
     /* Size of a write refused for lack of space; 0: there is space again. */
@@ -232,26 +242,27 @@ struct pfs_source_set *pfs_store_sources(struct pfs_store *store);
 struct pfs_walk {
     struct pfs_store *store;
     struct pfs_source_set *sources; /* NULL: the store has no data of its own */
-    pfs_lsn lsn;                    /* everything written here up to this is visible */
+    pfs_lsn lsn;                    /* the versions of `store` up to this LSN are visible */
     unsigned touched;               /* number of layers read */
     uint64_t delta_bytes;           /* of the deltas applied */
-    pfs_lsn served_lsn; /* ask a pageserver at this LSN instead (see build_page()); or 0 */
+    /* If nonzero, read from a pageserver at this LSN instead of `lsn` (see build_page()). */
+    pfs_lsn served_lsn;
     /* Go through all ancestors, and ignore copies of what they wrote (store_inherit.c), which lack
      * versions that only the ancestor keeps. */
     bool exact;
     const struct pfs_sweep *sweep; /* the long read that this search is part of, or NULL */
-    uint64_t prunings;             /* for pfs_walk_is_outdated() */
+    uint64_t prunings; /* `pfs_prunings` when the walk began; for pfs_walk_is_outdated() */
 };
 
-/* Begin at this store. Takes only a reference on its source set. */
+/* Begin a walk at `store`. This only takes a reference on the store's source set. */
 void pfs_walk_begin(struct pfs_walk *walk, struct pfs_store *store, pfs_lsn lsn);
 /* The sources of the current store, or NULL if it has nothing at walk->lsn. Borrowed from the
  * walk. */
 struct pfs_source_set *pfs_walk_sources(const struct pfs_walk *walk);
 /* Continue with the next ancestor; false if there is none. */
 bool pfs_walk_up(struct pfs_walk *walk);
-/* Check that the walk's store can be read at its LSN. Errors: PFS_ESTALE that is above its
- * ceiling. */
+/* Check that the walk's store can be read at the walk's LSN. Errors: PFS_ESTALE the LSN is above
+ * the store's ceiling, or a page is requested from the view of a closed fork. */
 int pfs_walk_check(const struct pfs_walk *w, uint8_t key_type) PFS_MUST_USE;
 void pfs_walk_end(struct pfs_walk *walk);
 
@@ -270,8 +281,8 @@ int pfs_store_reads_from(struct pfs_store *store, const struct pfs_key *key, pfs
                          bool *out) PFS_MUST_USE;
 /* Whether a page at `lsn` is a delta whose base doesn't exist, as opposed to being damaged. */
 bool pfs_store_lacks_base(struct pfs_store *store, const struct pfs_key *key, pfs_lsn lsn);
-/* Whether `v`, the page at `lsn`, is a delta without a base that is hidden at `lsn`: a leftover of
- * pruning. Preserves this thread's error message. */
+/* Whether `v`, the page at `lsn`, is a leftover of pruning: a delta that has no base, and that a
+ * truncation or deletion hides at `lsn`. Preserves this thread's error message. */
 bool pfs_store_is_remnant(struct pfs_store *store, const struct pfs_version *v, pfs_lsn lsn);
 /* After reading the manifest: load its closed forks, and check its stamp (store_prune.c). Errors:
  * PFS_ECORRUPT the parent requires a later stamp. */
@@ -290,14 +301,15 @@ static inline unsigned pfs_store_frozen_max(const struct pfs_store *s)
 
 /* Freeze the active memtable, and start a new one at head. The caller holds commit_mu. */
 int pfs_store_freeze(struct pfs_store *store) PFS_MUST_USE;
-/* The same while there is no journal yet; prev: the checksum of the record that ends at head. */
+/* Like pfs_store_freeze(), but for use before the journal is open. `prev` is the checksum of the
+ * record that ends at the head. */
 int pfs_store_freeze_at(struct pfs_store *store, uint64_t prev) PFS_MUST_USE;
 /* Replace the current source set by a new one with the current memtables and runs. The caller holds
  * sources_mu. */
 int pfs_store_publish(struct pfs_store *store) PFS_MUST_USE;
 bool pfs_store_memtable_full(const struct pfs_store *store);
 
-/* Write the oldest frozen memtable to a layer. *more_out: there are more. */
+/* Write the oldest frozen memtable to a layer. *more_out: more frozen memtables remain. */
 int pfs_store_flush_one(struct pfs_store *store, bool *more_out) PFS_MUST_USE;
 /* The oldest LSN of the journal that memtables or pfs_store_hold_journal() still need. The caller
  * holds flush_mu. */
@@ -310,7 +322,8 @@ uint64_t pfs_store_layer_number(struct pfs_store *store);
 /* Open the layers of a run. Errors: PFS_ECORRUPT, also if a layer is missing. */
 int pfs_store_open_run(struct pfs_store *store, const struct pfs_manifest_run *run,
                        struct pfs_run **out) PFS_MUST_USE;
-/* The same for a run that replaces `old`, with which it shares the layers that both have. */
+/* Like pfs_store_open_run(), but for a run that replaces `old`. Layers that both runs have are
+ * shared. */
 int pfs_store_reopen_run(struct pfs_store *store, const struct pfs_manifest_run *run,
                          const struct pfs_run *old, struct pfs_run **out) PFS_MUST_USE;
 
@@ -333,8 +346,9 @@ int pfs_store_replay(struct pfs_store *store, pfs_lsn end) PFS_MUST_USE;
  * if it is only read, replay what is known to be committed. */
 int pfs_store_recover_replicated(struct pfs_store *store,
                                  struct pfs_journal_open *how) PFS_MUST_USE;
-/* For a follower; the caller holds follow_mu. Apply a record that is in the journal's files; apply
- * the pads after the last record, whose checksum is prev; get the LSN at which the files begin. */
+/* For a follower; the caller holds follow_mu. pfs_store_follow_record() applies a record that is in
+ * the journal's files. pfs_store_follow_pads() applies the padding after the last record, whose
+ * checksum is `prev`. pfs_store_files_begin() returns the LSN at which the files begin. */
 int pfs_store_follow_record(struct pfs_store *store, const struct pfs_record *rec,
                             const struct pfs_entry *entries) PFS_MUST_USE;
 int pfs_store_follow_pads(struct pfs_store *store, pfs_lsn end, uint64_t prev) PFS_MUST_USE;
@@ -353,9 +367,9 @@ int pfs_store_apply(struct pfs_store *store, const struct pfs_record *rec,
                     const struct pfs_entry *entries, uint64_t prev) PFS_MUST_USE;
 /* The journal must extend at least to this LSN; otherwise durable data is missing. */
 pfs_lsn pfs_store_known_end(struct pfs_store *store);
-/* From where the journal must be kept locally: after the layers, or earlier if less was uploaded,
- * as far as there are segments without a gap. A damaged segment isn't needed, because layers have
- * its contents. */
+/* The LSN from which the journal must be retained locally. That is the end of the layers, or an
+ * earlier LSN if the upload is behind (config.hold), as far back as the segments reach without a
+ * gap. A damaged segment isn't needed, because layers have its contents. */
 pfs_lsn pfs_store_journal_start(struct pfs_store *store);
 
 /* Get the branch's layers from the pageserver, instead of reading a manifest (store_served.c). */
@@ -392,7 +406,7 @@ void pfs_mark_recover(struct pfs_store *store);
 void pfs_store_space_join(struct pfs_store *store);
 void pfs_store_space_leave(struct pfs_store *store);
 /* Check whether there is space for a record of this kind. The caller holds no lock. Errors:
- * PFS_ENOSPC, after all that the store can free is free. */
+ * PFS_ENOSPC, only after the store has freed all the space that it can. */
 int pfs_store_check_space(struct pfs_store *store, enum pfs_op op) PFS_MUST_USE;
 /* Check for space before a follower adds `bytes` to its journal, like pfs_store_check_space().
  * Flushes if that frees space. The caller holds follow_mu. */
@@ -424,12 +438,13 @@ int pfs_store_await_grant(struct pfs_store *store, enum pfs_op op, uint32_t byte
 /* Ask for another grant if that is due. Returns when the next request is due. */
 uint64_t pfs_store_renew_grant(struct pfs_store *store);
 
-/* Start and stop all tasks of the store (store_upkeep.c). kick: there is upkeep to do now. */
+/* Start and stop all tasks of the store (store_upkeep.c). pfs_store_upkeep_kick() wakes the upkeep
+ * task now. */
 int pfs_store_upkeep_start(struct pfs_store *store) PFS_MUST_USE;
 void pfs_store_upkeep_stop(struct pfs_store *store);
 void pfs_store_upkeep_kick(struct pfs_store *store);
-/* The head, the role or the layers have changed: background work follows soon. Takes no lock while
- * such changes keep coming. */
+/* Report that the head, the role or the layers have changed, so that background work runs soon.
+ * Takes no lock while such changes keep coming. */
 void pfs_store_changed(struct pfs_store *store);
 
 /* Writing a manifest has failed, so either the old or the new one is on disk. Delete the run's
@@ -441,7 +456,8 @@ int pfs_store_drop_unnamed(struct pfs_store *store, const struct pfs_manifest_ru
 /* Collect history layer by layer, in place (store_gc_rewrite.c). Errors: PFS_ENOSPC some of it
  * remains, because there was too little space. The caller holds compact_mu. */
 int pfs_store_collect(struct pfs_store *store) PFS_MUST_USE;
-/* Do the next piece of a collection, while no merge is unfinished. The caller holds compact_mu. */
+/* Do the next step of a collection. There must be no unfinished merge. The caller holds
+ * compact_mu. */
 int pfs_store_collect_piece(struct pfs_store *store, struct pfs_collection *progress) PFS_MUST_USE;
 
 /* Garbage collection while the disk isn't short of space (store_gc_trigger.c).
@@ -454,17 +470,21 @@ uint64_t pfs_store_garbage_step(struct pfs_store *store);
 /* Whether the compactor should collect, because the disk is nearly full and there is something to
  * collect. */
 bool pfs_store_collect_wanted(struct pfs_store *store);
-/* Have the compactor run when either kind of collection is due. */
+/* Schedule the compactor for its next check for garbage, or for a collection because the disk is
+ * nearly full, whichever is due first. */
 void pfs_store_collect_kick(struct pfs_store *store);
 
-/* The task that merges (store_compactor.c). kick: wake it if a merge is due. */
+/* Start and stop the compactor, the task that merges (store_compactor.c). pfs_store_compact_kick()
+ * wakes it if a merge is due. */
 int pfs_store_compact_start(struct pfs_store *store) PFS_MUST_USE;
 void pfs_store_compact_kick(struct pfs_store *store);
 void pfs_store_compact_stop(struct pfs_store *store);
-/* Merge once, if that is due (*more_out: another merge may be due), and delete layers without
- * readers. */
+/* Merge once, if that is due (*more_out: another merge may be due), and delete replaced layers that
+ * have no readers. */
 int pfs_store_compact_one(struct pfs_store *store, bool *more_out) PFS_MUST_USE;
-/* Merge all layers, without a flush. */
+/* pfs_store_compact_layers() merges all layers, without a flush. pfs_store_compact_due() returns
+ * whether a merge is due or unfinished. pfs_store_reap() deletes replaced layers that have no
+ * readers. */
 int pfs_store_compact_layers(struct pfs_store *store, pfs_compact_progress *cb,
                              void *ctx) PFS_MUST_USE;
 bool pfs_store_compact_due(struct pfs_store *store);
@@ -473,8 +493,8 @@ void pfs_store_reap(struct pfs_store *store);
  * compact_mu. */
 int pfs_store_verify_merge(struct pfs_store *store, pfs_store_damage_cb *cb,
                            void *ctx) PFS_MUST_USE;
-/* Delay a writer that is about to commit these entries (store_pace.c): not at all, or more and more
- * while flushing is behind, or uploads are. The caller holds no lock. */
+/* Throttle a writer that is about to commit these entries (store_pace.c). The delay is normally
+ * zero, and grows while flushes or uploads fall behind. The caller holds no lock. */
 void pfs_store_slow_down(struct pfs_store *store, const struct pfs_entry *entries,
                          unsigned n_entries);
 /* How long a commit of so many bytes is delayed because flushing is behind. */
@@ -492,7 +512,7 @@ bool pfs_store_compact_is_urgent(const struct pfs_store *store);
 int pfs_store_payload(struct pfs_store *store, const struct pfs_mem_version *v,
                       void *buf) PFS_MUST_USE;
 
-/* How new layers are written. */
+/* The format flags for new layers (`style` in layer.h). */
 static inline unsigned pfs_store_layer_style(const struct pfs_store *s)
 {
     return s->config.layer_style ? *s->config.layer_style : 0;

@@ -1,6 +1,7 @@
-/* Lists the pages for which merges have left a lost version (layer_damage.h) in a store or its
- * ancestors. The pages may have been overwritten or truncated since. A layer that pagefs 0.5 wrote
- * is ignored until it is merged, since its manifest doesn't record lost pages. Threads: any. */
+/* Lists the *lost* pages of a store and its ancestors: pages that were in a damaged block, and for
+ * which a merge has written a placeholder (layer_damage.h). The pages may have been overwritten or
+ * truncated since. A layer that pagefs 0.5 wrote is ignored until it is merged, since its manifest
+ * doesn't record lost pages. Threads: any. */
 #ifndef PFS_STORE_STORE_LOST_H
 #define PFS_STORE_STORE_LOST_H
 

@@ -26,7 +26,8 @@ void pfs_store_unpin_layers(struct pfs_source_set *pins);
 /* Whether layers replaced by merges are still being read. Their readers may need the objects. */
 bool pfs_store_has_old_layers(const struct pfs_store *store);
 
-/* Append the whole file of a pinned layer to out, as pfs_layer_salvage() does. Errors: PFS_ECORRUPT
+/* Append the whole file of a pinned layer to out, as pfs_layer_salvage() does: unless `loss` is
+ * NULL, damaged blocks may be replaced by markers, and are counted in *loss. Errors: PFS_ECORRUPT
  * (with file and offset); PFS_ENOENT the branch was deleted. */
 int pfs_pinned_layer_read(struct pfs_source_set *pins, uint64_t number, struct pfs_buf *out,
                           struct pfs_layer_loss *loss) PFS_MUST_USE;
@@ -38,14 +39,17 @@ const struct pfs_segment_id *pfs_store_segments(const struct pfs_store *store);
 
 enum pfs_hold { PFS_HOLD_HOME, PFS_HOLD_CLONE, PFS_HOLD_LIMIT };
 
-/* Keep the journal from lsn on until the next call (PFS_LSN_MAX: stop keeping it). Returns the
- * first LSN that exists: lsn, or a later one if that was already deleted. Threads: any. */
+/* Retain the journal from `lsn` on, until the next call with the same `who` (PFS_LSN_MAX: release
+ * it). PFS_HOLD_HOME is for uploads to the volume's own object storage, and PFS_HOLD_CLONE for a
+ * backup. Returns the first LSN that exists: `lsn`, or a later LSN if that part was already
+ * deleted. Threads: any. */
 pfs_lsn pfs_store_hold_journal(struct pfs_store *store, enum pfs_hold who, pfs_lsn lsn);
 
 /* The first LSN of the journal that exists now. */
 pfs_lsn pfs_store_journal_first(const struct pfs_store *store);
 
-/* Read the journal's bytes [from, to), which must be held, durable, and in one segment. */
+/* Read the journal's bytes [from, to), which must be retained by pfs_store_hold_journal(), durable,
+ * and in one segment. */
 int pfs_store_read_journal(struct pfs_store *store, pfs_lsn from, pfs_lsn to,
                            void *buf) PFS_MUST_USE;
 
@@ -53,7 +57,8 @@ int pfs_store_read_journal(struct pfs_store *store, pfs_lsn from, pfs_lsn to,
  * journal. The branch's writer informs the safekeepers. If this store is only a follower, the
  * writer asks it for this LSN. */
 void pfs_store_note_published(struct pfs_store *store, pfs_lsn lsn);
-pfs_lsn pfs_store_published_lsn(const struct pfs_store *store); /* 0: not known */
+/* The LSN last reported; 0: not known. */
+pfs_lsn pfs_store_published_lsn(const struct pfs_store *store);
 
 /* The part of a branch's journal that hasn't been uploaded to object storage yet. */
 struct pfs_backlog {
@@ -64,7 +69,8 @@ struct pfs_backlog {
 struct pfs_backlog pfs_store_upload_backlog(struct pfs_store *store);
 /* The age of the backlog's oldest record; 0 if the backlog is empty. */
 uint64_t pfs_backlog_age_ns(const struct pfs_backlog *backlog);
-/* Object storage now shows the branch up to lsn. Call this before that journal is released. */
+/* Report that object storage now has the branch up to `lsn`. Call this before releasing that part
+ * of the journal. */
 void pfs_store_note_uploaded(struct pfs_store *store, pfs_lsn lsn);
 
 /* Whether uploading the store's journal or layers, to object storage or to a pageserver, would free

@@ -1,3 +1,5 @@
+/* Looks up a key at an LSN in the memtables and layers of a store and its ancestors. Reconstructs a
+ * page from its base version and deltas. */
 #include <assert.h>
 #include <inttypes.h>
 #include <string.h>

@@ -1,3 +1,5 @@
+/* Recovers a store when it is opened: reads the manifest, opens its layers, removes unreferenced
+ * layer files, and replays the journal into memtables. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

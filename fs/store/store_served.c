@@ -1,7 +1,7 @@
-/* A store whose layers are on a pageserver. The journal goes to safekeepers, and the pageserver
- * creates layers from what is committed. What it has in layers counts as flushed here: a memtable
- * is dropped as soon as all of it can be read from the pageserver. Until then the data is in both
- * places, which does no harm, because memtables are searched first. */
+/* Implements a store whose layers are on a pageserver. The journal goes to safekeepers, and the
+ * pageserver creates layers from what is committed. Data in the pageserver's layers counts as
+ * flushed here: a memtable is dropped as soon as all of it can be read from the pageserver. Until
+ * then the data is in both places, which does no harm, because memtables are searched first. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,3 +1,4 @@
+/* Defines a store's metrics, and collects their values. */
 #include <string.h>
 
 #include "base/bytes.h"

@@ -1,9 +1,9 @@
 /* Applies journal that is streamed to a follower. Each piece is written to the local journal files,
  * and applied from memory.
  *
- * The files are opened twice: by the rawlog, which writes them, and by the journal that readers
- * use, which only reads them. The journal closes a file and removes its name first, so the rawlog
- * never reuses a file that somebody may still read. */
+ * The files are opened twice: by a struct pfs_rawlog, which writes the received bytes to them, and
+ * by the journal that readers use, which only reads them. The journal closes a file and removes its
+ * name first, so the rawlog never reuses a file that somebody may still read. */
 #include <assert.h>
 #include <stdlib.h>
 

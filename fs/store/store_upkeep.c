@@ -2,7 +2,8 @@
  * limits how long data stays only in memory or unsynced. No fsync waits for it. While the branch is
  * written, it runs once a second; afterwards only at the deadlines of what is still pending.
  *
- * All stores share a few threads (base/workers.h), without starving each other:
+ * All stores share a few threads, which are divided into independent groups called *lanes*
+ * (base/workers.h). These rules keep stores from starving each other:
  * 1. Upkeep that may wait for a quorum or a pageserver has a lane of its own. It never delays the
  *    flushes and syncs of local stores, nor the renewals of states (store_served.c).
  * 2. Merges have a lane of their own, and hold no lock for long that a flush needs.

@@ -1,3 +1,5 @@
+/* Checks a store's layers, the output of an unfinished merge, and the unflushed journal for
+ * corruption. Reports damage by file and offset. */
 #include "fs/store/store_impl.h"
 #include "wal/reader.h"
 

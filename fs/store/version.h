@@ -8,10 +8,10 @@
 #include "wal/key.h"
 #include "wal/lsn.h"
 
-/* A kind that only layers have, besides enum pfs_kind. It stands for versions that were in a
- * damaged block (layer_damage.h), and reading it is an error. The missing versions were written at
- * the lost version's LSN. If it has 8 bytes of data, these are a second LSN, and the versions were
- * written anywhere between the two. */
+/* The kind of a *lost version*, which occurs only in layers and isn't part of enum pfs_kind. A lost
+ * version is a placeholder for versions that were in a damaged block (layer_damage.h), and reading
+ * it is an error. The missing versions were written at the lost version's LSN. If it has 8 bytes of
+ * data, these are a second LSN, and the versions were written anywhere between the two. */
 #define PFS_KIND_LOST 5
 
 /* The order of versions is the same everywhere: key ascending, then LSN descending. So the first
@@ -25,8 +25,8 @@ struct pfs_version {
     const void *data; /* borrowed; the source says how long */
 };
 
-/* The LSN of a lost version for a reader at `lsn`: the latest that it may have, so that only a
- * later truncation hides it. */
+/* The effective LSN of a lost version for a reader at `lsn`: the latest LSN at which the missing
+ * data may have been written. So only a truncation after that LSN hides the loss. */
 static inline pfs_lsn pfs_lost_version_lsn(const struct pfs_version *v, pfs_lsn lsn)
 {
     return v->len == 8 ? pfs_min64(pfs_get64(v->data), lsn) : v->lsn;

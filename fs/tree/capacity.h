@@ -33,8 +33,9 @@ struct pfs_charges {
 /* The branch's capacity in bytes; 0: it has none. */
 uint64_t pfs_capacity_of(const struct pfs_tree *tree);
 
-/* pfs_store_commit() for a record that changes an inode's value from `old` to `new`. NULL stands
- * for an inode that doesn't exist. Errors also: PFS_ENOSPC the capacity is used up. */
+/* Like pfs_store_commit(), but enforce the capacity, for a record that changes an inode's value
+ * from `old` to `new`. NULL stands for an inode that doesn't exist. Errors also: PFS_ENOSPC the
+ * capacity is used up. */
 int pfs_capacity_commit(struct pfs_tree *tree, const struct pfs_ivalue *old,
                         const struct pfs_ivalue *new, enum pfs_op op,
                         const struct pfs_entry *entries, unsigned n, pfs_lsn *lsn) PFS_MUST_USE;

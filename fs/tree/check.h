@@ -1,5 +1,5 @@
-/* Internals of pfs_tree_check(): what it records for each inode, and its passes. Private to
- * fs/tree/check*.c.
+/* Internals of pfs_tree_check(), the filesystem's consistency check: what it records for each
+ * inode, and its passes. Private to fs/tree/check*.c.
  *
  *   check.c        reads inodes and orphans, for which the other passes count
  *   check_names.c  counts directory entries and extended attributes, and checks their positions
@@ -59,7 +59,7 @@ int check_judge(struct check *c, int err, const char *fmt, ...)
 /* Count one checked item, and report progress from time to time. */
 void check_step(struct check *c);
 
-/* NULL: no such inode. */
+/* Find an inode in c->nodes. Returns NULL if there is no such inode. */
 struct check_node *check_find(struct check *c, uint64_t ino);
 
 /* The passes. Return 0 after reporting any faults, or an error that ends the check. */

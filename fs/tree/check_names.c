@@ -1,4 +1,5 @@
-/* Checks that names are in the slots where lookups expect them, and agree with their inodes. */
+/* Checks that directory entries and extended attributes are in the hash slots where lookups expect
+ * them (name.h), and agree with their inodes. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>

@@ -4,11 +4,11 @@
  * from an offset on. A power failure during the write could leave the same state.
  *
  * The store has no such state. A tree that is configured with a cut applies it to reads. A writable
- * tree with an observer instead makes the cut permanent at the start, by zeroing that part of the
- * file. A cut is valid only until any page is written after its LSN. So the file is zeroed only
- * once, even across crashes and in descendant branches. And it is never zeroed after the
- * application has continued without the cut, under a version of pagefs that doesn't support
- * cuts. */
+ * tree with an observer (a mount's application hooks, observer.h) instead makes the cut permanent
+ * at the start, by zeroing that part of the file. A cut is valid only until any page is written
+ * after its LSN. So the file is zeroed only once, even across crashes and in descendant branches.
+ * And it is never zeroed after the application has continued without the cut, under a version of
+ * pagefs that doesn't support cuts. */
 #ifndef PFS_TREE_CUT_H
 #define PFS_TREE_CUT_H
 

@@ -1,4 +1,5 @@
-/* The passes of a diff. Private to fs/tree/diff*.c.
+/* The passes of pfs_tree_diff() (diff.h). The two compared states are the *sides*, and a *node* is
+ * an inode that may differ between them. Private to fs/tree/diff*.c.
  *
  *   diff.c         finds inodes that may differ and written pages, and reads the inodes' states
  *   diff_names.c   finds the names of these inodes on each side, and the paths of directories

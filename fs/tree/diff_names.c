@@ -1,5 +1,6 @@
-/* Finds the names of inodes. An inode doesn't contain its names, only the directory of its newest
- * one. First these directories are read; if that doesn't find all names, all directories are. */
+/* Finds the names of the inodes in a diff. An inode doesn't store its names, only the directory of
+ * its newest name. These directories are read first; if names are still missing, all directories
+ * are read. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,3 +1,5 @@
+/* Turns the inodes that differ between two trees into a report, sorted by path, of added, removed,
+ * renamed and changed files. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>

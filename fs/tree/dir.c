@@ -1,5 +1,5 @@
-/* Reads directories. The position of an entry is `b` of its key, which is constant as long as the
- * entry exists. */
+/* Reads directories. An entry's readdir position is its hash slot (the field `b` of its key,
+ * name.h), which is constant as long as the entry exists. */
 #include <string.h>
 #include <sys/stat.h>
 

@@ -1,3 +1,5 @@
+/* Implements fallocate(2): allocating, zeroing a range, and punching holes. Allocating only checks
+ * for free space, since an append-only journal can't reserve it. */
 #include <linux/falloc.h>
 #include <sys/stat.h>
 

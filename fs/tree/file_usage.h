@@ -32,9 +32,9 @@ struct pfs_file_usages {
     size_t n;
 };
 
-/* Measure all files that have existed in a view from range->first to its head. Reads the versions
- * of the pages that have changed. Memory: about 120 bytes per name. Call pfs_file_usages_release()
- * in any case.
+/* Measure all files that have existed in `view`, a read-only store, from range->first to its head.
+ * Reads the versions of the pages that have changed. Memory: about 120 bytes per name. Call
+ * pfs_file_usages_release() in any case.
  * Errors: PFS_ECANCELED; those of the store. */
 int pfs_file_usages_measure(struct pfs_store *view, const struct pfs_usage_range *range,
                             struct pfs_file_usages *out) PFS_MUST_USE;

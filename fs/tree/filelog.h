@@ -1,4 +1,4 @@
-/* The history of one file. */
+/* Lists the versions of one file in a branch's history. */
 #ifndef PFS_TREE_FILELOG_H
 #define PFS_TREE_FILELOG_H
 
@@ -13,7 +13,7 @@ struct pfs_file_version {
 };
 
 /* The file's versions up to the tree's head, newest first and at most max, including those in
- * ancestor branches. Collected versions are missing. Errors: PFS_ENOENT no such inode. */
+ * ancestor branches. Garbage-collected versions are missing. Errors: PFS_ENOENT no such inode. */
 int pfs_tree_file_history(struct pfs_tree *tree, uint64_t ino, struct pfs_file_version *versions,
                           unsigned max, unsigned *n_out) PFS_MUST_USE;
 

@@ -31,13 +31,14 @@ void pfs_icache_release(struct pfs_icache *cache);
 /* The stripe for this inode number. */
 struct pfs_icache_stripe *pfs_icache_stripe(struct pfs_icache *cache, uint64_t ino);
 
-/* The caller holds the stripe's mu. add returns false if there is no memory. */
+/* Find, add or remove an inode. The caller holds the stripe's mu. pfs_icache_add() returns false if
+ * out of memory. */
 struct pfs_inode *pfs_icache_find(const struct pfs_icache_stripe *stripe, uint64_t ino);
 bool pfs_icache_add(struct pfs_icache_stripe *stripe, struct pfs_inode *inode);
 void pfs_icache_remove(struct pfs_icache_stripe *stripe, struct pfs_inode *inode);
 
-/* Call cb, which may free the inode, for each one until it returns nonzero. Returns that result.
- * Nobody else may use the cache meanwhile. */
+/* Call `cb` for each inode until `cb` returns nonzero, and return that result. `cb` may free the
+ * inode. Nobody else may use the cache meanwhile. */
 typedef int pfs_icache_cb(void *ctx, struct pfs_inode *inode);
 int pfs_icache_each(struct pfs_icache *cache, pfs_icache_cb *cb, void *ctx);
 

@@ -26,30 +26,32 @@
 
 struct pfs_inode {
     uint64_t ino;
-    struct pfs_inode *next;   /* next in the hash chain; guarded by the stripe */
+    struct pfs_inode *next;   /* next in the hash chain; guarded by its stripe's lock (icache.h) */
     uint64_t refs;            /* guarded by the stripe */
     _Atomic uint64_t lookups; /* the kernel's references; decreased only while holding the stripe */
     /* A bit for each thread that has seen the current state (provisional.h). */
     _Atomic uint64_t told;
-    pthread_mutex_t lent_mu;                   /* a leaf in the lock order */
-    const struct pfs_read_state *_Atomic lent; /* see pageio.h; used and cleared under lent_mu */
+    pthread_mutex_t lent_mu; /* a leaf in the lock order */
+    /* The file's state before a running write, for readers (pageio.h). Used and cleared under
+     * lent_mu. */
+    const struct pfs_read_state *_Atomic lent;
     pthread_mutex_t mu;
-    struct pfs_ivalue v;   /* guarded by mu, like all fields below */
-    pfs_lsn last_lsn;      /* end of the last record about it: fsync must cover this */
-    pfs_lsn written_lsn;   /* end of the last record with pages but without the inode */
-    uint64_t epoch;        /* its key in recent_pages.h; changed by each truncation */
+    struct pfs_ivalue v; /* guarded by mu, like all fields below */
+    pfs_lsn last_lsn;    /* end of the inode's last record: fsync must cover this */
+    pfs_lsn written_lsn; /* end of the last record with pages but without the inode */
+    uint64_t epoch; /* the inode's id in the cache of recent_pages.h; changed by each truncation */
     uint64_t journaled_ns; /* the mtime in the store */
     unsigned opens;
     struct pfs_file_caching caching;
     struct pfs_scratch_file *scratch; /* the data of a temporary file; holds a reference */
-    uint64_t observed[3];             /* belongs to the observer; zeros at first */
-    bool dirty;                       /* v has times that aren't in the store */
-    bool gone;                        /* its key was deleted */
-    bool nameless;                    /* created without a name; may still get one */
-    bool no_caps;                     /* known to have no security.capability */
-    bool append_moved;                /* see pfs_file_place_append() */
-    uint8_t unrelated; /* counts writes that differed too much for a delta (write.c) */
-    int load_error;    /* it could not be loaded: drop the reference */
+    uint64_t observed[3]; /* state of the application's hooks (observer.h); zeros at first */
+    bool dirty;           /* v has times that aren't in the store */
+    bool gone;            /* its key was deleted */
+    bool nameless;        /* created without a name; may still get one */
+    bool no_caps;         /* known to have no security.capability */
+    bool append_moved;    /* pfs_file_place_append() moved the last append to the file's real end */
+    uint8_t unrelated;    /* counts writes that differed too much for a delta (write.c) */
+    int load_error;       /* nonzero: loading failed, and the caller must drop its reference */
 };
 
 struct pfs_old_size {
@@ -62,8 +64,9 @@ struct pfs_tree {
     uint32_t page_size;
     bool readonly;
     atomic_bool provisional;
-    bool lacked_root;               /* it was opened as provisional on an empty store */
-    struct pfs_stand_in *stand_ins; /* see stand_ins.h */
+    /* The tree was opened on an empty store, before becoming its writer (provisional.h). */
+    bool lacked_root;
+    struct pfs_stand_in *stand_ins; /* files that exist only in memory (stand_ins.h) */
     /* Earlier sizes of the files that were in memory when this tree became the writer. */
     struct pfs_old_size *old_sizes;
     size_t n_old_sizes;
@@ -83,12 +86,12 @@ struct pfs_handle {
     /* inode->scratch at the time of the open; holds a reference. */
     struct pfs_scratch_file *scratch;
     bool noatime;     /* O_NOATIME */
-    bool is_mappable; /* see file_caching.h */
+    bool is_mappable; /* allows a shared, writable mapping (file_caching.h) */
     enum pfs_caching caching;
 };
 
-/* Whether an open file's data is in its scratch file. The data is moved out only under the inode's
- * mu. */
+/* Whether an open file's data is in a scratch file (scratch.h) instead of the journal. The data is
+ * moved out only under the inode's mu. */
 static inline bool pfs_handle_has_scratch(const struct pfs_handle *handle)
 {
     return handle->scratch && !pfs_scratch_file_has_moved(handle->scratch);
@@ -122,7 +125,8 @@ static inline unsigned pfs_observe_mark(struct pfs_tree *tree, uint64_t dir, con
 bool pfs_tree_is_fresh(struct pfs_tree *tree);
 int pfs_tree_ensure_root(struct pfs_tree *tree) PFS_MUST_USE;
 int pfs_tree_reap_orphans(struct pfs_tree *tree) PFS_MUST_USE;
-/* Whether a provisional tree leaves out this name of an inode, since its writer will remove it. */
+/* Whether a provisional tree (provisional.h) hides this name of an inode, because the branch's
+ * writer will remove the name. */
 bool pfs_tree_hides(struct pfs_tree *tree, const char *name, uint64_t ino);
 
 /* Load a cached inode again, or set its load_error. Nobody else may use the tree meanwhile. */
@@ -173,7 +177,8 @@ struct pfs_inode_change {
     unsigned char bytes[PFS_IVALUE_MAX];
 };
 
-/* Start with the inode's current value. The caller holds inode->mu until the end. */
+/* Begin a change with the inode's current value. The caller holds inode->mu until the change is
+ * applied or dropped. */
 void pfs_inode_change_begin(struct pfs_inode_change *c, struct pfs_inode *inode);
 /* The journal entry for c->v. */
 struct pfs_entry pfs_inode_change_entry(struct pfs_inode_change *c);

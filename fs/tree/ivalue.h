@@ -1,4 +1,5 @@
-/* The value of an inode's key. All numbers are little-endian.
+/* Encodes and decodes the stored form of an inode: the value of its key in the store. All numbers
+ * are little-endian.
  *
  *   off size field
  *     0    1 version     1
@@ -73,13 +74,13 @@ void pfs_ivalue_release(struct pfs_ivalue *iv); /* frees truncations and target 
 typedef bool pfs_in_group_cb(uint32_t gid);
 
 /* Clear suid and sgid, as after a write by a user other than root. sgid is cleared only if the
- * group may execute the file, or the writer isn't in the group (in_group NULL: it is). Returns
- * whether anything was cleared. */
+ * group may execute the file, or the writer isn't in the group (if `in_group` is NULL, the writer
+ * counts as a member). Returns whether anything was cleared. */
 bool pfs_ivalue_kill_priv(struct pfs_ivalue *iv, pfs_in_group_cb *in_group);
 
-/* Append (0, size) to the truncations, without those that it replaces, into `out`, an array of n +
- * 1 elements. Returns their new number, which may be PFS_TRUNCATIONS_MAX + 1: too many to
- * encode. */
+/* Copy the `n` truncations to `out`, an array of n + 1 elements, and append the new truncation (0,
+ * size). Truncations that the new one replaces are left out. Returns the number in `out`, which may
+ * be PFS_TRUNCATIONS_MAX + 1: too many to encode. */
 unsigned pfs_truncations_push(const struct pfs_truncation *truncations, unsigned n, uint64_t size,
                               struct pfs_truncation *out);
 

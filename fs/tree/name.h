@@ -1,9 +1,9 @@
 /* Maps the names of directory entries and extended attributes to keys. Private to fs/tree.
  *
- * A name hashes to a group of four slots, and gets the first free one; `b` of its key is the slot.
- * Two names share a group with a probability of 2^-61, so nearly always one get finds a name or
- * shows that it doesn't exist. A slot is emptied only if the next one is empty; otherwise a
- * placeholder (child 0, no name) keeps the chain intact.
+ * A name hashes to a group of four slots, and gets the first free one; the slot's number is the
+ * field `b` of the name's key (wal/key.h). Two names share a group with a probability of 2^-61, so
+ * nearly always one get finds a name or shows that it doesn't exist. A slot is emptied only if the
+ * next one is empty; otherwise a placeholder (child 0, no name) keeps the chain intact.
  *
  *   value of an entry:      child u64 | type u8 (mode >> 12) | name
  *   value of an attribute:  name length u8 | name | value */
@@ -25,7 +25,7 @@ struct pfs_dentry {
     const char *name; /* not terminated; borrowed from the value */
 };
 
-/* Errors: PFS_ECORRUPT. */
+/* Decode the value of a directory entry. Errors: PFS_ECORRUPT. */
 int pfs_dentry_decode(const void *data, size_t len, struct pfs_dentry *out) PFS_MUST_USE;
 
 /* The slot of a name, or a free slot for it. */
@@ -35,7 +35,8 @@ struct pfs_name_slot {
     uint8_t type;
 };
 
-/* Errors: PFS_ENOENT it doesn't exist. */
+/* Look up `name` in the directory `parent`, as of `lsn`. Errors: PFS_ENOENT the name doesn't
+ * exist. */
 int pfs_dentry_find(struct pfs_tree *tree, uint64_t parent, const char *name, pfs_lsn lsn,
                     struct pfs_name_slot *out) PFS_MUST_USE;
 /* Find a free slot for a new name. Errors: PFS_EEXIST the name exists (at *out); PFS_ENOSPC all
@@ -54,7 +55,7 @@ int pfs_slot_clear_entry(struct pfs_tree *tree, const struct pfs_key *key, unsig
 void pfs_slot_placeholder(struct pfs_entry *entry, unsigned char *bytes);
 bool pfs_slot_same_group(const struct pfs_key *x, const struct pfs_key *y);
 
-/* Errors: PFS_ENAMETOOLONG; PFS_EINVAL it is empty or has a slash. */
+/* Validate a file name. Errors: PFS_ENAMETOOLONG; PFS_EINVAL the name is empty or has a slash. */
 int pfs_name_check(const char *name) PFS_MUST_USE;
 
 /* The first slot of a name's group. */

@@ -5,13 +5,14 @@
 #include "base/buf.h"
 #include "fs/tree/tree.h"
 
-/* attr->ino is 0 if the file doesn't exist. No reference to it is kept. */
+/* Get the attributes of `name` in the directory `dir`. attr->ino is 0 if the file doesn't exist. No
+ * reference to the inode is kept. */
 int pfs_named_find(struct pfs_tree *tree, uint64_t dir, const char *name,
                    struct pfs_attr *attr) PFS_MUST_USE;
-/* Set *out if the file exists, and leave it alone otherwise. */
+/* Set *out to true if the file exists; otherwise leave *out unchanged. */
 int pfs_named_has(struct pfs_tree *tree, uint64_t dir, const char *name, bool *out) PFS_MUST_USE;
-/* *len is the buffer's size, and then the number of bytes read: 0 if the file is missing or isn't a
- * regular one. */
+/* Read a file from its beginning. On entry, *len is the buffer's size. On return, it is the number
+ * of bytes read: 0 if the file is missing or isn't a regular file. */
 int pfs_named_read(struct pfs_tree *tree, uint64_t dir, const char *name, void *buf, size_t *len,
                    struct pfs_attr *attr) PFS_MUST_USE;
 /* Append the names in a directory, each with its '\0'. */

@@ -26,9 +26,11 @@ typedef bool pfs_fork_cb(void *arg, const struct pfs_fork *fork);
 /* Describes a rewind: a branch's name now refers to an older state than before. */
 struct pfs_rewind {
     struct pfs_tree *before; /* the newer state that was replaced; or NULL */
-    uint32_t timeline;       /* as kept in the catalog (fs/volume/catalog/catalog.h) */
+    /* The latest Postgres timeline of the replaced states, or 0 (fs/volume/catalog/catalog.h). */
+    uint32_t timeline;
     pfs_renewed_cb *renewed;
-    /* Called with the name of each thing that had to be made unusable. */
+    /* Called with the name of each object that the rewind had to invalidate: for Postgres, a
+     * logical replication slot. */
     void (*invalidated)(void *ctx, const char *name);
     /* Call cb for each fork, the newest first. Returns false if the state is foreign: it has
      * replaced a branch, but doesn't descend from one that has had the name. */
@@ -49,11 +51,11 @@ struct pfs_tree_observer {
      * its data needs no history (scratch.h). The caller holds no lock. */
     bool (*is_temporary)(struct pfs_tree *tree, uint64_t dir, const char *name);
 
-    /* Whether `opened` removes inherited files of this name. */
+    /* Whether the hook `opened` removes files of this name that the branch has inherited. */
     bool (*drops)(const char *name);
-    /* Called when a provisional tree was opened, and `rewound` has yet to run. Adds stand-ins
-     * (stand_ins.h) for the files that `rewound` will change and that the application reads before
-     * its first write. */
+    /* Called when a tree was opened before becoming the writer (provisional.h), and `rewound` has
+     * yet to run. Adds in-memory substitutes (stand_ins.h) for the files that `rewound` will change
+     * and that the application reads before its first write. */
     int (*will_rewind)(struct pfs_tree *tree);
     /* Whether the application may be running on the tree, even though it has no file open. */
     bool (*may_run)(struct pfs_tree *tree);

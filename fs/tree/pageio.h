@@ -51,14 +51,15 @@ struct pfs_entry pfs_pageio_entry(const struct pfs_tree *tree, uint64_t ino, uin
 int pfs_pageio_rewrite(struct pfs_tree *tree, struct pfs_inode *inode, uint64_t block,
                        void *page) PFS_MUST_USE;
 
-/* Fail with PFS_ECORRUPT if a version from a scan is a lost version. Its LSN is only an upper
- * bound: a repair may restore a version with an earlier LSN, which a truncation must still hide. */
+/* Fail with PFS_ECORRUPT if a version from a scan is a lost version, a placeholder for damaged data
+ * (fs/store/version.h). Its LSN is only an upper bound: a repair may restore a version with an
+ * earlier LSN, which a truncation must still hide. */
 int pfs_pageio_check_dated(const struct pfs_version *v) PFS_MUST_USE;
 
 /* Zero the range [from, to) of a file: whole pages become holes, pages at the edges are rewritten.
  * Affects only versions older than `older` (PFS_LSN_MAX: all). Writes one record for up to
- * PFS_ZERO_BATCH pages, else several. `last` (may be NULL) is added to the last record and applied.
- * The caller holds inode->mu. */
+ * PFS_ZERO_BATCH pages, else several. The inode change `last` (may be NULL) is added to the last
+ * record and applied. The caller holds inode->mu. */
 #define PFS_ZERO_BATCH 16384
 int pfs_pageio_zero(struct pfs_tree *tree, struct pfs_inode *inode, uint64_t from, uint64_t to,
                     pfs_lsn older, struct pfs_inode_change *last) PFS_MUST_USE;

@@ -2,9 +2,9 @@
  * delta. Direct-mapped and bounded; other pages are looked for in the store
  * (pfs_store_delta_base()). All trees of a mount share one cache.
  *
- * A slot belongs to (epoch, block). An epoch belongs to one inode, which gets a new one whenever
- * its pages change other than by a write. The caller holds the inode's mu, so no two threads use
- * the same page at once. */
+ * The cache's key is (epoch, block). An *epoch* is a unique number that stands for one inode. The
+ * inode gets a new epoch, which invalidates its cached pages, whenever its pages change other than
+ * by a write. The caller holds the inode's mu, so no two threads use the same page at once. */
 #ifndef PFS_TREE_RECENT_PAGES_H
 #define PFS_TREE_RECENT_PAGES_H
 
@@ -25,10 +25,11 @@ void pfs_recent_destroy(struct pfs_recent_pages *recent);
 /* A new, unique epoch. */
 uint64_t pfs_recent_epoch(struct pfs_recent_pages *recent);
 
-/* Replace a cached page by new_page, and encode the difference into delta (cap bytes). Returns the
- * delta's length, and the depth of the new version in *depth. Returns 0 if the page isn't cached,
- * the delta would exceed cap, or the depth its maximum. The caller then journals the page whole,
- * and it is cached as such if it was cached before or `keep` is set. */
+/* Replace a cached page by `new_page`, and encode the difference into `delta` (`cap` bytes).
+ * Returns the delta's length, and sets *depth to the length of the new version's delta chain
+ * (fs/store/delta.h). Returns 0 if the page isn't cached, the delta would exceed `cap`, or the
+ * chain would be too long. The caller then journals the page whole; `new_page` is cached with depth
+ * 0 if the page was cached before or `keep` is set. */
 size_t pfs_recent_replace(struct pfs_recent_pages *recent, uint64_t epoch, uint64_t block,
                           const void *new_page, bool keep, bool moves, void *delta, size_t cap,
                           uint8_t *depth);

@@ -7,12 +7,13 @@
 
 struct pfs_removal {
     struct pfs_inode_change change;
-    bool last; /* this was its last name */
-    bool gone; /* it isn't open either: its key is deleted, too */
+    bool last; /* this was the inode's last name */
+    bool gone; /* `last`, and the inode isn't open, so it is deleted */
 };
 
-/* Add the entries for the inode (at most two): it has one name less. If that was the last one, the
- * inode is deleted, or becomes an orphan while it is open. The caller holds inode->mu. */
+/* Append the journal entries (at most two) that remove one link of the inode to `entries`, and
+ * advance *n. If that was its last link, the inode is deleted, or becomes an orphan while it is
+ * open. Call pfs_removal_apply() after the commit. The caller holds inode->mu. */
 void pfs_removal_begin(struct pfs_removal *r, struct pfs_inode *inode, uint64_t now,
                        struct pfs_entry *entries, unsigned *n);
 void pfs_removal_apply(struct pfs_removal *r, pfs_lsn lsn);

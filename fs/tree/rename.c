@@ -1,4 +1,4 @@
-/* The three kinds of rename(2), each of which is one record. */
+/* Implements rename(2) and its variants. Each rename is one journal record. */
 #include <linux/fs.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,8 +1,8 @@
 /* Scratch space: local files that hold the data of temporary files, in place of the journal. The
- * tree's observer says which names are temporary, and only the database server's own files count: a
- * copy that another program creates is an ordinary file. Names and attributes of temporary files
- * are journaled as usual, with a size of 0, so every other state, branch, machine and mount sees an
- * empty file.
+ * tree's observer (observer.h) says which names are temporary, and only the database server's own
+ * files count: a copy that another program creates is an ordinary file. Names and attributes of
+ * temporary files are journaled as usual, with a size of 0, so every other state, branch, machine
+ * and mount sees an empty file.
  *
  *   VOLUME/pagefs-scratch/BRANCH-INODE-BTIME    the data of one inode; the numbers are hexadecimal
  *
@@ -54,9 +54,10 @@ struct pfs_scratch_config {
     /* the bytes that ordinary writes may still take on the disk */
     uint64_t (*available)(void *ctx);
     void *ctx;
-    struct pfs_reserve *reserve; /* of that disk, borrowed; NULL: every loan needs a reservation */
-    bool (*is_server)(void);     /* whether this thread works for a database server */
-    atomic_bool *in_use;         /* kept true while there are files; may be NULL */
+    /* That disk's reserve (reserve.h), borrowed; NULL: every lent file needs a reservation. */
+    struct pfs_reserve *reserve;
+    bool (*is_server)(void); /* whether this thread works for a database server */
+    atomic_bool *in_use;     /* kept true while there are files; may be NULL */
 };
 
 /* Create a scratch space, which has no files and accepts none until pfs_scratch_start(). NULL: out
@@ -73,10 +74,11 @@ int pfs_scratch_start(struct pfs_scratch *s, const struct pfs_scratch_config *co
 void pfs_scratch_loans_resumed(struct pfs_scratch *s);
 /* Remove all files, and the directory. No request may be running. */
 void pfs_scratch_stop(struct pfs_scratch *s);
-/* Whether new temporary files go here. s may be NULL. */
+/* Whether the scratch space is enabled for new temporary files. `s` may be NULL. */
 bool pfs_scratch_is_on(const struct pfs_scratch *s);
-/* Whether a file that this thread is about to create with a temporary name goes here: the server
- * creates it, and the directory can be used. The space must be on. */
+/* Whether a file that this thread is about to create with a temporary name gets a scratch file:
+ * true if a database server creates it, and the scratch directory is usable. The space must be
+ * on. */
 bool pfs_scratch_accepts(struct pfs_scratch *s);
 
 /* Remove the files of a branch (0: of all branches) for which `keep` returns false, or all of its

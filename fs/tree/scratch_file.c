@@ -1,4 +1,5 @@
-/* Reads and writes a scratch file, and lends it to the kernel. */
+/* Reads and writes a scratch file (scratch_file.h), and hands it to the kernel for FUSE
+ * passthrough. */
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>

@@ -1,4 +1,6 @@
-/* One file of the scratch space (scratch.h). It has no holes, so its size equals its disk usage.
+/* A scratch file: a local file that holds a temporary file's data in place of the journal
+ * (scratch.h). It may be *lent* to the kernel, which then accesses it directly (FUSE passthrough).
+ * It has no holes, so its size equals its disk usage.
  *
  * Errors: PFS_ENOSPC the limit is reached, or the disk is full; PFS_ESTALE the file was removed;
  * PFS_EIO and other errors of the local filesystem. Threads: any. */
@@ -36,7 +38,7 @@ int pfs_scratch_file_allocate(struct pfs_scratch_file *f, int mode, uint64_t siz
 int pfs_scratch_file_resize(struct pfs_scratch_file *f, uint64_t size) PFS_MUST_USE;
 /* Set the file's mtime. */
 int pfs_scratch_file_touch(struct pfs_scratch_file *f, uint64_t mtime_ns) PFS_MUST_USE;
-/* Put its size, blocks and mtime into an inode's attributes. */
+/* Copy the scratch file's size, blocks and mtime into an inode's attributes. */
 void pfs_scratch_file_attr(struct pfs_scratch_file *f, struct pfs_attr *attr);
 
 /* Move a file's data to the journal. After pfs_scratch_file_begin_move(), the scratch file stays

@@ -1,4 +1,6 @@
-/* Internals of the scratch space (scratch.h), shared by its source files. */
+/* Internals of the scratch space, the local files that hold the data of temporary files
+ * (scratch.h). A file is *lent* while the kernel accesses it directly (FUSE passthrough). A file's
+ * *charge* is the number of bytes that it counts against the size limit. */
 #ifndef PFS_TREE_SCRATCH_IMPL_H
 #define PFS_TREE_SCRATCH_IMPL_H
 
@@ -23,7 +25,7 @@ struct pfs_scratch_file {
     int fd;         /* kept while it has users, if descriptors aren't scarce; or -1 */
     uint64_t size;  /* for a lent file, as of the last check */
     /* These are changed under both mutexes. A lent file keeps its descriptor. */
-    int32_t loan; /* the kernel's number; 0: it isn't lent */
+    int32_t loan; /* the kernel's id for the lent file; 0: the file isn't lent */
     uint64_t reach_bytes, used_bytes, charged_bytes;
     /* These are changed under the watch's mu; the flags also under the file's. */
     bool is_watched, is_unreserved;

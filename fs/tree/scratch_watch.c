@@ -19,7 +19,7 @@
 #define BALLAST      "ballast"
 #define BALLAST_PART 8 /* a recall leaves writers 1/8 of the free space, up to BALLAST_MAX */
 #define BALLAST_MAX  (UINT64_C(1) << 30)
-#define BYTES_PER_NS 16 /* the thread looks again before files could reach the limit at this rate */
+#define BYTES_PER_NS 16 /* the thread polls again before files could reach the limit at this rate */
 #define PAUSE_MIN_NS (PFS_NS_PER_S / 100)
 #define PAUSE_MAX_NS (PFS_NS_PER_S / 4)
 

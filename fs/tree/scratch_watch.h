@@ -1,4 +1,5 @@
-/* Limits the growth of scratch files that are lent to the kernel without a reservation (scratch.h,
+/* Limits the growth of scratch files that are *lent* to the kernel, which writes them directly
+ * (FUSE passthrough), without a *reservation* of space for their largest possible size (scratch.h,
  * rule 3).
  *
  *   state      lent files   ballast   ends when

@@ -7,8 +7,9 @@
  *   usual    id            0   inode, in 43 bits
  *   wide id  its low bits  1   its high bits  inode
  *
- * The high bits of a wide id (wal/branch_id.h) are never all ones. That pattern belongs to the
- * usual form, in which the inodes of stand-ins (stand_ins.h) count down from the largest number. */
+ * The high bits of a *wide* id, which needs more than 20 bits (wal/branch_id.h), are never all
+ * ones. That pattern belongs to the usual form, in which the inodes of files that exist only in
+ * memory (stand_ins.h) count down from the largest number. */
 #ifndef PFS_TREE_ST_INO_H
 #define PFS_TREE_ST_INO_H
 

@@ -1,6 +1,7 @@
-/* Stand-ins: files that a provisional tree shows from memory, because the branch's next writer will
- * create them before anything else. They are removed when the tree gets the writer's store; open
- * ones are stale then. Private to fs/tree and observers. */
+/* Stand-ins are files that exist only in memory. A tree that isn't the branch's writer yet
+ * (provisional.h) shows them, because the next writer will create these files before anything else.
+ * They are removed when the tree gets the writer's store; open stand-ins then become stale. Private
+ * to fs/tree and observers (observer.h). */
 #ifndef PFS_TREE_STAND_INS_H
 #define PFS_TREE_STAND_INS_H
 

@@ -62,7 +62,7 @@ enum pfs_attr_set {
     PFS_SET_ATIME_NOW = 1 << 6,
     PFS_SET_MTIME_NOW = 1 << 7,
     PFS_SET_CTIME = 1 << 8,
-    PFS_SET_KILL_PRIV = 1 << 9, /* pfs_ivalue_kill_priv() */
+    PFS_SET_KILL_PRIV = 1 << 9, /* clear suid and sgid (pfs_ivalue_kill_priv()) */
 };
 
 enum pfs_atime { PFS_ATIME_RELATIME, PFS_ATIME_NOATIME, PFS_ATIME_STRICT };
@@ -75,15 +75,19 @@ struct pfs_tree_config {
     uint32_t branch_id;
     uint64_t name_seed; /* the volume's seed for hashing names */
     enum pfs_atime atime;
-    /* Is the process whose request this thread handles in the group? NULL: yes. */
+    /* Whether the process whose request this thread handles is in the group `gid`. NULL: assume
+     * that it is. */
     bool (*in_group)(uint32_t gid);
-    /* Is this unlinked file still open, from before the tree was opened? NULL: none is. */
+    /* Whether this unlinked file is still open from before the tree was opened. NULL: no such file
+     * is open. */
     bool (*was_open)(uint64_t st_ino);
-    /* borrowed; shared by the trees of a mount. NULL: create one. */
+    /* The cache of recently written pages; borrowed, and shared by the trees of a mount. NULL: the
+     * tree creates its own. */
     struct pfs_recent_pages *recent;
-    const struct pfs_tree_observer *observer; /* see observer.h; may be NULL */
+    const struct pfs_tree_observer *observer; /* application hooks (observer.h); may be NULL */
     struct pfs_scratch *scratch; /* for temporary files (scratch.h); borrowed, may be NULL */
-    /* Nudged when the first handle is opened, and when the last one is closed. May be NULL. */
+    /* A task that is scheduled (pfs_task_nudge()) when the first handle is opened, and when the
+     * last one is closed. May be NULL. */
     struct pfs_task *on_use;
     /* The store is read-only, but the tree shows what a writer would (provisional.h): a root
      * directory even if there is none, and no files that the observer drops. fork: the LSN up to
@@ -127,10 +131,12 @@ uint32_t pfs_tree_id(const struct pfs_tree *tree);
 
 /* --- names. On success *attr describes the inode and one reference to it was taken. ---------- */
 
-/* Errors: PFS_ENOENT, PFS_ENOTDIR, PFS_ENAMETOOLONG. "." and ".." work. */
+/* Look up `name`, which may be "." or "..", in a directory. Errors: PFS_ENOENT, PFS_ENOTDIR,
+ * PFS_ENAMETOOLONG. */
 int pfs_tree_lookup(struct pfs_tree *tree, uint64_t parent, const char *name,
                     struct pfs_attr *attr) PFS_MUST_USE;
-/* count may include references from before the tree was opened. */
+/* Drop `count` references to an inode. `count` may include references from before the tree was
+ * opened. */
 void pfs_tree_forget(struct pfs_tree *tree, uint64_t ino, uint64_t count);
 
 /* Create a regular file, fifo, socket or device, according to the mode's type bits. PFS_EEXIST. */
@@ -140,7 +146,8 @@ int pfs_tree_mkdir(struct pfs_tree *tree, uint64_t parent, const char *name, uin
                    const struct pfs_cred *cred, struct pfs_attr *attr) PFS_MUST_USE;
 int pfs_tree_symlink(struct pfs_tree *tree, uint64_t parent, const char *name, const char *target,
                      const struct pfs_cred *cred, struct pfs_attr *attr) PFS_MUST_USE;
-/* PFS_EMLINK; PFS_EPERM it is a directory, or temporary; PFS_ENOENT its last name was removed. */
+/* Create a hard link to `ino`. Errors: PFS_EMLINK; PFS_EPERM the inode is a directory, or a
+ * temporary file (scratch.h); PFS_ENOENT its last name was removed. */
 int pfs_tree_link(struct pfs_tree *tree, uint64_t ino, uint64_t parent, const char *name,
                   struct pfs_attr *attr) PFS_MUST_USE;
 /* Create a regular file and open it, in one record. Unless flags has O_EXCL, an existing file is
@@ -155,7 +162,8 @@ int pfs_tree_tmpfile(struct pfs_tree *tree, uint64_t parent, uint32_t mode, int 
                      const struct pfs_cred *cred, struct pfs_attr *attr,
                      struct pfs_handle **out) PFS_MUST_USE;
 
-/* PFS_ENOENT; unlink: PFS_EISDIR; rmdir: PFS_ENOTDIR, PFS_ENOTEMPTY. */
+/* Remove a file's name, or an empty directory. Errors: PFS_ENOENT; for unlink, PFS_EISDIR; for
+ * rmdir, PFS_ENOTDIR and PFS_ENOTEMPTY. */
 int pfs_tree_unlink(struct pfs_tree *tree, uint64_t parent, const char *name) PFS_MUST_USE;
 int pfs_tree_rmdir(struct pfs_tree *tree, uint64_t parent, const char *name) PFS_MUST_USE;
 /* flags are those of renameat2(2). cred: the owner of the whiteout; may be NULL without
@@ -191,7 +199,7 @@ int pfs_tree_removexattr(struct pfs_tree *tree, uint64_t ino, const char *name) 
 
 /* --- open files ------------------------------------------------------------------------------ */
 
-/* flags are open(2)'s; O_TRUNC is honoured. */
+/* Open a file. `flags` are those of open(2); O_TRUNC is honoured. */
 int pfs_tree_open_file(struct pfs_tree *tree, uint64_t ino, int flags,
                        struct pfs_handle **out) PFS_MUST_USE;
 /* Open a file or directory that an earlier process had opened with these flags. Changes nothing. */
@@ -217,7 +225,7 @@ int pfs_file_write(struct pfs_tree *tree, struct pfs_handle *handle, const void 
 /* mode: 0, KEEP_SIZE, PUNCH_HOLE|KEEP_SIZE, ZERO_RANGE, ZERO_RANGE|KEEP_SIZE; else PFS_ENOTSUP. */
 int pfs_file_fallocate(struct pfs_tree *tree, struct pfs_handle *handle, int mode, uint64_t off,
                        uint64_t len, bool kill_priv) PFS_MUST_USE;
-/* whence: SEEK_DATA or SEEK_HOLE. PFS_ENXIO. */
+/* Find the next data or hole, like lseek(2) with SEEK_DATA or SEEK_HOLE. Errors: PFS_ENXIO. */
 int pfs_file_seek(struct pfs_tree *tree, struct pfs_handle *handle, uint64_t off, int whence,
                   uint64_t *off_out) PFS_MUST_USE;
 /* Wait until every change of the file is durable, including its directory entry. */
@@ -225,7 +233,8 @@ int pfs_file_sync(struct pfs_tree *tree, struct pfs_handle *handle, bool data_on
 
 /* --- directories ------------------------------------------------------------------------------ */
 
-/* PFS_ENOTDIR. The handle is for readdir and sync; release it like a file's. */
+/* Open a directory for readdir and sync. Close the handle with pfs_tree_release(). Errors:
+ * PFS_ENOTDIR. */
 int pfs_tree_open_dir(struct pfs_tree *tree, uint64_t ino, struct pfs_handle **out) PFS_MUST_USE;
 
 /* Whether the kernel may cache the entries that it reads through this handle, and show them to
@@ -233,10 +242,10 @@ int pfs_tree_open_dir(struct pfs_tree *tree, uint64_t ino, struct pfs_handle **o
  * read. So the result is false if other processes are reading a directory that can change. */
 bool pfs_dir_may_be_cached(struct pfs_tree *tree, struct pfs_handle *handle);
 
-/* Receives one entry. A nonzero result stops before it (the buffer is full). off is the position
- * after it. With want_attr, *attr is complete, and the callee keeps the reference taken for it,
- * unless it returns nonzero ("." and ".." have none). Otherwise only ino and the type bits of mode
- * are set. */
+/* Receives one entry. A nonzero result rejects the entry and stops the listing (the buffer is
+ * full). `off` is the position after the entry. With want_attr, *attr is complete, and the callee
+ * keeps the reference taken for it, unless it returns nonzero ("." and ".." have none). Otherwise
+ * only ino and the type bits of mode are set. */
 typedef int pfs_readdir_cb(void *ctx, const char *name, const struct pfs_attr *attr, uint64_t off);
 
 /* Read the entries from position off (0: the beginning), "." and ".." first. An entry that exists

@@ -4,9 +4,10 @@
 
 #include "fs/tree/inode.h"
 
-/* Change c->v to the new size, and add a truncation if the file becomes shorter. c->v.truncations
- * may then be a new array (owns_truncations). May first write records that don't change the file's
- * contents. The caller holds inode->mu, then commits and applies c. */
+/* Set the new size in the uncommitted inode change `c` (inode.h), and add an entry to its list of
+ * truncations (ivalue.h) if the file becomes shorter. c->v.truncations may then be a new array
+ * (owns_truncations). May first write records that don't change the file's contents. The caller
+ * holds inode->mu, then commits and applies c. */
 int pfs_truncate_change(struct pfs_tree *tree, struct pfs_inode_change *c,
                         uint64_t size) PFS_MUST_USE;
 

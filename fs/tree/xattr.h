@@ -1,5 +1,6 @@
-/* Extended attributes as keys. Private to fs/tree. name.h explains the slots. The value is name
- * length u8 | name | value; that of a placeholder is one zero byte. */
+/* Stores each extended attribute under a key of its own. Private to fs/tree. name.h explains how
+ * names are hashed to slots, and the placeholders in emptied slots. The value is name length u8 |
+ * name | value; that of a placeholder is one zero byte. */
 #ifndef PFS_TREE_XATTR_H
 #define PFS_TREE_XATTR_H
 
@@ -8,8 +9,8 @@
 /* A program's capabilities; removed when the file is written. */
 #define PFS_XATTR_CAPS "security.capability"
 
-/* Copy the value into buf. *len_out is its length, even if it doesn't fit (PFS_ERANGE).
- * PFS_ENODATA. */
+/* Copy the value of the attribute `name` into `buf`. *len_out is the value's length, even if it
+ * doesn't fit (PFS_ERANGE). PFS_ENODATA: there is no such attribute. */
 int pfs_xattr_read(struct pfs_tree *tree, uint64_t ino, const char *name, void *buf, size_t size,
                    size_t *len_out) PFS_MUST_USE;
 
@@ -18,8 +19,8 @@ int pfs_xattr_read(struct pfs_tree *tree, uint64_t ino, const char *name, void *
 struct pfs_entry pfs_xattr_new_entry(struct pfs_tree *tree, uint64_t ino, const char *name,
                                      const void *value, size_t len, unsigned char *bytes);
 
-/* The journal entry that replaces the value of an existing attribute. *n_out is 0 if there is
- * none. */
+/* Build the journal entry that replaces the value of an existing attribute. *n_out is 1, or 0 if
+ * the attribute doesn't exist. */
 int pfs_xattr_rewrite_entry(struct pfs_tree *tree, uint64_t ino, const char *name,
                             const void *value, size_t len, unsigned char *bytes,
                             struct pfs_entry *out, unsigned *n_out) PFS_MUST_USE;

@@ -1,5 +1,6 @@
-/* Grants: what users and groups may do with the branches of a volume that isn't theirs. They are
- * kept in the catalog, by name, since numbers differ between machines. */
+/* Grants: what users and groups may do with the branches of a volume that isn't theirs. Grants are
+ * stored in the volume's catalog by user or group name, since uids and gids differ between
+ * machines. */
 #ifndef PFS_VOLUME_GRANTS_H
 #define PFS_VOLUME_GRANTS_H
 
@@ -24,7 +25,7 @@ struct pfs_grants {
     unsigned n;
     struct pfs_user_grant {
         char who[PFS_USER_NAME_MAX + 1]; /* a user, or @group */
-        unsigned rights;                 /* not 0 */
+        unsigned rights;                 /* a bitmask of enum pfs_granted; never 0 */
     } at[PFS_USER_GRANTS_MAX];
 };
 
@@ -41,8 +42,8 @@ struct pfs_granted_str pfs_granted_print(unsigned rights);
 int pfs_grants_change(struct pfs_grants *g, const char *who, unsigned give,
                       unsigned take) PFS_MUST_USE;
 
-/* Convert grants to and from [{"who": "@dev", "rights": "list,create"}]. NULL: no memory. A NULL
- * list means no grants. Errors: PFS_ECORRUPT. */
+/* Convert grants to and from [{"who": "@dev", "rights": "list,create"}]. Encoding returns NULL if
+ * out of memory. Decoding takes a NULL `list` as no grants. Errors: PFS_ECORRUPT. */
 json_t *pfs_grants_json(const struct pfs_grants *g);
 int pfs_grants_from_json(const json_t *list, struct pfs_grants *g) PFS_MUST_USE;
 

@@ -1,6 +1,6 @@
-/* The past states of a branch as trees, for code that knows an application's files and searches
- * them: fs/postgres/pg_points.h uses it to find Postgres' commits and restore points. Threads:
- * any. */
+/* Opens the past states of a branch as file trees, so that code that understands an application's
+ * files can search them. fs/postgres/pg_points.h uses this to find Postgres' commits and restore
+ * points. Threads: any. */
 #ifndef PFS_VOLUME_HISTORY_H
 #define PFS_VOLUME_HISTORY_H
 
@@ -8,17 +8,18 @@
 
 struct pfs_volume;
 
-/* All LSNs from `first` to `last` are states of the branch, or of what it has inherited. */
+/* The range to search. Each LSN from `first` to `last` is a state of the branch, or a state that
+ * the branch has inherited from an ancestor. */
 struct pfs_history {
     struct pfs_volume *volume;
     uint32_t branch;
     pfs_lsn first, last;
 };
 
-/* Open a state for reading, as its users see it. Errors: PFS_ENOENT the branch is empty there;
- * PFS_ECANCELED; those of pfs_volume_at(). */
+/* Open the state at lsn as a read-only tree, with the contents that the branch's users see. Errors:
+ * PFS_ENOENT the branch is empty at that LSN; PFS_ECANCELED; those of pfs_volume_at(). */
 int pfs_history_open(const struct pfs_history *h, pfs_lsn lsn, struct pfs_tree **out) PFS_MUST_USE;
-/* tree may be NULL. */
+/* Close a tree from pfs_history_open(). `tree` may be NULL. */
 void pfs_history_close(const struct pfs_history *h, struct pfs_tree *tree);
 
 /* Binary search for the first state in (low, *high] that passes a test. The state at `low` must
@@ -45,10 +46,11 @@ struct pfs_target {
     enum pfs_target_kind kind;
     uint64_t value;   /* by kind: wall-clock nanoseconds, a Postgres LSN, or a transaction id */
     const char *name; /* of the restore point */
-    const char *dir;  /* the data directory that is meant, from the root; NULL: any */
-    /* Hints from the journal's time marks. For a time, `before` is a state from before that time,
-     * and `near` is a state with everything written until then. For other targets, `near` is a
-     * state soon after the requested WAL, or else the newest WAL, was written. */
+    const char *dir; /* the data directory to search, as a path from the branch's root; NULL: any */
+    /* Hints from the timestamps in the journal (fs/store/marks/marks.h). For a time, `before` is a
+     * state from before that time, and `near` is a state with everything written until then. For
+     * other targets, `near` is a state soon after the requested WAL, or else the newest WAL, was
+     * written. */
     pfs_lsn before, near;
     pfs_lsn within; /* if not 0, accept only a position inside the write that ends at this LSN */
 };

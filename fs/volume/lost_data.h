@@ -1,6 +1,7 @@
 /* Detects whether the files of a branch or snapshot have lost pages, which merges had to drop as
- * unreadable. Lost pages are reported as a problem of the kind "damage" until they are repaired,
- * overwritten or deleted. A volume with background work checks its open branches automatically.
+ * unreadable. Lost pages are reported as a problem (base/problems.h) of the kind "damage" until
+ * they are repaired, overwritten or deleted. A volume with background work checks its open branches
+ * automatically.
  * Threads: any. */
 #ifndef PFS_VOLUME_LOST_DATA_H
 #define PFS_VOLUME_LOST_DATA_H

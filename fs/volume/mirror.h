@@ -1,5 +1,7 @@
-/* Support for keeping a copy of a volume elsewhere while it is in use (fs/publish). The publisher
- * inspects each branch under a short-lived reference. store_mirror.h has the part for stores. */
+/* The volume's interface for the publisher (fs/publish), which uploads the volume to object storage
+ * while it is in use. The publisher inspects each branch's store under a *short reference*: a
+ * deletion waits for such a reference, instead of failing. store_mirror.h has the corresponding
+ * interface of a single store. */
 #ifndef PFS_VOLUME_MIRROR_H
 #define PFS_VOLUME_MIRROR_H
 
@@ -9,11 +11,13 @@
 
 /* --- short references to branches ------------------------------------------------------------- */
 
-/* The progress of a branch's copy. */
+/* How much of a branch has been copied to object storage. */
 struct pfs_mirrored {
-    pfs_lsn end;     /* end of the copied journal */
-    uint64_t layers; /* pfs_store_layers_version(); 0: any */
-    /* For a closed branch: since when it had unsent data, as recorded when it was closed. */
+    pfs_lsn end; /* end of the copied journal */
+    /* The version of the copied set of layers (pfs_store_layers_version()); 0: any. */
+    uint64_t layers;
+    /* For a closed branch: the time since which it has data that isn't uploaded, as recorded when
+     * the branch was closed. */
     uint64_t unsent_since_ns;
 };
 
@@ -39,8 +43,8 @@ uint64_t pfs_mirror_first_label(struct pfs_volume *vol, uint32_t id);
  * branch, or the mounted branch. */
 bool pfs_mirror_is_production(struct pfs_volume *vol, const struct pfs_catalog *c, uint32_t id);
 
-/* Make the writers of a production branch wait while its backlog is older or larger than this. An
- * age of 0 lifts both limits. Threads: any. */
+/* Make the writers of a production branch wait while its backlog (the data that isn't uploaded yet)
+ * is older than `ns` or larger than `bytes`. An age of 0 lifts both limits. Threads: any. */
 void pfs_mirror_limit_age(struct pfs_volume *vol, uint64_t ns);
 void pfs_mirror_limit_bytes(struct pfs_volume *vol, uint64_t bytes);
 
@@ -48,8 +52,9 @@ void pfs_mirror_limit_bytes(struct pfs_volume *vol, uint64_t bytes);
  * *ids. */
 int pfs_mirror_opened(struct pfs_volume *vol, uint32_t **ids, unsigned *n) PFS_MUST_USE;
 
-/* Tasks that are nudged when a branch is opened or written, and when its layers or the catalog
- * change. They live in the volume, so that writers reach them without a lock. */
+/* Watchers: tasks that are woken when a branch is opened or written, and when its layers or the
+ * catalog change. They are embedded in struct pfs_volume, so that writers can wake them without a
+ * lock. */
 enum pfs_watcher {
     PFS_WATCH_JOURNAL,
     PFS_WATCH_LAYERS,

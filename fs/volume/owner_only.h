@@ -1,6 +1,6 @@
 /* Checks that keep callers with limited rights (a grant, see grants.h, or the role compute) from
- * using what is reserved for the volume's owner: the branches that the owner relies on, and the
- * names and ids that these branches will need. */
+ * using what is reserved for the user who owns the volume: the branches that the owner relies on,
+ * and the names and ids that these branches will need. */
 #ifndef PFS_VOLUME_OWNER_ONLY_H
 #define PFS_VOLUME_OWNER_ONLY_H
 

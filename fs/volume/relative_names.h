@@ -1,8 +1,8 @@
 /* Remembers which state a relative name like @-5min stands for.
  *
  * Such a name means another state each time it is looked up, and a program that copies a directory
- * looks it up for every file. So a name in a process's arguments is resolved once, and means the
- * same LSN for as long as that process lives, however long it pauses.
+ * looks it up for every file. So a name in a process's command-line arguments is resolved once, and
+ * means the same LSN for as long as that process lives, however long it pauses.
  *
  * A shell or a daemon comes up with the name itself, and expects a new state when it does so again
  * later. A name that isn't in the arguments therefore keeps its meaning only until the process has
@@ -36,17 +36,18 @@ struct pfs_relative_names {
 
 struct pfs_volume;
 
-/* Begin with no names. */
+/* Initialize an empty table. */
 void pfs_relative_init(struct pfs_relative_names *r);
 void pfs_relative_release(struct pfs_relative_names *r);
 
 /* The process that a thread belongs to; 0 if it can't be determined (another pid namespace). */
 pid_t pfs_relative_process(pid_t thread);
 
-/* What the name means to the process. False if no meaning is remembered. */
+/* Look up the point that `name` was resolved to for this process. Returns false if none is
+ * recorded. */
 bool pfs_relative_recall(struct pfs_relative_names *r, struct pfs_volume *vol, const char *name,
                          pid_t process, struct pfs_point *out);
-/* Remember the meaning of a name. */
+/* Record that `name` resolves to `point` for this process. */
 void pfs_relative_remember(struct pfs_relative_names *r, const char *name, pid_t process,
                            const struct pfs_point *point);
 

@@ -1,6 +1,7 @@
-/* An open volume: its catalog, and the stores of its branches, each of which is
- * opened on demand, and only once. Everything that involves branches, snapshots and points in time
- * goes through this interface: from the mount, or, if the volume isn't mounted, from the commands.
+/* An open volume: its catalog (the list of its branches and snapshots, catalog.h), and the stores
+ * that hold the data of its branches. Each store is opened on demand, and only once. Everything
+ * that involves branches, snapshots and points in time goes through this interface: from the mount,
+ * or, if the volume isn't mounted, from the commands.
  *
  * Threads: any. volume_impl.h describes the locks. Reads and writes of an open store take none of
  * them, and none is held while a store is opened. */
@@ -44,39 +45,45 @@ struct pfs_volume_config {
     struct pfs_index_memory *index;
     uint64_t flush_journal_bytes; /* 0: default */
     uint32_t segment_bytes;       /* size of journal segments: 0 except in tests */
-    /* The replication of the volume. Its own journal (volume_log.h) and those of its branches are
-     * then acquired when they are opened, and replace local data. NULL: none; a replicated volume
-     * can then only be read. Borrowed, like everything below. */
+    /* Access to the volume's journals on the safekeepers. If it is set, the volume's own journal
+     * ("branch 0", volume_log.h) and the journals of its branches are acquired when they are
+     * opened, and replace local data. If it is NULL, a replicated volume can only be read.
+     * Borrowed, like everything below. */
     struct pfs_replication *replication;
     const struct pfs_members *safekeepers; /* makes an unreplicated volume a replicated one */
     uint32_t incarnation; /* for the journals that are then created on the safekeepers */
-    /* JSON for branch 0 that describes this process; NULL: "{}". */
+    /* JSON that describes this process, to be recorded in branch 0; NULL: "{}". */
     const char *writer;
-    const struct pfs_liveness *liveness; /* what else merges may drop, see store.h */
+    /* Finds pages that are no longer visible, which merges may drop (store.h). */
+    const struct pfs_liveness *liveness;
     /* Object storage, for branches and layers that aren't local. */
     struct pfs_remote_branches *remote_branches;
     const char *mounted_branch; /* the name of the branch that is a mount's root; or NULL */
     uint64_t archive_ns; /* branches unused for this long are removed from this disk; 0: never */
-    const struct pfs_trees_config *trees; /* for branches.h; NULL: files aren't needed */
-    pfs_target_finder *find_target;   /* resolves points exactly; NULL: only time marks are used */
+    /* For opening branches as file trees (branches.h); NULL: files aren't needed. */
+    const struct pfs_trees_config *trees;
+    /* Finds exact points in Postgres' WAL (history.h); NULL: only the journal's timestamps are
+     * used. */
+    pfs_target_finder *find_target;
     struct pfs_layers_server *server; /* the pageserver that has the layers of a compute */
-    /* Record in the authoritative catalog that a branch's clusters were prepared: pfs_branch_set()
-     * with PFS_BRANCH_SET_PREPARED. */
+    /* Record in the authoritative catalog that a rewound branch's Postgres clusters were prepared
+     * (see `rewound` below), by pfs_branch_set() with PFS_BRANCH_SET_PREPARED. */
     int (*prepared)(void *ctx, const char *branch);
-    /* For a compute: fetch the catalog from an owner that has checked that it still is the owner.
-     * Called without locks. NULL: the catalog here is always current. */
+    /* For a compute: fetch the catalog from the owning pageserver, which first verifies that it
+     * still owns the volume. Called without locks. NULL: the catalog here is always current. */
     int (*confirm_catalog)(void *ctx);
-    pfs_lsn (*backed_up)(void *ctx, uint32_t branch); /* as in struct pfs_store_config */
-    void *ctx;                                        /* for these functions */
+    /* Returns the LSN up to which a backup has the branch's layers (struct pfs_store_config). */
+    pfs_lsn (*backed_up)(void *ctx, uint32_t branch);
+    void *ctx; /* for these functions */
 };
 
-/* Opens no stores yet, except branch 0 of a replicated volume, which waits for the quorum. Errors:
- * those of pfs_catalog_read() and pfs_volume_log_open(); PFS_EROFS the volume is replicated, but
- * `replication` isn't set; PFS_EEXIST it should become replicated, but the safekeepers already have
- * it. */
+/* Open a volume. No store is opened yet, except branch 0 of a replicated volume, which waits for a
+ * quorum. Errors: those of pfs_catalog_read() and pfs_volume_log_open(); PFS_EROFS the volume is
+ * replicated, but `replication` isn't set; PFS_EEXIST the volume is to become replicated, but the
+ * safekeepers already have its journal. */
 int pfs_volume_open(const struct pfs_volume_config *config, struct pfs_volume **out) PFS_MUST_USE;
-/* Call this before releasing references at the end: stops all background work, and the hooks aren't
- * called afterwards. */
+/* Stop all background work; the hooks (struct pfs_volume_hooks) aren't called afterwards. At
+ * shutdown, call this before releasing references to stores. */
 void pfs_volume_stop(struct pfs_volume *vol);
 /* After pfs_volume_stop(), for a replicated volume: stop leading its own journal, so that another
  * process can be elected at once. The catalog can no longer be changed here. */
@@ -91,7 +98,8 @@ void pfs_volume_abandon(struct pfs_volume *vol);
 /* The current catalog. It is immutable; release it with pfs_volume_catalog_put(). */
 const struct pfs_catalog *pfs_volume_catalog(struct pfs_volume *vol);
 void pfs_volume_catalog_put(struct pfs_volume *vol, const struct pfs_catalog *catalog);
-uint64_t pfs_volume_generation(const struct pfs_volume *vol); /* of the catalog; never blocks */
+/* The catalog's generation, which each change increments. Never blocks. */
+uint64_t pfs_volume_generation(const struct pfs_volume *vol);
 /* For iterating over a catalog that may be outdated: returns err, or 0 if err is PFS_ENOENT because
  * the branch was deleted. */
 int pfs_volume_unless_deleted(struct pfs_volume *vol, uint32_t id, int err) PFS_MUST_USE;
@@ -102,35 +110,38 @@ struct pfs_catalog_visitor;
 void pfs_volume_compare(struct pfs_volume *vol, const struct pfs_catalog *old,
                         const struct pfs_catalog *new, const struct pfs_catalog_visitor *visitor);
 
-/* Encode what a catalog of generation `since` lacks: a change (catalog_change.h), or the whole
- * catalog if the changes are no longer known or `since` is 0. *text is NULL if it lacks nothing;
- * the caller frees it. *generation (may be NULL) is the one that the text leads to. Errors:
- * PFS_ENOMEM. */
+/* Encode the update from generation `since` to the current catalog: a change (catalog_change.h), or
+ * the whole catalog if the changes are no longer known or `since` is 0. *text is NULL if there is
+ * no update; the caller frees it. *generation (may be NULL) receives the generation after the
+ * update. Errors: PFS_ENOMEM. */
 int pfs_volume_catalog_since(struct pfs_volume *vol, uint64_t since, char **text, size_t *len,
                              uint64_t *generation) PFS_MUST_USE;
-/* The same up to c, which is a later catalog of this volume. */
+/* Like pfs_volume_catalog_since(), but encodes the update from generation `since` to c, a later
+ * catalog of this volume. */
 int pfs_volume_change_text(struct pfs_volume *vol, uint64_t since, const struct pfs_catalog *c,
                            char **text, size_t *len) PFS_MUST_USE;
-/* For a volume that another process manages: text is its current catalog, or a change. If that is
- * newer than ours, use it, and call the hooks. Errors: PFS_ECORRUPT; PFS_ESTALE the change is for a
- * later generation than ours. */
+/* Update the catalog of a volume that another process manages. `text` is that process's current
+ * catalog, or a change. If it is newer than the local catalog, it is applied, and the hooks are
+ * called. Errors: PFS_ECORRUPT; PFS_ESTALE the change applies to a later generation than the local
+ * catalog's. */
 int pfs_volume_take_catalog(struct pfs_volume *vol, const void *text, size_t len) PFS_MUST_USE;
 
-/* Record the safekeepers, and those to which the branches move (NULL: none). */
+/* Record the volume's safekeepers in the catalog. `next`: the safekeepers to which the branches are
+ * moving, or NULL. */
 int pfs_volume_set_safekeepers(struct pfs_volume *vol, const struct pfs_members *members,
                                const struct pfs_members *next) PFS_MUST_USE;
 
 /* Accessors for the objects that the volume was configured with. */
 struct pfs_workers *pfs_volume_workers(struct pfs_volume *vol);
 struct pfs_volume_dir *pfs_volume_get_dir(struct pfs_volume *vol);
-/* The problem list of the volume's io. */
+/* The list of current problems (base/problems.h) that belongs to the volume's I/O object. */
 struct pfs_problems *pfs_volume_problems(struct pfs_volume *vol);
-/* NULL: the volume is in a local directory. */
+/* The volume's interface to object storage; NULL: the volume is in a local directory. */
 struct pfs_remote_branches *pfs_volume_remote_branches(struct pfs_volume *vol);
 
 /* Get the store of a branch, with a reference; writable unless the volume is read-only, or a
- * compute hasn't acquired it. Like all outside users, this waits while the branch is being taken
- * away (branch_change.h). The first open of a new branch creates its directory. Its first record is
+ * compute hasn't acquired it. Waits while the branch is being deleted, replaced or archived
+ * (branch_change.h). The first open of a new branch creates its directory. Its first record is
  * written when a tree is opened on it, and removes inherited postmaster.pid files
  * (fs/postgres/pidfiles.h). Errors: PFS_ENOENT no such id; those of pfs_store_open(). */
 int pfs_volume_branch(struct pfs_volume *vol, uint32_t id, struct pfs_store **out) PFS_MUST_USE;
@@ -139,10 +150,11 @@ int pfs_volume_branch(struct pfs_volume *vol, uint32_t id, struct pfs_store **ou
  * range. */
 int pfs_volume_at(struct pfs_volume *vol, uint32_t id, pfs_lsn lsn,
                   struct pfs_store **out) PFS_MUST_USE;
-/* The same for the branch's head, for a process elsewhere that will continue writing there. A
- * branch that was never opened is started. *end is where its journal continues; *prev is the
- * checksum of the record before. `all`: include everything committed before the call, whoever wrote
- * it; otherwise only what is here. */
+/* Like pfs_volume_at(), but for the branch's head, on behalf of a process elsewhere that will
+ * continue writing from there. A branch that was never opened is initialized. *end is the LSN at
+ * which its journal continues; *prev is the checksum of the record that ends there. `all`: include
+ * everything committed before the call, whoever wrote it; otherwise only what this machine has
+ * already. */
 int pfs_volume_head(struct pfs_volume *vol, uint32_t id, bool all, struct pfs_store **out,
                     pfs_lsn *end, uint64_t *prev) PFS_MUST_USE;
 /* Wait until this volume has the branch up to lsn, which its writer elsewhere has committed.
@@ -163,9 +175,10 @@ struct pfs_point {
     bool forever; /* it always means the same state: an LSN, a snapshot, a time in the past */
     /* The exact point wasn't found in a cluster's WAL, so the state may include later commits. */
     bool approximate;
-    bool adopt;          /* for pfs_branch_reset(): the branch itself gets the name, not a copy */
-    struct pfs_cut cut;  /* it lies within the write that ends at lsn */
-    uint64_t cut_pg_lsn; /* where Postgres' WAL ends by that cut, if that is known; or 0 */
+    /* For pfs_branch_reset(): give the name to `branch` itself, not to a new fork of it. */
+    bool adopt;
+    struct pfs_cut cut;  /* a position inside the write that ends at lsn (fs/tree/cut.h) */
+    uint64_t cut_pg_lsn; /* the Postgres LSN at which the cut ends the WAL; 0: not known */
 };
 
 /* Parse a point as users write it: BRANCH, SNAPSHOT, BRANCH@LSN, BRANCH@TIME, BRANCH@-5min (30s,
@@ -175,7 +188,7 @@ struct pfs_point {
  * or 0-16B3748. A search of the WAL may be long: it can be canceled, and
  * pauses the caller's request (base/epoch.h). Errors: PFS_ECANCELED;
  * PFS_ENOENT no such branch or snapshot (the message lists the existing ones); PFS_EINVAL malformed
- * (with what is understood); PFS_ERANGE (with the readable range of LSNs and times). */
+ * (the message lists the valid forms); PFS_ERANGE (with the readable range of LSNs and times). */
 int pfs_point_resolve(struct pfs_volume *vol, const char *text, struct pfs_point *out) PFS_MUST_USE;
 /* Set the cut in the configuration of a tree for this point: the point's own cut, or else the cut
  * at which its branch or an ancestor was forked. */
@@ -184,12 +197,14 @@ void pfs_volume_set_cut(struct pfs_volume *vol, const struct pfs_point *point,
 
 /* --- changes: each replaces the catalog once, and is durable on return ------------------------ */
 
-/* For the code that shows branches to the kernel. No locks are held during the calls. */
+/* Callbacks for the code that presents branches to the kernel. No locks are held during the
+ * calls. */
 struct pfs_volume_hooks {
     /* A branch is about to be deleted, or to give its name to another. This is its tree, which has
      * no users any more. The change may still fail. */
     void (*leaving)(void *ctx, uint32_t branch, struct pfs_tree *tree);
-    /* This branch's name now refers to another one. Users of the old one are still waiting. */
+    /* `name` has passed from `branch` to another branch. Requests for the old branch are still
+     * blocked during this call. */
     void (*moved)(void *ctx, uint32_t branch, const char *name);
     /* The catalog has changed, or the contents of open files have changed: another machine has
      * taken their branch over, or wrote to the branch before this machine acquired it. */
@@ -206,26 +221,27 @@ struct pfs_branch_options {
 };
 
 /* Errors of all functions below: PFS_EEXIST, PFS_ENOENT; PFS_EINVAL the name is invalid; PFS_EBUSY
- * it has children or snapshots, is protected, held or in use (the message names them); PFS_ERANGE,
- * PFS_EROFS, PFS_ENOSPC, PFS_EIO. */
+ * the branch or snapshot has children or snapshots, is protected, held or in use (the message names
+ * them); PFS_ERANGE, PFS_EROFS, PFS_ENOSPC, PFS_EIO. */
 
-/* Create a branch that begins with the state at the point. Takes a sync of the parent's journal up
- * to there, unless that is durable, and a replacement of the catalog. */
+/* Create a branch that begins with the state at `from`. This costs one replacement of the catalog,
+ * and a sync of the parent's journal unless that point is durable already. */
 int pfs_branch_create(struct pfs_volume *vol, const char *name, const struct pfs_point *from,
                       const struct pfs_branch_options *options) PFS_MUST_USE;
 int pfs_branch_rename(struct pfs_volume *vol, const char *name, const char *to) PFS_MUST_USE;
 int pfs_branch_delete(struct pfs_volume *vol, const char *name) PFS_MUST_USE;
 /* Whether children or snapshots keep a branch from being deleted. */
 bool pfs_branch_is_needed(const struct pfs_catalog *c, const struct pfs_branch_ref *ref);
-/* Make the name stand for the state at the point: a new branch gets the name. The old one is
- * renamed to retired_name, or deleted if that is NULL. timeline: the latest one that Postgres has
- * used in the old branch, or 0 if the state at the point has no cluster; see below. user: NULL for
- * the volume's owner. Otherwise the limits on branches apply, and `user` names the holder of a
- * grant, or is "" for the role compute. */
+/* Reset `name` to the state at `to`: a new branch forked there gets the name. The old branch is
+ * renamed to `retired_name`, or deleted if that is NULL.
+ * `timeline`: the latest timeline that Postgres has used in the old branch, or 0 if the state at
+ * `to` has no cluster; see `rewound` below.
+ * `user`: NULL for the volume's owner. Otherwise the limits on branches apply, and `user` names the
+ * holder of a grant (grants.h), or is "" for the role compute. */
 int pfs_branch_reset(struct pfs_volume *vol, const char *name, const struct pfs_point *to,
                      const char *retired_name, uint32_t timeline, const char *user) PFS_MUST_USE;
-/* Check all that pfs_branch_reset() would, except that nobody uses the branch. If to->lsn stands
- * for the head, it is replaced by its LSN. */
+/* Run the checks of pfs_branch_reset(), except the check that nobody uses the branch. If to->lsn is
+ * PFS_LSN_MAX, it is replaced by the head's actual LSN. */
 int pfs_branch_check_reset(struct pfs_volume *vol, const char *name, struct pfs_point *to,
                            const char *retired_name) PFS_MUST_USE;
 /* What the caller of a promotion has found out beforehand. */
@@ -263,7 +279,7 @@ enum pfs_branch_set {
     PFS_BRANCH_SET_PROTECT = 1,
     PFS_BRANCH_SET_EXPIRES = 2,
     PFS_BRANCH_SET_RETENTION = 4,
-    PFS_BRANCH_SET_PREPARED = 8, /* it is no longer `rewound`, see above */
+    PFS_BRANCH_SET_PREPARED = 8, /* clear the branch's flag `rewound`; see above */
     PFS_BRANCH_SET_QUOTA = 16,
     PFS_BRANCH_SET_CAPACITY = 32,
     PFS_BRANCH_SET_PURPOSE = 64,
@@ -272,7 +288,7 @@ enum pfs_branch_set {
 };
 /* The bytes that a branch's live files may take; 0: there is no limit, or no such branch. */
 uint64_t pfs_branch_capacity(struct pfs_volume *vol, uint32_t id);
-/* How much of this disk's free space a branch must leave to production
+/* How much of this disk's free space a branch must leave for production branches
  * (fs/store/space/reserve.h). */
 uint64_t pfs_branch_headroom(struct pfs_volume *vol, uint32_t id);
 /* Grant and revoke rights of a user or @group (grants.h). */
@@ -287,7 +303,7 @@ int pfs_volume_set_retention(struct pfs_volume *vol, uint64_t retention_ns,
 /* Change a setting of the volume by its name (volume_settings.h). Errors also: PFS_EINVAL. */
 int pfs_volume_set(struct pfs_volume *vol, const char *name, uint64_t value) PFS_MUST_USE;
 
-/* Snapshots: names for points. One with holds can't be deleted. */
+/* A snapshot is a name for a point. A *hold* is a tag on a snapshot that prevents its deletion. */
 int pfs_snapshot_create(struct pfs_volume *vol, const char *name, const struct pfs_point *of,
                         uint64_t expires_ns) PFS_MUST_USE;
 int pfs_snapshot_rename(struct pfs_volume *vol, const char *name, const char *to) PFS_MUST_USE;
@@ -312,9 +328,10 @@ uint64_t pfs_volume_now(const struct pfs_volume *vol);
 /* --- retention ------------------------------------------------------------------------------ */
 
 /* Declare that other machines read states of this volume, and renew their pins at least every
- * `within_ns`. Horizons then don't move until that time has passed, and never pass a pinned state.
- * So a pinned state can still be read after a restart, and on a machine that takes over. The
- * initial wait doesn't apply to a branch whose journal this process has started.
+ * `within_ns`. The branches' horizons (the LSNs at which their readable history begins) then don't
+ * move until that time has passed, and never pass a pinned state. So a pinned state can still be
+ * read after a restart, and on a machine that takes over. The initial wait doesn't apply to a
+ * branch whose journal this process has started.
  *
  * Such pins outlast their readers, so they don't keep a branch from being deleted: `revoke` is
  * called before the deletion, and releases them. Call this again with a NULL `revoke` before ctx is
@@ -348,8 +365,9 @@ int pfs_volume_horizon(struct pfs_volume *vol, uint32_t id, pfs_lsn *out) PFS_MU
  * rewrite layers until only what is needed remains. A dry run changes nothing, and reports what
  * would be done. */
 int pfs_volume_gc(struct pfs_volume *vol, bool dry_run, pfs_gc_cb *cb, void *ctx) PFS_MUST_USE;
-/* A dry run for routine use, which leaves cold data in object storage: there, a large branch
- * reports nothing to reclaim if its saved sample shows less than a tenth of garbage.
+/* Like a dry run of pfs_volume_gc(), but for routine use: it avoids fetching cold data from object
+ * storage. A large branch there reports nothing to reclaim if its saved sample shows less than 10 %
+ * garbage.
  * Errors: PFS_EROFS. */
 int pfs_volume_gc_survey(struct pfs_volume *vol, pfs_gc_cb *cb, void *ctx) PFS_MUST_USE;
 

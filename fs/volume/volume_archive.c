@@ -1,5 +1,5 @@
-/* Archiving branches: they are removed from this disk, because the volume's home in object storage
- * has them (remote_branches.h). */
+/* Archives branches: removes them from the local disk once object storage has them. They are
+ * fetched again on demand (remote_branches.h). */
 #include <stdio.h>
 
 #include "base/cancel.h"

@@ -1,9 +1,9 @@
-/* The current catalog of a volume, and what is kept of earlier ones so that the next change is
- * cheap: which entries each generation has changed, and a few catalogs that nobody uses any more. A
- * draft reuses one of these spare catalogs, brought up to date; the whole catalog is copied only if
- * there is none.
+/* Manages the current catalog of a volume, and caches data that makes the next change cheap: which
+ * entries each generation has changed, and a few old catalogs that nobody uses any more. A *draft*,
+ * the private catalog that a change edits, is one of these spare catalogs, brought up to date. The
+ * whole catalog is copied only if there is no spare.
  *
- * All of this only saves time. When memory runs out it is forgotten. */
+ * The cached data only saves time, and is dropped when memory runs out. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>

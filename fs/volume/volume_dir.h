@@ -1,4 +1,5 @@
-/* A volume's directory, which holds a pagefs store.
+/* Creates, opens and locks a volume's directory. VOLUME/volume is called the *volume file*. Sealed
+ * JSON is JSON with a checksum (fs/store/sealed.h).
  *
  *   VOLUME/volume                  what it is: sealed JSON (format, uuid, page size)
  *   VOLUME/refs                    its branches and snapshots: sealed JSON (catalog.h)
@@ -9,8 +10,7 @@
  *   VOLUME/branches/ID/manifest    what layers and journal the branch consists of
  *   VOLUME/branches/ID/journal/    segments
  *   VOLUME/branches/ID/layers/     delta layers
- *   VOLUME/branches/0/journal/     of a replicated volume: its own (volume_log.h)
- */
+ *   VOLUME/branches/0/journal/     of a replicated volume: its own (volume_log.h) */
 #ifndef PFS_VOLUME_VOLUME_DIR_H
 #define PFS_VOLUME_VOLUME_DIR_H
 
@@ -43,7 +43,7 @@ struct pfs_volume_dir;
  * PFS_EEXIST it contains a volume; PFS_ENOTEMPTY it contains something else; PFS_EINVAL the page
  * size isn't a power of two from 4096 to 65536. */
 int pfs_volume_dir_create(const char *path, uint32_t page_size) PFS_MUST_USE;
-/* For tests: the same on any io, with given uuid and seed. */
+/* For tests: like pfs_volume_dir_create(), but on any io, and with the given uuid and seed. */
 int pfs_volume_dir_format(struct pfs_io *io, uint32_t page_size, const uint8_t uuid[16],
                           uint64_t name_seed, uint64_t now_ns) PFS_MUST_USE;
 
@@ -56,20 +56,21 @@ int pfs_volume_dir_parse(const char *name, const void *text, size_t len,
                          struct pfs_volume_info *out) PFS_MUST_USE;
 
 /* Prepare a directory for a volume that comes from elsewhere. It is created if necessary. Otherwise
- * it must be empty, or contain what an earlier attempt left. It is locked like that of a mount.
+ * it must be empty, or contain what an earlier attempt left. The directory is locked as a mount
+ * would lock it.
  * Ownership: the caller destroys *io_out and closes *lock_fd. Errors: PFS_EEXIST, PFS_ENOTEMPTY;
  * PFS_EBUSY another process uses it. */
 int pfs_volume_dir_begin(const char *path, struct pfs_io **io_out, int *lock_fd) PFS_MUST_USE;
 
-/* Create the files of a volume that safekeepers have, from its own journal, in a directory that is
- * empty or contains what an earlier attempt left. Afterwards the volume is opened like any other.
- * replication: that of this volume (wal/replica.h). Fences the volume's current writer. Errors:
- * PFS_EEXIST, PFS_ENOTEMPTY; PFS_EBUSY another process uses the directory; those of
- * pfs_volume_log_open(). */
+/* Recreate the files of a replicated volume from the volume's own journal (volume_log.h) on the
+ * safekeepers. The directory must be empty, or contain what an earlier attempt left. Afterwards the
+ * volume is opened like any other. `replication` gives access to this volume's safekeepers
+ * (wal/replica.h). Fences the volume's current writer. Errors: PFS_EEXIST, PFS_ENOTEMPTY; PFS_EBUSY
+ * another process uses the directory; those of pfs_volume_log_open(). */
 struct pfs_replication;
 int pfs_volume_dir_fetch(const char *path, const uint8_t uuid[16],
                          struct pfs_replication *replication) PFS_MUST_USE;
-/* For tests: the same on any io, without a lock. */
+/* For tests: like pfs_volume_dir_fetch(), but on any io, and without a lock. */
 int pfs_volume_dir_fetch_io(struct pfs_io *io, const uint8_t uuid[16],
                             struct pfs_replication *replication,
                             uint32_t segment_bytes) PFS_MUST_USE;
@@ -80,14 +81,15 @@ enum pfs_volume_mode {
     PFS_VOLUME_WRITE, /* exclusive lock */
 };
 
-/* Open a volume. One of version 1, which listed its branches in the volume file, gets a catalog
- * when it is first opened for writing; until then pfs_volume_dir_catalog() creates one from that
- * list. Errors: PFS_ENOENT no such directory, or no volume in it; PFS_EBUSY locked (the message
- * names the holder's pid and host); PFS_ECORRUPT, PFS_EVERSION, PFS_EROFS. wait_ms: how long to
- * wait for a holder that is leaving. */
+/* Open a volume's directory. A volume of format version 1, which listed its branches in the volume
+ * file, gets a catalog when it is first opened for writing; until then pfs_volume_dir_catalog()
+ * creates one from that list. Errors: PFS_ENOENT no such directory, or no volume in it; PFS_EBUSY
+ * locked (the message names the holder's pid and host); PFS_ECORRUPT, PFS_EVERSION, PFS_EROFS.
+ * wait_ms: how long to wait for a lock holder that was unmounted, but is still saving data. */
 int pfs_volume_dir_open(const char *path, enum pfs_volume_mode mode, unsigned wait_ms,
                         struct pfs_volume_dir **out) PFS_MUST_USE;
-/* For simulations: the same on any io (borrowed), without locks or a path. */
+/* For simulations: like pfs_volume_dir_open(), but on any io (borrowed), without locks or a
+ * path. */
 int pfs_volume_dir_open_io(struct pfs_io *io, enum pfs_volume_mode mode,
                            struct pfs_volume_dir **out) PFS_MUST_USE;
 void pfs_volume_dir_close(
@@ -100,7 +102,8 @@ int pfs_volume_dir_lock_fd(const struct pfs_volume_dir *volume_dir);
 int pfs_volume_dir_open_held(const char *path, enum pfs_volume_mode mode, unsigned wait_ms,
                              int lock_fd, struct pfs_volume_dir **out) PFS_MUST_USE;
 
-/* After a fork, the child has the lock, too. It records its own pid and mount point. */
+/* Record this process's pid and mount point in the lock file. A child calls this after fork(2),
+ * from which it inherits the lock. */
 int pfs_volume_dir_set_holder(struct pfs_volume_dir *volume_dir,
                               const char *mountpoint) PFS_MUST_USE;
 /* Record that the volume was unmounted, and will be released once everything is saved. */
@@ -109,16 +112,17 @@ void pfs_volume_dir_set_leaving(struct pfs_volume_dir *volume_dir);
  * that wait for the lock. */
 #define PFS_HOLDER_UNSENT "unsent_bytes="
 void pfs_volume_dir_set_unsent(struct pfs_volume_dir *volume_dir, uint64_t bytes);
-/* Describe the running process that holds the lock in buf: "pid=123 host=abc mount=/mnt" (and "
- * leaving=yes").
- * Errors: PFS_ENOENT there is none; with any other error, that is unknown. */
+/* Describe the running process that holds the lock in buf: "pid=123 host=abc mount=/mnt", followed
+ * by "leaving=yes" if it was unmounted.
+ * Errors: PFS_ENOENT no writer holds the lock. After any other error, the holder is unknown. */
 int pfs_volume_dir_holder(struct pfs_volume_dir *volume_dir, char *buf, size_t size) PFS_MUST_USE;
 
 /* Accessors; the results are borrowed from volume_dir. */
 const struct pfs_volume_info *pfs_volume_dir_info(const struct pfs_volume_dir *volume_dir);
 struct pfs_io *pfs_volume_dir_io(struct pfs_volume_dir *volume_dir);
 struct pfs_reserve *pfs_volume_dir_reserve(struct pfs_volume_dir *volume_dir);
-/* Use the reserve of all volumes on the disk instead of its own, before any store is opened. */
+/* Make the volume share a reserve of free space (fs/store/space/reserve.h) with all volumes on the
+ * disk, instead of having its own. Call this before any store is opened. */
 void pfs_volume_dir_share_reserve(struct pfs_volume_dir *v, struct pfs_reserve *reserve);
 /* Raise the process's limit on open files to the allowed maximum. Opening a volume does this,
  * too. */

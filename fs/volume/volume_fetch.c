@@ -1,4 +1,5 @@
-/* Creates a volume's files from its own journal, on a machine that has none of them yet. */
+/* Recreates a replicated volume's files from the volume's own journal (volume_log.h) on the
+ * safekeepers, on a machine that has none of the files yet. */
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>

@@ -1,5 +1,5 @@
-/* Follows branches that other machines write (owner and standby): their committed journal is
- * streamed here, and applied by pfs_store_receive(). */
+/* Lets a pageserver (the role owner or standby) follow branches that other machines write: their
+ * committed journal is streamed to this machine, and applied by pfs_store_receive(). */
 #ifndef PFS_VOLUME_VOLUME_FOLLOW_H
 #define PFS_VOLUME_VOLUME_FOLLOW_H
 
@@ -18,9 +18,9 @@ struct pfs_followed_lsns {
 int pfs_volume_followed(struct pfs_volume *vol, uint32_t id,
                         struct pfs_followed_lsns *out) PFS_MUST_USE;
 
-/* Everything below this LSN is applied; there may be more. Unlike pfs_volume_followed(), it doesn't
- * wait while the branch is busy. Nor does it keep the branch from being deleted. 0: nothing is
- * known. */
+/* Returns an LSN below which all of the branch's journal is applied; more may be applied. 0:
+ * nothing is known. Unlike pfs_volume_followed(), this doesn't wait while the branch is busy, and
+ * doesn't prevent its deletion. */
 pfs_lsn pfs_volume_applied(struct pfs_volume *vol, uint32_t id);
 
 /* Whether a branch is open, and has everything up to lsn, or will have in a moment. */

@@ -1,4 +1,7 @@
-/* Internals of a volume. Private to fs/volume.
+/* Internals of a volume. Private to fs/volume. A *view* is a read-only past state of a branch. Each
+ * open branch or view has an *entry* in a table (branch_entry.h). A branch's *horizon* is the LSN
+ * at which its readable history begins. A *draft* is the private copy of the catalog that a change
+ * edits.
  *
  * Lock order: pruning.mu or change_mu, clock_mu, edit_mu or retain_mu, mu; then the stores' own.
  *
@@ -60,17 +63,20 @@ struct pfs_tree_chunk {
 
 /* The state shared by all trees (branch_trees.c). */
 struct pfs_trees {
-    /* The shown trees by number. Read by requests without a lock; written under mu. */
+    /* The trees that requests can find, by branch id or view number (branches.h). Read by requests
+     * without a lock; written under mu. */
     _Atomic(struct pfs_tree_chunk *) chunks[(PFS_VIEW_ID_MAX + 1) / PFS_CHUNK_IDS];
     struct pfs_recent_pages *recent; /* shared by all trees */
     uint32_t next_view;              /* guarded by mu, like all fields below */
-    struct pfs_known_view restored;  /* the last one given to pfs_branches_restore_view() */
-    uint32_t generation;             /* incremented when all numbers of views have been used */
+    /* The view that was last passed to pfs_branches_restore_view(). */
+    struct pfs_known_view restored;
+    uint32_t generation; /* incremented when all numbers of views have been used */
     unsigned n_open;
     bool news; /* files are open in a branch that another machine has taken over */
 
-    struct pfs_task closer;  /* idle_trees.c */
-    uint64_t round_ended_ns; /* only for that task */
+    struct pfs_task closer; /* closes unused trees (idle_trees.c) */
+    /* monotonic: when `closer` finished its last round; used only by that task. */
+    uint64_t round_ended_ns;
 };
 
 struct pfs_measured_branch {
@@ -96,15 +102,16 @@ struct pfs_volume {
 
     pthread_mutex_t edit_mu;
     atomic_bool broken; /* written under edit_mu: writing the catalog has failed half way */
-    /* Guarded by edit_mu: the chain as stored in the file and in `log`. */
+    /* Guarded by edit_mu: describes the whole catalog and later changes (catalog_file.h) that are
+     * stored in the file and in `log`. */
     struct pfs_catalog_chain stored;
     struct pfs_catalog_past past;
 
     pthread_mutex_t retain_mu; /* held while telling a store what to keep */
 
     pthread_mutex_t mu;
-    pthread_cond_t settled;           /* an entry is no longer busy */
-    struct pfs_shared_catalog *shown; /* guarded by mu */
+    pthread_cond_t settled;           /* signaled when an entry is no longer busy */
+    struct pfs_shared_catalog *shown; /* guarded by mu: the current catalog */
     struct pfs_pin *pins;             /* guarded by mu */
     struct pfs_volume_hooks hooks;    /* guarded by mu */
     _Atomic uint64_t generation;
@@ -112,32 +119,34 @@ struct pfs_volume {
     _Atomic uint32_t direct_branch;                         /* likewise */
     atomic_uint layer_style;                                /* likewise */
     atomic_bool delta_moves;                                /* likewise */
-    /* The sizes of branches by slot, as the background task last measured them; NULL if there is no
-     * background task. */
+    /* The sizes of branches by slot (wal/branch_id.h), as the background task last measured them;
+     * NULL if there is no background task. */
     struct pfs_measured_branch *sizes;
 
     struct pfs_branch_entry *by_id[PFS_ENTRY_BUCKETS];    /* guarded by mu */
     struct pfs_branch_entry *by_state[PFS_ENTRY_BUCKETS]; /* guarded by mu: views */
     struct pfs_trees trees;
 
-    uint64_t opened_wall_ns, opened_boot_ns; /* volume_clock.c */
-    pthread_mutex_t clock_mu;                /* held while checking whether the clock was set */
+    /* The wall clock and the boot clock when the volume was opened (volume_clock.c). */
+    uint64_t opened_wall_ns, opened_boot_ns;
+    pthread_mutex_t clock_mu; /* held while checking whether the clock was set */
     /* Guarded by clock_mu: by how much the clock is behind since it was set back; 0: it isn't. */
     uint64_t set_back_ns;
     uint64_t set_wall_ns; /* guarded by clock_mu: the wall-clock time just after it was set back */
     uint64_t seen_wall_ns, seen_boot_ns; /* guarded by clock_mu: at the last check */
     bool leapt;                          /* the clock has jumped; only for the background task */
 
-    _Atomic uint64_t backlog_max_ns, backlog_max_bytes; /* pfs_mirror_limit_age() */
+    /* Limits on the age and size of data that isn't uploaded (pfs_mirror_limit_age()). */
+    _Atomic uint64_t backlog_max_ns, backlog_max_bytes;
 
-    atomic_bool fenced;  /* pfs_mirror_fence() */
-    atomic_bool streams; /* volume_follow.h */
+    atomic_bool fenced;  /* another process has become the volume's writer (pfs_mirror_fence()) */
+    atomic_bool streams; /* all committed journal is streamed to this volume (volume_follow.h) */
     /* The monotonic time by which other machines will have renewed their pins on the states that
      * they read; 0: no other machine reads from this process. */
     _Atomic uint64_t asked_by_ns;
 
     char unsaved[512]; /* guarded by mu: what was lost when a store was closed; "": nothing */
-    int unsaved_err;   /* guarded by mu: why */
+    int unsaved_err;   /* guarded by mu: the error that caused this loss */
 
     struct {                /* volume_prune.c */
         pthread_mutex_t mu; /* held while one branch is pruned */
@@ -146,8 +155,8 @@ struct pfs_volume {
         uint64_t pause_ns, due_ns; /* only for that task: the pause after a round, and its end */
     } pruning;
 
-    struct pfs_task watchers[PFS_WATCHERS]; /* mirror.h */
-    struct pfs_task maintenance;            /* volume_maintenance.c */
+    struct pfs_task watchers[PFS_WATCHERS]; /* tasks that are woken by changes (mirror.h) */
+    struct pfs_task maintenance;            /* the background task (volume_maintenance.c) */
     /* Only for that task. Monotonic: when it last moved horizons, when they can next move, and when
      * it last looked for old branches. */
     uint64_t moved_ns, movable_ns, checked_ns;
@@ -165,7 +174,7 @@ struct pfs_volume {
 int pfs_volume_draft(struct pfs_volume *vol, struct pfs_catalog *draft) PFS_MUST_USE;
 /* Discard a draft. */
 void pfs_volume_draft_drop(struct pfs_volume *vol, struct pfs_catalog *draft);
-/* Make this the current catalog. Takes it over, and releases it on an error. */
+/* Make `catalog` the current catalog. Takes ownership of it, and releases it on an error. */
 int pfs_volume_show(struct pfs_volume *vol, struct pfs_catalog *catalog) PFS_MUST_USE;
 /* Free the current catalog, and what is kept of earlier ones. */
 void pfs_volume_catalogs_release(struct pfs_volume *vol);
@@ -175,19 +184,22 @@ void pfs_volume_catalogs_release(struct pfs_volume *vol);
 /* Begin a change of the catalog: *draft is a copy to work on. Then commit or abort it. Takes
  * edit_mu. Errors: PFS_EROFS; PFS_EIO an earlier change has failed half way; PFS_ENOMEM. */
 int pfs_volume_edit(struct pfs_volume *vol, struct pfs_catalog *draft) PFS_MUST_USE;
-/* Write and publish the draft; takes it over. After an error the old catalog stays. */
+/* Write the draft, and make it the current catalog; takes ownership of the draft. After an error
+ * the old catalog stays current. */
 int pfs_volume_commit(struct pfs_volume *vol, struct pfs_catalog *draft) PFS_MUST_USE;
 /* Discard the draft. Returns err, whose message is preserved. */
 int pfs_volume_abort(struct pfs_volume *vol, struct pfs_catalog *draft, int err);
 /* End a change: commit the draft, or discard it if err is set, and call the hooks. Returns the
  * error. */
 int pfs_volume_finish(struct pfs_volume *vol, struct pfs_catalog *draft, int err) PFS_MUST_USE;
-/* Write a catalog to branch 0, if there is one, and then to the file. *unknown_out: after the error
- * it isn't known which catalog is valid (volume_replicated.c). */
+/* Write a catalog to branch 0 (volume_log.h), if the volume is replicated, and then to the file.
+ * *unknown_out is set if an error leaves it unknown whether the old or the new catalog is valid
+ * (volume_replicated.c). */
 int pfs_volume_write(struct pfs_volume *vol, const struct pfs_catalog *c,
                      bool *unknown_out) PFS_MUST_USE;
-/* Open branch 0, and replace *catalog, read from the file, by what it contains; or make the volume
- * a replicated one (volume_replicated.c). After an error *catalog still belongs to the caller. */
+/* Open branch 0, and replace *catalog, read from the file, by the catalog in branch 0; or make the
+ * volume a replicated one (volume_replicated.c). After an error *catalog still belongs to the
+ * caller. */
 int pfs_volume_open_log(struct pfs_volume *vol, struct pfs_catalog *catalog) PFS_MUST_USE;
 /* Tell the safekeepers of a replicated volume which branches still exist. */
 void pfs_volume_tell_live(struct pfs_volume *vol);
@@ -197,17 +209,20 @@ void pfs_volume_tell_deleted(struct pfs_volume *vol, uint32_t id);
 
 /* Call the hooks after a commit. The caller holds no locks. */
 void pfs_volume_changed(struct pfs_volume *vol);
-/* Call the hook `moved` for a branch that has given its name away, before anybody gets it again. */
+/* Call the hook `moved` for a branch whose name has passed to another branch, before any request
+ * can use the old branch again. */
 void pfs_volume_moved(struct pfs_volume *vol, uint32_t branch, const char *name);
 struct pfs_volume_hooks pfs_volume_hooks(struct pfs_volume *vol);
 
 /* --- what is kept (volume_retain.c, retention.c) --- */
 
-/* Create the retention rule for a branch with this horizon, or with its current horizon if that is
+/* Build a branch's retention rule, which says what garbage collection must keep
+ * (fs/store/merge/retain.h). The rule has `horizon`, or the branch's current horizon if that is
  * later. Ownership: the caller releases *out. */
 int pfs_rule_make(struct pfs_volume *vol, struct pfs_branch_entry *entry, pfs_lsn horizon,
                   struct pfs_retain *out) PFS_MUST_USE;
-/* Give such a rule to the branch's store. The caller holds no locks. */
+/* Build a rule as pfs_rule_make() does, and give it to the branch's store. The caller holds no
+ * locks. */
 int pfs_rule_apply(struct pfs_volume *vol, struct pfs_branch_entry *entry,
                    pfs_lsn horizon) PFS_MUST_USE;
 /* A branch's store was just opened: set `began_here` in its entry if the journal is empty. Only a
@@ -216,10 +231,11 @@ void pfs_rule_note_if_new(struct pfs_volume *vol, const struct pfs_branch_ref *r
                           struct pfs_store *store);
 /* Whether the rule keeps the state at lsn. The caller holds mu. */
 bool pfs_rule_keeps(const struct pfs_branch_entry *entry, pfs_lsn lsn);
-/* Whether a deleted branch is kept up to its head, because a branch that went back in time has yet
- * to read from there which timelines Postgres has used. */
+/* Whether the deleted branch `id` must be retained up to its head, because a rewound branch still
+ * has to read from that head which timelines Postgres has used. */
 bool pfs_rule_keeps_head(const struct pfs_catalog *c, uint32_t id);
-/* Where a branch's retention begins now, even if readers hold its horizon back; 0: not known. */
+/* The horizon that a branch's retention settings call for now, even if readers hold the actual
+ * horizon back; 0: not known. */
 pfs_lsn pfs_rule_wanted_horizon(struct pfs_volume *vol, const struct pfs_catalog *c,
                                 struct pfs_branch_entry *entry);
 /* Advance the horizons of open branches. Returns the monotonic time before which none of them can
@@ -228,7 +244,7 @@ uint64_t pfs_volume_move_horizons(struct pfs_volume *vol);
 
 /* Remove the pages of a deleted branch that its descendants can't read (volume_prune.c). This opens
  * the descendants, but doesn't move their horizons. The caller holds no locks. Errors: PFS_EBUSY
- * they keep changing; those of collecting and uploading. */
+ * the descendants keep changing; those of collecting and uploading. */
 int pfs_volume_prune(struct pfs_volume *vol, uint32_t id, uint64_t *freed_bytes) PFS_MUST_USE;
 /* Estimate what garbage collection and pruning would free together; 0 if nothing can be pruned. */
 int pfs_volume_prune_estimate(struct pfs_volume *vol, uint32_t id, bool roughly,
@@ -243,12 +259,13 @@ void pfs_volume_clock_start(struct pfs_volume *vol);
 /* If the clock was corrected since the last check, postpone the expiry of what was created while it
  * was behind. Takes edit_mu. */
 int pfs_volume_clock_follow(struct pfs_volume *vol) PFS_MUST_USE;
-/* Log it if the clock has leapt. */
+/* Log a message if the wall clock has jumped. */
 void pfs_volume_clock_watch(struct pfs_volume *vol);
 
 /* Archive branches that have been unused for this long (volume_archive.c). */
 void pfs_volume_archive_idle(struct pfs_volume *vol, uint64_t for_ns);
-/* The same for branches not used since the volume was opened, according to their files. */
+/* Like pfs_volume_archive_idle(), but for branches that weren't used since the volume was opened.
+ * Their files show how long they have been unused. */
 void pfs_volume_archive_old(struct pfs_volume *vol, uint64_t for_ns);
 
 /* Measure the branches, and mark those that are over a quota (quotas.c). */
@@ -258,8 +275,9 @@ int pfs_quota_watch(struct pfs_volume *vol) PFS_MUST_USE;
 struct pfs_space;
 void pfs_quota_limit_space(struct pfs_volume *vol, uint32_t id, struct pfs_space *space);
 
-/* Free what a branch needn't keep, if it is near its own quota (quota_reclaim.c). excess_bytes: by
- * how much it is over any quota. Sets entry->freeing.is_on. Only for the background task. */
+/* Free the history that a branch needn't keep, if the branch is near its own quota
+ * (quota_reclaim.c). `excess_bytes`: by how much the branch exceeds any quota. Sets
+ * entry->freeing.is_on. Only for the background task. */
 void pfs_quota_reclaim(struct pfs_volume *vol, const struct pfs_catalog *c,
                        struct pfs_branch_entry *entry, uint64_t quota, uint64_t excess_bytes);
 /* Whether `size` is above 75 % of `quota` (0: there is no quota). */

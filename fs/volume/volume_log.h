@@ -1,5 +1,6 @@
-/* Branch 0: the journal of a replicated volume itself. Its leader is the volume's only writer. Its
- * last records define the volume; the local files are copies.
+/* Branch 0: the journal that holds a replicated volume's metadata, such as its catalog. The leader
+ * of this journal is the volume's only writer. The journal's last records define the volume; the
+ * local files are copies.
  *
  *   VOLUME/branches/0/journal/    segments, as any branch has; no manifest, no layers
  *
@@ -13,8 +14,9 @@
  *
  * A catalog that doesn't fit even when compressed can't be replicated; 2 MiB are enough for tens of
  * thousands of branches and snapshots. Only the last whole catalog and the changes after it count
- * (catalog_file.h), so earlier records are dropped when a whole one reaches another segment.
- * Programs that know no changes read only the last record, and refuse one by its version.
+ * (catalog_file.h), so earlier records are dropped when a whole catalog reaches a new segment.
+ * Older programs that don't support changes read only the last record; if that is a change, they
+ * reject it by its format version.
  *
  * Every change of the catalog is first written here, waits for the quorum, and is then made in the
  * local file. Threads: one at a time. */
@@ -59,7 +61,7 @@ const struct pfs_volume_texts *pfs_volume_log_last(const struct pfs_volume_log *
 int pfs_volume_log_catalog(const struct pfs_segment_id *id, const unsigned char *bytes,
                            pfs_lsn from, pfs_lsn to, struct pfs_catalog *out) PFS_MUST_USE;
 
-/* The end of what this process has read or appended. */
+/* The end LSN of the records that this process has read or appended. */
 pfs_lsn pfs_volume_log_end(const struct pfs_volume_log *log);
 
 /* Append a record. Durable on return. Errors: PFS_ENOSPC, also if it is too long: nothing has

@@ -1,6 +1,7 @@
-/* The background task of a volume: deletes what has expired, advances horizons, archives branches,
- * shortens long chains of them, watches quotas and lost pages, and creates scheduled snapshots. It
- * runs once a second while the volume changes, and otherwise when one of these is due. */
+/* The background task of a volume: deletes what has expired, advances horizons (where readable
+ * history begins), archives branches, shortens long chains of ancestor branches, watches quotas and
+ * lost pages, and creates scheduled snapshots. It runs once a second while the volume changes, and
+ * otherwise when one of these is due. */
 #include <sys/mman.h>
 
 #include "base/bytes.h"
@@ -149,7 +150,8 @@ static bool any_long(struct pfs_volume *vol)
     return any;
 }
 
-/* Get a branch for a short look, if its chain is too long. */
+/* Borrow a short-lived reference to an open branch if its chain is too long; otherwise return
+ * NULL. */
 static struct pfs_branch_entry *get_long(struct pfs_volume *vol, uint32_t id)
 {
     struct pfs_branch_entry *entry;

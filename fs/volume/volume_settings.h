@@ -9,11 +9,13 @@
 #include "base/err.h"
 #include "base/metrics.h"
 
-/* Type and name of the field; name, unit and meaning for users.
+/* The columns are the field's type and name, and then the setting's name, unit and help text for
+ * users.
  *
- * History is kept while it is younger than retention_ns and, if retention_bytes isn't 0, while the
- * journal has less than that. retention_ns 0 with retention_bytes: whatever its age; both 0: only
- * the head. keep_journal keeps a second copy of history, from which the volume can be recovered. */
+ * History is kept while it is younger than `retention_ns` and, if `retention_bytes` isn't 0, while
+ * its journal is smaller than `retention_bytes`. If only `retention_ns` is 0, there is no age
+ * limit. If both are 0, only the head is kept. `keep_journal` keeps a second copy of history, from
+ * which the volume can be recovered. */
 #define PFS_VOLUME_SETTINGS(SETTING)                                                               \
     SETTING(uint64_t, retention_ns, "keep_ns", PFS_UNIT_NS, "how long history is kept")            \
     SETTING(uint64_t, retention_bytes, "keep_bytes", PFS_UNIT_BYTES,                               \
@@ -42,7 +44,8 @@
 
 extern const struct pfs_metric pfs_volume_settings[]; /* the last one has no name */
 
-/* The name that people see. It differs for keep_ns, whose value they write with a unit. */
+/* A setting's label: the name that users see. It differs from the setting's name for `keep_ns`,
+ * whose value users write with a unit. */
 const char *pfs_volume_setting_label(const struct pfs_metric *setting);
 
 /* Find a setting by its name or its label. Errors: PFS_EINVAL; the message lists all labels. */

@@ -4,10 +4,10 @@
  * If a source is configured but fails, that is an error: the next source's keys may belong to
  * somebody else.
  *
- * The search is repeated when the store refuses the keys, and by a background task before they
- * expire. A request waits for a search only if there are no valid keys. Stores of one process that
- * would find the same keys share them, so that only one store has to ask the source. Threads:
- * any. */
+ * The search of these sources is repeated when the store refuses the keys, and by a background task
+ * before they expire. A request waits for a search only if there are no valid keys. Stores of one
+ * process that would find the same keys share them, so that only one store has to ask the source.
+ * Threads: any. */
 #ifndef PFS_OBJSTORE_AUTH_AUTH_H
 #define PFS_OBJSTORE_AUTH_AUTH_H
 

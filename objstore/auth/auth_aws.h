@@ -13,9 +13,9 @@
 
 #include "objstore/auth/auth.h"
 
-/* Look up a setting: the option, else the first environment variable that is set (`variables` ends
- * with NULL), else the profile's key. The caller frees *out, which is NULL if the setting is
- * nowhere. */
+/* Look up a setting. The result is the value `option` unless that is NULL, else the first
+ * environment variable that is set (`variables` ends with NULL), else the entry `key` of the AWS
+ * profile. The caller frees *out, which is NULL if none of these is set. */
 int pfs_auth_setting(const struct pfs_obj_options *options, const char *option,
                      const char *const *variables, const char *key, char **out) PFS_MUST_USE;
 int pfs_auth_region(const struct pfs_obj_options *options, char **out) PFS_MUST_USE;

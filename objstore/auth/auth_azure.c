@@ -1,4 +1,4 @@
-/* Finds keys for Azure. Sources, in this order:
+/* Finds credentials for Azure Blob Storage. Sources, in this order:
  *
  *   1. the options account_key, sas_token and access_token
  *   2. the environment's key or SAS token (azure_account.h), unless the options name an identity

@@ -1,4 +1,4 @@
-/* Finds keys for Google. Sources, in this order:
+/* Finds credentials for Google Cloud Storage. Sources, in this order:
  *
  *   1. the options: an HMAC key (access_key_id, secret_access_key), access_token, credentials_file
  *   2. the same in the environment

@@ -1,6 +1,6 @@
-/* Gets keys from the output of a program, named by the setting credential_process. Private to
- * objstore (auth.h). Source: "Sourcing credentials with an external process", AWS CLI User
- * Guide. */
+/* Gets credentials ("keys") from the output of a program, named by the setting credential_process.
+ * Private to objstore (auth.h). Source: "Sourcing credentials with an external process", AWS CLI
+ * User Guide. */
 #ifndef PFS_OBJSTORE_AUTH_AUTH_PROCESS_H
 #define PFS_OBJSTORE_AUTH_AUTH_PROCESS_H
 

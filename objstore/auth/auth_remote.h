@@ -1,5 +1,5 @@
-/* Gets keys from network services. Private to objstore (auth.h). All functions return PFS_EIO or
- * PFS_EACCES if the service fails. */
+/* Gets AWS credentials ("keys") from network services. Private to objstore (auth.h). All functions
+ * return PFS_EIO or PFS_EACCES if the service fails. */
 #ifndef PFS_OBJSTORE_AUTH_AUTH_REMOTE_H
 #define PFS_OBJSTORE_AUTH_AUTH_REMOTE_H
 
@@ -30,8 +30,8 @@ int pfs_auth_container(struct pfs_http *http, uint64_t deadline_ns,
  * a trusted source of keys. */
 int pfs_auth_container_url(char *url, size_t size) PFS_MUST_USE;
 
-/* Get the machine's keys from its metadata service. PFS_ENOENT, without a message: there is
- * none. */
+/* Get the machine's keys from its metadata service. PFS_ENOENT, without a message: the service is
+ * missing or disabled, or the machine has no role. */
 int pfs_auth_metadata(struct pfs_http *http, uint64_t deadline_ns,
                       struct pfs_auth_keys *keys) PFS_MUST_USE;
 

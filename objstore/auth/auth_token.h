@@ -14,8 +14,9 @@ struct pfs_token_request {
     const char *headers[PFS_TOKEN_HEADERS_MAX]; /* "name: value"; unused ones are NULL */
     /* The URL is that of this machine's metadata service, which may not exist. No proxy is used. */
     bool is_metadata;
-    /* A service that is starting looks like one that isn't there. So the first search repeats the
-     * request for this long while it gets no connection, or the status 404. */
+    /* A service that is starting looks like one that doesn't exist. So the first search for
+     * credentials (auth.h) retries the request: for `retry_unreachable_ns` while it gets no
+     * connection, and for `retry_not_found_ns` while it gets the status 404. */
     uint64_t retry_unreachable_ns, retry_not_found_ns;
 };
 

@@ -30,12 +30,13 @@ struct pfs_aws_profile {
     struct pfs_aws_section services;            /* the section that `services` names */
 };
 
-/* A missing file counts as empty. Ownership: the caller releases *out, also after an error. Errors:
- * PFS_EACCES a file can't be read; PFS_EINVAL a file can't be parsed; PFS_ENOMEM. */
+/* Read the profile `name` from both files. A missing file counts as empty. Ownership: the caller
+ * releases *out, also after an error. Errors: PFS_EACCES a file can't be read; PFS_EINVAL a file
+ * can't be parsed; PFS_ENOMEM. */
 int pfs_aws_profile_read(const char *name, struct pfs_aws_profile *out) PFS_MUST_USE;
 void pfs_aws_profile_release(struct pfs_aws_profile *profile);
-/* A setting of the profile, or NULL. Settings for S3 ("s3.KEY") come first, then the credentials
- * file. */
+/* Return a setting of the profile, or NULL. A setting for S3 ("s3.KEY") takes precedence, and after
+ * that a setting in the credentials file. */
 const char *pfs_aws_profile_get(const struct pfs_aws_profile *profile, const char *key);
 
 /* Collect the sections "[kind name]" of a file's text; with kind "", and always for the profile
@@ -43,7 +44,7 @@ const char *pfs_aws_profile_get(const struct pfs_aws_profile *profile, const cha
 int pfs_aws_section_parse(const char *path, const char *text, const char *kind, const char *name,
                           struct pfs_aws_section *out) PFS_MUST_USE;
 void pfs_aws_section_release(struct pfs_aws_section *section);
-/* NULL if it isn't set. */
+/* Return the value of `key` in the section, or NULL if the key isn't set. */
 const char *pfs_aws_section_get(const struct pfs_aws_section *section, const char *key);
 
 #endif

@@ -1,4 +1,5 @@
-/* The dialect of Azure Blob Storage. Objects are block blobs.
+/* Implements the parts of the bucket client that are specific to Azure Blob Storage (struct
+ * pfs_dialect in bucket_impl.h). Objects are block blobs.
  * Source: "Azure Blob Storage REST API", and its page "Authorize with Shared Key". */
 #include <openssl/evp.h>
 #include <stdio.h>

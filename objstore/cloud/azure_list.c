@@ -1,5 +1,5 @@
 /* Lists a container of Azure (List Blobs). A listing can only resume at a marker that Azure has
- * returned, so the names up to `after` are received, too.
+ * returned, so the names up to the caller's starting point (`after`) must be fetched and skipped.
  *
  * An account with a hierarchical namespace (Data Lake) lists directories as well, and sorts '/'
  * before all other bytes. Its list is collected whole, and then sorted. */

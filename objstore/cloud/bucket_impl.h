@@ -1,6 +1,6 @@
 /* Internals of a store that is reached by HTTP. Private to objstore. Retries, ranges, conditions
- * and the renewal of keys are the same for all clouds; a *dialect* implements what is specific to
- * one cloud. */
+ * and the renewal of credentials ("keys") are the same for all clouds; a *dialect* implements what
+ * is specific to one cloud. */
 #ifndef PFS_OBJSTORE_CLOUD_BUCKET_IMPL_H
 #define PFS_OBJSTORE_CLOUD_BUCKET_IMPL_H
 
@@ -34,7 +34,7 @@ struct pfs_bucket {
     _Atomic bool quoted_etags; /* a condition on an etag last worked with quotes around it */
     _Atomic bool has_answered; /* the server has answered at least once */
     _Atomic uint64_t puts, gets, heads, lists, deletes, retries, sent, received;
-    struct pfs_s3_past *past; /* with as_of=; else NULL */
+    struct pfs_s3_past *past; /* the earlier state that the option as_of= selects; else NULL */
 };
 
 /* One call, with as many attempts as it takes. */
@@ -48,7 +48,8 @@ struct pfs_bucket_request {
     const char *if_match, *if_none_match, *range; /* headers, or NULL */
     bool creates;              /* creates an object: send storage class, encryption and checksum */
     _Atomic uint64_t *counter; /* counts the attempts */
-    /* Whether a 2xx response is valid; if not, the request is repeated. NULL: it always is. */
+    /* Checks that a 2xx response is valid; if not, the request is repeated. NULL: every 2xx
+     * response is accepted. */
     int (*check)(void *ctx, const struct pfs_http_answer *answer);
     void *ctx;
 };
@@ -68,7 +69,7 @@ struct pfs_bucket_draft {
     char path[PFS_BUCKET_PATH_MAX * 3];
     char url[PFS_BUCKET_PATH_MAX * 12 + PFS_AUTH_BEARER_MAX];
     char sha256[65], xxh3[17], md5[32]; /* of the body */
-    char signature[1024];               /* value of the Authorization header, if keys sign */
+    char signature[1024]; /* value of the Authorization header, for PFS_AUTH_SIGNING */
     char authorization[PFS_AUTH_BEARER_MAX + 32];
     char lines[PFS_SIGN_HEADERS_MAX][PFS_AUTH_TOKEN_MAX + 64]; /* "name: value" */
     struct pfs_sign_request sign;
@@ -104,7 +105,8 @@ struct pfs_dialect {
     /* Choose the endpoint by b->url, b->options and the environment, and set it. */
     int (*locate)(struct pfs_bucket *b);
     pfs_auth_find *find_keys;
-    /* Add the request's headers. If the keys sign, also set d->signature. */
+    /* Add the request's headers to `d`. If the keys are of the kind PFS_AUTH_SIGNING, also set
+     * d->signature. */
     int (*draw_up)(const struct pfs_bucket *b, const struct pfs_bucket_request *request,
                    const struct pfs_auth_keys *keys, struct pfs_bucket_draft *d);
     int (*list)(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *prefix,
@@ -120,8 +122,9 @@ static inline struct pfs_bucket *pfs_bucket_of(struct pfs_objstore *store)
     return (struct pfs_bucket *)(void *)store;
 }
 
-/* Set the dialect and the address by the URL, b->options and the environment. Errors: PFS_ENOENT
- * nothing names Azure's account; PFS_EINVAL; PFS_EACCES a configuration file can't be read. */
+/* Set the dialect and the address by the URL, b->options and the environment. Errors: PFS_ENOENT no
+ * Azure storage account is configured; PFS_EINVAL; PFS_EACCES a configuration file can't be
+ * read. */
 int pfs_bucket_locate(struct pfs_bucket *b, const char *url) PFS_MUST_USE;
 /* Set where requests go. Errors: PFS_EINVAL. */
 int pfs_bucket_set_endpoint(struct pfs_bucket *b, const char *endpoint) PFS_MUST_USE;
@@ -133,9 +136,9 @@ int pfs_bucket_add_headers(struct pfs_bucket_draft *d, const struct pfs_sign_hea
  * needs it. */
 const char *pfs_bucket_body_sha256(const struct pfs_bucket_request *r, struct pfs_bucket_draft *d);
 
-/* Returns 0 if the server has answered with 2xx, or with a status that retrying doesn't change: see
- * reply->http.status. Errors: PFS_EIO the deadline has passed; PFS_EACCES no keys; PFS_ECANCELED;
- * PFS_ENOMEM. reply->unknown is always set. */
+/* Send a request, with retries. Returns 0 if the server has responded with 2xx, or with a status
+ * that retrying doesn't change: see reply->http.status. Errors: PFS_EIO the deadline has passed;
+ * PFS_EACCES no keys; PFS_ECANCELED; PFS_ENOMEM. reply->unknown is valid even after an error. */
 int pfs_bucket_call(struct pfs_bucket *b, const struct pfs_obj_call *call,
                     const struct pfs_bucket_request *request,
                     struct pfs_bucket_reply *reply) PFS_MUST_USE;

@@ -1,5 +1,5 @@
 /* Finds the certificates of private authorities that a cloud's own tools would trust. Private to
- * objstore. The first of these counts:
+ * objstore. The first of these settings that is set is used:
  *
  *   S3       $AWS_CA_BUNDLE, the profile's ca_bundle, $REQUESTS_CA_BUNDLE
  *   Azure    $REQUESTS_CA_BUNDLE, $CURL_CA_BUNDLE

@@ -1,5 +1,6 @@
-/* The dialect of Google Cloud Storage. Its XML API lists as S3 does, but a write's condition is on
- * the object's generation, which therefore serves as its etag.
+/* Implements the parts of the bucket client that are specific to Google Cloud Storage (struct
+ * pfs_dialect in bucket_impl.h). Google's XML API lists objects as S3 does, but a write's condition
+ * is on the object's generation, which therefore serves as its etag.
  * Source: "Cloud Storage XML API", and the pages "Request preconditions" and "Signatures". */
 #include <stdio.h>
 #include <string.h>

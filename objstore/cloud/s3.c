@@ -1,4 +1,5 @@
-/* The dialect of Amazon S3, and of the stores that imitate it. */
+/* Implements the parts of the bucket client that are specific to Amazon S3 and compatible stores
+ * (struct pfs_dialect in bucket_impl.h). */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

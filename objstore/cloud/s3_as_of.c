@@ -4,7 +4,7 @@
  * All versions are listed once, when the store is opened. For each name, the newest version that
  * isn't later than that time counts, and a delete marker hides the name. The store's times never go
  * back, so even if it keeps only seconds, the result is a state that it once had. A state from the
- * middle of a clone looks as if the clone had been killed.
+ * middle of a backup run looks as if that run had been killed.
  *
  * Azure doesn't record when a blob was deleted, so on Azure the result also includes objects that
  * had already been deleted. No root object refers to them. */

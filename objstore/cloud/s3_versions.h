@@ -6,7 +6,7 @@
 #include "objstore/objstore.h"
 
 #define PFS_S3_KEY_SIZE   1025   /* S3's limit for a key, and for a version's id */
-#define PFS_NO_VERSION_ID "null" /* of an object that was written without versioning */
+#define PFS_NO_VERSION_ID "null" /* version id of an object that was written without versioning */
 
 struct pfs_s3_version {
     char name[PFS_S3_KEY_SIZE], id[PFS_S3_KEY_SIZE];
@@ -17,9 +17,9 @@ struct pfs_s3_version {
 /* A nonzero result ends the list, and is returned. */
 typedef int pfs_s3_version_cb(void *ctx, const struct pfs_s3_version *version);
 
-/* List the versions of all objects of a store that was opened without a key. Those of one object
- * come newest first. Azure has no delete markers. Errors: PFS_ENOTSUP it isn't a bucket, or has
- * objects but no versions; those of a list. */
+/* List the versions of all objects of a store that was opened without an encryption key. The
+ * versions of one object come newest first. Azure has no delete markers. Errors: PFS_ENOTSUP the
+ * store isn't a bucket, or has objects but no versions; those of a list. */
 int pfs_s3_list_versions(struct pfs_objstore *store, const struct pfs_obj_call *call,
                          pfs_s3_version_cb *cb, void *ctx) PFS_MUST_USE;
 

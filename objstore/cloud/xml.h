@@ -11,8 +11,8 @@
  * A nonzero result ends the parse and is returned. */
 typedef int pfs_xml_cb(void *ctx, const char *path, const char *text);
 
-/* Errors: PFS_EIO it isn't valid XML, is truncated, has a DOCTYPE, or is nested too deeply;
- * PFS_ENOMEM. */
+/* Parse a document, and call `cb` for each element. Errors: PFS_EIO the document isn't valid XML,
+ * is truncated, has a DOCTYPE, or is nested too deeply; PFS_ENOMEM. */
 int pfs_xml_parse(const void *data, size_t len, pfs_xml_cb *cb, void *ctx) PFS_MUST_USE;
 
 #endif

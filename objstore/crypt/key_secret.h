@@ -27,8 +27,8 @@ struct pfs_key_secret {
     unsigned char former[PFS_PASSPHRASE_MAX];
 };
 
-/* Every byte of text counts, including blanks and a line end. Errors: PFS_EINVAL it is empty or too
- * long. */
+/* Create a secret from a passphrase. Every byte of `text` counts, including blanks and a line end.
+ * Errors: PFS_EINVAL the text is empty or too long. */
 int pfs_key_secret_passphrase(const void *text, size_t len,
                               struct pfs_key_secret *secret_out) PFS_MUST_USE;
 
@@ -38,7 +38,8 @@ int pfs_key_secret_passphrase(const void *text, size_t len,
  * access to it; PFS_EINVAL it isn't a key; PFS_EIO. */
 int pfs_key_secret_read(const char *path, struct pfs_key_secret *secret_out) PFS_MUST_USE;
 /* Read a passphrase: the first line of a text file (base/textfile.h) that isn't blank, without the
- * blanks around it. If there is none, either len is 0 or an error is returned. Errors: as above. */
+ * blanks around it. If there is no such line, either secret_out->len is 0 or an error is returned.
+ * Errors: those of pfs_key_secret_read(). */
 int pfs_key_secret_read_passphrase(const char *path,
                                    struct pfs_key_secret *secret_out) PFS_MUST_USE;
 

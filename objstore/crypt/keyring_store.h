@@ -1,7 +1,8 @@
-/* The key ring of an encrypted store, kept there as the object `keyring`, the only one in
- * plaintext. Every change replaces one specific version, and writes bytes that were never there
- * before, because it draws a new salt. So a delayed request of an abandoned attempt can't bring
- * back a removed slot.
+/* Reads and updates the key ring of an encrypted store. Each *slot* of the ring holds the volume's
+ * key, wrapped by a passphrase or a key file (volume_key.h). The ring is the object `keyring`, the
+ * store's only plaintext object. Every change replaces one specific version, and writes bytes that
+ * were never there before, because it draws a new salt. So a delayed request of an abandoned
+ * attempt can't bring back a removed slot.
  *
  * `plain` is the underlying store, from pfs_objstore_open_plain(). Errors of all calls, besides
  * those named: those of a get and a put; PFS_ECORRUPT, PFS_EVERSION (the ring); PFS_EINTERNAL. */
@@ -19,7 +20,8 @@
 int pfs_objstore_open_plain(const char *url, const char *options, struct pfs_objstore **out,
                             struct pfs_key_secret *secret_out) PFS_MUST_USE;
 
-/* info_out may be NULL. Errors: PFS_ENOENT there is no key ring, or no bucket. */
+/* Read the key ring. `info_out` may be NULL. Errors: PFS_ENOENT there is no key ring, or no
+ * bucket. */
 int pfs_obj_keyring_get(struct pfs_objstore *plain, struct pfs_keyring *ring_out,
                         struct pfs_obj_info *info_out) PFS_MUST_USE;
 
@@ -42,8 +44,8 @@ int pfs_obj_keyring_add(struct pfs_objstore *plain, const struct pfs_key_secret 
                         struct pfs_keyring *ring_out) PFS_MUST_USE;
 
 /* Remove the slot with this id (pfs_key_slot_id()); other slots may move. The secret must open one
- * of the others, which is wrapped again. Errors: as for add; PFS_EINVAL no such slot; PFS_EPERM it
- * is the last slot. */
+ * of the remaining slots, which is wrapped again. Errors: those of pfs_obj_keyring_add();
+ * PFS_EINVAL no such slot; PFS_EPERM it is the last slot. */
 int pfs_obj_keyring_remove(struct pfs_objstore *plain, const struct pfs_key_secret *secret,
                            const char *id, struct pfs_keyring *ring_out) PFS_MUST_USE;
 

@@ -26,7 +26,7 @@ struct pfs_volume_key {
     unsigned char bytes[PFS_VOLUME_KEY_BYTES];
 };
 
-/* Errors: PFS_EINTERNAL no random numbers. */
+/* Generate a random key. Errors: PFS_EINTERNAL no random numbers are available. */
 int pfs_volume_key_create(struct pfs_volume_key *key_out) PFS_MUST_USE;
 /* Compute an id that distinguishes keys but reveals nothing about them. Errors: PFS_EINTERNAL. */
 int pfs_volume_key_id(const struct pfs_volume_key *key,

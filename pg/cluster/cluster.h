@@ -21,13 +21,13 @@ struct pfs_pg_settings;
 
 struct pfs_pg_cluster {
     char data[PATH_MAX];
-    char version[16]; /* "15" */
+    char version[16]; /* the major version, such as "15" */
     char bindir[PATH_MAX];
     char config[PATH_MAX + 320];   /* path of its postgresql.conf */
     uid_t uid;                     /* owner of the data directory, who also runs the server */
     gid_t gid;                     /* that user's own group, which needn't be the directory's */
     char user[64];                 /* name of that user; "" if it has none */
-    struct pfs_pg_sandbox sandbox; /* of a copy */
+    struct pfs_pg_sandbox sandbox; /* a copy's mount namespace (sandbox.h) */
 };
 
 /* Find the data directory in the branch with this root: the root itself, or a directory up to two

@@ -18,8 +18,9 @@ struct pfs_pg_synchrony {
     unsigned streaming;    /* how many of the named standbys are streaming */
 };
 
-/* Ask a server, in the session of a superuser. without: the application_name of a standby that
- * isn't to be counted, or NULL. Errors: those of pfs_pg_sql(). */
+/* Query a server's synchronous standbys, in the session of a superuser. without: the
+ * application_name of a standby that isn't to be counted, or NULL. Errors: those of
+ * pfs_pg_sql(). */
 int pfs_pg_commits_synchrony(struct pfs_pg_session *s, const char *without,
                              struct pfs_pg_synchrony *out) PFS_MUST_USE;
 
@@ -28,7 +29,8 @@ int pfs_pg_commits_synchrony(struct pfs_pg_session *s, const char *without,
  * can't be asked. */
 int pfs_pg_commits_check(struct pfs_pg_session *s) PFS_MUST_USE;
 
-/* The same in a session of its own, giving standbys up to patience_ms to connect. */
+/* Like pfs_pg_commits_check(), but open a separate session, and give standbys up to patience_ms to
+ * connect. */
 int pfs_pg_commits_await(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
                          uint64_t patience_ms) PFS_MUST_USE;
 

@@ -31,10 +31,12 @@ int pfs_pg_config_copy(const struct pfs_pg_config_copy *how, const char *path,
 /* Resolve `name`, which appears in the configuration file `file`, to a path. */
 struct pfs_path pfs_pg_config_beside(const char *file, const char *name);
 
-/* Split a line of settings, without its newline. Returns the name, which is "" for a comment. */
+/* Split a line of postgresql.conf, given without its newline, into a name and *value. Returns the
+ * name, which is "" for a comment. */
 struct pfs_path pfs_pg_config_split(const char *line, struct pfs_path *value);
 
-/* Take the token at *at in a line of rules, without its quotes. */
+/* Return the token at *at in a line of pg_hba.conf or pg_ident.conf, without its quotes, and
+ * advance *at. */
 struct pfs_path pfs_pg_config_token(const char **at);
 
 /* Create a subdirectory in the copy's data directory, with the data directory's permissions, unless

@@ -1,4 +1,5 @@
-/* Connection strings; sql.h declares these functions. */
+/* Builds and parses libpq connection strings, and pings the servers that they name. sql.h declares
+ * these functions. */
 #include <errno.h>
 #include <unistd.h>
 

@@ -5,12 +5,13 @@
 
 #include "pg/cluster/cluster.h"
 
-/* False only if the data directory is known to have no such part. */
+/* Whether the cluster in `data` may have parts outside the volume. False only if it is known to
+ * have none. */
 bool pfs_pg_external_dirs_may_exist(const char *data);
 
-/* Check that an earlier state of a cluster still fits those parts: no table or WAL in them was
- * written or removed after the state's last checkpoint. Temporary files don't count. Call this as
- * the cluster's owner. Errors: PFS_EINVAL it doesn't fit; those of reading. */
+/* Check that an earlier state of a cluster still fits its parts outside the volume: no table or WAL
+ * in them was written or removed after the state's last checkpoint. Temporary files don't count.
+ * Call this as the cluster's owner. Errors: PFS_EINVAL it doesn't fit; those of reading. */
 int pfs_pg_external_dirs_check(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 
 #endif

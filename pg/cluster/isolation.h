@@ -4,8 +4,8 @@
  * The copy's programs get a network namespace with nothing but a loopback of their own. Unix-domain
  * sockets aren't affected by the namespace, and other servers' sockets share a directory with the
  * copy's, so a filter of system calls refuses connections to them. Clients come in by the copy's
- * sockets as always, or by a relay from the machine's loopback. Like the sandbox, this only
- * prevents accidents. */
+ * sockets as always, or by a relay from the machine's loopback. Like the mount namespace of
+ * sandbox.h, this only prevents accidents. */
 #ifndef PFS_PG_CLUSTER_ISOLATION_H
 #define PFS_PG_CLUSTER_ISOLATION_H
 

@@ -17,7 +17,8 @@ struct pfs_mount_facts {
     bool is_served, is_follower;
 };
 
-/* Get the status of a volume's mount, without ever opening the volume. Ownership: the caller's.
+/* Get the status of a volume's mount, without ever opening the volume. Ownership: the caller
+ * releases *status.
  * Errors: PFS_ENOENT it isn't mounted here; those of the control socket. */
 int pfs_mount_facts_ask(const char *given, json_t **status) PFS_MUST_USE;
 /* Fill *out from a mount's status.
@@ -28,7 +29,8 @@ int pfs_mount_facts_read(const json_t *status, struct pfs_mount_facts *out) PFS_
 /* The directory of a branch. */
 struct pfs_path pfs_mount_facts_root(const struct pfs_mount_facts *m, uint64_t id,
                                      const char *name);
-/* Whether a process of Postgres works in a branch, which is then in use anyway. */
+/* Whether a Postgres process has its working directory in the branch `id`. Such a branch is in use
+ * already, so accessing its files doesn't make it busy. */
 bool pfs_mount_facts_has_postgres(const struct pfs_mount_facts *m, uint64_t id);
 
 #endif

@@ -22,7 +22,8 @@ int pfs_pg_owner_look_up(const struct stat *dir, struct pfs_pg_cluster *c) PFS_M
 int pfs_pg_owner_start(const struct pfs_pg_cluster *c, const char *variable,
                        struct pfs_child *child) PFS_MUST_USE;
 
-/* Call `work` in such a child, and return its result, with its message.
+/* Call `work` in a child process that is set up as by pfs_pg_owner_start(), and return its result,
+ * with its error message.
  * Threads: the child inherits the locks that other threads hold, so `work` must neither look up
  * users and groups, nor log. */
 int pfs_pg_owner_run(const struct pfs_pg_cluster *c,
@@ -43,13 +44,14 @@ int pfs_pg_open_cwd(pid_t pid);
  * open(). A cluster's owner may be able to replace its directory by a link to a directory of
  * root's, so write there only between pfs_pg_owner_begin() and pfs_pg_owner_end(). */
 int pfs_pg_open_as_owner(const char *dir, const char *name, int flags, int *fd_out) PFS_MUST_USE;
-/* The same, for reading. */
+/* Like pfs_pg_open_as_owner(), but open the file as a stream for reading. */
 int pfs_pg_read_as_owner(const char *dir, const char *name, FILE **out) PFS_MUST_USE;
-/* Append text to such a file, which is created if it doesn't exist. */
+/* Append text to a file, which is opened as by pfs_pg_open_as_owner(), and created if it doesn't
+ * exist. */
 int pfs_pg_append_in(const char *dir, const char *name, const char *text) PFS_MUST_USE;
 
-/* As the cluster's owner: append to a file in the data directory; replace one in one step; remove
- * one, if it exists. */
+/* Append to, atomically replace, or remove a file in the data directory, as the cluster's owner.
+ * Removing a missing file succeeds. */
 int pfs_pg_append_as_owner(const struct pfs_pg_cluster *c, const char *name,
                            const char *text) PFS_MUST_USE;
 int pfs_pg_replace_as_owner(const struct pfs_pg_cluster *c, const char *name,

@@ -21,7 +21,8 @@ struct pfs_pg_verifier {
 };
 /* Compute the verifier of a password, which must be ASCII. Errors: PFS_EIO. */
 int pfs_pg_password_verifier(const char *password, struct pfs_pg_verifier *out) PFS_MUST_USE;
-/* The same with a given salt, so that the result can be recognized. */
+/* Like pfs_pg_password_verifier(), but with a given salt of PFS_PG_SALT_BYTES, so that the result
+ * is reproducible. */
 #define PFS_PG_SALT_BYTES 16
 int pfs_pg_password_verifier_with(const char *password, const void *salt,
                                   struct pfs_pg_verifier *out) PFS_MUST_USE;

@@ -9,7 +9,7 @@
 #include "pg/cluster/server.h"
 
 struct pfs_pg_place {
-    char *volume, *mount; /* as from fs/client/locate.h */
+    char *volume, *mount; /* the volume and its mount point, as from fs/client/locate.h */
     json_t *list;         /* the reply to branch.list */
 };
 
@@ -29,7 +29,7 @@ const json_t *pfs_pg_place_branch(const struct pfs_pg_place *p, const char *name
 const json_t *pfs_pg_place_branch_by_id(const struct pfs_pg_place *p, uint64_t id);
 /* The name of the default branch. */
 const char *pfs_pg_place_default(const struct pfs_pg_place *p);
-/* Check that a branch takes writes. Errors: PFS_EDQUOT; PFS_ENOENT. */
+/* Check that the branch's quota allows writes. Errors: PFS_EDQUOT; PFS_ENOENT. */
 int pfs_pg_place_check_quota(const struct pfs_pg_place *p, const char *name) PFS_MUST_USE;
 
 /* Record a branch's purpose. Succeeds without recording it if the volume is run by an older

@@ -1,6 +1,6 @@
 /* Reads the settings that each start of a server needs straight from the configuration files.
- * Asking Postgres needs one process for each setting, which in total takes longer than a warm
- * branch's recovery. */
+ * Asking Postgres needs one process for each setting, which in total takes longer than the recovery
+ * of a branch with a recent checkpoint. */
 #ifndef PFS_PG_CLUSTER_PLAIN_SETTINGS_H
 #define PFS_PG_CLUSTER_PLAIN_SETTINGS_H
 

@@ -13,7 +13,8 @@
  * Errors: PFS_EIO it failed; PFS_ENOENT it isn't installed; PFS_ECANCELED (base/cancel.h). */
 int pfs_pg_run_tool(const struct pfs_pg_cluster *c, const char *const *args) PFS_MUST_USE;
 
-/* The same in two steps, with the streams that the caller has set. */
+/* Like pfs_pg_run_tool(), but start the program and wait for it in separate calls, with the
+ * standard streams that the caller has set in *child. */
 int pfs_pg_tool_start(const struct pfs_pg_cluster *c, struct pfs_child *child) PFS_MUST_USE;
 int pfs_pg_tool_wait(struct pfs_child *child) PFS_MUST_USE;
 

@@ -33,9 +33,9 @@ struct pfs_pg_sandbox {
     /* A file that was opened outside the sandbox. The server inherits it, which keeps the real
      * mount busy. */
     int pin;
-    /* Whether `pin` is the token of a lazy recovery (pg/policy/lazy_start.h), with or without a
-     * sandbox. If so, the mount has read the WAL, and found that it creates no tablespace and fills
-     * no empty shared catalog. */
+    /* Whether `pin` is the *token*, the open file to whose lifetime a lazy recovery is tied
+     * (pg/policy/lazy_start.h), with or without a sandbox. If so, the mount has read the WAL, and
+     * found that it creates no tablespace and fills no empty shared catalog. */
     bool is_token;
     /* The network namespace of an isolated copy (isolation.h). Independent of the other
      * descriptors. */

@@ -43,9 +43,10 @@ struct pfs_pg_options {
     const char *primary;         /* a connection string, for a replica */
     /* for a replica; NULL: use its recorded options */
     const struct pfs_pg_renewal_options *renewal;
-    unsigned port;                       /* 0: not given */
-    bool copy, original;                 /* force this role, whatever the branch is */
-    enum pfs_pg_instance_role inherited; /* from a server that it replaces (plan.h) */
+    unsigned port;       /* 0: not given */
+    bool copy, original; /* force this role, whatever the branch is */
+    /* The role of the server that this one replaces (plan.h). */
+    enum pfs_pg_instance_role inherited;
     enum pfs_pg_instance_manager manager;
     uint64_t limit_ms;  /* a server that takes longer to start is stopped again; 0: no limit */
     bool only_queried;  /* nobody reads the files of this temporary server */
@@ -66,10 +67,11 @@ struct pfs_pg_server {
  * Errors: PFS_EIO, PFS_ENOMEM the pid file can't be read. *out then shows no server, so check the
  * result before doing anything that would harm a running server. */
 int pfs_pg_server_inspect(const char *data, struct pfs_pg_server *out);
-/* Read postmaster.pid, without checking that the server runs on this machine. Errors: as above. */
+/* Read postmaster.pid, without checking that the server runs on this machine. Errors: those of
+ * pfs_pg_server_inspect(). */
 int pfs_pg_server_read(const char *data, struct pfs_pg_server *out);
-/* The spec of the last server on this data directory, from postmaster.opts; no role if there was
- * none. */
+/* Read the role, mode and manager (spec.h) of the last server on this data directory from
+ * postmaster.opts. The role is PFS_PG_NO_ROLE if there was no server. */
 int pfs_pg_last_spec(const char *data, struct pfs_pg_spec *out) PFS_MUST_USE;
 /* The data directories of all servers on this machine that have lost their mount. */
 json_t *pfs_pg_server_all_lost(void) PFS_MUST_USE;

@@ -1,10 +1,11 @@
-/* What a Postgres instance is: its role, its mode and its manager.
+/* The *spec* of a Postgres server: its role (original or copy), its mode (primary or standby), and
+ * its manager (who starts and stops it).
  *
  * Each server that pagefs starts has them recorded in one setting on its command line:
  *
  *     postgres -D ... -c archive_mode=off ... -c pagefs.instance=copy,primary,user -c work_mem=8MB
  *
- * The settings before it are the plan's (plan.h), and those after it the user's. So the record is
+ * pagefs has chosen the settings before it (plan.h), and the user those after it. So the record is
  * outside the branch, where no restore reverts it and no SQL changes it, and it lasts exactly as
  * long as the server. Postgres also copies it to postmaster.opts, where other machines can read it;
  * but the branch's users can write that file, so it alone never makes a server an original. */
@@ -36,7 +37,7 @@ enum pfs_pg_mode {
 /* Who starts the server, and stops it. */
 enum pfs_pg_instance_manager {
     PFS_PG_BY_USER,
-    PFS_PG_BY_GRANT, /* a user with a grant, through the mount */
+    PFS_PG_BY_GRANT, /* a user with a grant (pagefs-team(8)), through the mount */
     PFS_PG_BY_ON_REQUEST,
     PFS_PG_BY_GATEWAY,
     PFS_PG_BY_HA,
@@ -52,7 +53,7 @@ struct pfs_pg_spec {
     bool is_recorded; /* the server was found with a recorded spec, so pagefs started it */
 };
 
-/* The record, as "NAME=VALUE". */
+/* Format a spec as its command-line setting, "NAME=VALUE". */
 struct pfs_path pfs_pg_spec_setting(const struct pfs_pg_spec *spec);
 
 /* Find the spec of a server from the arguments of its command line: begin with zeros, and pass each

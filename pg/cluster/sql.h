@@ -43,7 +43,7 @@ void pfs_pg_sql_close(struct pfs_pg_session **s);
  * if there is none. size may be 0. Errors: PFS_EIO, with the server's message. */
 int pfs_pg_sql(struct pfs_pg_session *s, const char *sql, const char *arg, char *value,
                size_t size) PFS_MUST_USE;
-/* The same in a session of its own. */
+/* Like pfs_pg_sql(), but open a session with `server` for this one statement. */
 int pfs_pg_sql_once(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
                     const char *sql, char *value, size_t size) PFS_MUST_USE;
 
@@ -60,7 +60,8 @@ const char *pfs_pg_sql_state(const struct pfs_pg_session *s);
 /* The last statement's error message without its details, which may contain a whole row; or "". */
 const char *pfs_pg_sql_primary_message(const struct pfs_pg_session *s);
 
-/* Send a statement without waiting for it; the session can then only be watched and closed. */
+/* Send a statement without waiting for it. The session can then only be polled with
+ * pfs_pg_sql_is_busy(), and closed. */
 void pfs_pg_sql_send(struct pfs_pg_session *s, const char *sql);
 bool pfs_pg_sql_is_busy(struct pfs_pg_session *s);
 /* Ask the postmaster to cancel the session's statement, if it has one, and wait for its answer. If
@@ -138,7 +139,7 @@ bool pfs_pg_conninfo_merge(struct pfs_path *conninfo, const char *given) PFS_MUS
  * can read command lines, so a password goes into a file in `dir`, unless that is NULL. */
 int pfs_pg_conninfo_of(struct pfs_pg_session *s, const char *dir,
                        struct pfs_path *out) PFS_MUST_USE;
-/* Whether a server answers there, even if it lets nobody in. */
+/* Whether a server responds at `conninfo`, even if it rejects all logins. */
 bool pfs_pg_conninfo_answers(const char *conninfo);
 /* Whether the server at `conninfo` is neither starting nor shutting down. */
 bool pfs_pg_conninfo_is_ready(const char *conninfo);

@@ -9,8 +9,8 @@
 #include "pg/wire/wal_stream.h"
 #include "wal/lsn.h"
 
-/* pfs_pg_sql_run() for a formatted text of any length. The format's arguments may point into the
- * last result. */
+/* Like pfs_pg_sql_run(), but with printf-formatted SQL of any length. The format's arguments may
+ * point into the last result. */
 int pfs_pg_sql_runf(struct pfs_pg_session *s, const char *fmt, ...)
     __attribute__((format(printf, 2, 3))) PFS_MUST_USE;
 /* Run a single statement. The server refuses `sql` if it has more than one. */
@@ -21,7 +21,8 @@ size_t pfs_pg_sql_succeeded(const struct pfs_pg_session *s);
 /* A value in the result's first row, as a number or a boolean. */
 uint64_t pfs_pg_sql_number(const struct pfs_pg_session *s, int column);
 bool pfs_pg_sql_is_true(const struct pfs_pg_session *s, int column);
-/* A copy of the result, as an array of rows that the caller releases; and a value in it, or "". */
+/* pfs_pg_sql_keep() copies the last result into a JSON array of rows, which the caller releases.
+ * pfs_pg_kept() returns one value of such a copy, or "". */
 json_t *pfs_pg_sql_keep(const struct pfs_pg_session *s) PFS_MUST_USE;
 const char *pfs_pg_kept(const json_t *rows, size_t row, size_t column);
 

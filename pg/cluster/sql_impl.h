@@ -1,4 +1,4 @@
-/* What the files sql*.c share. */
+/* The private structure of an SQL session (sql.h), and the helpers that the files sql*.c share. */
 #ifndef PFS_PG_CLUSTER_SQL_IMPL_H
 #define PFS_PG_CLUSTER_SQL_IMPL_H
 
@@ -12,7 +12,7 @@ struct pfs_pg_session {
     bool is_pooled;
     PGresult *result; /* of the last statement; or NULL */
     size_t n_succeeded;
-    char *message; /* the last one of a COPY or a stream; or NULL */
+    char *message; /* the last message received from a COPY or a replication stream; or NULL */
     void (*tick)(void *ctx);
     void *tick_ctx;
     uint64_t tick_ns; /* monotonic: when `tick` is next due */
@@ -39,9 +39,9 @@ bool pfs_pg_conninfo_spills_password(const char *conninfo);
 
 /* --- sql_pooler.c ----------------------------------------------------------------------------- */
 
-/* Our settings, for libpq's `options`. They are sent with the request to connect, since a timeout
- * could end even the first SET, and since programs and standbys can be given them in the same way.
- * A version of 0 gets none. */
+/* The settings of pagefs' own sessions, for libpq's `options`. They are sent with the request to
+ * connect, since a timeout could end even the first SET, and since programs and standbys can be
+ * given them in the same way. version: the server's major version; 0 gives "". */
 struct pfs_path pfs_pg_sql_options(int version);
 /* Find out whether the session started with pfs_pg_sql_options() in effect, and whether the server
  * itself, rather than a pooler, answered the login. */
@@ -49,7 +49,8 @@ int pfs_pg_sql_probe_session(PGconn *conn, bool *has_options, bool *is_direct) P
 /* Test whether two connections to the same address share server processes, as they may through a
  * pooler. */
 int pfs_pg_sql_is_shared(PGconn *one, PGconn *other, bool *is_shared) PFS_MUST_USE;
-/* Give our settings to a session that isn't shared. */
+/* Apply the settings of pfs_pg_sql_options() to an open session, which no pooler may share with
+ * other clients. */
 int pfs_pg_sql_set_options(PGconn *conn) PFS_MUST_USE;
 
 #endif

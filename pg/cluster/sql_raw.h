@@ -13,7 +13,8 @@ int pfs_pg_sql_open_plain(const char *conninfo, struct pfs_pg_session **out) PFS
  * changes. It contains the password. */
 struct pfs_path pfs_pg_sql_full_conninfo(const struct pfs_pg_session *s);
 
-/* A setting that the server has reported, or NULL; the id of its process. */
+/* pfs_pg_sql_reported() returns a setting that the server has reported, or NULL. pfs_pg_sql_pid()
+ * returns the pid of the session's backend. */
 const char *pfs_pg_sql_reported(const struct pfs_pg_session *s, const char *name);
 int pfs_pg_sql_pid(const struct pfs_pg_session *s);
 

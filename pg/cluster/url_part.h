@@ -1,3 +1,4 @@
+/* Escapes names for Postgres connection URLs. */
 #ifndef PFS_PG_CLUSTER_URL_PART_H
 #define PFS_PG_CLUSTER_URL_PART_H
 

@@ -32,8 +32,8 @@ int pfs_pg_replicas_renew_due(const char *volume) PFS_MUST_USE;
 /* If this branch is a replica, block steps 3 to 5 of its renewal until the caller closes *fd, which
  * it must do even after an error. Refreshes the list of branches in *p. */
 int pfs_pg_replica_renewal_hold(struct pfs_pg_place *p, const char *name, int *fd) PFS_MUST_USE;
-/* The same for all replicas of the mount. Errors: PFS_EBUSY a renewal in progress doesn't
- * finish. */
+/* Like pfs_pg_replica_renewal_hold(), but for all replicas of the mount. Errors: PFS_EBUSY a
+ * renewal in progress doesn't finish. */
 int pfs_pg_replica_renewals_hold(struct pfs_pg_place *p, int *fd) PFS_MUST_USE;
 
 #endif

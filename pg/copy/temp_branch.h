@@ -12,7 +12,7 @@
 #include "fs/node/wait_notice.h"
 
 struct pfs_temp_branch {
-    const char *volume; /* borrowed; or `local` */
+    const char *volume; /* borrowed from the caller, or points to `local` */
     char *local;        /* the directory that our own mount has given to a pagefs:// URL */
     pfs_tell_fn *tell;
     char dir[32];            /* private, below /tmp; others may traverse it */
@@ -21,8 +21,8 @@ struct pfs_temp_branch {
     char root[PATH_MAX];     /* the branch's root directory */
     char mount[64], log[64]; /* our own mount, if the volume had none */
     pid_t mount_pid;         /* 0: the volume was mounted already */
-    pid_t renewal;           /* the process that renews the branch, or did so last */
-    uint64_t renewed_ns;     /* monotonic */
+    pid_t renewal;           /* the process that extends the branch's expiry time, or did so last */
+    uint64_t renewed_ns;     /* monotonic time of the last extension */
 };
 
 /* Create a branch from a point in history (NULL: none), and mount the volume if necessary. `tell`

@@ -7,7 +7,8 @@
 
 #define PFS_PG_TEMP_PORT "5432" /* only a part of the socket's name: nobody else can see it */
 
-/* Find the cluster, with its programs and its configuration, and let its owner into the branch. */
+/* Find the cluster, with its programs and its configuration, and give the cluster's owner the
+ * branch's private directory (temp_branch.h). */
 int pfs_pg_temp_find(const struct pfs_temp_branch *branch, const struct pfs_pg_options *o,
                      struct pfs_pg_cluster *c) PFS_MUST_USE;
 
@@ -16,7 +17,8 @@ int pfs_pg_temp_find(const struct pfs_temp_branch *branch, const struct pfs_pg_o
  * canceled. *server is zeros at first; end it in any case. */
 int pfs_pg_temp_start(const struct pfs_temp_branch *branch, const struct pfs_pg_options *o,
                       struct pfs_pg_cluster *c, struct pfs_pg_child *server) PFS_MUST_USE;
-/* The same without waiting; pfs_pg_server_wait() must follow. */
+/* Like pfs_pg_temp_start(), but don't wait; the caller must then call pfs_pg_server_wait().
+ * pfs_pg_temp_end() stops the server with an immediate shutdown. */
 int pfs_pg_temp_spawn(const struct pfs_temp_branch *branch, const struct pfs_pg_options *o,
                       struct pfs_pg_cluster *c, struct pfs_pg_child *server) PFS_MUST_USE;
 int pfs_pg_temp_end(const struct pfs_pg_child *server) PFS_MUST_USE;

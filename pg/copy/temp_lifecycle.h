@@ -1,10 +1,10 @@
 /* The life cycle of a temporary branch that pagefs creates for a command, a gateway or a follower.
  *
- *  1. The branch is created with its purpose (fs/volume/catalog/purpose.h) and an expiry time, in
- *     one
- *     request. So it is removed even if its creator is killed.
+ *  1. One request creates the branch with its purpose (fs/volume/catalog/purpose.h) and an expiry
+ *     time. So it is removed even if its creator is killed.
  *  2. Its user extends the expiry time for as long as the branch is needed.
- *  3. It is deleted; or retired, if files may still be open or it may have children.
+ *  3. It is deleted. If files may still be open or it may have children, it is *retired* instead:
+ *     left to be deleted as soon as nothing uses it.
  *
  * Threads: any. */
 #ifndef PFS_PG_COPY_TEMP_LIFECYCLE_H
@@ -26,8 +26,9 @@ struct pfs_temp_name pfs_temp_name(enum pfs_purpose purpose);
  * clock. */
 json_t *pfs_temp_request(const char *name, const char *from, enum pfs_purpose purpose,
                          uint64_t expires_ns);
-/* Like pfs_client_ask_new(). If the volume is run by an older version, or the caller may not give
- * the request's purpose, the branch is created as an ordinary user branch. */
+/* Send a request from pfs_temp_request(), as pfs_client_ask_new() does. If the volume is run by an
+ * older version, or the caller may not give the request's purpose, the branch is created as an
+ * ordinary user branch. */
 int pfs_temp_send(const char *volume, json_t *request, json_t **reply) PFS_MUST_USE;
 
 /* Keep the branch for life_ns from now. Errors: those of branch.set. */

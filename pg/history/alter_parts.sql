@@ -1,4 +1,5 @@
--- The parts of a table, for alter_sql.c. It is appended to table_parts.sql.
+-- Lists the parts of a table that can be altered separately, each with the statements that add,
+-- drop and change it. alter_sql.c appends this query to table_parts.sql.
 select 'identity ' || attname, attidentity::text, null, alter_only || ' DROP IDENTITY'
 from columns where attidentity <> ''
 union all

@@ -1,10 +1,10 @@
-/* Changes in place what can't be dropped and created again: tables, sequences, enums
- * (sql_script.h).
+/* Writes the statements of a diff script for objects that must be altered in place, since they
+ * can't be dropped and created again: tables, sequences, enums (sql_script.h).
  *
- * A query lists the parts of an object on each side, with these columns: a key; a definition; the
- * statement that adds the part, the one that drops it, and those that change it, of which the first
- * that works is taken. A part that can't be changed is dropped and added. Statements may be
- * NULL. */
+ * A query lists the parts of an object in each of the two databases, with these columns: a key; a
+ * definition; the statement that adds the part, the one that drops it, and those that change it, of
+ * which the first that works is taken. A part that can't be changed is dropped and added.
+ * Statements may be NULL. */
 #include <stdlib.h>
 #include <string.h>
 

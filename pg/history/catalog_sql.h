@@ -3,7 +3,8 @@
 #ifndef PFS_PG_HISTORY_CATALOG_SQL_H
 #define PFS_PG_HISTORY_CATALOG_SQL_H
 
-/* The file of pg_class c. Only the heap is known to keep a row on the page that its ctid names. */
+/* The file path of the relation `c` (a row of pg_class), or '' if it isn't a heap. Only a heap is
+ * known to store a row on the page that its ctid names. */
 #define PFS_PG_FILE_SQL                                                                            \
     "coalesce(case when c.relam in (0, 2) then pg_relation_filepath(c.oid) end, '')"
 

@@ -1,11 +1,12 @@
-/* The pages of a cluster on which two sides may have different rows. There are two kinds:
+/* Finds the pages on which two states of a cluster may have different rows. Each state is a *side*:
+ * a temporary server at a point in history (side.h). There are two kinds of such pages:
  *
  * 1. Pages whose bytes differ. The volume knows them, once both servers have made a checkpoint.
  * 2. Pages that are the same, but have rows of a transaction that is committed on one side only.
  *    Comparing pg_xact gives those transactions. Only one that had begun on both sides can have
  *    such a page, and its WAL says which pages it has touched.
  *
- * Whenever that can't be found out, the answer is "all". */
+ * If these pages can't be determined, all pages count as changed. */
 #ifndef PFS_PG_HISTORY_CHANGED_PAGES_H
 #define PFS_PG_HISTORY_CHANGED_PAGES_H
 

@@ -1,4 +1,5 @@
-/* The rows of a table that differ between two sides.
+/* Finds the rows of a table that differ between two *sides*: temporary servers at two points in
+ * history (side.h).
  *
  * Each server reads the given pages, and sorts their rows by the text of the key. The two streams
  * are merged here, so memory holds one row of each. Values are compared as text, which also works
@@ -12,7 +13,8 @@
 
 #include "pg/history/side.h"
 
-/* Pages of a table, counted through all its segments. Zeros are an empty set. */
+/* A set of a table's pages, by block number across all its segment files. A zeroed struct is an
+ * empty set. */
 struct pfs_pg_pages {
     bool all;
     bool with_places; /* pfs_pg_changed_rows() is to report each new row's ctid and xmin */
@@ -21,7 +23,8 @@ struct pfs_pg_pages {
         uint32_t first, last;
     } * runs;
 };
-/* Add pages, in any order and as often as you like. Too many runs turn into `all`. */
+/* Add the pages from `first` to `last`. Ranges may come in any order, and may repeat. If there are
+ * too many ranges, `all` is set instead. */
 int pfs_pg_pages_add(struct pfs_pg_pages *p, uint32_t first, uint32_t last) PFS_MUST_USE;
 void pfs_pg_pages_release(struct pfs_pg_pages *p);
 
@@ -52,13 +55,14 @@ struct pfs_pg_table {
 int pfs_pg_table_load(struct pfs_pg_session *s, uint32_t oid,
                       struct pfs_pg_table *out) PFS_MUST_USE;
 void pfs_pg_table_release(struct pfs_pg_table *t);
-/* The column of `in` that corresponds to one of `of`: by its name, or else if it was renamed, by
- * its number. NULL: there is none. */
+/* Find the column of the table `in` that corresponds to `column` of the table `of`: by name or, if
+ * it was renamed, by attnum. Returns NULL if there is none. */
 const struct pfs_pg_column *pfs_pg_column_match(const struct pfs_pg_table *of,
                                                 const struct pfs_pg_column *column,
                                                 const struct pfs_pg_table *in);
 
-/* Both rows have the columns of the second table, or of the first if there is no second. */
+/* One row that differs. `old_row` and `new_row` both have the columns of the second side's table,
+ * or of the first side's if the second has no such table. */
 struct pfs_pg_row_change {
     const char *const *old_row; /* NULL: it was inserted. A value that is NULL is SQL's NULL */
     const char *const *new_row; /* NULL: it was deleted */

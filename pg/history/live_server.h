@@ -14,13 +14,13 @@ struct pfs_live_server {
     struct pfs_path branch;
     struct pfs_pg_cluster cluster;
     struct pfs_pg_server server;
-    struct pfs_pg_session *sql; /* close it in any case */
+    struct pfs_pg_session *sql; /* the caller closes it, even after an error */
 
     const char *url; /* NULL: it runs on this machine, and the role must be a superuser */
     bool follows, is_logical, is_archive;
     bool is_pooled;
-    bool is_masked;     /* by the branch's purpose */
-    uint64_t masking;   /* see PFS_PG_MASKED_MARK; 0: it has none */
+    bool is_masked;     /* the branch's purpose says that its data is masked */
+    uint64_t masking;   /* id of the cluster's last masking (PFS_PG_MASKED_MARK); 0: none */
     bool is_held;       /* sql is in a transaction */
     uint64_t probe_xid; /* the empty transaction that the last flush committed on the source */
     pfs_lsn probe_between[2]; /* the ends of the WAL before and after its commit */
@@ -33,7 +33,9 @@ struct pfs_live_server {
 int pfs_live_server_find(const char *volume, const char *branch, const char *url,
                          const struct pfs_pg_options *o, struct pfs_live_server *out) PFS_MUST_USE;
 
-/* Check that the server may get the rows of a side. Errors: PFS_EACCES they would unmask it. */
+/* Check that rows from the cluster `side`, a state from history, may be written to the live server.
+ * Errors: PFS_EACCES the live database is masked, and `side` isn't known to have the same
+ * masking. */
 int pfs_live_server_check_side(const struct pfs_live_server *live,
                                const struct pfs_pg_cluster *side) PFS_MUST_USE;
 
@@ -46,7 +48,7 @@ int pfs_live_server_enter(const struct pfs_live_server *live, const char *databa
 extern const char *const pfs_live_settings_save, *const pfs_live_settings_restore;
 #define PFS_LIVE_BEGIN "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE;\n"
 
-/* Begin such a transaction; and commit it. */
+/* Begin a transaction with the settings above; restore the session's settings and commit. */
 int pfs_live_begin(struct pfs_pg_session *sql) PFS_MUST_USE;
 int pfs_live_commit(struct pfs_pg_session *sql) PFS_MUST_USE;
 
@@ -57,7 +59,7 @@ int pfs_live_server_hold(struct pfs_live_server *live) PFS_MUST_USE;
 int pfs_live_server_release(struct pfs_live_server *live) PFS_MUST_USE;
 
 /* Make the server write its WAL, so that the branch's history has all commits so far.
- * Errors: PFS_EAGAIN they don't reach the follower. */
+ * Errors: PFS_EAGAIN the commits don't reach the follower. */
 int pfs_live_server_flush(struct pfs_live_server *live) PFS_MUST_USE;
 
 /* After a flush by URL: check that the branch's WAL has the flush's own commit (`probe_xid`), which

@@ -1,6 +1,7 @@
 /* Prevents rows from being written into a masked database, unless they come from a state with the
- * same masking id. A command that writes the rows itself compares the two ids. Printed SQL can be
- * run anywhere, so it carries the id of its rows, and asks the server for the server's id. */
+ * same *masking id*, a random number that identifies one run of the masking. A command that writes
+ * the rows itself compares the two ids. Printed SQL can be run anywhere, so it carries the id of
+ * its rows, and asks the server for the server's id. */
 #ifndef PFS_PG_HISTORY_MASK_GUARD_H
 #define PFS_PG_HISTORY_MASK_GUARD_H
 
@@ -14,11 +15,12 @@
 /* The id of a data directory's last masking (PFS_PG_MASKED_MARK); 0 if none can be read. */
 uint64_t pfs_masking_read(const char *data);
 
-/* That setting, as NAME=VALUE. No SQL passes the guard of a server whose id is 0. */
+/* Return PFS_MASKING_SETTING as NAME=VALUE. On a server whose id is 0, the statements of
+ * pfs_masking_guard_sql() always fail. */
 struct pfs_path pfs_masking_setting(uint64_t id);
 
-/* Statements that make their transaction fail on a masked server, unless that has the masking of
- * this data directory. */
+/* Return statements that make their transaction fail on a masked server, unless the server has the
+ * same masking id as the data directory `data`. */
 struct pfs_path pfs_masking_guard_sql(const char *data);
 
 #endif

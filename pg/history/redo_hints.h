@@ -15,7 +15,7 @@ struct pfs_hint_check {
     unsigned char statuses[32 * PFS_REDO_PAGE];
 };
 
-/* Errors: those of reading pg_control. */
+/* Initialize a check against the data directory `data`. Errors: those of reading pg_control. */
 int pfs_hint_check_init(struct pfs_hint_check *c, const char *data) PFS_MUST_USE;
 
 /* Whether `hinted` equals `original`, except for hint bits that pg_xact confirms, a cleared pruning

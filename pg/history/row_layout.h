@@ -40,11 +40,13 @@ struct pfs_row_layout {
 /* Where the columns begin in a row as the WAL has it (pg_row_write.h); 0 if it is damaged. */
 size_t pfs_row_columns_at(struct pfs_datum row);
 
-/* Fill values[l->n] with pointers into such a row. Errors: PFS_ECORRUPT. */
+/* Split a row in the WAL's form: fill values[l->n] with pointers to its columns. Errors:
+ * PFS_ECORRUPT. */
 int pfs_row_split(const struct pfs_row_layout *l, struct pfs_datum row,
                   struct pfs_datum *values) PFS_MUST_USE;
 
-/* Replace *out with a whole row that every transaction sees. Errors: PFS_ENOMEM. */
+/* Build a heap tuple from `values`, with a header that makes it visible to every transaction. The
+ * tuple replaces the contents of *out. Errors: PFS_ENOMEM. */
 int pfs_row_join(const struct pfs_row_layout *l, const struct pfs_datum *values,
                  struct pfs_buf *out) PFS_MUST_USE;
 
@@ -60,7 +62,8 @@ uint64_t pfs_row_page_add(unsigned char *page, uint32_t block, struct pfs_datum 
 /* Parse a TID that Postgres has printed as "(block,item)". */
 uint64_t pfs_row_tid_parse(const char *ctid);
 
-/* Fill `pointer` for a value whose content has this id in a TOAST table, and return it. */
+/* Build in `pointer` a TOAST pointer for `value`, whose content is stored under `id` in the TOAST
+ * table `table`. Returns the pointer as a datum. */
 struct pfs_datum pfs_datum_point_to(struct pfs_datum value, uint32_t table, uint32_t id,
                                     unsigned char pointer[PFS_TOAST_POINTER_BYTES]);
 
@@ -76,7 +79,8 @@ struct pfs_datum pfs_datum_content(struct pfs_datum value);
 /* Whether two values are stored alike. Equal ones that were toasted separately are not. */
 bool pfs_datum_is_same(const struct pfs_row_attribute *column, struct pfs_datum a,
                        struct pfs_datum b);
-/* The same, but true also if one is compressed or toasted, and both have the same plain size. */
+/* Like pfs_datum_is_same(), but also true if one value is compressed or toasted, and both have the
+ * same uncompressed size. */
 bool pfs_datum_may_be_equal(const struct pfs_row_attribute *column, struct pfs_datum a,
                             struct pfs_datum b);
 /* Compare two values of variable length, which may be compressed. A pointer to a TOAST table equals

@@ -1,9 +1,10 @@
 /* Follows rows through the WAL, from version to version.
  *
  * The WAL has each new version of a row, and the TID of the version that it replaces. The replaced
- * version is either in the WAL, too, or it is a live row of the *base*: a side from before these
- * writes. So no page has to be redone, and it doesn't matter what VACUUM has removed since. The
- * rows' bytes are kept in a temporary file. Threads: only the main one. */
+ * version is either in the WAL, too, or it is a live row of the *base*: a temporary server (side.h)
+ * on a state from before these writes. So no page has to be redone, and it doesn't matter what
+ * VACUUM has removed since. The rows' bytes are kept in a temporary file. Threads: only the main
+ * one. */
 #ifndef PFS_PG_HISTORY_ROW_VERSIONS_H
 #define PFS_PG_HISTORY_ROW_VERSIONS_H
 
@@ -29,7 +30,7 @@ struct pfs_row_version {
 };
 
 struct pfs_row_heap {
-    json_t *file; /* from table_storage.sql */
+    json_t *file; /* where the table is stored, as table_storage.sql describes it */
     struct pfs_row_layout layout;
     const struct pfs_xid_set *only; /* follow only the base's rows with these xmins; NULL: all */
     uint64_t updates;               /* updates of followed rows, except by `neutral` transactions */
@@ -51,7 +52,8 @@ struct pfs_row_step {
     const struct pfs_datum *before, *after;
 };
 
-/* Set the first fields, and leave the rest zeros. */
+/* The row versions of a set of tables. The caller sets the fields up to `ctx`, and zeros the
+ * rest. */
 struct pfs_row_versions {
     struct pfs_pg_side *base;
     /* Unless NULL, read only the writes of these transactions, which must be all that committed
@@ -73,16 +75,18 @@ struct pfs_row_versions {
     struct pfs_row_files *files;
 };
 
-/* Add a table, as a session sees it. Errors: PFS_ENOTSUP it is no heap. */
+/* Add the table `oid`, as the session `sql` sees it, to the tables whose rows are followed. only:
+ * see struct pfs_row_heap. Errors: PFS_ENOTSUP the table isn't a heap. */
 int pfs_row_versions_watch(struct pfs_row_versions *v, struct pfs_pg_session *sql, uint32_t oid,
                            const struct pfs_xid_set *only) PFS_MUST_USE;
 
-/* Read the writes that a request for pg.writes asks for; the tables are added to it. If it has
- * since_pg_lsn, a further such call continues where this one has ended.
- * Errors: PFS_ENOMEM there are too many; PFS_ECORRUPT; those of the operation. */
+/* Read writes from the WAL. `request` is a request for the operation pg.writes, to which this
+ * function adds the watched tables. If the request has since_pg_lsn, a further such call continues
+ * where this call has stopped.
+ * Errors: PFS_ENOMEM there are too many writes; PFS_ECORRUPT; those of the operation. */
 int pfs_row_versions_read(struct pfs_row_versions *v, json_t *request) PFS_MUST_USE;
 
-/* Read a version into *bytes, and point to its columns. */
+/* Read a version into *bytes, and fill `values` with pointers to its columns. */
 int pfs_row_versions_get(struct pfs_row_versions *v, const struct pfs_row_version *version,
                          struct pfs_buf *bytes, struct pfs_datum *values) PFS_MUST_USE;
 

@@ -1,4 +1,4 @@
-/* Writes the statements for the rows of one table (sql_script.h).
+/* Writes the statements of a diff script that change the rows of one table (sql_script.h).
  *
  * Unique values may have moved between rows, even in cycles. So a row in which a unique value has
  * changed is deleted and inserted again, and all insertions come last. That also sets identity

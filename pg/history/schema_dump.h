@@ -1,4 +1,5 @@
-/* Dumps the schemas of sides, and finds objects in them. */
+/* Dumps the schemas of *sides* (temporary servers at points in history, side.h) with pg_dump, and
+ * finds objects in the dumps. */
 #ifndef PFS_PG_HISTORY_SCHEMA_DUMP_H
 #define PFS_PG_HISTORY_SCHEMA_DUMP_H
 

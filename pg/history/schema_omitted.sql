@@ -1,4 +1,5 @@
--- What pg_dump leaves out of a schema: kind, name, create, drop, schema, owner.
+-- Lists the objects that pg_dump leaves out of a schema dump. The columns are: kind, name, the SQL
+-- that creates the object, the SQL that drops it, schema, and owner.
 SELECT 'EXTENSION VERSION', extname::text,
     format('ALTER EXTENSION %I UPDATE TO %L;', extname, extversion), '', '', ''
 FROM pg_extension

@@ -1,4 +1,5 @@
-/* Writes the statements for the schema, from pg_dump's (sql_script.h).
+/* Writes the schema changes of a diff script, which turns database A into database B
+ * (sql_script.h). The statements are taken from pg_dump's output.
  *
  * A round drops what differs in A, the last object first, and then creates what A lacks. Rounds are
  * repeated with a new dump of A, since a statement may have had to wait for another, or may have

@@ -1,5 +1,6 @@
-/* Uses a side's server to decode rows of which pagefs knows only the bytes. They are written to the
- * file of a temporary table, in Postgres' format on disk, and SQL then finds each by its ctid.
+/* Uses a temporary server (a *side*, side.h) to decode rows of which pagefs knows only the bytes.
+ * They are written to the file of a temporary table, in Postgres' format on disk, and SQL then
+ * finds each by its ctid.
  *
  * Long values that the side has are left where they are, since a pointer to TOAST names its table.
  * Threads: only the main one. */
@@ -19,7 +20,7 @@ struct pfs_scratch_table;
 int pfs_scratch_table_create(struct pfs_pg_side *side, const char *name, uint32_t model,
                              const struct pfs_row_layout *layout,
                              struct pfs_scratch_table **out) PFS_MUST_USE;
-/* t may be NULL. */
+/* Free `t`, which may be NULL. */
 void pfs_scratch_table_destroy(struct pfs_scratch_table *t);
 
 /* Add a row of the model, and append its ctid to *sql as a literal. Values may have any size.
@@ -27,7 +28,7 @@ void pfs_scratch_table_destroy(struct pfs_scratch_table *t);
 int pfs_scratch_table_add(struct pfs_scratch_table *t, const struct pfs_datum *values,
                           struct pfs_buf *sql) PFS_MUST_USE;
 
-/* Let the session see the rows so far. More may follow.
+/* Make the rows added so far visible to the session. More rows may be added afterwards.
  * Errors: PFS_ENOTSUP it doesn't see them; those of the file and the session. */
 int pfs_scratch_table_publish(struct pfs_scratch_table *t) PFS_MUST_USE;
 

@@ -26,7 +26,8 @@ struct pfs_pg_side {
 int pfs_pg_sides_start(const char *volume, const char *const *points, unsigned n,
                        const struct pfs_pg_options *o, struct pfs_pg_side *sides) PFS_MUST_USE;
 
-/* The same in two steps, for a caller that reads the branches before servers change them. */
+/* Like pfs_pg_sides_start(), but in two steps: create the branches, and then start the servers.
+ * This is for a caller that reads the branches before the servers change them. */
 int pfs_pg_sides_branch(const char *volume, const char *const *points, unsigned n,
                         struct pfs_pg_side *sides) PFS_MUST_USE;
 int pfs_pg_sides_recover(struct pfs_pg_side *sides, unsigned n,

@@ -1,9 +1,10 @@
-/* The script of `pg diff --format sql`, which turns a database of side A into that of side B.
+/* Generates the script of `pg diff --format sql`, which turns a database of side A into that of
+ * side B. A *side* is a temporary server at a point in history (side.h).
  *
- * It is collected in a temporary file, so that nothing is printed if something must be refused.
- * Changes of the schema aren't trusted, but tried on A, which is a throw-away copy: a statement
- * that fails there is left out, and in the end pg_dump must see the same schema on both sides.
- * Whatever still differs then is refused by name. The script has these steps:
+ * The script is collected in a temporary file, so that nothing is printed if something must be
+ * refused. Changes of the schema aren't trusted, but tried on A, which is a throw-away copy: a
+ * statement that fails there is left out, and in the end pg_dump must see the same schema on both
+ * sides. Otherwise an error names the objects that still differ. The script has these steps:
  *
  *     1. new labels of enums, which can't be used in the transaction that adds them
  *     2. BEGIN; renames, drops, and all that must exist before the rows
@@ -28,12 +29,13 @@ struct pfs_pg_script {
     const json_t *existing;
 };
 
-/* Write the script for the database of the sessions. names, found: see pfs_pg_pairs_list(); with
- * names it has only their rows. *out is NULL if nothing differs; else the caller closes it.
+/* Write the script for the database of the sessions. names, found: see pfs_pg_pairs_list(); if
+ * tables are named, the script changes only their rows. *out is NULL if nothing differs; else the
+ * caller closes it.
  * Errors: PFS_ENOTSUP something can't be expressed. */
 int pfs_pg_script_make(struct pfs_pg_side sides[2], struct pfs_pg_changed_pages *pages,
                        const char *const *names, bool *found, FILE **out) PFS_MUST_USE;
-/* Copy such a file as text. */
+/* Print a script from pfs_pg_script_make() as text. */
 int pfs_pg_script_print(FILE *script, FILE *to) PFS_MUST_USE;
 
 /* --- between its parts ------------------------------------------------------------------------ */
@@ -45,7 +47,8 @@ void pfs_pg_script_release(struct pfs_pg_script *s);
 void pfs_pg_script_end(struct pfs_pg_script *s);
 /* Run the script's statements that haven't run on A yet. */
 int pfs_pg_script_catch_up(struct pfs_pg_script *s) PFS_MUST_USE;
-/* Try a statement on A, and add it if that works. Returns 0 then, and 1 if A has refused it. */
+/* Try a statement on A, and add it to the script if it succeeds. Returns 0 if it was added, and 1
+ * if A has refused it. */
 int pfs_pg_script_try(struct pfs_pg_script *s, const char *fmt, ...)
     __attribute__((format(printf, 2, 3))) PFS_MUST_USE;
 

@@ -1,5 +1,7 @@
-/* Pairs the tables, materialized views and sequences of a database on two sides: first by name, and
- * then by oid to match those that were renamed. Large objects are two tables of the catalog. */
+/* Pairs the tables, materialized views and sequences of a database on two *sides*: temporary
+ * servers at two points in history (side.h). Relations are matched first by name, and then by oid
+ * to find those that were renamed. The relation on one side is a *half* of its pair. Large objects
+ * are treated as two tables of the catalog. */
 #ifndef PFS_PG_HISTORY_TABLE_PAIRS_H
 #define PFS_PG_HISTORY_TABLE_PAIRS_H
 
@@ -46,7 +48,7 @@ struct pfs_pg_loaded_pair {
 int pfs_pg_pair_load(struct pfs_pg_side sides[2], const struct pfs_pg_pair *p,
                      struct pfs_pg_loaded_pair *out) PFS_MUST_USE;
 void pfs_pg_pair_unload(struct pfs_pg_loaded_pair *l);
-/* Whether both exist, and have the same columns. */
+/* Whether the table exists on both sides, with the same columns. */
 bool pfs_pg_pair_has_same_columns(const struct pfs_pg_loaded_pair *l);
 
 /* A sequence's state as the arguments of setval(), "42, true"; "" for a half that is missing. */

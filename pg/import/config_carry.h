@@ -5,8 +5,8 @@
 #include "pg/cluster/config_source.h"
 
 /* Write postgresql.conf, postgresql.auto.conf, pg_hba.conf and pg_ident.conf in the copy's data
- * directory (config_text.h), and the certificates that belong there. May be repeated. If the
- * source is `to` itself, the files that it has are adapted.
+ * directory (config_text.h), and the certificates that belong there. May be repeated. If `from`
+ * refers to the cluster `to` itself, its existing files are adapted in place.
  * Errors: PFS_EINVAL no server could start with the result; those of reading and writing. */
 int pfs_pg_config_carry(const struct pfs_pg_config_source *from,
                         const struct pfs_pg_cluster *to) PFS_MUST_USE;

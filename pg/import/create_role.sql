@@ -1,4 +1,5 @@
--- The statement that provides the role $1, which a dump names. $2: it must be a superuser.
+-- Returns the statement, if one is needed, that creates the role $1 or makes it a superuser. $1 is
+-- a role to which a dump refers, and $2 says whether it must be a superuser.
 select case
     when name ~ '^(pg_|(public|none|default|current_user|session_user|)$)' then ''
     when name not in (select rolname from pg_roles) then format('create role %I %s', name, how)

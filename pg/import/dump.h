@@ -29,10 +29,10 @@ struct pfs_dump {
     const struct pfs_dump_target *target; /* NULL: the dump is loaded into a new cluster */
 
     /* The source. */
-    int fd;                       /* a file or a directory; -1: im->conn */
-    uint64_t size_bytes;          /* of a file, or 0 */
-    const char *format;           /* pg_restore's option for an archive, or NULL */
-    const char *const *decoder;   /* the program that prints a plain dump, or NULL */
+    int fd;                     /* the dump's file or directory; -1: dump the server of im->conn */
+    uint64_t size_bytes;        /* of a file, or 0 */
+    const char *format;         /* pg_restore's option for an archive, or NULL */
+    const char *const *decoder; /* the program that prints a plain dump, or NULL */
     struct pfs_pg_cluster reader; /* its owner runs `decoder` */
     struct pfs_path unpacked;     /* the temporary directory of a package; or "" */
 
@@ -64,7 +64,8 @@ struct pfs_dump {
  * it half loaded. */
 int pfs_dump_into(struct pfs_pg_import *im, const struct pfs_dump_target *target) PFS_MUST_USE;
 
-/* Open im->backup, or use im->conn. The caller closes it in any case. */
+/* Open the dump: the file im->backup, or the server of im->conn. Call pfs_dump_close() even after
+ * an error. */
 int pfs_dump_open(struct pfs_dump *d) PFS_MUST_USE;
 void pfs_dump_close(struct pfs_dump *d);
 /* Run a program as the cluster's owner, with the output of d->decoder as its input. */
@@ -118,7 +119,8 @@ bool pfs_dump_is_utf8(const char *encoding);
 /* The database that the current statement connects to, or "". */
 struct pfs_path pfs_dump_connects_to(const struct pfs_dump_script *s);
 
-/* While the new cluster's server runs: open a session as its superuser; load the dump. */
+/* These need the new cluster's server to be running. pfs_dump_connect() opens a session as its
+ * superuser. The other two load the dump, directly or through psql. */
 int pfs_dump_connect(const struct pfs_dump *d, const char *database,
                      struct pfs_pg_session **out) PFS_MUST_USE;
 int pfs_dump_load(struct pfs_dump *d) PFS_MUST_USE;

@@ -45,7 +45,7 @@ struct pfs_dump_script {
     int err;
 };
 
-/* Ownership: borrows the stream. */
+/* Initialize a parser that reads from `in`. Ownership: borrows the stream. */
 void pfs_dump_script_init(struct pfs_dump_script *s, FILE *in);
 void pfs_dump_script_release(struct pfs_dump_script *s);
 
@@ -56,7 +56,8 @@ int pfs_dump_next(struct pfs_dump_script *s) PFS_MUST_USE;
  * NULL, discard all rows. */
 int pfs_dump_rows(struct pfs_dump_script *s, struct pfs_buf *out, size_t bytes) PFS_MUST_USE;
 
-/* The statement, and its beginning on one line for messages, without any values. */
+/* pfs_dump_sql() returns the current statement. pfs_dump_title() returns its beginning for
+ * messages: on one line, and without any values. */
 const char *pfs_dump_sql(const struct pfs_dump_script *s);
 struct pfs_path pfs_dump_title(const struct pfs_dump_script *s);
 /* Whether the statement has these tokens at position i. `tokens` is separated by blanks, and "?"
@@ -66,7 +67,8 @@ bool pfs_dump_has(const struct pfs_dump_script *s, size_t i, const char *tokens)
 size_t pfs_dump_after(const struct pfs_dump_script *s, const char *tokens);
 /* What a token stands for: a word in lower case, a name or a string without its quotes; or "". */
 struct pfs_path pfs_dump_value(const struct pfs_dump_script *s, size_t i);
-/* Overwrite n tokens with blanks; replace one. All tokens keep their positions. */
+/* pfs_dump_erase() overwrites n tokens, from token i on, with blanks. pfs_dump_replace() replaces
+ * token i with `text`. All tokens keep their indexes. */
 void pfs_dump_erase(struct pfs_dump_script *s, size_t i, size_t n);
 int pfs_dump_replace(struct pfs_dump_script *s, size_t i, const char *text) PFS_MUST_USE;
 

@@ -1,5 +1,6 @@
-/* Brings an existing cluster into the default branch of a volume. Progress and warnings go to
- * standard error. */
+/* Imports an existing cluster, the original, into the default branch of a volume. In a
+ * *switch-over*, the original is then stopped, and the imported cluster is started in its place.
+ * Progress and warnings go to standard error. */
 #ifndef PFS_PG_IMPORT_IMPORT_H
 #define PFS_PG_IMPORT_IMPORT_H
 
@@ -17,8 +18,8 @@
 
 struct pfs_pg_import {
     struct pfs_pg_cluster from;
-    struct pfs_pg_server server; /* pid 0: none runs on this machine */
-    struct pfs_pg_session *conn; /* NULL: none runs at all */
+    struct pfs_pg_server server; /* the original's server; pid 0: none runs on this machine */
+    struct pfs_pg_session *conn; /* session with the original; NULL: its server isn't running */
     /* The session opened with the user's connection string, if that led to a server on this
      * machine; otherwise NULL. Its parameters are then used for replication, and the user has to
      * stop the server. */
@@ -46,16 +47,19 @@ struct pfs_pg_import {
     const char *excluded_schemas;           /* not loaded; comma-separated, or NULL */
     const char *locale;                     /* replaces locales that this machine lacks; or NULL */
     const struct pfs_pg_settings *configuration; /* for the new postgresql.conf; or NULL */
-    uint64_t max_rate;           /* of a base backup, in bytes a second; 0: no limit */
-    const char *mark;            /* the text of a follower's mark; or NULL */
-    FILE *advice;                /* receives the commands that the user has to run afterwards */
-    struct pfs_pg_outage outage; /* pid 0: this command hasn't begun to stop the server */
-    const char *private_dir;     /* belongs to the cluster's owner */
+    uint64_t max_rate; /* of a base backup, in bytes a second; 0: no limit */
+    /* For a follower: the text of its mark file (fs/postgres/follower_mark.h); or NULL. */
+    const char *mark;
+    FILE *advice; /* receives the commands that the user has to run afterwards */
+    /* How the original was started; pid 0: this command hasn't begun to stop it. */
+    struct pfs_pg_outage outage;
+    const char *private_dir; /* belongs to the cluster's owner */
     struct pfs_pg_transfer transfer;
     /* Facts about a running original, for a switch-over: */
     uint32_t segment_bytes;
     struct pfs_path service; /* its systemd service; "" if none is known */
-    /* comma-separated names, if the original is on another machine; or NULL. */
+    /* The names of its physical slots, comma-separated, if the original is on another machine; or
+     * NULL. */
     char *physical_slots;
 };
 
@@ -74,7 +78,8 @@ int pfs_pg_import_run(struct pfs_pg_import *im, const struct pfs_temp_branch *pl
 
 /* --- its parts -------------------------------------------------------------------------------- */
 
-/* Set the owner of a copy that has no files here yet: postgres, or the user if that isn't root. */
+/* Set the owner of a copy that has no files here yet: the user postgres if this process runs as
+ * root, and otherwise the current user. */
 int pfs_pg_import_owner(struct pfs_pg_cluster *c) PFS_MUST_USE;
 /* Connect to the original, and find the programs of its version. bindir may be NULL. */
 int pfs_pg_import_connect(struct pfs_pg_import *im, const char *conninfo,
@@ -95,7 +100,8 @@ int pfs_pg_import_patch(struct pfs_pg_import *im) PFS_MUST_USE;
 /* Give the copy the settings that the original has now. May be repeated. Errors: PFS_EINVAL no
  * server could start with them. */
 int pfs_pg_import_config(const struct pfs_pg_import *im) PFS_MUST_USE;
-/* The same with a scratch directory, to find mistakes before anything is copied. */
+/* Like pfs_pg_import_config(), but write to a scratch directory, to find mistakes before anything
+ * is copied. */
 int pfs_pg_import_try_config(const struct pfs_pg_import *im) PFS_MUST_USE;
 
 /* Copy a running cluster, with its settings. If the import switches over, the original is stopped
@@ -115,8 +121,9 @@ int pfs_pg_import_mark_unchanged(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 /* Whether a stopped standby's WAL creates a tablespace, which it must not replay. */
 bool pfs_pg_import_meets_tablespace(const struct pfs_pg_cluster *copy);
 
-/* For an original on this machine, which has shut down with this record: give the copy what a
- * standby lacks, and end its recovery. Errors: PFS_ECHANGED the original has run since. */
+/* Copy the files that replication doesn't send (slots, older WAL, unlogged tables, statistics), and
+ * take the copy out of recovery. The original must be on this machine, and `shutdown` is its
+ * shutdown checkpoint. Errors: PFS_ECHANGED the original has run since. */
 int pfs_pg_import_rest(const struct pfs_pg_import *im,
                        const struct pfs_pg_record *shutdown) PFS_MUST_USE;
 /* Copy WAL while the original still runs, which is most of the work of pfs_pg_import_rest(). */

@@ -4,7 +4,7 @@
  *     TARGET/tablespaces/OID   its tablespaces, behind relative links
  *
  * Until the copy is complete, both are in TARGET/.incomplete, where nobody starts a server on them
- * by mistake, and where the next attempt goes on. Files are read and written as the cluster's
+ * by mistake, and where the next attempt resumes. Files are read and written as the cluster's
  * owner. */
 #ifndef PFS_PG_IMPORT_TRANSFER_H
 #define PFS_PG_IMPORT_TRANSFER_H

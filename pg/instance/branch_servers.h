@@ -5,14 +5,16 @@
 
 #include "pg/cluster/pg_place.h"
 
-/* Call cb for each server on this machine that runs below a root, or only in pgdata. relative: its
- * data directory, as for pfs_pg_cluster_each(). A nonzero result ends the loop and is returned. */
+/* Call cb for each server on this machine that runs below `root`, a branch's root directory, or
+ * only in `pgdata` if that is given. relative: its data directory, as for pfs_pg_cluster_each(). A
+ * nonzero result ends the loop and is returned. */
 typedef int pfs_pg_server_cb(void *ctx, const char *root, const char *relative,
                              const struct pfs_pg_server *server);
 int pfs_pg_servers_each(const char *root, const char *pgdata, pfs_pg_server_cb *cb,
                         void *ctx) PFS_MUST_USE;
 
-/* Stop such a server with a signal, and wait for it. */
+/* Stop a server that pfs_pg_servers_each() has found, by sending it `signal`, and wait until it
+ * exits. */
 int pfs_pg_servers_stop(const char *root, const char *relative, const struct pfs_pg_server *server,
                         int signal) PFS_MUST_USE;
 

@@ -1,5 +1,5 @@
-/* Starts a server on a branch of a mounted volume, in the role that plan.h gives it. The server
- * keeps running after this process exits, unless the options say otherwise. */
+/* Starts a server on a branch of a mounted volume, as the original or as a copy, whichever plan.h
+ * decides. The server keeps running after this process exits, unless the options say otherwise. */
 #ifndef PFS_PG_INSTANCE_BRANCH_START_H
 #define PFS_PG_INSTANCE_BRANCH_START_H
 

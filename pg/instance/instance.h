@@ -1,5 +1,6 @@
-/* Starts Postgres servers; nothing else in pagefs does. A caller says what the instance is
- * (spec.h), and this carries out the plan for that (plan.h). */
+/* Starts Postgres servers; nothing else in pagefs does. The caller gives the server's role
+ * (original or copy), its mode and its manager (spec.h). plan.h derives a *plan* from these, which
+ * says how to prepare the files and which settings to use. This module carries the plan out. */
 #ifndef PFS_PG_INSTANCE_INSTANCE_H
 #define PFS_PG_INSTANCE_INSTANCE_H
 
@@ -8,14 +9,16 @@
 #include "pg/policy/outage.h"
 #include "pg/policy/plan.h"
 
-/* The caller sets the first group of fields, leaves the rest zeros, and releases it in any case. */
+/* One start of a server. The caller sets the first group of fields, zeros the rest, and releases
+ * the struct even after an error. */
 struct pfs_pg_instance {
     struct pfs_pg_spec spec;
     struct pfs_pg_cluster *cluster;      /* with its programs and its configuration */
-    const char *root;                    /* of its branch */
+    const char *root;                    /* the root directory of the cluster's branch */
     const struct pfs_pg_settings *given; /* the user's settings, which take precedence */
     const char *const *own;              /* the manager's settings, NULL-terminated; or NULL */
-    /* Unless NULL, the server must be confined and isolated. */
+    /* Unless NULL, the server must be confined (pg/cluster/sandbox.h) and cut off from the network
+     * (pg/cluster/isolation.h). */
     const struct pfs_pg_confinement *confinement;
     unsigned port;     /* 0: the configured one */
     bool sockets_only; /* a copy doesn't even listen on loopback */
@@ -34,9 +37,9 @@ struct pfs_pg_instance {
     struct pfs_pg_settings settings; /* the server's command line */
 };
 
-/* Decide the role of the server on a cluster, and check its import source if that matters. name: of
- * its branch. *notice is a sentence for the user, or "". Errors: PFS_EINVAL the user must specify
- * the role. */
+/* Decide the role of the server on a cluster, and, if that matters, check whether the server that
+ * it was imported from still runs. name: the name of the cluster's branch. *notice is a sentence
+ * for the user, or "". Errors: PFS_EINVAL the user must specify the role. */
 int pfs_pg_instance_role(const struct pfs_pg_cluster *c, const char *name,
                          struct pfs_pg_role_facts facts, enum pfs_pg_instance_role *out,
                          struct pfs_path *notice) PFS_MUST_USE;
@@ -60,7 +63,7 @@ int pfs_pg_instance_spawn(struct pfs_pg_instance *i, const char *log_dir,
  * The server exits with this process. */
 int pfs_pg_instance_spawn_private(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
                                   struct pfs_pg_child *out) PFS_MUST_USE;
-/* All three steps. */
+/* Run all three steps: prepare, configure and spawn. */
 int pfs_pg_instance_start(struct pfs_pg_instance *i, const char *log_dir,
                           struct pfs_pg_child *out) PFS_MUST_USE;
 

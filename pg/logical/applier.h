@@ -1,5 +1,9 @@
-/* The state of one pfs_subscriber_apply(): change_apply.c reads the transactions, row_apply.c turns
- * their rows into statements, and applier.c prepares and runs those. */
+/* Private state for applying a source server's logical replication stream to a follower, during one
+ * call of pfs_subscriber_apply(). change_apply.c reads the transactions, row_apply.c turns their
+ * rows into statements, and applier.c prepares and runs the statements.
+ *
+ * A table to which a change can't be applied becomes *stale*: its changes are skipped until it is
+ * copied again (ledger.sql). */
 #ifndef PFS_PG_LOGICAL_APPLIER_H
 #define PFS_PG_LOGICAL_APPLIER_H
 
@@ -7,8 +11,8 @@
 #include "pg/logical/statement_batch.h"
 #include "pg/logical/subscriber_impl.h"
 
-/* Any function here may return this, besides an error: the transaction has to be rolled back, and
- * applied again without one table. */
+/* Any function here may return this, besides an error: a table has become stale. The transaction
+ * has to be rolled back, and applied again without that table. */
 #define PFS_APPLY_MET_STALE 2
 
 struct pfs_applier {
@@ -16,7 +20,7 @@ struct pfs_applier {
     enum pfs_apply_mode mode;
     struct pfs_statement_batch batch;
     struct pfs_draft statement, arguments;
-    uint32_t stale; /* with PFS_APPLY_MET_STALE: the table, and the reason */
+    uint32_t stale; /* with PFS_APPLY_MET_STALE: the table's OID; `why` has the reason */
     char why[256];
     bool scanned;        /* the batch finds rows without a key */
     json_t *unpublished; /* at most one row: a table's OID, schema and name */
@@ -26,8 +30,9 @@ struct pfs_applier {
     json_t *truncations;
     char second[20];
 
-    /* The last row, whose statement and arguments are still in the drafts. If its transaction ends
-     * with it, that statement also stamps the commit. */
+    /* The last row, which isn't in the batch yet: its SQL is still in `statement` and `arguments`.
+     * If the transaction ends with this row, the statement also stamps the commit with the source's
+     * position and time. */
     struct pfs_waiting_row {
         uint32_t table; /* 0: there is none */
         unsigned n_arguments;
@@ -46,8 +51,8 @@ struct pfs_applier {
 
 /* Note which table becomes stale. Returns PFS_APPLY_MET_STALE. */
 int pfs_applier_give_up(struct pfs_applier *a, uint32_t table, const char *why) PFS_MUST_USE;
-/* Add the statement in the drafts to the batch. The second function does so only if a row is
- * waiting (a->waiting). */
+/* Add the statement in a->statement and a->arguments to the batch. pfs_applier_add_waiting_row()
+ * does so only if a row is waiting (a->waiting). */
 int pfs_applier_execute(struct pfs_applier *a, uint32_t table) PFS_MUST_USE;
 int pfs_applier_add_waiting_row(struct pfs_applier *a) PFS_MUST_USE;
 /* Run the batch. The second function does so only if the batch ends with a COPY. */

@@ -32,7 +32,8 @@ struct pfs_pg_tuple {
     } values[PFS_PG_COLUMNS_MAX];
 };
 
-/* Names and values are without quotes, and point into the message. Zeros at first. */
+/* A decoded message. Names and values are without quotes, and point into the message. Zero the
+ * struct before its first use. */
 struct pfs_pg_change {
     enum pfs_pg_change_kind kind;
     uint32_t xid;  /* of a BEGIN */

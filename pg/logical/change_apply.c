@@ -1,5 +1,6 @@
-/* Applies the stream's transactions, in batches of prepared statements. If a statement fails, its
- * table becomes stale, and the spool is read again from the last commit. */
+/* Applies the transactions of a logical replication stream to the follower, in batches of prepared
+ * statements. If a statement fails, its table is marked as stale (to be copied again), and the
+ * messages since the last commit are read again from the local spool (change_spool.h). */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,5 +1,6 @@
-/* Keeps the messages that were read from a slot, so that they can be read again without a new
- * stream: for that, the source would decode its WAL again from the oldest open transaction on.
+/* Buffers the messages that were read from a logical replication slot, so that they can be read
+ * again without a new stream: for that, the source would decode its WAL again from the oldest open
+ * transaction on.
  *
  * The newest messages are in memory, and older ones in a file without a name. Nothing is durable.
  * What doesn't fit or can't be written is forgotten, so adding a message never fails.
@@ -30,7 +31,8 @@ void pfs_change_spool_init(struct pfs_change_spool *spool, const char *dir,
                            uint64_t capacity_bytes);
 void pfs_change_spool_release(struct pfs_change_spool *spool);
 
-/* Add a message that counts as read. All earlier ones must have been read. */
+/* Append a message that the caller has just received, and advance `next` past it. All earlier
+ * messages must have been read. */
 void pfs_change_spool_add(struct pfs_change_spool *spool, const struct pfs_pg_wal_message *m);
 
 /* Discard the messages before `offset`, which must be a current or earlier value of `next`. */

@@ -30,8 +30,9 @@ enum pfs_layout_field {
  * "'a',NULL". The statement deliberately fails with a division by zero unless it finds one row. It
  * ends with a WHERE clause that is evaluated once, to which the caller may add a condition that is
  * true.
- * layout: from pfs_pg_sql_keep(). may_lack_columns: the row may have fewer columns than the table.
- * Returns NULL, or why the change can't be applied. */
+ * layout: the table's rows of pg_temp.layout(), as copied by pfs_pg_sql_keep(). may_lack_columns:
+ * the row may have fewer columns than the table. Returns NULL, or why the change can't be
+ * applied. */
 const char *pfs_pg_change_sql(const struct pfs_pg_change *c, const json_t *layout,
                               bool may_lack_columns, FILE *statement, FILE *arguments,
                               unsigned *n_arguments);

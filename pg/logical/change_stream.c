@@ -1,5 +1,5 @@
 /* Reads changes from the source's logical replication slot. One stream stays open, and what has to
- * be read again comes from the spool.
+ * be read again comes from a local buffer, the spool (change_spool.h).
  *
  * A stream begins at the slot's confirmed position, which may be before the last commit that was
  * applied. It must then contain that very commit: otherwise the source has gone back in time, and

@@ -1,7 +1,9 @@
-/* Decides for each changed row whether it is applied, and how.
+/* Decides for each changed row of a logical replication stream whether it is applied to the
+ * follower, and how.
  *
- * Invariant: if a change isn't applied, its table is in the ledger's gaps or in pagefs.gaps, and
- * its transaction's WAL names that table (fs/postgres/skipped_changes.h). */
+ * Invariant: if a change isn't applied, its table is recorded as a *gap* (possibly different from
+ * the source) in the ledger (ledger.sql) or in the file pagefs.gaps, and its transaction's WAL
+ * names that table (fs/postgres/skipped_changes.h). */
 #include <stdlib.h>
 #include <string.h>
 

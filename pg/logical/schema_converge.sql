@@ -1,6 +1,8 @@
--- Makes this database's schema equal to the source's, after a window's rows have been applied.
--- The caller repeats these steps, and reads our schema again whenever one has changed it.
--- Invariant: a table that loses or gains values here is stale, or has no entry in the ledger yet.
+-- Makes this database's schema equal to the source's, after the commits between two snapshots with
+-- different schemas have been applied (schema_window.sql). The caller repeats these steps, and
+-- reads our schema again whenever a step has changed it.
+-- Invariant: a table that loses or gains values here is marked as stale in the ledger (ledger.sql),
+-- or has no entry there yet.
 
 -- Drop and rename tables, and rename columns, as the source's oids and column numbers say.
 create procedure pg_temp.follow_names() language plpgsql as $$

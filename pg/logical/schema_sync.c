@@ -5,7 +5,9 @@
  * 3. List the differences in pagefs.gaps, open a window, and apply the other commits.
  * 4. Change the schema as far as rows need it, copy the stale tables, and change the rest.
  *
- * Each step can be repeated with a later snapshot, after a crash or after giving way. */
+ * Each step can be repeated with a later snapshot, after a crash or after the reads were aborted
+ * for a lock conflict on the source (give_way.sql). A *window* is a series of commits whose rows
+ * may have either schema (schema_window.sql). A *stale* table has incomplete rows (ledger.sql). */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,6 +1,7 @@
 -- A *window* is the source's commits between two snapshots with different schemas. It isn't known
 -- which of them changed the schema, so their rows may have the old shape or the new one.
--- pg_temp.open_window() prepares the follower for both, and marks as stale what is ambiguous.
+-- pg_temp.open_window() prepares the follower for both, and marks the ambiguous tables as stale, so
+-- that they are copied again.
 
 create temp table failures (statement text, message text);
 

@@ -1,6 +1,6 @@
 /* Copies the values of sequences from the source, since the replication stream doesn't carry them.
- * They are read after the round's snapshot was taken, so they cover every value that the commits in
- * that snapshot have used. */
+ * They are read after the subscriber has taken its snapshot of the source (subscriber.c), so they
+ * cover every value that the commits in that snapshot have used. */
 #include <string.h>
 
 #include "base/embed.h"

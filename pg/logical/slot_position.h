@@ -13,7 +13,8 @@
 #include "pg/cluster/cluster.h"
 #include "wal/lsn.h"
 
-/* Zeros: nothing is stored, since the slot is new or was read by pagefs 0.5. */
+/* The stored position. All fields are zero if nothing is stored, because the slot is new or was
+ * read by pagefs 0.5. */
 struct pfs_slot_position {
     uint32_t timeline; /* the source's */
     pfs_lsn confirmed; /* all commits before this are applied and durable */

@@ -10,18 +10,18 @@
 struct pfs_logical_scope {
     const struct pfs_pg_cluster *cluster; /* the follower's */
     const char *source;                   /* a connection string */
-    const char *name;                     /* names all that pagefs creates on the source */
+    const char *name; /* the name of the slot and of all else that pagefs creates on the source */
     const char *excluded_schemas, *excluded_extensions; /* comma-separated */
     void (*tick)(void *ctx);                            /* called during long work; may be NULL */
     void *ctx;
     bool is_impatient; /* a reader also gives up after waiting a second for a table's lock */
 };
 
-/* The files NAME.sql of this directory. */
+/* The texts of this directory's SQL files: pfs_NAME_sql holds NAME.sql. */
 extern const char *const pfs_scope_sql, *const pfs_shapes_sql, *const pfs_ledger_sql;
 extern const char *const pfs_schema_compare_sql, *const pfs_table_parts_sql;
 
-/* Give a session with either server the settings that those files need. */
+/* Set the parameters that these SQL files need, in a session with the source or the follower. */
 int pfs_logical_prepare(const struct pfs_logical_scope *scope,
                         struct pfs_pg_session *s) PFS_MUST_USE;
 
@@ -37,7 +37,7 @@ struct pfs_logical_database {
     char snapshot[64]; /* the name under which the session has exported its snapshot; or "" */
 };
 
-/* Zeros at first. */
+/* A reader's two sessions with the source. Zero the struct before its first use. */
 struct pfs_source_reader {
     struct pfs_logical_database db; /* in a read-only transaction */
     struct pfs_pg_session *guard;   /* runs give_way.sql */
@@ -53,12 +53,13 @@ int pfs_source_reader_open(const struct pfs_logical_scope *scope, const char *sn
  * given way. May be repeated. */
 int pfs_source_reader_close(struct pfs_source_reader *r, int err);
 
-/* Replace the rows of a table in the session `to` with those of a query that is appended to
- * scope.sql. */
+/* Run `query`, appended to scope.sql, in the database `from`. Its result replaces the rows of
+ * `table` in the session `to`. */
 int pfs_logical_read_rows(const struct pfs_logical_database *from, const char *query,
                           struct pfs_pg_session *to, const char *table) PFS_MUST_USE;
-/* Fill the tables of schema_compare.sql in the session `to`. whose: "our" or "their". The first
- * function reads the tables' shapes; the second all objects, with pg_dump, apart from the tables in
+/* Fill the tables of schema_compare.sql in the session `to`. whose: "our" if `from` is the
+ * follower, or "their" if it is the source. The first function reads the tables' shapes
+ * (shapes.sql); the second reads all objects, with pg_dump, apart from the tables in
  * pg_temp.left_out. Errors: PFS_ERANGE the source's lock table is too small for the dump. */
 int pfs_logical_read_tables(const struct pfs_logical_database *from, const char *whose,
                             struct pfs_pg_session *to) PFS_MUST_USE;

@@ -8,7 +8,8 @@
 #include "pg/cluster/sql_bulk.h"
 
 #define PFS_BATCH_STATEMENTS 500
-#define PFS_BATCH_SPARE      5 /* the most that one change adds */
+/* The maximum number of statements that one replicated change adds. */
+#define PFS_BATCH_SPARE 5
 
 /* A reusable in-memory text buffer that is written through `f`. The struct must not move while it
  * is open. */
@@ -44,7 +45,8 @@ void pfs_batch_close(struct pfs_statement_batch *b);
  * caller can only write that statement's rows to b->rows, and run the batch. */
 FILE *pfs_batch_add(struct pfs_statement_batch *b, uint32_t table);
 FILE *pfs_batch_add_copy(struct pfs_statement_batch *b, uint32_t table);
-/* Add a BEGIN or a COMMIT. A COMMIT that is followed by a BEGIN is merged into one statement. */
+/* Add a BEGIN or a COMMIT. A BEGIN directly after a COMMIT is merged with it into COMMIT AND
+ * CHAIN. */
 void pfs_batch_begin(struct pfs_statement_batch *b);
 void pfs_batch_commit(struct pfs_statement_batch *b);
 bool pfs_batch_is_full(const struct pfs_statement_batch *b);

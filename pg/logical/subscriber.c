@@ -1,5 +1,6 @@
-/* A subscriber works in rounds. Each takes a snapshot of the source with a fingerprint of its
- * schema, and applies only the commits that are visible in that snapshot.
+/* Drives the logical replication of a source database into a follower (subscriber.h). A subscriber
+ * works in *rounds*. Each round takes a snapshot of the source with a fingerprint of its schema,
+ * and applies only the commits that are visible in that snapshot.
  *
  * Invariant: no commit is applied until the subscriber knows the schema that the source had after
  * that commit. */

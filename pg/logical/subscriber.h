@@ -1,6 +1,8 @@
-/* Keeps a database equal to one on another server, by logical decoding. It applies the changes
- * itself: Postgres' own subscriptions need a publication, which can make the source's UPDATEs fail,
- * and they can't stop where the schema changes. docs/design/following.md has the rules.
+/* A *subscriber* keeps a local database (the follower) equal to a database on another server (the
+ * source), by logical decoding. It applies the changes itself: Postgres' own subscriptions need a
+ * publication, which can make the source's UPDATEs fail, and they can't stop where the schema
+ * changes. Whatever isn't known to equal the source is a *gap*, and is listed in the file
+ * pagefs.gaps. docs/design/following.md has the rules.
  * Threads: one. */
 #ifndef PFS_PG_LOGICAL_SUBSCRIBER_H
 #define PFS_PG_LOGICAL_SUBSCRIBER_H
@@ -36,18 +38,19 @@ struct pfs_subscriber_end {
     uint64_t as_of_ns;    /* all commits up to this time are applied */
     char definitions[64]; /* the fingerprint of the source's schema then */
 };
-/* As pfs_subscriber_advance(), but without pauses: compare the schemas, apply all that the source
+/* Like pfs_subscriber_advance(), but without pauses: compare the schemas, apply all that the source
  * has committed by now, and copy every table that needs it. */
 int pfs_subscriber_drain(struct pfs_subscriber *s, uint64_t as_of_ns,
                          struct pfs_subscriber_end *out) PFS_MUST_USE;
 /* Get the current fingerprint of the source's schema. The session must have been set up by
  * pfs_logical_prepare(). */
 int pfs_subscriber_fingerprint(struct pfs_pg_session *source, struct pfs_path *out) PFS_MUST_USE;
-/* Open a session with the follower that is like a subscriber's own: no trigger fires in it, and it
- * has ledger.sql and table_merge.sql. Close it in any case. */
+/* Open a session with the follower that is like a subscriber's own: no trigger fires in it, and the
+ * functions of ledger.sql and table_merge.sql are defined. Close it even after an error. */
 int pfs_subscriber_connect(const struct pfs_logical_scope *scope, const char *dir, const char *port,
                            const char *database, struct pfs_pg_session **out) PFS_MUST_USE;
-/* Remove the ledger and the replication origins from a database that no longer follows. */
+/* Remove the subscriber's per-table state (ledger.sql) and the replication origins from a database
+ * that no longer follows. */
 int pfs_subscriber_drop_ledger(struct pfs_pg_session *local, const char *name) PFS_MUST_USE;
 
 /* --- subscriber_slot.c: what it creates on the source ----------------------------------------- */

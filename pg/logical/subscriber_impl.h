@@ -1,8 +1,17 @@
-/* What the files of a subscriber share.
+/* Private state and functions of the logical replication subscriber (subscriber.h).
  *
- * Each of the source's commits becomes one commit here, *stamped* with its position and time. An
- * empty stamped commit is a *marker*. A point in time is the state before the first later stamp, so
- * a marker keeps earlier times from seeing what is done after it. */
+ * Each of the source's commits becomes one commit here, *stamped* with its position and time on the
+ * source. An empty stamped commit is a *marker*. A time resolves to the state just before the first
+ * commit with a later stamp, so a marker hides all later work from earlier times.
+ *
+ * Terms from other files:
+ *
+ *     round      taking a snapshot of the source, and applying its commits (subscriber.c)
+ *     ledger     the stored replication state of each table (ledger.sql)
+ *     stale      a table has incomplete rows, and must be copied again
+ *     gap        something that may differ from the source; listed in the file pagefs.gaps
+ *     reader     the sessions that read the source's schema and rows (source_reader.h)
+ *     give way   to abort the reader because of a lock conflict on the source */
 #ifndef PFS_PG_LOGICAL_SUBSCRIBER_IMPL_H
 #define PFS_PG_LOGICAL_SUBSCRIBER_IMPL_H
 
@@ -104,7 +113,7 @@ const char *pfs_subscriber_view(const struct pfs_subscriber *s, enum pfs_view_fi
 int pfs_subscriber_open_reader(struct pfs_subscriber *s, pfs_lsn *until) PFS_MUST_USE;
 /* Drop the local session's temporary objects and what is cached about the schema. */
 int pfs_subscriber_reset(struct pfs_subscriber *s) PFS_MUST_USE;
-/* Set the time for the next stamp; or set it to the view's. */
+/* Set the time for the next stamp: to `time_ns`, or to the time at which s->view was taken. */
 void pfs_subscriber_set_time(struct pfs_subscriber *s, uint64_t time_ns);
 void pfs_subscriber_take_view_time(struct pfs_subscriber *s);
 /* Begin or end stamping the local session's commits. */
@@ -125,8 +134,8 @@ int pfs_subscriber_add_gap(struct pfs_subscriber *s, const char *table,
 
 /* --- sequence_sync.c -------------------------------------------------------------------------- */
 
-/* Give the sequences the values that the source's have now. One that is locked there becomes a gap.
- * Errors: also PFS_EAGAIN. */
+/* Set the follower's sequences to the source's current values. A sequence that is locked on the
+ * source becomes a gap. Errors: also PFS_EAGAIN. */
 int pfs_subscriber_sync_sequences(struct pfs_subscriber *s) PFS_MUST_USE;
 /* Add the gaps for locked sequences again. */
 int pfs_subscriber_add_sequence_gaps(struct pfs_subscriber *s) PFS_MUST_USE;
@@ -162,7 +171,8 @@ int pfs_change_stream_peek_time(struct pfs_subscriber *s, pfs_lsn until) PFS_MUS
 
 /* Send the confirmed position if it is new, or if the sender hasn't heard from us for a second. */
 int pfs_change_stream_keep_alive(struct pfs_change_stream *stream) PFS_MUST_USE;
-/* During other work: keep the sender from timing out, and from delaying the source's shutdown. */
+/* Call this during other work, so that the source's WAL sender neither times out nor delays the
+ * source's shutdown. */
 void pfs_change_stream_tend(struct pfs_subscriber *s);
 
 /* --- change_apply.c --------------------------------------------------------------------------- */
@@ -171,7 +181,8 @@ void pfs_change_stream_tend(struct pfs_subscriber *s);
 
 /* Apply the stream up to its end; a plain round without a reader also stops when the stream is
  * quiet. A table to which a change can't be applied becomes stale.
- * Returns PFS_APPLY_MET_DDL if it has stopped before a transaction that needs a later mode. */
+ * Returns PFS_APPLY_MET_DDL if it has stopped before a transaction that needs a higher value of
+ * enum pfs_apply_mode. */
 int pfs_subscriber_apply(struct pfs_subscriber *s, enum pfs_apply_mode mode,
                          pfs_lsn until) PFS_MUST_USE;
 

@@ -1,6 +1,6 @@
--- Chooses the tables and views that a comparison reads. pg_dump holds their locks until it ends, so
--- it gets only those whose definitions have changed, on either side, since they were last found
--- equal.
+-- Chooses the tables and views to read when the follower's schema is compared with the source's.
+-- pg_dump holds their locks until it exits, so it gets only those whose definitions have changed,
+-- on either side, since they were last found equal.
 
 create temp table our_versions (oid oid, name text primary key, version text, schema_xmin int8,
                                 sequences text[], needs oid[]);

@@ -1,5 +1,6 @@
-/* Copies tables from the reader's snapshot. Each is locked only while it is read, and is committed
- * by itself, so giving way loses the work on one table at most. */
+/* Copies tables from a snapshot of the source to the follower. Each table is locked only while it
+ * is read, and is committed separately. So if a lock conflict on the source aborts the reads
+ * (source_reader.h), the work on at most one table is lost. */
 #include <string.h>
 
 #include "base/clock.h"

@@ -1,5 +1,6 @@
--- Copying a table again. Only the rows that differ are replaced, so the history stays small, and
--- undo can still tell which rows were changed since a mistake.
+-- Merges a new copy of a source's table into the follower's table. Only the rows that differ are
+-- replaced, so the history stays small, and undo can still tell which rows were changed since a
+-- mistake.
 
 create function pg_temp.stored_columns(rel oid) returns text language sql stable as $$
     select string_agg(quote_ident(attname), ', ' order by attnum) from pg_attribute

@@ -1,4 +1,6 @@
--- What the stream has no changes for, apart from tables, as gaps (pg/policy/follower_gaps.h).
+-- Lists the source's objects, other than tables, that the follower doesn't keep equal, such as
+-- materialized views and large objects. The result is a JSON array of entries for the file
+-- pagefs.gaps (pg/policy/follower_gaps.h).
 select coalesce(jsonb_agg(gap), '[]') from (
     select array['o', name, 'a materialized view isn''t refreshed'] from relations
     where relkind = 'm' and relispopulated

@@ -7,8 +7,9 @@
 #include "pg/cluster/cluster.h"
 #include "pg/cluster/server.h"
 
-/* Add these settings. Later ones win, so the user's, `given`, must follow. They don't stop
- * subscriptions: see subscriptions.h. Errors: those of pfs_pg_settings_add(). */
+/* Add a copy's settings to `s`. Later settings win, so the caller must append the user's settings,
+ * `given`, afterwards. These settings don't stop subscriptions: see subscriptions.h. Errors: those
+ * of pfs_pg_settings_add(). */
 int pfs_pg_copy_settings(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c,
                          const struct pfs_pg_settings *given) PFS_MUST_USE;
 
@@ -30,7 +31,8 @@ void pfs_pg_allow_restore(struct pfs_pg_settings *s);
 /* How much memory the machine can still give to a server. */
 uint64_t pfs_pg_available_kb(void);
 
-/* An original gets no settings, except that a standby gets the limits of its primary. */
+/* Add the settings for an original. There are none, except that a standby gets its primary's
+ * limits, such as max_connections. */
 int pfs_pg_original_settings(struct pfs_pg_settings *s,
                              const struct pfs_pg_cluster *c) PFS_MUST_USE;
 

@@ -22,7 +22,8 @@ struct pfs_path pfs_pg_source_describe(const char *data, const struct pfs_pg_ses
 int pfs_pg_source_probe(const struct pfs_pg_cluster *c, enum pfs_pg_source_state *state,
                         struct pfs_path *place) PFS_MUST_USE;
 
-/* Read a follower's mark file. name: PFS_PG_FOLLOWER_MARK or PFS_PG_FOLLOWED_MARK. *out is zeroed
+/* Read the file in which a follower records the span of time that it covers
+ * (fs/postgres/follower_mark.h). name: PFS_PG_FOLLOWER_MARK or PFS_PG_FOLLOWED_MARK. *out is zeroed
  * if the file doesn't exist. */
 int pfs_pg_source_mark(const char *data, const char *name,
                        struct pfs_follow_mark *out) PFS_MUST_USE;

@@ -1,4 +1,5 @@
-/* The session by which a keeper (keep_warm.h) watches its server and has it make checkpoints. */
+/* The SQL session of a keep-warm process (the *keeper*, keep_warm.h). The process monitors a
+ * server's WAL and requests checkpoints, so that new branches have little to recover. */
 #ifndef PFS_PG_POLICY_KEEP_WARM_SESSION_H
 #define PFS_PG_POLICY_KEEP_WARM_SESSION_H
 

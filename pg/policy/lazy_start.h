@@ -1,4 +1,7 @@
-/* Asks a mount to recover a copy lazily (docs/design/lazy-redo.md), and starts its redo worker. */
+/* Starts a copy with *lazy redo*, in which the server starts without replaying its WAL first
+ * (docs/design/lazy-redo.md). This module requests such a recovery from the mount, which responds
+ * with an *offer*, and then starts the redo worker. The *token* is an open file that the server's
+ * processes inherit; the lazy recovery ends at the latest when that file is closed. */
 #ifndef PFS_PG_POLICY_LAZY_START_H
 #define PFS_PG_POLICY_LAZY_START_H
 
@@ -18,7 +21,7 @@ struct pfs_pg_lazy_start {
 
     bool is_required;
     off_t earlier_marks_bytes; /* size of PFS_PG_LAZY_MARK before this start */
-    int mount_fd;              /* until the worker has it; 0: none */
+    int mount_fd; /* connection to the mount, until it is passed to the worker; 0: none */
     struct pfs_redo_offer offer;
 };
 

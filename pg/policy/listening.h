@@ -9,10 +9,10 @@
 /* Whether this TCP port is taken, so that a server couldn't listen on it. */
 bool pfs_pg_port_is_bound(unsigned port);
 
-/* Choose a free port: `usual` if possible, or else one that none of the `branches` (of branch.list)
- * has. The configured port belongs to the original, so a copy doesn't use it. For an original the
- * choice is put into PGPORT, which counts only if no port is configured. Errors: PFS_EBUSY none is
- * free; those of its configuration. */
+/* Choose a free port: `usual` if possible, or else one that isn't assigned to any of the `branches`
+ * (from the operation branch.list). The configured port belongs to the original, so a copy doesn't
+ * use it. For an original the choice is put into PGPORT, which counts only if no port is
+ * configured. Errors: PFS_EBUSY none is free; those of reading the cluster's configuration. */
 int pfs_pg_choose_port(const struct pfs_pg_cluster *c, bool copy, const json_t *branches,
                        unsigned usual, unsigned *out) PFS_MUST_USE;
 /* A chosen port stays reserved until this process exits. Release the port that this thread chose

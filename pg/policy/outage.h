@@ -16,12 +16,13 @@
 struct pfs_pg_outage {
     pid_t pid;
     unsigned port;
-    struct pfs_path data;   /* the path that it uses */
+    struct pfs_path data;   /* the data directory, by the path that the server uses */
     struct pfs_path bindir; /* "": unknown */
     char unit[256];         /* see pg/instance/systemd_unit.h */
     struct pfs_pg_spec spec;
     struct pfs_pg_settings settings; /* of its command line; the caller releases them */
-    unsigned first_given; /* settings before this index come from the plan, not the user */
+    /* Index of the user's first setting in `settings`; pagefs chose the earlier ones. */
+    unsigned first_given;
 };
 
 /* Read the command line of a server on this machine. */
@@ -31,8 +32,9 @@ int pfs_pg_outage_read(FILE *f, struct pfs_pg_outage *o) PFS_MUST_USE;
 /* Add to `out` the settings that the user gave the server. */
 int pfs_pg_outage_given(const struct pfs_pg_outage *o, struct pfs_pg_settings *out) PFS_MUST_USE;
 
-/* Check that Postgres accepts the cluster's configuration with these settings: it may have been
- * edited since the last start. If a server runs there that lets us in, it checks pg_hba.conf, too.
+/* Check that Postgres accepts the cluster's configuration with these settings, since the files may
+ * have been edited after the last start. If the cluster's server is running and accepts our
+ * connection, also check pg_hba.conf.
  * Errors: PFS_EINVAL. */
 int pfs_pg_outage_check_config(const struct pfs_pg_cluster *c,
                                const struct pfs_pg_settings *s) PFS_MUST_USE;

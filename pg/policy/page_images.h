@@ -19,8 +19,8 @@ struct pfs_pg_need {
     char why[512];
 };
 
-/* Check whether the cluster's own pages can be torn. status: that of the cluster's mount, or NULL
- * if that isn't known. */
+/* Check whether the cluster's own pages can be torn. status: the JSON status of the cluster's
+ * mount, or NULL if it isn't known. */
 void pfs_pg_need_of_storage(const struct pfs_pg_cluster *c, const json_t *status,
                             struct pfs_pg_need *need);
 

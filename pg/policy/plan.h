@@ -1,5 +1,7 @@
 /* Decides whether a server is a copy or the original, and what its start must do as a result. These
- * functions are pure: instance.h collects their facts, and carries out their plan. */
+ * functions are pure: instance.h collects their facts, and carries out their plan. A *spec*
+ * (pg/cluster/spec.h) gives a server's role, its mode, and its *manager*: the user or program that
+ * starts and stops it. */
 #ifndef PFS_PG_POLICY_PLAN_H
 #define PFS_PG_POLICY_PLAN_H
 
@@ -12,8 +14,9 @@
 enum pfs_pg_source_state { PFS_PG_SOURCE_GONE, PFS_PG_SOURCE_RUNS, PFS_PG_SOURCE_UNKNOWN };
 
 struct pfs_pg_role_facts {
-    enum pfs_pg_instance_role given;     /* by --copy or --original */
-    enum pfs_pg_instance_role inherited; /* from one of the functions below */
+    enum pfs_pg_instance_role given; /* by --copy or --original */
+    /* From a server that this one replaces or replicates; see the functions below. */
+    enum pfs_pg_instance_role inherited;
     /* These describe the server's branch or, for a standby, its primary's branch. is_default: it is
      * the default branch. was_replaced: it is the volume's first branch, but no longer the
      * default. */
@@ -70,9 +73,11 @@ enum pfs_pg_listening_plan {
 };
 
 struct pfs_pg_plan {
-    /* What to do with the cluster's files. A replica's links were already redirected to its own
-     * branch when the branch was created. */
-    bool resumes_promotion, resumes_timeline; /* if one was interrupted */
+    /* What to do with the cluster's files. *Links* are the data directory's symbolic links, as to
+     * WAL and tablespaces. A replica's links were already redirected to its own branch when the
+     * branch was created. */
+    /* Continue an interrupted promotion, or an interrupted change to a new timeline. */
+    bool resumes_promotion, resumes_timeline;
     bool follows; /* unless set, a start is refused on a branch that follows an outside server */
     bool sandbox;
     bool own_links; /* links must point into its own branch, or the start is refused */

@@ -12,7 +12,7 @@
 
 struct pfs_production_record {
     bool exists, retired;
-    char pgdata[PATH_MAX]; /* from the branch's root, which is "" */
+    char pgdata[PATH_MAX]; /* relative to the branch's root; "" for the root itself */
     uint64_t port;         /* the port on which production last listened */
 };
 
@@ -38,8 +38,9 @@ enum pfs_production_server {
 struct pfs_production_facts {
     bool is_recorded;
     enum pfs_production_server runs;
-    bool has_its_port;  /* that server listens on the recorded port */
-    bool has_successor; /* see pg/cluster/debian_successor.h */
+    bool has_its_port; /* that server listens on the recorded port */
+    /* pg_upgradecluster has moved the database off the volume (pg/cluster/debian_successor.h). */
+    bool has_successor;
 };
 
 struct pfs_production_verdict {
@@ -57,8 +58,8 @@ int pfs_production_check(const struct pfs_mount_facts *m, bool may_record,
 /* For a mount without a record: only find out whether its database has moved elsewhere. */
 struct pfs_production_health pfs_production_check_unrecorded(const struct pfs_mount_facts *m);
 
-/* Record the original that runs on the default branch, or in pgdata there, which may be NULL.
- * Errors: PFS_EINVAL there isn't exactly one. */
+/* Record the original that runs on the default branch as production. pgdata: consider only this
+ * data directory; or NULL. Errors: PFS_EINVAL there isn't exactly one such server. */
 int pfs_production_set(const struct pfs_mount_facts *m, const char *pgdata) PFS_MUST_USE;
 
 #endif

@@ -1,4 +1,5 @@
-/* The record of production: a JSON object with the fields below. */
+/* Reads and writes the file that records which cluster is production on this machine
+ * (production.h). The file is a JSON object with the fields below. */
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>

@@ -1,7 +1,7 @@
-/* Makes the recovery of a private copy cheap. With few buffers, Postgres reads and writes a page
- * for almost every record, in random order. So the WAL is surveyed first: the server gets buffers
- * for the pages that it will change, and the kernel reads those that it needs in file order.
- * Postgres still replays every record itself. */
+/* Speeds up the crash recovery of a *private* copy, which is one that a command or a gateway runs.
+ * With few buffers, Postgres reads and writes a page for almost every record, in random order. So
+ * the WAL is surveyed first: the server gets buffers for the pages that it will change, and the
+ * kernel reads those that it needs in file order. Postgres still replays every record itself. */
 #ifndef PFS_PG_POLICY_QUICK_RECOVERY_H
 #define PFS_PG_POLICY_QUICK_RECOVERY_H
 
@@ -20,9 +20,10 @@ uint64_t pfs_pg_recovery_prepare(const struct pfs_pg_cluster *c, uint64_t budget
 /* Whether the user has given settings that rule out any but the usual kind of recovery. */
 bool pfs_pg_recovery_has_user_settings(const struct pfs_pg_settings *given);
 
-/* Let the recovery of a detached copy end by a promotion, which accepts clients before it writes
- * its buffers. The server then has a new timeline, and its files lag behind. *out: whether that is
- * possible; pass it on in struct pfs_pg_child. */
+/* Let the recovery of a copy end with a promotion, so that the server accepts clients before it
+ * writes its buffers. The server then has a new timeline, and its files lag behind. Call
+ * pfs_pg_cluster_detach() first. *out: whether this is possible; store it in the field `promotes`
+ * of struct pfs_pg_child. */
 int pfs_pg_recovery_skip_checkpoint(const struct pfs_pg_cluster *c, struct pfs_pg_settings *s,
                                     bool *out) PFS_MUST_USE;
 

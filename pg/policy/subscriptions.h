@@ -15,7 +15,8 @@
 
 enum pfs_pg_subscription_kind { PFS_PG_BUILT_IN = 1, PFS_PG_PGLOGICAL = 2 };
 
-/* The kinds that a server with these settings (copy_settings.h) can use. */
+/* The kinds of subscription that a server with these settings (copy_settings.h) can use, as a bit
+ * mask. */
 unsigned pfs_pg_subscription_kinds(const struct pfs_pg_settings *s);
 
 /* Disconnect all subscriptions of these kinds in a detached cluster, on which no server runs. No
@@ -29,7 +30,7 @@ int pfs_pg_subscriptions_disconnect(const struct pfs_pg_cluster *c, const struct
 bool pfs_pg_subscriptions_are_disconnected(const char *data);
 
 /* Make the cluster an original again: reconnect the subscriptions that are still disconnected.
- * Errors: those above. */
+ * Errors: those of pfs_pg_subscriptions_disconnect(). */
 int pfs_pg_subscriptions_reconnect(const struct pfs_pg_cluster *c,
                                    const struct pfs_pg_settings *s) PFS_MUST_USE;
 

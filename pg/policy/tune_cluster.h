@@ -8,7 +8,7 @@
 #define PFS_PG_VOLUME_SOURCE "the volume" /* source of a setting that isn't Postgres' */
 
 struct pfs_pg_tune {
-    const char *volume; /* borrowed from the place */
+    const char *volume; /* borrowed from the struct pfs_pg_place */
     struct pfs_pg_cluster cluster;
     struct pfs_pg_server server; /* pid 0: none runs here */
     json_t *values;              /* of its configuration (config_values.h) */
@@ -22,12 +22,13 @@ int pfs_pg_tune_inspect(const struct pfs_pg_place *p, const json_t *status, cons
                         const struct pfs_pg_options *o, struct pfs_pg_tune *out) PFS_MUST_USE;
 void pfs_pg_tune_release(struct pfs_pg_tune *t);
 
-/* Set what is advised and has no obstacle, and mark it as "applied". A running server has the
- * values when this returns, except those that need a restart.
+/* Apply each advised setting that nothing prevents, and mark it as "applied" in t->settings. A
+ * running server has the values when this returns, except those that need a restart.
  * Errors: PFS_EIO the server refuses; PFS_EAGAIN a server has just started; those of writing. */
 int pfs_pg_tune_apply(struct pfs_pg_tune *t) PFS_MUST_USE;
 
-/* How many settings are in this state, and haven't been applied. */
+/* Count the entries of t->settings whose field "state" equals `state`, and that haven't been
+ * applied. */
 unsigned pfs_pg_tune_count(const struct pfs_pg_tune *t, const char *state);
 
 #endif

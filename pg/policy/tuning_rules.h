@@ -11,8 +11,9 @@
  * in `given`, or ALTER SYSTEM has set them. `given` may be NULL. */
 int pfs_pg_tuning_add(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c,
                       const struct pfs_pg_settings *given) PFS_MUST_USE;
-/* The same for full_page_writes: off if that is known to be safe for this copy, on if it is known
- * not to be, and otherwise as its configuration says. This asks its mount. */
+/* Like pfs_pg_tuning_add(), but for full_page_writes: off if that is known to be safe for this
+ * copy, on if it is known to be unsafe, and otherwise as configured. This queries the copy's
+ * mount. */
 int pfs_pg_tuning_add_images(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c,
                              const struct pfs_pg_settings *given) PFS_MUST_USE;
 /* Whether this "name=value" of a command line comes from the two functions above, and not from a
@@ -28,8 +29,9 @@ void pfs_pg_tuning_warn(const struct pfs_pg_cluster *c, const struct pfs_pg_sett
 json_t *pfs_pg_tuning_advise(const struct pfs_pg_cluster *c, const json_t *values,
                              const struct pfs_pg_need *need) PFS_MUST_USE;
 
-/* What the user has to do because postgresql.auto.conf isn't the place for a setting that comes
- * from `source`; or "". */
+/* If a setting can't be changed through postgresql.auto.conf, return the reason and what the user
+ * must do instead; otherwise "". source: where the setting is set now, from
+ * pfs_pg_value_source(). */
 const char *pfs_pg_tuning_obstacle(const struct pfs_pg_cluster *c, const json_t *values,
                                    const char *source);
 

@@ -1,5 +1,5 @@
-/* Carries out the repair of fs/postgres/map_repair.h in a data directory, before a server
- * starts. */
+/* Adds missing visibility map pages to a data directory before a server starts. Without them, some
+ * releases of Postgres panic during recovery (fs/postgres/map_repair.h). */
 #ifndef PFS_PG_POLICY_VISIBILITY_MAPS_H
 #define PFS_PG_POLICY_VISIBILITY_MAPS_H
 

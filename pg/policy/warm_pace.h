@@ -1,5 +1,6 @@
-/* Decides when a server that is kept warm makes a checkpoint, and which of its WAL is kept for
- * others. No I/O. LSNs are those of Postgres.
+/* Decides when a server that is kept warm makes a checkpoint, and which of its WAL is retained for
+ * standbys and backups. *Warm* means that its last checkpoint is always recent, so that new
+ * branches start quickly (keep_warm.h). No I/O. LSNs are those of Postgres.
  *
  * 1. A checkpoint is due when limit_bytes of records were logged since the last one. So an idle
  *    server makes none.

@@ -13,11 +13,11 @@
 
 struct pfs_pg_workload {
     const char *name;
-    unsigned buffers_percent; /* of the memory */
+    unsigned buffers_percent; /* shared_buffers, as a percentage of the memory */
     const char *wal_sync_method;
     bool is_direct; /* the volume's setting direct_io */
     const char *sync_reason, *direct_reason;
-    const char *price; /* a sentence, or "" */
+    const char *price; /* a sentence about the drawback of these settings, or "" */
 };
 
 /* Find a workload by name. Returns NULL if there is none. */

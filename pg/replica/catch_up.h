@@ -14,8 +14,8 @@
 int pfs_pg_catch_up(struct pfs_pg_handover *h, uint64_t patience_ms) PFS_MUST_USE;
 
 /* Call this while the primary still runs: check that pfs_pg_catch_up() is going to work, and wait
- * until the standby has replayed what it has received. is_live: these are the primary's own files,
- * not a recent state of them. Errors: the same. */
+ * until the standby has replayed what it has received. is_live: `primary` refers to the primary's
+ * live files, not to a recent state of them. Errors: those of pfs_pg_catch_up(). */
 int pfs_pg_catch_up_check(const struct pfs_pg_cluster *standby, const char *standby_root,
                           const struct pfs_pg_cluster *primary, const char *primary_root,
                           bool is_live, uint64_t patience_ms) PFS_MUST_USE;

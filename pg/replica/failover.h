@@ -31,12 +31,12 @@ enum pfs_server_role {
     PFS_SERVER_PRIMARY,
 };
 
-/* What the agent on one host knows. */
+/* What the agent (the `pagefs ha` process) on one host knows. */
 struct pfs_failover_facts {
     uint32_t named; /* the branch that has the name */
     bool written;   /* the named branch has a writer */
-    /* It has had no writer for long enough. Without a quorum, neither this nor `written` is
-     * known. */
+    /* The named branch has had no writer for long enough to take it over. Without a quorum, neither
+     * this nor `written` is known. */
     bool vacant;
     bool warm; /* this host is to run a standby */
 

@@ -12,9 +12,11 @@
 #include "pg/cluster/sql.h"
 
 #define PFS_PG_MARK_REPLICA PFS_REPLICA_NAME /* holds the name of the primary's branch */
-#define PFS_PG_MARK_SEAL    PFS_SEAL_NAME    /* holds the successor's id (pg/replica/failover.h) */
+/* Holds the id of the branch that replaces this one in a fail-over (pg/replica/failover.h). */
+#define PFS_PG_MARK_SEAL PFS_SEAL_NAME
 
-/* Read a mark; "" if there is none. Write one, durably; NULL removes it. */
+/* Read or write the mark file named `mark`. Reading gives "" if there is none. Writing is durable,
+ * and a NULL `text` removes the file. */
 int pfs_pg_mark_read(const struct pfs_pg_cluster *c, const char *mark,
                      struct pfs_path *out) PFS_MUST_USE;
 int pfs_pg_mark_write(const struct pfs_pg_cluster *c, const char *mark,
@@ -22,8 +24,8 @@ int pfs_pg_mark_write(const struct pfs_pg_cluster *c, const char *mark,
 /* Make everything durable that was written to the cluster's branch. Fails if it was fenced. */
 int pfs_pg_cluster_sync(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 
-/* Turn a new copy of a branch into a replica of it. Errors: PFS_EAGAIN retry with a later copy;
- * PFS_EINVAL the cluster can't have replicas. */
+/* Turn `c`, the cluster on a new child of the branch `of`, into a replica of that branch. Errors:
+ * PFS_EAGAIN retry with a later copy; PFS_EINVAL the cluster can't have replicas. */
 int pfs_pg_replica_prepare(const struct pfs_pg_cluster *c, const char *of) PFS_MUST_USE;
 
 struct pfs_pg_primary {
@@ -56,12 +58,12 @@ int pfs_pg_primary_checkpoint(const struct pfs_pg_cluster *c,
 int pfs_pg_replica_check_primary(const struct pfs_pg_cluster *c,
                                  const char *primary_data) PFS_MUST_USE;
 
-/* Find the server on a branch, and have the replica stream from it after its next start or reload.
- * The replica adopts any limits that the primary has raised, and gets its own files where the two
- * servers would otherwise share a file. Its configuration must have been found. Until the caller
- * closes *hold, the primary keeps its WAL.
- * Errors: PFS_EAGAIN no server runs there; PFS_EIO it can't be reached, or refuses;
- *         PFS_ECHANGED as above. */
+/* Find the primary's server, and have the replica `c` stream from it after its next start or
+ * reload. The replica adopts any limits, such as max_connections, that the primary has raised, and
+ * gets its own files where the two servers would otherwise share a file. c->config must be set.
+ * Until the caller closes *hold, the primary retains its WAL.
+ * Errors: PFS_EAGAIN no server runs on the primary's branch; PFS_EIO the primary can't be reached,
+ * or refuses; PFS_ECHANGED the replica belongs to another cluster. */
 int pfs_pg_replica_stream_from(const struct pfs_pg_cluster *c, const struct pfs_pg_primary *primary,
                                const char *name, struct pfs_pg_session **hold) PFS_MUST_USE;
 

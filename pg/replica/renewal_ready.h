@@ -11,7 +11,8 @@
  * Errors: PFS_EBUSY, and the message says what it has; PFS_EIO. */
 int pfs_pg_renewal_check_server(struct pfs_pg_session *replica) PFS_MUST_USE;
 
-/* Check that no other session is connected or, with ends_idle, that all are between transactions.
+/* Check that no other session is connected or, if idle sessions may be terminated (`ends_idle`),
+ * that all sessions are between transactions.
  * Errors: PFS_EBUSY; PFS_EIO. */
 int pfs_pg_renewal_check_clients(struct pfs_pg_session *replica, bool ends_idle) PFS_MUST_USE;
 

@@ -26,14 +26,14 @@ struct pfs_pg_rules {
 struct pfs_pg_rules pfs_pg_rules_judge(char *text);
 
 /* Call this before a start. Marks the cluster as one to whose pg_hba.conf pagefs may add its rule,
- * unless an agent has already run the cluster without that mark. So upgrading pagefs opens no
+ * unless `pagefs ha` has already run the cluster without that mark. So upgrading pagefs opens no
  * existing server to the network. */
 int pfs_pg_access_adopt(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 
 /* Call this before a start with the settings `given`. Adds PFS_REPLICATION_RULE if the cluster was
  * marked by pfs_pg_access_adopt(), and has no rule of its own for replication from other hosts. The
  * server is then also set to listen on all addresses, unless addresses are configured, or doing so
- * would put other rules into effect. The configuration must have been found. */
+ * would put other rules into effect. c->config must be set. */
 int pfs_pg_access_configure(const struct pfs_pg_cluster *c,
                             const struct pfs_pg_settings *given) PFS_MUST_USE;
 
@@ -42,8 +42,9 @@ int pfs_pg_access_configure(const struct pfs_pg_cluster *c,
 int pfs_pg_access_grant(const struct pfs_pg_cluster *c, struct pfs_pg_session *conn,
                         const char *root, const char *branch) PFS_MUST_USE;
 
-/* For the standby c: add the login to a connection string, if this state of the primary's branch
- * has a password. The password goes into a file in /run/pagefs, for the cluster's owner. */
+/* For the standby `c`: add the replication role's login to `conninfo`, if there is a password file
+ * in `root`, the root directory of a state of the primary's branch. The password goes into a file
+ * in /run/pagefs, for the cluster's owner. */
 int pfs_pg_access_login(const struct pfs_pg_cluster *c, const char *root, const char *branch,
                         struct pfs_path *conninfo) PFS_MUST_USE;
 

@@ -1,11 +1,11 @@
-/* Hands a primary's replication slots to its successor, with all that their readers need: the WAL
- * from the oldest restart_lsn on, and the files of pg_logical.
+/* Hands a primary's replication slots to its *successor*, the standby that replaces it, with all
+ * that their readers need: the WAL from the oldest restart_lsn on, and the files of pg_logical.
  *
  * Postgres loads slots only at its start, and a standby that doesn't know them removes those files.
- * So this takes two steps. Before the seal, everything is *staged* in the successor's data
- * directory, where its server doesn't look. When the successor has the primary's branch name, its
- * server is stopped, the files are *installed*, and it is started and promoted. Either step can be
- * repeated after a crash.
+ * So this takes two steps. Before the fail-over's commit point (the seal, failover.h), everything
+ * is *staged* in the successor's data directory, where its server doesn't look. When the successor
+ * has the primary's branch name, its server is stopped, the files are *installed*, and it is
+ * started and promoted. Either step can be repeated after a crash.
  *
  * A slot on disk may be behind the one in the primary's memory, but never ahead: as after a crash,
  * a reader may get changes twice, and misses none. The primary has kept the catalog rows that the
@@ -20,9 +20,9 @@
 
 struct pfs_pg_handover {
     const struct pfs_pg_cluster *primary, *successor;
-    const char *primary_root, *successor_root; /* of their branches */
+    const char *primary_root, *successor_root; /* the root directories of their branches */
     _Atomic uint64_t *stuck_ms; /* reset to 0 whenever the work makes progress; or NULL */
-    bool is_prepared;           /* from pfs_pg_slots_prepare() */
+    bool is_prepared;           /* pfs_pg_slots_prepare() has succeeded */
     bool may_decline;           /* the caller can run a server on the primary's branch instead */
 
     /* From pfs_pg_catch_up(). */

@@ -1,4 +1,6 @@
-/* Carries out a succession (failover.h): a replica's branch takes its primary's place. */
+/* Carries out a *succession*, in which a replica's branch takes the name of its primary's branch.
+ * The steps (failover.h) are: fence the primary's branch; let the replica catch up; *seal* the
+ * primary's branch by recording the successor in it, which is the commit point; and rename. */
 #ifndef PFS_PG_REPLICA_SUCCESSION_H
 #define PFS_PG_REPLICA_SUCCESSION_H
 
@@ -8,7 +10,7 @@
 struct pfs_pg_succession {
     const char *volume; /* the volume's directory on this machine */
     const char *name;   /* of the primary's branch */
-    const char *root;   /* of the replica's branch */
+    const char *root;   /* the root directory of the replica's branch */
     const struct pfs_pg_cluster *replica;
     /* url: of a served volume. The primary's branch is then fenced by a second mount, kept in
      * *fence. If `url` is NULL, the primary is on this machine, below `primary_root`, and is

@@ -1,6 +1,6 @@
-/* Applies the rules of database_role.h. Each query in role_*.sql returns statements, put together
- * by Postgres' format(), so that names stay data. Objects that initdb has made have oids below
- * 16384. */
+/* Hands a copy of a cluster to a new login role, by the rules of database_role.h. Each query in
+ * role_*.sql returns statements, put together by Postgres' format(), so that names stay data.
+ * Objects that initdb has made have oids below 16384. */
 #include "pg/roles/database_role.h"
 
 #include <openssl/hmac.h>

@@ -17,8 +17,8 @@
  *
  * A copy of such a copy has the role already, which only gets another name and password. Since an
  * untrusted user may have controlled it, the superuser's sessions run no code of the cluster's, and
- * the rules are applied again. Only a copy of a template is spared that: no client has ever
- * connected to a template. */
+ * the rules are applied again. That is skipped only for a copy of a *template*: a branch on which
+ * the rules were applied in advance, and to which no client has ever connected. */
 #ifndef PFS_PG_ROLES_DATABASE_ROLE_H
 #define PFS_PG_ROLES_DATABASE_ROLE_H
 
@@ -34,14 +34,16 @@ struct pfs_db_login {
     const char *port;
     bool is_sealed; /* only root reaches the socket */
     struct pfs_path role, password;
-    struct pfs_path roles;  /* the source's roles that have a URL (role_list.h) */
-    atomic_bool may_bypass; /* see rule 5; pfs_db_role_set_up() finds out */
+    /* The source's roles that can log in by rule 5, and so have a URL (role_list.h). */
+    struct pfs_path roles;
+    atomic_bool may_bypass; /* the role may have BYPASSRLS (rule 5); set by pfs_db_role_set_up() */
     bool superuser;         /* the role is a superuser, so the rules above aren't needed */
     bool is_of_template;    /* the rules are applied already, and may_bypass is the template's */
 };
 
-/* Set up the role, durably, and choose the database for its URL: `wanted` unless that is NULL; the
- * only one that initdb hasn't made; `inherited` if there are several; postgres if there is none.
+/* Set up the role, durably, and choose the database for its URL: `wanted` unless that is NULL.
+ * Otherwise choose the only database that initdb hasn't created, or `inherited` if there are
+ * several such databases, or postgres if there is none.
  * Errors: PFS_EINVAL there is no such database, or it isn't clear which; PFS_EIO. */
 int pfs_db_role_set_up(struct pfs_db_login *l, const char *wanted, const char *inherited,
                        struct pfs_path *database) PFS_MUST_USE;
@@ -72,7 +74,8 @@ int pfs_db_open_as_role(const struct pfs_db_login *l, const char *database,
 struct pfs_buf;
 int pfs_db_query_texts(struct pfs_pg_session *s, const char *query, const char *arg,
                        struct pfs_buf *out) PFS_MUST_USE;
-/* Run each statement that such a query gives, in a transaction of its own. */
+/* Run `query` as pfs_db_query_texts() does, and then run each text of its result as a statement, in
+ * a transaction of its own. */
 int pfs_db_run_generated(struct pfs_pg_session *s, const char *query, const char *arg) PFS_MUST_USE;
 
 #endif

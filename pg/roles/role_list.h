@@ -1,4 +1,5 @@
-/* A list of Postgres roles, as tokens and databases keep it: names separated by commas. */
+/* A list of Postgres roles as comma-separated names, the form in which a gateway's tokens and
+ * databases store it. */
 #ifndef PFS_PG_ROLES_ROLE_LIST_H
 #define PFS_PG_ROLES_ROLE_LIST_H
 

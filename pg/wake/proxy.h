@@ -1,6 +1,6 @@
 /* Takes connections from a listening socket, and passes those of Postgres' clients on to a server
- * on 127.0.0.1. Nothing is passed on before the first packet has shown who is calling, and nothing
- * after that packet is inspected. Threads: one. */
+ * on 127.0.0.1. Nothing is passed on before the first packet has shown whether the peer is a
+ * Postgres client, and nothing after that packet is inspected. Threads: one. */
 #ifndef PFS_PG_WAKE_PROXY_H
 #define PFS_PG_WAKE_PROXY_H
 
@@ -10,7 +10,7 @@
 
 struct pfs_pg_proxy;
 
-/* Ownership: borrows the listening socket, and makes it nonblocking. */
+/* Create a proxy. Ownership: borrows the listening socket, and makes it nonblocking. */
 int pfs_pg_proxy_create(int listener, struct pfs_pg_proxy **out) PFS_MUST_USE;
 /* Close all connections. p may be NULL. */
 void pfs_pg_proxy_destroy(struct pfs_pg_proxy *p);

@@ -8,7 +8,7 @@
 #include "pg/wire/startup.h"
 
 /* Decode what the client has sent so far, which is in `in`. Requests for encryption are answered
- * and removed, so the result is PARTIAL, MESSAGE, CANCEL_REQUEST or INVALID. */
+ * and removed, so the result's kind (startup.h) is PARTIAL, MESSAGE, CANCEL_REQUEST or INVALID. */
 struct pfs_startup pfs_pg_link_read_startup(struct pfs_pg_link *link, struct pfs_tls *tls,
                                             struct pfs_conn_buf *in);
 

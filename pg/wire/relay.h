@@ -1,6 +1,6 @@
-/* Accepts connections, and passes the bytes of each between its client and a server. The relay's
- * owner inspects a client's first bytes, and chooses the server. If the owner starts TLS, the relay
- * terminates it.
+/* Accepts connections, and passes the bytes of each between its client and a server. Such a pair is
+ * a *link* (relay_link.h). The module that uses the relay, its *owner*, inspects a client's first
+ * bytes, and chooses the server. If the owner starts TLS, the relay terminates it.
  *
  * Until a link has a server, its client's bytes gather in server.queue. No queue holds more than
  * PFS_PG_RELAY_QUEUE_MAX, and the queues of an idle connection are freed.
@@ -39,12 +39,12 @@ struct pfs_pg_relay {
     struct pfs_pg_end listener, second_listener;
     LIST_HEAD(pfs_pg_links, pfs_pg_link) open, closed;
     unsigned links, links_max;
-    uint64_t tidy_ns; /* when tidy() is due */
+    uint64_t tidy_ns; /* when to next free empty queues, and resume polling the listeners */
     unsigned char received[PFS_PG_RELAY_QUEUE_MAX / 2];
 };
 
-/* Ownership: borrows the listening socket, and makes it nonblocking. While there are links_max
- * connections, further ones wait in the kernel. */
+/* Initialize a relay. While there are links_max connections, further ones wait in the kernel.
+ * Ownership: borrows the listening socket, and makes it nonblocking. */
 int pfs_pg_relay_init(struct pfs_pg_relay *r, int listener, unsigned links_max,
                       const struct pfs_pg_relay_owner *owner, void *ctx) PFS_MUST_USE;
 /* Accept connections on a second socket, too, which is also borrowed. */
@@ -56,7 +56,7 @@ void pfs_pg_relay_release(struct pfs_pg_relay *r);
 void pfs_pg_relay_step(struct pfs_pg_relay *r, int timeout_ms);
 /* Handle a link as if it had an event. Must not be called from the owner's callbacks. */
 void pfs_pg_relay_visit(struct pfs_pg_relay *r, struct pfs_pg_link *link);
-/* Close a connection. Its memory lasts until the end of the next step. */
+/* Close a connection. The link stays allocated until the next pfs_pg_relay_step() returns. */
 void pfs_pg_relay_close(struct pfs_pg_relay *r, struct pfs_pg_link *link);
 
 /* Begin to connect the link to a server. On failure, returns false with errno set, and the link

@@ -1,4 +1,5 @@
-/* One relayed connection: a client, its server, and a queue of bytes to be sent to each.
+/* A *link* is one relayed connection. It has two *ends*, the client and its server, each with a
+ * socket and a queue of bytes to be sent to it.
  *
  * Once there is a server, an end is read only while the other's queue is empty. So a slow receiver
  * slows down its sender and nobody else, and the queues stay short.
@@ -42,7 +43,7 @@ struct pfs_pg_link {
     LIST_ENTRY(pfs_pg_link) entry;
     bool settled; /* set by the owner: on_event() and on_server_data() are no longer needed */
     bool held;    /* set by on_event(): what the client has sent isn't passed on yet */
-    bool closed;  /* events may still point to it */
+    bool closed;  /* closed, but not freed yet, since events may still point to the link */
 };
 
 /* Initialize a link that has no server yet. pfs_pg_link_release() frees its buffers.

@@ -1,6 +1,6 @@
-/* The directory of `pagefs cluster init`. Only the files in the first five rows below can't be
- * regenerated. So they are never replaced, except to add to the plan and to extend the CA's
- * validity:
+/* Writes the output directory of `pagefs cluster init`. The *plan* is the cluster's configuration:
+ * its store, hosts and roles. Only the files in the first five rows below can't be regenerated. So
+ * they are never replaced, except to add to the plan and to extend the CA's validity:
  *
  *     ca.pem, ca.key     the CA
  *     cluster.conf       the plan (cluster_plan.h)

@@ -1,4 +1,5 @@
-/* What `pagefs cluster init` knows of a cluster. It keeps that in DIR/cluster.conf:
+/* A *plan* is the configuration of a pagefs cluster: its store, hosts and roles. `pagefs cluster
+ * init` saves the plan in DIR/cluster.conf:
  *
  *     store = s3://bucket/prefix
  *     pageserver-options = …                    more for their -o; optional
@@ -56,7 +57,7 @@ struct cmd_plan {
     struct cmd_postgres postgres[CMD_PLAN_POSTGRES];
 };
 
-/* What a command line asks for. Texts may be NULL; lists end with NULL. */
+/* The options from the command line. Strings may be NULL; lists are NULL-terminated. */
 struct cmd_plan_options {
     const char *store, *pageserver_options;
     const char *const *hosts;
@@ -67,7 +68,7 @@ struct cmd_plan_options {
 
 /* Read a file into a plan that is zeroed. Errors: PFS_ENOENT; PFS_EINVAL, with the line. */
 int cmd_plan_read(const char *file, struct cmd_plan *plan) PFS_MUST_USE;
-/* Add to a plan, which may be zeroed, and check that it can work. Errors: PFS_EINVAL. */
+/* Add the options to a plan, which may be zeroed, and validate the result. Errors: PFS_EINVAL. */
 int cmd_plan_extend(struct cmd_plan *plan, const struct cmd_plan_options *options) PFS_MUST_USE;
 /* The hosts that have a role. The result borrows from the plan, and assumes that all hosts are
  * up. */

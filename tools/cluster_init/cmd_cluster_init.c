@@ -1,4 +1,5 @@
-/* pagefs cluster init: writes all that the hosts of a cluster need. */
+/* pagefs cluster init: generates the certificates, configuration and installation scripts for the
+ * hosts of a pagefs cluster. */
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>

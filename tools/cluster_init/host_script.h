@@ -23,12 +23,13 @@ enum {
 
 /* The input from which the scripts are generated. */
 struct cmd_cluster {
-    const char *dir; /* has the CA */
+    const char *dir; /* the directory with the CA's files */
     struct cmd_plan plan;
     char name[64];                   /* the CA's name, by which a host recognizes its cluster */
     struct pfs_path authority;       /* the CA's certificate, as PEM */
     struct pfs_path store_variables; /* lines NAME='VALUE' */
-    struct pfs_path secret; /* of the hosts that run Postgres (pg/replica/replication_access.h) */
+    /* The replication secret of the hosts that run Postgres (pg/replica/replication_access.h). */
+    struct pfs_path secret;
     struct pfs_pg_verifier superusers[CMD_PLAN_POSTGRES]; /* indexed like plan.postgres */
 };
 

@@ -13,7 +13,8 @@
 int cmd_check_objects(char **argv, const char *volume, const char *options, bool repair,
                       json_t **doc);
 
-/* The same for `clone --verify`: with all generations, and with advice on standard error. */
+/* Like cmd_check_objects(), for `clone --verify`: also checks all of the backup's generations (its
+ * saved earlier states), and prints advice on standard error. */
 int cmd_verify_backup(char **argv, const char *url, const char *options, json_t **doc);
 
 /* Call `check` for a volume or, if `volume` is a prefix, for each volume below it, and print the

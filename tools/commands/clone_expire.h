@@ -1,5 +1,5 @@
-/* `pagefs clone --expire` and `--remove-generation`, and the report of the expiry that runs at the
- * end of a clone. */
+/* `pagefs clone --expire` and `--remove-generation`, which remove generations (saved earlier
+ * states) from a backup. Also reports the expiry that runs at the end of a clone. */
 #ifndef PFS_TOOLS_COMMANDS_CLONE_EXPIRE_H
 #define PFS_TOOLS_COMMANDS_CLONE_EXPIRE_H
 
@@ -12,7 +12,7 @@ struct cmd_expire_order {
     bool json, quiet;
 };
 
-/* Returns the exit code. */
+/* Remove the generations that `order` selects. Returns the exit code. */
 int cmd_clone_expire(const struct cmd_expire_order *order);
 
 /* Report on standard error what the expiry at the end of a clone has done; if quiet, only what is

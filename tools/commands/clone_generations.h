@@ -1,4 +1,5 @@
-/* Prints the generations of the backup of a volume or a prefix. */
+/* Prints the *generations* of a volume's or a prefix's backup: its numbered earlier states
+ * (fs/layout/generations.h). */
 #ifndef PFS_TOOLS_COMMANDS_CLONE_GENERATIONS_H
 #define PFS_TOOLS_COMMANDS_CLONE_GENERATIONS_H
 

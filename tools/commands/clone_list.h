@@ -1,4 +1,5 @@
-/* Where a volume was cloned to from this machine, and when: the file VOLUME/clones. */
+/* Maintains the file VOLUME/clones, which lists where and when `pagefs clone` has copied a volume
+ * from this machine. */
 #ifndef PFS_TOOLS_COMMANDS_CLONE_LIST_H
 #define PFS_TOOLS_COMMANDS_CLONE_LIST_H
 
@@ -8,7 +9,8 @@
 
 #include "base/err.h"
 
-/* Note a clone that has all that was written before began_ns. reply: what cloning has answered. */
+/* Record a clone to `store` that contains everything written before began_ns. reply: the response
+ * to the request "clone". */
 int cmd_clone_note(const char *volume, const char *store, const char *options, uint64_t began_ns,
                    const json_t *reply) PFS_MUST_USE;
 

@@ -1,5 +1,5 @@
-/* pagefs recover: creates a new root for a volume in object storage, or for each one below a
- * prefix, from the objects and the journals that still exist. */
+/* pagefs recover: creates a new root object (fs/layout/root.h) for a volume in object storage, or
+ * for each one below a prefix, from the objects and the journals that still exist. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* pagefs retention, settings and gc: set how much history is kept, and collect the rest. */
+/* pagefs retention, settings and gc: set how much history is kept, and garbage-collect the rest. */
 #include <stdio.h>
 #include <string.h>
 

@@ -21,7 +21,8 @@ void cmd_status_print_stages(const json_t *cluster, bool script);
 void cmd_status_print_notes(const json_t *j);
 void cmd_status_print_pageservers(const json_t *j);
 
-/* The state of a safekeeper in the words that people see; JSON and -H keep their own. */
+/* A safekeeper's state, worded for human-readable output. JSON and -H output use their own names
+ * for the states. */
 const char *cmd_safekeeper_state(const json_t *sk);
 /* Print a line for each entry of the field "certificates", with its expiry. */
 void cmd_status_print_certificates(const json_t *j);

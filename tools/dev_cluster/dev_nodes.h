@@ -1,4 +1,5 @@
-/* The safekeepers of a cluster on one machine, and its pageservers: their files and processes.
+/* Manages the files and processes of `pagefs dev-cluster`, a cluster on one machine. Here a *node*
+ * is a safekeeper or a pageserver.
  *
  *     DIR/certs/           a CA, safekeeper-N.pem and .key, volumes.pem and .key (for mounts)
  *     DIR/N/config         options of pagefs-safekeeper(8) N; its ports never change
@@ -13,9 +14,9 @@
  * With --volumes, there are many volumes instead, below DIR/volumes, and even a single pageserver
  * is set up as if there were several.
  *
- * A running safekeeper holds the lock file DIR/N/data/lock, which contains its pid, and the only
- * pageserver holds volume/lock. One of several holds DIR/pageserver…/lock, because volume/lock is
- * free while it stands by. */
+ * A running safekeeper holds the lock file DIR/N/data/lock, which contains its pid, and a single
+ * pageserver holds volume/lock. If there are several pageservers, each holds DIR/pageserver…/lock,
+ * because volume/lock is free while it stands by. */
 #ifndef PFS_TOOLS_DEV_CLUSTER_DEV_NODES_H
 #define PFS_TOOLS_DEV_CLUSTER_DEV_NODES_H
 
@@ -29,8 +30,9 @@
 #include "net/tls.h"
 #include "net/zones.h"
 
-#define CMD_DEV_MAX    PFS_MEMBERS_MAX
-#define CMD_DEV_MOUNTS "volumes" /* the certificate for mounts, as of `pagefs cert cluster` */
+#define CMD_DEV_MAX PFS_MEMBERS_MAX
+/* The name of the mounts' certificate, as in `pagefs cert cluster`. */
+#define CMD_DEV_MOUNTS "volumes"
 /* Names the pageservers' certificate, and the first one's directory. */
 #define CMD_DEV_PAGESERVER "pageserver"
 
@@ -40,7 +42,7 @@
 
 struct cmd_dev_node {
     bool pageserver;
-    unsigned id; /* 1 and so on, among those of its kind */
+    unsigned id; /* counted from 1, separately for safekeepers and pageservers */
     char address[64], metrics[64];
     char zone[PFS_ZONE_MAX]; /* of a safekeeper, and of the pageserver with the same id */
     pid_t pid;               /* 0: it isn't running */
@@ -56,7 +58,7 @@ struct cmd_dev {
     struct cmd_dev_node pageservers[CMD_DEV_PAGESERVERS_MAX];
 };
 
-/* Whether its pageservers serve a store, and so have a lock of their own. */
+/* Whether the pageservers serve DIR/store or DIR/volumes. Each then has a lock file of its own. */
 static inline bool cmd_dev_has_store(const struct cmd_dev *dev)
 {
     return dev->has_many || dev->n_pageservers > 1;
@@ -96,8 +98,8 @@ int cmd_dev_stop(struct cmd_dev *dev, struct cmd_dev_node *node) PFS_MUST_USE;
 /* The pid of the process that holds the node's lock; 0: none. */
 pid_t cmd_dev_holder(const struct cmd_dev *dev, const struct cmd_dev_node *node);
 
-/* The options of a pageserver or, if that is NULL, of a mount; with the safekeepers if that is
- * wanted. The caller frees them; NULL: out of memory. */
+/* The -o options for `pageserver` or, if that is NULL, for a mount. safekeepers: include the
+ * safekeepers' addresses. The caller frees the result; NULL: out of memory. */
 char *cmd_dev_options(const struct cmd_dev *dev, const struct cmd_dev_node *pageserver,
                       bool safekeepers);
 /* The volume that the pageservers serve: a directory, or file://DIR/store; or their prefix. */
@@ -105,15 +107,15 @@ struct pfs_path cmd_dev_volume(const struct cmd_dev *dev);
 
 /* The addresses of all pageservers, "host:port+host:port". */
 struct pfs_path cmd_dev_addresses(const struct cmd_dev *dev);
-/* Whether a pageserver at one of these addresses serves the volume, or many. Errors: those of
- * pfs_pageservers_open(). */
+/* Check that a pageserver at one of these addresses serves the volume, or the prefix. Errors: those
+ * of pfs_pageservers_open(). */
 int cmd_dev_ask_pageserver(const char *addresses, struct pfs_tls *tls) PFS_MUST_USE;
 
 /* The path of a file in the node's directory; of the directory itself if name is "". */
 struct pfs_path cmd_dev_path(const struct cmd_dev *dev, const struct cmd_dev_node *node,
                              const char *name);
-/* Open a file by such a path. The cluster's directory may be another user's: see base/beneath.h,
- * also for errno. */
+/* Open a file by a path from cmd_dev_path(). The cluster's directory may be another user's: see
+ * base/beneath.h, also for errno. */
 int cmd_dev_open_file(const struct cmd_dev *dev, const char *path, int flags);
 /* Replace the content of the node's file "config". */
 int cmd_dev_write_config(const struct cmd_dev *dev, const struct cmd_dev_node *node,

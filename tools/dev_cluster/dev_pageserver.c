@@ -1,4 +1,5 @@
-/* The pageservers of a cluster on one machine, and the options that mounts and they need. */
+/* Sets up the pageservers of `pagefs dev-cluster`, and builds the options for them and for
+ * mounts. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* The processes of a cluster on one machine. */
+/* Starts, waits for and stops the safekeepers and pageservers of `pagefs dev-cluster`. */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>

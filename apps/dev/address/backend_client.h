@@ -1,5 +1,6 @@
-/* A minimal Postgres client for the switchboard's own requests to a server. libpq can't be used,
- * because the same connection carries a client's session before or afterwards.
+/* A minimal Postgres client for the requests that the proxy of `pagefs dev` (switchboard.h) itself
+ * sends to a server. libpq can't be used, because the same connection carries a client's session
+ * before or afterwards.
  * Threads: one at a time; these functions block. Any thread may set `is_abandoned`. */
 #ifndef PFS_APPS_DEV_ADDRESS_BACKEND_CLIENT_H
 #define PFS_APPS_DEV_ADDRESS_BACKEND_CLIENT_H
@@ -22,7 +23,7 @@ struct pfs_backend {
     struct pfs_conn_buf for_client;
     struct pfs_conn_buf key; /* the body of BackendKeyData */
 
-    /* The last answer. */
+    /* The response to the last request. */
     struct pfs_text_list values; /* the first value of each row */
     /* The bodies of ParameterDescription and RowDescription. */
     struct pfs_conn_buf parameters, columns;
@@ -32,7 +33,7 @@ struct pfs_backend {
 /* Initialize *b, which takes ownership of the idle connection `fd`; -1: no connection yet.
  * `timeout_s` limits all requests together. */
 void pfs_backend_init(struct pfs_backend *b, int fd, unsigned timeout_s);
-/* Close the connection, and free the answers. */
+/* Close the connection, and free the stored responses. */
 void pfs_backend_release(struct pfs_backend *b);
 
 /* Connect, in place of any earlier connection. The first request is a StartupMessage. */

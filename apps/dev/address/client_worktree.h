@@ -1,5 +1,5 @@
-/* Detects a local client that has connected to a worktree's address although it should use another
- * database. */
+/* Detects a local client that has connected to a worktree's address (its fixed Postgres port; see
+ * dev_address.h) although it should use another database. */
 #ifndef PFS_APPS_DEV_ADDRESS_CLIENT_WORKTREE_H
 #define PFS_APPS_DEV_ADDRESS_CLIENT_WORKTREE_H
 

@@ -1,5 +1,6 @@
-/* A worktree's address: one port, with one password for each role, that leads to the database of
- * what is checked out. A process of its own serves it (dev_serve.c). */
+/* Manages a worktree's *address*: a fixed port, with one password for each role, that leads to the
+ * database of whatever git has checked out there. A proxy process serves each address
+ * (dev_serve.c). */
 #ifndef PFS_APPS_DEV_ADDRESS_DEV_ADDRESS_H
 #define PFS_APPS_DEV_ADDRESS_DEV_ADDRESS_H
 
@@ -9,27 +10,29 @@
 
 /* This worktree's address; or NULL. */
 struct pfs_dev_address *dev_address(const struct dev_project *p);
-/* Where it listens, as HOST:PORT. */
+/* Format the address as HOST:PORT. */
 struct pfs_path dev_address_text(const struct pfs_dev_address *address);
-/* Whether it listens on all addresses of this machine. */
+/* Whether the address listens on all network interfaces of this machine. */
 bool dev_address_is_wildcard(const struct pfs_dev_address *address);
 /* The host for clients on this machine. */
 const char *dev_address_host(const struct pfs_dev_address *address);
-/* The password that it has generated for a role. */
+/* Get the password that the address generates for a role. */
 int dev_address_password(const struct pfs_dev_address *address, const char *role,
                          struct pfs_pg_password *out) PFS_MUST_USE;
-/* The other worktrees, of any project, whose address has its port. The caller releases them. */
+/* The other worktrees, of any project, whose address has the same port. The caller releases
+ * them. */
 struct pfs_text_list dev_address_rivals(const struct pfs_dev_address *address) PFS_MUST_USE;
 /* The name of the lock that the process of a worktree's address holds. */
 struct pfs_path dev_address_lock(const char *worktree);
-/* Whether that process is of release 0.6, which left the lock's file empty. It knows neither
- * pagefs.conf nor roles' own passwords, and can't move sessions. */
+/* Whether the address's process is from release 0.6, which left the lock's file empty. Such a
+ * process supports neither pagefs.conf nor roles' own passwords, and can't move sessions between
+ * servers. */
 bool dev_address_is_of_0_6(const struct dev_project *p, const char *worktree);
 
-/* Give this worktree an address, unless it has one, and change what is given. listen: HOST, PORT or
- * HOST:PORT; or NULL. idle_ns may be 0. port: the description's entry for the port, or NULL; it
- * applies when it is new or has changed, unless `listen` has a port. After an error the address is
- * as before. */
+/* Give this worktree an address, unless it has one, and apply the given values to it. listen: HOST,
+ * PORT or HOST:PORT; or NULL. idle_ns may be 0. port: the configuration's entry for the port
+ * (dev_spec.h), or NULL; it applies when it is new or has changed, unless `listen` has a port.
+ * After an error the address is as before. */
 int dev_address_set(struct dev_project *p, const struct pfs_dev_entry *port, const char *listen,
                     uint64_t idle_ns) PFS_MUST_USE;
 /* Start the address's process unless it is running, let db's role log in, and replace db->url by a
@@ -56,8 +59,9 @@ int dev_passfile_write(const struct pfs_dev_address *address,
 
 /* Serve the working directory's address, until a signal arrives or the worktree is gone. */
 int dev_serve(void) PFS_MUST_USE;
-/* In a child of that process: find the server of what is checked out, and print the route.
- * wakes: create and start it if necessary. */
+/* In a child of the address's process: find the server of the checked-out database, and print it in
+ * the format that dev_serve.c describes. wakes: create the database and start its server if
+ * necessary. */
 int dev_resolve(bool wakes) PFS_MUST_USE;
 
 #endif

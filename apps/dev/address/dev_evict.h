@@ -1,5 +1,6 @@
-/* Evicts sessions from a server before a command stops it. The address processes (dev_address.h)
- * must detach their sessions first, because only a running server can report a session's state.
+/* Evicts sessions from a server before a command stops it. The proxy processes that serve the
+ * worktrees' addresses (dev_address.h) must detach their sessions first, because only a running
+ * server can report a session's state.
  *
  * The command creates a symbolic link with the server's pid, and sends SIGURG to the address's
  * process; a process of an older release ignores that signal. The process removes the link when it
@@ -9,8 +10,9 @@
 
 #include "apps/dev/dev_project.h"
 
-/* In a command that has the project open: ask all addresses, and wait a few seconds at most. A
- * session that hasn't left by then gets an error for its next statement. server may be 0. */
+/* Ask all address processes to detach their sessions from the server with this pid, and wait a few
+ * seconds at most. The project must be open. A session that isn't detached by then gets an error
+ * for its next statement. Does nothing if `server` is 0. */
 void dev_evict(const struct dev_project *p, pid_t server);
 
 /* For an address's process. The first function installs the signal handler. The second returns the

@@ -1,10 +1,10 @@
-/* The process that serves a worktree's address. It knows little of git and of the volume: when
- * git's files have changed, or a client needs a server, a child finds the route as any command
- * would. Meanwhile the switchboard holds back what clients send. The answer counts only if those
- * files are still as they were before the child began.
+/* The proxy process that serves a worktree's address (dev_address.h). It knows little of git and of
+ * the volume. When git's files have changed, or a client needs a server, a child process finds the
+ * right server as any command would. Meanwhile the proxy (switchboard.h) buffers what clients send.
+ * The child's result is used only if git's files haven't changed since the child started.
  *
- * The child prints "PID BRANCH", with 0 if no server runs, and in a second line the superuser of a
- * server that it has woken; or it fails, and prints why. */
+ * The child prints "PID BRANCH", where PID is 0 if no server runs. If it has woken a server, a
+ * second line names that server's superuser. If the child fails, it prints the reason. */
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>

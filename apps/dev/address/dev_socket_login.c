@@ -1,7 +1,7 @@
-/* Writes the authentication rules that let a worktree's address log in through the server's socket,
- * after the address has checked the client's password itself. The rules name each role, since
- * pg_ident.conf has no "all" before Postgres 16. The system users in the rules gain nothing: each
- * is already a superuser of the server, or root. */
+/* Writes the authentication rules that let a worktree's proxy (dev_address.h) log in through the
+ * server's socket, after the proxy has checked the client's password itself. The rules name each
+ * role, since pg_ident.conf has no "all" before Postgres 16. The system users in the rules gain
+ * nothing: each is already a superuser of the server, or root. */
 #include <pwd.h>
 #include <string.h>
 #include <unistd.h>

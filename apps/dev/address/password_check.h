@@ -1,6 +1,6 @@
-/* Asks a client for a role's password. Two passwords are accepted: the one in pg_authid, and one
- * that the caller has derived. The method is MD5 if the first is stored that way, and otherwise
- * SCRAM. */
+/* Authenticates a client of the `pagefs dev` proxy. Two passwords are accepted: the role's own
+ * password in pg_authid, and one that is derived from the caller's secret. The method is MD5 if the
+ * role's own password is stored that way, and otherwise SCRAM. */
 #ifndef PFS_APPS_DEV_ADDRESS_PASSWORD_CHECK_H
 #define PFS_APPS_DEV_ADDRESS_PASSWORD_CHECK_H
 

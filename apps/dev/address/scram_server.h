@@ -14,7 +14,8 @@ struct pfs_scram {
     char answer[2 * PFS_SCRAM_MESSAGE_MAX]; /* what to send after each step */
 };
 
-/* Take the client's first message. nonce: new for each client. False: the message is invalid. */
+/* Process the client's first message, and put the challenge in s->answer. nonce: new for each
+ * client. False: the message is invalid. */
 bool pfs_scram_challenge(struct pfs_scram *s, const char *message, const char *nonce) PFS_MUST_USE;
 /* Check the client's second message. False: it doesn't prove that the client knows the password. */
 bool pfs_scram_check(struct pfs_scram *s, const char *message) PFS_MUST_USE;

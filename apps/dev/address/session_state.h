@@ -6,7 +6,8 @@
 #include "apps/dev/address/backend_client.h"
 #include "apps/dev/address/session_hints.h"
 
-/* Zeroed at first, and kept for the whole session. */
+/* The saved state of one client's session. Initially zeroed; the same struct is used for the whole
+ * session. */
 struct pfs_session_state {
     struct pfs_text_list settings, roles, channels; /* statements that restore them */
     struct pfs_text_list prepared;      /* name, SQL and `from_sql` of each prepared statement */

@@ -1,5 +1,5 @@
-/* The switchboard's route, background jobs and event loop. switchboard_impl.h has the stages of a
- * connection. */
+/* The event loop, background jobs and routing of the switchboard, the Postgres proxy of `pagefs
+ * dev`. switchboard_impl.h has the stages of a connection. */
 #include "apps/dev/address/switchboard.h"
 
 #include <assert.h>

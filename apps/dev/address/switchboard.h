@@ -52,11 +52,11 @@ void pfs_switchboard_destroy(struct pfs_switchboard *b);
 void pfs_switchboard_step(struct pfs_switchboard *b, int timeout_ms);
 
 struct pfs_switchboard_state {
-    bool in_doubt;     /* the owner has to name the route again */
+    bool in_doubt;     /* the owner must call pfs_switchboard_route() again */
     unsigned sessions; /* clients that are connected to a server */
     unsigned waiting;  /* clients that are waiting for a server */
 };
-/* What the owner has to act on. */
+/* Get the state that the owner has to act on. */
 struct pfs_switchboard_state pfs_switchboard_state(const struct pfs_switchboard *b);
 
 /* Put the route in doubt. Call this before is_current() is given a new state to compare with. */

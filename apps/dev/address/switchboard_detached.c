@@ -1,5 +1,5 @@
-/* Handles a session that has no server: attaches it to one, or answers its next request with an
- * error. */
+/* Handles a client session of the proxy (switchboard.h) that isn't connected to a server: attaches
+ * the session to a server, or answers its next request with an error. */
 #include <stdio.h>
 #include <strings.h>
 

@@ -1,4 +1,6 @@
-/* What the switchboard's files share. A connection goes through these stages:
+/* Internals of the Postgres proxy in switchboard.h. The *route* names the server that clients
+ * should use, and is set by the proxy's caller, its *owner*. A connection goes through these
+ * stages:
  *
  *     stage      waits for                                  then
  *     GREETING   StartupMessage                             LOOKUP; CANCEL after a CancelRequest
@@ -24,7 +26,7 @@
 #include "pg/wire/conversation.h"
 #include "pg/wire/relay.h"
 
-#define PFS_DEV_CONN_LOGIN_S 60 /* as in Postgres */
+#define PFS_DEV_CONN_LOGIN_S 60 /* the login timeout, as in Postgres */
 
 enum pfs_dev_conn_stage {
     PFS_DEV_CONN_GREETING,
@@ -63,7 +65,8 @@ struct pfs_dev_conn {
     struct pfs_path refusal;
     bool is_replication;
     bool is_admitted; /* the client has been told that it is logged in */
-    /* The server rejected the role, and the owner was asked to update its rules. */
+    /* The server rejected the role, and the owner was asked to update the server's authentication
+     * rules. */
     bool has_retried;
 
     /* The current server. The client keeps using the cancel key of its first server. */
@@ -81,7 +84,7 @@ struct pfs_dev_conn {
     bool is_listening;
     uint64_t retry_ns; /* when the session next asks for a server, to resume LISTEN */
 
-    char error[PFS_PG_REFUSAL_MAX]; /* the answer to its next request; or "" */
+    char error[PFS_PG_REFUSAL_MAX]; /* the error to return for the client's next request; or "" */
     bool is_skipping; /* `error` was sent, and the rest of the request is being discarded */
     struct pfs_pg_framer skipped;
 };
@@ -92,8 +95,8 @@ struct pfs_switchboard {
     struct pfs_tls *tls;
     struct pfs_switchboard_route route;
     bool in_doubt;
-    /* While the owner's answer is being applied: the error message for clients that still have no
-     * server. */
+    /* While the route or failure that the owner has reported is being applied: the error message
+     * for clients that still have no server. */
     const char *failure;
     atomic_bool needs_visit;
     uint64_t sweep_ns;
@@ -105,7 +108,7 @@ struct pfs_switchboard {
 bool pfs_switchboard_route_holds(struct pfs_switchboard *b);
 /* Set c->route and c->socket if a server is available. Otherwise set c->needs_route. */
 bool pfs_dev_conn_find_server(struct pfs_dev_conn *c);
-/* Whether the server on its route still takes connections. */
+/* Whether the server in c->route still accepts connections. */
 bool pfs_dev_conn_server_is_up(const struct pfs_dev_conn *c);
 /* Start a job, which takes over the connection fd unless that is -1. */
 bool pfs_dev_conn_start(struct pfs_dev_conn *c, const struct pfs_dev_conn_job *job, int fd);
@@ -119,7 +122,7 @@ bool pfs_dev_conn_refuse(struct pfs_dev_conn *c, const char *sqlstate, const cha
 bool pfs_dev_conn_step_login(struct pfs_dev_conn *c);
 bool pfs_dev_conn_step_detached(struct pfs_dev_conn *c);
 bool pfs_dev_conn_step_attached(struct pfs_dev_conn *c);
-/* Pass on a server's bytes. */
+/* Forward bytes from the server to the client. */
 bool pfs_dev_conn_relay(struct pfs_dev_conn *c, const unsigned char *bytes, size_t len);
 /* Set c->error for a session that couldn't move to another server, or lost some of its state in the
  * move. */

@@ -19,7 +19,7 @@ struct dev_call {
     /* Results, besides target and db. dev_call_end() frees them. */
     struct pfs_path kept_as;       /* reset: the name of the previous data */
     struct pfs_text_list affected; /* prune, upgrade: names of databases */
-    char *schema_diff;             /* diff */
+    char *schema_diff;             /* diff: the schema's differences, as text */
 };
 
 /* Encode the results of a call that has succeeded, for --json. Ownership: the caller's. */
@@ -34,7 +34,8 @@ struct dev_verb {
     int (*work)(struct dev_call *c);
     dev_encode_fn *encode;
     int min_operands, max_operands;
-    /* don't consult git unless a name is given, so as to work in a broken repository. */
+    /* Don't consult git unless a name is given, so that the command works in a broken
+     * repository. */
     bool ignores_git;
 };
 int cmd_dev_verb(const struct cmd *cmd, int argc, char **argv);
@@ -49,7 +50,8 @@ int dev_call_print_url(struct dev_call *c) PFS_MUST_USE;
 /* Find the point in a started database's history at the time `when`. Set c->db's database name and
  * Postgres programs to those that applied at that time. */
 int dev_call_find_past(struct dev_call *c, const char *when, struct pfs_path *point) PFS_MUST_USE;
-/* Create the open project's import from its files, as `dev init` without arguments does. */
+/* Create the open project's initial data (its import) from its configuration files, as `dev init`
+ * without arguments does. */
 int dev_import_described(struct dev_project *p,
                          const struct dev_gathered_spec *described) PFS_MUST_USE;
 /* Remember the database and role in c->db's URL as options for later imports, unless these options

@@ -65,7 +65,7 @@ static int keep_last_import(struct dev_project *p, const struct pfs_dev_metadata
     return dev_volume_snapshot(p, PFS_DEV_LAST_IMPORT, PFS_DEV_IMPORTED);
 }
 
-/* Storing the choices completes the import. The secret stays, and with it every password. */
+/* Storing the metadata completes the import. The secret stays, and with it every password. */
 static int publish(struct dev_project *p, struct pfs_dev_metadata *metadata,
                    const struct pfs_dev_post_import *setup, const char *bindir)
 {

@@ -1,5 +1,5 @@
-/* The entry points of the process behind a worktree's address, and of its children. Only pagefs
- * itself starts them (dev_address.c and dev_serve.c). */
+/* The entry points of the proxy process that serves a worktree's address, and of its children. Only
+ * pagefs itself starts them (dev_address.c and dev_serve.c). */
 #include "apps/cli/cmd.h"
 #include "apps/dev/address/dev_address.h"
 

@@ -1,4 +1,5 @@
-/* Gives a running server the roles, databases and extensions of a description (dev_spec.h).
+/* Gives a running server the roles, databases and extensions of a *description*: the desired
+ * configuration, from pagefs.conf and options (dev_spec.h).
  * It adds and alters, never drops, and writes nothing if nothing differs. dev_postgresql_conf.h
  * does the same for settings. */
 #ifndef PFS_APPS_DEV_CONFIG_DEV_APPLY_H

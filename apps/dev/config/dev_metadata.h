@@ -1,6 +1,6 @@
-/* The configuration that belongs with a branch's data, called its *choices*: which Postgres
- * programs to run, and the database and role in its URL. The choices are stored in the branch's
- * root directory, so copies inherit them, and a reset replaces them along with the data. */
+/* A branch's *metadata* (dev.json) is the configuration that belongs with its data: which Postgres
+ * programs to run, and the database and role in its URL. The metadata is stored in the branch's
+ * root directory, so copies inherit it, and a reset replaces it along with the data. */
 #ifndef PFS_APPS_DEV_CONFIG_DEV_METADATA_H
 #define PFS_APPS_DEV_CONFIG_DEV_METADATA_H
 
@@ -17,7 +17,7 @@ struct pfs_dev_options {
     char role[PATH_MAX];
     char locale[PATH_MAX];
     char excluded_schemas[PATH_MAX];    /* separated by commas */
-    char excluded_extensions[PATH_MAX]; /* likewise */
+    char excluded_extensions[PATH_MAX]; /* separated by commas */
     bool superuser;
     bool keep_going;
     struct pfs_text_list settings; /* NAME=VALUE, with each name once */
@@ -34,7 +34,7 @@ struct pfs_dev_metadata {
     char secret[sizeof(struct pfs_pg_password)];
     char bindir[PATH_MAX];   /* of Postgres' programs; "": search for them */
     char database[PATH_MAX]; /* in the URL; "": the first login guesses it */
-    char role[PATH_MAX];     /* likewise */
+    char role[PATH_MAX];     /* the role in the URL; "": the first login guesses it */
     enum pfs_dev_source source;
     char *conf;       /* the text of the pagefs.conf that was last applied; or NULL */
     bool has_options; /* see pfs_dev_metadata_options() */
@@ -42,10 +42,10 @@ struct pfs_dev_metadata {
     struct json_t *stored; /* private: the file's content */
 };
 
-/* Read the choices in a branch's root directory. If the file is missing or damaged, *out is zeroed.
- * Release it in any case. Errors: PFS_ENOMEM. */
+/* Read the metadata in a branch's root directory. If the file is missing or damaged, *out is
+ * zeroed. Release it in any case. Errors: PFS_ENOMEM. */
 int pfs_dev_metadata_read(const char *root, struct pfs_dev_metadata *out) PFS_MUST_USE;
-/* Store the choices durably. c->secret must be set. */
+/* Store the metadata durably. c->secret must be set. */
 int pfs_dev_metadata_save(const char *root, const struct pfs_dev_metadata *c) PFS_MUST_USE;
 /* Free the memory that *c owns. */
 void pfs_dev_metadata_release(struct pfs_dev_metadata *c);
@@ -56,8 +56,8 @@ int pfs_dev_metadata_set_conf(struct pfs_dev_metadata *c, const char *text) PFS_
 /* Whether the data has come from a dump. */
 bool pfs_dev_metadata_has_dump(const struct pfs_dev_metadata *c);
 
-/* The options of an import, to read or change. Release 0.5 stored none, but its import's choices
- * are exactly what the user had said, so they become the options. */
+/* Return the options of `dev init` in *c, to read or change. Release 0.5 stored no options, but the
+ * stored values of its imports are exactly what the user specified, so they are used as the options. */
 struct pfs_dev_options *pfs_dev_metadata_options(struct pfs_dev_metadata *c);
 /* Add a setting, NAME=VALUE, or replace the one of that name. Errors: PFS_ENOMEM. */
 int pfs_dev_options_set(struct pfs_dev_options *o, const char *setting) PFS_MUST_USE;

@@ -18,16 +18,18 @@ struct pfs_dev_post_import {
     const char *database, *role; /* what the user has asked for; or NULL */
     const struct pfs_dev_options *options;
     const struct pfs_dev_spec *files;
-    bool is_described; /* the dump is empty, and the files describe all databases */
+    /* The dump is empty, and the configuration in `files` (dev_spec.h) defines all databases. */
+    bool is_described;
 
     /* Results. */
     bool has_started;      /* the server that loads the dump has started */
-    bool has_failed_entry; /* the description couldn't be applied */
+    bool has_failed_entry; /* an entry of the configuration couldn't be applied */
     struct pfs_error why;  /* the error, if `has_failed_entry` */
     struct pfs_path found; /* the database that the URL is to name */
 };
 
-/* For im->adjust, with a struct pfs_dev_post_import in im->adjust_ctx.
+/* The import's `adjust` callback; im->adjust_ctx must point to a struct pfs_dev_post_import. The
+ * steps are:
  *
  * 1. The dump's database gets the name that was asked for, unless there are several.
  * 2. A role that the dump lacks is created, with the privileges of the tables' owner.

@@ -1,5 +1,6 @@
-/* Gives a cluster the settings of a description. They are the lines of its postgresql.conf that end
- * with "# pagefs dev". So copies and upgrades inherit them, and ALTER SYSTEM overrides them. */
+/* Writes the settings of a project's configuration (dev_spec.h) to a cluster's postgresql.conf, as
+ * lines that end with "# pagefs dev". So copies and upgrades inherit them, and ALTER SYSTEM
+ * overrides them. */
 #ifndef PFS_APPS_DEV_CONFIG_DEV_POSTGRESQL_CONF_H
 #define PFS_APPS_DEV_CONFIG_DEV_POSTGRESQL_CONF_H
 
@@ -13,13 +14,14 @@ struct pfs_dev_pgconf_change {
     struct pfs_dev_spec changed;  /* the settings that are new, different or removed */
 };
 
-/* Have Postgres check one setting. Of the cluster, only its owner and programs must exist. Errors,
- * with the entry's file and line or option: PFS_EIO. */
+/* Have Postgres check one setting. Only the owner and the programs of `c` are needed; its data
+ * directory needn't exist. Errors: PFS_EIO; the message names the entry's file and line, or its
+ * option. */
 int pfs_dev_setting_check(const struct pfs_pg_cluster *c,
                           const struct pfs_dev_entry *e) PFS_MUST_USE;
 
-/* Check the settings that differ, and write them. If none does, this only reads one file. Release
- * *out in any case. After an error, the cluster is unchanged. */
+/* Check and write the settings of `d` that differ from postgresql.conf. If none differs, this only
+ * reads one file. Release *out in any case. After an error, the cluster is unchanged. */
 int pfs_dev_pgconf_write(const struct pfs_pg_cluster *c, const struct pfs_dev_spec *d,
                          struct pfs_dev_pgconf_change *out) PFS_MUST_USE;
 /* Restore the previous settings. */

@@ -1,5 +1,5 @@
-/* Starts a database's server as its description (apps/dev/config/dev_spec.h) says, or
- * applies the description to a running server. */
+/* Starts a database's server with the project's desired configuration (its description; see
+ * apps/dev/config/dev_spec.h), or applies that configuration to a running server. */
 #include <stdlib.h>
 #include <string.h>
 

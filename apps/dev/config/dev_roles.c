@@ -1,5 +1,6 @@
-/* Creates and alters the roles of a description. An untrusted entry may neither give a role the
- * privilege to run programs, nor give access to a role that has this privilege. */
+/* Creates and alters the roles that a project's configuration lists. An untrusted entry (one that
+ * the user hasn't asked to apply; see dev_spec.h) may neither give a role the privilege to run
+ * programs, nor give access to a role that has this privilege. */
 #include <string.h>
 
 #include "apps/dev/config/dev_apply.h"

@@ -1,6 +1,7 @@
-/* A *description* is the desired configuration of a project's servers: roles, databases, extensions
- * and settings. It is a list of entries, which come from the options of `dev init` and from files
- * in the format of pagefs.conf(5). Where two entries set the same thing, the later one wins.
+/* A spec, or *description*, is the desired configuration of a project's servers: roles, databases,
+ * extensions and settings. It is a list of entries, which come from the options of `dev init` and
+ * from files in the format of pagefs.conf(5). Where two entries set the same thing, the later one
+ * wins.
  *
  * A committed file changes with `git switch`, so it may be a stranger's. Its entries are *trusted*
  * only in a command by which the user applies it, such as `dev up`. Other commands that start a
@@ -13,7 +14,7 @@
 #define PFS_DEV_CONF_FILE "pagefs.conf"
 
 enum pfs_dev_key {
-    /* The subject is "". */
+    /* The entry's `subject` is "". */
     PFS_DEV_KEY_PORT,
     PFS_DEV_KEY_POSTGRES,
     /* The subject is the setting's name, in lower case. */
@@ -55,8 +56,8 @@ struct pfs_dev_spec {
 
 /* Append a copy of an entry and its texts. Errors: PFS_ENOMEM. */
 int pfs_dev_spec_add(struct pfs_dev_spec *d, struct pfs_dev_entry e) PFS_MUST_USE;
-/* Append the entries that the options of `dev init` imply. data: the choices of the branch to which
- * they will be applied. */
+/* Append the entries that the options of `dev init` imply. data: the metadata of the branch to
+ * which they will be applied. */
 int pfs_dev_spec_add_options(struct pfs_dev_spec *d, const struct pfs_dev_options *o,
                              const struct pfs_dev_metadata *data) PFS_MUST_USE;
 /* Append a file's entries (dev_conf_file.c). text: as base/textfile.h gives it. path: absolute.
@@ -77,7 +78,8 @@ const char *pfs_dev_spec_value(const struct pfs_dev_spec *d, enum pfs_dev_key ke
 const char *pfs_dev_spec_database(const struct pfs_dev_spec *d);
 /* The role for a database's URL: its owner, or else a file's first role that may log in; or "". */
 const char *pfs_dev_spec_role(const struct pfs_dev_spec *d, const char *database);
-/* Whether a database begins with a dump or with scripts. database NULL: whether any does. */
+/* Whether a database is initialized from a dump or by scripts. If `database` is NULL: whether any
+ * database is. */
 bool pfs_dev_spec_has_data(const struct pfs_dev_spec *d, const char *database);
 
 /* Tell the user that an untrusted entry was left out. what: the change, as a noun. */
@@ -90,7 +92,8 @@ enum pfs_dev_setting_kind {
 };
 /* Classify a setting. `name` must be in lower case. */
 enum pfs_dev_setting_kind pfs_dev_setting_kind(const char *name, const char *value);
-/* A setting's name as entries have it: Work-Mem becomes work_mem. "" if it isn't a name. */
+/* Normalize a setting's name: Work-Mem becomes work_mem. Returns "" if the text isn't a valid
+ * name. */
 struct pfs_path pfs_dev_setting_name(const char *text, size_t len);
 
 #endif

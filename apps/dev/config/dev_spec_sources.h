@@ -1,12 +1,13 @@
-/* Gathers a description (apps/dev/config/dev_spec.h) from its sources. Later ones win:
+/* Gathers the desired configuration of a project's servers (a *description*;
+ * see dev_spec.h) from its sources. Later ones win:
  *
  *     1. the options that `dev init` has remembered
  *     2. pagefs.conf at the top of the worktree
  *     3. the user's own file, if $PAGEFS_DEV_CONF names one, as it does in the container
  *
- * The worktree's file applies to the database that is checked out. Each branch's choices keep the
- * text that was last applied to the branch, which is used as source 2 while something else is
- * checked out. */
+ * The worktree's file applies to the database that is checked out. Each branch's metadata
+ * (dev_metadata.h) stores the text that was last applied to the branch, which is used as source 2
+ * while something else is checked out. */
 #ifndef PFS_APPS_DEV_CONFIG_DEV_SPEC_SOURCES_H
 #define PFS_APPS_DEV_CONFIG_DEV_SPEC_SOURCES_H
 
@@ -20,10 +21,11 @@ struct dev_gathered_spec {
     bool is_trusted; /* the user has asked for all of it to be applied */
 };
 
-/* Read only the files. The project must have been found, but needn't exist. Release *out in any
- * case. Errors: PFS_EINVAL a file has a mistake; those of reading it. */
+/* Gather only sources 2 and 3. dev_project_find() must have filled in `p`, but the project needn't
+ * exist. Release *out in any case. Errors: PFS_EINVAL a file has a mistake; those of reading it. */
 int dev_spec_of_worktree(const struct dev_project *p, struct dev_gathered_spec *out) PFS_MUST_USE;
-/* The same with all sources, for a branch of the open project that has these choices.
+/* Like dev_spec_of_worktree(), but gathers all three sources for a branch of the open project.
+ * `metadata` is that branch's.
  * trusts: the user has asked for the worktree's file to be applied. */
 int dev_spec_of_branch(struct dev_project *p, const char *branch,
                        const struct pfs_dev_metadata *metadata, bool trusts,
@@ -35,8 +37,9 @@ int dev_spec_last_applied(const struct dev_project *p, const char *branch,
                           struct dev_gathered_spec *out) PFS_MUST_USE;
 void dev_gathered_spec_release(struct dev_gathered_spec *d);
 
-/* Find an owner and programs for a new cluster: those in bindir unless that is NULL, and of the
- * described version, if there is one. Errors: PFS_ENOENT. */
+/* Find the owning user and the Postgres programs for a new cluster. The programs come from `bindir`
+ * unless it is NULL, and must have the version that the description names, if any. Errors:
+ * PFS_ENOENT. */
 int dev_gathered_spec_programs(const struct dev_gathered_spec *d, const char *bindir,
                                struct pfs_pg_cluster *out) PFS_MUST_USE;
 

@@ -15,8 +15,8 @@ struct pfs_commit_log {
 
 /* Append an entry. Errors: PFS_ENOMEM. */
 int pfs_commit_log_add(struct pfs_commit_log *log, struct pfs_git_move move) PFS_MUST_USE;
-/* Append those of a ref's moves that are new to the log. begin_ns: when the database was created;
- * an empty log begins with the commit of that time. Errors: PFS_ENOMEM. */
+/* Append the entries of a ref's reflog (`moves`) that the log doesn't have yet. begin_ns: when the
+ * database was created; an empty log begins with the commit of that time. Errors: PFS_ENOMEM. */
 int pfs_commit_log_catch_up(struct pfs_commit_log *log, const struct pfs_git_moves *moves,
                             uint64_t begin_ns) PFS_MUST_USE;
 /* The commit of the newest entry; "" if the log is empty. */
@@ -24,8 +24,8 @@ const char *pfs_commit_log_last(const struct pfs_commit_log *log);
 
 /* How far back a commit is among these ancestors (pfs_git_ancestors()); SIZE_MAX: it isn't one. */
 size_t pfs_commit_distance(const struct pfs_text_list *ancestors, const char *commit);
-/* The latest entry of the nearest ancestor; or NULL. If main has gone from A over B and C to D, and
- * the log has A, B and D:
+/* Find the nearest of `ancestors` that is in the log, and return its latest entry; or NULL. If main
+ * has gone from A over B and C to D, and the log has A, B and D:
  *
  *     for a branch from D   D, which is the present
  *     from B                B

@@ -1,5 +1,7 @@
-/* Gathers the facts about each database, and does what apps/dev/dev_rules.h decides. git doesn't
- * announce its changes, so every command, and every search for an address's route, begins here. */
+/* Updates a project's databases after git branches were renamed or deleted: gathers the facts about
+ * each database, and does what apps/dev/dev_rules.h decides. git doesn't announce its changes, so
+ * this runs at the start of every command, and whenever a worktree's proxy (dev_address.h) looks up
+ * its server. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>

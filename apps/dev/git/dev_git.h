@@ -18,7 +18,8 @@ int dev_project_enter(struct dev_project *p) PFS_MUST_USE;
 /* A database that a command is about. */
 struct dev_target {
     struct pfs_path name, branch;
-    struct pfs_path visit; /* of a detached HEAD; or "" */
+    /* Identifies one checkout of a detached HEAD, a *visit* (git_origin.h); or "". */
+    struct pfs_path visit;
     struct pfs_git_checkout checkout;
     bool exists; /* false if the database still belongs to an earlier visit */
 };

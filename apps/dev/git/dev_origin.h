@@ -24,7 +24,7 @@ struct dev_origin {
     bool is_past;         /* it lacks the parent's latest data */
 };
 
-/* The origin that is simply this point. */
+/* Build a struct dev_origin for a given point, without applying the rules above. */
 struct dev_origin dev_origin_at(const struct dev_project *p, const char *point);
 /* Find the origin for a database that doesn't exist yet. */
 int dev_origin_find(const struct dev_project *p, const struct dev_target *t,

@@ -24,7 +24,7 @@ struct pfs_git_origin {
 struct pfs_git_origin pfs_git_origin_of_branch(const struct pfs_git_branches *all,
                                                const struct pfs_text_list *candidates,
                                                const char *branch);
-/* The same for this worktree's detached HEAD. */
+/* Like pfs_git_origin_of_branch(), for this worktree's detached HEAD. */
 struct pfs_git_origin pfs_git_origin_of_head(const struct pfs_git_checkout *checkout,
                                              const struct pfs_text_list *candidates);
 
@@ -33,7 +33,7 @@ struct pfs_git_origin pfs_git_origin_of_head(const struct pfs_git_checkout *chec
  * under 100 bytes. */
 struct pfs_path pfs_git_visit(void);
 
-/* The move of a ref to a commit. */
+/* A reflog entry: a ref was moved to a commit. */
 struct pfs_git_move {
     char commit[PFS_GIT_COMMIT_BYTES];
     uint64_t time_ns; /* since 1970; it may be up to a second early */

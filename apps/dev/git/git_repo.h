@@ -1,4 +1,5 @@
-/* Asks git about the working directory's repository, and records there which database a branch has.
+/* Asks git about the working directory's repository, and records there which `pagefs dev` database
+ * belongs to each git branch.
  *
  * The record is the variable branch.NAME.pagefs-TOKEN in the repository's configuration. git moves
  * it with a branch that is renamed, and removes it with one that is deleted. So the record
@@ -13,7 +14,8 @@
 
 struct pfs_git {
     bool found;
-    /* The directory that all worktrees share; without git, where it would be. */
+    /* The git directory that all worktrees share; outside a repository, the path that it would
+     * have. */
     struct pfs_path common;
     struct pfs_path dir; /* this worktree's git directory; equals `common` in the main worktree */
     struct pfs_path refusal; /* why git can't read the repository that is there; or "" */
@@ -47,8 +49,9 @@ struct pfs_git_branch {
      * while git renames a branch. */
     bool exists;
     char tip[PFS_GIT_COMMIT_BYTES]; /* its commit; or "" */
-    uint64_t database;              /* the line_id in its last record; 0: it has none */
-    uint64_t *records;              /* all its records: `git branch -M` and `-C` leave several */
+    /* The database's id (`line_id` in dev_state.h) in the branch's last record; 0: no record. */
+    uint64_t database;
+    uint64_t *records; /* all its records: `git branch -M` and `-C` leave several */
     size_t n_records;
 };
 
@@ -67,7 +70,7 @@ void pfs_git_branches_release(struct pfs_git_branches *b);
 struct pfs_git_branch *pfs_git_branch_find(const struct pfs_git_branches *b, const char *name);
 /* Whether a branch of this name exists. */
 bool pfs_git_branch_exists(const struct pfs_git_branches *b, const char *name);
-/* The line_id that is recorded under this name; or 0. */
+/* The id of the database that is recorded for the git branch `name`; or 0. */
 uint64_t pfs_git_branch_database(const struct pfs_git_branches *b, const char *name);
 
 /* A commit and its latest ancestors, each before its parents. The caller releases them in any case.

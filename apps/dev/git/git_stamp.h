@@ -9,7 +9,7 @@
 
 #define PFS_GIT_STAMP_FILES 6
 
-/* Zeroed at first. */
+/* The state of git's files at one moment. Initially zeroed. */
 struct pfs_git_stamp {
     struct pfs_git_stamped {
         struct pfs_path path;
@@ -18,9 +18,10 @@ struct pfs_git_stamp {
     } files[PFS_GIT_STAMP_FILES];
 };
 
-/* Note the present state, in place of the last one. */
+/* Record the current state of git's files in *s, replacing the previous state. */
 void pfs_git_stamp_take(struct pfs_git_stamp *s, const struct pfs_git *git);
-/* Whether that state still holds. False if none was noted, or it can't be found out. */
+/* Whether git's files are unchanged since pfs_git_stamp_take(). False if no state was recorded, or
+ * the files can't be checked. */
 bool pfs_git_stamp_holds(const struct pfs_git_stamp *s);
 /* Forget the noted state, and close its files. */
 void pfs_git_stamp_release(struct pfs_git_stamp *s);

@@ -1,5 +1,5 @@
--- The follower's side of a cut-over. This is loaded after ledger.sql and table_merge.sql of
--- pg/logical.
+-- Defines the SQL routines that run on a logical follower during a cut-over, when it takes its
+-- source's place. This is loaded after ledger.sql and table_merge.sql of pg/logical.
 
 ---- checks ----------------------------------------------------------------------------------------
 

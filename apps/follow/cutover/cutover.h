@@ -6,10 +6,11 @@
 
 #include "apps/follow/follow.h"
 
-/* What the user may choose to do without. */
+/* The kinds of things that a cut-over may fail to carry over, and whose loss the user can
+ * accept. */
 #define PFS_CUTOVER_KINDS "passwords,databases,definitions,replication,jobs"
 
-/* What the user asks for. Texts may be NULL. */
+/* The user's options. Strings may be NULL. */
 struct pfs_cutover_options {
     const char *without;   /* some of PFS_CUTOVER_KINDS, with commas */
     const char *passwords; /* a file with lines ROLE:PASSWORD */
@@ -22,7 +23,7 @@ struct pfs_cutover_options {
 };
 
 /* Do on a branch what a cut-over would do, while the source runs and is followed.
- * *copy_ms: how long it has taken to bring over what isn't streamed.
+ * *copy_ms: how long it has taken to copy the data that logical decoding leaves out.
  * Errors: PFS_ENOENT something would be missing; PFS_ECHANGED the follower differs. */
 int pfs_cutover_rehearse(struct pfs_follow *f, const struct pfs_cutover_options *o,
                          uint64_t *copy_ms) PFS_MUST_USE;
@@ -33,9 +34,10 @@ struct pfs_cutover_result {
     /* Time since the source's clients left; 0: they left during an earlier run. */
     uint64_t pause_ms;
 };
-/* Take over, or complete a run that was killed. After an error the source is still production,
+/* Run the cut-over, or complete one that was killed. After an error the source is still production,
  * unless f->has_taken_over.
- * Errors: those above; PFS_EBUSY the source has clients; PFS_ECHANGED it was written to. */
+ * Errors: those of pfs_cutover_rehearse(); PFS_EBUSY the source has clients; PFS_ECHANGED it was
+ * written to. */
 int pfs_cutover_run(struct pfs_follow *f, const struct pfs_cutover_options *o,
                     struct pfs_cutover_result *out) PFS_MUST_USE;
 

@@ -1,4 +1,5 @@
-/* What a cut-over finds out before it changes anything. */
+/* Checks whether a logical follower can take its source's place, and reports what would be missing.
+ * These checks run before the cut-over changes anything. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,4 +1,6 @@
-/* What the files of a cut-over share. It keeps two files in DIR.follow:
+/* Private state and functions of a cut-over, in which a logical follower takes its source's place
+ * (cutover.h). A *finding* is a problem that a check reports. To *fence* the source is to make it
+ * read-only. A cut-over stores two files in the follower's state directory, DIR.follow:
  *
  *     checksums                 of what isn't streamed, as it was brought over; JSON, by name
  *     server/production.conf    the lines to add to the cluster's postgresql.conf */
@@ -15,7 +17,7 @@ struct pfs_cutover {
     struct pfs_pg_session *source;
     /* An idle session on the source, for lifting the fence; or NULL. */
     struct pfs_pg_session *spare;
-    char *passwords;     /* the user's, as a JSON object by role */
+    char *passwords;     /* the passwords that the user has given, as a JSON object by role */
     json_t *told;        /* its keys: the findings that were printed */
     unsigned n_missing;  /* the number of findings that forbid the cut-over */
     uint64_t quiet_ms;   /* when the source's clients were gone; or 0 */
@@ -28,15 +30,16 @@ struct pfs_cutover {
 int pfs_cutover_prepare(struct pfs_follow *f, const struct pfs_cutover_options *o,
                         struct pfs_cutover *c) PFS_MUST_USE;
 void pfs_cutover_release(struct pfs_cutover *c);
-/* Open a session that has carry.sql, with the follower or a copy whose socket is in `dir`. */
+/* Connect to the follower, or to a copy of it, through the socket in `dir`, and load carry.sql into
+ * the session. */
 int pfs_cutover_connect(const struct pfs_cutover *c, const char *dir,
                         struct pfs_pg_session **out) PFS_MUST_USE;
 /* Print the findings in a session's result, whose rows are KIND and TEXT. A finding of the kind
  * "note" is a warning. Any other counts as missing, unless the user has listed its kind in
  * order->without. */
 void pfs_cutover_report_findings(struct pfs_cutover *c, const struct pfs_pg_session *s);
-/* Print the findings about the source, and the follower's gaps. is_final: also the gaps that
- * catching up would close. */
+/* Print the findings about the source, and the follower's *gaps*: whatever isn't known to equal the
+ * source. is_final: also the gaps that catching up would close. */
 int pfs_cutover_survey(struct pfs_cutover *c, struct pfs_pg_session *local,
                        bool is_final) PFS_MUST_USE;
 /* Fail if any finding forbids the cut-over. Errors: PFS_ENOENT something counts as missing. */
@@ -52,7 +55,7 @@ int pfs_cutover_install_config(const struct pfs_follow *f,
 
 /* --- cutover_rehearsal.c ---------------------------------------------------------------------- */
 
-/* pfs_cutover_rehearse(), after the checks. */
+/* Run the rehearsal: the part of pfs_cutover_rehearse() that follows its checks. */
 int pfs_cutover_try(struct pfs_cutover *c, uint64_t *copy_ms) PFS_MUST_USE;
 
 /* --- cutover_source.c ------------------------------------------------------------------------- */
@@ -68,11 +71,12 @@ int pfs_cutover_unfence(struct pfs_cutover *c) PFS_MUST_USE;
 
 /* --- unstreamed.c ----------------------------------------------------------------------------- */
 
-/* Bring over what isn't streamed, compare it again, and add the source's checksums to an object.
- * What a follower must not have, such as passwords, is left in an open transaction. */
+/* Copy the data that logical decoding leaves out, compare it again, and add the source's checksums
+ * to the JSON object `checksums`. What a follower must not have, such as passwords, is left in an
+ * open transaction. */
 int pfs_unstreamed_carry(struct pfs_cutover *c, struct pfs_pg_session *local,
                          json_t *checksums) PFS_MUST_USE;
-/* Only add the checksums. */
+/* Like pfs_unstreamed_carry(), but only add the source's checksums, and copy nothing. */
 int pfs_unstreamed_checksums(struct pfs_pg_session *source, json_t *checksums) PFS_MUST_USE;
 
 #endif

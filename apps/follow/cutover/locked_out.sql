@@ -1,5 +1,6 @@
--- A finding (cutover_impl.h) if pg_hba.conf demands SCRAM of roles that will have an MD5 hash.
--- Takes the source's roles that have one, the user's passwords by role, and the data directory.
+-- Returns a finding (cutover_impl.h) if roles couldn't log in after the cut-over, because
+-- pg_hba.conf demands SCRAM and they will have an MD5 hash. The parameters are the source's roles
+-- with an MD5 hash, the user's passwords by role, and the data directory.
 with hashed as (
     select oid, rolname from pg_roles
     where rolcanlogin

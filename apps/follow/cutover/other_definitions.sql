@@ -1,5 +1,6 @@
--- The definitions that a follower leaves out (pg/logical/parts.sql): a name for people, and
--- statements that can be repeated.
+-- Lists the definitions that a follower leaves out (pg/logical/parts.sql), so that a cut-over can
+-- copy them. Each row has a name for messages, and idempotent statements that create the
+-- definition.
 with our_superuser as (select * from pg_roles where rolname = current_setting('pagefs.superuser')),
 settings as (
     select concat('role ', coalesce(nullif(setrole, 0)::regrole::text, 'all'),

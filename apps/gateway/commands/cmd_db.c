@@ -1,4 +1,5 @@
-/* pagefs db: databases from a gateway, by its HTTP API. They need no root, FUSE or mount. */
+/* pagefs db: manages a gateway's databases through its HTTP API. These commands need no root, FUSE
+ * or mount. */
 #include "apps/gateway/commands/cmd_db.h"
 
 #include <string.h>

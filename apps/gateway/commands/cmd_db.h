@@ -6,10 +6,10 @@
 
 #define CMD_DB_SETTINGS_MAX 16
 
-/* What users give for the fields of a request; NULL or false: nothing. */
+/* The command-line values for the fields of a request; NULL or false: not given. */
 struct cmd_db_fields {
     const char *name, *from, *to, *expires, *database, *role, *max_age, *max_lag;
-    const char *mask, *script;                     /* files */
+    const char *mask, *script;                     /* paths of files */
     const char *settings[CMD_DB_SETTINGS_MAX + 1]; /* NAME=VALUE */
     uint64_t replicas;
     bool checkpoint, superuser, read_only, read_write;
@@ -42,7 +42,8 @@ struct cmd_db_fields {
 int cmd_db_request(const char *op, const struct cmd_db_fields *fields,
                    json_t **request) PFS_MUST_USE;
 
-/* The URL in an answer, borrowed. NULL, with a message, if it has none that scripts can rely on. */
+/* Return the URL in a reply, borrowed. Returns NULL and sets the error message if the reply has no
+ * postgresql:// URL, or the URL has control characters. */
 const char *cmd_db_url(const json_t *reply);
 
 extern const struct cmd cmd_db_run, cmd_db_rehearse;

@@ -1,5 +1,5 @@
-/* pagefs token: the tokens of a gateway, by its HTTP API or in its state directory. Either way the
- * same operations run (apps/gateway/token_ops.c). */
+/* pagefs token: manages a gateway's tokens, through its HTTP API or directly in its state
+ * directory. Either way the same operations run (apps/gateway/token_ops.c). */
 #include <stdlib.h>
 #include <string.h>
 

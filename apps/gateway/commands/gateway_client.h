@@ -1,5 +1,6 @@
-/* Sends requests to a gateway's HTTP API. The environment says where and as whom: PAGEFS_URL,
- * PAGEFS_TOKEN and PAGEFS_CA. The token goes to that URL alone; without TLS only by loopback. */
+/* Sends requests to a gateway's HTTP API. The environment variables PAGEFS_URL, PAGEFS_TOKEN and
+ * PAGEFS_CA give the address and the credentials. The token is sent only to that URL, and only over
+ * TLS unless the address is loopback. */
 #ifndef PFS_APPS_GATEWAY_COMMANDS_GATEWAY_CLIENT_H
 #define PFS_APPS_GATEWAY_COMMANDS_GATEWAY_CLIENT_H
 

@@ -1,4 +1,5 @@
-/* Compares a database's record with its volume. */
+/* Looks up a database's branch in its volume, checks that it still matches the gateway's record,
+ * and forgets databases whose branch is gone. */
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>

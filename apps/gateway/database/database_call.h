@@ -1,10 +1,12 @@
-/* What the operations db.* share: holding a database within the caller's scope, and answering. */
+/* Helpers for the operations db.*: take an exclusive *hold* on a database, check that the caller
+ * may access it, and build the response. */
 #ifndef PFS_APPS_GATEWAY_DATABASE_DATABASE_CALL_H
 #define PFS_APPS_GATEWAY_DATABASE_DATABASE_CALL_H
 
 #include "apps/gateway/database/database_impl.h"
 
-#define PFS_DB_NAME_MAX 200 /* short enough that the longer name of an earlier branch still fits */
+/* Short enough to leave space for the longer name that a replaced branch gets. */
+#define PFS_DB_NAME_MAX 200
 
 /* An operation on one database. */
 struct pfs_db_call {
@@ -14,8 +16,9 @@ struct pfs_db_call {
     struct pfs_db *db;
     struct pfs_db_view view;
     enum pfs_db_intent intent;
-    bool is_missing;      /* the database doesn't exist, or is outside the caller's subtree */
-    struct pfs_path role; /* a role of the source, to use in the URL; "": the database's own role */
+    bool is_missing; /* the database doesn't exist, or is outside the caller's subtree */
+    /* A role of the cluster that was copied, to use in the URL; "": the database's own role. */
+    struct pfs_path role;
     struct pfs_path warning;
 };
 
@@ -37,9 +40,10 @@ int pfs_db_call_hold_copy(struct pfs_databases *d, struct pfs_db_call *c) PFS_MU
 /* Whether the call's database is a replica set. */
 bool pfs_db_call_has_set(const struct pfs_db_call *c);
 
-/* Check that the caller may see, or change, the database's branch. entry may be NULL. */
+/* Check that the caller may see, or change, the database's branch. *entry receives the reply to
+ * branch.check; `entry` may be NULL. */
 int pfs_db_call_check_branch(const struct pfs_db_call *c, bool change, json_t **entry) PFS_MUST_USE;
-/* The cluster's database that the call is about. */
+/* The name of the Postgres database, within the cluster, that the call refers to. */
 const char *pfs_db_call_database(const struct pfs_db_call *c);
 /* Describe the database in the answer, with or without its URL. */
 int pfs_db_call_answer(const struct pfs_db_call *c, bool url, json_t *answer) PFS_MUST_USE;

@@ -1,4 +1,6 @@
-/* What the parts of databases.h share.
+/* Internals of databases.h. A database has a stored record (database_record.h), a branch and a
+ * server. A *mask* replaces its sensitive data (apps/mask/mask.h). `mu` is the mutex in struct
+ * pfs_databases. The rules:
  *
  * 1. One thread at a time *holds* a database. Only the holder changes the record, the branch or the
  *    server.
@@ -37,7 +39,9 @@
 #define PFS_DB_ROLE_PREFIX "pagefs_" /* followed by 20 hexadecimal digits */
 #define PFS_DB_ROLE_BYTES  28
 #define PFS_DB_PORT        "5432" /* only a part of the socket's name */
-#define PFS_DB_CLOSE_TRIES 100    /* the kernel tells a mount only later that files were closed */
+/* Attempts to change a busy branch, since the kernel reports closed files to a mount with a
+ * delay. */
+#define PFS_DB_CLOSE_TRIES 100
 #define PFS_DB_UNCHANGED   "the reset failed, and the database keeps its earlier data"
 
 enum pfs_db_server { PFS_DB_SLEEPING, PFS_DB_STARTING, PFS_DB_RUNNING, PFS_DB_STOPPING };
@@ -48,13 +52,13 @@ struct pfs_db {
 
     /* Changed by the holder, under mu. */
     struct pfs_db_record record;
-    enum pfs_db_server server; /* all but SLEEPING count against the limit */
+    enum pfs_db_server server; /* every state except SLEEPING counts against config.max_servers */
     pid_t pid;
     int pidfd;          /* -1: no process */
     uint64_t failed_ns; /* monotonic: when waking it for a client has last failed */
     int failed_err;     /* the error of that failure; 0: a server has run since */
     char failure[1024];
-    uint64_t buffer_bytes; /* its server's part of the spare buffers */
+    uint64_t buffer_bytes; /* the server's share of all->spare_buffer_bytes */
 
     /* Only for the holder: the database's settings before the change that is under way; or NULL. */
     const struct pfs_db_settings *old_settings;
@@ -70,9 +74,11 @@ struct pfs_db {
     struct pfs_db_replica *replica;
     TAILQ_ENTRY(pfs_db) in_queue;
     unsigned routes, clients;
-    uint64_t turned_away_ns;      /* monotonic: when a route last ended without a login; or 0 */
-    uint64_t used_ns, checked_ns; /* monotonic: its last use, and check; 0: check it at once */
-    bool is_guarded;              /* at the last check, its volume had it recorded as masked */
+    /* monotonic: when a client last disconnected without having logged in; or 0. */
+    uint64_t turned_away_ns;
+    /* monotonic: the times of the last use and the last check; checked_ns 0: check at once. */
+    uint64_t used_ns, checked_ns;
+    bool is_guarded; /* at the last check, its volume had it recorded as masked */
 };
 
 struct pfs_databases {
@@ -88,7 +94,8 @@ struct pfs_databases {
     TAILQ_HEAD(pfs_db_queue, pfs_db) queue; /* databases that are waiting for a server slot */
     struct pfs_db_source *sources;          /* the source branches of templates */
     unsigned servers, waiting, jobs;
-    uint64_t spare_buffer_bytes; /* for long recoveries; a server keeps its part until it stops */
+    /* Memory left for extra buffers in long recoveries; a server keeps its share until it stops. */
+    uint64_t spare_buffer_bytes;
     bool canceled;
     uint64_t starts, start_failures, refusals;
 };
@@ -96,7 +103,7 @@ struct pfs_databases {
 /* A database's branch, as it was just looked up. Release it with json_decref(view.answer). */
 struct pfs_db_view {
     const char *volume; /* borrowed */
-    json_t *answer;     /* of branch.lineage */
+    json_t *answer;     /* the reply to branch.lineage */
     uint32_t id;        /* 0: it has no branch */
 };
 
@@ -105,8 +112,9 @@ struct pfs_db_view {
 enum pfs_db_intent {
     PFS_DB_TO_USE, /* the caller accepts a database that is lent (rule 6) */
     PFS_DB_TO_CHANGE,
-    PFS_DB_TO_END,     /* interrupt the holder if it is masking, or waiting for a server */
-    PFS_DB_TO_END_OWN, /* the same, if the holder is a call of the same token */
+    PFS_DB_TO_END, /* interrupt the holder if it is masking, or waiting for a server */
+    /* Like PFS_DB_TO_END, but only if the holder is a call with the same token. */
+    PFS_DB_TO_END_OWN,
 };
 
 /* Hold a database, after waiting for its holder. If the database doesn't exist, *out is a new one
@@ -129,7 +137,8 @@ int pfs_db_check_running(struct pfs_databases *d) PFS_MUST_USE;
 bool pfs_db_is_running(struct pfs_databases *d, const char *uuid, const char *branch);
 /* Whether connections keep its server from being stopped. The caller holds mu. */
 bool pfs_db_is_wanted(const struct pfs_db *db);
-/* Free a database that has no record, no holder and no routes. The caller holds mu. */
+/* Free a database that has no record, no holder and no client connections (routes). The caller
+ * holds mu. */
 void pfs_db_collect(struct pfs_db *db);
 /* Hold a database that nobody holds, and call job in a new thread. The caller holds mu. */
 int pfs_db_delegate(struct pfs_db *db, void (*job)(struct pfs_db *db)) PFS_MUST_USE;
@@ -143,7 +152,7 @@ int pfs_db_records_load(struct pfs_databases *d,
                                    struct pfs_db_record *record)) PFS_MUST_USE;
 /* Durably replace the record by a copy of r. Pointers into the old one are then invalid. */
 int pfs_db_save(struct pfs_db *db, const struct pfs_db_record *r) PFS_MUST_USE;
-/* The same, with the floor of one branch set. */
+/* Like pfs_db_save(), and also set the floor of the branch `id` to `lsn`. */
 int pfs_db_save_floor(struct pfs_db *db, const struct pfs_db_record *r, uint32_t id,
                       uint64_t lsn) PFS_MUST_USE;
 /* Save only these fields. */
@@ -158,12 +167,14 @@ bool pfs_db_exists(const struct pfs_db *db);
 int pfs_db_fail_again(int err, struct pfs_path why);
 /* Generate a random name for a login role. */
 int pfs_db_new_role(char role[PFS_DB_ROLE_BYTES]) PFS_MUST_USE;
-/* For the holder: the name of its role in the cluster; that role's password, and the key of its
- * mask, or "" if these can't be computed. */
+/* Return the name of the database's login role, that role's password, and the hash key of the
+ * database's mask. The password and the key are "" if they can't be computed. The caller holds the
+ * database. */
 const char *pfs_db_login_role(const struct pfs_db *db);
 struct pfs_path pfs_db_password(const struct pfs_db *db);
 struct pfs_path pfs_db_mask_key(const struct pfs_db *db);
-/* The URL of a database in its cluster. role: one of the source, or NULL. password may be "". */
+/* Build the URL of the Postgres database `database` in db's cluster. role: a role of the cluster
+ * that was copied, or NULL for db's own role. password may be "". */
 struct pfs_path pfs_db_url(const struct pfs_db *db, const char *host, const char *role,
                            const char *password, const char *database);
 
@@ -172,24 +183,24 @@ struct pfs_path pfs_db_url(const struct pfs_db *db, const char *host, const char
 /* Send a request to the volume, within the caller's scope. Takes ownership of `request`. reply may
  * be NULL. */
 int pfs_db_ask(const struct pfs_db_caller *caller, json_t *request, json_t **reply) PFS_MUST_USE;
-/* The answer of branch.lineage for a name. */
+/* Send branch.lineage for `branch`, and return the reply in *out. */
 int pfs_db_lineage(const char *volume, const char *branch, bool head, json_t **out) PFS_MUST_USE;
-/* The branch's id in such an answer; 0: there is none. */
+/* The branch's id in a reply to branch.lineage; 0: there is no such branch. */
 uint32_t pfs_db_id_in(const json_t *answer);
 /* The id of the branch's parent in an answer of branch.lineage. */
 uint32_t pfs_db_parent_in(const json_t *answer);
-/* Whether it is a real database that has a mask, or descends from a masked state. For the holder,
- * or under mu. */
+/* Whether `db` is a non-temporary database that has a mask or descends from a masked state. The
+ * caller holds the database or `mu`. */
 bool pfs_db_is_masked(const struct pfs_db *db);
 /* If the database is masked, have the volume record that (rule 7). Each pfs_db_refresh() tries this
  * again, so a failure is only logged. */
 void pfs_db_guard(struct pfs_db *db, struct pfs_db_view *view);
 /* Look up the database's branch. If the branch is gone, stop the server and forget the database. */
 int pfs_db_refresh(struct pfs_db *db, struct pfs_db_view *view) PFS_MUST_USE;
-/* The same, for a database that is known to have had a branch. Errors: also PFS_ESTALE the branch
- * is gone. */
+/* Like pfs_db_refresh(), for a database that is known to have had a branch. Errors: also PFS_ESTALE
+ * the branch is gone. */
 int pfs_db_revalidate(struct pfs_db *db, struct pfs_db_view *view) PFS_MUST_USE;
-/* Give its branch the expiry time of its record. */
+/* Set the expiry time of the database's branch to the time in the record. */
 int pfs_db_apply_expiry(const struct pfs_db *db, const struct pfs_db_view *view) PFS_MUST_USE;
 /* Find the location of the database's volume. */
 int pfs_db_find_volume(struct pfs_db *db, struct pfs_path *volume) PFS_MUST_USE;
@@ -201,7 +212,7 @@ int pfs_db_forget(struct pfs_db *db, const char *volume) PFS_MUST_USE;
  * Ownership: the caller frees r->floors, also after an error. */
 int pfs_db_floors(const struct pfs_db *db, const char *volume,
                   struct pfs_db_record *r) PFS_MUST_USE;
-/* Whether the branch's time is up. */
+/* Whether the branch's expiry time has passed. */
 bool pfs_db_has_expired(const struct pfs_db_view *view);
 
 /* --- database_server.c, database_queue.c: for the holder -------------------------------------- */
@@ -209,16 +220,16 @@ bool pfs_db_has_expired(const struct pfs_db_view *view);
 enum pfs_db_purpose {
     PFS_DB_TO_SERVE,
     PFS_DB_TO_PREPARE, /* until it is admitted, superusers get in without a password */
-    PFS_DB_TO_RECOVER, /* the same, without lazy redo */
+    PFS_DB_TO_RECOVER, /* like PFS_DB_TO_PREPARE, without lazy redo */
     PFS_DB_TO_MASK,    /* like PFS_DB_TO_RECOVER, with autovacuum off */
     PFS_DB_TO_READ,    /* as a standby; replaces PFS_DB_TO_SERVE in a read-only database */
 };
 
-/* How long to wait for a server slot. */
+/* How long to wait for a server *slot*: the right to run one of the config.max_servers servers. */
 enum pfs_db_slot_wait {
     PFS_DB_AT_ONCE,
     PFS_DB_IN_TURN,      /* up to config.wait_ns */
-    PFS_DB_WHILE_ROUTED, /* the same, as long as a client waits */
+    PFS_DB_WHILE_ROUTED, /* like PFS_DB_IN_TURN, but only as long as a client is waiting */
 };
 
 /* Reserve a slot for a new server: the slot of the database's present server, which is stopped; a
@@ -233,7 +244,8 @@ void pfs_db_server_pass(struct pfs_db *from, struct pfs_db *to);
  * Errors: PFS_EBUSY another server runs on the branch; PFS_EPERM; PFS_EIO. */
 int pfs_db_server_start(struct pfs_db *db, const struct pfs_db_view *view,
                         enum pfs_db_purpose purpose, struct pfs_pg_cluster *c) PFS_MUST_USE;
-/* Let the gateway into a running server as a superuser, until it is admitted again. */
+/* Let the gateway log in to a running server as a superuser, until the next
+ * pfs_db_server_admit(). */
 int pfs_db_server_enter(struct pfs_db *db, const struct pfs_db_view *view,
                         struct pfs_pg_cluster *c) PFS_MUST_USE;
 /* Admit the server: let the database's roles log in, and nobody else. */
@@ -242,8 +254,8 @@ int pfs_db_server_admit(struct pfs_db *db) PFS_MUST_USE;
  * Errors: also PFS_ENOENT it has expired. */
 int pfs_db_server_wake(struct pfs_db *db, const struct pfs_db_view *view,
                        enum pfs_db_slot_wait patience) PFS_MUST_USE;
-/* Give a database that is ready other settings, and restart its server with them. If that fails, it
- * keeps the old ones. Errors: also PFS_EBUSY it would lose the rows of unlogged tables. */
+/* Change the settings of a ready database, and restart its server with them. If that fails, it
+ * keeps the old ones. Errors: also PFS_EBUSY the change would lose the rows of unlogged tables. */
 int pfs_db_server_configure(struct pfs_db *db, const struct pfs_db_view *view,
                             const struct pfs_db_settings *settings) PFS_MUST_USE;
 /* Admit clients after the database has been prepared. A read-only database's server is restarted
@@ -259,7 +271,7 @@ void pfs_db_server_adopt(struct pfs_db *db);
  * `mu`. */
 void pfs_db_server_signal(const struct pfs_db *db, int signal);
 bool pfs_db_server_has_ended(const struct pfs_db *db);
-/* The directory of its socket, and the socket. Threads: any. */
+/* The paths of the server's socket directory, and of its socket. Threads: any. */
 struct pfs_path pfs_db_socket_dir(const struct pfs_db *db);
 struct pfs_path pfs_db_socket(const struct pfs_db *db);
 
@@ -268,7 +280,7 @@ struct pfs_path pfs_db_socket(const struct pfs_db *db);
 /* Whether the cluster was shut down cleanly, with a wal_level that standbys accept. After a crash,
  * a standby might wait for ever for a record that tells it which transactions are running. */
 bool pfs_db_can_stand_by(const struct pfs_pg_cluster *c);
-/* Add what a primary needs so that a standby can start after it. */
+/* Add the settings that a primary needs so that its cluster can later start as a standby. */
 int pfs_db_allow_standby(const struct pfs_pg_cluster *c, struct pfs_pg_settings *s) PFS_MUST_USE;
 /* Configure the server that is about to start as a standby; check that the running server is a
  * standby. */
@@ -286,10 +298,11 @@ void *pfs_db_watch(void *databases);
 
 /* The specification from which a database is built. */
 struct pfs_db_plan {
-    const char *from;     /* the default point for a reset */
-    const char *point;    /* the state that it gets now; like `from`, encoded by pfs_db_encode() */
-    const char *script;   /* or NULL */
-    const char *database; /* or NULL */
+    const char *from; /* the default point for a reset */
+    /* The point to build the database from now; like `from`, encoded by pfs_db_encode(). */
+    const char *point;
+    const char *script;   /* the mask's rules or SQL; or NULL */
+    const char *database; /* the name of the Postgres database; or NULL */
     bool superuser;
     uint64_t expires_ns;
     /* The columns that the mask was written for (mask.h); NULL: the mask is new. */
@@ -302,7 +315,8 @@ struct pfs_db_plan {
     bool recovers; /* finish all of recovery before admitting clients */
 };
 
-/* A recovered state of a branch, with a role; see database_template.c. */
+/* A *template*: a branch on which crash recovery and the setup of the role are already done, so
+ * that copies of it start faster. See database_template.c. */
 struct pfs_db_template {
     char branch[PFS_REF_NAME_MAX + 1];
     uint32_t id, source_id; /* 0: there is none */
@@ -336,7 +350,8 @@ int pfs_db_build(struct pfs_db *db, const struct pfs_db_caller *caller,
 /* Give a database that is ready a new password. Its server is started anew for that. After a
  * failure the old password may still be valid, and the new one not. */
 int pfs_db_rotate(struct pfs_db *db, const struct pfs_db_view *view) PFS_MUST_USE;
-/* Give a role of its source a password, and let it in. Errors: PFS_EINVAL it can't have a URL. */
+/* Give a role of the copied cluster a password, and allow it to log in. Errors: PFS_EINVAL this
+ * role can't have a URL. */
 int pfs_db_add_role(struct pfs_db *db, const struct pfs_db_view *view,
                     const char *role) PFS_MUST_USE;
 /* Have the server on the source branch of a new database make a checkpoint, if one runs there. */
@@ -362,9 +377,9 @@ int pfs_db_inspect(const struct pfs_db_caller *caller, struct pfs_db *origin, co
 int pfs_db_build_standby(struct pfs_db *temp, const struct pfs_db_caller *caller,
                          const struct pfs_db_plan *plan, struct pfs_db_login *login) PFS_MUST_USE;
 
-/* Turn a new temporary database into a template that expires after keep_ns, for copies whose role
- * is a superuser, or isn't. All but out->taken_ns is set. After an error the caller discards the
- * database. */
+/* Turn a new temporary database into a template that expires after keep_ns, and set all of *out
+ * except taken_ns. superuser: whether the role in the template's copies is a superuser. After an
+ * error the caller discards the database. */
 int pfs_db_build_template(struct pfs_db *temp, const struct pfs_db_caller *caller,
                           const char *source, bool superuser, uint64_t keep_ns,
                           struct pfs_db_template *out) PFS_MUST_USE;
@@ -408,7 +423,8 @@ int pfs_db_diff(struct pfs_db *db, const struct pfs_db_caller *caller,
 /* The fields of answers about one database, and of db.list. */
 extern const struct pfs_field pfs_db_fields[], pfs_db_list_fields[];
 
-/* Add its fields to an answer. entry: its branch, as the caller may see it. */
+/* Add the database's fields to the response `j`. entry: the description of its branch, as far as
+ * the caller may see it. */
 void pfs_db_describe(const struct pfs_db *db, const struct pfs_db_caller *caller,
                      const json_t *entry, json_t *j);
 /* The operation db.list, which takes mu itself. */

@@ -1,5 +1,6 @@
-/* A reset builds a temporary database, while the real one goes on serving. One change of the
- * volume's catalog then gives the new branch the name of the old one. */
+/* Resets a database to another point in history. A reset builds a temporary database, while the
+ * real one goes on serving. One change of the volume's catalog then gives the new branch the name
+ * of the old one. */
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>

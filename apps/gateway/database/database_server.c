@@ -6,7 +6,9 @@
  *                    admitted, and then to root. So nobody but the gateway reaches the socket, and
  *                    the owner can't put a link to another one in its place.
  *
- * The server sees nothing else of RUN, nor of the other directories of pagefs. */
+ * RUN is the gateway's run directory, ROLE is the database's login role, and *admitted* means
+ * opened to clients. The server sees nothing else of RUN, nor of the other directories of
+ * pagefs. */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>

@@ -1,4 +1,5 @@
-/* The records of databases on disk, and the names, passwords and URLs that follow from them. */
+/* Loads and saves the records of the gateway's databases, and derives role names, passwords and
+ * URLs from them. */
 #include <dirent.h>
 #include <errno.h>
 #include <fnmatch.h>

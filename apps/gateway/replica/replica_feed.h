@@ -1,4 +1,4 @@
-/* Brings a primary's WAL to a standby that has no network.
+/* Relays a primary's WAL stream to a standby that runs in a sandbox without network access.
  *
  * A *feed* listens on the loopback of the standby's own network namespace, and logs in to the
  * primary from outside. So the sandbox has no password, and no other way to production:
@@ -22,7 +22,8 @@ struct pfs_db_replica_feed;
  * connects, and closes *out. */
 typedef int pfs_feed_connect_fn(void *ctx, struct pfs_pg_session **out);
 
-/* Start a feed in a thread of its own. Ownership: borrows the namespace for the call. */
+/* Start a feed in a thread of its own. Ownership: borrows network_fd, the standby's network
+ * namespace, for the call. */
 int pfs_db_replica_feed_start(int network_fd, pfs_feed_connect_fn *connect, void *ctx,
                               struct pfs_db_replica_feed **out) PFS_MUST_USE;
 /* Stop the feed, and wait for its thread. feed may be NULL. */

@@ -1,4 +1,5 @@
-/* What the operations db.* do to a replica set. */
+/* Implements the operations db.* for replica sets (replica_set.h): creates, changes, starts, stops,
+ * describes and deletes them. */
 #include <string.h>
 
 #include "apps/gateway/replica/replica_set.h"

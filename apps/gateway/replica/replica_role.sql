@@ -1,5 +1,5 @@
--- Why clients may not log in to a replica as the role $1, in this database; no row if they may.
--- SET ROLE gives a session the rights of every role that it is a member of.
+-- Returns the reason why clients may not log in to a replica as the role $1, in this database; no
+-- row if they may. SET ROLE gives a session the rights of every role that it is a member of.
 with login as (select * from pg_authid where rolname = $1::name),
 reached as (select r.* from pg_authid r, login where pg_has_role(login.oid, r.oid, 'member'))
 

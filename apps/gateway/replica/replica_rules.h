@@ -15,7 +15,7 @@
 /* Recent samples of the end of the primary's WAL. Initially zeroed. */
 struct pfs_pg_wal_samples {
     struct pfs_pg_wal_sample {
-        uint64_t asked_ns, lsn; /* all that was flushed at that time is below the LSN */
+        uint64_t asked_ns, lsn; /* all WAL that was flushed at asked_ns lies below lsn */
     } ring[PFS_PG_WAL_SAMPLES];
     uint64_t n;
 };
@@ -35,9 +35,9 @@ uint64_t pfs_pg_wal_record_end(const struct pfs_pg_wal_shape *c, uint64_t start,
 
 /* --- the next step ---------------------------------------------------------------------------- */
 
-/* A replica only moves down this list. */
+/* A replica goes through these phases in order, and never returns to an earlier one. */
 enum pfs_db_replica_phase {
-    PFS_REPLICA_STARTING, /* or catching up */
+    PFS_REPLICA_STARTING, /* starting, or catching up with its primary */
     PFS_REPLICA_SERVING,  /* it gets new sessions, unless it lags */
     PFS_REPLICA_DRAINING, /* it only finishes its sessions */
     PFS_REPLICA_ENDING,

@@ -10,7 +10,8 @@
  * 4. A client that has left an old replica must not go back in time. So new sessions go only to
  *    replicas that have all that the primary had at that moment, the set's *handover*.
  *
- * The table's mutex, mu, guards all fields unless they say otherwise. Times are monotonic. */
+ * The mutex `mu` of struct pfs_databases guards all fields unless they say otherwise. Times are
+ * monotonic. */
 #ifndef PFS_APPS_GATEWAY_REPLICA_REPLICA_SET_H
 #define PFS_APPS_GATEWAY_REPLICA_REPLICA_SET_H
 
@@ -34,7 +35,7 @@ struct pfs_db_replica {
     uint64_t added_ns, drained_ns, chosen_ns;
     int probe_fd; /* a duplicate of the socket on which its thread asks the standby; or -1 */
 
-    /* Only for its own thread and its feed. */
+    /* Used only by the replica's own thread and by its WAL relay (replica_feed.h). */
     struct pfs_pg_cluster cluster;
     struct pfs_db_replica_feed *feed;
     struct pfs_pg_session *wal_hold; /* keeps the primary's WAL until the standby streams */
@@ -56,7 +57,8 @@ struct pfs_db_replica_set {
 
     struct pfs_db_replica_source source;
     struct pfs_pg_wal_samples samples;
-    uint64_t answers_since_ns; /* 0: the primary doesn't answer */
+    /* Since when the primary has been responding; 0: it doesn't respond. */
+    uint64_t answers_since_ns;
     uint64_t answered_ns;
     int probe_fd; /* a duplicate of the socket on which the primary is polled; or -1 */
 
@@ -75,9 +77,10 @@ struct pfs_db_replica_set {
 /* Wake a replica set: create db->set, unless it exists. An existing set may be shutting down; in
  * that case, call this again later. */
 int pfs_db_replicas_wake(struct pfs_db *db) PFS_MUST_USE;
-/* Wait until the next probe is due, which is soon while somebody waits. */
+/* Sleep until the next poll is due. The interval is short while a client or a call waits for a
+ * replica. */
 void pfs_db_replicas_pause(struct pfs_db_replica_set *set);
-/* Keep the thread's error for `pagefs db list`, and log it unless it is a repeat. */
+/* Save this thread's error message for `pagefs db list`, and log it unless it is a repeat. */
 void pfs_db_replicas_note_failure(struct pfs_db_replica_set *set, int err);
 /* Move a replica on to a later phase. */
 void pfs_db_replica_enter(struct pfs_db_replica *r, enum pfs_db_replica_phase phase);

@@ -5,7 +5,8 @@
 #include "base/json.h"
 #include "base/path.h"
 
-/* "public.orders", from the fields "schema" and "table". */
+/* Build a qualified name, such as "public.orders", from the object's fields "schema" and
+ * "table". */
 struct pfs_path cmd_pg_table_name(const json_t *object);
 
 #endif

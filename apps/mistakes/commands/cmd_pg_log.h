@@ -1,4 +1,5 @@
-/* The filters and lines of `pagefs pg log`, for other commands that work with transactions. */
+/* The filter options and the output format of `pagefs pg log`, for other commands that work with
+ * transactions. */
 #ifndef PFS_APPS_MISTAKES_COMMANDS_CMD_PG_LOG_H
 #define PFS_APPS_MISTAKES_COMMANDS_CMD_PG_LOG_H
 
@@ -21,7 +22,7 @@ int cmd_pg_log_request(const char *volume, const struct cmd_log_filter *f,
 /* Print the headings for people. */
 void cmd_pg_log_titles(void);
 
-/* Print an element of the answer to pg.log. script: as with -H. */
+/* Print one transaction from the reply to pg.log. script: use the format for scripts (-H). */
 void cmd_pg_log_print(const json_t *transaction, bool script);
 
 #endif

@@ -6,7 +6,7 @@
 #include <jansson.h>
 #include <stdbool.h>
 
-/* Add an element of the answer to pg.log. */
+/* Add one transaction from the reply to pg.log. */
 void cmd_log_summary_add(json_t *summary, const json_t *transaction);
 
 /* Print the summary as a table. If `answer` isn't NULL, print `answer` as JSON instead, with the

@@ -11,7 +11,8 @@ enum cmd_diff_format { CMD_DIFF_TABLE, CMD_DIFF_CSV, CMD_DIFF_JSON, CMD_DIFF_SQL
 struct cmd_diff_printer {
     enum cmd_diff_format format;
     bool with_rows;
-    bool for_spreadsheet; /* CSV in which an apostrophe keeps texts from being formulas */
+    /* In CSV, prefix an apostrophe to text that a spreadsheet would take for a formula. */
+    bool for_spreadsheet;
 
     /* Private. */
     struct pfs_progress progress;
@@ -20,7 +21,7 @@ struct cmd_diff_printer {
     uint64_t n_changes;
     char *header;     /* the last CSV header that was printed */
     bool has_formula; /* a CSV cell looks like a spreadsheet formula */
-    bool in_rows;     /* rows of the current table have come */
+    bool in_rows;     /* rows of the current table have been reported */
     enum { CMD_DIFF_NOTHING, CMD_DIFF_OBJECTS, CMD_DIFF_TABLES } listing; /* what `lines` has */
     struct cmd_table lines;
     json_t *rows; /* cells that are buffered for aligned output, beginning with the titles */

@@ -77,22 +77,24 @@ int cmd_rehearsal_prepare(struct cmd_rehearsal *r, char **argv);
 /* A copy whose server is ready, and has recovered completely. */
 struct cmd_rehearsal_copy {
     const char *name, *conninfo;
-    struct pfs_path baseline;    /* the conninfo of a copy of this copy */
+    /* The conninfo of the *baseline*: a copy of this copy, which isn't migrated. */
+    struct pfs_path baseline;
     struct pfs_path no_baseline; /* if there is no baseline: the reason */
-    const char *machine;         /* on which it runs; NULL: this one */
+    const char *machine;         /* the machine on which the copy runs; NULL: this machine */
     const json_t *traffic;       /* the answer of pg.traffic, or of cmd_traffic_unknown() */
     void (*tick)(void *ctx);     /* called now and then; may be NULL */
     void *ctx;
     struct pfs_copy_traits traits;
 };
 
-/* Note that creating the baseline has just failed. Only a strict rehearsal depends on it. */
+/* Note that creating the baseline has just failed. Only a strict rehearsal requires a baseline. */
 void cmd_rehearsal_lacks_baseline(struct cmd_rehearsal_copy *copy);
 /* Build a value for `traffic` that only says why production's traffic is unknown. The caller
  * releases it. */
 json_t *cmd_traffic_unknown(const char *why);
 
-/* Like cmd_run_command(), after cmd_run_catch_signals(), and print the report. */
+/* Run the migration's command against the copy, and print the report. Returns a code as
+ * cmd_run_command() does. Call cmd_run_catch_signals() first. */
 int cmd_rehearse_on(struct cmd_rehearsal *r, const struct cmd_rehearsal_copy *copy, char **argv);
 
 #endif

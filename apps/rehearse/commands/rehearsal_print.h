@@ -6,7 +6,7 @@
 
 #include "apps/rehearse/verdict.h"
 
-/* As text, or as GitHub's and GitLab's Markdown. */
+/* Print the report as plain text or, with `markdown`, in the Markdown of GitHub and GitLab. */
 void cmd_print_rehearsal(FILE *f, const struct pfs_rehearsal_report *report, bool markdown);
 
 #endif

@@ -1,6 +1,6 @@
 /* A seccomp filter that suspends each connect() of a process and its descendants until this process
- * answers; see seccomp_unotify(2). Once the listener is closed, all their calls fail with
- * ENOSYS. */
+ * answers; see seccomp_unotify(2). Once the listener (the notification descriptor) is closed, all
+ * their connect() calls fail with ENOSYS. */
 #ifndef PFS_APPS_REHEARSE_GUARD_CONNECT_FILTER_H
 #define PFS_APPS_REHEARSE_GUARD_CONNECT_FILTER_H
 
@@ -18,7 +18,8 @@ struct pfs_connect_call {
     struct sockaddr_storage address;
 };
 
-/* Try all the steps below on a child, which connects to nothing.
+/* Check that the filter works on this system, by trying the functions below on a child that
+ * connects to nothing.
  * Errors: PFS_EPERM, with the reason why they don't work here; PFS_EIO. */
 int pfs_connect_filter_check(void) PFS_MUST_USE;
 

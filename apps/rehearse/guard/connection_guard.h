@@ -12,10 +12,10 @@
 /* The most addresses to report; fatal and other refusals count separately. */
 #define PFS_GUARD_REFUSALS_MAX 16
 
-/* The first attempt to reach an address. The texts are for the user. */
+/* The first refused attempt to reach an address. The texts are for the user. */
 struct pfs_guard_refusal {
     struct pfs_path program, address, reason, advice;
-    bool is_fatal; /* see pfs_guard_is_fatal() */
+    bool is_fatal; /* the attempt fails the rehearsal; see pfs_guard_is_fatal() */
 };
 
 /* Zeroed at first. */
@@ -25,7 +25,7 @@ struct pfs_guard {
     bool is_strict;
 
     /* Results. `refusals` belongs to the guard's thread until pfs_guard_stop(). */
-    struct pfs_path unguarded; /* why no connection will be stopped; or "" */
+    struct pfs_path unguarded; /* why the guard is inactive and blocks no connections; or "" */
     struct pfs_guard_refusal *refusals;
     size_t n_refusals;
 
@@ -43,7 +43,8 @@ struct pfs_guard {
  * Errors: PFS_EINVAL an allowed address is malformed; PFS_EPERM an argument names a server, or the
  *         guard is strict and can't work here; PFS_EIO. */
 int pfs_guard_prepare(struct pfs_guard *g, const char *const *args) PFS_MUST_USE;
-/* Note one more server, by its URL, connection string or HOST:PORT. Other texts are ignored. */
+/* Add a known server that the command must not reach, by its URL, connection string or HOST:PORT.
+ * Other texts are ignored. */
 void pfs_guard_add_server(struct pfs_guard *g, const char *address, const char *origin);
 
 /* Start to check the connections of one command, which may reach the server at this URL. */
@@ -53,7 +54,7 @@ const char *pfs_guard_enter(void *guard);
 /* Stop the guard, if it was started. Any remaining processes of the command can't connect any
  * more. */
 void pfs_guard_stop(struct pfs_guard *g);
-/* Free what it holds. */
+/* Free the guard's resources. */
 void pfs_guard_release(struct pfs_guard *g);
 
 #endif

@@ -1,5 +1,5 @@
-/* Where a connection goes, and whether that is a server known by name. Names are resolved, but
- * nothing is ever sent to the address itself. Threads: any. */
+/* Decodes the destination of a connect() call, and compares it with servers that are known by name.
+ * Names are resolved, but nothing is ever sent to the address itself. Threads: any. */
 #ifndef PFS_APPS_REHEARSE_GUARD_DESTINATION_H
 #define PFS_APPS_REHEARSE_GUARD_DESTINATION_H
 
@@ -28,7 +28,8 @@ enum pfs_destination_match {
     PFS_DESTINATION_MAY_MATCH,
     PFS_DESTINATION_MATCHES,
 };
-/* Compare it with HOST:PORT or a socket's path. May wait for a name server, if the ports agree. */
+/* Compare `d` with `address`, which is HOST:PORT or a socket's path. May wait for a name server, if
+ * the ports agree. */
 enum pfs_destination_match pfs_destination_compare(const struct pfs_destination *d,
                                                    const char *address);
 /* Whether two addresses, each HOST:PORT or a socket's path, lead to the same destination. */

@@ -8,10 +8,11 @@
 
 struct pfs_connect_facts {
     bool is_strict;
-    bool is_unreadable; /* the address is unknown */
+    bool is_unreadable; /* the destination couldn't be read from the calling process */
     bool is_datagram;
-    bool is_allowed;      /* the destination is the copy, or the user has allowed it */
-    bool is_known;        /* the destination may be one of the known servers */
+    bool is_allowed; /* the destination is the copy, or the user has allowed it */
+    /* The destination may be a server that the user's configuration names (known_servers.h). */
+    bool is_known;
     bool is_remote_shell; /* the caller runs commands on other machines */
     unsigned port;        /* 0: it isn't IP */
     const char *path;     /* of a Unix socket; or NULL */
@@ -30,9 +31,10 @@ enum pfs_connect_ruling {
     PFS_CONNECT_UNREADABLE,
 };
 
-/* The first rule that applies. */
+/* Decide on a connection attempt; the first rule that applies wins. */
 enum pfs_connect_ruling pfs_guard_rule(const struct pfs_connect_facts *f);
-/* Whether the attempt fails the rehearsal, even if the command does its work without it. */
+/* Whether a connection attempt with this ruling fails the rehearsal, even if the command succeeds
+ * without that connection. */
 bool pfs_guard_is_fatal(enum pfs_connect_ruling ruling);
 
 #endif

@@ -1,4 +1,5 @@
-/* The Postgres servers that the caller's environment and files name. Threads: one at a time. */
+/* Collects the Postgres servers that the user's environment and configuration files name, so that
+ * connection_guard.h can block connections to them. Threads: one at a time. */
 #ifndef PFS_APPS_REHEARSE_GUARD_KNOWN_SERVERS_H
 #define PFS_APPS_REHEARSE_GUARD_KNOWN_SERVERS_H
 
@@ -6,7 +7,9 @@
 
 struct pfs_named_server {
     struct pfs_server_name name; /* with the default host and port filled in */
-    char origin[256];            /* "DB_HOST", "alembic.ini:58", "the follower's source" */
+    /* Where the server was named, such as "DB_HOST", "alembic.ini:58" or "the follower's
+     * source". */
+    char origin[256];
     bool is_setting; /* `origin` is a setting from which a command may have read the address */
 };
 

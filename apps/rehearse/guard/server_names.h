@@ -21,8 +21,9 @@ struct pfs_server_name {
 
 /* Read the URL with which the text begins, up to a blank or a quote. False: it isn't Postgres'. */
 bool pfs_server_names_from_url(const char *text, struct pfs_server_names *out);
-/* Read KEY=VALUE pairs, separated by blanks or, as in .NET, semicolons. Unless the caller expects
- * a connection string there, they count only with a database or a user. */
+/* Read KEY=VALUE pairs, separated by blanks or, as in .NET, semicolons. Unless `is_expected` is
+ * set, the text counts as a connection string only if it names a database or a user. False: the
+ * text names no server. */
 bool pfs_server_names_from_conninfo(const char *text, bool is_expected,
                                     struct pfs_server_names *out);
 /* Read HOST[:PORT][,...], where an IPv6 address is in brackets. */
@@ -30,10 +31,11 @@ struct pfs_server_names pfs_server_names_from_address(const char *text);
 /* Build the struct from a list of hosts and a list of ports, without parsing them. */
 struct pfs_server_names pfs_server_names_of(const char *hosts, const char *ports);
 
-/* Server i. False: there are no more, or it has a placeholder, such as $PGPORT. */
+/* Get the server at index i. False: there is no such entry, or it contains a placeholder such as
+ * $PGPORT. */
 bool pfs_server_names_at(const struct pfs_server_names *names, unsigned i,
                          struct pfs_server_name *out);
-/* The same server, with localhost and 5432 for what isn't given. */
+/* Return `name` with a missing host set to localhost, and a missing port set to 5432. */
 struct pfs_server_name pfs_server_name_complete(struct pfs_server_name name);
 /* HOST:PORT, or the path of its socket. */
 struct pfs_path pfs_server_name_text(const struct pfs_server_name *name);

@@ -1,10 +1,10 @@
 /* Finds out which parent rows of the restored rows were deleted or had their key changed since the
- * first mistake.
+ * first mistake (transaction to undo).
  *
- * The parent rows are tracked through the WAL, starting from a *base* server: first the side before
- * the mistakes, then the side after them, and then a new side after each commit that gave a parent
- * table a new file. The last base keeps running, so that the real run on the branch's server can
- * read further WAL once it has locked the parents. */
+ * The parent rows are tracked through the WAL, starting from a *base* server: first the side
+ * (temporary server) before the mistakes, then the side after them, and then a new side after each
+ * commit that gave a parent table a new file. The last base keeps running, so that the real run on
+ * the branch's server can read further WAL once it has locked the parents. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

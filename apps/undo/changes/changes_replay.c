@@ -1,9 +1,10 @@
-/* Finds what several transactions did to a table that other work has written in between.
+/* Finds what several mistakes (transactions to undo) did to a table that other transactions wrote
+ * to in between.
  *
  * Comparing the states before and after can't separate the mistakes from the other work, so each
  * row's versions are replayed without the mistakes. Other work keeps its changes. The row is
- * *contested* if that work has written a column after a mistake did, and neither `keep` nor
- * --counter settles that. */
+ * *contested* if that work has written a column after a mistake did, and neither `--on-conflict
+ * keep` nor --counter settles that. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

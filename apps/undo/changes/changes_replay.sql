@@ -1,6 +1,6 @@
--- Runs on the side before the mistakes, and decodes the rows that changes_replay.c has assembled.
--- The rows are in `undo_decoded`, a scratch table with the columns of the real table;
--- `undo_replayed` has their positions in it.
+-- Runs on the temporary server with the state before the transactions to undo, and decodes the rows
+-- that changes_replay.c has assembled. The rows are in `undo_decoded`, a scratch table with the
+-- columns of the real table; `undo_replayed` has their positions in it.
 CREATE TEMP TABLE IF NOT EXISTS undo_replayed
     (undo_id int8, undo_before tid, undo_after tid, undo_contested bool);
 TRUNCATE pg_temp.undo_replayed;

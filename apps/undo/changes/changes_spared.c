@@ -1,8 +1,9 @@
 /* Undoes several migrations that dropped columns of a table, when other transactions wrote to that
  * table between the migrations.
  *
- * The side before the migrations gets a view that shows the table as the other transactions alone
- * would have left it. In the view, a dropped column has its last value before the drop. */
+ * The temporary server with the state before the migrations gets a view that shows the table as the
+ * other transactions alone would have left it. In the view, a dropped column has its last value
+ * before the drop. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,8 +1,8 @@
-/* Finds the rows that the mistakes have changed in a table.
+/* Finds the rows that the mistakes (the transactions to undo) have changed in a table.
  *
- * A comparison of two sides pairs rows by their keys. But a mistake may have removed a row and
- * inserted another with the same key, as loading fixtures does. Later writes to the new row must
- * not count as writes to the removed row. */
+ * A comparison of the states before and after pairs rows by their keys. But a mistake may have
+ * removed a row and inserted another with the same key, as loading fixtures does. Later writes to
+ * the new row must not count as writes to the removed row. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,5 @@
-/* After `pg undo` has refused: prints the command line with the options that settle the refusal. */
+/* After `pg undo` has refused to run, prints a command line with the options that would let it
+ * succeed. */
 #ifndef PFS_APPS_UNDO_COMMANDS_UNDO_ADVICE_H
 #define PFS_APPS_UNDO_COMMANDS_UNDO_ADVICE_H
 
@@ -9,7 +10,9 @@ struct cmd_undo_line {
     char **argv;
     int first_operand;
     const char *on_conflict, *on, *since, *until; /* where argv has these values; or NULL */
-    const char *first_point, *last_point;         /* with --since: around the transactions */
+    /* If --since was given: the points before and after the transactions, to print as --since and
+     * --until. */
+    const char *first_point, *last_point;
     uint64_t last_xid; /* unless 0: operands with a higher XID are already undone */
 };
 

@@ -11,9 +11,9 @@ unsigned cmd_undo_count_lines(const char *text);
  * lines. Standard output gets all conflicts, unless it is a terminal. is_brief: only the reasons,
  * on standard error. */
 void cmd_undo_print_refusal(const json_t *result, unsigned other_lines, bool is_brief);
-/* What was done, or rehearsed. */
+/* Print what the undo has done, or what its rehearsal did. */
 void cmd_undo_print_result(const struct pfs_pg_undo *u, const json_t *result);
-/* What --model shows. */
+/* Print the inferred data model (data_model.sql), for --model. */
 void cmd_undo_print_model(const json_t *result);
 
 #endif

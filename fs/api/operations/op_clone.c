@@ -1,5 +1,5 @@
-/* The request "clone". Its fields `to` and `options` name an object store, in the form that
- * objstore.h describes. */
+/* The request "clone", which copies a volume to an object store. Its fields `to` and `options` name
+ * an object store, in the form that objstore.h describes. */
 #include "fs/api/operation.h"
 #include "fs/backup/clone.h"
 

@@ -1,5 +1,5 @@
 /* The request branch.lineage: a branch and its ancestors, at a cost that doesn't depend on the
- * number of other branches. Its row is in op_branch.c. */
+ * number of other branches. The operation is declared in op_branch.c. */
 #ifndef PFS_FS_API_OPERATIONS_OP_LINEAGE_H
 #define PFS_FS_API_OPERATIONS_OP_LINEAGE_H
 

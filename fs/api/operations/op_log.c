@@ -1,5 +1,6 @@
-/* log: the events in a branch's history, oldest first: time marks, forks of other branches, and
- * snapshots. It includes the part that the branch inherits from its ancestors. */
+/* The request "log" lists the events in a branch's history, oldest first: time marks, forks of
+ * other branches, and snapshots. It includes the part that the branch inherits from its
+ * ancestors. */
 #include <stdlib.h>
 
 #include "base/array.h"

@@ -1,4 +1,5 @@
-/* The request pg.du: space by table. Its row is in op_inspect.c. */
+/* The request pg.du, which reports the disk space of each Postgres table. The operation is declared
+ * in op_inspect.c. */
 #ifndef PFS_FS_API_OPERATIONS_OP_PG_DU_H
 #define PFS_FS_API_OPERATIONS_OP_PG_DU_H
 

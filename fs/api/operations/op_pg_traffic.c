@@ -1,7 +1,8 @@
 /* pg.traffic: how often production has lately written to each table, from its WAL.
  *
- * Tokens that are confined to a subtree may ask for this, though production is out of their reach.
- * So the answer has only oids, xids and sums, and no name, not even in a message. */
+ * Gateway tokens that are confined to a subtree of branches may send this request, though they have
+ * no access to production. So the answer has only oids, xids and sums, and no name, not even in a
+ * message. */
 #include <inttypes.h>
 #include <string.h>
 

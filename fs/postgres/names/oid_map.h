@@ -1,5 +1,5 @@
-/* A hash table from numbers to values on the heap, which keep their addresses. A map of zeros is
- * empty. Threads: one at a time. */
+/* A hash table from numbers to values on the heap, which keep their addresses. A zeroed struct is
+ * an empty map. Threads: one at a time. */
 #ifndef PFS_FS_POSTGRES_NAMES_OID_MAP_H
 #define PFS_FS_POSTGRES_NAMES_OID_MAP_H
 
@@ -19,8 +19,8 @@ struct pfs_oid_map {
 /* The value of a key, or NULL. */
 void *pfs_oid_map_get(const struct pfs_oid_map *map, uint64_t key);
 
-/* Find a key's value, or add one of value_bytes zeros. `out` points to a pointer to the value's
- * type. Errors: PFS_ENOMEM, also beyond four million keys. */
+/* Find a key's value, or add a zeroed value of value_bytes bytes. `out` points to a pointer to the
+ * value's type. Errors: PFS_ENOMEM, also beyond four million keys. */
 int pfs_oid_map_put(struct pfs_oid_map *map, uint64_t key, size_t value_bytes,
                     void *out) PFS_MUST_USE;
 

@@ -5,7 +5,8 @@
  * current.
  *
  * VACUUM FULL writes a catalog to a new file, as page images. Before that it adds a row to pg_class
- * that names the file and the catalog, so the file is watched in time. */
+ * that names the file and the catalog, so this module starts to track the new file before its first
+ * page is written. */
 #include <fcntl.h>
 #include <stdlib.h>
 #include <sys/stat.h>

@@ -57,7 +57,7 @@ int pfs_pg_names_create(struct pfs_pg_wal_history *w, pfs_lsn state,
                         struct pfs_pg_names **out) PFS_MUST_USE;
 void pfs_pg_names_destroy(struct pfs_pg_names *names);
 
-/* The `next` of the last record that the names reflect. */
+/* The WAL position just after the last record that the names reflect (that record's `next`). */
 pfs_lsn pfs_pg_names_position(const struct pfs_pg_names *names);
 
 /* Apply a WAL record. All records from pfs_pg_names_position() on must be passed, in order; earlier
@@ -66,7 +66,8 @@ pfs_lsn pfs_pg_names_position(const struct pfs_pg_names *names);
  * pfs_pg_names_destroy() may be called. */
 int pfs_pg_names_apply(struct pfs_pg_names *names, const struct pfs_pg_record *record) PFS_MUST_USE;
 
-/* Whether a file may be a catalog's. Records that change rows of others needn't be passed. */
+/* Whether a file may belong to a catalog. Records that change rows in other files needn't be passed
+ * to pfs_pg_names_apply(). */
 bool pfs_pg_names_watches(const struct pfs_pg_names *names, uint32_t database,
                           uint32_t file_number);
 
@@ -75,7 +76,8 @@ bool pfs_pg_names_watches(const struct pfs_pg_names *names, uint32_t database,
 bool pfs_pg_names_ddl(const struct pfs_pg_names *names, size_t i, struct pfs_pg_ddl *out);
 
 /* Find the relation that has, or had, a file. False: the file isn't known, and *out has at most the
- * database. The files of a transaction are known once its commit has been passed. */
+ * database. The files of a transaction are known once its commit has been passed to
+ * pfs_pg_names_apply(). */
 bool pfs_pg_names_find(const struct pfs_pg_names *names, uint32_t tablespace, uint32_t database,
                        uint32_t file_number, struct pfs_pg_relation *out);
 

@@ -1,4 +1,5 @@
-/* The parts of pg_names.h. Private to these files:
+/* The internals of pg_names.h, which reads the names of relations from Postgres' catalogs and WAL.
+ * Private to these files:
  *
  *   pg_catalog_rows.c   turns the leading columns of a catalog's row into a fact
  *   pg_catalog_pages.c  keeps the pages of catalogs: from the files, with the WAL redone on them
@@ -31,7 +32,7 @@ enum names_catalog {
     NAMES_RULE,
     NAMES_TRIGGER,
     NAMES_CATALOGS,
-    NAMES_UNREADABLE = NAMES_CATALOGS, /* in a fact */
+    NAMES_UNREADABLE = NAMES_CATALOGS, /* as a fact's `catalog`: the row couldn't be decoded */
 };
 
 /* Has no padding, and is compared as bytes. */
@@ -70,19 +71,20 @@ struct names_object {
 struct names_file {
     enum names_catalog catalog;
     uint32_t number, n_blocks; /* n_blocks: the highest block in `pages`, plus 1 */
-    struct pfs_oid_map pages;  /* by block: those that the WAL has changed */
+    struct pfs_oid_map pages;  /* the pages that the WAL has changed, by block */
 };
 
 struct names_database {
     uint32_t oid;  /* 0: the shared catalogs */
-    pfs_lsn state; /* the state from which pages are read that the WAL hasn't changed */
+    pfs_lsn state; /* pages that the WAL hasn't changed are read from this state of the branch */
     uint64_t dir;  /* inode of the database's directory in that state */
     bool is_lost;
     bool is_loading, has_new_file;
     uint32_t file_of[NAMES_CATALOGS];
     struct pfs_oid_map catalog_files; /* by number */
     struct pfs_oid_map objects;       /* by catalog and oid */
-    struct pfs_oid_map owners;        /* by tablespace (0: its own) and file: a relation's oid */
+    /* Maps a tablespace (0: the database's default) and a file number to a relation's oid. */
+    struct pfs_oid_map owners;
 };
 
 struct pfs_pg_names {
@@ -118,17 +120,20 @@ bool names_fact_of(const struct pfs_pg_heap_row *row, unsigned version, uint32_t
 
 /* --- pg_catalog_pages.c ----------------------------------------------------------------------- */
 
-/* Follow the changes to a file from now on. is_current: the catalog is in it now. */
+/* *Watch* a catalog's file: replay the WAL's changes to it from now on. is_current: the file holds
+ * the catalog now. */
 int names_watch(struct names_database *db, enum names_catalog catalog, uint32_t number,
                 bool is_current) PFS_MUST_USE;
-/* Watch the file that a row of pg_class names, if it is a catalog's, or its new copy. */
+/* Watch the file that a row of pg_class names, if the file holds a catalog, or a catalog is being
+ * rewritten into it. */
 int names_watch_fact(struct pfs_pg_names *n, const struct names_fact *fact) PFS_MUST_USE;
-/* Take in the contents of pg_filenode.map. */
+/* Apply the contents of a pg_filenode.map, which maps catalogs to their files. */
 int names_map(struct names_database *db, const unsigned char *map, size_t len_bytes) PFS_MUST_USE;
-/* Note the relation that has a file. */
+/* Record that the file `number` belongs to the relation `oid`. */
 int names_own(struct names_database *db, uint32_t tablespace, uint32_t number,
               uint32_t oid) PFS_MUST_USE;
-/* Redo a record on the catalogs: while loading, only on those being loaded, and without facts. */
+/* Replay a record on the catalogs' pages. is_loading: only on the catalogs that are being loaded,
+ * and without collecting facts. */
 int names_redo(struct pfs_pg_names *n, const struct pfs_pg_record *record,
                bool is_loading) PFS_MUST_USE;
 /* Call cb for each row of a catalog, whether or not it is alive. */
@@ -142,9 +147,10 @@ void names_database_destroy(void *database);
 
 /* --- pg_names_load.c -------------------------------------------------------------------------- */
 
-/* Load all databases of the first state, and set the position. */
+/* Load the catalogs of all databases in the state n->first, and set n->position. */
 int names_load_all(struct pfs_pg_names *n) PFS_MUST_USE;
-/* Load the database that has been created from `since` to the position. */
+/* Load the catalogs of the database `oid`, which the WAL between `since` and n->position has
+ * created. */
 int names_load_new(struct pfs_pg_names *n, uint32_t oid, pfs_lsn since) PFS_MUST_USE;
 /* Note how a transaction and its subtransactions have ended. */
 int names_note_end(struct pfs_pg_names *n, const struct pfs_pg_xact *xact) PFS_MUST_USE;
@@ -156,7 +162,7 @@ int names_add(struct names_facts *facts, const struct names_fact *fact, int sign
 /* Add a fact to the uncommitted facts of a running transaction. lsn: of the fact's record, or 0. */
 int names_hold(struct pfs_pg_names *n, uint32_t xid, pfs_lsn lsn, const struct names_fact *fact,
                int sign) PFS_MUST_USE;
-/* Let facts take effect. with_ddl: also list what they have changed. */
+/* Apply facts to the objects that they describe. with_ddl: also list the changes in n->ddl. */
 int names_settle(struct pfs_pg_names *n, struct names_facts *facts, bool with_ddl) PFS_MUST_USE;
 /* Apply the facts of a transaction that has committed, or drop them if it has aborted. */
 int names_end(struct pfs_pg_names *n, const struct pfs_pg_xact *xact) PFS_MUST_USE;

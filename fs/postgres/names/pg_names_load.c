@@ -1,6 +1,7 @@
-/* Reads the catalogs of a state. Its files lag its WAL, each page by a different amount, so the WAL
- * is redone on them first. Only then do the rows tell in which files the other catalogs are. If one
- * of those files hasn't been watched, which happens only after a VACUUM FULL, the redo is repeated.
+/* Loads Postgres' catalogs from one state of a branch. The files lag the WAL, each page by a
+ * different amount, so the WAL is redone on them first. Only then do the rows tell in which files
+ * the other catalogs are. If one of those files wasn't included in the redo, which happens only
+ * after a VACUUM FULL, the redo is repeated.
  *
  * A new database is read from the first state that has its commit: nobody can have used it yet. */
 #include <fcntl.h>

@@ -1,5 +1,5 @@
-/* A cluster in a tree, as it is stored: its control file, and the WAL that a recovery
- * would replay. Threads: any, once it is open. */
+/* Reads the stored files of a Postgres cluster for lazy redo (lazy_recovery.h): its control file,
+ * and the WAL that a crash recovery would replay. Threads: any, once the cluster is open. */
 #ifndef PFS_FS_POSTGRES_REDO_CRASHED_CLUSTER_H
 #define PFS_FS_POSTGRES_REDO_CRASHED_CLUSTER_H
 
@@ -36,8 +36,8 @@ int pfs_crashed_open(struct pfs_volume *volume, struct pfs_tree *tree, uint64_t 
 /* May be called twice, or on a zeroed struct. */
 void pfs_crashed_close(struct pfs_crashed_cluster *c);
 
-/* Open a path below the data directory, without following links. Only the owner's regular files
- * count as existing. */
+/* Open a path below the data directory, without following links. Only regular files of the
+ * cluster's owner count as existing. */
 int pfs_crashed_open_file(const struct pfs_crashed_cluster *c, const char *path,
                           struct pfs_crashed_file *out) PFS_MUST_USE;
 void pfs_crashed_close_file(const struct pfs_crashed_cluster *c, struct pfs_crashed_file *f);
@@ -45,7 +45,8 @@ void pfs_crashed_close_file(const struct pfs_crashed_cluster *c, struct pfs_cras
 int pfs_crashed_read(const struct pfs_crashed_cluster *c, const struct pfs_crashed_file *f,
                      void *buf, size_t len, uint64_t off) PFS_MUST_USE;
 
-/* The LSN at which the segment with this inode begins; 0 if it is none of the cluster's. */
+/* The LSN at which the segment with this inode begins; 0 if the inode isn't one of the cluster's
+ * segments. */
 pfs_lsn pfs_crashed_segment_lsn(const struct pfs_crashed_cluster *c, uint64_t ino);
 /* Read WAL within one segment. Errors: PFS_ENOENT there is no such segment. */
 int pfs_crashed_read_wal(const struct pfs_crashed_cluster *c, pfs_lsn lsn, void *buf,
@@ -63,8 +64,9 @@ uint64_t pfs_crashed_span_bytes(const struct pfs_crashed_cluster *c);
 int pfs_crashed_walk_span(const struct pfs_crashed_cluster *c, pfs_lsn from, pfs_pg_record_cb *cb,
                           void *ctx) PFS_MUST_USE;
 
-/* Identify a range of the WAL, by reading one page. If two states of a volume give the same stamp,
- * they have the same bytes there. Errors: those of pfs_crashed_read_wal(). */
+/* Compute a *stamp*, a fingerprint of the WAL between `from` and `end`, by reading one page. If two
+ * states of a volume give the same stamp, they have the same bytes there. Errors: those of
+ * pfs_crashed_read_wal(). */
 int pfs_crashed_stamp(const struct pfs_crashed_cluster *c, pfs_lsn from, pfs_lsn end,
                       uint64_t *out) PFS_MUST_USE;
 

@@ -18,7 +18,7 @@ struct pfs_lazy_file {
 
 struct pfs_lazy_files {
     const struct pfs_crashed_cluster *cluster;
-    struct pfs_lazy_file *all; /* by inode */
+    struct pfs_lazy_file *all; /* sorted by inode */
     size_t n;
 };
 
@@ -34,8 +34,8 @@ int pfs_lazy_files_resize(const struct pfs_lazy_files *files) PFS_MUST_USE;
 /* The file with this inode, or NULL. */
 const struct pfs_lazy_file *pfs_lazy_files_find(const struct pfs_lazy_files *files, uint64_t ino);
 
-/* A bit mask of the pending pages among the file's blocks [from, to), limited to the group of pages
- * that contains the block `from`. */
+/* A bit mask of the pending pages among the file's blocks [from, to), limited to the group of
+ * PFS_GROUP_BLOCKS pages (redo_index.h) that contains the block `from`. */
 uint64_t pfs_lazy_file_pending(const struct pfs_lazy_file *f, uint64_t from, uint64_t to);
 /* Count all pending pages. */
 uint64_t pfs_lazy_files_count(const struct pfs_lazy_files *files);

@@ -1,4 +1,5 @@
-/* Parks the requests that need pending pages, and redoes those pages in the recovery's thread. */
+/* During a lazy recovery, sets aside (parks) the requests that need pages whose WAL isn't replayed
+ * yet, and redoes those pages in the recovery's thread. */
 #include <stdlib.h>
 #include <sys/eventfd.h>
 

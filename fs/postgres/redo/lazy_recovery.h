@@ -1,6 +1,7 @@
 /* The mount's side of one lazy recovery: the server replays only a skeleton of the WAL
  * (skeleton.h), and the mount redoes each outdated (*pending*) page on first use.
- * docs/design/lazy-redo.md has its rules.
+ * docs/design/lazy-redo.md has its rules. The *command* is the pagefs command that starts the
+ * server, and the *worker* is the process that replays WAL on pages for the mount (redo_worker.h).
  *
  *   state      means                                              if redo fails
  *   ---------  -------------------------------------------------  -------------
@@ -13,8 +14,8 @@
  *
  * Threads: any. Each function that takes an inode is called before a request accesses the inode,
  * and fails with PFS_EIO once the recovery is lost. If the request needs a pending page, it is
- * parked, and the result is PFS_EAGAIN. The recovery's thread then resumes it, and redoes the
- * page. */
+ * *parked* (set aside without a reply), and the result is PFS_EAGAIN. The recovery's thread then
+ * resumes it, and redoes the page. */
 #ifndef PFS_FS_POSTGRES_REDO_LAZY_RECOVERY_H
 #define PFS_FS_POSTGRES_REDO_LAZY_RECOVERY_H
 
@@ -53,12 +54,14 @@ int pfs_lazy_recovery_start(struct pfs_lazy_recovery *z,
                             const struct pfs_lazy_host *host) PFS_MUST_USE;
 /* Make the recovery's thread give up, as if the worker had died. Doesn't wait. */
 void pfs_lazy_recovery_interrupt(struct pfs_lazy_recovery *z);
-/* The token is closed, so the server is gone: stop the thread, and let parked requests go on. */
+/* Stop the recovery's thread, and let parked requests continue. Call this when the server is gone,
+ * which shows when its inherited file (the token, redo_channel.h) is closed. */
 void pfs_lazy_recovery_abandon(struct pfs_lazy_recovery *z);
 /* Free a recovery after pfs_lazy_recovery_abandon(), when no call is running. */
 void pfs_lazy_recovery_destroy(struct pfs_lazy_recovery *z);
 
-/* Make the process `server` this recovery's server. After an error, it must do a plain recovery. */
+/* Make the process `server` this recovery's server. After an error, the server must do a plain
+ * recovery. */
 int pfs_lazy_recovery_claim(struct pfs_lazy_recovery *z, pid_t server) PFS_MUST_USE;
 /* Redo all pages now. Errors: PFS_EBUSY the server is still starting; PFS_ECANCELED; those of
  * redo. */
@@ -79,14 +82,15 @@ enum pfs_lazy_content { PFS_LAZY_STORED, PFS_LAZY_CONTROL, PFS_LAZY_SKELETON };
 /* Call this when the process `caller` opens a file. *out says which content it will read. */
 int pfs_lazy_recovery_open(struct pfs_lazy_recovery *z, uint64_t ino, int flags, pid_t caller,
                            enum pfs_lazy_content *out) PFS_MUST_USE;
-/* Fill buf from a file that shows the skeleton. */
+/* Fill buf from a WAL segment that was opened with the content PFS_LAZY_SKELETON. */
 int pfs_lazy_recovery_read_skeleton(struct pfs_lazy_recovery *z, uint64_t ino, void *buf,
                                     size_t len, uint64_t off) PFS_MUST_USE;
 /* Bring a range of a file up to date. Returns 1 if it has also read it into `out`, which may be
  * NULL. */
 int pfs_lazy_recovery_settle(struct pfs_lazy_recovery *z, uint64_t ino, uint64_t off, uint64_t len,
                              void *out) PFS_MUST_USE;
-/* The same before a write. Returns 1 if it has made the write itself. */
+/* Like pfs_lazy_recovery_settle(), but called before a write. Returns 1 if this function has done
+ * the write itself. */
 int pfs_lazy_recovery_write(struct pfs_lazy_recovery *z, uint64_t ino, const void *bytes,
                             size_t len, uint64_t off, pid_t caller) PFS_MUST_USE;
 /* Call this before a file is linked, renamed or unlinked. Errors: PFS_EBUSY the file has WAL that

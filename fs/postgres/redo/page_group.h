@@ -1,6 +1,6 @@
-/* The group of pages that is being redone. Each page has a *slot* in the group, and each mask has
- * one bit per slot. Private to page_redo.c, which reads and stores them, and page_replay.c, which
- * applies records. */
+/* The state of lazy redo while it replays WAL on one *group* of PFS_GROUP_BLOCKS consecutive pages.
+ * Each page has a *slot* in the group, and each mask has one bit per slot. Private to page_redo.c,
+ * which reads and stores the pages, and page_replay.c, which applies WAL records. */
 #ifndef PFS_FS_POSTGRES_REDO_PAGE_GROUP_H
 #define PFS_FS_POSTGRES_REDO_PAGE_GROUP_H
 
@@ -20,7 +20,8 @@ struct pfs_page_redo {
     uint32_t first;   /* the block in slot 0, within the fork */
     uint64_t changed; /* mask of the slots that differ from the stored page */
     uint64_t in_message, unshared;
-    uint64_t bases[PFS_GROUP_BLOCKS]; /* for each slot, the `base` of its struct pfs_version_key */
+    /* For each slot, the stored page's checksum, as `base` in struct pfs_version_key. */
+    uint64_t bases[PFS_GROUP_BLOCKS];
     struct pfs_version_turn turn;
     unsigned char pages[PFS_GROUP_BLOCKS][PFS_REDO_PAGE];
 };
@@ -42,8 +43,9 @@ static inline bool pfs_slot_is_intact(const struct pfs_page_redo *p, unsigned sl
 }
 
 /* Begin to apply the missing records to these slots. Each slot must hold its stored page, unless
- * the WAL replaces that page. After a success the worker is busy, and the caller may use the other
- * slots until it calls pfs_page_replay_end(). Errors: those of pfs_page_redo_run(). */
+ * the WAL replaces that page. After a success the worker process (redo_worker.h) is busy, and the
+ * caller may use the other slots until it calls pfs_page_replay_end(). Errors: those of
+ * pfs_page_redo_run(). */
 int pfs_page_replay_begin(struct pfs_page_redo *p, uint64_t slots) PFS_MUST_USE;
 int pfs_page_replay_end(struct pfs_page_redo *p) PFS_MUST_USE;
 

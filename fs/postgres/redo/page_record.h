@@ -1,6 +1,6 @@
-/* Rewrites a WAL record so that the redo process applies it to one page alone. That process has
- * three relations, and the record's other pages are redirected to relations where they do no
- * harm. */
+/* Rewrites a WAL record so that the redo process, a helper Postgres (redo_process.h), applies it to
+ * one page alone. That process has three relations, and the record's other pages are redirected to
+ * relations where they do no harm. */
 #ifndef PFS_FS_POSTGRES_REDO_PAGE_RECORD_H
 #define PFS_FS_POSTGRES_REDO_PAGE_RECORD_H
 
@@ -15,15 +15,18 @@ enum pfs_redo_relation_number {
     PFS_REDO_APPLIED,    /* its pages have an LSN so late that the record leaves them alone */
 };
 
-/* Decode a whole record in memory. magic: of its version. Errors: PFS_ECORRUPT. */
+/* Decode a whole record in memory. magic: the WAL page magic, which identifies the version of
+ * Postgres. Errors: PFS_ECORRUPT. */
 int pfs_page_record_decode(const unsigned char *record, uint16_t magic,
                            struct pfs_pg_record_parts *out) PFS_MUST_USE;
 
-/* Append the rewritten record to `out`. Errors: PFS_ECORRUPT, PFS_ENOMEM. */
+/* Rewrite `record` so that it changes only the page at `fork` and `block`, and append it to `out`.
+ * Errors: PFS_ECORRUPT, PFS_ENOMEM. */
 int pfs_page_record_isolate(const unsigned char *record, uint16_t magic, unsigned fork,
                             uint32_t block, struct pfs_buf *out) PFS_MUST_USE;
 
-/* Append a record that gives the wanted page this content. */
+/* Append a record to `out` that sets the page at `fork` and `block` of PFS_REDO_WANTED to the
+ * content of `page`. */
 int pfs_page_record_image(const unsigned char *page, uint16_t magic, unsigned fork, uint32_t block,
                           struct pfs_buf *out) PFS_MUST_USE;
 

@@ -1,5 +1,6 @@
-/* Brings pending pages up to date, as a recovery would, and stores them. It uses shared versions
- * (page_versions.h), and adds to them. Threads: one at a time. */
+/* Replays WAL on *pending* pages, which aren't yet known to be up to date (lazy_files.h), and
+ * stores the results. It reads and fills the cache of redone pages that a mount's recoveries share:
+ * the *shared versions* (page_versions.h). Threads: one at a time. */
 #ifndef PFS_FS_POSTGRES_REDO_PAGE_REDO_H
 #define PFS_FS_POSTGRES_REDO_PAGE_REDO_H
 
@@ -8,10 +9,11 @@
 
 struct pfs_page_redo;
 
-/* Borrows the index, and the connection to a worker. program: the id of the Postgres program, as
- * the worker reports it. An older worker reports 0, and the `pg check-redo` of its version expects
- * exactly Postgres' bytes: then no page version is shared, and no hint bit is set. NULL: out of
- * memory. */
+/* Create a redo context; returns NULL if out of memory. Borrows the index x, and worker_fd, the
+ * connection to the worker that replays records. `program` identifies the Postgres binary, as the
+ * worker reports it. An older worker reports 0. Then no page version is shared and no hint bit is
+ * set, because that release's `pg check-redo` expects exactly the bytes that Postgres would
+ * write. */
 struct pfs_page_redo *pfs_page_redo_create(struct pfs_redo_index *x, int worker_fd,
                                            uint64_t program);
 /* Accepts NULL. */

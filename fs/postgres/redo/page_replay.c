@@ -1,5 +1,5 @@
-/* Applies the missing WAL records to pages, using shared page versions, page images, or the
- * worker. */
+/* Applies the missing WAL records to pages, using the cache of redone pages (page_versions.h),
+ * full-page images in the WAL, or the worker process (redo_worker.h). */
 #include <assert.h>
 
 #include "base/bytes.h"

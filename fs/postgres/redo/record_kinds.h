@@ -1,4 +1,6 @@
-/* All that lazy redo knows about the types of WAL records. */
+/* Classifies WAL records for lazy redo (lazy_recovery.h): which records the server must replay
+ * itself, and which can be replayed later, page by page. All of lazy redo's knowledge of record
+ * types is here. */
 #ifndef PFS_FS_POSTGRES_REDO_RECORD_KINDS_H
 #define PFS_FS_POSTGRES_REDO_RECORD_KINDS_H
 
@@ -18,12 +20,14 @@ enum pfs_record_treatment {
  * pages have this magic. */
 bool pfs_record_version_is_covered(uint16_t magic);
 
-/* How a record of such a version is recovered. A type that the version, record->magic, isn't known
- * to have is refused. A record with flags or pages that its type isn't known to have is pinned. */
+/* Decide how a record of a covered version is replayed. The result is PFS_RECORD_REFUSED if the
+ * record's type isn't known for its version (record->magic), and PFS_RECORD_PINNED if the record
+ * has flags or pages that aren't known for its type. */
 enum pfs_record_treatment pfs_record_treatment(const struct pfs_pg_record *record,
                                                const struct pfs_pg_record_parts *parts);
 
-/* Whether the record clears this page's bits in the visibility map, which it needn't refer to. */
+/* Whether the record clears this page's bits in the visibility map. A record can do so without
+ * referring to the map's page. */
 bool pfs_record_clears_visible(unsigned type, const struct pfs_pg_record_parts *parts,
                                const struct pfs_pg_block_ref *page);
 

@@ -1,10 +1,11 @@
-/* Redoes the hot pages of a running server in the background, so that its first copy finds a recent
- * version of each (page_versions.h). Nothing is stored, and only speed depends on it.
+/* Replays WAL in the background on a running server's *hot* pages, which have many WAL records. The
+ * lazy recovery of the server's first copy then finds a recent version of each in the cache
+ * (page_versions.h). Nothing is stored, and only speed depends on it.
  *
- * The worker is a child of the mount, and lives for one call. It runs the server's own `postgres`
- * as the cluster's owner. This happens without a request, so it must give that user no new
- * privileges: the server must be in the mount's namespaces, and the program must belong to root or
- * to the mount's user.
+ * The worker process (redo_worker.h) is a child of the mount, and lives for one call. It runs the
+ * server's own `postgres` as the cluster's owner. This happens without a request, so it must give
+ * that user no new privileges: the server must be in the mount's namespaces, and the program must
+ * belong to root or to the mount's user.
  * Threads: any. */
 #ifndef PFS_FS_POSTGRES_REDO_REDO_AHEAD_H
 #define PFS_FS_POSTGRES_REDO_REDO_AHEAD_H

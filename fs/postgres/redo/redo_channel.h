@@ -1,4 +1,6 @@
-/* How a command, a mount and a redo worker talk. All are on one machine.
+/* The protocol of lazy redo (lazy_recovery.h) between the command that starts a Postgres server,
+ * the mount, and the worker process that replays WAL on pages (redo_worker.h). All are on one
+ * machine.
  *
  * The command opens a file of the cluster, the *token*, and asks for lazy redo by an ioctl on it.
  * The mount connects to the command's socket and sends an offer. The command hands the connection
@@ -6,7 +8,7 @@
  *
  * A message is a 4-byte type, a 4-byte length, and that many bytes. A negative type is an error,
  * with its text. A change that an older program would misread needs new numbers for the ioctls:
- * programs of different versions then use plain recovery. */
+ * programs of different versions then use Postgres' ordinary recovery. */
 #ifndef PFS_FS_POSTGRES_REDO_REDO_CHANNEL_H
 #define PFS_FS_POSTGRES_REDO_REDO_CHANNEL_H
 
@@ -32,13 +34,15 @@ struct pfs_redo_options {
 };
 
 #define PFS_IOCTL_REDO_ASK _IOW(0xF7, 1, struct pfs_redo_options)
-/* The calling process is about to become the server. If this fails, its recovery is plain. */
+/* The calling process is about to become the server. If this ioctl fails, the server does an
+ * ordinary recovery. */
 #define PFS_IOCTL_REDO_CLAIM _IO(0xF7, 2)
 /* Succeeds if PFS_IOCTL_REDO_CLAIM has succeeded. */
 #define PFS_IOCTL_REDO_WAS_CLAIMED _IO(0xF7, 3)
 /* Succeeds if no page has been redone. */
 #define PFS_IOCTL_REDO_IS_UNUSED _IO(0xF7, 4)
-/* For any file of the branch. Fails with EBUSY until the mount has let go of a closed token. */
+/* May be issued on any file of the branch. Fails with EBUSY until the mount has finished releasing
+ * a closed token. */
 #define PFS_IOCTL_REDO_IS_OVER _IO(0xF7, 5)
 
 enum pfs_redo_message {
@@ -51,7 +55,7 @@ enum pfs_redo_message {
 
 struct pfs_redo_offer {
     uint64_t secret;
-    pfs_lsn state;       /* of the branch, before the mount changed anything */
+    pfs_lsn state;       /* the branch's LSN before the mount changed anything */
     uint32_t blocks_max; /* beyond any block that a record refers to */
     uint32_t magic;      /* of the WAL's pages */
     struct pfs_control_image control;
@@ -81,8 +85,9 @@ int pfs_redo_send_error(int fd, int err) PFS_MUST_USE;
 int pfs_redo_receive(int fd, struct pfs_buf *out) PFS_MUST_USE;
 
 /* Tell the worker the server's pid, and wait until the worker is ready. Unless `server` is 0, the
- * worker stops that process if the connection closes without PFS_REDO_GOODBYE. Workers with the
- * same *program give the same results; older workers report 0. */
+ * worker stops that process if the connection closes without PFS_REDO_GOODBYE. *program is set to
+ * an id of the worker's Postgres program. Workers with the same id give the same results; older
+ * workers report 0. */
 int pfs_redo_introduce(int fd, pid_t server, uint64_t *program) PFS_MUST_USE;
 
 #endif

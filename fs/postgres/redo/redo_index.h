@@ -1,6 +1,6 @@
-/* An index of the WAL that a recovery would replay: the WAL's summaries (wal_summary.h), and for
- * each page the summaries that contain its records. Its size depends on the number of pages, not on
- * that of the records.
+/* An index of the WAL that a recovery would replay: the WAL's *summaries*, each with the records of
+ * a few megabytes sorted by page (wal_summary.h), and for each page the summaries that contain its
+ * records. Its size depends on the number of pages, not on that of the records.
  * Threads: one at a time, except that anybody may look up groups once it is built. */
 #ifndef PFS_FS_POSTGRES_REDO_REDO_INDEX_H
 #define PFS_FS_POSTGRES_REDO_REDO_INDEX_H
@@ -18,7 +18,7 @@ static inline uint64_t pfs_summary_bit(size_t number)
     return UINT64_C(1) << number % 64;
 }
 
-/* Neighbouring pages of a fork. */
+/* A *group*: PFS_GROUP_BLOCKS consecutive pages of a fork. */
 struct pfs_redo_group {
     _Atomic uint64_t pending; /* a bit for each page that isn't known to be up to date */
     struct pfs_redo_page {
@@ -65,7 +65,7 @@ struct pfs_redo_index {
     struct pfs_redo_relation *relations;
     struct pfs_oid_map by_key; /* the relations, by pfs_pg_relation_key() */
     struct pfs_pg_record last; /* the WAL's last record, without its bytes */
-    pfs_lsn checkpoint_end;    /* of the record that pg_control names */
+    pfs_lsn checkpoint_end;    /* the end of the checkpoint record that pg_control names */
     uint32_t newest_xid;       /* 0: no record has one */
     uint32_t blocks_max;       /* beyond any block that a record refers to */
     uint64_t used_bytes;
@@ -80,8 +80,8 @@ int pfs_redo_index_build(const struct pfs_crashed_cluster *c, bool is_ahead,
 void pfs_redo_index_release(struct pfs_redo_index *x);
 
 /* Charge memory to the index until it is released. All recoveries of a process share a quarter of
- * the process's memory limit. An index with `is_ahead` may only grow into what they leave free, and
- * doesn't reduce their budget.
+ * the process's memory limit. An index with `is_ahead` may only grow into what the recoveries leave
+ * free, and doesn't reduce their budget.
  * Errors: PFS_ENOMEM, PFS_ECANCELED. */
 int pfs_redo_index_charge(struct pfs_redo_index *x, uint64_t bytes) PFS_MUST_USE;
 
@@ -90,8 +90,8 @@ struct pfs_redo_group *pfs_redo_index_group(const struct pfs_redo_fork *fork, ui
 /* The entry of a block, or NULL if no group contains it. */
 const struct pfs_redo_page *pfs_redo_index_page(const struct pfs_redo_fork *fork, uint32_t block);
 
-/* Call cb for the entries of a pending page, oldest first. Only the first may replace the page.
- * Those that begin before `since` may be left out. */
+/* Call cb for the summary entries (WAL records) of a page whose `pending` bit is set, oldest first.
+ * Only the first entry may replace the page. Entries that begin before `since` may be left out. */
 int pfs_redo_index_read(struct pfs_redo_index *x, const struct pfs_redo_relation *r, unsigned fork,
                         uint32_t block, pfs_lsn since, pfs_redo_entry_cb *cb,
                         void *ctx) PFS_MUST_USE;

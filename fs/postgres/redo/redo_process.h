@@ -1,6 +1,7 @@
-/* The redo process: a cluster's own `postgres`, run as a standby in a scratch directory. It has no
- * catalogs and never becomes consistent. It replays whatever WAL is written for it, on the sparse
- * files of the relations in page_record.h. Threads: one, in a process that has no others. */
+/* The redo process replays WAL records on single pages for a redo worker (redo_worker.h). It is the
+ * cluster's own `postgres`, run as a standby in a scratch directory. It has no catalogs and never
+ * becomes consistent. It replays whatever WAL is written for it, on the sparse files of the
+ * relations in page_record.h. Threads: one, in a process that has no others. */
 #ifndef PFS_FS_POSTGRES_REDO_REDO_PROCESS_H
 #define PFS_FS_POSTGRES_REDO_REDO_PROCESS_H
 

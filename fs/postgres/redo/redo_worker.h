@@ -1,5 +1,6 @@
-/* The redo worker answers a mount's messages (redo_channel.h) with the help of a redo process,
- * which it restarts if that fails. It never touches the mount's files. */
+/* The redo worker is a process that receives pages and WAL records from a mount (redo_channel.h),
+ * and returns the redone pages. It has a helper Postgres replay the records (redo_process.h), and
+ * restarts that helper if it fails. The worker never touches the mount's files. */
 #ifndef PFS_FS_POSTGRES_REDO_REDO_WORKER_H
 #define PFS_FS_POSTGRES_REDO_REDO_WORKER_H
 

@@ -8,7 +8,8 @@
 
 struct pfs_row_hints;
 
-/* Borrows the cluster, whose server has written pg_xact after its recovery. NULL: out of memory. */
+/* Create the state for setting hint bits. Borrows the cluster, whose server must have written
+ * pg_xact after its recovery. NULL: out of memory. */
 struct pfs_row_hints *pfs_row_hints_create(const struct pfs_crashed_cluster *c);
 /* Accepts NULL. */
 void pfs_row_hints_destroy(struct pfs_row_hints *h);

@@ -1,4 +1,6 @@
-/* The summaries of WAL that a mount caches, in one unnamed file on the volume's disk.
+/* A mount's cache of WAL summaries, in one unnamed file on the volume's disk. A *summary* has the
+ * records of a few megabytes of WAL, sorted for lazy redo (wal_summary.h). A *stamp* is a
+ * fingerprint of a range of WAL.
  *
  * 1. A summary is used only for WAL with the stamp that it was built from (crashed_cluster.h).
  * 2. The file grows to at most a sixteenth of the disk's free space, and unused summaries are
@@ -11,7 +13,8 @@
 
 #include "fs/postgres/redo/wal_summary.h"
 
-/* Find or make the summary of the WAL from `from` on. *out is NULL if the WAL ends there.
+/* Find or build the summary of the WAL from `from` on; release it with pfs_summary_cache_put().
+ * *out is NULL if the WAL ends there.
  * Errors: those of pfs_wal_summarize(). */
 int pfs_summary_cache_get(const struct pfs_crashed_cluster *cluster, pfs_lsn from,
                           struct pfs_wal_summary **out) PFS_MUST_USE;

@@ -1,4 +1,5 @@
-/* Reads a span of WAL, and sorts its records into the lists of a summary. */
+/* Builds a WAL summary (wal_summary.h): reads a few megabytes of WAL, and sorts the records into
+ * the summary's lists. */
 #include <stdlib.h>
 
 #include "base/array.h"

@@ -1,4 +1,5 @@
-/* The frames of a summary. wal_summarize.c decides what goes into them. */
+/* Compresses and reads the zstd frames of a WAL summary. wal_summarize.c decides what goes into
+ * them. */
 #include "fs/postgres/redo/wal_summary.h"
 
 #include <stdlib.h>

@@ -1,6 +1,7 @@
-/* A summary of some megabytes of WAL: what lazy redo needs of them, sorted for its use. It doesn't
- * depend on the WAL around it, or on the cluster's other files, so all states with these records
- * share one (summary_cache.h). It never outlives its process, and so has no stable format.
+/* A *summary* holds what lazy redo (lazy_recovery.h) needs from a few megabytes of WAL, sorted so
+ * that each page's records can be found quickly. It doesn't depend on the WAL around it, or on the
+ * cluster's other files, so all branches and states with these records share one summary
+ * (summary_cache.h). It never outlives its process, and so has no stable format.
  *
  * It has three lists of entries, each cut into zstd frames with checksums.
  * Threads: any, each with a reader of its own. */
@@ -50,11 +51,11 @@ struct pfs_redo_entry {
     uint32_t kept_bytes;
     struct pfs_redo_page_id page;
     unsigned effect : 4;
-    unsigned changes_rows : 1; /* see record_kinds.h */
+    unsigned changes_rows : 1; /* the result of pfs_record_changes_rows() (record_kinds.h) */
     unsigned extends : 1;      /* the page exists afterwards */
     unsigned replaces : 1;     /* the page's earlier content doesn't matter */
-    unsigned ignores_lsn : 1;  /* it is applied even to a page with a later LSN */
-    unsigned is_isolated : 1;  /* the kept bytes are those of pfs_page_record_isolate() */
+    unsigned ignores_lsn : 1;  /* the record is applied even to a page with a later LSN */
+    unsigned is_isolated : 1;  /* the record's copy was rewritten by pfs_page_record_isolate() */
     unsigned is_image : 1;     /* redo only restores the record's image of the page */
     unsigned is_of_heap : 1;   /* the page is a table's */
 };
@@ -65,8 +66,8 @@ struct pfs_summary_frame {
 };
 
 struct pfs_wal_summary {
-    pfs_lsn from;   /* where its walk began */
-    pfs_lsn before; /* the record before the first */
+    pfs_lsn from;   /* where the summarized WAL begins */
+    pfs_lsn before; /* the LSN of the record before the first summarized one */
     /* The last record, without its bytes; zeros if the WAL ends at `from`. */
     struct pfs_pg_record last;
     uint32_t newest_xid; /* 0: no record has one */
@@ -80,7 +81,7 @@ struct pfs_wal_summary {
 };
 
 /* Summarize the records from `from` on that end in the same span (crashed_cluster.h) as the first.
- * Call pfs_wal_summary_release() in any case.
+ * Call pfs_wal_summary_release() even after an error.
  * Errors: PFS_ENOTSUP a record rules lazy redo out; PFS_ENOMEM; PFS_ECANCELED; those of reading. */
 int pfs_wal_summarize(const struct pfs_crashed_cluster *c, pfs_lsn from,
                       struct pfs_wal_summary *out) PFS_MUST_USE;
@@ -88,7 +89,7 @@ void pfs_wal_summary_release(struct pfs_wal_summary *s);
 
 /* The order of pages, for qsort(). */
 int pfs_redo_page_id_compare(const void *a, const void *b);
-/* The size of an entry with what follows it. */
+/* The size of an entry, including its record's copy and the padding. */
 size_t pfs_redo_entry_bytes(const struct pfs_redo_entry *e);
 /* Compress these entries as the next frame of a list. Errors: PFS_ENOMEM. */
 int pfs_wal_summary_add_frame(struct pfs_wal_summary *s, enum pfs_summary_list list,
@@ -110,7 +111,7 @@ struct pfs_summary_reader {
 void pfs_summary_reader_release(struct pfs_summary_reader *r);
 
 /* Call cb for each entry of a list, or only for those of a page; `page` may be NULL. A nonzero
- * result of cb ends that, and is returned. Errors: PFS_ECORRUPT, PFS_ENOMEM. */
+ * result of cb stops the loop, and is returned. Errors: PFS_ECORRUPT, PFS_ENOMEM. */
 typedef int pfs_redo_entry_cb(void *ctx, const struct pfs_redo_entry *e, const unsigned char *kept);
 int pfs_wal_summary_read(struct pfs_wal_summary *s, struct pfs_summary_reader *r,
                          enum pfs_summary_list list, const struct pfs_redo_page_id *page,

@@ -1,4 +1,4 @@
-/* Frames records as Postgres' WAL (fs/postgres/wal/pg_wal_reader.h), page by page.
+/* Writes records in the format of Postgres' WAL (fs/postgres/wal/pg_wal_reader.h), page by page.
  * Threads: one at a time. */
 #ifndef PFS_FS_POSTGRES_REDO_WAL_WRITER_H
 #define PFS_FS_POSTGRES_REDO_WAL_WRITER_H

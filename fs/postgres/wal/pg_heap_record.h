@@ -13,7 +13,8 @@ struct pfs_pg_row_counts {
 struct pfs_pg_heap_change {
     struct pfs_pg_file_id file;
     bool creates; /* the record creates the file, which may also belong to an index */
-    /* A row of INSERT ... ON CONFLICT counts when it is confirmed, and not if it is taken back. */
+    /* A row of INSERT ... ON CONFLICT counts when it is confirmed, and not if the speculative
+     * insertion is aborted. */
     struct pfs_pg_row_counts rows;
     unsigned n_blocks;
     uint32_t blocks[2]; /* of the new row and the old one */

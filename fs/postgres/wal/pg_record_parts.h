@@ -47,7 +47,7 @@ struct pfs_pg_record_parts {
     struct pfs_pg_block_ref blocks[PFS_PG_BLOCKS_MAX]; /* by rising id */
 };
 
-/* Ownership: *out points into the record. Errors:
+/* Decode a record's block references and main data. Ownership: *out points into the record. Errors:
  * PFS_ECORRUPT. */
 int pfs_pg_record_parts_decode(const struct pfs_pg_record *record,
                                struct pfs_pg_record_parts *out) PFS_MUST_USE;

@@ -199,7 +199,7 @@ struct pfs_pg_truncation {
     uint32_t forks; /* SMGR_TRUNCATE_ bits */
 };
 
-/* Tells relations apart, whatever their tablespace. */
+/* A key that identifies a relation's files by database and file number, ignoring the tablespace. */
 static inline uint64_t pfs_pg_relation_key(const struct pfs_pg_file_id *file)
 {
     return (uint64_t)file->database << 32 | file->number;

@@ -1,5 +1,5 @@
-/* The row versions that a WAL record adds and removes, with all their bytes. pg_heap_page.h has the
- * layout of pages and rows. Threads: any. */
+/* Decodes the row versions that a WAL record adds and removes, with all their bytes. pg_heap_page.h
+ * has the layout of pages and rows. Threads: any. */
 #ifndef PFS_FS_POSTGRES_WAL_PG_ROW_WRITE_H
 #define PFS_FS_POSTGRES_WAL_PG_ROW_WRITE_H
 

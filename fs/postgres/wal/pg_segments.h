@@ -1,4 +1,4 @@
-/* The files in pg_wal that hold the WAL of one timeline. A timeline begins with a copy of the
+/* Reads the files in pg_wal that hold the WAL of one timeline. A timeline begins with a copy of the
  * segment in which it left its parent; earlier segments are in the files of its ancestors, which
  * TIMELINE.history lists. LSNs are those of Postgres. */
 #ifndef PFS_FS_POSTGRES_WAL_PG_SEGMENTS_H
@@ -26,8 +26,8 @@ struct pfs_pg_segment_header {
     uint32_t segment_bytes, page_bytes;
 };
 
-#define PFS_PG_PAGE_CONTINUES 0x1 /* flag: it begins with the rest of a record */
-#define PFS_PG_PAGE_IS_FIRST  0x2 /* it has the longer header */
+#define PFS_PG_PAGE_CONTINUES 0x1 /* flag: the page begins with the rest of a record */
+#define PFS_PG_PAGE_IS_FIRST  0x2 /* flag: the page has the longer header */
 
 /* Whether the page should continue a record, but that rest was lost. Postgres 19 moved the flag. */
 static inline bool pfs_pg_page_overwrites(const struct pfs_pg_page_header *header)
@@ -49,7 +49,7 @@ struct pfs_pg_segments {
     uint64_t file_segment;
 };
 
-/* Read the timeline's history. Call pfs_pg_segments_release() in any case.
+/* Read the timeline's history. Call pfs_pg_segments_release() even after an error.
  * Errors: PFS_ECORRUPT the history is damaged; those of reading. */
 int pfs_pg_segments_init(struct pfs_pg_segments *s, const char *dir, uint32_t segment_bytes,
                          uint32_t timeline) PFS_MUST_USE;

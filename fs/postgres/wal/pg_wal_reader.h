@@ -48,16 +48,17 @@ enum pfs_pg_record_type {
 struct pfs_pg_record {
     pfs_lsn lsn;
     pfs_lsn end;  /* just after its last byte, aligned */
-    pfs_lsn next; /* where a walk continues: `end`, except after a segment switch */
+    pfs_lsn next; /* where reading continues: `end`, except after a segment switch */
     uint32_t len_bytes, xid;
     unsigned type;  /* as in enum pfs_pg_record_type */
     uint16_t magic; /* of its page: the version of Postgres */
-    bool is_shared; /* its first page is of a catalog that all databases share */
-    /* The main data of a record that refers to no page, and has at most 8 KiB, or 64 MiB if it is
-     * a transaction's. Otherwise NULL. */
+    bool is_shared; /* the first page that the record refers to belongs to a shared catalog */
+    /* The record's main data. NULL if the record refers to a page, or exceeds 8 KiB (64 MiB for a
+     * transaction record). */
     const unsigned char *data;
     size_t data_bytes;
-    /* The record itself, for pg_record_parts.h. Of a long one, the first 4 MiB or more. */
+    /* The raw record, for pg_record_parts.h. A long record may be truncated, but not below 4
+     * MiB. */
     const unsigned char *bytes;
     size_t kept_bytes;
 };
@@ -101,13 +102,15 @@ int pfs_pg_wal_seek(const struct pfs_pg_wal_source *source, pfs_lsn floor, pfs_l
 int pfs_pg_wal_end(const struct pfs_pg_wal_source *source, pfs_lsn floor,
                    pfs_lsn *out) PFS_MUST_USE;
 
-/* pfs_pg_wal_read() for a directory, on a timeline and its ancestors. control: for the shape of the
- * WAL; its head is enough. Errors also: PFS_ECORRUPT a timeline's history is damaged; PFS_ENOTSUP
- * the shape can't be found out. */
+/* Like pfs_pg_wal_read(), for the segment files in `dir` of a timeline and its ancestors. control:
+ * used to find the WAL's segment size, page size and alignment; PFS_PG_CONTROL_HEAD is enough.
+ * Errors: also PFS_ECORRUPT a timeline's history is damaged; PFS_ENOTSUP these sizes can't be
+ * determined. */
 int pfs_pg_wal_walk(const char *dir, const struct pfs_pg_control *control, uint32_t timeline,
                     pfs_lsn from, pfs_pg_record_cb *cb, void *ctx) PFS_MUST_USE;
 
-/* The last record of such a walk, without its data; its lsn is 0 if there is none. */
+/* Get the last record that pfs_pg_wal_walk() would visit, without its data. out->lsn is 0 if there
+ * is none. */
 int pfs_pg_wal_last(const char *dir, const struct pfs_pg_control *control, uint32_t timeline,
                     pfs_lsn from, struct pfs_pg_record *out) PFS_MUST_USE;
 

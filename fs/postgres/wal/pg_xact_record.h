@@ -20,7 +20,7 @@ struct pfs_pg_xact {
     bool is_forced;     /* flushed to disk at once, since it has created or removed directories */
     uint64_t time_ns;   /* since 1970 */
     uint64_t origin_ns; /* the commit's time on the publisher; 0: there is none */
-    pfs_lsn origin_lsn; /* where it ends in the WAL of its publisher, if it has one */
+    pfs_lsn origin_lsn; /* where the commit ends in the publisher's WAL, if there is a publisher */
     uint32_t xid;       /* also set for a prepared transaction */
     uint32_t n_subxids;
     const unsigned char *subxids; /* borrowed from the record; 4 bytes each, not aligned */
@@ -32,7 +32,8 @@ struct pfs_pg_xact {
 /* Whether a record commits or rolls back a transaction, a prepared one or a subtransaction. */
 bool pfs_pg_xact_is_end(const struct pfs_pg_record *record);
 
-/* Decode such a record. layout: of the cluster's control file. Errors: PFS_ECORRUPT. */
+/* Decode such a record. layout: the layout version of the cluster's control file. Errors:
+ * PFS_ECORRUPT. */
 int pfs_pg_xact_decode(const struct pfs_pg_record *record, uint32_t layout,
                        struct pfs_pg_xact *out) PFS_MUST_USE;
 

@@ -1,6 +1,7 @@
-/* All WAL that a cluster has written in a branch's history, as one source. A segment that has since
- * been recycled is read from the last state that needed it, so it takes one search of the history
- * for each checkpoint that a walk passes. LSNs of states are pagefs's, all others Postgres'.
+/* Presents all WAL that a cluster has written in a branch's history as one struct pfs_pg_wal_source
+ * (pg_wal_reader.h). A segment that has since been recycled is read from the last state that needed
+ * it, so it takes one search of the history for each checkpoint that a walk passes. LSNs of states
+ * are pagefs's, all others Postgres'.
  * Threads: one at a time. */
 #ifndef PFS_FS_POSTGRES_WAL_WAL_HISTORY_H
 #define PFS_FS_POSTGRES_WAL_WAL_HISTORY_H
@@ -15,9 +16,10 @@ struct pfs_pg_wal_history {
     pfs_lsn older_from, older_to;
 };
 
-/* Begin with the cluster that a directory has in the state `at`, and follow it until the history
- * ends, or the cluster is removed. out->last.exists is false if there is none. Call
- * pfs_pg_wal_history_close() in any case, and don't move *out until then. */
+/* Open the WAL of the cluster whose data directory has the inode `data` in the state `at`. The WAL
+ * extends until the history ends, or the cluster is removed. out->last.exists is false if there is
+ * no such cluster. Call pfs_pg_wal_history_close() even after an error, and don't move *out until
+ * then. */
 int pfs_pg_wal_history_open(const struct pfs_history *h, uint64_t data, pfs_lsn at,
                             struct pfs_pg_wal_history *out) PFS_MUST_USE;
 void pfs_pg_wal_history_close(struct pfs_pg_wal_history *w);
@@ -36,7 +38,7 @@ int pfs_pg_wal_history_has(struct pfs_pg_cluster_state *s, uint64_t end, bool *h
 int pfs_pg_wal_history_is_past(struct pfs_pg_cluster_state *s, uint64_t lsn,
                                bool *is_past) PFS_MUST_USE;
 
-/* Open the last state of the cluster before `state`, or that one itself if it is the first. */
+/* Open the last state of the cluster before `state`, or `state` itself if it is the first. */
 int pfs_pg_wal_history_before(struct pfs_pg_wal_history *w, pfs_lsn state,
                               struct pfs_pg_cluster_state *out) PFS_MUST_USE;
 

@@ -1,4 +1,5 @@
-/* Finds where a point lies in a cluster's WAL: between two records. */
+/* Finds the two records of a cluster's WAL between which a *target* lies. A target is a time, a
+ * Postgres LSN, a transaction or a restore point (fs/volume/history.h). */
 #ifndef PFS_FS_POSTGRES_WAL_WAL_PLACES_H
 #define PFS_FS_POSTGRES_WAL_WAL_PLACES_H
 
@@ -10,8 +11,9 @@
 
 /* Postgres' LSNs; 0 where there is no such record. */
 struct pfs_pg_wal_place {
-    pfs_lsn in_end;           /* the end of the last record that a state must have */
-    pfs_lsn out_lsn, out_end; /* the first record that it must not have */
+    /* The end of the last record that the branch's state at the target must contain. */
+    pfs_lsn in_end;
+    pfs_lsn out_lsn, out_end; /* the first record that this state must not contain */
     pfs_lsn record;           /* the commit or the restore point that was asked for */
 };
 
@@ -25,7 +27,8 @@ struct pfs_pg_wal_place {
  * Errors: PFS_ERANGE the WAL doesn't contain the target; PFS_ECANCELED; those of reading. */
 int pfs_pg_wal_place_find(struct pfs_pg_wal_history *w, const struct pfs_target *target,
                           struct pfs_pg_wal_place *out) PFS_MUST_USE;
-/* The same for PFS_TARGET_SOURCE_TIME. is_logical: the cluster subscribes to its source. */
+/* Like pfs_pg_wal_place_find(), for a time on the source server that the cluster follows
+ * (PFS_TARGET_SOURCE_TIME). is_logical: the cluster follows by logical replication. */
 int pfs_pg_wal_place_at_source(struct pfs_pg_wal_history *w, const struct pfs_target *target,
                                bool is_logical, struct pfs_pg_wal_place *out) PFS_MUST_USE;
 

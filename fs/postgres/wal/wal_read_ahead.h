@@ -1,6 +1,7 @@
-/* A source for one long walk of a history's WAL. Threads of its own read and decompress the
- * next few MiB while the walk decodes. Whatever they can't read, the walk reads itself, so
- * the bytes and the errors are those of the history. Threads: one at a time. */
+/* Readahead for a long scan of the WAL in a branch's history (wal_history.h). Background threads
+ * read and decompress the next few MiB while the calling thread decodes. The calling thread itself
+ * reads whatever they fail to read, so the data and the errors are the same as without readahead.
+ * Threads: one at a time. */
 #ifndef PFS_FS_POSTGRES_WAL_WAL_READ_AHEAD_H
 #define PFS_FS_POSTGRES_WAL_WAL_READ_AHEAD_H
 

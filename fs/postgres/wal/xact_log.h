@@ -12,9 +12,9 @@
  * at the first commit that reaches that time, although later commits may have slightly earlier
  * timestamps. */
 struct pfs_pg_log_span {
-    pfs_lsn since, until; /* their records begin in [since, until) */
+    pfs_lsn since, until; /* the commit records begin in [since, until) */
     uint64_t since_ns, until_ns;
-    bool only_commits; /* don't find out what they did */
+    bool only_commits; /* don't determine what the transactions changed */
 };
 
 struct pfs_pg_table_rows {
@@ -29,11 +29,11 @@ struct pfs_pg_commit {
     const struct pfs_pg_xact *xact; /* its record, which lists the subtransactions */
     uint64_t time_ns;
     pfs_lsn lsn;
-    pfs_lsn source_lsn;    /* on a logical follower: where it ends in the source's WAL; or 0 */
-    bool is_partial;       /* it began before the kept WAL does, and may have done more */
+    pfs_lsn source_lsn; /* on a logical follower: where the commit ends in the source's WAL; or 0 */
+    bool is_partial; /* the transaction began before the retained WAL, so changes may be missing */
     bool changes_catalogs; /* other than statistics */
     bool is_unreadable;    /* it changes catalogs that can't be read, so `ddl` is incomplete */
-    uint32_t database_oid; /* 0: it isn't known, or only what all databases share was changed */
+    uint32_t database_oid; /* 0: unknown, or only shared catalogs were changed */
     char database[PFS_PG_NAME_BYTES];
     size_t n_tables, n_ddl;
     struct pfs_pg_table_rows *tables; /* users' tables in which it changed rows, by oid */

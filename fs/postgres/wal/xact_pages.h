@@ -40,16 +40,17 @@ struct pfs_pg_touched {
 /* Free the contents of *t, and leave it empty. */
 void pfs_pg_touched_release(struct pfs_pg_touched *t);
 
-/* Find where a walk must begin to see all that a transaction and later ones did.
- * Errors: PFS_ERANGE it began before the kept WAL does. */
+/* Find the LSN from which the WAL must be read to see all changes of the transaction `xid` and of
+ * later transactions.
+ * Errors: PFS_ERANGE the transaction began before the retained WAL. */
 int pfs_pg_find_beginning(struct pfs_pg_wal_range *range, uint64_t xid, pfs_lsn *out) PFS_MUST_USE;
 
-/* Find what t->xids did in the range, whether they committed or not. Errors: PFS_ERANGE one began
- * before the kept WAL does; those of pfs_pg_wal_range_walk(). */
+/* Fill *t with the changes of the transactions in t->xids, whether they committed or not. Errors:
+ * PFS_ERANGE one of them began before the retained WAL; those of pfs_pg_wal_range_walk(). */
 int pfs_pg_touched_find(struct pfs_pg_wal_range *range, struct pfs_pg_touched *t) PFS_MUST_USE;
 
-/* Find where the commit of a transaction, or of its parent, is. Errors: PFS_ERANGE the range has
- * none; the message says why. */
+/* Find the LSN of a transaction's commit record; for a subtransaction, that of its parent. Errors:
+ * PFS_ERANGE the range has no such commit; the message says why. */
 int pfs_pg_find_commit(struct pfs_pg_wal_range *range, uint64_t xid, pfs_lsn *out) PFS_MUST_USE;
 
 /* Fill an empty *t for the transaction whose commit pfs_pg_find_commit() finds for xid, including
@@ -59,12 +60,13 @@ int pfs_pg_touched_by_commit(struct pfs_pg_wal_range *range, uint64_t xid,
 
 /* Several transactions, and the others that committed between them. */
 struct pfs_pg_window {
-    struct pfs_pg_touched chosen, others; /* `commit` is that of the last chosen one */
+    struct pfs_pg_touched chosen, others; /* `commit` is that of the last chosen transaction */
     uint64_t first_xid, last_xid;         /* in the order of their commits */
 };
 
-/* Fill an empty *w; release both its parts in any case. xids: sorted, and not empty.
- * Errors: PFS_ERANGE one of them has no commit in the range. */
+/* Fill an empty *w for the chosen transactions `xids`, a sorted set that isn't empty. Release
+ * w->chosen and w->others even after an error.
+ * Errors: PFS_ERANGE one of the transactions has no commit in the range. */
 int pfs_pg_touched_by_commits(struct pfs_pg_wal_range *range, const struct pfs_xid_set *xids,
                               struct pfs_pg_window *w) PFS_MUST_USE;
 

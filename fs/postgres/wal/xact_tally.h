@@ -1,5 +1,5 @@
-/* Counts, for the transactions that a walk of the WAL has seen begin and not end, the rows that
- * each has changed in each file. A subtransaction counts by itself until its parent commits.
+/* During a scan of the WAL, counts the rows that each open transaction has changed in each file. A
+ * subtransaction is counted separately until its parent commits.
  * Threads: one at a time. */
 #ifndef PFS_FS_POSTGRES_WAL_XACT_TALLY_H
 #define PFS_FS_POSTGRES_WAL_XACT_TALLY_H
@@ -35,10 +35,11 @@ void pfs_pg_tally_release(struct pfs_pg_tally *t);
 int pfs_pg_tally_add(struct pfs_pg_tally *t, uint32_t xid,
                      const struct pfs_pg_heap_change *change) PFS_MUST_USE;
 
-/* Remove one of a transaction's files. False: none is left. */
+/* Remove a transaction's counts for one of its files from the tally, and return them in *out.
+ * False: no file is left. */
 bool pfs_pg_tally_take(struct pfs_pg_tally *t, uint32_t xid, struct pfs_pg_file_tally *out);
 
-/* Give all that a subtransaction has done to its parent. */
+/* Move the counts of the subtransaction `subxid` to its parent `xid`. */
 void pfs_pg_tally_merge(struct pfs_pg_tally *t, uint32_t subxid, uint32_t xid);
 
 #endif

@@ -18,7 +18,7 @@ struct pfs_xid_set {
 /* Add transactions, in any order. Errors: PFS_ENOMEM. */
 int pfs_xid_set_add(struct pfs_xid_set *s, uint64_t first, uint64_t last) PFS_MUST_USE;
 /* Add [[first, last], ...], and sort the set. Numbers without an epoch get that of `near`.
- * Errors: PFS_EINVAL it is no such list; PFS_ENOMEM. */
+ * Errors: PFS_EINVAL `runs` isn't such a list; PFS_ENOMEM. */
 int pfs_xid_set_add_json(struct pfs_xid_set *s, const json_t *runs, uint64_t near) PFS_MUST_USE;
 /* The set as [[first, last], ...]. Ownership: the caller's. */
 json_t *pfs_xid_set_json(const struct pfs_xid_set *s);
@@ -31,7 +31,8 @@ json_t *pfs_xid_set_text(const struct pfs_xid_set *s);
 int pfs_xid_set_parse(struct pfs_xid_set *s, const char *text) PFS_MUST_USE;
 /* Add another set, and sort this one. Errors: PFS_ENOMEM. */
 int pfs_xid_set_add_all(struct pfs_xid_set *s, const struct pfs_xid_set *more) PFS_MUST_USE;
-/* Remove one sorted set from another. Errors: PFS_ENOMEM, which leaves it as it was. */
+/* Remove the xids in `unwanted` from `s`. Both sets must be sorted. Errors: PFS_ENOMEM; `s` is then
+ * unchanged. */
 int pfs_xid_set_remove(struct pfs_xid_set *s, const struct pfs_xid_set *unwanted) PFS_MUST_USE;
 /* Sort and join the runs. */
 void pfs_xid_set_sort(struct pfs_xid_set *s);

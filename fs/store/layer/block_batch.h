@@ -14,7 +14,8 @@ struct pfs_block_batch;
 /* Receives each block in order, compressed if that saves a sixteenth, and its checksum. */
 typedef int pfs_packed_block_cb(void *ctx, const void *stored, uint32_t len, uint64_t checksum);
 
-/* style: as in layer.h. NULL: out of memory. */
+/* Create an empty batch. `style` has the layer's format flags (layer.h). Returns NULL if out of
+ * memory. */
 struct pfs_block_batch *pfs_block_batch_create(unsigned style, pfs_packed_block_cb *cb, void *ctx);
 void pfs_block_batch_destroy(struct pfs_block_batch *batch);
 

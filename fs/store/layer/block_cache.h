@@ -59,7 +59,8 @@ int pfs_block_cache_create_fitting(size_t asked_bytes, size_t usual_bytes,
  * a share. */
 void pfs_block_cache_set_lean(struct pfs_block_cache *cache, bool is_lean);
 
-/* Create a share of a cache, which must outlive it. Destroy it like a cache. */
+/* Create a share of `cache`. The cache must outlive the share. Free the share with
+ * pfs_block_cache_destroy(). */
 int pfs_block_cache_share(struct pfs_block_cache *cache, struct pfs_block_cache **out) PFS_MUST_USE;
 void pfs_block_cache_destroy(struct pfs_block_cache *cache); /* asserts that nothing is pinned */
 
@@ -69,7 +70,7 @@ struct pfs_file_pool *pfs_block_cache_files(struct pfs_block_cache *cache);
 /* The memory budget for the indexes of the layers that use this cache. */
 struct pfs_layer_indexes *pfs_block_cache_indexes(struct pfs_block_cache *cache);
 
-/* A new, unique owner number. */
+/* A new, unique number that identifies a layer in the cache (pfs_block.owner). */
 uint64_t pfs_block_cache_owner(struct pfs_block_cache *cache);
 
 /* Get a block and pin it. If it isn't cached, calls load() without holding a lock. Two threads may

@@ -1,11 +1,11 @@
 /* Chooses how the blocks of one layer are compressed, and compresses them.
  *
- * A block can be compressed whole, or in slices (layer_format.h). A slice is faster to read, but
- * slices compress worse, because they can't share what their pages have in common. A dictionary
- * compensates for that, but costs memory. So the packer samples a few blocks of each file, and
- * takes the first form that compresses about as well as whole blocks: plain slices, slices with a
- * dictionary that the layer already has, or slices with a new dictionary. If none comes close, the
- * blocks stay whole. Private to fs/store. */
+ * A block can be compressed whole, or in *slices*, each of which is a separate zstd frame
+ * (layer_format.h). A slice is faster to read, but slices compress worse, because they can't share
+ * what their pages have in common. A dictionary compensates for that, but costs memory. So the
+ * packer samples a few blocks of each file, and takes the first form that compresses about as well
+ * as whole blocks: plain slices, slices with a dictionary that the layer already has, or slices
+ * with a new dictionary. If none comes close, the blocks stay whole. Private to fs/store. */
 #ifndef PFS_FS_STORE_LAYER_BLOCK_PACKER_H
 #define PFS_FS_STORE_LAYER_BLOCK_PACKER_H
 

@@ -1,5 +1,7 @@
-/* Encodes and decodes sliced blocks of layers, and their dictionaries (layer_format.h). Threads:
- * any. Private to fs/store. */
+/* Encodes and decodes sliced blocks of layers, and their dictionaries (layer_format.h). A sliced
+ * block consists of a directory and several *slices*, each a separate zstd frame, so that one page
+ * can be decompressed alone. A *raw* block is an uncompressed one. Threads: any. Private to
+ * fs/store. */
 #ifndef PFS_FS_STORE_LAYER_BLOCK_SLICES_H
 #define PFS_FS_STORE_LAYER_BLOCK_SLICES_H
 

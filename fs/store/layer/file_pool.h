@@ -19,9 +19,11 @@ struct pfs_pooled_file {
     struct pfs_pooled_file *prev, *next; /* guarded by mu: newest first */
 };
 
-/* max_open 0: a quarter of the process's limit of descriptors. */
+/* Create a pool of at most `max_open` open files; 0 means a quarter of the process's descriptor
+ * limit. */
 int pfs_file_pool_create(unsigned max_open, struct pfs_file_pool **out) PFS_MUST_USE;
-void pfs_file_pool_destroy(struct pfs_file_pool *pool); /* asserts that all files were forgotten */
+/* Free the pool. Asserts that pfs_file_pool_forget() was called for all files. */
+void pfs_file_pool_destroy(struct pfs_file_pool *pool);
 
 /* Get the file, open until pfs_file_pool_put(). The maximum is exceeded only while more files are
  * in use at once. Errors: those of open. Threads: any. */

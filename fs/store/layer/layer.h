@@ -25,8 +25,8 @@ struct pfs_layer_info {
     uint64_t checksum; /* of the footer, which contains those of index and filter */
 };
 
-/* The first and the last page of a layer that have a lost version (version.h). All zeros if there
- * is no such page. */
+/* The first and the last page of a layer that have a *lost version*, a placeholder for data that
+ * was in a damaged block (version.h). All zeros if there is no such page. */
 struct pfs_lost_range {
     struct pfs_key first, last;
 };
@@ -37,8 +37,9 @@ struct pfs_layer_writer;
 
 /* Flags for the `style` in which a layer is written. */
 enum {
-    PFS_LAYER_SLICED = 1, /* with sliced blocks, which pagefs 0.4 can't read */
-    PFS_LAYER_LIGHT = 2,  /* compressed less, to be read faster; readers needn't know */
+    /* Blocks may be compressed in slices (layer_format.h), which pagefs 0.4 can't read. */
+    PFS_LAYER_SLICED = 1,
+    PFS_LAYER_LIGHT = 2, /* compressed less, to be read faster; readers needn't know */
     PFS_LAYER_STYLES = 4,
 };
 
@@ -91,16 +92,17 @@ bool pfs_layer_is_shared(const struct pfs_layer *layer);
 int pfs_layer_keys_at(struct pfs_layer *layer, uint64_t offset, struct pfs_key *first,
                       struct pfs_key *last) PFS_MUST_USE;
 
-/* The same layer as an object in a store. A layer may be a file, an object, or both. */
+/* The location of a layer in object storage. A layer may be a file, an object, or both. */
 struct pfs_layer_object {
     struct pfs_io *io; /* borrowed */
     const char *name;
 };
 
-/* Open a layer that may also be an object (NULL: it isn't). Only the file's size is checked until
- * the layer is used. Without a file, one request then reads footer, index and filter. Damaged parts
- * of the file are read from the object, which is logged once. `expect` must not be NULL. Errors: as
- * above; PFS_ENOENT only if there is no object. */
+/* Like pfs_layer_open(), but the layer may also be in object storage; `object` is NULL if it isn't.
+ * Only the file's size is checked until the layer is used. Without a file, one request then reads
+ * footer, index and filter. Damaged parts of the file are read from the object, which is logged
+ * once. `expect` must not be NULL. Errors: those of pfs_layer_open(); PFS_ENOENT only if there is
+ * no object. */
 int pfs_layer_open_any(struct pfs_io *io, const char *name, const struct pfs_layer_object *object,
                        const struct pfs_layer_info *expect, struct pfs_block_cache *cache,
                        struct pfs_layer **out) PFS_MUST_USE;
@@ -127,14 +129,15 @@ void pfs_layer_ignore_reads(bool ignore);
  * Errors: PFS_ENOENT there is no copy any more; PFS_ECORRUPT, PFS_EIO, PFS_ENOMEM. */
 int pfs_layer_copy(struct pfs_layer *layer, void *out) PFS_MUST_USE;
 
-/* What the footer says, and the name it was opened by; both live as long as the layer. */
+/* Return the values from the layer's footer, and the name that the layer was opened by. Both
+ * results live as long as the layer. */
 const struct pfs_layer_info *pfs_layer_info(const struct pfs_layer *layer);
 const char *pfs_layer_name(const struct pfs_layer *layer);
 
 /* False if the layer has no version of the key. True if it may have one (a Bloom filter, wrong in
  * about 1 % of cases), or if the filter can't be read: then a cursor reports the error. For
- * dentries and xattrs, the low two bits of b are ignored, because names are looked up in groups of
- * four slots. */
+ * dentries and xattrs, the low two bits of key->b are ignored, because names are looked up in
+ * groups of four slots (fs/tree/name.h). */
 bool pfs_layer_may_have(struct pfs_layer *layer, const struct pfs_key *key);
 /* Like pfs_layer_may_have(), for a point lookup. A filter that isn't in memory is loaded only once
  * that would save reads; until then the result is true. If the seek then finds nothing, the caller
@@ -164,7 +167,7 @@ struct pfs_layer_cursor {
     uint32_t raw_len;
     uint32_t offset;     /* of the entry after `at` in raw */
     uint32_t next_slice; /* 0: `raw` is the last part of the block */
-    bool was_cold;       /* it has needed a block that wasn't in the cache */
+    bool was_cold;       /* the cursor has had a miss in the block cache */
     bool seeks_page;     /* the last seek was for a page */
     bool pinned;         /* the cursor has pinned the layer's index */
     bool valid;          /* `at` is a version; false: past the end */
@@ -197,7 +200,8 @@ void pfs_layer_cursor_release(struct pfs_layer_cursor *cur);
 /* Read and verify everything: each block's checksum, the order, counts, LSN range and filter.
  * Bypasses the cache. Reports all damage through cb (offset in the file, text), and continues where
  * possible. Returns 0, PFS_ECORRUPT after any damage, or another error: PFS_ENOENT if the layer no
- * longer exists. Blocks that were given up (layer_damage.h) don't count. */
+ * longer exists. Blocks that are already marked as lost (given up, layer_damage.h) don't count as
+ * damage. */
 typedef void pfs_layer_damage_cb(void *ctx, uint64_t offset, const char *text);
 int pfs_layer_verify(struct pfs_layer *layer, pfs_layer_damage_cb *cb, void *ctx) PFS_MUST_USE;
 

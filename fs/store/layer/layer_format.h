@@ -4,7 +4,8 @@
  *     header | block 0 | block 1 | … | index | filter | footer
  *
  * There are no gaps between these parts. Numbers are little-endian. Checksums are pfs_checksum(),
- * 64 bits.
+ * 64 bits. A key consists of a type and two numbers, `a` and `b` (wal/key.h); for a page, these are
+ * the inode and the page number. version.h explains `kind` and `depth`.
  *
  * Header, 64 bytes. Only for file(1) and for salvaging data: the footer contains the same values.
  *
@@ -100,9 +101,9 @@
  *
  * All later versions will keep the last 16 bytes and the first 12.
  *
- * A damaged block that was given up is overwritten with the magic "pfs-lost", the checksum that it
- * should have, and zeros. Older programs treat such a block as damaged, and also any block that
- * contains lost versions (version.h).
+ * A damaged block that was given up, because no intact copy exists (layer_damage.h), is overwritten
+ * with the magic "pfs-lost", the checksum that it should have, and zeros. Older programs treat such
+ * a block as damaged, and also any block that contains lost versions (version.h).
  *
  * A layer is valid if its checksums, lengths, zeros, order and LSN range (lsn_from < lsn <= lsn_to)
  * are right. The manifest contains the footer's checksum, the footer those of index and filter, and

@@ -1,19 +1,23 @@
-/* Finds the *gaps* of a layer: the ranges of keys whose versions are damaged or lost. Threads:
- * any. */
+/* Finds the *gaps* of a layer: the ranges of keys whose versions are in damaged blocks, or were
+ * replaced by *lost versions*, the placeholders that a merge writes for such blocks
+ * (layer_damage.h). Threads: any. */
 #ifndef PFS_FS_STORE_LAYER_LAYER_GAPS_H
 #define PFS_FS_STORE_LAYER_LAYER_GAPS_H
 
 #include "fs/store/layer/run.h"
 
-/* The versions of the keys in [first, end), from the beginning of the run up to an LSN. */
+/* A gap covers the versions of the keys in [first, end), from the start of the layer's LSN range up
+ * to `upto`. */
 struct pfs_gap {
     struct pfs_key first, end;
     pfs_lsn upto;
-    /* A repair keeps the versions after this LSN, which is less than `upto` if the layer has an
-     * intact whole version above the lost one, on which merges may have rebased later deltas. */
+    /* A repair preserves the layer's versions after this LSN. It is less than `upto` if the layer
+     * has an intact whole version that is newer than the lost one, because merges may have rebased
+     * later deltas on that whole version. */
     pfs_lsn top;
-    /* True: the gap consists of unreadable blocks, and `upto` is the end of the run. False: the gap
-     * is one key with a lost version, and `upto` is the end of the layer that a merge gave up. */
+    /* True: the gap consists of unreadable blocks, and `upto` is this layer's end LSN. False: the
+     * gap is one key with a lost version, and `upto` is the end LSN of the damaged layer that a
+     * merge has replaced. */
     bool is_damaged;
 };
 

@@ -1,4 +1,6 @@
-/* Shared by the files of the layer reader.
+/* Internals of the layer reader (layer.h). A layer's index can be loaded whole, or in *pieces* of
+ * 128 entries. The *outline* has the first entry of each piece, and stays in memory
+ * (layer_outline.c).
  *
  * A layer is a local file, a remote object, or both. Neither ever changes, and each part has a
  * checksum that is derived from the manifest, so it doesn't matter from which copy a part is read.
@@ -21,7 +23,7 @@
 _Static_assert(PFS_LAYER_RAW_MAX < 1 << PFS_LAYER_RAW_BITS, "lengths of blocks fit");
 
 struct pfs_layer_index {
-    uint64_t a, b; /* first version of the block */
+    uint64_t a, b; /* key of the block's first version (wal/key.h) */
     pfs_lsn lsn;
     uint64_t checksum;
     uint64_t type : 8;
@@ -41,10 +43,10 @@ struct pfs_layer {
     struct pfs_pooled_file object_file; /* the object; io NULL: there is none */
     atomic_bool away;                   /* there is no local file */
     atomic_bool logged;                 /* damage in the file has been logged */
-    _Atomic uint64_t reads;             /* see pfs_layer_take_reads() */
-    _Atomic uint64_t unpacked_bytes;    /* bytes decompressed from the layer's blocks */
-    struct pfs_block_cache *cache;      /* borrowed */
-    uint64_t owner;                     /* this layer's number in the cache */
+    _Atomic uint64_t reads; /* blocks that page lookups have loaded since pfs_layer_take_reads() */
+    _Atomic uint64_t unpacked_bytes; /* bytes decompressed from the layer's blocks */
+    struct pfs_block_cache *cache;   /* borrowed */
+    uint64_t owner;                  /* this layer's number in the cache */
 
     /* Set once, under load_mu: index, filter and footer as they were before they were damaged. */
     unsigned char *_Atomic rebuilt;
@@ -187,11 +189,12 @@ int pfs_layer_size(struct pfs_layer *layer, struct pfs_pooled_file *copy,
 bool pfs_layer_distrust(struct pfs_layer *layer, struct pfs_pooled_file *copy,
                         struct pfs_layer_ahead *ahead, uint64_t offset, uint64_t len);
 
-/* Read len bytes of the object, in advance of the next reads. */
+/* Read `len` bytes at `offset` of the layer's object into the read-ahead buffer. */
 int pfs_layer_ahead_fill(struct pfs_layer *layer, struct pfs_layer_ahead *ahead, uint64_t len,
                          uint64_t offset) PFS_MUST_USE;
 void pfs_layer_ahead_release(struct pfs_layer_ahead *ahead);
-/* Read the index and the filter, or take those that were rebuilt. */
+/* Read the index and the filter. If they were damaged and have been rebuilt, use the rebuilt
+ * copies. */
 int pfs_layer_read_tail(struct pfs_layer *layer, struct pfs_layer_ahead *ahead, void *index,
                         void *filter) PFS_MUST_USE;
 
@@ -199,7 +202,8 @@ int pfs_layer_read_tail(struct pfs_layer *layer, struct pfs_layer_ahead *ahead, 
 
 /* Derive index, filter and footer from the blocks, unless they were rebuilt already. The caller
  * holds load_mu.
- * Errors: PFS_ECORRUPT it can't be done, and this thread's message is kept; those of reading. */
+ * Errors: PFS_ECORRUPT they can't be rebuilt (this thread's error message is preserved); those of
+ * reading. */
 int pfs_layer_rebuild(struct pfs_layer *layer) PFS_MUST_USE;
 
 enum pfs_block_state {
@@ -211,7 +215,8 @@ enum pfs_block_state {
  * error message. */
 enum pfs_block_state pfs_layer_block_state(struct pfs_layer *layer, uint32_t block_no);
 
-/* Build a raw block of lost versions to replace a damaged block. The caller frees *data_out.
+/* Build a raw block of lost versions (placeholders, layer_damage.h) to replace a damaged block. The
+ * caller frees *data_out.
  * Errors: PFS_ECORRUPT its keys can't be listed; those of cur->extents. */
 int pfs_layer_lost_block(const struct pfs_layer_cursor *cur, uint32_t block_no,
                          unsigned char **data_out, uint32_t *len_out) PFS_MUST_USE;

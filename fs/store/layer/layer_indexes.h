@@ -2,10 +2,10 @@
  * when it is needed, and dropped by the clock algorithm when all together exceed the budget. The
  * parts of a layer that is in use stay, even if they exceed the budget.
  *
- * A part is *valued* if it saves a read for few bytes: a filter that has ruled a key out, and the
- * compressed dictionaries. Other parts are evicted first, until they are down to an eighth of the
- * memory for parts. Outlines (layer_outline.c) are counted, too, but stay until their layer is
- * closed. Threads: any. Private to fs/store. */
+ * A part is *valued* if it saves reads but takes little memory: a filter that has ruled a key out,
+ * and the compressed dictionaries. Other parts are evicted first, until they are down to an eighth
+ * of the memory for parts. Outlines, the small top levels of the indexes (layer_outline.c), are
+ * counted, too, but stay until their layer is closed. Threads: any. Private to fs/store. */
 #ifndef PFS_FS_STORE_LAYER_LAYER_INDEXES_H
 #define PFS_FS_STORE_LAYER_LAYER_INDEXES_H
 
@@ -31,7 +31,7 @@ struct pfs_layer_indexes {
 
 /* Allocate a part. NULL: out of memory. */
 void *pfs_index_part_create(size_t bytes);
-/* Free a part that wasn't added, or NULL. */
+/* Free a part that wasn't passed to pfs_index_part_add(). `data` may be NULL. */
 void pfs_index_part_destroy(void *data);
 
 /* Put a part into a slot of a layer that the caller holds (pfs_layer_hold()), and evict other parts

@@ -1,4 +1,5 @@
-/* Lists what a damaged block may have held, as a lost version for each key (layer_damage.h). */
+/* Lists the keys that a damaged block may have held, and creates a placeholder (a lost version,
+ * layer_damage.h) for each. */
 #include <assert.h>
 #include <string.h>
 

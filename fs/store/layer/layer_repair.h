@@ -1,17 +1,18 @@
-/* Fills the gaps of a layer (layer_gaps.h) with versions from another copy of its branch, the
- * donor, whose layers may have been merged differently. A wrong page would be worse than a lost
- * one, so each of the two methods proves that its result is correct.
+/* Repairs a layer: fills its *gaps*, the key ranges that are damaged or lost (layer_gaps.h), with
+ * versions from another copy of its branch, the donor, whose layers may have been merged
+ * differently. A wrong page would be worse than a lost one, so each of the two methods proves that
+ * its result is correct.
  *
  * Method 1 rebuilds the layer from its intact versions and whatever the donor has, as the original
  * merge would have written it. If the result has the checksum in the manifest, it is identical to
  * the original layer. This also works with a backup that is older than the layer's end, if the
  * damaged keys haven't changed since.
  *
- * Method 2 replaces the layer by a new one. For each gap, the donor's runs must begin where the
- * layer's run does, and end at the gap's LSN: only at a boundary between runs does a delta depend
- * on nothing but the newest version below it. The donor must also be known to have all versions
- * that are needed: either its history is the same and it keeps every state that the branch keeps,
- * or it has the very layer that a merge gave up.
+ * Method 2 replaces the layer by a new one. For each gap, the donor's runs of layers (run.h) must
+ * begin where the layer's run does, and end at the gap's LSN: only at a boundary between runs does
+ * a delta depend on nothing but the newest version below it. The donor must also be known to have
+ * all versions that are needed: either its history is the same and it keeps every state that the
+ * branch keeps, or it has an intact copy of the damaged layer that a merge has replaced.
  *
  * Threads: one at a time. */
 #ifndef PFS_FS_STORE_LAYER_LAYER_REPAIR_H
@@ -22,7 +23,7 @@
 
 struct pfs_layer_repair {
     const struct pfs_branch_copy *own, *donor;
-    pfs_lsn common;      /* see pfs_branch_copy_common() */
+    pfs_lsn common; /* both copies have the same history up to here (pfs_branch_copy_common()) */
     unsigned run, layer; /* indexes in own->manifest */
     const struct pfs_gaps *gaps;
     uint32_t page_size;

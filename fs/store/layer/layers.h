@@ -12,12 +12,13 @@
 #include "fs/store/layer/run.h"
 #include "fs/store/memtable.h"
 
-/* Immutable. Shared by the source sets that refer to it. */
+/* Immutable. Shared by the source sets (source_set.h) that refer to it. */
 struct pfs_layers {
     const struct pfs_layers_ops *ops;
     atomic_uint refs;
-    /* The memtables above have every version after this LSN, and are searched first. Set by a
-     * served store before it shows the layers to readers; 0: not known. */
+    /* The store's memtables have every version after this LSN, and are searched first. A store
+     * whose layers are on a pageserver sets this before it shows the layers to readers; 0: not
+     * known. */
     pfs_lsn floor;
 };
 
@@ -40,7 +41,8 @@ struct pfs_layers_stream {
 };
 
 struct pfs_layers_stream_ops {
-    /* Move to the first version at or after (key, lsn); move to the next one. */
+    /* `seek` moves to the first version at or after (key, lsn); `next` moves to the next
+     * version. */
     int (*seek)(struct pfs_layers_stream *stream, const struct pfs_key *key, pfs_lsn lsn);
     int (*next)(struct pfs_layers_stream *stream);
     void (*end)(struct pfs_layers_stream *stream); /* frees the stream */
@@ -64,7 +66,7 @@ struct pfs_layers_ops {
      * read. */
     int (*scan)(const struct pfs_layers *layers, pfs_lsn from, pfs_lsn to,
                 const struct pfs_key *last, pfs_layers_stream_cb *add, void *ctx);
-    /* Lower lsn to the end of a record. NULL: the layers contain the ends of records
+    /* Round `lsn` down to the end of a record. NULL: the layers contain the ends of records
      * (record_ends.h). */
     int (*round)(const struct pfs_layers *layers, pfs_lsn lsn, pfs_lsn *out);
     void (*release)(struct pfs_layers *layers);
@@ -114,8 +116,8 @@ struct pfs_page_copies {
 };
 struct pfs_layers_server {
     /* Get the server's state of the branch at lsn; PFS_LSN_MAX: its newest. `all`: include
-     * everything committed before the call, which may take a wait. The server keeps the state while
-     * its layers are held. Waits while no server answers. Errors: PFS_ENOENT no such
+     * everything committed before the call, which may require waiting. The server retains the state
+     * while out->layers is referenced. Waits while no server answers. Errors: PFS_ENOENT no such
      * branch; PFS_ERANGE the state is no longer kept; PFS_ECANCELED. Threads: any. */
     int (*state)(struct pfs_layers_server *server, uint32_t branch, pfs_lsn lsn, bool all,
                  struct pfs_layers_state *out);

@@ -1,3 +1,5 @@
+/* Implements the interface of layers.h over sorted runs of layer files. A lookup searches the runs
+ * from newest to oldest; a scan gets one stream for each run. */
 #include <stdlib.h>
 
 #include "fs/store/layer/layers.h"

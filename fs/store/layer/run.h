@@ -1,6 +1,7 @@
 /* A run: layers with disjoint key ranges that cover the same LSNs, (from, to]. A flush creates a
  * run of one layer, a merge creates one from several runs. Finding a key in a run takes at most one
- * layer. Immutable; shared by the source sets that refer to it. Private to fs/store. */
+ * layer. Immutable; shared by the source sets (source_set.h) that refer to it. Private to
+ * fs/store. */
 #ifndef PFS_FS_STORE_LAYER_RUN_H
 #define PFS_FS_STORE_LAYER_RUN_H
 
@@ -17,7 +18,7 @@ struct pfs_run_layer {
 
 struct pfs_run {
     atomic_uint refs;
-    _Atomic uint64_t read_debt;     /* see read_debt.h */
+    _Atomic uint64_t read_debt;     /* extra read cost that a merge would save (read_debt.h) */
     _Atomic uint64_t versions_seen; /* versions in memtables when `read_debt` was last updated */
     pfs_lsn from, to;
     uint64_t raw_bytes, versions, size_bytes; /* totals of its layers, in a store's run */
@@ -35,7 +36,8 @@ void pfs_run_put(struct pfs_run *run);
 /* The only layer that may have the key, or NULL. */
 struct pfs_layer *pfs_run_find(const struct pfs_run *run, const struct pfs_key *key);
 
-/* Set the totals, once all layers are there. Reads and writes ask for them often. */
+/* Compute the run's totals, after all layers were added. They are cached because reads and writes
+ * need them often. */
 void pfs_run_add_up(struct pfs_run *run);
 
 /* A position in a run, like a pfs_layer_cursor in a layer. */
@@ -47,7 +49,8 @@ struct pfs_run_cursor {
     struct pfs_layer_cursor in;
 };
 
-/* uncached: bypass the block cache, for reading a run from beginning to end. */
+/* Initialize a cursor. With `uncached` it bypasses the block cache, for reading a run from
+ * beginning to end. */
 void pfs_run_cursor_init(struct pfs_run_cursor *cur, const struct pfs_run *run, bool uncached);
 static inline bool pfs_run_cursor_valid(const struct pfs_run_cursor *cur)
 {

@@ -1,6 +1,6 @@
-/* Corrects the times of time marks (marks.h) for a clock that was wrong for a while. Such a clock
- * is set twice: when it becomes wrong, and when it is corrected. So the history of a branch
- * consists of stretches in which the clock ran undisturbed:
+/* Corrects time marks, the timestamps in a branch's journal (marks.h), for a clock that was wrong
+ * for a while. Such a clock is set twice: when it becomes wrong, and when it is corrected. So the
+ * history of a branch consists of stretches in which the clock ran undisturbed:
  *
  *     what the clock says   10:00 10:01 | 3 days ago | 10:03 10:04 | in a month | 10:06
  *     clock was set by                 -3d          +3d          +30d         -30d
@@ -25,8 +25,8 @@
 
 struct pfs_clock_stretch {
     pfs_lsn from, to;          /* contains the marks in (from, to] */
-    int64_t first_ns, last_ns; /* the clock at its beginning, and at its last mark */
-    int64_t set_ns;            /* how much the clock was set at its beginning */
+    int64_t first_ns, last_ns; /* the clock's time at the stretch's start and at its last mark */
+    int64_t set_ns;            /* the step of the clock at the stretch's start */
     bool exact;                /* set_ns is exact; otherwise it includes some elapsed time */
     bool perhaps;              /* the clock may not have been set: maybe only time has passed */
     /* Number of inexact steps between this stretch and the last one with a correct clock. */
@@ -43,8 +43,9 @@ struct pfs_clock_steps {
     unsigned n_known;
 };
 
-/* Reads nothing yet. The store, or view, should show the branch's head, because the newest time
- * counts as right. It is borrowed until release. */
+/* Initialize `steps`; no marks are read yet. The store, or view, should show the branch's head,
+ * because the newest time is assumed to be correct. The store is borrowed until
+ * pfs_clock_steps_release(). */
 void pfs_clock_steps_init(struct pfs_clock_steps *steps, struct pfs_store *store);
 /* Free the stretches read so far. */
 void pfs_clock_steps_release(struct pfs_clock_steps *steps);

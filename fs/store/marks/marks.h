@@ -13,8 +13,8 @@
  * branch; a time or a Postgres LSN is found by a binary search of some forty gets; and garbage
  * collection keeps exactly the marks of the history that it keeps.
  *
- * The state at time t is `before` of the first mark later than t, or the head if there is none. It
- * may be up to mark_ns too new.
+ * The state at time t is the state just before the first mark later than t (that mark's field
+ * `before`), or the head if there is no such mark. This state may be up to mark_ns too new.
  *
  * The clock may be stepped. The marks between two steps form an epoch, in which time never
  * decreases. Each mark records where its epoch began (`epoch_lsn`), and the time of the last mark
@@ -25,9 +25,9 @@
  * determined, a time that occurs twice means the later occurrence: what is found for "five minutes
  * ago" is right five minutes after a clock that was an hour ahead has been corrected.
  *
- * pg_lsn: the end of the last record of Postgres's WAL in a pg_wal directory before `before`, or 0.
- * Postgres may still have been copying that record to its buffers, if no flush had been requested.
- * It never decreases along a line of history. */
+ * `pg_lsn` is the end of the last Postgres WAL record that had been written to a pg_wal directory
+ * at the LSN `before`, or 0. Postgres may still have been copying that record to its buffers, if no
+ * flush had been requested. `pg_lsn` never decreases along a line of history. */
 #ifndef PFS_FS_STORE_MARKS_MARKS_H
 #define PFS_FS_STORE_MARKS_MARKS_H
 
@@ -41,10 +41,10 @@
 enum pfs_mark_kind { PFS_MARK_TIME = 1, PFS_MARK_PIDFILE = 2, PFS_MARK_ENDS = 3 };
 
 struct pfs_time_mark {
-    uint64_t time_ns;  /* what the clock said */
+    uint64_t time_ns;  /* wall-clock time, uncorrected */
     pfs_lsn lsn;       /* end of the record that holds the mark */
     pfs_lsn before;    /* end of the record before it */
-    uint64_t pg_lsn;   /* of Postgres */
+    uint64_t pg_lsn;   /* position in Postgres's WAL */
     pfs_lsn epoch_lsn; /* the marks in (epoch_lsn, lsn] belong to one epoch */
     /* When the epoch began, by its own clock: the time of the last mark before the epoch, or of the
      * epoch's first mark. */
@@ -62,7 +62,8 @@ int pfs_time_mark_decode(const void *data, size_t len, pfs_lsn lsn,
  * first one, with lsn 0 if there is none. */
 int pfs_marks_lsn_of_time(struct pfs_store *store, uint64_t time_ns, pfs_lsn *lsn_out,
                           struct pfs_time_mark *first) PFS_MUST_USE;
-/* The same for a time as the clock showed it, right or wrong. */
+/* Like pfs_marks_lsn_of_time(), but `time_ns` is a time as the clock showed it, without
+ * correction. */
 int pfs_marks_lsn_as_shown(struct pfs_store *store, uint64_t time_ns, pfs_lsn *lsn_out,
                            struct pfs_time_mark *first) PFS_MUST_USE;
 /* The LSN from which everything since a time must be kept. It may be earlier than the state at that
@@ -70,7 +71,7 @@ int pfs_marks_lsn_as_shown(struct pfs_store *store, uint64_t time_ns, pfs_lsn *l
 int pfs_marks_lsn_to_keep(struct pfs_store *store, uint64_t time_ns, pfs_lsn *lsn_out) PFS_MUST_USE;
 /* Get the last mark at or before lsn, uncorrected. PFS_ENOENT. */
 int pfs_marks_at_lsn(struct pfs_store *store, pfs_lsn lsn, struct pfs_time_mark *out) PFS_MUST_USE;
-/* The same with the corrected time. */
+/* Like pfs_marks_at_lsn(), but the mark's time is corrected for steps of the clock. */
 int pfs_marks_corrected_at_lsn(struct pfs_store *store, pfs_lsn lsn,
                                struct pfs_time_mark *out) PFS_MUST_USE;
 /* Find the first LSN known to contain all of Postgres's WAL below pg_lsn. PFS_ENOENT: that isn't

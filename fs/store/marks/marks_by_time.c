@@ -1,4 +1,5 @@
-/* Finds states by time. clock_steps.h corrects for steps of the clock. */
+/* Finds the LSN of a branch's state at a given time, from its time marks (marks.h). clock_steps.h
+ * corrects for steps of the clock. */
 #include <string.h>
 
 #include "base/bytes.h"

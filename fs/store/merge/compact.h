@@ -1,6 +1,6 @@
-/* Chooses the runs to merge. It merges PFS_COMPACT_RATIO neighbours of similar size, so a version
- * is rewritten only each time the branch has grown by that factor, and at most PFS_COMPACT_RATIO -
- * 1 runs of each size must be searched.
+/* The compaction policy: chooses which sorted runs of layers (run.h) to merge. It picks
+ * PFS_COMPACT_RATIO neighbours of similar size, so a version is rewritten only each time the branch
+ * has grown by that factor, and at most PFS_COMPACT_RATIO - 1 runs of each size must be searched.
  *
  * Runs must stay in the order of their LSNs, so only neighbours are merged, and a small run that is
  * older than a large one counts as large. Source: Cassandra's size-tiered compaction, in the form
@@ -13,8 +13,9 @@
 
 #define PFS_COMPACT_RATIO 4
 
-/* bytes: sizes of the runs, newest first. A merge must not exceed max_bytes. Returns false if there
- * is nothing to merge. */
+/* Choose *count_out runs to merge, starting at index *first_out. `bytes` has the sizes of the `n`
+ * runs, newest first. A merge must not exceed `max_bytes`. Returns false if there is nothing to
+ * merge. */
 bool pfs_compact_pick(const uint64_t *bytes, unsigned n, uint64_t max_bytes, unsigned *first_out,
                       unsigned *count_out);
 

@@ -1,6 +1,6 @@
-/* Determines which page versions are unreachable although they are the newest of their key, because
- * the inode was deleted or truncated. The store can't interpret inodes, so whoever opens it
- * supplies this interface to have such versions collected (fs/tree/tree_liveness.h).
+/* Determines which page versions are *hidden*: unreachable although they are the newest of their
+ * key, because the inode was deleted or truncated. The store can't interpret inodes, so whoever
+ * opens it supplies this interface to have such versions collected (fs/tree/tree_liveness.h).
  *
  * A state object, from `create`, evaluates the pages of one inode at a time. It may rely on this:
  * inode numbers are never reused, and what is hidden at the head stays hidden. In turn, the store

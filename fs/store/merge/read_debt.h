@@ -1,16 +1,16 @@
-/* Finds the runs that are worth merging for the sake of reads.
+/* Finds the runs of layers (run.h) that are worth merging to speed up reads.
  *
  * A page whose deltas are in newer runs than their base needs a read from each of these runs.
  * Merges by size (compact.h) bring them together only when the branch has grown fourfold. Writing
  * the page whole into a newer run would multiply its history, and leave a scan with as many runs to
  * read.
  *
- * So each run has a debt. The debt rises while more than a quarter of the uncached reads that find
- * their base in the run have also read another layer, and falls otherwise. Writes lower it, since
- * they would soon undo a merge. Once the debt justifies the cost of a merge, the run is merged with
- * all newer ones. But a backup would have to upload and store the merged data again, so the debts
- * of runs that are backed up are cleared. Debts are only in memory. Source: the seek compaction of
- * LevelDB. Threads: any. Private to fs/store. */
+ * So each run has a counter, its *debt*. The debt rises while more than a quarter of the uncached
+ * reads that find their base in the run have also read another layer, and falls otherwise. Writes
+ * lower it, since they would soon undo a merge. Once the debt justifies the cost of a merge, the
+ * run is merged with all newer ones. But a backup would have to upload and store the merged data
+ * again, so the debts of runs that are backed up are cleared. Debts are only in memory. Source: the
+ * seek compaction of LevelDB. Threads: any. Private to fs/store. */
 #ifndef PFS_FS_STORE_MERGE_READ_DEBT_H
 #define PFS_FS_STORE_MERGE_READ_DEBT_H
 

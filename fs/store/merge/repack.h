@@ -2,11 +2,12 @@
  * and the others are deltas against the previous one. If the base of a delta is dropped, the page
  * is made whole.
  *
- * Two more rules limit the chain of the newest merged version. It has no more deltas than the
- * version's depth, which stays the same, because deltas in a newer run, or yet to be written, may
- * be based on it (delta.h). And it fits into one block of a layer, so that the head is read with
- * one request. Deltas based on a version in an older run stay deltas, so that a merge of small runs
- * has a small result. So do deltas based on a lost version. Private to fs/store. */
+ * Two more rules limit the chain of the newest merged version. First, the chain has no more deltas
+ * than the version's recorded `depth` (delta.h). The merge can't change that depth, because deltas
+ * in a newer run, or yet to be written, may be based on the version. Second, the chain fits into
+ * one block of a layer, so that the head is read with one request. Deltas based on a version in an
+ * older run stay deltas, so that a merge of small runs has a small result. So do deltas based on a
+ * version that was lost to damage (version.h). Private to fs/store. */
 #ifndef PFS_FS_STORE_MERGE_REPACK_H
 #define PFS_FS_STORE_MERGE_REPACK_H
 
@@ -39,7 +40,7 @@ void pfs_repack_destroy(struct pfs_repack *r);
 
 /* Add the next version of a page, newest first. It is dropped unless `keep` is set. */
 int pfs_repack_add(struct pfs_repack *r, const struct pfs_version *v, bool keep) PFS_MUST_USE;
-/* The page has no more versions. */
+/* Finish the current page, after its last version was added. */
 int pfs_repack_end(struct pfs_repack *r) PFS_MUST_USE;
 
 #endif

@@ -30,7 +30,7 @@ struct pfs_retain {
     struct pfs_descendants *descendants;
 };
 
-/* Ownership: the caller releases `to`. Errors: PFS_ENOMEM. */
+/* Copy a rule. Ownership: the caller releases `to`. Errors: PFS_ENOMEM. */
 int pfs_retain_copy(const struct pfs_retain *from, struct pfs_retain *to) PFS_MUST_USE;
 void pfs_retain_release(struct pfs_retain *retain);
 
@@ -40,7 +40,7 @@ int pfs_retain_pin(struct pfs_retain *retain, pfs_lsn lsn) PFS_MUST_USE;
 /* Whether the rule `now` keeps fewer of the states below the horizon of `old` than `old` does. */
 bool pfs_retain_frees(const struct pfs_retain *old, const struct pfs_retain *now);
 
-/* Whether a rule keeps every state that another one keeps. */
+/* Whether `retain` keeps every state that `other` keeps. */
 bool pfs_retain_includes(const struct pfs_retain *retain, const struct pfs_retain *other);
 
 /* Whether a version that is the newest at each LSN in [from, to) must be kept. */

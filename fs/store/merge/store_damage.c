@@ -1,10 +1,11 @@
 /* Decides how merges proceed when a damaged block has versions that are still needed, and finds the
  * lost pages that they leave.
  *
- * While the damaged layer exists, more kinds of copies can repair it than afterwards
- * (layer_repair.h). So for a day, background merges report the problem and merge only newer runs,
- * trying again every six hours. Then they replace the block by lost versions (layer_damage.h). A
- * manual garbage collection does that at once. */
+ * A repair can use more kinds of copies while the damaged layer exists than after a merge has
+ * replaced it (layer_repair.h). So for a day, background merges report the problem and merge only
+ * newer runs, trying again every six hours. Then they replace the block by lost versions,
+ * placeholders that fail when they are read (layer_damage.h). A manual garbage collection does that
+ * at once. */
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/log.h"

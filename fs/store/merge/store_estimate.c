@@ -1,10 +1,10 @@
-/* Estimates what a merge of everything would free, at a cost that doesn't grow with the store.
+/* Estimates how much space a full compaction would free, at a cost that doesn't grow with the
+ * store.
  *
- * What stays of a key depends on its versions in all runs, so a sample is one key, which is merged
- * on its own. Samples are evenly spread over the bytes of the layers. So a key is drawn in
- * proportion to its size, and the mean fraction that stays of the samples estimates the fraction
- * that stays of the store. With 1,024 samples, the standard error is at most 1.6 % of the
- * layers. */
+ * How much of a key's data survives depends on its versions in all runs, so a sample is one key,
+ * which is merged on its own. Samples are evenly spread over the bytes of the layers. So a key is
+ * drawn in proportion to its size, and the samples' mean surviving fraction estimates the store's
+ * surviving fraction. With 1,024 samples, the standard error is at most 1.6 % of the layers. */
 #include <stdlib.h>
 
 #include "base/bytes.h"

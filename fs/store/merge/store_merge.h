@@ -1,4 +1,6 @@
-/* A merge of runs, as carried out by the store. Private to fs/store/store*.c. */
+/* Merge jobs: a job merges adjacent runs of a store's layers (run.h) into one run, and installs the
+ * result. It drops the versions that the retention *rule* (retain.h) doesn't need. A small job may
+ * run *nested* in a pause of a large one (store_merge.c). Private to fs/store/store*.c. */
 #ifndef PFS_FS_STORE_MERGE_STORE_MERGE_H
 #define PFS_FS_STORE_MERGE_STORE_MERGE_H
 
@@ -7,8 +9,8 @@
 
 struct pfs_merge_job {
     struct pfs_store *s;
-    bool exact;                     /* everything must be merged with the current rule */
-    bool gives_up;                  /* give up damaged blocks without waiting for a repair */
+    bool exact;    /* everything must be merged with the current rule */
+    bool gives_up; /* record damaged blocks as lost, without waiting for a repair */
     struct pfs_source_set *sources; /* only the inputs, without memtables or journal */
     struct pfs_run *const *runs;    /* of the source set, newest first */
     unsigned n_runs;                /* 0: copy what ancestors wrote (store_inherit.c) */
@@ -46,7 +48,8 @@ struct pfs_merge_job {
  * caller releases the job, also after an error. */
 int pfs_merge_job_init(struct pfs_merge_job *j, struct pfs_store *s, struct pfs_source_set *sources,
                        unsigned first, unsigned count) PFS_MUST_USE;
-/* The same without inputs, for making a copy of what ancestors wrote in (from, to]. */
+/* Like pfs_merge_job_init(), but without input runs: the job copies the versions that the branch's
+ * ancestors wrote in (from, to]. */
 int pfs_merge_job_begin(struct pfs_merge_job *j, struct pfs_store *s, pfs_lsn from,
                         pfs_lsn to) PFS_MUST_USE;
 void pfs_merge_job_release(struct pfs_merge_job *j);
@@ -58,7 +61,7 @@ int pfs_merge_job_expect(struct pfs_merge_job *j, uint64_t *bytes_out) PFS_MUST_
 int pfs_merge_job_carry_out(struct pfs_merge_job *j) PFS_MUST_USE;
 
 /* Like pfs_store_compact_layers(), for a merge that no user has requested. So a damaged block is
- * left for a repair instead of being given up. */
+ * left for a repair instead of being recorded as lost. */
 int pfs_store_reclaim_layers(struct pfs_store *s) PFS_MUST_USE;
 
 /* Run the small merges that are due among the runs that are newer than those of a running merge.
@@ -80,7 +83,8 @@ struct pfs_merge_config pfs_merge_job_config(struct pfs_merge_job *j);
  * nothing has changed. */
 int pfs_merge_discard(struct pfs_store *s) PFS_MUST_USE;
 
-/* Lock manifest_mu so that others don't wait for a thread of low priority. */
+/* Lock and unlock manifest_mu. The thread's low priority is suspended in between, so that other
+ * threads don't wait long for the lock. */
 void pfs_merge_lock_manifest(struct pfs_store *s);
 void pfs_merge_unlock_manifest(struct pfs_store *s);
 /* The number of new layers between two writes of the manifest. The manifest lists all layers, so
@@ -94,7 +98,7 @@ uint64_t pfs_merge_paced_bytes(const struct pfs_store *s, const struct pfs_entry
 /* Write a manifest that removes layers. If the disk is full, this uses the reserve. The caller
  * holds manifest_mu. */
 int pfs_merge_write_manifest(struct pfs_store *s) PFS_MUST_USE;
-/* Replace runs[first .. first + count) of the previous manifest by this run for readers.
+/* Show `run` to readers in place of runs[first .. first + count) of the previous manifest.
  * s->replaced must have capacity for the old runs. The caller holds manifest_mu. */
 void pfs_merge_swap_in(struct pfs_store *s, struct pfs_run *run, unsigned first, unsigned count);
 
@@ -108,7 +112,8 @@ int pfs_merge_job_sample_layer(struct pfs_merge_job *j, const struct pfs_run_lay
  * The caller holds compact_mu. */
 void pfs_store_note_damage(struct pfs_store *s, const struct pfs_merge_job *j);
 void pfs_store_note_merged(struct pfs_store *s, const struct pfs_merge_job *j);
-/* A callback of merge.h; ctx is the job. */
+/* The `gives_up` callback of merge.h: records the damaged layer's checksum in the manifest. `ctx`
+ * is the job. */
 void pfs_merge_job_gives_up(void *ctx, const struct pfs_layer *layer);
 /* Whether it is time to retry merging the damaged runs. *first and *count are their position in the
  * source set. Threads: any. */
@@ -121,7 +126,7 @@ bool pfs_store_accepts_loss(const struct pfs_store *s, const struct pfs_merge_jo
  * Errors: PFS_EBUSY. */
 int pfs_descendants_check(const struct pfs_descendants *descendants) PFS_MUST_USE;
 
-/* A hash of a rule, never 0; different rules hardly ever have the same. */
+/* A hash of a retention rule; never 0. Collisions are very unlikely. */
 uint64_t pfs_retain_hash(const struct pfs_retain *r);
 
 /* Pass the versions that a source set has of one key in (from, to] to `take`, newest first, until

@@ -1,5 +1,5 @@
-/* What a merge must know about the rest of the store: which pages are hidden, and which versions
- * are below the merged ones. */
+/* Implements the callbacks through which a merge queries the rest of the store: which pages belong
+ * to deleted or truncated files, and what a page contained before the merged runs. */
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "fs/store/merge/liveness.h"

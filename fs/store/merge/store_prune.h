@@ -14,12 +14,14 @@
  * later state does, and no merge changes this. A descendant that was deleted too is treated in the
  * same way, through its own forks. Keys other than pages are small, and all of them stay.
  *
- * A copy (store_inherit.c) makes its originals unneeded only if no read can bypass that copy. A
- * branch that has copied its parent bypasses what the parent copies later. So copies are ignored
- * while a descendant is creating a copy, or has a child that isn't checked itself.
+ * A descendant may have a *copy* of its ancestors' data (store_inherit.c). A copy makes the
+ * originals unneeded only if no read can bypass that copy. A branch that has copied its parent
+ * bypasses what the parent copies later. So copies are ignored while a descendant is creating a
+ * copy, or has a child that isn't checked itself.
  *
- * The answer depends on the descendants' layers, and not only on their history, since a merge may
- * have made a delta whole. So an older copy of a descendant must never be used with a pruned store:
+ * Whether a page is needed depends on the descendants' layers, and not only on their history, since
+ * a merge may have made a delta whole. So an older copy of a descendant must never be used with a
+ * pruned store:
  *
  * 1. Before a store is pruned, each descendant's manifest gets a new *stamp*, and its parent's
  *    manifest records that stamp with the closed fork. A branch with an older stamp isn't opened.
@@ -39,8 +41,9 @@
 struct pfs_descendant {
     struct pfs_store *store; /* borrowed */
     pfs_lsn fork;            /* the LSN of that fork in the pruned store */
-    pfs_lsn oldest;          /* its oldest state; 0: it is only read through its closed forks */
-    uint64_t layout;         /* pfs_store_layout() when it was stamped */
+    /* The descendant's oldest retained state; 0: it is only read through its closed forks. */
+    pfs_lsn oldest;
+    uint64_t layout; /* pfs_store_layout() when it was stamped */
 
     /* Private: the last inode that was looked up at `oldest`. Zeros at first. */
     uint64_t ino;
@@ -54,7 +57,7 @@ struct pfs_descendants {
     struct pfs_descendant *at;
     unsigned n;
     const atomic_bool *stop; /* if this becomes true, the work fails with PFS_EBUSY */
-    bool ignores_copies;     /* must be decided after the stores were stamped */
+    bool ignores_copies; /* don't rely on copies; must be decided after the stores were stamped */
 };
 /* Whether the store has begun to copy from its ancestors, or was asked to. */
 bool pfs_store_is_copying(struct pfs_store *store);
@@ -81,8 +84,9 @@ int pfs_store_record_forks(struct pfs_store *store,
 /* A hash of the layers that a read at `oldest` may search. For a deleted branch, a hash of all its
  * layers. */
 uint64_t pfs_store_layout(struct pfs_store *store, pfs_lsn oldest);
-/* Give the manifest a new stamp, unless the last one was for the same state and layers. `oldest` is
- * flushed, and not above the horizon. Durable on return. Errors: those of writing the manifest. */
+/* Increment the manifest's stamp, unless the last stamp was for the same state and layers. `oldest`
+ * must be flushed, and not above the horizon. Durable on return. Errors: those of writing the
+ * manifest. */
 int pfs_store_stamp(struct pfs_store *store, pfs_lsn oldest, uint64_t *stamp_out,
                     uint64_t *layout_out) PFS_MUST_USE;
 
@@ -95,8 +99,8 @@ int pfs_store_stamp(struct pfs_store *store, pfs_lsn oldest, uint64_t *stamp_out
 int pfs_store_prune(struct pfs_store *store, const struct pfs_retain *rule,
                     bool spares_cold) PFS_MUST_USE;
 
-/* Flush a deleted branch, and free the disk space of its journal, except for the part that is still
- * held. */
+/* Flush a deleted branch, and free the disk space of its journal, except for the part that
+ * pfs_store_hold_journal() still retains. */
 int pfs_store_shed_journal(struct pfs_store *store) PFS_MUST_USE;
 
 #endif

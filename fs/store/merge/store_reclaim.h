@@ -5,15 +5,17 @@
 
 #include "fs/store/store.h"
 
-/* On a full disk: collect in this thread, or wait for the collection that is running. Returns false
- * if nothing has expired since the last one. The caller holds no lock of the store. */
+/* On a full disk: run a garbage collection in this thread, or wait for the running collection.
+ * Returns false if no history has expired since the last collection. The caller holds no lock of
+ * the store. */
 bool pfs_store_collect_for_writer(struct pfs_store *store);
 
 /* In the background, at normal priority: flush, and merge all layers if history has expired since
  * the last call. Threads: one at a time, for this function and pfs_store_reclaimed(). */
 void pfs_store_reclaim(struct pfs_store *store);
-/* The horizon at the last pfs_store_reclaim(). Returns the store's start if there was no such call,
- * or if a retained state has been released since; PFS_LSN_MAX while the work is under way. */
+/* The retention horizon (retain.h) at the last pfs_store_reclaim(). Returns the store's start if
+ * there was no such call, or if a retained state has been released since; PFS_LSN_MAX while the
+ * work is under way. */
 pfs_lsn pfs_store_reclaimed(struct pfs_store *store);
 
 #endif

@@ -1,3 +1,5 @@
+/* Sets which history a store's merges must retain, and records the retention horizon in the
+ * manifest. Also refuses reads of versions that a deleted branch no longer keeps. */
 #include "fs/store/merge/store_merge.h"
 
 int pfs_store_set_retain(struct pfs_store *s, const struct pfs_retain *retain)

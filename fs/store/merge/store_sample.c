@@ -1,4 +1,5 @@
-/* Estimates garbage by collecting a few blocks without writing the result.
+/* Estimates a store's garbage by running garbage collection on a few blocks without writing the
+ * result.
  *
  * In object storage each block is a download, so there the sample is saved in the manifest. Each
  * sampled block yields a *probe*: one of its live versions, with the range of LSNs in which that
@@ -6,9 +7,9 @@
  * new data. Checking whether a retention rule needs a range takes no I/O, wherever its horizon and
  * pins are.
  *
- * The bytes that the needed probes stand for are live. All others may be garbage, including those
- * written since the sample. A new sample is drawn only if they would be worth collecting. So probes
- * decide when to sample again, but never what is removed. */
+ * The bytes that the needed probes stand for are live. All other bytes may be garbage, including
+ * those written since the sample. A new sample is drawn only if these bytes would be worth
+ * collecting. So probes decide when to sample again, but never what is removed. */
 #include "fs/store/merge/store_sample.h"
 
 #include <assert.h>

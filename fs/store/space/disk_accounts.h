@@ -16,13 +16,13 @@ struct pfs_disk_balance {
 };
 
 struct pfs_disk_account {
-    char *name; /* of the volume's directory, without its parents */
+    char *name; /* base name of the volume's directory */
     struct pfs_disk_balance balance;
 };
 
 struct pfs_disk_accounts {
     pthread_mutex_t mu;
-    struct pfs_disk_account *at; /* only those that aren't empty */
+    struct pfs_disk_account *at; /* the accounts that aren't empty */
     size_t n;
 };
 

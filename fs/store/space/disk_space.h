@@ -3,7 +3,7 @@
  * A record can't be refused once it is committed, and records that free space can only be applied
  * after all earlier records. So a writer asks before it writes. The pageserver that owns the volume
  * grants it the right to write journal up to an LSN, and only operations that free space may go
- * beyond that LSN.
+ * beyond that LSN. The records of all other operations are called *ordinary*.
  *
  * Invariants
  *  1. No ordinary record ends above the LSN that its writer was granted (store_space_grant.c).

@@ -30,7 +30,7 @@
 struct pfs_reserve_store {
     struct pfs_reserve_store *next;
     const _Atomic pfs_lsn *head, *flushed;
-    struct pfs_task *upkeep; /* nudged when the free space shrinks; may be NULL */
+    struct pfs_task *upkeep; /* scheduled when the free space shrinks; may be NULL */
     /* A follower first unlinks journal files and later closes them (store_stream.c); only then is
      * their space free. `removals` counts the rounds of unlinking, and `closed` the rounds whose
      * files have been closed. */
@@ -44,18 +44,19 @@ struct pfs_reserve {
     struct pfs_io *parent; /* borrowed: the volumes' parent directory; NULL for a single volume */
     struct pfs_disk_accounts
         promised; /* journal that writers may add (fs/volume/space/space_grants.h) */
-    struct pfs_disk_accounts copies; /* local layers that object storage has, too */
+    struct pfs_disk_accounts copies; /* bytes of local layers that are also in object storage */
     pthread_mutex_t grantors_mu;
     struct pfs_space_grants *grantors; /* guarded by grantors_mu: the grants of the open volumes */
 
     pthread_mutex_t mu;
-    struct pfs_reserve_store *stores;  /* guarded by mu */
-    _Atomic uint64_t available;        /* the last result of pfs_reserve_available() */
-    atomic_bool scarce;                /* free space was low at the last measurement */
-    _Atomic uint64_t nudged_available; /* the most free space since the stores were last nudged */
-    atomic_bool making;                /* a thread is creating the reserve file */
-    unsigned merges;                   /* guarded by mu: number of running merges */
-    pthread_cond_t merges_over;        /* with mu */
+    struct pfs_reserve_store *stores; /* guarded by mu */
+    _Atomic uint64_t available;       /* the last result of pfs_reserve_available() */
+    atomic_bool scarce;               /* free space was low at the last measurement */
+    /* Peak free space since the last pfs_reserve_nudge_stores(). */
+    _Atomic uint64_t nudged_available;
+    atomic_bool making;         /* a thread is creating the reserve file */
+    unsigned merges;            /* guarded by mu: number of running merges */
+    pthread_cond_t merges_over; /* with mu */
     /* Written under mu: writers need the space that merges take. */
     atomic_bool claimed;
 
@@ -65,7 +66,8 @@ struct pfs_reserve {
     void *recall_ctx;
 };
 
-/* Initialize without stores. All stores must have left before destroy. */
+/* Initialize a reserve without stores. Every store must call pfs_reserve_leave() before
+ * pfs_reserve_destroy(). */
 void pfs_reserve_init(struct pfs_reserve *r);
 void pfs_reserve_destroy(struct pfs_reserve *r);
 
@@ -95,16 +97,17 @@ uint64_t pfs_reserve_available(struct pfs_reserve *r, struct pfs_io *io);
  * a result. It calls pfs_reserve_merge_ends() only when all its temporary space is free again. */
 void pfs_reserve_merge_begins(struct pfs_reserve *r);
 void pfs_reserve_merge_ends(struct pfs_reserve *r);
-/* Stop running merges, and wait until they have stopped. Returns false if there were none. The
- * caller holds no lock of a store. */
+/* Claim the merges' temporary space for writers: stop running merges, and wait until they have
+ * stopped. Returns false if there were none. The caller holds no lock of a store. */
 bool pfs_reserve_claim(struct pfs_reserve *r);
-/* The same without waiting. */
+/* Like pfs_reserve_claim(), but don't wait for the merges to stop. */
 bool pfs_reserve_stop_merges(struct pfs_reserve *r);
 
 /* Ballast is disk space that is preallocated for the volume's writers while the kernel writes
- * scratch files directly, which can't be refused (fs/tree/scratch_watch.h). It counts as free
- * space. `recall` must stop these files from growing, free the ballast, and then set its size to 0.
- * NULL unregisters the callback. */
+ * Postgres's temporary files directly to the disk, where pagefs can't refuse the writes
+ * (fs/tree/scratch_watch.h). Ballast counts as free space. The callback `recall` must stop these
+ * files from growing, free the ballast, and then set its size to 0. NULL unregisters the
+ * callback. */
 void pfs_reserve_on_recall(struct pfs_reserve *r, void (*recall)(void *ctx), void *ctx);
 void pfs_reserve_set_ballast(struct pfs_reserve *r, uint64_t bytes);
 /* Recall the ballast for a caller that got PFS_ENOSPC. Returns whether it should try again, because
@@ -121,6 +124,7 @@ void pfs_reserve_remove(struct pfs_reserve *r, struct pfs_io *io);
  * it and the free space together are less than `needs`. This thread's error message is preserved.
  * `r` may be NULL. */
 bool pfs_reserve_release(struct pfs_reserve *r, struct pfs_io *io, uint64_t needs);
-#define PFS_RESERVE_STEP (UINT64_C(2) << 20) /* for a manifest, the catalog, or some records */
+/* Bytes to release for a manifest, the catalog, or some records. */
+#define PFS_RESERVE_STEP (UINT64_C(2) << 20)
 
 #endif

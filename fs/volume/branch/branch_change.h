@@ -1,5 +1,6 @@
-/* Changes that take branches away from their users: to delete them, to give their names to others,
- * or to remove them from this disk. Private to fs/volume.
+/* The steps of a *change* that needs exclusive access to branches: to delete them, to give their
+ * names to other branches, or to remove them from this disk. A branch's users are the requests and
+ * threads that access it; its views are its open past states. Private to fs/volume.
  *
  *   begin    one change at a time; names can't change meanwhile
  *   shut     new users of the branches wait from now on. When earlier requests have ended and no
@@ -53,7 +54,8 @@ void pfs_branch_change_revoke(struct pfs_volume *vol, const struct pfs_branch_ch
  * edit_mu. Errors: PFS_EBUSY. */
 int pfs_branch_change_mark_deleted(struct pfs_volume *vol, struct pfs_branch_change *change,
                                    uint32_t id) PFS_MUST_USE;
-/* Replace the catalog by the draft, or discard the draft if err is set. Returns the error. */
+/* Replace the catalog by `draft`, the edited copy from pfs_volume_edit(), or discard the draft if
+ * err is set. Returns the error. */
 int pfs_branch_change_commit(struct pfs_volume *vol, struct pfs_branch_change *change,
                              struct pfs_catalog *draft, int err) PFS_MUST_USE;
 /* End the change after a commit, or after a failure with err, whose message is preserved. Returns

@@ -1,5 +1,7 @@
-/* The table of open branches and views: each has one entry, which owns its store and its tree.
- * Private to fs/volume.
+/* The table of open branches and views (read-only past states): each has one entry, which owns its
+ * store and its file tree. branches.h defines the numbers of views, and shown, hidden and
+ * provisional trees. A branch is *served* if this process reads it through a pageserver. Private to
+ * fs/volume.
  *
  * A change that takes a branch away from its users (delete, reset, promote, archive) shuts it
  * first. New users then wait until the change is over. Requests that were already under way still
@@ -41,9 +43,11 @@ struct pfs_branch_entry {
     unsigned users;    /* references to the store itself */
     /* Short references (mirror.h), which never make another operation fail with EBUSY. */
     unsigned borrows;
-    bool alone;                   /* pfs_entry_run_exclusive() is running */
-    bool catching_up;             /* pfs_entry_catch_up() is running */
-    _Atomic uint64_t first_label; /* pfs_mirror_first_label() */
+    bool alone;       /* pfs_entry_run_exclusive() is running */
+    bool catching_up; /* pfs_entry_catch_up() is running */
+    /* A hash of the branch's name and purpose when it was first opened
+     * (pfs_mirror_first_label()). */
+    _Atomic uint64_t first_label;
     /* What the store contained when it was last closed; zeros: never closed. */
     struct pfs_mirrored closed;
     /* While open: the retention rule given to the store (volume_retain.c). */
@@ -54,7 +58,8 @@ struct pfs_branch_entry {
     /* Pruning holds one of the short references for a long time, but can be told to release it
      * (volume_prune.c). */
     bool is_held_for_pruning;
-    /* Guarded by pruning.mu: the version of the last plan for which pruning wasn't worthwhile. */
+    /* Guarded by pruning.mu: the version of the last pruning plan (volume_prune.c) that would have
+     * freed too little. */
     uint64_t sampled_version;
     /* Progress in freeing space while the branch's writers wait at a quota. Used only by the
      * background task (quota_reclaim.c). */
@@ -79,14 +84,16 @@ struct pfs_branch_entry {
     struct pfs_tree *tree; /* while open, like all fields below */
     struct pfs_pin *pin;   /* for a view or a provisional tree */
     bool shown;            /* requests find it in the volume's table */
-    uint64_t hidden_epoch; /* if not shown: the epoch in which it was hidden */
-    uint64_t hidden_ns;    /* monotonic: when it was hidden */
-    /* Not 0: a provisional tree is about to be confirmed, and requests of later epochs wait. */
+    /* If not shown: the request epoch (base/epoch.h) in which the tree was hidden. */
+    uint64_t hidden_epoch;
+    uint64_t hidden_ns; /* monotonic: when it was hidden */
+    /* Not 0: a provisional tree is about to be *confirmed*, which makes it the writer's tree.
+     * Requests of later epochs than this wait. */
     uint64_t draining_epoch;
     bool held;              /* the tree must stay open */
     const char *mounted_on; /* NULL, or where it is mounted as the root, so it can't be deleted */
     uint64_t lookups;       /* for a view: the kernel's lookup count of its root */
-    bool for_root;          /* for a view: see pfs_branches_view() */
+    bool for_root;          /* the view is for use as the mount's root; see pfs_branches_view() */
 
     /* The name by which users reached the branch (branch_names.h); "": not known. */
     char reached_as[PFS_REF_NAME_MAX + 1];
@@ -101,7 +108,8 @@ struct pfs_branch_entry {
     bool in_doubt;       /* its state is unknown until the volume is opened again */
 };
 
-/* Keeps a state of a branch readable, and contains the view of it, if there is one. */
+/* A pin keeps one state of a branch readable. It also holds the read-only store (view) of that
+ * state, if one was opened. */
 struct pfs_pin {
     struct pfs_pin *next;
     struct pfs_branch_entry *entry; /* referenced: the branch that wrote this state */
@@ -135,8 +143,9 @@ void pfs_entry_remove(struct pfs_volume *vol, struct pfs_branch_entry *entry);
  * are no more. */
 struct pfs_branch_entry *pfs_entry_next(const struct pfs_volume *vol,
                                         const struct pfs_branch_entry *entry);
-/* Wait while a branch is being deleted; for an outside user also while it is shut, unless its
- * request began before that. Releases mu meanwhile. Errors: PFS_EIO the branch is in doubt. */
+/* Wait while a branch is being deleted. With `outside`, for a user outside fs/volume, also wait
+ * while the branch is shut, unless the caller's request began before it was shut. Releases mu
+ * meanwhile. Errors: PFS_EIO the entry has `in_doubt` set. */
 int pfs_entry_admit(struct pfs_volume *vol, uint32_t id, bool outside) PFS_MUST_USE;
 /* The entry, if its store is open and nobody has to wait for it; else NULL. */
 struct pfs_branch_entry *pfs_entry_find_open(const struct pfs_volume *vol, uint32_t id);
@@ -155,7 +164,7 @@ void pfs_entry_settle(struct pfs_volume *vol, struct pfs_branch_entry *entry,
 
 /* Get the entry of a branch with its store open, and take a reference; end with pfs_entry_put(). */
 int pfs_entry_get(struct pfs_volume *vol, uint32_t id, struct pfs_branch_entry **out) PFS_MUST_USE;
-/* The same for outside users: waits while the branch is shut. */
+/* Like pfs_entry_get(), but for users outside fs/volume: waits while the branch is shut. */
 int pfs_entry_acquire(struct pfs_volume *vol, uint32_t id,
                       struct pfs_branch_entry **out) PFS_MUST_USE;
 /* Bring an open entry up to date, for callers that need the branch's head, or more than is known
@@ -209,8 +218,9 @@ void pfs_entry_free_deleted(struct pfs_volume *vol, uint32_t id);
  * range). */
 int pfs_pin_acquire(struct pfs_volume *vol, uint32_t branch, pfs_lsn lsn,
                     struct pfs_pin **out) PFS_MUST_USE;
-/* A deleted branch can be pinned above its ceiling (retain.h), where only time marks can be read.
- * Check that this pin keeps a whole state. Errors: PFS_ENOENT. */
+/* A deleted branch drops its data above an LSN, its ceiling (retain.h). A pin above the ceiling is
+ * possible, but can read only the journal's timestamps. Check that this pin preserves a complete
+ * state. Errors: PFS_ENOENT. */
 int pfs_pin_check_whole(struct pfs_volume *vol, const struct pfs_pin *pin) PFS_MUST_USE;
 void pfs_pin_drop(struct pfs_volume *vol, struct pfs_pin *pin);
 /* Pin a state with a view, which is a read-only store. Doesn't wait for a shut branch. */
@@ -226,8 +236,8 @@ void pfs_view_put_back(struct pfs_volume *vol, struct pfs_store *view);
 #define PFS_OPEN_USUAL      128
 #define PFS_OPEN_TREES_HIGH 256 /* from this number on, opening a tree closes another one first */
 
-/* Called when the volume is opened, and when everything in it is closed. The caller holds no
- * locks. */
+/* pfs_trees_init() is called when the volume is opened, and pfs_trees_release() after everything in
+ * the volume was closed. The caller holds no locks. */
 int pfs_trees_init(struct pfs_volume *vol) PFS_MUST_USE;
 void pfs_trees_release(struct pfs_volume *vol);
 
@@ -238,8 +248,8 @@ bool pfs_entry_only_reads(const struct pfs_volume *vol, const struct pfs_branch_
  * unused. The caller holds mu. */
 bool pfs_entry_is_lost(const struct pfs_volume *vol, const struct pfs_branch_entry *entry);
 
-/* Let requests find an open tree, unless its branch is shut. Errors: PFS_ENOMEM; PFS_ESTALE the
- * branch is lost, and the tree is hidden. */
+/* Let requests find an open tree, unless its branch is shut. Errors: PFS_ENOMEM; PFS_ESTALE another
+ * machine has taken the branch over, and the tree is hidden. */
 int pfs_entry_show_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry) PFS_MUST_USE;
 /* Hide an open, shown tree from requests. */
 void pfs_entry_hide_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry);
@@ -257,10 +267,10 @@ void pfs_entry_settle_tree(struct pfs_volume *vol, struct pfs_branch_entry *entr
  * pfs_entry_admit(). */
 int pfs_entry_await_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry) PFS_MUST_USE;
 
-/* If a branch whose tree was just opened shows an older state than before, have the observer
- * prepare its files for that before anybody sees them (branch_rewound.c). If this fails, the branch
- * is opened nevertheless, and the next open tries again. Returns whether files may have changed.
- * The caller holds no locks. */
+/* If a branch whose tree was just opened shows an older state than before, have the tree's observer
+ * (fs/tree/observer.h) prepare Postgres' files for that before anybody sees them
+ * (branch_rewound.c). If this fails, the branch is opened nevertheless, and the next open tries
+ * again. Returns whether files may have changed. The caller holds no locks. */
 bool pfs_rewound_prepare(struct pfs_volume *vol, uint32_t id, struct pfs_tree *tree);
 /* For the newly opened provisional tree of a rewound branch: make the files appear prepared,
  * without writing anything. */

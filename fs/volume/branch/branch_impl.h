@@ -1,4 +1,6 @@
-/* Shared by the code that changes branches and snapshots. Private to fs/volume. */
+/* Helpers for the code that changes branches and snapshots. A *draft* is the private copy of the
+ * catalog that is being edited. branch_change.h defines a change, and a shut branch. Private to
+ * fs/volume. */
 #ifndef PFS_FS_VOLUME_BRANCH_BRANCH_IMPL_H
 #define PFS_FS_VOLUME_BRANCH_BRANCH_IMPL_H
 
@@ -13,9 +15,9 @@ int pfs_expiry_check(uint64_t expires_ns) PFS_MUST_USE;
 /* Whether the time has passed. */
 bool pfs_has_expired(uint64_t expires_ns, uint64_t now_ns);
 
-/* Delete a branch or snapshot if it has expired. This checks again, because the caller may have
- * looked a while ago: meanwhile its expiry or its name may have changed. Errors: PFS_EBUSY it
- * hasn't expired; those of deleting. */
+/* Delete a branch or snapshot if it has expired. The expiry is checked again here, because the
+ * expiry time or the name may have changed since the caller's check. Errors: PFS_EBUSY it hasn't
+ * expired; those of deleting. */
 int pfs_branch_expire(struct pfs_volume *vol, const char *name) PFS_MUST_USE;
 int pfs_snapshot_expire(struct pfs_volume *vol, const char *name) PFS_MUST_USE;
 
@@ -23,7 +25,8 @@ int pfs_snapshot_expire(struct pfs_volume *vol, const char *name) PFS_MUST_USE;
  * Errors: PFS_EDQUOT. */
 int pfs_quota_check_count(const struct pfs_catalog *draft,
                           const struct pfs_branch_ref *added) PFS_MUST_USE;
-/* Mark a new branch of the draft if it is over a quota from the start. Errors: PFS_ENOMEM. */
+/* Set `over_quota` for a new branch in the draft, if the branch exceeds a quota from the start.
+ * Errors: PFS_ENOMEM. */
 int pfs_quota_mark_new(struct pfs_volume *vol, struct pfs_catalog *draft, uint32_t id) PFS_MUST_USE;
 
 /* Pin the point's state, and make it durable. */

@@ -10,7 +10,8 @@
 
 #include "fs/volume/volume.h"
 
-/* Note that users now reach the branch by this name. Does nothing unless the volume is served. */
+/* Record that users now reach the branch by this name. Does nothing unless the volume is mounted
+ * through pageservers. */
 void pfs_branch_note_name(struct pfs_volume *vol, uint32_t id, const char *name);
 /* Record that a thread has looked the branch up, so the kernel has one more reference to its root.
  * If the kernel has older references, the branch may still have users who reached it by an earlier
@@ -22,18 +23,18 @@ void pfs_branch_note_forget(struct pfs_volume *vol, uint32_t id, uint64_t count)
 /* Record that the branch may have users from an earlier process, who reached it by a name that it
  * no longer has. */
 void pfs_branch_note_unknown_users(struct pfs_volume *vol, uint32_t id);
-/* This thread is about to acquire the branch. */
+/* Record that `thread` is about to acquire the branch; see pfs_branch_note_lookup(). */
 void pfs_branch_note_writer(struct pfs_volume *vol, uint32_t id, uint32_t thread);
-/* Whether the kernel has references to the root. */
+/* Whether the kernel has references to the branch's root directory. */
 bool pfs_branch_is_known(struct pfs_volume *vol, uint32_t id);
 
 /* Whether this process is the branch's writer, as far as it knows. Never waits. */
 bool pfs_branch_is_written_here(struct pfs_volume *vol, uint32_t id);
 
 /* Call this after the election and before the first write, without locks: checks with the owner
- * that the noted name still means this branch. Fetches the catalog, which calls the hooks. Waits
- * while no owner answers. Errors: PFS_ESTALE the name leads elsewhere, or nowhere; PFS_ENOENT the
- * branch was deleted; PFS_ECANCELED. */
+ * that the recorded name still means this branch. Fetches the catalog, which calls the volume's
+ * hooks (struct pfs_volume_hooks). Waits while no owner answers. Errors: PFS_ESTALE the name refers
+ * to another branch, or no longer exists; PFS_ENOENT the branch was deleted; PFS_ECANCELED. */
 int pfs_branch_confirm_name(struct pfs_volume *vol, uint32_t id) PFS_MUST_USE;
 
 /* The owner's side of pfs_branch_confirm_name(): check with a quorum that no other pageserver has

@@ -1,5 +1,6 @@
 /* Handles branches whose name now stands for an older state than before. Such a branch is marked as
- * rewound until the tree's observer has prepared its files for the step back in time. */
+ * rewound until the tree's observer (fs/tree/observer.h) has prepared Postgres' files for the step
+ * back in time. */
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "fs/store/merge/store_prune.h"

@@ -66,7 +66,7 @@ enum use {
     USE_INSIDE, /* to open something for others: doesn't wait while the branch is shut */
     USE_OUTSIDE,
     USE_STORE, /* like USE_OUTSIDE, and the branch can't be taken away meanwhile */
-    USE_BORROW /* a short look (mirror.h): may return no entry */
+    USE_BORROW /* a short-lived reference (mirror.h): may return no entry */
 };
 
 /* Wait until the branch is available, and get its entry with one more reference. The caller holds

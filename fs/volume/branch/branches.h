@@ -1,6 +1,7 @@
-/* The trees of a volume's branches and views by number. A view is a read-only past state of a
- * branch. Trees are opened when they are first used, and closed when they have been unused for a
- * while. The kernel may still know files in a closed tree; they are found again by their numbers.
+/* Finds and opens the file trees of a volume's branches and views, by number. A view is a read-only
+ * past state of a branch. Trees are opened when they are first used, and closed when they have been
+ * unused for a while. The kernel may still know files in a closed tree; they are found again by
+ * their numbers.
  *
  * A branch's number is its id. A view's number (wal/branch_id.h) isn't reused before
  * all others were used, because the kernel identifies a view's files by it and caches them
@@ -30,7 +31,8 @@
 struct pfs_point;
 struct pfs_volume;
 
-/* A view as the kernel knows it. One with a cut takes two of these (view_numbers.c). */
+/* A view's number, state and kernel lookup count, as saved for the mount's next process. A view
+ * with a cut takes two of these entries (view_numbers.c). */
 struct pfs_known_view {
     uint32_t id, generation, branch;
     pfs_lsn lsn;
@@ -40,11 +42,13 @@ struct pfs_known_view {
 /* Supplied by the code that serves a volume's files. */
 struct pfs_trees_config {
     enum pfs_atime atime;
-    bool (*in_group)(uint32_t gid);           /* see tree.h */
-    bool (*was_open)(uint64_t st_ino);        /* likewise */
-    const struct pfs_tree_observer *observer; /* likewise */
-    struct pfs_scratch *scratch;              /* likewise */
-    /* Called, under a lock, whenever the lookups of a view change. May be NULL. */
+    bool (*in_group)(uint32_t gid); /* whether the requesting process is in a group (tree.h) */
+    /* Whether an unlinked file is still open from before the tree was opened (tree.h). */
+    bool (*was_open)(uint64_t st_ino);
+    /* Callbacks that know the application's files (fs/tree/observer.h). */
+    const struct pfs_tree_observer *observer;
+    struct pfs_scratch *scratch; /* storage for temporary files (fs/tree/scratch.h) */
+    /* Called, under a lock, whenever the kernel's lookup count of a view changes. May be NULL. */
     void (*view_known)(const struct pfs_known_view *view);
     uint64_t idle_s; /* a tree is closed after being unused for this long */
     /* Called while the observer prepares a branch whose name now stands for an older state (struct
@@ -61,18 +65,18 @@ struct pfs_trees_config {
 
 /* The tree if it is in the table, else NULL. */
 struct pfs_tree *pfs_branches_shown(const struct pfs_volume *vol, uint32_t id);
-/* Get the tree of a branch or view, and open it if necessary. Waits while the branch is being taken
- * away. Errors: PFS_ENOENT it doesn't exist, or a view's history is no longer kept; PFS_ESTALE
- * another machine has taken the branch over, and its old state is still in use here; those of
- * pfs_volume_branch(), pfs_volume_at() and pfs_tree_open(). */
+/* Get the tree of a branch or view, and open it if necessary. Waits while the branch is being
+ * deleted, replaced or archived. Errors: PFS_ENOENT it doesn't exist, or a view's history is no
+ * longer kept; PFS_ESTALE another machine has taken the branch over, and its old state is still in
+ * use here; those of pfs_volume_branch(), pfs_volume_at() and pfs_tree_open(). */
 int pfs_branches_tree(struct pfs_volume *vol, uint32_t id, struct pfs_tree **out) PFS_MUST_USE;
 /* Like pfs_branches_tree(), for an operation that changes the tree: acquires the branch if it has
  * no writer. Acquiring invalidates everything that the request has looked up before. Errors also:
  * PFS_EROFS another machine writes the branch; those of pfs_branch_acquire(). */
 int pfs_branches_tree_to_change(struct pfs_volume *vol, uint32_t id,
                                 struct pfs_tree **out) PFS_MUST_USE;
-/* Call this before using a handle of a provisional tree: waits while the tree is being
- * confirmed. */
+/* Call this before using a file handle of a provisional tree: waits while that tree is being turned
+ * into the writer's tree. */
 void pfs_branches_await(struct pfs_volume *vol, uint32_t id);
 /* Like pfs_branches_tree(), but only if the tree is open; else NULL. */
 struct pfs_tree *pfs_branches_peek(struct pfs_volume *vol, uint32_t id);
@@ -90,8 +94,8 @@ void pfs_branches_close_preview(struct pfs_volume *vol, struct pfs_tree *preview
 /* Become the writer of a branch, unless this process already is. A provisional tree becomes the
  * writer's tree. The branch is released when its tree is closed with nothing written, or after its
  * idle time. Waits while there is no quorum. A request must not use anything that it looked up
- * before; the volume needs no pfs_trees_config. Errors: PFS_EBUSY see mode; PFS_EROFS; those of
- * pfs_branches_tree(). */
+ * before; the volume needs no pfs_trees_config. Errors: PFS_EBUSY `mode` is PFS_ACQUIRE_IF_FREE,
+ * and the branch has another writer; PFS_EROFS; those of pfs_branches_tree(). */
 int pfs_branch_acquire(struct pfs_volume *vol, uint32_t id,
                        enum pfs_acquire_mode mode) PFS_MUST_USE;
 /* Sync and close the store and tree of branch `name`, and of `other` unless that is NULL, so that
@@ -107,11 +111,11 @@ void pfs_volume_lost(struct pfs_volume *vol);
 
 /* --- views ------------------------------------------------------------------------------------ */
 
-/* Get the number of the view of a point, not a head. Counts one more lookup of its root by the
- * kernel, to be ended with pfs_branches_forget(). generation distinguishes uses of a number, for
- * file handles. for_root: it is to be the mount's root, and has another number than the same state
- * in snapshots/, since a directory can't be in two places. Errors: PFS_ENOMEM; PFS_ENOSPC all
- * numbers are in use. */
+/* Get the number of the view of a point, which must not be a branch's head. Increments the kernel's
+ * lookup count of the view's root; pfs_branches_forget() decrements it. *generation distinguishes
+ * the uses of a number, for file handles. `for_root`: the view will be the mount's root, and gets a
+ * different number than the same state in snapshots/, since a directory can't be in two places.
+ * Errors: PFS_ENOMEM; PFS_ENOSPC all numbers are in use. */
 int pfs_branches_view(struct pfs_volume *vol, const struct pfs_point *point, bool for_root,
                       uint32_t *id_out, uint32_t *generation) PFS_MUST_USE;
 void pfs_branches_forget(struct pfs_volume *vol, uint32_t id, uint64_t count);
@@ -121,8 +125,8 @@ int pfs_branches_restore_view(struct pfs_volume *vol,
                               const struct pfs_known_view *view) PFS_MUST_USE;
 /* Whether files of this view are open. */
 bool pfs_branches_in_use(struct pfs_volume *vol, const struct pfs_point *point);
-/* What a number stands for; a branch itself has PFS_LSN_MAX. Returns false if the number is
- * unused. */
+/* Get the branch and the LSN that the number `id` stands for. *lsn is PFS_LSN_MAX if `id` is a
+ * branch, not a view. Returns false if the number is unused. */
 bool pfs_branches_state(struct pfs_volume *vol, uint32_t id, uint32_t *branch, pfs_lsn *lsn);
 
 /* --- for other code --------------------------------------------------------------------------- */

@@ -1,4 +1,5 @@
-/* Assigns numbers to views. A number stands for the same view as long as anybody knows it.
+/* Assigns numbers to views, the read-only past states of branches (branches.h). A number stands for
+ * the same view as long as anybody knows it.
  *
  * struct pfs_known_view, which is saved for the next process, has no field for a cut, and its
  * layout can't change. So a view with a cut also takes the preceding number, for an extra entry

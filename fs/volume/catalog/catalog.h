@@ -2,8 +2,9 @@
  * from its parent, and how much history is kept. It is one file (VOLUME/refs, catalog_file.h), so
  * creating, renaming, resetting and deleting are atomic, whatever the size of the data.
  *
- * A catalog that is in use is immutable: a change alters a draft (pfs_volume_edit()), writes it,
- * and then publishes it. What is written and sent is only what has changed (catalog_change.h).
+ * A catalog that is in use is immutable: a change alters a private copy, the *draft*
+ * (pfs_volume_edit()), writes it, and then makes it the current catalog. Only the differences are
+ * written and sent (catalog_change.h).
  *
  * Invariants, checked after reading and before writing:
  * - ids are unique and never used again (next_id only grows); names are unique among branches and
@@ -51,25 +52,26 @@ struct pfs_branch_ref {
     uint32_t parent;                 /* id; 0: it has no parent */
     pfs_lsn fork;                    /* the parent is visible up to here; 0 without a parent */
     struct pfs_cut cut;              /* the cut of the state at the fork, if any */
-    /* Its own journal begins here, at the first byte of a segment. */
+    /* The LSN at which the branch's own journal begins; always the first byte of a segment. */
     pfs_lsn start;
     uint64_t first_ino; /* its own inode numbers begin here */
     bool made;          /* its directory was created: it has been opened once */
-    /* It has replaced its parent (promote, restore): the parent may be deleted, and what is needed
-     * of it stays. */
+    /* The branch has replaced its parent (promote, restore). The parent may then be deleted; the
+     * data that is still needed from the parent stays. */
     bool succeeds;
     /* Its journal was started on the safekeepers, which are authoritative from now on. */
     bool replicated;
-    /* It began with a snapshot or an earlier moment, or is a copy of a branch that did. */
+    /* The branch was forked from a snapshot or a past state, or is a copy of a branch that was. */
     bool of_past;
     bool protect;          /* refuse to delete, reset or restore it */
     uint64_t expires_ns;   /* wall clock time of its automatic deletion; 0: never */
     uint64_t retention_ns; /* its own retention; both 0: use the volume's */
     uint64_t retention_bytes;
-    /* It shows an older state than before, and its Postgres clusters aren't prepared for that yet
-     * (fs/postgres/timeline.h). */
+    /* The branch's name refers to an older state than before, and its Postgres clusters aren't
+     * prepared for that yet (fs/postgres/timeline.h). */
     bool rewound;
-    uint32_t before;   /* id of the branch that showed the newer states; may be deleted */
+    /* With `rewound`: id of the branch that had the newer states; may be deleted. */
+    uint32_t before;
     uint32_t timeline; /* the latest Postgres timeline used in these states; or 0 */
     /* If a fail-over gave this branch its name: the id of the branch that had the name before (may
      * be deleted), and the time of the fail-over. Earlier points in time under this name are found
@@ -144,15 +146,16 @@ int pfs_catalog_copy(const struct pfs_catalog *from, struct pfs_catalog *to) PFS
 void pfs_catalog_release(struct pfs_catalog *c);
 /* Convert a catalog into that of a volume without safekeepers. The catalog must not be in use. */
 void pfs_catalog_drop_safekeepers(struct pfs_catalog *c);
-/* Mark all branches that have a name as rewound. None is a follower after that. */
+/* Mark all branches that have a name as rewound. Afterwards none of them has the purpose
+ * PFS_FOR_FOLLOWER. */
 void pfs_catalog_rewind_all(struct pfs_catalog *c);
 
 /* Read or replace VOLUME/refs. Reading: PFS_ENOENT, PFS_ECORRUPT, PFS_EVERSION. Writing asserts the
  * invariants, and is durable on return; after an error it isn't known which catalog is on disk. */
 int pfs_catalog_read(struct pfs_io *io, struct pfs_catalog *c) PFS_MUST_USE;
 int pfs_catalog_write(struct pfs_io *io, const struct pfs_catalog *c) PFS_MUST_USE;
-/* Encode the whole catalog as a text, which the caller frees. Decode such a text, and the changes
- * that may follow it. */
+/* Encode the whole catalog as a text, which the caller frees. pfs_catalog_parse() decodes such a
+ * text, and applies any changes that follow it. */
 int pfs_catalog_text(const struct pfs_catalog *c, char **text_out, size_t *len_out) PFS_MUST_USE;
 /* Encode or decode only the fields that say where the journals are: the safekeepers and the
  * incarnation. Errors: PFS_ENOMEM; PFS_ECORRUPT. */
@@ -168,13 +171,14 @@ const struct pfs_branch_ref *pfs_catalog_find_branch(const struct pfs_catalog *c
 const struct pfs_snapshot_ref *pfs_catalog_find_snapshot(const struct pfs_catalog *c,
                                                          const char *name);
 
-/* The same, but if there is none: PFS_ENOENT, and a message with the existing names and the most
- * similar one. */
+/* Like pfs_catalog_find_branch() and pfs_catalog_find_snapshot(), but an unknown name gives
+ * PFS_ENOENT, and a message with the existing names and the most similar one. */
 int pfs_catalog_get_branch(const struct pfs_catalog *c, const char *name,
                            const struct pfs_branch_ref **out) PFS_MUST_USE;
 int pfs_catalog_get_snapshot(const struct pfs_catalog *c, const char *name,
                              const struct pfs_snapshot_ref **out) PFS_MUST_USE;
-/* Set such a message for these kinds of names, and return PFS_ENOENT. */
+/* pfs_catalog_no_name() fails with PFS_ENOENT, and a message that lists the existing names of these
+ * `kinds` and the one most similar to `name`. */
 enum pfs_ref_kind { PFS_REF_BRANCH = 1, PFS_REF_SNAPSHOT = 2, PFS_REF_ANY = 3 };
 int pfs_catalog_no_name(const struct pfs_catalog *c, unsigned kinds, const char *name);
 
@@ -189,16 +193,19 @@ const struct pfs_branch_ref *pfs_catalog_first_predecessor(const struct pfs_cata
  * gives the name to another branch. 0: there is none. */
 uint32_t pfs_catalog_upstream(const struct pfs_catalog *c, const struct pfs_branch_ref *ref);
 
-/* Find the branch that wrote the state that branch id shows at *lsn: itself, or an ancestor; *lsn
- * is then lowered to the fork. Returns 0 if there is no such branch. */
+/* Find the branch that wrote the state which branch `id` has at *lsn. That is `id` itself or an
+ * ancestor; for an ancestor, *lsn is lowered to the fork's LSN if it is higher. Returns 0 if there
+ * is no such branch. */
 uint32_t pfs_catalog_origin(const struct pfs_catalog *c, uint32_t id, pfs_lsn *lsn);
-/* The last LSN that two states share: of branch a at a_lsn, and of b at b_lsn. 0: none. */
+/* The last LSN in the common history of two states: branch `a` at `a_lsn`, and branch `b` at
+ * `b_lsn`. 0: they have none. */
 pfs_lsn pfs_catalog_common(const struct pfs_catalog *c, uint32_t a, pfs_lsn a_lsn, uint32_t b,
                            pfs_lsn b_lsn);
 /* The last LSN of a branch to which a snapshot or a fork refers, and which therefore was durable;
  * 0: there is none. */
 pfs_lsn pfs_catalog_reach(const struct pfs_catalog *c, uint32_t id);
-/* Pin the states of a branch to which snapshots and forks refer. Errors: PFS_ENOMEM. */
+/* Add a pin to the retention rule for each state of branch `id` to which a snapshot or a fork
+ * refers. Errors: PFS_ENOMEM. */
 struct pfs_retain;
 int pfs_catalog_pin_states(const struct pfs_catalog *c, uint32_t id,
                            struct pfs_retain *rule) PFS_MUST_USE;
@@ -207,7 +214,7 @@ bool pfs_catalog_has_child(const struct pfs_catalog *c, uint32_t id);
 /* What refers to a branch. */
 struct pfs_branch_uses {
     unsigned children;
-    unsigned forks; /* children that haven't taken its place */
+    unsigned forks; /* children that haven't replaced this branch (see `succeeds`) */
     /* Branches whose `upstream` is this branch, or a deleted branch with the same slot. */
     unsigned followers;
     unsigned snapshots;
@@ -230,7 +237,7 @@ struct pfs_snapshot_ref *pfs_catalog_edit_snapshot(struct pfs_catalog *c, const 
 int pfs_catalog_take_id(struct pfs_catalog *c, uint32_t *out) PFS_MUST_USE;
 /* Whether the catalog has ever allocated a wide id (wal/branch_id.h). */
 bool pfs_catalog_has_wide_ids(const struct pfs_catalog *c);
-/* Whether the volume has something that pagefs 0.4 doesn't know. */
+/* Whether the volume uses a feature that pagefs 0.4 doesn't support. */
 bool pfs_catalog_needs_version_6(const struct pfs_catalog *c);
 
 /* Add a copy of ref; pointers to other entries become invalid. The name must be unused. Errors:
@@ -245,7 +252,7 @@ void pfs_catalog_remove_snapshot(struct pfs_catalog *c, const char *name);
  * characters, not beginning with '-' or '.', without blanks at either end. Errors: PFS_EINVAL; the
  * message says what is wrong; PFS_ENAMETOOLONG. */
 int pfs_ref_name_check(const char *name) PFS_MUST_USE;
-/* The same for a hold's tag: 1 to 63 bytes. */
+/* Like pfs_ref_name_check(), but for the tag of a hold on a snapshot, which has 1 to 63 bytes. */
 int pfs_hold_name_check(const char *name) PFS_MUST_USE;
 
 #endif

@@ -1,14 +1,17 @@
-/* A change leads from one generation of a catalog to a later one. It is what gets stored and sent,
- * so that the cost of a change doesn't depend on the size of the catalog.
+/* Encodes and applies *changes*: the differences between one generation (version) of a catalog and
+ * a later one. Changes are stored and sent instead of whole catalogs, so that the cost of a change
+ * doesn't depend on the size of the catalog.
  *
- * In memory it is only a set of keys; their values are in the later catalog. As text it is sealed
- * JSON like that of a whole catalog (catalog_json.c), with version 3 and these differences:
+ * In memory, a change is only the set of keys of the changed branches and snapshots; their values
+ * are in the later catalog. As text it is sealed JSON like that of a whole catalog
+ * (catalog_json.c), with version 3 and these differences:
  *
  *     since                 the generation that it leads from
  *     branches, snapshots   only those that were added or altered
  *     removed               ids of branches, and names of snapshots
  *
- * It sets values and doesn't depend on the old ones, so it also fits each generation in between. */
+ * A change sets values regardless of the old values, so it can also be applied to each generation
+ * in between. */
 #ifndef PFS_FS_VOLUME_CATALOG_CATALOG_CHANGE_H
 #define PFS_FS_VOLUME_CATALOG_CATALOG_CHANGE_H
 
@@ -45,13 +48,13 @@ void pfs_catalog_compare(const struct pfs_catalog *old, const struct pfs_catalog
                          const struct pfs_catalog_keys *keys,
                          const struct pfs_catalog_visitor *visitor);
 
-/* Make c equal to `model`, from which it differs only in its head and in these entries. Errors:
- * PFS_ENOMEM, PFS_ENOSPC; c can then only be released. */
+/* Make c equal to `model`, from which it differs only in its volume-wide fields and in the entries
+ * named by `keys`. Errors: PFS_ENOMEM, PFS_ENOSPC; c can then only be released. */
 int pfs_catalog_follow(struct pfs_catalog *c, const struct pfs_catalog *model,
                        const struct pfs_catalog_keys *keys) PFS_MUST_USE;
 
-/* Encode the change from generation `since` to c, which concerns these entries. The caller frees
- * the text. Errors: PFS_ENOMEM. */
+/* Encode the change from generation `since` to c. `keys` names the changed entries. The caller
+ * frees the text. Errors: PFS_ENOMEM. */
 int pfs_catalog_change_text(const struct pfs_catalog *c, uint64_t since,
                             const struct pfs_catalog_keys *keys, char **text_out,
                             size_t *len_out) PFS_MUST_USE;

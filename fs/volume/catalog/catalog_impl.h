@@ -7,17 +7,17 @@
 
 #define PFS_FIRST_INO UINT64_C(2) /* 1 is the root */
 
-/* Get the next state in a branch's store to which a fork or a snapshot refers, in no order. *at is
- * 0 at first. Returns false if there are no more. */
+/* Iterate over the LSNs in branch `id` to which a fork or a snapshot refers, in no particular
+ * order. *at is the cursor, and must be 0 at first. Returns false if there are no more. */
 bool pfs_catalog_next_state(const struct pfs_catalog *c, uint32_t id, unsigned *at, pfs_lsn *lsn);
 
 /* --- the index (catalog_index.c) --- */
 
-/* Give a valid catalog an index, or bring its index up to date with the touched entries. If memory
- * runs out, it has none afterwards. */
+/* Build the index of a valid catalog, or update the index with the touched entries (see below). If
+ * memory runs out, the catalog is left without an index. */
 void pfs_catalog_index(struct pfs_catalog *c);
 void pfs_catalog_unindex(struct pfs_catalog *c);
-/* Call this before an entry is added, altered or removed. */
+/* Mark an entry as *touched*. Call this before the entry is added, altered or removed. */
 void pfs_catalog_touch_branch(struct pfs_catalog *c, uint32_t id);
 void pfs_catalog_touch_snapshot(struct pfs_catalog *c, const char *name);
 /* The entries that were touched since pfs_catalog_index(), borrowed. NULL: any may have been. */
@@ -34,7 +34,8 @@ const struct pfs_branch_ref *pfs_catalog_find_same_name(const struct pfs_catalog
  * programs that don't support changes refuse it. */
 #define PFS_REFS_VERSION_CHANGES 3
 
-/* Encode the head and these entries, or all if keys is NULL. NULL: out of memory. */
+/* Encode the volume-wide fields, and the entries named by `keys`, or all entries if `keys` is NULL.
+ * Returns NULL if out of memory. */
 json_t *pfs_catalog_to_json(const struct pfs_catalog *c, const struct pfs_catalog_keys *keys);
 /* Decode the output of pfs_catalog_to_json(), without checking the invariants. The caller releases
  * *c after success. */
@@ -42,7 +43,7 @@ int pfs_catalog_from_json(const json_t *doc, struct pfs_catalog *c) PFS_MUST_USE
 /* Decode exactly one whole catalog. */
 int pfs_catalog_parse_whole(const void *text, size_t len, struct pfs_catalog *c) PFS_MUST_USE;
 
-/* Check that no two branches have the same slot. Errors: PFS_ECORRUPT. */
+/* Check that no two branches have the same slot (wal/branch_id.h). Errors: PFS_ECORRUPT. */
 int pfs_catalog_check_slots(const struct pfs_catalog *c) PFS_MUST_USE;
 
 #endif

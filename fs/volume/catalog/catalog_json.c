@@ -1,5 +1,6 @@
-/* A whole catalog as text: sealed JSON. Default values are left out, so that a
- * branch takes a line or two: no parent, no expiry, not protected, the volume's retention.
+/* Encodes and decodes a whole catalog as JSON with a checksum (fs/store/sealed.h). Default values
+ * are left out, so that a branch takes a line or two: no parent, no expiry, not protected, the
+ * volume's retention.
  *
  *   {"generation": 7, "next_id": 4, "default_branch": 1, "keep_ns": 604800000000000,
  *    "branches": [{"id": 1, "name": "main", "created_ns": ..., "start": "0/1000000",
@@ -10,8 +11,8 @@
  *                   "holds": ["audit"]}]}
  *
  * and the other settings that aren't 0 (volume_settings.h), and any "grants" (grants.h). A branch
- * or snapshot with a cut (fs/tree/cut.h) has "cut_ino" and "cut_offset". A program that doesn't
- * know these shows the whole write, and drops them.
+ * or snapshot with a cut (fs/tree/cut.h) has "cut_ino" and "cut_offset". An older program ignores
+ * the cut, so it shows the whole write, and drops these two fields.
  *
  * For a replicated volume the version is 2, so that programs that don't know replication don't
  * write it. Each branch whose journal is on the safekeepers has "replicated": true, and there
@@ -21,9 +22,9 @@
  *
  * and, while the branches move to other safekeepers, "next_safekeepers" in the same form.
  *
- * With an "incarnation" the version is 4: older programs would use the journals of another one.
- * With "delta_moves" it is 5: they couldn't read the pages (fs/store/delta.h). With wide ids
- * (wal/branch_id.h) or "sliced_layers" (fs/store/layer/layer_format.h) it is 6. */
+ * With an "incarnation" the version is 4: older programs would use the journals of another
+ * incarnation. With "delta_moves" it is 5: they couldn't read the pages (fs/store/delta.h). With
+ * wide ids (wal/branch_id.h) or "sliced_layers" (fs/store/layer/layer_format.h) it is 6. */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>

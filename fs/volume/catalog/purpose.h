@@ -14,7 +14,7 @@ enum pfs_purpose {
     PFS_FOR_USER,
     PFS_FOR_FOLLOWER, /* replicates a server outside the volume */
     PFS_FOR_STANDBY,  /* replicates its upstream branch, whose commits may wait for it */
-    PFS_FOR_KEPT,     /* an earlier state, whose name another branch has now */
+    PFS_FOR_KEPT,     /* preserves an earlier state of a name that has passed to another branch */
     PFS_FOR_SCRATCH,  /* a command of the volume's owner works on it: psql, diff, undo */
     PFS_FOR_STAGING,  /* a gateway works on it for a caller */
     PFS_FOR_CACHE,    /* a recovered state, from which copies start faster */
@@ -23,9 +23,9 @@ enum pfs_purpose {
     PFS_PURPOSES,
 };
 
-/* Groups of branches whose sizes are added up for the volume's quota. Each class except
- * PFS_CLASS_COPY is stopped only when that class alone reaches the quota, and is exempt from
- * branch_quota_bytes. */
+/* Groups of branches whose sizes are added up for the volume's quota. In each class except
+ * PFS_CLASS_COPY, writes are refused only when that class alone reaches the quota, and branches are
+ * exempt from branch_quota_bytes. */
 enum pfs_quota_class {
     PFS_CLASS_COPY,
     PFS_CLASS_REPAIR,
@@ -47,17 +47,19 @@ struct pfs_purpose_rules {
 
 /* The rules for a purpose. */
 const struct pfs_purpose_rules *pfs_purpose_rules(enum pfs_purpose purpose);
-/* The rules for a branch. A branch created under a grant has the rules of PFS_FOR_USER. */
+/* The rules for a branch. A branch created under a grant (grants.h) has the rules of
+ * PFS_FOR_USER. */
 const struct pfs_purpose_rules *pfs_purpose_of(const struct pfs_branch_ref *ref);
 /* Find a purpose by its name. Returns PFS_FOR_USER for NULL, and for a name that only a later
  * version knows. */
 enum pfs_purpose pfs_purpose_named(const char *name);
-/* The purpose of a branch after it has taken the name of another. */
+/* The new purpose of a branch with the purpose `taker`, after it has taken over the name of a
+ * branch with the purpose `giver`. */
 enum pfs_purpose pfs_purpose_with_name(enum pfs_purpose giver, enum pfs_purpose taker);
 /* Check that a branch may be renamed, restored, reset or replaced. Errors: PFS_EBUSY. */
 int pfs_purpose_check_unpinned(const struct pfs_branch_ref *ref) PFS_MUST_USE;
-/* Check that a branch isn't a masked database, whose name only its gateway may give to another
- * state or take away. Errors: PFS_EBUSY. */
+/* Check that a branch isn't a masked database, since only its gateway may reassign or remove the
+ * name of such a branch. Errors: PFS_EBUSY. */
 int pfs_purpose_check_not_masked(const struct pfs_branch_ref *ref) PFS_MUST_USE;
 /* Check that a branch may get this purpose without force. Errors: PFS_EBUSY. */
 int pfs_purpose_check_change(const struct pfs_branch_ref *ref, enum pfs_purpose to) PFS_MUST_USE;

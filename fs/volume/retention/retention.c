@@ -3,8 +3,8 @@
  *
  * If a branch has replaced another (restore, promote), its earlier history is in that predecessor.
  * The predecessor keeps history as far as the successor's window reaches below the fork, even if
- * the predecessor has no name any more. Below the horizon, only states are kept that a snapshot, a
- * fork or a reader needs. */
+ * the predecessor has no name any more. Below the *horizon*, the LSN at which the window begins, a
+ * branch keeps only the states that a snapshot, a fork or a reader needs. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,4 +1,5 @@
-/* Prunes deleted branches (fs/store/merge/store_prune.h), in the background and for `pagefs gc`.
+/* Prunes deleted branches (fs/store/merge/store_prune.h), in the background and for `pagefs gc`:
+ * removes the pages that no descendant can read. That header defines closed forks and stamps.
  *
  * 1. Plan: find the forks that nobody can ask for, and the descendants that read through them.
  * 2. Estimate what would be freed. If that is too little, nothing is changed.
@@ -7,11 +8,12 @@
  *    may be fetched again at any time.
  * 4. Collect the deleted branch's layers.
  *
- * A clone needs no such care: it takes the manifests of parents before those of their children.
+ * A backup (fs/backup/clone.h) needs no such ordering: it reads the manifests of parents before
+ * those of their children.
  *
  * Stores are held by short references (mirror.h), parents before children, and never while waiting
- * for an upload. A deletion that meets one of these references stops the work, which begins again
- * later. */
+ * for an upload. A deletion that is blocked by one of these references stops the pruning, which
+ * begins again later. */
 #include <assert.h>
 #include <stdlib.h>
 

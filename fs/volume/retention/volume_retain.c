@@ -1,10 +1,11 @@
-/* What each open store must keep: everything from its horizon on, and below that the states that
- * the catalog names (snapshots, forks) or that somebody has pinned.
+/* Builds each open store's retention *rule*, which says what garbage collection must keep:
+ * everything from one LSN on (the horizon), and below that the states that the catalog names
+ * (snapshots, forks) or that somebody has pinned.
  *
- * An entry has the rule that its store was given last, or is being given now. A state is
- * available if that rule keeps it, and every later rule keeps what is pinned. Rules are made one at
- * a time (retain_mu) and under mu, so the horizon can't pass a state between the check of the rule
- * and the creation of the pin. */
+ * A branch's entry (branch_entry.h) holds the rule that its store was given last, or is being given
+ * now. A state is available if that rule keeps it, and every later rule keeps what is pinned. Rules
+ * are made one at a time (retain_mu) and under mu, so the horizon can't pass a state between the
+ * check of the rule and the creation of the pin. */
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "fs/store/merge/store_prune.h"

@@ -2,10 +2,10 @@
  * that has the layers knows sizes, so it marks in the catalog which branches are over their quota,
  * and writers on all machines obey the mark.
  *
- * The limits of the whole volume stop users when all branches together reach them. They stop the
- * volume's owner only when the owner's branches alone reach them; otherwise a user could use up the
- * space that a standby needs. Production, its standbys and repairs may each use the full quota
- * (purpose.h). */
+ * The limits of the whole volume apply to other users as soon as all branches together reach them.
+ * They apply to the volume's owner only when the owner's branches alone reach them; otherwise a
+ * user could use up the space that a standby needs. Production, its standbys and repairs may each
+ * use the full quota (purpose.h). */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

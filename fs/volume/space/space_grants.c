@@ -245,7 +245,7 @@ static void settle_neighbours(struct pfs_space_grants *g)
     pthread_mutex_unlock(&g->reserve->grantors_mu);
 }
 
-/* Set the sizes of the disk, as if nothing were promised, and look what others have promised. The
+/* Set the sizes of the disk, as if nothing were promised, and check what others have promised. The
  * caller holds mu and promised.mu. */
 static void measure(struct pfs_space_grants *g, uint64_t leave_bytes, struct pfs_space *out)
 {

@@ -1,5 +1,6 @@
-/* Grants disk space to the writers of a served volume: the owner's side of
- * fs/store/space/disk_space.h.
+/* Grants disk space to the writers of a served volume: the owning pageserver's side of
+ * fs/store/space/disk_space.h. A grant is a *promise* that the pageserver's disk can take a
+ * branch's journal up to an LSN.
  *
  * The promised space is recorded in the file VOLUME/granted, a sealed document (fs/store/sealed.h)
  * with the magic "pagefs-granted" and version 1:
@@ -24,16 +25,16 @@
 
 struct pfs_space_grants;
 
-/* Count the promises of all volumes in reserve->parent, before any of them is opened. Errors:
- * PFS_ENOMEM; those of listing. */
+/* Add up the space promised by all volumes in reserve->parent, before any of them is opened.
+ * Errors: PFS_ENOMEM; those of listing that directory. */
 int pfs_space_grants_count_all(struct pfs_reserve *reserve) PFS_MUST_USE;
 
 /* Borrows the volume. Errors: PFS_ENOMEM. */
 int pfs_space_grants_create(struct pfs_volume *vol, struct pfs_space_grants **out) PFS_MUST_USE;
 void pfs_space_grants_destroy(struct pfs_space_grants *g); /* g may be NULL */
 
-/* Answer a writer's request for disk space. If the writer's pending record doesn't fit, the branch
- * is flushed first.
+/* Answer a writer's request for disk space. If the record that the writer is waiting to append
+ * doesn't fit, the branch is flushed first.
  * Errors: PFS_ENOENT there is no such branch; PFS_EINVAL, PFS_ENOMEM. */
 int pfs_space_grants_ask(struct pfs_space_grants *g, uint32_t branch,
                          const struct pfs_space_request *request,

@@ -16,7 +16,7 @@ struct pfs_promise {
     pfs_lsn committed; /* the journal is committed, and will be applied, at least up to here */
     pfs_lsn until;     /* no writer has a grant beyond this LSN */
     pfs_lsn saved;     /* `until` as the owner would find it after a restart */
-    pfs_lsn since;     /* with `number`: identifies the newest request */
+    pfs_lsn since;     /* with `number`: identifies the newest request (struct pfs_space_request) */
     uint64_t number;
 };
 
@@ -51,7 +51,7 @@ uint64_t pfs_space_ledger_left(const struct pfs_space_ledger *l, uint32_t branch
 void pfs_space_ledger_offer(const struct pfs_space_ledger *l, const struct pfs_promise *p,
                             const struct pfs_space_request *request, uint64_t available_bytes,
                             struct pfs_space *out);
-/* Note a request, and the LSN with which it is answered. */
+/* Record a request in the promise, with `until`, the LSN that was granted in reply. */
 void pfs_space_ledger_note(struct pfs_promise *p, const struct pfs_space_request *request,
                            pfs_lsn until);
 

@@ -1,4 +1,5 @@
-/* Frees local disk space by uploading, for a volume whose home is object storage or a pageserver.
+/* Frees local disk space by uploading, for a volume that is stored in object storage or on a
+ * pageserver.
  * Threads: any; the caller holds no lock. */
 #ifndef PFS_FS_VOLUME_SPACE_UPLOAD_SPACE_H
 #define PFS_FS_VOLUME_SPACE_UPLOAD_SPACE_H
@@ -9,7 +10,7 @@
  * they are uploaded, however long the upload takes. */
 bool pfs_uploads_can_free_space(struct pfs_volume *vol);
 
-/* Have the publisher run now, instead of after its interval. */
+/* Start the next upload (fs/publish) now, instead of after its interval. */
 void pfs_uploads_wake(struct pfs_volume *vol);
 
 /* Open a few closed branches that have layers here, since only the layers of open branches are

@@ -1,5 +1,5 @@
-/* The limits that a writer takes from the catalog, on whichever machine it runs, and the limit on
- * what isn't uploaded yet. */
+/* Applies the limits on a branch's writer, on whichever machine it runs: the limits that are
+ * recorded in the catalog, such as quotas, and the limit on data that isn't uploaded yet. */
 #include <time.h>
 
 #include "base/blocking.h"

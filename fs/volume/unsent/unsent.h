@@ -1,5 +1,7 @@
-/* Unsent writes: what a machine had acknowledged, but not uploaded, when another took its volume
- * over. They are never garbage. When that machine returns:
+/* Rescues *unsent writes*: writes that a machine had acknowledged, but not uploaded to object
+ * storage, when another machine took its volume over. A write counts as uploaded once the root
+ * object (fs/layout/root.h) covers it. Unsent writes are never treated as garbage. When the first
+ * machine returns:
  *
  * 1. Its branches' directories are set aside, with their catalog, in VOLUME/unsent/TIME. That is
  *    a rename, so it needs no space, and works whatever state they are in.
@@ -34,7 +36,8 @@ int pfs_unsent_set_aside(struct pfs_io *io, uint32_t branch,
 int pfs_unsent_find(const char *dir, const char *name) PFS_MUST_USE;
 
 /* Call cb, which may be NULL, with the path of each directory that is set aside in a volume's
- * directory. Returns their number. One that can't be read counts, since it may have writes. */
+ * directory. Returns their number. An unreadable directory is counted too, since it may contain
+ * unsent writes. */
 typedef void pfs_unsent_cb(void *ctx, const char *name);
 unsigned pfs_unsent_dirs(const char *volume_dir, pfs_unsent_cb *cb, void *ctx);
 

@@ -1,5 +1,6 @@
-/* The journal of one branch that was set aside (unsent.h): which part of it the volume lacks, and
- * replaying that part. Private to fs/volume. Threads: one at a time. */
+/* Compares a branch's local journal, which was set aside with writes that were never uploaded
+ * (unsent.h), with the volume, and replays the part that the volume lacks. Private to fs/volume.
+ * Threads: one at a time. */
 #ifndef PFS_FS_VOLUME_UNSENT_UNSENT_JOURNAL_H
 #define PFS_FS_VOLUME_UNSENT_UNSENT_JOURNAL_H
 
@@ -10,11 +11,12 @@ struct pfs_unsent_journal {
     /* Set by the caller: */
     struct pfs_io *io;
     struct pfs_segment_id id;
-    /* The rescued journal that wrote the state with which this one begins; or NULL. */
+    /* The already replayed journal that wrote the state from which this branch was forked; or
+     * NULL. */
     const struct pfs_unsent_journal *parent;
 
     pfs_lsn first;      /* its oldest record begins here; 0: it has none */
-    pfs_lsn durable;    /* its manifest says that it reaches this far */
+    pfs_lsn durable;    /* the journal is durable up to here, according to the branch's manifest */
     pfs_lsn end;        /* its readable records end here */
     pfs_lsn common;     /* the volume has the records up to here */
     uint64_t oldest_ns; /* when the first record was written */
@@ -30,15 +32,16 @@ struct pfs_unsent_journal {
     size_t n_moved;
 };
 
-/* Read the journal, and set the fields from `first` to `damage`. store: the same branch in the
- * volume; NULL: it has none. Errors: PFS_ECORRUPT, PFS_EIO, PFS_ECANCELED. */
+/* Read the journal, and set the fields from `first` to `damage`. `store` is the same branch in the
+ * volume, or NULL if the volume lacks the branch. Errors: PFS_ECORRUPT, PFS_EIO, PFS_ECANCELED. */
 int pfs_unsent_journal_compare(struct pfs_unsent_journal *j, struct pfs_store *store) PFS_MUST_USE;
 
-/* Commit the records after `common` to a store that has the state at that point, and sync it.
- * Errors: the same, and those of a commit. */
+/* Commit the records after `common` to a store that has the state at that LSN, and sync the store.
+ * Errors: those of pfs_unsent_journal_compare(), and those of a commit. */
 int pfs_unsent_journal_replay(struct pfs_unsent_journal *j, struct pfs_store *store) PFS_MUST_USE;
 
-/* The LSN at which the replayed branch has the state that this one had at lsn. */
+/* After a replay: translate an LSN of this journal to the LSN of the same state in the new
+ * branch. */
 pfs_lsn pfs_unsent_journal_translate(const struct pfs_unsent_journal *j, pfs_lsn lsn);
 
 #endif

@@ -1,4 +1,5 @@
-/* Makes branches of unsent writes (unsent.h). Parents are rescued before their children.
+/* Creates new branches from the writes that a machine hadn't uploaded when its volume was taken
+ * over (unsent.h). Parents are rescued before their children.
  *
  *   the branch's journal here     the volume                  the new branch begins
  *   ----------------------------  --------------------------  ------------------------------------
