@@ -33,16 +33,16 @@ enum pfs_finding_kind {
     PFS_FINDING_INCOMPLETE,      /* something couldn't be observed */
     PFS_FINDING_FAILED,          /* the migration wasn't applied in full */
     PFS_FINDING_DESTROYED,       /* amount: rows or values */
-    PFS_FINDING_OVERWRITTEN,     /* amount: values */
+    PFS_FINDING_OVERWRITTEN,     /* amount: non-null values of one column that were changed */
     PFS_FINDING_APPLICATION,     /* the application that is still running would fail */
     PFS_FINDING_DISAPPEARED,     /* a part of the schema has disappeared */
-    PFS_FINDING_INDEX,           /* an index that the planner can't use */
+    PFS_FINDING_INDEX,           /* an index is invalid, was dropped, or lacks statistics */
     PFS_FINDING_LOCK,            /* amount: ns for which writers are blocked */
     PFS_FINDING_ROWS,            /* amount: rows that one transaction locks */
     PFS_FINDING_TIME,            /* amount: ns */
     PFS_FINDING_WAL,             /* amount: bytes */
     PFS_FINDING_ERROR,           /* an error that the command has ignored */
-    PFS_FINDING_WAIT,            /* a risk while the migration waits for a lock */
+    PFS_FINDING_WAIT,            /* no short lock_timeout, or a lock order that can deadlock */
     PFS_FINDING_ACKNOWLEDGEMENT, /* an acknowledgement that matches no finding */
 };
 
@@ -106,7 +106,7 @@ void pfs_rehearsal_report_release(struct pfs_rehearsal_report *report);
 const char *pfs_finding_severity_name(enum pfs_finding_severity severity);
 /* A rule's name, such as "data-loss"; NULL for PFS_RULE_NONE. */
 const char *pfs_hazard_rule_name(enum pfs_hazard_rule rule);
-/* A duration with three digits at most: "0.4 ms", "12 ms", "8.2 s", "140 s". */
+/* Format a duration, with one decimal if below 10: "0.4 ms", "12 ms", "8.2 s", "140 s". */
 struct pfs_text pfs_rehearsal_span(uint64_t ns);
 
 #endif

@@ -12,7 +12,8 @@
 #include "base/metrics.h"
 #include "fs/serve/served_volume.h"
 
-extern const struct pfs_metric pfs_stage_metrics[]; /* the last row has no name */
+/* A branch's metrics, such as the LSN and lag of each stage. An entry without a name ends them. */
+extern const struct pfs_metric pfs_stage_metrics[];
 
 /* Send the request to the pageserver that owns the volume, like pfs_forward_ask(). Then add the
  * field "pageservers": their status as probed from this machine. */

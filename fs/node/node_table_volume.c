@@ -1,6 +1,6 @@
-/* Opens and closes one volume of the table of nodes. Opening the volume, doing its due work and
- * closing it may take long, so a thread is started for these steps. In between, only a task watches
- * the volume. */
+/* Opens and closes one of the volumes of a pageserver that serves a whole prefix (node_table.h).
+ * Opening, pending maintenance (due_work.h) and closing may take long, so a thread is started for
+ * these steps. In between, a task checks whether the volume is idle or must be closed. */
 #include "fs/node/node_table_impl.h"
 
 #include <assert.h>

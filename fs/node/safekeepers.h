@@ -1,17 +1,18 @@
 /* The safekeepers of a node: builds the quorum that the volume's stores write to, from the options
  * and the volume's files, and shuts it down at the end. The steps, in order:
  *
- *   1. Before a takeover in object storage, check that it can succeed.
+ *   1. probe: before taking over a volume in object storage, check that enough safekeepers answer.
  *   2. find: if the directory holds no volume, find the one that the safekeepers have, and
  *      create its files.
  *   3. start: connect the open volume to its safekeepers, or begin to replicate it.
- *   4. ready: everything is acquired. Until then, the user is told which members are missing.
+ *   4. ready: the journals are acquired. Until then, the user is told which members are missing.
  *   5. ending: no new requests come. Code that still waits for a quorum gives up after 10 s.
  *   6. close.
  *
  * Another writer is fenced only if the user asks for that. Otherwise the volume's own journal
  * (branch 0) is acquired only if it is free. An earlier daemon on this directory doesn't count as
- * another writer: it held the lock that we hold now, and VOLUME/branches/0/term has its term.
+ * another writer: it must have exited, since we hold the directory's lock. It is recognized by its
+ * election term, which it saved in VOLUME/branches/0/term.
  *
  * Every uuid here is the id of the journals (base/uuid.h).
  * find, start and join set node->safekeepers, which the node closes also after an error.
@@ -28,7 +29,9 @@
 #include "wal/replica.h"
 
 struct pfs_node;
-struct pfs_safekeepers; /* NULL: a local volume without safekeepers; all functions accept that */
+/* NULL stands for a local volume without safekeepers. Only configure, ready, ending, close, status,
+ * published and trim_status accept NULL. */
+struct pfs_safekeepers;
 
 #define PFS_ENDING_MS 10000
 
@@ -69,7 +72,8 @@ int pfs_safekeepers_find(struct pfs_node *node) PFS_MUST_USE;
  * is open for writing. Errors: those of pfs_safekeepers_find(). */
 int pfs_safekeepers_start(struct pfs_node *node) PFS_MUST_USE;
 
-/* Fill in a volume's `replication`, `safekeepers` and `writer`, which are borrowed from sk. */
+/* Set `replication`, `safekeepers`, `incarnation` and `writer` in *config, which borrows from
+ * sk. */
 struct pfs_volume_config;
 void pfs_safekeepers_configure(struct pfs_safekeepers *sk, struct pfs_volume_config *config);
 
@@ -100,8 +104,8 @@ void pfs_safekeepers_trim_status(struct pfs_safekeepers *sk, json_t *j);
 int pfs_safekeepers_reach(struct pfs_safekeepers *sk,
                           const struct pfs_members *members) PFS_MUST_USE;
 
-/* Update the addresses of members that have moved, as given in option safekeepers, to where the
- * mount has found them. */
+/* Replace the addresses in `members` by those at which the members are known to answer. They differ
+ * if a safekeeper has moved (pfs_quorum_locate()). */
 void pfs_safekeepers_locate(struct pfs_safekeepers *sk, struct pfs_members *members);
 
 /* The members' reports about themselves (safekeeper_reports.h); each member is asked at its

@@ -4,11 +4,11 @@
  *
  *   resource                  how it is divided                               where
  *   ------------------------  ----------------------------------------------  --------------
- *   threads for tasks         volumes take turns in each lane                 base/workers.h
+ *   threads for tasks         volumes take turns in each thread pool          base/workers.h
  *   block cache, open layers  evicted from the volume that has the most       block_cache.h
  *   memtables                 the larger memtables are flushed                memtable.h
  *   the disk's reserve        one for all volumes, in DIR/.reserve            reserve.h
- *   space granted to writers  one ledger; a larger volume is full earlier     space_grants.h
+ *   space granted to writers  the largest volume runs out of space first      space_grants.h
  *   disk cache, local layers  each volume may keep an equal share of layers   remote.h
  *   objects read ahead        each volume may keep an equal share             objio.h
  *

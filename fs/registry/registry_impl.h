@@ -55,8 +55,9 @@ void pfs_registry_end_turn(struct pfs_registry *r, bool is_fresh);
  * has the turn. */
 int pfs_registry_add_all(struct pfs_registry *r, struct pfs_volume_list *draft) PFS_MUST_USE;
 
-/* Make the volumes that are live in the copy live in a stored list, too (registry_rollback.c).
- * stored->entries may be reallocated. Errors: PFS_ENOMEM. */
+/* Repair `stored`, a list read from a store that was rolled back: add or undelete each volume that
+ * is live in `copy`. A volume is skipped if it is being purged, its name or place is taken, or the
+ * list is full (registry_rollback.c). stored->entries may be reallocated. Errors: PFS_ENOMEM. */
 int pfs_registry_revive(const struct pfs_volume_list *copy, struct pfs_volume_list *stored,
                         bool *is_changed) PFS_MUST_USE;
 
@@ -70,8 +71,9 @@ int pfs_deletion_unmark(struct pfs_registry *r,
 /* Find out when a volume was deleted, according to its mark; 0: it has none. */
 int pfs_deletion_find(struct pfs_registry *r, const uint8_t uuid[16],
                       uint64_t *deleted_ns) PFS_MUST_USE;
-/* Check that the deletion mark is at least as old as the time for which the deleted volume must be
- * kept. Errors: PFS_EAGAIN the mark is younger. */
+/* Check that the deletion mark is as old as the deleted volume's retention period, with a tolerance
+ * of 60 s. A missing mark is created, which restarts the period. Errors: PFS_EAGAIN the mark is too
+ * young. */
 int pfs_deletion_check_age(struct pfs_registry *r,
                            const struct pfs_registry_entry *entry) PFS_MUST_USE;
 
@@ -104,8 +106,9 @@ int pfs_place_inspect(const struct pfs_registry *r, const struct pfs_registry_en
  * have begun.
  * Errors: PFS_EEXIST something else is there. */
 int pfs_place_fill(struct pfs_registry *r, const struct pfs_registry_entry *entry) PFS_MUST_USE;
-/* Remove the volume's branches, but not its catalog. With `all`, remove the whole volume, which
- * leaves a tombstone at PREFIX/NAME. Errors: PFS_EBUSY its directory is in use. */
+/* Remove the volume's branches, but not its catalog. With `all`, remove the whole volume; that
+ * leaves a tombstone if its place is PREFIX/NAME, but not if it is PREFIX/NAME.UUID. Errors:
+ * PFS_EBUSY its directory is in use. */
 int pfs_place_remove(const struct pfs_registry *r, const struct pfs_registry_entry *entry,
                      bool all) PFS_MUST_USE;
 /* Open a directory, and wait for its lock, which lasts until the caller destroys *out. */

@@ -1,7 +1,10 @@
-/* Checks a volume in object storage: whether all objects to which its root object
- * (fs/layout/root.h) refers exist, and which objects are unreferenced. It can also repair them. The
- * volume may be in use. The *generations* of a backup are its earlier states, and a *marked* object
- * is one that the backup's next run (a clone) tries to repair (generations.h). */
+/* Checks a volume in object storage: finds missing or damaged objects among those that its root
+ * (fs/layout/root.h) refers to, and optionally repairs them. Also finds unreferenced objects. The
+ * volume may be in use.
+ *
+ * A backup is written by repeatedly cloning a volume, and its *generations* are its earlier states.
+ * A faulty object in a backup can be *marked*, so that the next clone tries to repair it
+ * (generations.h). */
 #ifndef PFS_REPAIR_OBJECT_CHECK_H
 #define PFS_REPAIR_OBJECT_CHECK_H
 
@@ -27,8 +30,9 @@ enum pfs_check_purpose {
     /* Also all generations. In a backup, faulty objects are marked (generations.h), if the
      * credentials allow that. */
     PFS_CHECK_TO_VERIFY,
-    /* For a clone: also the marked objects of generations. Cold objects of the root's state are
-     * repaired like missing ones. Unreferenced objects aren't reported. */
+    /* Used while a clone updates a backup: check the current state, and the marked objects of
+     * earlier generations. Objects of the current state that are in cold storage are repaired like
+     * missing ones. Unreferenced objects aren't reported. */
     PFS_CHECK_TO_HEAL,
 };
 
@@ -69,8 +73,9 @@ struct pfs_object_check_result {
     uint64_t generations; /* number of earlier generations that were checked */
     uint64_t cold;
     uint64_t cold_from, cold_to; /* the first and last earlier generation with cold objects; or 0 */
-    /* Objects that are still faulty: those of the root's state, and those that only generations
-     * need, unless they are cold. */
+    /* Objects that are still faulty. `unusable`: those of the current state, including cold ones.
+     * `unusable_earlier`: those that only generations or retained journal need, except cold
+     * ones. */
     uint64_t unusable, unusable_earlier;
     bool lacks_data;  /* when verifying a backup: its source volume had lost pages */
     bool is_unmarked; /* a faulty object couldn't be marked */

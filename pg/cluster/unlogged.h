@@ -18,9 +18,9 @@ int pfs_pg_unlogged_each_dir(const struct pfs_pg_cluster *c, pfs_pg_unlogged_cb 
 /* Create hard links to the files of unlogged relations in pagefs.unlogged, where a recovery leaves
  * them alone. *n is their number. It fails if a tablespace is on another filesystem. */
 int pfs_pg_unlogged_set_aside(const struct pfs_pg_cluster *c, unsigned *n) PFS_MUST_USE;
-/* Restore the files that were set aside. No server may have accepted clients meanwhile. Until this
- * has succeeded, tables and indexes may not match, so the caller must ensure that starting a server
- * would empty them again. */
+/* Restore the files that were set aside. No server may have accepted clients meanwhile. The restore
+ * isn't atomic, and a partial one leaves tables and indexes inconsistent. So until it succeeds, the
+ * caller must ensure that a server start would run recovery, which empties them. */
 int pfs_pg_unlogged_put_back(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 /* Remove the hard links in pagefs.unlogged, if there are any. */
 int pfs_pg_unlogged_discard(const struct pfs_pg_cluster *c) PFS_MUST_USE;

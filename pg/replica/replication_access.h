@@ -1,14 +1,14 @@
-/* Lets standbys on other hosts into a primary, so that nobody has to edit its configuration.
+/* Configures a primary to accept standbys on other hosts, without manual edits.
  *
- * They log in as a role that may only replicate, by a rule in pg_hba.conf. The volume carries its
- * password to them, in a file in the root of the primary's branch. That file belongs to the owner
- * of the root, usually root, so servers of copies can't read it, and base backups don't have it.
- * But whoever mounts a copy can. So hosts may share a secret (fs/node/client_conf.h), which is
- * mixed into the password from the file: then the volume alone gives no password.
+ * A rule in pg_hba.conf admits them as a replication role. They read the role's password from a
+ * file in the root directory of the primary's branch. The file belongs to that directory's owner,
+ * usually the user root, so Postgres servers on copies can't read it. Base backups don't include
+ * it. Anyone who mounts a copy can read it, though. To guard against that, hosts may share a secret
+ * (fs/node/client_conf.h); the actual password is then derived from both the file and the secret.
  *
- * Invariant: each new primary sets the role's password to the one in its own branch's file, and a
- * new password is set before it appears in the file. So the role and the file agree after a
- * fail-over at any moment. */
+ * Invariant: each new primary sets the role's password from its own branch's file, and a new
+ * password is set before it appears in the file. So the role and the file agree after a fail-over
+ * at any moment. */
 #ifndef PFS_PG_REPLICA_REPLICATION_ACCESS_H
 #define PFS_PG_REPLICA_REPLICATION_ACCESS_H
 
@@ -25,9 +25,10 @@ struct pfs_pg_rules {
 };
 struct pfs_pg_rules pfs_pg_rules_judge(char *text);
 
-/* Call this before a start. Marks the cluster as one to whose pg_hba.conf pagefs may add its rule,
- * unless `pagefs ha` has already run the cluster without that mark. So upgrading pagefs opens no
- * existing server to the network. */
+/* Call this before starting the server. Creates the file PFS_PG_ACCESS_MARK, which permits pagefs
+ * to add its rule to pg_hba.conf. Does nothing if the last start was by `pagefs ha` (recognized by
+ * hot_standby on its command line), so that upgrading pagefs opens no existing server to the
+ * network. */
 int pfs_pg_access_adopt(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 
 /* Call this before a start with the settings `given`. Adds PFS_REPLICATION_RULE if the cluster was
@@ -38,13 +39,14 @@ int pfs_pg_access_configure(const struct pfs_pg_cluster *c,
                             const struct pfs_pg_settings *given) PFS_MUST_USE;
 
 /* On a new primary, whose branch has this root and name: if pg_hba.conf has our rule, set up the
- * role and its password; if not, remove the password. May be repeated. */
+ * role and its password; if not, remove the password file. May be repeated. */
 int pfs_pg_access_grant(const struct pfs_pg_cluster *c, struct pfs_pg_session *conn,
                         const char *root, const char *branch) PFS_MUST_USE;
 
 /* For the standby `c`: add the replication role's login to `conninfo`, if there is a password file
- * in `root`, the root directory of a state of the primary's branch. The password goes into a file
- * in /run/pagefs, for the cluster's owner. */
+ * for `branch` in `root`, the root directory of a state of the primary's branch. The password goes
+ * into a file in /run/pagefs, for the cluster's owner. Does nothing unless the effective uid is
+ * 0. */
 int pfs_pg_access_login(const struct pfs_pg_cluster *c, const char *root, const char *branch,
                         struct pfs_path *conninfo) PFS_MUST_USE;
 

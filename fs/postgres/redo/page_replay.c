@@ -1,5 +1,6 @@
-/* Applies the missing WAL records to pages, using the cache of redone pages (page_versions.h),
- * full-page images in the WAL, or the worker process (redo_worker.h). */
+/* Brings stored Postgres pages up to date with the WAL records that they don't reflect yet. The
+ * result comes from the cache of pages replayed earlier (page_versions.h), from a full-page image
+ * in the WAL, or from the redo worker process (redo_worker.h). */
 #include <assert.h>
 
 #include "base/bytes.h"

@@ -1,13 +1,16 @@
-/* Decides in which form a merge stores the versions of a page. One in PFS_REPACK_CHAIN is whole,
- * and the others are deltas against the previous one. If the base of a delta is dropped, the page
- * is made whole.
+/* Decides whether a merge stores each version of a page as a whole page or as a delta. A *chain* is
+ * a whole version and the deltas that follow it, each against the previous version. The merge
+ * builds chains of at most PFS_REPACK_CHAIN versions. If a delta's base is dropped, the delta is
+ * encoded again against the next older version that is kept, or is stored whole.
  *
- * Two more rules limit the chain of the newest merged version. First, the chain has no more deltas
- * than the version's recorded `depth` (delta.h). The merge can't change that depth, because deltas
- * in a newer run, or yet to be written, may be based on the version. Second, the chain fits into
- * one block of a layer, so that the head is read with one request. Deltas based on a version in an
- * older run stay deltas, so that a merge of small runs has a small result. So do deltas based on a
- * version that was lost to damage (version.h). Private to fs/store. */
+ * The chain of the newest merged version has two more limits. First, it has no more deltas than
+ * that version's recorded `depth` (delta.h). The merge can't change that depth, because deltas in a
+ * newer run, or yet to be written, may be based on the version. Second, the chain fits into one
+ * block of a layer, so that the head is read with one request.
+ *
+ * Deltas based on a version in an older run stay deltas where possible, so that a merge of small
+ * runs has a small result. Deltas based on a version that was lost to damage (version.h) are copied
+ * unchanged. Private to fs/store. */
 #ifndef PFS_FS_STORE_MERGE_REPACK_H
 #define PFS_FS_STORE_MERGE_REPACK_H
 
