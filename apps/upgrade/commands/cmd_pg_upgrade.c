@@ -7,6 +7,7 @@
 #include "apps/cli/target.h"
 #include "apps/mistakes/commands/cmd_pg_log.h"
 #include "apps/upgrade/upgrade.h"
+#include "base/cancel.h"
 #include "base/clock.h"
 #include "base/human_text.h"
 #include "base/json.h"
@@ -166,6 +167,8 @@ static int roll_back(struct command *c)
     if (err || c->dry_run)
         return err;
     err = pfs_pg_rollback_run(u);
+    /* Even after a Ctrl-C, the user must learn which commits the rollback has lost. */
+    (void)pfs_cancel_ignore(PFS_CANCEL_SIGNALS);
     return err ? err : report_losses(c, u->kept.s, "has lost");
 }
 
