@@ -33,7 +33,7 @@ fi
 ends_with_segment() {
     local end
     quietly sql "$port" 'select pg_switch_wal()'
-    end=$(sql "$port" "$(<../follow/source_position.sql)") || return
+    end=$(sql "$port" "$(<"$top/apps/follow/source_position.sql")") || return
     test $((${end##*|} % (16 << 20))) = 0
 }
 ok "the WAL's end is before the next page's header" succeeds_within 20 ends_with_segment

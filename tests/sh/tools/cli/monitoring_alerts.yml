@@ -1,5 +1,5 @@
 # For `promtool test rules`: all is well for ten minutes, and then each alert has to fire.
-rule_files: [../../../packaging/monitoring/alerts.yml]
+rule_files: [../../../../packaging/monitoring/alerts.yml]
 tests:
   - interval: 1m
     input_series:

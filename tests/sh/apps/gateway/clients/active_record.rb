@@ -2,7 +2,7 @@
 # does, and load the fixtures in DIR there, a child before its parent.
 require "active_record"
 require "active_record/fixtures"
-require_relative "../../../../examples/rails/fixtures_without_superuser"
+require_relative "../../../../../examples/rails/fixtures_without_superuser"
 
 base = ActiveRecord::Base
 tasks = ActiveRecord::Tasks::DatabaseTasks
