@@ -50,10 +50,21 @@ TESTED_BY = {
     "tools/pagefs-safekeeper.c": "fs/safekeeper",
     "packaging": "product/docs apps/csi",
     "packaging/dev": "apps/dev",
+    "packaging/failover": "apps/ha",
+    "packaging/monitoring": "tools/cli",
+    "README.md": "apps/dev tools/cli",
+    "docs/figures.md": "tools/cli",
     "examples": "product/docs",
     "docs/guides": "product/docs",
     "man": "product/docs",
     "tests/released": "product/releases",
+    "tests/bench": "tools/cli",
+    "tests/spin": "fs/safekeeper",
+}
+# Simulations and long runs use many modules at once. These are the folders that affect them.
+BROAD_TESTS = {
+    "tests/sim": {"base", "wal", "net", "consensus", "objstore", "fs", "tests/sim"},
+    "tests/soak": {"fs", "apps/dev", "apps/mask"},
 }
 
 
@@ -66,7 +77,7 @@ def changed_since(commit: str) -> list[str]:
     find = ["git", "cat-file", "-e", commit + "^{commit}"]
     if subprocess.call(find, cwd=suites.TOP, stderr=subprocess.DEVNULL) != 0:
         return all_files()
-    return (output("git", "diff", "--name-only", "--no-renames", commit)
+    return (output("git", "diff", "--name-only", "--no-renames", commit, "--", ":!.ci/rotation")
             + output("git", "ls-files", "--others", "--exclude-standard"))
 
 
@@ -117,7 +128,8 @@ def sources_to_analyse(changed: list[str], includes: dict[str, set[str]]) -> lis
 def folders_that_test(file: str) -> set[str]:
     paths = [file, *map(str, Path(file).parents)]
     names = paths + [name for path in paths for name in TESTED_BY.get(path, "").split()]
-    return {f"tests/{kind}/{name}" for name in names for kind in ("sh", "unit")}
+    broad = {tests for tests, folders in BROAD_TESTS.items() if folders.intersection(paths)}
+    return broad | {f"tests/{kind}/{name}" for name in names for kind in ("sh", "unit")}
 
 
 def affected_tests(changed: list[str], tests: Iterable[str]) -> list[str]:

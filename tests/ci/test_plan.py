@@ -69,7 +69,7 @@ class Changes(unittest.TestCase):
                 self.assertTrue(list(TOP.glob(f"tests/*/{name}/")), name)
         for file in changes.read_includes():
             has_tests = any((TOP / folder).is_dir() and list((TOP / folder).glob("*.[ct]"))
-                            for folder in changes.folders_that_test(file))
+                            for folder in changes.folders_that_test(file) - set(changes.BROAD_TESTS))
             self.assertTrue(file.startswith("tests/") or has_tests, file)
 
     def affected(self, *changed):
@@ -83,6 +83,9 @@ class Changes(unittest.TestCase):
 
     def test_a_change_affects_the_modules_that_use_it(self):
         self.assertIn("gateway_api.t", self.affected("pg/history/schema_diff.c"))
+
+    def test_a_change_of_the_consensus_affects_its_simulation(self):
+        self.assertIn("sim_consensus", self.affected("consensus/acceptor_vote.c"))
 
     def test_commands_and_shared_scripts_have_the_tests_that_use_them(self):
         for file in "apps/dev/commands/cmd_dev.c", "tests/sh/dev_lib.sh", "tests/sh/checks.sh":

@@ -68,6 +68,11 @@ class Release(unittest.TestCase):
         self.check()
         self.assertEqual(suites.output("git", "status", "--porcelain"), [])
 
+    def test_a_run_of_ci_changes_nothing(self):
+        self.commit("mkdir .ci && touch .ci/rotation")
+        (self.top / ".ci/rotation").write_text("advanced")
+        self.assertEqual(self.check(), (True, EVERYTHING))
+
     def test_an_interrupted_part_continues(self):
         self.check()
         results = self.top / "build/each.tsv"
