@@ -44,7 +44,7 @@ $(OUT)/tests/unit/pg/logical/test_subscriber_%: private WRAPS = \
     $(call wraps_in,tests/lib/pg/sql_mock.c tests/lib/pg/subscriber_fixture.c)
 $(OUT)/tests/unit/fs/repair/test_repair: private WRAPS = -Wl,--wrap=clock_gettime
 $(OUT)/tests/unit/fs/store/test_reserve: private WRAPS = -Wl,--wrap=pfs_reserve_merge_ends
-$(filter $(addprefix %/test_,catalog_crash store_collect disk_acceptor),$(UNIT_BIN)): \
+$(filter $(addprefix %/test_,catalog_crash store_gc_rewrite disk_acceptor),$(UNIT_BIN)): \
     $(call obj,$(filter tests/sim/simdisk%,$(SIMLIB_SRC)))
 
 # A simulation again for each fault that it must find: one source is another. Those of takeovers,
