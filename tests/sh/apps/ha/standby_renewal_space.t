@@ -30,6 +30,12 @@ wait_for 60 holds b 'count(*) > 0 from old'
 ok 'after ten times its size in writes, the standby has under a tenth' wait_for 60 is_small
 diag "the primary stores $(stored main) KiB, and the standby $(stored main-standby-b)"
 
+# A standby with 4 MiB of its own could next be renewed for its size, so write until it is fresh.
+is_fresh() { sleep 1 && collect && test "$(stored main-standby-b)" -lt 2048; }
+becomes_fresh() { succeeds_within 20 is_fresh || { ask a 'vacuum full prices' && false; }; }
+wait_for 300 becomes_fresh && wait_for 60 holds b 'count(*) > 0 from old' || bail 'no fresh standby'
+diag "the fresh standby stores $(stored main-standby-b) KiB"
+
 # The table is in the standby's base, and dropping it writes too little to make that due. The
 # pageserver keeps each state that a mount has read for a minute, so this takes a few minutes.
 ask a 'drop table old'
