@@ -213,7 +213,8 @@ int pfs_layer_numbers_of(const struct pfs_manifest *m, struct pfs_layer_numbers 
 
 bool pfs_layer_numbers_have(const struct pfs_layer_numbers *numbers, uint64_t number)
 {
-    return bsearch(&number, numbers->at, numbers->n, sizeof(number), compare_numbers) != NULL;
+    return numbers->n > 0 &&
+           bsearch(&number, numbers->at, numbers->n, sizeof(number), compare_numbers) != NULL;
 }
 
 /* --- checks ----------------------------------------------------------------------------------- */
