@@ -31,9 +31,17 @@ ok 'after ten times its size in writes, the standby has under a tenth' wait_for 
 diag "the primary stores $(stored main) KiB, and the standby $(stored main-standby-b)"
 
 # A standby with 4 MiB of its own could next be renewed for its size, so write until it is fresh.
-is_fresh() { sleep 1 && collect && test "$(stored main-standby-b)" -lt 2048; }
+# Its size counts only when one and the same server has replayed everything and written its pages.
+is_fresh() {
+    local started lsn
+    started=$(ask b 'select pg_postmaster_start_time()') && ask a checkpoint &&
+        lsn=$(ask a 'select pg_current_wal_flush_lsn()') &&
+        succeeds_within 10 holds b "pg_last_wal_replay_lsn() >= '$lsn'" && ask b checkpoint &&
+        collect && test "$(stored main-standby-b)" -lt 2048 &&
+        holds b "pg_postmaster_start_time() = '$started'"
+}
 becomes_fresh() { succeeds_within 20 is_fresh || { ask a 'vacuum full prices' && false; }; }
-wait_for 300 becomes_fresh && wait_for 60 holds b 'count(*) > 0 from old' || bail 'no fresh standby'
+wait_for 300 becomes_fresh || bail 'no fresh standby'
 diag "the fresh standby stores $(stored main-standby-b) KiB"
 
 # The table is in the standby's base, and dropping it writes too little to make that due. The
