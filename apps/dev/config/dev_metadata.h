@@ -57,7 +57,8 @@ int pfs_dev_metadata_set_conf(struct pfs_dev_metadata *c, const char *text) PFS_
 bool pfs_dev_metadata_has_dump(const struct pfs_dev_metadata *c);
 
 /* Return the options of `dev init` in *c, to read or change. Release 0.5 stored no options, but the
- * stored values of its imports are exactly what the user specified, so they are used as the options. */
+ * stored values of its imports are exactly what the user specified, so they are used as the
+ * options. */
 struct pfs_dev_options *pfs_dev_metadata_options(struct pfs_dev_metadata *c);
 /* Add a setting, NAME=VALUE, or replace the one of that name. Errors: PFS_ENOMEM. */
 int pfs_dev_options_set(struct pfs_dev_options *o, const char *setting) PFS_MUST_USE;
