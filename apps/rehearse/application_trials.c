@@ -1,33 +1,33 @@
 /* Checks that the old application, which keeps running during a deployment, still works after the
  * migration. It reads each table as the old application knows it, and writes production's recent
- * rows again, in transactions that are rolled back. A statement is reported only if it fails on the
- * migrated copy and succeeds on the baseline (the unmigrated copy), so a badly generated statement
- * causes no finding. */
+ * rows again, as trials (trials.h). */
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "apps/rehearse/comparison.h"
+#include "apps/rehearse/trials.h"
 #include "base/embed.h"
 #include "base/notice.h"
 
-#define ROLES_MAX        5    /* see application_roles.sql */
-#define LIMIT_MS         5000 /* for one statement */
-#define READER           "pagefs_rehearsal_reader"
-#define NOTICE_TABLES    1000
-#define UNIQUE_VIOLATION "23505"
-#define QUERY_CANCELED   "57014"
+#define QUICK_MS      250 /* a statement that takes less on the baseline was quick there */
+#define NOTICE_TABLES 1000
+
+#define UNIQUE_VIOLATION       "23505"
+#define CHECK_VIOLATION        "23514"
+#define INSUFFICIENT_PRIVILEGE "42501"
+#define NO_SUCH_KEY            "42P10" /* for ON CONFLICT */
+#define RAISE_EXCEPTION        "P0001"
 
 PFS_EMBED(list_lagging_sequences, "apps/rehearse/lagging_sequences.sql");
-PFS_EMBED(list_roles, "apps/rehearse/application_roles.sql");
 PFS_EMBED(list_tried_tables, "apps/rehearse/tried_tables.sql");
 PFS_EMBED(make_rows_query, "apps/rehearse/recent_rows.sql");
 PFS_EMBED(make_statements, "apps/rehearse/trial_statements.sql");
+PFS_EMBED(make_new_statements, "apps/rehearse/new_code_statements.sql");
 
-/* The answer of tried_tables.sql. */
+/* The answers of tried_tables.sql and trial_statements.sql. */
 enum {
     OID,
     IS_PARTITION,
-    IS_GONE,
+    NEW_OID,
     DROPPED_COLUMNS,
     HAS_TRIGGERS,
     PUBLICATION,
@@ -35,27 +35,24 @@ enum {
     REFUSAL_STATE,
     REFUSAL
 };
+enum { ROLE, STEP, ACTION, STATEMENT, KEY, STORED_COLUMNS };
 
 static const char has_way_out[] =
     "select exists (table pg_foreign_server) "
     "or exists (select from pg_extension where extname in ('dblink', 'http', 'pg_net', 'pg_curl')) "
     "or exists (select from pg_language where lanispl and not lanpltrusted)";
 
-struct trial_role {
-    const char *name;
-    struct pfs_pg_session *sql[PFS_COMPARED_SIDES];
+/* The trials of one table. */
+struct table_trials {
+    struct pfs_trials *t;
+    struct pfs_existing_table *table;
+    json_t *statements;
+    const char *slow_step; /* further statements of this step are skipped; or "" */
+    const struct pfs_trial_role *failed_role; /* for which the old code fails; or NULL */
+    struct pfs_name_map unsteady_columns;     /* for pfs_compare_stored_values() */
 };
 
-struct trials {
-    const struct pfs_comparison *c;
-    struct pfs_rehearsal *r;
-    struct trial_role roles[ROLES_MAX];
-    unsigned n_roles;
-    struct pfs_pg_session *reader; /* of the baseline's rows */
-    struct pfs_path role_oids;     /* each after a comma */
-};
-
-/* Append a number to a list like `role_oids`, unless the list is full. The next function turns such
+/* Append a number to a list, after a comma, unless the list is full. The next function turns such
  * a list into a Postgres array. */
 static void append(struct pfs_path *list, uint64_t n)
 {
@@ -70,9 +67,7 @@ static struct pfs_path array_of(const struct pfs_path *list)
     return pfs_path("{%s}", list->s + (*list->s == ','));
 }
 
-/* --- failures --------------------------------------------------------------------------------- */
-
-static bool is_known(const struct trials *t, const struct pfs_existing_table *table,
+static bool is_known(const struct pfs_trials *t, const struct pfs_existing_table *table,
                      const char *sqlstate)
 {
     for (const struct pfs_failed_trial *f = t->r->facts.failed_trials; f; f = f->next)
@@ -81,151 +76,192 @@ static bool is_known(const struct trials *t, const struct pfs_existing_table *ta
     return false;
 }
 
-static void record(struct trials *t, struct pfs_existing_table *table, struct pfs_failed_trial f)
-{
-    struct pfs_failed_trial **tail = &t->r->facts.failed_trials;
-
-    pfs_rehearsal_list_table(t->r, table);
-    f.table = table ? &table->facts : NULL;
-    f.action = pfs_rehearsal_text(t->r, f.action);
-    f.sqlstate = pfs_rehearsal_text(t->r, f.sqlstate);
-    f.object = table ? pfs_whole_table(f.table)->known_as : pfs_rehearsal_text(t->r, f.object);
-    /* Without a role, the message is ours and has no value. */
-    f.message = f.role && t->r->config->hides_values ? NULL : pfs_rehearsal_text(t->r, f.message);
-    while (*tail)
-        tail = &(*tail)->next;
-    *tail = pfs_rehearsal_alloc(t->r, sizeof(f));
-    if (*tail)
-        **tail = f;
-}
-
-/* --- roles ------------------------------------------------------------------------------------ */
-
-/* Errors: it can't run trials on the baseline, so nothing can be said about it. */
-static int add_role(struct trials *t, const char *oid, const char *name)
-{
-    struct trial_role *role = &t->roles[t->n_roles];
-    int err = pfs_comparison_connect(t->c, PFS_BASELINE, name, &role->sql[PFS_BASELINE]);
-
-    role->name = pfs_rehearsal_text(t->r, name ? name : t->r->user.s);
-    if (!err)
-        err = pfs_pg_sql_run(role->sql[PFS_BASELINE], "do 'begin end'", 0, NULL);
-    if (err) {
-        pfs_pg_sql_close(&role->sql[PFS_BASELINE]);
-        return pfs_context(err, "acting as role %s", role->name);
-    }
-    if (pfs_comparison_connect(t->c, PFS_MIGRATED, name, &role->sql[PFS_MIGRATED])) {
-        record(t, NULL,
-               (struct pfs_failed_trial){.role = role->name,
-                                         .object = t->r->database.s,
-                                         .action = "logging in",
-                                         .sqlstate = "08004", /* the server rejects a connection */
-                                         .message = pfs_err_message()});
-        pfs_pg_sql_close(&role->sql[PFS_BASELINE]);
-        return 0;
-    }
-    append(&t->role_oids, strtoull(oid, NULL, 10));
-    t->n_roles++;
-    return 0;
-}
-
-static int log_in(struct trials *t)
-{
-    struct pfs_pg_session *s = t->c->sql[PFS_BASELINE];
-    const char *as_others = t->r->config->copy.superuser ? "true" : "false";
-    int err = pfs_pg_sql_run(s, list_roles, 1, &as_others);
-
-    for (int row = 0; !err && row < pfs_pg_sql_rows(s) && row < ROLES_MAX; row++)
-        err = add_role(t, pfs_pg_sql_value(s, row, 0), pfs_pg_sql_nullable(s, row, 1));
-    return err;
-}
-
-/* Make a role on the baseline that can read all rows. A superuser mustn't, since that runs the
- * casts and domain checks of the tables' owners. Before Postgres 14 this fails. */
-static bool create_reader(const struct trials *t)
-{
-    const char *superuser = t->r->config->copy.superuser;
-    struct pfs_pg_session *s;
-
-    if (!superuser || pfs_comparison_connect(t->c, PFS_BASELINE, superuser, &s))
-        return false;
-    const int err = pfs_pg_sql_run(
-        s, "create role " READER " login bypassrls in role pg_read_all_data", 0, NULL);
-
-    pfs_pg_sql_close(&s);
-    return !err;
-}
-
-static int open_reader(struct trials *t)
-{
-    int err = 0;
-
-    if (!create_reader(t) || pfs_comparison_connect(t->c, PFS_BASELINE, READER, &t->reader))
-        err = pfs_comparison_connect(t->c, PFS_BASELINE, NULL, &t->reader);
-    return err ? err : pfs_pg_sql_run(t->reader, PFS_PG_TEXT_SETTINGS, 0, NULL);
-}
-
-/* --- statements ------------------------------------------------------------------------------- */
-
-struct trial_result {
-    char sqlstate[6]; /* "": it has succeeded */
-    struct pfs_path message;
-};
-
-/* Deferred constraints are checked as a commit would. Errors: the session is lost. */
-static int run_trial(struct pfs_pg_session *s, const char *statement, unsigned limit_ms,
-                     struct trial_result *out)
-{
-    const int err = pfs_pg_sql_runf(
-        s, "begin; set local statement_timeout = %u; %s; set constraints all immediate", limit_ms,
-        statement);
-
-    snprintf(out->sqlstate, sizeof(out->sqlstate), "%s", err ? pfs_pg_sql_state(s) : "");
-    if (err && !*out->sqlstate)
-        return err;
-    out->message = pfs_path("%s", pfs_pg_sql_primary_message(s));
-    return pfs_pg_sql_run(s, "rollback", 0, NULL);
-}
-
-/* Sets *is_slow if it has run out of time. That counts only if it used to be much faster. */
-static int try_statement(struct trials *t, struct pfs_existing_table *table, const json_t *rows,
-                         size_t i, bool *is_slow)
-{
-    enum { ROLE, ACTION, STATEMENT };
-    const size_t number = strtoul(pfs_pg_kept(rows, i, ROLE), NULL, 10);
-    const char *statement = pfs_pg_kept(rows, i, STATEMENT);
-    struct trial_result before, after;
-
-    if (number >= t->n_roles)
-        return pfs_fail(PFS_EIO, "the server names a role that we haven't asked about");
-    const struct trial_role *role = &t->roles[number];
-    int err = run_trial(role->sql[PFS_MIGRATED], statement, LIMIT_MS, &after);
-
-    /* A machine that stalls once must not decide the result. */
-    if (!err && strcmp(after.sqlstate, QUERY_CANCELED) == 0)
-        err = run_trial(role->sql[PFS_MIGRATED], statement, LIMIT_MS, &after);
-    *is_slow = strcmp(after.sqlstate, QUERY_CANCELED) == 0;
-    if (err || !*after.sqlstate || is_known(t, table, after.sqlstate))
-        return err;
-    err =
-        run_trial(role->sql[PFS_BASELINE], statement, *is_slow ? LIMIT_MS / 20 : LIMIT_MS, &before);
-    *is_slow |= strcmp(before.sqlstate, QUERY_CANCELED) == 0;
-    if (!err && !*before.sqlstate)
-        record(t, table,
-               (struct pfs_failed_trial){.role = role->name,
-                                         .action = pfs_pg_kept(rows, i, ACTION),
-                                         .sqlstate = after.sqlstate,
-                                         .message = after.message.s});
-    return err;
-}
-
-/* --- tables ----------------------------------------------------------------------------------- */
-
-static void note_untried(struct trials *t, struct pfs_existing_table *table, const char *why)
+static void note_untried(struct pfs_trials *t, struct pfs_existing_table *table, const char *why)
 {
     pfs_rehearsal_list_table(t->r, table);
     table->facts.untried = why;
 }
+
+/* --- the old code's statements ---------------------------------------------------------------- */
+
+static const char *field(const struct table_trials *tt, size_t i, int column)
+{
+    return pfs_pg_kept(tt->statements, i, (size_t)column);
+}
+
+/* Whether the key is a finding already, or was reported for another role. */
+static bool is_known_key(const struct table_trials *tt, const char *key)
+{
+    const struct pfs_rehearsal_facts *facts = &tt->t->r->facts;
+
+    for (const struct pfs_missing_object *o = facts->missing_objects; o; o = o->next)
+        if (o->table == &tt->table->facts && strcmp(o->name, key) == 0)
+            return true;
+    for (const struct pfs_failed_trial *f = facts->failed_trials; f; f = f->next)
+        if (f->table == &tt->table->facts && f->key && strcmp(f->key, key) == 0)
+            return true;
+    return false;
+}
+
+/* Statement i has failed on the migrated copy. That counts unless it fails on the baseline, too. If
+ * it merely runs out of time there, it still counts, so that a stall can't hide a failure. */
+static int check_failure(struct table_trials *tt, const struct pfs_trial_role *role, size_t i,
+                         const struct pfs_trial_result *after)
+{
+    const char *key = *field(tt, i, KEY) ? field(tt, i, KEY) : NULL;
+    const bool lacks_privilege = strcmp(after->sqlstate, INSUFFICIENT_PRIVILEGE) == 0;
+    struct pfs_trial_result before;
+
+    if (key ? strcmp(after->sqlstate, NO_SUCH_KEY) != 0 || is_known_key(tt, key)
+            : is_known(tt->t, tt->table, after->sqlstate))
+        return 0;
+    const int err = pfs_trial_run(role->sql[PFS_BASELINE], field(tt, i, STATEMENT),
+                                  PFS_TRIAL_LIMIT_MS, &before, NULL);
+
+    if (err || pfs_trial_has_failed(&before))
+        return err;
+    pfs_trials_record(
+        tt->t, tt->table,
+        (struct pfs_failed_trial){.role = role->name,
+                                  .action = field(tt, i, ACTION),
+                                  .sqlstate = after->sqlstate,
+                                  .message = after->message.s,
+                                  .key = key,
+                                  .broken_part = lacks_privilege ? "privileges" : NULL});
+    if (!key && !tt->failed_role)
+        tt->failed_role = role;
+    return 0;
+}
+
+static void give_up_step(struct table_trials *tt, size_t i)
+{
+    tt->slow_step = field(tt, i, STEP);
+    if (!tt->table->facts.untried)
+        note_untried(tt->t, tt->table, "one took more than 5 s");
+}
+
+/* Statement i has run out of time on the migrated copy. That says something only if it is quick on
+ * the baseline. Then it is tried once more, since the machine may have stalled. */
+static int retry_slow(struct table_trials *tt, const struct pfs_trial_role *role, size_t i,
+                      struct pfs_trial_result *after)
+{
+    const char *statement = field(tt, i, STATEMENT);
+    struct pfs_trial_result before;
+    int err = pfs_trial_run(role->sql[PFS_BASELINE], statement, QUICK_MS, &before, NULL);
+
+    if (err || *before.sqlstate)
+        return err;
+    err = pfs_trial_run(role->sql[PFS_MIGRATED], statement, PFS_TRIAL_LIMIT_MS, after, NULL);
+    if (!err && pfs_trial_timed_out(after))
+        tt->table->facts.slowed_action = pfs_rehearsal_text(tt->t->r, field(tt, i, ACTION));
+    return err;
+}
+
+static int try_statement(struct table_trials *tt, const struct pfs_trial_role *role, size_t i)
+{
+    struct pfs_trial_result after;
+    int err = pfs_trial_run(role->sql[PFS_MIGRATED], field(tt, i, STATEMENT), PFS_TRIAL_LIMIT_MS,
+                            &after, NULL);
+
+    if (!err && pfs_trial_timed_out(&after))
+        err = retry_slow(tt, role, i, &after);
+    if (!err && pfs_trial_timed_out(&after))
+        give_up_step(tt, i);
+    return !err && pfs_trial_has_failed(&after) ? check_failure(tt, role, i, &after) : err;
+}
+
+static int try_storing(struct table_trials *tt, const struct pfs_trial_role *role, size_t i)
+{
+    const struct pfs_storing_trial trial = {role, field(tt, i, ACTION), field(tt, i, STATEMENT),
+                                            field(tt, i, STORED_COLUMNS)};
+    bool is_slow;
+    const int err =
+        pfs_compare_stored_values(tt->t, tt->table, &trial, &tt->unsteady_columns, &is_slow);
+
+    if (is_slow)
+        give_up_step(tt, i);
+    return err;
+}
+
+static int try_statements(struct table_trials *tt)
+{
+    int err = 0;
+
+    for (size_t i = 0; !err && i < json_array_size(tt->statements); i++) {
+        const size_t number = strtoul(field(tt, i, ROLE), NULL, 10);
+
+        if (number >= tt->t->n_roles)
+            return pfs_fail(PFS_EIO, "the server names a role that we haven't asked about");
+        if (strcmp(field(tt, i, STEP), tt->slow_step) == 0)
+            continue;
+        if (*field(tt, i, STORED_COLUMNS))
+            err = try_storing(tt, &tt->t->roles[number], i);
+        else
+            err = try_statement(tt, &tt->t->roles[number], i);
+        if (!err)
+            err = pfs_comparison_check_canceled(tt->t->c);
+    }
+    return err;
+}
+
+/* --- the new code's statements ---------------------------------------------------------------- */
+
+/* A constraint or a trigger that refuses a row on purpose is one that the new code is written for. A
+ * missing privilege shows in the old code's statements. */
+static bool is_accident(const struct pfs_trial_result *result)
+{
+    return pfs_trial_has_failed(result) && strcmp(result->sqlstate, CHECK_VIOLATION) != 0 &&
+           strcmp(result->sqlstate, RAISE_EXCEPTION) != 0 &&
+           strcmp(result->sqlstate, INSUFFICIENT_PRIVILEGE) != 0;
+}
+
+/* statements: those of new_code_statements.sql, for each side. */
+static int try_new_statement(const struct table_trials *tt, json_t *const *statements, size_t i)
+{
+    enum { NEW_ACTION, NEW_STATEMENT };
+    const struct pfs_trial_role *role = tt->failed_role;
+    struct pfs_trial_result before, after;
+    int err = pfs_trial_run(role->sql[PFS_MIGRATED],
+                            pfs_pg_kept(statements[PFS_MIGRATED], i, NEW_STATEMENT),
+                            PFS_TRIAL_LIMIT_MS, &after, NULL);
+
+    if (err || !is_accident(&after))
+        return err;
+    err = pfs_trial_run(role->sql[PFS_BASELINE],
+                        pfs_pg_kept(statements[PFS_BASELINE], i, NEW_STATEMENT), PFS_TRIAL_LIMIT_MS,
+                        &before, NULL);
+    if (!err && !pfs_trial_has_failed(&before))
+        pfs_trials_record(tt->t, tt->table,
+                          (struct pfs_failed_trial){
+                              .role = role->name,
+                              .action = pfs_pg_kept(statements[PFS_MIGRATED], i, NEW_ACTION),
+                              .sqlstate = after.sqlstate,
+                              .message = after.message.s,
+                              .broken_part = "new_code"});
+    return err;
+}
+
+/* The old code may fail before it reaches a trigger that the migration has broken, as when a column
+ * is renamed. Statements that fit each side's own schema show what the new code will meet. */
+static int try_new_code(const struct table_trials *tt, const char *const *oids)
+{
+    json_t *statements[PFS_COMPARED_SIDES] = {NULL};
+    int err = 0;
+
+    for (int side = 0; !err && side < PFS_COMPARED_SIDES; side++) {
+        err = pfs_pg_sql_run(tt->t->c->sql[side], make_new_statements, 1, &oids[side]);
+        statements[side] = err ? NULL : pfs_pg_sql_keep(tt->t->c->sql[side]);
+    }
+    for (size_t i = 0; !err && i < json_array_size(statements[PFS_BASELINE]) &&
+                       i < json_array_size(statements[PFS_MIGRATED]);
+         i++)
+        err = try_new_statement(tt, statements, i);
+    json_decref(statements[PFS_BASELINE]);
+    json_decref(statements[PFS_MIGRATED]);
+    return err;
+}
+
+/* --- tables ----------------------------------------------------------------------------------- */
 
 struct recent_writes {
     struct pfs_path oids, inserters, updaters;
@@ -250,7 +286,8 @@ static void collect_writes(const struct pfs_rehearsal *r, const struct pfs_table
 
 /* Returns JSON that is valid until the reader's next query, or NULL. Of a table that the
  * migration hasn't touched, a few rows show whether its triggers and defaults still work. */
-static const char *fetch_rows(struct trials *t, struct pfs_existing_table *table, const char *oid)
+static const char *fetch_rows(struct pfs_trials *t, struct pfs_existing_table *table,
+                              const char *oid)
 {
     struct pfs_pg_session *s = t->reader;
     const char *pages = table->is_listed ? "16384" : "16";
@@ -265,7 +302,8 @@ static const char *fetch_rows(struct trials *t, struct pfs_existing_table *table
     if (!err)
         err = pfs_pg_sql_run(s, pfs_pg_sql_value(s, 0, 0), 3,
                              PFS_ARGS(array_of(&w.inserters).s, array_of(&w.updaters).s, limit));
-    if (err && table->is_listed)
+    table->facts.has_untried_rows = err && table->is_listed;
+    if (table->facts.has_untried_rows)
         note_untried(
             t, table,
             pfs_rehearsal_text(
@@ -273,41 +311,54 @@ static const char *fetch_rows(struct trials *t, struct pfs_existing_table *table
     return err ? NULL : pfs_pg_sql_nullable(s, 0, 0);
 }
 
-static int try_table(struct trials *t, struct pfs_existing_table *table, const json_t *tables,
+static struct pfs_path role_oids(const struct pfs_trials *t)
+{
+    struct pfs_path list = {""};
+
+    for (unsigned i = 0; i < t->n_roles; i++)
+        append(&list, t->roles[i].oid);
+    return array_of(&list);
+}
+
+static int try_table(struct pfs_trials *t, struct pfs_existing_table *table, const json_t *tables,
                      size_t row)
 {
     struct pfs_pg_session *s = t->c->sql[PFS_BASELINE];
-    const char *oid = pfs_pg_kept(tables, row, OID);
-    const bool needs_rows = table->is_listed || table->facts.production_writes.n > 0 ||
-                            *pfs_pg_kept(tables, row, HAS_TRIGGERS) == 't';
+    const char *const oids[] = {[PFS_BASELINE] = pfs_pg_kept(tables, row, OID),
+                                [PFS_MIGRATED] = pfs_pg_kept(tables, row, NEW_OID)};
+    const char *oid = oids[PFS_BASELINE];
+    const bool is_gone = !*oids[PFS_MIGRATED];
+    const bool may_store_other_values =
+        table->is_listed || *pfs_pg_kept(tables, row, HAS_TRIGGERS) == 't';
+    const bool needs_rows = may_store_other_values || table->facts.production_writes.n > 0;
     const bool may_write = !t->r->facts.tries_only_reads;
-    const struct pfs_path roles = array_of(&t->role_oids);
+    const struct pfs_path roles = role_oids(t);
     const char *const args[] = {oid,
                                 needs_rows && may_write ? fetch_rows(t, table, oid) : NULL,
-                                pfs_pg_kept(tables, row, IS_GONE),
+                                is_gone ? "true" : "false",
                                 pfs_pg_kept(tables, row, DROPPED_COLUMNS),
                                 roles.s,
                                 may_write ? "true" : "false",
-                                table->is_listed ? "true" : "false"};
-    int err = pfs_pg_sql_run(s, make_statements, 7, args);
-    json_t *statements = err ? NULL : pfs_pg_sql_keep(s);
-    bool is_slow = false;
+                                table->is_listed ? "true" : "false",
+                                may_store_other_values ? "true" : "false"};
+    struct table_trials tt = {.t = t, .table = table, .slow_step = ""};
+    int err = pfs_pg_sql_run(s, make_statements, 8, args);
 
-    for (size_t i = 0; !err && !is_slow && i < json_array_size(statements); i++) {
-        err = try_statement(t, table, statements, i, &is_slow);
-        if (!err)
-            err = pfs_comparison_check_canceled(t->c);
-    }
-    if (is_slow)
-        note_untried(t, table, "one took more than 5 s");
-    json_decref(statements);
+    if (err)
+        return err;
+    tt.statements = pfs_pg_sql_keep(s);
+    err = try_statements(&tt);
+    if (!err && tt.failed_role && may_write && !is_gone)
+        err = try_new_code(&tt, oids);
+    json_decref(tt.statements);
+    pfs_name_map_release(&tt.unsteady_columns);
     return err;
 }
 
 /* --- what needs no trial ---------------------------------------------------------------------- */
 
 /* Before any trial has advanced a sequence. This covers new tables, too. */
-static int check_sequences(struct trials *t)
+static int check_sequences(struct pfs_trials *t)
 {
     enum { TABLE_OID, TABLE, COLUMN, MEASUREMENTS };
     struct pfs_pg_session *before = t->c->sql[PFS_BASELINE], *s = t->c->sql[PFS_MIGRATED];
@@ -323,17 +374,18 @@ static int check_sequences(struct trials *t)
         const struct pfs_path why = pfs_path("the sequence of column %s is behind its values",
                                              pfs_pg_sql_value(s, row, COLUMN));
 
-        record(t, pfs_existing_table(t->r, oid),
-               (struct pfs_failed_trial){.object = pfs_pg_sql_value(s, row, TABLE),
-                                         .action = "inserting rows",
-                                         .sqlstate = UNIQUE_VIOLATION,
-                                         .message = why.s});
+        pfs_trials_record(t, pfs_existing_table(t->r, oid),
+                          (struct pfs_failed_trial){.object = pfs_pg_sql_value(s, row, TABLE),
+                                                    .action = "inserting rows",
+                                                    .sqlstate = UNIQUE_VIOLATION,
+                                                    .message = why.s,
+                                                    .broken_part = "sequence"});
     }
     return err;
 }
 
 /* An empty table that nobody writes to is presumably unused. */
-static void note_required_column(struct trials *t, struct pfs_existing_table *table,
+static void note_required_column(struct pfs_trials *t, struct pfs_existing_table *table,
                                  const json_t *tables, size_t row)
 {
     const char *sqlstate = pfs_pg_kept(tables, row, REFUSAL_STATE);
@@ -342,13 +394,13 @@ static void note_required_column(struct trials *t, struct pfs_existing_table *ta
     if (!*sqlstate || is_known(t, table, sqlstate) ||
         (is_empty && pfs_table_is_unwritten(&table->facts)))
         return;
-    record(t, table,
-           (struct pfs_failed_trial){.action = "inserting rows",
-                                     .sqlstate = sqlstate,
-                                     .message = pfs_pg_kept(tables, row, REFUSAL)});
+    pfs_trials_record(t, table,
+                      (struct pfs_failed_trial){.action = "inserting rows",
+                                                .sqlstate = sqlstate,
+                                                .message = pfs_pg_kept(tables, row, REFUSAL)});
 }
 
-static void note_publication(struct trials *t, struct pfs_existing_table *table,
+static void note_publication(struct pfs_trials *t, struct pfs_existing_table *table,
                              const json_t *tables, size_t row)
 {
     if (!*pfs_pg_kept(tables, row, PUBLICATION))
@@ -361,7 +413,7 @@ static void note_publication(struct trials *t, struct pfs_existing_table *table,
 /* --- the whole -------------------------------------------------------------------------------- */
 
 /* No rollback takes back what a trigger has sent to another system. */
-static int check_isolation(struct trials *t)
+static int check_isolation(struct pfs_trials *t)
 {
     for (int side = 0; side < PFS_COMPARED_SIDES && !t->r->config->copy.is_isolated; side++) {
         const int err = pfs_pg_sql_run(t->c->sql[side], has_way_out, 0, NULL);
@@ -375,7 +427,7 @@ static int check_isolation(struct trials *t)
 
 int pfs_try_application(const struct pfs_comparison *c)
 {
-    struct trials t = {.c = c, .r = c->r};
+    struct pfs_trials t = {.c = c, .r = c->r};
     json_t *tables;
     int err = pfs_comparison_ask(c, list_tried_tables, NULL, &tables);
 
@@ -384,9 +436,7 @@ int pfs_try_application(const struct pfs_comparison *c)
     if (!err)
         err = check_sequences(&t);
     if (!err)
-        err = log_in(&t);
-    if (!err)
-        err = open_reader(&t);
+        err = pfs_trials_open(&t);
     if (!err && json_array_size(tables) >= NOTICE_TABLES)
         pfs_notice("Trying the application's statements on %zu tables.", json_array_size(tables));
     for (size_t row = 0; !err && row < json_array_size(tables); row++) {
@@ -400,11 +450,9 @@ int pfs_try_application(const struct pfs_comparison *c)
         err = try_table(&t, table, tables, row);
         note_required_column(&t, table, tables, row);
     }
-    for (unsigned i = 0; i < t.n_roles; i++) {
-        pfs_pg_sql_close(&t.roles[i].sql[PFS_BASELINE]);
-        pfs_pg_sql_close(&t.roles[i].sql[PFS_MIGRATED]);
-    }
-    pfs_pg_sql_close(&t.reader);
+    if (!err)
+        err = pfs_try_functions(&t);
+    pfs_trials_close(&t);
     json_decref(tables);
     return err;
 }

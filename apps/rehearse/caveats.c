@@ -83,6 +83,23 @@ static void describe_comparison(struct pfs_judge *j)
             add(j, pfs_path("Not all writes to %s were tried: %s.", table->name, table->untried));
 }
 
+static void describe_policy(struct pfs_judge *j)
+{
+    const struct pfs_rehearsal_policy *policy = &j->limits->policy;
+
+    if (policy->lock_timeout_ms.is_known)
+        add(j, pfs_path("It ran with a lock_timeout of %" PRIu64 " ms, which the deployment sets "
+                        "according to %s.",
+                        policy->lock_timeout_ms.n, policy->path));
+    else if (policy->path)
+        add(j, pfs_path("The policy is that of %s.", policy->path));
+    for (const struct pfs_table_facts *table = j->facts->tables; table; table = table->next)
+        if (pfs_policy_lists(policy->unused_tables, table) && !pfs_policy_is_unused(policy, table))
+            add(j, pfs_path("The policy calls %s unused, but production has lately written to it, "
+                            "so it counts as used.",
+                            table->name));
+}
+
 void pfs_judge_caveats(struct pfs_judge *j)
 {
     const struct pfs_rehearsal_facts *facts = j->facts;
@@ -90,6 +107,7 @@ void pfs_judge_caveats(struct pfs_judge *j)
     const uint64_t sampled = count_sampled(j);
 
     describe_copy(j);
+    describe_policy(j);
     if (production->span_ns)
         add(j, pfs_path("Production's writes are its transactions in the %s before %.19sZ. "
                         "Its reads aren't known, since they leave no history.",
@@ -119,6 +137,9 @@ void pfs_judge_caveats(struct pfs_judge *j)
         add(j, pfs_path("Only the tables of database %s were observed.", facts->database));
     if (facts->unguarded)
         add(j, pfs_path("Nothing kept the command from other servers: %s.", facts->unguarded));
+    if (facts->has_uninspected)
+        add(j, pfs_path("The command made connections whose protocol pagefs couldn't check. One of "
+                        "them may have led to another Postgres server."));
     if (facts->hides_values)
         add(j, pfs_path("Values in statements, and the messages of errors, are hidden."));
 }

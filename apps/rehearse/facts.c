@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "apps/rehearse/statement_text.h"
 #include "base/bytes.h"
 
 #define WIDE_ROW_BYTES  3355 /* PFS_MANY_ROWS of these are 32 MiB */
@@ -21,40 +22,49 @@ bool pfs_table_is_unwritten(const struct pfs_table_facts *t)
 }
 
 /* Tools lock, update and truncate these, and no application uses them. */
+static const char *const bookkeeping_tables[] = {
+    "SequelizeMeta",
+    "__EFMigrationsHistory",
+    "__diesel_schema_migrations",
+    "__drizzle_migrations",
+    "_prisma_migrations",
+    "_sqlx_migrations",
+    "alembic_version",
+    "ar_internal_metadata",
+    "atlas_schema_revisions",
+    "databasechangelog",
+    "databasechangeloglock",
+    "django_migrations",
+    "doctrine_migration_versions",
+    "flyway_schema_history",
+    "goose_db_version",
+    "gorp_migrations",
+    "knex_migrations",
+    "knex_migrations_lock",
+    "kysely_migration",
+    "kysely_migration_lock",
+    "mikro_orm_migrations",
+    "pgmigrations",
+    "schema_info",
+    "schema_migrations",
+    "schema_version",
+    "typeorm_metadata",
+    "yoyo_lock",
+    NULL,
+};
+
+bool pfs_statement_is_bookkeeping(const char *sql)
+{
+    for (const char *const *name = bookkeeping_tables; *name; name++)
+        if (pfs_statement_find_name(sql, *name))
+            return true;
+    return false;
+}
+
 bool pfs_table_is_bookkeeping(const struct pfs_table_facts *t)
 {
-    static const char *const names[] = {
-        "SequelizeMeta",
-        "__EFMigrationsHistory",
-        "__diesel_schema_migrations",
-        "__drizzle_migrations",
-        "_prisma_migrations",
-        "_sqlx_migrations",
-        "alembic_version",
-        "ar_internal_metadata",
-        "atlas_schema_revisions",
-        "databasechangelog",
-        "databasechangeloglock",
-        "django_migrations",
-        "doctrine_migration_versions",
-        "flyway_schema_history",
-        "goose_db_version",
-        "gorp_migrations",
-        "knex_migrations",
-        "knex_migrations_lock",
-        "kysely_migration",
-        "kysely_migration_lock",
-        "mikro_orm_migrations",
-        "pgmigrations",
-        "schema_info",
-        "schema_migrations",
-        "schema_version",
-        "typeorm_metadata",
-        "yoyo_lock",
-    };
-
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
-        if (strcmp(t->bare_name, names[i]) == 0)
+    for (const char *const *name = bookkeeping_tables; *name; name++)
+        if (strcmp(t->bare_name, *name) == 0)
             return true;
     return strncmp(t->name, "sqitch.", strlen("sqitch.")) == 0;
 }

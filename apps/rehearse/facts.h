@@ -1,7 +1,7 @@
 /* The observations (*facts*) of a rehearsal, a trial run of a migration on a copy of production:
  *
  *     facts ─┬─ tables ─── columns
- *            ├─ overwrites, missing objects, index gaps, failed trials
+ *            ├─ overwrites, missing objects, index gaps, failed trials, changed writes
  *            └─ transactions ─┬─ locks                   each on one table
  *                             └─ statements ─── effects  each on one table
  *
@@ -84,7 +84,11 @@ struct pfs_table_facts {
     /* A logical replication publication, and a new column of this table that it publishes; or
      * NULL. */
     const char *publication, *published_column;
-    const char *untried; /* why not all of the application's statements were tried; or NULL */
+    const char *untried;   /* why not all of the application's statements were tried; or NULL */
+    bool has_untried_rows; /* ... because its rows can't be read, rather than for lack of time */
+    /* What a statement did that was quick on the baseline, and ran out of time afterwards; or
+     * NULL. */
+    const char *slowed_action;
 };
 
 /* Return the *whole table*, to which limits apply: t's topmost parent if t is a partition, or else
@@ -102,8 +106,10 @@ static inline const struct pfs_table_facts *pfs_whole_table(const struct pfs_tab
 uint64_t pfs_table_weight(const struct pfs_table_facts *t);
 /* Whether history shows that production hasn't written to the table recently. */
 bool pfs_table_is_unwritten(const struct pfs_table_facts *t);
-/* Whether a migration tool records its progress in this table. */
+/* Whether a migration tool records its progress in this table; whether a statement names such a
+ * table. */
 bool pfs_table_is_bookkeeping(const struct pfs_table_facts *t);
+bool pfs_statement_is_bookkeeping(const char *sql);
 
 /* Return the weakest lock level that blocks any user of the table. The second function says in
  * words what a lock of `level` on the table blocks. */
@@ -166,8 +172,9 @@ struct pfs_statement_facts {
     bool may_have_committed; /* the statement may also have ended transactions */
     /* The number of commits, if the statement is a routine (such as DO or CALL) that succeeded. */
     uint64_t commits;
-    const char *sqlstate; /* NULL: neither it nor its commit has failed */
-    const char *message;  /* the error's message; NULL if it is hidden (`hides_values`) */
+    const char *sqlstate;       /* NULL: neither it nor its commit has failed */
+    const char *message;        /* the error's message; NULL if it is hidden (`hides_values`) */
+    bool has_failed_in_routine; /* the error arose in a function, procedure or trigger */
     struct pfs_effect *effects;
     /* 0: no timeout. Known if the statement has taken a blocking lock. */
     struct pfs_count lock_timeout_ms;
@@ -203,6 +210,7 @@ enum pfs_transaction_outcome {
 struct pfs_transaction_facts {
     struct pfs_transaction_facts *next;
     uint64_t connection;
+    bool is_elsewhere; /* it ran in another database */
     enum pfs_transaction_outcome outcome;
     struct pfs_costs costs; /* its time includes the pauses between statements */
     struct pfs_lock_facts *locks;
@@ -238,23 +246,46 @@ enum pfs_index_gap_kind {
     PFS_INDEX_INVALID, /* an index that the migration created, or tried to create, is invalid */
     PFS_INDEX_LAST_DROPPED, /* no other index of a large table begins with the same key */
     PFS_INDEX_UNANALYZED,   /* it begins with a large table's new column, which has no statistics */
+    PFS_INDEX_FOREIGN_KEY,  /* a large table has a new foreign key, but no index for it */
 };
 
 struct pfs_index_gap {
     struct pfs_index_gap *next;
     enum pfs_index_gap_kind kind;
     const struct pfs_table_facts *table;
-    const char *index, *first_key;
+    const char *index, *first_key; /* for PFS_INDEX_FOREIGN_KEY: its name, and its columns */
+    const char *referenced;        /* the foreign key's other table; or "" */
 };
 
 /* A statement of the running application that worked before, and fails now. */
 struct pfs_failed_trial {
     struct pfs_failed_trial *next;
-    const struct pfs_table_facts *table; /* NULL: the object is a new table, or the database */
+    const struct pfs_table_facts *table; /* NULL: it is about a new table, a function or a login */
     const char *object;
     const char *role; /* NULL: it is known without a trial to fail for all roles */
     const char *action, *sqlstate;
-    const char *message; /* the error's message; NULL if it is hidden (`hides_values`) */
+    const char *message;   /* the error's message; NULL if it is hidden (`hides_values`) */
+    uint64_t message_hash; /* tells errors apart even then */
+    const char *key;       /* the unique key that the statement names in ON CONFLICT; or NULL */
+    /* If code that is written for the new schema fails, too: one word for what is broken, such as
+     * "sequence". Otherwise NULL. */
+    const char *broken_part;
+};
+
+enum pfs_write_change {
+    PFS_WRITE_DISCARDED,     /* no row is stored */
+    PFS_WRITE_ALTERED,       /* a value that an insertion gives is stored differently */
+    PFS_WRITE_NULLED,        /* a column that used to get a value gets NULL */
+    PFS_WRITE_ANOTHER_VALUE, /* any other difference, such as a new default */
+};
+
+/* A write of the running application that still succeeds, but stores something else. */
+struct pfs_changed_write {
+    struct pfs_changed_write *next;
+    const struct pfs_table_facts *table;
+    enum pfs_write_change change;
+    const char *action;
+    const char *column; /* "" for PFS_WRITE_DISCARDED */
 };
 
 /* --- the whole -------------------------------------------------------------------------------- */
@@ -307,7 +338,8 @@ struct pfs_rehearsal_facts {
     struct pfs_missing_object *missing_objects;
     struct pfs_index_gap *index_gaps;
     struct pfs_failed_trial *failed_trials;
-    const char *uncompared; /* why the four lists above may be incomplete; or NULL */
+    struct pfs_changed_write *changed_writes;
+    const char *uncompared; /* why the five lists above may be incomplete; or NULL */
     bool tries_only_reads;  /* writes weren't tried, since a trigger could reach another system */
 
     /* Set by whoever has run the migration's command. */
@@ -317,6 +349,7 @@ struct pfs_rehearsal_facts {
     struct pfs_blocked_connection *blocked;
     /* Why the command's connections to other servers couldn't be blocked; or NULL. */
     const char *unguarded;
+    bool has_uninspected; /* it made a connection whose protocol couldn't be checked */
 
     struct pfs_memory_pool pool; /* owns the memory of all of the above */
 };

@@ -15,29 +15,55 @@ static struct pfs_path take_word(const char **text)
 {
     const char *begin = *text + strspn(*text, PFS_SQL_WHITESPACE), *end = begin;
 
-    for (bool is_quoted = false; *end && (is_quoted || !strchr(PFS_SQL_WHITESPACE ":", *end));
+    for (bool is_quoted = false; *end && (is_quoted || !strchr(PFS_SQL_WHITESPACE ":,", *end));
          end++)
         is_quoted ^= *end == '"';
     *text = end + strspn(end, PFS_SQL_WHITESPACE ":");
     return pfs_path("%.*s", (int)(end - begin), begin);
 }
 
-static void add_acknowledgement(struct pfs_intentions *in, struct pfs_memory_pool *pool,
-                                const char *text)
+/* Remove an object's name from *text. Returns whether another one follows. */
+static bool take_object(const char **text, struct pfs_path *object)
 {
-    const struct pfs_path rule = take_word(&text);
-    const struct pfs_path object = take_word(&text);
+    *object = take_word(text);
+    if (**text != ',')
+        return false;
+    ++*text;
+    return true;
+}
+
+static void add_acknowledgement(struct pfs_intentions *in, struct pfs_memory_pool *pool,
+                                struct pfs_acknowledgement a)
+{
     struct pfs_acknowledgement **tail = &in->acknowledgements;
 
     for (; *tail; tail = &(*tail)->next)
-        if (pfs_acknowledgement_covers(*tail, rule.s, object.s))
+        if (pfs_acknowledgement_covers(*tail, a.rule, a.object))
             return;
     *tail = pfs_memory_pool_alloc(pool, sizeof(**tail));
     if (!*tail)
         return;
-    (*tail)->rule = pfs_memory_pool_utf8(pool, rule.s);
-    (*tail)->object = pfs_memory_pool_utf8(pool, object.s);
-    (*tail)->reason = pfs_memory_pool_utf8(pool, text);
+    (*tail)->rule = pfs_memory_pool_utf8(pool, a.rule);
+    (*tail)->object = pfs_memory_pool_utf8(pool, a.object);
+    (*tail)->reason = pfs_memory_pool_utf8(pool, a.reason);
+}
+
+/* text: "RULE OBJECT, OBJECT: REASON". */
+static void add_acknowledgements(struct pfs_intentions *in, struct pfs_memory_pool *pool,
+                                 const char *text)
+{
+    const struct pfs_path rule = take_word(&text);
+    const char *reason = text;
+    struct pfs_path object;
+
+    while (take_object(&reason, &object))
+        continue;
+    for (bool has_more = true; has_more;) {
+        has_more = take_object(&text, &object);
+        add_acknowledgement(
+            in, pool,
+            (struct pfs_acknowledgement){.rule = rule.s, .object = object.s, .reason = reason});
+    }
 }
 
 bool pfs_acknowledgement_covers(const struct pfs_acknowledgement *a, const char *rule,
@@ -104,7 +130,7 @@ static void read_statement(struct pfs_intentions *in, struct pfs_memory_pool *po
         }
         pfs_statement_unquote(t, text, size);
         if (is_string && acknowledges && strcasecmp(text, SETTING) != 0)
-            add_acknowledgement(in, pool, text);
+            add_acknowledgements(in, pool, text);
         else if (is_string && has_code)
             read_text(in, pool, text, escapes, depth + 1);
         else if (is_name && drops)

@@ -2,7 +2,7 @@
  * acknowledges. Both are read from its statements before --hide-values removes their literals.
  *
  *     ALTER TABLE users DROP CONSTRAINT users_phone_key
- *     SET pagefs.allow = 'data-loss users.phone: moved to contacts in May'
+ *     SET pagefs.allow = 'data-loss users.phone, users.fax: moved to contacts in May'
  *
  * Every Postgres accepts that SET and ignores it, and every tool can send it. A comment wouldn't
  * do, since many tools remove comments. Threads: one at a time. */

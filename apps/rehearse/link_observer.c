@@ -149,6 +149,7 @@ static bool open_transaction(struct pfs_link_observer *o, struct pfs_statement_f
     if (!t)
         return false;
     t->connection = o->changes.connection;
+    t->is_elsewhere = o->is_elsewhere;
     t->statements = first;
     *o->r->transactions_tail = t;
     o->r->transactions_tail = &t->next;
@@ -370,12 +371,14 @@ void pfs_link_observer_end(struct pfs_link_observer *o, const char *tag)
         o->expected_xact++;
 }
 
-void pfs_link_observer_fail(struct pfs_link_observer *o, const char *sqlstate, const char *message)
+void pfs_link_observer_fail(struct pfs_link_observer *o, const char *sqlstate, const char *message,
+                            bool is_in_routine)
 {
     if (!o || !o->statement)
         return;
     pthread_mutex_lock(&o->r->mu);
     o->statement->sqlstate = pfs_rehearsal_text(o->r, sqlstate);
+    o->statement->has_failed_in_routine = is_in_routine;
     if (!o->r->config->hides_values) /* a message may quote a row */
         o->statement->message = pfs_rehearsal_text(o->r, message);
     pthread_mutex_unlock(&o->r->mu);

@@ -2,6 +2,7 @@
  * to the copy through libpq. Other users of this machine can reach our port, so it has a password
  * of its own. */
 #include <assert.h>
+#include <inttypes.h>
 #include <netinet/in.h>
 #include <stdlib.h>
 
@@ -110,6 +111,8 @@ static struct pfs_path conninfo_for(const struct pfs_rehearsal *r, struct pfs_st
         else
             options = pfs_path("%s -c %s=%s", options.s, name, pfs_escaped(value, ' ').s);
     }
+    if (r->config->lock_timeout_ms) /* in front, since the client's own setting overrides it */
+        options = pfs_path("-c lock_timeout=%" PRIu64 " %s", r->config->lock_timeout_ms, options.s);
     pfs_pg_conninfo_add(&conninfo, "options", options.s);
     return conninfo;
 }

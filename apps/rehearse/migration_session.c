@@ -90,7 +90,8 @@ static void note_error(struct pfs_migration_session *s, const struct pfs_pg_mess
     s->n_unanswered = 0;
     s->is_copying = false;
     pfs_link_observer_fail(s->observer, pfs_pg_decode_error_field(m, PFS_PG_FIELD_SQLSTATE),
-                           pfs_pg_decode_error_field(m, PFS_PG_FIELD_MESSAGE));
+                           pfs_pg_decode_error_field(m, PFS_PG_FIELD_MESSAGE),
+                           *pfs_pg_decode_error_field(m, PFS_PG_FIELD_CONTEXT) != 0);
 }
 
 static void note_parameter(struct pfs_migration_session *s, const struct pfs_pg_message *m)

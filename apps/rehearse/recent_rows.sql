@@ -34,7 +34,9 @@ select format($query$
   with stored as not materialized (select * from (%s) t where %s < 100000),
   recent as (
     select * from stored where xmin = any ($1::xid[] || $2::xid[])
-    order by row_number() over (partition by xmin::text order by random()), age(xmin) limit $3),
+    order by row_number() over (partition by xmin::text order by hashtext(ctid::text)),
+      age(xmin)
+    limit $3),
   newest as (
     select * from stored where not exists (select from recent where xmin = any ($1))
     order by age(xmin), ctid desc limit 100)

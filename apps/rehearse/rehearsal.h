@@ -16,9 +16,10 @@ struct pfs_rehearsal_config {
     const char *no_baseline; /* if there is no baseline: the reason */
     bool needs_baseline;     /* keep retrying to connect to the baseline */
     struct pfs_copy_traits copy;
-    const char *warm;   /* a regular expression: the tables to read first; NULL: all */
-    const char *ignore; /* a regular expression: the tables not to observe; NULL: none */
-    bool hides_values;  /* record no literals and no error messages */
+    uint64_t lock_timeout_ms; /* with which the migration's sessions begin; 0: their own */
+    const char *warm;         /* a regular expression: the tables to read first; NULL: all */
+    const char *ignore;       /* a regular expression: the tables not to observe; NULL: none */
+    bool hides_values;        /* record no literals and no error messages */
     /* Fail if the copy has foreign servers: it could reach them, and the user hasn't allowed
      * that. */
     bool refuses_foreign_servers;

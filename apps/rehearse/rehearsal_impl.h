@@ -189,7 +189,8 @@ void pfs_link_observer_tick(struct pfs_link_observer *o);
  * held. */
 void pfs_link_observer_end(struct pfs_link_observer *o, const char *tag);
 /* The server has sent an error: for the last statement, or for committing it. */
-void pfs_link_observer_fail(struct pfs_link_observer *o, const char *sqlstate, const char *message);
+void pfs_link_observer_fail(struct pfs_link_observer *o, const char *sqlstate, const char *message,
+                            bool is_in_routine);
 /* The server has sent ReadyForQuery. */
 void pfs_link_observer_ready(struct pfs_link_observer *o, enum pfs_pg_transaction_status status);
 

@@ -76,13 +76,15 @@ static bool matters(const struct pfs_rehearsal *r, const struct pfs_existing_tab
         return is_large(r, t) && pfs_intentions_drop(&r->facts.intentions, index, "");
     case PFS_INDEX_UNANALYZED:
         return is_large(r, t) && !t->facts.partition_of;
+    case PFS_INDEX_FOREIGN_KEY:
+        return is_large(r, t);
     }
     return false;
 }
 
 static int find_index_gaps(const struct pfs_comparison *c)
 {
-    enum { OID, KIND, QUOTED_NAME, NAME, FIRST_KEY, IS_OLD };
+    enum { OID, KIND, QUOTED_NAME, NAME, FIRST_KEY, IS_OLD, REFERENCED };
     struct pfs_rehearsal *r = c->r;
     struct pfs_index_gap **tail = &r->facts.index_gaps;
     json_t *rows;
@@ -106,6 +108,7 @@ static int find_index_gaps(const struct pfs_comparison *c)
         gap->first_key = pfs_rehearsal_text(
             r,
             pfs_statement_shown(pfs_pg_kept(rows, i, FIRST_KEY), false, r->config->hides_values).s);
+        gap->referenced = pfs_rehearsal_text(r, pfs_pg_kept(rows, i, REFERENCED));
         *tail = gap;
         tail = &gap->next;
     }

@@ -170,7 +170,25 @@ bool pfs_statement_has(const char *sql, const char *words)
     return true;
 }
 
+bool pfs_statement_changes(const char *sql)
+{
+    const struct pfs_sql_token t = first_token(sql, false);
+
+    if (is(t, "with"))
+        return has_word(t, "into update delete setval", false);
+    if (is(t, "select values table ("))
+        return has_word(t, "into setval", false);
+    if (is(t, "explain prepare deallocate declare fetch move close vacuum analyze analyse load"))
+        return false;
+    return pfs_statement_kind(sql, false) < PFS_STATEMENT_QUIET;
+}
+
 /* --- names ------------------------------------------------------------------------------------ */
+
+static bool is_name(struct pfs_sql_token t)
+{
+    return t.kind == PFS_TOKEN_WORD || t.kind == PFS_TOKEN_QUOTED_NAME;
+}
 
 void pfs_statement_unquote(struct pfs_sql_token t, char *out, size_t size)
 {
@@ -201,13 +219,34 @@ const char *pfs_statement_find_name(const char *sql, const char *name)
 
     for (struct pfs_sql_token t = first_token(sql, false); t.kind != PFS_TOKEN_END;
          t = next_token(t.end, false)) {
-        if (t.kind != PFS_TOKEN_WORD && t.kind != PFS_TOKEN_QUOTED_NAME)
+        if (!is_name(t))
             continue;
         pfs_statement_unquote(t, text, sizeof(text));
         if (strcmp(text, name) == 0)
             return t.begin;
     }
     return NULL;
+}
+
+struct pfs_path pfs_statement_target(const char *sql)
+{
+    static const char keywords[] =
+        "all column concurrently domain exists extension from function if index into materialized "
+        "not on only or policy procedure replace role rule schema sequence table temp temporary "
+        "trigger type unique unlogged view";
+    const struct pfs_sql_token first = first_token(sql, false);
+    struct pfs_sql_token t = next_token(first.end, false);
+
+    while (is(t, keywords))
+        t = next_token(t.end, false);
+    if (!is_name(t))
+        return is_name(first) ? pfs_path("%.*s", (int)pfs_sql_token_len(&first), first.begin)
+                              : pfs_path("statement");
+    const char *end = t.end;
+
+    while (*end == '.' && is_name(pfs_sql_token_at(end + 1, false)))
+        end = pfs_sql_token_at(end + 1, false).end;
+    return pfs_path("%.*s", (int)(end - t.begin), t.begin);
 }
 
 /* --- showing a statement ---------------------------------------------------------------------- */

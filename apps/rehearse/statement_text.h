@@ -42,6 +42,10 @@ enum pfs_statement_kind pfs_statement_kind(const char *sql, bool escapes);
 /* Whether the statement may give a different result in the extended protocol than in a simple
  * Query. All such statements can run in a transaction block. */
 bool pfs_statement_needs_query(const char *sql, bool escapes);
+/* Whether the statement's words say that it changes schema or data. Unknown words do. */
+bool pfs_statement_changes(const char *sql);
+/* The name of what a statement changes, as it is written there; or else its first word. */
+struct pfs_path pfs_statement_target(const char *sql);
 /* Format a statement for the report: on one line, without comments and passwords, and cut if it is
  * long. With hides_values, each string, number and body of a function is a question mark. */
 struct pfs_path pfs_statement_shown(const char *sql, bool escapes, bool hides_values);

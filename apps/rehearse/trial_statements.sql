@@ -1,7 +1,11 @@
 -- Runs on the baseline (the unmigrated copy), and generates statements like those that the running
 -- application sends for table $1, each with the number of a role in $5 that may run it. $2 has the
 -- rows from recent_rows.sql. Unless $6 is true, they only read. $7: the migration has touched the
--- table.
+-- table. $8: it may have changed what a write stores.
+--
+-- Statements with the same step do the same for other rows or roles. One that only checks a unique
+-- key has the key's name. One whose result is compared (stored_values.c) has a list of columns, and
+-- leaves a list of their hashes in the setting pagefs.stored; that is empty if it stores no row.
 --
 -- A migration that drops the table ($3) or columns ($4) claims that they are no longer used. Only
 -- a recent insertion can refute that, so all other statements leave them out.
@@ -16,12 +20,17 @@ columns as (
     (select string_agg(quote_literal(enumlabel), ', ') from pg_enum
      where enumtypid = atttypid) as labels,
     (select format('%I = null::%s', attname, oid::regtype) from pg_type
-     where oid = atttypid and oid < 16384 and typcategory in ('B', 'D', 'N', 'S')) as comparison
+     where oid = atttypid and oid < 16384 and typcategory in ('B', 'D', 'N', 'S')) as comparison,
+    -- A value that a new type preserves, such as 1.5 as 1.500, has the same text in its old type.
+    format('hashtextextended(%I::%s::text collate "C", 0)', attname,
+      case when atttypid >= 16384 then 'text' when atttypid = 'json'::regtype then 'jsonb'
+        else format_type(atttypid, atttypmod) end) as hash
   from pg_attribute left join pg_constraint on conrelid = attrelid and contype = 'p'
   where attrelid = $1 and attnum > 0 and not attisdropped),
 
 cells as (
-  select n, origin, c.*, quote_nullable(texts[place]) as value, defaults[place] as is_default
+  select n, origin, c.*, quote_nullable(texts[place]) as value, defaults[place] as is_default,
+    is_settable and not is_key and texts[place] is not null as is_assigned
   from rows from (json_to_recordset($2::json) as (origin text, texts text[], defaults bool[]))
       with ordinality r(origin, texts, defaults, n)
     join columns c on place is not null
@@ -37,8 +46,13 @@ samples as (
     format('(%s) overriding system value values (%s)',
       string_agg(name, ', ') filter (where is_key or not is_default),
       string_agg(value, ', ') filter (where is_key or not is_default)) as given_with_key,
-    string_agg(name || ' = ' || value, ', ')
-      filter (where is_settable and not is_key and value <> 'NULL') as assignments
+    string_agg(name || ' = ' || value, ', ') filter (where is_assigned) as assignments,
+    string_agg(hash, ', ' order by attnum) as hashes,
+    json_agg(json_build_object('name', name, 'is_given', not is_default) order by attnum)
+      as inserted,
+    -- An update keeps the other values, which the migration may have changed.
+    string_agg(hash, ', ' order by attnum) filter (where is_assigned) as assigned_hashes,
+    json_agg(json_build_object('name', name) order by attnum) filter (where is_assigned) as assigned
   from cells
   where origin = 'inserted' or not $3::bool
   group by n, origin),
@@ -97,11 +111,66 @@ union all
       if not pagefs_was_there then raise; end if;
     end;$$, name, key, given_with_key)
   from target, (select * from samples where origin <> 'updated' order by n limit 10) s
-  where key is not null)
+  where key is not null),
 
-select number - 1, action,
-  format('do %L', E'#variable_conflict use_column\nbegin ' || code || ' end')
-from trials, target, unnest($5::oid[]) with ordinality r(role, number)
-where has_table_privilege(role, $1, privilege) and relkind <> 'f'
-  and (privilege = 'select' or $6::bool)
-order by step, number
+-- EXPLAIN looks for the index that ON CONFLICT names, and inserts nothing.
+key_trials(action, code, key) as (
+  select format('inserting with ON CONFLICT (%s)', names),
+    format('execute %L;', format(
+      'explain insert into %s default values on conflict (%s) %s do nothing',
+      t.name, expressions, 'where ' || pg_get_expr(indpred, indrelid))),
+    quote_ident(i.relname)
+  from target t, pg_index join pg_class i on i.oid = indexrelid,
+    lateral (select string_agg(format('(%s)', part), ', '),
+               string_agg(case when indkey[k - 1] > 0 then part else '...' end, ', ')
+             from generate_series(1, indnkeyatts) k,
+               pg_get_indexdef(indexrelid, k, false) part) p(expressions, names)
+  where indrelid = $1 and indisunique and indisvalid and $7 and not $3),
+
+-- Where the row is there already, it is deleted first; so this shares the step of that trial.
+storing_trials(step, n, privilege, action, code, columns) as (
+  select 6, n, 'insert', 'inserting ' || what, format($$
+    declare
+      pagefs_hashes json;
+    begin
+      begin
+        insert into %1$s %2$s returning to_json(array[%3$s]) into pagefs_hashes;
+      exception when unique_violation then
+        delete from %1$s where %4$s;
+        insert into %1$s %5$s returning to_json(array[%3$s]) into pagefs_hashes;
+      end;
+      perform set_config('pagefs.stored', coalesce(pagefs_hashes, '[]')::text, true);
+    end;$$, name, given, hashes, coalesce(key, 'false'), given_with_key), inserted
+  from target, samples where origin <> 'updated' and $8::bool and not $3
+union all
+  select 7, n, 'update', 'updating ' || what, format($$
+    declare
+      pagefs_hashes json;
+    begin
+      update %s set %s where %s returning to_json(array[%s]) into pagefs_hashes;
+      perform set_config('pagefs.stored', pagefs_hashes::text, true);
+    end;$$, name, assignments, key, assigned_hashes), assigned
+  from target, (select * from samples order by n limit 10) s
+  where key is not null and assignments is not null and $8 and not $3),
+
+roles as (select * from unnest($5::oid[]) with ordinality r(role, number)),
+
+all_trials(number, step, n, privilege, action, code, key, columns) as (
+  select number, step, 0, privilege, action, code, null, null::json
+  from trials, roles where has_table_privilege(role, $1, privilege)
+union all
+  select number, 2, 0, 'insert', action, code, key, null
+  from key_trials, roles where has_table_privilege(role, $1, 'insert')
+union all
+  -- One role is enough for these.
+  select number, step, n, privilege, action, code, null, columns
+  from storing_trials, lateral (
+    select number from roles
+    where has_table_privilege(role, $1, privilege) and has_table_privilege(role, $1, 'select')
+    order by number limit 1) r)
+
+select number - 1, step, action,
+  format('do %L', E'#variable_conflict use_column\nbegin ' || code || ' end'), key, columns
+from all_trials, target
+where relkind <> 'f' and (privilege = 'select' or $6::bool)
+order by step, n, number, action, code

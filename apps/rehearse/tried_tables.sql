@@ -1,8 +1,8 @@
 -- Lists the tables on which application_trials.c tries the application's statements. This text is
 -- appended to counterparts.sql. It returns, for each table and view of the baseline (the unmigrated
--- copy): whether it is gone, and the numbers of its dropped columns; whether it has triggers; and a
--- column that a publication now sends, though its subscribers haven't heard of it. A follower
--- copies new columns by itself.
+-- copy): its oid now, unless it is gone; the numbers of its dropped columns; whether it has
+-- triggers; and a column that a publication now sends, though its subscribers haven't heard of it.
+-- A follower copies new columns by itself.
 , published as (
   select distinct on (r.oid) r.oid, pubname, c.name
   from pg_publication_tables p
@@ -32,7 +32,7 @@ required as (
         where indisunique and indnkeyatts = 1 and indpred is null) end
   order by r.oid, attnum)
 
-select r.oid, is_partition, new_oid is null,
+select r.oid, is_partition, new_oid,
   case when kind in ('r', 'p', 'f') and numbers is not null then numbers else '{}' end,
   new_oid in (select tgrelid from pg_trigger where not tgisinternal),
   quote_ident(pubname), quote_ident(p.name), state, why

@@ -1,12 +1,16 @@
 /* Judges the rehearsal of a migration: a pure function from its observations (facts.h) and the
- * user's limits to a report with findings. */
+ * user's limits and policy to a report with findings. */
 #ifndef PFS_APPS_REHEARSE_VERDICT_H
 #define PFS_APPS_REHEARSE_VERDICT_H
 
 #include "apps/rehearse/losses.h"
+#include "apps/rehearse/policy.h"
 #include "base/human_text.h"
 
 #define PFS_NO_LIMIT UINT64_MAX
+/* Unless the user sets a limit on locks, a longer lock is an error. In a strict rehearsal it is
+ * only a warning, since the verdict mustn't depend on the machine's load. */
+#define PFS_DEFAULT_LOCK_NS UINT64_C(1000000000)
 
 struct pfs_rehearsal_limits {
     uint64_t lock_ns;   /* how long one table's writers or readers may be blocked */
@@ -15,6 +19,7 @@ struct pfs_rehearsal_limits {
     uint64_t rows;      /* rows that one transaction may update or delete in one table */
     uint64_t destroyed; /* rows that one table loses, or values of one dropped column */
     bool is_strict;     /* a hazard is an error, unless the migration acknowledges it */
+    struct pfs_rehearsal_policy policy;
 };
 
 /* These are the command's exit codes. */
@@ -25,13 +30,12 @@ enum pfs_rehearsal_verdict {
     PFS_REHEARSAL_INCOMPLETE = 125,
 };
 
-/* Only an error keeps a rehearsal from passing. */
-enum pfs_finding_severity { PFS_SEVERITY_ERROR, PFS_SEVERITY_WARNING, PFS_SEVERITY_NOTE };
-
+/* In the order in which the report ranks them. */
 enum pfs_finding_kind {
     PFS_FINDING_BLOCKED,         /* the command has tried to reach another server */
     PFS_FINDING_INCOMPLETE,      /* something couldn't be observed */
     PFS_FINDING_FAILED,          /* the migration wasn't applied in full */
+    PFS_FINDING_ERROR,           /* an error that the command has ignored */
     PFS_FINDING_DESTROYED,       /* amount: rows or values */
     PFS_FINDING_OVERWRITTEN,     /* amount: non-null values of one column that were changed */
     PFS_FINDING_APPLICATION,     /* the application that is still running would fail */
@@ -41,24 +45,8 @@ enum pfs_finding_kind {
     PFS_FINDING_ROWS,            /* amount: rows that one transaction locks */
     PFS_FINDING_TIME,            /* amount: ns */
     PFS_FINDING_WAL,             /* amount: bytes */
-    PFS_FINDING_ERROR,           /* an error that the command has ignored */
     PFS_FINDING_WAIT,            /* no short lock_timeout, or a lock order that can deadlock */
     PFS_FINDING_ACKNOWLEDGEMENT, /* an acknowledgement that matches no finding */
-};
-
-/* A finding that breaks one of these rules is a *hazard*. A migration can acknowledge a hazard by
- * the rule's name (intentions.h). */
-enum pfs_hazard_rule {
-    PFS_RULE_NONE,
-    PFS_RULE_DATA_LOSS,
-    PFS_RULE_OVERWRITTEN,
-    PFS_RULE_BREAKS_APPLICATION,
-    PFS_RULE_DISAPPEARED,
-    PFS_RULE_MISSING_INDEX,
-    PFS_RULE_LONG_LOCK,
-    PFS_RULE_MANY_ROWS,
-    PFS_RULE_LOCK_TIMEOUT,
-    PFS_RULE_LOCK_ORDER,
 };
 
 struct pfs_finding {
@@ -75,7 +63,19 @@ struct pfs_finding {
     enum pfs_hazard_rule rule;
     const char *object; /* what it is about, as an acknowledgement names it; or NULL */
     const struct pfs_acknowledgement *acknowledged;
-    uint64_t repeats; /* the number of similar findings that were left out; none is worse */
+    const char *policy; /* the policy's line that has set the severity; or NULL */
+    uint64_t repeats;   /* the number of similar findings that were left out; none is worse */
+    bool is_above_limit;
+
+    /* It does harm only while the old code runs, or only if its table is large in production. */
+    bool needs_old_code, needs_large_table;
+    bool is_worked_on; /* a lock's statement scans or rewrites this table, rather than another */
+    bool is_lesser;    /* the harm is obvious or passes, which ranks it lower than its kind */
+
+    /* Findings of one rule with the same cause form a *group*, which is shown and acknowledged as
+     * one. `cause` is any text that identifies the cause; NULL: the statement is the cause. */
+    const char *cause;
+    size_t group; /* the index of the group's first finding */
 };
 
 struct pfs_rehearsal_report {
@@ -91,21 +91,20 @@ struct pfs_rehearsal_report {
     size_t n_findings;
     const char **caveats; /* sentences that say what the rehearsal couldn't determine */
     size_t n_caveats;
+    const char *policy_path; /* the file that has the policy; or NULL */
+    const char **proposals;  /* without a policy: lines for one that would fit the errors */
+    size_t n_proposals;
     struct pfs_memory_pool pool; /* owns the strings */
 };
 
 /* Build the report.
- * Ownership: the report points into the facts; the caller releases it, unless this fails.
+ * Ownership: the report points into the facts and the limits; the caller releases it, unless this fails.
  * Errors:    PFS_ENOMEM. */
 int pfs_rehearsal_judge(const struct pfs_rehearsal_facts *facts,
                         const struct pfs_rehearsal_limits *limits,
                         struct pfs_rehearsal_report *out) PFS_MUST_USE;
 void pfs_rehearsal_report_release(struct pfs_rehearsal_report *report);
 
-/* "error", "warning" or "note". */
-const char *pfs_finding_severity_name(enum pfs_finding_severity severity);
-/* A rule's name, such as "data-loss"; NULL for PFS_RULE_NONE. */
-const char *pfs_hazard_rule_name(enum pfs_hazard_rule rule);
 /* Format a duration, with one decimal if below 10: "0.4 ms", "12 ms", "8.2 s", "140 s". */
 struct pfs_text pfs_rehearsal_span(uint64_t ns);
 

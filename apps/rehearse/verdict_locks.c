@@ -33,7 +33,7 @@ static struct pfs_path describe_traffic(const struct pfs_judge *j,
 
 static struct pfs_path describe_lock_limit(const struct pfs_judge *j)
 {
-    return pfs_path(" (limit: %s)", pfs_rehearsal_span(j->limits->lock_ns).s);
+    return pfs_path(" (limit: %s)", pfs_rehearsal_span(j->lock_limit_ns).s);
 }
 
 /* --- tables ----------------------------------------------------------------------------------- */
@@ -89,6 +89,8 @@ static const struct pfs_statement_facts *find_long_work(const struct pfs_judge *
         if (!pfs_judge_may_block(s) && s->may_have_committed)
             continue;
         for (const struct pfs_effect *e = s->effects; e; e = e->next) {
+            if (pfs_policy_lists(j->limits->policy.small_tables, e->table))
+                continue;
             read += read_rows(j, s, e);
             written += written_rows(e);
         }
@@ -111,18 +113,18 @@ static const struct pfs_statement_facts *find_locker(const struct pfs_transactio
 
 /* The statement to blame, among those that ran under the lock:
  *
- *     above the limit   the slowest
- *     below it          the slowest that reads all rows, since its time grows with the table;
+ *     a long lock       the slowest
+ *     any other         the slowest that reads all rows, since its time grows with the table;
  *                       or else the one that took the lock */
 static const struct pfs_statement_facts *find_cause(const struct pfs_judge *j,
                                                     const struct pfs_statement_facts *locker,
                                                     const struct pfs_table_facts *table,
-                                                    bool is_exceeded)
+                                                    bool is_slow)
 {
     const struct pfs_statement_facts *slowest = NULL;
 
     for (const struct pfs_statement_facts *s = locker; s; s = s->next) {
-        if (!is_exceeded && !reads_all_rows(j, s, table))
+        if (!is_slow && !reads_all_rows(j, s, table))
             continue;
         if (!slowest || s->costs.time_ns > slowest->costs.time_ns)
             slowest = s;
@@ -166,7 +168,8 @@ static enum pfs_table_work work_of(const struct pfs_judge *j, const struct pfs_s
 
 /* "": there is no advice. */
 static struct pfs_path advise(const struct pfs_judge *j, const struct pfs_transaction_facts *t,
-                              const struct pfs_statement_facts *locker, const struct pfs_finding *f)
+                              const struct pfs_statement_facts *locker, const struct pfs_finding *f,
+                              bool is_about_time)
 {
     const char *form = pfs_safer_form(f->statement->sql, work_of(j, f->statement),
                                       find_target(t, f), j->facts->version);
@@ -174,7 +177,7 @@ static struct pfs_path advise(const struct pfs_judge *j, const struct pfs_transa
 
     for (const struct pfs_statement_facts *s = locker; s; s = s->next)
         busy_ns += s->costs.time_ns;
-    if (f->severity == PFS_SEVERITY_ERROR && busy_ns < f->amount / 2)
+    if (is_about_time && busy_ns < f->amount / 2)
         return pfs_path("For most of that time no statement ran: commit before the tool does "
                         "other work.");
     if (form)
@@ -209,12 +212,15 @@ static struct pfs_path describe_blocking(const struct pfs_lock_facts *lock)
     return pfs_path("writes for %s", writes.s);
 }
 
-/* A lock that blocks is an error above the limit, a warning if it would get there as the table
- * grows, and otherwise a note. It is a hazard above the limit, or with long work under it. */
+/* A lock that blocks is an error above the limit. It is a warning if it would get there as the table
+ * grows, or if no limit applies but it is long. Otherwise it is a note. It is a hazard above the
+ * limit, or with long work under it. */
 static void judge_lock(struct pfs_judge *j, const struct pfs_transaction_facts *t,
                        const struct pfs_lock_facts *lock)
 {
-    const bool is_exceeded = lock->blocks_writes_ns > j->limits->lock_ns;
+    const bool is_exceeded = lock->blocks_writes_ns > j->lock_limit_ns;
+    const bool is_slow = is_exceeded || (j->lock_limit_ns == PFS_NO_LIMIT &&
+                                         lock->blocks_writes_ns > PFS_DEFAULT_LOCK_NS);
     const struct pfs_statement_facts *locker = find_locker(t, lock);
     const struct pfs_statement_facts *long_work = find_long_work(j, locker);
     struct pfs_finding f = {PFS_FINDING_LOCK, PFS_SEVERITY_NOTE, .amount = lock->blocks_writes_ns,
@@ -224,12 +230,12 @@ static void judge_lock(struct pfs_judge *j, const struct pfs_transaction_facts *
 
     if (long_work || is_exceeded)
         f.rule = PFS_RULE_LONG_LOCK;
-    f.statement =
-        long_work && !is_exceeded ? long_work : find_cause(j, locker, f.table, is_exceeded);
+    f.statement = long_work && !is_exceeded ? long_work : find_cause(j, locker, f.table, is_slow);
     if (reads_all_rows(j, f.statement, f.table)) {
         const bool is_rewritten = rewrites(j, pfs_effect_on(f.statement, f.table));
 
         f.severity = PFS_SEVERITY_WARNING;
+        f.is_worked_on = true;
         work = is_rewritten ? ", and is rewritten" : ", and is scanned";
     } else if (is_covered(t, lock)) {
         return;
@@ -240,8 +246,10 @@ static void judge_lock(struct pfs_judge *j, const struct pfs_transaction_facts *
     if (is_exceeded) {
         f.severity = PFS_SEVERITY_ERROR;
         limit = describe_lock_limit(j);
+    } else if (is_slow) {
+        f.severity = PFS_SEVERITY_WARNING;
     }
-    const struct pfs_path advice = advise(j, t, locker, &f);
+    const struct pfs_path advice = advise(j, t, locker, &f, is_slow && (is_exceeded || !long_work));
 
     f.advice = *advice.s ? advice.s : NULL;
     pfs_judge_add(j, f,
@@ -269,7 +277,7 @@ static uint64_t changed_rows(const struct pfs_statement_facts *s,
 static void judge_rows(struct pfs_judge *j, const struct pfs_transaction_facts *t,
                        const struct pfs_table_facts *whole)
 {
-    struct pfs_finding f = {PFS_FINDING_ROWS, .table = whole,
+    struct pfs_finding f = {PFS_FINDING_ROWS, .table = whole, .needs_large_table = true,
                             .advice = "Change them in batches, and commit each."};
     uint64_t most = 0, locked_ns = 0;
     struct pfs_path limit = {""};
@@ -288,7 +296,7 @@ static void judge_rows(struct pfs_judge *j, const struct pfs_transaction_facts *
     }
     if (f.amount > j->limits->rows)
         limit = pfs_path(" (limit: %" PRIu64 " rows)", j->limits->rows);
-    else if (locked_ns > j->limits->lock_ns)
+    else if (locked_ns > j->lock_limit_ns)
         limit = describe_lock_limit(j);
     else if (f.amount < PFS_MANY_ROWS)
         return;
@@ -314,6 +322,7 @@ static void judge_batches(struct pfs_judge *j, const struct pfs_statement_facts 
                                   .amount = s->commits ? changed_rows(s, whole) / s->commits : 0,
                                   .table = whole,
                                   .statement = s,
+                                  .needs_large_table = true,
                                   .advice = "Change them in batches of 5,000, and commit each."};
 
     if (f.amount > PFS_MANY_ROWS && !pfs_table_is_unwritten(whole))

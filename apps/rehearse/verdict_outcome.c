@@ -1,5 +1,4 @@
-/* Judges what a migration leaves: lost and changed data, missing parts of the schema, and the
- * statements of the running application that no longer work. */
+/* Judges what a migration leaves: lost and changed data, and missing parts of the schema. */
 #include <assert.h>
 #include <inttypes.h>
 
@@ -7,8 +6,7 @@
 #include "apps/rehearse/verdict_impl.h"
 #include "base/bytes.h"
 
-/* How an acknowledgement names a table's column or index. part may be "". */
-static struct pfs_path part_of(const struct pfs_table_facts *table, const char *part)
+struct pfs_path pfs_judge_part_name(const struct pfs_table_facts *table, const char *part)
 {
     return pfs_path("%s%s%s", pfs_whole_table(table)->known_as, *part ? "." : "", part);
 }
@@ -37,7 +35,7 @@ static struct pfs_path describe_loss(const struct pfs_loss *loss)
 static void judge_loss(struct pfs_judge *j, const struct pfs_loss *loss)
 {
     const bool is_exceeded = loss->total > j->limits->destroyed;
-    const struct pfs_path object = part_of(loss->whole, loss->column);
+    const struct pfs_path object = pfs_judge_part_name(loss->whole, loss->column);
     const struct pfs_finding f = {.kind = PFS_FINDING_DESTROYED,
                                   .rule = PFS_RULE_DATA_LOSS,
                                   .object = object.s,
@@ -112,7 +110,7 @@ static const struct pfs_statement_facts *find_overwriter(const struct pfs_judge 
 
 static void judge_overwrite(struct pfs_judge *j, const struct pfs_overwrite *o)
 {
-    const struct pfs_path object = part_of(o->table, o->unknown ? "" : o->column);
+    const struct pfs_path object = pfs_judge_part_name(o->table, o->unknown ? "" : o->column);
     struct pfs_finding f = {.kind = PFS_FINDING_OVERWRITTEN,
                             .rule = PFS_RULE_OVERWRITTEN,
                             .object = object.s,
@@ -157,15 +155,38 @@ static void judge_missing_statistics(struct pfs_judge *j, struct pfs_finding f,
                                      const struct pfs_missing_object *o)
 {
     const struct pfs_path advice = advise_analyze(f.table);
+    const struct pfs_path cause = pfs_path("statistics of %s", pfs_whole_table(f.table)->name);
 
     f.table = pfs_whole_table(f.table);
     f.advice = advice.s;
+    f.cause = cause.s;
+    f.needs_large_table = f.is_lesser = true;
     f.severity = PFS_SEVERITY_WARNING;
     if (!o->is_indexed)
         f.rule = PFS_RULE_NONE;
     pfs_judge_add(
         j, f,
         pfs_path("The planner's statistics of column %s of %s are gone.", o->name, f.table->name));
+}
+
+/* The first statement that has dropped the table, or else the last that has locked it exclusively,
+ * which every way of removing a part of it does; or NULL. */
+static const struct pfs_statement_facts *find_remover(const struct pfs_judge *j,
+                                                      const struct pfs_table_facts *table)
+{
+    const struct pfs_statement_facts *locker = NULL;
+
+    for (const struct pfs_transaction_facts *t = j->facts->transactions; t && table; t = t->next) {
+        for (const struct pfs_statement_facts *s = t->statements; s; s = s->next) {
+            const struct pfs_effect *e = pfs_effect_on(s, table);
+
+            if (e->storage == PFS_STORAGE_DROPPED)
+                return s;
+            if (e->lock == PFS_LEVEL_ACCESS_EXCLUSIVE)
+                locker = s;
+        }
+    }
+    return locker;
 }
 
 static void judge_missing_object(struct pfs_judge *j, const struct pfs_missing_object *o)
@@ -180,17 +201,23 @@ static void judge_missing_object(struct pfs_judge *j, const struct pfs_missing_o
         return;
     }
     if (o->table && strcmp(o->kind, "relation") != 0) {
-        object = part_of(o->table, o->name);
+        object = pfs_judge_part_name(o->table, o->name);
         what = pfs_path("%s on %s", what.s, o->table->name);
     }
+    /* Each kind has its own group, so that a lost index isn't one name among those of 30 views. */
+    const struct pfs_statement_facts *remover = find_remover(j, o->table);
+    const struct pfs_path cause = pfs_path("%s %" PRIu64, o->kind, remover ? remover->number : 0);
+
     f.object = object.s;
+    f.cause = cause.s;
+    f.is_lesser = !o->table || strcmp(o->kind, "relation") == 0; /* queries fail at once */
     pfs_judge_add_hazard(j, f,
                          pfs_path("%s is gone, though no statement drops it by name.", what.s));
 }
 
 static void judge_index_gap(struct pfs_judge *j, const struct pfs_index_gap *gap)
 {
-    const struct pfs_path object = part_of(gap->table, gap->index);
+    const struct pfs_path object = pfs_judge_part_name(gap->table, gap->index);
     const struct pfs_path analyze = advise_analyze(gap->table);
     struct pfs_finding f = {.kind = PFS_FINDING_INDEX,
                             .severity = PFS_SEVERITY_WARNING,
@@ -200,6 +227,7 @@ static void judge_index_gap(struct pfs_judge *j, const struct pfs_index_gap *gap
     struct pfs_path what = {"is invalid at the end, so no query can use it."};
 
     if (gap->kind == PFS_INDEX_LAST_DROPPED) {
+        f.needs_large_table = true;
         what =
             pfs_path("is dropped, and no other begins with %s. Whether production's queries need "
                      "it isn't known here: see its idx_scan in pg_stat_user_indexes.",
@@ -214,60 +242,23 @@ static void judge_index_gap(struct pfs_judge *j, const struct pfs_index_gap *gap
     pfs_judge_add(j, f, pfs_path("The index %s on %s %s", gap->index, gap->table->name, what.s));
 }
 
-/* --- the application -------------------------------------------------------------------------- */
-
-static void judge_failed_trial(struct pfs_judge *j, const struct pfs_failed_trial *t)
+/* Whether production deletes such rows isn't known, so this is no hazard. */
+static void judge_unindexed_key(struct pfs_judge *j, const struct pfs_index_gap *gap)
 {
-    const struct pfs_finding f = {.kind = PFS_FINDING_APPLICATION,
-                                  .rule = PFS_RULE_BREAKS_APPLICATION,
-                                  .object = t->object,
-                                  .table = t->table};
+    const struct pfs_path object = pfs_judge_part_name(gap->table, gap->index);
+    const struct pfs_path advice =
+        pfs_path("First create an index on %s (%s).", gap->table->name, gap->first_key);
+    const struct pfs_finding f = {PFS_FINDING_INDEX, PFS_SEVERITY_WARNING, .object = object.s,
+                                  .table = gap->table, .advice = advice.s};
 
-    pfs_judge_add_hazard(
-        j, f,
-        pfs_path("The running application breaks on %s. For %s%s, %s now fails: %s", t->object,
-                 t->role ? "role " : "all roles", t->role ? t->role : "", t->action,
-                 pfs_judge_error_text(t->sqlstate, t->message).s));
+    if (!pfs_policy_lists(j->limits->policy.small_tables, gap->table))
+        pfs_judge_add(j, f,
+                      pfs_path("No index supports the new foreign key %s, so each row that is "
+                               "deleted from %s makes Postgres scan %s.",
+                               gap->index, gap->referenced, gap->table->name));
 }
 
-/* The weaker locks are those of reads, writes and concurrent index builds. */
-static bool is_altered(const struct pfs_judge *j, const struct pfs_table_facts *table)
-{
-    for (const struct pfs_transaction_facts *t = j->facts->transactions; t; t = t->next)
-        for (const struct pfs_statement_facts *s = t->statements; s; s = s->next)
-            for (const struct pfs_effect *e = s->effects; e; e = e->next)
-                if (pfs_whole_table(e->table) == table && e->lock >= PFS_LEVEL_SHARE)
-                    return true;
-    return false;
-}
-
-/* A table that is always slow mustn't stop every migration, so only an altered one counts. */
-static void judge_untried(struct pfs_judge *j, const struct pfs_table_facts *table)
-{
-    const struct pfs_finding f = {
-        .kind = PFS_FINDING_APPLICATION, .rule = PFS_RULE_BREAKS_APPLICATION, .table = table};
-
-    if (is_altered(j, table))
-        pfs_judge_add_hazard(
-            j, f,
-            pfs_path(
-                "The running application may break on %s. Not all of its writes were tried: %s.",
-                table->name, table->untried));
-}
-
-static void judge_publication(struct pfs_judge *j, const struct pfs_table_facts *table)
-{
-    const struct pfs_path object = part_of(table, table->published_column);
-    const struct pfs_finding f = {.kind = PFS_FINDING_APPLICATION,
-                                  .rule = PFS_RULE_BREAKS_APPLICATION,
-                                  .object = object.s,
-                                  .table = pfs_whole_table(table)};
-
-    pfs_judge_add_hazard(j, f,
-                         pfs_path("Publication %s sends the new column %s of %s. Replication stops "
-                                  "at each subscriber that doesn't have it first.",
-                                  table->publication, table->published_column, f.table->name));
-}
+/* --- the whole -------------------------------------------------------------------------------- */
 
 void pfs_judge_outcome(struct pfs_judge *j)
 {
@@ -282,14 +273,10 @@ void pfs_judge_outcome(struct pfs_judge *j)
         judge_overwrite(j, o);
     for (const struct pfs_missing_object *o = facts->missing_objects; o; o = o->next)
         judge_missing_object(j, o);
-    for (const struct pfs_index_gap *gap = facts->index_gaps; gap; gap = gap->next)
-        judge_index_gap(j, gap);
-    for (const struct pfs_failed_trial *t = facts->failed_trials; t; t = t->next)
-        judge_failed_trial(j, t);
-    for (const struct pfs_table_facts *table = facts->tables; table; table = table->next) {
-        if (table->publication)
-            judge_publication(j, table);
-        if (table->untried)
-            judge_untried(j, table);
+    for (const struct pfs_index_gap *gap = facts->index_gaps; gap; gap = gap->next) {
+        if (gap->kind == PFS_INDEX_FOREIGN_KEY)
+            judge_unindexed_key(j, gap);
+        else
+            judge_index_gap(j, gap);
     }
 }

@@ -37,6 +37,7 @@ static void judge_timeout(struct pfs_judge *j, const struct lock_request *r)
         .rule = PFS_RULE_LOCK_TIMEOUT,
         .table = whole,
         .statement = r->statement,
+        .cause = "no timeout",
         .advice = "Begin with SET lock_timeout = '500ms', and try again if that runs out."};
 
     if (!ms.is_known || (ms.n > 0 && ms.n <= TIMEOUT_MAX_MS))
@@ -129,9 +130,13 @@ static bool gives_up_in_time(const struct pfs_judge *j, const struct lock_reques
 static void judge_order(struct pfs_judge *j, const struct lock_request *requests, size_t n,
                         const struct lock_request *wanted)
 {
+    const struct pfs_path transaction = pfs_path("%" PRIu64, requests->statement->number);
+
     for (const struct lock_request *held = requests; held < requests + n; held++) {
         const char *conflict = find_conflict(held, wanted);
 
+        if (conflict && pfs_policy_is_unused(&j->limits->policy, held->table))
+            continue;
         if (!conflict || !comes_first(held, wanted) || gives_up_in_time(j, held, wanted))
             continue;
         const struct pfs_path advice = pfs_path(
@@ -143,6 +148,7 @@ static void judge_order(struct pfs_judge *j, const struct lock_request *requests
                                       .rule = PFS_RULE_LOCK_ORDER,
                                       .table = pfs_whole_table(wanted->table),
                                       .statement = wanted->statement,
+                                      .cause = transaction.s,
                                       .advice = advice.s};
 
         pfs_judge_add_hazard(j, f,

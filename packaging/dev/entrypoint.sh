@@ -75,13 +75,23 @@ docker_process_init_files() {
 
 # ---- the variables -------------------------------------------------------------------------------
 
-# Sets $has_file if the repository has a pagefs.conf, and $only_file if that alone describes the
+# describes_project FILE: the file exists, and has more than a policy for rehearsals.
+describes_project() {
+    test -e "$1" && awk '
+        NR == 1 { sub(/^\357\273\277/, "") }
+        /^[ \t]*\[/ { in_policy = tolower($0) ~ /\[rehearse\]/; has_policy += in_policy }
+        !in_policy && !/^[ \t\r]*([#;]|$)/ { has_more = 1 }
+        END { exit has_policy && !has_more }' "$1"
+}
+
+# Sets $has_file if the repository has such a pagefs.conf, and $only_file if that alone describes the
 # cluster. The defaults of the postgres image don't apply then.
 read_variables() {
     local name
     for name in POSTGRES_{USER,PASSWORD,DB,INITDB_ARGS}; do file_env "$name"; done
     has_file='' only_file='' has_user=${POSTGRES_USER:+yes}
-    test ! -e "$(git rev-parse --show-toplevel 2>/dev/null || pwd)/pagefs.conf" || has_file=yes
+    describes_project "$(git rev-parse --show-toplevel 2>/dev/null || pwd)/pagefs.conf" &&
+        has_file=yes
     if test -z "$POSTGRES_USER$POSTGRES_DB$POSTGRES_INITDB_ARGS$(compgen -G "$SCRIPTS/*")"; then
         only_file=$has_file
     fi

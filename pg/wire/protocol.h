@@ -94,6 +94,7 @@ enum pfs_pg_error_field {
     PFS_PG_FIELD_SQLSTATE = 'C',
     PFS_PG_FIELD_MESSAGE = 'M',
     PFS_PG_FIELD_HINT = 'H',
+    PFS_PG_FIELD_CONTEXT = 'W',
     PFS_PG_FIELD_ROUTINE = 'R',
 };
 

@@ -203,7 +203,7 @@ static int check_database(const struct cmd_pg_options *o, const struct pfs_dev_s
         return 0;
     if (*described && strcmp(described, o->database) != 0)
         return pfs_fail(PFS_EINVAL,
-                        "this would load the first database of " PFS_DEV_CONF_FILE
+                        "this would load the first database of " PFS_CONF_FILE
                         ", %s: name the dump in its section [database %s], and run `pagefs dev up`",
                         described, o->database);
     if (*described || o->force || o->forget || !pfs_dev_metadata_has_dump(last))
@@ -213,7 +213,7 @@ static int check_database(const struct cmd_pg_options *o, const struct pfs_dev_s
     return pfs_fail(
         PFS_EEXIST,
         "this would replace the import of %s. To have both, write the sections [database %s] and "
-        "[database %s] into " PFS_DEV_CONF_FILE
+        "[database %s] into " PFS_CONF_FILE
         ", each with `dump = FILE`, and run `pagefs dev up`. To replace it, add --force",
         known, known, o->database);
 }

@@ -193,7 +193,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     if (code >= 0)
         return code;
     code = run_on_copy(&c, cmd == &cmd_dev_run ? NULL : &r, argv, &locks);
-    pfs_guard_release(&r.guard);
+    cmd_rehearsal_release(&r);
     if (locks.baseline_fd >= 0)
         close(locks.baseline_fd);
     if (locks.copy_fd >= 0) { /* without the locks, entering the project removes the copies */

@@ -1,25 +1,10 @@
-/* Reads pagefs.conf(5):
- *
- *     port = 5432               # keys of the project come before the first section
- *     [database shop]
- *     extensions = citext, "uuid-ossp"
- *     [role "the app"]
- *     password = 'it''s #1'
- *     [settings]
- *     work_mem = 16MB
- *
- * A comment begins with # or ; at the start of a line or after a blank. Whatever isn't understood
- * is an error, so that a misspelt key can't go unnoticed. */
+/* Reads the parts of pagefs.conf(5) that describe a project's servers. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "apps/dev/config/dev_spec.h"
-#include "apps/dev/dev_state.h"
-#include "base/textfile.h"
 
-#define BLANKS         " \t"
-#define NAME_BYTES_MAX 63   /* Postgres would truncate a longer one */
-#define LINE_BYTES_MAX 1000 /* so that a value fits a struct pfs_path, even with escapes */
+#define NAME_BYTES_MAX 63 /* Postgres would truncate a longer one */
 
 enum conf_section { SECTION_TOP, SECTION_DATABASE, SECTION_ROLE, SECTION_SETTINGS };
 enum conf_type { TYPE_TEXT, TYPE_NAME, TYPE_PATH, TYPE_SWITCH, TYPE_PORT, TYPE_VERSION };
@@ -54,73 +39,18 @@ struct conf_reader {
     struct pfs_dev_spec own; /* this file's entries */
     const char *path;
     bool is_trusted;
-    struct pfs_path where;
+    struct pfs_conf_line line;
     enum conf_section section;
     struct pfs_path subject; /* of that section */
-    const char *at;          /* in the line */
 };
 
 static int add(struct conf_reader *r, enum pfs_dev_key key, const char *subject, const char *value)
 {
-    return pfs_dev_spec_add(&r->own, (struct pfs_dev_entry){key, subject, value, r->where.s,
+    return pfs_dev_spec_add(&r->own, (struct pfs_dev_entry){key, subject, value, r->line.where.s,
                                                             .is_trusted = r->is_trusted});
 }
 
 /* --- values ----------------------------------------------------------------------------------- */
-
-static bool is_comment(const char *at)
-{
-    return (*at == '#' || *at == ';') && strchr(BLANKS, at[-1]);
-}
-
-/* Go past this character, if it is the next one. */
-static bool take_char(struct conf_reader *r, char c)
-{
-    r->at += strspn(r->at, BLANKS);
-    if (*r->at != c)
-        return false;
-    r->at++;
-    return true;
-}
-
-static int expect_end(const struct conf_reader *r)
-{
-    const char *rest = r->at + strspn(r->at, BLANKS);
-
-    if (!*rest || is_comment(rest))
-        return 0;
-    return pfs_fail(
-        PFS_EINVAL,
-        "the line should end before \"%s\"; put a value that has quotes in single quotes", rest);
-}
-
-/* Two quotes stand for one. */
-static int take_quoted(struct conf_reader *r, char *out)
-{
-    const char quote = *r->at++;
-
-    for (; *r->at; r->at++) {
-        if (*r->at == quote && *++r->at != quote)
-            return 0;
-        *out++ = *r->at;
-    }
-    return pfs_fail(PFS_EINVAL, "the closing %c is missing", quote);
-}
-
-/* Take a text in quotes, or else all up to a comment or one of the characters in `stops`. */
-static int take_value(struct conf_reader *r, const char *stops, struct pfs_path *out)
-{
-    struct pfs_path bare = {""};
-
-    *out = bare;
-    r->at += strspn(r->at, BLANKS);
-    if (*r->at == '"' || *r->at == '\'')
-        return take_quoted(r, out->s);
-    for (char *to = bare.s; *r->at && !strchr(stops, *r->at) && !is_comment(r->at);)
-        *to++ = *r->at++;
-    *out = pfs_path("%s", pfs_textfile_trim(bare.s));
-    return 0;
-}
 
 static bool is_number_in(const char *text, long min, long max)
 {
@@ -132,15 +62,12 @@ static bool is_number_in(const char *text, long min, long max)
 
 static int convert_switch(struct pfs_path *value)
 {
-    static const char *const words[] = {"off", "on", "no", "yes", "false", "true", "0", "1", NULL};
+    bool is_on;
+    const int err = pfs_conf_parse_switch(value->s, &is_on);
 
-    for (size_t i = 0; words[i]; i++) {
-        if (strcasecmp(value->s, words[i]) == 0) {
-            *value = pfs_path("%s", words[i % 2]);
-            return 0;
-        }
-    }
-    return pfs_fail(PFS_EINVAL, "it must be yes or no, not %s", value->s);
+    if (!err)
+        *value = pfs_path("%s", is_on ? "on" : "off");
+    return err;
 }
 
 /* Check a value, and give it the form that entries have. */
@@ -166,27 +93,22 @@ static int convert(const struct conf_reader *r, enum conf_type type, struct pfs_
 
 /* --- lines ------------------------------------------------------------------------------------ */
 
-static int read_section(struct conf_reader *r)
+static int read_section(void *reader, const char *kind, const char *name)
 {
-    struct pfs_path kind;
-    int err = take_value(r, BLANKS "]", &kind);
+    struct conf_reader *r = reader;
+    const bool is_role = strcasecmp(kind, "role") == 0;
 
-    if (!err)
-        err = take_value(r, "]", &r->subject);
-    if (err)
-        return err;
-    if (!take_char(r, ']'))
-        return pfs_fail(PFS_EINVAL, "the closing ] is missing");
-    if (strcasecmp(kind.s, "settings") == 0 && !*r->subject.s) {
+    r->subject = pfs_path("%s", name);
+    if (strcasecmp(kind, "settings") == 0 && !*name) {
         r->section = SECTION_SETTINGS;
         return 0;
     }
-    const bool is_role = strcasecmp(kind.s, "role") == 0;
-
-    if (!is_role && strcasecmp(kind.s, "database") != 0)
-        return pfs_fail(PFS_EINVAL, "a section is [database NAME], [role NAME] or [settings]");
+    if (!is_role && strcasecmp(kind, "database") != 0)
+        return pfs_fail(PFS_EINVAL,
+                        "a section is [database NAME], [role NAME], [settings] or [rehearse]");
     r->section = is_role ? SECTION_ROLE : SECTION_DATABASE;
-    err = convert(r, TYPE_NAME, &r->subject);
+    const int err = convert(r, TYPE_NAME, &r->subject);
+
     return err ? err : add(r, is_role ? PFS_DEV_KEY_ROLE : PFS_DEV_KEY_DATABASE, r->subject.s, "");
 }
 
@@ -204,7 +126,7 @@ static int add_once(struct conf_reader *r, enum pfs_dev_key key, const char *sub
 static int read_setting(struct conf_reader *r, const char *name)
 {
     struct pfs_path value;
-    const int err = take_value(r, "", &value);
+    const int err = pfs_conf_take_value(&r->line, false, &value);
 
     if (err)
         return err;
@@ -222,12 +144,12 @@ static int read_values(struct conf_reader *r, const struct conf_key *k)
     int err;
 
     do {
-        err = take_value(r, k->is_list ? "," : "", &value);
+        err = pfs_conf_take_value(&r->line, k->is_list, &value);
         if (!err)
             err = convert(r, k->type, &value);
         if (!err)
             err = (k->is_list ? add : add_once)(r, k->key, r->subject.s, value.s);
-    } while (!err && k->is_list && take_char(r, ','));
+    } while (!err && k->is_list && pfs_conf_take_comma(&r->line));
     return err;
 }
 
@@ -247,56 +169,24 @@ static int read_key(struct conf_reader *r, const char *name)
                     known.s);
 }
 
-static int read_assignment(struct conf_reader *r)
+static int read_assignment(void *reader, const char *key)
 {
-    const size_t len = strcspn(r->at, "=");
-    struct pfs_path written = pfs_path("%.*s", (int)len, r->at);
-    const char *key = pfs_textfile_trim(written.s);
+    struct conf_reader *r = reader;
     const struct pfs_path name = pfs_dev_setting_name(key, strlen(key));
-    int err;
 
-    r->at += len;
-    if (!*name.s || !take_char(r, '='))
-        return pfs_fail(PFS_EINVAL, "a line must be KEY = VALUE, a [section] or a # comment");
-    err = r->section == SECTION_SETTINGS ? read_setting(r, name.s) : read_key(r, name.s);
-    return err ? pfs_context(err, "%s", key) : 0;
-}
-
-static int read_line(struct conf_reader *r, const char *text, size_t len)
-{
-    struct pfs_path line = pfs_path("%.*s", (int)len, text);
-    int err = 0;
-
-    if (len > LINE_BYTES_MAX)
-        return pfs_fail(PFS_EINVAL, "a line may have at most %d bytes", LINE_BYTES_MAX);
-    if (!pfs_dev_state_can_store(line.s))
-        return pfs_fail(PFS_EINVAL, "the line isn't UTF-8: save the file in that encoding");
-    r->at = pfs_textfile_trim(line.s);
-    if (strncmp(r->at, "<<<<<<<", 7) == 0) {
-        err = pfs_fail(PFS_EINVAL, "resolve this merge conflict");
-    } else if (*r->at && *r->at != '#' && *r->at != ';') {
-        err = take_char(r, '[') ? read_section(r) : read_assignment(r);
-        if (!err)
-            err = expect_end(r);
-    }
-    r->at = NULL;
-    return err;
+    if (!*name.s)
+        return pfs_fail(PFS_EINVAL, "a key has only letters, digits, underscores and a dot");
+    return r->section == SECTION_SETTINGS ? read_setting(r, name.s) : read_key(r, name.s);
 }
 
 int pfs_dev_spec_parse(struct pfs_dev_spec *d, const char *text, const char *path, bool is_trusted)
 {
     struct conf_reader r = {.path = path, .is_trusted = is_trusted};
-    int err = 0;
+    const struct pfs_conf_handler handler = {false, read_section, read_assignment, &r};
+    int err = pfs_conf_parse(text, path, &handler, &r.line);
 
-    for (unsigned number = 1; !err && *text; number++) {
-        const size_t len = strcspn(text, "\n");
-
-        r.where = pfs_path("%s:%u", path, number);
-        err = read_line(&r, text, len);
-        text += len + (text[len] == '\n');
-    }
     for (const struct pfs_dev_entry *e = r.own.entries; !err && e; e = e->next)
         err = pfs_dev_spec_add(d, *e);
     pfs_dev_spec_release(&r.own);
-    return err ? pfs_context(err, "%s", r.where.s) : 0;
+    return err;
 }

@@ -9,9 +9,8 @@
 #ifndef PFS_APPS_DEV_CONFIG_DEV_SPEC_H
 #define PFS_APPS_DEV_CONFIG_DEV_SPEC_H
 
+#include "apps/cli/project_conf.h"
 #include "apps/dev/config/dev_metadata.h"
-
-#define PFS_DEV_CONF_FILE "pagefs.conf"
 
 enum pfs_dev_key {
     /* The entry's `subject` is "". */

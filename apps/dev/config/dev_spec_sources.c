@@ -1,9 +1,7 @@
 #include "apps/dev/config/dev_spec_sources.h"
 
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #include "apps/dev/git/dev_git.h"
 #include "base/json_fields.h"
@@ -36,31 +34,30 @@ static int add_options(const struct dev_project *p, const struct pfs_dev_metadat
 
 static int add_text(const char *text, const char *path, struct dev_gathered_spec *out)
 {
-    out->has_file = true;
+    const struct pfs_dev_entry *last = out->all.entries;
+    int err;
+
+    while (last && last->next)
+        last = last->next;
     out->text = strdup(text);
     if (!out->text)
         return pfs_fail(PFS_ENOMEM, "out of memory");
-    return pfs_dev_spec_parse(&out->all, text, path, out->is_trusted);
+    err = pfs_dev_spec_parse(&out->all, text, path, out->is_trusted);
+    /* A file with nothing but a policy for rehearsals says nothing about the project. */
+    out->has_file = (last ? last->next : out->all.entries) ||
+                    !strcasestr(text, "[" PFS_CONF_REHEARSE_SECTION "]");
+    return err;
 }
 
 static int add_committed(const char *top, struct dev_gathered_spec *out)
 {
-    const struct pfs_path path = pfs_path("%s/" PFS_DEV_CONF_FILE, top);
-    struct pfs_buf text;
-    struct stat st;
-    int err;
+    const struct pfs_path path = pfs_path("%s/" PFS_CONF_FILE, top);
+    char *text = NULL;
+    int err = *top ? pfs_conf_read(path.s, &text) : 0;
 
-    if (!*top)
-        return 0;
-    if (lstat(path.s, &st) != 0)
-        return errno == ENOENT ? 0 : pfs_fail_errno(errno, "%s", path.s);
-    if (!S_ISREG(st.st_mode)) /* a committed link could lead to the user's other files */
-        return pfs_fail(PFS_EINVAL, "%s must be a regular file, not a link or a directory", path.s);
-    pfs_buf_init(&text, FILE_BYTES_MAX);
-    err = pfs_textfile_read(path.s, &text);
-    if (!err)
-        err = add_text((char *)text.data, path.s, out);
-    pfs_buf_release(&text);
+    if (text)
+        err = add_text(text, path.s, out);
+    free(text);
     return err;
 }
 
@@ -129,8 +126,8 @@ int dev_spec_last_applied(const struct dev_project *p, const char *branch,
     *out = (struct dev_gathered_spec){0};
     err = add_options(p, metadata, out);
     if (!err && metadata->conf) /* named as `git show` would take it */
-        err = add_text(metadata->conf,
-                       pfs_path("%s:" PFS_DEV_CONF_FILE, pfs_dev_name_of(branch).s).s, out);
+        err = add_text(metadata->conf, pfs_path("%s:" PFS_CONF_FILE, pfs_dev_name_of(branch).s).s,
+                       out);
     return err ? err : add_own(out);
 }
 

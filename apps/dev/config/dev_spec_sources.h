@@ -17,7 +17,7 @@
 struct dev_gathered_spec {
     struct pfs_dev_spec all;
     char *text;      /* of source 2; NULL: there is no such file */
-    bool has_file;   /* source 2 or 3 exists */
+    bool has_file;   /* source 3 exists, or source 2 with more than a policy for rehearsals */
     bool is_trusted; /* the user has asked for all of it to be applied */
 };
 

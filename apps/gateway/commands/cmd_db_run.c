@@ -266,7 +266,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         code = with_database(create, lease_ns, &r, argv);
     }
     json_decref(create);
-    pfs_guard_release(&r.guard);
+    cmd_rehearsal_release(&r);
     return cmd_run_exit_code(code);
 }
 

@@ -173,7 +173,7 @@ static int with_copy(struct call *c, const char *volume, char **argv)
         code = cmd_fail(argv, CMD_RUN_FAILED);
     else
         code = rehearse(c, argv);
-    pfs_guard_release(&c->rehearsal.guard);
+    cmd_rehearsal_release(&c->rehearsal);
     pfs_cancel_forget_signal();
     json_decref(c->traffic);
     if (pfs_pg_sides_end(&c->side, 1, pfs_pg_sides_end(&c->baseline, 1, 0)))

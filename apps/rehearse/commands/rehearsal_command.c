@@ -21,9 +21,19 @@ void cmd_rehearsal_drop_options(struct pfs_option *options, const struct cmd_reh
 int cmd_rehearsal_prepare(struct cmd_rehearsal *r, char **argv)
 {
     r->guard.is_strict = r->limits.is_strict;
-    if (pfs_guard_prepare(&r->guard, (const char *const *)(argv + optind)))
+    if (pfs_policy_read(&r->limits.policy))
         return cmd_fail(argv, CMD_RUN_FAILED);
+    if (pfs_guard_prepare(&r->guard, (const char *const *)(argv + optind))) {
+        pfs_memory_pool_release(&r->limits.policy.pool);
+        return cmd_fail(argv, CMD_RUN_FAILED);
+    }
     return -1;
+}
+
+void cmd_rehearsal_release(struct cmd_rehearsal *r)
+{
+    pfs_guard_release(&r->guard);
+    pfs_memory_pool_release(&r->limits.policy.pool);
 }
 
 void cmd_rehearsal_lacks_baseline(struct cmd_rehearsal_copy *copy)
@@ -138,6 +148,7 @@ static int add_refusals(const struct pfs_guard *guard, struct pfs_rehearsal_fact
 
     if (*guard->unguarded.s)
         facts->unguarded = pfs_memory_pool_utf8(pool, guard->unguarded.s);
+    facts->has_uninspected = guard->has_uninspected;
     for (size_t i = 0; i < guard->n_refusals; i++) {
         const struct pfs_guard_refusal *refusal = &guard->refusals[i];
         struct pfs_blocked_connection *b;
@@ -214,6 +225,7 @@ int cmd_rehearse_on(struct cmd_rehearsal *options, const struct cmd_rehearsal_co
         .no_baseline = copy->no_baseline.s,
         .needs_baseline = options->limits.is_strict,
         .copy = copy->traits,
+        .lock_timeout_ms = options->limits.policy.lock_timeout_ms.n,
         .warm = options->warm,
         .ignore = options->ignore,
         .hides_values = options->hides_values || copy->traits.is_masked,

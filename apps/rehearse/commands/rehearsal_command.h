@@ -17,18 +17,12 @@ struct cmd_rehearsal {
 
 #define CMD_REHEARSAL_DEFAULTS                                                                     \
     {                                                                                              \
-        .limits = {                                                                                \
-            UINT64_C(1000000000),                                                                  \
-            PFS_NO_LIMIT,                                                                          \
-            PFS_NO_LIMIT,                                                                          \
-            PFS_NO_LIMIT,                                                                          \
-            PFS_NO_LIMIT,                                                                          \
-            false                                                                                  \
-        }                                                                                          \
+        .limits = { PFS_NO_LIMIT, PFS_NO_LIMIT, PFS_NO_LIMIT, PFS_NO_LIMIT, PFS_NO_LIMIT }         \
     }
 
 #define CMD_REHEARSAL_OPTIONS(r)                                                                   \
-    CMD_ROW("max-lock", 0, "SPAN", "limit: a table's writers or readers are blocked; default: 1s", \
+    CMD_ROW("max-lock", 0, "SPAN",                                                                 \
+            "limit: a table's writers or readers are blocked; default: 1s, or none with --strict", \
             .span = &(r)->limits.lock_ns),                                                         \
         CMD_ROW("max-time", 0, "SPAN", "limit: the time of all transactions",                      \
                 .span = &(r)->limits.time_ns),                                                     \
@@ -63,7 +57,8 @@ void cmd_rehearsal_drop_options(struct pfs_option *options, const struct cmd_reh
     "The command must connect by DATABASE_URL, or by PGHOST, PGPORT, PGUSER,\n"                    \
     "PGPASSWORD and PGDATABASE. Its output goes to standard error. The copy is deleted.\n"         \
     "Connections to other Postgres servers are stopped, and fail the rehearsal.\n"                 \
-    "In a project of `pagefs dev`, the usual URL leads the command to the copy, too.\n"
+    "In a project of `pagefs dev`, the usual URL leads the command to the copy, too.\n"            \
+    "The section [rehearse] of pagefs.conf(5) adapts the rules to your deployment.\n"
 
 #define CMD_REHEARSAL_EXIT_CODES                                                                   \
     "0 within the limits; 1 a limit is exceeded, or --strict finds a hazard; 2 the command has "   \
@@ -71,9 +66,10 @@ void cmd_rehearsal_drop_options(struct pfs_option *options, const struct cmd_reh
     "there is no copy or no full report, or wrong usage; 126 the command can't be run; 127 it "    \
     "isn't found"
 
-/* Check the command at argv[optind], before a copy is made or the environment changes. Returns -1
- * to go on, and then the caller releases r->guard; or else the exit code. */
+/* Read the policy and check the command at argv[optind], before a copy is made or the environment
+ * changes. Returns -1 to go on, and then the caller releases r; or else the exit code. */
 int cmd_rehearsal_prepare(struct cmd_rehearsal *r, char **argv);
+void cmd_rehearsal_release(struct cmd_rehearsal *r);
 
 /* A copy whose server is ready, and has recovered completely. */
 struct cmd_rehearsal_copy {

@@ -226,6 +226,8 @@ static json_t *finding_json(const struct pfs_finding *f)
     pfs_json_set_text(j, "object", f->object);
     pfs_json_set_text(j, "acknowledged", f->acknowledged ? f->acknowledged->reason : NULL);
     pfs_json_set_uint(j, "repeats", f->repeats);
+    pfs_json_set_uint(j, "group", f->group);
+    pfs_json_set_text(j, "policy", f->policy);
     return j;
 }
 
@@ -249,5 +251,8 @@ json_t *cmd_rehearsal_json(const struct pfs_rehearsal_report *report)
         json_array_append_new(findings, finding_json(&report->findings[i]));
     for (size_t i = 0; i < report->n_caveats; i++)
         json_array_append_new(array_in(j, "caveats"), json_string(report->caveats[i]));
+    pfs_json_set_text(j, "policy", report->policy_path);
+    for (size_t i = 0; i < report->n_proposals; i++)
+        json_array_append_new(array_in(j, "proposed_policy"), json_string(report->proposals[i]));
     return j;
 }

@@ -5,13 +5,16 @@
 
 #include <ctype.h>
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "apps/cli/project_conf.h"
 #include "base/clock.h"
 #include "base/path.h"
 #include "base/quote.h"
 
 #define FINDINGS_MAX   30
+#define MEMBERS_MAX    12 /* of a group, after its first finding */
 #define STATEMENTS_MAX 200
 #define SQL_MAX        160                 /* bytes */
 #define SLOW_NS        (PFS_NS_PER_S / 10) /* such a statement is shown, whatever it did */
@@ -81,43 +84,122 @@ static struct pfs_path costs_of(const struct pfs_costs *c)
 
 /* --- findings --------------------------------------------------------------------------------- */
 
-/* The statement that acknowledges a finding. */
-static struct pfs_path acknowledgement_of(const struct pfs_finding *f)
+/* The finding after `f` in its group; or NULL. */
+static const struct pfs_finding *next_member(const struct page *p, const struct pfs_finding *f)
 {
-    const char *quote = strpbrk(f->object, "'\\") ? "$allow$" : "'";
+    const struct pfs_finding *end = p->report->findings + p->report->n_findings;
 
-    return pfs_path("SET pagefs.allow = %s%s %s: REASON%s;", quote, pfs_hazard_rule_name(f->rule),
-                    f->object, quote);
+    for (const struct pfs_finding *next = f + 1; next < end; next++)
+        if (next->group == f->group)
+            return next;
+    return NULL;
 }
 
-static void print_finding(const struct page *p, const struct pfs_finding *f)
+static bool repeats_object(const struct page *p, const struct pfs_finding *first,
+                           const struct pfs_finding *f)
+{
+    while (first != f && strcmp(first->object, f->object) != 0)
+        first = next_member(p, first);
+    return first != f;
+}
+
+/* Print the statement that acknowledges a group. It names each object, so that it covers nothing
+ * that the author hasn't seen. */
+static void print_acknowledgement(const struct page *p, const struct pfs_finding *first)
+{
+    const char *quote = "'";
+    char *text = NULL;
+    size_t len;
+    FILE *out = open_memstream(&text, &len);
+
+    if (!out)
+        return;
+    for (const struct pfs_finding *f = first; f; f = next_member(p, f))
+        if (strpbrk(f->object, "'\\"))
+            quote = "$allow$";
+    fprintf(out, "SET pagefs.allow = %s%s", quote, pfs_hazard_rule_name(first->rule));
+    for (const struct pfs_finding *f = first; f; f = next_member(p, f))
+        if (!repeats_object(p, first, f))
+            fprintf(out, "%s %s", f == first ? "" : ",", f->object);
+    fprintf(out, ": REASON%s;", quote);
+    if (fclose(out) == 0)
+        item(p, 1, "If it is meant:", text, SIZE_MAX);
+    free(text);
+}
+
+/* Where the sentences of a group differ in little but their objects, those are enough. */
+static void print_members(const struct page *p, const struct pfs_finding *first)
+{
+    const bool shows_texts = first->kind <= PFS_FINDING_APPLICATION;
+    struct pfs_path objects = {""};
+    uint64_t left_out = first->repeats;
+    unsigned shown = 0;
+
+    for (const struct pfs_finding *f = first; (f = next_member(p, f)); left_out += f->repeats) {
+        if (shown == MEMBERS_MAX || (!shows_texts && repeats_object(p, first, f))) {
+            left_out++;
+            continue;
+        }
+        shown++;
+        if (shows_texts)
+            item(p, 1, "Also:", f->text, SIZE_MAX);
+        else
+            join(&objects, f->object);
+    }
+    if (*objects.s)
+        item(p, 1, "Likewise:", objects.s, SIZE_MAX);
+    if (left_out)
+        item(p, 1, "", pfs_path("And %" PRIu64 " more like it.", left_out).s, SIZE_MAX);
+}
+
+static void print_group(const struct page *p, const struct pfs_finding *f)
 {
     const struct pfs_statement_facts *s = f->statement;
 
     item(p, 0, pfs_path("%s:", pfs_finding_severity_name(f->severity)).s, f->text, SIZE_MAX);
     if (s)
         item(p, 1, pfs_path("Statement %" PRIu64 ":", s->number).s, s->sql, SQL_MAX);
-    if (f->repeats)
-        item(p, 1, "", pfs_path("And %" PRIu64 " more like it.", f->repeats).s, SIZE_MAX);
+    print_members(p, f);
     if (f->advice)
         item(p, 1, f->kind == PFS_FINDING_BLOCKED ? "To do:" : "Safer:", f->advice, SIZE_MAX);
+    if (f->policy)
+        item(p, 1, "Policy:", f->policy, SIZE_MAX);
     if (f->acknowledged)
         item(p, 1, "Acknowledged:",
              *f->acknowledged->reason ? f->acknowledged->reason : "no reason is given", SQL_MAX);
-    else if (f->rule != PFS_RULE_NONE && p->report->is_strict)
-        item(p, 1, "If it is meant:", acknowledgement_of(f).s, SIZE_MAX);
+    else if (f->rule != PFS_RULE_NONE && f->severity == PFS_SEVERITY_ERROR &&
+             (p->report->is_strict || !f->is_above_limit))
+        print_acknowledgement(p, f);
 }
 
 static void print_findings(const struct page *p)
 {
-    const size_t n = p->report->n_findings;
+    size_t n = 0; /* groups */
 
-    if (n > 0)
+    if (p->report->n_findings > 0)
         heading(p, "Findings");
-    for (size_t i = 0; i < n && i < FINDINGS_MAX; i++)
-        print_finding(p, &p->report->findings[i]);
+    for (size_t i = 0; i < p->report->n_findings; i++)
+        if (p->report->findings[i].group == i && n++ < FINDINGS_MAX)
+            print_group(p, &p->report->findings[i]);
     if (n > FINDINGS_MAX)
         item(p, 0, "", pfs_path("and %zu more, which --json lists", n - FINDINGS_MAX).s, SIZE_MAX);
+}
+
+/* In Markdown, the indentation makes the lines a block of code, which needs no escapes. */
+static void print_proposals(const struct page *p)
+{
+    const struct page plain = {.f = p->f};
+
+    if (p->report->n_proposals == 0)
+        return;
+    heading(p, "Policy");
+    fprintf(p->f,
+            "%sTo state what holds for all migrations, commit the lines that are true in "
+            "pagefs.conf:\n%s",
+            p->markdown ? "" : "  ", p->markdown ? "\n" : "");
+    item(&plain, 1, "", "[" PFS_CONF_REHEARSE_SECTION "]", SIZE_MAX);
+    for (size_t i = 0; i < p->report->n_proposals; i++)
+        item(&plain, 1, "", p->report->proposals[i], SIZE_MAX);
 }
 
 /* --- transactions ----------------------------------------------------------------------------- */
@@ -223,6 +305,7 @@ void cmd_print_rehearsal(FILE *f, const struct pfs_rehearsal_report *report, boo
     fprintf(f, "%" PRIu64 " statement%s: %s.\n", statements, statements == 1 ? "" : "s",
             costs_of(&report->costs).s);
     print_findings(&p);
+    print_proposals(&p);
     for (const struct pfs_transaction_facts *t = report->facts->transactions; t; t = t->next)
         print_transaction(&p, ++number, t);
     heading(&p, "Keep in mind");

@@ -5,11 +5,13 @@
 #include <linux/audit.h>
 #include <linux/filter.h>
 #include <linux/seccomp.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
 #include <sys/wait.h>
@@ -210,10 +212,10 @@ bool pfs_connect_filter_answer(int listener, const struct pfs_connect_call *call
                   : pfs_connect_filter_finish(listener, call, EACCES);
 }
 
-/* --- redirecting ------------------------------------------------------------------------------ */
+/* --- diverting -------------------------------------------------------------------------------- */
 
 /* A descriptor of ours for the call's socket; or -1. pidfd_open() takes a process, not a thread. */
-static int borrow_socket(const struct pfs_connect_call *call)
+static int copy_descriptor(const struct pfs_connect_call *call)
 {
     FILE *status = fopen(pfs_path("/proc/%d/status", (int)call->thread).s, "re");
     char line[128];
@@ -231,33 +233,63 @@ static int borrow_socket(const struct pfs_connect_call *call)
     return fd;
 }
 
-bool pfs_connect_filter_redirect(int listener, const struct pfs_connect_call *call, unsigned port,
-                                 unsigned *own_port, int *errnum)
+static bool shares_our_network(pid_t thread)
+{
+    struct stat ours, theirs;
+
+    /* A kernel without network namespaces has no such file. */
+    if (stat("/proc/self/ns/net", &ours) != 0)
+        return true;
+    return stat(pfs_path("/proc/%d/ns/net", (int)thread).s, &theirs) == 0 &&
+           ours.st_ino == theirs.st_ino;
+}
+
+int pfs_connect_filter_borrow(int listener, const struct pfs_connect_call *call)
+{
+    uint64_t id = call->id;
+    const int fd = shares_our_network(call->thread) ? copy_descriptor(call) : -1;
+
+    /* If the call has ended since, that may be another process's descriptor. */
+    if (fd >= 0 && ioctl(listener, SECCOMP_IOCTL_NOTIF_ID_VALID, &id) == 0)
+        return fd;
+    pfs_close_quietly(fd);
+    return -1;
+}
+
+int pfs_connect_filter_divert(int socket, unsigned port, unsigned *own_port)
 {
     union {
         struct sockaddr any;
         struct sockaddr_in v4;
         struct sockaddr_in6 v6;
-    } at = {.v6 = {.sin6_family = call->address.ss_family, .sin6_port = htons((uint16_t)port)}};
+    } at = {0};
     socklen_t len = sizeof(at);
-    uint64_t id = call->id;
-    const int fd = borrow_socket(call);
+    const int off = 0;
 
-    /* If the call has ended since, that may be another process's descriptor. */
-    if (fd < 0 || ioctl(listener, SECCOMP_IOCTL_NOTIF_ID_VALID, &id) != 0) {
-        pfs_close_quietly(fd);
-        return false;
-    }
-    if (at.any.sa_family == AF_INET6)
-        inet_pton(AF_INET6, "::ffff:127.0.0.1", &at.v6.sin6_addr);
-    else
-        at.v4.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-    *errnum = connect(fd, &at.any, len) == 0 ? 0 : errno;
     *own_port = 0;
-    if ((*errnum == 0 || *errnum == EINPROGRESS) && getsockname(fd, &at.any, &len) == 0)
-        *own_port = ntohs(at.v4.sin_port); /* at the same offset in both */
-    close(fd);
-    return true;
+    if (getsockname(socket, &at.any, &len) != 0)
+        return errno;
+    at.v4.sin_port = htons((uint16_t)port); /* at the same offset in both */
+    if (at.any.sa_family == AF_INET6) {
+        setsockopt(socket, IPPROTO_IPV6, IPV6_V6ONLY, &off, sizeof(off));
+        inet_pton(AF_INET6, "::ffff:127.0.0.1", &at.v6.sin6_addr);
+    } else {
+        at.v4.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+    }
+    const int errnum = connect(socket, &at.any, len) == 0 ? 0 : errno;
+
+    if ((errnum == 0 || errnum == EINPROGRESS) && getsockname(socket, &at.any, &len) == 0)
+        *own_port = ntohs(at.v4.sin_port);
+    return errnum;
+}
+
+bool pfs_connect_filter_is_unconnected(int socket)
+{
+    struct tcp_info info;
+    socklen_t len = sizeof(info);
+
+    return getsockopt(socket, IPPROTO_TCP, TCP_INFO, &info, &len) == 0 &&
+           info.tcpi_state == TCP_CLOSE;
 }
 
 /* --- the check -------------------------------------------------------------------------------- */

@@ -37,11 +37,16 @@ bool pfs_connect_filter_next(int listener, int channel, struct pfs_connect_call 
  * the answer. */
 bool pfs_connect_filter_answer(int listener, const struct pfs_connect_call *call, bool passes);
 
-/* Connect the call's socket to a port of 127.0.0.1, in place of the address that it has asked for.
- * *errnum is the result for the caller, such as 0 or EINPROGRESS, and *own_port the socket's port
- * if a new connection was begun. False: the socket can't be had, as before Linux 5.6. */
-bool pfs_connect_filter_redirect(int listener, const struct pfs_connect_call *call, unsigned port,
-                                 unsigned *own_port, int *errnum);
+/* Return a descriptor of the call's socket, which the caller closes. -1: it can't be had, as before
+ * Linux 5.6, or it belongs to another network namespace. */
+int pfs_connect_filter_borrow(int listener, const struct pfs_connect_call *call);
+/* Connect a borrowed socket to a port of 127.0.0.1, in place of the address that the call has asked
+ * for. Returns the call's result, such as 0 or EINPROGRESS. *own_port is the socket's port if a new
+ * connection was begun, and otherwise 0. */
+int pfs_connect_filter_divert(int socket, unsigned port, unsigned *own_port);
+/* Whether a borrowed socket is for TCP, and is neither connected nor connecting. Some programs call
+ * connect() again to learn the result of their first call. */
+bool pfs_connect_filter_is_unconnected(int socket);
 /* End the call with this result, without running it. Returns as pfs_connect_filter_answer(). */
 bool pfs_connect_filter_finish(int listener, const struct pfs_connect_call *call, int errnum);
 

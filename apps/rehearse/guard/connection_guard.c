@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -10,6 +11,7 @@
 #include "apps/rehearse/guard/connect_filter.h"
 #include "apps/rehearse/guard/destination.h"
 #include "apps/rehearse/guard/guard_rules.h"
+#include "apps/rehearse/guard/inspection.h"
 #include "apps/rehearse/guard/server_arguments.h"
 #include "base/beneath.h"
 #include "base/notice.h"
@@ -26,6 +28,16 @@ struct attempt {
     const char *origin;       /* of the known server that fits best; or NULL */
     bool is_exact;            /* it is that server for certain */
     struct pfs_path settings; /* that have this address, with commas */
+};
+
+/* A connection that is inspected, on a thread of its own. */
+struct pfs_guard_relay {
+    struct pfs_guard_relay *next;
+    struct pfs_guard *guard;
+    struct attempt attempt;
+    struct pfs_inspection inspection;
+    pthread_t thread;
+    atomic_bool is_done;
 };
 
 /* --- before the command runs ------------------------------------------------------------------ */
@@ -197,6 +209,7 @@ static struct pfs_path reason_for(const struct attempt *a, enum pfs_connect_ruli
         [PFS_CONNECT_LOCAL_SERVER] = "a Postgres server on this machine",
         [PFS_CONNECT_PAGEFS] = "where pagefs serves other databases",
         [PFS_CONNECT_USUAL_PORT] = "a usual port of Postgres or a pooler",
+        [PFS_CONNECT_PROTOCOL] = "with Postgres' protocol",
         [PFS_CONNECT_HANDOFF] = "which runs commands that pagefs can't guard",
         [PFS_CONNECT_NETWORK] = "which --strict doesn't allow",
         [PFS_CONNECT_UNREADABLE] = "which the kernel doesn't let pagefs read"};
@@ -225,6 +238,20 @@ static struct pfs_path advice_for(const struct attempt *a, enum pfs_connect_ruli
                     *a->settings.s ? a->settings.s : "its configuration or defaults", option.s);
 }
 
+static bool is_new_refusal(const struct pfs_guard *g, const struct pfs_guard_refusal *r)
+{
+    unsigned alike = 0;
+
+    for (size_t i = 0; i < g->n_refusals; i++) {
+        if (g->refusals[i].is_fatal != r->is_fatal)
+            continue;
+        if (++alike == PFS_GUARD_REFUSALS_MAX ||
+            strcmp(g->refusals[i].address.s, r->address.s) == 0)
+            return false;
+    }
+    return true;
+}
+
 static void note_refusal(struct pfs_guard *g, const struct attempt *a,
                          enum pfs_connect_ruling ruling)
 {
@@ -234,39 +261,138 @@ static void note_refusal(struct pfs_guard *g, const struct attempt *a,
         .reason = reason_for(a, ruling),
         .advice = advice_for(a, ruling),
         .is_fatal = pfs_guard_is_fatal(ruling)};
-    unsigned alike = 0;
 
-    for (size_t i = 0; i < g->n_refusals; i++) {
-        if (g->refusals[i].is_fatal != r.is_fatal)
+    pthread_mutex_lock(&g->mu);
+    const bool is_new = is_new_refusal(g, &r);
+
+    if (is_new)
+        g->refusals[g->n_refusals++] = r;
+    pthread_mutex_unlock(&g->mu);
+    if (is_new) /* at once, since a tool may keep trying for a long time */
+        pfs_notice("pagefs has stopped a connection to %s, %s.%s%s", r.address.s, r.reason.s,
+                   r.is_fatal ? "" : " ", r.is_fatal ? "" : r.advice.s);
+}
+
+/* --- inspections ------------------------------------------------------------------------------ */
+
+static void on_postgres(void *relay)
+{
+    const struct pfs_guard_relay *r = relay;
+
+    note_refusal(r->guard, &r->attempt,
+                 r->inspection.is_suspect ? pfs_guard_rule(&r->attempt.facts)
+                                          : PFS_CONNECT_PROTOCOL);
+}
+
+static void *relay_main(void *relay)
+{
+    struct pfs_guard_relay *r = relay;
+
+    pfs_inspection_run(&r->inspection);
+    atomic_store(&r->is_done, true);
+    return NULL;
+}
+
+/* Free the relays that have ended, or wait for all of them. */
+static void collect_relays(struct pfs_guard *g, bool waits)
+{
+    for (struct pfs_guard_relay **link = &g->relays, *r; (r = *link);) {
+        if (!waits && !atomic_load(&r->is_done)) {
+            link = &r->next;
             continue;
-        if (++alike == PFS_GUARD_REFUSALS_MAX || strcmp(g->refusals[i].address.s, r.address.s) == 0)
-            return;
+        }
+        pthread_join(r->thread, NULL);
+        *link = r->next;
+        free(r);
     }
-    g->refusals[g->n_refusals++] = r;
-    /* At once, since a tool may keep trying for a long time. */
-    pfs_notice("pagefs has stopped a connection to %s, %s.%s%s", r.address.s, r.reason.s,
-               r.is_fatal ? "" : " ", r.is_fatal ? "" : r.advice.s);
+}
+
+/* Takes the socket. The relay's thread answers the call. */
+static void start_relay(struct pfs_guard *g, int listener, const struct pfs_connect_call *call,
+                        const struct attempt *a, int socket)
+{
+    struct pfs_guard_relay *r = calloc(1, sizeof(*r));
+
+    collect_relays(g, false);
+    if (r) {
+        r->next = g->relays;
+        r->guard = g;
+        r->attempt = *a;
+        r->inspection =
+            (struct pfs_inspection){.notifications = listener,
+                                    .stop = g->channel[0],
+                                    .call = *call,
+                                    .socket = socket,
+                                    .is_suspect = pfs_guard_rule(&a->facts) != PFS_CONNECT_PASSES,
+                                    .on_postgres = on_postgres,
+                                    .ctx = r};
+    }
+    if (r && pfs_thread_start(&r->thread, "guard-relay", relay_main, r) == 0) {
+        g->relays = r;
+        return;
+    }
+    close(socket);
+    free(r);
+    (void)pfs_connect_filter_finish(listener, call, ENOMEM);
 }
 
 /* --- the thread ------------------------------------------------------------------------------- */
 
-/* Returns whether the call was answered. */
-static bool redirect(const struct pfs_guard *g, int listener, const struct pfs_connect_call *call,
-                     const struct attempt *a)
+static bool is_redirected(const struct pfs_guard *g, const struct attempt *a)
+{
+    return *g->redirected.s && !a->facts.is_unreadable && !a->facts.is_allowed &&
+           !a->facts.is_datagram &&
+           pfs_destination_compare(&a->to, g->redirected.s) == PFS_DESTINATION_MATCHES;
+}
+
+/* Takes the socket. */
+static void redirect(const struct pfs_guard *g, int listener, const struct pfs_connect_call *call,
+                     int socket)
 {
     unsigned client_port;
-    int errnum;
+    const int errnum = pfs_connect_filter_divert(socket, g->copy_port, &client_port);
 
-    if (!*g->redirected.s || a->facts.is_unreadable)
-        return false;
-    if (pfs_destination_compare(&a->to, g->redirected.s) != PFS_DESTINATION_MATCHES)
-        return false;
-    if (!pfs_connect_filter_redirect(listener, call, g->copy_port, &client_port, &errnum))
-        return false;
+    close(socket);
     if (client_port)
         g->on_redirect(g->ctx, client_port);
     (void)pfs_connect_filter_finish(listener, call, errnum);
-    return true;
+}
+
+static void decide_by_address(struct pfs_guard *g, int listener,
+                              const struct pfs_connect_call *call, const struct attempt *a)
+{
+    const enum pfs_connect_ruling ruling = pfs_guard_rule(&a->facts);
+
+    if (ruling != PFS_CONNECT_PASSES) {
+        note_refusal(g, a, ruling);
+    } else if (pfs_guard_inspects(&a->facts) && !g->has_uninspected) {
+        g->has_uninspected = true;
+        pfs_notice("warning: pagefs can't check whether the command speaks to a Postgres server at "
+                   "%s; --strict refuses such connections",
+                   pfs_destination_text(&a->to).s);
+    }
+    (void)pfs_connect_filter_answer(listener, call, ruling == PFS_CONNECT_PASSES);
+}
+
+static void handle_call(struct pfs_guard *g, int listener, const struct pfs_connect_call *call)
+{
+    struct attempt a = {0};
+
+    gather_facts(g, call, &a);
+    const bool redirects = is_redirected(g, &a);
+    const int socket =
+        redirects || pfs_guard_inspects(&a.facts) ? pfs_connect_filter_borrow(listener, call) : -1;
+
+    if (socket < 0) {
+        decide_by_address(g, listener, call, &a);
+    } else if (redirects) {
+        redirect(g, listener, call, socket);
+    } else if (pfs_connect_filter_is_unconnected(socket)) {
+        start_relay(g, listener, call, &a, socket);
+    } else { /* the call can't begin a TCP connection */
+        close(socket);
+        (void)pfs_connect_filter_answer(listener, call, true);
+    }
 }
 
 static void *guard_main(void *guard)
@@ -275,26 +401,18 @@ static void *guard_main(void *guard)
     const int listener = pfs_connect_filter_accept(g->channel[0], &g->command);
     struct pfs_connect_call call;
 
-    while (listener >= 0 && pfs_connect_filter_next(listener, g->channel[0], &call)) {
-        struct attempt a = {0};
-        enum pfs_connect_ruling ruling;
-
-        gather_facts(g, &call, &a);
-        ruling = pfs_guard_rule(&a.facts);
-        if (ruling != PFS_CONNECT_PASSES && redirect(g, listener, &call, &a))
-            continue;
-        if (ruling != PFS_CONNECT_PASSES)
-            note_refusal(g, &a, ruling);
-        (void)pfs_connect_filter_answer(listener, &call, ruling == PFS_CONNECT_PASSES);
-    }
+    while (listener >= 0 && pfs_connect_filter_next(listener, g->channel[0], &call))
+        handle_call(g, listener, &call);
+    collect_relays(g, true);
     pfs_close_quietly(listener);
     return NULL;
 }
 
-static void close_channel(const struct pfs_guard *g)
+static void release_channel_and_lock(struct pfs_guard *g)
 {
     close(g->channel[0]);
     close(g->channel[1]);
+    pthread_mutex_destroy(&g->mu);
 }
 
 int pfs_guard_start(struct pfs_guard *g, const char *url)
@@ -315,12 +433,13 @@ int pfs_guard_start(struct pfs_guard *g, const char *url)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, g->channel) != 0)
         return pfs_fail_errno(errno, "creating a socket");
+    pthread_mutex_init(&g->mu, NULL);
     sigfillset(&all); /* signals are for the caller's thread */
     pthread_sigmask(SIG_SETMASK, &all, &before);
     err = pfs_thread_start(&g->thread, "guard", guard_main, g);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     if (err)
-        close_channel(g);
+        release_channel_and_lock(g);
     g->is_running = !err;
     return err;
 }
@@ -340,7 +459,7 @@ void pfs_guard_stop(struct pfs_guard *g)
         return;
     shutdown(g->channel[1], SHUT_WR);
     pthread_join(g->thread, NULL);
-    close_channel(g);
+    release_channel_and_lock(g);
     g->is_running = false;
 }
 

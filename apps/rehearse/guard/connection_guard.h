@@ -1,6 +1,6 @@
 /* Prevents a command from connecting to any Postgres server except one
  * (docs/design/connection-guard.md). It prevents accidents, and doesn't confine an attacker.
- * Threads: only one thread calls these functions; the guard starts a thread of its own. */
+ * Threads: only one thread calls these functions; the guard starts threads of its own. */
 #ifndef PFS_APPS_REHEARSE_GUARD_CONNECTION_GUARD_H
 #define PFS_APPS_REHEARSE_GUARD_CONNECTION_GUARD_H
 
@@ -29,10 +29,11 @@ struct pfs_guard {
     void (*on_redirect)(void *ctx, unsigned client_port);
     void *ctx;
 
-    /* Results. `refusals` belongs to the guard's thread until pfs_guard_stop(). */
+    /* Results. They belong to the guard's threads until pfs_guard_stop(). */
     struct pfs_path unguarded; /* why the guard is inactive and blocks no connections; or "" */
     struct pfs_guard_refusal *refusals;
     size_t n_refusals;
+    bool has_uninspected; /* a connection has passed although its protocol couldn't be read */
 
     /* Private. */
     struct pfs_known_servers known;
@@ -41,6 +42,8 @@ struct pfs_guard {
     int channel[2];     /* the thread's end, and the command's */
     pid_t command;
     pthread_t thread;
+    pthread_mutex_t mu;             /* a leaf lock, which guards the refusals */
+    struct pfs_guard_relay *relays; /* the connections that are being inspected */
     bool is_running;
 };
 

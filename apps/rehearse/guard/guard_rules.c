@@ -35,6 +35,18 @@ static enum pfs_connect_ruling rule_on_socket(const struct pfs_connect_facts *f)
     return PFS_CONNECT_PASSES;
 }
 
+static bool is_own_port(const struct pfs_connect_facts *f)
+{
+    return f->owner == PFS_PORT_OF_COMMAND || f->owner == PFS_PORT_OF_OWN_SERVER;
+}
+
+static bool is_handoff_port(const struct pfs_connect_facts *f)
+{
+    if (is_own_port(f) || f->port == DNS_PORT)
+        return false;
+    return f->is_remote_shell || f->port == DOCKER_PORT || f->port == DOCKER_TLS_PORT;
+}
+
 static enum pfs_connect_ruling rule_on_port(const struct pfs_connect_facts *f)
 {
     if (f->owner == PFS_PORT_OF_POSTGRES)
@@ -43,11 +55,22 @@ static enum pfs_connect_ruling rule_on_port(const struct pfs_connect_facts *f)
         return PFS_CONNECT_PAGEFS;
     if (is_usual_port(f->port)) /* even the command's own, which may be a tunnel */
         return PFS_CONNECT_USUAL_PORT;
-    if (f->owner == PFS_PORT_OF_COMMAND || f->port == DNS_PORT)
-        return PFS_CONNECT_PASSES;
-    if (f->is_remote_shell || f->port == DOCKER_PORT || f->port == DOCKER_TLS_PORT)
+    if (is_handoff_port(f))
         return PFS_CONNECT_HANDOFF;
+    if (is_own_port(f) || f->port == DNS_PORT)
+        return PFS_CONNECT_PASSES;
     return f->is_strict ? PFS_CONNECT_NETWORK : PFS_CONNECT_PASSES;
+}
+
+bool pfs_guard_inspects(const struct pfs_connect_facts *f)
+{
+    if (f->is_unreadable || f->is_allowed || f->is_datagram || !f->port || is_handoff_port(f))
+        return false;
+    /* It is known what listens there. Another process of the command may be a tunnel. */
+    if (f->owner != PFS_PORT_OF_OTHER && f->owner != PFS_PORT_OF_COMMAND)
+        return false;
+    /* A strict guard refuses all other hosts, so that no tunnel can lead anywhere. */
+    return !f->is_strict || f->port == DNS_PORT;
 }
 
 enum pfs_connect_ruling pfs_guard_rule(const struct pfs_connect_facts *f)

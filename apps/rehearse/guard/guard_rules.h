@@ -26,12 +26,16 @@ enum pfs_connect_ruling {
     PFS_CONNECT_LOCAL_SERVER,
     PFS_CONNECT_PAGEFS,
     PFS_CONNECT_USUAL_PORT,
-    PFS_CONNECT_HANDOFF, /* to something that would run commands outside the guard */
-    PFS_CONNECT_NETWORK, /* anything else, under --strict */
+    PFS_CONNECT_PROTOCOL, /* only an inspection has found it to be Postgres */
+    PFS_CONNECT_HANDOFF,  /* to something that would run commands outside the guard */
+    PFS_CONNECT_NETWORK,  /* anything else, under --strict */
     PFS_CONNECT_UNREADABLE,
 };
 
-/* Decide on a connection attempt; the first rule that applies wins. */
+/* Whether the protocol that the command speaks should decide on a connection (inspection.h). */
+bool pfs_guard_inspects(const struct pfs_connect_facts *f);
+/* Decide by the address alone; the first rule that applies wins. For a connection that is
+ * inspected, the ruling only says what is known about the address. */
 enum pfs_connect_ruling pfs_guard_rule(const struct pfs_connect_facts *f);
 /* Whether a connection attempt with this ruling fails the rehearsal, even if the command succeeds
  * without that connection. */

@@ -1,5 +1,6 @@
 /* Collects the Postgres servers that the user's environment and configuration files name, so that
- * connection_guard.h can block connections to them. Threads: one at a time. */
+ * connection_guard.h can name the setting that has led a command to one of them. Threads: one at a
+ * time. */
 #ifndef PFS_APPS_REHEARSE_GUARD_KNOWN_SERVERS_H
 #define PFS_APPS_REHEARSE_GUARD_KNOWN_SERVERS_H
 

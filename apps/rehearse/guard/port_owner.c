@@ -97,14 +97,16 @@ static enum pfs_port_owner kind_of(pid_t pid, pid_t command)
     struct pfs_path program = {""};
     struct pfs_proc_stat stat;
 
-    for (pid_t at = pid; at > 1 && pfs_proc_stat_read(at, &stat); at = stat.parent)
-        if (at == command)
-            return PFS_PORT_OF_COMMAND;
     (void)!readlink(pfs_path("/proc/%d/exe", (int)pid).s, program.s, sizeof(program.s) - 1);
     char *name = basename(program.s);
 
     name[strcspn(name, " ")] = '\0'; /* " (deleted)" follows after an upgrade */
-    if (pfs_word_is_among(name, SERVERS))
+    const bool is_server = pfs_word_is_among(name, SERVERS);
+
+    for (pid_t at = pid; at > 1 && pfs_proc_stat_read(at, &stat); at = stat.parent)
+        if (at == command)
+            return is_server ? PFS_PORT_OF_OWN_SERVER : PFS_PORT_OF_COMMAND;
+    if (is_server)
         return PFS_PORT_OF_POSTGRES;
     return pfs_word_is_among(name, "pagefs pagefs-gateway") ? PFS_PORT_OF_PAGEFS
                                                             : PFS_PORT_OF_OTHER;

@@ -6,10 +6,11 @@
 #include <sys/types.h>
 
 enum pfs_port_owner {
-    PFS_PORT_OF_OTHER,    /* any other process, or none */
-    PFS_PORT_OF_COMMAND,  /* the guarded command, or one of its descendants */
-    PFS_PORT_OF_POSTGRES, /* Postgres or a connection pooler */
-    PFS_PORT_OF_PAGEFS,   /* a gateway, the proxy of `pagefs dev`, or a relay to a server */
+    PFS_PORT_OF_OTHER,      /* any other process, or none */
+    PFS_PORT_OF_COMMAND,    /* the guarded command or a descendant, unless it is the next kind */
+    PFS_PORT_OF_OWN_SERVER, /* a Postgres or a connection pooler that the command has started */
+    PFS_PORT_OF_POSTGRES,   /* any other Postgres or connection pooler */
+    PFS_PORT_OF_PAGEFS,     /* a gateway, the proxy of `pagefs dev`, or a relay to a server */
 };
 
 /* Classify the process that listens on `port`, without connecting to it. */

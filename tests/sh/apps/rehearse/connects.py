@@ -8,10 +8,17 @@ from concurrent.futures import ThreadPoolExecutor
 
 libc = ctypes.CDLL(None, use_errno=True)
 IO_URING_SETUP, PR_SET_DUMPABLE = 425, 4
+SSL_REQUEST = bytes.fromhex("0000000804d2162f")
 
 
 def tcp(port, host="127.0.0.1"):
     socket.create_connection((host, int(port))).close()
+
+
+def postgres(port: str) -> None:
+    with socket.create_connection(("127.0.0.1", int(port))) as server:
+        server.sendall(SSL_REQUEST)
+        server.recv(1)
 
 
 def mapped(port):

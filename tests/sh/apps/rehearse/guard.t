@@ -29,13 +29,17 @@ fails 2 '<EACCES EACCES EACCES EACCES ENOTSUP ENOSYS>' 'each way fails, and so d
     rehearse -- "${connects[@]}" tcp:7001 mapped:7001 threads:7001 \
     "unix:$PGHOST/.s.PGSQL.7001" fastopen:7001 uring
 
-# Nothing listens on these, so a connection that passes gets ECONNREFUSED.
+# Nothing listens on these, so only the lists can tell what they are meant to be.
 echo 'localhost:7005:*:u:secret' >passwords
 printf '[shop]\nhost=localhost\nport=7006\n' >services
-OTHER=postgres://localhost:7003 DB_PORT=7004 PGPASSFILE=passwords PGSERVICEFILE=services \
-    fails 2 '<(EACCES ){7}ECONNREFUSED>' 'known servers, usual ports, and a daemon' \
-    rehearse -- "${connects[@]}" tcp:{7003..7006} tcp:5432 tcp:6432 "unix:$T/docker.sock" tcp:7002
+known=(env OTHER=postgres://localhost:7003 DB_PORT=7004 PGPASSFILE=passwords PGSERVICEFILE=services
+    pagefs rehearse -V "$m")
+fails 2 '<(ECONNRESET ){6}EACCES ECONNREFUSED>' 'known servers, usual ports, and a daemon' \
+    "${known[@]}" -- "${connects[@]}" postgres:{7003..7006} postgres:5432 postgres:6432 \
+    "unix:$T/docker.sock" postgres:7002
 like "$out" 'is set in DB_PORT' '... with the variable to change'
+prints 2 'the server of DB_PORT' '... and --strict refuses them at once' \
+    "${known[@]}" --strict -- "${connects[@]}" tcp:7004
 
 spawn python3 -m http.server --bind 127.0.0.1 7002
 wait_for 30 bash -c ': </dev/tcp/127.0.0.1/7002'

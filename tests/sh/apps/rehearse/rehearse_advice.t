@@ -128,7 +128,7 @@ prints 0 '"verdict": "passed"' 'all advice, followed, passes' rehearse followed 
 is "$(report '[.findings[] | select(.severity == "error").text]')" '[]' '... without an error'
 prints 1 '"verdict": "exceeded"' "the migrations themselves don't" rehearse migrations --strict
 mapfile -t -O 1 found < <(by_schema error .rule)
-mapfile -t -O 1 given < <(by_schema . '.advice // empty')
+mapfile -t -O 1 given < <(by_schema . 'select(.kind != "index").advice // empty')
 for ((i = 1; i <= n; i++)); do
     is "${found[i]:-safe}" "${rules[i]:-safe}" "s$i: ${titles[i]}"
     test -z "${patterns[i]}" || like "${given[i]}" "${patterns[i]}" '... and its advice'

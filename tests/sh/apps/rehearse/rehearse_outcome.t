@@ -159,6 +159,50 @@ migration "$breaks" 'alter table t add check (price <> 1) not valid' \
      create policy p on t using (true)" "$insert"
 migration "$breaks" 'alter table t alter day type text' '' 'select from t where day = current_date'
 
+# ---- what writes store ---------------------------------------------------------------------------
+
+# stores STATEMENT CONDITION: a statement that fails unless the stored row meets the condition.
+stores() { echo "with r as ($1 returning *) select 1 / count(*) from r where $2"; }
+before() { # STATEMENT
+    echo "create function f() returns trigger language plpgsql as 'begin $1; end';
+        create trigger g before insert on u for each row execute function f()"
+}
+table="create table u (id serial primary key, code text unique, price numeric(8, 2),
+    state text default 'new', luck bool default random() < 0.5, at timestamptz default now())"
+sale="insert into u (code, price) values ('C' || random(), 1.25)"
+migration 'breaks-application u.price' \
+    "set pagefs.allow = 'overwritten @.u.price'; alter table u alter price type numeric(8, 1)" \
+    "$table" "$(stores "$sale" 'price = 1.25')"
+migration safe 'alter table u alter price type numeric(12, 4), alter id type bigint' "$table" \
+    "$(stores "$sale" 'price = 1.25')"
+migration 'breaks-application u.at, breaks-application u.state' \
+    'alter table u alter state drop default, alter at drop default' "$table" \
+    "$(stores "$sale" 'state is not null')"
+migration safe "alter table u alter state set default 'open'" "$table" "$sale"
+migration 'breaks-application u.code' "$(before 'new.code = lower(new.code); return new')" \
+    "$table" "$(stores "$sale" "code like 'C%'")"
+migration 'breaks-application u.rows' "$(before 'return null')" "$table" "$(stores "$sale" true)"
+
+# ---- what statements resolve ---------------------------------------------------------------------
+
+upsert="insert into u values (1, 'A') on conflict (a, lower(b)) where a > 0 do nothing"
+keyed='create table u (a int, b text); create unique index k on u (a, lower(b)) where a > 0'
+migration 'breaks-application u.k' 'drop index k; create unique index wider on u (a, b)' "$keyed" \
+    "$upsert"
+migration safe 'drop index k; create unique index other on u (lower(b), a)' "$keyed" "$upsert"
+function_of() { echo "create function f($1) returns int language sql as '${2-select 1}'"; }
+migration 'breaks-application f' "$(function_of 'a int, b int = 0')" "$(function_of 'a int')" \
+    'select f(1)'
+migration 'breaks-application f' "drop function f; $(function_of 'a int, b int')" \
+    "$(function_of 'a int, b int = 0')" 'select f(1)'
+migration safe "drop function f; $(function_of 'a bigint, b int = 0')" "$(function_of 'a int')" \
+    'select f(1)'
+migration safe 'drop function f' "$(function_of 'a int')"
+migration 'breaks-application f' 'alter table u drop a' \
+    "create table u (a int, b int); $(function_of '' 'select a from @.u')" 'select f()'
+migration safe 'alter table u add constraint up foreign key (a) references t not valid' \
+    'create table u as select 1 a from generate_series(1, 10000)'
+
 # ---- all at once ---------------------------------------------------------------------------------
 
 create_schemas
@@ -176,6 +220,9 @@ like "$(report '.findings[] | select(.kind == "acknowledgement").text')" \
         '... or its mistake'
 like "$(report '[.findings[] | select(.kind == "index").text]')" \
     'u is dropped, and no other begins with a.*p is invalid' 'it says why an index is missing'
+like "$(report '[.findings[] | select(.rule == null and .severity == "warning").text]')" \
+    'stores another value in column state.*No index supports the new foreign key up' \
+    'a new default, and a foreign key without an index, are warnings'
 unlike "$(report .caveats)" "Not all|n't (all checked|tried)|stood in" 'nothing was left out'
 
 quietly as owner -f "$T/migrations" || bail "production can't be migrated"

@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# A strict rehearsal doesn't pass a table that it couldn't try, and one stall doesn't fail it.
+# A strict rehearsal doesn't pass a table that it couldn't try, but slow trials don't fail it.
 . "$(dirname "$0")/schemas_lib.sh"
 
 # No row can be turned into text.
@@ -25,4 +25,19 @@ prints 0 'Acknowledged|tested' '... can be acknowledged' rehearse allowed --stri
 prints 0 'Not all writes to s1.t' '... and is only mentioned if it is unaltered' \
     rehearse insert --strict
 ok 'a statement that is slow once is tried again' rehearse stall --strict
+
+# Deleting is slow before the migration, or only afterwards.
+slow="create trigger slow before delete on t for each row execute function sleep()"
+sleeper="create table t (id int primary key); insert into t values (1); create function sleep()
+    returns trigger language plpgsql as 'begin perform pg_sleep(60); return old; end'"
+rm "$T/schemas"
+new_schema "$sleeper; $slow"
+append slow 'alter table t add b int'
+new_schema "$sleeper"
+append slow "$slow"
+create_schemas
+prints 0 'Not all writes to s3.t were tried' 'no slow statement fails a rehearsal' \
+    rehearse slow --strict
+is "$(report '[.findings[] | select(.severity != "note").table]')" '["s4.t"]' \
+    '... and only one that used to be quick is a warning'
 done_testing

@@ -23,6 +23,7 @@ static void test_dev_conf_file__reads_values(void **state)
         {"[role a]\nlogin = no", PFS_DEV_KEY_LOGIN, "a", "off"},
         {"[database a]\nextensions = b , \"c,d\"", PFS_DEV_KEY_EXTENSION, "a", "c,d"},
         {"[database a]\ndump = db/a, b.sql", PFS_DEV_KEY_DUMP, "a", "/top/db/a, b.sql"},
+        {"[rehearse]\nlong-lock = note\n[role a]\nlogin = no", PFS_DEV_KEY_LOGIN, "a", "off"},
         {"[settings]\nDateStyle = iso, dmy", PFS_DEV_KEY_SETTING, "datestyle", "iso, dmy"},
     };
 

@@ -45,6 +45,30 @@ static void test_guard_rules__connections(void **state)
             fail_msg("case %zu: %d", i, pfs_guard_rule(&cases[i].facts));
 }
 
+static void test_guard_rules__inspections(void **state)
+{
+    static const struct {
+        struct pfs_connect_facts facts;
+        bool is_inspected;
+    } cases[] = {
+        {{.port = 443}, true},
+        {{.port = 5432, .is_known = true}, true},
+        {{.port = 7000, .owner = PFS_PORT_OF_COMMAND}, true},
+        {{.port = 53, .is_strict = true}, true},
+        {{.port = 443, .is_strict = true}, false},
+        {{.port = 443, .is_allowed = true}, false},
+        {{.port = 7000, .owner = PFS_PORT_OF_OWN_SERVER}, false},
+        {{.port = 7000, .owner = PFS_PORT_OF_POSTGRES}, false},
+        {{.port = 22, .is_remote_shell = true}, false},
+        {{.path = "/run/nscd/socket"}, false},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++)
+        if (pfs_guard_inspects(&cases[i].facts) != cases[i].is_inspected)
+            fail_msg("case %zu", i);
+}
+
 static int append(void *ctx, const struct pfs_server_name *name, bool is_url)
 {
     struct pfs_path *all = ctx;
@@ -125,6 +149,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_guard_rules__connections),
+        cmocka_unit_test(test_guard_rules__inspections),
         cmocka_unit_test(test_guard_rules__arguments),
         cmocka_unit_test(test_guard_rules__files),
     };

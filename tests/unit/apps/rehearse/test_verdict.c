@@ -115,9 +115,13 @@ static uint64_t or_none(uint64_t limit)
 
 static void judge(const struct row *row)
 {
-    const struct pfs_rehearsal_limits limits = {
-        1000 * NS_PER_MS,          or_none(row->limits.time_ns),   or_none(row->limits.wal_bytes),
-        or_none(row->limits.rows), or_none(row->limits.destroyed), row->limits.is_strict};
+    const struct pfs_rehearsal_limits limits = {.lock_ns = or_none(row->limits.lock_ns),
+                                                .time_ns = or_none(row->limits.time_ns),
+                                                .wal_bytes = or_none(row->limits.wal_bytes),
+                                                .rows = or_none(row->limits.rows),
+                                                .destroyed = or_none(row->limits.destroyed),
+                                                .is_strict = row->limits.is_strict,
+                                                .policy = row->limits.policy};
     struct migration m = {
         .facts = {.machine = "",
                   .postgres = "",
@@ -276,6 +280,9 @@ static const struct row endings[] = {
 #define STRICT           .limits.is_strict = true
 #define LOCKS(table, ms) {"ALTER TABLE", .table.lock = PFS_LEVEL_ACCESS_EXCLUSIVE, \
                           .timeout_ms = {true, (ms)}}
+#define MAX_LOCK         .limits.lock_ns = 1000 * NS_PER_MS
+#define SEVERITY(of, is) .limits.policy.rules[PFS_RULE_##of] = {true, PFS_SEVERITY_##is}
+#define FAILS(sql, with) {sql, .sqlstate = (with)}
 #define REWRITE          {"ALTER TABLE", .ms = 1, T_IS(REWRITTEN)}
 #define LOSS             {SELECT}, .t = {ROWS(5), LEFT(4)}
 
@@ -289,8 +296,28 @@ static const struct row hazards[] = {
      .says = "set pagefs.allow = 'data-loss u'"},
     {"only --strict lets it lift a limit", EXCEEDED, "error t is locked", {ALTER},
      .blocked_ms[T] = 2000, .says = "set pagefs.allow = 'long-lock t'"},
-    {"as here", PASSED, "note t is locked", {ALTER}, .blocked_ms[T] = 2000, STRICT,
-     .says = "set pagefs.allow = 'long-lock t'"},
+    {"as here", PASSED, "note t is locked", {ALTER}, .blocked_ms[T] = 2000, STRICT, MAX_LOCK,
+     .says = "set pagefs.allow = 'long-lock u, t: both'"},
+    {"no default stopwatch", PASSED, "warning t is locked", {ALTER}, .blocked_ms[T] = 2000, STRICT},
+    {"but the user's", EXCEEDED, "limit: 1.0 s", {ALTER}, .blocked_ms[T] = 2000, STRICT, MAX_LOCK},
+    {"which no policy lifts", EXCEEDED, "limit: 1.0 s", {ALTER}, .blocked_ms[T] = 2000, STRICT,
+     MAX_LOCK, SEVERITY(LONG_LOCK, NOTE)},
+    {"a lowered rule", PASSED, "warning t loses", LOSS, STRICT, SEVERITY(DATA_LOSS, WARNING)},
+    {"a raised rule", EXCEEDED, "error t loses", LOSS, SEVERITY(DATA_LOSS, ERROR)},
+    {"a failed change", EXCEEDED, "error A statement failed", {FAILS("altre table t", "42601")},
+     OUTCOME(ROLLED_BACK), STRICT},
+    {"a failed query", PASSED, "warning A statement", {ERROR("42P01")}, OUTCOME(ROLLED_BACK), STRICT},
+    {"one that writes", EXCEEDED, "error A statement",
+     {FAILS("with d as (delete from v) select", "42P01")}, OUTCOME(ROLLED_BACK), STRICT},
+    {"a database that exists", PASSED, "warning A statement", {FAILS("create database d", "42P04")},
+     OUTCOME(ROLLED_BACK), STRICT},
+    {"a retry", PASSED, "warning A statement", {FAILS("ALTER TABLE", "55P03"), ALTER}, STRICT},
+    {"the same text is no retry after other errors", EXCEEDED, "error A statement",
+     {FAILS("ALTER TABLE", "42703"), ALTER}, STRICT},
+    {"a new table without COMMIT", EXCEEDED, "left a transaction open",
+     {{"CREATE TABLE", .ms = 1}, SELECT}, OUTCOME(UNFINISHED), STRICT},
+    {"bad data fails the migration", FAILED, "though the command didn't",
+     {FAILS("INSERT", "23505")}, OUTCOME(ROLLED_BACK), STRICT},
     {"a quick rewrite", EXCEEDED, "is rewritten", {REWRITE}, .blocked_ms[T] = 1,
      .t = {ROWS(10000)}, STRICT},
     {"of a small table", PASSED, "warning t is", {REWRITE}, .blocked_ms[T] = 1,
