@@ -256,7 +256,7 @@ fetch-servers:
 # are never installed automatically. scale.t is for measuring.
 SOAK_TESTS := $(filter-out %/installation.t %/mask_redmine.t %/mask_apps.t %/undo_apps.t \
     %/undo_unseen.t %/undo_blind.t %/undo_related.t %/dev_week.t \
-    %/rehearse_roundcube.t %/scale.t, \
+    %/rehearse_roundcube.t %/rehearse_histories.t %/scale.t, \
     $(wildcard tests/soak/*.t))
 PLAIN_TESTS = $(call long_first,$(SOAK_TESTS) $(MODEL_TESTS) $(integration_tests) $(full_tests))
 # A line for each suite: its name, then its tests (tests/ci/suites.py). The other suites use 15.
@@ -276,6 +276,7 @@ check-release: ## all that a version must pass; continues where it stopped (as r
 
 # ---- lint, fuzzing and long runs ---------------------------------------------------------------
 .PHONY: lint lint-style format fuzz fuzz-run soak plateau soak-masks soak-undo soak-served soak-scale
+.PHONY: soak-rehearse
 .PHONY: soak-dev
 
 lint-style: ## include order, style, manual pages, links, the tables of planted faults
@@ -321,6 +322,9 @@ soak-masks: all ## drafted masks for Redmine (SOAK_PACKAGES), MediaWiki and Zabb
 
 soak-undo: all ## pg undo on incidents in seven applications (APPS); a rehearsal of Roundcube's upgrade
 	$(call soak,undo_apps undo_unseen undo_blind undo_related rehearse_roundcube)
+
+soak-rehearse: all ## strict rehearsals of 114 consecutive migrations of MLflow and Unleash (APPS)
+	$(call soak,rehearse_histories)
 
 soak-dev: all ## pagefs dev under Gitea and Unleash (APPS), through a week of switches, worktrees and reviews
 	$(call soak,dev_week)

@@ -276,13 +276,15 @@ enum pfs_write_change {
     PFS_WRITE_DISCARDED,     /* no row is stored */
     PFS_WRITE_ALTERED,       /* a value that an insertion gives is stored differently */
     PFS_WRITE_NULLED,        /* a column that used to get a value gets NULL */
+    PFS_WRITE_FROZEN_TIME,   /* a column's default is the time of the migration, for ever */
     PFS_WRITE_ANOTHER_VALUE, /* any other difference, such as a new default */
 };
 
-/* A write of the running application that still succeeds, but stores something else. */
+/* A write that succeeds, but stores something else than before, or than it should. */
 struct pfs_changed_write {
     struct pfs_changed_write *next;
-    const struct pfs_table_facts *table;
+    const struct pfs_table_facts *table; /* NULL: it is new */
+    const char *table_name;
     enum pfs_write_change change;
     const char *action;
     const char *column; /* "" for PFS_WRITE_DISCARDED */

@@ -1,6 +1,11 @@
 /* Compares what one write of the application stores before and after the migration. The write
  * returns a hash or null for each column, or no row at all (trial_statements.sql). */
+#include <stdlib.h>
+
 #include "apps/rehearse/trials.h"
+#include "base/embed.h"
+
+PFS_EMBED(list_frozen_defaults, "apps/rehearse/frozen_defaults.sql");
 
 /* Before a difference counts, the baseline must give the same value this many more times. That
  * leaves out times, serial numbers and random values. */
@@ -53,6 +58,7 @@ static void record(const struct stored_row *row, const char *column, enum pfs_wr
         return;
     pfs_rehearsal_list_table(r, row->table);
     **at = (struct pfs_changed_write){.table = &row->table->facts,
+                                      .table_name = row->table->facts.known_as,
                                       .change = change,
                                       .action = pfs_rehearsal_text(r, row->trial->action),
                                       .column = pfs_rehearsal_text(r, column)};
@@ -136,5 +142,31 @@ int pfs_compare_stored_values(struct pfs_trials *t, struct pfs_existing_table *t
     json_decref(row.columns);
     json_decref(row.hashes[PFS_BASELINE]);
     json_decref(row.hashes[PFS_MIGRATED]);
+    return err;
+}
+
+int pfs_find_frozen_defaults(const struct pfs_comparison *c)
+{
+    enum { OID, TABLE, COLUMN };
+    struct pfs_pg_session *s = c->sql[PFS_MIGRATED];
+    const int err = pfs_pg_sql_run(s, list_frozen_defaults, 0, NULL);
+
+    for (int row = 0; !err && row < pfs_pg_sql_rows(s); row++) {
+        const uint32_t oid = (uint32_t)strtoul(pfs_pg_sql_value(s, row, OID), NULL, 10);
+        struct pfs_existing_table *table = pfs_existing_table(c->r, oid);
+        struct pfs_changed_write *w = pfs_rehearsal_alloc(c->r, sizeof(*w));
+
+        if (!w)
+            break;
+        pfs_rehearsal_list_table(c->r, table);
+        *w = (struct pfs_changed_write){
+            .next = c->r->facts.changed_writes,
+            .table = table ? &table->facts : NULL,
+            .table_name = pfs_rehearsal_text(c->r, pfs_pg_sql_value(s, row, TABLE)),
+            .change = PFS_WRITE_FROZEN_TIME,
+            .action = "inserting a row",
+            .column = pfs_rehearsal_text(c->r, pfs_pg_sql_value(s, row, COLUMN))};
+        c->r->facts.changed_writes = w;
+    }
     return err;
 }

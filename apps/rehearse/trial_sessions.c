@@ -44,6 +44,22 @@ void pfs_trials_record(struct pfs_trials *t, struct pfs_existing_table *table,
         **tail = f;
 }
 
+bool pfs_trials_has_failure(const struct pfs_trials *t, const struct pfs_existing_table *table,
+                            const char *sqlstate)
+{
+    for (const struct pfs_failed_trial *f = t->r->facts.failed_trials; f; f = f->next)
+        if (f->table == &table->facts && strcmp(f->sqlstate, sqlstate) == 0)
+            return true;
+    return false;
+}
+
+void pfs_trials_note_untried(struct pfs_trials *t, struct pfs_existing_table *table,
+                             const char *why)
+{
+    pfs_rehearsal_list_table(t->r, table);
+    table->facts.untried = why;
+}
+
 /* --- roles ------------------------------------------------------------------------------------ */
 
 /* Errors: it can't run trials on the baseline, so nothing can be said about it. */
@@ -135,7 +151,8 @@ int pfs_trial_run(struct pfs_pg_session *s, const char *statement, unsigned limi
 {
     const int err = pfs_pg_sql_runf(
         s, "begin; set local statement_timeout = %u; %s; set constraints all immediate%s", limit_ms,
-        statement, stored ? "; select pg_catalog.current_setting('pagefs.stored', true)" : "");
+        statement,
+        stored ? "; select pg_catalog.current_setting('pagefs.stored', true)" : "; rollback");
 
     if (stored)
         *stored = err ? NULL : json_loads(pfs_pg_sql_value(s, 0, 0), 0, NULL);
@@ -143,7 +160,7 @@ int pfs_trial_run(struct pfs_pg_session *s, const char *statement, unsigned limi
     if (err && !*out->sqlstate)
         return err;
     out->message = pfs_path("%.1000s", pfs_pg_sql_primary_message(s));
-    return pfs_pg_sql_run(s, "rollback", 0, NULL);
+    return err || stored ? pfs_pg_sql_run(s, "rollback", 0, NULL) : 0;
 }
 
 bool pfs_trial_timed_out(const struct pfs_trial_result *result)

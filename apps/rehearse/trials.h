@@ -35,9 +35,9 @@ struct pfs_trial_result {
 int pfs_trials_open(struct pfs_trials *t) PFS_MUST_USE;
 void pfs_trials_close(struct pfs_trials *t);
 
-/* Run a statement, check deferred constraints as a commit would, and roll back. limit_ms 0 means no limit. Unless `stored` is
- * NULL, *stored is the JSON that the statement has left in the setting pagefs.stored, or NULL; the
- * caller releases it.
+/* Run a statement, check deferred constraints as a commit would, and roll back. A limit of 0 means
+ * none. Unless `stored` is NULL, *stored is the JSON that the statement has left in the setting
+ * pagefs.stored, or NULL; the caller releases it.
  * Errors: the session is lost. */
 int pfs_trial_run(struct pfs_pg_session *s, const char *statement, unsigned limit_ms,
                   struct pfs_trial_result *out, json_t **stored) PFS_MUST_USE;
@@ -49,6 +49,19 @@ bool pfs_trial_has_failed(const struct pfs_trial_result *result);
  * same object. In that case, only `broken_part` is taken over. table may be NULL. */
 void pfs_trials_record(struct pfs_trials *t, struct pfs_existing_table *table,
                        struct pfs_failed_trial f);
+/* Whether a failure with this SQLSTATE is recorded for the table. */
+bool pfs_trials_has_failure(const struct pfs_trials *t, const struct pfs_existing_table *table,
+                            const char *sqlstate);
+/* Record why not all of a table's statements were tried. `why` must live as long as the facts. */
+void pfs_trials_note_untried(struct pfs_trials *t, struct pfs_existing_table *table,
+                             const char *why);
+
+/* --- table_trials.c --------------------------------------------------------------------------- */
+
+/* Try the old code's statements, which are rows of trial_statements.sql. If one fails, try the new
+ * code's as well, unless `oids` is NULL. oids: the table's, for each side. */
+int pfs_try_table(struct pfs_trials *t, struct pfs_existing_table *table, const json_t *statements,
+                  const char *const *oids) PFS_MUST_USE;
 
 /* --- stored_values.c -------------------------------------------------------------------------- */
 
@@ -63,6 +76,9 @@ struct pfs_storing_trial {
 int pfs_compare_stored_values(struct pfs_trials *t, struct pfs_existing_table *table,
                               const struct pfs_storing_trial *trial, struct pfs_name_map *unsteady,
                               bool *is_slow) PFS_MUST_USE;
+/* Record the defaults that store the time of the migration. This needs no trial, and so covers new
+ * tables, too. */
+int pfs_find_frozen_defaults(const struct pfs_comparison *c) PFS_MUST_USE;
 
 /* --- function_trials.c ------------------------------------------------------------------------ */
 

@@ -98,7 +98,8 @@ struct pfs_rehearsal_report {
 };
 
 /* Build the report.
- * Ownership: the report points into the facts and the limits; the caller releases it, unless this fails.
+ * Ownership: the report points into the facts and the limits; the caller releases it, unless this
+ *            fails.
  * Errors:    PFS_ENOMEM. */
 int pfs_rehearsal_judge(const struct pfs_rehearsal_facts *facts,
                         const struct pfs_rehearsal_limits *limits,

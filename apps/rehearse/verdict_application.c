@@ -27,9 +27,11 @@ static struct pfs_path object_of(const struct pfs_judge *j, const struct pfs_fai
 static void judge_failed_trial(struct pfs_judge *j, const struct pfs_failed_trial *t)
 {
     const struct pfs_path object = object_of(j, t);
-    /* One broken function gives the same error on all tables whose triggers call it. */
-    const struct pfs_path cause =
-        t->broken_part ? pfs_path("%s %" PRIu64, t->sqlstate, t->message_hash) : object;
+    /* One broken function gives the same error on all tables whose triggers call it. All other
+     * failures have the same cause: the old code is still running. */
+    const struct pfs_path cause = t->broken_part
+                                      ? pfs_path("%s %" PRIu64, t->sqlstate, t->message_hash)
+                                      : pfs_path("old %s", t->key ? "keys" : "code");
     struct pfs_finding f = {.kind = PFS_FINDING_APPLICATION,
                             .severity = PFS_SEVERITY_WARNING,
                             .rule = PFS_RULE_BREAKS_APPLICATION,
@@ -54,25 +56,28 @@ static void judge_failed_trial(struct pfs_judge *j, const struct pfs_failed_tria
 
 static void judge_changed_write(struct pfs_judge *j, const struct pfs_changed_write *w)
 {
-    static const char *const results[] = {[PFS_WRITE_DISCARDED] = "no row",
-                                          [PFS_WRITE_ALTERED] =
-                                              "another value than the one given for column ",
-                                          [PFS_WRITE_NULLED] = "NULL instead of a value in column ",
-                                          [PFS_WRITE_ANOTHER_VALUE] = "another value in column "};
+    static const char *const results[] = {
+        [PFS_WRITE_DISCARDED] = "no row",
+        [PFS_WRITE_ALTERED] = "another value than the one given for column ",
+        [PFS_WRITE_NULLED] = "NULL instead of a value in column ",
+        [PFS_WRITE_FROZEN_TIME] = "the time of the migration in column ",
+        [PFS_WRITE_ANOTHER_VALUE] = "another value in column "};
     const bool is_discarded = w->change == PFS_WRITE_DISCARDED;
-    const struct pfs_path object = pfs_judge_part_name(w->table, is_discarded ? "rows" : w->column);
-    const struct pfs_path cause = pfs_path("%s %d", w->table->name, w->change);
+    const bool is_frozen = w->change == PFS_WRITE_FROZEN_TIME;
+    const struct pfs_path object =
+        pfs_path("%s.%s", w->table_name, is_discarded ? "rows" : w->column);
     const struct pfs_finding f = {
         .kind = PFS_FINDING_APPLICATION,
         .severity = PFS_SEVERITY_WARNING,
         .rule = w->change == PFS_WRITE_ANOTHER_VALUE ? PFS_RULE_NONE : PFS_RULE_BREAKS_APPLICATION,
         .object = object.s,
         .table = w->table,
-        .cause = cause.s,
-        .needs_old_code = !is_discarded};
+        .advice = is_frozen ? "Write the default as now(), without quotes." : NULL,
+        .cause = results[w->change],
+        .needs_old_code = !is_discarded && !is_frozen};
 
     pfs_judge_add(j, f,
-                  pfs_path("On %s, %s now stores %s%s.", w->table->name, w->action,
+                  pfs_path("On %s, %s now stores %s%s.", w->table_name, w->action,
                            results[w->change], w->column));
 }
 

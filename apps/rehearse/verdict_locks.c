@@ -212,9 +212,9 @@ static struct pfs_path describe_blocking(const struct pfs_lock_facts *lock)
     return pfs_path("writes for %s", writes.s);
 }
 
-/* A lock that blocks is an error above the limit. It is a warning if it would get there as the table
- * grows, or if no limit applies but it is long. Otherwise it is a note. It is a hazard above the
- * limit, or with long work under it. */
+/* A lock that blocks is an error above the limit. It is a warning if it would get there as the
+ * table grows, or if no limit applies but it is long. Otherwise it is a note. It is a hazard above
+ * the limit, or with long work under it. */
 static void judge_lock(struct pfs_judge *j, const struct pfs_transaction_facts *t,
                        const struct pfs_lock_facts *lock)
 {

@@ -84,8 +84,8 @@ describes_project() {
         END { exit has_policy && !has_more }' "$1"
 }
 
-# Sets $has_file if the repository has such a pagefs.conf, and $only_file if that alone describes the
-# cluster. The defaults of the postgres image don't apply then.
+# Sets $has_file if the repository has such a pagefs.conf, and $only_file if that alone describes
+# the cluster. The defaults of the postgres image don't apply then.
 read_variables() {
     local name
     for name in POSTGRES_{USER,PASSWORD,DB,INITDB_ARGS}; do file_env "$name"; done

@@ -9,7 +9,7 @@
 #   OUT      a directory that keeps the reports, as POLICY/APP/MIGRATION.json, and verdicts.tsv
 #   POLICY   one or more of these, each with a rehearsal of its own:
 #              rolling   the deployment sets lock_timeout, and old code keeps running (the default)
-#              stopped   the same, but old code is stopped first
+#              stopped   the same, but old code is stopped first, and migrations may change values
 #              none      there is no pagefs.conf; the result is printed but not checked
 . "$(dirname "$0")/../sh/lib.sh"
 test -d "${APPS-}/mlflow" -a -d "${APPS-}/unleash" || skip_all 'needs APPS: see fetch-histories.sh'
@@ -30,7 +30,7 @@ for policy in "${policies[@]}"; do
     case $policy in
     none) continue ;;
     rolling) settings=('lock_timeout = 500ms') ;;
-    stopped) settings=('lock_timeout = 500ms' 'old_code_runs = no') ;;
+    stopped) settings=('lock_timeout = 500ms' 'old_code_runs = no' 'overwritten = warning') ;;
     *) bail "POLICY has $policy, which isn't none, rolling or stopped" ;;
     esac
     printf '%s\n' '[rehearse]' "${settings[@]}" >"$T/$policy/pagefs.conf"

@@ -1,40 +1,24 @@
 #include "apps/rehearse/guard/connection_guard.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "apps/rehearse/guard/connect_filter.h"
-#include "apps/rehearse/guard/destination.h"
-#include "apps/rehearse/guard/guard_rules.h"
+#include "apps/rehearse/guard/connect_attempt.h"
 #include "apps/rehearse/guard/inspection.h"
 #include "apps/rehearse/guard/server_arguments.h"
 #include "base/beneath.h"
 #include "base/notice.h"
-#include "base/proc_stat.h"
 #include "base/thread.h"
-
-#define SETTINGS_SHOWN 4
-
-/* One call of connect(). */
-struct attempt {
-    struct pfs_destination to;
-    struct pfs_connect_facts facts;
-    struct pfs_path program;
-    const char *origin;       /* of the known server that fits best; or NULL */
-    bool is_exact;            /* it is that server for certain */
-    struct pfs_path settings; /* that have this address, with commas */
-};
 
 /* A connection that is inspected, on a thread of its own. */
 struct pfs_guard_relay {
     struct pfs_guard_relay *next;
     struct pfs_guard *guard;
-    struct attempt attempt;
+    struct pfs_connect_attempt attempt;
     struct pfs_inspection inspection;
     pthread_t thread;
     atomic_bool is_done;
@@ -130,113 +114,7 @@ void pfs_guard_add_server(struct pfs_guard *g, const char *address, const char *
     pfs_known_servers_add(&g->known, &names, origin, false);
 }
 
-/* --- the facts of an attempt ------------------------------------------------------------------ */
-
-static bool is_allowed(const struct pfs_guard *g, const struct pfs_destination *to)
-{
-    bool found = pfs_destination_compare(to, g->copy.s) == PFS_DESTINATION_MATCHES;
-
-    for (const char *const *allowed = g->allowed; !found && *allowed; allowed++)
-        found = pfs_destination_compare(to, *allowed) == PFS_DESTINATION_MATCHES;
-    return found;
-}
-
-static void find_known(const struct pfs_guard *g, struct attempt *a)
-{
-    unsigned shown = 0;
-
-    for (size_t i = 0; i < g->known.n; i++) {
-        const struct pfs_named_server *server = &g->known.all[i];
-        const enum pfs_destination_match match =
-            pfs_destination_compare(&a->to, pfs_server_name_text(&server->name).s);
-
-        if (match != PFS_DESTINATION_DIFFERS && !a->is_exact)
-            a->origin = server->origin;
-        if (match != PFS_DESTINATION_MATCHES)
-            continue;
-        a->is_exact = true;
-        if (server->is_setting && shown++ < SETTINGS_SHOWN)
-            a->settings = pfs_path("%s%s%s", a->settings.s, shown > 1 ? ", " : "", server->origin);
-    }
-    a->facts.is_known = a->origin != NULL;
-}
-
-/* Package managers fetch from git by ssh, which is ordinary use of the network. */
-static bool fetches_from_git(pid_t thread)
-{
-    static const char service[] = "git-upload-pack";
-    const int fd = open(pfs_path("/proc/%d/cmdline", (int)thread).s, O_RDONLY | O_CLOEXEC);
-    char args[4096];
-    const ssize_t len = fd < 0 ? 0 : read(fd, args, sizeof(args));
-
-    pfs_close_quietly(fd);
-    return len > 0 && memmem(args, (size_t)len, service, strlen(service));
-}
-
-static void find_program(pid_t thread, struct attempt *a)
-{
-    struct pfs_proc_stat stat;
-
-    (void)pfs_proc_stat_read(thread, &stat);
-    a->program = pfs_path("%s", *stat.name ? stat.name : "The command");
-    a->facts.is_remote_shell =
-        pfs_word_is_among(stat.name, "ssh kubectl") && !fetches_from_git(thread);
-}
-
-static void gather_facts(const struct pfs_guard *g, const struct pfs_connect_call *call,
-                         struct attempt *a)
-{
-    a->to = pfs_destination_of(&call->address);
-    a->facts = (struct pfs_connect_facts){.is_strict = g->is_strict,
-                                          .is_unreadable = !call->is_readable,
-                                          .is_datagram = call->is_datagram,
-                                          .is_allowed = is_allowed(g, &a->to),
-                                          .port = a->to.port,
-                                          .path = *a->to.path ? a->to.path : NULL};
-    if (a->facts.is_allowed || a->facts.is_datagram) /* the rest takes time */
-        return;
-    find_program(call->thread, a);
-    find_known(g, a);
-    if (a->to.port && pfs_destination_is_local(&a->to))
-        a->facts.owner = pfs_port_owner_find(a->to.port, g->command);
-}
-
 /* --- refusals --------------------------------------------------------------------------------- */
-
-static struct pfs_path reason_for(const struct attempt *a, enum pfs_connect_ruling ruling)
-{
-    static const char *const reasons[] = {
-        [PFS_CONNECT_LOCAL_SERVER] = "a Postgres server on this machine",
-        [PFS_CONNECT_PAGEFS] = "where pagefs serves other databases",
-        [PFS_CONNECT_USUAL_PORT] = "a usual port of Postgres or a pooler",
-        [PFS_CONNECT_PROTOCOL] = "with Postgres' protocol",
-        [PFS_CONNECT_HANDOFF] = "which runs commands that pagefs can't guard",
-        [PFS_CONNECT_NETWORK] = "which --strict doesn't allow",
-        [PFS_CONNECT_UNREADABLE] = "which the kernel doesn't let pagefs read"};
-
-    if (ruling == PFS_CONNECT_KNOWN_SERVER)
-        return pfs_path("the %s of %s", a->is_exact ? "server" : "port", a->origin);
-    return pfs_path("%s", reasons[ruling]);
-}
-
-static struct pfs_path advice_for(const struct attempt *a, enum pfs_connect_ruling ruling)
-{
-    const struct pfs_path option =
-        pfs_path("--allow-connect %s", pfs_shell_word(pfs_destination_text(&a->to).s).s);
-
-    if (ruling == PFS_CONNECT_UNREADABLE)
-        return pfs_path("Rehearse as root, or turn the guard off with --allow-connect all.");
-    if (ruling == PFS_CONNECT_NETWORK)
-        return pfs_path("If the command needs that address, add %s.", option.s);
-    if (ruling == PFS_CONNECT_HANDOFF)
-        return pfs_path("Run the migration tool directly. Or make sure that it uses the "
-                        "rehearsal's DATABASE_URL there, and add %s.",
-                        option.s);
-    return pfs_path("Have the tool use DATABASE_URL, or PGHOST and PGPORT, from its environment, "
-                    "instead of the address that is set in %s. If it is meant to change that "
-                    "server, as with a shadow database, add %s.",
-                    *a->settings.s ? a->settings.s : "its configuration or defaults", option.s);
-}
 
 static bool is_new_refusal(const struct pfs_guard *g, const struct pfs_guard_refusal *r)
 {
@@ -252,15 +130,10 @@ static bool is_new_refusal(const struct pfs_guard *g, const struct pfs_guard_ref
     return true;
 }
 
-static void note_refusal(struct pfs_guard *g, const struct attempt *a,
+static void note_refusal(struct pfs_guard *g, const struct pfs_connect_attempt *a,
                          enum pfs_connect_ruling ruling)
 {
-    const struct pfs_guard_refusal r = {
-        .program = a->program,
-        .address = a->facts.is_unreadable ? pfs_path("an address") : pfs_destination_text(&a->to),
-        .reason = reason_for(a, ruling),
-        .advice = advice_for(a, ruling),
-        .is_fatal = pfs_guard_is_fatal(ruling)};
+    const struct pfs_guard_refusal r = pfs_attempt_refusal(a, ruling);
 
     pthread_mutex_lock(&g->mu);
     const bool is_new = is_new_refusal(g, &r);
@@ -309,7 +182,7 @@ static void collect_relays(struct pfs_guard *g, bool waits)
 
 /* Takes the socket. The relay's thread answers the call. */
 static void start_relay(struct pfs_guard *g, int listener, const struct pfs_connect_call *call,
-                        const struct attempt *a, int socket)
+                        const struct pfs_connect_attempt *a, int socket)
 {
     struct pfs_guard_relay *r = calloc(1, sizeof(*r));
 
@@ -338,7 +211,7 @@ static void start_relay(struct pfs_guard *g, int listener, const struct pfs_conn
 
 /* --- the thread ------------------------------------------------------------------------------- */
 
-static bool is_redirected(const struct pfs_guard *g, const struct attempt *a)
+static bool is_redirected(const struct pfs_guard *g, const struct pfs_connect_attempt *a)
 {
     return *g->redirected.s && !a->facts.is_unreadable && !a->facts.is_allowed &&
            !a->facts.is_datagram &&
@@ -359,7 +232,8 @@ static void redirect(const struct pfs_guard *g, int listener, const struct pfs_c
 }
 
 static void decide_by_address(struct pfs_guard *g, int listener,
-                              const struct pfs_connect_call *call, const struct attempt *a)
+                              const struct pfs_connect_call *call,
+                              const struct pfs_connect_attempt *a)
 {
     const enum pfs_connect_ruling ruling = pfs_guard_rule(&a->facts);
 
@@ -376,9 +250,9 @@ static void decide_by_address(struct pfs_guard *g, int listener,
 
 static void handle_call(struct pfs_guard *g, int listener, const struct pfs_connect_call *call)
 {
-    struct attempt a = {0};
+    struct pfs_connect_attempt a = {0};
 
-    gather_facts(g, call, &a);
+    pfs_attempt_examine(g, call, &a);
     const bool redirects = is_redirected(g, &a);
     const int socket =
         redirects || pfs_guard_inspects(&a.facts) ? pfs_connect_filter_borrow(listener, call) : -1;

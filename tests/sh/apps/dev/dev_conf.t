@@ -18,6 +18,8 @@ state="select current_setting('work_mem'), current_setting('max_connections'),
 ln -s ../private pagefs.conf
 fails 1 'not a link' 'a link is not followed' dev up
 rm pagefs.conf
+printf '%s\n' '[rehearse]' 'lock_timeout = 1s' >pagefs.conf
+fails 1 'dev init' 'a policy for rehearsals alone describes no project' dev up
 describe 'work_mme = 7MB'
 fails 1 'pagefs.conf:10: work_mme' 'a misspelt setting' dev up
 describe 'work_mem = 7MB'

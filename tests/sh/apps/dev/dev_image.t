@@ -204,6 +204,11 @@ ok 'a pagefs.conf alone is enough' up
 outputs '... and has the locale that it has outside a container' 'Bob Zoe carl' \
     ask app:secret shop "table seeded; $order"
 
+new_service POSTGRES_PASSWORD=secret
+printf '%s\n' '[rehearse]' 'lock_timeout = 1s' >"$repo/pagefs.conf"
+ok 'a policy for rehearsals alone keeps the defaults of the postgres image' up
+outputs '... such as its locale' 'Bob carl Zoe' ask postgres:secret postgres "$order"
+
 # ---- a volume from 0.7 ---------------------------------------------------------------------------
 
 # That version's entry point wrote these lines, and its imports ran initdb themselves.

@@ -182,6 +182,9 @@ migration safe "alter table u alter state set default 'open'" "$table" "$sale"
 migration 'breaks-application u.code' "$(before 'new.code = lower(new.code); return new')" \
     "$table" "$(stores "$sale" "code like 'C%'")"
 migration 'breaks-application u.rows' "$(before 'return null')" "$table" "$(stores "$sale" true)"
+migration 'breaks-application u.a, breaks-application u.b' \
+    "create table u (a timestamptz default 'now()', b timestamp default 'now',
+    c timestamptz default now(), d timestamp default '2026-01-01', e timestamp default 'infinity')"
 
 # ---- what statements resolve ---------------------------------------------------------------------
 
