@@ -27,7 +27,8 @@ enum {
     PUBLICATION,
     NEW_COLUMN,
     REFUSAL_STATE,
-    REFUSAL
+    REFUSAL,
+    HAS_LOST_INDEX
 };
 
 static const char has_way_out[] =
@@ -230,6 +231,9 @@ int pfs_try_application(const struct pfs_comparison *c)
 
         if (!table)
             continue;
+        /* The brief lock of DROP INDEX CONCURRENTLY may have gone unseen. */
+        if (*pfs_pg_kept(tables, row, HAS_LOST_INDEX) == 't')
+            pfs_rehearsal_list_table(t.r, table);
         note_publication(&t, table, tables, row);
         if (*pfs_pg_kept(tables, row, IS_PARTITION) == 't')
             continue;

@@ -421,6 +421,7 @@ struct pfs_link_observer *pfs_link_observer_create(const struct pfs_migration_cl
     }
     o->r = o->locks.r = r;
     o->changes = (struct pfs_table_changes){.r = r, .session = session, .connection = c->number};
+    o->changes.has_short_lock_timeout = r->config->lock_timeout_ms > 0;
     snprintf(o->pid, sizeof(o->pid), "%d", pfs_pg_sql_pid(c->server));
     if (pfs_pg_sql_open_plain(conninfo, &o->watcher)) {
         pfs_rehearsal_give_up(r, pfs_err_message());

@@ -1,8 +1,8 @@
 -- Lists the tables on which application_trials.c tries the application's statements. This text is
 -- appended to counterparts.sql. It returns, for each table and view of the baseline (the unmigrated
 -- copy): its oid now, unless it is gone; the numbers of its dropped columns; whether it has
--- triggers; and a column that a publication now sends, though its subscribers haven't heard of it.
--- A follower copies new columns by itself.
+-- triggers; a column that a publication now sends, though its subscribers haven't heard of it (a
+-- follower copies new columns by itself); why insertions must fail; and whether an index is gone.
 , published as (
   select distinct on (r.oid) r.oid, pubname, c.name
   from pg_publication_tables p
@@ -35,7 +35,9 @@ required as (
 select r.oid, is_partition, new_oid,
   case when kind in ('r', 'p', 'f') and numbers is not null then numbers else '{}' end,
   new_oid in (select tgrelid from pg_trigger where not tgisinternal),
-  quote_ident(pubname), quote_ident(p.name), state, why
+  quote_ident(pubname), quote_ident(p.name), state, why,
+  r.oid in (select relation from json_to_recordset($1::json -> 'indexes') i(oid oid, relation oid)
+            where i.oid not in (select oid from indexes))
 from relation_pairs r
   left join (select relation, array_agg(number) from column_pairs
              where new_name is null group by 1) dropped(oid, numbers) using (oid)

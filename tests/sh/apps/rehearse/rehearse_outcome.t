@@ -192,6 +192,8 @@ upsert="insert into u values (1, 'A') on conflict (a, lower(b)) where a > 0 do n
 keyed='create table u (a int, b text); create unique index k on u (a, lower(b)) where a > 0'
 migration 'breaks-application u.k' 'drop index k; create unique index wider on u (a, b)' "$keyed" \
     "$upsert"
+migration 'breaks-application u.k' 'set lock_timeout = 900; drop index concurrently k' "$keyed" \
+    "$upsert"
 migration safe 'drop index k; create unique index other on u (lower(b), a)' "$keyed" "$upsert"
 function_of() { echo "create function f($1) returns int language sql as '${2-select 1}'"; }
 migration 'breaks-application f' "$(function_of 'a int, b int = 0')" "$(function_of 'a int')" \
