@@ -118,8 +118,8 @@ static int make_and_try_statements(struct pfs_trials *t, struct pfs_existing_tab
                                 [PFS_MIGRATED] = pfs_pg_kept(tables, row, NEW_OID)};
     const char *oid = oids[PFS_BASELINE];
     const bool is_gone = !*oids[PFS_MIGRATED];
-    const bool may_store_other_values =
-        table->is_listed || *pfs_pg_kept(tables, row, HAS_TRIGGERS) == 't';
+    const bool has_triggers = *pfs_pg_kept(tables, row, HAS_TRIGGERS) == 't';
+    const bool may_store_other_values = table->is_listed || has_triggers;
     const bool needs_rows = may_store_other_values || table->facts.production_writes.n > 0;
     const bool may_write = !t->r->facts.tries_only_reads;
     const struct pfs_path roles = role_oids(t);
@@ -135,7 +135,8 @@ static int make_and_try_statements(struct pfs_trials *t, struct pfs_existing_tab
     json_t *statements = err ? NULL : pfs_pg_sql_keep(s);
 
     if (!err)
-        err = pfs_try_table(t, table, statements, may_write && !is_gone ? oids : NULL);
+        err =
+            pfs_try_table(t, table, statements, may_write && !is_gone ? oids : NULL, has_triggers);
     json_decref(statements);
     return err;
 }
@@ -150,8 +151,7 @@ static int check_sequences(struct pfs_trials *t)
     const char *known = NULL;
     int err = pfs_pg_sql_run(before, list_lagging_sequences, 1, &known);
 
-    if (!err && pfs_pg_sql_rows(before) > 0)
-        known = pfs_pg_sql_value(before, 0, MEASUREMENTS);
+    known = pfs_pg_sql_rows(before) > 0 ? pfs_pg_sql_value(before, 0, MEASUREMENTS) : "[]";
     if (!err)
         err = pfs_pg_sql_run(s, list_lagging_sequences, 1, &known);
     for (int row = 0; !err && row < pfs_pg_sql_rows(s); row++) {

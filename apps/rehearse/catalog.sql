@@ -23,7 +23,10 @@ columns as (
 
 indexes as (
   select i.oid, indrelid as relation, relname::text as name, indisvalid as is_valid,
-    indkey[0] as first_number, pg_get_indexdef(i.oid, 1, false) as first_key
+    indkey[0] as first_number, pg_get_indexdef(i.oid, 1, false) as first_key,
+    -- An index that leaves out only NULLs still finds each value.
+    coalesce(pg_get_expr(indpred, indrelid)
+      <> format('(%s IS NOT NULL)', pg_get_indexdef(i.oid, 1, false)), false) as is_partial
   from pg_index join pg_class i on i.oid = indexrelid
   where indrelid in (select oid from relations)),
 

@@ -28,7 +28,8 @@ static const char *find_waiver(const struct pfs_rehearsal_policy *policy,
 {
     if (f->needs_old_code && policy->stops_old_code)
         return "old_code_runs = no";
-    if (f->needs_large_table && pfs_policy_lists(policy->small_tables, f->table))
+    if (f->has_only_small_work ||
+        (f->needs_large_table && pfs_policy_lists(policy->small_tables, f->table)))
         return "small_tables";
     if ((f->needs_large_table || needs_users(f->rule)) && pfs_policy_is_unused(policy, f->table))
         return "unused_tables";

@@ -6,6 +6,8 @@
 
 PFS_EMBED(make_statements, "apps/rehearse/function_trials.sql");
 
+#define AMBIGUOUS_FUNCTION "42725"
+
 enum { NAME, ACTION, BREAKS_NEW_CODE, STATEMENT };
 
 /* If this is the same on both copies, so is the function that each call finds. */
@@ -24,26 +26,41 @@ static int have_signatures_changed(const struct pfs_trials *t, bool *have_change
     return err;
 }
 
+/* A function that has become ambiguous can't be called by any code. */
+static const char *broken_part(const json_t *rows, size_t i, const struct pfs_trial_result *result)
+{
+    if (*pfs_pg_kept(rows, i, BREAKS_NEW_CODE) == 't')
+        return "body";
+    return strcmp(result->sqlstate, AMBIGUOUS_FUNCTION) == 0 ? "overloads" : NULL;
+}
+
+/* The other ways to call a function fail for the same reason as the first. */
+static bool is_known(const struct pfs_trials *t, const char *name, const char *sqlstate)
+{
+    for (const struct pfs_failed_trial *f = t->r->facts.failed_trials; f; f = f->next)
+        if (!f->table && strcmp(f->object, name) == 0 && strcmp(f->sqlstate, sqlstate) == 0)
+            return true;
+    return false;
+}
+
 static int try_function(struct pfs_trials *t, const json_t *rows, size_t i)
 {
     const struct pfs_trial_role *role = &t->roles[t->n_roles - 1];
-    const char *statement = pfs_pg_kept(rows, i, STATEMENT);
-    const bool breaks_new_code = *pfs_pg_kept(rows, i, BREAKS_NEW_CODE) == 't';
+    const char *name = pfs_pg_kept(rows, i, NAME), *statement = pfs_pg_kept(rows, i, STATEMENT);
     struct pfs_trial_result before, after;
     int err = pfs_trial_run(role->sql[PFS_MIGRATED], statement, 0, &after, NULL);
 
-    if (err || !pfs_trial_has_failed(&after))
+    if (err || !pfs_trial_has_failed(&after) || is_known(t, name, after.sqlstate))
         return err;
     err = pfs_trial_run(role->sql[PFS_BASELINE], statement, 0, &before, NULL);
     if (!err && !pfs_trial_has_failed(&before))
-        pfs_trials_record(
-            t, NULL,
-            (struct pfs_failed_trial){.object = pfs_pg_kept(rows, i, NAME),
-                                      .role = role->name,
-                                      .action = pfs_pg_kept(rows, i, ACTION),
-                                      .sqlstate = after.sqlstate,
-                                      .message = after.message.s,
-                                      .broken_part = breaks_new_code ? "body" : NULL});
+        pfs_trials_record(t, NULL,
+                          (struct pfs_failed_trial){.object = name,
+                                                    .role = role->name,
+                                                    .action = pfs_pg_kept(rows, i, ACTION),
+                                                    .sqlstate = after.sqlstate,
+                                                    .message = after.message.s,
+                                                    .broken_part = broken_part(rows, i, &after)});
     return err;
 }
 

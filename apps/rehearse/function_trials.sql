@@ -3,7 +3,12 @@
 -- fail as well, and the statement. Calls are generated only if $1 is true.
 with functions as (
   select p.oid, format('%I.%I', nspname, proname) as name, nspname, proname, pronargs,
-    pronargdefaults, provariadic, proargtypes, lanname, prosrc
+    pronargdefaults, provariadic, proargtypes, lanname, prosrc,
+    array(select parameter from unnest(proargnames, proargmodes) a(parameter, mode)
+          where coalesce(mode, 'i') in ('i', 'b', 'v')) as inputs,
+    (select string_agg(quote_ident(parameter), ', ')
+     from unnest(proargnames, proargmodes) a(parameter, mode)
+     where mode in ('o', 'b', 't') and parameter <> '' and prokind = 'f') as outputs
   from pg_proc p
     join pg_namespace n on n.oid = pronamespace
     join pg_language l on l.oid = prolang
@@ -13,28 +18,40 @@ with functions as (
                       where classid = 'pg_proc'::regclass and deptype in ('e', 'i'))),
 
 -- A caller may leave out each parameter that has a default.
-calls as (
-  select f.name, nspname, proname, n,
+arguments as (
+  select f.name, nspname, proname, outputs,
     coalesce(string_agg(format_type(type, null), ', ' order by place), '') as types,
-    string_agg(case when place = pronargs and provariadic <> 0 then 'variadic ' else '' end
-      || 'null::' || format_type(type, null), ', ' order by place) as arguments
+    string_agg(prefix || value, ', ' order by place) as by_position,
+    case when bool_and(coalesce(inputs[place], '') <> '' and prefix = '') then
+      string_agg(quote_ident(inputs[place]) || ' => ' || value, ', ' order by place) end as by_name
   from functions f
     cross join generate_series(pronargs::int - pronargdefaults, pronargs::int) n
-    left join unnest(proargtypes::oid[]) with ordinality a(type, place) on place <= n
+    left join unnest(proargtypes::oid[]) with ordinality a(type, place) on place <= n,
+    lateral (select case when place = pronargs and provariadic <> 0 then 'variadic ' else '' end,
+      'null::' || format_type(type, null)) v(prefix, value)
   where $1::bool
-  group by f.oid, f.name, nspname, proname, n),
+  group by f.oid, f.name, nspname, proname, outputs, n),
+
+calls as (
+  select name, nspname, proname, format('calling it with (%s)%s', types, how) as action, query
+  from arguments, lateral (values
+    ('', format('select %s(%s)', name, by_position)),
+    (' by name', 'select ' || name || '(' || by_name || ')'),
+    (' for its columns', 'select ' || outputs || format(' from %s(%s)', name, by_position)))
+    c(how, query)
+  where query is not null),
 
 trials(name, action, breaks_new_code, code) as (
   -- A migration that drops all functions of a name claims that they are no longer used. PREPARE
   -- resolves the call; for a procedure it then fails with wrong_object_type.
-  select name, format('calling it with (%s)', types), false, format($$
+  select name, action, false, format($$
     if exists (select from pg_catalog.pg_proc p join pg_catalog.pg_namespace n
                on n.oid = pronamespace where nspname = %L and proname = %L) then
       execute %L;
       execute 'deallocate pagefs_call';
     end if;
     exception when wrong_object_type or undefined_object then null;$$,
-    nspname, proname, format('prepare pagefs_call as select %s(%s)', name, arguments))
+    nspname, proname, 'prepare pagefs_call as ' || query)
   from calls
 union all
   -- Postgres records no dependencies for a body that is a string.
@@ -47,4 +64,4 @@ union all
 
 select name, action, breaks_new_code, format('do %L', 'begin ' || code || ' end')
 from trials
-order by 1, 2
+order by name, breaks_new_code desc, action

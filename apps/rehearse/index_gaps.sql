@@ -4,7 +4,7 @@
 -- text is appended to counterparts.sql.
 , old_indexes as (
   select * from json_to_recordset($1::json -> 'indexes') i(oid oid, relation oid, name text,
-    is_valid bool, first_number int2, first_key text)),
+    is_valid bool, first_number int2, first_key text, is_partial bool)),
 
 old_foreign_keys as (
   select * from json_to_recordset($1::json -> 'objects') o(relation oid, kind text, numbers int2[])
@@ -22,6 +22,7 @@ from old_indexes o
 where is_valid and new_oid is not null and (c.new_name is not null or first_number = 0)
   and o.oid not in (select oid from indexes)
   and not exists (select from indexes i where i.relation = new_oid and i.is_valid
+    and (o.is_partial or not i.is_partial)
     and i.first_key = coalesce(quote_ident(c.new_name), o.first_key))
 union all
 select r.oid, 2, quote_ident(i.name), i.name, first_key, false, null
@@ -39,5 +40,5 @@ from pg_constraint join relation_pairs r on new_oid = conrelid
 where contype = 'f' and conparentid = 0
   and not exists (select from old_foreign_keys o where o.relation = r.oid and numbers = conkey)
   and not exists (select from indexes i
-    where i.relation = new_oid and is_valid and first_number = any (conkey))
+    where i.relation = new_oid and is_valid and not is_partial and first_number = any (conkey))
 order by 1, 2, 3

@@ -7,8 +7,10 @@
 #define QUICK_MS 250 /* a statement that takes less on the baseline was quick there */
 
 #define CHECK_VIOLATION        "23514"
+#define FOREIGN_KEY_VIOLATION  "23503"
 #define INSUFFICIENT_PRIVILEGE "42501"
 #define NO_SUCH_KEY            "42P10" /* for ON CONFLICT */
+#define NO_DATA_FOUND          "P0002" /* an insertion has stored no row */
 #define RAISE_EXCEPTION        "P0001"
 
 PFS_EMBED(make_new_statements, "apps/rehearse/new_code_statements.sql");
@@ -21,8 +23,8 @@ struct table_trials {
     struct pfs_existing_table *table;
     const json_t *statements;
     const char *slow_step; /* further statements of this step are skipped; or "" */
-    const struct pfs_trial_role *failed_role; /* for which the old code fails; or NULL */
-    struct pfs_name_map unsteady_columns;     /* for pfs_compare_stored_values() */
+    bool has_old_code_failed;
+    struct pfs_name_map unsteady_columns; /* for pfs_compare_stored_values() */
 };
 
 /* --- the old code's statements ---------------------------------------------------------------- */
@@ -71,8 +73,7 @@ static int check_failure(struct table_trials *tt, const struct pfs_trial_role *r
                                   .message = after->message.s,
                                   .key = key,
                                   .broken_part = lacks_privilege ? "privileges" : NULL});
-    if (!key && !tt->failed_role)
-        tt->failed_role = role;
+    tt->has_old_code_failed |= !key;
     return 0;
 }
 
@@ -149,43 +150,58 @@ static int try_statements(struct table_trials *tt)
 
 /* --- the new code's statements ---------------------------------------------------------------- */
 
-/* The new code is written for a constraint or a trigger that refuses a row on purpose. A missing
- * privilege shows in the old code's statements. */
-static bool is_accident(const struct pfs_trial_result *result)
+static bool discards_rows(const struct table_trials *tt)
 {
-    return pfs_trial_has_failed(result) && strcmp(result->sqlstate, CHECK_VIOLATION) != 0 &&
-           strcmp(result->sqlstate, RAISE_EXCEPTION) != 0 &&
-           strcmp(result->sqlstate, INSUFFICIENT_PRIVILEGE) != 0;
+    for (const struct pfs_changed_write *w = tt->t->r->facts.changed_writes; w; w = w->next)
+        if (w->table == &tt->table->facts && w->change == PFS_WRITE_DISCARDED)
+            return true;
+    return false;
+}
+
+/* The new code is written for a constraint or a trigger that refuses a row on purpose. And the old
+ * code's statements may have found the same fault, with another message. */
+static bool is_new_fault(const struct table_trials *tt, const struct pfs_trial_result *result)
+{
+    if (!pfs_trial_has_failed(result) ||
+        strstr(CHECK_VIOLATION " " FOREIGN_KEY_VIOLATION " " RAISE_EXCEPTION, result->sqlstate))
+        return false;
+    if (strcmp(result->sqlstate, NO_DATA_FOUND) == 0)
+        return !discards_rows(tt);
+    return strcmp(result->sqlstate, INSUFFICIENT_PRIVILEGE) != 0 ||
+           !pfs_trials_has_failure(tt->t, tt->table, result->sqlstate);
 }
 
 /* statements: those of new_code_statements.sql, for each side. */
-static int try_new_statement(const struct table_trials *tt, json_t *const *statements, size_t i)
+static int try_new_statement(const struct table_trials *tt, const struct pfs_trial_role *role,
+                             json_t *const *statements, size_t i)
 {
-    enum { NEW_ACTION, NEW_STATEMENT };
-    const struct pfs_trial_role *role = tt->failed_role;
+    enum { NEW_ACTION, NEW_STATEMENT, WRITES };
+    const json_t *migrated = statements[PFS_MIGRATED], *baseline = statements[PFS_BASELINE];
     struct pfs_trial_result before, after;
-    int err = pfs_trial_run(role->sql[PFS_MIGRATED],
-                            pfs_pg_kept(statements[PFS_MIGRATED], i, NEW_STATEMENT),
-                            PFS_TRIAL_LIMIT_MS, &after, NULL);
+    int err;
 
-    if (err || !is_accident(&after))
+    if (i >= json_array_size(baseline) ||
+        (*tt->slow_step && *pfs_pg_kept(migrated, i, WRITES) == 't'))
+        return 0;
+    err = pfs_trial_run(role->sql[PFS_MIGRATED], pfs_pg_kept(migrated, i, NEW_STATEMENT),
+                        PFS_TRIAL_LIMIT_MS, &after, NULL);
+    if (err || !is_new_fault(tt, &after))
         return err;
-    err = pfs_trial_run(role->sql[PFS_BASELINE],
-                        pfs_pg_kept(statements[PFS_BASELINE], i, NEW_STATEMENT), PFS_TRIAL_LIMIT_MS,
-                        &before, NULL);
+    err = pfs_trial_run(role->sql[PFS_BASELINE], pfs_pg_kept(baseline, i, NEW_STATEMENT),
+                        PFS_TRIAL_LIMIT_MS, &before, NULL);
     if (!err && !pfs_trial_has_failed(&before))
         pfs_trials_record(tt->t, tt->table,
-                          (struct pfs_failed_trial){
-                              .role = role->name,
-                              .action = pfs_pg_kept(statements[PFS_MIGRATED], i, NEW_ACTION),
-                              .sqlstate = after.sqlstate,
-                              .message = after.message.s,
-                              .broken_part = "new_code"});
+                          (struct pfs_failed_trial){.role = role->name,
+                                                    .action = pfs_pg_kept(migrated, i, NEW_ACTION),
+                                                    .sqlstate = after.sqlstate,
+                                                    .message = after.message.s,
+                                                    .broken_part = "new_code"});
     return err;
 }
 
 /* The old code may fail before it reaches a trigger that the migration has broken, as when a column
- * is renamed. Statements that fit each side's own schema show what the new code will meet. */
+ * is renamed. Statements that fit each side's own schema show what the new code will meet. They
+ * also reach the triggers that wait for a value to change. */
 static int try_new_code(const struct table_trials *tt, const char *const *oids)
 {
     json_t *statements[PFS_COMPARED_SIDES] = {NULL};
@@ -195,10 +211,9 @@ static int try_new_code(const struct table_trials *tt, const char *const *oids)
         err = pfs_pg_sql_run(tt->t->c->sql[side], make_new_statements, 1, &oids[side]);
         statements[side] = err ? NULL : pfs_pg_sql_keep(tt->t->c->sql[side]);
     }
-    for (size_t i = 0; !err && i < json_array_size(statements[PFS_BASELINE]) &&
-                       i < json_array_size(statements[PFS_MIGRATED]);
-         i++)
-        err = try_new_statement(tt, statements, i);
+    for (unsigned role = 0; role < tt->t->n_roles; role++)
+        for (size_t i = 0; !err && i < json_array_size(statements[PFS_MIGRATED]); i++)
+            err = try_new_statement(tt, &tt->t->roles[role], statements, i);
     json_decref(statements[PFS_BASELINE]);
     json_decref(statements[PFS_MIGRATED]);
     return err;
@@ -207,12 +222,12 @@ static int try_new_code(const struct table_trials *tt, const char *const *oids)
 /* --- both ------------------------------------------------------------------------------------- */
 
 int pfs_try_table(struct pfs_trials *t, struct pfs_existing_table *table, const json_t *statements,
-                  const char *const *oids)
+                  const char *const *oids, bool has_triggers)
 {
     struct table_trials tt = {.t = t, .table = table, .statements = statements, .slow_step = ""};
     int err = try_statements(&tt);
 
-    if (!err && tt.failed_role && oids)
+    if (!err && oids && (tt.has_old_code_failed || has_triggers))
         err = try_new_code(&tt, oids);
     pfs_name_map_release(&tt.unsteady_columns);
     return err;

@@ -47,7 +47,9 @@ samples as (
       string_agg(name, ', ') filter (where is_key or not is_default),
       string_agg(value, ', ') filter (where is_key or not is_default)) as given_with_key,
     string_agg(name || ' = ' || value, ', ') filter (where is_assigned) as assignments,
-    string_agg(hash, ', ' order by attnum) as hashes,
+    -- A key that has a default is given only if the row has to be replaced.
+    string_agg(case when is_key and is_default then 'null::int8' else hash end, ', '
+      order by attnum) as hashes,
     json_agg(json_build_object('name', name, 'is_given', not is_default) order by attnum)
       as inserted,
     -- An update keeps the other values, which the migration may have changed.
@@ -79,9 +81,10 @@ union all
   from target where $7 and not $3
 union all
   -- The row is there already, so a duplicate means nothing.
-  select 2, 'insert', 'inserting ' || what, format(
-    'insert into %s %s; exception when unique_violation or exclusion_violation then null;',
-    name, given)
+  select 2, 'insert', 'inserting ' || what, format($$
+    insert into %s %s;
+    set constraints all immediate;
+    exception when unique_violation or exclusion_violation then null;$$, name, given)
   from target, samples where origin <> 'updated'
 union all
   select 3, 'update', 'updating ' || what,
@@ -113,12 +116,22 @@ union all
   from target, (select * from samples where origin <> 'updated' order by n limit 10) s
   where key is not null),
 
--- EXPLAIN looks for the index that ON CONFLICT names, and inserts nothing.
+-- EXPLAIN looks for the index that ON CONFLICT names, and inserts nothing. Only an insertion would
+-- refuse a deferrable one, so that is checked here.
 key_trials(action, code, key) as (
-  select format('inserting with ON CONFLICT (%s)', names),
-    format('execute %L;', format(
-      'explain insert into %s default values on conflict (%s) %s do nothing',
-      t.name, expressions, 'where ' || pg_get_expr(indpred, indrelid))),
+  select format('inserting with ON CONFLICT (%s)', names), format($$
+    declare
+      pagefs_plan jsonb;
+    begin
+      execute %L into pagefs_plan;
+      if exists (select from pg_catalog.pg_index join pg_catalog.pg_class i on i.oid = indexrelid
+                 where indrelid = %L::regclass and not indimmediate
+                   and pagefs_plan #> '{0, Plan, Conflict Arbiter Indexes}' ? relname) then
+        raise invalid_column_reference using message = 'the unique key is deferrable';
+      end if;
+    end;$$, format(
+      'explain (format json) insert into %s default values on conflict (%s) %s do nothing',
+      t.name, expressions, 'where ' || pg_get_expr(indpred, indrelid)), t.name),
     quote_ident(i.relname)
   from target t, pg_index join pg_class i on i.oid = indexrelid,
     lateral (select string_agg(format('(%s)', part), ', '),

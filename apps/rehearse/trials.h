@@ -58,10 +58,11 @@ void pfs_trials_note_untried(struct pfs_trials *t, struct pfs_existing_table *ta
 
 /* --- table_trials.c --------------------------------------------------------------------------- */
 
-/* Try the old code's statements, which are rows of trial_statements.sql. If one fails, try the new
- * code's as well, unless `oids` is NULL. oids: the table's, for each side. */
+/* Try the old code's statements, which are rows of trial_statements.sql. If one fails, or the table
+ * has triggers, try the new code's as well, unless `oids` is NULL. oids: the table's, for each
+ * side. */
 int pfs_try_table(struct pfs_trials *t, struct pfs_existing_table *table, const json_t *statements,
-                  const char *const *oids) PFS_MUST_USE;
+                  const char *const *oids, bool has_triggers) PFS_MUST_USE;
 
 /* --- stored_values.c -------------------------------------------------------------------------- */
 

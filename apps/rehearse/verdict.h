@@ -70,7 +70,8 @@ struct pfs_finding {
     /* It does harm only while the old code runs, or only if its table is large in production. */
     bool needs_old_code, needs_large_table;
     bool is_worked_on; /* a lock's statement scans or rewrites this table, rather than another */
-    bool is_lesser;    /* the harm is obvious or passes, which ranks it lower than its kind */
+    bool has_only_small_work; /* under a lock, only on tables that the policy calls small */
+    bool is_lesser; /* the harm is obvious or passes, which ranks it lower than its kind */
 
     /* Findings of one rule with the same cause form a *group*, which is shown and acknowledged as
      * one. `cause` is any text that identifies the cause; NULL: the statement is the cause. */

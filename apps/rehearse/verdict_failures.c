@@ -79,6 +79,15 @@ static void note_failure(struct pfs_judge *j, const struct pfs_transaction_facts
     j->lost_change = is_reported || !pfs_judge_command_succeeded(j) ? NULL : find_lost_change(t, s);
 }
 
+static bool is_failure_reported(const struct pfs_judge *j, const struct pfs_statement_facts *s)
+{
+    for (size_t i = 0; i < j->report->n_findings; i++)
+        if (j->report->findings[i].kind == PFS_FINDING_FAILED &&
+            j->report->findings[i].statement == s)
+            return true;
+    return false;
+}
+
 /* The command has gone on after j->last_failure. */
 static void judge_ignored_failure(struct pfs_judge *j)
 {
@@ -87,15 +96,19 @@ static void judge_ignored_failure(struct pfs_judge *j)
     struct pfs_path text = {"The command left a transaction open, so that was rolled back."};
     struct pfs_path object;
 
+    j->last_failure = NULL;
+    if (is_failure_reported(j, s))
+        return;
     if (s->sqlstate)
         text = pfs_path("A statement failed, and the command went on: %s", describe_error(s).s);
     if (j->lost_change) {
-        object = pfs_statement_target(j->lost_change->sql);
+        /* With the SQLSTATE, an acknowledgement hides no other error about the same table. */
+        object = pfs_path("%s.%s", pfs_statement_target(j->lost_change->sql).s,
+                          s->sqlstate ? s->sqlstate : "uncommitted");
         f.object = object.s;
         f.rule = PFS_RULE_FAILED_STATEMENT;
     }
     pfs_judge_add(j, f, text);
-    j->last_failure = NULL;
 }
 
 /* --- transactions ----------------------------------------------------------------------------- */

@@ -76,9 +76,10 @@ static uint64_t read_rows(const struct pfs_judge *j, const struct pfs_statement_
 }
 
 /* The first statement from `locker` on that reads many rows, of any table, or by which many have
- * been written; or NULL. */
+ * been written; or NULL. Work on the tables that `left_out` lists doesn't count. */
 static const struct pfs_statement_facts *find_long_work(const struct pfs_judge *j,
-                                                        const struct pfs_statement_facts *locker)
+                                                        const struct pfs_statement_facts *locker,
+                                                        const struct pfs_table_pattern *left_out)
 {
     uint64_t written = 0;
 
@@ -89,7 +90,7 @@ static const struct pfs_statement_facts *find_long_work(const struct pfs_judge *
         if (!pfs_judge_may_block(s) && s->may_have_committed)
             continue;
         for (const struct pfs_effect *e = s->effects; e; e = e->next) {
-            if (pfs_policy_lists(j->limits->policy.small_tables, e->table))
+            if (pfs_policy_lists(left_out, e->table))
                 continue;
             read += read_rows(j, s, e);
             written += written_rows(e);
@@ -222,9 +223,12 @@ static void judge_lock(struct pfs_judge *j, const struct pfs_transaction_facts *
     const bool is_slow = is_exceeded || (j->lock_limit_ns == PFS_NO_LIMIT &&
                                          lock->blocks_writes_ns > PFS_DEFAULT_LOCK_NS);
     const struct pfs_statement_facts *locker = find_locker(t, lock);
-    const struct pfs_statement_facts *long_work = find_long_work(j, locker);
+    const struct pfs_statement_facts *large_work =
+        find_long_work(j, locker, j->limits->policy.small_tables);
+    const struct pfs_statement_facts *long_work =
+        large_work ? large_work : find_long_work(j, locker, NULL);
     struct pfs_finding f = {PFS_FINDING_LOCK, PFS_SEVERITY_NOTE, .amount = lock->blocks_writes_ns,
-                            .table = lock->table};
+                            .table = lock->table, .has_only_small_work = !large_work};
     struct pfs_path limit = {""};
     const char *work = "";
 

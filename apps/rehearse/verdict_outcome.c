@@ -228,10 +228,10 @@ static void judge_index_gap(struct pfs_judge *j, const struct pfs_index_gap *gap
 
     if (gap->kind == PFS_INDEX_LAST_DROPPED) {
         f.needs_large_table = true;
-        what =
-            pfs_path("is dropped, and no other begins with %s. Whether production's queries need "
-                     "it isn't known here: see its idx_scan in pg_stat_user_indexes.",
-                     gap->first_key);
+        what = pfs_path("is dropped, and no other begins with %s and covers its rows. Whether "
+                        "production's queries need "
+                        "it isn't known here: see its idx_scan in pg_stat_user_indexes.",
+                        gap->first_key);
     } else if (gap->kind == PFS_INDEX_UNANALYZED) {
         /* No query of the running application uses the column, so this is no hazard yet. */
         what = pfs_path("may be passed over, since the new column %s has no statistics.",

@@ -88,6 +88,8 @@ migration safe 'alter table u alter a type text; analyze u' "$large; create inde
 migration 'missing-index u.i' 'drop index i' "$large; create index i on u (a)"
 migration safe 'create index concurrently on u (a desc); drop index i' \
     "$large; create index i on u (a)"
+migration 'missing-index u.i' "create index concurrently on u (a) where a = 'b'; drop index i" \
+    "$large; create index i on u (a)"
 migration 'missing-index p.i' 'create index i on only p (k)' "$parts"
 migration safe 'alter table p add b int' "$parts; create index stale on only p (k)"
 migration 'breaks-application v, disappeared v.web' 'drop view v; create view v as table t' \
@@ -134,6 +136,9 @@ migration "$breaks" "create table log (id int); $(trigger 'insert into @.log val
     "$insert"
 migration "$breaks" 'drop table log' "create table log (id int); $(trigger 'perform from @.log');
     alter table t add unique (note)" 'insert into t (note) values (random())'
+migration "$breaks" 'drop table log' "create table log (id int); $(trigger 'perform from @.log' |
+    sed 's/insert on t for each row/update on t for each row when (old.price <> new.price)/')" \
+    'update t set price = price + 1 where id = 1'
 migration "$breaks" 'alter table t enable row level security' '' "$insert"
 migration safe 'alter table t add x int' 'alter table t add check (price < 0) not valid'
 migration "$breaks" 'alter sequence t_id_seq restart' '' "$insert"
@@ -195,6 +200,9 @@ migration 'breaks-application u.k' 'drop index k; create unique index wider on u
 migration 'breaks-application u.k' 'set lock_timeout = 900; drop index concurrently k' "$keyed" \
     "$upsert"
 migration safe 'drop index k; create unique index other on u (lower(b), a)' "$keyed" "$upsert"
+deferred='alter table u drop constraint k, add constraint k unique (a) initially deferred'
+migration 'breaks-application u.k' "$deferred" 'create table u (a int constraint k unique)' \
+    'insert into u values (1) on conflict (a) do nothing'
 function_of() { echo "create function f($1) returns int language sql as '${2-select 1}'"; }
 migration 'breaks-application f' "$(function_of 'a int, b int = 0')" "$(function_of 'a int')" \
     'select f(1)'
@@ -202,6 +210,10 @@ migration 'breaks-application f' "drop function f; $(function_of 'a int, b int')
     "$(function_of 'a int, b int = 0')" 'select f(1)'
 migration safe "drop function f; $(function_of 'a bigint, b int = 0')" "$(function_of 'a int')" \
     'select f(1)'
+migration 'breaks-application f' "drop function f; $(function_of 'b int')" \
+    "$(function_of 'a int')" 'select f(a => 1)'
+migration 'breaks-application f' "drop function f; $(function_of 'out b int')" \
+    "$(function_of 'out a int')" 'select a from f()'
 migration safe 'drop function f' "$(function_of 'a int')"
 migration 'breaks-application f' 'alter table u drop a' \
     "create table u (a int, b int); $(function_of '' 'select a from @.u')" 'select f()'
@@ -228,6 +240,8 @@ like "$(report '[.findings[] | select(.kind == "index").text]')" \
 like "$(report '[.findings[] | select(.rule == null and .severity == "warning").text]')" \
     'stores another value in column state.*No index supports the new foreign key up' \
     'a new default, and a foreign key without an index, are warnings'
+unlike "$(report '[.findings[].text]')" 'another value in column (id|luck)' \
+    '... but values that differ anyway are not'
 unlike "$(report .caveats)" "Not all|n't (all checked|tried)|stood in" 'nothing was left out'
 
 quietly as owner -f "$T/migrations" || bail "production can't be migrated"

@@ -23,7 +23,7 @@ mkdir -p "$T/repo/.git" "$T/repo/service" && cd "$T/repo/service" || bail 'no re
 # strict SQL [OPTION...]: with a psql that goes on after errors, and exits with 0.
 strict() {
     printf 'set search_path = s1;\n%s;\n' "$1" >"$T/migration"
-    pagefs rehearse --strict --role owner "${@:2}" -- psql -Xq -o /dev/null -f "$T/migration"
+    pagefs rehearse --strict -d shop --role owner "${@:2}" -- psql -Xq -o /dev/null -f "$T/migration"
 }
 policy() { printf '%s\n' '[rehearse]' "$@" >../pagefs.conf; }
 errors() { grep -c '^  error:' <<<"$out"; }
@@ -54,7 +54,7 @@ index='create index on orders (note)'
 policy 'lock_timeout = 500ms' 'unused_tables = s1.*'
 prints 1 'calls s1.orders unused, but production' 'history overrules the policy' strict "$index"
 policy 'lock_timeout = 500ms' 'small_tables = other, s1.orders'
-ok 'a small table may be scanned' strict "$index"
+says 'note: s1.orders.*Policy: small_tables' 'a small table may be scanned' strict "$index"
 prints 1 'loses 1 row' '... but keeps its data' strict 'delete from orders where id = 1'
 policy 'lock_timeout = 500ms' 'long-lock = warning'
 says 'warning: s1.orders is locked.*Policy: long-lock = warning' "a rule's severity" strict "$index"
@@ -79,12 +79,23 @@ ok '... which has its own acknowledgement' strict "$(advised) $rename"
 policy 'lock_timeout = 500ms' 'old_code_runs = no'
 prints 1 'error: [^:]*s1.runs, and so will the new code' 'nor does the policy hide one' \
     strict 'drop table log; create table log (other int, version int, x int not null)' --hide-values
+prints 1 'error: [^:]*s1.tags, and so will the new code[^:]*: permission denied' \
+    '... or a lost privilege behind a rename' \
+    strict 'revoke insert on tags from web; alter table tags rename to labels'
+prints 1 'error: [^:]*s1.orders, and so will the new code[^:]*: no row is stored' \
+    '... or a trigger that discards rows' \
+    strict "alter table orders rename note to n; create function f() returns trigger language plpgsql
+        as 'begin return null; end'; create trigger f before insert on orders for each row
+        execute function f()"
 
 # ---- failed statements ---------------------------------------------------------------------------
 
-prints 1 'error: A statement failed.*failed-statement order_s: REASON' \
+prints 1 'error: A statement failed.*failed-statement order_s.42P01: REASON' \
     'a failed change fails, although the tool exits with 0' strict 'alter table order_s add b int'
 ok '... unless it is acknowledged' strict "$(advised) alter table order_s add b int"
+prints 1 'error: [^:]*: syntax error' '... which hides no other error' \
+    strict "set pagefs.allow = 'failed-statement tags.42701'; alter table tags add name text;
+        alter table tags ad b int"
 prints 1 'failed-statement coupons' 'so does a change that a failed probe takes along' \
     strict 'begin; select from absent; create table coupons (); commit'
 says 'warning: A statement failed' "a tool's probes pass" \
@@ -96,4 +107,9 @@ stalled='begin; alter table tags add b int; select pg_sleep(1.1); commit'
 says 'warning: s1.tags is locked against reads and writes for 1\.' \
     'a stall under a lock is only a warning' strict "$stalled"
 prints 1 'limit: 1.0 s' '... unless the user has set a limit' strict "$stalled" --max-lock 1s
+
+# ---- a new project -------------------------------------------------------------------------------
+
+ok "an empty database's first sequence isn't behind" \
+    pagefs rehearse --strict -d postgres -- psql -Xqc 'create table t (id serial primary key)'
 done_testing

@@ -318,7 +318,7 @@ static const struct row hazards[] = {
     {"a new table without COMMIT", EXCEEDED, "left a transaction open",
      {{"CREATE TABLE", .ms = 1}, SELECT}, OUTCOME(UNFINISHED), STRICT},
     {"bad data fails the migration", FAILED, "though the command didn't",
-     {FAILS("INSERT", "23505")}, OUTCOME(ROLLED_BACK), STRICT},
+     {FAILS("INSERT", "23505")}, OUTCOME(ROLLED_BACK), STRICT, .n_findings = 1},
     {"a quick rewrite", EXCEEDED, "is rewritten", {REWRITE}, .blocked_ms[T] = 1,
      .t = {ROWS(10000)}, STRICT},
     {"of a small table", PASSED, "warning t is", {REWRITE}, .blocked_ms[T] = 1,
