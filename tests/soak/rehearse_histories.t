@@ -71,17 +71,17 @@ move_to_new_volume() {
 # ---- the replay ----------------------------------------------------------------------------------
 
 # rehearse POLICY MIGRATION LABELS: adds a line to $verdicts, with the policy, application,
-# migration, labels, exit status, and the rules of the report's errors.
+# migration, labels, exit status, the rules of the report's errors, and the milliseconds it took.
 rehearse() {
-    local report=$OUT/$1/$app/$2 code rules
+    local report=$OUT/$1/$app/$2 code rules began=${EPOCHREALTIME/./} ms
     mkdir -p "${report%/*}"
     (cd "$T/$1" && pagefs rehearse --strict --json --database "$app" --role "$app" -- \
         "${tool[@]}" next) >"$report.json" 2>"$report.log"
-    code=$?
+    code=$? ms=$(((${EPOCHREALTIME/./} - began) / 1000))
     rules=$(jq -r '[.findings[] | select(.severity == "error") | .rule // .kind] | unique |
         join(",")' "$report.json")
-    printf '%s\t' "$1" "$app" "$2" "$3" "$code" >>"$verdicts"
-    echo "$rules" >>"$verdicts"
+    printf '%s\t' "$1" "$app" "$2" "$3" "$code" "$rules" >>"$verdicts"
+    echo "$ms" >>"$verdicts"
     diag "$app $step, $1: $2 ($3): exit status $code${rules:+, $rules}"
     test "$code" -le 1 || diag "$(tail -n5 "$report.log")"
 }
@@ -131,6 +131,10 @@ matching() {
         '"$2"' { print "    " $2, $3, "(" $4 ")" ($6 == "" ? "" : ": " $6) }' "$verdicts"
 }
 count() { matching "$@" | wc -l; }
+median_ms() { # POLICY APP
+    grep "^$1"$'\t'"$2" "$verdicts" | cut -f7 | sort -n |
+        awk '{ ms[NR] = $1 } END { print ms[int((NR + 1) / 2)] }'
+}
 
 for policy in "${policies[@]}"; do
     total=$(count "$policy" 1)
@@ -144,6 +148,9 @@ for policy in "${policies[@]}"; do
         echo "  needless stops: $needless," \
             "of which $(count "$policy" 'stopped && !harmful && intended') are intended losses"
         matching "$policy" 'stopped && !harmful'
+        for app in "${apps[@]}"; do
+            echo "  $app: the median rehearsal takes $(median_ms "$policy" "$app") ms"
+        done
     )"
 
     # All of these migrations succeed in production, so a failed rehearsal isn't a verdict.

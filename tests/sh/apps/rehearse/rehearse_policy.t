@@ -23,7 +23,8 @@ mkdir -p "$T/repo/.git" "$T/repo/service" && cd "$T/repo/service" || bail 'no re
 # strict SQL [OPTION...]: with a psql that goes on after errors, and exits with 0.
 strict() {
     printf 'set search_path = s1;\n%s;\n' "$1" >"$T/migration"
-    pagefs rehearse --strict -d shop --role owner "${@:2}" -- psql -Xq -o /dev/null -f "$T/migration"
+    pagefs rehearse --strict -d shop --role owner "${@:2}" -- \
+        psql -Xq -o /dev/null -f "$T/migration"
 }
 policy() { printf '%s\n' '[rehearse]' "$@" >../pagefs.conf; }
 errors() { grep -c '^  error:' <<<"$out"; }
@@ -84,9 +85,9 @@ prints 1 'error: [^:]*s1.tags, and so will the new code[^:]*: permission denied'
     strict 'revoke insert on tags from web; alter table tags rename to labels'
 prints 1 'error: [^:]*s1.orders, and so will the new code[^:]*: no row is stored' \
     '... or a trigger that discards rows' \
-    strict "alter table orders rename note to n; create function f() returns trigger language plpgsql
-        as 'begin return null; end'; create trigger f before insert on orders for each row
-        execute function f()"
+    strict "alter table orders rename note to n; create function f() returns trigger
+        language plpgsql as 'begin return null; end';
+        create trigger f before insert on orders for each row execute function f()"
 
 # ---- failed statements ---------------------------------------------------------------------------
 
