@@ -184,7 +184,7 @@ POSTGRES_TESTS = $(sort $(shell grep -l '^ *\# feature: ' $(SH_TESTS)) $(wildcar
     truncated_map.t fallback.t pg_undo_stored.t pg_side_catalogs.t internals.t follow_sql.t \
     follow_logical.t follow_position.t follow_tables.t follow_random.t cutover.t \
     pg_undo_invariants.t pg_undo_derived.t rehearse.t rehearse_outcome.t gateway_mask.t \
-    replica_renewal.t replica_record.t pg_tune_workload.t follow_not_null.t)))
+    replica_renewal.t replica_record.t pg_tune_workload.t follow_not_null.t rehearse_policy.t)))
 check-postgres: all $(TOOL_BIN) ## the tests that depend on Postgres, on each of POSTGRES_VERSIONS, which it fetches
 	$(Q)$(TEST_ENV) tests/each-postgres.sh '$(POSTGRES_VERSIONS)' \
 	    tests/run \

@@ -115,6 +115,9 @@ first_ms=$(wal_read_at) && quietly gateway_call pg.traffic '{"fresh": true}' &&
     next_ms=$(wal_read_at) || bail 'no traffic'
 ok "a token can't have the WAL read again within a minute" \
     test "$next_ms" = "$first_ms" -o $((next_ms - first_ms)) -ge 60000
+mkdir "$T/project" && printf '%s\n' '[rehearse]' 'lock_timeout = 700ms' >"$T/project/pagefs.conf"
+fails 0 '700ms' "a policy's lock_timeout reaches a gateway's copy" \
+    env -C "$T/project" pagefs db rehearse -- psql -XAtc 'show lock_timeout'
 outputs 'no database is left' masked names
 confined=$PAGEFS_TOKEN
 ok 'the gateway ends' gateway_stop

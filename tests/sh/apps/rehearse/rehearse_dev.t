@@ -15,6 +15,11 @@ prints 1 "isn't safe.*application breaks on public.orders" 'it is compared with 
 is "$(dev list --json | jq -c '[.databases[].name]')" "$before" 'the copies are gone'
 outputs '... and the database has its rows' 3 dev psql -XAtc "$count"
 
+printf '%s\n' '[rehearse]' 'lock_timeout = 500ms' 'old_code_runs = no' >pagefs.conf
+says 'Policy: old_code_runs = no' "the project's policy applies" \
+    dev rehearse --strict -- "$PGBIN/psql" -Xc 'alter table orders rename to o'
+rm pagefs.conf
+
 quietly dev psql -Xc 'create extension postgres_fdw;
     create server billing foreign data wrapper postgres_fdw' ||
     bail 'no foreign server'
