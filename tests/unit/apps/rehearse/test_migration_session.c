@@ -26,6 +26,7 @@
 #define SUSPENDED "s\0\0\0\4"
 #define READY     "Z\0\0\0\5I"
 
+static const struct pfs_rehearsal_config config;
 static struct pfs_rehearsal r;
 static struct pfs_migration_client c;
 static struct pfs_migration_session s;
@@ -37,7 +38,8 @@ static int set_up(void **state)
 {
     (void)state;
     assert_int_equal(socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_NONBLOCK, 0, client), 0);
-    r = (struct pfs_rehearsal){.conninfo = {"invalid=1"}, .password = {"abc"}, .is_ending = true};
+    r = (struct pfs_rehearsal){
+        .config = &config, .conninfo = {"invalid=1"}, .password = {"abc"}, .is_ending = true};
     pthread_mutex_init(&r.mu, NULL);
     c = (struct pfs_migration_client){.r = &r};
     s = (struct pfs_migration_session){.r = &r, .link = &c.link};
