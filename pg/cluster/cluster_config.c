@@ -70,11 +70,7 @@ int pfs_pg_cluster_ask(const struct pfs_pg_cluster *c, char *text, size_t size, 
     if (pfs_child_wait(&child))
         return pfs_context(PFS_EIO, "%s didn't answer", program);
     err = take_answer(&child, program, text, size);
-    /* Don't show the warnings of postgres itself: the server logs them again when it starts. */
-    if (strcmp(program, "postgres") == 0)
-        pfs_child_release(&child);
-    else
-        pfs_pg_tool_release(program, &child);
+    pfs_pg_tool_release(program, &child);
     return err;
 }
 

@@ -54,7 +54,8 @@ void pfs_pg_tool_show_warnings(const char *tool, const char *text)
 
 void pfs_pg_tool_release(const char *tool, struct pfs_child *child)
 {
-    if (child->status == 0 && child->err_text)
+    /* Don't show the warnings of postgres itself: the server logs them again when it starts. */
+    if (child->status == 0 && child->err_text && strcmp(tool, "postgres") != 0)
         pfs_pg_tool_show_warnings(tool, child->err_text);
     pfs_child_release(child);
 }
