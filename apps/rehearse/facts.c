@@ -55,8 +55,10 @@ static const char *const bookkeeping_tables[] = {
 
 bool pfs_statement_is_bookkeeping(const char *sql)
 {
+    const struct pfs_path target = pfs_statement_target(sql);
+
     for (const char *const *name = bookkeeping_tables; *name; name++)
-        if (pfs_statement_find_name(sql, *name))
+        if (pfs_statement_find_name(target.s, *name))
             return true;
     return false;
 }

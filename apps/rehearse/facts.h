@@ -85,7 +85,7 @@ struct pfs_table_facts {
      * NULL. */
     const char *publication, *published_column;
     const char *untried;   /* why not all of the application's statements were tried; or NULL */
-    bool has_untried_rows; /* ... because its rows can't be read, rather than for lack of time */
+    bool has_untried_rows; /* no write could be tried, since the table's rows can't be read */
     /* What a statement did that was quick on the baseline, and ran out of time afterwards; or
      * NULL. */
     const char *slowed_action;
@@ -106,7 +106,7 @@ static inline const struct pfs_table_facts *pfs_whole_table(const struct pfs_tab
 uint64_t pfs_table_weight(const struct pfs_table_facts *t);
 /* Whether history shows that production hasn't written to the table recently. */
 bool pfs_table_is_unwritten(const struct pfs_table_facts *t);
-/* Whether a migration tool records its progress in this table; whether a statement names such a
+/* Whether a migration tool records its progress in this table; whether a statement changes such a
  * table. */
 bool pfs_table_is_bookkeeping(const struct pfs_table_facts *t);
 bool pfs_statement_is_bookkeeping(const char *sql);
@@ -265,7 +265,7 @@ struct pfs_failed_trial {
     const char *role; /* NULL: it is known without a trial to fail for all roles */
     const char *action, *sqlstate;
     const char *message;   /* the error's message; NULL if it is hidden (`hides_values`) */
-    uint64_t message_hash; /* tells errors apart even then */
+    uint64_t message_hash; /* a hash of the message, which tells hidden errors apart */
     const char *key;       /* the unique key that the statement names in ON CONFLICT; or NULL */
     /* If code that is written for the new schema fails, too: one word for what is broken, such as
      * "sequence". Otherwise NULL. */
@@ -277,7 +277,7 @@ enum pfs_write_change {
     PFS_WRITE_ALTERED,       /* a value that an insertion gives is stored differently */
     PFS_WRITE_NULLED,        /* a column that used to get a value gets NULL */
     PFS_WRITE_FROZEN_TIME,   /* a column's default is the time of the migration, for ever */
-    PFS_WRITE_ANOTHER_VALUE, /* any other difference, such as a new default */
+    PFS_WRITE_ANOTHER_VALUE, /* a column gets another value, as from a new default */
 };
 
 /* A write that succeeds, but stores something else than before, or than it should. */

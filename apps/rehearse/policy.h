@@ -26,7 +26,7 @@ enum pfs_hazard_rule {
     PFS_RULES,
 };
 
-/* "error", "warning" or "note". */
+/* Return a severity's name: "error", "warning" or "note". */
 const char *pfs_finding_severity_name(enum pfs_finding_severity severity);
 /* A rule's name, such as "data-loss"; NULL for PFS_RULE_NONE. */
 const char *pfs_hazard_rule_name(enum pfs_hazard_rule rule);

@@ -36,7 +36,8 @@ static const char *column_name(const struct stored_row *row, size_t i)
     return pfs_json_string(json_array_get(row->columns, i), "name");
 }
 
-/* The end of the list, unless the list has this column of the table already; or else NULL. */
+/* Return the end of the list of changed writes, where this change can be added. Returns NULL if the
+ * list already has the same change for the column, or a worse one. */
 static struct pfs_changed_write **find_place(const struct stored_row *row, const char *column,
                                              enum pfs_write_change change)
 {

@@ -77,11 +77,16 @@ static int check_failure(struct table_trials *tt, const struct pfs_trial_role *r
     return 0;
 }
 
+static void note_timeout(const struct table_trials *tt)
+{
+    if (!tt->table->facts.untried)
+        pfs_trials_note_untried(tt->t, tt->table, "one took more than 5 s");
+}
+
 static void give_up_step(struct table_trials *tt, size_t i)
 {
     tt->slow_step = field(tt, i, STEP);
-    if (!tt->table->facts.untried)
-        pfs_trials_note_untried(tt->t, tt->table, "one took more than 5 s");
+    note_timeout(tt);
 }
 
 /* Statement i has run out of time on the migrated copy. That says something only if it is quick on
@@ -171,7 +176,8 @@ static bool is_new_fault(const struct table_trials *tt, const struct pfs_trial_r
            !pfs_trials_has_failure(tt->t, tt->table, result->sqlstate);
 }
 
-/* statements: those of new_code_statements.sql, for each side. */
+/* Try statement i of the new code. `statements` has the rows of new_code_statements.sql for each
+ * side. */
 static int try_new_statement(const struct table_trials *tt, const struct pfs_trial_role *role,
                              json_t *const *statements, size_t i)
 {
@@ -185,6 +191,8 @@ static int try_new_statement(const struct table_trials *tt, const struct pfs_tri
         return 0;
     err = pfs_trial_run(role->sql[PFS_MIGRATED], pfs_pg_kept(migrated, i, NEW_STATEMENT),
                         PFS_TRIAL_LIMIT_MS, &after, NULL);
+    if (!err && pfs_trial_timed_out(&after))
+        note_timeout(tt);
     if (err || !is_new_fault(tt, &after))
         return err;
     err = pfs_trial_run(role->sql[PFS_BASELINE], pfs_pg_kept(baseline, i, NEW_STATEMENT),

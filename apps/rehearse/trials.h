@@ -6,7 +6,7 @@
 
 #include "apps/rehearse/comparison.h"
 
-#define PFS_TRIAL_ROLES_MAX 5    /* see application_roles.sql */
+#define PFS_TRIAL_ROLES_MAX 5    /* four roles of the application, and the migration's */
 #define PFS_TRIAL_LIMIT_MS  5000 /* for one statement */
 
 struct pfs_trial_role {
@@ -69,7 +69,7 @@ int pfs_try_table(struct pfs_trials *t, struct pfs_existing_table *table, const 
 struct pfs_storing_trial {
     const struct pfs_trial_role *role;
     const char *action, *statement;
-    const char *columns; /* see trial_statements.sql */
+    const char *columns; /* JSON: each compared column's name, and whether the write gives it */
 };
 
 /* Record where a write stores other values after the migration. unsteady: the table's columns whose

@@ -16,7 +16,7 @@ struct pfs_judge {
 
     /* The last statement that failed by itself, or else the first that was left uncommitted. */
     const struct pfs_statement_facts *last_failure;
-    /* A statement whose change of schema or data is lost by that failure; or NULL. */
+    /* A statement whose change of schema or data is lost because of `last_failure`; or NULL. */
     const struct pfs_statement_facts *lost_change;
 };
 

@@ -250,7 +250,7 @@ static struct pfs_path label_of(const struct related_search *s, size_t heap,
     return label;
 }
 
-/* Keep the set of later rows up to date that have a value which the undo restores in column c. */
+/* Track the later rows that have a value in column c which the undo restores. */
 static void track_duplicate(struct related_search *s, const struct related_column *c,
                             const struct pfs_row_step *step)
 {

@@ -141,7 +141,8 @@ static void note_refusal(struct pfs_guard *g, const struct pfs_connect_attempt *
     if (is_new)
         g->refusals[g->n_refusals++] = r;
     pthread_mutex_unlock(&g->mu);
-    if (is_new) /* at once, since a tool may keep trying for a long time */
+    /* Tell the user now, and not only in the report, since a tool may keep trying for long. */
+    if (is_new)
         pfs_notice("pagefs has stopped a connection to %s, %s.%s%s", r.address.s, r.reason.s,
                    r.is_fatal ? "" : " ", r.is_fatal ? "" : r.advice.s);
 }

@@ -265,7 +265,7 @@ static bool relay_bytes(struct relay *r)
 
         if (TEMP_FAILURE_RETRY(poll(fds, 3, FOREVER)) < 0 || fds[2].revents)
             return flush_upstream(r);
-        /* The server's last answer is passed on, even if it no longer takes what is sent. */
+        /* Answers go first, since a server that refuses a request may answer and then close. */
         if (!receive(&r->down, r->server, false) || !forward(&r->down, r->client))
             return false;
         if (!receive_from_client(r) || !forward(&r->up, r->server))

@@ -35,9 +35,14 @@ new_schema "$sleeper; $slow"
 append slow 'alter table t add b int'
 new_schema "$sleeper"
 append slow "$slow"
+# Only an update that changes a value is slow, and none of the old code's statements is one.
+new_schema "$sleeper; alter table t add a int default 1"
+append slow 'create trigger slow before update on t for each row when (old.a <> new.a)
+    execute function sleep()'
 create_schemas
 prints 0 'Not all writes to s3.t were tried' 'no slow statement fails a rehearsal' \
     rehearse slow --strict
 is "$(report '[.findings[] | select(.severity != "note").table]')" '["s4.t"]' \
     '... and only one that used to be quick is a warning'
+like "$(report .caveats)" 'Not all writes to s5.t' "a timeout of the new code's trial is reported"
 done_testing
