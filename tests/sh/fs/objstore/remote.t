@@ -87,10 +87,6 @@ umount_vol "$T/m"
 on c "$T/m" && sha256sum "$T/m/branches/main/random" >"$T/.said" || fail 'a layer is read'
 umount_vol "$T/m"
 ok 'whole' pagefs check "$T/c"
-ok 'which layers are read is known' test -s "$T/store/hot"
-ok '... and they are fetched where nothing is' on e "$T/m"
-is "$(json_of '.bytes > 1000000' pagefs warm "$T/e")" true '... by a command, too'
-umount_vol "$T/m"
 layer=$T/store/$(named "$T/store" | grep -m1 delta)
 rm "$layer"
 prints 4 'missing.*1 missing' 'a layer is missing' pagefs check --objects "$T/c"
@@ -99,6 +95,11 @@ head -c 1000 "$layer" >"$T/cut" && cp "$T/cut" "$layer"
 prints 4 'damaged.*1 damaged' 'it is cut short' pagefs check --objects "$T/c"
 ok '... and put back' pagefs check --objects --repair "$T/c"
 ok 'whole again' pagefs check --objects "$T/c"
+# This comes after the repairs, because machine e may merge the layers that machine c has.
+ok 'which layers are read is known' test -s "$T/store/hot"
+ok '... and they are fetched where nothing is' on e "$T/m"
+is "$(json_of '.bytes > 1000000' pagefs warm "$T/e")" true '... by a command, too'
+umount_vol "$T/m"
 mkdir "$T/clone"
 for command in "check --objects $T/c" "clone $s file://$T/clone" "warm $T/c"; do
     # shellcheck disable=SC2086 # words
