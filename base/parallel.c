@@ -1,8 +1,10 @@
 #include "base/parallel.h"
 
 #include <pthread.h>
+#include <sched.h>
 #include <stdio.h>
 
+#include "base/bytes.h"
 #include "base/cancel.h"
 #include "base/thread.h"
 
@@ -18,26 +20,42 @@ struct work {
     char why[1024];
 };
 
-static void *work(void *arg)
+unsigned pfs_parallel_cpus(void)
 {
-    struct work *c = arg;
+    cpu_set_t cpus;
 
-    pfs_cancel_by(c->canceled_by);
-    pfs_cancel_restore(c->ignored_sources);
-    pthread_mutex_lock(&c->mu);
-    while (!c->err && c->next < c->n) {
-        const unsigned i = c->next++;
-        int err;
+    if (sched_getaffinity(0, sizeof(cpus), &cpus) != 0)
+        return PFS_PARALLEL_MAX; /* there are more than the set can hold */
+    return (unsigned)pfs_min64((unsigned)CPU_COUNT(&cpus), PFS_PARALLEL_MAX);
+}
 
-        pthread_mutex_unlock(&c->mu);
-        err = c->one(c->ctx, i);
+/* Run task i, and then others while there are any. */
+static void work_from(struct work *c, unsigned i)
+{
+    while (i < c->n) {
+        const int err = c->one(c->ctx, i);
+
         pthread_mutex_lock(&c->mu);
         if (err && !c->err) {
             c->err = err;
             snprintf(c->why, sizeof(c->why), "%s", pfs_err_message());
         }
+        i = c->err ? c->n : c->next++;
+        pthread_mutex_unlock(&c->mu);
     }
+}
+
+static void *help(void *arg)
+{
+    struct work *c = arg;
+    unsigned first;
+
+    pfs_cancel_by(c->canceled_by);
+    pfs_cancel_restore(c->ignored_sources);
+    pthread_mutex_lock(&c->mu);
+    first = c->err ? c->n : c->next++;
     pthread_mutex_unlock(&c->mu);
+    work_from(c, first);
     return NULL;
 }
 
@@ -46,6 +64,7 @@ int pfs_parallel(unsigned threads, unsigned n, int (*one)(void *ctx, unsigned i)
     struct work c = {.one = one,
                      .ctx = ctx,
                      .n = n,
+                     .next = 1,
                      .canceled_by = pfs_cancel_flag(),
                      .ignored_sources = pfs_cancel_ignore(0),
                      .mu = PTHREAD_MUTEX_INITIALIZER};
@@ -53,9 +72,9 @@ int pfs_parallel(unsigned threads, unsigned n, int (*one)(void *ctx, unsigned i)
     unsigned started = 0;
 
     while (started + 1 < threads && started + 1 < n && started < PFS_PARALLEL_MAX &&
-           pfs_thread_start(&others[started], "parallel", work, &c) == 0)
+           pfs_thread_start(&others[started], "parallel", help, &c) == 0)
         started++;
-    work(&c);
+    work_from(&c, 0);
     while (started > 0)
         pthread_join(others[--started], NULL);
     pthread_mutex_destroy(&c.mu);

@@ -10,7 +10,12 @@
 #define REWRITE_CHUNK (UINT64_C(1) << 20)
 #define CAPACITY_MIN  32
 
-static const unsigned char zeros[PFS_BLOCK_BYTES];
+static struct iovec some_zeros(size_t len)
+{
+    static const unsigned char zeros[PFS_BLOCK_BYTES];
+
+    return (struct iovec){.iov_base = (void *)(uintptr_t)zeros, .iov_len = len};
+}
 
 int pfs_journal_create(struct pfs_io *io, const char *dir, const struct pfs_segment_id *id,
                        pfs_lsn first)
@@ -292,43 +297,88 @@ static int roll(struct pfs_journal *j, struct place *at, uint64_t left)
     return 0;
 }
 
-/* Collect header and entry table, the payloads with their padding, and `fill` zeros in j->iov;
- * payloads adjacent in memory become one element. */
-static int gather(struct pfs_journal *j, const struct pfs_entry *entries, unsigned n_entries,
-                  size_t fill)
+/* Append a record's header and entry table, and its payloads with their padding, to the `n`
+ * elements of j->iov. Payloads adjacent in memory become one element. Returns the new number. */
+static int gather(struct pfs_journal *j, int n, struct iovec header, const struct pfs_append *r)
 {
-    int n = 1;
+    j->iov[n++] = header;
+    for (const struct pfs_entry *e = r->entries; e < r->entries + r->n_entries; e++) {
+        unsigned char *data = (unsigned char *)(uintptr_t)e->data;
 
-    j->iov[0].iov_base = j->scratch;
-    j->iov[0].iov_len = PFS_RECORD_HEADER + (size_t)n_entries * PFS_RECORD_ENTRY;
-    for (unsigned i = 0; i < n_entries; i++) {
-        unsigned char *data = (unsigned char *)(uintptr_t)entries[i].data;
-        size_t len = entries[i].len;
-
-        if (len == 0)
+        if (e->len == 0)
             continue;
-        if (n > 1 && (unsigned char *)j->iov[n - 1].iov_base + j->iov[n - 1].iov_len == data)
-            j->iov[n - 1].iov_len += len;
+        if ((unsigned char *)j->iov[n - 1].iov_base + j->iov[n - 1].iov_len == data)
+            j->iov[n - 1].iov_len += e->len;
         else
-            j->iov[n++] = (struct iovec){.iov_base = data, .iov_len = len};
-        if (len % 8 != 0)
-            j->iov[n++] =
-                (struct iovec){.iov_base = (void *)(uintptr_t)zeros, .iov_len = 8 - len % 8};
+            j->iov[n++] = (struct iovec){.iov_base = data, .iov_len = e->len};
+        if (e->len % 8 != 0)
+            j->iov[n++] = some_zeros(8 - e->len % 8);
     }
-    if (fill > 0)
-        j->iov[n++] = (struct iovec){.iov_base = (void *)(uintptr_t)zeros, .iov_len = fill};
     return n;
 }
 
-int pfs_journal_append(struct pfs_journal *j, enum pfs_op op, struct pfs_entry *entries,
-                       unsigned n_entries, pfs_lsn *end_out)
+/* How many of `n` records, of which the first ends at `end`, can be written together. The others
+ * must fit into the space that is already reserved, so that they can't make the first one fail.
+ * *entries_out is the capacity that the group needs, in which a header counts as two entries. */
+static unsigned count_fitting(const struct pfs_journal *j, pfs_lsn end,
+                              const struct pfs_append *records, unsigned n, unsigned *entries_out)
 {
-    uint32_t len = pfs_record_len(entries, n_entries);
-    uint64_t left = pfs_segment_size(&j->id) - pfs_segment_offset(&j->id, j->end);
+    unsigned i = 1;
+
+    *entries_out = records[0].n_entries;
+    for (; i < n; i++) {
+        const uint32_t len = pfs_record_len(records[i].entries, records[i].n_entries);
+
+        end += len;
+        if (len == 0 || end > j->reserved)
+            break;
+        *entries_out += records[i].n_entries + 2;
+    }
+    return i;
+}
+
+/* Write records one after the other with one system call, and advance past them. */
+static int write_group(struct pfs_journal *j, const struct place *at, struct pfs_append *records,
+                       unsigned n)
+{
+    struct pfs_record rec = {.durable = pfs_journal_durable(j), .time_ns = pfs_wall_ns()};
+    struct place next = *at;
+    unsigned char *header = j->scratch;
+    size_t fill;
+    int err, n_iov = 0;
+
+    assert(rec.durable <= at->end);
+    for (struct pfs_append *r = records; r < records + n; r++) {
+        const size_t header_len = PFS_RECORD_HEADER + (size_t)r->n_entries * PFS_RECORD_ENTRY;
+
+        rec.op = (uint8_t)r->op;
+        rec.lsn = next.end;
+        rec.prev = next.prev;
+        pfs_record_encode(&rec, r->entries, r->n_entries, header);
+        n_iov = gather(j, n_iov, (struct iovec){.iov_base = header, .iov_len = header_len}, r);
+        header += header_len;
+        next = (struct place){.end = rec.lsn + rec.len, .prev = rec.checksum};
+        r->end = next.end;
+    }
+    fill = pfs_segment_fill_bytes(&j->id, at->end, next.end - at->end);
+    if (fill > 0)
+        j->iov[n_iov++] = some_zeros(fill);
+    err = write_at(j, at, j->iov, n_iov, next.end - at->end);
+    if (err)
+        return err;
+    j->prev = next.prev;
+    j->end = next.end;
+    tell_replica(j);
+    return 0;
+}
+
+int pfs_journal_append_group(struct pfs_journal *j, struct pfs_append *records, unsigned *n)
+{
+    const uint32_t len = pfs_record_len(records[0].entries, records[0].n_entries);
+    const uint64_t left = pfs_segment_size(&j->id) - pfs_segment_offset(&j->id, j->end);
     struct place at = {.end = j->end, .prev = j->prev};
-    struct pfs_record rec = {
-        .op = (uint8_t)op, .durable = pfs_journal_durable(j), .time_ns = pfs_wall_ns()};
-    int err = 0;
+    unsigned n_entries;
+    int err;
 
     if (j->poisoned)
         return pfs_journal_refuse(j);
@@ -336,25 +386,23 @@ int pfs_journal_append(struct pfs_journal *j, enum pfs_op op, struct pfs_entry *
         return pfs_fail(PFS_EROFS, "the journal is open read-only");
     if (len == 0 || len > pfs_segment_size(&j->id))
         return pfs_fail(PFS_EINVAL, "a journal record would exceed %u bytes", PFS_RECORD_MAX);
+    *n = count_fitting(j, at.end + (len > left ? left : 0) + len, records, *n, &n_entries);
     err = ensure_capacity(j, n_entries);
     if (!err && len > left)
         err = roll(j, &at, left);
-    if (err)
-        return err;
-    rec.lsn = at.end;
-    rec.prev = at.prev;
-    assert(rec.durable <= rec.lsn);
-    pfs_record_encode(&rec, entries, n_entries, j->scratch);
-    err = write_at(j, &at, j->iov,
-                   gather(j, entries, n_entries, pfs_segment_fill_bytes(&j->id, rec.lsn, rec.len)),
-                   len);
-    if (err)
-        return err;
-    j->prev = rec.checksum;
-    j->end = at.end + rec.len;
-    *end_out = j->end;
-    tell_replica(j);
-    return 0;
+    return err ? err : write_group(j, &at, records, *n);
+}
+
+int pfs_journal_append(struct pfs_journal *j, enum pfs_op op, struct pfs_entry *entries,
+                       unsigned n_entries, pfs_lsn *end_out)
+{
+    struct pfs_append record = {.op = op, .entries = entries, .n_entries = n_entries};
+    unsigned n = 1;
+    const int err = pfs_journal_append_group(j, &record, &n);
+
+    if (!err)
+        *end_out = record.end;
+    return err;
 }
 
 pfs_lsn pfs_journal_end(const struct pfs_journal *j)

@@ -80,6 +80,20 @@ int pfs_journal_extend(struct pfs_journal *journal, pfs_lsn end, uint64_t prev) 
 int pfs_journal_append(struct pfs_journal *journal, enum pfs_op op, struct pfs_entry *entries,
                        unsigned n_entries, pfs_lsn *end_out) PFS_MUST_USE;
 
+/* One record of a group. */
+struct pfs_append {
+    enum pfs_op op;
+    struct pfs_entry *entries;
+    unsigned n_entries;
+    pfs_lsn end; /* the result: the LSN after the record */
+};
+
+/* Like pfs_journal_append(), for up to *n records with one system call. It appends the first
+ * record, and as many of the following ones as fit into the space that the segment has reserved,
+ * and sets *n to their number. After an error, none of them is in the journal. */
+int pfs_journal_append_group(struct pfs_journal *journal, struct pfs_append *records,
+                             unsigned *n) PFS_MUST_USE;
+
 /* Call this after an append has failed with err. Creates the segment that the append needs, and
  * makes sure that the failed record can't reappear after a crash. Returns PFS_EAGAIN if the caller
  * should append again, else the error to report. Threads: any, holding no lock that appenders

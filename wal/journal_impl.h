@@ -26,7 +26,7 @@ struct pfs_journal {
     /* End of the last empty record that was written in place of a record for which there was no
      * disk space. */
     _Atomic pfs_lsn taken_back;
-    unsigned char *scratch; /* header and entry table of the record being appended */
+    unsigned char *scratch; /* headers and entry tables of the records being appended */
     struct iovec *iov;      /* appender only, like `scratch` and `capacity` */
     unsigned capacity;      /* number of entries that `scratch` and `iov` can hold */
 

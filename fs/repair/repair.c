@@ -71,10 +71,15 @@ static int find_kept(const struct pfs_catalog *c, const struct pfs_manifest *m, 
 
 /* --- the layers that have gaps ---------------------------------------------------------------- */
 
+static struct pfs_run *opened_run(const struct branch_repair *r, const struct faulty_layer *f)
+{
+    return r->own.runs[r->own.n_runs - 1 - f->run];
+}
+
 static struct pfs_run_layer *opened_layer(const struct branch_repair *r,
                                           const struct faulty_layer *f)
 {
-    return &r->own.runs[r->own.n_runs - 1 - f->run]->layers[f->layer];
+    return &opened_run(r, f)->layers[f->layer];
 }
 
 static struct pfs_manifest_layer *listed_layer(const struct branch_repair *r,
@@ -93,7 +98,7 @@ static bool is_suspect(const struct branch_repair *r, const struct faulty_layer 
 static int examine_layer(struct branch_repair *r, unsigned run, unsigned layer)
 {
     struct faulty_layer f = {.run = run, .layer = layer};
-    int err = is_suspect(r, &f) ? pfs_layer_find_gaps(opened_layer(r, &f), &f.gaps) : 0;
+    int err = is_suspect(r, &f) ? pfs_layer_find_gaps(opened_run(r, &f), f.layer, &f.gaps) : 0;
 
     if (!err && f.gaps.n > 0)
         err = pfs_array_grow(&r->faulty, r->n_faulty, 1, sizeof(f));
@@ -155,7 +160,7 @@ static int adopt(struct branch_repair *r, struct faulty_layer *f, const char *na
     pfs_layer_close(opened_layer(r, f)->layer);
     *opened_layer(r, f) = opened;
     free(f->gaps.at);
-    err = pfs_layer_find_gaps(&opened, &f->gaps);
+    err = pfs_layer_find_gaps(opened_run(r, f), f->layer, &f->gaps);
     if (!err && f->gaps.any_damaged)
         err = pfs_fail(PFS_EIO, "a repaired layer can't be read back");
     if (made->info.checksum != listed_layer(r, f)->info.checksum)

@@ -119,7 +119,7 @@ static int read_record(struct stretch *s, size_t left)
     if (!err)
         err = pfs_record_decode(at, &rec, s->entries);
     if (!err)
-        err = pfs_memtable_reserve(s->memtable, s->entries, rec.n_entries);
+        err = pfs_memtable_reserve(s->memtable, pfs_memtable_space_for(s->entries, rec.n_entries));
     if (err)
         return err;
     s->end += rec.len;
@@ -144,11 +144,12 @@ static int read_records(struct stretch *s, const struct pfs_segment_id *id, size
     return err == PFS_ETORN ? 0 : err;
 }
 
-static int get_payload(void *ctx, const struct pfs_mem_version *v, const void **out)
+static int get_payload(void *ctx, const void *source, void *out)
 {
     const struct stretch *s = ctx;
+    const struct pfs_mem_version *v = source;
 
-    *out = v->data ? v->data : s->bytes + (v->len ? v->pos - s->from : 0);
+    memcpy(out, s->bytes + (v->pos - s->from), v->len);
     return 0;
 }
 
@@ -163,7 +164,8 @@ static int write_layer(struct pfs_branch_copy *copy, struct stretch *s)
 
     if (err)
         return err;
-    err = pfs_memtable_write(s->memtable, get_payload, s, w);
+    pfs_layer_writer_set_sources(w, get_payload, s);
+    err = pfs_memtable_write(s->memtable, pfs_memtable_first(s->memtable), NULL, w);
     if (!err)
         err = pfs_layer_writer_finish(w, &info);
     if (!err)

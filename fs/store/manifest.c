@@ -229,6 +229,10 @@ static int check_run(const struct pfs_manifest *m, const struct pfs_manifest_run
         if (pfs_key_cmp(&l->first, &l->last) > 0 ||
             (i > 0 && pfs_key_cmp(&l[-1].last, &l->first) >= 0))
             return pfs_fail(PFS_ECORRUPT, "layer %" PRIx64 " has its keys out of order", l->number);
+        if (l->info.lsn_from < run->from || l->info.lsn_to > run->to ||
+            l->info.lsn_from >= l->info.lsn_to)
+            return pfs_fail(PFS_ECORRUPT, "layer %" PRIx64 " has LSNs outside of its run",
+                            l->number);
         if (l->number >= m->next_layer)
             return pfs_fail(PFS_ECORRUPT, "layer %" PRIx64 " has a number that isn't in use yet",
                             l->number);

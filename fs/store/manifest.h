@@ -3,7 +3,7 @@
  * into *runs*: the layers of a run cover the same LSN range and disjoint key ranges. The oldest
  * runs may be *copies* of data that the branch inherits from its ancestors.
  *
- * Version 4 of the format: sealed JSON (sealed.h); 64-bit numbers are 16 hex digits ("hex"), keys
+ * Version 5 of the format: sealed JSON (sealed.h); 64-bit numbers are 16 hex digits ("hex"), keys
  * are TT:AAAAAAAAAAAAAAAA:BBBBBBBBBBBBBBBB in hex digits.
  *
  *     uuid_high, uuid_low   hex     of the volume
@@ -29,6 +29,8 @@
  *         layers            array, ascending, with disjoint key ranges:
  *             number        hex     the file is layers/NUMBER.delta; never used again
  *             first, last   key
+ *             from, to      hex     only of a *kept* layer, which a merge took over unchanged: the
+ *                                   LSNs in its footer, which lie within those of the run
  *             entries, raw_bytes, size_bytes  number
  *             checksum      hex     of the footer
  *             lost_first, lost_last  key: the range of its lost pages; omitted if it has none
@@ -38,9 +40,9 @@
  *         checked           hex     the probes reflect all changes up to this LSN
  *         probes            array of key, from and to (hex), and bytes (number)
  *
- * A layer's LSN range is that of its run. After a crash, a merge continues after the last key of
- * its last layer; readers ignore an unfinished merge. Version 3 had no closed forks, and version 2
- * no copies either; a manifest is written in the oldest version that can represent it. Instead of
+ * Otherwise a layer's LSN range is that of its run. After a crash, a merge continues after the last key of
+ * its last layer; readers ignore an unfinished merge. Version 4 had no kept layers, version 3
+ * no closed forks, and version 2 no copies; a manifest is written in the oldest version that can represent it. Instead of
  * start, horizon, runs and merge, version 1 had "layers", each of which was a run with from and to,
  * and without keys. */
 #ifndef PFS_STORE_MANIFEST_H
@@ -53,7 +55,7 @@
 #include "fs/store/layer/layer.h"
 #include "wal/lsn.h"
 
-#define PFS_MANIFEST_VERSION 4
+#define PFS_MANIFEST_VERSION 5
 #define PFS_CLOSED_FORKS_MAX 32
 #define PFS_GIVEN_UP_MAX     32
 #define PFS_PROBES_MAX       64
@@ -73,6 +75,13 @@ struct pfs_manifest_run {
     unsigned n_layers;
     struct pfs_manifest_layer *layers; /* heap */
 };
+
+/* Whether a layer was written for an earlier run, and kept by the merge that made this one. */
+static inline bool pfs_manifest_layer_is_kept(const struct pfs_manifest_run *run,
+                                              const struct pfs_manifest_layer *layer)
+{
+    return layer->info.lsn_from != run->from || layer->info.lsn_to != run->to;
+}
 
 /* A sampled version, which represents `bytes` bytes of layers. */
 struct pfs_probe {

@@ -79,12 +79,17 @@ static void put_key(struct writer *w, const char *name, const struct pfs_key *ke
                             key->b);
 }
 
-static void put_layer(struct writer *w, const struct pfs_manifest_layer *l)
+static void put_layer(struct writer *w, const struct pfs_manifest_run *run,
+                      const struct pfs_manifest_layer *l)
 {
+    const bool is_kept = pfs_manifest_layer_is_kept(run, l);
+
     begin_nested(w, NULL, "{");
     put_hex(w, "checksum", l->info.checksum);
     put_number(w, "entries", l->info.entries);
     put_key(w, "first", &l->first);
+    if (is_kept)
+        put_hex(w, "from", l->info.lsn_from);
     put_key(w, "last", &l->last);
     if (l->lost.first.type) {
         put_key(w, "lost_first", &l->lost.first);
@@ -93,6 +98,8 @@ static void put_layer(struct writer *w, const struct pfs_manifest_layer *l)
     put_hex(w, "number", l->number);
     put_number(w, "raw_bytes", l->info.raw_bytes);
     put_number(w, "size_bytes", l->info.size_bytes);
+    if (is_kept)
+        put_hex(w, "to", l->info.lsn_to);
     end_nested(w, "}");
 }
 
@@ -104,7 +111,7 @@ static void put_run(struct writer *w, const char *name, const struct pfs_manifes
         put_hex(w, "horizon", run->horizon);
     begin_nested(w, "layers", "[");
     for (unsigned i = 0; i < run->n_layers; i++)
-        put_layer(w, &run->layers[i]);
+        put_layer(w, run, &run->layers[i]);
     end_nested(w, "]");
     put_hex(w, "retain", run->retain);
     put_hex(w, "to", run->to);
@@ -177,11 +184,24 @@ static void put_manifest(struct writer *w, const struct pfs_manifest *m)
     end_nested(w, "}");
 }
 
-/* Older programs can read a manifest without closed forks, and the oldest one without copies. */
+static bool has_kept_layers(const struct pfs_manifest_run *run)
+{
+    for (unsigned i = 0; i < run->n_layers; i++)
+        if (pfs_manifest_layer_is_kept(run, &run->layers[i]))
+            return true;
+    return false;
+}
+
+/* The oldest version that can represent the manifest, so that older programs can read it. */
 static unsigned version(const struct pfs_manifest *m)
 {
+    for (unsigned i = 0; i < m->n_runs; i++)
+        if (has_kept_layers(&m->runs[i]))
+            return 5;
+    if (m->merge && has_kept_layers(m->merge))
+        return 5;
     if (m->closed.n > 0)
-        return PFS_MANIFEST_VERSION;
+        return 4;
     return pfs_manifest_begin(m) < m->start || pfs_manifest_copies(m) ? 3 : 2;
 }
 
@@ -285,6 +305,10 @@ static int run_from_json(const struct pfs_manifest *m, const json_t *doc,
             break;
         l.info.lsn_from = run->from;
         l.info.lsn_to = run->to;
+        if (json_object_get(layer, "from") &&
+            ((err = pfs_json_get_hex64(layer, "from", &l.info.lsn_from)) ||
+             (err = pfs_json_get_hex64(layer, "to", &l.info.lsn_to))))
+            break;
         err = pfs_manifest_run_add(run, &l);
     }
     if (err)

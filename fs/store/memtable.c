@@ -115,8 +115,7 @@ static bool kept_here(const struct pfs_entry *entry)
     return entry->key.type != PFS_KEY_PAGE;
 }
 
-int pfs_memtable_reserve(struct pfs_memtable *mt, const struct pfs_entry *entries,
-                         unsigned n_entries)
+size_t pfs_memtable_space_for(const struct pfs_entry *entries, unsigned n_entries)
 {
     size_t size = 0;
 
@@ -125,9 +124,12 @@ int pfs_memtable_reserve(struct pfs_memtable *mt, const struct pfs_entry *entrie
         if (kept_here(&entries[i]))
             size += aligned(entries[i].len);
     }
-    if (size <= mt->chunks->size - mt->chunks->used)
-        return 0;
-    return grow(mt, size);
+    return size;
+}
+
+int pfs_memtable_reserve(struct pfs_memtable *mt, size_t size)
+{
+    return size <= mt->chunks->size - mt->chunks->used ? 0 : grow(mt, size);
 }
 
 static int random_height(struct pfs_memtable *mt)
@@ -205,6 +207,11 @@ const struct pfs_mem_version *pfs_memtable_seek(const struct pfs_memtable *mt,
     struct node *n = search(mt, key, lsn, NULL);
 
     return n ? &n->v : NULL;
+}
+
+const struct pfs_mem_version *pfs_memtable_first(const struct pfs_memtable *mt)
+{
+    return pfs_memtable_next(&mt->head->v);
 }
 
 const struct pfs_mem_version *pfs_memtable_next(const struct pfs_mem_version *v)

@@ -43,15 +43,17 @@ int pfs_memtable_create(pfs_lsn start, struct pfs_index_memory *together,
                         struct pfs_memtable **out) PFS_MUST_USE;
 void pfs_memtable_destroy(struct pfs_memtable *mt);
 
-/* Reserve memory for these entries, so that inserting them can't fail. */
-int pfs_memtable_reserve(struct pfs_memtable *mt, const struct pfs_entry *entries,
-                         unsigned n_entries) PFS_MUST_USE;
+/* The memory that inserting these entries may take. Reserve it first, so that inserting can't fail.
+ * A reservation replaces the previous one. Errors: PFS_ENOMEM. */
+size_t pfs_memtable_space_for(const struct pfs_entry *entries, unsigned n_entries);
+int pfs_memtable_reserve(struct pfs_memtable *mt, size_t size) PFS_MUST_USE;
 /* Add a version; (key, lsn) must be new, and memory reserved. Threads: one writer. */
 void pfs_memtable_insert(struct pfs_memtable *mt, const struct pfs_entry *entry, pfs_lsn lsn);
 
 /* Find the first version at or after (key, lsn), or NULL. Valid as long as the memtable. */
 const struct pfs_mem_version *pfs_memtable_seek(const struct pfs_memtable *mt,
                                                 const struct pfs_key *key, pfs_lsn lsn);
+const struct pfs_mem_version *pfs_memtable_first(const struct pfs_memtable *mt);
 const struct pfs_mem_version *pfs_memtable_next(const struct pfs_mem_version *v);
 
 pfs_lsn pfs_memtable_start(const struct pfs_memtable *mt); /* all versions are after this */

@@ -26,14 +26,12 @@ static int by_lsn(const void *x, const void *y)
  * key. The caller frees *out. */
 static int collect(const struct pfs_memtable *mt, pfs_lsn **out, size_t *n_out)
 {
-    struct pfs_key first = {0};
     pfs_lsn *ends = malloc((pfs_memtable_count(mt) + 1) * sizeof(*ends));
     size_t n = 0, kept = 0;
 
     if (!ends)
         return pfs_fail(PFS_ENOMEM, "out of memory");
-    for (const struct pfs_mem_version *v = pfs_memtable_seek(mt, &first, PFS_LSN_MAX); v;
-         v = pfs_memtable_next(v))
+    for (const struct pfs_mem_version *v = pfs_memtable_first(mt); v; v = pfs_memtable_next(v))
         ends[n++] = v->lsn;
     assert(n <= pfs_memtable_count(mt));
     qsort(ends, n, sizeof(*ends), by_lsn);

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/blocking.h"
 #include "base/bytes.h"
 #include "base/log.h"
 #include "fs/store/merge/low_priority.h"
@@ -15,8 +14,7 @@
 #define MEMTABLE_BYTES ((size_t)24 << 20)
 #define FLUSH_BYTES    (UINT64_C(256) << 20)
 #define CACHE_BYTES    ((size_t)32 << 20)
-#define FIRST_INO      2  /* 1 is the root */
-#define SMALL          16 /* records with up to this many entries need no allocation */
+#define FIRST_INO      2 /* 1 is the root */
 
 static struct pfs_segment_id segment_id(const struct pfs_store_config *config)
 {
@@ -90,6 +88,8 @@ static void destroy(struct pfs_store *s)
         pfs_block_cache_destroy(s->cache);
     pthread_mutex_destroy(&s->follow_mu);
     pthread_mutex_destroy(&s->commit_mu);
+    pthread_mutex_destroy(&s->queue.mu);
+    pthread_cond_destroy(&s->queue.changed);
     pthread_mutex_destroy(&s->sources_mu);
     pthread_mutex_destroy(&s->space_mu);
     pthread_mutex_destroy(&s->flush_mu);
@@ -112,6 +112,8 @@ static void init_locks(struct pfs_store *s)
 {
     pthread_mutex_init(&s->follow_mu, NULL);
     pthread_mutex_init(&s->commit_mu, NULL);
+    pthread_mutex_init(&s->queue.mu, NULL);
+    pthread_cond_init(&s->queue.changed, NULL);
     pthread_mutex_init(&s->sources_mu, NULL);
     pthread_mutex_init(&s->space_mu, NULL);
     pthread_mutex_init(&s->flush_mu, NULL);
@@ -281,177 +283,6 @@ struct pfs_source_set *pfs_store_sources(struct pfs_store *s)
 pfs_lsn pfs_store_clamp(const struct pfs_store *s, pfs_lsn lsn)
 {
     return pfs_min64(lsn, s->head);
-}
-
-/* Wait for a flush to free a memtable. The caller holds commit_mu, which is released while
- * waiting. */
-static int stall(struct pfs_store *s)
-{
-    uint64_t round;
-    int err;
-
-    s->stalls++;
-    pfs_blocking();
-    if (!s->upkeep.started) { /* no other thread flushes */
-        bool more;
-
-        pthread_mutex_unlock(&s->commit_mu);
-        err = pfs_store_flush_one(s, &more);
-        pthread_mutex_lock(&s->commit_mu);
-        return err;
-    }
-    pthread_mutex_lock(&s->stall_mu);
-    if (s->n_frozen <
-        pfs_store_frozen_max(s)) { /* a flush has just ended, and there may be no other */
-        pthread_mutex_unlock(&s->stall_mu);
-        return 0;
-    }
-    round = s->flush_round;
-    pthread_mutex_unlock(&s->commit_mu);
-    pfs_store_upkeep_kick(s);
-    while (s->flush_round == round && !s->flush_error)
-        pthread_cond_wait(&s->stall_over, &s->stall_mu);
-    err = s->flush_error;
-    pthread_mutex_unlock(&s->stall_mu);
-    pthread_mutex_lock(&s->commit_mu);
-    return err ? pfs_fail(err, "the memtable can't be flushed: %s", pfs_err_text(err)) : 0;
-}
-
-/* Ensure that the active memtable isn't full. The caller holds commit_mu. While flushes fail for
- * lack of space, operations that free space may still use the full memtable, up to twice its normal
- * size. */
-static int ensure_memtable_space(struct pfs_store *s, enum pfs_op op)
-{
-    while (pfs_store_memtable_full(s)) {
-        int err;
-
-        if (s->n_frozen >= pfs_store_frozen_max(s)) {
-            err = stall(s);
-            if (err == PFS_ENOSPC && pfs_op_frees_space(op) &&
-                pfs_memtable_bytes(s->active->mt) < 2 * s->config.memtable_bytes)
-                return 0;
-            if (err)
-                return err;
-            continue;
-        }
-        err = pfs_store_freeze(s);
-        if (err)
-            return err;
-        pfs_store_upkeep_kick(s);
-    }
-    return 0;
-}
-
-static int reserve_and_append(struct pfs_store *s, enum pfs_op op, struct pfs_entry *entries,
-                              unsigned n_entries, pfs_lsn *end)
-{
-    int err = pfs_memtable_reserve(s->active->mt, entries, n_entries);
-
-    return err ? err : pfs_journal_append(s->journal, op, entries, n_entries, end);
-}
-
-/* Append the entries to the journal. If a time mark is due, it is added after them and counted in
- * *n_entries, so `entries` must have one spare element. The caller holds commit_mu. */
-static int append(struct pfs_store *s, enum pfs_op op, struct pfs_entry *entries,
-                  unsigned *n_entries, unsigned char mark[PFS_TIME_MARK_BYTES], pfs_lsn *end)
-{
-    struct pfs_entry *extra = &entries[*n_entries];
-    int err;
-
-    if (!pfs_mark_next(s, mark, extra))
-        return reserve_and_append(s, op, entries, *n_entries, end);
-    err = reserve_and_append(s, op, entries, *n_entries + 1, end);
-    if (!err) {
-        pfs_mark_made(s, extra, *end);
-        ++*n_entries;
-    } else if (err == PFS_EAGAIN || err == PFS_ENOSPC || err == PFS_ENOMEM || err == PFS_EINVAL) {
-        /* The mark may be the cause, so try without it. */
-        err = reserve_and_append(s, op, entries, *n_entries, end);
-    }
-    return err;
-}
-
-/* Try once. Errors: also PFS_EAGAIN, try again. */
-static int try_commit(struct pfs_store *s, enum pfs_op op, struct pfs_entry *entries,
-                      unsigned n_entries, pfs_lsn *before, pfs_lsn *end)
-{
-    const uint32_t bytes = s->config.server ? pfs_record_len(entries, n_entries) : 0;
-    unsigned char mark[PFS_TIME_MARK_BYTES];
-    uint64_t payload = 0;
-    int err;
-
-    pfs_mutex_lock(&s->commit_mu);
-    err = ensure_memtable_space(s, op);
-    if (!err && !pfs_store_is_granted(s, op, bytes)) {
-        pthread_mutex_unlock(&s->commit_mu);
-        return pfs_store_await_grant(s, op, bytes);
-    }
-    *before = s->head;
-    if (!err)
-        err = append(s, op, entries, &n_entries, mark, end);
-    if (!err) {
-        assert(*end > *before);
-        for (unsigned i = 0; i < n_entries; i++) {
-            pfs_memtable_insert(s->active->mt, &entries[i], *end);
-            payload += entries[i].len;
-        }
-        s->commits++;
-        s->payload_bytes += payload;
-    }
-    s->head = pfs_journal_end(s->journal); /* a failed append may have left an empty record */
-    pthread_mutex_unlock(&s->commit_mu);
-    return err ? pfs_journal_settle(s->journal, err) : 0;
-}
-
-int pfs_store_commit(struct pfs_store *s, enum pfs_op op, const struct pfs_entry *given,
-                     unsigned n_entries, pfs_lsn *lsn_out)
-{
-    struct pfs_entry small[SMALL + 1], *entries = small;
-    const uint64_t step = pfs_segment_size(&s->segment_id) / PFS_JOURNAL_AHEAD;
-    pfs_lsn before = 0, end = 0;
-    int err;
-
-    assert(s->role != PFS_STORE_FOLLOWER);
-    if (s->role == PFS_STORE_READER)
-        return pfs_fail(PFS_EROFS, "the volume is open read-only");
-    if (n_entries > SMALL) {
-        entries = malloc((n_entries + 1) * sizeof(*entries));
-        if (!entries)
-            return pfs_fail(PFS_ENOMEM, "out of memory");
-    }
-    if (n_entries > 0)
-        memcpy(entries, given, n_entries * sizeof(*entries));
-    pfs_record_seal_payloads(entries, n_entries);
-    pfs_mark_recover(s);
-    pfs_store_slow_down(s, entries, n_entries);
-    pfs_store_compact_slow_down(s, entries, n_entries);
-    err = pfs_store_check_space(s, op);
-    if (!err && s->config.may_grow && !pfs_op_frees_space(op))
-        err = s->config.may_grow(s->config.ctx, s->config.branch_id);
-    if (!err)
-        err = pfs_journal_throttle(s->journal);
-    if (!err)
-        do
-            err = try_commit(s, op, entries, n_entries, &before, &end);
-        while (err == PFS_EAGAIN || (err == PFS_ENOSPC && pfs_store_use_reserve(s, op)));
-
-    if (!err) {
-        *lsn_out = end;
-        pfs_journal_writeback(s->journal);
-        if (before / step != end / step)
-            pfs_store_upkeep_kick(s); /* it may be time to prepare more segments */
-    }
-    pfs_store_changed(s); /* a failed append may have left an empty record, too */
-    if (entries != small)
-        free(entries);
-    return err;
-}
-
-int pfs_store_sync(struct pfs_store *s, pfs_lsn lsn)
-{
-    if (s->role != PFS_STORE_WRITER)
-        return 0;
-    return pfs_journal_sync(s->journal, pfs_store_clamp(s, lsn));
 }
 
 pfs_lsn pfs_store_head(const struct pfs_store *s)

@@ -71,6 +71,9 @@ struct pfs_store_config {
     struct pfs_index_memory *index; /* borrowed, shared by stores; NULL: none */
     /* Finds the pages of deleted and truncated files (liveness.h); NULL: none. */
     const struct pfs_liveness *liveness;
+    /* The threads for one flush or merge, whatever its size. 0: as many as there are CPUs, if there
+     * is enough work for them. */
+    unsigned threads;
     uint64_t layer_bytes; /* raw size at which a merge starts another layer (0: 128 MiB) */
     /* The volume's replication (wal/replica.h), borrowed. It decides what is durable: opening and
      * syncing wait for it, and the local journal files are a cache. NULL: there is none. */
@@ -365,7 +368,9 @@ int pfs_store_gc_estimate(struct pfs_store *store, const struct pfs_retain *reta
 #define PFS_STORE_COUNTERS(number)                                                                 \
     struct {                                                                                       \
         number commits, payload_bytes, delta_bases, flushes, stalls;                               \
-        number merges, merged_bytes_in, merged_bytes_out, merge_stalls;                            \
+        number merges, merged_bytes_in, merged_bytes_out, merged_bytes_kept, merge_stalls;         \
+        number journal_writes, commit_busy_ns, flush_busy_ns, merge_busy_ns;                       \
+        number commit_wait_ns, sync_wait_ns, flush_wait_ns, merge_wait_ns;                         \
     }
 #define PFS_STORE_N_COUNTERS (sizeof(PFS_STORE_COUNTERS(uint64_t)) / sizeof(uint64_t))
 

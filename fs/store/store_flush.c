@@ -6,66 +6,10 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "base/clock.h"
 #include "base/failpoint.h"
 #include "base/log.h"
-#include "fs/store/memtable_write.h"
 #include "fs/store/store_impl.h"
-
-struct payloads {
-    struct pfs_store *s;
-    struct pfs_buf buf;
-};
-
-static int read_payload(void *ctx, const struct pfs_mem_version *v, const void **out)
-{
-    struct payloads *p = ctx;
-    const int err = pfs_buf_reserve(&p->buf, v->len);
-
-    *out = p->buf.data;
-    return err ? err : pfs_store_payload(p->s, v, p->buf.data);
-}
-
-static int write_versions(struct pfs_store *s, const struct pfs_memtable *mt,
-                          struct pfs_layer_writer *w)
-{
-    struct payloads p = {.s = s};
-    int err;
-
-    pfs_buf_init(&p.buf, PFS_RECORD_MAX);
-    err = pfs_memtable_write(mt, read_payload, &p, w);
-    pfs_buf_release(&p.buf);
-    return err;
-}
-
-/* Write the layer file for (start, end]. The file and its name are durable on return. */
-static int write_layer(struct pfs_store *s, const struct pfs_memtable *mt, pfs_lsn end,
-                       struct pfs_manifest_layer *l)
-{
-    struct pfs_layer_info *info = &l->info;
-    struct pfs_layer_writer *w;
-    char name[256];
-    int err;
-
-    pfs_manifest_layer_name(name, s->dir, l->number);
-    memcpy(info->uuid, s->config.uuid, sizeof(info->uuid));
-    info->branch = s->config.branch_id;
-    info->lsn_from = pfs_memtable_start(mt);
-    info->lsn_to = end;
-    err = pfs_layer_writer_create(s->io, name, info, pfs_store_layer_style(s), &w);
-    if (err)
-        return err;
-    err = write_versions(s, mt, w);
-    if (!err)
-        err = pfs_layer_writer_finish(w, info);
-    if (!err)
-        pfs_layer_writer_keys(w, &l->first, &l->last, &l->lost);
-    pfs_layer_writer_destroy(w);
-    if (!err)
-        err = s->io->ops->sync_dir(s->io, s->layers_dir);
-    if (err)
-        (void)!s->io->ops->unlink(s->io, name); /* no manifest names it yet */
-    return err;
-}
 
 /* How far a journal is durable, and the checksum of the record that ends there. */
 struct durable {
@@ -123,50 +67,53 @@ static void swap_in(struct pfs_store *s, struct pfs_memtable_ref *memtable, stru
     s->retired[s->n_retired++] = memtable;
 }
 
-/* Add the layer to the manifest, as a run of its own. After an error the manifest in memory is
- * unchanged, but the file stays, because the manifest on disk may name it. The caller holds
- * manifest_mu. */
-static int enter(struct pfs_store *s, const struct pfs_manifest_layer *layer, uint64_t prev,
+/* Add the run to the manifest, which then owns the list of layers. After an error the manifest in
+ * memory is unchanged, but the files stay, because the manifest on disk may name them. The caller
+ * holds manifest_mu. */
+static int enter(struct pfs_store *s, const struct pfs_manifest_run *run, uint64_t prev,
                  const struct durable *durable)
 {
     struct pfs_manifest *m = &s->manifest;
     pfs_lsn old_flushed = m->flushed;
     uint64_t old_prev = m->flushed_prev;
-    int err = pfs_manifest_add_run(m, layer->info.lsn_from, layer->info.lsn_to);
+    int err = pfs_manifest_add_run(m, run->from, run->to);
 
     if (err)
         return err;
-    m->flushed = layer->info.lsn_to;
+    m->runs[m->n_runs - 1] = *run;
+    m->flushed = run->to;
     m->flushed_prev = prev;
     m->durable = durable->end;
     m->durable_prev = durable->prev;
     m->next_ino = s->next_ino;
-    err = pfs_manifest_run_add(&m->runs[m->n_runs - 1], layer);
-    if (!err)
-        err = pfs_manifest_write(s->io, s->dir, m);
+    err = pfs_manifest_write(s->io, s->dir, m);
     if (err) {
-        pfs_manifest_run_release(&m->runs[--m->n_runs]);
+        m->n_runs--;
         m->flushed = old_flushed;
         m->flushed_prev = old_prev;
     }
     return err;
 }
 
-/* Write a frozen memtable to a layer, and open the layer. */
-static int make_layer(struct pfs_store *s, const struct pfs_frozen *f,
-                      struct pfs_manifest_layer *layer, struct durable *durable,
-                      struct pfs_run **out)
+/* Write a frozen memtable to layers, and open them. After an error, nothing is left of them. */
+static int make_run(struct pfs_store *s, const struct pfs_frozen *f, struct pfs_manifest_run *made,
+                    struct durable *durable, struct pfs_run **out)
 {
-    struct pfs_manifest_run run = {
-        .from = pfs_memtable_start(f->memtable->mt), .to = f->end, .n_layers = 1, .layers = layer};
     int err;
 
-    /* The journal must be durable up to the end of the layer. Otherwise a crash could take back
-     * LSNs that the layer already contains, and new records would get them. */
+    *made = (struct pfs_manifest_run){.from = pfs_memtable_start(f->memtable->mt), .to = f->end};
+    /* The journal must be durable up to the end of the run. Otherwise a crash could take back LSNs
+     * that the layers already contain, and new records would get them. */
     err = make_durable(s, durable);
     if (!err)
-        err = write_layer(s, f->memtable->mt, f->end, layer);
-    return err ? err : pfs_store_open_run(s, &run, out);
+        err = pfs_store_write_layers(s, f->memtable->mt, made);
+    if (!err)
+        err = pfs_store_open_run(s, made, out);
+    if (err) {
+        pfs_store_remove_layers(s, made);
+        pfs_manifest_run_release(made);
+    }
+    return err;
 }
 
 int pfs_store_drop_unnamed(struct pfs_store *s, const struct pfs_manifest_run *run, uint64_t fresh,
@@ -191,7 +138,8 @@ int pfs_store_drop_unnamed(struct pfs_store *s, const struct pfs_manifest_run *r
 
 static int flush_oldest(struct pfs_store *s)
 {
-    struct pfs_manifest_layer layer = {.number = pfs_store_layer_number(s)};
+    const uint64_t began_ns = pfs_mono_ns();
+    struct pfs_manifest_run made;
     struct durable durable;
     struct pfs_run *run;
     struct pfs_frozen f;
@@ -202,7 +150,7 @@ static int flush_oldest(struct pfs_store *s)
     pthread_mutex_unlock(&s->sources_mu);
     err = PFS_FAILPOINT("flush-begins");
     if (!err)
-        err = make_layer(s, &f, &layer, &durable, &run);
+        err = make_run(s, &f, &made, &durable, &run);
     if (err)
         return err;
     err = PFS_FAILPOINT("flush-layer-made");
@@ -210,14 +158,13 @@ static int flush_oldest(struct pfs_store *s)
     if (!err)
         err = reserve(s);
     if (!err)
-        err = enter(s, &layer, f.prev, &durable);
+        err = enter(s, &made, f.prev, &durable);
     if (!err) {
         (void)!PFS_FAILPOINT("flush-entered");
         swap_in(s, f.memtable, run);
     } else {
-        const struct pfs_manifest_run one = {.n_layers = 1, .layers = &layer};
-
-        err = pfs_store_drop_unnamed(s, &one, layer.number, err);
+        err = pfs_store_drop_unnamed(s, &made, 0, err);
+        pfs_manifest_run_release(&made);
     }
     pthread_mutex_unlock(&s->manifest_mu);
     if (err) {
@@ -226,6 +173,7 @@ static int flush_oldest(struct pfs_store *s)
     }
     s->flushed = f.end;
     s->flushes++;
+    s->flush_busy_ns += pfs_mono_ns() - began_ns;
     return 0;
 }
 

@@ -117,11 +117,12 @@ int pfs_store_freeze(struct pfs_store *s)
 /* The writer of a replicated journal and its followers begin their memtables at different records.
  * They all end one at each multiple of flush_journal_bytes. So a delta and the base that the writer
  * has found in its memtable get into the same layer of a pageserver, too. */
-static bool is_past_boundary(const struct pfs_store *s)
+pfs_lsn pfs_store_memtable_end(const struct pfs_store *s)
 {
     const uint64_t step = s->config.flush_journal_bytes;
+    const pfs_lsn start = pfs_memtable_start(s->active->mt), end = start + pfs_store_flush_bytes(s);
 
-    return s->config.replicated && s->head / step != pfs_memtable_start(s->active->mt) / step;
+    return s->config.replicated ? pfs_min64(end, (start / step + 1) * step) : end;
 }
 
 bool pfs_store_memtable_full(const struct pfs_store *s)
@@ -129,6 +130,5 @@ bool pfs_store_memtable_full(const struct pfs_store *s)
     if (pfs_memtable_count(s->active->mt) == 0) /* it is empty, even if the journal was padded */
         return false;
     return pfs_memtable_bytes(s->active->mt) >= s->config.memtable_bytes ||
-           s->head - pfs_memtable_start(s->active->mt) >= pfs_store_flush_bytes(s) ||
-           is_past_boundary(s) || pfs_memtable_is_surplus(s->active->mt);
+           s->head >= pfs_store_memtable_end(s) || pfs_memtable_is_surplus(s->active->mt);
 }

@@ -4,8 +4,8 @@
  * to fs/store/store*.c and scan.c.
  *
  * Lock order: follow_mu, compact_mu, space_mu, flush_mu, commit_mu, manifest_mu, sources_mu;
- * stall_mu is a leaf. Only follow_mu, space_mu, flush_mu, manifest_mu and compact_mu
- * may be held during a sync; commit_mu is held while one record is written.
+ * stall_mu and queue.mu are leaves. Only follow_mu, space_mu, flush_mu, manifest_mu and compact_mu
+ * may be held during a sync; commit_mu is held while one group of records is written.
  *
  * Invariants
  * - A record is written to the journal before its versions are added to the active memtable, and
@@ -38,6 +38,15 @@ struct pfs_frozen {
     struct pfs_memtable_ref *memtable;
     pfs_lsn end;   /* of its last record */
     uint64_t prev; /* checksum of that record, for continuing the journal */
+};
+
+/* A record on its way into the journal (store_commit.c). */
+struct pfs_commit {
+    struct pfs_commit *next;  /* in the queue */
+    struct pfs_append record; /* its entries have a spare element, for a time mark */
+    uint32_t len;             /* of the record */
+    size_t index_bytes;       /* that its entries need in the memtable */
+    bool is_done;             /* guarded by queue.mu: a leader has committed the record */
 };
 
 /* The progress of a garbage collection (store_gc_rewrite.c). */
@@ -76,6 +85,14 @@ struct pfs_store {
     struct pfs_entry *incoming_entries;
     unsigned cap_incoming_entries;
     _Atomic uint64_t received_ns; /* monotonic: when journal data last arrived; 0: never */
+
+    /* The commits that wait for the thread that is writing to the journal (store_commit.c). */
+    struct {
+        pthread_mutex_t mu;
+        pthread_cond_t changed;
+        struct pfs_commit *first; /* guarded by mu, like has_leader */
+        bool has_leader;
+    } queue;
 
     /* Never held while syncing, or waiting for a sync: all writers of the branch would wait for the
      * disk. Appends to the journal don't sync; pfs_journal_settle() does, without this lock. */
@@ -177,6 +194,7 @@ struct pfs_store {
     /* Guarded by flush_mu: for each holder, the LSN from which the journal is retained. */
     pfs_lsn holds[PFS_HOLD_LIMIT];
     atomic_uint served_backlog;       /* the merge backlog that the pageserver last reported */
+    atomic_uint slowed_writers;       /* those that are being delayed because merges are behind */
     _Atomic uint64_t commit_delay_ns; /* each commit is delayed by this */
     /* Guarded by flush_mu: flushed memtables, oldest first, that may still have readers, who also
      * need their journal. */
@@ -308,6 +326,8 @@ int pfs_store_freeze_at(struct pfs_store *store, uint64_t prev) PFS_MUST_USE;
  * sources_mu. */
 int pfs_store_publish(struct pfs_store *store) PFS_MUST_USE;
 bool pfs_store_memtable_full(const struct pfs_store *store);
+/* The head at which the active memtable is full at the latest. */
+pfs_lsn pfs_store_memtable_end(const struct pfs_store *store);
 
 /* Write the oldest frozen memtable to a layer. *more_out: more frozen memtables remain. */
 int pfs_store_flush_one(struct pfs_store *store, bool *more_out) PFS_MUST_USE;
@@ -317,15 +337,26 @@ pfs_lsn pfs_store_journal_needed_from(const struct pfs_store *store);
 /* Delete journal that no memtable needs. */
 int pfs_store_trim(struct pfs_store *store) PFS_MUST_USE;
 
+/* Write a frozen memtable to the layers of `run`, which has its LSNs and no layers yet
+ * (store_flush_layers.c). The files and their names are durable on return. The caller releases the
+ * run, and after an error first calls pfs_store_remove_layers(). */
+int pfs_store_write_layers(struct pfs_store *store, const struct pfs_memtable *mt,
+                           struct pfs_manifest_run *run) PFS_MUST_USE;
+/* Delete the files that were written for a run that no manifest names. */
+void pfs_store_remove_layers(struct pfs_store *store, const struct pfs_manifest_run *run);
+/* The raw size at which a merge begins another layer. */
+uint64_t pfs_store_layer_bytes(struct pfs_store *store);
+
 /* A new, unique number for a layer. */
 uint64_t pfs_store_layer_number(struct pfs_store *store);
 /* Open the layers of a run. Errors: PFS_ECORRUPT, also if a layer is missing. */
 int pfs_store_open_run(struct pfs_store *store, const struct pfs_manifest_run *run,
                        struct pfs_run **out) PFS_MUST_USE;
-/* Like pfs_store_open_run(), but for a run that replaces `old`. Layers that both runs have are
- * shared. */
+/* Like pfs_store_open_run(), but for a run that replaces the `old` runs. Layers that one of them
+ * has, too, are shared. */
 int pfs_store_reopen_run(struct pfs_store *store, const struct pfs_manifest_run *run,
-                         const struct pfs_run *old, struct pfs_run **out) PFS_MUST_USE;
+                         struct pfs_run *const *old, unsigned n_old,
+                         struct pfs_run **out) PFS_MUST_USE;
 
 /* Allocate a slot for one more run in store->runs. The caller holds manifest_mu. */
 int pfs_store_reserve_run(struct pfs_store *store) PFS_MUST_USE;
@@ -494,16 +525,14 @@ void pfs_store_reap(struct pfs_store *store);
 int pfs_store_verify_merge(struct pfs_store *store, pfs_store_damage_cb *cb,
                            void *ctx) PFS_MUST_USE;
 /* Throttle a writer that is about to commit these entries (store_pace.c). The delay is normally
- * zero, and grows while flushes or uploads fall behind. The caller holds no lock. */
+ * zero, and grows while flushes, merges or uploads fall behind. The caller holds no lock. */
 void pfs_store_slow_down(struct pfs_store *store, const struct pfs_entry *entries,
                          unsigned n_entries);
 /* How long a commit of so many bytes is delayed because flushing is behind. */
 uint64_t pfs_store_delay_ns(struct pfs_store *store, uint64_t bytes);
-/* Slow down a writer while reads suffer from too many runs. The caller holds no lock. */
-void pfs_store_compact_slow_down(struct pfs_store *store, const struct pfs_entry *entries,
-                                 unsigned n_entries);
-/* How long a commit of `bytes` is delayed if the store has `n_runs` runs. */
-uint64_t pfs_store_merge_delay_ns(unsigned n_runs, uint64_t bytes);
+/* The number of runs for which writers are slowed down. It is 0 unless a merge is running: runs
+ * also pile up for lack of disk space, and then no delay helps. Threads: any. */
+unsigned pfs_store_merge_backlog(const struct pfs_store *store);
 /* Whether merges need normal priority: there are too many runs, or their space is needed.
  * Threads: any. */
 bool pfs_store_compact_is_urgent(const struct pfs_store *store);
@@ -516,6 +545,13 @@ int pfs_store_payload(struct pfs_store *store, const struct pfs_mem_version *v,
 static inline unsigned pfs_store_layer_style(const struct pfs_store *s)
 {
     return s->config.layer_style ? *s->config.layer_style : 0;
+}
+
+/* Whether merges may keep layers unchanged (merge_plan.h). Programs before 0.8 can't read the
+ * result, so a volume that stays readable for the oldest of them does without. */
+static inline bool pfs_store_keeps_layers(const struct pfs_store *s)
+{
+    return pfs_store_layer_style(s) & PFS_LAYER_SLICED;
 }
 
 #endif

@@ -1,7 +1,7 @@
-/* Slows writers down while flushing is behind, so that they don't stop suddenly when all memtables
- * are full.
+/* Slows writers down while flushes or merges are behind, so that writers don't stop suddenly when
+ * all memtables are full, and reads don't have to search ever more runs (compact.h).
  *
- * Each commit is delayed in proportion to its size, by a factor that grows without limit as the
+ * For flushes, each commit is delayed in proportion to its size, by a factor that grows without limit as the
  * last memtable fills. So writers settle at the speed at which memtables are emptied, whatever that
  * is. A flush empties a whole memtable at once, so delays begin when the last memtable is half
  * full. A pageserver consumes the journal gradually, so with a pageserver, delays begin with the
@@ -12,6 +12,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "fs/store/merge/compact.h"
 #include "fs/store/store_impl.h"
 
 #define NS_PER_BYTE  10        /* in the middle of that range: 100 MB/s for each thread */
@@ -69,22 +70,51 @@ static void note_slow(struct pfs_store *s, bool notable)
         pfs_store_upkeep_kick(s);
 }
 
+/* Returns how long it has slept. */
+static uint64_t sleep_ns(uint64_t ns)
+{
+    const uint64_t began_ns = pfs_mono_ns();
+    const struct timespec span = pfs_timespec_of_ns(ns);
+
+    pfs_blocking();
+    nanosleep(&span, NULL);
+    return pfs_mono_ns() - began_ns;
+}
+
+static void wait_for_flushes(struct pfs_store *s, uint64_t bytes)
+{
+    const uint64_t ns = pfs_store_delay_ns(s, bytes);
+
+    if (ns == 0)
+        return;
+    s->stalls++;
+    if (s->config.server)
+        note_slow(s, ns > bytes * NS_PER_BYTE / 4);
+    s->flush_wait_ns += sleep_ns(ns);
+}
+
+static void wait_for_merges(struct pfs_store *s, uint64_t bytes)
+{
+    const unsigned n_runs = pfs_store_merge_backlog(s);
+
+    if (s->compactor.started && s->n_runs >= PFS_COMPACT_SLOW_FROM && !s->compact_error)
+        pfs_task_hurry(&s->compactor);
+    if (n_runs < PFS_COMPACT_SLOW_FROM)
+        return;
+    s->merge_stalls++;
+    s->merge_wait_ns += sleep_ns(pfs_compact_delay_ns(n_runs, bytes, ++s->slowed_writers));
+    s->slowed_writers--;
+}
+
 void pfs_store_slow_down(struct pfs_store *s, const struct pfs_entry *entries, unsigned n_entries)
 {
-    uint64_t bytes = (uint64_t)n_entries * ENTRY_BYTES, ns;
-    struct timespec ts = {0};
+    const uint64_t upload_delay_ns = s->commit_delay_ns;
+    uint64_t bytes = (uint64_t)n_entries * ENTRY_BYTES;
 
     for (unsigned i = 0; i < n_entries; i++)
         bytes += entries[i].len;
-    ns = pfs_store_delay_ns(s, bytes);
-    if (ns > 0) {
-        s->stalls++;
-        if (s->config.server)
-            note_slow(s, ns > bytes * NS_PER_BYTE / 4);
-    }
-    ts.tv_nsec = (long)(ns + s->commit_delay_ns);
-    if (ts.tv_nsec == 0)
-        return;
-    pfs_blocking();
-    nanosleep(&ts, NULL);
+    wait_for_flushes(s, bytes);
+    wait_for_merges(s, bytes);
+    if (upload_delay_ns > 0)
+        (void)sleep_ns(upload_delay_ns);
 }

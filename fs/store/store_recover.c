@@ -61,13 +61,25 @@ uint64_t pfs_store_layer_number(struct pfs_store *s)
 int pfs_store_open_run(struct pfs_store *s, const struct pfs_manifest_run *from,
                        struct pfs_run **out)
 {
-    return pfs_store_reopen_run(s, from, NULL, out);
+    return pfs_store_reopen_run(s, from, NULL, 0, out);
+}
+
+/* The open layer, if one of the runs has it. */
+static struct pfs_layer *find_open(struct pfs_run *const *runs, unsigned n_runs,
+                                   const struct pfs_manifest_layer *l)
+{
+    for (unsigned i = 0; i < n_runs; i++) {
+        const struct pfs_run_layer *found = pfs_run_layer_of(runs[i], &l->first);
+
+        if (found && found->number == l->number)
+            return found->layer;
+    }
+    return NULL;
 }
 
 int pfs_store_reopen_run(struct pfs_store *s, const struct pfs_manifest_run *from,
-                         const struct pfs_run *old, struct pfs_run **out)
+                         struct pfs_run *const *old, unsigned n_old, struct pfs_run **out)
 {
-    unsigned at = 0; /* in old */
     struct pfs_run *run = pfs_run_create(from->from, from->to, from->n_layers);
     int err = 0;
 
@@ -76,16 +88,15 @@ int pfs_store_reopen_run(struct pfs_store *s, const struct pfs_manifest_run *fro
     for (; run->n < from->n_layers && !err; run->n++) {
         const struct pfs_manifest_layer *l = &from->layers[run->n];
         struct pfs_run_layer *to = &run->layers[run->n];
+        struct pfs_layer *open = find_open(old, n_old, l);
         char name[256], object[256];
         const struct pfs_layer_object remote = {.io = s->config.remote_io, .name = object};
 
         *to = (struct pfs_run_layer){
             .number = l->number, .first = l->first, .last = l->last, .lost = l->lost};
         run->has_lost |= l->lost.first.type != 0;
-        while (old && at < old->n && pfs_key_cmp(&old->layers[at].first, &l->first) < 0)
-            at++;
-        if (old && at < old->n && old->layers[at].number == l->number) {
-            to->layer = pfs_layer_share(old->layers[at].layer);
+        if (open) {
+            to->layer = pfs_layer_share(open);
             continue;
         }
         pfs_manifest_layer_name(name, s->dir, l->number);
@@ -152,7 +163,7 @@ int pfs_store_apply(struct pfs_store *s, const struct pfs_record *rec,
     if (pfs_store_memtable_full(s))
         err = pfs_store_freeze_at(s, prev);
     if (!err)
-        err = pfs_memtable_reserve(s->active->mt, entries, rec->n_entries);
+        err = pfs_memtable_reserve(s->active->mt, pfs_memtable_space_for(entries, rec->n_entries));
     if (err)
         return err;
     for (unsigned i = 0; i < rec->n_entries; i++) {

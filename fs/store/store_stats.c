@@ -12,6 +12,7 @@
 #define NUMBER(field, text)      ROW(field, PFS_GAUGE, PFS_UNIT_NONE, text)
 #define COUNT(field, text)       ROW(field, PFS_COUNTER, PFS_UNIT_NONE, text)
 #define COUNT_BYTES(field, text) ROW(field, PFS_COUNTER, PFS_UNIT_BYTES, text)
+#define COUNT_NS(field, text)    ROW(field, PFS_COUNTER, PFS_UNIT_NS, text)
 
 const struct pfs_metric pfs_store_metrics[] = {
     {LSN(head, "end of the last commit")},
@@ -60,6 +61,15 @@ const struct pfs_metric pfs_store_metrics[] = {
     {ROW(poisoned, PFS_GAUGE, PFS_UNIT_SWITCH, "true: a sync has failed, and all writes fail")},
     {NUMBER(stores, "stores that a read may have to search: the branch's own and its ancestors'")},
     {BYTES(index_bytes, "memory used by the indexes of layers, in the whole process")},
+    {COUNT(journal_writes, "writes to the journal; concurrent commits share one")},
+    {COUNT_BYTES(merged_bytes_kept, "data in layers that merges kept instead of rewriting them")},
+    {COUNT_NS(commit_busy_ns, "time during which a thread was writing to the journal")},
+    {COUNT_NS(flush_busy_ns, "time during which a memtable was being flushed")},
+    {COUNT_NS(merge_busy_ns, "time during which layers were being merged")},
+    {COUNT_NS(commit_wait_ns, "time that commits waited for other commits")},
+    {COUNT_NS(sync_wait_ns, "time that writers waited for the disk or the safekeepers")},
+    {COUNT_NS(flush_wait_ns, "time that commits waited because flushing was behind")},
+    {COUNT_NS(merge_wait_ns, "time that commits waited because merges were behind")},
     {0},
 };
 

@@ -100,7 +100,9 @@ int pfs_store_verify_merge(struct pfs_store *s, pfs_store_damage_cb *cb, void *c
     int worst = 0;
 
     for (unsigned i = 0; merge && i < merge->n_layers; i++) {
-        int err = verify_merged_layer(s, merge, &merge->layers[i], &r);
+        const struct pfs_manifest_layer *l = &merge->layers[i];
+        /* A kept layer belongs to one of the runs, too. */
+        int err = pfs_manifest_layer_is_kept(merge, l) ? 0 : verify_merged_layer(s, merge, l, &r);
 
         if (err)
             worst = err;

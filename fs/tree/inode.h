@@ -35,6 +35,7 @@ struct pfs_inode {
     /* The file's state before a running write, for readers (pageio.h). Used and cleared under
      * lent_mu. */
     const struct pfs_read_state *_Atomic lent;
+    _Atomic uint8_t unrelated; /* counts writes that differed too much for a delta (write.c) */
     pthread_mutex_t mu;
     struct pfs_ivalue v; /* guarded by mu, like all fields below */
     pfs_lsn last_lsn;    /* end of the inode's last record: fsync must cover this */
@@ -50,7 +51,6 @@ struct pfs_inode {
     bool nameless;        /* created without a name; may still get one */
     bool no_caps;         /* known to have no security.capability */
     bool append_moved;    /* pfs_file_place_append() moved the last append to the file's real end */
-    uint8_t unrelated;    /* counts writes that differed too much for a delta (write.c) */
     int load_error;       /* nonzero: loading failed, and the caller must drop its reference */
 };
 

@@ -13,6 +13,7 @@ static void state_of(struct pfs_tree *tree, const struct pfs_inode *inode,
 {
     state->ino = inode->ino;
     state->size = inode->v.size;
+    state->epoch = inode->epoch;
     state->lsn = pfs_store_head(tree->store);
     state->n_truncations = inode->v.n_truncations;
     if (state->n_truncations)

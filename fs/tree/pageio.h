@@ -8,7 +8,7 @@
 /* A consistent snapshot of an inode and the store's head. A reader that uses it sees the file as it
  * was between two records, however long the read takes. */
 struct pfs_read_state {
-    uint64_t ino, size;
+    uint64_t ino, size, epoch;
     pfs_lsn lsn;
     unsigned n_truncations;
     struct pfs_truncation truncations[PFS_TRUNCATIONS_MAX];

@@ -12,6 +12,7 @@
 struct slot {
     uint64_t epoch, block; /* epoch 0: empty */
     uint8_t depth;
+    _Atomic uint64_t writes; /* of all pages that belong into this slot */
 };
 
 struct pfs_recent_pages {
@@ -59,11 +60,17 @@ uint64_t pfs_recent_epoch(struct pfs_recent_pages *r)
     return ++r->last_epoch;
 }
 
+static size_t slot_of(const struct pfs_recent_pages *r, uint64_t epoch, uint64_t block)
+{
+    uint64_t h = (epoch * UINT64_C(0x9E3779B97F4A7C15)) ^ (block * UINT64_C(0xC2B2AE3D27D4EB4F));
+
+    return (h ^ h >> 32) & (r->n - 1);
+}
+
 /* Lock the slot's stripe, and return the slot's number. */
 static size_t lock_slot(struct pfs_recent_pages *r, uint64_t epoch, uint64_t block)
 {
-    uint64_t h = (epoch * UINT64_C(0x9E3779B97F4A7C15)) ^ (block * UINT64_C(0xC2B2AE3D27D4EB4F));
-    size_t i = (h ^ h >> 32) & (r->n - 1);
+    const size_t i = slot_of(r, epoch, block);
 
     pthread_mutex_lock(&r->stripes[i % STRIPES]);
     return i;
@@ -74,35 +81,50 @@ static void unlock_slot(struct pfs_recent_pages *r, size_t i)
     pthread_mutex_unlock(&r->stripes[i % STRIPES]);
 }
 
-size_t pfs_recent_replace(struct pfs_recent_pages *r, uint64_t epoch, uint64_t block,
-                          const void *new_page, bool keep, bool moves, void *delta, size_t cap,
-                          uint8_t *depth)
+static bool holds(const struct slot *slot, uint64_t epoch, uint64_t block)
 {
-    size_t i = lock_slot(r, epoch, block), len = 0;
-    struct slot *slot = &r->slots[i];
-    unsigned char *page = r->pages + i * r->page_size;
-    bool here = slot->epoch == epoch && slot->block == block;
-
-    *depth = 0;
-    if (here && slot->depth < PFS_DELTA_DEPTH_MAX)
-        len = pfs_delta_encode(page, new_page, r->page_size, moves, delta, cap);
-    if (len > 0)
-        *depth = (uint8_t)(slot->depth + 1);
-    if (here || keep) {
-        memcpy(page, new_page, r->page_size);
-        *slot = (struct slot){.epoch = epoch, .block = block, .depth = *depth};
-    }
-    unlock_slot(r, i);
-    return len;
+    return slot->epoch == epoch && slot->block == block;
 }
 
-bool pfs_recent_has(struct pfs_recent_pages *r, uint64_t epoch, uint64_t block)
+static void fill_slot(struct pfs_recent_pages *r, size_t i, uint64_t epoch, uint64_t block,
+                      const void *page, uint8_t depth)
 {
-    size_t i = lock_slot(r, epoch, block);
-    bool here = r->slots[i].epoch == epoch && r->slots[i].block == block;
+    memcpy(r->pages + i * r->page_size, page, r->page_size);
+    r->slots[i].epoch = epoch;
+    r->slots[i].block = block;
+    r->slots[i].depth = depth;
+}
 
+bool pfs_recent_delta(struct pfs_recent_pages *r, uint64_t epoch, uint64_t block,
+                      const void *new_page, struct pfs_recent_delta *delta)
+{
+    const size_t i = lock_slot(r, epoch, block);
+    const struct slot *slot = &r->slots[i];
+    const bool here = holds(slot, epoch, block);
+
+    delta->len = 0;
+    if (here && slot->depth < PFS_DELTA_DEPTH_MAX)
+        delta->len = pfs_delta_encode(r->pages + i * r->page_size, new_page, r->page_size,
+                                      delta->moves, delta->out, delta->cap);
+    delta->depth = delta->len > 0 ? (uint8_t)(slot->depth + 1) : 0;
     unlock_slot(r, i);
     return here;
+}
+
+void pfs_recent_written(struct pfs_recent_pages *r, uint64_t epoch, uint64_t block,
+                        const void *page, uint8_t depth, bool keep)
+{
+    const size_t i = lock_slot(r, epoch, block);
+
+    if (keep || holds(&r->slots[i], epoch, block))
+        fill_slot(r, i, epoch, block, page, depth);
+    r->slots[i].writes++;
+    unlock_slot(r, i);
+}
+
+uint64_t pfs_recent_writes(const struct pfs_recent_pages *r, uint64_t epoch, uint64_t block)
+{
+    return r->slots[slot_of(r, epoch, block)].writes;
 }
 
 bool pfs_recent_get(struct pfs_recent_pages *r, uint64_t epoch, uint64_t block, void *page,
@@ -110,7 +132,7 @@ bool pfs_recent_get(struct pfs_recent_pages *r, uint64_t epoch, uint64_t block, 
 {
     size_t i = lock_slot(r, epoch, block);
     const struct slot *slot = &r->slots[i];
-    bool here = slot->epoch == epoch && slot->block == block;
+    bool here = holds(slot, epoch, block);
 
     if (here) {
         memcpy(page, r->pages + i * r->page_size, r->page_size);
@@ -125,7 +147,6 @@ void pfs_recent_put(struct pfs_recent_pages *r, uint64_t epoch, uint64_t block, 
 {
     size_t i = lock_slot(r, epoch, block);
 
-    memcpy(r->pages + i * r->page_size, page, r->page_size);
-    r->slots[i] = (struct slot){.epoch = epoch, .block = block, .depth = depth};
+    fill_slot(r, i, epoch, block, page, depth);
     unlock_slot(r, i);
 }

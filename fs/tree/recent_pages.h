@@ -4,7 +4,7 @@
  *
  * The cache's key is (epoch, block). An *epoch* is a unique number that stands for one inode. The
  * inode gets a new epoch, which invalidates its cached pages, whenever its pages change other than
- * by a write. The caller holds the inode's mu, so no two threads use the same page at once. */
+ * by a write. Whoever changes the cache holds the inode's mu; anybody may read it. */
 #ifndef PFS_TREE_RECENT_PAGES_H
 #define PFS_TREE_RECENT_PAGES_H
 
@@ -25,17 +25,29 @@ void pfs_recent_destroy(struct pfs_recent_pages *recent);
 /* A new, unique epoch. */
 uint64_t pfs_recent_epoch(struct pfs_recent_pages *recent);
 
-/* Replace a cached page by `new_page`, and encode the difference into `delta` (`cap` bytes).
- * Returns the delta's length, and sets *depth to the length of the new version's delta chain
- * (fs/store/delta.h). Returns 0 if the page isn't cached, the delta would exceed `cap`, or the
- * chain would be too long. The caller then journals the page whole; `new_page` is cached with depth
- * 0 if the page was cached before or `keep` is set. */
-size_t pfs_recent_replace(struct pfs_recent_pages *recent, uint64_t epoch, uint64_t block,
-                          const void *new_page, bool keep, bool moves, void *delta, size_t cap,
-                          uint8_t *depth);
+struct pfs_recent_delta {
+    void *out; /* a buffer of `cap` bytes */
+    size_t cap;
+    bool moves; /* the delta may contain them */
+    /* The results. The length is 0 if the page must be journaled whole, because the delta would
+     * exceed `cap`, or the chain of deltas would be too long (fs/store/delta.h). */
+    size_t len;
+    uint8_t depth; /* of the new version */
+};
 
-/* Whether a page is cached. Another one may take its place at any time. */
-bool pfs_recent_has(struct pfs_recent_pages *recent, uint64_t epoch, uint64_t block);
+/* Encode how `new_page` differs from the cached page. Returns whether the page is cached. */
+bool pfs_recent_delta(struct pfs_recent_pages *recent, uint64_t epoch, uint64_t block,
+                      const void *new_page, struct pfs_recent_delta *delta);
+
+/* Report that a write of the page was committed. This replaces the page if it is cached. With
+ * `keep`, it is cached in any case. */
+void pfs_recent_written(struct pfs_recent_pages *recent, uint64_t epoch, uint64_t block,
+                        const void *page, uint8_t depth, bool keep);
+
+/* A number that changes with each pfs_recent_written() of this page, and of a few others. If it was
+ * read before the page, and is still the same under the inode's mu, no write has changed the page
+ * since. */
+uint64_t pfs_recent_writes(const struct pfs_recent_pages *recent, uint64_t epoch, uint64_t block);
 
 /* Copy a page if it is cached. Returns whether it is. */
 bool pfs_recent_get(struct pfs_recent_pages *recent, uint64_t epoch, uint64_t block, void *page,

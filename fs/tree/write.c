@@ -1,5 +1,10 @@
 /* Writes files. Each call is one record: the pages, and the inode if its size or its journaled
- * times change. */
+ * times change.
+ *
+ * Finding a page's previous version and encoding a delta against it takes most of a write's time,
+ * so whole pages are encoded before the inode is locked. Under the lock, a delta is encoded again
+ * if the page may have changed meanwhile: a write changes its pfs_recent_writes(), and anything
+ * else the inode's epoch. */
 #include <assert.h>
 #include <pthread.h>
 #include <stdlib.h>
@@ -19,9 +24,17 @@
 /* After so many writes in a row that were unlike their bases, only one in as many looks for one. */
 #define UNRELATED_MAX 16
 
+/* One page of a write. */
+struct page {
+    const void *bytes; /* all of its new contents */
+    uint64_t writes;   /* pfs_recent_writes() before it was encoded ahead */
+    bool keep;         /* it is likely to be written again soon */
+};
+
 /* Buffers for a write, besides the caller's; each thread keeps its own. */
 struct scratch {
     struct pfs_entry entries[MAX_PAGES + 2];
+    struct page pages[MAX_PAGES]; /* those of the first entries */
     struct pfs_inode_change change;
     struct pfs_read_state state, before; /* for the write itself, and for reads meanwhile */
     unsigned char edges[2][65536]; /* the first and the last page, if they are written partially */
@@ -59,7 +72,8 @@ struct writing {
     struct pfs_tree *tree;
     struct pfs_inode *inode;
     struct scratch *s;
-    unsigned n; /* number of entries */
+    uint64_t ahead_epoch; /* the inode's epoch when whole pages were encoded ahead, or 0 */
+    unsigned n;           /* number of entries */
     unsigned n_edges;
     size_t delta_len;   /* used part of s->deltas */
     uint64_t new_pages; /* pages that held no data before */
@@ -108,19 +122,6 @@ static struct pfs_entry delta_entry(struct writing *w, uint64_t block, size_t le
                               .data = data};
 }
 
-/* The entry for a page whose previous version was just found in the cache. */
-static struct pfs_entry cached_entry(struct writing *w, uint64_t block, const void *page, bool keep)
-{
-    size_t cap, len;
-    unsigned char *delta = delta_buffer(w, &cap);
-    uint8_t depth;
-
-    len = pfs_recent_replace(w->tree->recent, w->inode->epoch, block, page, keep, w->moves, delta,
-                             cap, &depth);
-    return len ? delta_entry(w, block, len, depth)
-               : pfs_pageio_entry(w->tree, w->inode->ino, block, page);
-}
-
 /* Read the previous version of a page into s->base, if the store has it at hand. One that a
  * truncation cuts off is no base, since merges may drop it. */
 static bool find_base(struct writing *w, uint64_t block, struct pfs_page_version *version_out)
@@ -137,7 +138,7 @@ static bool find_base(struct writing *w, uint64_t block, struct pfs_page_version
                (block + 1) * w->tree->page_size;
 }
 
-/* The entry for any other page. A new page has no base. One that is mostly empty is cheap as it is,
+/* The entry for a page that isn't in the cache. A new page has no base. One that is mostly empty is cheap as it is,
  * and is probably the end of a log, which needs all of its depth for the writes that follow. */
 static struct pfs_entry uncached_entry(struct writing *w, uint64_t block, const void *page)
 {
@@ -165,20 +166,49 @@ static struct pfs_entry uncached_entry(struct writing *w, uint64_t block, const 
     return whole;
 }
 
-/* Add the new contents of a whole page: as a delta if the previous version is at hand, else as a
- * value. keep: cache it. */
-static void add_page(struct writing *w, uint64_t block, const void *page, bool keep)
+/* The entry for a page's new contents: a delta if the previous version is at hand, else a value. */
+static struct pfs_entry page_entry(struct writing *w, uint64_t block, const void *page)
 {
-    struct pfs_recent_pages *recent = w->tree->recent;
-    struct pfs_entry *entry = &w->s->entries[w->n++];
+    struct pfs_recent_delta delta = {.moves = w->moves};
 
-    if (pfs_recent_has(recent, w->inode->epoch, block)) {
-        *entry = cached_entry(w, block, page, keep);
-        return;
+    delta.out = delta_buffer(w, &delta.cap);
+    if (!pfs_recent_delta(w->tree->recent, w->s->state.epoch, block, page, &delta))
+        return uncached_entry(w, block, page);
+    return delta.len ? delta_entry(w, block, delta.len, delta.depth)
+                     : pfs_pageio_entry(w->tree, w->inode->ino, block, page);
+}
+
+/* Encode the whole pages of a write. The caller doesn't hold the inode's mu. */
+static void encode_ahead(struct writing *w, const unsigned char *buf, size_t size, uint64_t off)
+{
+    const uint32_t page_size = w->tree->page_size;
+    const uint64_t first = off / page_size, end = (off + size) / page_size;
+    struct scratch *s = w->s;
+
+    pfs_read_state_take(w->tree, w->inode, &s->state);
+    w->ahead_epoch = s->state.epoch;
+    w->moves = pfs_store_delta_moves(w->tree->store);
+    for (uint64_t block = pfs_pages_of(w->tree, off); block < end; block++) {
+        s->pages[block - first].writes = pfs_recent_writes(w->tree->recent, s->state.epoch, block);
+        s->entries[block - first] = page_entry(w, block, buf + (block * page_size - off));
     }
-    *entry = uncached_entry(w, block, page);
-    if (keep)
-        pfs_recent_put(recent, w->inode->epoch, block, page, entry->depth);
+}
+
+/* Whether the next entry, for a whole page, was encoded ahead and is still right. */
+static bool is_encoded(const struct writing *w, uint64_t block)
+{
+    const uint64_t epoch = w->inode->epoch;
+
+    return w->ahead_epoch == epoch &&
+           (w->s->entries[w->n].kind != PFS_KIND_DELTA ||
+            w->s->pages[w->n].writes == pfs_recent_writes(w->tree->recent, epoch, block));
+}
+
+static void add_whole(struct writing *w, uint64_t block, const void *page, bool keep)
+{
+    if (!is_encoded(w, block))
+        w->s->entries[w->n] = page_entry(w, block, page);
+    w->s->pages[w->n++] = (struct page){.bytes = page, .keep = keep};
 }
 
 /* Whether a write has all that the file has of a page, which then needn't be readable. */
@@ -215,7 +245,8 @@ static int add_part(struct writing *w, uint64_t block, size_t in_page, const voi
         }
     }
     memcpy(page + in_page, buf, len);
-    add_page(w, block, page, true);
+    w->s->entries[w->n] = page_entry(w, block, page);
+    w->s->pages[w->n++] = (struct page){.bytes = page, .keep = true};
     return 0;
 }
 
@@ -232,7 +263,7 @@ static int add_pages(struct writing *w, const unsigned char *buf, size_t size, u
         err = count_page(w, block);
         if (!err && part == page_size)
             /* Only the last page is likely to be written again soon. */
-            add_page(w, block, buf, part == size);
+            add_whole(w, block, buf, part == size);
         else if (!err)
             err = add_part(w, block, in_page, buf, part);
         buf += part;
@@ -277,12 +308,20 @@ static bool change_inode(struct writing *w, uint64_t end, bool kill_priv)
     return (kill_priv && pfs_ivalue_kill_priv(&c->v, w->tree->config.in_group)) || must;
 }
 
+static void remember_pages(const struct writing *w, unsigned n_pages)
+{
+    for (unsigned i = 0; i < n_pages; i++)
+        pfs_recent_written(w->tree->recent, w->inode->epoch, w->s->entries[i].key.b,
+                           w->s->pages[i].bytes, w->s->entries[i].depth, w->s->pages[i].keep);
+}
+
 static int write_locked(struct writing *w, const void *buf, size_t size, uint64_t off,
                         bool kill_priv)
 {
     struct scratch *s = w->s;
     struct pfs_inode *inode = w->inode;
     bool with_inode = false;
+    unsigned n_pages;
     pfs_lsn lsn;
     int err;
 
@@ -292,6 +331,7 @@ static int write_locked(struct writing *w, const void *buf, size_t size, uint64_
     w->moves = pfs_store_delta_moves(w->tree->store);
     w->sparse = inode->v.pages < pfs_pages_of(w->tree, inode->v.size);
     err = add_pages(w, buf, size, off);
+    n_pages = w->n;
     if (!err)
         err = add_caps(w);
     if (!err) {
@@ -302,10 +342,9 @@ static int write_locked(struct writing *w, const void *buf, size_t size, uint64_
                                   &lsn);
     }
     pfs_read_state_take_back(inode);
-    if (err) {
-        inode->epoch = pfs_recent_epoch(w->tree->recent); /* the cached pages were not written */
+    if (err)
         return err;
-    }
+    remember_pages(w, n_pages);
     if (w->tree->config.observer)
         w->tree->config.observer->written(w->tree, inode, buf, size, off);
     if (with_inode) {
@@ -382,6 +421,8 @@ int pfs_file_write(struct pfs_tree *tree, struct pfs_handle *handle, const void 
         return PFS_EFBIG;
     if (size == 0)
         return 0;
+    if (size >= tree->page_size && !handle->scratch)
+        encode_ahead(&w, buf, size, off);
     pfs_mutex_lock(&handle->inode->mu);
     if (pfs_handle_has_scratch(handle)) {
         err = pfs_scratch_file_write(handle->scratch, buf, size, off);

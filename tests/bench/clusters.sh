@@ -87,7 +87,7 @@ settings_of() {
     ! pg_since 18 || echo io_method=sync
     ! pg_since 14 || echo recovery_init_sync_method=syncfs
     # Most of TPC-B's WAL is whole pages there.
-    [[ $2 = @(tpcb|large) ]] && pg_since 15 && grep -qa LZ4_compress "$PGBIN/postgres" &&
+    [[ $2 = @(tpcb|large|sysbench) ]] && pg_since 15 && grep -qa LZ4_compress "$PGBIN/postgres" &&
         echo wal_compression=lz4
 }
 

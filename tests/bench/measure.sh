@@ -34,6 +34,8 @@ hang_seconds=${BENCH_HANG:-1800}
 . "$here/tuning.sh"
 . "$here/sustained.sh"
 . "$here/alternating.sh"
+. "$here/production.sh"
+. "$here/loads.sh"
 . "$here/copies.sh"
 . "$here/databases.sh"
 . "$here/gateway_selects.sh"
@@ -50,21 +52,21 @@ hang_seconds=${BENCH_HANG:-1800}
 short=(tpcb-1 tpcb-8 select latency spill temp copy index dump cold throttled
     tuning-writes tuning-reads tuning-workload)
 long=(history sustained sustained-copies sustained-slow transactions transactions-slow
-    sustained-served copies db-create test-suite
+    sysbench half-load serial sustained-served copies db-create test-suite
     gateway-selects follow follow-logical mistakes undo ha pageserver-takeover pageserver-mount
     pageserver-reads remote)
 on_request=(tuning-io-method light-space db-many branches-many volumes-idle volumes-readers
-    volumes-misses alternating)
+    volumes-misses alternating append load load-model)
 
 # The systems of a case unless BENCH_SYSTEMS is set. A case that isn't here runs only on pagefs.
 declare -A compared=(
     [tpcb-8]='pagefs ext4 served standbys' [copy]='pagefs ext4 served'
     [cold]='pagefs light ext4 served'
     [sustained]='pagefs ext4 btrfs' [sustained-served]='served standbys'
-    [tuning-reads]='pagefs served'
+    [tuning-reads]='pagefs served' [half-load]='ext4 pagefs'
 )
 for name in tpcb-1 select latency spill temp index dump throttled history sustained-slow \
-    transactions transactions-slow; do
+    transactions transactions-slow sysbench append load; do
     compared[$name]='pagefs ext4'
 done
 

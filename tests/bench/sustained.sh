@@ -56,14 +56,22 @@ remove_small() {
 # A process may fork while the others are moved, or still be ending.
 lift_limit() { test ! -e "$small" || wait_for 60 remove_small; }
 
-# A new ext4 on a loop device, so that its limits slow down nothing else.
+# A new ext4 on a loop device, so that its limits slow down nothing else. Its syncs take 1 ms.
 slow_disk=$T/slow-disk
 make_slow_disk() {
-    mkdir -p "$slow_disk"
-    BENCH_LOOP_GIB=$((2 + sustained_scale / 14)) set_up_loop slow-disk \
-        mkfs.ext4 -q -F -T largefile -N 50000 -E nodiscard,lazy_itable_init=0 ||
-        die 'no loop device'
+    local device
+    mkdir -p "$slow_disk" && touch "$slow_disk.file" &&
+        fallocate -l $((2 + sustained_scale / 14))G "$slow_disk.image" &&
+        mkfs.ext4 -q -F -T largefile -N 50000 -E nodiscard,lazy_itable_init=0 "$slow_disk.image" ||
+        die 'no filesystem for the slow disk'
+    spawn "$PAGEFS_TEST_TOOLS/slowsync" "$slow_disk.image" "$slow_disk.file" 1000
+    wait_for 20 test -s "$slow_disk.file" && device=$(losetup --show -f "$slow_disk.file") &&
+        mount "$device" "$slow_disk" && losetup -d "$device" || die 'no loop device'
     slow_device=$(disk_of "$slow_disk")
+}
+remove_slow_disk() {
+    wait_for 60 umount "$slow_disk" && wait_for 60 umount "$slow_disk.file" &&
+        rm "$slow_disk".{image,file} || die "$slow_disk stays"
 }
 
 # throttle BYTES REQUESTS: a second, for reads and for writes each; 0 0: no limit
@@ -103,6 +111,14 @@ small_requests() {
         --number_ios=3000 >"$T/fio.log"
 }
 
+# The time of a small write and its sync, in ms.
+sync_latency() {
+    local start
+    start=$(now_ns)
+    dd if=/dev/zero of="$1" bs=4k count=1000 oflag=dsync conv=notrunc status=none &&
+        seconds_from "$start"
+}
+
 slow_down() {
     local file=$slow_disk/probe
     # While the device is open, nobody else gets its number, and the rule with it.
@@ -112,6 +128,7 @@ slow_down() {
     takes_a_second 'buffered writes' write_back "$file"
     takes_a_second 'direct writes' small_requests "$file" randwrite
     takes_a_second reads small_requests "$file" randread
+    result slow-sync "$(sync_latency "$file")"
     rm "$file"
 }
 
@@ -143,13 +160,14 @@ tune_for_transactions() {
 }
 
 # place_large DIR: the cluster, or on pagefs a volume with it, becomes $large. It isn't mounted.
+# $data names another cluster than the usual one.
 place_large() {
     large=$1/large cluster=$1/large
     test "$system" != pagefs || cluster=$large_mount/branches/main/cluster
     test ! -e "$large" || return 0
-    make_large
+    test "${data-large}" != large || make_large
     test "$system" != pagefs || { mkvol "$large" && mount_large; } || die 'no volume'
-    copy_cluster large "$cluster"
+    copy_cluster "${data-large}" "$cluster"
     printf '%s\n' "shared_buffers=$((sustained_scale * 192 / 100))MB" autovacuum=on \
         checkpoint_timeout=60s max_wal_size=4GB >>"$cluster/postgresql.conf"
     test -z "${workload-}" || tune_for_transactions "$cluster"
@@ -187,6 +205,14 @@ start_large() {
 # written_bytes DIR: what its disk has been told to write, by anyone
 written_bytes() { awk '{ printf "%.0f\n", $7 * 512 }' "/sys/dev/block/$(disk_of "$1")/stat"; }
 
+# report_latencies ROW LOG…: of pgbench's logs, which are then removed
+report_latencies() {
+    awk '{ print $3 / 1000 }' "${@:2}" >"$T/times"
+    result "$1-p50" "$(quantile 0.5 <"$T/times")"
+    result "$1-p99" "$(quantile 0.99 <"$T/times")"
+    rm "${@:2}"
+}
+
 # sustain ROW DIR
 sustain() {
     local bytes
@@ -195,10 +221,9 @@ sustain() {
     seconds=$sustained_seconds scale=$sustained_scale run_pgbench -c 8 -j 2 \
         -l --sampling-rate 0.25 --log-prefix="$T/latencies"
     result "$1" "$tps"
-    result "$1-p99" "$(awk '{ print $3 / 1000 }' "$T"/latencies.* | quantile 0.99)"
+    report_latencies "$1" "$T"/latencies.*
     result "$1-bytes" $((($(written_bytes "$2") - bytes) / transactions))
     profile "$1" "$transactions"
-    rm "$T"/latencies.*
 }
 
 # The next case goes on with this volume.
@@ -227,7 +252,7 @@ case_sustained-slow() {
     lift_limit
     pg_stop "$cluster" immediate
     umount_large
-    wait_for 60 umount "$slow_disk" && rm "$slow_disk.image" || die "$slow_disk stays"
+    remove_slow_disk
 }
 
 case_transactions() {

@@ -1,7 +1,7 @@
 /* Many threads on one store, with the upkeep task at work, until the power goes.
  *
  * Writers stamp pages with a number that grows, and sync now and then; readers look at the pages
- * meanwhile; one thread flushes. While it lasts: no page is ever torn, a read never sees less than
+ * meanwhile; one thread flushes. Writers and merges have more threads than most machines that run the tests have cores. While it lasts: no page is ever torn, a read never sees less than
  * what had been written before it began, the head never falls, and what an LSN once showed it shows
  * again. Afterwards: of each writer exactly its first writes are there, at least those that a sync
  * had covered.
@@ -20,13 +20,14 @@
 
 #include "base/log.h"
 #include "fs/postgres/pgfiles.h"
+#include "fs/store/layer/layer.h"
 #include "fs/tree/tree.h"
 #include "tests/sim/seeds.h"
 #include "tests/sim/simclock.h"
 #include "tests/sim/simdisk.h"
 #include "tests/sim/simdisk_impl.h"
 
-#define WRITERS 4
+#define WRITERS 16
 #define READERS 2
 #define BLOCKS  12
 #define PAGE    8192
@@ -295,6 +296,7 @@ static void empty_files(struct shared *sh)
 
 static void run_seed(uint64_t seed)
 {
+    static const atomic_uint sliced = PFS_LAYER_SLICED;
     struct shared *sh = sim_need(calloc(1, sizeof(*sh)));
     struct rng rng = rng_make(seed);
 
@@ -307,6 +309,9 @@ static void run_seed(uint64_t seed)
                                            .background = true,
                                            .memtable_bytes = (size_t)1 << 20,
                                            .flush_journal_bytes = UINT64_C(1) << 19,
+                                           .layer_bytes = UINT64_C(1) << 17,
+                                           .layer_style = &sliced,
+                                           .threads = 8,
                                            .cache_bytes = (size_t)1 << 18,
                                            .segment_bytes = UINT32_C(1) << 18};
     if (sh->io->ops->mkdir(sh->io, "branch") || pfs_store_create(&sh->config) ||

@@ -1,6 +1,8 @@
 #include "fs/store/layer/block_packer.h"
 
 #include <assert.h>
+#include <stdlib.h>
+#include <string.h>
 #include <zstd_errors.h>
 
 #define TRIAL_FROM      4  /* blocks of a file; fewer aren't worth a trial, and stay whole */
@@ -177,6 +179,20 @@ int pfs_block_packer_plan(struct pfs_block_packer *packer, ZSTD_CCtx *cctx,
         s.blocks[s.n++] = b;
     }
     return err ? err : plan_stretch(&s);
+}
+
+int pfs_block_packer_copy(const struct pfs_block_packer *from, struct pfs_block_packer *to)
+{
+    const uint32_t len = from->dictionaries.end[from->dictionaries.n];
+    unsigned char *bytes = realloc(to->dictionaries.bytes, len + 1);
+
+    if (!bytes)
+        return pfs_fail(PFS_ENOMEM, "out of memory for a layer's dictionaries");
+    if (len > 0)
+        memcpy(bytes, from->dictionaries.bytes, len);
+    *to = *from;
+    to->dictionaries.bytes = bytes;
+    return 0;
 }
 
 void pfs_block_packer_release(struct pfs_block_packer *packer)

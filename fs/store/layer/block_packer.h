@@ -49,6 +49,11 @@ int pfs_block_packer_plan(struct pfs_block_packer *packer, ZSTD_CCtx *cctx,
 int pfs_block_packer_pack(const struct pfs_block_packer *packer, ZSTD_CCtx *cctx,
                           struct pfs_packing *block) PFS_MUST_USE;
 
+/* Make `to`, which is zeroed or an earlier copy, compress as `from` does now. Errors:
+ * PFS_ENOMEM. */
+int pfs_block_packer_copy(const struct pfs_block_packer *from,
+                          struct pfs_block_packer *to) PFS_MUST_USE;
+
 /* Free the dictionaries. */
 void pfs_block_packer_release(struct pfs_block_packer *packer);
 

@@ -54,6 +54,18 @@ int pfs_layer_writer_create(struct pfs_io *io, const char *name, const struct pf
  * PFS_ENOSPC, PFS_EIO, PFS_ENOMEM: the layer is then useless. */
 int pfs_layer_writer_add(struct pfs_layer_writer *w, const struct pfs_version *v) PFS_MUST_USE;
 
+/* Before the first version: compress on this many threads, instead of one for each CPU. */
+void pfs_layer_writer_set_threads(struct pfs_layer_writer *w, unsigned threads);
+
+/* The threads that compress can also fetch the data of versions, each from a *source*: a pointer
+ * that only `read` interprets. Set that function before the first version. It is called in any
+ * thread, until the writer is finished or destroyed, and its errors become the writer's. */
+typedef int pfs_layer_source_cb(void *ctx, const void *source, void *data_out);
+void pfs_layer_writer_set_sources(struct pfs_layer_writer *w, pfs_layer_source_cb *read, void *ctx);
+/* Like pfs_layer_writer_add(). If v->data is NULL, the data is fetched from `source`. */
+int pfs_layer_writer_add_from(struct pfs_layer_writer *w, const struct pfs_version *v,
+                              const void *source) PFS_MUST_USE;
+
 /* Write index, filter and footer, and sync the file, but not its directory. Sets all of
  * *info_out. */
 int pfs_layer_writer_finish(struct pfs_layer_writer *w,
@@ -176,9 +188,10 @@ struct pfs_layer_cursor {
     bool uncached;
     const struct pfs_sweep *sweep; /* set before the first seek; borrowed, or NULL */
     /* Set before the first seek, together with `uncached`; or NULL. If set, a damaged block yields
-     * lost versions, up to the layer's last key (`last`), instead of an error. */
+     * lost versions instead of an error: up to the layer's last key, for its run's LSNs. */
     const struct pfs_extents *extents;
     const struct pfs_key *last;
+    pfs_lsn run_from, run_to;
     bool in_damage; /* `at` comes from a damaged block */
     struct pfs_layer_ahead ahead;
     struct pfs_version at; /* at.data is borrowed until the cursor moves or is released */

@@ -44,19 +44,19 @@ static int add_lost(struct pfs_gaps *gaps, const struct pfs_version *v,
     return add(gaps, gap);
 }
 
-static struct pfs_gap damaged_from(const struct pfs_run_layer *l, struct pfs_key first)
+static struct pfs_gap damaged_from(const struct pfs_run_layer *l, struct pfs_key first,
+                                   pfs_lsn upto)
 {
-    const pfs_lsn upto = l->layer->info.lsn_to;
-
     return (struct pfs_gap){first, pfs_key_after(l->last), upto, upto, .is_damaged = true};
 }
 
 /* The gap has all versions of the block's first and last key, also those in its neighbours: a delta
  * fits only the version before it in the same copy. */
-static int add_block(struct pfs_gaps *gaps, const struct pfs_run_layer *l, uint32_t block_no)
+static int add_block(struct pfs_gaps *gaps, const struct pfs_run_layer *l, uint32_t block_no,
+                     pfs_lsn upto)
 {
     const struct pfs_layer_index *e = &l->layer->index[block_no];
-    struct pfs_gap gap = damaged_from(l, pfs_layer_index_key(e));
+    struct pfs_gap gap = damaged_from(l, pfs_layer_index_key(e), upto);
 
     if (block_no + 1 < l->layer->footer.blocks) {
         gap.end = pfs_layer_index_key(e + 1);
@@ -91,14 +91,15 @@ static int read_from(struct pfs_layer_cursor *cur, uint32_t block_no, struct pfs
     return err;
 }
 
-int pfs_layer_find_gaps(const struct pfs_run_layer *l, struct pfs_gaps *out)
+int pfs_layer_find_gaps(const struct pfs_run *run, unsigned index, struct pfs_gaps *out)
 {
+    const struct pfs_run_layer *l = &run->layers[index];
     struct pfs_layer_cursor cur;
     int err = pfs_layer_pin(l->layer);
 
     *out = (struct pfs_gaps){0};
     if (err == PFS_ENOENT || err == PFS_ECORRUPT)
-        return add(out, damaged_from(l, l->first));
+        return add(out, damaged_from(l, l->first, run->to));
     if (err)
         return err;
     pfs_layer_cursor_init(&cur, l->layer);
@@ -106,7 +107,7 @@ int pfs_layer_find_gaps(const struct pfs_run_layer *l, struct pfs_gaps *out)
     for (uint32_t next = 0; !err && next < l->layer->footer.blocks; next = cur.block_no + 1) {
         err = read_from(&cur, next, out);
         if (err == PFS_ECORRUPT)
-            err = add_block(out, l, cur.block_no);
+            err = add_block(out, l, cur.block_no, run->to);
     }
     pfs_layer_cursor_release(&cur);
     pfs_layer_unpin(l->layer);

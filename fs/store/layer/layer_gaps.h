@@ -6,7 +6,7 @@
 
 #include "fs/store/layer/run.h"
 
-/* A gap covers the versions of the keys in [first, end), from the start of the layer's LSN range up
+/* A gap covers the versions of the keys in [first, end), from the start of the layer's run up
  * to `upto`. */
 struct pfs_gap {
     struct pfs_key first, end;
@@ -15,8 +15,8 @@ struct pfs_gap {
      * has an intact whole version that is newer than the lost one, because merges may have rebased
      * later deltas on that whole version. */
     pfs_lsn top;
-    /* True: the gap consists of unreadable blocks, and `upto` is this layer's end LSN. False: the
-     * gap is one key with a lost version, and `upto` is the end LSN of the damaged layer that a
+    /* True: the gap consists of unreadable blocks, and `upto` is the end of the layer's run. False: the
+     * gap is one key with a lost version, and `upto` is the end of the damaged run that a
      * merge has replaced. */
     bool is_damaged;
 };
@@ -27,9 +27,10 @@ struct pfs_gaps {
     bool any_damaged;
 };
 
-/* Read a whole layer and list its gaps. A layer that is missing, or has no index, is a single gap.
+/* Read a layer of a run, and list its gaps. A layer that is missing, or has no index, is a single gap.
  * The caller frees out->at, also after an error. Errors: PFS_EIO, PFS_ENOMEM, PFS_ECANCELED. */
-int pfs_layer_find_gaps(const struct pfs_run_layer *layer, struct pfs_gaps *out) PFS_MUST_USE;
+int pfs_layer_find_gaps(const struct pfs_run *run, unsigned index,
+                        struct pfs_gaps *out) PFS_MUST_USE;
 
 /* The next larger key. The largest possible key is returned unchanged. */
 struct pfs_key pfs_key_after(struct pfs_key key);

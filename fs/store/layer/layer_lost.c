@@ -17,7 +17,8 @@ struct listing {
     const struct pfs_layer *layer;
     const struct pfs_extents *extents;
     struct pfs_key first,
-        last; /* the block's first key, and the next block's or the layer's last */
+        last;         /* the block's first key, and the next block's or the layer's last */
+    pfs_lsn from, to; /* of the layer's run */
     uint64_t probes;
     struct pfs_buf raw;
 };
@@ -43,7 +44,7 @@ static int probe(struct listing *l, struct pfs_key key)
     if (pfs_key_cmp(&key, &l->first) <= 0 || pfs_key_cmp(&key, &l->last) >= 0 ||
         !pfs_bloom_may_have(layer->filter, layer->footer.filter_len, pfs_bloom_hash(&key)))
         return 0;
-    return add_range(l, key, layer->info.lsn_from, layer->info.lsn_to);
+    return add_range(l, key, l->from, l->to);
 }
 
 static int probe_file(struct listing *l, uint64_t ino, uint64_t pages)
@@ -70,7 +71,7 @@ static int each_inode(struct listing *l, uint64_t ino, uint64_t end,
     for (; ino < end && !err; ino++) {
         uint64_t pages;
 
-        err = l->extents->next(l->extents->ctx, l->layer->info.lsn_from, &ino, &pages);
+        err = l->extents->next(l->extents->ctx, l->from, &ino, &pages);
         if (!err && ino < end)
             err = visit(l, ino, pages);
     }
@@ -95,20 +96,19 @@ static int probe_between(struct listing *l)
  * may be that of a lost version, which stands for later ones. */
 static int add_keys(struct listing *l, const struct pfs_layer_index *next)
 {
-    const struct pfs_layer_info *info = &l->layer->info;
-    const pfs_lsn last_from = next ? next->lsn : info->lsn_from;
+    const pfs_lsn last_from = next ? next->lsn : l->from;
     int err;
 
     if (l->first.type < PFS_KEY_PAGE || l->last.type > PFS_KEY_MARK)
         return PFS_ECORRUPT;
     if (pfs_key_cmp(&l->first, &l->last) == 0)
-        return add_range(l, l->first, last_from, info->lsn_to);
-    err = add_range(l, l->first, info->lsn_from, info->lsn_to);
+        return add_range(l, l->first, last_from, l->to);
+    err = add_range(l, l->first, l->from, l->to);
     if (!err)
         err = probe_between(l);
     if (err || (next && next->begins_key))
         return err;
-    return add_range(l, l->last, last_from, info->lsn_to);
+    return add_range(l, l->last, last_from, l->to);
 }
 
 static int add_offsets(struct pfs_buf *raw)
@@ -133,6 +133,8 @@ int pfs_layer_lost_block(const struct pfs_layer_cursor *cur, uint32_t block_no,
     const struct pfs_layer_index *next = block_no + 1 < cur->layer->footer.blocks ? e + 1 : NULL;
     struct listing l = {.layer = cur->layer,
                         .extents = cur->extents,
+                        .from = cur->run_from,
+                        .to = cur->run_to,
                         .first = pfs_layer_index_key(e),
                         .last = next ? pfs_layer_index_key(next) : *cur->last};
     int err;

@@ -13,6 +13,7 @@ struct rewrite {
     const struct pfs_manifest_layer *entry;
     const struct pfs_run_layer *layer;
     bool is_replay;           /* the first way of layer_repair.h */
+    bool is_verbatim;         /* replay a flush instead of a merge */
     struct pfs_retain retain; /* its pins are borrowed */
     struct pfs_gap *gaps;     /* those to fill; heap */
     size_t n_gaps;
@@ -54,6 +55,11 @@ static int choose_runs(const struct rewrite *w, const struct pfs_gap *gap,
     const struct pfs_branch_copy *donor = w->how->donor;
     unsigned first = 0, end;
 
+    if (w->is_verbatim) {
+        config->runs = donor->runs;
+        config->n_runs = donor->n_runs;
+        return donor->n_runs > 0 ? 0 : unusable("it has no layers");
+    }
     if (!w->is_replay && donor->end < gap->upto)
         return pfs_fail(PFS_ENOENT, "it ends at LSN %s, and the pages may have changed until %s",
                         pfs_lsn_print(donor->end).s, pfs_lsn_print(gap->upto).s);
@@ -91,6 +97,7 @@ static int merge_gap(const struct rewrite *w, const struct pfs_gap *gap,
                                       .retain = &w->retain,
                                       .bottom = w->is_replay && w->run->from == PFS_LSN_FIRST &&
                                                 w->how->own->manifest->start == PFS_LSN_FIRST,
+                                      .is_verbatim = w->is_verbatim,
                                       .first = &gap->first,
                                       .end = &gap->end,
                                       .extents.next = no_extents,
@@ -110,6 +117,8 @@ static int put(void *ctx, const struct pfs_version *v)
 {
     struct rewrite *w = ctx;
 
+    if (w->is_replay && (v->lsn <= w->entry->info.lsn_from || v->lsn > w->entry->info.lsn_to))
+        return 0;
     w->entries++;
     w->raw_bytes += PFS_LAYER_ENTRY_BYTES + v->len;
     return w->writer ? pfs_layer_writer_add(w->writer, v) : 0;
@@ -176,6 +185,10 @@ static int write_file(struct rewrite *w, unsigned style, struct pfs_manifest_lay
     int err;
 
     *out = *w->entry;
+    if (!w->is_replay) { /* the donor may have more LSNs than a layer that a merge has kept */
+        out->info.lsn_from = w->run->from;
+        out->info.lsn_to = w->run->to;
+    }
     (void)!scratch->ops->unlink(scratch, w->how->name); /* of an earlier attempt */
     err = pfs_layer_writer_create(scratch, w->how->name, &out->info, style, &w->writer);
     if (err)
@@ -230,6 +243,12 @@ static int replay(struct rewrite *w, struct pfs_manifest_layer *out)
             return 0;
     }
     return err ? err : PFS_ENOENT;
+}
+
+static int replay_flush(struct rewrite *w, struct pfs_manifest_layer *out)
+{
+    w->is_verbatim = true;
+    return replay(w, out);
 }
 
 /* --- a new layer ------------------------------------------------------------------------------ */
@@ -396,7 +415,9 @@ static int attempt(const struct pfs_layer_repair *how,
 
 int pfs_layer_repair(const struct pfs_layer_repair *how, struct pfs_manifest_layer *out)
 {
-    const int err = how->gaps->any_damaged ? attempt(how, replay, out) : PFS_ENOENT;
+    int err = how->gaps->any_damaged ? attempt(how, replay, out) : PFS_ENOENT;
 
+    if (err == PFS_ENOENT && how->gaps->any_damaged)
+        err = attempt(how, replay_flush, out);
     return err == PFS_ENOENT ? attempt(how, replace, out) : err;
 }

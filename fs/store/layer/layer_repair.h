@@ -4,7 +4,7 @@
  * its result is correct.
  *
  * Method 1 rebuilds the layer from its intact versions and whatever the donor has, as the original
- * merge would have written it. If the result has the checksum in the manifest, it is identical to
+ * merge or flush would have written it. If the result has the checksum in the manifest, it is identical to
  * the original layer. This also works with a backup that is older than the layer's end, if the
  * damaged keys haven't changed since.
  *

@@ -8,7 +8,7 @@
 #include "base/buf.h"
 #include "base/checksum.h"
 #include "base/failpoint.h"
-#include "fs/store/layer/block_batch.h"
+#include "fs/store/layer/block_pipeline.h"
 #include "fs/store/layer/block_slices.h"
 #include "fs/store/layer/bloom.h"
 #include "fs/store/layer/layer_format.h"
@@ -21,11 +21,17 @@
  * decompress the block with their base as well. */
 #define DELTA_BLOCK (8 * 1024)
 
+/* Until an entry's data is read, this byte of the entry is 1, and the data begins with the pointer
+ * to its source. The format has a zero there. */
+#define IS_UNREAD 3
+
 struct pfs_layer_writer {
     struct pfs_layer_footer footer; /* updated until it is written at the end */
     struct pfs_file *file;
     char *name;
-    struct pfs_block_batch *batch;
+    struct pfs_block_pipeline *pipeline;
+    pfs_layer_source_cb *read_source; /* NULL: all versions come with their data */
+    void *source_ctx;
     int failed; /* the error that made the file unusable */
     bool finished;
 
@@ -97,7 +103,27 @@ static int out_add(struct pfs_layer_writer *w, const void *data, size_t len)
 
 /* --- blocks -------------------------------------------------------------------------------- */
 
-/* Write a block that comes back from the batch, and complete its entry in the index. */
+static int read_sources(void *ctx, unsigned char *raw, uint32_t len)
+{
+    const struct pfs_layer_writer *w = ctx;
+    const unsigned char *end = raw + pfs_layer_block_table(raw, len);
+    int err = 0;
+
+    if (!w->read_source)
+        return 0;
+    for (unsigned char *e = raw; e < end && !err; e += PFS_LAYER_ENTRY_BYTES + pfs_get32(e + 4)) {
+        const void *source;
+
+        if (!e[IS_UNREAD])
+            continue;
+        e[IS_UNREAD] = 0;
+        memcpy(&source, e + PFS_LAYER_ENTRY_BYTES, sizeof(source));
+        err = w->read_source(w->source_ctx, source, e + PFS_LAYER_ENTRY_BYTES);
+    }
+    return err;
+}
+
+/* Write a block that comes back from the pipeline, and complete its entry in the index. */
 static int write_block(void *ctx, const void *stored, uint32_t len, uint64_t checksum)
 {
     struct pfs_layer_writer *w = ctx;
@@ -136,7 +162,7 @@ static int end_block(struct pfs_layer_writer *w)
     memcpy(e + 8, w->raw + 8, 24); /* a, b, lsn */
     pfs_put32(e + PFS_LAYER_INDEX_STORED + 4, w->raw_len);
     w->index.len += PFS_LAYER_INDEX_ENTRY_BYTES;
-    err = pfs_block_batch_add(w->batch, w->raw, w->raw_len);
+    err = pfs_block_pipeline_add(w->pipeline, w->raw, w->raw_len);
     w->count = 0;
     w->raw_len = 0;
     w->has_whole = false;
@@ -201,7 +227,26 @@ static int add_hash(struct pfs_layer_writer *w, const struct pfs_version *v)
     return 0;
 }
 
-static int add(struct pfs_layer_writer *w, const struct pfs_version *v)
+/* Put the data of the version, or else the pointer to its source, into an entry. */
+static int put_data(struct pfs_layer_writer *w, const struct pfs_version *v, const void *source,
+                    unsigned char *entry)
+{
+    unsigned char *data = entry + PFS_LAYER_ENTRY_BYTES;
+
+    if (v->len == 0)
+        return 0;
+    if (v->data) {
+        memcpy(data, v->data, v->len);
+    } else if (v->len >= sizeof(source)) {
+        entry[IS_UNREAD] = 1;
+        memcpy(data, &source, sizeof(source));
+    } else {
+        return w->read_source(w->source_ctx, source, data);
+    }
+    return 0;
+}
+
+static int add(struct pfs_layer_writer *w, const struct pfs_version *v, const void *source)
 {
     const bool newest = w->footer.info.entries == 0 || pfs_key_cmp(&w->last_key, &v->key) != 0;
     uint32_t len = PFS_LAYER_ENTRY_BYTES + v->len;
@@ -222,8 +267,7 @@ static int add(struct pfs_layer_writer *w, const struct pfs_version *v)
     assert(w->count < OFFSETS_MAX);
     w->offsets[w->count++] = w->raw_len;
     pfs_layer_entry_encode(v, w->raw + w->raw_len);
-    if (v->len > 0)
-        memcpy(w->raw + w->raw_len + PFS_LAYER_ENTRY_BYTES, v->data, v->len);
+    err = put_data(w, v, source, w->raw + w->raw_len);
     w->raw_len += len;
     if (w->footer.info.entries == 0)
         w->first_key = v->key;
@@ -231,7 +275,7 @@ static int add(struct pfs_layer_writer *w, const struct pfs_version *v)
     w->last_lsn = v->lsn;
     w->footer.info.entries++;
     w->footer.info.raw_bytes += len;
-    return 0;
+    return err;
 }
 
 /* --- the end -------------------------------------------------------------------------------- */
@@ -267,7 +311,7 @@ static int finish(struct pfs_layer_writer *w)
     int err = end_block(w);
 
     if (!err)
-        err = pfs_block_batch_drain(w->batch);
+        err = pfs_block_pipeline_drain(w->pipeline);
     if (!err && w->dictionaries.len > 0)
         err = pfs_buf_add(&w->index, w->dictionaries.data, w->dictionaries.len);
     if (err)
@@ -317,8 +361,9 @@ int pfs_layer_writer_create(struct pfs_io *io, const char *name, const struct pf
     pfs_buf_init(&w->index, PFS_LAYER_INDEX_MAX);
     pfs_buf_init(&w->hashes, HASHES_MAX * sizeof(uint64_t));
     w->name = strdup(name);
-    w->batch = pfs_block_batch_create(style, write_block, w);
-    if (!w->name || !w->batch)
+    w->pipeline = pfs_block_pipeline_create(&(struct pfs_block_pipeline_config){
+        .style = style, .fill = read_sources, .take = write_block, .ctx = w});
+    if (!w->name || !w->pipeline)
         err = pfs_fail(PFS_ENOMEM, "%s: out of memory", name);
     else
         err = io->ops->open(io, name, PFS_IO_RDWR | PFS_IO_CREATE, &w->file);
@@ -332,7 +377,25 @@ int pfs_layer_writer_create(struct pfs_io *io, const char *name, const struct pf
     return 0;
 }
 
+void pfs_layer_writer_set_threads(struct pfs_layer_writer *w, unsigned threads)
+{
+    pfs_block_pipeline_set_threads(w->pipeline, threads);
+}
+
+void pfs_layer_writer_set_sources(struct pfs_layer_writer *w, pfs_layer_source_cb *read, void *ctx)
+{
+    assert(w->footer.info.entries == 0);
+    w->read_source = read;
+    w->source_ctx = ctx;
+}
+
 int pfs_layer_writer_add(struct pfs_layer_writer *w, const struct pfs_version *v)
+{
+    return pfs_layer_writer_add_from(w, v, NULL);
+}
+
+int pfs_layer_writer_add_from(struct pfs_layer_writer *w, const struct pfs_version *v,
+                              const void *source)
 {
     const struct pfs_layer_info *info = &w->footer.info;
 
@@ -349,7 +412,7 @@ int pfs_layer_writer_add(struct pfs_layer_writer *w, const struct pfs_version *v
             w->lost.first = v->key;
         w->lost.last = v->key;
     }
-    w->failed = add(w, v);
+    w->failed = add(w, v, source);
     return w->failed;
 }
 
@@ -384,9 +447,9 @@ void pfs_layer_writer_destroy(struct pfs_layer_writer *w)
 {
     if (!w)
         return;
+    pfs_block_pipeline_destroy(w->pipeline);
     if (w->file)
         w->file->ops->close(w->file);
-    pfs_block_batch_destroy(w->batch);
     pfs_buf_release(&w->index);
     pfs_buf_release(&w->dictionaries);
     pfs_buf_release(&w->hashes);

@@ -30,7 +30,8 @@ struct pfs_layers_found {
     bool whole;
     const struct pfs_sweep *sweep; /* set by the caller of find; may be NULL */
     struct pfs_layer_cursor cursor;
-    void *memory; /* memory that this result owns */
+    pfs_lsn run_from; /* where the run of the cursor's layer begins */
+    void *memory;     /* memory that this result owns */
 };
 
 /* The versions in a range of LSNs, in the order of version.h. */

@@ -43,6 +43,7 @@ static int find(const struct pfs_layers *layers, const struct pfs_key *key, pfs_
         /* Whether damage is met must not depend on what is in memory. */
         if (err == PFS_ECORRUPT && !pfs_layer_may_have(layer, key))
             continue;
+        f->run_from = run->from;
         if (err != PFS_ENOENT)
             return err;
         pfs_layer_note_miss(layer);
@@ -56,14 +57,13 @@ static int find_older(const struct pfs_layers *layers, struct pfs_layers_found *
                       unsigned *touched)
 {
     const struct pfs_key key = f->at.key;
-    const pfs_lsn from = pfs_layer_info(f->cursor.layer)->lsn_from;
     int err = PFS_ENOENT;
 
     if (pfs_layer_cursor_may_have_older(&f->cursor))
         err = settle(f, &key, pfs_layer_cursor_next(&f->cursor));
     else
         pfs_layer_cursor_release(&f->cursor);
-    return err == PFS_ENOENT ? find(layers, &key, from, f, touched) : err;
+    return err == PFS_ENOENT ? find(layers, &key, f->run_from, f, touched) : err;
 }
 
 static void let_go(struct pfs_layers_found *f)

@@ -46,13 +46,36 @@ static unsigned find(const struct pfs_run *run, const struct pfs_key *key)
     return low;
 }
 
+const struct pfs_run_layer *pfs_run_layer_of(const struct pfs_run *run, const struct pfs_key *key)
+{
+    const unsigned i = find(run, key);
+
+    return i < run->n && pfs_key_cmp(&run->layers[i].first, key) <= 0 ? &run->layers[i] : NULL;
+}
+
 struct pfs_layer *pfs_run_find(const struct pfs_run *run, const struct pfs_key *key)
 {
-    unsigned i = find(run, key);
+    const struct pfs_run_layer *l = pfs_run_layer_of(run, key);
 
-    if (i == run->n || pfs_key_cmp(&run->layers[i].first, key) > 0)
-        return NULL;
-    return run->layers[i].layer;
+    return l ? l->layer : NULL;
+}
+
+int pfs_run_has_keys(const struct pfs_run *run, const struct pfs_key *first,
+                     const struct pfs_key *end, bool *out)
+{
+    const unsigned i = find(run, first);
+    struct pfs_run_cursor cur;
+    int err;
+
+    *out = i < run->n && pfs_key_cmp(&run->layers[i].first, end) < 0;
+    if (!*out || pfs_key_cmp(&run->layers[i].first, first) >= 0)
+        return 0;
+    pfs_run_cursor_init(&cur, run, false);
+    err = pfs_run_cursor_seek(&cur, first, PFS_LSN_MAX);
+    if (!err)
+        *out = pfs_run_cursor_valid(&cur) && pfs_key_cmp(&cur.in.at.key, end) < 0;
+    pfs_run_cursor_release(&cur);
+    return err;
 }
 
 void pfs_run_add_up(struct pfs_run *run)
@@ -89,6 +112,8 @@ static int seek_from(struct pfs_run_cursor *cur, unsigned i, const struct pfs_ke
             cur->in.uncached = cur->uncached;
             cur->in.extents = cur->extents;
             cur->in.last = &cur->run->layers[i].last;
+            cur->in.run_from = cur->run->from;
+            cur->in.run_to = cur->run->to;
         }
         cur->i = i;
         err = pfs_layer_cursor_seek(&cur->in, key, lsn);

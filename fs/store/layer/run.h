@@ -1,6 +1,7 @@
-/* A run: layers with disjoint key ranges that cover the same LSNs, (from, to]. A flush creates a
- * run of one layer, a merge creates one from several runs. Finding a key in a run takes at most one
- * layer. Immutable; shared by the source sets (source_set.h) that refer to it. Private to
+/* A run: layers with disjoint key ranges that together have all versions of the LSNs (from, to]. A
+ * flush creates a run, and a merge creates one from several runs. Finding a key in a run takes at
+ * most one layer. A layer that a merge has kept has fewer LSNs in its footer, but stands for all of
+ * the run's. Immutable; shared by the source sets (source_set.h) that refer to it. Private to
  * fs/store. */
 #ifndef PFS_FS_STORE_LAYER_RUN_H
 #define PFS_FS_STORE_LAYER_RUN_H
@@ -34,7 +35,13 @@ struct pfs_run *pfs_run_get(struct pfs_run *run); /* takes a reference */
 void pfs_run_put(struct pfs_run *run);
 
 /* The only layer that may have the key, or NULL. */
+const struct pfs_run_layer *pfs_run_layer_of(const struct pfs_run *run, const struct pfs_key *key);
 struct pfs_layer *pfs_run_find(const struct pfs_run *run, const struct pfs_key *key);
+
+/* Whether the run has a key in [first, end). Reads at most two blocks. Errors: those of layer
+ * cursors. */
+int pfs_run_has_keys(const struct pfs_run *run, const struct pfs_key *first,
+                     const struct pfs_key *end, bool *out) PFS_MUST_USE;
 
 /* Compute the run's totals, after all layers were added. They are cached because reads and writes
  * need them often. */

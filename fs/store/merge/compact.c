@@ -1,5 +1,14 @@
 #include "fs/store/merge/compact.h"
 
+#include "base/bytes.h"
+
+/* Each run that is too many adds this much delay for a MiB. So writers get 800 MiB/s with one, and
+ * 16 MiB/s with fifty. */
+#define NS_PER_MIB   1250000
+#define DELAY_MAX_NS 50000000 /* for each writer that is being delayed */
+
+#define MANY_LAYERS 32768 /* their list has about 12 MiB */
+
 static unsigned tier(uint64_t bytes)
 {
     unsigned t = 0;
@@ -31,4 +40,17 @@ bool pfs_compact_pick(const uint64_t *bytes, unsigned n, uint64_t max_bytes, uns
         }
     }
     return false;
+}
+
+bool pfs_compact_may_keep(uint64_t raw_bytes, unsigned n_layers, uint64_t layer_bytes,
+                          uint64_t branch_layers)
+{
+    return branch_layers < MANY_LAYERS || raw_bytes >= n_layers * (layer_bytes * 3 / 4);
+}
+
+uint64_t pfs_compact_delay_ns(unsigned n_runs, uint64_t bytes, unsigned writers)
+{
+    const uint64_t excess = n_runs < PFS_COMPACT_SLOW_FROM ? 0 : n_runs - PFS_COMPACT_SLOW_FROM + 1;
+
+    return pfs_min64(excess * bytes * NS_PER_MIB >> 20, DELAY_MAX_NS) * writers;
 }

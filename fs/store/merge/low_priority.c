@@ -38,6 +38,11 @@ void pfs_low_priority_begin(void)
     set_low(true);
 }
 
+bool pfs_low_priority_is_on(void)
+{
+    return low && pauses == lifted;
+}
+
 void pfs_low_priority_pause(void)
 {
     if (low && pauses++ == 0)

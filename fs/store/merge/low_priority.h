@@ -6,6 +6,8 @@
 
 /* Give the calling thread low priority for the rest of its life. */
 void pfs_low_priority_begin(void);
+/* Whether the calling thread has low priority, and hasn't paused it. A lift doesn't count. */
+bool pfs_low_priority_is_on(void);
 
 /* Suspend the low priority while holding a lock that other threads take, so that they don't wait.
  * Pauses nest. Does nothing in threads of normal priority. */

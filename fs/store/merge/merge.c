@@ -164,8 +164,10 @@ static int take(struct merge *m, const struct pfs_layer_cursor *cur)
     bool keep = false, hidden = false;
     int err = check_stop(m);
 
-    if (err || !admit(m, v))
-        return err;
+    if (err || m->config->is_verbatim)
+        return err ? err : sink(m, v);
+    if (!admit(m, v))
+        return 0;
     if (m->config->tick)
         m->config->tick(m->config->ctx);
     if (!m->started || pfs_key_cmp(&v->key, &m->key) != 0) {
@@ -253,15 +255,13 @@ static int note_stuck(struct merge *m, const struct pfs_run_cursor *cur, int err
 static int open_cursors(struct merge *m)
 {
     const struct pfs_merge_config *c = m->config;
-    struct pfs_key first = c->first ? *c->first : (struct pfs_key){0};
+    const struct pfs_key first = c->first ? *c->first : (struct pfs_key){0};
     int err = 0;
 
-    if (c->resume)
-        first = c->after;
     for (unsigned i = 0; i < c->n_runs && !err; i++) {
         pfs_run_cursor_init(&m->cursors[i], c->runs[i], !c->is_lookup);
         m->cursors[i].extents = &c->extents;
-        err = pfs_run_cursor_seek(&m->cursors[i], &first, c->resume ? 0 : PFS_LSN_MAX);
+        err = pfs_run_cursor_seek(&m->cursors[i], &first, PFS_LSN_MAX);
         err = note_stuck(m, &m->cursors[i], err);
     }
     return err;

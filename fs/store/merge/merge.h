@@ -23,10 +23,9 @@ struct pfs_merge_config {
     uint32_t page_size;
     bool moves; /* new deltas may contain moves (delta.h) */
     const struct pfs_retain *retain;
-    bool bottom; /* there are no versions older than those of the runs */
-    bool resume; /* process only keys after `after` */
-    struct pfs_key after;
+    bool bottom;                       /* there are no versions older than those of the runs */
     const struct pfs_key *first, *end; /* process only the keys in [first, end); or both NULL */
+    bool is_verbatim;                  /* Pass on every version as it is, whatever the rule says. */
     bool is_lookup; /* The range has few keys: read through the cache, and fail at any damage. */
     const atomic_bool *stop; /* if this becomes true, stop with PFS_EBUSY; may be NULL */
 

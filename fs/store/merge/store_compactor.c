@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/problems.h"
+#include "fs/store/merge/compact.h"
 #include "fs/store/merge/store_merge.h"
 #include "fs/store/merge/store_reclaim.h"
 
@@ -13,12 +14,6 @@
 
 #define COLLECT_EVERY_NS (5 * PFS_NS_PER_S)
 #define COLLECT_PART     5 /* pause for this many times as long as it took: it reads all layers */
-
-#define SLOW_FROM   24      /* runs at which delays begin; 1 TiB of history has about 20 */
-#define SLOW_TO     72      /* runs at which delays are longest */
-#define SLOW_NS     2000000 /* there, for a commit of up to SLOW_BYTES */
-#define SLOW_BYTES  32768
-#define SLOW_MAX_NS 50000000
 
 static void report(struct pfs_store *s, int err, int last)
 {
@@ -170,53 +165,17 @@ void pfs_store_compact_stop(struct pfs_store *s)
 
 bool pfs_store_compact_is_urgent(const struct pfs_store *s)
 {
-    return s->n_runs >= SLOW_FROM || s->is_reclaiming || s->space_waiters > 0 ||
+    return s->n_runs >= PFS_COMPACT_SLOW_FROM || s->is_reclaiming || s->space_waiters > 0 ||
            s->garbage.is_urgent || (s->config.reserve && s->config.reserve->claimed);
 }
 
-/* With the same delay for commits of any size, a bulk load would outrun the merges for good. */
-uint64_t pfs_store_merge_delay_ns(unsigned n_runs, uint64_t bytes)
+unsigned pfs_store_merge_backlog(const struct pfs_store *s)
 {
-    const uint64_t steps = n_runs < SLOW_FROM ? 0 : pfs_min64(n_runs, SLOW_TO) - SLOW_FROM + 1;
-    const uint64_t ns = SLOW_NS * steps / (SLOW_TO - SLOW_FROM + 1);
-
-    return pfs_min64(ns * pfs_max64(bytes, SLOW_BYTES) / SLOW_BYTES, SLOW_MAX_NS);
-}
-
-uint64_t pfs_merge_paced_bytes(const struct pfs_store *s, const struct pfs_entry *entries,
-                               unsigned n_entries)
-{
-    uint64_t bytes = 0;
-
-    if (s->merge_total == 0 && s->served_backlog == 0)
+    if (!s->config.server)
+        return s->merge_total > 0 ? s->n_runs : 0;
+    if (s->served_backlog < PFS_COMPACT_SLOW_FROM)
         return 0;
-    for (unsigned i = 0; i < n_entries; i++)
-        bytes += entries[i].len;
-    return bytes;
-}
-
-/* The runs that writers are slowed for. If nobody merges, or merging fails, that wouldn't help. */
-static unsigned backlog(const struct pfs_store *s)
-{
-    if (s->config.server)
-        return s->served_backlog;
-    return s->compact_error || !s->compactor.started ? 0 : s->n_runs;
-}
-
-void pfs_store_compact_slow_down(struct pfs_store *s, const struct pfs_entry *entries,
-                                 unsigned n_entries)
-{
-    const unsigned n_runs = backlog(s);
-    uint64_t bytes;
-
-    if (n_runs < SLOW_FROM)
-        return;
-    if (s->config.server && pfs_problem_exists(s->io->problems, PFS_PROBLEM_PAGESERVER, NULL))
-        return; /* a pageserver that is away merges nothing */
-    bytes = pfs_merge_paced_bytes(s, entries, n_entries);
-    if (s->compactor.started)
-        pfs_task_hurry(&s->compactor);
-    s->merge_stalls++;
-    pfs_blocking();
-    nanosleep(&(struct timespec){.tv_nsec = (long)pfs_store_merge_delay_ns(n_runs, bytes)}, NULL);
+    /* A pageserver that is away merges nothing. */
+    return pfs_problem_exists(s->io->problems, PFS_PROBLEM_PAGESERVER, NULL) ? 0
+                                                                             : s->served_backlog;
 }

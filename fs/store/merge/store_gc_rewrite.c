@@ -13,7 +13,6 @@
 #include "base/log.h"
 #include "fs/store/merge/store_merge.h"
 
-#define WORTH            16 /* write a layer again if at least 1/16 of it goes */
 #define PIECE_LAYERS_MAX 16 /* merges wait for the end of a piece */
 
 /* The collection of one run. */
@@ -96,7 +95,7 @@ static int collect_layer(struct collection *x, const struct pfs_manifest_layer *
     assert(stats.bytes_out <= stats.bytes_in);
     /* A small delta keeps a whole page in an older run, which is collected next. */
     if (stats.bytes_in - stats.bytes_out + stats.dead_chains * config.page_size <=
-        stats.bytes_in / WORTH)
+        stats.bytes_in / PFS_REWRITE_WORTH)
         return pfs_manifest_run_add(&x->next, old);
     if (stats.bytes_out > 0) {
         err = check_space(x->job.s, old, &stats);
@@ -114,11 +113,9 @@ static int collect_layer(struct collection *x, const struct pfs_manifest_layer *
 static bool stays_cold(struct collection *x, unsigned i)
 {
     const struct pfs_run_layer *l = &x->job.runs[x->job.n_runs - 1]->layers[i];
-    unsigned percent;
 
-    if (pfs_layer_is_local(l->layer) || pfs_merge_job_sample_layer(&x->job, l, &percent))
-        return false;
-    return percent <= 100 / WORTH;
+    return !pfs_layer_is_local(l->layer) &&
+           pfs_merge_job_layer_seems_live(&x->job, x->job.n_runs - 1, l);
 }
 
 static struct pfs_manifest_run *run_of(struct pfs_manifest *m, pfs_lsn to)
@@ -144,7 +141,7 @@ static int install(struct collection *x)
     s->replaced = replaced;
     err = x->job.retain.descendants ? pfs_descendants_check(x->job.retain.descendants) : 0;
     if (!err)
-        err = pfs_store_reopen_run(s, &x->next, x->job.runs[x->job.n_runs - 1], &run);
+        err = pfs_store_reopen_run(s, &x->next, &x->job.runs[x->job.n_runs - 1], 1, &run);
     if (err)
         return err;
     pfs_merge_lock_manifest(s);

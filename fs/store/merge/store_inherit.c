@@ -121,7 +121,7 @@ struct source {
     pfs_lsn lsn;
     struct pfs_merge_job *job;
     const struct pfs_merge_config *config;
-    struct pfs_key last; /* the last key that was processed */
+    struct pfs_key last; /* if `any`, the last key that was processed; else the first to process */
     bool any;
     struct pfs_buf data;
 };
@@ -159,7 +159,7 @@ static int copy(struct source *from, struct pfs_version v, uint64_t *bytes)
     if (v.key.type == PFS_KEY_PAGE)
         err = get_page(from, &v, &skip);
     if (!err && !skip)
-        err = from->config->sink(from->config->ctx, &v);
+        err = pfs_merge_job_write(from->job, &v);
     *bytes += PFS_LAYER_ENTRY_BYTES + v.len;
     stats->bytes_in += PFS_LAYER_ENTRY_BYTES + v.len;
     stats->bytes_out += skip ? 0 : PFS_LAYER_ENTRY_BYTES + v.len;
@@ -192,15 +192,15 @@ static int copy_piece(struct source *from)
     return err;
 }
 
-int pfs_inherit_copy(struct pfs_merge_job *j, const struct pfs_merge_config *config)
+int pfs_inherit_copy(struct pfs_merge_job *j, struct pfs_key first)
 {
+    const struct pfs_merge_config config = pfs_merge_job_config(j);
     struct pfs_source_set *sources = pfs_store_sources(j->s);
     struct source from = {.store = sources->below,
                           .lsn = sources->below_lsn,
                           .job = j,
-                          .config = config,
-                          .last = config->after,
-                          .any = config->resume};
+                          .config = &config,
+                          .last = first};
     int err;
 
     pfs_source_set_put(sources); /* only this thread changes what is below */

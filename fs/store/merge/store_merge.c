@@ -1,7 +1,8 @@
 /* Merges replace several adjacent runs by one.
  *
  *   1. The caller chooses the runs and what to keep; manifest.merge describes the merge.
- *   2. merge.c returns the versions to keep, in order. Every layer_bytes of them become a layer:
+ *   2. merge.c returns the versions to keep, in order, except those of layers that are kept whole
+ *      (merge_plan.h). Every layer_bytes of them become a layer (store_merge_write.c):
  *      its file is written and synced, then its name, and then it is added to manifest.merge. So
  *      after a crash, a failure or a stop, the merge continues after its last layer. A large
  *      branch writes its manifest only every few layers; a crash may lose the layers in between.
@@ -23,9 +24,12 @@
 
 #include "base/bytes.h"
 #include "base/checksum.h"
+#include "base/clock.h"
 #include "base/failpoint.h"
 #include "base/log.h"
+#include "fs/store/layer/layer_gaps.h"
 #include "fs/store/merge/liveness.h"
+#include "fs/store/merge/merge_plan.h"
 #include "fs/store/space/reserve.h"
 
 #define LAYER_BYTES ((uint64_t)128 << 20)
@@ -47,96 +51,6 @@ void pfs_merge_unlock_manifest(struct pfs_store *s)
 {
     pthread_mutex_unlock(&s->manifest_mu);
     pfs_low_priority_resume();
-}
-
-/* --- layers ----------------------------------------------------------------------------------- */
-
-static int begin_layer(struct pfs_merge_job *j)
-{
-    struct pfs_store *s = j->s;
-    struct pfs_layer_info *info = &j->layer.info;
-
-    memset(&j->layer, 0, sizeof(j->layer));
-    pfs_low_priority_pause();
-    j->layer.number = pfs_store_layer_number(s);
-    pfs_low_priority_resume();
-    memcpy(info->uuid, s->config.uuid, sizeof(info->uuid));
-    info->branch = s->config.branch_id;
-    info->lsn_from = j->from;
-    info->lsn_to = j->to;
-    pfs_manifest_layer_name(j->name, s->dir, j->layer.number);
-    return pfs_layer_writer_create(s->io, j->name, info, pfs_store_layer_style(s), &j->writer);
-}
-
-/* Add the layer to the manifest in memory, even if the manifest then can't be written to disk. */
-static int enter_layer(struct pfs_merge_job *j, bool last)
-{
-    struct pfs_store *s = j->s;
-    int err;
-
-    pfs_merge_lock_manifest(s);
-    err = pfs_manifest_run_add(j->made, &j->layer);
-    /* install() writes the last one, with the complete run. */
-    if (!err && !last && !j->is_nested && j->made->n_layers % pfs_merge_stride(s) == 0)
-        err = pfs_manifest_write(s->io, s->dir, &s->manifest);
-    pfs_merge_unlock_manifest(s);
-    return err;
-}
-
-static int end_layer(struct pfs_merge_job *j, bool last)
-{
-    struct pfs_store *s = j->s;
-    int err;
-
-    err = pfs_layer_writer_finish(j->writer, &j->layer.info);
-    if (!err)
-        pfs_layer_writer_keys(j->writer, &j->layer.first, &j->layer.last, &j->layer.lost);
-    if (!err)
-        err = s->io->ops->sync_dir(s->io, s->layers_dir);
-    if (!err)
-        err = PFS_FAILPOINT("merge-layer-made");
-    if (err)
-        return err; /* end_badly() removes the file */
-    pfs_layer_writer_destroy(j->writer);
-    j->writer = NULL;
-    err = enter_layer(j, last);
-    if (!err)
-        err = PFS_FAILPOINT("merge-layer-entered");
-    if (!j->is_nested)
-        s->merge_done = j->stats.bytes_in;
-    if (j->progress)
-        j->progress(j->progress_ctx, j->stats.bytes_in, s->merge_total);
-    return err;
-}
-
-static int write_version(void *ctx, const struct pfs_version *v)
-{
-    struct pfs_merge_job *j = ctx;
-    int err = 0;
-
-    pfs_low_priority_lift(pfs_store_compact_is_urgent(j->s));
-    if (j->s->config.reserve && j->s->config.reserve->claimed)
-        return pfs_fail(PFS_ENOSPC, "%s: merging stopped, since writers need the disk space",
-                        j->s->dir);
-    if (j->writer && pfs_layer_writer_raw_bytes(j->writer) >= j->layer_bytes &&
-        pfs_key_cmp(&v->key, &j->last) != 0)
-        err = end_layer(j, false);
-    if (!err && !j->writer)
-        err = begin_layer(j);
-    if (!err)
-        err = pfs_layer_writer_add(j->writer, v);
-    j->last = v->key;
-    return err;
-}
-
-static void remove_layers(struct pfs_store *s, const struct pfs_manifest_run *run)
-{
-    for (unsigned i = 0; i < run->n_layers; i++) {
-        char name[256];
-
-        pfs_manifest_layer_name(name, s->dir, run->layers[i].number);
-        (void)!s->io->ops->unlink(s->io, name); /* if this fails, the next mount removes it */
-    }
 }
 
 int pfs_merge_write_manifest(struct pfs_store *s)
@@ -165,7 +79,7 @@ int pfs_merge_discard(struct pfs_store *s)
     pfs_merge_unlock_manifest(s);
     if (err || !merge)
         return err;
-    remove_layers(s, merge);
+    pfs_store_remove_layers(s, merge);
     pfs_manifest_run_release(merge);
     free(merge);
     return 0;
@@ -240,7 +154,7 @@ static int install(struct pfs_merge_job *j)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     s->replaced = replaced;
     /* No lock is needed: only this merge changes its result. */
-    err = pfs_store_open_run(s, j->made, &run);
+    err = pfs_store_reopen_run(s, j->made, j->runs, j->n_runs, &run);
     if (err)
         return err;
     pfs_merge_lock_manifest(s);
@@ -269,14 +183,13 @@ static int install(struct pfs_merge_job *j)
     return err;
 }
 
-/* Record the layers that enter_layer() hasn't, or the next mount would make them again. */
+/* Record the layers that aren't in the manifest on disk yet, or the next mount would make them again. */
 static void save_progress(struct pfs_merge_job *j)
 {
     struct pfs_store *s = j->s;
 
     pfs_merge_lock_manifest(s);
-    if (j->made->n_layers % pfs_merge_stride(s) != 0 &&
-        pfs_manifest_write(s->io, s->dir, &s->manifest))
+    if (j->unsaved_layers > 0 && pfs_manifest_write(s->io, s->dir, &s->manifest))
         pfs_log_debug("store", "%s: %s", s->dir, pfs_err_message());
     pfs_merge_unlock_manifest(s);
 }
@@ -289,11 +202,7 @@ static void end_badly(struct pfs_merge_job *j, int err)
 
     if (err == PFS_ECORRUPT && j->n_runs && !j->is_nested)
         pfs_store_note_damage(s, j);
-    if (j->writer) {
-        pfs_layer_writer_destroy(j->writer);
-        j->writer = NULL;
-        (void)!s->io->ops->unlink(s->io, j->name);
-    }
+    pfs_merge_job_drop_layer(j);
     if (j->is_nested && j->made) {
         (void)pfs_store_drop_unnamed(s, j->made, 0, err);
         pfs_manifest_run_release(j->made);
@@ -329,7 +238,7 @@ static int verify_finished(struct pfs_store *s, bool *bad)
 
 /* Continue the merge of these runs if the manifest names it; otherwise begin one. Layers written
  * under an earlier retention rule contain everything that a later rule keeps, and perhaps more. */
-static int begin(struct pfs_merge_job *j, struct pfs_merge_config *config)
+static int begin(struct pfs_merge_job *j)
 {
     struct pfs_store *s = j->s;
     struct pfs_manifest_run *merge = j->is_nested ? NULL : s->manifest.merge;
@@ -346,10 +255,6 @@ static int begin(struct pfs_merge_job *j, struct pfs_merge_config *config)
     }
     if (err)
         return err;
-    if (merge && merge->n_layers) {
-        config->resume = true;
-        config->after = merge->layers[merge->n_layers - 1].last;
-    }
     if (merge) {
         j->made = merge;
         pfs_merge_lock_manifest(s);
@@ -372,12 +277,12 @@ static int begin(struct pfs_merge_job *j, struct pfs_merge_config *config)
     return 0;
 }
 
-static void tick(void *ctx)
+void pfs_merge_job_tick(void *ctx)
 {
     struct pfs_merge_job *j = ctx;
 
     pfs_low_priority_lift(pfs_store_compact_is_urgent(j->s));
-    if (j->made && j->seen_runs != j->s->n_runs)
+    if (j->made && !j->is_helper && j->seen_runs != j->s->n_runs)
         pfs_merge_newer_runs(j);
 }
 
@@ -398,7 +303,7 @@ struct pfs_merge_config pfs_merge_job_config(struct pfs_merge_job *j)
                                                : j->live             ? pfs_merge_job_hidden
                                                                      : NULL,
                                      .below = pfs_merge_job_below,
-                                     .tick = tick,
+                                     .tick = pfs_merge_job_tick,
                                      .ctx = j};
 }
 
@@ -423,14 +328,14 @@ int pfs_merge_job_expect(struct pfs_merge_job *j, uint64_t *bytes_out)
     return err;
 }
 
-/* Check that there is disk space for a result as large as the runs, less what is written already.
- * For a manual collection it is worth estimating the real size, with a tenth added for errors. */
-static int check_space(struct pfs_merge_job *j)
+/* Check that there is disk space for a result as large as the runs, less what is written already
+ * or is kept. For a manual collection it is worth estimating the real size, with a tenth added for errors. */
+static int check_space(struct pfs_merge_job *j, uint64_t kept_bytes)
 {
     struct pfs_store *s = j->s;
     const struct pfs_manifest_run *merge = j->made;
     const uint64_t available = pfs_store_merge_space(s);
-    uint64_t need = j->bytes, made = 0, expected;
+    uint64_t need = j->bytes, made = kept_bytes, expected;
     int err;
 
     for (unsigned i = 0; i < merge->n_layers; i++)
@@ -450,21 +355,45 @@ static int check_space(struct pfs_merge_job *j)
                     (unsigned long long)(need >> 20) + 1, (unsigned long long)available >> 20);
 }
 
+/* The first key that the job's result doesn't cover yet. */
+static struct pfs_key next_key(const struct pfs_merge_job *j)
+{
+    const unsigned n = j->made->n_layers;
+
+    return n > 0 ? pfs_key_after(j->made->layers[n - 1].last) : (struct pfs_key){0};
+}
+
+static int copy_inherited(struct pfs_merge_job *j, struct pfs_key first)
+{
+    int err = check_space(j, 0);
+
+    if (!err)
+        err = pfs_inherit_copy(j, first);
+    return err ? err : pfs_merge_job_end_layer(j, true);
+}
+
+static int merge_runs_from(struct pfs_merge_job *j, struct pfs_key first)
+{
+    struct pfs_merge_plan plan;
+    int err = pfs_merge_plan_init(&plan, j, first);
+
+    if (!err)
+        err = check_space(j, plan.kept_bytes);
+    if (!err)
+        err = pfs_merge_job_write_all(j, &plan);
+    pfs_merge_plan_release(&plan);
+    return err;
+}
+
 static int merge(struct pfs_merge_job *j)
 {
     struct pfs_store *s = j->s;
-    struct pfs_merge_config config = pfs_merge_job_config(j);
     int err = PFS_FAILPOINT("merge-begins");
 
-    config.sink = write_version;
     if (!err)
-        err = begin(j, &config);
+        err = begin(j);
     if (!err)
-        err = check_space(j);
-    if (!err)
-        err = j->n_runs ? pfs_merge(&config, &j->stats) : pfs_inherit_copy(j, &config);
-    if (!err && j->writer)
-        err = end_layer(j, true);
+        err = j->n_runs ? merge_runs_from(j, next_key(j)) : copy_inherited(j, next_key(j));
     if (!err)
         err = install(j);
     if (err) {
@@ -475,6 +404,7 @@ static int merge(struct pfs_merge_job *j)
     s->merges++;
     s->merged_bytes_in += j->stats.bytes_in;
     s->merged_bytes_out += j->stats.bytes_out;
+    s->merged_bytes_kept += j->kept_raw_bytes;
     if (j->progress)
         j->progress(j->progress_ctx, s->merge_total, s->merge_total);
     return 0;
@@ -488,13 +418,15 @@ int pfs_merge_job_carry_out(struct pfs_merge_job *j)
     if (j->is_nested)
         return merge(j);
     s->merge_total = j->raw_bytes;
+    j->counted_ns = pfs_mono_ns();
     err = merge(j);
+    pfs_merge_job_count_time(j);
     s->merge_total = s->merge_done = 0;
     return err;
 }
 
 /* Layers are smaller on a small disk, where a collection may have space for only one at a time. */
-static uint64_t layer_bytes(struct pfs_store *s)
+uint64_t pfs_store_layer_bytes(struct pfs_store *s)
 {
     uint64_t have, total;
 
@@ -509,7 +441,8 @@ int pfs_merge_job_begin(struct pfs_merge_job *j, struct pfs_store *s, pfs_lsn fr
 {
     int err;
 
-    *j = (struct pfs_merge_job){.s = s, .layer_bytes = layer_bytes(s), .from = from, .to = to};
+    *j = (struct pfs_merge_job){
+        .s = s, .layer_bytes = pfs_store_layer_bytes(s), .from = from, .to = to};
     pfs_merge_lock_manifest(s);
     err = pfs_retain_copy(&s->retain, &j->retain);
     pfs_merge_unlock_manifest(s);

@@ -21,10 +21,15 @@ struct pfs_merge_job {
 
     /* The job's result so far: manifest.merge, unless the job is nested in another merge. */
     struct pfs_manifest_run *made;
+    unsigned unsaved_layers; /* new layers in `made` that the manifest on disk lacks */
+    uint64_t kept_raw_bytes; /* of the layers that went into `made` unchanged */
     bool is_nested;
+    bool is_helper;     /* merges one range of keys for another job, into a `made` of its own */
     bool is_for_reads;  /* the merge is optional: it only speeds up reads */
     unsigned seen_runs; /* the store's number of runs at the last check for nested merges */
 
+    unsigned threads;                /* that merge ranges of keys at once */
+    unsigned writer_threads;         /* that compress each layer; 0: one for each CPU */
     struct pfs_layer_writer *writer; /* of the current layer */
     struct pfs_manifest_layer layer;
     char name[256];
@@ -40,6 +45,7 @@ struct pfs_merge_job {
     uint64_t now_ns; /* when `now` was taken */
 
     struct pfs_merge_stats stats;
+    uint64_t counted_ns; /* for pfs_merge_job_count_time() */
     pfs_compact_progress *progress;
     void *progress_ctx;
 };
@@ -73,8 +79,22 @@ void pfs_merge_newer_runs(struct pfs_merge_job *outer);
  * requested, if there is one, and then sets *more_out. The caller holds compact_mu. */
 bool pfs_inherit_begun(struct pfs_store *s);
 int pfs_inherit(struct pfs_store *s, bool *more_out) PFS_MUST_USE;
-/* Pass the versions to be copied to config->sink, in order. */
-int pfs_inherit_copy(struct pfs_merge_job *j, const struct pfs_merge_config *config) PFS_MUST_USE;
+/* Pass the versions to be copied to pfs_merge_job_write(), from the key `first` on. */
+int pfs_inherit_copy(struct pfs_merge_job *j, struct pfs_key first) PFS_MUST_USE;
+
+/* Write the job's layers (store_merge_write.c). pfs_merge_job_write_all() carries out a whole plan.
+ * pfs_merge_job_write() adds one version, and begins a layer if it has to; `job` is the job.
+ * pfs_merge_job_end_layer() finishes the current layer, if there is one, and adds it to the result.
+ * After an error, pfs_merge_job_drop_layer() deletes the unfinished layer. */
+struct pfs_merge_plan;
+int pfs_merge_job_write_all(struct pfs_merge_job *j, struct pfs_merge_plan *plan) PFS_MUST_USE;
+int pfs_merge_job_write(void *job, const struct pfs_version *v) PFS_MUST_USE;
+int pfs_merge_job_end_layer(struct pfs_merge_job *j, bool is_last) PFS_MUST_USE;
+void pfs_merge_job_drop_layer(struct pfs_merge_job *j);
+/* Add the time since the last call to the store's merge_busy_ns. */
+void pfs_merge_job_count_time(struct pfs_merge_job *j);
+/* Call this often during a merge. It adjusts the thread's priority, and runs nested merges. */
+void pfs_merge_job_tick(void *job);
 
 /* The configuration for merge.h, without a sink. */
 struct pfs_merge_config pfs_merge_job_config(struct pfs_merge_job *j);
@@ -90,11 +110,6 @@ void pfs_merge_unlock_manifest(struct pfs_store *s);
 /* The number of new layers between two writes of the manifest. The manifest lists all layers, so
  * writing it after each layer would have quadratic cost. The caller holds manifest_mu. */
 unsigned pfs_merge_stride(const struct pfs_store *s);
-/* The number of bytes that a commit's delay is based on when there are many runs. Returns 0 unless
- * a merge is running: runs also pile up for lack of disk space, and then no delay helps. Threads:
- * any. */
-uint64_t pfs_merge_paced_bytes(const struct pfs_store *s, const struct pfs_entry *entries,
-                               unsigned n_entries);
 /* Write a manifest that removes layers. If the disk is full, this uses the reserve. The caller
  * holds manifest_mu. */
 int pfs_merge_write_manifest(struct pfs_store *s) PFS_MUST_USE;
@@ -102,10 +117,12 @@ int pfs_merge_write_manifest(struct pfs_store *s) PFS_MUST_USE;
  * s->replaced must have capacity for the old runs. The caller holds manifest_mu. */
 void pfs_merge_swap_in(struct pfs_store *s, struct pfs_run *run, unsigned first, unsigned count);
 
-/* Estimate which part of a layer a collection would free, in percent, from a few of its blocks
- * (store_sample.c). The layer belongs to the job's last run. */
-int pfs_merge_job_sample_layer(struct pfs_merge_job *j, const struct pfs_run_layer *layer,
-                               unsigned *percent_out) PFS_MUST_USE;
+/* Garbage is a reason to write a layer again if it is at least this part of the layer. */
+#define PFS_REWRITE_WORTH 16
+/* Whether a few blocks of a layer show less garbage than that (store_sample.c). False if they can't
+ * be read. The layer belongs to the job's run with the index `run`. */
+bool pfs_merge_job_layer_seems_live(struct pfs_merge_job *j, unsigned run,
+                                    const struct pfs_run_layer *layer);
 
 /* Track damage that a merge has found (store_damage.c). pfs_store_note_damage() records that damage
  * keeps the job's runs from being merged; pfs_store_note_merged() records that they were merged.

@@ -240,14 +240,12 @@ static int sample_layers(struct sampling *d, const struct pfs_merge_job *of, uns
     return err;
 }
 
-int pfs_merge_job_sample_layer(struct pfs_merge_job *j, const struct pfs_run_layer *layer,
-                               unsigned *percent_out)
+bool pfs_merge_job_layer_seems_live(struct pfs_merge_job *j, unsigned run,
+                                    const struct pfs_run_layer *layer)
 {
     struct sampling d = spread(pfs_layer_info(layer->layer)->size_bytes, LAYER_SAMPLES);
-    const int err = sample_layers(&d, j, j->n_runs - 1, layer, 1);
 
-    *percent_out = mean_percent(&d);
-    return err;
+    return sample_layers(&d, j, run, layer, 1) == 0 && mean_percent(&d) <= 100 / PFS_REWRITE_WORTH;
 }
 
 static int draw(struct survey *x, unsigned *percent_out)

@@ -224,7 +224,7 @@ static void write_and_retire(struct fixture *x, uint32_t branch, unsigned block)
     struct pfs_memtable *mt;
 
     assert_int_equal(pfs_memtable_create(x->query.lsn, NULL, &mt), 0);
-    assert_int_equal(pfs_memtable_reserve(mt, &entry, 1), 0);
+    assert_int_equal(pfs_memtable_reserve(mt, pfs_memtable_space_for(&entry, 1)), 0);
     change(x, block, PAGE);
     pfs_memtable_insert(mt, &entry, x->query.lsn);
     pfs_page_index_advance(x->source.index, branch, mt, x->query.lsn);

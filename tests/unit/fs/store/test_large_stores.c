@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "base/log.h"
+#include "fs/store/merge/compact.h"
 #include "fs/store/merge/store_merge.h"
 #include "fs/store/store_impl.h"
 #include "tests/lib/layer_model.h"
@@ -142,23 +143,23 @@ static void test_large_stores__and_in_a_collection(void **state)
 static void test_large_stores__slow_a_bulk_load_by_its_bytes(void **state)
 {
     static const struct {
-        unsigned runs;
+        unsigned runs, writers;
         uint64_t bytes, us;
-    } cases[] = {{23, 1 << 20, 0},     {24, 0, 40},      {24, PAGE, 40},    {24, 1 << 20, 1306},
-                 {48, 1 << 20, 32653}, {72, PAGE, 2000}, {500, PAGE, 2000}, {500, 1 << 20, 50000}};
+    } cases[] = {{23, 1, 1 << 20, 0},     {24, 1, PAGE, 9},         {24, 1, 1 << 20, 1250},
+                 {48, 1, 1 << 20, 31250}, {48, 8, 1 << 20, 250000}, {72, 1, PAGE, 478},
+                 {500, 1, PAGE, 4658},    {500, 2, 1 << 20, 100000}};
 
     (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++)
-        assert_int_equal(pfs_store_merge_delay_ns(cases[i].runs, cases[i].bytes) / 1000,
+        assert_int_equal(pfs_compact_delay_ns(cases[i].runs, cases[i].bytes, cases[i].writers) /
+                             1000,
                          cases[i].us);
 }
-
-static const struct pfs_entry bulk[] = {{.len = PAGE}, {.len = PAGE}};
 
 static void expect_pacing(void *store, uint64_t done, uint64_t total)
 {
     (void)done, (void)total;
-    assert_int_equal(pfs_merge_paced_bytes(store, bulk, 2), 2 * PAGE);
+    assert_int_equal(pfs_store_merge_backlog(store), 1);
 }
 
 static void test_large_stores__but_only_while_a_merge_runs(void **state)
@@ -169,7 +170,7 @@ static void test_large_stores__but_only_while_a_merge_runs(void **state)
     write_pages(c, calls_file(c, PFS_ROOT_INO, "table"), 2, 1);
     assert_int_equal(pfs_store_compact(store, PFS_COMPACT_FULL, expect_pacing, store), 0);
     assert_int_equal(stats_of(store).merges, 1);
-    assert_int_equal(pfs_merge_paced_bytes(store, bulk, 2), 0);
+    assert_int_equal(pfs_store_merge_backlog(store), 0);
 }
 
 #define TEST(name)                                                                                 \

@@ -314,6 +314,7 @@ static void test_layer__writer_stays_failed(void **state)
     assert_int_equal(pfs_layer_writer_create(f->io, "l", &info, PFS_LAYER_SLICED,
                                              &(struct pfs_layer_writer *){0}),
                      PFS_EEXIST);
+    pfs_layer_writer_set_threads(w, 1); /* more threads would hold all blocks until the end */
     memio_fail_at(f->io, 1, PFS_ENOSPC, false);
     while (i < m.count && !err)
         err = pfs_layer_writer_add(w, &m.v[i++]);

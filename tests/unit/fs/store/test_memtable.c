@@ -22,7 +22,7 @@ static void insert(struct pfs_memtable *mt, struct pfs_key key, pfs_lsn lsn, con
     struct pfs_entry entry = {
         .key = key, .kind = PFS_KIND_VALUE, .len = len, .data = data, .pos = lsn * 10};
 
-    assert_int_equal(pfs_memtable_reserve(mt, &entry, 1), 0);
+    assert_int_equal(pfs_memtable_reserve(mt, pfs_memtable_space_for(&entry, 1)), 0);
     pfs_memtable_insert(mt, &entry, lsn);
 }
 

@@ -10,7 +10,6 @@
 
 #include "base/bytes.h"
 #include "fs/store/delta.h"
-#include "fs/tree/recent_pages.h"
 #include "tests/sim/rng.h"
 
 #define PAGE 8192
@@ -188,93 +187,6 @@ static void test_delta__what_reaches_outside_is_damage(void **state)
         assert_int_equal(pfs_delta_apply(new_page, PAGE, bad[i].bytes, bad[i].len), PFS_ECORRUPT);
 }
 
-/* --- recent pages ----------------------------------------------------------------------------- */
-
-static void test_recent__makes_deltas_of_what_is_here(void **state)
-{
-    struct pfs_recent_pages *recent;
-    uint8_t depth = 9;
-    size_t len;
-
-    (void)state;
-    assert_int_equal(pfs_recent_create(1, PAGE, &recent), 0);
-    memset(old_page, 1, PAGE);
-    memcpy(new_page, old_page, PAGE);
-    new_page[5] = 2;
-    assert_int_equal(pfs_recent_replace(recent, 1, 3, old_page, true, false, delta, 4096, &depth),
-                     0);
-    assert_int_equal(depth, 0);
-    len = pfs_recent_replace(recent, 1, 3, new_page, true, false, delta, 4096, &depth);
-    assert_int_equal(len, 5);
-    assert_int_equal(depth, 1);
-    assert_makes_new(len);
-    /* Another file, another block, another epoch of the same file: not here. */
-    assert_int_equal(pfs_recent_replace(recent, 2, 3, new_page, false, false, delta, 4096, &depth),
-                     0);
-    assert_int_equal(pfs_recent_replace(recent, 1, 4, new_page, false, false, delta, 4096, &depth),
-                     0);
-    pfs_recent_destroy(recent);
-}
-
-static void test_recent__keeps_only_what_it_should(void **state)
-{
-    struct pfs_recent_pages *recent;
-    unsigned char page[PAGE];
-    uint8_t depth;
-
-    (void)state;
-    assert_int_equal(pfs_recent_create(1, PAGE, &recent), 0);
-    memset(old_page, 1, PAGE);
-    assert_int_equal(pfs_recent_replace(recent, 1, 0, old_page, false, false, delta, 4096, &depth),
-                     0);
-    assert_false(pfs_recent_get(recent, 1, 0, page, &depth));
-    pfs_recent_put(recent, 1, 0, old_page, 4);
-    assert_true(pfs_recent_get(recent, 1, 0, page, &depth));
-    assert_int_equal(depth, 4);
-    assert_memory_equal(page, old_page, PAGE);
-    pfs_recent_destroy(recent);
-}
-
-/* Depth grows to its maximum, then the page is written whole and it begins anew. */
-static void test_recent__bounds_the_depth(void **state)
-{
-    struct pfs_recent_pages *recent;
-    uint8_t depth;
-
-    (void)state;
-    assert_int_equal(pfs_recent_create(1, PAGE, &recent), 0);
-    memset(new_page, 0, PAGE);
-    pfs_recent_put(recent, 1, 0, new_page, 0);
-    for (unsigned round = 0; round < 3 * (PFS_DELTA_DEPTH_MAX + 1); round++) {
-        size_t len;
-
-        new_page[round % 100]++;
-        len = pfs_recent_replace(recent, 1, 0, new_page, true, false, delta, 4096, &depth);
-        assert_int_equal(len > 0, (round + 1) % (PFS_DELTA_DEPTH_MAX + 1) != 0);
-        assert_int_equal(depth, (round + 1) % (PFS_DELTA_DEPTH_MAX + 1));
-    }
-    pfs_recent_destroy(recent);
-}
-
-static void test_recent__a_delta_too_long_is_a_whole_page(void **state)
-{
-    struct pfs_recent_pages *recent;
-    unsigned char page[PAGE];
-    uint8_t depth;
-
-    (void)state;
-    assert_int_equal(pfs_recent_create(1, PAGE, &recent), 0);
-    memset(old_page, 1, PAGE);
-    memset(new_page, 2, PAGE);
-    pfs_recent_put(recent, 1, 0, old_page, 3);
-    assert_int_equal(pfs_recent_replace(recent, 1, 0, new_page, false, false, delta, 4096, &depth),
-                     0);
-    assert_true(pfs_recent_get(recent, 1, 0, page, &depth));
-    assert_int_equal(depth, 0);
-    assert_memory_equal(page, new_page, PAGE);
-    pfs_recent_destroy(recent);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -286,10 +198,6 @@ int main(void)
         cmocka_unit_test(test_delta__the_format_of_moves),
         cmocka_unit_test(test_delta__the_largest_page),
         cmocka_unit_test(test_delta__what_reaches_outside_is_damage),
-        cmocka_unit_test(test_recent__makes_deltas_of_what_is_here),
-        cmocka_unit_test(test_recent__keeps_only_what_it_should),
-        cmocka_unit_test(test_recent__bounds_the_depth),
-        cmocka_unit_test(test_recent__a_delta_too_long_is_a_whole_page),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -40,6 +40,20 @@ static void fill(unsigned char *page, unsigned n)
     pfs_put32(page + n % (PAGE - 4), n);
 }
 
+/* What a write does. Returns the length of the delta in `out`. */
+static size_t write_page(struct pfs_recent_pages *r, uint64_t epoch, uint64_t block,
+                         const void *page, bool keep, void *out, size_t cap, uint8_t *depth)
+{
+    struct pfs_recent_delta d = {.out = out, .cap = cap};
+    const uint64_t writes = pfs_recent_writes(r, epoch, block);
+
+    (void)pfs_recent_delta(r, epoch, block, page, &d);
+    pfs_recent_written(r, epoch, block, page, d.depth, keep);
+    assert_true(pfs_recent_writes(r, epoch, block) > writes);
+    *depth = d.depth;
+    return d.len;
+}
+
 /* Replace by page number n; the delta's length. */
 static size_t replace(struct pfs_recent_pages *r, uint64_t epoch, uint64_t block, unsigned n,
                       bool keep, uint8_t *depth)
@@ -47,7 +61,7 @@ static size_t replace(struct pfs_recent_pages *r, uint64_t epoch, uint64_t block
     unsigned char page[PAGE];
 
     fill(page, n);
-    return pfs_recent_replace(r, epoch, block, page, keep, false, delta, sizeof(delta), depth);
+    return write_page(r, epoch, block, page, keep, delta, sizeof(delta), depth);
 }
 
 /* Page number n is what is remembered; n 0: nothing is. */
@@ -111,10 +125,10 @@ static void test_tree_recent__a_delta_too_long_is_none(void **state)
 
     assert_int_equal(replace(r, 1, 0, 5, true, &depth), 0);
     memset(page, 0, sizeof(page));
-    assert_int_equal(pfs_recent_replace(r, 1, 0, page, false, false, delta, 100, &depth), 0);
+    assert_int_equal(write_page(r, 1, 0, page, false, delta, 100, &depth), 0);
     assert_int_equal(depth, 0);
     memset(page, 1, 50); /* it was remembered all the same */
-    assert_int_equal(pfs_recent_replace(r, 1, 0, page, false, false, delta, 100, &depth), 54);
+    assert_int_equal(write_page(r, 1, 0, page, false, delta, 100, &depth), 54);
     assert_int_equal(depth, 1);
 }
 
@@ -176,8 +190,7 @@ static void *work(void *arg)
         size_t len;
 
         fill(new, (unsigned)(r >> 32));
-        len = pfs_recent_replace(w->recent, w->epoch, block, new, true, false, mine, sizeof(mine),
-                                 &depth);
+        len = write_page(w->recent, w->epoch, block, new, true, mine, sizeof(mine), &depth);
         if (len) {
             w->deltas++;
             if (pfs_delta_apply(pages[block], PAGE, mine, len) ||
