@@ -49,12 +49,33 @@ static const struct pfs_mem_version *last_page(const struct pfs_mem_version *v, 
     }
 }
 
-/* Skip the pages at the beginning of a sequence that the previous run has, too. */
+/* Skip the sequence's first file if another file follows, and the previous run has the first file's
+ * last page. Postgres writes the last byte of a WAL file when it creates the file. */
+static const struct pfs_mem_version *skip_sized_file(const struct pfs_appended_search *search,
+                                                     const struct pfs_mem_version *first,
+                                                     const struct pfs_mem_version *last,
+                                                     uint64_t *skipped_bytes)
+{
+    const struct pfs_mem_version *v = first, *final = first;
+    uint64_t bytes = 0;
+
+    if (last->key.a == first->key.a)
+        return first;
+    for (; v && v->key.a == first->key.a; v = next_key(v, &bytes))
+        final = v;
+    if (!was_written_before(search, &final->key))
+        return first;
+    *skipped_bytes += bytes;
+    return v;
+}
+
+/* Skip the pages at the beginning of a sequence that overlap the previous run. */
 static const struct pfs_mem_version *skip_rewritten(const struct pfs_appended_search *search,
                                                     const struct pfs_mem_version *v,
                                                     const struct pfs_mem_version *last,
                                                     uint64_t *skipped_bytes)
 {
+    v = skip_sized_file(search, v, last, skipped_bytes);
     while (v != last && was_written_before(search, &v->key))
         v = next_key(v, skipped_bytes);
     return v;

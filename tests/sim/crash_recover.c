@@ -10,12 +10,14 @@
 /* Is an earlier state than s what the journal may hold? A record that found no space may have left
  * the end of its segment filled; if a power cut takes what was then written over that, the head is
  * behind LSNs which were not kept. So it is when recovery itself was interrupted: each attempt has
- * begun a life with an empty record. */
+ * begun a life with an empty record. Both can happen together. */
 static bool may_be_lost(const struct crash *c, const struct pfs_store *store,
                         const struct mstate *s, pfs_lsn head)
 {
-    return (c->faulty && pfs_segment_offset(&store->segment_id, head) == 0) ||
-           s->from > head - (pfs_lsn)c->openings * PFS_RECORD_HEADER;
+    const uint64_t empty_bytes = (uint64_t)c->openings * PFS_RECORD_HEADER;
+
+    return (c->faulty && pfs_segment_offset(&store->segment_id, head) <= empty_bytes) ||
+           s->from > head - empty_bytes;
 }
 
 int crash_find_state(struct crash *c, struct pfs_store *store, struct verify *v,
@@ -47,7 +49,7 @@ int crash_find_state(struct crash *c, struct pfs_store *store, struct verify *v,
                 *v = seen;
             return 0;
         }
-    } while (may_be_lost(c, store, c->states[i], head) && i > c->required + 1);
+    } while (may_be_lost(c, store, c->states[i], head) && i > c->required);
     /* Inside an operation of several records, or the interrupted one. */
     next = first < c->n_states ? c->states[first] : c->perhaps;
     if (head <= c->states[first - 1]->until || !next)

@@ -17,7 +17,7 @@
 #define FLUSH_BYTES  (256 * MIB)
 #define LAYER_BYTES  (128 * MIB)
 #define COMMIT_BYTES (MIB / 8)
-#define FLUSH_LAYERS 5 /* of a COPY: the table's pages, the WAL, and the rest around them */
+#define FLUSH_LAYERS 7 /* of COPYs: two of the table, one of WAL, and the rest around them */
 #define RUNS_MAX     256
 #define JOBS_MAX     16
 

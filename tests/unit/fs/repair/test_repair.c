@@ -13,6 +13,7 @@
 
 #include "base/clock.h"
 #include "fs/store/layer/layer.h"
+#include "fs/store/layer/layer_impl.h"
 #include "fs/store/merge/store_merge.h"
 #include "fs/tree/ivalue.h"
 #include "fs/tree/lost_pages.h"
@@ -257,6 +258,70 @@ static void test_repair__an_older_backup_is_refused_for_pages_that_have(void **s
     world_end(w);
 }
 
+/* A merge keeps the first file's layer, whose pages have several versions as the flush wrote them.
+ * The backup is made after `backup_at` of the 4 flushes, or with 5 after the merge. */
+static struct world *begin_with_kept_layer(unsigned backup_at)
+{
+    static const unsigned char zeros[PAGE];
+    struct world *w = calloc(1, sizeof(*w));
+    struct pfs_handle *file;
+    const struct pfs_run *merged;
+    struct pfs_layer *kept;
+    size_t len;
+
+    w->p = past_begin_empty(1);
+    world_set_snapshot(w, 0);
+    file = calls_open(w->p->c, w->p->ino[0]);
+    for (uint64_t block = 0; block < PAGES; block++)
+        calls_write(w->p->c, file, zeros, PAGE, block * PAGE);
+    pfs_tree_release(w->p->c->tree, file);
+    for (unsigned step = 1; step <= 5; step++) {
+        w->p->store->config.layer_bytes = (uint64_t)2 * PAGES * PAGE;
+        for (uint64_t block = 0; block < PAGES && step < 5; block++)
+            past_write(w->p, step == 1 ? 0 : 2, block * PAGE, PAGE);
+        world_flush(w);
+        if (step == 5)
+            assert_int_equal(pfs_store_compact(w->p->store, PFS_COMPACT_NORMAL, NULL, NULL), 0);
+        if (step == backup_at)
+            world_back_up_trimmed(w);
+    }
+    merged = w->p->store->runs[w->p->store->n_runs - 1];
+    kept = pfs_run_find(merged, &(struct pfs_key){.type = PFS_KEY_PAGE, .a = w->p->ino[0], .b = 5});
+    assert_true(kept->info.lsn_to < merged->to);
+    assert_int_equal(pfs_layer_load(kept), 0);
+    memio_bytes(w->p->c->x->io, kept->name, &len)[kept->index[1].offset + 9] ^= 1;
+    pfs_block_cache_drop(kept->cache, kept->owner, kept->footer.blocks);
+    assert_int_not_equal(world_unreadable(w), 0);
+    return w;
+}
+
+static void test_repair__a_kept_layer_comes_back_from_any_backup_that_has_it(void **state)
+{
+    (void)state;
+    for (unsigned backup_at = 1; backup_at <= 5; backup_at++) {
+        struct world *w = begin_with_kept_layer(backup_at);
+
+        world_repair(w);
+        assert_int_equal(world_unreadable(w), 0);
+        assert_int_equal(w->n_new, 0);
+        world_end(w);
+    }
+}
+
+static void test_repair__so_do_its_pages_after_they_were_given_up(void **state)
+{
+    (void)state;
+    for (unsigned backup_at = 4; backup_at <= 5; backup_at++) {
+        struct world *w = begin_with_kept_layer(backup_at);
+
+        past_merge_all(w->p);
+        world_repair(w);
+        if (world_unreadable(w))
+            fail_msg("backup %u: pages stay lost: %s", backup_at, w->why);
+        world_end(w);
+    }
+}
+
 /* Both lines have records of the same lengths, and so layers that end at the same LSNs. */
 static void test_repair__a_copy_with_another_history_is_refused(void **state)
 {
@@ -451,6 +516,8 @@ int main(void)
         cmocka_unit_test(test_repair__with_old_and_diverged_copies_is_never_wrong),
         cmocka_unit_test(test_repair__an_older_backup_serves_for_pages_that_have_not_changed),
         cmocka_unit_test(test_repair__an_older_backup_is_refused_for_pages_that_have),
+        cmocka_unit_test(test_repair__a_kept_layer_comes_back_from_any_backup_that_has_it),
+        cmocka_unit_test(test_repair__so_do_its_pages_after_they_were_given_up),
         cmocka_unit_test(test_repair__a_copy_with_another_history_is_refused),
         cmocka_unit_test(test_repair__a_copy_that_keeps_less_is_refused),
         cmocka_unit_test(test_repair__the_layer_that_was_given_up_serves_for_ever),

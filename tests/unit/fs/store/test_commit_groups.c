@@ -1,4 +1,4 @@
-/* Commits that wait for each other share one write to the journal. */
+/* Concurrent commits share one write to the journal, and one rate while merges are behind. */
 #include <pthread.h>
 #include <sched.h>
 #include <setjmp.h>
@@ -10,6 +10,8 @@
 
 #include <cmocka.h>
 
+#include "base/clock.h"
+#include "fs/store/merge/compact.h"
 #include "fs/store/store_impl.h"
 #include "tests/lib/memio.h"
 #include "tests/lib/store_model.h"
@@ -178,6 +180,53 @@ static void test_commit_groups__end_with_their_memtable(void **state)
     end(x);
 }
 
+enum { BULK_COMMITS = 10, BULK_PAGES = 40 };
+
+static void *commit_in_bulk(void *arg)
+{
+    struct writer *w = arg;
+    struct pfs_entry entries[BULK_PAGES];
+
+    for (unsigned i = 0; i < BULK_PAGES; i++)
+        entries[i] = (struct pfs_entry){.key = pfs_key(PFS_KEY_PAGE, 10, i),
+                                        .kind = PFS_KIND_VALUE,
+                                        .len = HISTORY_PAGE,
+                                        .data = w->page};
+    for (unsigned i = 0; i < BULK_COMMITS && !w->err; i++)
+        w->err = pfs_store_commit(w->store, PFS_OP_WRITE, entries, BULK_PAGES, &w->lsn);
+    return NULL;
+}
+
+static void test_commit_groups__many_writers_get_the_rate_of_one(void **state)
+{
+    enum { RUNS = 60 };
+    const uint64_t one_ns = pfs_compact_delay_ns(RUNS, (uint64_t)BULK_PAGES * HISTORY_PAGE, 1);
+    struct world *x = begin(1 << 16, 0);
+    struct pfs_store *s = x->h.store;
+    uint64_t began_ns;
+
+    (void)state;
+    while (s->n_runs < RUNS) {
+        commit_page(&x->writers[0]);
+        assert_int_equal(pfs_store_flush(s), 0);
+    }
+    s->merge_total = 1; /* as while a merge runs */
+    began_ns = pfs_mono_ns();
+    for (struct writer *w = x->writers; w < x->writers + WRITERS; w++) {
+        *w = (struct writer){.store = s};
+        assert_int_equal(pthread_create(&w->thread, NULL, commit_in_bulk, w), 0);
+    }
+    for (struct writer *w = x->writers; w < x->writers + WRITERS; w++) {
+        pthread_join(w->thread, NULL);
+        assert_int_equal(w->err, 0);
+    }
+    assert_true(pfs_mono_ns() - began_ns >= one_ns * WRITERS * BULK_COMMITS);
+    assert_true(s->merge_wait_ns >= one_ns * WRITERS * BULK_COMMITS);
+    s->merge_total = 0;
+    commit_together(x, false);
+    end(x);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -185,6 +234,7 @@ int main(void)
         cmocka_unit_test(test_commit_groups__a_failed_write_fails_only_the_leader),
         cmocka_unit_test(test_commit_groups__end_with_their_segment),
         cmocka_unit_test(test_commit_groups__end_with_their_memtable),
+        cmocka_unit_test(test_commit_groups__many_writers_get_the_rate_of_one),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

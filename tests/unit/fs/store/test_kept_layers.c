@@ -190,6 +190,25 @@ static void test_kept_layers__appended_pages_are_written_once(void **state)
     (void)state;
 }
 
+/* Each file's last page is written first, and the flushes come in the middle of files. */
+static void test_kept_layers__so_are_the_files_of_postgres_wal(void **state)
+{
+    enum { FILE_PAGES = 8, FLUSH_PAGES = 10 * FILE_PAGES + 3 };
+    struct world *w = begin(4);
+
+    (void)state;
+    for (unsigned i = 0; i < 4 * FLUSH_PAGES; i++) {
+        if (i % FILE_PAGES == 0)
+            write_page(w, LOG + i / FILE_PAGES, FILE_PAGES - 1);
+        write_page(w, LOG + i / FILE_PAGES, i % FILE_PAGES);
+        if ((i + 1) % FLUSH_PAGES == 0)
+            assert_int_equal(pfs_store_flush(w->store), 0);
+    }
+    assert_int_equal(merge(w), 0);
+    assert_true(w->store->merged_bytes_kept > 8 * w->store->merged_bytes_in);
+    end(w, 0);
+}
+
 static void test_kept_layers__one_with_a_rewritten_page_is_merged(void **state)
 {
     struct world *w = begin(4);
@@ -321,6 +340,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_kept_layers__appended_pages_are_written_once),
+        cmocka_unit_test(test_kept_layers__so_are_the_files_of_postgres_wal),
         cmocka_unit_test(test_kept_layers__one_with_a_rewritten_page_is_merged),
         cmocka_unit_test(test_kept_layers__after_the_horizon_only_those_without_garbage_stay),
         cmocka_unit_test(test_kept_layers__a_full_compaction_leaves_the_older_format),

@@ -325,6 +325,58 @@ static void test_layer__writer_stays_failed(void **state)
     model_release(&m);
 }
 
+/* A source is a version of the model; `broken` is the one that can't be read. */
+static int read_source(void *broken, const void *source, void *out)
+{
+    const struct pfs_version *v = source;
+
+    memcpy(out, v->data, v->len);
+    return source == broken ? pfs_fail(PFS_EIO, "this source is broken") : 0;
+}
+
+static int write_from_sources(struct fixture *f, const struct model *m, unsigned threads,
+                              struct pfs_version *broken, struct pfs_layer_info *info)
+{
+    struct pfs_layer_writer *w;
+    int err = 0;
+
+    *info = model_info();
+    assert_int_equal(pfs_layer_writer_create(f->io, "l", info, PFS_LAYER_SLICED, &w), 0);
+    pfs_layer_writer_set_threads(w, threads);
+    pfs_layer_writer_set_sources(w, read_source, broken);
+    for (size_t i = 0; i < m->count && !err; i++) {
+        struct pfs_version without_data = m->v[i];
+
+        without_data.data = NULL;
+        err = pfs_layer_writer_add_from(w, &without_data, &m->v[i]);
+    }
+    if (!err)
+        err = pfs_layer_writer_finish(w, info);
+    pfs_layer_writer_destroy(w);
+    assert_int_equal(f->io->ops->unlink(f->io, "l"), 0);
+    return err;
+}
+
+static void test_layer__is_the_same_whichever_threads_read_and_compress(void **state)
+{
+    struct fixture *f = *state;
+    struct model m = {.sliced = true};
+    struct pfs_layer_info want, got;
+
+    for (uint64_t b = 0; b < 3000; b++)
+        model_add(&m, pfs_key(PFS_KEY_PAGE, 1 + b / 700, b), 1500, PFS_KIND_VALUE,
+                  b % 9 ? 8192 : (uint32_t)(b % 11), true);
+    assert_int_equal(model_write(&m, f->io, "l", &want), 0);
+    assert_int_equal(f->io->ops->unlink(f->io, "l"), 0);
+    for (unsigned threads = 1; threads <= 16; threads *= 4) {
+        assert_int_equal(write_from_sources(f, &m, threads, NULL, &got), 0);
+        assert_int_equal(got.checksum, want.checksum);
+        assert_int_equal(write_from_sources(f, &m, threads, &m.v[1000], &got), PFS_EIO);
+        assert_non_null(strstr(pfs_err_message(), "this source is broken"));
+    }
+    model_release(&m);
+}
+
 static void test_layer__only_slicing_needs_version_3(void **state)
 {
     static const uint32_t version_of_style[PFS_LAYER_STYLES] = {2, 3, 2, 3};
@@ -443,6 +495,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_layer__filter_is_rarely_wrong, setup, teardown),
         cmocka_unit_test_setup_teardown(test_layer__writer_reports_failing_io, setup, teardown),
         cmocka_unit_test_setup_teardown(test_layer__writer_stays_failed, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_layer__is_the_same_whichever_threads_read_and_compress,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(test_layer__only_slicing_needs_version_3, setup, teardown),
         cmocka_unit_test_setup_teardown(test_layer__reader_reports_failing_io, setup, teardown),
         cmocka_unit_test_setup_teardown(test_layer__many_threads_read_one, setup, teardown),
