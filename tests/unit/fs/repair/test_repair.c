@@ -262,7 +262,7 @@ static void test_repair__an_older_backup_is_refused_for_pages_that_have(void **s
  * The backup is made after `backup_at` of the 4 flushes, or with 5 after the merge. */
 static struct world *begin_with_kept_layer(unsigned backup_at)
 {
-    static const unsigned char zeros[PAGE];
+    static const unsigned char zeros[PAGE], almost_zeros[PAGE] = {[PAGE - 1] = 1};
     struct world *w = calloc(1, sizeof(*w));
     struct pfs_handle *file;
     const struct pfs_run *merged;
@@ -274,6 +274,10 @@ static struct world *begin_with_kept_layer(unsigned backup_at)
     file = calls_open(w->p->c, w->p->ino[0]);
     for (uint64_t block = 0; block < PAGES; block++)
         calls_write(w->p->c, file, zeros, PAGE, block * PAGE);
+    pfs_tree_release(w->p->c->tree, file);
+    calls_reopen(w->p->c); /* so the next write has no base, but a merge would make it a delta */
+    file = calls_open(w->p->c, w->p->ino[0]);
+    calls_write(w->p->c, file, almost_zeros, PAGE, (uint64_t)5 * PAGE);
     pfs_tree_release(w->p->c->tree, file);
     for (unsigned step = 1; step <= 5; step++) {
         w->p->store->config.layer_bytes = (uint64_t)2 * PAGES * PAGE;

@@ -125,7 +125,14 @@ static void test_write_races__a_write_of_the_cached_page(void **state)
 
 static void test_write_races__a_truncation(void **state)
 {
-    (void)race(*state, &(struct race){.rival_offset = PAGE, .truncates = true}, true);
+    struct calls *c = *state;
+    struct race r = {.rival_offset = PAGE, .truncates = true};
+    struct pfs_page_version version;
+
+    (void)race(c, &r, true);
+    /* A merge may drop what the truncation hides, so that must not be the base of a delta. */
+    assert_int_equal(pfs_store_read_page(c->x->store, r.ino, 0, PFS_LSN_MAX, NULL, &version), 0);
+    assert_int_equal(version.kind, PFS_KIND_VALUE);
 }
 
 #define TEST(name)                                                                                 \
