@@ -5,6 +5,8 @@
 #include <stdarg.h>
 #include <string.h>
 
+#include "base/clock.h"
+
 uint64_t pfs_metric_value(const struct pfs_metric *m, const void *of, size_t i)
 {
     const char *at = (const char *)of + m->offset;
@@ -37,13 +39,16 @@ static void put_part(FILE *f, const char *name, const char *part)
 
 static void put_name(FILE *f, const char *prefix, const struct pfs_metric *m)
 {
-    fprintf(f, "%s%s", prefix, m->name);
+    const size_t len = strlen(m->name) - (m->unit == PFS_UNIT_NS ? strlen("_ns") : 0);
+
+    assert(m->unit != PFS_UNIT_NS || strcmp(m->name + len, "_ns") == 0);
+    fprintf(f, "%s%.*s", prefix, (int)len, m->name);
     if (m->unit == PFS_UNIT_BYTES)
         put_part(f, m->name, "bytes");
     if (m->unit == PFS_UNIT_LSN)
         put_part(f, m->name, "lsn");
     if (m->unit == PFS_UNIT_NS)
-        put_part(f, m->name, "ns");
+        put_part(f, m->name, "seconds");
     if (m->kind == PFS_COUNTER)
         put_part(f, m->name, "total");
 }
@@ -73,5 +78,8 @@ void pfs_metric_sample(FILE *f, const char *prefix, const struct pfs_metric *m, 
         va_end(args);
         fputc('}', f);
     }
-    fprintf(f, " %" PRIu64 "\n", value);
+    if (m->unit == PFS_UNIT_NS)
+        fprintf(f, " %" PRIu64 ".%09" PRIu64 "\n", value / PFS_NS_PER_S, value % PFS_NS_PER_S);
+    else
+        fprintf(f, " %" PRIu64 "\n", value);
 }

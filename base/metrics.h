@@ -19,7 +19,7 @@ enum pfs_metric_unit {
     PFS_UNIT_NONE, /* a count, or whatever the name says */
     PFS_UNIT_BYTES,
     PFS_UNIT_LSN,
-    PFS_UNIT_NS,     /* nanoseconds */
+    PFS_UNIT_NS,     /* nanoseconds, with a name that ends in "_ns"; Prometheus gets seconds */
     PFS_UNIT_SWITCH, /* 1 or 0 */
 };
 

@@ -11,8 +11,9 @@
 unsigned pfs_parallel_cpus(void);
 
 /* Call one(ctx, i) for each i below n on at most `threads` threads, including the caller's, which
- * runs task 0. After the first error no further tasks start; the function waits for those that are running and returns
- * that error with its message. Canceling the caller (cancel.h) cancels the tasks, too. */
+ * runs task 0. After the first error no further tasks start; the function waits for those that are
+ * running and returns that error with its message. Canceling the caller (cancel.h) cancels the
+ * tasks, too. */
 int pfs_parallel(unsigned threads, unsigned n, int (*one)(void *ctx, unsigned i),
                  void *ctx) PFS_MUST_USE;
 

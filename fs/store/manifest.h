@@ -40,11 +40,11 @@
  *         checked           hex     the probes reflect all changes up to this LSN
  *         probes            array of key, from and to (hex), and bytes (number)
  *
- * Otherwise a layer's LSN range is that of its run. After a crash, a merge continues after the last key of
- * its last layer; readers ignore an unfinished merge. Version 4 had no kept layers, version 3
- * no closed forks, and version 2 no copies; a manifest is written in the oldest version that can represent it. Instead of
- * start, horizon, runs and merge, version 1 had "layers", each of which was a run with from and to,
- * and without keys. */
+ * Otherwise a layer's LSN range is that of its run. After a crash, a merge continues after the last
+ * key of its last layer; readers ignore an unfinished merge. Version 4 had no kept layers, version
+ * 3 no closed forks, and version 2 no copies; a manifest is written in the oldest version that can
+ * represent it. Instead of start, horizon, runs and merge, version 1 had "layers", each of which
+ * was a run with from and to, and without keys. */
 #ifndef PFS_STORE_MANIFEST_H
 #define PFS_STORE_MANIFEST_H
 

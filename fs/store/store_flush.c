@@ -128,7 +128,8 @@ int pfs_store_drop_unnamed(struct pfs_store *s, const struct pfs_manifest_run *r
             const uint64_t number = run->layers[i].number;
 
             pfs_manifest_layer_name(name, s->dir, number);
-            if (number >= fresh && !pfs_manifest_names(&found, number))
+            if (number >= fresh && !pfs_manifest_layer_is_kept(run, &run->layers[i]) &&
+                !pfs_manifest_names(&found, number))
                 (void)!s->io->ops->unlink(s->io, name);
         }
         pfs_manifest_release(&found);

@@ -479,8 +479,8 @@ void pfs_store_upkeep_kick(struct pfs_store *store);
 void pfs_store_changed(struct pfs_store *store);
 
 /* Writing a manifest has failed, so either the old or the new one is on disk. Delete the run's
- * layers, from number `fresh` on, that the manifest on disk doesn't list. Returns err with its
- * message. The caller holds manifest_mu, or is the only user of these layers. */
+ * layers, from number `fresh` on, that the manifest on disk doesn't list, except kept ones. Returns
+ * err with its message. The caller holds manifest_mu, or is the only user of these layers. */
 int pfs_store_drop_unnamed(struct pfs_store *store, const struct pfs_manifest_run *run,
                            uint64_t fresh, int err);
 

@@ -1,11 +1,11 @@
 /* Slows writers down while flushes or merges are behind, so that writers don't stop suddenly when
  * all memtables are full, and reads don't have to search ever more runs (compact.h).
  *
- * For flushes, each commit is delayed in proportion to its size, by a factor that grows without limit as the
- * last memtable fills. So writers settle at the speed at which memtables are emptied, whatever that
- * is. A flush empties a whole memtable at once, so delays begin when the last memtable is half
- * full. A pageserver consumes the journal gradually, so with a pageserver, delays begin with the
- * second memtable. */
+ * For flushes, each commit is delayed in proportion to its size, by a factor that grows without
+ * limit as the last memtable fills. So writers settle at the speed at which memtables are emptied,
+ * whatever that is. A flush empties a whole memtable at once, so delays begin when the last
+ * memtable is half full. A pageserver consumes the journal gradually, so with a pageserver, delays
+ * begin with the second memtable. */
 #include <time.h>
 
 #include "base/blocking.h"

@@ -138,8 +138,9 @@ static bool find_base(struct writing *w, uint64_t block, struct pfs_page_version
                (block + 1) * w->tree->page_size;
 }
 
-/* The entry for a page that isn't in the cache. A new page has no base. One that is mostly empty is cheap as it is,
- * and is probably the end of a log, which needs all of its depth for the writes that follow. */
+/* The entry for a page that isn't in the cache. A new page has no base. One that is mostly empty is
+ * cheap as it is, and is probably the end of a log, which needs all of its depth for the writes
+ * that follow. */
 static struct pfs_entry uncached_entry(struct writing *w, uint64_t block, const void *page)
 {
     struct pfs_tree *tree = w->tree;

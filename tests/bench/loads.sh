@@ -31,8 +31,8 @@ store_counter() { pagefs status --json "$load_place.volume" | jq ".branches[0].s
 begin_load() {
     mkdir "$load_place"
     test "$system" = pagefs || return 0
-    mkvol "$load_place.volume" &&
-        mount_vol "$load_place.volume" "$load_place" -o "branch=main,$mount_options" || die 'no mount'
+    mkvol "$load_place.volume" || die 'no volume'
+    mount_vol "$load_place.volume" "$load_place" -o "branch=main,$mount_options" || die 'no mount'
 }
 
 end_load() {
@@ -53,7 +53,7 @@ remark_waits() {
 # in_tenths ROW STEP: STEP writes a part, and sets $loaded to the number of bytes so far. STEP is
 # repeated until there are $load_gib. Each tenth ends when all of it is on the disk.
 in_tenths() {
-    local loaded=0 before tenth start began written runs=0 rates=()
+    local loaded=0 before tenth start began written runs=() rates=()
     written=$(written_bytes "$T")
     began=$(now_ns)
     for tenth in {1..10}; do
@@ -62,14 +62,14 @@ in_tenths() {
         "sync_$1"
         rates+=("$(calc "($loaded - $before) / 1048576 / $(seconds_from "$start")")")
         result "$1-$tenth" "${rates[-1]}"
-        test "$system" != pagefs || runs=$(printf '%s\n' "$runs" "$(store_counter runs)" | quantile 1)
+        test "$system" != pagefs || runs+=("$(store_counter runs)")
     done
     result "$1" "$(calc "$loaded / 1048576 / $(seconds_from "$began")")"
     result "$1-slowest" "$(calc "$(printf '%s\n' "${rates[@]}" | quantile 0) / ${rates[0]}")"
     test "$system" != pagefs || {
         remark_waits "$1" "$(seconds_from "$began")"
         wait_for 600 at_rest
-        result "$1-runs" "$runs"
+        result "$1-runs" "$(printf '%s\n' "${runs[@]}" | quantile 1)"
         result "$1-kept" "$(calc "100 / (1 + $(store_counter merged_bytes_in) / \
             ($(store_counter merged_bytes_kept) + 1))")"
     }
@@ -144,7 +144,8 @@ model() {
 
 case_load-model() {
     test -n "$(measured serial-merge-1 ceiling)" -a -n "$(measured append pagefs)" \
-        -a -n "$(measured load-kept pagefs)" || die 'load-model needs the cases serial, append and load'
+        -a -n "$(measured load-kept pagefs)" ||
+        die 'load-model needs the cases serial, append and load'
     model model-appended 8 "$(measured load-kept pagefs)"
     model model-rewritten 8 0
 }

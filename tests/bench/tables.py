@@ -32,6 +32,25 @@ def sustained_rows(name, text):
     ]
 
 
+def load_rows(name: str, text: str) -> list[tuple[str, str, str]]:
+    return [
+        (name, text, "MiB/s"),
+        (f"{name}-slowest", "The slowest tenth, relative to the first", ""),
+        (f"{name}-bytes", "Written to disk for each byte", "bytes"),
+        (f"{name}-runs", "Most runs at the end of a tenth", ""),
+        (f"{name}-kept", "The part of their input that merges keep", "%"),
+    ]
+
+
+def model_rows(name: str, text: str) -> list[tuple[str, str, str]]:
+    return [
+        (f"{name}-rate", f"{text}: journal", "MiB/s"),
+        (f"{name}-slowest", "The slowest tenth, relative to the first", ""),
+        (f"{name}-rewritten", "Rewritten by merges for each byte", "bytes"),
+        (f"{name}-runs", "Most runs", ""),
+    ]
+
+
 PAGEFS = {"pagefs": "pagefs"}
 WITH_EXT4 = {"pagefs": "pagefs", "ext4": "ext4"}
 TO_EXT4 = [("pagefs", "ext4")]
@@ -47,6 +66,37 @@ FIGURES = [
         *sustained_rows("sustained-slow", "On a slow disk"),
         *sustained_rows("transactions", "Tuned for transactions"),
         *sustained_rows("transactions-slow", "Tuned, on a slow disk"),
+    ),
+    table(
+        "other sustained loads", WITH_EXT4, TO_EXT4,
+        *sustained_rows("sysbench", "sysbench"),
+        ("half-load", "TPC-B at half of ext4's capacity", "tps"),
+        ("half-load-p50", "Time of a transaction, median", "ms"),
+        ("half-load-p99", "Time of a transaction, p99", "ms"),
+        ("half-load-cpu", "The machine's CPU time for a transaction", "µs"),
+    ),
+    table(
+        "20 GiB", WITH_EXT4, TO_EXT4,
+        *load_rows("load", "COPY"),
+        ("load-read-p50", "A point read meanwhile, median", "ms"),
+        ("load-read-p99", "A point read meanwhile, p99", "ms"),
+        *load_rows("append", "Appends"),
+    ),
+    table(
+        "computed load", {"1-tib": "1 TiB", "10-tib": "10 TiB"}, [],
+        *model_rows("model-appended", "Mostly appended pages"),
+        *model_rows("model-rewritten", "Nothing can be kept"),
+    ),
+    table(
+        "serial section", {"pagefs": "measured, µs", "ceiling": "computed ceiling"}, [],
+        ("serial-commit-1", "The commit lock, for a write of one writer", "writes/s"),
+        ("serial-commit-16", "With 16 writers", "writes/s"),
+        ("serial-commit-queued", "With 16 writers that all wait", "writes/s"),
+        ("serial-inode", "The inode's lock, for a page with a delta", "writes/s"),
+        ("serial-flush-1", "A flush on one thread, for 8 KiB", "MiB/s"),
+        ("serial-flush-16", "Its serial part with 16 threads", "MiB/s"),
+        ("serial-merge-1", "A merge on one thread, for 8 KiB", "MiB/s"),
+        ("serial-merge-16", "Its serial part with 16 threads", "MiB/s"),
     ),
     table(
         "short runs", WITH_EXT4, TO_EXT4,

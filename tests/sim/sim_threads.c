@@ -1,10 +1,11 @@
 /* Many threads on one store, with the upkeep task at work, until the power goes.
  *
  * Writers stamp pages with a number that grows, and sync now and then; readers look at the pages
- * meanwhile; one thread flushes. Writers and merges have more threads than most machines that run the tests have cores. While it lasts: no page is ever torn, a read never sees less than
- * what had been written before it began, the head never falls, and what an LSN once showed it shows
- * again. Afterwards: of each writer exactly its first writes are there, at least those that a sync
- * had covered.
+ * meanwhile; one thread flushes. Writers and merges have more threads than most machines that run
+ * the tests have cores. While it lasts: no page is ever torn, a read never sees less than what had
+ * been written before it began, the head never falls, and what an LSN once showed it shows again.
+ * Afterwards: of each writer exactly its first writes are there, at least those that a sync had
+ * covered.
  *
  * Threads run as they like, so a seed does not replay. seeds.h says which are run. */
 #include <fcntl.h>

@@ -15,9 +15,9 @@ struct pfs_gap {
      * has an intact whole version that is newer than the lost one, because merges may have rebased
      * later deltas on that whole version. */
     pfs_lsn top;
-    /* True: the gap consists of unreadable blocks, and `upto` is the end of the layer's run. False: the
-     * gap is one key with a lost version, and `upto` is the end of the damaged run that a
-     * merge has replaced. */
+    /* True: the gap consists of unreadable blocks, and `upto` is the end of the layer's run. False:
+     * the gap is one key with a lost version, and `upto` is the end of the damaged run that a merge
+     * has replaced. */
     bool is_damaged;
 };
 
@@ -27,8 +27,9 @@ struct pfs_gaps {
     bool any_damaged;
 };
 
-/* Read a layer of a run, and list its gaps. A layer that is missing, or has no index, is a single gap.
- * The caller frees out->at, also after an error. Errors: PFS_EIO, PFS_ENOMEM, PFS_ECANCELED. */
+/* Read a layer of a run, and list its gaps. A layer that is missing, or has no index, is a single
+ * gap. The caller frees out->at, also after an error. Errors: PFS_EIO, PFS_ENOMEM,
+ * PFS_ECANCELED. */
 int pfs_layer_find_gaps(const struct pfs_run *run, unsigned index,
                         struct pfs_gaps *out) PFS_MUST_USE;
 

@@ -4,9 +4,9 @@
  * its result is correct.
  *
  * Method 1 rebuilds the layer from its intact versions and whatever the donor has, as the original
- * merge or flush would have written it. If the result has the checksum in the manifest, it is identical to
- * the original layer. This also works with a backup that is older than the layer's end, if the
- * damaged keys haven't changed since.
+ * merge or flush would have written it. If the result has the checksum in the manifest, it is
+ * identical to the original layer. This also works with a backup that is older than the layer's
+ * end, if the damaged keys haven't changed since.
  *
  * Method 2 replaces the layer by a new one. For each gap, the donor's runs of layers (run.h) must
  * begin where the layer's run does, and end at the gap's LSN: only at a boundary between runs does

@@ -109,6 +109,8 @@ static int find_kept(struct pfs_merge_plan *plan)
 
     if (j->exact || j->retain.ceiling || j->n_runs < 2 || !pfs_store_keeps_layers(j->s))
         return 0;
+    if (j->s->damage.to > j->from) /* only reading all layers shows whether that is over */
+        return 0;
     pfs_merge_lock_manifest(j->s);
     branch_layers = pfs_manifest_layers(&j->s->manifest);
     pfs_merge_unlock_manifest(j->s);

@@ -6,7 +6,8 @@
  * right if no other run of the merge has a key between the layer's first and last, as with pages
  * that were only appended (appended_pages.h). It is worth it if the layer is large, or lies between
  * two large ones that are kept, and if the merge would drop little of it. A merge that must collect
- * exactly keeps no layer. Private to fs/store. */
+ * exactly keeps no layer, nor does one of runs that are known to be damaged. Private to
+ * fs/store. */
 #ifndef PFS_FS_STORE_MERGE_MERGE_PLAN_H
 #define PFS_FS_STORE_MERGE_MERGE_PLAN_H
 

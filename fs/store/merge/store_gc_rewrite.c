@@ -47,6 +47,8 @@ static int write_layer(struct collection *x, const struct pfs_manifest_layer *ol
 
     *new = *old;
     new->number = pfs_store_layer_number(s);
+    new->info.lsn_from = x->next.from; /* lost versions of a kept layer have the run's LSNs */
+    new->info.lsn_to = x->next.to;
     pfs_manifest_layer_name(name, s->dir, new->number);
     err = pfs_layer_writer_create(s->io, name, &new->info, pfs_store_layer_style(s), &x->writer);
     if (err)

@@ -183,7 +183,8 @@ static int install(struct pfs_merge_job *j)
     return err;
 }
 
-/* Record the layers that aren't in the manifest on disk yet, or the next mount would make them again. */
+/* Record the layers that aren't in the manifest on disk yet, or the next mount would make them
+ * again. */
 static void save_progress(struct pfs_merge_job *j)
 {
     struct pfs_store *s = j->s;
@@ -329,7 +330,8 @@ int pfs_merge_job_expect(struct pfs_merge_job *j, uint64_t *bytes_out)
 }
 
 /* Check that there is disk space for a result as large as the runs, less what is written already
- * or is kept. For a manual collection it is worth estimating the real size, with a tenth added for errors. */
+ * or is kept. For a manual collection it is worth estimating the real size, with a tenth added for
+ * errors. */
 static int check_space(struct pfs_merge_job *j, uint64_t kept_bytes)
 {
     struct pfs_store *s = j->s;

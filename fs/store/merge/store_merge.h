@@ -119,8 +119,9 @@ void pfs_merge_swap_in(struct pfs_store *s, struct pfs_run *run, unsigned first,
 
 /* Garbage is a reason to write a layer again if it is at least this part of the layer. */
 #define PFS_REWRITE_WORTH 16
-/* Whether a few blocks of a layer show less garbage than that (store_sample.c). False if they can't
- * be read. The layer belongs to the job's run with the index `run`. */
+/* Whether a few blocks of a layer show less garbage than that (store_sample.c). Damaged blocks
+ * don't count; false after any other error. The layer belongs to the job's run with the index
+ * `run`. */
 bool pfs_merge_job_layer_seems_live(struct pfs_merge_job *j, unsigned run,
                                     const struct pfs_run_layer *layer);
 

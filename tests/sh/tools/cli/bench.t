@@ -6,6 +6,12 @@
 run env BENCH_SYSTEMS=none timeout 60 "$top/tests/bench/run.sh" --list
 ok 'the cases are listed, and none is run' test "$code" = 0 -a "${out%%$'\n'*}" = tpcb-1
 
+# model WRITERS KEPT_PERCENT NAME: of 1 TiB, with merges as fast as the writers
+model() { "$PAGEFS_TEST_TOOLS/loadmodel" 1024 "$1" 250 250 "$2" | sed -n "s/^$3 //p"; }
+is "$(model 16 0 runs)" "$(model 1 0 runs)" 'many writers leave no more runs than one'
+ok '... which stay far below 72' test "$(model 16 0 runs)" -lt 50
+is "$(model 16 99 rate)" 250.0 'appends are not slowed down'
+
 need python3
 files=(README.md docs/figures.md tests/bench/published.tsv)
 (cd "$top" && cp --parents "${files[@]}" tests/bench/*.py "$T") || bail 'no copy'

@@ -110,6 +110,7 @@ static void test_metrics__prometheus_has_names_with_units(void **state)
         "# TYPE pagefs_payload_bytes_total counter\npagefs_payload_bytes_total{",
         "# TYPE pagefs_disk_free_bytes gauge\npagefs_disk_free_bytes{",
         "# TYPE pagefs_commits_total counter\n",
+        "pagefs_sync_wait_seconds_total{branch=\"main\"} 0.000000007\n",
         "# TYPE pagefs_poisoned gauge\n"};
     char *text = NULL;
     size_t len;

@@ -180,6 +180,19 @@ static void test_commit_groups__end_with_their_memtable(void **state)
     end(x);
 }
 
+/* No upkeep task runs here, so the writer that finds all memtables full flushes one. */
+static void test_commit_groups__writers_wait_for_a_flush_one_by_one(void **state)
+{
+    struct world *x = begin(1 << 16, (uint64_t)2 * HISTORY_PAGE);
+    const struct pfs_store *s = x->h.store;
+
+    (void)state;
+    commit_together(x, false);
+    assert_int_equal(s->commits, 1 + WRITERS);
+    assert_true(s->flushes > 0 && s->flush_wait_ns > 0);
+    end(x);
+}
+
 enum { BULK_COMMITS = 10, BULK_PAGES = 40 };
 
 static void *commit_in_bulk(void *arg)
@@ -234,6 +247,7 @@ int main(void)
         cmocka_unit_test(test_commit_groups__a_failed_write_fails_only_the_leader),
         cmocka_unit_test(test_commit_groups__end_with_their_segment),
         cmocka_unit_test(test_commit_groups__end_with_their_memtable),
+        cmocka_unit_test(test_commit_groups__writers_wait_for_a_flush_one_by_one),
         cmocka_unit_test(test_commit_groups__many_writers_get_the_rate_of_one),
     };
 

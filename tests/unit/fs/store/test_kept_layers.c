@@ -266,6 +266,69 @@ static void test_kept_layers__a_full_compaction_leaves_the_older_format(void **s
     end(w, 0);
 }
 
+static void test_kept_layers__one_that_is_collected_gets_the_lsns_of_its_run(void **state)
+{
+    struct world *w = begin(4);
+    const struct pfs_key key = pfs_key(PFS_KEY_PAGE, LOG, 10);
+    const struct pfs_run *run;
+
+    (void)state;
+    load(w, 4);
+    assert_int_equal(merge(w), 0);
+    for (uint64_t block = 0; block < 10; block++)
+        write_page(w, LOG, block);
+    assert_int_equal(pfs_store_flush(w->store), 0);
+    assert_int_equal(
+        pfs_store_set_retain(w->store, &(struct pfs_retain){.horizon = pfs_store_head(w->store)}),
+        0);
+    assert_int_equal(pfs_store_collect(w->store), 0);
+    run = w->store->runs[1];
+    assert_int_equal(pfs_layer_info(pfs_run_find(run, &key))->lsn_to, run->to);
+    end(w, w->n - 1);
+}
+
+static void test_kept_layers__damage_that_was_found_is_not_kept_and_forgotten(void **state)
+{
+    struct world *w = begin(4);
+    char name[256];
+    size_t len;
+
+    (void)state;
+    load(w, 4);
+    pfs_manifest_layer_name(name, "b", layer_of(w, LOG, 10));
+    memio_bytes(w->io, name, &len)[100] ^= 1;
+    assert_int_equal(pfs_store_reclaim_layers(w->store), PFS_ECORRUPT);
+    w->store->damage.tried_ns -= UINT64_C(7) * 3600 * 1000000000; /* the retry is due */
+    assert_int_equal(merge(w), PFS_ECORRUPT);
+    memio_bytes(w->io, name, &len)[100] ^= 1;
+    end(w, 0);
+}
+
+static void test_kept_layers__dropping_a_failed_result_spares_them(void **state)
+{
+    struct world *w = begin(4);
+    struct pfs_manifest without_runs;
+
+    (void)state;
+    load(w, 4);
+    assert_int_equal(merge(w), 0);
+    /* As after a failed write that has reached the disk, the manifest there doesn't name them. */
+    without_runs = w->store->manifest;
+    without_runs.n_runs = 0;
+    without_runs.flushed = without_runs.start;
+    assert_int_equal(pfs_manifest_write(w->io, "b", &without_runs), 0);
+    for (unsigned i = 0; i < w->store->manifest.runs[0].n_layers; i++) {
+        struct pfs_manifest_run one = w->store->manifest.runs[0];
+
+        one.layers += i;
+        one.n_layers = 1;
+        if (pfs_manifest_layer_is_kept(&one, one.layers))
+            assert_int_equal(pfs_store_drop_unnamed(w->store, &one, 0, PFS_EIO), PFS_EIO);
+    }
+    assert_int_equal(pfs_manifest_write(w->io, "b", &w->store->manifest), 0);
+    end(w, 0);
+}
+
 static void test_kept_layers__a_volume_for_old_programs_has_none(void **state)
 {
     struct world *w = begin(4);
@@ -344,6 +407,9 @@ int main(void)
         cmocka_unit_test(test_kept_layers__one_with_a_rewritten_page_is_merged),
         cmocka_unit_test(test_kept_layers__after_the_horizon_only_those_without_garbage_stay),
         cmocka_unit_test(test_kept_layers__a_full_compaction_leaves_the_older_format),
+        cmocka_unit_test(test_kept_layers__one_that_is_collected_gets_the_lsns_of_its_run),
+        cmocka_unit_test(test_kept_layers__damage_that_was_found_is_not_kept_and_forgotten),
+        cmocka_unit_test(test_kept_layers__dropping_a_failed_result_spares_them),
         cmocka_unit_test(test_kept_layers__a_volume_for_old_programs_has_none),
         cmocka_unit_test(test_kept_layers__survive_a_merge_that_fails_anywhere),
         cmocka_unit_test(test_kept_layers__threads_split_a_merge_into_full_layers),
