@@ -62,7 +62,7 @@ const struct pfs_metric pfs_store_metrics[] = {
     {NUMBER(stores, "stores that a read may have to search: the branch's own and its ancestors'")},
     {BYTES(index_bytes, "memory used by the indexes of layers, in the whole process")},
     {COUNT(journal_writes, "writes to the journal; concurrent commits share one")},
-    {COUNT_BYTES(merged_bytes_kept, "data in layers that merges kept instead of rewriting them")},
+    {COUNT_BYTES(merged_bytes_kept, "data that merges passed on unchanged, before compression")},
     {COUNT_NS(commit_busy_ns, "time during which a thread was writing to the journal")},
     {COUNT_NS(flush_busy_ns, "time during which a memtable was being flushed")},
     {COUNT_NS(merge_busy_ns, "time during which layers were being merged")},

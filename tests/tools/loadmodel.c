@@ -16,7 +16,7 @@
 #define MIB          (UINT64_C(1) << 20)
 #define FLUSH_BYTES  (256 * MIB)
 #define LAYER_BYTES  (128 * MIB)
-#define COMMIT_BYTES (MIB / 8)
+#define COMMIT_BYTES (UINT64_C(128) << 10)
 #define FLUSH_LAYERS 7 /* of COPYs: two of the table, one of WAL, and the rest around them */
 #define RUNS_MAX     256
 #define JOBS_MAX     16
