@@ -175,7 +175,7 @@ watch_turns &
 adopt "$!" && disown
 
 wanted=pagefs
-for name in "${short[@]}" "${long[@]}"; do
+for name in "${short[@]}" "${long[@]}" "${on_request[@]}"; do
     ! chosen "$name" || wanted+=" $(systems_of "$name")"
 done
 for name in pagefs light nouring pagefs-defaults served ext4 awake ext4-defaults standbys \
