@@ -102,6 +102,40 @@ bool pfs_cpu_is_spare(const char *root)
            pfs_cpu_is_unlimited(root);
 }
 
+/* Lower a number of CPUs to a cgroup's quota, rounded up. */
+static unsigned lower_to_quota(unsigned cpus, const char *dir)
+{
+    long quota = strtol(word_in(dir, "cpu.cfs_quota_us", "").s, NULL, 10);
+    long period = strtol(word_in(dir, "cpu.cfs_period_us", "").s, NULL, 10);
+    FILE *f = fopen(pfs_path("%s/cpu.max", dir).s, "re");
+    char line[64], *rest;
+
+    if (f && fgets(line, sizeof(line), f)) { /* QUOTA PERIOD; the quota may be "max" */
+        quota = strtol(line, &rest, 10);
+        period = strtol(rest, NULL, 10);
+    }
+    if (f)
+        fclose(f);
+    if (quota <= 0 || period <= 0 || quota / period >= cpus)
+        return cpus;
+    return (unsigned)((quota + period - 1) / period);
+}
+
+unsigned pfs_cpu_limit(const char *root, unsigned cpus)
+{
+    struct pfs_path dir;
+    size_t top_len = 0;
+
+    (void)find_cgroup(root, "self", "cpu", &dir, &top_len); /* a container may see only the top */
+    while (*dir.s) {
+        char *last = strrchr(dir.s + top_len, '/');
+
+        cpus = lower_to_quota(cpus, dir.s);
+        *(last ? last : dir.s) = '\0';
+    }
+    return cpus;
+}
+
 static uint64_t lower_to(uint64_t bytes, const char *dir, const char *name)
 {
     const uint64_t limit = strtoull(word_in(dir, name, "").s, NULL, 10); /* 0 for "max" */

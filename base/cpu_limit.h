@@ -15,6 +15,9 @@ bool pfs_cpu_is_unlimited(const char *root);
  * threads than CPUs, and no cgroup limits the CPU time. */
 bool pfs_cpu_is_spare(const char *root);
 
+/* `cpus`, or the lowest CPU quota of the process's cgroups, rounded up. root: as above. */
+unsigned pfs_cpu_limit(const char *root, unsigned cpus);
+
 /* The machine's memory, or the lowest limit of the process's cgroups. root: as above. */
 uint64_t pfs_memory_limit_bytes(const char *root);
 /* Like pfs_memory_limit_bytes(), for the process `pid`; 0 means this process. */

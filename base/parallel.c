@@ -3,10 +3,14 @@
 #include <pthread.h>
 #include <sched.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "base/bytes.h"
 #include "base/cancel.h"
+#include "base/cpu_limit.h"
 #include "base/thread.h"
+
+#define MEMORY_PER_THREAD (UINT64_C(128) << 20) /* leaves enough for other work */
 
 struct work {
     int (*one)(void *ctx, unsigned i);
@@ -20,13 +24,26 @@ struct work {
     char why[1024];
 };
 
-unsigned pfs_parallel_cpus(void)
+static unsigned count_cpus(void)
 {
+    const uint64_t by_memory = pfs_max64(pfs_memory_limit_bytes("") / MEMORY_PER_THREAD, 2);
+    unsigned n = (unsigned)pfs_min64(by_memory, PFS_PARALLEL_MAX);
     cpu_set_t cpus;
 
-    if (sched_getaffinity(0, sizeof(cpus), &cpus) != 0)
-        return PFS_PARALLEL_MAX; /* there are more than the set can hold */
-    return (unsigned)pfs_min64((unsigned)CPU_COUNT(&cpus), PFS_PARALLEL_MAX);
+    /* The calling thread may be bound to one CPU, so ask for the main thread. That fails if there
+     * are more CPUs than the set can hold. */
+    if (sched_getaffinity(getpid(), sizeof(cpus), &cpus) == 0)
+        n = (unsigned)pfs_min64(n, (unsigned)CPU_COUNT(&cpus));
+    return pfs_cpu_limit("", n);
+}
+
+unsigned pfs_parallel_cpus(void)
+{
+    static atomic_uint known;
+
+    if (!known)
+        known = count_cpus();
+    return known;
 }
 
 /* Run task i, and then others while there are any. */

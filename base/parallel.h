@@ -6,8 +6,8 @@
 
 #define PFS_PARALLEL_MAX 16
 
-/* The number of threads that can run at once, at most PFS_PARALLEL_MAX: the CPUs that the calling
- * thread may use. */
+/* The number of threads for work that keeps CPUs busy: one for each CPU that the process may use
+ * at the first call, fewer in a container with little memory, and at most PFS_PARALLEL_MAX. */
 unsigned pfs_parallel_cpus(void);
 
 /* Call one(ctx, i) for each i below n on at most `threads` threads, including the caller's, which

@@ -74,6 +74,20 @@ static void test_cpu_limit__memory(void **state)
     assert_int_equal(pfs_memory_limit_bytes(root), 4096);
 }
 
+static void test_cpu_limit__quota(void **state)
+{
+    (void)state;
+    (void)is_unlimited_after("mkdir -p q/r && echo 0::/q/r >$P/cgroup && "
+                             "echo max 100000 >q/r/cpu.max");
+    assert_int_equal(pfs_cpu_limit(root, 16), 16);
+    (void)is_unlimited_after("echo 250000 100000 >q/cpu.max");
+    assert_int_equal(pfs_cpu_limit(root, 16), 3);
+    assert_int_equal(pfs_cpu_limit(root, 2), 2);
+    (void)is_unlimited_after("echo 2:cpu:/s >$P/cgroup && mkdir -p cpu/s && cd cpu/s && "
+                             "echo 5000 >cpu.cfs_quota_us && echo 100000 >cpu.cfs_period_us");
+    assert_int_equal(pfs_cpu_limit(root, 16), 1);
+}
+
 static int make_root(void **state)
 {
     (void)state;
@@ -92,6 +106,7 @@ int main(void)
         cmocka_unit_test(test_cpu_limit__version_2),
         cmocka_unit_test(test_cpu_limit__version_1),
         cmocka_unit_test(test_cpu_limit__memory),
+        cmocka_unit_test(test_cpu_limit__quota),
     };
 
     return cmocka_run_group_tests(tests, make_root, remove_root);
