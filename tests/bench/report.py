@@ -75,11 +75,10 @@ class Line:
         text = re.sub(r"{(.*?)}", lambda name: self.median(name[1]), text)
         if not self.run or self.run._replace(began=main_run.began) == main_run:
             return text
-        origin = [f"version {self.run.version}"]
+        is_other_commit = self.run.version == main_run.version and self.run.commit != main_run.commit
+        origin = [f"commit {self.run.commit}" if is_other_commit else f"version {self.run.version}"]
         origin += [f"Postgres {self.run.postgres}"] * (self.run.postgres != main_run.postgres)
         origin += ["another machine"] * (self.run.machine != main_run.machine)
-        if origin == [f"version {main_run.version}"]:
-            origin = [f"commit {self.run.commit}"]
         return f"{text} ({', '.join(origin)})"
 
 

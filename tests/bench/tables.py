@@ -257,7 +257,7 @@ HEADLINE_COPIES = {
 # The README's ratios to ext4.
 HEADLINE_RATIOS = {
     "sustained": "sustained TPC-B, with twice as much data as memory",
-    "sustained-slow": "the same on a slow disk (125 MB/s, 3,000 IOPS)",
+    "sustained-slow": "the same on a slow disk (125 MB/s, 3,000 IOPS, 1 ms a sync)",
     "transactions": "sustained TPC-B, [tuned for transactions](docs/guides/tuning.md#transactions-or-scans)",
     "tpcb-8": "a short TPC-B run, with all data in memory",
     "copy": "COPY",
