@@ -31,7 +31,8 @@ on disk/a "$m" -o "branch=main,flush_journal=16,safekeepers=$keeper" || bail 'no
 pg_init "$m/data" -N -k && pg_start "$m/data" "$port" || bail 'no server'
 sql "$port" 'create table orders as select 1 as n' && pg_stop "$m/data"
 mkdir "$copy"
-pg_start "$m/data" "$port" && pg_start "$copy/data" "$copy_port" || bail 'no servers'
+# After autovacuum has analyzed a catalog, the next session writes pg_internal.init, and would wait.
+pg_start "$m/data" "$port" autovacuum=off && pg_start "$copy/data" "$copy_port" || bail 'no servers'
 quietly pagefs sync "$m"
 
 store_goes_away
