@@ -126,7 +126,7 @@ static int stall(struct pfs_store *s)
 
     s->stalls++;
     pfs_blocking();
-    if (!s->upkeep.started) { /* no other thread flushes */
+    if (!s->upkeep.started) { /* without an upkeep task, the writer must flush by itself */
         bool more;
 
         pthread_mutex_unlock(&s->commit_mu);
@@ -273,7 +273,8 @@ static int lead(struct pfs_store *s, struct pfs_commit *c, pfs_lsn *before_out)
         if (err != PFS_ENOSPC)
             return err;
     }
-    /* Before any PFS_ENOSPC, because the record may have been in another leader's failed write. */
+    /* The record may have been part of another leader's failed write. Settling ensures that a crash
+     * can't bring it back once PFS_ENOSPC was reported. */
     return err ? pfs_journal_settle(s->journal, err) : 0;
 }
 

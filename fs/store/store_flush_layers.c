@@ -96,7 +96,7 @@ void pfs_store_remove_layers(struct pfs_store *s, const struct pfs_manifest_run 
         char name[256];
 
         if (pfs_manifest_layer_is_kept(run, &run->layers[i]))
-            continue; /* it belongs to another run */
+            continue; /* a kept layer's file still belongs to one of the merge's inputs */
         pfs_manifest_layer_name(name, s->dir, run->layers[i].number);
         (void)!s->io->ops->unlink(s->io, name); /* if this fails, the next mount removes it */
     }

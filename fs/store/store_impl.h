@@ -42,10 +42,10 @@ struct pfs_frozen {
 
 /* A record on its way into the journal (store_commit.c). */
 struct pfs_commit {
-    struct pfs_commit *next;  /* in the queue */
+    struct pfs_commit *next;  /* the next commit in the queue */
     struct pfs_append record; /* its entries have a spare element, for a time mark */
-    uint32_t len;             /* of the record */
-    size_t index_bytes;       /* that its entries need in the memtable */
+    uint32_t len;             /* the length of the record in the journal */
+    size_t index_bytes;       /* the memory that the record's entries need in the memtable */
     bool is_done;             /* guarded by queue.mu: a leader has committed the record */
 };
 
@@ -194,7 +194,7 @@ struct pfs_store {
     /* Guarded by flush_mu: for each holder, the LSN from which the journal is retained. */
     pfs_lsn holds[PFS_HOLD_LIMIT];
     atomic_uint served_backlog;       /* the merge backlog that the pageserver last reported */
-    atomic_uint slowed_writers;       /* those that are being delayed because merges are behind */
+    atomic_uint slowed_writers;       /* how many writers sleep because merges are behind */
     _Atomic uint64_t commit_delay_ns; /* each commit is delayed by this */
     /* Guarded by flush_mu: flushed memtables, oldest first, that may still have readers, who also
      * need their journal. */
@@ -547,8 +547,8 @@ static inline unsigned pfs_store_layer_style(const struct pfs_store *s)
     return s->config.layer_style ? *s->config.layer_style : 0;
 }
 
-/* Whether merges may keep layers unchanged (merge_plan.h). Programs before 0.8 can't read the
- * result, so a volume that stays readable for the oldest of them does without. */
+/* Whether merges may keep layers unchanged (merge_plan.h). pagefs 0.7 and older can't read the
+ * result, so a volume that does without sliced layers for old programs does without this, too. */
 static inline bool pfs_store_keeps_layers(const struct pfs_store *s)
 {
     return pfs_store_layer_style(s) & PFS_LAYER_SLICED;

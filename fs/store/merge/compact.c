@@ -5,9 +5,9 @@
 /* Each run that is too many adds this much delay for a MiB. So writers get 800 MiB/s with one, and
  * 16 MiB/s with fifty. */
 #define NS_PER_MIB   1250000
-#define DELAY_MAX_NS 50000000 /* for each writer that is being delayed */
+#define DELAY_MAX_NS 50000000 /* of one commit, times the number of delayed writers */
 
-#define MANY_LAYERS 32768 /* their list has about 12 MiB */
+#define MANY_LAYERS 32768 /* a manifest that lists so many layers has about 12 MiB */
 
 static unsigned tier(uint64_t bytes)
 {

@@ -8,7 +8,7 @@
 #include "fs/store/layer/layer_gaps.h"
 #include "fs/store/merge/compact.h"
 
-#define STEPS 16 /* in a layer of the usual size, for finding the ends of ranges */
+#define STEPS 16 /* a layer of the usual size has this many keys at which a range may end */
 
 /* Goes through the keys of one run in steps of similar size, by the indexes of its layers. */
 struct pfs_merge_walker {

@@ -23,10 +23,10 @@ struct pfs_merge_piece {
 struct pfs_merge_plan {
     struct pfs_merge_job *job;
     struct pfs_key at;                 /* where the next piece begins */
-    const struct pfs_run_layer **kept; /* heap; ascending */
+    const struct pfs_run_layer **kept; /* heap: the layers to keep, sorted by key */
     size_t n_kept, next_kept;
-    uint64_t kept_bytes, kept_raw_bytes; /* of all of them */
-    struct pfs_merge_walker *walkers;    /* heap; one for each run */
+    uint64_t kept_bytes, kept_raw_bytes; /* the total size of those layers */
+    struct pfs_merge_walker *walkers;    /* heap: a position in each of the job's runs */
 };
 
 /* Find the layers to keep, among those that begin at or after `first`. The caller releases the

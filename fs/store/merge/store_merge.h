@@ -28,8 +28,8 @@ struct pfs_merge_job {
     bool is_for_reads;  /* the merge is optional: it only speeds up reads */
     unsigned seen_runs; /* the store's number of runs at the last check for nested merges */
 
-    unsigned threads;                /* that merge ranges of keys at once */
-    unsigned writer_threads;         /* that compress each layer; 0: one for each CPU */
+    unsigned threads;                /* how many ranges of keys are merged at once */
+    unsigned writer_threads;         /* threads that compress a layer; 0: one for each CPU */
     struct pfs_layer_writer *writer; /* of the current layer */
     struct pfs_manifest_layer layer;
     char name[256];

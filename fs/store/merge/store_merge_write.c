@@ -24,7 +24,7 @@ struct round {
     bool has_low_priority;
     unsigned n;
     struct pfs_merge_piece pieces[PFS_PARALLEL_MAX];
-    /* Of the pieces after the first. */
+    /* The job and the new layers of each piece but the first. */
     struct pfs_merge_job helpers[PFS_PARALLEL_MAX];
     struct pfs_manifest_run made[PFS_PARALLEL_MAX];
 };
