@@ -29,6 +29,12 @@ static inline uint64_t pfs_mono_ns(void)
     return pfs_clock_ns(CLOCK_MONOTONIC);
 }
 
+/* The CPU time that the calling thread has used. This is a system call. */
+static inline uint64_t pfs_thread_cpu_ns(void)
+{
+    return pfs_clock_ns(CLOCK_THREAD_CPUTIME_ID);
+}
+
 static inline uint64_t pfs_mono_ms(void)
 {
     return pfs_mono_ns() / 1000000;

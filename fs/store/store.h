@@ -233,7 +233,9 @@ int pfs_store_sweep_page(struct pfs_store *store, uint64_t ino, uint64_t first, 
 /* Read the newest version of a page, to journal the next one as a delta. Never waits for a busy
  * disk or the network (base/blocking.h). Returns false if the read would have to wait, if it fails,
  * or if the page's chain of deltas must end (delta.h). File truncations aren't applied; fs/tree
- * does that. Threads: any; the caller keeps others from writing the page. */
+ * does that. If the caller has the page, it passes NULL: then only the newest version is looked at,
+ * and only its depth ends the chain.
+ * Threads: any; the caller keeps others from writing the page. */
 bool pfs_store_delta_base(struct pfs_store *store, uint64_t ino, uint64_t block, void *page,
                           struct pfs_page_version *version_out);
 /* Whether new deltas may contain moves, which shift bytes within a page (delta.h). */

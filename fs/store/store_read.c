@@ -532,8 +532,8 @@ bool pfs_store_delta_base(struct pfs_store *s, uint64_t ino, uint64_t block, voi
         .lsn = f.lsn, .kind = f.kind, .depth = f.depth + (f.whole ? PFS_DELTA_DEPTH_SERVED : 0)};
     /* An older mount may take this journal over, and couldn't rely on a base in the pageserver. */
     usable = usable && (!f.whole || pfs_store_delta_moves(s));
-    usable = usable && version_out->depth < PFS_DELTA_DEPTH_MAX &&
-             build_page(&walk, &key, &f, page) == 0 && may_continue(&walk);
+    usable = usable && version_out->depth < PFS_DELTA_DEPTH_MAX;
+    usable = usable && (!page || build_page(&walk, &key, &f, page) == 0) && may_continue(&walk);
     usable = usable && !pfs_walk_is_outdated(&walk);
     found_release(&f);
     pfs_walk_end(&walk);

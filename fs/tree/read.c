@@ -68,13 +68,15 @@ static int read_state(struct pfs_tree *tree, const struct pfs_read_state *state,
     return err;
 }
 
+/* *lsn_out: the state whose stored pages were returned; 0 if the bytes may be different ones. */
 static int read_inode(struct pfs_tree *tree, struct pfs_inode *inode, void *buf, size_t size,
-                      uint64_t off, size_t *len_out)
+                      uint64_t off, size_t *len_out, pfs_lsn *lsn_out)
 {
     const char *data = pfs_stand_in_data(tree, inode);
     struct pfs_read_state state;
     int err;
 
+    *lsn_out = 0;
     if (data) {
         off = pfs_min64(off, inode->v.size);
         *len_out = (size_t)pfs_min64(size, inode->v.size - off);
@@ -89,6 +91,8 @@ static int read_inode(struct pfs_tree *tree, struct pfs_inode *inode, void *buf,
              (err == PFS_ERANGE && pfs_store_has_moved_on(tree->store, state.lsn)));
     if (err)
         *len_out = 0;
+    else if (tree->config.cut.ino != inode->ino)
+        *lsn_out = state.lsn;
     pfs_cut_hide(tree, inode->ino, buf, *len_out, off);
     return err;
 }
@@ -104,7 +108,7 @@ size_t pfs_file_same(struct pfs_tree *tree, struct pfs_handle *handle, const voi
         const size_t n = pfs_min64(size - same, sizeof(buf));
         size_t len;
 
-        if (read_inode(tree, handle->inode, buf, n, off + same, &len) || len < n ||
+        if (read_inode(tree, handle->inode, buf, n, off + same, &len, &(pfs_lsn){0}) || len < n ||
             memcmp(buf, bytes + same, n) != 0)
             break;
         same += n;
@@ -127,10 +131,19 @@ int pfs_file_read(struct pfs_tree *tree, struct pfs_handle *handle, void *buf, s
         if (pfs_handle_has_scratch(handle)) /* it hasn't moved meanwhile */
             return err;
     }
-    err = read_inode(tree, inode, buf, size, off, len_out);
+    err = read_inode(tree, inode, buf, size, off, len_out, &(pfs_lsn){0});
     if (!err && size > 0 && !noatime)
         pfs_inode_accessed(tree, inode);
     return err;
+}
+
+int pfs_file_read_old(struct pfs_tree *tree, struct pfs_handle *handle, void *buf, size_t size,
+                      uint64_t off, size_t *len_out, pfs_lsn *lsn_out)
+{
+    *lsn_out = 0;
+    if (size > PFS_IO_MAX || pfs_handle_has_scratch(handle))
+        return pfs_file_read(tree, handle, buf, size, off, len_out);
+    return read_inode(tree, handle->inode, buf, size, off, len_out, lsn_out);
 }
 
 /* Find the first block at or after `block` that holds data; UINT64_MAX if none does. */

@@ -222,6 +222,20 @@ enum pfs_write_how {
 /* Write everything as one record; size <= PFS_IO_MAX. how: enum pfs_write_how bits. PFS_EFBIG. */
 int pfs_file_write(struct pfs_tree *tree, struct pfs_handle *handle, const void *buf, size_t size,
                    uint64_t off, unsigned how) PFS_MUST_USE;
+
+/* For a caller that reads pages, changes them and writes them back. A write stores its difference
+ * from the previous version, which it would otherwise have to read a second time. */
+struct pfs_old_bytes {
+    const unsigned char *bytes; /* what pfs_file_read_old() has returned for the same range */
+    pfs_lsn lsn;                /* its *lsn_out, or anything lower */
+};
+/* Like pfs_file_read(), but atime needn't change. *lsn_out: the state that was read, or 0. */
+int pfs_file_read_old(struct pfs_tree *tree, struct pfs_handle *handle, void *buf, size_t size,
+                      uint64_t off, size_t *len_out, pfs_lsn *lsn_out) PFS_MUST_USE;
+/* Like pfs_file_write(). The old bytes of a page that has changed since old.lsn are ignored. */
+int pfs_file_write_over(struct pfs_tree *tree, struct pfs_handle *handle, const void *buf,
+                        size_t size, uint64_t off, struct pfs_old_bytes old) PFS_MUST_USE;
+
 /* mode: 0, KEEP_SIZE, PUNCH_HOLE|KEEP_SIZE, ZERO_RANGE, ZERO_RANGE|KEEP_SIZE; else PFS_ENOTSUP. */
 int pfs_file_fallocate(struct pfs_tree *tree, struct pfs_handle *handle, int mode, uint64_t off,
                        uint64_t len, bool kill_priv) PFS_MUST_USE;

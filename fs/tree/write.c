@@ -72,6 +72,8 @@ struct writing {
     struct pfs_tree *tree;
     struct pfs_inode *inode;
     struct scratch *s;
+    struct pfs_old_bytes old; /* of the range [old_off, old_end); zeros if the caller has none */
+    uint64_t old_off, old_end;
     uint64_t ahead_epoch; /* the inode's epoch when whole pages were encoded ahead, or 0 */
     unsigned n;           /* number of entries */
     unsigned n_edges;
@@ -122,20 +124,47 @@ static struct pfs_entry delta_entry(struct writing *w, uint64_t block, size_t le
                               .data = data};
 }
 
-/* Read the previous version of a page into s->base, if the store has it at hand. One that a
- * truncation cuts off is no base, since merges may drop it. */
-static bool find_base(struct writing *w, uint64_t block, struct pfs_page_version *version_out)
+/* The caller's copy of a page, if that is the newest version and may get another delta. */
+static const void *given_base(const struct writing *w, uint64_t block,
+                              struct pfs_page_version *version_out)
 {
-    const struct pfs_read_state *state = &w->s->state;
+    const uint64_t off = block * w->tree->page_size;
 
+    if (!w->old.lsn || off < w->old_off || off + w->tree->page_size > w->old_end)
+        return NULL;
+    if (!pfs_store_delta_base(w->tree->store, w->inode->ino, block, NULL, version_out))
+        return NULL;
+    return version_out->lsn <= w->old.lsn ? w->old.bytes + (off - w->old_off) : NULL;
+}
+
+/* Read the previous version of a page into s->base, if the store has it at hand. */
+static const void *stored_base(struct writing *w, uint64_t block,
+                               struct pfs_page_version *version_out)
+{
     if (!w->unrelated && w->inode->unrelated > UNRELATED_MAX) {
         w->inode->unrelated--;
         w->unrelated = true;
     }
-    return !w->unrelated &&
-           pfs_store_delta_base(w->tree->store, state->ino, block, w->s->base, version_out) &&
-           pfs_truncations_cut(state->truncations, state->n_truncations, version_out->lsn) >=
-               (block + 1) * w->tree->page_size;
+    if (w->unrelated ||
+        !pfs_store_delta_base(w->tree->store, w->inode->ino, block, w->s->base, version_out))
+        return NULL;
+    return w->s->base;
+}
+
+/* The previous version of a page, or NULL. One that a truncation cuts off is no base, since merges
+ * may drop it. */
+static const void *find_base(struct writing *w, uint64_t block,
+                             struct pfs_page_version *version_out)
+{
+    const struct pfs_read_state *state = &w->s->state;
+    const void *base = given_base(w, block, version_out);
+
+    if (!base && !(base = stored_base(w, block, version_out)))
+        return NULL;
+    const uint64_t cut =
+        pfs_truncations_cut(state->truncations, state->n_truncations, version_out->lsn);
+
+    return cut >= (block + 1) * w->tree->page_size ? base : NULL;
 }
 
 /* The entry for a page that isn't in the cache. A new page has no base. One that is mostly empty is
@@ -146,14 +175,15 @@ static struct pfs_entry uncached_entry(struct writing *w, uint64_t block, const 
     struct pfs_tree *tree = w->tree;
     struct pfs_entry whole = pfs_pageio_entry(tree, w->inode->ino, block, page);
     struct pfs_page_version base;
+    const void *base_bytes;
 
     if (block >= pfs_pages_of(tree, w->s->state.size) || whole.len <= tree->page_size / 2)
         return whole;
-    if (find_base(w, block, &base)) {
+    if ((base_bytes = find_base(w, block, &base))) {
         size_t cap;
         unsigned char *delta = delta_buffer(w, &cap);
         const size_t len =
-            pfs_delta_encode(w->s->base, page, tree->page_size, w->moves, delta, cap);
+            pfs_delta_encode(base_bytes, page, tree->page_size, w->moves, delta, cap);
 
         if (len) {
             w->inode->unrelated = 0;
@@ -405,10 +435,15 @@ bool pfs_inode_spill(struct pfs_tree *tree, struct pfs_inode *inode, int err)
     return true;
 }
 
-int pfs_file_write(struct pfs_tree *tree, struct pfs_handle *handle, const void *buf, size_t size,
-                   uint64_t off, unsigned how)
+static int write_file(struct pfs_tree *tree, struct pfs_handle *handle, const void *buf,
+                      size_t size, uint64_t off, unsigned how, struct pfs_old_bytes old)
 {
-    struct writing w = {.tree = tree, .inode = handle->inode, .s = get_scratch()};
+    struct writing w = {.tree = tree,
+                        .inode = handle->inode,
+                        .s = get_scratch(),
+                        .old = old,
+                        .old_off = off,
+                        .old_end = off + size};
     pfs_lsn lsn;
     int err;
 
@@ -438,4 +473,16 @@ int pfs_file_write(struct pfs_tree *tree, struct pfs_handle *handle, const void 
     if (!err && how & PFS_WRITE_SYNC)
         err = pfs_store_sync(tree->store, lsn);
     return err;
+}
+
+int pfs_file_write(struct pfs_tree *tree, struct pfs_handle *handle, const void *buf, size_t size,
+                   uint64_t off, unsigned how)
+{
+    return write_file(tree, handle, buf, size, off, how, (struct pfs_old_bytes){0});
+}
+
+int pfs_file_write_over(struct pfs_tree *tree, struct pfs_handle *handle, const void *buf,
+                        size_t size, uint64_t off, struct pfs_old_bytes old)
+{
+    return write_file(tree, handle, buf, size, off, 0, old);
 }

@@ -54,15 +54,21 @@ void pfs_crashed_close_file(const struct pfs_crashed_cluster *c, struct pfs_cras
     f->handle = NULL;
 }
 
-int pfs_crashed_read(const struct pfs_crashed_cluster *c, const struct pfs_crashed_file *f,
-                     void *buf, size_t len, uint64_t off)
+int pfs_crashed_read_old(const struct pfs_crashed_cluster *c, const struct pfs_crashed_file *f,
+                         void *buf, size_t len, uint64_t off, pfs_lsn *lsn_out)
 {
     size_t got;
-    const int err = pfs_file_read(c->tree, f->handle, buf, len, off, &got);
+    const int err = pfs_file_read_old(c->tree, f->handle, buf, len, off, &got, lsn_out);
 
     if (err || got == len)
         return err;
     return pfs_fail(PFS_ECORRUPT, "inode %llu is too short", (unsigned long long)f->ino);
+}
+
+int pfs_crashed_read(const struct pfs_crashed_cluster *c, const struct pfs_crashed_file *f,
+                     void *buf, size_t len, uint64_t off)
+{
+    return pfs_crashed_read_old(c, f, buf, len, off, &(pfs_lsn){0});
 }
 
 /* --- opening ---------------------------------------------------------------------------------- */

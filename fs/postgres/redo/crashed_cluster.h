@@ -44,6 +44,9 @@ void pfs_crashed_close_file(const struct pfs_crashed_cluster *c, struct pfs_cras
 /* Read exactly len bytes. Errors: PFS_ECORRUPT the file is shorter; those of reading. */
 int pfs_crashed_read(const struct pfs_crashed_cluster *c, const struct pfs_crashed_file *f,
                      void *buf, size_t len, uint64_t off) PFS_MUST_USE;
+/* The same, for pages that may be changed and written back: see struct pfs_old_bytes. */
+int pfs_crashed_read_old(const struct pfs_crashed_cluster *c, const struct pfs_crashed_file *f,
+                         void *buf, size_t len, uint64_t off, pfs_lsn *lsn_out) PFS_MUST_USE;
 
 /* The LSN at which the segment with this inode begins; 0 if the inode isn't one of the cluster's
  * segments. */

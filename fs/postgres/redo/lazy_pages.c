@@ -16,6 +16,7 @@ _Static_assert(PFS_IO_MAX <= (READ_GROUPS - 1) * PFS_GROUP_BLOCKS * PFS_REDO_PAG
  * work, and may take a round trip each, so it isn't left to the recovery's one thread. */
 struct early_read {
     uint64_t pending[READ_GROUPS]; /* in each of its groups, before it began */
+    pfs_lsn lsn;                   /* the state that it has read */
     unsigned char pages[];
 };
 
@@ -94,8 +95,8 @@ bool pfs_lazy_serve_next(struct pfs_lazy_recovery *z)
 
 /* A lack of space may pass. Any other error loses the recovery. The caller has the
  * turn. */
-static int redo_group(struct pfs_lazy_recovery *z, const struct pfs_lazy_file *f, uint64_t from,
-                      uint64_t to, unsigned char *copy)
+static int redo_group(struct pfs_lazy_recovery *z, const struct pfs_lazy_file *f,
+                      struct pfs_redo_order order)
 {
     int err = 0;
 
@@ -103,7 +104,7 @@ static int redo_group(struct pfs_lazy_recovery *z, const struct pfs_lazy_file *f
         z->hints = pfs_row_hints_create(&z->cluster);
     if (pfs_lazy_is_active(z->state)) {
         z->has_redone = true;
-        err = pfs_page_redo_run(z->redo, f, from, to, z->hints, copy);
+        err = pfs_page_redo_run(z->redo, f, &order, z->hints);
     }
     if (err == PFS_ENOSPC || err == PFS_EDQUOT)
         return err;
@@ -125,7 +126,7 @@ int pfs_lazy_redo(struct pfs_lazy_recovery *z, const struct pfs_lazy_file *f, ui
         if (must_park(z, n_groups++ >= READ_GROUPS))
             return park(z, NULL);
         pthread_mutex_lock(&z->turn);
-        err = redo_group(z, f, at, to, NULL);
+        err = redo_group(z, f, (struct pfs_redo_order){.from = at, .to = to});
         pthread_mutex_unlock(&z->turn);
     }
     return err;
@@ -150,7 +151,8 @@ static struct early_read *read_early(struct pfs_lazy_recovery *z, const struct p
     if (!(early = malloc(sizeof(*early) + len)))
         return NULL;
     *early = head;
-    if (pfs_crashed_read(&z->cluster, &f->stored, early->pages, len, from * PFS_REDO_PAGE) == 0)
+    if (pfs_crashed_read_old(&z->cluster, &f->stored, early->pages, len, from * PFS_REDO_PAGE,
+                             &early->lsn) == 0)
         return early;
     free(early);
     return NULL;
@@ -167,8 +169,11 @@ static int finish_early_read(struct pfs_lazy_recovery *z, const struct pfs_lazy_
 
     pthread_mutex_lock(&z->turn);
     for (uint64_t at = from; at < pfs_min64(to, f->blocks) && !err; at = next_group(at)) {
+        const struct pfs_redo_order order = {
+            at, to, .copy = early->pages + (at - from) * PFS_REDO_PAGE, .copy_lsn = early->lsn};
+
         is_right &= pfs_lazy_file_pending(f, at, to) == *was_pending++;
-        err = redo_group(z, f, at, to, early->pages + (at - from) * PFS_REDO_PAGE);
+        err = redo_group(z, f, order);
     }
     is_right &= pfs_lazy_is_active(z->state);
     pthread_mutex_unlock(&z->turn);
@@ -213,7 +218,10 @@ int pfs_lazy_drain_step(struct pfs_lazy_recovery *z)
 
     pthread_mutex_lock(&z->turn);
     f = pfs_lazy_is_active(z->state) ? find_pending(z) : NULL;
-    result = f ? redo_group(z, f, z->drained_blocks, f->blocks, NULL) : 1;
+    result =
+        f ? redo_group(z, f,
+                       (struct pfs_redo_order){z->drained_blocks, f->blocks, .is_background = true})
+          : 1;
     pthread_mutex_unlock(&z->turn);
     return result;
 }

@@ -18,6 +18,7 @@
 #include "base/log.h"
 #include "base/priority.h"
 #include "base/thread.h"
+#include "fs/postgres/redo/drain_pace.h"
 #include "fs/postgres/redo/lazy_impl.h"
 #include "fs/postgres/redo/record_kinds.h"
 #include "fs/postgres/redo/summary_task.h"
@@ -25,8 +26,6 @@
 #define PAGE_COST_BYTES (64 << 10) /* of WAL, which Postgres replays in the time of one page */
 #define START_NS        (60 * PFS_NS_PER_S) /* for the worker; then recovery is plain */
 #define POLL_MS         250
-#define IDLE_POLL_NS    (PFS_NS_PER_S / 50)
-#define REST_FACTOR     9 /* of the drain, while the CPUs are busy */
 
 /* --- endings ---------------------------------------------------------------------------------- */
 
@@ -274,37 +273,40 @@ int pfs_lazy_recovery_claim(struct pfs_lazy_recovery *z, pid_t server)
 
 /* Pressure lasts for seconds, and the drain itself can cause it, so look at this moment first.
  * Where priorities are off, nobody measures pressure. */
-static bool cpus_may_be_busy(void)
+static bool cpus_are_idle(void)
 {
     if (pfs_cpu_is_spare(""))
-        return false;
-    return pfs_priority_is_pressed() || strcmp(pfs_priority_stats().level, "off") == 0;
+        return true;
+    return !pfs_priority_is_pressed() && strcmp(pfs_priority_stats().level, "off") != 0;
 }
 
-/* Take one step, and return when the next one is due. Until modest_ns, only idle CPUs are used. */
-static uint64_t drain_in_background(struct pfs_lazy_recovery *z, uint64_t modest_ns)
+/* Take a step if one is due. Returns when to call this again; 0: at once. */
+static uint64_t drain_in_background(struct pfs_lazy_recovery *z, struct pfs_drain_pace *pace)
 {
-    const uint64_t began_ns = pfs_mono_ns();
+    const uint64_t began_ns = pfs_mono_ns(), cpu_ns = pfs_thread_cpu_ns();
+    const enum pfs_drain_choice choice = pfs_drain_pace_choose(pace, began_ns, cpus_are_idle);
     int result;
 
-    if (began_ns < modest_ns && cpus_may_be_busy())
-        return began_ns + IDLE_POLL_NS;
+    if (choice == PFS_DRAIN_WAIT)
+        return pfs_drain_pace_next(pace, began_ns);
     result = PFS_FAILPOINT("redo-drain");
     if (!result)
         result = pfs_lazy_drain_step(z);
     if (result > 0)
         result = pfs_lazy_end(z, true, true);
-    if (result < 0)
-        return began_ns + PFS_NS_PER_S;
-    return cpus_may_be_busy() ? began_ns + (1 + REST_FACTOR) * (pfs_mono_ns() - began_ns) : 0;
+    if (choice == PFS_DRAIN_CHARGED)
+        pfs_drain_pace_charge(pace, began_ns, pfs_thread_cpu_ns() - cpu_ns);
+    return result < 0 ? began_ns + PFS_NS_PER_S : 0;
 }
 
 /* Serve the parked requests, and drain when there are none, until the connection ends. */
 static void work(struct pfs_lazy_recovery *z)
 {
+    static _Atomic uint64_t paid_ns;
+    struct pfs_drain_pace pace = {.paid_ns = &paid_ns};
     struct pollfd fds[] = {{.fd = z->fd, .events = POLLRDHUP},
                            {.fd = z->wake_fd, .events = POLLIN}};
-    uint64_t drain_ns = UINT64_MAX, modest_ns = 0;
+    uint64_t drain_ns = UINT64_MAX;
 
     while (!fds[0].revents) {
         const bool drains = z->options.drain_after_s && z->state == PFS_LAZY_RUNNING;
@@ -313,12 +315,12 @@ static void work(struct pfs_lazy_recovery *z)
 
         if (drains && drain_ns == UINT64_MAX) {
             drain_ns = now_ns;
-            modest_ns = now_ns + z->options.drain_after_s * PFS_NS_PER_S;
+            pace.share_ns = now_ns + z->options.drain_after_s * PFS_NS_PER_S;
         }
         if (pfs_lazy_serve_next(z))
-            wait_ms = 0;
+            pfs_drain_pace_served(&pace, pfs_mono_ns());
         else if (now_ns >= drain_ns)
-            drain_ns = drain_in_background(z, modest_ns);
+            drain_ns = drain_in_background(z, &pace);
         else
             wait_ms = pfs_min64((drain_ns - now_ns) / (PFS_NS_PER_S / 1000) + 1, POLL_MS);
         if (poll(fds, 2, (int)wait_ms) > 0 && fds[1].revents)

@@ -24,6 +24,11 @@ struct pfs_page_redo {
     uint64_t bases[PFS_GROUP_BLOCKS];
     struct pfs_version_turn turn;
     unsigned char pages[PFS_GROUP_BLOCKS][PFS_REDO_PAGE];
+
+    /* The slots whose stored pages were read, and those pages unchanged (struct pfs_old_bytes). */
+    uint64_t has_old;
+    pfs_lsn old_lsn;
+    unsigned char old[PFS_GROUP_BLOCKS][PFS_REDO_PAGE];
 };
 
 static inline uint64_t pfs_slot_bit(unsigned slot)

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "base/bytes.h"
 #include "base/failpoint.h"
 #include "fs/postgres/redo/page_group.h"
 #include "fs/postgres/redo/redo_channel.h"
@@ -40,24 +41,38 @@ static uint64_t offset_of(const struct pfs_page_redo *p, unsigned slot)
     return (p->first + slot - p->file->first) * PFS_REDO_PAGE;
 }
 
-/* Read or write the stored pages of these slots, neighbours together. */
-static int transfer(struct pfs_page_redo *p, uint64_t slots, bool writes)
+/* Reads or writes the neighbouring slots from `slot` on, which have len_bytes in all. */
+typedef int transfer_fn(struct pfs_page_redo *p, unsigned slot, size_t len_bytes);
+
+static int transfer(struct pfs_page_redo *p, uint64_t slots, transfer_fn *how)
 {
-    const struct pfs_crashed_cluster *c = p->x->cluster;
     int err = 0;
 
     for (unsigned slot = 0, end; slot < PFS_GROUP_BLOCKS && !err; slot = end + 1) {
-        size_t len = 0;
-
         for (end = slot; end < PFS_GROUP_BLOCKS && slots >> end & 1; end++)
-            len += PFS_REDO_PAGE;
-        if (len && writes)
-            err = pfs_file_write(c->tree, p->file->stored.handle, p->pages[slot], len,
-                                 offset_of(p, slot), 0);
-        else if (len)
-            err = pfs_crashed_read(c, &p->file->stored, p->pages[slot], len, offset_of(p, slot));
+            continue;
+        if (end > slot)
+            err = how(p, slot, (end - slot) * PFS_REDO_PAGE);
     }
     return err;
+}
+
+static int read_slots(struct pfs_page_redo *p, unsigned slot, size_t len_bytes)
+{
+    pfs_lsn lsn;
+    const int err = pfs_crashed_read_old(p->x->cluster, &p->file->stored, p->pages[slot], len_bytes,
+                                         offset_of(p, slot), &lsn);
+
+    p->old_lsn = pfs_min64(p->old_lsn, lsn);
+    return err;
+}
+
+static int write_slots(struct pfs_page_redo *p, unsigned slot, size_t len_bytes)
+{
+    const struct pfs_old_bytes old = {p->old[slot], p->has_old >> slot & 1 ? p->old_lsn : 0};
+
+    return pfs_file_write_over(p->x->cluster->tree, p->file->stored.handle, p->pages[slot],
+                               len_bytes, offset_of(p, slot), old);
 }
 
 /* Whether a stored page that the WAL doesn't replace has all its records. */
@@ -102,12 +117,14 @@ static uint64_t find_current(const struct pfs_page_redo *p, uint64_t slots)
 static int store_changed(struct pfs_page_redo *p, uint64_t slots)
 {
     const uint64_t changed = p->changed & slots;
-    const int err = changed ? PFS_FAILPOINT("redo-store") : 0;
+    int err = changed ? PFS_FAILPOINT("redo-store") : 0;
 
     for (unsigned slot = 0; slot < PFS_GROUP_BLOCKS; slot++)
         if (p->has_checksums && changed >> slot & 1)
             pfs_data_page_set_checksum(p->pages[slot], p->first + slot);
-    return err ? err : transfer(p, changed, true);
+    if (!err)
+        err = transfer(p, changed & p->has_old, write_slots);
+    return err ? err : transfer(p, changed & ~p->has_old, write_slots);
 }
 
 /* --- changes of our own ----------------------------------------------------------------------- */
@@ -153,7 +170,25 @@ static void begin_group(struct pfs_page_redo *p, const struct pfs_lazy_file *f, 
 {
     p->file = f;
     p->first = f->first + (uint32_t)(block - block % PFS_GROUP_BLOCKS);
-    p->changed = 0;
+    p->changed = p->has_old = 0;
+    p->old_lsn = PFS_LSN_MAX;
+}
+
+/* Get the stored pages of these slots, from the caller's copy if there is one. */
+static int load(struct pfs_page_redo *p, uint64_t slots, const struct pfs_redo_order *order)
+{
+    if (!order->copy)
+        return transfer(p, slots, read_slots);
+    copy_slots(p, slots, order->copy, order->from % PFS_GROUP_BLOCKS, false);
+    p->old_lsn = order->copy_lsn;
+    return 0;
+}
+
+/* Call this before the stored pages in these slots are changed. */
+static void keep_old(struct pfs_page_redo *p, uint64_t slots)
+{
+    copy_slots(p, slots, p->old[0], 0, true);
+    p->has_old = slots;
 }
 
 static int update_space_map(struct pfs_page_redo *p, uint64_t slots)
@@ -169,7 +204,7 @@ static int hint_current(struct pfs_page_redo *p, uint64_t slots, struct hinting 
 {
     const int err = hint_and_store(p, slots, how);
 
-    return err == PFS_ENOSPC || err == PFS_EDQUOT ? transfer(p, slots, false) : err;
+    return err == PFS_ENOSPC || err == PFS_EDQUOT ? transfer(p, slots, read_slots) : err;
 }
 
 /* The current pages are stored while the worker redoes the others. */
@@ -193,30 +228,31 @@ static int name_group(const struct pfs_page_redo *p, int err)
                        pfs_fork_name(id->database, id->number, p->file->fork, 0).s, p->first);
 }
 
-int pfs_page_redo_run(struct pfs_page_redo *p, const struct pfs_lazy_file *f, uint64_t from,
-                      uint64_t to, struct pfs_row_hints *hints, unsigned char *copy)
+int pfs_page_redo_run(struct pfs_page_redo *p, const struct pfs_lazy_file *f,
+                      const struct pfs_redo_order *order, struct pfs_row_hints *hints)
 {
-    const uint64_t slots = pfs_lazy_file_pending(f, from, to);
+    const uint64_t slots = pfs_lazy_file_pending(f, order->from, order->to);
     const bool has_rows = f->fork == PFS_FORK_MAIN && f->relation->is_heap;
-    const struct hinting how = {has_rows && p->program ? hints : NULL, to - from >= SCAN_BLOCKS};
-    uint64_t useful, current;
-    int err = 0;
+    const struct hinting how = {has_rows && p->program ? hints : NULL,
+                                order->to - order->from >= SCAN_BLOCKS};
+    uint64_t useful, current, skipped;
+    int err;
 
     if (!slots)
         return 0;
-    begin_group(p, f, from);
+    begin_group(p, f, order->from);
     useful = find_useful(p, slots);
-    if (copy)
-        copy_slots(p, useful, copy, from % PFS_GROUP_BLOCKS, false);
-    else if ((err = transfer(p, useful, false)))
+    if ((err = load(p, useful, order)))
         return name_group(p, err);
     current = find_current(p, useful);
+    skipped = order->is_background ? current : 0;
+    keep_old(p, useful & ~skipped);
     err = f->fork == PFS_FORK_SPACE ? update_space_map(p, slots)
-                                    : update(p, current, slots & ~current, how);
+                                    : update(p, current & ~skipped, slots & ~current, how);
     if (err)
         return name_group(p, err);
-    if (copy)
-        copy_slots(p, slots, copy, from % PFS_GROUP_BLOCKS, true);
+    if (order->copy)
+        copy_slots(p, slots, order->copy, order->from % PFS_GROUP_BLOCKS, true);
     pfs_redo_index_group(&f->relation->forks[f->fork], p->first)->pending &= ~slots;
     return 0;
 }
@@ -229,7 +265,7 @@ int pfs_page_redo_share(struct pfs_page_redo *p, const struct pfs_lazy_file *f, 
 
     begin_group(p, f, block);
     useful = find_useful(p, slot);
-    err = transfer(p, useful, false);
+    err = transfer(p, useful, read_slots);
     if (!err && !find_current(p, useful) && !(err = pfs_page_replay_begin(p, slot)))
         err = pfs_page_replay_end(p);
     return err ? name_group(p, err) : 0;

@@ -19,12 +19,22 @@ struct pfs_page_redo *pfs_page_redo_create(struct pfs_redo_index *x, int worker_
 /* Accepts NULL. */
 void pfs_page_redo_destroy(struct pfs_page_redo *p);
 
-/* Redo the pages of pfs_lazy_file_pending(f, from, to). A page stays pending until it is stored.
- * hints may be NULL. If `copy` isn't NULL, it holds the stored blocks from `from` on, and the
- * redone pages are updated in it. Errors: PFS_EIO the worker has failed; PFS_ECORRUPT;
- * PFS_ECANCELED; those of reading and writing. */
-int pfs_page_redo_run(struct pfs_page_redo *p, const struct pfs_lazy_file *f, uint64_t from,
-                      uint64_t to, struct pfs_row_hints *hints, unsigned char *copy) PFS_MUST_USE;
+/* Which pages of a file to redo, and how. */
+struct pfs_redo_order {
+    uint64_t from, to; /* as for pfs_lazy_file_pending() */
+    /* Nobody waits for these pages. Current ones are left as they are, without hints. */
+    bool is_background;
+    /* NULL, or the stored blocks from `from` on, as pfs_crashed_read_old() has returned them with
+     * `copy_lsn`. The redone pages are updated in it. */
+    unsigned char *copy;
+    pfs_lsn copy_lsn;
+};
+
+/* Redo pending pages. A page stays pending until it is stored. hints may be NULL.
+ * Errors: PFS_EIO the worker has failed; PFS_ECORRUPT; PFS_ECANCELED; those of reading and
+ * writing. */
+int pfs_page_redo_run(struct pfs_page_redo *p, const struct pfs_lazy_file *f,
+                      const struct pfs_redo_order *order, struct pfs_row_hints *hints) PFS_MUST_USE;
 /* Create the shared version of a pending page of a table, an index or a visibility map, without
  * storing the page. If this is canceled, part of the work is kept. Errors: those of
  * pfs_page_redo_run(). */

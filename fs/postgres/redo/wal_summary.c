@@ -102,6 +102,7 @@ static int load_frame(struct pfs_wal_summary *s, struct pfs_summary_reader *r,
 
     if (err || loaded->frame == f)
         return err;
+    loaded->last_at = 0;
     loaded->frame = decompress(s, r, f) ? f : NULL;
     if (loaded->frame)
         return 0;
@@ -127,12 +128,43 @@ static size_t find_frame(const struct pfs_summary_frame *frames, size_t n,
     return low;
 }
 
+/* The offset of a loaded frame's first entry that isn't for an earlier page. Scans and the drain
+ * ask for pages in order, so the search continues where the last one has ended. */
+static size_t find_entry(struct pfs_loaded_frame *loaded, const struct pfs_redo_page_id *page)
+{
+    const struct pfs_buf *raw = &loaded->raw;
+    size_t at = loaded->last_at;
+
+    if (pfs_redo_page_id_compare(&entry_at(raw, at)->page, page) > 0)
+        at = 0;
+    /* find_frame() has made sure that the frame's last entry ends this loop. */
+    while (pfs_redo_page_id_compare(&entry_at(raw, at)->page, page) < 0)
+        at += pfs_redo_entry_bytes(entry_at(raw, at));
+    return loaded->last_at = at;
+}
+
+/* Call cb for the entries of a loaded frame, or for those of a page. */
+static int read_frame(struct pfs_loaded_frame *loaded, const struct pfs_redo_page_id *page,
+                      pfs_redo_entry_cb *cb, void *ctx)
+{
+    int err = 0;
+
+    for (size_t at = page ? find_entry(loaded, page) : 0; at < loaded->frame->raw_bytes && !err;) {
+        const struct pfs_redo_entry *e = entry_at(&loaded->raw, at);
+
+        if (page && pfs_redo_page_id_compare(&e->page, page) != 0)
+            break;
+        err = cb(ctx, e, loaded->raw.data + at + sizeof(*e));
+        at += pfs_redo_entry_bytes(e);
+    }
+    return err;
+}
+
 int pfs_wal_summary_read(struct pfs_wal_summary *s, struct pfs_summary_reader *r,
                          enum pfs_summary_list list, const struct pfs_redo_page_id *page,
                          pfs_redo_entry_cb *cb, void *ctx)
 {
     const struct pfs_summary_frame *frames = s->frames[list];
-    const struct pfs_buf *raw = &r->loaded[r->place].raw;
     const size_t n = s->n_frames[list];
     int err = 0;
 
@@ -140,13 +172,8 @@ int pfs_wal_summary_read(struct pfs_wal_summary *s, struct pfs_summary_reader *r
         if (page && pfs_redo_page_id_compare(&frames[i].first, page) > 0)
             break;
         err = load_frame(s, r, &frames[i]);
-        for (size_t at = 0; at < frames[i].raw_bytes && !err;) {
-            const struct pfs_redo_entry *e = entry_at(raw, at);
-
-            if (!page || memcmp(&e->page, page, sizeof(*page)) == 0)
-                err = cb(ctx, e, raw->data + at + sizeof(*e));
-            at += pfs_redo_entry_bytes(e);
-        }
+        if (!err)
+            err = read_frame(&r->loaded[r->place], page, cb, ctx);
     }
     return err;
 }

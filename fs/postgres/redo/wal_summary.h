@@ -106,6 +106,7 @@ struct pfs_summary_reader {
     struct pfs_loaded_frame {
         const struct pfs_summary_frame *frame;
         struct pfs_buf raw;
+        size_t last_at; /* where in `raw` the entries of the page that was last looked up begin */
     } loaded[PFS_READER_FRAMES];
 };
 void pfs_summary_reader_release(struct pfs_summary_reader *r);

@@ -135,6 +135,45 @@ static void test_write_races__a_truncation(void **state)
     assert_int_equal(version.kind, PFS_KIND_VALUE);
 }
 
+/* Read a page, let `between` happen to it, and write over it. Returns how it is stored. */
+static uint8_t write_over(struct calls *c, const char *name, char between)
+{
+    const uint64_t ino = calls_file(c, PFS_ROOT_INO, name);
+    struct pfs_handle *handle = calls_open(c, ino);
+    unsigned char old[PAGE], page[PAGE], got[PAGE];
+    struct pfs_old_bytes given = {old, 0};
+    struct pfs_page_version version;
+    size_t len;
+
+    memset(page, 'o', PAGE);
+    calls_write(c, handle, page, PAGE, 0);
+    assert_int_equal(pfs_file_read_old(c->tree, handle, old, PAGE, 0, &len, &given.lsn), 0);
+    if (between == 'w') {
+        page[100] = 'r';
+        calls_write(c, handle, page, PAGE, 0);
+        page[100] = 'o';
+    } else if (between == 't') {
+        calls_truncate(c, ino, 0);
+        calls_truncate(c, ino, PAGE);
+    }
+    handle->inode->epoch = pfs_recent_epoch(c->tree->recent); /* the page leaves the cache */
+    handle->inode->unrelated = 100; /* so no base is read from the store */
+    page[5000] = 'w';
+    assert_int_equal(pfs_file_write_over(c->tree, handle, page, PAGE, 0, given), 0);
+    assert_int_equal(pfs_file_read(c->tree, handle, got, PAGE, 0, &len), 0);
+    assert_memory_equal(got, page, PAGE);
+    assert_int_equal(pfs_store_read_page(c->x->store, ino, 0, PFS_LSN_MAX, NULL, &version), 0);
+    pfs_tree_release(c->tree, handle);
+    return version.kind;
+}
+
+static void test_write_races__the_callers_old_page_is_a_base_until_it_changes(void **state)
+{
+    assert_int_equal(write_over(*state, "unchanged", 0), PFS_KIND_DELTA);
+    assert_int_equal(write_over(*state, "written", 'w'), PFS_KIND_VALUE);
+    assert_int_equal(write_over(*state, "truncated", 't'), PFS_KIND_VALUE);
+}
+
 #define TEST(name)                                                                                 \
     cmocka_unit_test_setup_teardown(test_write_races__##name, calls_setup, calls_teardown)
 
@@ -145,6 +184,7 @@ int main(void)
         TEST(a_write_of_the_stored_page),
         TEST(a_write_of_the_cached_page),
         TEST(a_truncation),
+        TEST(the_callers_old_page_is_a_base_until_it_changes),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

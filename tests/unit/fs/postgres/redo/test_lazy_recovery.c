@@ -1,5 +1,7 @@
 /* The rules of docs/design/lazy-redo.md. */
+#include "base/clock.h"
 #include "base/priority.h"
+#include "fs/postgres/redo/drain_pace.h"
 #include "tests/unit/fs/postgres/redo/lazy_harness.h"
 
 /* --- before the claim ------------------------------------------------------------------------- */
@@ -296,6 +298,25 @@ static void test_lazy_recovery__drains_at_once_on_idle_cpus(void **state)
     pfs_priority_stop();
 }
 
+/* The drain would only use its share after an hour. */
+static void test_lazy_recovery__the_drain_waits_until_clients_pause(void **state)
+{
+    uint64_t read_ns;
+
+    (void)state;
+    pfs_priority_start(PFS_PRIORITY_NORMAL);
+    begin();
+    assert_true(ask((struct pfs_redo_options){.drain_after_s = is_niced() ? 1 : 3600}));
+    redo_expect("the claim", pfs_lazy_recovery_claim(z, getpid()), NULL);
+    read_ns = pfs_mono_ns();
+    assert_int_equal(settle(table(), 0, PAGE), 0);
+    reach_production();
+    assert_int_equal(settle(table(), PAGE, PAGE), 0); /* wakes the thread, which then could drain */
+    expect_over();
+    assert_true(pfs_mono_ns() - read_ns >= PFS_DRAIN_QUIET_NS);
+    pfs_priority_stop();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -313,6 +334,7 @@ int main(void)
         cmocka_unit_test(test_lazy_recovery__another_server_ends_it),
         cmocka_unit_test(test_lazy_recovery__drains_by_itself),
         cmocka_unit_test(test_lazy_recovery__drains_at_once_on_idle_cpus),
+        cmocka_unit_test(test_lazy_recovery__the_drain_waits_until_clients_pause),
     };
 
     return cmocka_run_group_tests(tests, setup, teardown);

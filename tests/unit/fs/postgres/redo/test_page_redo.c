@@ -22,7 +22,7 @@
 static struct redo_worker_stub worker;
 static uint64_t program = 1;
 static unsigned char shown[PFS_REDO_PAGE]; /* with hints: the only pending block */
-static bool sets_hints, only_shares;
+static bool sets_hints, only_shares, is_background;
 
 static const struct pfs_lazy_file *file_of(struct redo_fixture *x, unsigned fork, uint32_t block)
 {
@@ -38,6 +38,8 @@ static int run(struct redo_fixture *x, unsigned fork, uint32_t block, unsigned n
 {
     struct pfs_row_hints *hints = sets_hints ? pfs_row_hints_create(&x->cluster) : NULL;
     const uint32_t from = block % PFS_FILE_BLOCKS;
+    const struct pfs_redo_order order = {from, from + n, is_background,
+                                         sets_hints && !is_background ? shown : NULL};
     struct pfs_page_redo *redo;
     int err;
 
@@ -51,8 +53,7 @@ static int run(struct redo_fixture *x, unsigned fork, uint32_t block, unsigned n
     if (only_shares)
         err = pfs_page_redo_share(redo, file_of(x, fork, block), from);
     else
-        err = pfs_page_redo_run(redo, file_of(x, fork, block), from, from + n, hints,
-                                sets_hints ? shown : NULL);
+        err = pfs_page_redo_run(redo, file_of(x, fork, block), &order, hints);
     pfs_page_redo_destroy(redo);
     pfs_row_hints_destroy(hints);
     redo_worker_stop(&worker);
@@ -305,9 +306,11 @@ static void test_page_redo__only_intact_pages_of_tables_get_hints(void **state)
     static const struct {
         struct redo_record record;
         unsigned n_read;
-        bool is_current, is_damaged, is_hinted, is_for_older, is_full;
+        bool is_current, is_damaged, is_hinted, is_for_older, is_full, is_background;
     } pages[] = {{CHANGE(0), 16, .is_hinted = true},
                  {CHANGE(0), 16, .is_current = true, .is_hinted = true},
+                 {CHANGE(0), 16, .is_background = true, .is_hinted = true},
+                 {CHANGE(0), 16, .is_background = true, .is_current = true},
                  {CHANGE(0), 15},
                  {CHANGE(0), 16, .is_for_older = true},
                  {CHANGE(0), 16, .is_current = true, .is_full = true},
@@ -328,15 +331,17 @@ static void test_page_redo__only_intact_pages_of_tables_get_hints(void **state)
         redo_write(x, redo_path(MAIN, 0).s, page, sizeof(page), 0);
         memcpy(shown, page, sizeof(page));
         program = !pages[i].is_for_older;
+        is_background = pages[i].is_background;
         pfs_failpoint_set(pages[i].is_full ? "redo-store" : NULL, 1, PFS_EDQUOT);
         redo_expect("hints", run(x, MAIN, 0, pages[i].n_read, WORKER_ANSWERS), NULL);
         program = 1;
         redo_read_page(x, MAIN, 0, page);
-        assert_memory_equal(page, shown, sizeof(page));
+        if (!is_background)
+            assert_memory_equal(page, shown, sizeof(page));
         assert_int_equal(pfs_get32(page + PRUNE_AT), pages[i].is_hinted ? 0 : 7);
         assert_int_equal(pfs_data_page_checksum_ok(page, 0), !pages[i].is_damaged);
     }
-    sets_hints = false;
+    sets_hints = is_background = false;
 }
 
 /* --- shared versions -------------------------------------------------------------------------- */
