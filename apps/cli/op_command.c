@@ -13,6 +13,7 @@
 #include "base/progress.h"
 #include "fs/client/client.h"
 #include "fs/client/locate.h"
+#include "pg/cluster/scratch_databases.h"
 
 /* --- the request ------------------------------------------------------------------------------ */
 
@@ -188,10 +189,10 @@ static int carry_out(void *ctx)
     int err = a->op->check ? a->op->check(a->volume, a->request) : 0;
 
     if (!err)
-        err = pfs_client_ask(a->volume, sent, &a->reply);
+        err = pfs_pg_capture_and_ask(a->volume, sent, &a->reply);
     if (err == PFS_EINVAL && a->op->extra && pfs_err_reason(err) == PFS_REASON_UNKNOWN_FIELD &&
         json_object_del(sent, a->op->extra) == 0)
-        err = pfs_client_ask(a->volume, sent, &a->reply);
+        err = pfs_pg_capture_and_ask(a->volume, sent, &a->reply);
     if (err == PFS_EINVAL && pfs_err_reason(err) == PFS_REASON_UNKNOWN_OPERATION)
         err = pfs_context(err, "the mount is too old for this; mount the volume again");
     json_decref(sent);

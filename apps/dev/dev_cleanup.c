@@ -6,6 +6,7 @@
 
 #include "apps/dev/address/client_worktree.h"
 #include "apps/dev/dev_database.h"
+#include "apps/dev/dev_scratch.h"
 #include "apps/dev/dev_upgrade.h"
 #include "base/cancel.h"
 #include "base/clock.h"
@@ -172,7 +173,7 @@ void dev_clean_up(struct dev_project *p)
 {
     if (restore_retention(p))
         pfs_notice("warning: the volume keeps no history: %s", pfs_err_message());
-    if (remove_ended_runs(p))
+    if (remove_ended_runs(p) || dev_scratch_remove_ended(p))
         pfs_notice("warning: the database of a `pagefs dev run` stays: %s", pfs_err_message());
     if (dev_upgrade_remove_work(p)) /* a running upgrade would have the project's lock */
         pfs_notice("warning: the copy of a killed `pagefs dev upgrade` stays: %s",

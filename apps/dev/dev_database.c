@@ -6,8 +6,10 @@
 
 #include "apps/dev/address/dev_evict.h"
 #include "apps/dev/config/dev_postgresql_conf.h"
+#include "apps/dev/dev_rest_watch.h"
 #include "base/clock.h"
 #include "base/json_fields.h"
+#include "base/notice.h"
 #include "fs/postgres/markers.h"
 #include "net/cert_make.h"
 #include "pg/cluster/owner.h"
@@ -173,6 +175,8 @@ int dev_server_start_with(const struct dev_project *p, const char *branch,
     pfs_pg_release_port(); /* a restart must get the same one */
     if (!err)
         fputs(out->notices.s, stderr);
+    if (!err && how->is_copied && dev_rest_watch_start(p, out))
+        pfs_notice("warning: copies of this database may start slowly: %s", pfs_err_message());
     pfs_pg_settings_release(&o.settings);
     return err;
 }
@@ -288,6 +292,7 @@ static int plan_start(const struct dev_project *p, const struct dev_database *db
                       const struct pfs_dev_spec *d, struct pfs_dev_metadata *metadata,
                       struct dev_start *out)
 {
+    const struct pfs_dev_record *record = dev_record_named(p, db->branch.s);
     bool is_first = false;
     int err;
 
@@ -301,6 +306,7 @@ static int plan_start(const struct dev_project *p, const struct dev_database *db
         err = pfs_dev_metadata_save(dev_root(p, db->branch.s).s, metadata);
     }
     out->may_run_jobs = true;
+    out->is_copied = record && !record->run;
     out->keeps = PFS_PG_KEEPS_SLOTS;
     if (metadata->has_own_jobs)
         out->keeps |= PFS_PG_KEEPS_JOBS;

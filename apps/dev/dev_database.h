@@ -37,6 +37,7 @@ struct dev_start {
     unsigned keeps;              /* flags of enum pfs_pg_kept */
     /* A line in pagefs.conf may turn scheduled jobs on, even if `keeps` doesn't include them. */
     bool may_run_jobs;
+    bool is_copied; /* runs and other databases are made from it: see dev_rest_watch.h */
 };
 /* Like dev_server_start(), for a cluster from dev_cluster_find(). */
 int dev_server_start_with(const struct dev_project *p, const char *branch,

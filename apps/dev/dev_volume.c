@@ -6,6 +6,7 @@
 #include "apps/dev/dev_json.h"
 #include "base/array.h"
 #include "fs/client/client.h"
+#include "pg/cluster/scratch_databases.h"
 
 #define NO_HISTORY_NS 1 /* 0 would mean the volume's retention */
 
@@ -19,7 +20,9 @@ static int ask(const struct dev_project *p, json_t *request, const struct pfs_js
     int err;
 
     assert(dev_project_is_open(p));
-    err = pfs_client_ask_new(p->place.volume, request, &reply);
+    err = request ? pfs_pg_capture_and_ask(p->place.volume, request, &reply)
+                  : pfs_fail(PFS_EINVAL, "a name is not UTF-8, or memory ran out");
+    json_decref(request);
     if (!err && fields)
         err = pfs_dev_json_read_reply(fields, reply, out);
     json_decref(reply);

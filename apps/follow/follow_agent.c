@@ -29,6 +29,7 @@
 #include "pg/policy/follower_gaps.h"
 #include "pg/policy/import_source.h"
 #include "pg/policy/keep_warm.h"
+#include "pg/policy/rest_checkpoint.h"
 
 #define UNFENCE_MS    10000
 #define TURN_MS       1000
@@ -54,6 +55,7 @@ struct agent {
     struct pfs_subscriber *subscriber;
     struct pfs_pg_session *source, *local;
     struct pfs_follow_mark mark;
+    struct pfs_pg_rest rest;
 
     struct pfs_follow_progress progress;
     uint64_t turn_ns; /* when this turn began */
@@ -448,6 +450,19 @@ static int check_stall(struct agent *a)
     return err;
 }
 
+/* Only for a logical follower: a standby can't make a checkpoint that its source hasn't made. The
+ * server finishes the statement without the session, so following goes on meanwhile. */
+static void checkpoint_if_at_rest(struct agent *a)
+{
+    struct pfs_pg_session *s;
+
+    if (!pfs_pg_rest_poll(&a->rest, &a->server.cluster) ||
+        pfs_follow_server_connect(&a->server, &s))
+        return;
+    pfs_pg_sql_send(s, "checkpoint");
+    pfs_pg_sql_close(&s);
+}
+
 /* Errors: PFS_ESTALE a new copy helps; PFS_ECHANGED so it does, but the user has to ask for it. */
 static int turn(struct agent *a)
 {
@@ -470,6 +485,8 @@ static int turn(struct agent *a)
         err = a->mark.is_logical ? advance_subscriber(a, &at) : ask_standby(a, &at);
     if (!err)
         err = note_progress(a, at);
+    if (!err && a->mark.is_logical)
+        checkpoint_if_at_rest(a);
     if (err && err != PFS_EAGAIN)
         return err;
     if (source_err)

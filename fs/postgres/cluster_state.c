@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "fs/postgres/markers.h"
 #include "fs/postgres/pg_data_dir.h"
 #include "fs/postgres/timeline.h"
 #include "fs/postgres/wal/pg_segments.h"
@@ -17,6 +18,20 @@
 
 /* --- paths ------------------------------------------------------------------------------------ */
 
+/* In a cluster with scratch databases, the others are no longer in `base`. */
+static int find_name(struct pfs_tree *tree, uint64_t dir, const char *name, struct pfs_attr *attr)
+{
+    struct pfs_attr own;
+    int err = pfs_named_find(tree, dir, name, attr);
+
+    if (err || !attr->ino || !S_ISLNK(attr->mode) || strcmp(name, "base") != 0)
+        return err;
+    err = pfs_named_find(tree, dir, PFS_PG_OWN_BASE, &own);
+    if (!err && own.ino)
+        *attr = own;
+    return err;
+}
+
 int pfs_pg_find_path(struct pfs_tree *tree, uint64_t from, const char *path, uint64_t *out)
 {
     char *copy = strdup(path), *rest = NULL;
@@ -25,7 +40,7 @@ int pfs_pg_find_path(struct pfs_tree *tree, uint64_t from, const char *path, uin
 
     for (char *name = err ? NULL : strtok_r(copy, "/", &rest); name && attr.ino && !err;
          name = strtok_r(NULL, "/", &rest))
-        err = pfs_named_find(tree, attr.ino, name, &attr);
+        err = find_name(tree, attr.ino, name, &attr);
     free(copy);
     *out = err ? 0 : attr.ino;
     return err;

@@ -51,6 +51,11 @@
 #define PFS_PG_COPY_PID_FILE "pagefs-postgres.pid" /* a copy's external_pid_file */
 #define PFS_PG_SERVER_LOG    "pagefs-postgres.log"
 
+/* While a cluster has scratch databases (pg/cluster/scratch_databases.h). */
+#define PFS_PG_SCRATCH_MARK "pagefs.scratch"  /* the branch whose server uses them */
+#define PFS_PG_OWN_BASE     "pagefs.base"     /* the directory that was `base` before */
+#define PFS_PG_CAPTURE_DIR  "pagefs.base.new" /* copies of them, for a new branch */
+
 /* Work in progress, which means nothing in a copy. */
 #define PFS_PG_DRAFT        "pagefs.tmp"      /* the new content of a file that is being replaced */
 #define PFS_PG_KEY_DRAFT    "pagefs.tmp.key"  /* like PFS_PG_DRAFT, for a file with a private key */

@@ -65,6 +65,10 @@ int pfs_pg_cluster_open(const char *root, const char *pgdata, const char *bindir
 /* Read the cluster's control file as its owner. Errors: those of pfs_pg_control_read(). */
 int pfs_pg_cluster_control(const struct pfs_pg_cluster *c, enum pfs_pg_control_part need,
                            struct pfs_pg_control *out) PFS_MUST_USE;
+/* Read the control file, and find the end of the WAL that is in the files. The server may run.
+ * Errors: those of pfs_pg_cluster_control() and pfs_pg_wal_walk(). */
+int pfs_pg_cluster_wal_end(const struct pfs_pg_cluster *c, struct pfs_pg_control *control,
+                           pfs_lsn *end) PFS_MUST_USE;
 /* Whether pagefs doesn't know the version of a cluster, which is found as by pfs_pg_cluster_find().
  * The error message then says what doesn't work. False if the cluster can't be read. */
 bool pfs_pg_version_is_unknown(const char *root, const char *pgdata);

@@ -13,6 +13,7 @@
 #include "base/child.h"
 #include "base/clock.h"
 #include "base/path.h"
+#include "fs/postgres/wal/pg_wal_reader.h"
 #include "fs/tree/tree.h"
 #include "pg/cluster/cluster.h"
 #include "pg/cluster/owner.h"
@@ -130,6 +131,19 @@ int pfs_pg_cluster_control(const struct pfs_pg_cluster *c, enum pfs_pg_control_p
                            struct pfs_pg_control *out)
 {
     return read_control(c, c->data, need, out);
+}
+
+int pfs_pg_cluster_wal_end(const struct pfs_pg_cluster *c, struct pfs_pg_control *control,
+                           pfs_lsn *end)
+{
+    int err = pfs_pg_cluster_control(c, PFS_PG_CONTROL_HEAD, control);
+
+    if (err)
+        return err;
+    pfs_pg_owner_begin(c);
+    err = pfs_pg_wal_end_of_dir(pfs_path("%s/pg_wal", c->data).s, control, end);
+    pfs_pg_owner_end();
+    return err;
 }
 
 bool pfs_pg_version_is_unknown(const char *root, const char *pgdata)

@@ -14,6 +14,7 @@
 #include "fs/tree/tree.h"
 #include "pg/cluster/cluster.h"
 #include "pg/cluster/owner.h"
+#include "pg/cluster/scratch_databases.h"
 
 /* Find the length of a path's first part that leads to the root of its branch; the rest is the same
  * in every branch. 0: the path isn't on a mount of that device. The path has no links. */
@@ -308,6 +309,8 @@ int pfs_pg_cluster_each_part(const char *data, pfs_pg_part_cb *cb, void *ctx)
 
 static int turn_part(void *original, const char *data, const char *name)
 {
+    if (strncmp(name, "base", strlen("base")) == 0 && pfs_pg_scratch_is_linked(data))
+        return 0; /* the scratch directory is this branch's own */
     return turn_link(data, name, *(const bool *)original);
 }
 
@@ -318,7 +321,8 @@ int pfs_pg_cluster_redirect_links(const struct pfs_pg_cluster *c, bool original)
 
     if (!realpath(c->data, data))
         return pfs_fail_errno(errno, "%s", c->data);
-    if ((err = pfs_exclusive_backup_cancel(data)) || (err = pfs_pg_cluster_unlock_tablespaces(c)) ||
+    if ((err = pfs_pg_scratch_take_in(c)) || (err = pfs_exclusive_backup_cancel(data)) ||
+        (err = pfs_pg_cluster_unlock_tablespaces(c)) ||
         (err = pfs_pg_cluster_each_part(data, turn_part, &original)))
         return err;
     return check_recovery(c, data, original);

@@ -13,6 +13,7 @@
 #include "pg/cluster/isolation.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/pending_timeline.h"
+#include "pg/cluster/scratch_databases.h"
 #include "pg/cluster/unlogged.h"
 #include "pg/policy/copy_settings.h"
 #include "pg/policy/import_source.h"
@@ -143,8 +144,10 @@ int pfs_pg_instance_prepare(struct pfs_pg_instance *i)
 {
     const struct pfs_pg_plan *plan = &i->plan;
     struct pfs_pg_cluster *c = i->cluster;
-    int err = make_plan(i);
+    int err = pfs_pg_scratch_take_in(c);
 
+    if (!err)
+        err = make_plan(i);
     if (!err && !plan->follows)
         err = pfs_pg_source_leave(c);
     if (!err) /* what an interrupted recovery has left */

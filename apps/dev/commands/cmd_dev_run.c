@@ -10,6 +10,7 @@
 #include "apps/dev/address/dev_address.h"
 #include "apps/dev/commands/cmd_dev.h"
 #include "apps/dev/dev_cleanup.h"
+#include "apps/dev/dev_scratch.h"
 #include "apps/dev/git/dev_origin.h"
 #include "apps/rehearse/commands/rehearsal_command.h"
 #include "base/backoff.h"
@@ -132,7 +133,7 @@ static int rehearse(struct cmd_rehearsal *r, struct cmd_rehearsal_copy copy, cha
 }
 
 /* r: NULL unless it is a rehearsal, whose times must not include a recovery. */
-static int run_on_copy(struct dev_call *c, struct cmd_rehearsal *r, char **argv,
+static int run_on_copy(struct dev_call *c, struct cmd_rehearsal *r, bool has_scratch, char **argv,
                        struct run_locks *locks)
 {
     static const char *const without_libpq[] = {PFS_PG_NO_LIBPQ "=on", NULL};
@@ -140,6 +141,7 @@ static int run_on_copy(struct dev_call *c, struct cmd_rehearsal *r, char **argv,
         .name = c->name, .conninfo = c->db.url.s, .traits.is_logical = true};
     const char *given = getenv("PGOPTIONS");
     const struct pfs_path options = pfs_path("%s", given ? given : "");
+    struct dev_scratch scratch = {0};
     int err;
 
     if (r)
@@ -153,6 +155,9 @@ static int run_on_copy(struct dev_call *c, struct cmd_rehearsal *r, char **argv,
         make_baseline(c, &copy, &locks->baseline_fd);
     if (!err && !r)
         err = offer_at_addresses(c, locks->copy_fd);
+    if (!err && has_scratch &&
+        dev_scratch_begin(&scratch, &c->project, c->db.branch.s, &c->db.at.cluster))
+        pfs_notice("warning: new databases will be slower: %s", pfs_err_message());
     err = dev_project_close(&c->project, err);
     if (!err)
         err = pfs_canceled();
@@ -165,7 +170,8 @@ static int run_on_copy(struct dev_call *c, struct cmd_rehearsal *r, char **argv,
     if (!r) /* a rehearsal has its own guard */
         setenv(PFS_DEV_RUN_VARIABLE, c->project.dir.s, 1);
     cmd_run_catch_signals();
-    return r ? rehearse(r, copy, argv) : cmd_run_command(argv, NULL, NULL, NULL, NULL);
+    return r ? rehearse(r, copy, argv)
+             : cmd_run_command(argv, NULL, NULL, dev_scratch_watch, &scratch);
 }
 
 static int run(const struct cmd *cmd, int argc, char **argv)
@@ -173,26 +179,32 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     const struct pfs_path name = pfs_path("run/%012" PRIx64, pfs_random_id() >> 16);
     struct dev_call c = {.name = name.s, .db.pins = true};
     struct cmd_rehearsal r = CMD_REHEARSAL_DEFAULTS;
-    struct pfs_option options[] = {{"from", 'f', "NAME[@TIME]",
+    const bool is_rehearsal = cmd != &cmd_dev_run;
+    bool no_scratch = false;
+    const struct pfs_option from = {"from", 'f', "NAME[@TIME]",
                                     "the database to copy (default: the one that is checked out)",
-                                    .text = &c.from},
-                                   CMD_URL_DATABASE(&c.database),
-                                   CMD_URL_ROLE(&c.role),
-                                   CMD_REHEARSAL_OPTIONS(&r),
-                                   {0}};
+                                    .text = &c.from};
+    const struct pfs_option of_run[] = {from,
+                                        CMD_URL_DATABASE(&c.database),
+                                        CMD_URL_ROLE(&c.role),
+                                        {"no-scratch", 0, NULL,
+                                         "keep new databases in the volume, like the others",
+                                         .flag = &no_scratch},
+                                        {0}};
+    const struct pfs_option of_rehearsal[] = {
+        from, CMD_URL_DATABASE(&c.database), CMD_URL_ROLE(&c.role), CMD_REHEARSAL_OPTIONS(&r), {0}};
+    const struct pfs_option *options = is_rehearsal ? of_rehearsal : of_run;
     struct run_locks locks = {-1, -1};
     int code;
 
-    if (cmd == &cmd_dev_run)
-        cmd_rehearsal_drop_options(options, &r);
     code = cmd_options_and_operands(cmd, argc, argv, options, 1, argc, "the command is missing");
-    if (code < 0 && cmd != &cmd_dev_run) {
+    if (code < 0 && is_rehearsal) {
         r.guard.redirected = usual_address();
         code = cmd_rehearsal_prepare(&r, argv);
     }
     if (code >= 0)
         return code;
-    code = run_on_copy(&c, cmd == &cmd_dev_run ? NULL : &r, argv, &locks);
+    code = run_on_copy(&c, is_rehearsal ? &r : NULL, !is_rehearsal && !no_scratch, argv, &locks);
     cmd_rehearsal_release(&r);
     if (locks.baseline_fd >= 0)
         close(locks.baseline_fd);
@@ -383,7 +395,9 @@ const struct cmd cmd_dev_run = {
     .help = "Copy a database, run the command, and delete the copy. The command gets\n"
             "DATABASE_URL, PGHOST, PGPORT, PGUSER, PGPASSWORD and PGDATABASE, and the copy's\n"
             "name in PAGEFS_DB. For the command, the URL of `pagefs dev up` also leads to the\n"
-            "copy. Signals are passed on.\n",
+            "copy. Signals are passed on.\n"
+            "Databases that the command creates are kept in memory, or on disk if memory is\n"
+            "short, which makes tests that clone a template faster.\n",
     .exit_codes = CMD_RUN_EXIT_CODES,
     .usage_code = CMD_RUN_FAILED,
     .options_first = true,

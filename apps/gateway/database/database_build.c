@@ -339,6 +339,23 @@ int pfs_db_checkpoint(const struct pfs_db *db, const char *volume, const char *s
     return err;
 }
 
+/* The server finishes the statement without the session, so the database isn't held that long. */
+void pfs_db_checkpoint_if_at_rest(struct pfs_db *db, const char *volume)
+{
+    struct pfs_pg_session *s = NULL;
+    struct pfs_pg_cluster c;
+    struct pfs_path root;
+
+    if (db->replica || db->record.settings.read_only || db->record.stage != PFS_DB_READY)
+        return;
+    if (pfs_db_root(db, volume, &root) || pfs_pg_cluster_find(root.s, db->all->config.pgdata, &c) ||
+        !pfs_pg_rest_poll(&db->rest, &c))
+        return;
+    if (open_if_running(db, volume, &s) == 0 && s)
+        pfs_pg_sql_send(s, "checkpoint");
+    pfs_pg_sql_close(&s);
+}
+
 /* --- all of it -------------------------------------------------------------------------------- */
 
 /* A database that can't be built is removed, unless its mask has failed: that stays to be seen. */

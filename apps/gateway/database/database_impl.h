@@ -34,6 +34,7 @@
 #include "fs/api/scope.h"
 #include "pg/cluster/cluster.h"
 #include "pg/copy/temp_lifecycle.h"
+#include "pg/policy/rest_checkpoint.h"
 #include "pg/roles/database_role.h"
 
 #define PFS_DB_ROLE_PREFIX "pagefs_" /* followed by 20 hexadecimal digits */
@@ -62,6 +63,7 @@ struct pfs_db {
 
     /* Only for the holder: the database's settings before the change that is under way; or NULL. */
     const struct pfs_db_settings *old_settings;
+    struct pfs_pg_rest rest; /* only for the holder */
 
     /* Guarded by mu. */
     bool held;
@@ -250,6 +252,8 @@ int pfs_db_server_start(struct pfs_db *db, const struct pfs_db_view *view,
  * pfs_db_server_admit(). */
 int pfs_db_server_enter(struct pfs_db *db, const struct pfs_db_view *view,
                         struct pfs_pg_cluster *c) PFS_MUST_USE;
+/* Find the root of the database's branch in the volume's mount. */
+int pfs_db_root(const struct pfs_db *db, const char *volume, struct pfs_path *out) PFS_MUST_USE;
 /* Admit the server: let the database's roles log in, and nobody else. */
 int pfs_db_server_admit(struct pfs_db *db) PFS_MUST_USE;
 /* Reserve, start and admit the server of a database that is ready, unless it runs.
@@ -358,6 +362,8 @@ int pfs_db_add_role(struct pfs_db *db, const struct pfs_db_view *view,
                     const char *role) PFS_MUST_USE;
 /* Have the server on the source branch of a new database make a checkpoint, if one runs there. */
 int pfs_db_checkpoint(const struct pfs_db *db, const char *volume, const char *source) PFS_MUST_USE;
+/* Begin a checkpoint if the database's server has come to rest (pg/policy/rest_checkpoint.h). */
+void pfs_db_checkpoint_if_at_rest(struct pfs_db *db, const char *volume);
 /* Delete a database with its branch. */
 int pfs_db_remove(struct pfs_db *db, const struct pfs_db_caller *caller,
                   struct pfs_db_view *view) PFS_MUST_USE;

@@ -400,17 +400,25 @@ static int spawn(struct pfs_db *db, const struct pfs_db_view *view, const char *
     return err;
 }
 
-static int open_cluster(const struct pfs_db *db, const struct pfs_db_view *view,
-                        struct pfs_path *root, struct pfs_pg_cluster *c)
+int pfs_db_root(const struct pfs_db *db, const char *volume, struct pfs_path *out)
 {
     char *mount;
-    const int err = pfs_find_mount(view->volume, &mount);
+    const int err = pfs_find_mount(volume, &mount);
 
     if (err)
         return err;
-    *root = pfs_path("%s/branches/%s", mount, db->branch);
+    *out = pfs_path("%s/branches/%s", mount, db->branch);
     free(mount);
-    return pfs_pg_cluster_open(root->s, db->all->config.pgdata, db->all->config.bindir, c);
+    return 0;
+}
+
+static int open_cluster(const struct pfs_db *db, const struct pfs_db_view *view,
+                        struct pfs_path *root, struct pfs_pg_cluster *c)
+{
+    const struct pfs_databases_config *config = &db->all->config;
+    const int err = pfs_db_root(db, view->volume, root);
+
+    return err ? err : pfs_pg_cluster_open(root->s, config->pgdata, config->bindir, c);
 }
 
 /* Only root reaches the socket, and the port passes on no other roles than those of the record. */

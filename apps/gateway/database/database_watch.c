@@ -100,6 +100,8 @@ static void tend(struct pfs_db *db)
         stop_if_idle(db);
     if (pfs_db_find_volume(db, &volume) || check_branch(db, &view))
         pfs_log_debug("db", "database '%s': %s", pfs_db_decode(db->branch).s, pfs_err_message());
+    else if (db->server == PFS_DB_RUNNING)
+        pfs_db_checkpoint_if_at_rest(db, volume.s);
     json_decref(view.answer);
 }
 

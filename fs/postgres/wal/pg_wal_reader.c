@@ -423,17 +423,39 @@ static int read_segments(void *segments, pfs_lsn lsn, void *buf, size_t size, si
     return pfs_pg_segments_read(segments, lsn, buf, size, got);
 }
 
+/* Release the segments even after an error. */
+static int open_dir(const char *dir, const struct pfs_pg_control *control, uint32_t timeline,
+                    struct pfs_pg_segments *segments, struct pfs_pg_wal_source *source)
+{
+    int err;
+
+    *segments = (struct pfs_pg_segments){0};
+    *source = (struct pfs_pg_wal_source){control->shape, read_segments, segments};
+    err = source->shape.segment_bytes ? 0 : find_shape(dir, control->system_id, &source->shape);
+    return err ? err : pfs_pg_segments_init(segments, dir, source->shape.segment_bytes, timeline);
+}
+
 int pfs_pg_wal_walk(const char *dir, const struct pfs_pg_control *control, uint32_t timeline,
                     pfs_lsn from, pfs_pg_record_cb *cb, void *ctx)
 {
-    struct pfs_pg_segments segments = {0};
-    struct pfs_pg_wal_source source = {control->shape, read_segments, &segments};
-    int err = source.shape.segment_bytes ? 0 : find_shape(dir, control->system_id, &source.shape);
+    struct pfs_pg_segments segments;
+    struct pfs_pg_wal_source source;
+    int err = open_dir(dir, control, timeline, &segments, &source);
 
     if (!err)
-        err = pfs_pg_segments_init(&segments, dir, source.shape.segment_bytes, timeline);
-    if (!err)
         err = pfs_pg_wal_read(&source, from, cb, ctx);
+    pfs_pg_segments_release(&segments);
+    return err;
+}
+
+int pfs_pg_wal_end_of_dir(const char *dir, const struct pfs_pg_control *control, pfs_lsn *out)
+{
+    struct pfs_pg_segments segments;
+    struct pfs_pg_wal_source source;
+    int err = open_dir(dir, control, control->timeline, &segments, &source);
+
+    if (!err)
+        err = pfs_pg_wal_end(&source, control->redo, out);
     pfs_pg_segments_release(&segments);
     return err;
 }

@@ -109,6 +109,10 @@ int pfs_pg_wal_end(const struct pfs_pg_wal_source *source, pfs_lsn floor,
 int pfs_pg_wal_walk(const char *dir, const struct pfs_pg_control *control, uint32_t timeline,
                     pfs_lsn from, pfs_pg_record_cb *cb, void *ctx) PFS_MUST_USE;
 
+/* Like pfs_pg_wal_end(), for those files of the timeline that the last checkpoint is on. */
+int pfs_pg_wal_end_of_dir(const char *dir, const struct pfs_pg_control *control,
+                          pfs_lsn *out) PFS_MUST_USE;
+
 /* Get the last record that pfs_pg_wal_walk() would visit, without its data. out->lsn is 0 if there
  * is none. */
 int pfs_pg_wal_last(const char *dir, const struct pfs_pg_control *control, uint32_t timeline,

@@ -1,4 +1,4 @@
-#include "apps/ha/server_pause.h"
+#include "pg/cluster/server_pause.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -10,11 +10,13 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/cancel.h"
 #include "base/child.h"
 #include "base/detach.h"
 #include "base/proc_stat.h"
 
 #define GUARD_POLL_MS 500
+#define STOP_POLL_MS  1
 
 /* Returns false if the process is stopped, or doesn't exist. Allocates nothing, for the guard. */
 static bool runs(pid_t pid, pid_t *parent_out)
@@ -86,23 +88,64 @@ static int start_guard(struct pfs_server_pause *p)
     return 0;
 }
 
+/* A process stops only when it has finished its system call. */
+static int await_stop(const struct pfs_server_pause *p, pid_t pid)
+{
+    struct pfs_proc_stat process;
+    int err = 0;
+
+    while (!err && pfs_proc_stat_read(pid, &process) && process.state != PFS_PROC_STOPPED &&
+           process.state != PFS_PROC_ZOMBIE) {
+        (void)poll(NULL, 0, STOP_POLL_MS);
+        err = pfs_server_pause_has_lapsed(p) ? pfs_fail(PFS_EAGAIN, "the server was resumed")
+                                             : pfs_canceled();
+    }
+    return err;
+}
+
 /* Each child of the postmaster has a session of its own, so no one signal reaches them all. */
-int pfs_server_pause(struct pfs_server_pause *p, pid_t server)
+static int stop_children(struct pfs_server_pause *p)
 {
     const struct dirent *entry;
     DIR *dir = opendir("/proc");
+    int err = 0;
+
+    if (!dir)
+        return pfs_fail_errno(errno, "/proc");
+    while (!err && (entry = readdir(dir)))
+        if (atoi(entry->d_name) > 0 && atoi(entry->d_name) != p->server)
+            err = stop(p, atoi(entry->d_name));
+    closedir(dir);
+    return err;
+}
+
+/* The postmaster comes first, so that it starts no more processes. */
+static int stop_postmaster(struct pfs_server_pause *p, pid_t server)
+{
     int err;
 
     p->server = server;
-    if (!dir)
-        return pfs_fail_errno(errno, "/proc");
     err = start_guard(p);
+    return err ? err : stop(p, server);
+}
+
+int pfs_server_pause(struct pfs_server_pause *p, pid_t server)
+{
+    const int err = stop_postmaster(p, server);
+
+    return err ? err : stop_children(p);
+}
+
+int pfs_server_pause_and_wait(struct pfs_server_pause *p, pid_t server)
+{
+    int err = stop_postmaster(p, server);
+
     if (!err)
-        err = stop(p, server); /* first, so that it starts no more */
-    while (!err && (entry = readdir(dir)))
-        if (atoi(entry->d_name) > 0 && atoi(entry->d_name) != server)
-            err = stop(p, atoi(entry->d_name));
-    closedir(dir);
+        err = await_stop(p, server);
+    if (!err)
+        err = stop_children(p);
+    for (unsigned i = 0; i < p->n && !err; i++)
+        err = await_stop(p, p->pids[i]);
     return err;
 }
 

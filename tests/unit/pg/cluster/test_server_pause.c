@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "apps/ha/server_pause.h"
+#include "pg/cluster/server_pause.h"
 
 static void await(pid_t pid, int what)
 {

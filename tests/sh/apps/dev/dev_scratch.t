@@ -1,0 +1,156 @@
+#!/bin/bash
+# tier: full
+# sanitizers: address
+# The databases that a command of `dev run` creates stay out of the volume, and yet each copy of the
+# run is complete, or says that it isn't.
+. "$(dirname "$0")/../../dev_lib.sh"
+developer
+mount -t tmpfs -o size=3G tmpfs /dev/shm || bail 'no memory'
+main=$(dev init shop.dump 2>"$T/init.log") || bail "no database: $(<"$T/init.log")"
+project=$(project_dir)
+
+# hold [OPTION…]: begin a run that lasts until `finish`. Sets $name, $url and $data.
+hold() {
+    spawn "${as_me[@]}" pagefs dev run "$@" -- sh -c 'echo "$PAGEFS_DB $DATABASE_URL" >draft
+        mv draft began; while test -e began; do sleep 0.1; done'
+    runner=$!
+    wait_for 60 test -e began && read -r name url <began || bail 'no run'
+    data=$project/mount/branches/${name/\//%2F}/data
+}
+finish() { rm began && wait "$runner"; }
+in_db() { at "${1%/*}/$2" "$3"; } # URL DATABASE SQL
+# create NAME: a database whose rows are only in its files, since a checkpoint follows.
+create() {
+    at "$url" "create database $1" &&
+        in_db "$url" "$1" 'create table t as select generate_series(1, 1000) i' &&
+        quietly dev_checkpoint
+}
+dev_checkpoint() { at "$url" 'create database flush' && at "$url" 'drop database flush'; }
+oid_of() { at "$url" "select oid from pg_database where datname = '$1'"; }
+is_below() { [[ $(me realpath "$data/base/$(oid_of "$1")") = "$2"/* ]]; }
+leftovers() { find /dev/shm -maxdepth 1 -name 'pagefs-run-*' && ls "$project/volume.scratch"; }
+rows='select count(*) from t'
+psql_at() { me pagefs psql "$1" -U 'the app' -d "$2" -XAtq "${@:3}"; } # POINT DATABASE OPTION…
+rows_at() { psql_at "$1" "$2" -c "$rows"; }
+states() { ps -o state= --ppid "$server" -p "$server" | sort -u | xargs; }
+is_paused() { test "$(states)" = T; }
+is_running() { [[ $(states) != *T* ]]; }
+
+# ---- where databases go --------------------------------------------------------------------------
+
+hold
+create tests
+ok 'a new database is in memory' is_below tests /dev/shm
+ok 'an earlier one stays in the volume' is_below "${url##*/}" "$data"
+at "$url" 'create database clone template tests'
+outputs 'a clone has its rows' 1000 in_db "$url" clone "$rows"
+outputs 'it is dropped without a warning' '' eval 'at "$url" "drop database clone" 2>&1'
+outputs 'temporary files are on disk' "$project/volume.scratch/${name/\//%2F}/tmp" \
+    me realpath "$data/base/pgsql_tmp"
+
+server=$(me head -n1 "$data/postmaster.pid")
+in_db "$url" tests 'insert into t values (0)'
+victim=$(pgrep -P "$server" -f 'background writer')
+kill -KILL "$victim"
+has_recovered() { ! kill -0 "$victim" 2>/dev/null && in_db "$url" tests 'select' 2>/dev/null; }
+wait_for 60 has_recovered
+outputs 'it survives a crash of the server' 1001 in_db "$url" tests "$rows"
+quietly dev stop "$name" && quietly dev url "$name"
+outputs '... and a restart' 1001 in_db "$url" tests "$rows"
+server=$(me head -n1 "$data/postmaster.pid")
+
+# ---- copies of the run ---------------------------------------------------------------------------
+
+in_db "$url" tests 'delete from t where i = 0'
+at "$url" 'delete from orders where id = 3'
+says 'public.orders' 'the log of an earlier database has its names' me pagefs pg log "$name"
+outputs 'psql on a copy' 1000 rows_at "$name" tests
+outputs 'a run on a copy' 1000 dev run --from "$name" -- psql -XAtc "$rows" tests
+quietly me pagefs branch create kept --from "$name"
+quietly me pagefs snapshot create moment --of "$name"
+in_db "$url" tests 'delete from t where i > 500'
+outputs 'a snapshot' 1000 rows_at moment tests
+ok 'an export' me pagefs export "$name" "$T/home/export"
+ok '... has no link to the run' test -z "$(find "$T/home/export" -type l -o -name 'pagefs.base*')"
+port=$(free_port)
+quietly me "$PGBIN/pg_ctl" -D "$T/home/export/data" -l "$T/home/export.log" \
+    -o "-p $port -k $T/home -c listen_addresses=127.0.0.1" start ||
+    bail "the export doesn't start: $(<"$T/home/export.log")"
+adopt "$(head -n1 "$T/home/export/data/postmaster.pid")"
+outputs '... and plain Postgres finds the rows' 500 in_db "${url%:*}:$port/" tests "$rows"
+quietly me "$PGBIN/pg_ctl" -D "$T/home/export/data" stop
+
+quietly dev_checkpoint
+past=$name@$(now)
+outputs 'a past state has the earlier databases' 2 psql_at "$past" "${url##*/}" -c "$count"
+fails 2 'may lack databases' '... says what it lacks' rows_at "$past" tests
+fails 2 'subdirectory .* is missing' '... and refuses connections to that' rows_at "$past" tests
+
+# A client writes to two tables in each transaction.
+in_db "$url" tests 'create table a (i int primary key); create table b (like a including all)'
+echo "with n as (insert into a select count(*) from a returning i) insert into b table n;" >pair.sql
+spawn "$PGBIN/pgbench" -n -T 600 -f pair.sql "${url%/*}/tests"
+client=$!
+for round in 1 2 3; do
+    quietly dev_checkpoint
+    before=$(in_db "$url" tests 'select count(*) from a')
+    outputs "copy $round of a busy run has whole transactions, and all that were committed" t \
+        psql_at "$name" tests -c 'set enable_seqscan = off' \
+        -c "select count(*) >= $before and count(*) = (select count(*) from b) from a"
+done
+kill -ALRM "$client"
+ok '... and the client has noticed nothing' wait "$client"
+
+# ---- a command that is killed while it copies ----------------------------------------------------
+
+mkdir stalling
+printf '%s\n' '#!/bin/sh' "/bin/cp \"\$@\" && touch $PWD/copied && exec sleep 600" >stalling/cp
+chmod -R a+rx stalling
+spawn "${as_me[@]}" "PATH=$PWD/stalling:$T/bin:/usr/bin" pagefs branch create never --from "$name"
+copier=$!
+wait_for 60 test -e copied
+ok 'the server is paused for a copy' is_paused
+kill -KILL "$copier" && wait "$copier" 2>/dev/null
+ok '... and goes on if the command is killed' wait_for 60 is_running
+in_db "$url" tests 'delete from t where i > 400' && quietly dev_checkpoint
+fails 2 'may lack databases' '... whose files are never used' rows_at "$name@$(now)" tests
+
+ok 'a reset to the run' dev reset --from "$name"
+ok 'the run ends' finish
+outputs '... and leaves nothing behind' '' leftovers
+main=$(dev url)
+outputs 'the reset has kept the new database' 400 in_db "$main" tests "$rows"
+outputs '... and the change to the earlier one' 2 at "$main" "$count"
+outputs 'a branch has it, too' 1000 in_db "$(dev url kept)" tests "$rows"
+ok '... in the volume' me test ! -L "$project/mount/branches/kept/data/base"
+
+# ---- little memory -------------------------------------------------------------------------------
+
+hold
+create early
+fallocate -l 1G /dev/shm/other
+has_switched() { grep -q 'further databases go to disk' "$T/spawn.$runner.log"; }
+ok 'a run notices that memory is short' wait_for 60 has_switched
+at "$url" 'create database late template early'
+ok '... and puts the next database on disk' is_below late "$project/volume.scratch"
+outputs 'a copy has those in memory' 1000 rows_at "$name" early
+outputs '... and those on disk' 1000 rows_at "$name" late
+kill -KILL "$runner"
+finish 2>/dev/null
+quietly dev list
+outputs 'the next command removes what a killed run has left' '' leftovers
+
+hold
+create first
+ok 'with little memory, a run begins on disk' is_below first "$project/volume.scratch"
+finish
+rm /dev/shm/other
+
+hold --no-scratch
+create inside
+ok 'with --no-scratch, a new database is in the volume' is_below inside "$data"
+finish
+url=$main data=$project/mount/branches/main/data
+create durable
+ok 'outside a run, too' is_below durable "$data"
+done_testing
