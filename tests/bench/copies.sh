@@ -59,7 +59,13 @@ wal_mib() {
     query 'SELECT (pg_current_wal_lsn() - redo_lsn) / 2 ^ 20 FROM pg_control_checkpoint()'
 }
 
-no_page_is_pending() { pagefs status -j | jq -e '.lazy_redo == null' >/dev/null; }
+# wait_for and jq would take too much CPU time from what is measured.
+await_full_speed() {
+    local status
+    while status=$(pagefs status -j) || die 'no status'; [[ $status = *'"lazy_redo"'* ]]; do
+        sleep 0.25
+    done
+}
 
 # time_of ROW COMMAND…
 time_of() {
@@ -69,16 +75,17 @@ time_of() {
     result "$1" "$(seconds_from "$start")"
 }
 
-# use_copy SOURCE: a client asks the gateway for a copy and commits a row. It then runs 1,000 TPC-B
-# transactions and a scan of all accounts, and 1,000 more transactions at full speed, which is when
-# no page is left to recover. Leaves in $parent_tps what the server at $port has done until then.
+# use_copy SOURCE [OPTION of db create…]: a client asks the gateway for a copy and commits a row. It
+# then runs 1,000 TPC-B transactions and a scan of all accounts, and 1,000 more transactions at full
+# speed, which is when no page is left to recover. Leaves in $parent_tps what the server at $port
+# has done until then.
 use_copy() {
     local row=copy-$1 url took start xid watcher
     xid=$(query 'SELECT txid_current()') start=$(now_ns)
-    db_first used 'INSERT INTO pgbench_history (tid) VALUES (0)'
+    db_first used 'INSERT INTO pgbench_history (tid) VALUES (0)' "${@:2}"
     result "$row-commit" "$took"
     {
-        until no_page_is_pending; do sleep 0.25; done # wait_for takes too much CPU time
+        await_full_speed
         result "$row-full" "$(seconds_from "$start")"
     } &
     watcher=$!
@@ -88,6 +95,51 @@ use_copy() {
     parent_tps=$(query "SELECT (txid_current() - $xid) / $(seconds_from "$start")")
     time_of "$row-later" "$PGBIN/pgbench" -n -t 1000 "$url"
     quietly pagefs db delete used || die 'it is not deleted'
+}
+
+# transactions_since COUNT START: the rate of the server at $port, by its statistics
+transactions_since() {
+    query "SELECT (sum(xact_commit) - $1) / $(seconds_from "$2") FROM pg_stat_database"
+}
+
+# Eight readers keep the CPUs busy, and nobody uses the copy. So only the drain recovers its pages.
+leave_copy() {
+    local clients url took start count='SELECT sum(xact_commit) FROM pg_stat_database' before
+    spawn "$PGBIN/pgbench" -p $port -n -S -c 8 -j 2 -T 3600
+    clients=$!
+    sleep "$seconds"
+    before=$(query "$count") start=$(now_ns)
+    sleep $((5 * seconds))
+    result copy-unused-before "$(transactions_since "$before" "$start")"
+    before=$(query "$count") start=$(now_ns)
+    db_first unused 'INSERT INTO pgbench_history (tid) VALUES (0)'
+    await_full_speed
+    result copy-unused-full "$(seconds_from "$start")"
+    result copy-unused-meanwhile "$(transactions_since "$before" "$start")"
+    kill -ALRM "$clients"
+    wait "$clients" || die "$(<"$T/spawn.$clients.log")"
+    quietly pagefs db delete unused || die 'it is not deleted'
+}
+
+# The same work in a database of the gateway, which then comes to rest and makes a checkpoint.
+use_copy_of_managed() {
+    local parent redo
+    parent=$(pagefs db create parent) || die 'no parent'
+    await_full_speed
+    PGOPTIONS='-c synchronous_commit=off' quietly "$PGBIN/pgbench" -n -M prepared -c 4 \
+        -t $((scale * 2500)) "$parent" || die 'pgbench has failed'
+    redo=$(db_query "$parent" 'SELECT pg_current_wal_lsn()')
+    wait_for 120 has_checkpoint_since "$whole/branches/parent/cluster" "$redo" ||
+        die 'no checkpoint'
+    use_copy rested --from parent
+    quietly pagefs db delete parent || die 'the parent is not deleted'
+}
+
+# has_checkpoint_since CLUSTER LSN
+has_checkpoint_since() {
+    local redo
+    redo=$("$PGBIN/pg_controldata" "$1" | sed -n "s/^Latest checkpoint's REDO location: *//p")
+    test "$(query "SELECT '$redo'::pg_lsn >= '$2'")" = t
 }
 
 # One process makes them all, since its start isn't what is measured.
@@ -102,18 +154,25 @@ for i in range(100):
 END
 }
 
+work_after_checkpoint() {
+    query CHECKPOINT
+    PGOPTIONS='-c synchronous_commit=off' pgbench -n -M prepared -c 4 -t $((scale * 2500))
+}
+
 # The primary rests after many transactions without a checkpoint.
 case_copies() {
     local -x PAGEFS_VOLUME=$whole
     local clients psql=(pagefs psql --pg-bindir "$PGBIN" main -Xc 'TABLE pgbench_branches')
     start_apart checkpoint_timeout=1d max_wal_size=100GB
-    query CHECKPOINT
-    PGOPTIONS='-c synchronous_commit=off' pgbench -n -M prepared -c 4 -t $((scale * 2500))
+    work_after_checkpoint
     result copy-wal "$(wal_mib)"
     with_gateway use_copy rested
     time_of copy-psql "${psql[@]}"
     system=plain PAGEFS_LAZY_REDO=off with_gateway use_copy rested
     system=plain PAGEFS_LAZY_REDO=off time_of copy-psql "${psql[@]}"
+    system=managed with_gateway use_copy_of_managed
+    work_after_checkpoint # or the pages that the copies above have redone would serve again
+    with_gateway leave_copy
 
     spawn "$PGBIN/pgbench" -p $port -n -c 4 -T 600
     clients=$!

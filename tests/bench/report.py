@@ -98,6 +98,8 @@ def figures_table(table, measurements, main_run):
         if any(cells):
             lines.append([line.label(row.text, main_run), row.unit, *cells])
     ratios = ["ratio"] * len(table.ratios)
+    if len(table.ratios) > 1:
+        ratios = [f"{table.columns[ours]} / {table.columns[other]}" for ours, other in table.ratios]
     return markdown([table.title, "unit", *table.columns.values(), *ratios], lines, 2)
 
 
