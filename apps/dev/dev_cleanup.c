@@ -136,6 +136,15 @@ static int remove_ended_runs(struct dev_project *p)
     return err;
 }
 
+void dev_remove_ended_runs(struct dev_project *p)
+{
+    if (remove_ended_runs(p))
+        pfs_notice("warning: the database of a `pagefs dev run` stays: %s", pfs_err_message());
+    if (dev_scratch_remove_ended(p))
+        pfs_notice("warning: the scratch databases of a `pagefs dev run` stay: %s",
+                   pfs_err_message());
+}
+
 static bool has_line(const struct pfs_dev_catalog *c, uint64_t line_id)
 {
     for (size_t i = 0; i < c->n_branches; i++)
@@ -173,8 +182,7 @@ void dev_clean_up(struct dev_project *p)
 {
     if (restore_retention(p))
         pfs_notice("warning: the volume keeps no history: %s", pfs_err_message());
-    if (remove_ended_runs(p) || dev_scratch_remove_ended(p))
-        pfs_notice("warning: the database of a `pagefs dev run` stays: %s", pfs_err_message());
+    dev_remove_ended_runs(p);
     if (dev_upgrade_remove_work(p)) /* a running upgrade would have the project's lock */
         pfs_notice("warning: the copy of a killed `pagefs dev upgrade` stays: %s",
                    pfs_err_message());

@@ -20,4 +20,8 @@ struct pfs_path dev_run_lock(uint64_t line_id);
  * and worktrees that are gone. A failure is only a warning, since the next command tries again. */
 void dev_clean_up(struct dev_project *p);
 
+/* The part of dev_clean_up() that removes the copies of runs that have ended, and frees their
+ * memory. */
+void dev_remove_ended_runs(struct dev_project *p);
+
 #endif

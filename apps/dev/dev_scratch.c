@@ -10,6 +10,8 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "apps/dev/dev_cleanup.h"
+#include "apps/dev/dev_database.h"
 #include "base/backoff.h"
 #include "base/bytes.h"
 #include "base/cpu_limit.h"
@@ -166,6 +168,18 @@ static int remove_entry(const char *home, const char *name)
     return err ? err : remove_tree(home, name);
 }
 
+/* A run's branch may outlast the run, as when the user has protected it. */
+static bool is_in_use(const struct dev_project *p, const char *branch)
+{
+    const struct pfs_dev_record *record = dev_record_named(p, branch);
+    struct pfs_pg_server server;
+
+    if (!record || !record->run)
+        return false;
+    dev_server_status(p, branch, &server);
+    return server.pid || dev_lock_holder(p->dir.s, dev_run_lock(record->line_id).s);
+}
+
 int dev_scratch_remove_ended(const struct dev_project *p)
 {
     const struct pfs_path home = pfs_pg_scratch_home(p->volume.s);
@@ -177,9 +191,8 @@ int dev_scratch_remove_ended(const struct dev_project *p)
         return errno == ENOENT ? 0 : pfs_fail_errno(errno, "%s", home.s);
     for (int i = 0; i < n; i++) {
         const char *name = entries[i]->d_name;
-        const struct pfs_dev_record *record = dev_record_named(p, name);
 
-        if (!err && *name != '.' && !(record && record->run))
+        if (!err && *name != '.' && !is_in_use(p, name))
             err = remove_entry(home.s, name);
         free(entries[i]);
     }

@@ -29,7 +29,7 @@ int dev_scratch_begin(struct dev_scratch *s, const struct dev_project *p, const 
 /* Call this often during the run, with the struct dev_scratch. */
 void dev_scratch_watch(void *scratch);
 
-/* Remove the entries whose branches no longer exist or aren't those of runs. */
+/* Remove the entries of runs that have ended, and whose servers have stopped. */
 int dev_scratch_remove_ended(const struct dev_project *p) PFS_MUST_USE;
 
 #endif

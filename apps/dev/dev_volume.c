@@ -20,9 +20,7 @@ static int ask(const struct dev_project *p, json_t *request, const struct pfs_js
     int err;
 
     assert(dev_project_is_open(p));
-    err = request ? pfs_pg_capture_and_ask(p->place.volume, request, &reply)
-                  : pfs_fail(PFS_EINVAL, "a name is not UTF-8, or memory ran out");
-    json_decref(request);
+    err = pfs_pg_capture_and_ask_new(p->place.volume, request, &reply);
     if (!err && fields)
         err = pfs_dev_json_read_reply(fields, reply, out);
     json_decref(reply);

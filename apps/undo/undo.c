@@ -7,6 +7,7 @@
 #include "base/json.h"
 #include "fs/client/client.h"
 #include "fs/postgres/wal/pg_xact_record.h"
+#include "pg/cluster/scratch_databases.h"
 
 #define FIRST_USER_OID  16384
 #define RAISE_EXCEPTION "P0001" /* an SQLSTATE */
@@ -121,7 +122,7 @@ static int take_snapshot(struct pfs_undo_job *job, const char *branch, struct pf
     for (unsigned n = 1; n < 1000 && err == PFS_EEXIST; n++) {
         *name =
             n == 1 ? pfs_path("before-undo-%llu", xid) : pfs_path("before-undo-%llu-%u", xid, n);
-        err = pfs_client_ask_new(
+        err = pfs_pg_capture_and_ask_new(
             job->u->volume,
             json_pack("{s:s,s:s,s:s}", "op", "snapshot.create", "name", name->s, "of", branch),
             NULL);

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/blocking.h"
+#include "fs/postgres/markers.h"
 #include "fs/postgres/pidfiles.h"
 #include "fs/tree/name.h"
 
@@ -51,7 +52,7 @@ static bool is_temp_relation(const char *name)
 
 static enum place place_by_name(const char *name)
 {
-    if (strcmp(name, "base") == 0)
+    if (strcmp(name, "base") == 0 || strcmp(name, PFS_PG_OWN_BASE) == 0)
         return BASE;
     if (is_end(after_number(after(after_number(after(name, "PG_")), "_"))))
         return TABLESPACE;
@@ -119,8 +120,11 @@ static bool is(struct pfs_tree *tree, const struct step *step, enum place place)
 {
     if (step->place != UNSEEN)
         return step->place == place;
-    if (place == BASE || place == SPILLS)
-        return child_of(tree, step->parent, place == BASE ? "base" : SPILL) == step->ino;
+    if (place == BASE)
+        return child_of(tree, step->parent, "base") == step->ino ||
+               child_of(tree, step->parent, PFS_PG_OWN_BASE) == step->ino;
+    if (place == SPILLS)
+        return child_of(tree, step->parent, SPILL) == step->ino;
     return search(tree, step) == place;
 }
 

@@ -13,6 +13,13 @@
 #include "pg/cluster/run_tool.h"
 #include "pg/cluster/scratch_databases.h"
 #include "pg/cluster/server.h"
+#include "pg/cluster/server_pause.h"
+
+struct capture {
+    struct pfs_pg_cluster cluster;
+    struct pfs_server_pause pause;
+    int lock; /* from pfs_pg_server_lock(); -1: nothing is captured */
+};
 
 struct pfs_path pfs_pg_scratch_home(const char *volume)
 {
@@ -58,38 +65,42 @@ static int copy_databases(const struct pfs_pg_cluster *c)
     return err;
 }
 
-static int make_dir(const struct pfs_pg_cluster *c, const char *name)
+/* stamp: NULL to make the capture's directory, or else its stamp. */
+static int make_as_owner(const struct pfs_pg_cluster *c, const char *stamp)
 {
+    const struct pfs_path path =
+        pfs_path("%s/%s", c->data, stamp ? PFS_PG_STAMP : PFS_PG_CAPTURE_DIR);
     int err = 0;
 
     pfs_pg_owner_begin(c);
-    if (mkdir(pfs_path("%s/%s", c->data, name).s, 0700) != 0)
-        err = pfs_fail_errno(errno, "%s/%s", c->data, name);
+    if ((stamp ? symlink(stamp, path.s) : mkdir(path.s, 0700)) != 0)
+        err = pfs_fail_errno(errno, "%s", path.s);
     pfs_pg_owner_end();
     return err;
 }
 
 /* The stamp is chosen first: it then doesn't fit if the server has run while we were copying. */
-static int capture(const struct pfs_pg_cluster *c)
+static int copy_and_stamp(const struct pfs_pg_cluster *c)
 {
     struct pfs_path stamp;
     int err = pfs_pg_scratch_stamp(c, &stamp);
 
     if (!err)
-        err = make_dir(c, PFS_PG_CAPTURE_DIR);
+        err = make_as_owner(c, NULL);
     if (!err)
         err = copy_databases(c);
-    return err ? err : make_dir(c, stamp.s);
+    return err ? err : make_as_owner(c, stamp.s);
 }
 
-int pfs_pg_capture_begin(const char *volume, const char *point, struct pfs_pg_capture *out)
+/* Does nothing unless `point` is the name of a branch that uses a scratch directory. */
+static int begin_capture(const char *volume, const char *point, struct capture *out)
 {
     struct pfs_pg_cluster *c = &out->cluster;
     struct pfs_pg_server server = {0};
     struct pfs_path data;
+    bool is_own = false;
     int err;
 
-    *out = (struct pfs_pg_capture){.lock = -1};
     if (!*point || strchr(point, '/') ||
         !realpath(pfs_path("%s/%s/" PFS_PG_SCRATCH_DATA, pfs_pg_scratch_home(volume).s, point).s,
                   data.s) ||
@@ -97,7 +108,10 @@ int pfs_pg_capture_begin(const char *volume, const char *point, struct pfs_pg_ca
         return 0;
     err = pfs_pg_cluster_find(data.s, NULL, c);
     if (!err)
-        err = pfs_pg_server_lock(c, &out->lock);
+        err = pfs_pg_scratch_is_own(c, &is_own);
+    if (err || !is_own) /* the run's branch was reset, and may have a capture of that time */
+        return err;
+    err = pfs_pg_server_lock(c, &out->lock);
     if (!err) /* what a killed command has left */
         err = pfs_pg_scratch_drop_capture(c);
     if (!err)
@@ -105,11 +119,12 @@ int pfs_pg_capture_begin(const char *volume, const char *point, struct pfs_pg_ca
     if (!err && server.pid)
         err = pfs_server_pause_and_wait(&out->pause, server.pid);
     if (!err)
-        err = capture(c);
+        err = copy_and_stamp(c);
     return err ? pfs_context(err, "copying the databases that the run has created") : 0;
 }
 
-int pfs_pg_capture_end(struct pfs_pg_capture *capture, int err)
+/* Returns err, the result so far, with its message. */
+static int end_capture(struct capture *capture, int err)
 {
     if (capture->lock < 0)
         return err;
@@ -121,32 +136,65 @@ int pfs_pg_capture_end(struct pfs_pg_capture *capture, int err)
     pfs_server_resume(&capture->pause, 0);
     (void)!pfs_pg_scratch_drop_capture(&capture->cluster); /* it only takes space */
     close(capture->lock);
-    capture->lock = -1;
     return err ? pfs_err_restore(err, &why) : 0;
 }
 
-/* The point that a request copies, or "". */
-static const char *source_of(const json_t *request)
-{
-    static const struct {
-        const char *op, *field;
-    } sources[] = {{"branch.create", "from"},
-                   {"branch.reset", "to"},
-                   {"branch.restore", "to"},
-                   {"snapshot.create", "of"}};
+/* --- requests --------------------------------------------------------------------------------- */
 
-    for (size_t i = 0; i < sizeof(sources) / sizeof(*sources); i++)
-        if (strcmp(pfs_json_string(request, "op"), sources[i].op) == 0)
-            return pfs_json_string(request, sources[i].field);
-    return "";
+/* Returns "" if the branch isn't found; the request itself then says why. */
+static struct pfs_path parent_of(const char *volume, const char *branch)
+{
+    struct pfs_path parent = {""};
+    json_t *reply = NULL, *each;
+    size_t i;
+
+    (void)!pfs_client_ask_new(volume, json_pack("{s:s}", "op", "branch.list"), &reply);
+    json_array_foreach(json_object_get(reply, "branches"), i, each) {
+        if (strcmp(pfs_json_string(each, "name"), branch) == 0)
+            parent = pfs_path("%s", pfs_json_string(each, "parent"));
+    }
+    json_decref(reply);
+    return parent;
+}
+
+/* The point that a request copies, or "". */
+static struct pfs_path source_of(const char *volume, const json_t *request)
+{
+    const char *op = pfs_json_string(request, "op");
+
+    if (strcmp(op, "branch.create") == 0)
+        return pfs_path("%s", pfs_json_string(request, "from"));
+    if (strcmp(op, "snapshot.create") == 0)
+        return pfs_path("%s", pfs_json_string(request, "of"));
+    if (strcmp(op, "branch.reset") != 0 && strcmp(op, "branch.restore") != 0)
+        return (struct pfs_path){""};
+    if (json_object_get(request, "to") || !pfs_exists(pfs_pg_scratch_home(volume).s, "."))
+        return pfs_path("%s", pfs_json_string(request, "to"));
+    return parent_of(volume, pfs_json_string(request, "name"));
 }
 
 int pfs_pg_capture_and_ask(const char *volume, const json_t *request, json_t **reply)
 {
-    struct pfs_pg_capture capture;
-    int err = pfs_pg_capture_begin(volume, source_of(request), &capture);
+    struct capture capture = {.lock = -1};
+    int err = begin_capture(volume, source_of(volume, request).s, &capture);
 
     if (!err)
         err = pfs_client_ask(volume, request, reply);
-    return pfs_pg_capture_end(&capture, err);
+    return end_capture(&capture, err);
+}
+
+int pfs_pg_capture_and_ask_new(const char *volume, json_t *request, json_t **reply)
+{
+    json_t *answer = NULL;
+    int err;
+
+    if (!request) /* for its error */
+        return pfs_client_ask_new(volume, NULL, reply);
+    err = pfs_pg_capture_and_ask(volume, request, &answer);
+    json_decref(request);
+    if (reply)
+        *reply = answer;
+    else
+        json_decref(answer);
+    return err;
 }

@@ -16,6 +16,7 @@
 #include "fs/postgres/markers.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/server.h"
+#include "pg/cluster/server_pause.h"
 
 static struct pfs_path path_of(const struct pfs_pg_cluster *c, const char *name)
 {
@@ -43,19 +44,40 @@ static int exchange_bases(const struct pfs_pg_cluster *c)
     return 0;
 }
 
-typedef int entry_fn(const struct pfs_pg_cluster *c, const char *name, const char *arg);
+static int is_own_mark(const struct pfs_pg_cluster *c, bool *out)
+{
+    const uint32_t ours = pfs_client_branch_id(c->data);
+    uint32_t id;
+    FILE *f;
+    const int err = pfs_pg_read_as_owner(c->data, PFS_PG_SCRATCH_MARK, &f);
 
-static int each_entry(const struct pfs_pg_cluster *c, const char *in, entry_fn *fn, const char *arg)
+    if (err)
+        return err;
+    *out = fscanf(f, "%" SCNu32, &id) == 1 && id == ours;
+    fclose(f);
+    return ours ? 0 : pfs_fail(PFS_ESTALE, "%s was taken over, or its mount has ended", c->data);
+}
+
+int pfs_pg_scratch_is_own(const struct pfs_pg_cluster *c, bool *out)
+{
+    *out = false;
+    return pfs_pg_scratch_is_linked(c->data) ? is_own_mark(c, out) : 0;
+}
+
+/* Call fn(FROM/NAME, TO/NAME) for each entry of `from`, except for hidden ones. */
+static int each_entry(const char *from, const char *to, int (*fn)(const char *, const char *))
 {
     struct dirent **entries;
-    const int n = scandir(path_of(c, in).s, &entries, NULL, NULL);
+    const int n = scandir(from, &entries, NULL, NULL);
     int err = 0;
 
     if (n < 0)
-        return pfs_fail_errno(errno, "%s/%s", c->data, in);
+        return pfs_fail_errno(errno, "%s", from);
     for (int i = 0; i < n; i++) {
-        if (!err && entries[i]->d_name[0] != '.')
-            err = fn(c, entries[i]->d_name, arg);
+        const char *name = entries[i]->d_name;
+
+        if (!err && *name != '.')
+            err = fn(pfs_path("%s/%s", from, name).s, pfs_path("%s/%s", to, name).s);
         free(entries[i]);
     }
     free(entries);
@@ -64,41 +86,48 @@ static int each_entry(const struct pfs_pg_cluster *c, const char *in, entry_fn *
 
 /* --- using a directory ------------------------------------------------------------------------ */
 
-/* Make a link in `dir` to where an entry of `base` will be found. */
-static int link_entry(const struct pfs_pg_cluster *c, const char *name, const char *dir)
+static int link_unless_there(const char *target, const char *path)
 {
-    const struct pfs_path entry = pfs_path("%s/base/%s", c->data, name);
-    struct pfs_path target = pfs_path("%s/" PFS_PG_OWN_BASE "/%s", c->data, name);
-
-    if (is_link(c->data, "base") && !realpath(entry.s, target.s))
-        return pfs_fail_errno(errno, "%s", entry.s);
-    if (symlink(target.s, pfs_path("%s/%s", dir, name).s) != 0 && errno != EEXIST)
-        return pfs_fail_errno(errno, "%s/%s", dir, name);
-    return 0;
+    return symlink(target, path) == 0 || errno == EEXIST ? 0 : pfs_fail_errno(errno, "%s", path);
 }
 
-/* The mark comes first, so that no state has the link without it. */
-static int link_base(const struct pfs_pg_cluster *c, const char *dir)
+/* In a cluster that has no scratch directory yet. The mark comes first, so that no state has the
+ * link without it. */
+static int link_first(const struct pfs_pg_cluster *c, const char *dir)
 {
-    const bool is_first = !is_link(c->data, "base");
-    const struct pfs_path link = path_of(c, is_first ? PFS_PG_OWN_BASE : PFS_PG_DRAFT);
+    const struct pfs_path own = path_of(c, PFS_PG_OWN_BASE);
     const struct pfs_path id = pfs_path("%" PRIu32 "\n", pfs_client_branch_id(c->data));
-    int err = each_entry(c, "base", link_entry, dir);
+    int err = pfs_pg_replace_as_owner(c, PFS_PG_SCRATCH_MARK, id.s);
 
     if (!err)
-        err = pfs_pg_replace_as_owner(c, PFS_PG_SCRATCH_MARK, id.s);
-    if (err)
+        err = link_unless_there(dir, own.s);
+    if (!err)
+        err = exchange_bases(c);
+    if (err || !(err = each_entry(own.s, dir, link_unless_there)))
         return err;
-    if (symlink(dir, link.s) != 0)
-        return pfs_fail_errno(errno, "%s", link.s);
-    if (is_first)
-        return exchange_bases(c);
-    if (rename(link.s, path_of(c, "base").s) != 0)
-        return pfs_fail_errno(errno, "replacing %s/base", c->data);
-    return 0;
+    return exchange_bases(c) ? PFS_EIO : err;
 }
 
-/* The server is paused, or it could create a database in a directory that we have listed. */
+/* The second pass finds what was created meanwhile, if the pause has lapsed. */
+static int link_next(const struct pfs_pg_cluster *c, const char *dir)
+{
+    const struct pfs_path base = path_of(c, "base"), draft = path_of(c, PFS_PG_DRAFT);
+    struct pfs_path earlier;
+    bool is_own;
+    int err = is_own_mark(c, &is_own);
+
+    if (err || !is_own)
+        return err ? err : pfs_fail(PFS_ESTALE, "%s was replaced", c->data);
+    if (!realpath(base.s, earlier.s))
+        return pfs_fail_errno(errno, "%s", base.s);
+    if ((err = each_entry(earlier.s, dir, link_unless_there)))
+        return err;
+    if (symlink(dir, draft.s) != 0 || rename(draft.s, base.s) != 0)
+        return pfs_fail_errno(errno, "replacing %s", base.s);
+    return each_entry(earlier.s, dir, link_unless_there);
+}
+
+/* The server is paused, so that it never finds a database missing. */
 int pfs_pg_scratch_use(const struct pfs_pg_cluster *c, const char *dir)
 {
     struct pfs_server_pause pause = {0};
@@ -111,7 +140,7 @@ int pfs_pg_scratch_use(const struct pfs_pg_cluster *c, const char *dir)
         err = pfs_server_pause_and_wait(&pause, server.pid);
     if (!err) {
         pfs_pg_owner_begin(c);
-        err = link_base(c, dir);
+        err = is_link(c->data, "base") ? link_next(c, dir) : link_first(c, dir);
         pfs_pg_owner_end();
     }
     pfs_server_resume(&pause, 0);
@@ -128,17 +157,19 @@ int pfs_pg_scratch_stamp(const struct pfs_pg_cluster *c, struct pfs_path *out)
     const int err = pfs_pg_cluster_wal_end(c, &control, &end);
 
     if (!err)
-        *out = pfs_path(PFS_PG_CAPTURE_DIR "/.%" PRIX64 "-%" PRIX64, control.checkpoint, end);
+        *out = pfs_path("%" PRIX64 "-%" PRIX64, control.checkpoint, end);
     return err;
 }
 
 int pfs_pg_scratch_drop_capture(const struct pfs_pg_cluster *c)
 {
     struct pfs_io *io;
-    int err;
+    int err = 0;
 
     pfs_pg_owner_begin(c);
-    if (!(err = pfs_io_posix_create(c->data, &io))) {
+    if (unlink(path_of(c, PFS_PG_STAMP).s) != 0 && errno != ENOENT)
+        err = pfs_fail_errno(errno, "%s/" PFS_PG_STAMP, c->data);
+    if (!err && !(err = pfs_io_posix_create(c->data, &io))) {
         err = pfs_io_remove_tree(io, PFS_PG_CAPTURE_DIR);
         io->ops->destroy(io);
     }
@@ -147,45 +178,26 @@ int pfs_pg_scratch_drop_capture(const struct pfs_pg_cluster *c)
 }
 
 /* A dropped database may have left an empty directory of that name, which is replaced. */
-static int move_in(const struct pfs_pg_cluster *c, const char *name, const char *unused)
+static int move_in(const char *from, const char *to)
 {
-    const struct pfs_path from = pfs_path("%s/" PFS_PG_CAPTURE_DIR "/%s", c->data, name);
-
-    (void)unused;
-    if (rename(from.s, pfs_path("%s/" PFS_PG_OWN_BASE "/%s", c->data, name).s) != 0)
-        return pfs_fail_errno(errno, "moving %s", from.s);
-    return 0;
+    return rename(from, to) == 0 ? 0 : pfs_fail_errno(errno, "moving %s", from);
 }
 
 static int restore_base(const struct pfs_pg_cluster *c)
 {
-    struct pfs_path stamp;
-    bool is_captured = false;
-    int err = pfs_pg_scratch_stamp(c, &stamp);
+    struct pfs_path wanted, stamp = {""};
+    int err = pfs_pg_scratch_stamp(c, &wanted);
 
-    if (!err)
-        err = pfs_check_exists(c->data, stamp.s, &is_captured);
-    if (!err && is_captured)
-        err = each_entry(c, PFS_PG_CAPTURE_DIR, move_in, NULL);
+    if (!err && readlink(path_of(c, PFS_PG_STAMP).s, stamp.s, sizeof(stamp.s) - 1) < 0 &&
+        errno != ENOENT)
+        err = pfs_fail_errno(errno, "%s/" PFS_PG_STAMP, c->data);
+    if (!err && strcmp(stamp.s, wanted.s) == 0)
+        err = each_entry(path_of(c, PFS_PG_CAPTURE_DIR).s, path_of(c, PFS_PG_OWN_BASE).s, move_in);
     else if (!err)
         pfs_notice("warning: this state of a `pagefs dev run` may lack databases that the run has "
                    "created; they refuse connections. To keep those, copy the run by its name "
                    "alone, or give it --no-scratch");
     return err ? err : exchange_bases(c);
-}
-
-static int is_own_mark(const struct pfs_pg_cluster *c, bool *out)
-{
-    const uint32_t ours = pfs_client_branch_id(c->data);
-    uint32_t id;
-    FILE *f;
-    const int err = pfs_pg_read_as_owner(c->data, PFS_PG_SCRATCH_MARK, &f);
-
-    if (err)
-        return err;
-    *out = fscanf(f, "%" SCNu32, &id) == 1 && id == ours;
-    fclose(f);
-    return ours ? 0 : pfs_fail(PFS_ESTALE, "%s was taken over, or its mount has ended", c->data);
 }
 
 /* The mark goes last, so that an interrupted call is repeated. */

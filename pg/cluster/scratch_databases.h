@@ -8,8 +8,8 @@
  *
  * A branch of such a cluster would lack the scratch databases. So a command that makes one first
  * *captures* them: it pauses the server, and copies them into DATA/pagefs.base.new. That state is
- * like the files after a power failure. Its last entry, the *stamp*, is named after the server's
- * checkpoint and the end of its WAL.
+ * like the files after a power failure. Its *stamp* is made last and removed first, and names the
+ * server's checkpoint and the end of its WAL.
  *
  * Invariants:
  * 1. Only the branch in pagefs.scratch uses DIR. Any other branch gets its own `base` back before
@@ -23,25 +23,30 @@
 
 #include <jansson.h>
 
+#include "fs/postgres/markers.h"
 #include "pg/cluster/cluster.h"
-#include "pg/cluster/server_pause.h"
 
 /* --- scratch_databases.c ---------------------------------------------------------------------- */
 
 /* From now on, the running server creates databases in `dir`, which belongs to the cluster's owner.
  * Entries that `dir` has already are kept. This may be called again with another directory; the
- * earlier one must stay. Errors: those of files and of pfs_server_pause_and_wait(). */
+ * earlier one must stay. Errors: PFS_ESTALE the branch was replaced; those of files and of
+ * pfs_server_pause_and_wait(). */
 int pfs_pg_scratch_use(const struct pfs_pg_cluster *c, const char *dir) PFS_MUST_USE;
 
 /* Whether `base` is a link to a scratch directory. */
 bool pfs_pg_scratch_is_linked(const char *data);
+
+/* Whether it is, and this branch is the one that uses the directory. Errors: those of reading. */
+int pfs_pg_scratch_is_own(const struct pfs_pg_cluster *c, bool *out) PFS_MUST_USE;
 
 /* Establish invariant 1, and move a capture into `base`. Without one, a notice says what may be
  * missing. No server may run, unless the branch is the one that uses the scratch directory. An
  * interrupted call is finished by the next. */
 int pfs_pg_scratch_take_in(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 
-/* The name that a capture's stamp must have now. */
+/* What a capture's stamp must be now. It is stored as the target of the link PFS_PG_STAMP. */
+#define PFS_PG_STAMP PFS_PG_CAPTURE_DIR "/.stamp"
 int pfs_pg_scratch_stamp(const struct pfs_pg_cluster *c, struct pfs_path *out) PFS_MUST_USE;
 /* Remove PFS_PG_CAPTURE_DIR, if it exists. */
 int pfs_pg_scratch_drop_capture(const struct pfs_pg_cluster *c) PFS_MUST_USE;
@@ -54,23 +59,11 @@ int pfs_pg_scratch_drop_capture(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 struct pfs_path pfs_pg_scratch_home(const char *volume);
 #define PFS_PG_SCRATCH_DATA "data"
 
-struct pfs_pg_capture {
-    struct pfs_pg_cluster cluster;
-    struct pfs_server_pause pause;
-    int lock; /* from pfs_pg_server_lock(); -1: nothing is captured */
-};
-
-/* Call this before a branch or snapshot is made from `point`. If that is the head of a branch with
- * scratch databases, they are captured, and its server is paused. Otherwise nothing happens.
- * Call pfs_pg_capture_end() afterwards, also after an error.
- * Errors: PFS_EIO they can't be copied; PFS_ECANCELED. */
-int pfs_pg_capture_begin(const char *volume, const char *point,
-                         struct pfs_pg_capture *out) PFS_MUST_USE;
-/* Resume the server. err: the result so far, which is returned with its message. A success becomes
- * PFS_EAGAIN if the server may have run meanwhile. */
-int pfs_pg_capture_end(struct pfs_pg_capture *capture, int err) PFS_MUST_USE;
-
-/* Like pfs_client_ask(). If the request makes a branch or a snapshot, capture what that needs. */
+/* Like pfs_client_ask(). If the request makes a branch or a snapshot from the head of a branch with
+ * scratch databases, they are captured first, and its server is paused meanwhile.
+ * Errors: also PFS_EIO they can't be copied; PFS_EAGAIN the server was resumed too early. */
 int pfs_pg_capture_and_ask(const char *volume, const json_t *request, json_t **reply) PFS_MUST_USE;
+/* The same for pfs_client_ask_new(). */
+int pfs_pg_capture_and_ask_new(const char *volume, json_t *request, json_t **reply) PFS_MUST_USE;
 
 #endif

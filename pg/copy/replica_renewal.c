@@ -14,6 +14,7 @@
 #include "fs/client/open_files.h"
 #include "pg/cluster/commits.h"
 #include "pg/cluster/config_values.h"
+#include "pg/cluster/scratch_databases.h"
 #include "pg/copy/replica_trial.h"
 #include "pg/copy/temp_lifecycle.h"
 #include "pg/instance/systemd_unit.h"
@@ -53,7 +54,7 @@ static int delete_branch(const struct pfs_pg_place *p, const char *name)
 
 static int create_child(const struct pfs_pg_place *p, const char *of, const char *name)
 {
-    const int err = pfs_client_ask_new(
+    const int err = pfs_pg_capture_and_ask_new(
         p->volume, json_pack("{s:s, s:s, s:s}", "op", "branch.create", "name", name, "from", of),
         NULL);
 

@@ -25,7 +25,6 @@
 #include "fs/client/locate.h"
 #include "fs/client/mount_launch.h"
 #include "fs/node/wait_notice.h"
-#include "pg/cluster/scratch_databases.h"
 #include "pg/copy/temp_lifecycle.h"
 
 #define LIFE_NS      (3600 * PFS_NS_PER_S) /* if this process is killed */
@@ -256,17 +255,13 @@ static int ask_or_end(const struct pfs_temp_branch *t, json_t *request)
 static int make_branch(struct pfs_temp_branch *t, const char *point)
 {
     const struct pfs_temp_name name = pfs_temp_name(PFS_FOR_SCRATCH);
-    struct pfs_pg_capture capture;
-    int err = pfs_pg_capture_begin(t->volume, point, &capture);
+    int err;
 
     assert(!*t->branch);
     t->renewed_ns = pfs_mono_ns();
-    if (!err)
-        err = ask_or_end(t,
-                         pfs_temp_request(name.s, point, PFS_FOR_SCRATCH, pfs_wall_ns() + LIFE_NS));
+    err = ask_or_end(t, pfs_temp_request(name.s, point, PFS_FOR_SCRATCH, pfs_wall_ns() + LIFE_NS));
     if (!err)
         snprintf(t->branch, sizeof(t->branch), "%s", name.s);
-    err = pfs_pg_capture_end(&capture, err);
     return err && pfs_is_canceled() ? 1 : err;
 }
 

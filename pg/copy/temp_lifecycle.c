@@ -10,6 +10,7 @@
 #include "base/json.h"
 #include "base/log.h"
 #include "fs/client/client.h"
+#include "pg/cluster/scratch_databases.h"
 
 #define RETIRED_NS (5 * PFS_NS_PER_S) /* a time that has passed would be refused */
 
@@ -38,10 +39,10 @@ json_t *pfs_temp_request(const char *name, const char *from, enum pfs_purpose pu
 
 int pfs_temp_send(const char *volume, json_t *request, json_t **reply)
 {
-    int err = pfs_client_ask_new(volume, json_incref(request), reply);
+    int err = pfs_pg_capture_and_ask_new(volume, json_incref(request), reply);
 
     if (pfs_client_field_is_refused(err) && json_object_del(request, "purpose") == 0)
-        err = pfs_client_ask_new(volume, json_incref(request), reply);
+        err = pfs_pg_capture_and_ask_new(volume, json_incref(request), reply);
     json_decref(request);
     return err;
 }

@@ -6,6 +6,7 @@
 
 #include "apps/cli/server_options.h"
 #include "apps/dev/address/dev_address.h"
+#include "apps/dev/dev_cleanup.h"
 #include "apps/dev/dev_upgrade.h"
 #include "apps/dev/git/dev_origin.h"
 #include "base/human_text.h"
@@ -203,8 +204,10 @@ static int stop(struct dev_call *c)
 {
     int err;
 
-    if (!c->name)
+    if (!c->name) {
+        dev_remove_ended_runs(&c->project);
         return dev_stop_all(&c->project);
+    }
     err = dev_target_find(&c->project, c->name, &c->target);
     if (!err)
         err = dev_target_check(&c->target);

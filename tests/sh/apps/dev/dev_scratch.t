@@ -47,6 +47,15 @@ outputs 'a clone has its rows' 1000 in_db "$url" clone "$rows"
 outputs 'it is dropped without a warning' '' eval 'at "$url" "drop database clone" 2>&1'
 outputs 'temporary files are on disk' "$project/volume.scratch/${name/\//%2F}/tmp" \
     me realpath "$data/base/pgsql_tmp"
+head_of_run() {
+    me pagefs branch list -j |
+        jq -r --arg n "${name/\//%2F}" '.branches[] | select(.name == $n).head'
+}
+before=$(head_of_run)
+at "$url" 'set temp_buffers = 100; create temp table t as select generate_series(1, 500000)'
+after=$(head_of_run)
+ok "temporary tables of earlier databases aren't journaled" \
+    test $((0x${after#*/} - 0x${before#*/})) -lt 5000000
 
 server=$(me head -n1 "$data/postmaster.pid")
 in_db "$url" tests 'insert into t values (0)'
@@ -67,8 +76,11 @@ says 'public.orders' 'the log of an earlier database has its names' me pagefs pg
 outputs 'psql on a copy' 1000 rows_at "$name" tests
 outputs 'a run on a copy' 1000 dev run --from "$name" -- psql -XAtc "$rows" tests
 quietly me pagefs branch create kept --from "$name"
+quietly me pagefs branch create renewed --from "$name"
 quietly me pagefs snapshot create moment --of "$name"
 in_db "$url" tests 'delete from t where i > 500'
+quietly me pagefs branch reset renewed --discard
+outputs 'a branch that is reset to its parent' 500 rows_at renewed tests
 outputs 'a snapshot' 1000 rows_at moment tests
 ok 'an export' me pagefs export "$name" "$T/home/export"
 ok '... has no link to the run' test -z "$(find "$T/home/export" -type l -o -name 'pagefs.base*')"
@@ -81,10 +93,16 @@ outputs '... and plain Postgres finds the rows' 500 in_db "${url%:*}:$port/" tes
 quietly me "$PGBIN/pg_ctl" -D "$T/home/export/data" stop
 
 quietly dev_checkpoint
+in_db "$url" tests 'create table big as select generate_series(1, 3000000) i'
+quietly dev_checkpoint
+in_db "$url" tests 'delete from big where i % 100 = 0'
 past=$name@$(now)
+PAGEFS_LAZY_REDO=off outputs 'a past state starts without lazy redo' 2 \
+    psql_at "$past" "${url##*/}" -c "$count"
+in_db "$url" tests 'drop table big'
 outputs 'a past state has the earlier databases' 2 psql_at "$past" "${url##*/}" -c "$count"
 fails 2 'may lack databases' '... says what it lacks' rows_at "$past" tests
-fails 2 'subdirectory .* is missing' '... and refuses connections to that' rows_at "$past" tests
+fails 2 'FATAL.*is missing' '... and refuses connections to that' rows_at "$past" tests
 
 # A client writes to two tables in each transaction.
 in_db "$url" tests 'create table a (i int primary key); create table b (like a including all)'
@@ -115,6 +133,21 @@ ok '... and goes on if the command is killed' wait_for 60 is_running
 in_db "$url" tests 'delete from t where i > 400' && quietly dev_checkpoint
 fails 2 'may lack databases' '... whose files are never used' rows_at "$name@$(now)" tests
 
+# Each state while a capture is made and removed is complete, or says that it may not be.
+is_complete_or_warns() {
+    run psql_at "$1" tests -c "$rows" -c "select count(pg_relation_filepath(oid)) > 0 from pg_class
+        where relkind = 'r' and (pg_stat_file(pg_relation_filepath(oid))).size >= 0"
+    [[ $out = $'400\nt' || $err = *'may lack databases'* ]]
+}
+quietly me pagefs branch create captured --from "$name"
+from=$(me pagefs branch list -j | jq -r '.branches[] | select(.name == "captured").fork')
+to=$(head_of_run)
+for part in 1 2 3; do
+    lsn=$((0x${from#*/} + (0x${to#*/} - 0x${from#*/}) * part / 4))
+    ok "a state within the removal of a capture ($part)" \
+        is_complete_or_warns "$name@$(printf '%s/%X' "${from%/*}" "$lsn")"
+done
+
 ok 'a reset to the run' dev reset --from "$name"
 ok 'the run ends' finish
 outputs '... and leaves nothing behind' '' leftovers
@@ -137,8 +170,8 @@ outputs 'a copy has those in memory' 1000 rows_at "$name" early
 outputs '... and those on disk' 1000 rows_at "$name" late
 kill -KILL "$runner"
 finish 2>/dev/null
-quietly dev list
-outputs 'the next command removes what a killed run has left' '' leftovers
+project_stops() { quietly dev stop && leftovers; }
+outputs '`dev stop` removes what a killed run has left' '' project_stops
 
 hold
 create first
@@ -150,7 +183,7 @@ hold --no-scratch
 create inside
 ok 'with --no-scratch, a new database is in the volume' is_below inside "$data"
 finish
-url=$main data=$project/mount/branches/main/data
+url=$(dev url) data=$project/mount/branches/main/data
 create durable
 ok 'outside a run, too' is_below durable "$data"
 done_testing

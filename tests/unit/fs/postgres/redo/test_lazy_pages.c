@@ -29,6 +29,17 @@ static void test_lazy_pages__a_read_gets_its_pages_at_once(void **state)
     }
 }
 
+static void test_lazy_pages__pages_may_be_asked_for_in_any_order(void **state)
+{
+    (void)state;
+    begin();
+    claim();
+    assert_int_equal(settle(table(), 2 * PAGE, 1), 0);
+    assert_int_equal(settle(table(), 0, 1), 0);
+    assert_string_equal(redo_page_text(x, MAIN, 2).s, "Sc");
+    assert_string_equal(redo_page_text(x, MAIN, 0).s, "Sa");
+}
+
 static void test_lazy_pages__a_read_that_was_overtaken_is_made_again(void **state)
 {
     static unsigned char pages[2 * PAGE];
@@ -142,6 +153,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_lazy_pages__a_read_gets_its_pages_at_once),
+        cmocka_unit_test(test_lazy_pages__pages_may_be_asked_for_in_any_order),
         cmocka_unit_test(test_lazy_pages__a_read_that_was_overtaken_is_made_again),
         cmocka_unit_test(test_lazy_pages__requests_wait_for_a_slow_worker),
         cmocka_unit_test(test_lazy_pages__a_long_request_lets_others_pass),
