@@ -2,7 +2,6 @@
 
 #include <dirent.h>
 #include <errno.h>
-#include <fts.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -40,20 +39,6 @@ static uint64_t free_memory_bytes(void)
     const uint64_t in_share = share_bytes - pfs_min64(used_bytes, share_bytes);
 
     return pfs_min64(pfs_min64(in_dir, in_share), pfs_pg_available_kb() * 1024);
-}
-
-static uint64_t databases_bytes(const struct pfs_pg_cluster *c)
-{
-    struct pfs_path base = pfs_path("%s/base", c->data);
-    FTS *all = fts_open((char *[]){base.s, NULL}, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
-    uint64_t bytes = 0;
-
-    for (const FTSENT *f; all && (f = fts_read(all));)
-        if (f->fts_info == FTS_F)
-            bytes += (uint64_t)f->fts_statp->st_size;
-    if (all)
-        fts_close(all);
-    return bytes;
 }
 
 /* --- directories ------------------------------------------------------------------------------ */
@@ -121,7 +106,8 @@ int dev_scratch_begin(struct dev_scratch *s, const struct dev_project *p, const 
         err = make_dir(s, path_in(s, "tmp").s, NULL);
     if (err)
         return err;
-    s->needed_bytes = SPARE_BYTES + SPARE_COPIES * databases_bytes(c);
+    s->needed_bytes =
+        SPARE_BYTES + SPARE_COPIES * pfs_pg_scratch_bytes(pfs_path("%s/base", c->data).s);
     if (free_memory_bytes() < s->needed_bytes)
         return use_dir(s, path_in(s, "disk").s);
     err = use_memory(s);

@@ -55,6 +55,8 @@
 #define PFS_PG_SCRATCH_MARK "pagefs.scratch"  /* the branch whose server uses them */
 #define PFS_PG_OWN_BASE     "pagefs.base"     /* the directory that was `base` before */
 #define PFS_PG_CAPTURE_DIR  "pagefs.base.new" /* copies of them, for a new branch */
+/* They were missing in the state that is recovered from the checkpoint in this file. */
+#define PFS_PG_PARTIAL_MARK "pagefs.partial"
 
 /* Work in progress, which means nothing in a copy. */
 #define PFS_PG_DRAFT        "pagefs.tmp"      /* the new content of a file that is being replaced */

@@ -3,9 +3,12 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "base/beneath.h"
+#include "base/cancel.h"
+#include "base/human_text.h"
 #include "base/json.h"
 #include "fs/client/client.h"
 #include "fs/postgres/markers.h"
@@ -14,6 +17,8 @@
 #include "pg/cluster/scratch_databases.h"
 #include "pg/cluster/server.h"
 #include "pg/cluster/server_pause.h"
+
+#define SPARE_BYTES (UINT64_C(64) << 20)
 
 struct capture {
     struct pfs_pg_cluster cluster;
@@ -34,17 +39,48 @@ static int is_database(const struct dirent *entry)
     return entry->d_name[strspn(entry->d_name, "0123456789")] == '\0';
 }
 
+/* Clear the names of the databases that are in the volume, and add up the others' sizes. */
+static int choose_outside(const struct pfs_pg_cluster *c, struct dirent **entries, int n,
+                          uint64_t *bytes)
+{
+    struct stat data, database;
+
+    for (int i = 0; i < n; i++) {
+        const struct pfs_path dir = pfs_path("%s/base/%s", c->data, entries[i]->d_name);
+
+        if (stat(c->data, &data) != 0 || stat(dir.s, &database) != 0)
+            return pfs_fail_errno(errno, "%s", dir.s);
+        if (database.st_dev == data.st_dev)
+            entries[i]->d_name[0] = '\0';
+        else
+            *bytes += pfs_pg_scratch_bytes(dir.s);
+    }
+    return 0;
+}
+
+/* A full disk would end the run's server, which needs some space for its WAL. */
+static int check_space(const struct pfs_pg_cluster *c, uint64_t bytes)
+{
+    struct statvfs fs;
+
+    if (statvfs(c->data, &fs) != 0)
+        return pfs_fail_errno(errno, "%s", c->data);
+    const uint64_t free_bytes = fs.f_bavail * (uint64_t)fs.f_frsize;
+
+    if (bytes == 0 || bytes + SPARE_BYTES <= free_bytes)
+        return 0;
+    return pfs_fail(PFS_ENOSPC,
+                    "they need %s, but the volume has only %s free: drop some of them, or run "
+                    "`pagefs dev prune --history`",
+                    pfs_bytes(bytes + SPARE_BYTES).s, pfs_bytes(free_bytes).s);
+}
+
 /* An entry may be a link to an earlier scratch directory, which `cp -H` follows. */
-static int copy_if_outside(const struct pfs_pg_cluster *c, const char *name)
+static int copy_database(const struct pfs_pg_cluster *c, const char *name)
 {
     const struct pfs_path from = pfs_path("%s/base/%s", c->data, name);
     const struct pfs_path to = pfs_path("%s/" PFS_PG_CAPTURE_DIR "/%s", c->data, name);
-    struct stat data, database;
 
-    if (stat(c->data, &data) != 0 || stat(from.s, &database) != 0)
-        return pfs_fail_errno(errno, "%s", from.s);
-    if (database.st_dev == data.st_dev)
-        return 0;
     return pfs_pg_run_tool(c, PFS_ARGS("cp", "-RHp", from.s, to.s));
 }
 
@@ -52,13 +88,17 @@ static int copy_databases(const struct pfs_pg_cluster *c)
 {
     struct dirent **entries;
     const int n = scandir(pfs_path("%s/base", c->data).s, &entries, is_database, NULL);
-    int err = 0;
+    uint64_t bytes = 0;
+    int err;
 
     if (n < 0)
         return pfs_fail_errno(errno, "%s/base", c->data);
+    err = choose_outside(c, entries, n, &bytes);
+    if (!err)
+        err = check_space(c, bytes);
     for (int i = 0; i < n; i++) {
-        if (!err)
-            err = copy_if_outside(c, entries[i]->d_name);
+        if (!err && *entries[i]->d_name)
+            err = copy_database(c, entries[i]->d_name);
         free(entries[i]);
     }
     free(entries);
@@ -92,11 +132,31 @@ static int copy_and_stamp(const struct pfs_pg_cluster *c)
     return err ? err : make_as_owner(c, stamp.s);
 }
 
+/* The pause lapses if this process is suspended, as by Ctrl-Z. Then the capture is made again. */
+static int pause_and_copy(struct capture *capture)
+{
+    const struct pfs_pg_cluster *c = &capture->cluster;
+    int err;
+
+    do {
+        struct pfs_pg_server server = {0};
+
+        pfs_server_resume(&capture->pause, 0);
+        err = pfs_pg_scratch_drop_capture(c); /* also one that a killed command has left */
+        if (!err)
+            err = pfs_pg_server_inspect(c->data, &server);
+        if (!err && server.pid)
+            err = pfs_server_pause_and_wait(&capture->pause, server.pid);
+        if (!err)
+            err = copy_and_stamp(c);
+    } while (pfs_server_pause_has_lapsed(&capture->pause) && !pfs_is_canceled());
+    return err ? err : pfs_canceled();
+}
+
 /* Does nothing unless `point` is the name of a branch that uses a scratch directory. */
 static int begin_capture(const char *volume, const char *point, struct capture *out)
 {
     struct pfs_pg_cluster *c = &out->cluster;
-    struct pfs_pg_server server = {0};
     struct pfs_path data;
     bool is_own = false;
     int err;
@@ -112,25 +172,17 @@ static int begin_capture(const char *volume, const char *point, struct capture *
     if (err || !is_own) /* the run's branch was reset, and may have a capture of that time */
         return err;
     err = pfs_pg_server_lock(c, &out->lock);
-    if (!err) /* what a killed command has left */
-        err = pfs_pg_scratch_drop_capture(c);
     if (!err)
-        err = pfs_pg_server_inspect(c->data, &server);
-    if (!err && server.pid)
-        err = pfs_server_pause_and_wait(&out->pause, server.pid);
-    if (!err)
-        err = copy_and_stamp(c);
+        err = pause_and_copy(out);
     return err ? pfs_context(err, "copying the databases that the run has created") : 0;
 }
 
-/* Returns err, the result so far, with its message. */
+/* Returns err, the result so far, with its message. If the pause has lapsed during the request, the
+ * new branch has a stamp that doesn't fit, and warns at its start. */
 static int end_capture(struct capture *capture, int err)
 {
     if (capture->lock < 0)
         return err;
-    if (!err && pfs_server_pause_has_lapsed(&capture->pause))
-        err = pfs_fail(PFS_EAGAIN, "this command was suspended, so the new copy may lack databases "
-                                   "that the run has created: make it again");
     const struct pfs_error why = pfs_err_save();
 
     pfs_server_resume(&capture->pause, 0);

@@ -4,6 +4,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fts.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,9 +15,13 @@
 #include "base/notice.h"
 #include "fs/client/compute_mount.h"
 #include "fs/postgres/markers.h"
+#include "pg/cluster/config_values.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/server.h"
 #include "pg/cluster/server_pause.h"
+
+#define TOLERANCE       "ignore_invalid_pages"
+#define TOLERANCE_SINCE 13 /* the first version of Postgres with that setting */
 
 static struct pfs_path path_of(const struct pfs_pg_cluster *c, const char *name)
 {
@@ -33,6 +38,20 @@ static bool is_link(const char *dir, const char *name)
 bool pfs_pg_scratch_is_linked(const char *data)
 {
     return pfs_exists(data, PFS_PG_SCRATCH_MARK) && is_link(data, "base");
+}
+
+uint64_t pfs_pg_scratch_bytes(const char *dir)
+{
+    struct pfs_path top = pfs_path("%s", dir);
+    FTS *all = fts_open((char *[]){top.s, NULL}, FTS_PHYSICAL | FTS_COMFOLLOW | FTS_NOCHDIR, NULL);
+    uint64_t bytes = 0;
+
+    for (const FTSENT *f; all && (f = fts_read(all));)
+        if (f->fts_info == FTS_F)
+            bytes += (uint64_t)f->fts_statp->st_size;
+    if (all)
+        fts_close(all);
+    return bytes;
 }
 
 /* In one step, so that every state has a `base`. */
@@ -183,6 +202,42 @@ static int move_in(const char *from, const char *to)
     return rename(from, to) == 0 ? 0 : pfs_fail_errno(errno, "moving %s", from);
 }
 
+/* A recovery that ends in a new timeline, or as a standby, would stop for good at the WAL records
+ * of the missing databases. The mark has the checkpoint from which that recovery begins. */
+static int tolerate_missing(const struct pfs_pg_cluster *c)
+{
+    struct pfs_pg_control control;
+    int err = pfs_pg_cluster_control(c, PFS_PG_CONTROL_HEAD, &control);
+
+    pfs_notice("warning: this state of a `pagefs dev run` may lack databases that the run has "
+               "created; they refuse connections. To keep those, copy the run by its name alone, "
+               "or give it --no-scratch");
+    if (err || atoi(c->version) < TOLERANCE_SINCE)
+        return err;
+    err = pfs_pg_replace_as_owner(c, PFS_PG_PARTIAL_MARK,
+                                  pfs_path("%" PRIX64 "\n", control.checkpoint).s);
+    return err ? err : pfs_pg_values_change(c, TOLERANCE, NULL, "on");
+}
+
+/* Take the setting back once that recovery is over. */
+static int end_tolerance(const struct pfs_pg_cluster *c)
+{
+    struct pfs_pg_control control;
+    pfs_lsn checkpoint = 0;
+    FILE *f;
+    int err = pfs_pg_read_as_owner(c->data, PFS_PG_PARTIAL_MARK, &f);
+
+    if (err)
+        return err == PFS_ENOENT ? 0 : err;
+    (void)!fscanf(f, "%" SCNx64, &checkpoint);
+    fclose(f);
+    err = pfs_pg_cluster_control(c, PFS_PG_CONTROL_HEAD, &control);
+    if (err || control.checkpoint == checkpoint)
+        return err;
+    err = pfs_pg_values_change(c, TOLERANCE, "on", NULL);
+    return err ? err : pfs_pg_remove_as_owner(c, PFS_PG_PARTIAL_MARK);
+}
+
 static int restore_base(const struct pfs_pg_cluster *c)
 {
     struct pfs_path wanted, stamp = {""};
@@ -194,9 +249,7 @@ static int restore_base(const struct pfs_pg_cluster *c)
     if (!err && strcmp(stamp.s, wanted.s) == 0)
         err = each_entry(path_of(c, PFS_PG_CAPTURE_DIR).s, path_of(c, PFS_PG_OWN_BASE).s, move_in);
     else if (!err)
-        pfs_notice("warning: this state of a `pagefs dev run` may lack databases that the run has "
-                   "created; they refuse connections. To keep those, copy the run by its name "
-                   "alone, or give it --no-scratch");
+        err = tolerate_missing(c);
     return err ? err : exchange_bases(c);
 }
 
@@ -220,7 +273,7 @@ int pfs_pg_scratch_take_in(const struct pfs_pg_cluster *c)
     pfs_pg_owner_begin(c);
     err = is_own_mark(c, &is_own);
     if (err == PFS_ENOENT) /* as in nearly every cluster */
-        err = 0;
+        err = end_tolerance(c);
     else if (!err && !is_own)
         err = take_in(c);
     pfs_pg_owner_end();

@@ -17,7 +17,7 @@
  * 2. A capture is used only if its stamp fits the branch's WAL. So one that a killed command has
  *    left unfinished, or left behind while the server went on, is never used.
  * 3. In a state without a capture, Postgres either recovers a scratch database whole from the WAL,
- *    or refuses connections to it: its PG_VERSION is missing. */
+ *    or refuses connections to it: its PG_VERSION is missing. The other databases work. */
 #ifndef PFS_PG_CLUSTER_SCRATCH_DATABASES_H
 #define PFS_PG_CLUSTER_SCRATCH_DATABASES_H
 
@@ -40,6 +40,9 @@ bool pfs_pg_scratch_is_linked(const char *data);
 /* Whether it is, and this branch is the one that uses the directory. Errors: those of reading. */
 int pfs_pg_scratch_is_own(const struct pfs_pg_cluster *c, bool *out) PFS_MUST_USE;
 
+/* The size of the files below a directory, as far as they can be listed. */
+uint64_t pfs_pg_scratch_bytes(const char *dir);
+
 /* Establish invariant 1, and move a capture into `base`. Without one, a notice says what may be
  * missing. No server may run, unless the branch is the one that uses the scratch directory. An
  * interrupted call is finished by the next. */
@@ -61,7 +64,7 @@ struct pfs_path pfs_pg_scratch_home(const char *volume);
 
 /* Like pfs_client_ask(). If the request makes a branch or a snapshot from the head of a branch with
  * scratch databases, they are captured first, and its server is paused meanwhile.
- * Errors: also PFS_EIO they can't be copied; PFS_EAGAIN the server was resumed too early. */
+ * Errors: also PFS_ENOSPC they don't fit into the volume; PFS_EIO they can't be copied. */
 int pfs_pg_capture_and_ask(const char *volume, const json_t *request, json_t **reply) PFS_MUST_USE;
 /* The same for pfs_client_ask_new(). */
 int pfs_pg_capture_and_ask_new(const char *volume, json_t *request, json_t **reply) PFS_MUST_USE;

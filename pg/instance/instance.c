@@ -353,15 +353,13 @@ int pfs_pg_instance_spawn_private(const struct pfs_pg_cluster *c, const struct p
 
 int pfs_pg_instance_start(struct pfs_pg_instance *i, const char *log_dir, struct pfs_pg_child *out)
 {
-    /* A standby would end at the records of scratch databases that its state lacks. */
-    const bool may_promote = i->only_queried && !pfs_pg_scratch_is_linked(i->cluster->data);
     bool promotes = false;
     int err;
 
     if ((err = pfs_pg_instance_prepare(i)) || (err = pfs_pg_instance_configure(i)))
         return err;
     /* Only now: a standby's subscriptions couldn't be disconnected. */
-    if (may_promote && i->recovery_bytes > 0 && !pfs_pg_recovery_has_user_settings(i->given))
+    if (i->only_queried && i->recovery_bytes > 0 && !pfs_pg_recovery_has_user_settings(i->given))
         err = pfs_pg_recovery_skip_checkpoint(i->cluster, &i->settings, &promotes);
     if (!err)
         err = pfs_pg_instance_spawn(i, log_dir, out);

@@ -99,6 +99,12 @@ in_db "$url" tests 'delete from big where i % 100 = 0'
 past=$name@$(now)
 PAGEFS_LAZY_REDO=off outputs 'a past state starts without lazy redo' 2 \
     psql_at "$past" "${url##*/}" -c "$count"
+git branch earlier && quietly dev url earlier
+ok '... also after a reset, which begins a new timeline' dev reset earlier --from "$past"
+outputs '... with its rows' 2 at "$(dev url earlier)" "$count"
+quietly dev stop earlier
+outputs "... and later starts are as strict as Postgres' default" off \
+    at "$(dev url earlier)" 'show ignore_invalid_pages'
 in_db "$url" tests 'drop table big'
 outputs 'a past state has the earlier databases' 2 psql_at "$past" "${url##*/}" -c "$count"
 fails 2 'may lack databases' '... says what it lacks' rows_at "$past" tests
@@ -132,6 +138,23 @@ kill -KILL "$copier" && wait "$copier" 2>/dev/null
 ok '... and goes on if the command is killed' wait_for 60 is_running
 in_db "$url" tests 'delete from t where i > 400' && quietly dev_checkpoint
 fails 2 'may lack databases' '... whose files are never used' rows_at "$name@$(now)" tests
+
+# A command that is suspended lets the server go on, and then begins again.
+printf '%s\n' '#!/bin/sh' "/bin/cp \"\$@\" && test -e $PWD/suspended && exit" \
+    "touch $PWD/suspended && kill -STOP \$PPID" >stalling/cp
+spawn "${as_me[@]}" "PATH=$PWD/stalling:$T/bin:/usr/bin" pagefs branch create late --from "$name"
+copier=$!
+wait_for 60 test -e suspended
+in_db "$url" tests 'create table meanwhile as select 7' && quietly dev_checkpoint
+kill -CONT "$copier"
+ok 'a copy that was suspended succeeds' wait "$copier"
+outputs '... and has what was written meanwhile' 7 psql_at late tests -c 'table meanwhile'
+
+oid=$(oid_of tests)
+me truncate -s 100T "$data/base/$oid/huge"
+fails 1 'they need .* free' "a copy that wouldn't fit is refused" \
+    me pagefs branch create never --from "$name"
+me rm "$data/base/$oid/huge"
 
 # Each state while a capture is made and removed is complete, or says that it may not be.
 is_complete_or_warns() {
