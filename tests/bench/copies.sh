@@ -107,7 +107,7 @@ leave_copy() {
     local clients url took start count='SELECT sum(xact_commit) FROM pg_stat_database' before
     spawn "$PGBIN/pgbench" -p $port -n -S -c 8 -j 2 -T 3600
     clients=$!
-    sleep "$seconds"
+    sleep $((10 * seconds)) # the readers first set hint bits
     before=$(query "$count") start=$(now_ns)
     sleep $((5 * seconds))
     result copy-unused-before "$(transactions_since "$before" "$start")"

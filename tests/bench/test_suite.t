@@ -26,6 +26,7 @@ done >schema.sql
     echo 'DROP DATABASE :name;'
 } >file.sql
 cat >cloning <<END
+export PGSSLMODE=disable
 psql="$PGBIN/psql -Xq -o /dev/null -v ON_ERROR_STOP=1"
 \$psql "\$DATABASE_URL" -c 'CREATE DATABASE migrated' -c '\connect migrated' -f schema.sql &&
     seq 16 | xargs -P4 -I{} \$psql "\$DATABASE_URL" -v name=file{} -f file.sql &&
@@ -37,6 +38,7 @@ for ((i = 0; i < 2000; i++)); do
     echo "UPDATE $table SET made = now() WHERE name = :'name' || 1; SELECT * FROM $table; ROLLBACK;"
 done >tests.sql
 cat >usual <<END
+export PGSSLMODE=disable
 psql="$PGBIN/psql -Xq -o /dev/null -v ON_ERROR_STOP=1"
 \$psql "\$DATABASE_URL" -c 'CREATE DATABASE tested' -c '\connect tested' -f schema.sql &&
     seq 4 | xargs -P4 -I{} \$psql "\${DATABASE_URL%/*}/tested" -v name=worker{}- -f tests.sql &&
@@ -57,8 +59,11 @@ measure() {
 }
 
 plain=$T/home/plain port=$(free_port)
+plain_url=postgresql://app:secret@127.0.0.1:$port/postgres
 plain_ctl() { quietly me "$PGBIN/pg_ctl" -D "$plain" -l "$plain.log" -o "-p $port -k ''" "$1"; }
-quietly me "$PGBIN/initdb" -U app "$plain" && plain_ctl start &&
+# Both servers are reached in the same way, as the postgres image is: by password, without TLS.
+echo secret >password
+quietly me "$PGBIN/initdb" -U app -A scram-sha-256 --pwfile password "$plain" && plain_ctl start &&
     adopt "$(head -n1 "$plain/postmaster.pid")" &&
     quietly dev init --pg-bindir "$PGBIN" && url=$(dev url) || bail 'no servers'
 
@@ -66,7 +71,7 @@ quietly me "$PGBIN/initdb" -U app "$plain" && plain_ctl start &&
 compare() {
     measure "$1" pagefs me env "DATABASE_URL=$url" sh "$2"
     measure "$1" dev-run dev run -- sh "$2"
-    measure "$1" ext4 me env "DATABASE_URL=postgresql://app@127.0.0.1:$port/postgres" sh "$2"
+    measure "$1" ext4 me env "DATABASE_URL=$plain_url" sh "$2"
 }
 for ((round = 0; round < ${BENCH_ROUNDS:-3}; round++)); do
     compare suite cloning

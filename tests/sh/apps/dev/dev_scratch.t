@@ -99,12 +99,11 @@ in_db "$url" tests 'delete from big where i % 100 = 0'
 past=$name@$(now)
 PAGEFS_LAZY_REDO=off outputs 'a past state starts without lazy redo' 2 \
     psql_at "$past" "${url##*/}" -c "$count"
-git branch earlier && quietly dev url earlier
-ok '... also after a reset, which begins a new timeline' dev reset earlier --from "$past"
-outputs '... with its rows' 2 at "$(dev url earlier)" "$count"
-quietly dev stop earlier
+ok '... also after a reset, which begins a new timeline' dev reset --from "$past"
+outputs '... with its rows' 2 at "$(dev url)" "$count"
+quietly dev stop main
 outputs "... and later starts are as strict as Postgres' default" off \
-    at "$(dev url earlier)" 'show ignore_invalid_pages'
+    at "$(dev url)" 'show ignore_invalid_pages'
 in_db "$url" tests 'drop table big'
 outputs 'a past state has the earlier databases' 2 psql_at "$past" "${url##*/}" -c "$count"
 fails 2 'may lack databases' '... says what it lacks' rows_at "$past" tests
