@@ -64,9 +64,6 @@ kill -KILL "$victim"
 has_recovered() { ! kill -0 "$victim" 2>/dev/null && in_db "$url" tests 'select' 2>/dev/null; }
 wait_for 60 has_recovered
 outputs 'it survives a crash of the server' 1001 in_db "$url" tests "$rows"
-quietly dev stop "$name" && quietly dev url "$name"
-outputs '... and a restart' 1001 in_db "$url" tests "$rows"
-server=$(me head -n1 "$data/postmaster.pid")
 
 # ---- copies of the run ---------------------------------------------------------------------------
 
@@ -108,6 +105,11 @@ in_db "$url" tests 'drop table big'
 outputs 'a past state has the earlier databases' 2 psql_at "$past" "${url##*/}" -c "$count"
 fails 2 'may lack databases' '... says what it lacks' rows_at "$past" tests
 fails 2 'FATAL.*is missing' '... and refuses connections to that' rows_at "$past" tests
+
+# Only now: after a restart the WAL has page images, with which no page is missing in a recovery.
+quietly dev stop "$name" && quietly dev url "$name"
+outputs "the run's own server finds them after a restart" 500 in_db "$url" tests "$rows"
+server=$(me head -n1 "$data/postmaster.pid")
 
 # A client writes to two tables in each transaction.
 in_db "$url" tests 'create table a (i int primary key); create table b (like a including all)'
