@@ -97,30 +97,6 @@ use_copy() {
     quietly pagefs db delete used || die 'it is not deleted'
 }
 
-# transactions_since COUNT START: the rate of the server at $port, by its statistics
-transactions_since() {
-    query "SELECT (sum(xact_commit) - $1) / $(seconds_from "$2") FROM pg_stat_database"
-}
-
-# Eight readers keep the CPUs busy, and nobody uses the copy. So only the drain recovers its pages.
-leave_copy() {
-    local clients url took start count='SELECT sum(xact_commit) FROM pg_stat_database' before
-    spawn "$PGBIN/pgbench" -p $port -n -S -c 8 -j 2 -T 3600
-    clients=$!
-    sleep $((10 * seconds)) # the readers first set hint bits
-    before=$(query "$count") start=$(now_ns)
-    sleep $((5 * seconds))
-    result copy-unused-before "$(transactions_since "$before" "$start")"
-    before=$(query "$count") start=$(now_ns)
-    db_first unused 'INSERT INTO pgbench_history (tid) VALUES (0)'
-    await_full_speed
-    result copy-unused-full "$(seconds_from "$start")"
-    result copy-unused-meanwhile "$(transactions_since "$before" "$start")"
-    kill -ALRM "$clients"
-    wait "$clients" || die "$(<"$T/spawn.$clients.log")"
-    quietly pagefs db delete unused || die 'it is not deleted'
-}
-
 # The same work in a database of the gateway, which then comes to rest and makes a checkpoint.
 use_copy_of_managed() {
     local parent redo
@@ -154,25 +130,19 @@ for i in range(100):
 END
 }
 
-work_after_checkpoint() {
-    query CHECKPOINT
-    PGOPTIONS='-c synchronous_commit=off' pgbench -n -M prepared -c 4 -t $((scale * 2500))
-}
-
 # The primary rests after many transactions without a checkpoint.
 case_copies() {
     local -x PAGEFS_VOLUME=$whole
     local clients psql=(pagefs psql --pg-bindir "$PGBIN" main -Xc 'TABLE pgbench_branches')
     start_apart checkpoint_timeout=1d max_wal_size=100GB
-    work_after_checkpoint
+    query CHECKPOINT
+    PGOPTIONS='-c synchronous_commit=off' pgbench -n -M prepared -c 4 -t $((scale * 2500))
     result copy-wal "$(wal_mib)"
     with_gateway use_copy rested
     time_of copy-psql "${psql[@]}"
     system=plain PAGEFS_LAZY_REDO=off with_gateway use_copy rested
     system=plain PAGEFS_LAZY_REDO=off time_of copy-psql "${psql[@]}"
     system=managed with_gateway use_copy_of_managed
-    work_after_checkpoint # or the pages that the copies above have redone would serve again
-    with_gateway leave_copy
 
     spawn "$PGBIN/pgbench" -p $port -n -c 4 -T 600
     clients=$!

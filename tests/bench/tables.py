@@ -180,9 +180,6 @@ FIGURES = [
         ("sustained-ten", "Ten copies of it at once, to their first commits", "s"),
         ("sustained-template", "Its first copy with `--max-age`, which makes a template", "s"),
         ("sustained-ten-shared", "Ten at once from that template", "s"),
-        ("copy-unused-full", "A primary whose readers use all CPU time: an unused copy, to full speed", "s"),
-        ("copy-unused-before", "Those readers' rate, before the copy", "tps"),
-        ("copy-unused-meanwhile", "Their rate meanwhile", "tps"),
     ),
     table(
         "`db create`, to the first query", PAGEFS, [],
