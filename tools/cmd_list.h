@@ -1,9 +1,10 @@
-/* Every command of pagefs, once, in the order of `pagefs --help`. The command's file defines
+/* Every command of pagefs, once, in the order of `pagefs help --all`. The command's file defines
  *
  *     const struct cmd cmd_NAME = {...}                   here: ONE(NAME)
  *     const struct cmd *const cmd_NAME[] = {..., NULL}    here: GROUP(NAME), several in a file
  *
- * SECTION(title, page) begins the commands that the manual page pagefs-PAGE(8) describes. */
+ * SECTION(title, page) begins the commands that the manual page pagefs-PAGE(8) describes, and that
+ * `pagefs help PAGE` lists. */
 #ifndef PFS_TOOLS_CMD_LIST_H
 #define PFS_TOOLS_CMD_LIST_H
 
@@ -46,6 +47,7 @@
     ONE(pg_log)                                                                                    \
     ONE(bisect)                                                                                    \
     ONE(pg_diff)                                                                                   \
+    ONE(undo)                                                                                      \
     ONE(pg_undo)                                                                                   \
     ONE(pg_recover)                                                                                \
     ONE(pg_du)                                                                                     \
@@ -63,7 +65,8 @@
     ONE(db_run)                                                                                    \
     SECTION("Tokens of a gateway", "token")                                                        \
     GROUP(token)                                                                                   \
-    SECTION("Object storage", "objstore")                                                          \
+    SECTION("Backups and object storage", "objstore")                                              \
+    GROUP(backup)                                                                                  \
     ONE(clone)                                                                                     \
     ONE(warm)                                                                                      \
     ONE(recover)                                                                                   \

@@ -8,7 +8,7 @@
 
 static const struct first_steps in_project = {
     "Here, these work on the database of what git has checked out",
-    {"dev up", "dev psql", "web", "dev run", "rehearse", "snapshot create", "pg log", "pg undo",
+    {"dev up", "dev psql", "web", "dev run", "rehearse", "snapshot create", "pg log", "undo",
      "dev reset", "dev list", "dev stop"}};
 
 static const struct first_steps in_repository = {
@@ -18,7 +18,7 @@ static const struct first_steps in_repository = {
 static const struct first_steps with_volume = {"For a volume",
                                                {"status", "web", "psql", "branch create",
                                                 "branch list", "pg start", "snapshot create",
-                                                "rehearse", "pg log", "pg undo"}};
+                                                "rehearse", "pg log", "undo"}};
 
 static const struct first_steps with_nothing = {
     "No volume is mounted. To begin",

@@ -1,7 +1,6 @@
 /* pagefs: the command-line tool for volumes. Called as mkfs.pagefs it is `pagefs init`, called as
  * fsck.pagefs it is `pagefs check`, called as umount.fuse.pagefs it is `pagefs umount`, so that
  * mkfs(8), fsck(8) and umount(8) find it. */
-#include <assert.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdbool.h>
@@ -14,8 +13,6 @@
 #include "apps/cli/op_command.h"
 #include "apps/dev/dev_checkout.h"
 #include "base/daemon.h"
-#include "base/hide_secrets.h"
-#include "base/human_text.h"
 #include "base/log.h"
 #include "base/notice.h"
 #include "base/path.h"
@@ -25,210 +22,8 @@
 #include "fs/node/wait_notice.h"
 #include "objstore/bucket_url.h"
 #include "tools/cmd_list.h"
-#include "tools/first_steps.h"
-
-#define COMMANDS_MAX 256
-
-/* A row of CMD_LIST: only one of these is set. */
-static const struct row {
-    const char *section; /* begins here */
-    const struct cmd *one;
-    const struct cmd *const *group;
-} rows[] = {
-#define SECTION(title, page) {.section = title ", in pagefs-" page "(8):"},
-#define ONE(name)            {.one = &cmd_##name},
-#define GROUP(name)          {.group = cmd_##name},
-    CMD_LIST(SECTION, ONE, GROUP)};
-
-/* All commands, up to the first without a `cmd`. */
-static struct entry {
-    const char *section;
-    const struct cmd *cmd;
-} commands[COMMANDS_MAX + 1];
-
-static void add(const char *section, const struct cmd *cmd)
-{
-    static unsigned n;
-
-    assert(n < COMMANDS_MAX);
-    commands[n++] = (struct entry){section, cmd};
-}
-
-static void list_commands(void)
-{
-    const char *section = "";
-
-    for (const struct row *r = rows; r < rows + sizeof(rows) / sizeof(rows[0]); r++) {
-        if (r->section)
-            section = r->section;
-        if (r->one)
-            add(section, r->one);
-        for (const struct cmd *const *c = r->group; c && *c; c++)
-            add(section, *c);
-    }
-    for (unsigned i = 0; cmd_derived(i); i++)
-        add("Further requests, in pagefs(5):", cmd_derived(i));
-}
-
-/* --- help ------------------------------------------------------------------------------------- */
-
-static void print_line(FILE *out, const struct cmd *cmd)
-{
-    fprintf(out, "  %-20s %s\n", cmd->name, cmd->summary);
-}
-
-static void print_lines(FILE *out, const char *const *names)
-{
-    for (; *names; names++)
-        for (const struct entry *e = commands; e->cmd; e++)
-            if (strcmp(e->cmd->name, *names) == 0)
-                print_line(out, e->cmd);
-}
-
-static void print_first_steps(void)
-{
-    const struct first_steps *steps = first_steps_here();
-
-    fprintf(stderr, "pagefs: a command is missing\n%s:\n\n", steps->heading);
-    print_lines(stderr, steps->commands);
-    fputs("\n`pagefs COMMAND --help` explains one, and `pagefs --help` lists them all.\n", stderr);
-}
-
-static void print_help(void)
-{
-    static const char *first[] = {"dev init", "dev up",        "init",        "import",
-                                  "status",   "branch create", "branch list", "branch restore",
-                                  "pg start", "psql",          NULL};
-
-    puts("Usage: pagefs COMMAND [OPTION...] [OPERAND...]\n"
-         "Work with pagefs volumes, their branches and history, and Postgres servers on them.\n"
-         "\n"
-         "To get started:");
-    print_lines(stdout, first);
-    for (const struct entry *e = commands; e->cmd; e++) {
-        if (e == commands || strcmp(e->section, e[-1].section) != 0)
-            printf("\n%s\n", e->section);
-        print_line(stdout, e->cmd);
-    }
-    puts(
-        "\n"
-        "Name the volume with -V VOLUME: its directory, or any path on its mount. The default is\n"
-        "$PAGEFS_VOLUME, then the mount of the working directory, then the only mounted volume.\n"
-        "In a repository with `pagefs dev`, commands mean the database that is checked out.\n"
-        "A POINT in history is a branch (its head), a snapshot,\n"
-        "BRANCH@LSN, BRANCH@TIME, BRANCH@pg:LSN, BRANCH@xid:N, BRANCH@before-xid:N,\n"
-        "BRANCH@restore-point:NAME, or a TIME alone: -5min, '2 hours ago', 14:05,\n"
-        "'yesterday 14:00 local', '2026-12-22 21:06 Europe/Berlin'. Without a zone it is UTC.\n"
-        "ls and rm stand for list and delete, and `pagefs restore` for `pagefs branch restore`.\n"
-        "\n"
-        "`pagefs help COMMAND` or `pagefs COMMAND --help` shows details; see also pagefs(8).\n"
-        "pagefs(7) explains what pagefs is and guarantees. `pagefs --version` prints the version.");
-}
-
-/* Print the commands that begin with one or two given words; false if there are none. */
-static bool print_group(const char *word, FILE *out)
-{
-    const size_t len = strlen(word);
-    unsigned n = 0;
-
-    for (const struct entry *e = commands; e->cmd; e++)
-        if (strncmp(e->cmd->name, word, len) == 0 && e->cmd->name[len] == ' ') {
-            if (n++ == 0)
-                fprintf(out, "Usage: pagefs %s COMMAND [OPTION...] [OPERAND...]\n\n", word);
-            print_line(out, e->cmd);
-        }
-    return n > 0;
-}
-
-/* argv doesn't name a command. If it names a group of commands, print it. help: the user asked for
- * help; otherwise argv must contain nothing else. */
-static bool print_named_group(int argc, char **argv, bool help)
-{
-    char two[64];
-
-    if (argc > 1 && (help || argc == 2)) {
-        snprintf(two, sizeof(two), "%s %s", argv[0], argv[1]);
-        if (print_group(two, help ? stdout : stderr))
-            return true;
-    }
-    return (help || argc == 1) && print_group(argv[0], help ? stdout : stderr);
-}
-
-/* --- finding the command ---------------------------------------------------------------------- */
-
-/* The word of a command's name for which this one stands, in any place but the first. */
-static const char *long_word(const char *word)
-{
-    return strcmp(word, "ls") == 0 ? "list" : strcmp(word, "rm") == 0 ? "delete" : word;
-}
-
-/* The number of words in argv that are the command's name; 0 if it isn't this command. */
-static int match(const struct cmd *cmd, int argc, char **argv)
-{
-    const char *word = cmd->name;
-
-    if (strcmp(word, "branch restore") == 0 && strcmp(argv[0], "restore") == 0)
-        return 1;
-    for (int n = 0; n < argc; n++) {
-        const size_t len = strcspn(word, " ");
-        const char *given = n > 0 ? long_word(argv[n]) : argv[n];
-
-        if (strlen(given) != len || strncmp(given, word, len) != 0)
-            return 0;
-        if (!word[len])
-            return n + 1;
-        word += len + 1;
-    }
-    return 0;
-}
-
-static const struct cmd *find(int argc, char **argv, int *words)
-{
-    const struct entry *e = commands;
-
-    /* These come first, since their names begin with the name of a listed command. */
-    for (const struct cmd *const *internal = cmd_dev_internal; *internal; internal++)
-        if ((*words = match(*internal, argc, argv)) > 0)
-            return *internal;
-    while (e->cmd && (*words = match(e->cmd, argc, argv)) == 0)
-        e++;
-    return e->cmd;
-}
-
-/* Whether argv is this command with a word forgotten: `create dev` and `branch dev` for
- * `branch create dev`. */
-static bool is_meant(const struct cmd *cmd, int argc, char **argv)
-{
-    const char *second = strchr(cmd->name, ' ');
-
-    if (second && strcmp(second + 1, long_word(argv[0])) == 0)
-        return true;
-    return strcmp(cmd->name, pfs_path("%s create", argv[0]).s) == 0 &&
-           (argc <= 2 || *argv[2] == '-');
-}
-
-/* Report an unknown command, with those that begin like it and those that may be meant. */
-static int unknown(int argc, char **argv)
-{
-    unsigned similar = 0;
-
-    for (int i = 0; i < argc; i++)
-        pfs_hide_secrets(argv[i]);
-    fprintf(stderr, "pagefs: there is no command '%s%s%s'", pfs_shown(argv[0]), argc > 1 ? " " : "",
-            argc > 1 ? pfs_shown(argv[1]) : "");
-    for (const struct entry *e = commands; e->cmd; e++)
-        if (strncmp(e->cmd->name, argv[0], strlen(argv[0])) == 0)
-            fprintf(stderr, "%s '%s'", similar++ ? "," : ", but there is", e->cmd->name);
-    for (const struct entry *e = commands; e->cmd; e++) {
-        if (!is_meant(e->cmd, argc, argv))
-            continue;
-        fprintf(stderr, "\nDid you mean: pagefs %s", e->cmd->name);
-        for (int i = 1; i < argc; i++)
-            fprintf(stderr, " %s", pfs_shown(pfs_shell_word(argv[i]).s));
-    }
-    fputs("\nTry 'pagefs --help'.\n", stderr);
-    return CMD_USAGE;
-}
+#include "tools/command_index.h"
+#include "tools/help.h"
 
 /* Whether standard output is a pipe or socket whose other end was closed. */
 static bool reader_is_gone(void)
@@ -307,14 +102,15 @@ static int call_named(int argc, char **argv, bool help)
     char *help_argv[] = {NULL, help_option, NULL};
     char title[64];
     int words = 0;
-    const struct cmd *cmd = find(argc, argv, &words);
+    const struct cmd *cmd = cmd_find(argc, argv, &words);
 
     help |= argc > 1 && strcmp(argv[1], "--help") == 0;
     if (!cmd) {
         help |= argc > 2 && strcmp(argv[2], "--help") == 0;
-        return print_named_group(argc, argv, help)
-                   ? finish("pagefs", help ? CMD_OK : CMD_USAGE, CMD_FAILED)
-                   : unknown(argc, argv);
+        if (help_print_topic(argc, argv, help))
+            return finish("pagefs", help ? CMD_OK : CMD_USAGE, CMD_FAILED);
+        help_print_unknown(argc, argv);
+        return CMD_USAGE;
     }
     snprintf(title, sizeof(title), "pagefs %s", cmd->name);
     if (help)
@@ -360,7 +156,7 @@ static int call_any(int argc, char **argv)
         return CMD_USAGE;
     }
     if (argc < 2) {
-        print_first_steps();
+        help_print_first_steps();
         return CMD_USAGE;
     }
     if (strcmp(argv[1], "--version") == 0 || (strcmp(argv[1], "-V") == 0 && argc == 2)) {
@@ -369,7 +165,11 @@ static int call_any(int argc, char **argv)
     }
     if (strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0 ||
         (strcmp(argv[1], "help") == 0 && argc == 2)) {
-        print_help();
+        help_print_tasks();
+        return finish("pagefs", CMD_OK, CMD_FAILED);
+    }
+    if (strcmp(argv[1], "help") == 0 && strcmp(argv[2], "--all") == 0) {
+        help_print_all();
         return finish("pagefs", CMD_OK, CMD_FAILED);
     }
     if (strcmp(argv[1], "help") == 0)
@@ -392,7 +192,6 @@ int main(int argc, char **argv)
         return call(&cmd_check, fsck, argc, argv);
     if (strcmp(name, umount) == 0)
         return call(&cmd_umount, umount, argc, argv);
-    list_commands();
     dev_checkout_enable();
     return call_any(argc, argv);
 }

@@ -18,20 +18,28 @@ enum cmd_exit {
     CMD_USAGE = 2,
 };
 
+#define CMD_FIRST_OPERAND ""
+
 struct cmd_op;
 struct pfs_client;
 
 struct cmd {
     const char *name;       /* one to three words, such as "journal dump" */
-    const char *summary;    /* one line in `pagefs --help` */
+    const char *summary;    /* one line in `pagefs help --all` */
     const char *usage;      /* what follows the command's name on the command line */
     const char *help;       /* printed by --help below the usage */
     const char *exit_codes; /* for --help; NULL: those of enum cmd_exit */
     /* If several commands share a table of options: the names of the options that this command
      * accepts, separated by spaces. */
     const char *shared_options;
-    int usage_code;  /* exit code for a wrong command line; 0: CMD_USAGE */
-    int failed_code; /* exit code if the reply can't be written; 0: CMD_FAILED */
+    /* What --from stands for, if the command calls its source something else: the name of an
+     * option, or CMD_FIRST_OPERAND. */
+    const char *from;
+    /* The documented name of this command, if this is an earlier one that still works. */
+    const char *same_as;
+    bool is_internal; /* pagefs, its units or Patroni call it, so help lists it separately */
+    int usage_code;   /* exit code for a wrong command line; 0: CMD_USAGE */
+    int failed_code;  /* exit code if the reply can't be written; 0: CMD_FAILED */
     /* The command may wait for a store or a pageserver, so the user is notified of long waits.
      * Commands with `op` get these notices without this flag. */
     bool asks_store;

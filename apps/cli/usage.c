@@ -66,6 +66,34 @@ static unsigned own_rows(const struct cmd *cmd, const struct pfs_option *o, stru
     return n;
 }
 
+static int take_source(void *source, const char *value)
+{
+    *(char **)source = (char *)(uintptr_t)value; /* it is in argv */
+    return 0;
+}
+
+/* Add the row for --from to a table of n rows. Returns the new number of rows. */
+static unsigned add_from(const struct cmd *cmd, struct pfs_option *all, unsigned n, char **source)
+{
+    static char help[64];
+    const struct pfs_option *shortened = abbreviated(all, "f");
+    const struct pfs_option *same = *cmd->from ? abbreviated(all, cmd->from) : NULL;
+
+    assert(same || !*cmd->from);
+    if (shortened) { /* --f keeps its meaning */
+        all[n] = *shortened;
+        all[n].help = NULL;
+        all[n++].name = "f";
+    }
+    snprintf(help, sizeof(help), "the same as %s%s", same ? "--" : "the first operand", cmd->from);
+    all[n] =
+        same ? *same : (struct pfs_option){.value = "SOURCE", .take = take_source, .ctx = source};
+    all[n].name = "from";
+    all[n].letter = 0;
+    all[n].help = help;
+    return n + 1;
+}
+
 int cmd_options(const struct cmd *cmd, int argc, char **argv, const struct pfs_option *options)
 {
     /* These stand for a command's own option, as they did before there were --cert and --key. */
@@ -80,9 +108,13 @@ int cmd_options(const struct cmd *cmd, int argc, char **argv, const struct pfs_o
         {"key", 0, "FILE", "its key (default: $PAGEFS_KEY)", .take = put_in_environment,
          .ctx = (char[]){"PAGEFS_KEY"}}};
     const struct pfs_usage usage = usage_of(cmd, argv);
-    struct pfs_option all[PFS_OPTIONS_MAX + 7] = {0};
+    struct pfs_option all[PFS_OPTIONS_MAX + 9] = {0};
     unsigned n = own_rows(cmd, options, all);
+    char *source = NULL;
+    int code;
 
+    if (cmd->from)
+        n = add_from(cmd, all, n, &source);
     for (unsigned i = 0; i < 3 && cmd->takes_url; i++) {
         const struct pfs_option *own = abbreviated(all, short_names[i]);
 
@@ -94,7 +126,10 @@ int cmd_options(const struct cmd *cmd, int argc, char **argv, const struct pfs_o
     }
     if (cmd->takes_url)
         memcpy(all + n, tls, sizeof(tls));
-    return pfs_options_parse(&usage, all, argc, argv);
+    code = pfs_options_parse(&usage, all, argc, argv);
+    if (code < 0 && source) /* the word before the operands is an option that has been read */
+        argv[--optind] = source;
+    return code;
 }
 
 int cmd_usage_error(const struct cmd *cmd, char **argv, const char *fmt, ...)

@@ -124,6 +124,7 @@ static int run_import(const struct cmd *cmd, int argc, char **argv)
 
 const struct cmd cmd_import = {
     .name = "import",
+    .from = CMD_FIRST_OPERAND,
     .summary = "bring an existing cluster into a volume",
     .usage = "DATADIR|CONNINFO|DUMP VOLUME [--switch-over] [--logical] [--replace]",
     .help = "Copy a Postgres cluster, stopped or running, with its tablespaces, WAL and\n"
@@ -177,6 +178,7 @@ static int run_export(const struct cmd *cmd, int argc, char **argv)
 
 const struct cmd cmd_export = {
     .name = "export",
+    .from = CMD_FIRST_OPERAND,
     .points_are_operands = true,
     .summary = "copy a cluster out of a volume, to an ordinary directory",
     .usage = "POINT DIR [OPTION...]",

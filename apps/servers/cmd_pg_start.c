@@ -212,6 +212,7 @@ static int run_replica(const struct cmd *cmd, int argc, char **argv)
 
 const struct cmd cmd_pg_replica = {
     .name = "pg replica",
+    .from = CMD_FIRST_OPERAND,
     .summary = "start a streaming standby, without a base backup",
     .usage = "BRANCH [--name NAME] [--primary CONNINFO] [OPTION...]",
     .help = "Create a child of BRANCH, and start a hot standby on it that streams from the\n"

@@ -61,6 +61,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 
 const struct cmd cmd_pg_trim_logs = {
     .name = "pg trim-logs",
+    .is_internal = true,
     .summary = "drop the oldest lines of servers' long logs",
     .usage = "[VOLUME]",
     .help = "If a running server's " PFS_PG_SERVER_LOG " exceeds 32 MiB, keep its last 16 MiB.\n"

@@ -186,6 +186,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 {
     struct cmd_pg_options o = {0};
     struct tune_options w = {0};
+    bool dry_run = false;
     const struct pfs_option options[] = {
         CMD_VOLUME(&o.volume),
         CMD_PGDATA(&o.pg.pgdata),
@@ -196,6 +197,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
          "follow the advice: by ALTER SYSTEM and a reload, or if no server runs, in "
          "postgresql.auto.conf",
          .flag = &w.apply},
+        {"dry-run", 'n', NULL, "only show the advice, even with --apply", .flag = &dry_run},
         {"workload", 0, "NAME",
          "also size the memory and choose the caching, for transactions or scans",
          .take = take_workload, .ctx = &w},
@@ -207,6 +209,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     };
     int code = cmd_options_and_operands(cmd, argc, argv, options, 0, 1, NULL);
 
+    w.apply &= !dry_run;
     if (code < 0 && w.memory_bytes && !w.workload)
         code = cmd_usage_error(cmd, argv, "--memory needs --workload");
     if (code < 0)

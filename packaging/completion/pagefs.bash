@@ -2,9 +2,10 @@
 # Completion for bash: commands, their options, branches and snapshots. What there is it asks
 # pagefs itself, so that it is always right.
 
-# The words of `pagefs --help` that begin commands, or that follow these.
+# The words of `pagefs help --all` that begin documented commands, or that follow these.
 _pagefs_commands() {
-    pagefs --help 2>/dev/null | awk -v first="$1" '
+    pagefs help --all 2>/dev/null | awk -v first="$1" '
+        /^Called by/ { exit }
         /^  [a-z]/ {
             name = substr($0, 3)
             sub(/  .*/, "", name)
@@ -114,7 +115,7 @@ _pagefs() {
         else
             case ${command[*]} in
             'branch create' | 'snapshot create' | 'db create' | 'db list' | 'db run' | \
-                'db draft-mask') ;;
+                'db draft-mask' | undo) ;;
             'db mask')
                 if test "$prev" != mask; then
                     _pagefs_offer_files -f
@@ -134,7 +135,7 @@ _pagefs() {
                 ;;
             init | status | check | umount | clone | recover | takeover | journal* | \
                 dev-cluster* | top | restart | watch | import | follow | unfollow | cutover | \
-                'ha '*)
+                'ha '* | 'backup '*)
                 _pagefs_offer_files -d
                 return
                 ;;

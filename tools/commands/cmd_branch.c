@@ -241,6 +241,7 @@ static void print_reset(const struct cmd_output *o)
 
 static const struct cmd reset = {
     .name = "branch reset",
+    .from = "to",
     .summary = "reset a branch to its parent or another point",
     .usage = "NAME [--to POINT] [--keep-as NAME | --discard]",
     .help = "Replace the branch's contents with the state at POINT. Refused while it is\n"
@@ -260,6 +261,7 @@ static const struct cmd reset = {
 
 static const struct cmd restore = {
     .name = "branch restore",
+    .from = "to",
     .summary = "take a branch back to a point in its own past",
     .usage = "NAME --to POINT [--keep-as NAME | --discard]",
     .help = "Take a branch back to a point in its past: point-in-time recovery, in place. It\n"

@@ -28,20 +28,9 @@
 #include "tools/commands/clone_generations.h"
 #include "tools/commands/clone_list.h"
 #include "tools/commands/clone_options.h"
+#include "tools/commands/clone_order.h"
 
 #define LOST 4 /* an exit code */
-
-struct clone_order {
-    char **argv;
-    const char *options, *from_options;
-    unsigned flags;
-    struct pfs_keep_rule keep;
-    uint64_t generation; /* of the source; 0: its current state */
-    bool json, quiet;
-    struct pfs_progress progress;
-    json_t *results; /* of a prefix's volumes */
-    bool has_lost;
-};
 
 /* --- cloning a volume ------------------------------------------------------------------------- */
 
@@ -399,7 +388,7 @@ static int clone_prefix(struct clone_order *o, const char *from, const char *to)
     return code;
 }
 
-static int clone_any(const struct cmd *cmd, struct clone_order *o, const char *from, const char *to)
+int cmd_clone_copy(const struct cmd *cmd, struct clone_order *o, const char *from, const char *to)
 {
     const bool from_store = pfs_objstore_is_url(from), to_store = pfs_objstore_is_url(to);
     int code;
@@ -429,7 +418,7 @@ static int verify_volume(void *order, const char *url, json_t **doc)
     return cmd_verify_backup(o->argv, url, o->options, doc);
 }
 
-static int verify(const struct cmd *cmd, struct clone_order *o, const char *url)
+int cmd_clone_verify(const struct cmd *cmd, struct clone_order *o, const char *url)
 {
     struct pfs_path source;
     int code;
@@ -459,10 +448,11 @@ static int expire(const struct clone_order *o, const char *url, bool dry_run, ui
     return cmd_clone_expire(&order);
 }
 
-static int list(const struct cmd *cmd, int argc, char **argv, bool json)
+int cmd_clone_list_places(const struct cmd *cmd, int argc, char **argv, const char *option,
+                          bool json)
 {
     const char *volume;
-    const int code = cmd_volume(cmd, argc, argv, NULL, &volume);
+    const int code = cmd_volume(cmd, argc, argv, option, &volume);
 
     if (code >= 0)
         return code;
@@ -518,7 +508,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     if (dry_run && !expires && !removed)
         return cmd_usage_error(cmd, argv, "--dry-run is for --expire and --remove-generation");
     if (lists)
-        return list(cmd, argc, argv, o.json);
+        return cmd_clone_list_places(cmd, argc, argv, NULL, o.json);
     if ((verifies || generations || removed || expires) &&
         (argc - optind != 1 || !pfs_objstore_is_url(argv[optind])))
         return cmd_usage_error(cmd, argv, "%s takes one store; --list shows them",
@@ -527,24 +517,25 @@ static int run(const struct cmd *cmd, int argc, char **argv)
                                : removed     ? "--remove-generation"
                                              : "--expire");
     if (verifies)
-        return verify(cmd, &o, argv[optind]);
+        return cmd_clone_verify(cmd, &o, argv[optind]);
     if (generations)
         return cmd_generations_list(argv, argv[optind], o.options, o.json);
     if (removed || expires)
         return expire(&o, argv[optind], dry_run, removed);
     if (argc - optind == 1 && (!strcmp(argv[optind], "list") || !strcmp(argv[optind], "ls")))
-        return cmd_usage_error(cmd, argv, "did you mean: pagefs clone --list");
+        return cmd_usage_error(cmd, argv, "did you mean: pagefs backup list");
     if (argc - optind != 2)
         return cmd_usage_error(cmd, argv, "two operands are needed: what to clone, and where to");
-    return clone_any(cmd, &o, argv[optind], argv[optind + 1]);
+    return cmd_clone_copy(cmd, &o, argv[optind], argv[optind + 1]);
 }
 
 const struct cmd cmd_clone = {
     .name = "clone",
-    .summary = "copy a volume to object storage, or back",
+    .summary = "move a volume, or remove old generations of a backup",
     .usage = "[-jq] [--force] [--move] [-o OPTIONS] VOLUME STORE | STORE VOLUME | [-f OPTIONS] "
              "STORE STORE",
-    .help = "Copy VOLUME, with all its branches, snapshots and history, to STORE:\n"
+    .help = "For backups, use `pagefs backup`, which does the same under clearer names.\n\n"
+            "Copy VOLUME, with all its branches, snapshots and history, to STORE:\n"
             "s3://BUCKET/PREFIX or file://DIRECTORY. It may be mounted and written to\n"
             "meanwhile. The clone has what was written before the command began. Cloning to\n"
             "the same place again sends only what is new. If it is interrupted, the previous\n"

@@ -36,6 +36,7 @@ static const struct cmd list = {
 
 static const struct cmd create = {
     .name = "snapshot create",
+    .from = "of",
     .summary = "name a point in history, and keep it",
     .usage = "NAME [--of POINT] [--expires WHEN]",
     .help = "Give a point in history a name. As long as the snapshot exists, the state at\n"

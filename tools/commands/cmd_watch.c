@@ -47,6 +47,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 
 const struct cmd cmd_watch = {
     .name = "watch",
+    .is_internal = true,
     .summary = "wait until a mount has died, for a service manager",
     .usage = "DIR",
     .help = "Wait until the mount on DIR has ended. If it has died, stop the Postgres servers\n"

@@ -327,6 +327,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 
 const struct cmd cmd_dev_init = {
     .name = "dev init",
+    .from = CMD_FIRST_OPERAND,
     .summary = "load a dump, start a database and print its URL",
     .usage = "[DUMP|URL] [OPTION...]",
     .help = "Load a dump, or the database at a URL, into a volume for this git repository;\n"

@@ -406,6 +406,7 @@ const struct cmd cmd_dev_run = {
 
 const struct cmd cmd_dev_rehearse = {
     .name = "dev rehearse",
+    .same_as = "rehearse",
     .summary = "try a migration on a copy of the git branch's database",
     .usage = "[OPTION...] -- COMMAND [ARGUMENT...]",
     .help = CMD_REHEARSAL_HELP,
@@ -448,6 +449,7 @@ const struct cmd cmd_dev_log = {
 
 const struct cmd cmd_dev_undo = {
     .name = "dev undo",
+    .same_as = "undo",
     .summary = "undo transactions in the git branch's database",
     .usage = "XID... [OPTION OF PG UNDO...]",
     .help = "Run `pagefs pg undo` on the current git branch's database.\n",

@@ -165,6 +165,7 @@ static int run_follow(const struct cmd *cmd, int argc, char **argv)
 
 static const struct cmd follow_command = {
     .name = "follow",
+    .from = CMD_FIRST_OPERAND,
     .summary = "keep a volume in step with a server that stays where it is",
     .usage = "[SOURCE] DIR [OPTION...]",
     .help = "Copy a Postgres server into the volume on DIR, and keep replicating it. The\n"
@@ -237,9 +238,10 @@ static int run_cutover(const struct cmd *cmd, int argc, char **argv)
     struct name_list kinds = {.given = &o.without};
     bool rehearses = false;
     const struct pfs_option options[] = {
-        {"rehearse", 0, NULL, "only try it on a branch, while following goes on",
+        {"dry-run", 'n', NULL, "only try it on a branch, while following goes on",
          .flag = &rehearses},
-        {"keep", 0, "NAME", "with --rehearse: keep the result as a new branch", .text = &o.branch},
+        {"rehearse", 0, NULL, "the same as --dry-run", .flag = &rehearses},
+        {"keep", 0, "NAME", "with --dry-run: keep the result as a new branch", .text = &o.branch},
         {"no-rehearsal", 0, NULL, "don't begin with a rehearsal, which reads all tables",
          .flag = &o.skips_rehearsal},
         {"fence", 0, NULL, "make the source's database read-only, and end its sessions",
@@ -261,7 +263,7 @@ static int run_cutover(const struct cmd *cmd, int argc, char **argv)
 
     if (code < 0 && (rehearses ? o.skips_rehearsal : o.branch != NULL))
         code = cmd_usage_error(
-            cmd, argv, "--keep needs --rehearse, which can't be combined with --no-rehearsal");
+            cmd, argv, "--keep needs --dry-run, which can't be combined with --no-rehearsal");
     if (code < 0) {
         pfs_cancel_on_signals();
         int err = pfs_follow_open(argv[optind], false, &f);
@@ -278,7 +280,7 @@ static int run_cutover(const struct cmd *cmd, int argc, char **argv)
 static const struct cmd cutover = {
     .name = "cutover",
     .summary = "let a logical follower take its source's place",
-    .usage = "DIR [--rehearse] [--fence] [OPTION...]",
+    .usage = "DIR [--dry-run] [--fence] [OPTION...]",
     .help = "Compare the follower on DIR with its source, wait for the source's last commit,\n"
             "bring over what isn't streamed, and start the follower as production. Stop the\n"
             "source's clients, or give --fence. Run it again to complete an interrupted\n"

@@ -308,6 +308,7 @@ static const struct cmd create = {
 
 static const struct cmd reset = {
     .name = "db reset",
+    .from = "to",
     .summary = "give a database fresh data, under the same URL",
     .usage = "NAME [--to POINT]",
     .help = "Discard all changes to a database, without asking. Its clients are disconnected.\n"

@@ -276,6 +276,7 @@ static const struct cmd restarting = {
 
 static const struct cmd mounting = {
     .name = "ha mount",
+    .is_internal = true,
     .summary = "for Patroni: mount a new replica",
     .usage = "pagefs://HOST:PORT DIR [-o OPTIONS] [OPTION...]",
     .help = "Mount a new replica of the branch on DIR, or the branch itself if nobody writes\n"
@@ -286,6 +287,7 @@ static const struct cmd mounting = {
 
 static const struct cmd claim = {
     .name = "ha claim",
+    .is_internal = true,
     .summary = "for Patroni: fence the primary before a promotion",
     .usage = "DIR [OPTION...]",
     .help = "Fence the primary, give the standby on DIR the rest of its WAL, and give its\n"

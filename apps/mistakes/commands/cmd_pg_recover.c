@@ -112,6 +112,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 
 const struct cmd cmd_pg_recover = {
     .name = "pg recover",
+    .from = CMD_FIRST_OPERAND,
     .points_are_operands = true,
     .summary = "bring back a table, schema or database beside today's",
     .usage = "[OPTION...] POINT",

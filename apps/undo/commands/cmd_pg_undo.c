@@ -438,20 +438,22 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     return code;
 }
 
-const struct cmd cmd_pg_undo = {
-    .name = "pg undo",
-    .summary = "take transactions back, and keep all other work",
-    .usage = "[OPTION...] XID... | --since WHEN",
-    .help = "Undo puts back exactly the values that these transactions changed. It refuses if\n"
-            "those rows were written since, or if a constraint would break. It doesn't repair\n"
-            "what the application derived from them.\n"
-            "\n"
-            "It prints the SQL, unless you give --dry-run or --apply. It also lists the other\n"
-            "transactions that wrote rows with the same keys, and leaves them alone.\n"
-            "\n"
-            "  pagefs pg undo --since 12:03 --until 12:20 --touching orders --kind delete\n"
-            "  pagefs pg undo --since 12:03 --touching issues --making \"status = 'closed'\"\n",
-    .exit_codes = "0 done, 1 conflicts, refused or failed, 2 wrong usage",
-    .takes_url = true,
-    .run = run,
-};
+static const char help[] =
+    "Undo puts back exactly the values that these transactions changed. It refuses if\n"
+    "those rows were written since, or if a constraint would break. It doesn't repair\n"
+    "what the application derived from them.\n"
+    "\n"
+    "It prints the SQL, unless you give --dry-run or --apply. It also lists the other\n"
+    "transactions that wrote rows with the same keys, and leaves them alone.\n"
+    "\n"
+    "  pagefs undo --since 12:03 --until 12:20 --touching orders --kind delete\n"
+    "  pagefs undo --since 12:03 --touching issues --making \"status = 'closed'\"\n";
+
+#define UNDO_COMMAND                                                                               \
+    .summary = "take transactions back, and keep all other work",                                  \
+    .usage = "[OPTION...] XID... | --since WHEN", .help = help,                                    \
+    .exit_codes = "0 done, 1 conflicts, refused or failed, 2 wrong usage", .takes_url = true,      \
+    .run = run
+
+const struct cmd cmd_undo = {.name = "undo", UNDO_COMMAND};
+const struct cmd cmd_pg_undo = {.name = "pg undo", .same_as = "undo", UNDO_COMMAND};

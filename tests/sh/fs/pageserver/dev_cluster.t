@@ -22,10 +22,10 @@ pid_of() { status c | jq -r --argjson i "$1" '.safekeepers[] | select(.id == $i)
 # ---- help, wrong usage ---------------------------------------------------------------------------
 
 manual=$(mandoc -T ascii "$top/man/pagefs-cluster.8" | col -b)
-run pagefs --help
+run pagefs help --all
 help=$out
 for command in start stop status; do
-    like "$help" "  dev-cluster $command " "pagefs --help lists dev-cluster $command"
+    like "$help" "  dev-cluster $command " "pagefs help --all lists dev-cluster $command"
     like "$manual" "dev-cluster $command dir" '... it is in the manual page'
     run pagefs dev-cluster $command --help
     like "$code $out" "^0 Usage: pagefs dev-cluster $command DIR" '... has help'

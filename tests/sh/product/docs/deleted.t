@@ -37,7 +37,7 @@ says "$xid.*orders.*changed with transaction $xid:.*before: t.*after: +f.*$xid.*
 like "$out" "pg diff -d shop '?main@before-xid:$xid'? '?main@xid:$xid.*pg undo --branch main $xid" \
     '... and bisect says what to type'
 says 'orders.*item 2000' 'pg diff shows its rows' step 2
-says 'item 2000' 'pg undo prints them, and takes it back' step 3
+says 'item 2000' 'undo prints them, and takes it back' step 3
 is "$(shop "$state") $(shop 'select count(*) from orders')" "$kept 2002" '... later work stays'
 says orders 'pg du has the table' pagefs pg du
 

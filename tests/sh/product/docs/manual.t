@@ -47,8 +47,9 @@ try docs/guides/volumes.md
 quietly pagefs pg stop main
 umount "$PAGEFS_VOLUME"
 
-# Each command is described in the page that --help names for it.
-missing=$(pagefs --help | sed -nE 's/.*, in (pagefs-[a-z]+)\(8\):$/\1.8/p
+# Each command is described in the page that the help names for it.
+listed() { pagefs help --all | sed '/^Called by/,$d'; }
+missing=$(listed | sed -nE 's/.*, in (pagefs-[a-z]+)\(8\):$/\1.8/p
     s/.*, in pagefs\(5\):$/pagefs.5/p
     s/^  ([a-z][a-z -]*[a-z])  .*/\1/p' | while read -r line; do
     if [[ $line == *.[58] ]]; then

@@ -29,6 +29,6 @@ prints_as_in_readme 1 'pagefs rehearse --strict -- psql -qf migration.sql'
 prints_as_in_readme 0 "pagefs dev psql -c 'update orders set total = 0'"
 xid=$(at "$url" 'select distinct xmin::text from orders')
 prints_as_in_readme 0 'pagefs pg log --kind update --min-rows 100' "s/725/$xid/g"
-prints_as_in_readme 0 'pagefs pg undo 725 --apply' "s/725/$xid/g"
+prints_as_in_readme 0 'pagefs undo 725 --apply' "s/725/$xid/g"
 outputs '... in the checked-out database' 20000 at "$url" 'select sum(total) from orders'
 done_testing

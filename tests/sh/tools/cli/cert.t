@@ -18,11 +18,11 @@ days_left='((.ends | fromdate) - now) / 86400 | ceil'
 
 # ---- help ----------------------------------------------------------------------------------------
 
-run pagefs --help
+run pagefs help --all
 help=$out
 manual=$(mandoc -T ascii "$top/man/pagefs-cert.8" | col -b) || bail 'no manual page'
 for command in cert\ {cluster,init,safekeeper,volume,show}; do
-    like "$help" "  $command " "pagefs --help lists $command"
+    like "$help" "  $command " "pagefs help --all lists $command"
     # shellcheck disable=SC2086
     says "Usage: pagefs $command (DIR|FILE).*Exit codes: 0 .*1 .*2 wrong usage" \
         "pagefs $command --help" pagefs $command --help

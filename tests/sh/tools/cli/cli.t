@@ -8,8 +8,7 @@ need jq setfattr setpriv
 
 # ---- help ----------------------------------------------------------------------------------------
 
-says 'init.*status.*check.*journal dump' 'pagefs --help lists the commands' pagefs --help
-says $'\nTo get started:\n(  [a-z][^\n]*\n){10}\nVolumes' '... ten of them first' pagefs --help
+says 'init.*status.*check.*journal dump' 'pagefs help --all lists the commands' pagefs help --all
 says 'Usage: pagefs COMMAND' 'pagefs help' pagefs help
 says '^pagefs [0-9]' 'pagefs --version' pagefs --version
 says '^pagefs [0-9]' 'pagefs -V' pagefs -V

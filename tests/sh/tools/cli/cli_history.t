@@ -20,15 +20,14 @@ for command in "${commands[@]}"; do
     # shellcheck disable=SC2086
     says "--volume VOLUME" "... names the volume" pagefs help $command
 done
-run pagefs --help
+run pagefs help --all
 for command in "${commands[@]}"; do
-    [[ $out == *"  $command "* ]] || fail "pagefs --help lists $command"
+    [[ $out == *"  $command "* ]] || fail "pagefs help --all lists $command"
 done
 says 'branch create .*branch set' 'pagefs branch --help' pagefs branch --help
 says 'snapshot hold' 'pagefs help snapshot' pagefs help snapshot
 fails 2 'Usage: pagefs branch COMMAND' 'half a command' pagefs branch
-fails 2 "no command 'branch frob', but there is 'branch list'" 'a wrong second word' \
-    pagefs branch frob
+fails 2 "no command 'branch frob'.*pagefs help branch" 'a wrong second word' pagefs branch frob
 
 # ---- wrong usage ---------------------------------------------------------------------------------
 

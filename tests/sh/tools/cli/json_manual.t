@@ -41,7 +41,7 @@ documented() {
 }
 
 # All that can print JSON.
-mapfile -t commands < <(pagefs --help | sed -nE 's/^  ([a-z][a-z -]*[a-z])  .*/\1/p' |
+mapfile -t commands < <(pagefs help --all | sed -nE 's/^  ([a-z][a-z -]*[a-z])  .*/\1/p' |
     while read -r command; do
         # shellcheck disable=SC2086 # two words
         ! pagefs $command --help </dev/null | grep -- --json >/dev/null || echo "$command"
@@ -60,6 +60,7 @@ documented 'pg production' pg production
 documented 'pg upgrade' pg upgrade main --to "$PGMAJOR"
 documented pg.log pg log
 documented bisect bisect --since main 'select 1'
+documented 'pg undo' undo 999999
 documented 'pg undo' pg undo 999999
 documented 'pg recover' pg recover main --schema public --as copy
 documented snapshot.create+snapshot.list+branch.create snapshot create before
@@ -93,8 +94,11 @@ documented allow allow nobody
 documented allow unallow nobody start
 mkdir "$T/store"
 documented clone clone "$v" "file://$T/store"
-documented clone clone --list
-documented clone clone --generations "file://$T/store"
+documented clone backup create "file://$T/store"
+documented clone backup list
+documented clone backup list "file://$T/store"
+documented 'clone+check --objects' backup verify "file://$T/store"
+documented clone backup restore "file://$T/store" "$T/restored"
 pg_stop "$main/data" || bail 'the server does not end'
 documented branch.reset+branch.create branch reset other --to main --keep-as kept
 documented branch.restore+branch.reset+branch.create branch restore other --to main@-1s

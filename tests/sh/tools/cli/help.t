@@ -1,0 +1,131 @@
+#!/bin/bash
+# tier: integration
+# The help by task, the list of commands in pagefs(8), and what a mistaken command line is told.
+# WRITE_GOLDEN=1 renews that list.
+. "$(dirname "$0")/../../lib.sh"
+
+names() { sed -nE 's/^  ([a-z][a-z -]*[a-z])  .*/\1/p'; }
+listed() { pagefs help --all | sed '/^Called by/,$d'; }
+not_commands() { # the names on standard input that help doesn't list as documented commands
+    grep -vxFf <(listed | names) || true
+}
+
+# ---- help ----------------------------------------------------------------------------------------
+
+ok 'the help fits 24 lines with a prompt' test "$(pagefs --help | wc -l)" -le 23
+ok '... and 80 columns' test "$(pagefs --help | wc -L)" -le 80
+says ' rehearse .* undo .* follow ' '... and has the main tasks' pagefs --help
+outputs '... under their documented names' '' eval 'pagefs --help | names | not_commands'
+for topic in $(pagefs --help | sed -n 's/^Topics.*: //p' | tr -d ,.) mistakes history; do
+    says '[a-z]' "help $topic" pagefs help "$topic"
+done
+fails 2 "no command 'nothing'" 'an unknown topic' pagefs help nothing
+says 'Called by.* watch .* ha claim .*Other spellings.* pg undo ' 'the rest is listed apart' \
+    pagefs help --all
+outputs '... and not with the others' $'watch\npg trim-logs\nha mount\npg undo' \
+    eval 'printf "%s\n" watch "pg trim-logs" "ha mount" "pg undo" undo | not_commands'
+is "$(pagefs undo --help | tail -n +2)" "$(pagefs pg undo --help | tail -n +2)" 'undo is pg undo'
+
+ways() { grep -oE 'pagefs (psql|undo|[a-z]+ (recover|reset|restore))' | uniq; }
+is "$(pagefs help back | ways)" \
+    "$(sed -n '/^## Which way back/,/^## /{/^|/p}' "$top/docs/guides/history.md" | ways)" \
+    'the guide and the help have the same ways back'
+
+# ---- pagefs(8) -----------------------------------------------------------------------------------
+
+# A line for each page's commands. A first word is left out if the command before has it, too.
+command_list() {
+    listed | awk '
+        function end_line() { if (line) print line; line = group = "" }
+        /, in pagefs.*:$/ {
+            end_line()
+            page = $NF
+            gsub(/[():]/, " ", page)
+            sub(/ +$/, "", page)
+            print ".It Xr " page
+        }
+        /^  [a-z]/ {
+            name = substr($0, 3)
+            sub(/  .*/, "", name)
+            first = name
+            sub(/ [^ ]*$/, "", first)
+            if (first == name) first = ""
+            if (line) line = line (first == group ? ", " : "; ")
+            line = line (first && first == group ? substr(name, length(first) + 2) : name)
+            group = first
+        }
+        END { end_line() }'
+}
+manual=$top/man/pagefs.8
+begin='/^\.\\" The next list is generated/' end='/^\.El/'
+if test -n "${WRITE_GOLDEN-}"; then
+    command_list >"$T/list"
+    sed -i -e "$begin,$end{/^\.It/,$end{$end!d}}" -e "/^\.Bl.*pagefs-retention/r $T/list" "$manual"
+fi
+is "$(sed -n "$begin,${end}p" "$manual" | sed '1,2d;$d')" "$(command_list)" \
+    'pagefs(8) lists all commands'
+
+# ---- mistakes ------------------------------------------------------------------------------------
+
+suggested() {
+    pagefs "$@" 2>&1 | sed -nE 's/^  pagefs (.{16}) .*/\1/p' | sed 's/ *$//' | paste -sd,
+}
+while IFS='=' read -r typed wanted; do
+    # shellcheck disable=SC2086 # several words
+    is "<$(suggested $typed)>" "<${wanted# }>" "pagefs ${typed% }"
+done <<'END'
+dev rest = dev reset
+dev logs = dev log
+dev down = dev stop
+dev status = dev list
+dev web = web
+dev snapshot = snapshot list,snapshot create
+dev rehears = rehearse
+dev start = dev up
+dev exec = dev run
+dev load = dev init
+dev checkout x = dev up
+dev rollback = undo,dev reset
+dev shell = psql,dev psql
+dev res =
+db connect = db url
+db connect shop = db url
+db drop shop = db delete
+db dlte =
+branch feature =
+branch delte x = branch delete
+brnach ls = branch list
+branches = branch list,branch create
+snapshot restore x = psql,branch restore,dev reset
+snap create x = snapshot create
+rename a b = branch rename,snapshot rename
+rollback = undo,branch restore
+pg revert 7 = undo,branch restore
+pg restore = import,pg recover,branch restore
+pg psql = psql
+pg dump = export,backup create
+restor = branch restore,backup restore
+udno 7 = undo
+pg udno 7 = undo
+stauts = status
+backup s3://bucket = backup create,backup list
+bakup s3://bucket = backup create,backup list
+backup check = backup verify
+backup prune = clone
+connect = psql,dev psql
+fork main = branch create
+migrate = rehearse
+logs = pg log,log
+up = dev up,pg start
+down = dev stop,pg stop
+format x = init
+fsck x = check
+unmount x = umount
+pg trim-log =
+END
+fails 2 'pagefs branch create NAME' "git's way to make a branch" pagefs branch feature
+fails 2 'mount.pagefs VOLUME' 'mount' pagefs mount a b
+fails 2 "no command 'a{100}" 'a long word' pagefs "$(printf 'a%.0s' {1..5000})"
+run pagefs connect postgresql://app:hunter2@host/shop
+ok 'a password is not repeated' test "${err/hunter2/}" = "$err"
+done_testing

@@ -1,0 +1,29 @@
+/* What `pagefs clone` can do, for `pagefs backup`, too. Each function returns the exit code. */
+#ifndef PFS_TOOLS_COMMANDS_CLONE_ORDER_H
+#define PFS_TOOLS_COMMANDS_CLONE_ORDER_H
+
+#include "apps/cli/cmd.h"
+#include "base/progress.h"
+#include "fs/backup/clone.h"
+
+struct clone_order {
+    char **argv;
+    const char *options, *from_options;
+    unsigned flags;
+    struct pfs_keep_rule keep;
+    uint64_t generation; /* of the source; 0: its current state */
+    bool json, quiet;
+    struct pfs_progress progress;
+    json_t *results; /* of a prefix's volumes */
+    bool has_lost;
+};
+
+/* Copy a volume or a prefix. At least one of the two places must be a store. */
+int cmd_clone_copy(const struct cmd *cmd, struct clone_order *o, const char *from, const char *to);
+/* Read the generations of the backup at `url`. */
+int cmd_clone_verify(const struct cmd *cmd, struct clone_order *o, const char *url);
+/* Print where a volume was cloned to. It is found as by cmd_volume(). */
+int cmd_clone_list_places(const struct cmd *cmd, int argc, char **argv, const char *option,
+                          bool json);
+
+#endif
