@@ -103,18 +103,23 @@ def figures_table(table, measurements, main_run):
     return markdown([table.title, "unit", *table.columns.values(), *ratios], lines, 2)
 
 
-def headline_tables(measurements, main_run):
-    copies, ratios = [], []
-    for name, text in tables.HEADLINE_COPIES.items():
+def headline_tables(measurements):
+    """Their rows don't name their runs: docs/figures.md does."""
+    def label(text):
         line = Line(measurements)
-        times = [f"{line.median(f'{name}-{what}')} s" for what in ("commit", "full")]
-        copies.append([line.label(text, main_run), *times])
-    for name, text in tables.HEADLINE_RATIOS.items():
-        line = Line(measurements)
-        ratio, _ = line.ratio(name, "pagefs", "ext4")
-        ratios.append([line.label(text, main_run), ratio])
+        return re.sub(r"\{([a-z-]+)\}", lambda row: line.median(row[1]), text)
+
+    def ratio(name, system):
+        return Line(measurements).ratio(name, system, "ext4")[0]
+
+    copies = [[label(text), *(f"{Line(measurements).median(f'{name}-{what}', system)} s"
+                              for what in ("commit", "full"))]
+              for (name, system), text in tables.HEADLINE_COPIES.items()]
+    suites = [[text, ratio(name, "dev-run")] for name, text in tables.HEADLINE_SUITES.items()]
+    ratios = [[text, ratio(name, "pagefs")] for name, text in tables.HEADLINE_RATIOS.items()]
     return [
         markdown(["a copy of", "first commit", "full speed"], copies, 1),
+        markdown(["tests under `pagefs dev run`", "time relative to ext4"], suites, 1),
         markdown(["workload", "speed relative to ext4"], ratios, 1),
     ]
 
@@ -153,7 +158,7 @@ def publish(paths):
               f"on {run.machine}.")
 
     readme, page = TOP / "README.md", TOP / "docs/figures.md"
-    new_readme = with_tables(readme, headline_tables(measurements, run))
+    new_readme = with_tables(readme, headline_tables(measurements))
     new_page = with_tables(page, [figures_table(t, measurements, run) for t in tables.FIGURES])
     write(PUBLISHED, measurements)
     readme.write_text(new_readme, "utf-8")

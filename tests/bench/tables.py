@@ -253,11 +253,17 @@ FIGURES = [
     ),
 ]
 
-# The README's copies: each has the rows NAME-commit and NAME-full.
+# The README's copies, by name and system: each has the rows NAME-commit and NAME-full.
 HEADLINE_COPIES = {
-    "copy-rested": "a primary with {copy-wal} MiB of WAL since its checkpoint",
-    "copy-follower": "a follower with {copy-follower-wal} MiB",
-    "copy-sustained": "a primary whose load keeps both CPUs busy",
+    ("copy-rested", "managed"): "a database that pagefs manages, at rest",
+    ("copy-rested", "pagefs"): "a primary with {copy-wal} MiB of WAL since its checkpoint",
+    ("copy-follower", "pagefs"): "a follower with {copy-follower-wal} MiB",
+    ("copy-sustained", "pagefs"): "a primary whose load keeps both CPUs busy",
+}
+# The README's test suites.
+HEADLINE_SUITES = {
+    "usual-suite-time": "one migration, and tests that roll back",
+    "suite-time": "tests that clone a template and truncate all tables",
 }
 # The README's ratios to ext4.
 HEADLINE_RATIOS = {

@@ -4,10 +4,10 @@ import {$, askFor, button, bytes, call, cell, date, html, labeled, may, me, prob
   send, svg} from './common.js';
 import {createDatabase, drawDatabases, isDatabase, loadDatabases} from './databases.js';
 import {loadProject, project} from './project.js';
-import {openTransaction} from './transaction.js';
+import {openTransaction, wayBack} from './transaction.js';
 
 const SAMPLES = 150;
-const LARGE_ROWS = 1000, TRANSACTIONS_MAX = 200;
+const TRANSACTIONS_MAX = 200;
 
 // A token that is limited to a subtree learns nothing about the volume as a whole.
 const mayReadLog = () => may('history') && !me.subtree;
@@ -63,7 +63,7 @@ async function look(point, names = []) {
   if (!$('#look').open) $('#look').showModal();
 }
 
-// ---- large transactions and DDL ----
+// ---- transactions ----
 
 let log = {transactions: []}; // of one branch
 
@@ -86,12 +86,13 @@ const marks = (x) => log.transactions.filter((t) => x(t.time_ns) !== '0%').sort(
 
 function drawLog(note) {
   $('#log').hidden = false;
-  $('#log h2').textContent = `Large transactions and DDL in ${readable(log.branch)}`;
+  $('#log h2').textContent = `Transactions in ${readable(log.branch)}`;
   $('#log [role=status]').textContent = note;
   $('#transactions').replaceChildren(...log.transactions.map((t) => html('tr', {},
     cell('', `${t.xid}`), cell('', date(t.time_ns)), cell('', t.database ?? ''),
     html('td', {class: loses(t) ? 'what bad' : 'what', title: deeds(t)}, deeds(t)),
-    cell('actions', button('Open', () => openTransaction(log.branch, t)),
+    cell('command', wayBack(log.branch, t)),
+    cell('actions', button('Show rows', () => openTransaction(log.branch, t)),
       button('Branch before', branchBefore(t))))).reverse());
 }
 
@@ -103,7 +104,8 @@ async function loadLog(branch) {
   drawLog('Reading the WAL…');
   try {
     const answer = await (samples.length ? send : call)('pg.log',
-      {until: branch, since_ns: (Date.now() - $('#hours').value * 3600e3) * 1e6, min_rows: LARGE_ROWS, or_ddl: true});
+      {until: branch, since_ns: (Date.now() - $('#hours').value * 3600e3) * 1e6, min_rows: +$('#least').value,
+        or_ddl: true});
     const transactions = mine.transactions = answer.transactions.slice(-TRANSACTIONS_MAX);
     const more = transactions.length < answer.transactions.length;
     note = more ? `The last ${transactions.length}; pagefs pg log lists all.` : transactions.length ? '' : 'None.';
@@ -328,6 +330,7 @@ async function start() {
   }
   // Only in a repository does the answer have a name, or fail.
   const inProject = !me.gateway && await send('dev.project').then((answer) => !!answer.name, () => true);
+  if (inProject) $('#least').value = 1; // a developer's mistakes are small
   if (inProject) repeat(async () => await loadProject() && loadLog(project.branch), 2000);
   repeat(() => $('tbody :focus-visible') || loadTree(), 5000);
   if (!me.subtree) repeat(async () => {
@@ -339,7 +342,7 @@ async function start() {
 
 for (const close of document.querySelectorAll('.close')) close.onclick = () => close.closest('dialog').close();
 $('#filter').oninput = $('#span').onchange = $('#retired').onchange = () => (drawTree(), drawDatabases());
-$('#reread').onclick = $('#hours').onchange = () => loadLog(log.branch);
+$('#reread').onclick = $('#least').onchange = $('#hours').onchange = () => loadLog(log.branch);
 $('#login').onsubmit = (event) => {
   event.preventDefault();
   sessionStorage.token = $('#login input').value.trim();

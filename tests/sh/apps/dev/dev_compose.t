@@ -36,7 +36,6 @@ fi || bail 'no image'
 
 block() { sed -n "/^\`\`\`$1/,/^\`\`\`\$/{/^\`\`\`/!p}" "$top/$2"; } # LANGUAGE PAGE
 guide=docs/guides/dev-container.md
-is "$(block yaml README.md)" "$(block yaml $guide)" "the README has the guide's YAML"
 
 git() { command git -c user.name=a -c user.email=a@example.org "$@"; }
 cd "$T/project" && git init -qb main && git commit -q --allow-empty -m first || bail 'no git'

@@ -11,6 +11,7 @@ project=$(project_dir)
 
 # hold [OPTION…]: begin a run that lasts until `finish`. Sets $name, $url and $data.
 hold() {
+    # shellcheck disable=SC2016 # the inner shell expands them
     spawn "${as_me[@]}" pagefs dev run "$@" -- sh -c 'echo "$PAGEFS_DB $DATABASE_URL" >draft
         mv draft began; while test -e began; do sleep 0.1; done'
     runner=$!
@@ -44,7 +45,8 @@ ok 'a new database is in memory' is_below tests /dev/shm
 ok 'an earlier one stays in the volume' is_below "${url##*/}" "$data"
 at "$url" 'create database clone template tests'
 outputs 'a clone has its rows' 1000 in_db "$url" clone "$rows"
-outputs 'it is dropped without a warning' '' eval 'at "$url" "drop database clone" 2>&1'
+run at "$url" 'drop database clone'
+is "$code: $out$err" '0: ' 'it is dropped without a warning'
 outputs 'temporary files are on disk' "$project/volume.scratch/${name/\//%2F}/tmp" \
     me realpath "$data/base/pgsql_tmp"
 head_of_run() {
@@ -195,7 +197,7 @@ outputs '... and those on disk' 1000 rows_at "$name" late
 kill -KILL "$runner"
 finish 2>/dev/null
 project_stops() { quietly dev stop && leftovers; }
-outputs '`dev stop` removes what a killed run has left' '' project_stops
+outputs 'dev stop removes what a killed run has left' '' project_stops
 
 hold
 create first

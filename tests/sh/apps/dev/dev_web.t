@@ -48,7 +48,9 @@ page open "$link"
 page see '#project' '^fix/login.checked out.[0-9.]+ MiB on disk'
 page holds '#project-url' "$url"
 page see '#tables' '"<b>notes".orders'
-page see '#log' 'DDL in fix/login'
+page see '#log' 'Transactions in fix/login'
+page see '#transactions' ' 1 deleted in [^ ]* pagefs undo --branch .fix%2Flogin. [0-9]+ --apply'
+page see '#transactions' 'DROP DATABASE postgres pagefs pg recover [^ ]* --database postgres'
 page press '#tables button'
 page see '#outcome' '^0 rows'
 page type '[name=moment]' "$before"

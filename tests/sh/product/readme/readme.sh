@@ -1,12 +1,10 @@
 # shellcheck shell=bash disable=SC2034 # variables are for the tests
-# For the tests that run the README's commands as they are printed, instead of lib.sh. Each has its
-# own network, /srv and /var/lib/postgresql, so the README's ports and paths are free.
+# For the tests of what the README promises, instead of lib.sh. Each has its own network, /srv and
+# /var/lib/postgresql, so the usual ports and paths are free.
 test -n "${OWN_NETWORK-}" || ! unshare -n true 2>/dev/null ||
     OWN_NETWORK=1 exec unshare -n bash "$0"
 # shellcheck source=tests/sh/lib.sh
 . "$(dirname "$0")/../../lib.sh"
-# shellcheck source=tests/sh/examples.sh
-. "$top/tests/sh/examples.sh"
 need_postgres
 need_helpers
 need ip jq curl

@@ -18,9 +18,9 @@ lose a "$m"
 ok 'the machine is lost, and another takes over' on b "$m" -o branch=main,takeover
 outputs '... with that write' first cat "$m/orders"
 
-ok 'a backup is made' pagefs clone "$T/b" s3://plain/backup
+ok 'a backup is made' pagefs backup create "$T/b" s3://plain/backup
 rm "$m/orders" && umount_vol "$m"
-ok '... and restored' pagefs clone s3://plain/backup "$T/restored"
+ok '... and restored' pagefs backup restore s3://plain/backup "$T/restored"
 mount_vol "$T/restored" "$m" -o branch=main || bail 'no mount'
 outputs '... with what was deleted since' first cat "$m/orders"
 done_testing

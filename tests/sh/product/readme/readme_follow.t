@@ -12,7 +12,7 @@ sql 5432 'create role replicator login replication'
 as_postgres pg_basebackup -D base -c fast -N
 
 ok 'it follows by replication' \
-    from_readme 'pagefs follow postgresql://replicator@db.example.org /srv/pg'
+    pagefs follow postgresql://replicator@db.example.org /srv/pg
 ok '... and from the archive' \
     pagefs follow base /srv/archived --restore-command "cp $T/archive/%f %p"
 

@@ -7,9 +7,9 @@
 
 start_production autovacuum=off
 pg_stop "$production"
-ok 'a volume is made' from_readme 'mkfs.pagefs /srv/volume'
-ok '... and mounted' from_readme 'mount --mkdir -t pagefs /srv/volume /srv/pg -o branch=main'
-ok 'a cluster is imported' from_readme 'pagefs import /var/lib/postgresql/15/main /srv/pg'
+ok 'a volume is made' mkfs.pagefs /srv/volume
+ok '... and mounted' mount --mkdir -t pagefs /srv/volume /srv/pg -o branch=main
+ok 'a cluster is imported' pagefs import /var/lib/postgresql/15/main /srv/pg
 ok '... and started' pagefs pg start main
 outputs '... with its rows' 500500 sql 5432 "$total"
 
@@ -21,20 +21,20 @@ create table notes as select generate_series(1, 10000);
 commit;
 SQL
 prints 1 'error: public.orders is locked against reads and writes' 'a rehearsal finds a long lock' \
-    from_readme 'pagefs rehearse --strict -- psql -qf migration.sql'
+    pagefs rehearse --strict -- psql -qf migration.sql
 fails 1 'does not exist' '... and leaves production alone' sql 5432 'select note from orders'
 
 before=$(now)
-ok 'a mistake is made' from_readme "psql -c 'update orders set total = 0'"
+ok 'a mistake is made' psql -c 'update orders set total = 0'
 xid=$(sql 5432 'select distinct xmin::text from orders')
 sql 5432 'insert into orders values (1001, 1, 7)'
 says "main@before-xid:$xid +public.orders" '... and found' \
-    from_readme 'pagefs pg log --kind update --min-rows 100'
+    pagefs pg log --kind update --min-rows 100
 outputs 'the past has the old values' 500500 pagefs psql "main@$before" -XAtc "$total"
-says "Took transaction $xid back" 'the mistake is undone' pagefs pg undo "$xid" --apply
+says "Took transaction $xid back" 'the mistake is undone' pagefs undo "$xid" --apply
 outputs '... and the later order stays' 500507 sql 5432 "$total"
 
-ok 'a copy is started' from_readme 'pagefs branch create dev && pagefs pg start dev'
+ok 'a copy is started' eval 'pagefs branch create dev && pagefs pg start dev'
 copy=$(pagefs pg list -H | awk '$1 == "dev" { print $4 }')
 outputs '... and changed' 7 sql "$copy" "delete from orders where id <= 1000; $total"
 outputs '... unlike production' 500507 sql 5432 "$total"

@@ -102,7 +102,7 @@ page press '#go'
 page see '#done' 'Created branch child from pr/<i>12 '
 ok 'a slash is stored as %2F' rmdir "$B/child" "$B/pr%2F<i>12"
 
-page see '#log' 'DDL in main'
+page see '#log' 'Transactions in main'
 pg_init "$B/main/pg" -N && pg_start "$B/main/pg" 5432 autovacuum=off || bail 'no server'
 sql 5432 'create table "<b>orders" as select generate_series(1, 2000) id'
 sql 5432 'insert into "<b>orders" values (0)'
@@ -114,13 +114,17 @@ like "$(said 'transactions?branch=main&hours=1')" \
     '^200 \{"transactions":.*orders.*"more":false\}$' 'the earlier path lists transactions'
 page click main Log
 page see '#transactions' "^$xid .* 2,001 deleted in public.<b>orders.*CREATE TABLE public.<b>orders"
+page see '#transactions' "^$xid [^|]* pagefs undo --branch main $xid --apply"
+page see main '^Branches.*Transactions in main.*Snapshots.*Requests a second'
 page count '#transactions tr' 2
 page shot "$shots/web-log.png"
 page press '#transactions button'
-page see '#transaction' "pg undo --branch main $xid --apply.*<b>orders.*1999"
+page see '#transaction' "pagefs undo --branch main $xid --apply.*<b>orders.*1999"
 page shot "$shots/web-transaction.png"
 narrow transaction
 page press '#transaction .bar button'
+page press '#least [value="1"]'
+page see '#transactions' ' 1 inserted in public.<b>orders'
 page press '#branches .mark.bad'
 page press '#go'
 page see '#done' "Created branch before-$xid from main"

@@ -1,0 +1,12 @@
+-- Sample data for the README: a shop with 100 customers and 20,000 orders. All of it is generated.
+CREATE TABLE public.customers (
+    id int PRIMARY KEY,
+    name text NOT NULL
+);
+CREATE TABLE public.orders (
+    id int PRIMARY KEY,
+    customer int NOT NULL REFERENCES public.customers,
+    total int NOT NULL
+);
+INSERT INTO public.customers SELECT n, 'Customer ' || n FROM generate_series(1, 100) n;
+INSERT INTO public.orders SELECT n, n % 100 + 1, 10 + n % 90 FROM generate_series(1, 20000) n;
