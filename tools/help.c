@@ -54,8 +54,8 @@ static const struct {
                 "database that is checked out.\n"},
     {"back", "Which way back to take, from the one that changes least:\n"
              "  to look at earlier data           pagefs psql POINT\n"
-             "  to take transactions back         pagefs undo XID --apply\n"
-             "  to get a table back, as a copy    pagefs pg recover POINT --table NAME\n"
+             "  to undo a change, even a DROP     pagefs undo XID --apply\n"
+             "  to copy a table's earlier rows    pagefs pg recover POINT --table NAME\n"
              "These lose all later work, but keep the replaced state as a branch:\n"
              "  to go back in development         pagefs dev reset --from POINT\n"
              "  to take any other branch back     pagefs branch restore NAME --to POINT\n"

@@ -87,6 +87,8 @@ static int set_operands(const struct cmd_op *op, json_t *request, int argc, char
         else if (op->operands[i + op->optional])
             return pfs_fail(PFS_EINVAL, "%s is missing", field.what ? field.what : field.name);
     }
+    if (!err && optind < argc && cmd_op_has_points(op) && pfs_objstore_is_url(argv[optind - 1]))
+        return pfs_fail(PFS_EINVAL, "it takes no store; for backups, see `pagefs help backup`");
     if (!err && optind + 1 == argc && first && !json_object_get(request, first) &&
         field_of(op, first, PFS_FIELD_BOOL).type == PFS_FIELD_POINT)
         return pfs_fail(PFS_EINVAL, "'%s' is one operand too many; did you mean: %s %s --%s %s",

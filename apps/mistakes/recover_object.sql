@@ -51,6 +51,10 @@ BEGIN
     LOOP
         EXECUTE format('ALTER TABLE %s ADD %s', copy, a.key);
     END LOOP;
+    RETURN QUERY VALUES
+        ('note', 'the copy has only rows and a primary key: no defaults, grants or other constraints'),
+        ('note', format('other roles than its owner see no rows, until you run: '
+            'ALTER TABLE %s DISABLE ROW LEVEL SECURITY', copy));
     RETURN QUERY VALUES ('name', copy), ('schema', quote_ident(schema)),
         ('pattern', pg_temp.pattern(schema) || '.' || pg_temp.pattern(coalesce(new, c.relname)));
 END $$;

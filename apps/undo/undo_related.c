@@ -45,6 +45,7 @@ struct related_search {
     struct pfs_undo_job *job;
     json_t *report;
     struct pfs_xid_set undone, committed; /* `undone`: earlier undos, and what they took back */
+    struct pfs_xid_set since;             /* of `committed`, those from the first mistake on */
     uint64_t mistake_ns;
     bool lists_before;
     struct pfs_path base, end; /* the points before the first commit and after the last */
@@ -372,18 +373,27 @@ static int choose_columns(struct related_search *s)
  * first of the transactions. */
 static int read_rows(struct related_search *s)
 {
-    json_t *request = request_for(s, "pg.writes", &s->committed);
     struct pfs_undo_job *job = s->job;
     struct pfs_pg_side earlier = {0};
+    bool has_earlier = *s->base.s;
     int err = 0;
 
-    s->versions.base = *s->base.s ? &earlier : &job->sides[PFS_UNDO_BEFORE];
+    if (has_earlier)
+        err = pfs_pg_sides_start(job->u->volume, PFS_ARGS(s->base.s), 1, &job->u->pg, &earlier);
+    if (err == PFS_ENOENT) { /* for example, an import was still making the cluster */
+        note_gap(job, "the transactions before the mistake, since history lacks the cluster as it "
+                      "was before them");
+        has_earlier = false;
+        err = 0;
+    }
+    if (!err && has_earlier)
+        err = pfs_pg_side_connect(&earlier, NULL, true);
+    json_t *request = request_for(s, "pg.writes", has_earlier ? &s->committed : &s->since);
+
+    s->versions.base = has_earlier ? &earlier : &job->sides[PFS_UNDO_BEFORE];
     s->versions.follows_inserts = true;
     s->versions.on_step = on_step;
     s->versions.ctx = s;
-    if (*s->base.s &&
-        !(err = pfs_pg_sides_start(job->u->volume, PFS_ARGS(s->base.s), 1, &job->u->pg, &earlier)))
-        err = pfs_pg_side_connect(&earlier, NULL, true);
     if (!err)
         err = pfs_row_versions_read(&s->versions, request);
     json_decref(request);
@@ -489,7 +499,8 @@ static int search(struct related_search *s)
                                   "select xid from pg_temp.undo_marks() where part is null",
                                   &s->undone);
 
-    if (err || (err = list_commits(s, false)) || (err = list_commits(s, true)) ||
+    if (err || (err = list_commits(s, false)) ||
+        (err = pfs_xid_set_add_all(&s->since, &s->committed)) || (err = list_commits(s, true)) ||
         s->n_writers == 0 || job->n_hashes == 0)
         return err;
     if (job->n_hashes >= HASHES_MAX / 2)
@@ -497,6 +508,7 @@ static int search(struct related_search *s)
     qsort(job->hashes, job->n_hashes, sizeof(*job->hashes), by_hash);
     qsort(s->writers, s->n_writers, sizeof(*s->writers), by_xid);
     pfs_xid_set_sort(&s->committed);
+    pfs_xid_set_sort(&s->since);
     err = choose_columns(s);
     return err || s->n_columns == 0 ? err : read_rows(s);
 }
@@ -521,6 +533,7 @@ int pfs_undo_find_related(struct pfs_undo_job *job)
     pfs_row_versions_release(&s.versions);
     pfs_xid_set_release(&s.undone);
     pfs_xid_set_release(&s.committed);
+    pfs_xid_set_release(&s.since);
     free(s.writers);
     free(s.columns);
     free(s.tallies);

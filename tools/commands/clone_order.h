@@ -6,7 +6,10 @@
 #include "base/progress.h"
 #include "fs/backup/clone.h"
 
+enum clone_purpose { CLONE_ANY, CLONE_BACKUP, CLONE_RESTORE }; /* by the command's name */
+
 struct clone_order {
+    enum clone_purpose purpose;
     char **argv;
     const char *options, *from_options;
     unsigned flags;

@@ -22,7 +22,7 @@ static int check_store(const struct cmd *cmd, char **argv, const char *word)
         return -1;
     return cmd_usage_error(cmd, argv,
                            "'%s' isn't a place for backups: write s3://BUCKET/PREFIX, or "
-                           "file://DIRECTORY for a directory",
+                           "file:///PATH for a directory that exists",
                            word);
 }
 
@@ -41,7 +41,7 @@ static int create_from_default(const struct cmd *cmd, struct clone_order *o, con
 
 static int run_create(const struct cmd *cmd, int argc, char **argv)
 {
-    struct clone_order o = {.argv = argv, .keep.keep_ns = UINT64_MAX};
+    struct clone_order o = {.argv = argv, .purpose = CLONE_BACKUP, .keep.keep_ns = UINT64_MAX};
     const char *volume = NULL, *from = NULL;
     bool force = false;
     const struct pfs_option options[] = {
@@ -109,7 +109,7 @@ static int run_verify(const struct cmd *cmd, int argc, char **argv)
 
 static int run_restore(const struct cmd *cmd, int argc, char **argv)
 {
-    struct clone_order o = {.argv = argv, .keep.keep_ns = UINT64_MAX};
+    struct clone_order o = {.argv = argv, .purpose = CLONE_RESTORE, .keep.keep_ns = UINT64_MAX};
     bool force = false;
     const struct pfs_option options[] = {
         GENERATION(&o, "restore this generation, instead of the newest state"),

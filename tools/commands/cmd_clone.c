@@ -240,6 +240,21 @@ static void print_result(const char *from, const json_t *reply, bool in)
            pfs_json_uint(reply, "branches"), pfs_json_uint(reply, "sequence"));
 }
 
+/* `pagefs backup` has its own words for it, since the text of `pagefs clone` must not change. */
+static void print_backup_result(enum clone_purpose purpose, const char *from, const json_t *reply)
+{
+    const uint64_t copied =
+        pfs_json_uint(reply, "bytes_copied") + pfs_json_uint(reply, "journal_copied");
+    const uint64_t branches = pfs_json_uint(reply, "branches");
+
+    printf("%s %s, with %" PRIu64 " branch%s", purpose == CLONE_RESTORE ? "Restored" : "Backed up",
+           pfs_shown(from), branches, branches == 1 ? "" : "es");
+    if (purpose == CLONE_BACKUP)
+        printf(", as generation %" PRIu64 "; %s sent", pfs_json_uint(reply, "sequence"),
+               pfs_bytes(copied).s);
+    puts(".");
+}
+
 static void tell_result(struct clone_order *o, const char *from, const json_t *reply, bool in)
 {
     const char *snapshot = pfs_json_string(reply, "lost_snapshot");
@@ -247,8 +262,10 @@ static void tell_result(struct clone_order *o, const char *from, const json_t *r
     const uint64_t resent = pfs_json_uint(reply, "resent");
     const uint64_t lost_earlier = pfs_json_uint(reply, "lost_earlier");
 
-    if (!o->json && !o->quiet)
+    if (!o->json && !o->quiet && o->purpose == CLONE_ANY)
         print_result(from, reply, in);
+    else if (!o->json && !o->quiet)
+        print_backup_result(o->purpose, from, reply);
     if (lost)
         fprintf(stderr,
                 "%s has damaged blocks (%" PRIu64

@@ -141,4 +141,22 @@ for file in README.md docs/guides/deleted.md; do
     ok "... and so has $file" has_promise <"$top/$file"
 done
 pg_stop "$m/pg" immediate
+
+# ---- just after an import ------------------------------------------------------------------------
+
+# On a fast machine, the two seconds reach back to when the import was still making the cluster.
+export PAGEFS_VOLUME=$T/new
+mkvol "$T/new" && mount_vol "$T/new" "$T/new.mount" || bail 'no mount'
+pagefs import "$top/examples/shop.sql" "$T/new.mount" >"$T/import.log" 2>&1 &&
+    echo 'local all all trust' >"$T/new.mount/branches/main/data/pg_hba.conf" &&
+    run pagefs pg start main --port "$port" --set "unix_socket_directories=$PGSOCKETS" --json &&
+    adopt "$(jq .pid <<<"$out")" || bail 'no import'
+xid=$(commit "update customers set name = '' where id = 7")
+worker=$(commit 'delete from orders where customer = 7')
+tells 0 "since  public.orders: .* 200 deleted by $worker" 'later work is found' undo -n
+run pagefs pg recover "main@before-xid:$worker" --table orders --as earlier
+like "$err" 'no defaults.*see no rows' 'a recovered table comes with what it lacks'
+ok '... and the command that opens it' q "$(grep -o 'ALTER TABLE.*' <<<"$err")"
+is "$(q "select relrowsecurity from pg_class where relname = 'earlier'")" f '... which works'
+quietly pagefs pg stop main
 done_testing

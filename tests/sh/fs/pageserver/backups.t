@@ -52,7 +52,7 @@ json '[.volumes[].damaged]' '[0,0,0]' '... and its objects' \
 says '1 .*blog, idle, shop.*3 .*current.*  idle, shop' 'generations are listed' guide backups 2
 ok '... and outlast a backup of one volume' \
     pagefs clone --keep 0 "file://$bucket/volumes/idle" "file://$bucket/backup/idle"
-says 'blog is cloned' 'an earlier one is restored' guide backups 3
+says 'Restored .*blog,' 'an earlier one is restored' guide backups 3
 outputs '... with its list' 'blog live idle live shop deleted shop live' states earlier
 outputs '... a volume that was purged since' post stored earlier/blog
 outputs '... and the data of its time' real stored "earlier/$shop"
@@ -79,7 +79,7 @@ head -c 40M /dev/urandom >"$T/big"
 attach shop && first=$(firsts) && cp "$T/big" "$T/m" && commit tuesday &&
     wait_for 120 is_trimmed || bail 'nothing is trimmed'
 umount_vol "$T/m" && end_process KILL "$server" && rm -r "$bucket/volumes"
-says 'idle is cloned' 'the backup is restored' guide disasters 5
+says 'Restored .*idle,' 'the backup is restored' guide disasters 5
 outputs '... with its list' 'idle live shop deleted shop live' states restored
 tells 4 'LOST.*has all up to.*safekeepers have journal.*--local' 'recover says what each copy has' \
     pagefs recover --move "file://$bucket/restored/$shop"

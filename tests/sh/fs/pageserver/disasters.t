@@ -65,7 +65,7 @@ quietly note_at main && end_process TERM "${pid[main]}" && serve main volumes &&
 
 # ---- a backup and a drill ------------------------------------------------------------------------
 
-says 'v29 is cloned' 'a backup of the prefix' guide backups 1
+says 'Backed up .*v29,' 'a backup of the prefix' guide backups 1
 fails 1 'operands swapped' '... replaces no volume' \
     pagefs clone "file://$bucket/backup" "file://$bucket/volumes"
 rm "$bucket/volumes/v5/volume"
@@ -143,7 +143,7 @@ outputs '... in any volume' 'later better' notes
 end_process KILL "$(served_pid c)" "${pid[main]}" && umount_vol "$T/c"
 
 rm -r "$bucket/moved"
-says 'bank is cloned' 'the backup is restored' guide disasters 5
+says 'Restored .*bank,' 'the backup is restored' guide disasters 5
 serve main restored && attach e main || bail 'no mount'
 not_ok "... without the lock file of production's server" test -e "$T/e/data/postmaster.pid"
 pg_start "$T/e/data" "$port" "${settings[@]}" || bail 'no server'

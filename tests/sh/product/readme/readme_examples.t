@@ -26,6 +26,7 @@ as_developer() { paste_block "$1" me env -u PGUSER; }
 
 as_root 1
 as_root 2
+ok '... without a warning about the sample' test "${err/warning/}" = "$err"
 like "$out" 'DELETE 20000.* 20000' "... a copy's changes stay there"
 
 as_developer 3
@@ -38,7 +39,7 @@ as_developer 5
 outputs '... the mistake is undone' "$total" at "$url" 'select sum(total) from orders'
 
 as_root 6
-like "$out" 'DROP TABLE.* 20000.*is cloned' '... the follower has the past, and a backup'
+like "$out" 'DROP TABLE.* 20000.*Backed up' '... the follower has the past, and a backup'
 as_root 7
 outputs '... and nothing is left' '' ls -A /srv
 outputs 'there is no further example' '' examples README.md 8

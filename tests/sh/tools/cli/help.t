@@ -117,6 +117,9 @@ fork main = branch create
 migrate = rehearse
 logs = pg log,log
 up = dev up,pg start
+start = dev up,pg start
+checkout main = dev up
+pg restart = pg stop,pg start
 down = dev stop,pg stop
 format x = init
 fsck x = check
@@ -124,6 +127,7 @@ unmount x = umount
 pg trim-log =
 END
 fails 2 'pagefs branch create NAME' "git's way to make a branch" pagefs branch feature
+fails 2 'pagefs help backup' "a store isn't taken for a branch" pagefs restore file:///b /v
 fails 2 'mount.pagefs VOLUME' 'mount' pagefs mount a b
 fails 2 "no command 'a{100}" 'a long word' pagefs "$(printf 'a%.0s' {1..5000})"
 run pagefs connect postgresql://app:hunter2@host/shop
