@@ -58,7 +58,7 @@ const struct cmd *cmd_named(const char *name)
     return e->cmd;
 }
 
-/* The word of a command's name for which this one stands, in any place but the first. */
+/* Expand the short verbs "ls" and "rm". They are accepted after a command's first word. */
 static const char *long_word(const char *word)
 {
     return strcmp(word, "ls") == 0 ? "list" : strcmp(word, "rm") == 0 ? "delete" : word;

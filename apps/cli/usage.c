@@ -66,9 +66,10 @@ static unsigned own_rows(const struct cmd *cmd, const struct pfs_option *o, stru
     return n;
 }
 
+/* The value points into argv, which isn't const, so the cast is safe. */
 static int take_source(void *source, const char *value)
 {
-    *(char **)source = (char *)(uintptr_t)value; /* it is in argv */
+    *(char **)source = (char *)(uintptr_t)value;
     return 0;
 }
 
@@ -127,7 +128,8 @@ int cmd_options(const struct cmd *cmd, int argc, char **argv, const struct pfs_o
     if (cmd->takes_url)
         memcpy(all + n, tls, sizeof(tls));
     code = pfs_options_parse(&usage, all, argc, argv);
-    if (code < 0 && source) /* the word before the operands is an option that has been read */
+    /* Make the source the first operand, in the place of an option that has been parsed already. */
+    if (code < 0 && source)
         argv[--optind] = source;
     return code;
 }

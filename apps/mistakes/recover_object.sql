@@ -52,7 +52,7 @@ BEGIN
         EXECUTE format('ALTER TABLE %s ADD %s', copy, a.key);
     END LOOP;
     RETURN QUERY VALUES
-        ('note', 'the copy has only rows and a primary key: no defaults, grants or other constraints'),
+        ('note', 'the copy has no defaults or grants, and no constraint or index but a primary key'),
         ('note', format('other roles than its owner see no rows, until you run: '
             'ALTER TABLE %s DISABLE ROW LEVEL SECURITY', copy));
     RETURN QUERY VALUES ('name', copy), ('schema', quote_ident(schema)),

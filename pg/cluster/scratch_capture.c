@@ -142,7 +142,8 @@ static int pause_and_copy(struct capture *capture)
         struct pfs_pg_server server = {0};
 
         pfs_server_resume(&capture->pause, 0);
-        err = pfs_pg_scratch_drop_capture(c); /* also one that a killed command has left */
+        /* Remove the capture of the previous attempt, or one that a killed command has left. */
+        err = pfs_pg_scratch_drop_capture(c);
         if (!err)
             err = pfs_pg_server_inspect(c->data, &server);
         if (!err && server.pid)
@@ -186,7 +187,7 @@ static int end_capture(struct capture *capture, int err)
     const struct pfs_error why = pfs_err_save();
 
     pfs_server_resume(&capture->pause, 0);
-    (void)!pfs_pg_scratch_drop_capture(&capture->cluster); /* it only takes space */
+    (void)!pfs_pg_scratch_drop_capture(&capture->cluster); /* a leftover is harmless */
     close(capture->lock);
     return err ? pfs_err_restore(err, &why) : 0;
 }

@@ -260,7 +260,7 @@ static int take_in(const struct pfs_pg_cluster *c)
 
     if (!err)
         err = pfs_pg_scratch_drop_capture(c);
-    if (!err) /* it is the link now */
+    if (!err) /* after the exchange, this name is the link to the scratch directory */
         err = pfs_pg_remove_as_owner(c, PFS_PG_OWN_BASE);
     return err ? err : pfs_pg_remove_as_owner(c, PFS_PG_SCRATCH_MARK);
 }

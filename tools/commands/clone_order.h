@@ -25,7 +25,7 @@ struct clone_order {
 int cmd_clone_copy(const struct cmd *cmd, struct clone_order *o, const char *from, const char *to);
 /* Read the generations of the backup at `url`. */
 int cmd_clone_verify(const struct cmd *cmd, struct clone_order *o, const char *url);
-/* Print where a volume was cloned to. It is found as by cmd_volume(). */
+/* List the places of a volume's backups. `option` is the value of --volume, or NULL. */
 int cmd_clone_list_places(const struct cmd *cmd, int argc, char **argv, const char *option,
                           bool json);
 

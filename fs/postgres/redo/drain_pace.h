@@ -19,8 +19,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define PFS_DRAIN_QUIET_NS UINT64_C(100000000) /* "lately" in the table */
-#define PFS_DRAIN_PART     5                   /* the share is one in so many */
+/* For this long after a request has waited for a page, the drain uses only its share. */
+#define PFS_DRAIN_QUIET_NS UINT64_C(100000000)
+#define PFS_DRAIN_PART     5 /* the share is the time of one CPU, divided by this */
 
 /* Of one recovery. Times are those of pfs_mono_ns(). Threads: one. */
 struct pfs_drain_pace {

@@ -22,7 +22,8 @@ void pfs_page_redo_destroy(struct pfs_page_redo *p);
 /* Which pages of a file to redo, and how. */
 struct pfs_redo_order {
     uint64_t from, to; /* as for pfs_lazy_file_pending() */
-    /* Nobody waits for these pages. Current ones are left as they are, without hints. */
+    /* No request waits for these pages. So a page that already has all its WAL records isn't
+     * rewritten just to set its hint bits. */
     bool is_background;
     /* NULL, or the stored blocks from `from` on, as pfs_crashed_read_old() has returned them with
      * `copy_lsn`. The redone pages are updated in it. */
