@@ -222,7 +222,7 @@ quickstart: ## Postgres on pagefs, killed and brought back, and its past, in two
 quickstart-stop: ## stop what quickstart left running, and remove it
 	@PAGEFS_BIN='$(abspath $(BIN))' tools/quickstart.sh stop
 
-bench: ## measure what docs/figures.md shows, in about 80 minutes (as root; BENCH_ONLY=name: one case)
+bench: ## measure what docs/figures.md shows, in about an hour (as root; BENCH_ONLY=name: one case)
 	@$(MAKE) --no-print-directory install-packages PACKAGES='$(BENCH_PACKAGES)'
 	@$(MAKE) --no-print-directory all $(TOOL_BIN)
 	@$(TEST_ENV) tests/bench/run.sh --out $(BUILD)/bench.tsv $(BENCH_ARGS)

@@ -130,7 +130,7 @@ standbys_stream() {
 }
 
 make_standbys() {
-    local i wire=$((pageserver_ports + 11))
+    local i wire=$((pageserver_ports + 8))
     if test -z "${standbys_wire-}"; then
         spawn "$PAGEFS_TEST_TOOLS/slowwire" "$pageserver_delay" "$wire:$PGHOST/.s.PGSQL.$port"
         standbys_wire=$!

@@ -75,8 +75,7 @@ class Line:
         text = re.sub(r"{(.*?)}", lambda name: self.median(name[1]), text)
         if not self.run or self.run._replace(began=main_run.began) == main_run:
             return text
-        is_other_commit = self.run.version == main_run.version and self.run.commit != main_run.commit
-        origin = [f"commit {self.run.commit}" if is_other_commit else f"version {self.run.version}"]
+        origin = [f"commit {self.run.commit}"]
         origin += [f"Postgres {self.run.postgres}"] * (self.run.postgres != main_run.postgres)
         origin += ["another machine"] * (self.run.machine != main_run.machine)
         return f"{text} ({', '.join(origin)})"
@@ -136,13 +135,8 @@ def with_tables(path, new_tables):
     return text
 
 
-def as_published(m):
-    is_older = m.run.postgres == "15" and m.row in tables.ALSO_ON_15
-    return m._replace(row=f"{m.row}@15") if is_older else m
-
-
 def merge(measurements, path):
-    new = [as_published(m) for m in read(path)]
+    new = read(path)
     if any(not re.fullmatch("[0-9a-f]+", m.run.commit) for m in new):
         sys.exit(f"report.py: {path} wasn't measured on a clean commit. Commit, and measure again.")
     replaced = {(m.row, m.system) for m in new}
@@ -154,8 +148,7 @@ def publish(paths):
     for path in paths:
         measurements = merge(measurements, path)
     run = statistics.mode(m.run for m in measurements)
-    origin = (f"Measured: pagefs {run.version} (commit {run.commit}) with Postgres {run.postgres}, "
-              f"on {run.machine}.")
+    origin = f"Measured: commit {run.commit} with Postgres {run.postgres}, on {run.machine}."
 
     readme, page = TOP / "README.md", TOP / "docs/figures.md"
     new_readme = with_tables(readme, headline_tables(measurements))

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Measure what docs/figures.md shows, in about 80 minutes. `make bench` calls it; as root.
+# Measure what docs/figures.md shows, in about an hour. `make bench` calls it; as root.
 #
 #     tests/bench/run.sh [--out FILE] [--list]
 #

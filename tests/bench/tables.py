@@ -55,10 +55,6 @@ PAGEFS = {"pagefs": "pagefs"}
 WITH_EXT4 = {"pagefs": "pagefs", "ext4": "ext4"}
 TO_EXT4 = [("pagefs", "ext4")]
 
-# These rows are published for Postgres 15, too, as NAME@15.
-ALSO_ON_15 = {"sustained", "sustained-p99", "sustained-bytes", "transactions", "transactions-p99",
-              "transactions-bytes", "index", "vacuum", "temp"}
-
 FIGURES = [
     table(
         "sustained load", WITH_EXT4, TO_EXT4,
@@ -66,6 +62,10 @@ FIGURES = [
         *sustained_rows("sustained-slow", "On a slow disk"),
         *sustained_rows("transactions", "Tuned for transactions"),
         *sustained_rows("transactions-slow", "Tuned, on a slow disk"),
+    ),
+    table(
+        "the same load on btrfs", {"btrfs": "btrfs"}, [("pagefs", "btrfs")],
+        *sustained_rows("sustained", "TPC-B"),
     ),
     table(
         "other sustained loads", WITH_EXT4, TO_EXT4,
@@ -117,15 +117,6 @@ FIGURES = [
         ("cold-lookups", "Cold lookups", "1/s"),
         ("throttled-scan", "Cold scan on a slow disk", "MiB/s"),
         ("throttled-lookups", "Cold lookups on a slow disk", "1/s"),
-    ),
-    table(
-        "on Postgres 15", WITH_EXT4 | {"btrfs": "btrfs"}, TO_EXT4,
-        ("sustained@15", "Sustained TPC-B", "tps"),
-        ("sustained-bytes@15", "Written to disk for a transaction", "bytes"),
-        ("transactions@15", "Tuned for transactions", "tps"),
-        ("temp@15", "A large temporary table", "rows/s"),
-        ("index@15", "CREATE INDEX", "rows/s"),
-        ("vacuum@15", "VACUUM", "rows/s"),
     ),
     table(
         "setting, and its load", {"pagefs": "tuned", "default": "default"}, [("pagefs", "default")],

@@ -24,7 +24,7 @@ readme_output() {
 # Clock times, durations, sizes, transaction ids and the widths of columns differ from run to run.
 # On a machine that stalls, a duration may also exceed its limit.
 without_what_varies() {
-    sed -E 's/[0-9-]{10}T[0-9:.]+Z +[0-9]+/TIME XID/g; s/[0-9.]+ (ms|s|[KM]iB)\b/AMOUNT/g; s/ +/ /g
+    sed -E 's/[0-9-]{10}T[0-9:.]+Z( +[0-9]+)?/TIME/g; s/[0-9.]+ (ms|s|[KM]iB)\b/AMOUNT/g; s/ +/ /g
         s/(xid:|transaction |undo-)[0-9]+/\1XID/g; s/ \(limit: AMOUNT\)//'
 }
 

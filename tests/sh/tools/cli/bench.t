@@ -18,7 +18,7 @@ files=(README.md docs/figures.md tests/bench/published.tsv)
 publish() { python3 -B "$T/tests/bench/report.py" --publish "$@"; }
 changes() { for file in "${files[@]}"; do diff "$top/$file" "$T/$file"; done; }
 
-# measured COMMIT ROW SYSTEM VALUE…: in another run, on another machine, by version 9
+# measured COMMIT ROW SYSTEM VALUE…: in another run, on another machine
 measured() {
     printf '%s\t%s\t%s\t2030-01-01T00:00:00Z\t'"$1"'\tan abacus\t9\t15\n' "${@:2}" >"$T/new"
 }
@@ -41,6 +41,6 @@ outputs '... which all change nothing' '' changes
 measured abc123 tpcb-1 pagefs 500 tpcb-1 ext4 1000
 ok 'both sides of a ratio are replaced' publish "$T/new"
 ok '... and their row names its origin' grep -qxFf - "$T/docs/figures.md" <<'END'
-| TPC-B, 1 client (version 9, Postgres 15, another machine) | tps | 500 | 1,000 | 0.50 |
+| TPC-B, 1 client (commit abc123, Postgres 15, another machine) | tps | 500 | 1,000 | 0.50 |
 END
 done_testing

@@ -2,7 +2,8 @@
 # The pause of `pagefs cutover --fence` under 200 transactions a second: from the source's last
 # commit to a client's first one on the new server. As root:
 #
-#     tests/bench/cutover.sh [ROWS [UNLOGGED_ROWS [LARGE_OBJECTS [TABLES]]]]
+#     PAGEFS_BIN=$PWD/build/gcc-release/bin tests/bench/cutover.t \
+#         [ROWS [UNLOGGED_ROWS [LARGE_OBJECTS [TABLES]]]]
 #
 # Rows have 100 bytes, and large objects 10 kB. All that isn't streamed has to be copied.
 . "$(dirname "$0")/../sh/lib.sh"
