@@ -170,10 +170,9 @@ int pfs_bundle_get(struct pfs_objstore *store, uint64_t number, struct pfs_bundl
 
     *out = (struct pfs_bundle){0};
     if (err == PFS_ENOENT)
-        return pfs_fail(err,
-                        "%s has no earlier generation %" PRIu64
-                        "; `pagefs clone --generations` lists them",
-                        store->url, number);
+        return pfs_fail(
+            err, "%s has no earlier generation %" PRIu64 "; `pagefs backup list STORE` lists them",
+            store->url, number);
     if (!err && (err = decode(whole.members[0].data, whole.members[0].len, out))) {
         pfs_bundle_release(out);
         err = pfs_context(err, "%s/%s", store->url, name.s);

@@ -263,8 +263,7 @@ shown() {
 delete_and_undo() {
     local since bench xid at_delete kept
     local all_orders='SELECT count(*), sum(hashtext(orders::text)) FROM orders'
-    sql -d bench -c 'CREATE TABLE orders (id int PRIMARY KEY, item text)' -c CHECKPOINT \
-        -c "INSERT INTO orders SELECT n, 'item ' || n FROM generate_series(1, 5000) n"
+    sql -d bench -c CHECKPOINT
     kept=$(sql -d bench -c "$all_orders")
     since=$(date -u +%Y-%m-%dT%H:%M:%S.%3NZ)
     # pgbench ends when its sessions do: below, or when the server is stopped.
@@ -278,7 +277,7 @@ delete_and_undo() {
     shown pg log --since "$since" --min-rows 1000
     shown bisect --since "$since" -d bench 'SELECT count(*) > 0 FROM orders'
     xid=$(sed -n 's/^The answer changed with transaction \([0-9]*\):$/\1/p' "$logs/shown.log")
-    shown pg undo "$xid" --apply
+    shown undo "$xid" --apply
     test "$(sql -d bench -c "$all_orders")" = "$kept" || die "the orders are not what they were"
     kill -0 $bench 2>/dev/null || die "the clients have ended: $(last_lines "$logs/writers.log")"
     sql -d bench -c "SELECT pg_terminate_backend(pid) FROM pg_stat_activity
@@ -392,6 +391,9 @@ start() {
     pgbench -q -i -s $scale bench >"$logs/pgbench-init.log" 2>&1 ||
         die "pgbench -i failed: $(last_lines "$logs/pgbench-init.log")"
     sql -d bench -c 'CREATE TABLE committed (client int, n int)'
+    # With small numbers, undo would suspect that pgbench's tables refer to these orders.
+    sql -d bench -c 'CREATE TABLE orders (id int PRIMARY KEY, item text)' \
+        -c "INSERT INTO orders SELECT 7000000 + n, 'item ' || n FROM generate_series(1, 5000) n"
     write_script
 
     step "Running pgbench: each client numbers its transactions and notes the acknowledged ones"

@@ -87,7 +87,7 @@ static int turn_history_off(struct dev_project *p)
 /* A load that has filled the disk has left its files in the import's branch. */
 static int drop_failed_load(const struct dev_project *p)
 {
-    const struct pfs_path work = pfs_path("%s/.incomplete", dev_root(p, PFS_DEV_IMPORTED).s);
+    const struct pfs_path work = pfs_path("%s/" PFS_PG_IMPORT_DIR, dev_root(p, PFS_DEV_IMPORTED).s);
 
     if (dev_is_loading(p))
         return 0;

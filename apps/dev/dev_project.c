@@ -260,8 +260,11 @@ int dev_project_open(struct dev_project *p, bool creates)
     if (!err && (creates || access(p->dir.s, F_OK) != 0)) /* but `dev stop` works without git */
         err = pfs_git_check(&p->git);
     if (!err && access("/dev/fuse", R_OK | W_OK) != 0)
-        err = pfs_fail_errno(errno, "you need access to FUSE: have root install fuse3, or start "
-                                    "the container with --device /dev/fuse. /dev/fuse");
+        err = pfs_fail_errno(
+            errno, "you need access to FUSE: %s. /dev/fuse",
+            errno == EACCES
+                ? "have root run `chmod 666 /dev/fuse`"
+                : "have root install fuse3, or start the container with --device /dev/fuse");
     if (!err && creates)
         err = pfs_pg_run_tool(NULL, PFS_ARGS("mkdir", "-p", p->dir.s));
     if (!err)

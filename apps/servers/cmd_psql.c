@@ -2,6 +2,7 @@
  * and psql on it, and removes everything. The server stops when this process exits, for whatever
  * reason; a branch that is left behind expires. */
 #include <errno.h>
+#include <fnmatch.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/wait.h>
@@ -172,8 +173,14 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         CMD_PG_SET(&o.settings),
         {0},
     };
-    int code = cmd_options_and_operands(cmd, argc, argv, options, 1, argc,
-                                        "POINT is missing: main@-5min, for example");
+    const bool lacks_point = argc > 1 && fnmatch("-[cdflUAqtX]*", argv[1], 0) == 0;
+    int code =
+        lacks_point
+            ? cmd_usage_error(cmd, argv,
+                              "POINT comes before the options of psql, as in: pagefs psql @-5min "
+                              "-c ... For today's data in a project, use `pagefs dev psql`")
+            : cmd_options_and_operands(cmd, argc, argv, options, 1, argc,
+                                       "POINT is missing: main@-5min, for example");
     char *volume;
     int err;
 

@@ -454,7 +454,7 @@ static int remove_by_hand(struct expiry_run *x)
     if (!g)
         return pfs_fail(PFS_ENOENT,
                         "%s has no earlier generation %" PRIu64
-                        "; `pagefs clone --generations` lists them",
+                        "; `pagefs backup list STORE` lists them",
                         x->store->url, x->how->only);
     if (g->is_read && !x->how->force)
         return pfs_fail(PFS_EBUSY,
@@ -500,7 +500,7 @@ static int run_expiry(struct expiry_run *x)
     if (*x->lost.s)
         return pfs_fail(PFS_ECORRUPT,
                         "%s lacks %s: a clone needed it again while this expiry was removing it. "
-                        "Clone again now, and check the result: pagefs clone --verify %s",
+                        "Back up again now, and check the result: pagefs backup verify %s",
                         x->store->url, x->lost.s, x->store->url);
     /* After a clone, the next one has begun, or an expiry with other keys will do the rest. */
     if (x->how->ends_clone && (err == PFS_ECHANGED || pfs_json_bool(x->report, "denied")))

@@ -352,7 +352,7 @@ static int examine_without_root(struct recovery *r)
     if (!r->copied)
         return pfs_fail(PFS_ENOENT,
                         "%s has lost its root and all copies of it, so nothing says what to put "
-                        "back. Restore the whole backup with `pagefs clone`, or omit --from",
+                        "back. Use `pagefs backup restore` for the whole backup, or omit --from",
                         r->store->url);
     if ((err = check_and_put_back(r)) || !r->out->put_back)
         return err;

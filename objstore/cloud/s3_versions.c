@@ -192,8 +192,8 @@ int pfs_s3_list_versions(struct pfs_objstore *store, const struct pfs_obj_call *
     if (!err && l.has_objects && !l.has_versions)
         return pfs_fail(PFS_ENOTSUP,
                         "bucket '%s' has no earlier versions of these objects: versioning was off "
-                        "when they were written. For earlier backups, see: pagefs clone "
-                        "--generations",
+                        "when they were written. For earlier backups, see: pagefs backup "
+                        "list STORE",
                         l.s3->url.bucket);
     return err;
 }

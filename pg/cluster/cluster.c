@@ -140,6 +140,10 @@ static int choose(const char *root, const char *pgdata, char *relative)
         return err;
     if (found.n == 0 && *closed)
         return fail_closed();
+    if (found.n == 0 && pfs_exists(root, PFS_PG_IMPORT_DIR))
+        return pfs_fail(PFS_ENOENT,
+                        "there is no cluster yet, since its import wasn't complete at that point. "
+                        "Choose a later one, or repeat the import if it has failed");
     if (found.n == 0)
         return pfs_fail(PFS_ENOENT,
                         "there is no cluster of Postgres in this branch: no directory with "

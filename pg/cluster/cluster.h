@@ -17,6 +17,9 @@
  * longer see that cluster, but copies of earlier states still use its configuration. */
 #define PFS_PG_RETIRED_CONFIG "postgresql.conf.retired"
 
+/* An import makes its cluster in this directory, and moves it up when it is complete. */
+#define PFS_PG_IMPORT_DIR ".incomplete"
+
 struct pfs_pg_settings;
 
 struct pfs_pg_cluster {

@@ -13,10 +13,11 @@
 #include "base/beneath.h"
 #include "base/notice.h"
 #include "base/path.h"
+#include "pg/cluster/cluster.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
 
-#define WORK ".incomplete"
+#define WORK PFS_PG_IMPORT_DIR
 
 static void place_copy(struct pfs_pg_transfer *t, const char *dir)
 {

@@ -133,7 +133,7 @@ static int check_cutover(const struct pfs_pg_place *p, const char *state)
     return pfs_fail(PFS_EINVAL,
                     "nothing was changed: that state is from before the cut-over, so it lacks "
                     "production's passwords, settings and sequence values. Bring data back with "
-                    "`pagefs pg undo` or `pagefs pg recover`. To go back anyway, first remove "
+                    "`pagefs undo` or `pagefs pg recover`. To go back anyway, first remove "
                     "%s/data/" PFS_PG_CUTOVER_MARK,
                     root.s);
 }

@@ -86,14 +86,15 @@ int cmd_clone_note(const char *volume, const char *store, const char *options, u
     return err;
 }
 
-int cmd_clone_list(char **argv, const char *volume, bool json)
+int cmd_clone_list(char **argv, const char *volume, bool as_backups, bool json)
 {
-    struct cmd_column columns[] = {{"STORE", cmd_table_text_of, "store"},
-                                   {"STATE OF", cmd_table_when_of, "time_ns"},
-                                   {">CLONE", cmd_table_number_of, "sequence"},
-                                   {">BRANCHES", cmd_table_number_of, "branches"},
-                                   {0}, /* for the endpoint */
-                                   {0}};
+    struct cmd_column columns[] = {
+        {"STORE", cmd_table_text_of, "store"},
+        {"STATE OF", cmd_table_when_of, "time_ns"},
+        {as_backups ? ">GENERATION" : ">CLONE", cmd_table_number_of, "sequence"},
+        {">BRANCHES", cmd_table_number_of, "branches"},
+        {0}, /* for the endpoint */
+        {0}};
     struct pfs_volume_dir *v;
     json_t *doc;
 
@@ -106,7 +107,7 @@ int cmd_clone_list(char **argv, const char *volume, bool json)
         columns[4] = (struct cmd_column){"ENDPOINT", cmd_table_text_of, "endpoint"};
     cmd_table_list(json_object_get(doc, "clones"), columns, false);
     if (json_array_size(json_object_get(doc, "clones")) == 0)
-        puts("no clone is known on this machine");
+        printf("no %s is known on this machine\n", as_backups ? "backup" : "clone");
     json_decref(doc);
     return CMD_OK;
 }

@@ -14,7 +14,7 @@
 int cmd_clone_note(const char *volume, const char *store, const char *options, uint64_t began_ns,
                    const json_t *reply) PFS_MUST_USE;
 
-/* `pagefs clone --list`. Returns the exit code. */
-int cmd_clone_list(char **argv, const char *volume, bool json);
+/* `pagefs clone --list`; with `as_backups`, `pagefs backup list`. Returns the exit code. */
+int cmd_clone_list(char **argv, const char *volume, bool as_backups, bool json);
 
 #endif

@@ -27,6 +27,6 @@ int cmd_clone_copy(const struct cmd *cmd, struct clone_order *o, const char *fro
 int cmd_clone_verify(const struct cmd *cmd, struct clone_order *o, const char *url);
 /* List the places of a volume's backups. `option` is the value of --volume, or NULL. */
 int cmd_clone_list_places(const struct cmd *cmd, int argc, char **argv, const char *option,
-                          bool json);
+                          enum clone_purpose purpose, bool json);
 
 #endif

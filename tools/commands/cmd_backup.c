@@ -86,7 +86,7 @@ static int run_list(const struct cmd *cmd, int argc, char **argv)
     if (code >= 0)
         return code;
     if (optind == argc)
-        return cmd_clone_list_places(cmd, argc, argv, volume, json);
+        return cmd_clone_list_places(cmd, argc, argv, volume, CLONE_BACKUP, json);
     code = check_store(cmd, argv, argv[optind]);
     return code >= 0 ? code : cmd_generations_list(argv, argv[optind], store_options, json);
 }

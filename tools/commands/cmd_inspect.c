@@ -71,7 +71,7 @@ static const struct cmd log_command = {
     .usage = "[POINT..POINT] [--branch NAME] [--limit N]",
     .help = "Print marks in a branch's history: times, their LSNs, how far Postgres' own WAL\n"
             "had been written, and how much journal there is between them; also where\n"
-            "branches were created and snapshots are.\n"
+            "branches were created and snapshots are. For transactions, use `pagefs pg log`.\n"
             "\n"
             "  POINT..POINT         the range; either end may be omitted\n",
     CMD_OP("log", .points_of = "branch", .target = "branch", .operands = {".range"}, .optional = 1,

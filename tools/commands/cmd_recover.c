@@ -212,7 +212,7 @@ static int recover_store(const struct order *o, struct pfs_objstore *store, cons
         fprintf(stderr,
                 "Layers are lost or damaged. %s `pagefs check %s` names the files that can't be "
                 "read: copy the others from a read-only mount before you accept the loss.\n",
-                o->from ? "The backup can't repair them, but `pagefs clone` may restore its state."
+                o->from ? "The backup can't repair them, but `pagefs backup restore` may work."
                         : "If a backup may have them, add --from BACKUP.",
                 pfs_shown(store->url));
     if (how->backup)
@@ -416,6 +416,8 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     int code = cmd_options(cmd, argc, argv, table);
     json_t *doc = NULL;
 
+    if (code == CMD_USAGE)
+        fputs("To get a table or rows back, use `pagefs pg recover`.\n", stderr);
     if (code >= 0)
         return code;
     url = argv[optind];

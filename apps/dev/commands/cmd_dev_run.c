@@ -451,8 +451,8 @@ const struct cmd cmd_dev_undo = {
     .name = "dev undo",
     .same_as = "undo",
     .summary = "undo transactions in the git branch's database",
-    .usage = "XID... [OPTION OF PG UNDO...]",
-    .help = "Run `pagefs pg undo` on the current git branch's database.\n",
-    .exit_codes = "those of `pagefs pg undo`",
+    .usage = "XID... [OPTION OF UNDO...]",
+    .help = "Run `pagefs undo` on the current git branch's database.\n",
+    .exit_codes = "those of `pagefs undo`",
     .run = run_forwarded,
 };

@@ -85,7 +85,9 @@ static int judge_today(struct pfs_undo_migration *m, const struct pfs_pg_object 
     if (is_same(in[EARLIER], in[MIGRATED]) || is_alike(in[MIGRATED], in[TODAY]))
         return 0;
     if ((in[MIGRATED] && in[TODAY]) || !is_alike(in[EARLIER], in[TODAY]))
-        return pfs_fail(PFS_ENOTSUP, "%s has been changed again since; take that back first",
+        return pfs_fail(PFS_ENOTSUP,
+                        "%s has been changed again since; take that back first. To find its XID: "
+                        "pagefs pg log --kind create,alter,drop",
                         pfs_pg_object_label(o).s);
     json_object_set_new_nocheck(m->existing, pfs_pg_object_label(o).s, json_true());
     return 0;

@@ -241,7 +241,7 @@ static int print_refusal(const struct pfs_pg_undo *u, const struct undo_choice *
                          const json_t *result, bool json)
 {
     const unsigned error_lines =
-        cmd_undo_count_lines(pfs_path("pagefs pg undo: %s\n", pfs_err_message()).s);
+        cmd_undo_count_lines(pfs_path("%s: %s\n", c->line.argv[0], pfs_err_message()).s);
     char *advice = NULL;
     size_t len;
     FILE *f;

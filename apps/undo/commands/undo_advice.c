@@ -126,7 +126,7 @@ static void put_command(FILE *to, const struct cmd_undo_line *line, const struct
     /* renumber doesn't work in batches, nor does skip if rows refer to each other. */
     const bool drops_batch = is_unbatched || strstr(ways.s, "renumber") || strstr(ways.s, "skip");
 
-    fputs("pagefs pg undo", to);
+    fputs(line->argv[0], to);
     for (char **xid = line->argv + line->first_operand; *xid; xid++)
         if (!line->last_xid || strtoull(*xid, NULL, 10) <= line->last_xid)
             put_word(to, *xid);
@@ -270,7 +270,7 @@ static void put_other_command(FILE *to, const struct cmd_undo_line *line,
                                       {"--pg-bindir", u->pg.bindir},
                                       {"-V", line->volume}};
 
-    fprintf(to, "pagefs pg undo %llu", strtoull(list, NULL, 10));
+    fprintf(to, "%s %llu", line->argv[0], strtoull(list, NULL, 10));
     if (strpbrk(list, ",+"))
         fprintf(to, " --with %s", *list == '+' ? list : strchr(list, ',') + 1);
     fputs(u->script ? "" : u->dry_run ? " --dry-run" : " --apply", to);

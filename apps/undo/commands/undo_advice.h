@@ -6,7 +6,7 @@
 
 /* The command line, after its options were parsed. */
 struct cmd_undo_line {
-    char **argv;
+    char **argv; /* argv[0] is the command as it was spelled, such as "pagefs undo" */
     int first_operand;
     const char *volume;                           /* as it was typed; or NULL */
     const char *on_conflict, *on, *since, *until; /* where argv has these values; or NULL */

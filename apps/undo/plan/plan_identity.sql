@@ -108,7 +108,7 @@ BEGIN
         RETURN;
     END IF;
     PERFORM pg_temp.undo_blame_parent(t, k, 'unfollowed',
-        'was just written, and may be another row; run pagefs pg undo again, or add merge', is_new);
+        'was just written, and may be another row; run pagefs undo again, or add merge', is_new);
 END $$;
 
 -- Nothing shows what has happened to the rows of an unlogged parent.

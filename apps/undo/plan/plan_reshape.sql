@@ -13,7 +13,7 @@ GRANT SELECT ON undo_new_rows TO PUBLIC;
 CREATE PROCEDURE pg_temp.undo_expect_schema(version text) LANGUAGE plpgsql AS $$
 BEGIN
     IF pg_temp.undo_schema_version() <> version THEN
-        RAISE 'the schema has changed since this SQL was made; run pagefs pg undo again';
+        RAISE 'the schema has changed since this SQL was made; run pagefs undo again';
     END IF;
 END $$;
 

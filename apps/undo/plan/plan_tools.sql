@@ -188,7 +188,7 @@ BEGIN
     INSERT INTO pg_temp.undo_mistakes
     SELECT x % 4294967296 FROM pg_temp.undo_xids(xids) x WHERE NOT is_logical;
     IF o.done <> coalesce((SELECT pg_temp.undo_numbers('at_' || o.run)), 0) THEN
-        RAISE 'batches were committed since this SQL was made; run pagefs pg undo again';
+        RAISE 'batches were committed since this SQL was made; run pagefs undo again';
     END IF;
     IF o.done > 0 OR (options->'only_model')::bool THEN RETURN; END IF;
     INSERT INTO pg_temp.undo_earlier SELECT xid, rel, mark, (part = suffix) IS NOT FALSE

@@ -31,7 +31,7 @@ static int sync_to_store(struct pfs_node *node, const json_t *request, json_t *a
 
     if (!pfs_remote_stats(node->remote, &stats))
         return pfs_fail(PFS_ENOTSUP, "the volume is in a directory, so nothing is uploaded; to "
-                                     "copy it to object storage, use `pagefs clone`");
+                                     "copy it to object storage, use `pagefs backup create`");
     err = choose_branch(node, pfs_arg_text(request, "branch"), &id);
     if (err)
         return err;

@@ -8,7 +8,7 @@
 
 #define FOLLOWS                                                                                    \
     "follows another server, and this would only end that. To repair that server, use "            \
-    "`pagefs pg undo --on`; to stop following, `pagefs unfollow`"
+    "`pagefs undo --on`; to stop following, `pagefs unfollow`"
 #define TEMPORARY "is temporary, and pagefs finds it by its name: create a branch of it instead"
 #define MASKED    "is a masked database, and this could put unmasked data under its name"
 

@@ -5,6 +5,9 @@
 developer
 
 fails 1 'pagefs dev init' 'the first step is named' dev url
+chmod 600 "$T/dev/fuse"
+fails 1 'chmod 666 /dev/fuse' 'FUSE is only for root' dev init shop.dump
+chmod 666 "$T/dev/fuse"
 fails 1 'creates nothing' 'a wrong file' dev init /dev/null
 git switch -q --detach
 fails 1 'no import is complete' '... leaves nothing to copy for a detached HEAD' dev diff

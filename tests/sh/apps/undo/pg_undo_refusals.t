@@ -37,6 +37,7 @@ quietly undo && then_works "$first"
 
 shop && mistake 'alter table users drop name' && first=$xid && mistake 'alter table users add w int'
 fails 1 'changed again since; take that back first' 'a later migration' pagefs pg undo -n "$first"
+says " $xid " '... is found as the refusal says' eval "${err##*its XID: }"
 quietly undo && then_works "$first"
 
 shop && mistake 'alter table users drop name' && pagefs pg undo "$xid" >"$T/sql" 2>/dev/null

@@ -114,6 +114,9 @@ fails 125 'of Postgres 9.1, and there is no /usr/lib/postgresql/9.1/bin/postgres
     'a version that is not here' pagefs psql other -c ''
 rm "$b/other/PG_VERSION"
 fails 125 'there is no cluster of Postgres in this branch' 'no cluster' pagefs psql other -c ''
+mkdir "$b/other/.incomplete"
+fails 125 "its import wasn't complete" '... yet' pagefs psql other -c ''
+rmdir "$b/other/.incomplete"
 ln -s PG_VERSION "$b/other/PG_VERSION"
 fails 125 'PG_VERSION: Too many levels of symbolic links' 'one that cannot be looked at' \
     pagefs psql other -c ''

@@ -129,6 +129,9 @@ END
 fails 2 'pagefs branch create NAME' "git's way to make a branch" pagefs branch feature
 fails 2 'pagefs help backup' "a store isn't taken for a branch" pagefs restore file:///b /v
 fails 2 'mount.pagefs VOLUME' 'mount' pagefs mount a b
+fails 2 'pagefs branch create NAME' "clone doesn't copy a branch" pagefs clone main test
+fails 2 'pagefs pg recover' 'recover is for volumes' pagefs recover --table orders
+fails 125 'POINT comes before' 'psql without a point' pagefs psql -c 'select 1'
 fails 2 "no command 'a{100}" 'a long word' pagefs "$(printf 'a%.0s' {1..5000})"
 run pagefs connect postgresql://app:hunter2@host/shop
 ok 'a password is not repeated' test "${err/hunter2/}" = "$err"

@@ -19,11 +19,14 @@ echo first >"$note"
 ok 'a backup of the default volume' pagefs backup create "$store"
 echo second >"$note"
 ok '... and of a named one' env -u PAGEFS_VOLUME pagefs backup create "$v" "$store" --keep 30d
-says "$T/store" 'its place is listed' pagefs backup list
+says "GENERATION.*$T/store" 'its place is listed' pagefs backup list
+says ' CLONE ' '... and clone keeps its heading' pagefs clone --list "$v"
 json '.generations | length' 2 'so are its generations' pagefs backup list "$store" --json
 ok 'it is verified' pagefs backup verify "$store"
 outputs 'a restore' second restored newest "$store"
 outputs '... of an earlier generation' first restored earlier --from "$store" --generation 1
+says '    /[^ ]*/mount.pagefs .* DIR.*pg start' '... says how to go on' \
+    pagefs backup restore "$store" "$T/third"
 ok 'a backup of a backup' pagefs backup create --from "$store" "file://$T/second"
 outputs '... has the files' second restored copied "file://$T/second"
 

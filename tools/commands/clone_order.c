@@ -1,0 +1,476 @@
+#include "tools/commands/clone_order.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "apps/cli/cmd.h"
+#include "base/clock.h"
+#include "base/human_text.h"
+#include "base/json.h"
+#include "base/progress.h"
+#include "fs/api/operation.h"
+#include "fs/backup/clone.h"
+#include "fs/backup/clone_lineage.h"
+#include "fs/backup/prefix_backup.h"
+#include "fs/client/client.h"
+#include "fs/client/local_dir.h"
+#include "fs/client/locate.h"
+#include "fs/client/mount_launch.h"
+#include "fs/layout/home.h"
+#include "fs/registry/registry.h"
+#include "objstore/auth/key_loan.h"
+#include "objstore/option_files.h"
+#include "objstore/store_options.h"
+#include "tools/commands/check_objects.h"
+#include "tools/commands/clone_expire.h"
+#include "tools/commands/clone_generations.h"
+#include "tools/commands/clone_list.h"
+#include "tools/commands/clone_options.h"
+
+#define LOST 4 /* an exit code */
+
+/* --- cloning a volume ------------------------------------------------------------------------- */
+
+struct mount_clone {
+    const struct clone_order *order;
+    const char *volume, *to;
+    json_t **reply;
+};
+
+static int send_request(void *ctx, const char *options)
+{
+    const struct mount_clone *c = ctx;
+    const struct clone_order *o = c->order;
+    json_t *request = json_pack("{s:s, s:s, s:s*}", "op", "clone", "to", c->to, "options",
+                                *options ? options : NULL);
+
+    if (o->flags & PFS_CLONE_FORCE)
+        pfs_json_set_bool(request, "force", true);
+    if (o->flags & PFS_CLONE_MOVE)
+        pfs_json_set_bool(request, "move", true);
+    if (o->keep.is_given)
+        pfs_json_set_uint(request, "keep_ns", o->keep.keep_ns);
+    return pfs_client_ask_new(c->volume, request, c->reply);
+}
+
+static void wipe_options(char *options)
+{
+    if (options)
+        explicit_bzero(options, strlen(options));
+    free(options);
+}
+
+/* A variable may have named a file. */
+static int send_with_full_paths(void *ctx, const char *options)
+{
+    char *all;
+    int err = pfs_obj_options_absolute(options, &all);
+
+    if (!err)
+        err = send_request(ctx, all);
+    wipe_options(all);
+    return err;
+}
+
+/* Keys from this user's files and logins stay on this machine, and with this user or root. The
+ * mount of a served volume would pass them on to its pageserver. */
+static bool may_get_found_keys(const char *volume)
+{
+    struct pfs_path url;
+    struct stat st;
+
+    if (pfs_served_is_url(volume) || pfs_served_dir_url(volume, url.s, sizeof(url.s)))
+        return false;
+    return stat(volume, &st) == 0 && (st.st_uid == 0 || st.st_uid == geteuid());
+}
+
+static int ask_mount(const struct clone_order *o, const char *volume, const char *to,
+                     json_t **reply)
+{
+    const struct pfs_path path = cmd_clone_full_path(to);
+    struct mount_clone clone = {o, volume, path.s, reply};
+    char *all;
+    int err = pfs_obj_options_absolute(o->options ? o->options : "", &all);
+
+    if (!err && (!*path.s || pfs_path_check(path.s)))
+        err = pfs_fail(PFS_EINVAL, "%s: the path is too long, or this directory is gone", to);
+    if (!err && may_get_found_keys(volume))
+        err = pfs_key_loan(to, all, send_request, &clone);
+    else if (!err)
+        err = pfs_key_loan_explicit(to, all, send_with_full_paths, &clone);
+    wipe_options(all);
+    return err;
+}
+
+/* from: the directory of a volume that isn't mounted, or a store, which has its own options. */
+static int clone_here(void *order, const char *from, const char *to,
+                      const struct pfs_keep_rule *keep, struct pfs_clone_stats *stats)
+{
+    struct clone_order *o = order;
+    struct pfs_objstore *store;
+    struct pfs_node *node;
+    char *dir = NULL;
+    int err = pfs_objstore_open(to, o->options, &store), close_err;
+
+    if (err)
+        return err;
+    err = pfs_objstore_is_url(from) ? pfs_find_local_dir(from, o->from_options, NULL, &dir) : 0;
+    if (!err)
+        err = pfs_node_open_dir(dir ? dir : from, dir ? from : NULL, dir ? o->from_options : NULL,
+                                false, &node);
+    free(dir);
+    if (!err) {
+        err = pfs_clone_out(node->volume, store, o->flags, keep, pfs_progress_bytes, &o->progress,
+                            stats);
+        pfs_progress_clear(&o->progress);
+        close_err = pfs_node_close(node);
+        err = close_err ? close_err : err;
+    }
+    pfs_objstore_close(store);
+    return err;
+}
+
+/* Find the local directory of the volume in this store, if a mount on this machine writes to it:
+ * nobody else can open it then. *out is NULL if there is none, or if the options ask for its
+ * past. */
+static int written_here(const char *url, const char *options, char **out)
+{
+    struct pfs_local_dir found;
+    struct pfs_obj_options parsed;
+    char *full = NULL, holder[512];
+    bool mounted = false;
+    int err = pfs_obj_options_parse(options, &parsed);
+    const bool is_past = parsed.as_of_ns != 0;
+
+    *out = NULL;
+    pfs_obj_options_release(&parsed);
+    if (!err)
+        err = pfs_home_full_url(url, &full);
+    if (!err)
+        err = pfs_local_dir_find(full, options, true, &found);
+    free(full);
+    if (err || is_past || !*found.mountpoint.s)
+        return err;
+    /* If that is unknown, a clone of the objects alone might silently lack the last commits. */
+    err = pfs_client_mounted(found.dir.s, holder, sizeof(holder), &mounted);
+    if (err || !mounted)
+        return err == PFS_ENOENT || err == PFS_EACCES ? 0 : err;
+    *out = strdup(found.dir.s);
+    return *out ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
+}
+
+static int clone_unmounted(struct clone_order *o, const char *from, const char *to, json_t *reply)
+{
+    struct pfs_keep_rule keep = o->keep;
+    struct pfs_clone_stats stats;
+    int err;
+
+    keep.report = json_object();
+    err = clone_here(o, from, to, &keep, &stats);
+    json_object_set_new(reply, "expiry", keep.report);
+    if (!err)
+        pfs_json_set_clone(reply, &stats);
+    return err;
+}
+
+static int clone_out(struct clone_order *o, const char *from, const char *to, json_t **reply)
+{
+    const uint64_t began_ns = pfs_wall_ns();
+    char *volume = NULL, *store = NULL, holder[512];
+    bool mounted = true;
+    int err;
+
+    if (pfs_objstore_is_url(from)) {
+        err = written_here(from, o->from_options, &volume);
+        if (!err && !volume)
+            return clone_unmounted(o, from, to, *reply);
+    } else {
+        err = pfs_find_volume(from, &volume);
+        if (!err)
+            err = pfs_client_mounted(volume, holder, sizeof(holder), &mounted);
+    }
+    if (!err && (mounted || pfs_served_is_url(volume))) {
+        json_decref(*reply);
+        *reply = NULL;
+        err = ask_mount(o, volume, to, reply);
+    } else if (!err) {
+        err = clone_unmounted(o, volume, to, *reply);
+    }
+    if (!err && !pfs_served_is_url(volume) &&
+        (pfs_home_full_url(to, &store) ||
+         cmd_clone_note(volume, store, o->options, began_ns, *reply)))
+        fprintf(stderr, "it is complete, but `pagefs backup list` won't show it: %s\n",
+                pfs_err_message());
+    free(store);
+    free(volume);
+    return err;
+}
+
+/* --- cloning back ----------------------------------------------------------------------------- */
+
+static int clone_in(struct clone_order *o, const char *from, const char *to, json_t *reply)
+{
+    struct pfs_clone_stats stats;
+    struct pfs_objstore *store;
+    int err = pfs_objstore_open(from, o->options, &store);
+
+    if (err)
+        return err;
+    err = pfs_clone_in(store, to, o->flags, pfs_progress_bytes, &o->progress, &stats);
+    pfs_progress_clear(&o->progress);
+    if (!err)
+        pfs_json_set_clone(reply, &stats);
+    pfs_objstore_close(store);
+    return err;
+}
+
+/* --- the results ------------------------------------------------------------------------------ */
+
+static void print_result(const char *from, const json_t *reply, bool in)
+{
+    const uint64_t copied =
+        pfs_json_uint(reply, "bytes_copied") + pfs_json_uint(reply, "journal_copied");
+
+    printf("%s %s: %s %s, with journal; it has %s of layers, %" PRIu64
+           " branches, and is clone %" PRIu64 "\n",
+           pfs_shown(from), in ? "is a volume again" : "is cloned", pfs_bytes(copied).s,
+           in ? "fetched" : "sent", pfs_bytes(pfs_json_uint(reply, "bytes")).s,
+           pfs_json_uint(reply, "branches"), pfs_json_uint(reply, "sequence"));
+}
+
+/* `pagefs backup` has its own words for it, since the text of `pagefs clone` must not change. */
+static void print_backup_result(enum clone_purpose purpose, const char *from, const json_t *reply)
+{
+    const uint64_t copied =
+        pfs_json_uint(reply, "bytes_copied") + pfs_json_uint(reply, "journal_copied");
+    const uint64_t branches = pfs_json_uint(reply, "branches");
+
+    printf("%s %s, with %" PRIu64 " branch%s", purpose == CLONE_RESTORE ? "Restored" : "Backed up",
+           pfs_shown(from), branches, branches == 1 ? "" : "es");
+    if (purpose == CLONE_BACKUP)
+        printf(", as generation %" PRIu64 "; %s sent", pfs_json_uint(reply, "sequence"),
+               pfs_bytes(copied).s);
+    puts(".");
+}
+
+/* The whole path of mount.pagefs is shown, since sbin isn't in an ordinary user's PATH. */
+static void print_next_steps(const char *volume)
+{
+    printf("It is the same volume as the original: don't write to both. To use it:\n"
+           "    %s %s DIR\n"
+           "    pagefs pg start -V DIR BRANCH\n",
+           pfs_shell_word(pfs_mount_program().s).s, pfs_shell_word(volume).s);
+}
+
+static void tell_result(struct clone_order *o, const char *from, const json_t *reply, bool in)
+{
+    const char *snapshot = pfs_json_string(reply, "lost_snapshot");
+    const uint64_t lost = pfs_json_uint(reply, "lost_blocks");
+    const uint64_t resent = pfs_json_uint(reply, "resent");
+    const uint64_t lost_earlier = pfs_json_uint(reply, "lost_earlier");
+
+    if (!o->json && !o->quiet && o->purpose == CLONE_ANY)
+        print_result(from, reply, in);
+    else if (!o->json && !o->quiet)
+        print_backup_result(o->purpose, from, reply);
+    if (lost)
+        fprintf(stderr,
+                "%s has damaged blocks (%" PRIu64
+                "), which its clone lacks, too; `pagefs check` names their files\n",
+                pfs_shown(from), lost);
+    else if (pfs_json_bool(reply, "incomplete") && in)
+        fprintf(stderr,
+                "%s was made when its source had lost pages. An earlier generation may have them: "
+                "see DAMAGE in pagefs(7)\n",
+                pfs_shown(from));
+    else if (pfs_json_bool(reply, "incomplete"))
+        fprintf(stderr,
+                "%s: files of %s %s have lost pages, which its clone lacks, too. If there "
+                "is a complete generation, the last one is kept: see DAMAGE in pagefs(7)\n",
+                pfs_shown(from), *snapshot ? "snapshot" : "branch",
+                *snapshot ? snapshot : pfs_json_string(reply, "lost_branch"));
+    if (pfs_json_bool(reply, "went_back"))
+        fprintf(stderr,
+                "the backup of %s has gone back in time, or was replaced: it lacked the last "
+                "clone. The new clone is valid, but earlier generations may be gone\n",
+                pfs_shown(from));
+    if (resent && !o->json && !o->quiet)
+        fprintf(stderr,
+                "objects that were lost, damaged or cold, and were sent again: %" PRIu64 "\n",
+                resent);
+    if (lost_earlier && !o->json && !o->quiet)
+        fputs("earlier generations lack data that the source no longer has; `pagefs backup list "
+              "STORE` shows them as incomplete\n",
+              stderr);
+    o->has_lost |= lost > 0 || pfs_json_bool(reply, "incomplete");
+}
+
+static void tell_expiry(const struct clone_order *o, const char *what, const json_t *report)
+{
+    cmd_clone_tell_expiry(pfs_path("%s", pfs_shown(what)).s, report, o->json || o->quiet);
+}
+
+static int find_generation(const struct clone_order *o, const char *from, const char *options,
+                           struct pfs_path *out)
+{
+    *out = pfs_path("%s", from);
+    return o->generation ? pfs_clone_generation_url(from, options, o->generation, out) : 0;
+}
+
+static int clone_volume(struct clone_order *o, const char *from, const char *to)
+{
+    const bool in = !pfs_objstore_is_url(to);
+    json_t *reply = json_object();
+    struct pfs_path source;
+    int err = find_generation(o, from, in ? o->options : o->from_options, &source);
+
+    if (!err)
+        err = in ? clone_in(o, source.s, to, reply) : clone_out(o, source.s, to, &reply);
+    if (err) {
+        const int code = cmd_fail(o->argv, err == PFS_EINVAL ? CMD_USAGE : CMD_FAILED);
+
+        if (err == PFS_ENOSPC && !in)
+            fprintf(
+                stderr,
+                "If the backup is full, free space with: pagefs clone --expire --keep SPAN %s\n",
+                pfs_shell_word(to).s);
+        json_decref(reply);
+        return code;
+    }
+    tell_result(o, from, reply, in);
+    tell_expiry(o, to, json_object_get(reply, "expiry"));
+    cmd_generations_tell_held(to, pfs_json_uint(reply, "held"));
+    cmd_generations_tell_held(to, pfs_json_uint(reply, "held_complete"));
+    if (o->json)
+        return cmd_print_json(o->argv, reply, false);
+    if (!o->quiet && o->purpose == CLONE_RESTORE && in)
+        print_next_steps(to);
+    else if (!o->quiet && in)
+        printf("It is the same volume: don't write to both. mount.pagefs %s DIR\n", pfs_shown(to));
+    json_decref(reply);
+    return CMD_OK;
+}
+
+static void on_volume(void *order, const char *name, const char *from,
+                      const struct pfs_clone_stats *stats, json_t *report)
+{
+    struct clone_order *o = order;
+    json_t *reply = json_object();
+
+    if (stats) {
+        pfs_json_set_clone(reply, stats);
+        tell_result(o, from, reply, false);
+    } else {
+        (void)cmd_fail(o->argv, pfs_context(PFS_EIO, "volume %s", name));
+    }
+    if (stats && stats->held)
+        fprintf(stderr, "volume %s may not descend from its clone %" PRIu64 ", which is held\n",
+                name, stats->held);
+    tell_expiry(o, pfs_path("volume %s", name).s, report);
+    json_object_set(reply, "expiry", report);
+    pfs_json_set_text(reply, "name", name);
+    pfs_json_set_bool(reply, "failed", !stats);
+    json_array_append_new(o->results, reply);
+}
+
+static void on_retired(void *order, const char *name, const char *place)
+{
+    const struct clone_order *o = order;
+
+    if (!o->quiet)
+        fprintf(stderr, "volume %s is gone from the source; its last backup stays in %s\n", name,
+                pfs_shown(place));
+}
+
+static int clone_prefix(struct clone_order *o, const char *from, const char *to)
+{
+    struct pfs_prefix_backup how = {.generation = o->generation,
+                                    .force = o->flags & PFS_CLONE_FORCE,
+                                    .keep = o->keep,
+                                    .clone = clone_here,
+                                    .done = on_volume,
+                                    .retired = on_retired,
+                                    .ctx = o};
+    struct pfs_prefix_backed_up done = {0};
+    json_t *doc = json_pack("{s:[], s:{}}", "volumes", "expiry");
+    int code, err = pfs_registry_open(from, o->from_options, NULL, &how.from);
+
+    o->results = json_object_get(doc, "volumes");
+    how.keep.report = json_object_get(doc, "expiry");
+    if (!err)
+        err = pfs_registry_open(to, o->options, NULL, &how.to);
+    if (!err)
+        err = pfs_prefix_back_up(&how, &done);
+    code = err ? cmd_fail(o->argv, CMD_FAILED) : done.failed ? CMD_FAILED : CMD_OK;
+    tell_expiry(o, to, how.keep.report);
+    cmd_generations_tell_held(to, done.held);
+    pfs_json_set_uint(doc, "generation", done.generation);
+    pfs_json_set_uint(doc, "held", done.held);
+    if (!err && o->json && cmd_print_json(o->argv, json_incref(doc), false))
+        code = CMD_FAILED;
+    json_decref(doc);
+    pfs_registry_close(how.to);
+    pfs_registry_close(how.from);
+    return code;
+}
+
+int cmd_clone_copy(const struct cmd *cmd, struct clone_order *o, const char *from, const char *to)
+{
+    const bool from_store = pfs_objstore_is_url(from), to_store = pfs_objstore_is_url(to);
+    int code;
+
+    if (!from_store && !to_store)
+        return cmd_usage_error(cmd, o->argv,
+                               "one of the two must be a store: s3://BUCKET/PREFIX (or az://, "
+                               "gs://), or file://DIRECTORY. To copy a branch: pagefs branch "
+                               "create NAME --from BRANCH");
+    if (o->from_options && !(from_store && to_store))
+        return cmd_usage_error(cmd, o->argv, "--from-options is for clones from store to store");
+    if (o->generation && !from_store)
+        return cmd_usage_error(cmd, o->argv, "--generation is for clones from a store");
+    if (o->keep.is_given && !to_store)
+        return cmd_usage_error(cmd, o->argv, "--keep is for clones to a store");
+    pfs_progress_start(&o->progress, !o->json && !o->quiet);
+    if (from_store && to_store && pfs_registry_is_at(from, o->from_options))
+        code = clone_prefix(o, from, to);
+    else
+        code = clone_volume(o, from, to);
+    return code == CMD_OK && o->has_lost ? LOST : code;
+}
+
+static int verify_volume(void *order, const char *url, json_t **doc)
+{
+    const struct clone_order *o = order;
+
+    return cmd_verify_backup(o->argv, url, o->options, doc);
+}
+
+int cmd_clone_verify(const struct cmd *cmd, struct clone_order *o, const char *url)
+{
+    struct pfs_path source;
+    int code;
+
+    if (o->generation && pfs_registry_is_at(url, o->options))
+        return cmd_usage_error(cmd, o->argv,
+                               "--verify --generation takes one volume of the prefix");
+    if (find_generation(o, url, o->options, &source))
+        return cmd_fail(o->argv, CMD_FAILED);
+    code = cmd_check_each(o->argv, source.s, o->options, o->json, verify_volume, o);
+    return code ? CMD_FAILED : CMD_OK;
+}
+
+int cmd_clone_list_places(const struct cmd *cmd, int argc, char **argv, const char *option,
+                          enum clone_purpose purpose, bool json)
+{
+    const char *volume;
+    const int code = cmd_volume(cmd, argc, argv, option, &volume);
+
+    if (code >= 0)
+        return code;
+    return pfs_check_local(volume) ? cmd_fail(argv, CMD_FAILED)
+                                   : cmd_clone_list(argv, volume, purpose == CLONE_BACKUP, json);
+}
