@@ -65,13 +65,16 @@ int pfs_check_exists(const char *dir, const char *name, bool *found)
 
 bool pfs_program_find(const char *name, char *path, size_t size)
 {
-    static const char *const places[] = {"", "/../sbin", "/../bin", NULL};
+    static const char *const places[] = {"", "/sbin", "/bin", NULL};
     char self[PATH_MAX];
     const ssize_t n = readlink("/proc/self/exe", self, sizeof(self));
     const char *slash = n > 0 ? memrchr(self, '/', (size_t)n) : NULL;
+    const char *parent = slash ? memrchr(self, '/', (size_t)(slash - self)) : NULL;
 
     for (unsigned i = 0; slash && places[i]; i++) {
-        snprintf(path, size, "%.*s%s/%s", (int)(slash - self), self, places[i], name);
+        const char *end = *places[i] && parent ? parent : slash;
+
+        snprintf(path, size, "%.*s%s/%s", (int)(end - self), self, places[i], name);
         if (access(path, X_OK) == 0)
             return true;
     }

@@ -38,7 +38,8 @@ static int announce(const char *when, const struct pfs_typed_time *m, bool chang
     strftime(in_local, sizeof(in_local), "%F %T %Z", &local);
     strftime(in_utc, sizeof(in_utc), "%F %T", gmtime_r(&t, &utc));
     if (is_guess || may_surprise || isatty(STDERR_FILENO))
-        fprintf(stderr, "'%s' is %s UTC; local time: %s\n", pfs_shown(when), in_utc, in_local);
+        fprintf(stderr, "'%s' is %s UTC%s\n", pfs_shown(when), in_utc,
+                local.tm_gmtoff ? pfs_path("; local time: %s", in_local).s : "");
     if (!is_guess || !local.tm_gmtoff || !isatty(STDIN_FILENO) || !isatty(STDERR_FILENO))
         return 0;
     fputs("A time without a zone is UTC. Go on? [y/N] ", stderr);

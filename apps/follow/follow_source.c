@@ -193,8 +193,8 @@ static void announce(const struct pfs_follow *f, const struct pfs_pg_session *s)
             "on the source: while the slot exists, WAL is written as with wal_level = logical");
     if (!may_keep_slot(f, s))
         pfs_notice(
-            "on the source: only a temporary replication slot, since nothing there limits "
-            "the WAL that a slot keeps. An outage may then need a new base backup. For a permanent "
+            "on the source: only a temporary replication slot, which can't fill its disk. After an "
+            "outage, the follower may have to copy the source again. For a permanent "
             "slot, " LIMIT_ADVICE);
     else if (strcmp(fact(s, SLOT_LIMIT), "-1") == 0)
         pfs_notice("on the source: the replication slot %s, which fills its disk if the follower "

@@ -262,7 +262,8 @@ static void print_next_steps(const char *volume)
 {
     printf("It is the same volume as the original: don't write to both. To use it:\n"
            "    %s %s DIR\n"
-           "    pagefs pg start -V DIR BRANCH\n",
+           "    pagefs pg start -V DIR BRANCH\n"
+           "For a project of `pagefs dev`, see FILES in pagefs-dev(8).\n",
            pfs_shell_word(pfs_mount_program().s).s, pfs_shell_word(volume).s);
 }
 

@@ -5,7 +5,7 @@
 . "$(dirname "$0")/../../dev_lib.sh"
 . "$(dirname "$0")/../../examples.sh"
 developer
-need sudo psql
+need runuser psql
 need_helpers
 hide /srv 755 && hide /run 755 && install -d -o postgres /run/postgresql || bail "can't hide /srv"
 cp -r "$top/examples" . && chmod -R a+rX examples
