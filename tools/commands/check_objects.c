@@ -153,11 +153,11 @@ static void advise_on_backup(const char *url, const struct pfs_object_check_resu
               "it expire, or remove it with --remove-generation.\n",
               stderr);
     if (x->is_unmarked)
-        fputs("The damage couldn't be recorded there. Remove the damaged objects and clone again, "
-              "or clone to an empty location.\n",
+        fputs("The damage couldn't be recorded there. Remove the damaged objects and back up "
+              "again, or back up to an empty location.\n",
               stderr);
     else if (x->unusable || x->unusable_earlier)
-        fputs("Clone again: that sends these objects anew.\n", stderr);
+        fputs("Back up again: that sends these objects anew.\n", stderr);
 }
 
 int cmd_verify_backup(char **argv, const char *url, const char *options, json_t **doc)

@@ -116,7 +116,8 @@ says '0 missing, 0 damaged' 'a clone is verified' pagefs clone --verify "file://
 # The first store may also have layers of its earlier generation.
 object=$T/a/$(find "$T/b" -path '*/layers/*' -type f -size +1000k -printf '%P\n' | sort | sed -n 1p)
 flip "$object" 500000
-tells 1 '1 damaged.*Clone again' '... and a flipped bit found' pagefs clone --verify "file://$T/a"
+tells 1 '1 damaged.*Back up again' '... and a flipped bit found' \
+    pagefs clone --verify "file://$T/a"
 rm "$object" && quietly pagefs clone "$V" "file://$T/a"
 says '0 missing, 0 damaged' '... a lost layer is sent again' pagefs clone --verify "file://$T/a"
 mkdir "$T/c" && quietly pagefs clone "file://$T/b" "file://$T/c" && rm "$T/c/${object#"$T/a/"}"

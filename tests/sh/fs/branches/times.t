@@ -108,8 +108,8 @@ prints 1 'nothing was changed' '... and takes no for an answer' \
 
 ok 'branch rm' pagefs branch rm b
 is "$(pagefs snapshot ls -H | cut -f1 | xargs)" 'c yesterday' 'snapshot ls'
-fails 2 'mean: pagefs branch create dev -f c' 'a forgotten noun' pagefs create dev -f c
-fails 2 'mean: pagefs branch create dev' 'a forgotten verb' pagefs branch dev
+fails 2 'mean:.  pagefs branch create ' 'a forgotten noun' pagefs create dev -f c
+fails 2 'run: pagefs branch create NAME' 'a forgotten verb' pagefs branch dev
 fails 2 "mean: pagefs branch restore main --to '1 hour ago'" 'a forgotten option' \
     pagefs restore main '1 hour ago'
 fails 2 'mean: pagefs branch restore main --to -5min' '... before -5min' pagefs restore main -5min
