@@ -48,12 +48,14 @@ quietly pagefs pg start main -p "$first" && wait_for 60 is_streaming
 
 # ---- clients -------------------------------------------------------------------------------------
 
+# The test must not connect while it waits, or the renewal is refused before it counts the logins.
+has_no_clients() { ! pgrep -P "$pid" -f '\[local\]'; }
+configure "$second" log_min_duration_statement 0 && wait_for 60 has_no_clients
 spawn renew
 renewal=$!
-wait_for 60 has_session "application_name = 'pagefs_check' and query ~ 'pg_stat_database'" &&
-    is_streaming
+wait_for 60 grep -q 'from pg_stat_database' "$B/main-replica/pg/pagefs-postgres.log" && is_streaming
 wait "$renewal"
-like "$(<"$T/spawn.$renewal.log")" 'left as it is.*(client|a query)' 'refused: brief sessions'
+like "$(<"$T/spawn.$renewal.log")" 'left as it is.*connected recently' 'refused: a brief session'
 
 mkfifo "$T/in"
 "$PGBIN/psql" -XAt -p "$second" <"$T/in" >"$T/answers" 2>&1 &
