@@ -20,6 +20,7 @@
 #include "base/notice.h"
 #include "base/user_dir.h"
 #include "fs/client/mount_launch.h"
+#include "fs/node/mountpoint.h"
 #include "pg/cluster/run_tool.h"
 
 #define MIN_FREE_BYTES (48 << 20) /* a start may need two segments of WAL, and their journal */
@@ -202,10 +203,12 @@ static int mount_volume(const struct dev_project *p)
     struct statfs st;
     int err = 0;
 
-    if (statfs(p->mount.s, &st) != 0 && errno == ENOTCONN) /* its process was killed */
-        err = pfs_pg_run_tool(NULL, PFS_ARGS("fusermount3", "-uz", p->mount.s));
-    if (err || pfs_exists(p->mount.s, "branches"))
-        return err;
+    /* A mount whose process was killed is still there. */
+    if (statfs(p->mount.s, &st) != 0 && errno == ENOTCONN && !pfs_mountpoint_detach(p->mount.s))
+        return pfs_fail(PFS_EIO, "the project's dead mount can't be removed; as root: umount -l %s",
+                        pfs_shell_word(p->mount.s).s);
+    if (pfs_exists(p->mount.s, "branches"))
+        return 0;
     if (mkdir(p->mount.s, 0700) != 0 && errno != EEXIST)
         return pfs_fail_errno(errno, "%s", p->mount.s);
     if (!pfs_exists(p->dir.s, "volume"))

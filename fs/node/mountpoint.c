@@ -11,6 +11,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#include "base/child.h"
 #include "base/log.h"
 #include "base/start_dir.h"
 #include "base/textfile.h"
@@ -286,6 +287,23 @@ static bool is_dead(const char *dir)
     return statfs(dir, &sf) != 0 && errno == ENOTCONN;
 }
 
+static bool succeeds(const char *const *args)
+{
+    struct pfs_child child = {
+        .args = args, .in = PFS_CHILD_NULL, .out = PFS_CHILD_NULL, .err = PFS_CHILD_NULL};
+
+    return pfs_child_run(&child) == 0 && child.status == 0;
+}
+
+/* An ordinary user needs a setuid program. fusermount3 fails on a system without /etc/mtab. */
+bool pfs_mountpoint_detach(const char *mountpoint)
+{
+    if (umount2(mountpoint, MNT_DETACH | UMOUNT_NOFOLLOW) == 0)
+        return true;
+    return errno == EPERM && (succeeds(PFS_ARGS("fusermount3", "-uz", mountpoint)) ||
+                              succeeds(PFS_ARGS("umount", "-il", mountpoint)));
+}
+
 void pfs_mountpoint_detach_dead(const char *mountpoint, const char *device)
 {
     struct topmost top;
@@ -293,7 +311,7 @@ void pfs_mountpoint_detach_dead(const char *mountpoint, const char *device)
     if (!is_dead(mountpoint))
         return;
     if (find_topmost(mountpoint, &top) && strcmp(top.device, device) == 0)
-        umount2(mountpoint, MNT_DETACH | UMOUNT_NOFOLLOW);
+        (void)pfs_mountpoint_detach(mountpoint);
 }
 
 /* --- the volume and the mountpoint ----------------------------------------------------------- */

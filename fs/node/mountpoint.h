@@ -60,6 +60,10 @@ bool pfs_mountpoint_is_fd(const char *mountpoint);
  * mounted there. */
 bool pfs_mountpoint_device(const char *mountpoint, char *device, size_t size);
 
+/* Remove the last mount on this directory (absolute path), even if it is in use. An ordinary user
+ * can remove their own FUSE mounts. Returns whether that has succeeded. */
+bool pfs_mountpoint_detach(const char *mountpoint);
+
 /* Remove our mount if it still exists after its connection was closed. */
 void pfs_mountpoint_detach_dead(const char *mountpoint, const char *device);
 

@@ -23,7 +23,7 @@ int pfs_git_ask(const char *const *args, struct pfs_text_list *lines)
     const char *all[ARGS_MAX] = {"git"};
     struct pfs_child child = {
         .args = all, .in = PFS_CHILD_NULL, .out = PFS_CHILD_CAPTURE, .err = PFS_CHILD_CAPTURE};
-    int err = 0;
+    int err;
 
     for (unsigned n = 1; args[n - 1]; n++) {
         assert(n < ARGS_MAX - 1);
@@ -31,8 +31,10 @@ int pfs_git_ask(const char *const *args, struct pfs_text_list *lines)
     }
     if (lines)
         *lines = (struct pfs_text_list){0};
-    if (pfs_child_run(&child))
-        return PFS_EIO;
+    err = pfs_child_run(&child);
+    if (err)
+        return err == PFS_ENOENT ? pfs_fail(PFS_EIO, "git isn't installed, or not in the PATH")
+                                 : PFS_EIO;
     if (child.status != 0)
         err = pfs_fail_lines(WEXITSTATUS(child.status) == 1 ? PFS_ENOENT : PFS_EIO,
                              pfs_path("git %s has failed:", *args).s, child.err_text);

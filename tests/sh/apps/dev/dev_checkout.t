@@ -82,7 +82,7 @@ for command in 'dev reset' 'dev init' 'snapshot create z' 'pg log'; do
     fails 1 'dubious ownership' "$command passes on git's refusal" pagefs $command
 done
 chown nobody ..
-fails 1 "git doesn't tell" 'without git, too' me env "PATH=$T/bin" pagefs dev reset
+fails 1 "git isn't installed" 'without git, too' me env "PATH=$T/bin" pagefs dev reset
 outputs '... and nothing has changed' 4 at "$url" "$count"
 mv ../.git/HEAD ../HEAD
 ok 'dev stop works in a broken repository' dev stop
