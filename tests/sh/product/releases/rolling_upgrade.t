@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# before: tests/released/build.sh d15eff9
+# before: tests/released/build.sh 26b27e9
 # A cluster of a released version, by default the last one, is upgraded piece by piece, as the guide
 # says, while a program writes and syncs. Before and afterwards, a mount of the other version joins.
 . "$(dirname "$0")/../../lib.sh"
@@ -9,7 +9,7 @@
 need_mounts
 need jq make gcc
 
-commit=${RELEASED_COMMIT:-d15eff9}
+commit=${RELEASED_COMMIT:-26b27e9}
 old=$("$top/tests/released/build.sh" "$commit" 2>"$T/build.log")
 case $? in
 0) ;;
