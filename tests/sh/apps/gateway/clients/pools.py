@@ -14,7 +14,9 @@ import asyncpg
 
 WORKERS, POOL_MIN, POOL_MAX = 20, 5, 20
 MODE, URL = sys.argv[1:3]
-together = multiprocessing.Barrier(WORKERS, timeout=120)
+forking = multiprocessing.get_context("fork")
+together = forking.Barrier(WORKERS, timeout=120)
+results = forking.SimpleQueue()
 
 
 async def hold(pool):
@@ -53,12 +55,24 @@ async def use_pool():
         pool.terminate()
 
 
-def work(_):
-    together.wait()
-    return asyncio.run(use_pool())
+def work():
+    try:
+        together.wait()
+        results.put(asyncio.run(use_pool()))
+    except Exception:
+        together.abort()  # so that the other workers don't wait for this one
+        raise
 
 
-with multiprocessing.get_context("fork").Pool(WORKERS) as workers:
-    seen = [pid for some in workers.imap_unordered(work, range(WORKERS)) for pid in some]
+# After an error, a multiprocessing.Pool would kill its workers, and hang if one of them held the
+# lock of its queue. So each worker ends by itself.
+workers = [forking.Process(target=work) for _ in range(WORKERS)]
+for worker in workers:
+    worker.start()
+for worker in workers:
+    worker.join()
+if any(worker.exitcode for worker in workers):
+    sys.exit(1)
+seen = [pid for _ in workers for pid in results.get()]
 if seen:
     print(len(seen), "connections,", len(set(seen)), "backends")
