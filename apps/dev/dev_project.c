@@ -203,7 +203,8 @@ static int mount_volume(const struct dev_project *p)
     struct statfs st;
     int err = 0;
 
-    /* A mount whose process was killed is still there. */
+    /* If the mount's process was killed, the kernel keeps the mount, and every access fails with
+     * ENOTCONN. That dead mount must be removed before the volume can be mounted again. */
     if (statfs(p->mount.s, &st) != 0 && errno == ENOTCONN && !pfs_mountpoint_detach(p->mount.s))
         return pfs_fail(PFS_EIO, "the project's dead mount can't be removed; as root: umount -l %s",
                         pfs_shell_word(p->mount.s).s);

@@ -295,7 +295,8 @@ static bool succeeds(const char *const *args)
     return pfs_child_run(&child) == 0 && child.status == 0;
 }
 
-/* An ordinary user needs a setuid program. fusermount3 fails on a system without /etc/mtab. */
+/* Only root may call umount2(), so other users unmount through a setuid program. That is usually
+ * fusermount3. Because fusermount3 fails on a system without /etc/mtab, umount(8) is tried next. */
 bool pfs_mountpoint_detach(const char *mountpoint)
 {
     if (umount2(mountpoint, MNT_DETACH | UMOUNT_NOFOLLOW) == 0)
