@@ -108,9 +108,8 @@ int csi_mount_turn(const char *dir, bool wait, int *fd)
     for (;;) {
         int err = wait ? pfs_home_make_dir(dir) : 0;
 
-        if (err)
-            return err;
-        err = try_turn(dir, fd);
+        if (!err) /* the keeper may remove an empty directory at either step */
+            err = try_turn(dir, fd);
         if (!wait || (err != PFS_EBUSY && err != PFS_ENOENT))
             return err;
         if ((err = pfs_cancel_sleep(TURN_POLL_NS)))

@@ -1,8 +1,10 @@
 # shellcheck shell=bash disable=SC2034 # variables are for the tests
 # For the tests of pagefs dev, instead of lib.sh. They run as an ordinary user, in a network of
-# their own since pagefs dev chooses its ports. Call `developer` first.
+# their own since pagefs dev chooses its ports. They have their own shared memory, too: all their
+# clusters have the same key, and a starting server attaches to another's segment to inspect it.
+# Call `developer` first.
 test -n "${OWN_NETWORK-}" || ! unshare -n true 2>/dev/null ||
-    OWN_NETWORK=1 exec unshare -n bash "$0"
+    OWN_NETWORK=1 exec unshare -ni bash "$0"
 # shellcheck source=tests/sh/lib.sh
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
