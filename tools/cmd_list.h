@@ -32,6 +32,7 @@
     ONE(pg_tune)                                                                                   \
     ONE(pg_production)                                                                             \
     ONE(pg_trim_logs)                                                                              \
+    ONE(pg_prepare)                                                                                \
     ONE(pg_check_redo)                                                                             \
     ONE(import)                                                                                    \
     ONE(export)                                                                                    \

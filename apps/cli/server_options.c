@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "pg/cluster/isolation.h"
+#include "pg/policy/foreign_servers.h"
 
 int cmd_pg_take_setting(void *settings, const char *text)
 {
@@ -22,7 +23,7 @@ int cmd_pg_read_options(const struct cmd *cmd, int argc, char **argv, unsigned o
                         struct cmd_pg_options *o)
 {
     uint64_t port = o->pg.port;
-    bool isolated = false;
+    bool isolated = false, foreign_servers = false;
     const struct pfs_option options[] = {
         CMD_VOLUME(&o->volume),
         CMD_PGDATA(&o->pg.pgdata),
@@ -49,15 +50,17 @@ int cmd_pg_read_options(const struct cmd *cmd, int argc, char **argv, unsigned o
          .text = &o->idle},
         CMD_PG_BINDIR(&o->pg.bindir),
         CMD_PG_SET(&o->pg.settings),
-        {"copy", 0, NULL, "it runs beside the original, and leaves its subscriptions alone",
+        {"copy", 0, NULL,
+         "make it a copy, which archives nothing and runs no subscriptions or jobs",
          .flag = &o->pg.copy},
         {"original", 0, NULL,
-         "it replaces the original: it archives, subscribes, and keeps its slots",
+         "make it the original, which archives and runs jobs; what it lacks is named",
          .flag = &o->pg.original},
         {"isolated", 0, NULL,
          "block a copy's outgoing connections: foreign servers, dblink and programs reach neither "
          "the network nor other servers' sockets",
          .flag = &isolated},
+        CMD_FOREIGN_SERVERS(&foreign_servers),
         {"port", 'p', "N",
          "default: the original's configured port; for a copy, or if none is configured, the first "
          "free port from 5433",
@@ -95,5 +98,10 @@ int cmd_pg_read_options(const struct cmd *cmd, int argc, char **argv, unsigned o
     o->pg.port = (unsigned)port;
     if (code < 0 && isolated && cmd_pg_take_setting(&o->pg.settings, PFS_PG_ISOLATED "=on"))
         return cmd_fail(argv, CMD_FAILED);
+    if (code < 0 && foreign_servers &&
+        cmd_pg_take_setting(&o->pg.settings, PFS_PG_FOREIGN_SERVERS "=on"))
+        return cmd_fail(argv, CMD_FAILED);
+    if (code < 0 && o->pg.copy && o->pg.original)
+        return cmd_usage_error(cmd, argv, "--copy and --original can't be combined");
     return code;
 }

@@ -33,6 +33,10 @@ int cmd_pg_read_options(const struct cmd *cmd, int argc, char **argv, unsigned o
                         struct cmd_pg_options *o);
 /* The `take` callback of an option: add NAME=VALUE to a struct pfs_pg_settings. */
 int cmd_pg_take_setting(void *settings, const char *text);
+#define CMD_FOREIGN_SERVERS(flag_out)                                                              \
+    CMD_ROW("foreign-servers", 0, NULL,                                                            \
+            "let a copy use its original's foreign servers and dblink, and change their data",     \
+            .flag = (flag_out))
 #define CMD_PG_SET(to)                                                                             \
     CMD_ROW("set", 0, "NAME=VALUE", "a Postgres setting, such as config_file=PATH; repeatable",    \
             .take = cmd_pg_take_setting, .ctx = (to))

@@ -6,9 +6,11 @@
 #include "base/cancel.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/path.h"
 #include "base/workers.h"
 
 #define POINT_ANNOTATION CSI_DRIVER_NAME "/point"
+#define ROLE_ANNOTATION  CSI_DRIVER_NAME "/role"
 #define SWEEP_NS         (3600 * PFS_NS_PER_S)
 #define SWEEP_AGAIN_NS   (60 * PFS_NS_PER_S) /* after it has failed */
 #define RPC(name)        CSI__V1__CONTROLLER_SERVICE_CAPABILITY__RPC__TYPE__##name
@@ -58,26 +60,57 @@ static int delete_item(struct csi_session *s, struct pfs_grpc_call *call, const 
 
 /* --- volumes ---------------------------------------------------------------------------------- */
 
-/* The provisioner names the claim if it runs with --extra-create-metadata. A claim that can't be
- * read is an error: without its point, it would get other data than was asked for. */
-static int read_annotation(void *ctx, char point[CSI_POINT_MAX + 1])
+/* The provisioner names the claim if it runs with --extra-create-metadata. *out is "" if the claim
+ * has no such annotation. */
+static int read_annotation(const Csi__V1__CreateVolumeRequest *request, const char *key,
+                           struct pfs_path *out)
 {
-    const Csi__V1__CreateVolumeRequest *request = *(const Csi__V1__CreateVolumeRequest **)ctx;
     const char *name = CSI_VALUE(request, parameters, "csi.storage.k8s.io/pvc/name");
     const char *namespace = CSI_VALUE(request, parameters, "csi.storage.k8s.io/pvc/namespace");
-    const char *text;
     json_t *claim;
     int err;
 
+    out->s[0] = '\0';
     if (!the_driver->kube || !name || !namespace)
         return 0;
     err = kube_api_get(the_driver->kube, "persistentvolumeclaims", namespace, name, &claim);
     if (err)
-        return pfs_context(err, "looking for the annotation " POINT_ANNOTATION);
-    text = kube_text(claim, "metadata", "annotations", POINT_ANNOTATION, NULL);
-    err = *text ? csi_point_copy(text, point) : 0;
+        return pfs_context(err, "looking for the annotation %s", key);
+    *out = pfs_path("%s", kube_text(claim, "metadata", "annotations", key, NULL));
     json_decref(claim);
-    return err;
+    return 0;
+}
+
+/* A claim that can't be read is an error: without its point, it would get other data than was asked
+ * for. */
+static int read_point(void *request, char point[CSI_POINT_MAX + 1])
+{
+    struct pfs_path text;
+    const int err =
+        read_annotation(*(const Csi__V1__CreateVolumeRequest **)request, POINT_ANNOTATION, &text);
+
+    return err || !*text.s ? err : csi_point_copy(text.s, point);
+}
+
+/* A clone is a copy, unless its claim names it an original. A call may be repeated after its claim
+ * was deleted. */
+static int read_role(const Csi__V1__CreateVolumeRequest *request, bool *is_original)
+{
+    struct pfs_path text;
+    const int err = read_annotation(request, ROLE_ANNOTATION, &text);
+
+    *is_original = strcmp(text.s, "original") == 0;
+    if (*text.s && !*is_original && strcmp(text.s, "copy") != 0)
+        return pfs_fail(PFS_EINVAL, "the annotation " ROLE_ANNOTATION " must be original or copy");
+    return err == PFS_ENOENT ? 0 : err;
+}
+
+static int name_original(struct csi_session *s, const struct csi_item *item)
+{
+    return csi_ask(
+        s, item->id.volume,
+        json_pack("{s:s, s:s, s:b}", "op", "branch.set", "name", item->id.name, "original", true),
+        NULL);
 }
 
 static int read_source(const Csi__V1__VolumeContentSource *source, const char **id)
@@ -98,6 +131,7 @@ static int create_volume(struct csi_session *s, struct pfs_grpc_call *call,
     struct csi_item_spec spec = {.name = request->name, .ctx = &request};
     struct csi_volume_reply reply;
     struct csi_item item;
+    bool is_original = false;
     int err;
 
     if (!*request->name)
@@ -111,13 +145,17 @@ static int create_volume(struct csi_session *s, struct pfs_grpc_call *call,
         (request->volume_content_source &&
          (err = read_source(request->volume_content_source, &spec.source))))
         return err;
-    spec.choose_point = read_annotation;
+    if (request->volume_content_source && (err = read_role(request, &is_original)))
+        return err;
+    spec.choose_point = read_point;
     if ((err = pfs_grpc_guard(call, "claim %s", csi_key_of_name(spec.name).s)) ||
         (err = csi_item_create(s, &spec, &item)))
         return err;
     csi_volume_reply_init(&reply, &item);
     response.volume = &reply.volume;
-    err = pfs_grpc_reply(call, &response.base);
+    err = is_original ? name_original(s, &item) : 0;
+    if (!err)
+        err = pfs_grpc_reply(call, &response.base);
     csi_item_release(&item);
     return err;
 }

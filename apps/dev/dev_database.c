@@ -167,7 +167,7 @@ int dev_server_start_with(const struct dev_project *p, const char *branch,
     if (!err)
         err = pfs_pg_settings_add(&o.settings, "cron.use_background_workers=on");
     if (!err && how->may_run_jobs)
-        err = pfs_dev_pgconf_add_job_settings(&found, &o.settings);
+        err = pfs_dev_pgconf_add_arming_settings(&found, &o.settings);
     if (!err && !has_own_tls(&found, &o.settings))
         err = offer_tls(&found, &o.settings);
     if (!err)
@@ -287,7 +287,7 @@ static int claim_import(const struct dev_project *p, const char *branch,
 }
 
 /* Decide what the server may use of what its data has. A dump has no slots, so all are the
- * project's. But its jobs are production's. */
+ * project's. But its jobs and foreign servers are production's. */
 static int plan_start(const struct dev_project *p, const struct dev_database *db,
                       const struct pfs_dev_spec *d, struct pfs_dev_metadata *metadata,
                       struct dev_start *out)
@@ -307,9 +307,9 @@ static int plan_start(const struct dev_project *p, const struct dev_database *db
     }
     out->may_run_jobs = true;
     out->is_copied = record && !record->run;
-    out->keeps = PFS_PG_KEEPS_SLOTS;
+    out->keeps = PFS_PG_KEEPS_SLOTS | PFS_PG_KEEPS_NEWER_FOREIGN_SERVERS;
     if (metadata->has_own_jobs)
-        out->keeps |= PFS_PG_KEEPS_JOBS;
+        out->keeps |= PFS_PG_KEEPS_JOBS | PFS_PG_KEEPS_FOREIGN_SERVERS;
     if (is_first)
         out->keeps |= PFS_PG_KEEPS_SUBSCRIPTIONS;
     return err;

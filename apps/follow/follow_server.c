@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "apps/cli/managers.h"
 #include "base/beneath.h"
 #include "base/bytes.h"
 #include "base/cancel.h"
@@ -124,8 +125,11 @@ static int start(const struct pfs_follow *f, const char *const *last, struct pfs
     const struct pfs_path buffers = pfs_path("shared_buffers=%uMB", buffers_mb());
     struct pfs_pg_settings given = {0};
     struct pfs_pg_instance i = {
-        .spec = {PFS_PG_COPY, is_logical ? PFS_PG_PRIMARY : PFS_PG_STANDBY, PFS_PG_BY_FOLLOW,
-                 false},
+        .spec = {.role = PFS_PG_COPY, .mode = is_logical ? PFS_PG_PRIMARY : PFS_PG_STANDBY},
+        .needs = {.manager = PFS_PG_BY_FOLLOW,
+                  .is_private = true,
+                  .dies_with_parent = true,
+                  .follows = true},
         .cluster = &s->cluster,
         .root = f->root.s,
         .given = &given,

@@ -4,6 +4,7 @@
 #ifndef PFS_APPS_HA_HA_H
 #define PFS_APPS_HA_HA_H
 
+#include "apps/cli/managers.h"
 #include "consensus/link/conn.h"
 #include "fs/client/compute_mount.h"
 #include "fs/serve/served_volume.h"
@@ -11,6 +12,12 @@
 #include "pg/cluster/server.h"
 
 #define PFS_HA_INITDB_OPTIONS 16
+
+/* What an agent needs from the starts of its servers (pg/cluster/spec.h). */
+#define PFS_HA_NEEDS                                                                               \
+    {                                                                                              \
+        .manager = PFS_PG_BY_HA, .dies_with_parent = true, .fails_over = true                      \
+    }
 
 struct pfs_ha {
     /* From the command line. */

@@ -86,12 +86,12 @@ static int start(struct pfs_agent *a)
 {
     struct pfs_ha *ha = a->ha;
     struct pfs_pg_cluster *c = &ha->cluster;
-    struct pfs_pg_instance i = {.spec = {.role = ha->role,
-                                         .mode = a->f.replica ? PFS_PG_STANDBY : PFS_PG_PRIMARY,
-                                         .manager = PFS_PG_BY_HA},
-                                .cluster = c,
-                                .root = ha->dir.s,
-                                .given = &ha->settings};
+    struct pfs_pg_instance i = {
+        .spec = {.role = ha->role, .mode = a->f.replica ? PFS_PG_STANDBY : PFS_PG_PRIMARY},
+        .needs = PFS_HA_NEEDS,
+        .cluster = c,
+        .root = ha->dir.s,
+        .given = &ha->settings};
     /* An agent that is told to stop completes the start, and then steps down in order. */
     const unsigned ignored = pfs_cancel_ignore(PFS_CANCEL_ALL);
     int err = pfs_pg_cluster_find_config(c, &ha->settings, false);

@@ -17,6 +17,7 @@
 #include "fs/node/mountpoint.h"
 #include "fs/node/tls_files.h"
 #include "pg/cluster/owner.h"
+#include "pg/cluster/role_of_data.h"
 #include "pg/instance/instance.h"
 #include "pg/replica/config_files.h"
 #include "pg/replica/pg_replica.h"
@@ -145,12 +146,10 @@ const struct pfs_branch_ref *pfs_ha_replica(const struct pfs_ha *ha)
                                          replica_name(ha->branch, true, ha->node.s).s);
 }
 
-/* An older pageserver refuses this. The standby works all the same, but gives way like a copy. */
-static void set_standby(struct pfs_ha *ha, const char *name, bool is_standby)
+static int set_standby(struct pfs_ha *ha, const char *name, bool is_standby)
 {
-    if (change(ha, json_pack("{s:s, s:s, s:b}", "op", "branch.set", "name", name, "standby",
-                             is_standby)))
-        pfs_log_info("ha", "the role of branch %s isn't recorded: %s", name, pfs_err_message());
+    return change(
+        ha, json_pack("{s:s, s:s, s:b}", "op", "branch.set", "name", name, "standby", is_standby));
 }
 
 /* ref may be NULL. */
@@ -168,7 +167,7 @@ static int discard(struct pfs_ha *ha, const struct pfs_branch_ref *ref, bool kee
     err = change(
         ha, json_pack("{s:s, s:s, s:s}", "op", "branch.rename", "name", name.s, "to", aside.s));
     if (!err)
-        set_standby(ha, aside.s, false);
+        err = set_standby(ha, aside.s, false);
     if (!err && keep)
         pfs_log_error("ha",
                       "the standby was promoted by hand, and was stopped; its data is in branch %s",
@@ -191,30 +190,41 @@ int pfs_ha_discard(struct pfs_ha *ha, bool keep)
     return err;
 }
 
-/* Each host decides for itself, by the same facts. This compares names: during a fail-over, the
- * catalog may be newer than the id that we know. */
-static int decide_role(struct pfs_ha *ha)
+/* Other hosts may already run the cluster, so --original only records the role. */
+static int name_original(struct pfs_ha *ha)
 {
-    const struct pfs_catalog *c = &ha->catalog;
-    const struct pfs_pg_role_facts facts = {
-        .given = ha->original ? PFS_PG_ORIGINAL : PFS_PG_NO_ROLE,
-        .is_default = strcmp(pfs_catalog_branch(c, c->default_branch)->name, ha->branch) == 0};
-    struct pfs_path notice;
-    const int err = pfs_pg_instance_role(&ha->cluster, ha->branch, facts, &ha->role, &notice);
+    const struct pfs_branch_ref *ref = pfs_catalog_find_branch(&ha->catalog, ha->branch);
+    int err = 0;
 
-    if (*notice.s)
-        pfs_log_warn("ha", "%s", notice.s);
+    if (ref && !pfs_catalog_role(&ha->catalog, ref->id).is_original)
+        err = change(ha, json_pack("{s:s, s:s, s:b}", "op", "branch.set", "name", ha->branch,
+                                   "original", true));
+    ha->role = PFS_PG_ORIGINAL;
+    return err ? err : pfs_pg_role_file_set(&ha->cluster, false);
+}
+
+/* A standby's branch has the role of its primary's. */
+static int find_role(struct pfs_ha *ha)
+{
+    const int err =
+        ha->original ? name_original(ha) : pfs_pg_data_role(ha->cluster.data, &ha->role);
+
+    if (!err && ha->role == PFS_PG_COPY)
+        pfs_log_warn("ha",
+                     "branch %s holds a copy, which archives nothing; if it replaces its original, "
+                     "give --original",
+                     ha->branch);
     return err;
 }
 
 static int prepare(struct pfs_ha *ha, bool replica)
 {
-    struct pfs_pg_instance i = {.spec = {.role = ha->role,
-                                         .mode = replica ? PFS_PG_STANDBY : PFS_PG_PRIMARY,
-                                         .manager = PFS_PG_BY_HA},
-                                .cluster = &ha->cluster,
-                                .root = ha->dir.s,
-                                .given = &ha->settings};
+    struct pfs_pg_instance i = {
+        .spec = {.role = ha->role, .mode = replica ? PFS_PG_STANDBY : PFS_PG_PRIMARY},
+        .needs = PFS_HA_NEEDS,
+        .cluster = &ha->cluster,
+        .root = ha->dir.s,
+        .given = &ha->settings};
     const struct pfs_pg_replica_record record = pfs_pg_replica_record(ha->branch, PFS_PG_BY_HA);
     int err = replica ? pfs_pg_replica_prepare(&ha->cluster, &record) : 0;
 
@@ -237,7 +247,7 @@ static int mount_cluster(struct pfs_ha *ha, const char *branch, bool replica)
     if (!err) /* its server was fenced, but a process here may have that pid */
         err = pfs_pg_remove_as_owner(c, "postmaster.pid");
     if (!err)
-        err = decide_role(ha);
+        err = find_role(ha);
     if (!err)
         err = prepare(ha, replica);
     if (err)
@@ -252,13 +262,12 @@ int pfs_ha_take(struct pfs_ha *ha)
 
 static int make_replica(struct pfs_ha *ha, const char *name)
 {
-    const int err = change(
+    int err = change(
         ha, json_pack("{s:s, s:s, s:s}", "op", "branch.create", "name", name, "from", ha->branch));
 
-    if (err)
-        return err;
-    set_standby(ha, name, true);
-    return mount_cluster(ha, name, true);
+    if (!err) /* otherwise it would be a copy, and would archive nothing after a failover */
+        err = set_standby(ha, name, true);
+    return err ? err : mount_cluster(ha, name, true);
 }
 
 int pfs_ha_copy(struct pfs_ha *ha)

@@ -11,6 +11,7 @@
  *  3. The standbys again, if a limit was lowered. */
 #include <string.h>
 
+#include "apps/cli/managers.h"
 #include "apps/ha/maintenance.h"
 #include "apps/ha/renewal_permit.h"
 #include "apps/ha/standby_hosts.h"
@@ -43,7 +44,7 @@ static int note_primary(void *ctx, const char *root, const char *relative,
 
     pfs_pg_settings_release(&r->running.settings);
     err = pfs_pg_outage_note(server, &r->running);
-    if (err || r->running.spec.manager != PFS_PG_BY_HA)
+    if (err || !pfs_pg_spec_is_by(&r->running.spec, PFS_PG_BY_HA))
         return err;
     r->pgdata = pfs_path("/%s", relative);
     err = pfs_pg_cluster_open(root, relative, r->running.bindir.s, &r->cluster);

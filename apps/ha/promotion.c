@@ -3,6 +3,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "apps/cli/managers.h"
 #include "base/clock.h"
 #include "base/notice.h"
 #include "fs/client/locate.h"
@@ -11,11 +12,11 @@
 #include "pg/cluster/config_values.h"
 #include "pg/cluster/isolation.h"
 #include "pg/cluster/owner.h"
+#include "pg/cluster/role_of_data.h"
 #include "pg/instance/branch_servers.h"
 #include "pg/instance/systemd_unit.h"
 #include "pg/policy/listening.h"
 #include "pg/policy/outage.h"
-#include "pg/policy/plan.h"
 #include "pg/replica/catch_up.h"
 #include "pg/replica/config_files.h"
 #include "pg/replica/pg_replica.h"
@@ -37,7 +38,6 @@ struct promotion {
     const char *pgdata;   /* below the roots */
     struct pfs_pg_cluster replica, primary;
     struct pfs_pg_server standby;
-    struct pfs_pg_spec standby_spec;
     struct pfs_pg_replica_record record;
 
     struct pfs_path primary_root; /* on a served volume, that of a recent state */
@@ -58,7 +58,6 @@ static bool is_mounted_branch(const struct pfs_pg_place *p, const char *name)
 
 static int find_replica(struct promotion *pr)
 {
-    struct pfs_pg_outage standby;
     bool is_standby;
     int err = pfs_pg_place_cluster(pr->place, pr->name, pr->options, &pr->root, &pr->replica);
 
@@ -68,7 +67,7 @@ static int find_replica(struct promotion *pr)
     pr->of = pr->record.source;
     if (err || (err = pfs_check_exists(pr->replica.data, "standby.signal", &is_standby)))
         return err;
-    if (!*pr->of.s || pr->record.owner == PFS_PG_BY_GATEWAY)
+    if (!*pr->of.s || strcmp(pr->record.owner, PFS_PG_BY_GATEWAY) == 0)
         return pfs_fail(PFS_EINVAL,
                         "branch %s wasn't made by `pagefs pg replica`, or was already promoted",
                         pr->name);
@@ -81,10 +80,7 @@ static int find_replica(struct promotion *pr)
     pr->pgdata = pr->replica.data + strlen(pr->root.s);
     if (!is_mounted_branch(pr->place, pr->of.s))
         pr->url = pfs_served_url(pr->root.s);
-    err = pfs_pg_outage_note(&pr->standby, &standby);
-    pr->standby_spec = standby.spec;
-    pfs_pg_settings_release(&standby.settings);
-    return err;
+    return 0;
 }
 
 static int find_primary(struct promotion *pr)
@@ -115,19 +111,16 @@ static int find_primary(struct promotion *pr)
             return err;
         }
     }
-    if (pfs_pg_last_spec(pr->primary.data, &pr->old.spec)) /* no reason to stay without a primary */
-        pr->old.spec.role = PFS_PG_NO_ROLE;
+    (void)!pfs_pg_last_spec(pr->primary.data, &pr->old.spec); /* only its manager matters */
     return 0;
 }
 
-/* The role of the next primary, unless the user or the branch decide. */
-static enum pfs_pg_instance_role inherited_role(const struct promotion *pr)
+static bool stays_copy(const struct promotion *pr)
 {
-    const struct pfs_pg_options *o = pr->options;
+    enum pfs_pg_instance_role role;
 
-    return o->copy       ? PFS_PG_COPY
-           : o->original ? PFS_PG_ORIGINAL
-                         : pfs_pg_role_after_promotion(&pr->standby_spec, &pr->old.spec);
+    return !pr->options->original && pfs_pg_data_role(pr->replica.data, &role) == 0 &&
+           role == PFS_PG_COPY;
 }
 
 static bool is_taken(const struct promotion *pr, unsigned port)
@@ -284,14 +277,13 @@ static int remove_lock(const struct promotion *pr)
     return server.pid ? 0 : pfs_pg_remove_as_owner(&c, "postmaster.pid");
 }
 
-static int start_again(const struct promotion *pr, const struct pfs_pg_outage *old,
-                       enum pfs_pg_instance_role role)
+static int start_again(const struct promotion *pr, const struct pfs_pg_outage *old)
 {
     struct pfs_pg_started started;
     int err = pfs_pg_place_refresh(pr->place);
 
     if (!err)
-        err = pfs_pg_branch_start_again(pr->place, pr->of.s, pr->pgdata, old, role, &started);
+        err = pfs_pg_branch_start_again(pr->place, pr->of.s, pr->pgdata, old, &started);
     if (err)
         pfs_notice("The old primary failed to restart: %s", pfs_err_message());
     return err;
@@ -313,7 +305,7 @@ static int start_old_here(const struct promotion *pr)
         pfs_pg_pause();
     if (!err)
         err = remove_lock(pr);
-    return err ? err : start_again(pr, &old, inherited_role(pr));
+    return err ? err : start_again(pr, &old);
 }
 
 static int start_old(const struct promotion *pr, const struct pfs_pg_succession *s)
@@ -330,7 +322,7 @@ static int start_old(const struct promotion *pr, const struct pfs_pg_succession 
     err = pfs_pg_succession_undo(pr->place->volume, pr->of.s, &pr->primary, pr->primary_id);
     if (err || !pfs_pg_spec_is_restarted(&pr->old.spec))
         return err ? err : PFS_EBUSY;
-    return start_again(pr, &pr->old, pr->old.spec.role);
+    return start_again(pr, &pr->old);
 }
 
 static int take_over(const struct promotion *pr)
@@ -374,7 +366,6 @@ static int start_new(const struct promotion *pr, const struct pfs_pg_settings *k
 
     if (err || (err = pfs_pg_place_refresh(pr->place)))
         return err;
-    o.inherited = plain.inherited = inherited_role(pr);
     plain.port = pr->standby.port;
     plain.settings = *kept;
     for (unsigned i = 0; i < kept->n && o.settings.n < PFS_PG_SETTINGS_MAX; i++)
@@ -395,7 +386,7 @@ static int start_new(const struct promotion *pr, const struct pfs_pg_settings *k
 static int keep_promises(const struct promotion *pr, struct pfs_pg_settings *kept)
 {
     static const char *const names[] = {SYNC_NAMES, "synchronous_commit", PFS_PG_ISOLATED};
-    const unsigned n = inherited_role(pr) == PFS_PG_COPY ? 3 : 2;
+    const unsigned n = stays_copy(pr) ? 3 : 2;
     int err = 0;
 
     for (unsigned i = 0; i < n && !err; i++) {

@@ -11,7 +11,6 @@
 #include "pg/history/redo_check.h"
 #include "pg/import/export.h"
 #include "pg/import/import.h"
-#include "pg/policy/subscriptions.h"
 
 /* Call `work` with a temporary branch at a point, which may be NULL. Returns the exit code. */
 static int on_temp_branch(char **argv, const char *volume, const char *point,
@@ -47,13 +46,15 @@ static int import_to(void *ctx, const struct pfs_temp_branch *place, const char 
     if (!err && im->switches)
         printf("the cluster runs on %s now; the original's files are no longer needed\n",
                im->transfer.to.data);
-    else if (!err && im->restore)
-        printf("imported into the directory data of branch %s\nquery it: pagefs psql -V %s %s\n",
-               name.s, volume.s, pfs_shell_word(name.s).s);
+    else if (!err && !pfs_exists(im->transfer.to.data, PFS_PG_ROLE_FILE))
+        printf("imported into the directory data of branch %s\n%s -V %s %s\n", name.s,
+               im->restore ? "query it: pagefs psql"
+                           : "start it in place of the original: pagefs pg start",
+               volume.s, pfs_shell_word(name.s).s);
     else if (!err)
-        printf("imported into the directory data of branch %s, with the original's settings\n"
-               "start it in place of the original: pagefs pg start -V %s %s\n"
-               "or beside it: pagefs pg start -V %s %s --copy\n",
+        printf("imported into the directory data of branch %s, as a copy\n"
+               "try it beside the original: pagefs pg start -V %s %s\n"
+               "or in place of the original: pagefs pg start -V %s %s --original\n",
                name.s, volume.s, pfs_shell_word(name.s).s, volume.s, pfs_shell_word(name.s).s);
     return err;
 }
@@ -61,6 +62,9 @@ static int import_to(void *ctx, const struct pfs_temp_branch *place, const char 
 static struct pfs_pg_import import_for(const struct cmd_pg_options *o)
 {
     return (struct pfs_pg_import){
+        .role = o->pg.original ? PFS_PG_ORIGINAL
+                : o->pg.copy   ? PFS_PG_COPY
+                               : PFS_PG_NO_ROLE,
         .switches = o->switch_over,
         .replaces = o->replace,
         .forces = o->force,
@@ -126,17 +130,18 @@ const struct cmd cmd_import = {
     .name = "import",
     .from = CMD_FIRST_OPERAND,
     .summary = "bring an existing cluster into a volume",
-    .usage = "DATADIR|CONNINFO|DUMP VOLUME [--switch-over] [--logical] [--replace]",
+    .usage = "DATADIR|CONNINFO|DUMP VOLUME [--switch-over | --original] [--logical] [--replace]",
     .help = "Copy a Postgres cluster, stopped or running, with its tablespaces, WAL and\n"
             "configuration into the default branch of VOLUME, which is created if it doesn't\n"
             "exist. CONNINFO, such as 'host=db1 user=postgres', must name a role with\n"
             "REPLICATION. After an interruption, run the same command again to resume.\n"
+            "The result is a copy, unless you give --switch-over or --original.\n"
             "A DUMP is what pg_dump or pg_dumpall has written, in any format, or a script for\n"
             "psql. It may be compressed, or in a zip or tar file; - is standard input.\n",
     .exit_codes = "0 imported, 1 it failed, 2 wrong usage, 4 imported with --keep-going, but some "
                   "statements failed",
     .shared_options = "switch-over logical replace force exclude-schema exclude-extension locale "
-                      "keep-going pg-bindir set",
+                      "keep-going pg-bindir set copy original",
     .takes_url = true,
     .run = run_import,
 };
@@ -145,20 +150,19 @@ const struct cmd cmd_import = {
 
 static int export_to(void *options, const struct pfs_temp_branch *branch, const char *target)
 {
+    const struct pfs_pg_options *o = options;
     struct pfs_pg_cluster c;
-    int err = pfs_redo_check_past(branch->volume, branch->branch, branch->root, options);
+    int err = pfs_redo_check_past(branch->volume, branch->branch, branch->root, o);
 
-    if (!err)
-        err = pfs_pg_export(branch, options, target, &c);
-    if (!err)
-        printf("exported to %s; it has the original's settings, such as port and archive_command\n"
-               "start it: sudo -u %s %s/pg_ctl start -D %s\n",
-               c.data, c.user, pfs_shell_word(c.bindir).s, pfs_shell_word(c.data).s);
-    if (!err && pfs_pg_subscriptions_are_disconnected(c.data))
-        puts("its subscriptions are disconnected; to replace the original, export with --original");
-    else if (!err && !((const struct pfs_pg_options *)options)->copy)
-        puts("any subscriptions in it use the original's slots; to run both, export with --copy");
-    return err;
+    if (err || (err = pfs_pg_export(branch, o, target, &c)))
+        return err;
+    printf("exported to %s, with the original's port\n"
+           "start it: sudo -u %s %s/pg_ctl start -D %s\n",
+           c.data, c.user, pfs_shell_word(c.bindir).s, pfs_shell_word(c.data).s);
+    puts(o->original ? "it is the original now: don't start the one in the volume again"
+                     : "it is a copy, which archives nothing and runs no subscriptions or jobs; to "
+                       "replace the original, export with --original");
+    return 0;
 }
 
 static int run_export(const struct cmd *cmd, int argc, char **argv)
@@ -185,8 +189,11 @@ const struct cmd cmd_export = {
     .help = "Copy the Postgres cluster of a branch, a snapshot or a past state to DIR/data,\n"
             "and its tablespaces to DIR/tablespaces. Its server may keep running; the copy\n"
             "then recovers when it is first started. After an interruption, run the same\n"
-            "command again to resume.\n",
-    .shared_options = "volume pgdata pg-bindir copy original",
+            "command again to resume.\n"
+            "\n"
+            "The export is a copy, unless you give --original. Then it has the original's\n"
+            "replication slots and subscriptions if the original was shut down in that state.\n",
+    .shared_options = "volume pgdata pg-bindir copy original foreign-servers",
     .takes_url = true,
     .run = run_export,
 };

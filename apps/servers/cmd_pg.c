@@ -8,6 +8,7 @@
 #include "apps/cli/target.h"
 #include "base/beneath.h"
 #include "base/clock.h"
+#include "base/human_text.h"
 #include "base/json.h"
 #include "fs/client/client.h"
 #include "fs/client/locate.h"
@@ -69,18 +70,26 @@ static void print_lost_slots(const json_t *slots)
 
 void cmd_pg_print_timelines(const json_t *reply, bool is_own_past)
 {
+    const bool is_copy = strcmp(pfs_json_string(reply, "role"), "copy") == 0;
+
     print_lost_slots(json_object_get(reply, "lost_slots"));
     if (!pfs_json_bool(reply, "new_timeline"))
         return;
-    printf("Postgres %s a new timeline there%s.\n"
-           "%s%s: see TIMELINES in pagefs(7)\n",
+    printf("Postgres %s a new timeline there%s.\n%s",
            pfs_json_bool(reply, "recovered") ? "has begun" : "will begin",
            pfs_json_bool(reply, "recovered") ? "" : ", when it is started and has recovered",
-           pfs_json_bool(reply, "keeps_unlogged") ? "" : "Its unlogged tables are empty.\n",
-           is_own_past
-               ? "Its standbys need pg_rewind or a new base backup"
-               : "Take a new full base backup, also for each standby. pg_rewind and incremental\n"
-                 "backups on an older one may be refused");
+           pfs_json_bool(reply, "keeps_unlogged") ? "" : "Its unlogged tables are empty.\n");
+    if (!is_copy && !pfs_json_bool(reply, "recovered"))
+        puts("That start disables its subscriptions, if it has any, since they would skip rows.");
+    if (is_own_past)
+        puts("Its standbys need pg_rewind or a new base backup: see TIMELINES in pagefs(7)");
+    else if (is_copy)
+        printf("It is a copy, which archives nothing. To make it the original: "
+               "pagefs pg start %s --original\n",
+               pfs_shown(pfs_shell_word(pfs_json_string(reply, "name")).s));
+    else
+        puts("Take a new full base backup, also for each standby. pg_rewind and incremental\n"
+             "backups on an older one may be refused: see TIMELINES in pagefs(7)");
 }
 
 /* --- stop ------------------------------------------------------------------------------------- */
@@ -191,8 +200,8 @@ static struct pfs_path state_of(const json_t *server, bool script)
 
 static void print_servers(const json_t *servers, bool script)
 {
-    static const char *const titles[] = {"BRANCH",  "VERSION", ">PROCESS", ">PORT",
-                                         "SOCKETS", "DATA",    "STATE",    NULL};
+    static const char *const titles[] = {"BRANCH", "VERSION", ">PROCESS", ">PORT", "SOCKETS",
+                                         "DATA",   "STATE",   "ROLE",     NULL};
     const json_t *server;
     struct cmd_table t;
     size_t i;
@@ -206,6 +215,7 @@ static void print_servers(const json_t *servers, bool script)
         cmd_table_text_of(&t, server, "sockets");
         cmd_table_text_of(&t, server, "data");
         cmd_table_text(&t, state_of(server, script).s);
+        cmd_table_text_of(&t, server, "role");
     }
     cmd_table_print(&t);
 }
@@ -244,7 +254,7 @@ static const struct cmd list = {
     .summary = "list the Postgres servers that run on branches",
     .usage = "[--json | --script]",
     .help = "List all Postgres servers on the branches of a mounted volume, whoever started\n"
-            "them.\n",
+            "them. ROLE says whether a server is the original, or a copy.\n",
     .shared_options = "volume json script",
     .run = run_list,
 };

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "apps/cli/managers.h"
 #include "apps/cli/target.h"
 #include "apps/follow/follow.h"
 #include "apps/ha/promotion.h"
@@ -18,7 +19,6 @@
 #include "pg/instance/branch_servers.h"
 #include "pg/instance/renewal_watch.h"
 #include "pg/instance/systemd_unit.h"
-#include "pg/policy/plan.h"
 #include "pg/replica/renewal_due.h"
 #include "pg/wake/on_request.h"
 
@@ -59,7 +59,7 @@ static void print_text(FILE *to, const struct pfs_pg_started *s)
     static const char *const parts[] = {"", " as a copy", " as a replica", " as the primary"};
     const struct pfs_pg_cluster *c = &s->cluster;
     const struct pfs_pg_server *server = &s->server;
-    const bool by_grant = s->spec.manager == PFS_PG_BY_GRANT;
+    const bool by_grant = pfs_pg_spec_is_by(&s->spec, PFS_PG_BY_GRANT);
     const bool sudo = geteuid() == 0 && *c->user && !by_grant;
     const struct pfs_pg_role role = pfs_pg_role_choose(c, false);
     const enum part part = part_of(&s->spec);
@@ -122,7 +122,7 @@ struct job {
 
 static int run_on_branch(const struct cmd *cmd, int argc, char **argv, int (*work)(struct job *j))
 {
-    struct job j = {.o.pg.manager = getenv("PAGEFS_DELEGATED") ? PFS_PG_BY_GRANT : PFS_PG_BY_USER};
+    struct job j = {.o.pg.needs = pfs_pg_user_needs(getenv("PAGEFS_DELEGATED") != NULL)};
     struct pfs_path branch = {""};
     int code = cmd_pg_read_options(cmd, argc, argv, 1, &j.o);
 
@@ -178,13 +178,13 @@ const struct cmd cmd_pg_start = {
     .usage = "BRANCH [--port N] [OPTION...]",
     .help =
         "Start a Postgres server on a branch of a mounted volume, as the owner of its\n"
-        "data directory, and wait until it accepts connections. On the default branch it\n"
-        "is the original and continues as it was. On any other branch it is a copy, and\n"
-        "is kept apart from the original: it isn't a standby, archives nothing, runs no\n"
-        "scheduled jobs, and has its own tablespaces. At its first start it loses the\n"
-        "original's replication slots, and the original's subscriptions are disconnected\n"
-        "in it. Its unlogged tables are empty. If root starts it, the original's paths\n"
-        "lead to the copy's files.\n"
+        "data directory, and wait until it accepts connections.\n"
+        "\n"
+        "A cluster has one original, normally on the default branch. A branch of it, a\n"
+        "restored backup and a trial import are copies, whoever starts them, until you\n"
+        "give --original. A copy archives nothing, runs no inherited subscriptions or\n"
+        "jobs, reaches no inherited foreign servers, and has its own tablespaces. It loses\n"
+        "the original's replication slots, and its unlogged tables are empty.\n"
         "\n"
         "A copy listens on its sockets, and on loopback if its configuration does. A copy\n"
         "of a past state listens only on its sockets. So does one started under `pagefs\n"
@@ -194,7 +194,7 @@ const struct cmd cmd_pg_start = {
         "Debian's pg_createcluster has made is started by pg_ctlcluster, and keeps its log.\n",
     .exit_codes = "0 it is running, 1 it isn't, 2 wrong usage",
     .shared_options = "volume pgdata pg-bindir set port primary json copy original isolated "
-                      "renew-after end-idle-sessions",
+                      "foreign-servers renew-after end-idle-sessions",
     .run = run_start,
 };
 
@@ -315,12 +315,26 @@ const struct cmd cmd_pg_promote = {
 
 /* --- around a reset or a restore -------------------------------------------------------------- */
 
+static const char *manager_name(const struct pfs_pg_spec *spec)
+{
+    static const struct {
+        const char *label, *name;
+    } names[] = {{PFS_PG_BY_ON_REQUEST, "`pagefs pg on-request`"},
+                 {PFS_PG_BY_GATEWAY, "the gateway"},
+                 {PFS_PG_BY_HA, "`pagefs ha run`"},
+                 {PFS_PG_BY_FOLLOW, "`pagefs follow`"}};
+
+    for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++)
+        if (pfs_pg_spec_is_by(spec, names[i].label))
+            return names[i].name;
+    return "the command that has started it";
+}
+
 static void tell_outage(const char *branch, const struct pfs_pg_outage *server)
 {
     fprintf(stderr, "branch %s: process %d has stopped\n", branch, (int)server->pid);
     if (!pfs_pg_spec_is_restarted(&server->spec))
-        fprintf(stderr, "Its next start is left to %s.\n",
-                pfs_pg_manager_name(server->spec.manager));
+        fprintf(stderr, "Its next start is left to %s.\n", manager_name(&server->spec));
 }
 
 static void tell_restart(const struct pfs_pg_started *s)
@@ -391,6 +405,7 @@ const struct cmd cmd_pg_on_request = {
             "clients come from 127.0.0.1.\n"
             "It chooses its own port, so there is no --port.\n",
     .exit_codes = "0 stopped by a signal, 1 the server can't run, 2 wrong usage",
-    .shared_options = "volume pgdata pg-bindir set listen idle copy original isolated",
+    .shared_options =
+        "volume pgdata pg-bindir set listen idle copy original isolated foreign-servers",
     .run = run_on_request,
 };

@@ -22,9 +22,11 @@
 #include "pg/cluster/roles.h"
 #include "pg/cluster/sql.h"
 #include "pg/copy/temp_copy.h"
+#include "pg/policy/foreign_servers.h"
 
 #define PSQL_FAILED 125 /* psql's own exit codes are 0 to 3 */
 #define RENEW_S     60
+#define READ_ONLY   "default_transaction_read_only=on"
 
 struct session {
     struct pfs_temp_branch place;
@@ -33,7 +35,8 @@ struct session {
     struct pfs_pg_role role;  /* as whom psql connects by default */
     struct pfs_path database; /* and to which */
     const char *own_database; /* a project's; or NULL */
-    char **psql_argv;         /* [0] is reserved for the program's name */
+    bool is_writable;
+    char **psql_argv; /* [0] is reserved for the program's name */
 };
 
 /* --- signals: blocked, and handled at suitable moments ---------------------------------------- */
@@ -75,6 +78,11 @@ static const char *set_environment(void *session)
     if (*s->role.name)
         setenv("PGUSER", s->role.name, 0);
     setenv("PGDATABASE", s->database.s, 0);
+    if (!s->is_writable) { /* a client's option overrides those of its role and its database */
+        const char *given = getenv("PGOPTIONS");
+
+        setenv("PGOPTIONS", pfs_path("%s -c " READ_ONLY, given ? given : "").s, 1);
+    }
     return NULL;
 }
 
@@ -128,9 +136,9 @@ static int run_psql(struct session *s)
 /* --- the command ------------------------------------------------------------------------------ */
 
 static int session(char **argv, const char *volume, const char *point, char **psql_argv,
-                   struct pfs_pg_options *o)
+                   bool is_writable, struct pfs_pg_options *o)
 {
-    struct session s = {.psql_argv = psql_argv};
+    struct session s = {.is_writable = is_writable, .psql_argv = psql_argv};
     struct pfs_path plain;
     int code, err;
 
@@ -163,13 +171,16 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 {
     struct pfs_pg_options o = {.only_queried = true};
     const char *given = NULL;
-    bool isolated = false;
+    bool isolated = false, foreign_servers = false, is_writable = false;
     const struct pfs_option options[] = {
         CMD_VOLUME(&given),
         CMD_PGDATA(&o.pgdata),
         CMD_PG_BINDIR(&o.bindir),
         {"isolated", 0, NULL, "the server can't connect to anything, as for `pagefs pg start`",
          .flag = &isolated},
+        CMD_FOREIGN_SERVERS(&foreign_servers),
+        {"throwaway", 0, NULL, "allow changes, which are discarded when psql ends",
+         .flag = &is_writable},
         CMD_PG_SET(&o.settings),
         {0},
     };
@@ -184,13 +195,17 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     char *volume;
     int err;
 
-    if (code < 0 && isolated && cmd_pg_take_setting(&o.settings, PFS_PG_ISOLATED "=on"))
+    /* The server is read-only, too, for a connection string that has options of its own. */
+    if (code < 0 &&
+        ((isolated && cmd_pg_take_setting(&o.settings, PFS_PG_ISOLATED "=on")) ||
+         (foreign_servers && cmd_pg_take_setting(&o.settings, PFS_PG_FOREIGN_SERVERS "=on")) ||
+         (!is_writable && cmd_pg_take_setting(&o.settings, READ_ONLY))))
         code = cmd_fail(argv, PSQL_FAILED);
     err = code < 0 ? pfs_find_volume(given, &volume) : 0;
     if (err) {
         code = cmd_no_volume(cmd, argv, err);
     } else if (code < 0) {
-        code = session(argv, volume, argv[optind], argv + optind, &o);
+        code = session(argv, volume, argv[optind], argv + optind, is_writable, &o);
         free(volume);
     }
     pfs_pg_settings_release(&o.settings);
@@ -204,7 +219,7 @@ const struct cmd cmd_psql = {
     .usage = "[OPTION...] POINT [ARGUMENT OF PSQL...]",
     .help = "Create a temporary branch at POINT, start a private Postgres server on it, run\n"
             "psql, and remove everything again. The original database isn't disturbed.\n"
-            "Changes made in psql are lost. Unlogged tables are empty.\n"
+            "The session is read-only, unless you give --throwaway. Unlogged tables are empty.\n"
             "\n"
             "    pagefs psql main@-5min -c 'select count(*) from orders'\n",
     .exit_codes = "psql's own; 125 psql was not reached, the volume wasn't saved, or wrong usage; "

@@ -1,6 +1,6 @@
-/* Gathers the tuning hints of `pagefs status`. Reading a mount's files or querying a server can
- * block indefinitely, and a thread that waits for a mount keeps its process from exiting. So a
- * child process does the inspection, and nobody waits for the child to exit. */
+/* Gathers the clusters' roles and the tuning hints for `pagefs status`. Reading a mount's files or
+ * querying a server can block indefinitely, and a thread that waits for a mount keeps its process
+ * from exiting. So a child process does the inspection, and nobody waits for the child to exit. */
 #include "apps/servers/tuning_hint.h"
 
 #include <fcntl.h>
@@ -9,11 +9,13 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "apps/cli/target.h"
 #include "base/clock.h"
 #include "base/detach.h"
 #include "base/human_text.h"
 #include "base/json.h"
 #include "fs/client/locate.h"
+#include "pg/cluster/role_of_data.h"
 #include "pg/policy/keep_warm.h"
 #include "pg/policy/tune_cluster.h"
 
@@ -25,6 +27,7 @@ struct inspection {
     struct pfs_pg_place place;
     const json_t *status, *branch;
     struct pfs_path root;
+    bool is_for_terminal;
 };
 
 static struct pfs_path command(const struct inspection *l, const char *relative)
@@ -33,6 +36,24 @@ static struct pfs_path command(const struct inspection *l, const char *relative)
                     pfs_shell_word(pfs_json_string(l->branch, "name")).s, *relative ? " -D " : "",
                     *relative ? pfs_shell_word(relative).s : "",
                     pfs_shell_word(pfs_json_string(l->status, "mountpoint")).s);
+}
+
+static void print_role(const struct inspection *l, const char *relative)
+{
+    const char *name = pfs_json_string(l->branch, "name");
+    const struct pfs_path cluster = pfs_path(
+        "%s%s%s", l->is_for_terminal ? cmd_spelled(name).s : name, *relative ? "/" : "", relative);
+    enum pfs_pg_instance_role role;
+
+    if (pfs_pg_data_role(pfs_path("%s/%s", l->root.s, relative).s, &role))
+        return;
+    printf("\ncluster    %s is %s\n", pfs_shown(cluster.s),
+           role == PFS_PG_ORIGINAL ? "the original" : "a copy");
+    if (role == PFS_PG_COPY && pfs_json_bool(l->branch, "default") &&
+        !json_object_get(l->status, "follower"))
+        printf("           if it replaces its original: pagefs pg start %s --original\n",
+               pfs_shown(pfs_shell_word(name).s));
+    fflush(stdout);
 }
 
 /* A cluster that this user can't look at is left out. */
@@ -47,6 +68,7 @@ static int inspect_cluster(void *ctx, const char *relative)
     unsigned slow;
     size_t i;
 
+    print_role(l, relative);
     if (pfs_pg_version_is_unknown(l->root.s, relative)) {
         printf("\nLIMITED    on %s: %s\n", name, pfs_err_message());
         fflush(stdout);
@@ -83,10 +105,12 @@ static bool is_worth_inspecting(const json_t *status, const json_t *branch)
 }
 
 /* The status lists the open branches. Asking for the list of all would open each of them. */
-static void inspect_branches(const json_t *status)
+static void inspect_branches(const json_t *status, bool is_for_terminal)
 {
     const json_t *open = json_object_get(status, "branches");
-    struct inspection l = {.status = status, .place.list = json_pack("{s:O}", "branches", open)};
+    struct inspection l = {.status = status,
+                           .place.list = json_pack("{s:O}", "branches", open),
+                           .is_for_terminal = is_for_terminal};
 
     if (pfs_find_volume(pfs_json_string(status, "volume"), &l.place.volume) == 0 &&
         !pfs_pg_place_is_elsewhere(&l.place) && pfs_find_mount(l.place.volume, &l.place.mount) == 0)
@@ -99,11 +123,11 @@ static void inspect_branches(const json_t *status)
 
 /* It must not hold our streams or our directory: a reader of the streams would wait for it. Nor our
  * terminal, since it may run programs as the owner of a cluster. */
-static _Noreturn void run_child(const json_t *status, int out)
+static _Noreturn void run_child(const json_t *status, int out, bool is_for_terminal)
 {
     if (dup2(out, STDOUT_FILENO) >= 0) {
         close(out);
-        inspect_branches(status);
+        inspect_branches(status, is_for_terminal);
     }
     _exit(0);
 }
@@ -146,6 +170,7 @@ static bool pass_on(int fd)
 
 void cmd_tuning_hint(const json_t *status)
 {
+    const bool is_for_terminal = isatty(STDOUT_FILENO);
     int ends[2];
     pid_t child;
 
@@ -157,7 +182,7 @@ void cmd_tuning_hint(const json_t *status)
                                             .keep_fds = &ends[1],
                                             .n_keep_fds = 1});
     if (child == 0)
-        run_child(status, ends[1]);
+        run_child(status, ends[1], is_for_terminal);
     close(ends[1]);
     if (child > 0 && !pass_on(ends[0])) {
         kill(child, SIGKILL);

@@ -100,8 +100,15 @@ static int collect(const struct pfs_converter *v, const struct pfs_pg_cluster *c
                    struct pfs_pg_settings *s)
 {
     static const struct pfs_pg_settings none;
-    int err = pfs_pg_copy_settings(s, c, &none, false);
+    int err = pfs_pg_copy_settings(s, c, &none);
 
+    if (!err) /* pg_upgrade's servers have no role block */
+        err =
+            pfs_pg_settings_add_list(s, PFS_ARGS("archive_mode=off", "synchronous_standby_names="));
+    if (!err && atoi(c->version) >= 17)
+        err = pfs_pg_settings_add(s, "synchronized_standby_slots=");
+    if (!err)
+        err = pfs_pg_job_settings(s, c, &none, false);
     if (!err)
         err = pfs_pg_settings_add_list(s, private_settings);
     if (!err)

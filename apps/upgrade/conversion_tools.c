@@ -11,6 +11,7 @@
 #include "base/progress.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
+#include "pg/cluster/spec.h"
 
 #define JOBS_MAX       8 /* each takes a connection */
 #define FINDINGS_BYTES 3000
@@ -101,10 +102,12 @@ static void await_pg_upgrade(const struct pfs_converter *v, pid_t pid)
 }
 
 /* These pass through two shells, so they name the file relative to pg_upgrade's working
- * directory. */
+ * directory. The spec tells the mount that pagefs has prepared the server. */
 static struct pfs_path server_options(const struct pfs_pg_cluster *c)
 {
-    return pfs_path("-c config_file=%s.conf", c->version);
+    const struct pfs_pg_spec spec = {PFS_PG_COPY, PFS_PG_PRIMARY, PFS_PG_BY_COMMAND, false};
+
+    return pfs_path("-c config_file=%s.conf -c %s", c->version, pfs_pg_spec_setting(&spec).s);
 }
 
 /* Its output is filtered, and so must be in English. --retain keeps its lists and logs. */

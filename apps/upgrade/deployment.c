@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "apps/cli/managers.h"
 #include "apps/ha/maintenance.h"
 #include "apps/upgrade/debian_cluster.h"
 #include "base/cancel.h"
@@ -84,7 +85,7 @@ static int find_server(struct pfs_pg_deployment *d, const struct pfs_pg_options 
     err = pfs_pg_outage_note(&server, &d->server);
     if (err)
         return err;
-    d->has_agent = d->server.spec.manager == PFS_PG_BY_HA;
+    d->has_agent = pfs_pg_spec_is_by(&d->server.spec, PFS_PG_BY_HA);
     pfs_pg_unit_find(&d->server, strcmp(pfs_pg_place_default(&d->place), d->branch) == 0);
     return pfs_pg_outage_given(&d->server, &d->given);
 }
@@ -301,7 +302,6 @@ int pfs_pg_deployment_start(struct pfs_pg_deployment *d, const struct pfs_pg_clu
         if (!d->is_debians || strstr(setting, "config_file=") != setting) /* that has moved */
             next.settings.all[next.settings.n++] = setting;
     }
-    err = pfs_pg_branch_start_again(&d->place, d->branch, d->pgdata.s, &next, next.spec.role,
-                                    &started);
+    err = pfs_pg_branch_start_again(&d->place, d->branch, d->pgdata.s, &next, &started);
     return err == PFS_EEXIST ? 0 : err; /* somebody else was faster */
 }

@@ -3,6 +3,7 @@
  * `pagefs ha` and gateways replace their own replicas. */
 #include <string.h>
 
+#include "apps/cli/managers.h"
 #include "apps/ha/renewal_permit.h"
 #include "apps/upgrade/deployment.h"
 #include "base/beneath.h"
@@ -32,10 +33,10 @@ static void add_replica(struct pfs_pg_deployment *d, const json_t *branch)
     struct pfs_pg_replica r;
     const bool is_known = pfs_pg_replica_find(&d->place, name, d->pgdata.s, &r) == 0;
 
-    if (is_known && r.record.owner == PFS_PG_BY_GATEWAY)
+    if (is_known && strcmp(r.record.owner, PFS_PG_BY_GATEWAY) == 0)
         json_object_set_new(d->gateways, name, pfs_json_text(r.record.bindir.s));
-    else if (is_known && r.record.owner == PFS_PG_BY_USER && r.server.pid && d->server.pid &&
-             !d->has_agent)
+    else if (is_known && strcmp(r.record.owner, PFS_PG_BY_USER) == 0 && r.server.pid &&
+             d->server.pid && !d->has_agent)
         json_object_set_new(d->replicas, name, pfs_json_text(unit_of(&r.server).s));
     else if (!pfs_json_uint(branch, "expires_ns"))
         json_object_set_new(d->left_behind, name, json_null());

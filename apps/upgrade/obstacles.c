@@ -7,6 +7,7 @@
 #include "base/json.h"
 #include "base/json_fields.h"
 #include "pg/cluster/config_values.h"
+#include "pg/cluster/role_of_data.h"
 #include "pg/cluster/run_tool.h"
 #include "pg/replica/replica_record.h"
 
@@ -94,13 +95,12 @@ static int add_rows(struct pfs_pg_obstacles *o, enum pfs_pg_obstacle kind, struc
 
 static int check_archive(struct pfs_pg_obstacles *o, const struct pfs_pg_deployment *d)
 {
-    const bool is_default = strcmp(pfs_pg_place_default(&d->place), d->branch) == 0;
-    const bool is_original = d->server.pid ? d->server.spec.role == PFS_PG_ORIGINAL : is_default;
+    enum pfs_pg_instance_role role;
     json_t *values;
-    int err;
+    int err = pfs_pg_data_role(d->cluster.data, &role);
 
-    if (!is_original)
-        return 0;
+    if (err || role != PFS_PG_ORIGINAL)
+        return err;
     err = pfs_pg_values_read(&d->cluster, &d->given, &values);
     if (!err && !pfs_pg_value_is_off(pfs_pg_value(values, "archive_mode", "off")))
         pfs_pg_obstacles_add(o, PFS_OBSTACLE_ARCHIVE, pfs_pg_value_source(values, "archive_mode"));

@@ -9,7 +9,6 @@
 #include "base/human_text.h"
 #include "base/json_fields.h"
 #include "base/notice.h"
-#include "pg/cluster/config_values.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
 #include "pg/policy/subscriptions.h"
@@ -54,19 +53,6 @@ static int drop_used_slots(const struct pfs_pg_cluster *upgraded, const struct p
 
 /* --- subscriptions ---------------------------------------------------------------------------- */
 
-static int find_kinds(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *given,
-                      unsigned *kinds)
-{
-    json_t *values = NULL;
-    const int err = pfs_pg_values_read(c, given, &values);
-
-    *kinds = pfs_pg_subscriptions_are_stored(c) ? PFS_PG_BUILT_IN : 0;
-    if (!err && strstr(pfs_pg_value(values, "shared_preload_libraries", ""), "pglogical"))
-        *kinds |= PFS_PG_PGLOGICAL;
-    json_decref(values);
-    return err;
-}
-
 /* Postgres runs with the user's settings: others could invalidate slots, or delete WAL that isn't
  * archived yet. */
 static int disable_subscriptions(const struct pfs_pg_deployment *d, struct pfs_pg_cluster *old)
@@ -77,11 +63,8 @@ static int disable_subscriptions(const struct pfs_pg_deployment *d, struct pfs_p
     int err = pfs_pg_cluster_find_config(old, given, true);
 
     if (!err)
-        err = find_kinds(old, given, &kinds);
-    if (err || !kinds)
-        return err;
-    err = pfs_pg_subscriptions_disable(old, given, kinds);
-    if (!err)
+        err = pfs_pg_subscriptions_disable(old, given, &kinds);
+    if (!err && kinds)
         pfs_notice("warning: any subscriptions%s are disabled now. " PFS_PG_RESUBSCRIBE ".",
                    kinds & PFS_PG_PGLOGICAL ? ", also pglogical's," : "");
     return err;

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "apps/cli/managers.h"
 #include "base/json.h"
 #include "base/json_fields.h"
 #include "base/notice.h"
@@ -124,7 +125,7 @@ int pfs_pg_intent_settle_name(const struct pfs_pg_intent *intent, struct pfs_pg_
     struct pfs_path root, seal;
     int err;
 
-    if (intent->server.spec.manager == PFS_PG_BY_HA) /* its agent does that */
+    if (pfs_pg_spec_is_by(&intent->server.spec, PFS_PG_BY_HA)) /* its agent does that */
         return 0;
     if ((err = pfs_pg_succession_resume_upgrade(p, branch, intent->pgdata)) ||
         (err = pfs_pg_place_refresh(p)) || (err = pfs_pg_place_root(p, branch, &root)) ||
@@ -143,7 +144,7 @@ int pfs_pg_intent_restart(const struct pfs_pg_intent *intent, struct pfs_pg_depl
 {
     int err = 0;
 
-    if (!d->server.pid && intent->server.spec.manager != PFS_PG_BY_HA) {
+    if (!d->server.pid && !pfs_pg_spec_is_by(&intent->server.spec, PFS_PG_BY_HA)) {
         pfs_notice("starting Postgres %s on %s as it ran before", d->cluster.version, d->branch);
         d->server = intent->server;
         d->server.settings.n = 0;

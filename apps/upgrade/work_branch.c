@@ -15,6 +15,7 @@
 #include "base/notice.h"
 #include "fs/client/client.h"
 #include "pg/cluster/owner.h"
+#include "pg/cluster/role_of_data.h"
 #include "pg/cluster/run_tool.h"
 #include "pg/copy/temp_lifecycle.h"
 #include "pg/replica/pg_replica.h"
@@ -113,17 +114,20 @@ static int check_parent_unchanged(const struct pfs_pg_deployment *d,
     return err;
 }
 
-/* Otherwise the next start would take a copy's own slots and subscriptions for its original's. */
-static int carry_copy_mark(const struct pfs_pg_cluster *from, const struct pfs_pg_cluster *to)
+/* pg_upgrade makes a new cluster, which would count as an original (fs/postgres/cluster_role.h).
+ * Without the mark, the next start would take a copy's own slots and subscriptions for its
+ * original's. */
+static int carry_role(const struct pfs_pg_cluster *from, const struct pfs_pg_cluster *to)
 {
+    enum pfs_pg_instance_role role;
     struct pfs_path mark;
-    int err = pfs_pg_mark_read(from, PFS_PG_MARK_COPY, &mark);
+    int err;
 
-    if (err || !*mark.s || !pfs_exists(from->data, "postmaster.opts"))
+    if ((err = pfs_pg_data_role(from->data, &role)) ||
+        (err = pfs_pg_role_file_set(to, role == PFS_PG_COPY)) ||
+        (err = pfs_pg_mark_read(from, PFS_PG_MARK_COPY, &mark)))
         return err;
-    err =
-        pfs_pg_run_tool(to, PFS_ARGS("cp", pfs_path("%s/postmaster.opts", from->data).s, to->data));
-    return err ? err : pfs_pg_mark_write(to, PFS_PG_MARK_COPY, mark.s);
+    return *mark.s ? pfs_pg_mark_write(to, PFS_PG_MARK_COPY, mark.s) : 0;
 }
 
 /* A request may have been carried out although it has failed, so only the catalog tells. */
@@ -154,7 +158,7 @@ int pfs_pg_work_branch_adopt(struct pfs_pg_deployment *d, struct pfs_pg_work_bra
     const char *version = w->cluster.version;
     const bool is_upgrade = atoi(version) > atoi(d->cluster.version);
     struct pfs_error why;
-    int err = carry_copy_mark(&d->cluster, &w->cluster);
+    int err = carry_role(&d->cluster, &w->cluster);
 
     if (!err && d->is_debians)
         err = pfs_pg_debian_activate(&d->cluster, version,

@@ -27,6 +27,9 @@ metadata:
   name: shop
 spec:
   instances: 1
+  # Its clones are replicas, and one of them may become the primary, so they aren't copies.
+  inheritedMetadata:
+    annotations: {csi.pagefs.io/role: original}
   # No walStorage: with data and WAL in one volume, every moment of its history is a whole database.
   storage:
     storageClass: pagefs

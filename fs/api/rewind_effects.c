@@ -49,8 +49,8 @@ uint32_t pfs_rewind_effects(struct pfs_volume *vol, const char *name, const stru
     pfs_volume_catalog_put(vol, c);
     pfs_buf_init(&slots, PFS_SLOT_NAMES_BYTES);
     /* A state that can't be read now may have clusters nevertheless. */
-    must_tell = id && (!inspect_clusters(vol, state->branch, state->lsn, &next, &slots) || next.n ||
-                       slots.len);
+    must_tell = id && (!inspect_clusters(vol, state->branch, state->lsn, &next, &slots) ||
+                       next.n_primaries || slots.len);
     if (must_tell)
         (void)inspect_clusters(vol, id, PFS_LSN_MAX, &replaced, &slots);
     for (size_t at = 0; at < slots.len; at += strlen((char *)slots.data + at) + 1)

@@ -44,6 +44,7 @@ enum pfs_clone_flags {
         1, /* replace any copy of the volume that isn't mounted, or the volume itself */
     PFS_CLONE_MOVE = 2, /* the original won't be used any more, so the timeline stays */
     PFS_CLONE_NEW = 4,  /* the source was created only for this clone: the result is a new volume */
+    PFS_CLONE_ORIGINAL = 8, /* the result replaces the original (catalog/branch_role.h) */
 };
 
 /* Reports how many bytes of layers were copied, and how many there are. Called by any of the

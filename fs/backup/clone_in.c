@@ -195,8 +195,12 @@ static int make_volume(struct in *in)
     if (err)
         return err;
     pfs_catalog_drop_safekeepers(&catalog);
-    if (!(in->flags & PFS_CLONE_MOVE))
+    if (!(in->flags & PFS_CLONE_MOVE)) {
         pfs_catalog_rewind_all(&catalog);
+        pfs_catalog_make_copy(&catalog);
+    }
+    if (in->flags & PFS_CLONE_ORIGINAL)
+        pfs_catalog_make_original(&catalog);
     err = pfs_fetch_volume_with(in->from, NULL, &catalog, in->io);
     pfs_catalog_release(&catalog);
     return err;

@@ -385,6 +385,7 @@ static int publish(struct clone_run *x, const struct pfs_keep_rule *keep,
                                                 .alone = true,
                                                 .rewinds =
                                                     !(x->flags & (PFS_CLONE_MOVE | PFS_CLONE_NEW)),
+                                                .is_original = x->flags & PFS_CLONE_ORIGINAL,
                                                 .descends = x->descends,
                                                 .progress = progress,
                                                 .ctx = ctx};

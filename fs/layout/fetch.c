@@ -7,6 +7,7 @@
 #include "base/failpoint.h"
 #include "base/replace_file.h"
 #include "fs/layout/journal_piece.h"
+#include "fs/layout/writer.h"
 
 int pfs_fetch_text(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *name,
                    struct pfs_buf *out)
@@ -176,6 +177,15 @@ int pfs_fetch_volume_with(struct pfs_objstore *store, const struct pfs_obj_call 
     return err;
 }
 
+/* Up to version 0.8, a backup had no roles in its catalog. Unlike a moved volume, it was
+ * rewound. */
+static bool is_backup_of_0_8(const struct pfs_root *root, const struct pfs_catalog *c)
+{
+    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, c->default_branch);
+
+    return pfs_writer_is_clone(root) && ref->rewound && !ref->before && !ref->role;
+}
+
 int pfs_fetch_volume(struct pfs_objstore *store, const struct pfs_obj_call *call,
                      const struct pfs_root *root, struct pfs_io *io)
 {
@@ -184,6 +194,8 @@ int pfs_fetch_volume(struct pfs_objstore *store, const struct pfs_obj_call *call
 
     if (err)
         return err;
+    if (is_backup_of_0_8(root, &catalog))
+        pfs_catalog_make_copy(&catalog);
     err = pfs_fetch_volume_with(store, call, &catalog, io);
     pfs_catalog_release(&catalog);
     return err;

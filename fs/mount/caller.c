@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/path.h"
 #include "fs/mount/fuse_wire.h"
 
 struct program {
@@ -82,18 +83,40 @@ static bool capabilities_of(pid_t pid, uint64_t *caps_out)
     return found;
 }
 
-/* Anyone can be the administrator of a new user namespace, so that counts for nothing here. */
-static bool in_our_namespace(pid_t pid)
+static bool shares_namespace(pid_t pid, const char *kind)
 {
     struct stat theirs, ours;
-    char path[64];
 
-    snprintf(path, sizeof(path), "/proc/%d/ns/user", (int)pid);
-    if (stat("/proc/self/ns/user", &ours) != 0)
-        return true; /* a kernel without user namespaces */
-    return stat(path, &theirs) == 0 && theirs.st_ino == ours.st_ino;
+    if (stat(pfs_path("/proc/self/ns/%s", kind).s, &ours) != 0)
+        return true; /* a kernel without such namespaces */
+    return stat(pfs_path("/proc/%d/ns/%s", (int)pid, kind).s, &theirs) == 0 &&
+           theirs.st_ino == ours.st_ino;
 }
 
+bool pfs_caller_has_argument(const char *prefix)
+{
+    FILE *f = fopen(pfs_path("/proc/%u/cmdline", pfs_wire_request()->pid).s, "re");
+    char *argument = NULL;
+    size_t size = 0;
+    bool found = false;
+
+    while (f && !found && getdelim(&argument, &size, '\0', f) > 0)
+        found = strncmp(argument, prefix, strlen(prefix)) == 0;
+    free(argument);
+    if (f)
+        fclose(f);
+    return found;
+}
+
+bool pfs_caller_shares_namespaces(void)
+{
+    const pid_t pid = (pid_t)pfs_wire_request()->pid;
+
+    return shares_namespace(pid, "mnt") && shares_namespace(pid, "net") &&
+           shares_namespace(pid, "user");
+}
+
+/* Anyone can be the administrator of a new user namespace, so that counts for nothing here. */
 bool pfs_caller_is_admin(fuse_req_t req)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(req);
@@ -101,7 +124,7 @@ bool pfs_caller_is_admin(fuse_req_t req)
 
     if (ctx->pid == 0 || !capabilities_of(ctx->pid, &caps))
         return ctx->uid == 0;
-    return caps >> CAP_SYS_ADMIN & 1 && in_our_namespace(ctx->pid);
+    return caps >> CAP_SYS_ADMIN & 1 && shares_namespace(ctx->pid, "user");
 }
 
 bool pfs_caller_is_in(uint32_t gid)

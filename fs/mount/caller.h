@@ -14,6 +14,13 @@ bool pfs_caller_is(fuse_req_t req, const char *program);
  * determined. */
 bool pfs_caller_is_postgres(void);
 
+/* Does an argument on the command line of this thread's current caller begin with this text? False
+ * if that can't be determined. */
+bool pfs_caller_has_argument(const char *prefix);
+/* Is this thread's current caller in the mount, network and user namespaces of this process? False
+ * if that can't be determined. */
+bool pfs_caller_shares_namespaces(void);
+
 /* May the caller see trusted.* attributes? That takes CAP_SYS_ADMIN outside its own user namespace.
  * If that can't be determined, only root may. */
 bool pfs_caller_is_admin(fuse_req_t req);

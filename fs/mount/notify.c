@@ -468,6 +468,17 @@ int pfs_notifier_replace_root(struct pfs_mount *m, uint32_t view)
     return 0;
 }
 
+void pfs_notifier_forget_name(struct pfs_notifier *n, uint32_t branch, uint64_t dir,
+                              const char *name)
+{
+    pthread_mutex_lock(&n->mu);
+    if (n->m)
+        n->m->trees.config.renewed(n->m->trees.config.ctx, branch, dir, name, 0);
+    n->wanted++;
+    pthread_cond_broadcast(&n->cond);
+    pthread_mutex_unlock(&n->mu);
+}
+
 void pfs_notifier_forget_range(struct pfs_notifier *n, uint64_t node, uint64_t off, uint64_t len,
                                uint64_t wait_ns)
 {

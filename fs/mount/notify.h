@@ -64,6 +64,11 @@ int pfs_notifier_note_root(struct pfs_mount *m) PFS_MUST_USE;
 void pfs_notifier_forget_range(struct pfs_notifier *n, uint64_t node, uint64_t off, uint64_t len,
                                uint64_t wait_ns);
 
+/* Invalidate a name that the mount itself has created in a directory. Doesn't wait, so request
+ * handlers may call this. */
+void pfs_notifier_forget_name(struct pfs_notifier *n, uint32_t branch, uint64_t dir,
+                              const char *name);
+
 /* Like pfs_notifier_wait(), but wait at most wait_ns, so request handlers may call this. Returns
  * whether the kernel has been notified of all changes. */
 bool pfs_notifier_wait_for(struct pfs_notifier *n, uint64_t wait_ns);

@@ -8,9 +8,15 @@
 #define PFS_FS_POSTGRES_MARKERS_H
 
 /* Facts that hold for every copy of the cluster's data. */
-#define PFS_PG_SOURCE_FILE "pagefs.source" /* the server that the cluster was imported from */
-#define PFS_PG_DUMP_MARK   "pagefs.dump"   /* the cluster was loaded from a dump */
-#define PFS_PG_MASKED_MARK "pagefs.masked" /* a random id of the last masking */
+/* The cluster is a copy, whatever its branch holds (cluster_role.h). */
+#define PFS_PG_ROLE_FILE   "pagefs.role"
+#define PFS_PG_SOURCE_FILE "pagefs.source" /* up to 0.8: the server that it was imported from */
+/* The cluster may lack rows that its publishers have sent. Before it runs as an original, its
+ * subscriptions are disabled. */
+#define PFS_PG_REWOUND_MARK "pagefs.rewound"
+#define PFS_PG_LOST_SLOTS   "pagefs.lost-slots" /* the slots that were removed from a copy */
+#define PFS_PG_DUMP_MARK    "pagefs.dump"       /* the cluster was loaded from a dump */
+#define PFS_PG_MASKED_MARK  "pagefs.masked"     /* a random id of the last masking */
 /* The cluster was a follower until the time in this file. */
 #define PFS_PG_FOLLOWED_MARK "pagefs.followed"
 /* Names the server that the cluster has replaced by a cutover. While the default branch has this
@@ -27,12 +33,14 @@
 /* Created before any inherited subscription, built-in or of pglogical, is disconnected. */
 #define PFS_PG_DISCONNECTED           "pagefs.disconnected"
 #define PFS_PG_DISCONNECTED_PGLOGICAL "pagefs.disconnected-pglogical"
+/* Created before any inherited foreign server or dblink is turned off. */
+#define PFS_PG_DISCONNECTED_FOREIGN "pagefs.disconnected-foreign"
 
 /* Each of the following files names a branch or a process, and has no effect on other branches or
  * processes. */
 /* The span of its source's time that a follower covers. */
 #define PFS_PG_FOLLOWER_MARK "pagefs.follower"
-/* The branch that has cleaned up inherited slots and subscriptions; not exported. */
+/* The branch that has dealt with inherited slots, subscriptions and foreign servers. */
 #define PFS_PG_MARK_COPY "pagefs.copy"
 /* The cluster is a standby whose primary is on another branch (pg/replica/replica_record.h). */
 #define PFS_REPLICA_NAME    "pagefs.replica"

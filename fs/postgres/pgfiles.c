@@ -26,6 +26,7 @@ enum kind {
     OTHER,
     WAL_DIR, /* pg_wal */
     SEGMENT,
+    START_FILE, /* postgresql.auto.conf or postmaster.opts */
 };
 
 /* What is known about an inode; kept in its `observed`. Guarded by the inode's mu, except `is`. */
@@ -68,7 +69,9 @@ static void named(struct pfs_inode *dir, const char *name, struct pfs_inode *ino
         return;
     }
     wal->start_known = false;
-    wal->is = OTHER;
+    wal->is = strcmp(name, "postgresql.auto.conf") == 0 || strcmp(name, "postmaster.opts") == 0
+                  ? START_FILE
+                  : OTHER;
     if (!S_ISREG(inode->v.mode) || !parse_segment_name(name, &wal->log, &wal->part))
         return;
     wal->is = wal_of(dir)->is == WAL_DIR ? SEGMENT : wal_of(dir)->is;
@@ -214,7 +217,7 @@ static void written(struct pfs_tree *tree, struct pfs_inode *inode, const void *
     size_t len;
 
     /* zeros: the segment is being created. */
-    if (wal->is == OTHER || (len = without_zeros(buf, size)) == 0)
+    if (wal->is == OTHER || wal->is == START_FILE || (len = without_zeros(buf, size)) == 0)
         return;
     if (wal->is == UNKNOWN && off == 0)
         learn_what(wal, buf, size);
@@ -278,6 +281,18 @@ const struct pfs_tree_observer pfs_pg_observer = {
 bool pfs_pgfiles_is_segment(const struct pfs_handle *file)
 {
     return wal_of(file->inode)->is == SEGMENT;
+}
+
+bool pfs_pgfiles_may_be_start_file(struct pfs_tree *tree, uint64_t ino)
+{
+    struct pfs_inode *inode;
+    enum kind kind;
+
+    if (pfs_inode_get(tree, ino, &inode))
+        return false;
+    kind = wal_of(inode)->is;
+    pfs_inode_put(tree, inode, 1);
+    return kind == START_FILE || kind == UNKNOWN;
 }
 
 int pfs_pgfiles_each_dir(struct pfs_tree *tree, int (*cb)(void *ctx, uint64_t dir), void *ctx)

@@ -10,6 +10,7 @@
 #include "base/buf.h"
 #include "base/embed.h"
 #include "base/log.h"
+#include "fs/postgres/cluster_role.h"
 #include "fs/postgres/cluster_state.h"
 #include "fs/postgres/data_page.h"
 #include "fs/postgres/divergence.h"
@@ -49,6 +50,7 @@ struct cluster {
     uint64_t system;    /* system identifier */
     uint32_t timeline;  /* the latest one used */
     bool begins;        /* it can be prepared */
+    bool is_primary;    /* it isn't a standby, which would replay the same WAL again */
     bool was_cut_short; /* we have prepared it, and its recovery has begun but not ended */
     bool own_label;     /* its server was making an exclusive backup */
     struct pfs_cred owner;
@@ -144,7 +146,8 @@ static int inspect_cluster(struct pfs_tree *tree, uint64_t data, struct cluster 
         (err = pfs_exclusive_backup_in_tree(tree, data, &c->own_label)) ||
         (err = is_prepared(tree, data, &signal, &ours)))
         return err;
-    c->begins = is_fit && (!standby || sealed) && (!other || c->own_label) && signal == ours;
+    c->is_primary = !standby || sealed;
+    c->begins = is_fit && c->is_primary && (!other || c->own_label) && signal == ours;
     c->was_cut_short &= ours;
     return pfs_pg_find_wal(tree, data, &c->wal);
 }
@@ -173,6 +176,7 @@ int pfs_timelines_scan(struct pfs_tree *tree, struct pfs_timelines *out)
     for (unsigned i = 0; i < dirs.n && !err; i++) {
         err = inspect_cluster(tree, dirs.all[i], &c);
         out->n += c.begins;
+        out->n_primaries += c.is_primary;
         if (c.timeline > out->latest)
             out->latest = c.timeline;
     }
@@ -364,6 +368,49 @@ static int prepare(struct pfs_tree *tree, const struct cluster *c, const struct 
     return err ? err : write_file(tree, c, c->data, "recovery.signal", NULL, 0);
 }
 
+/* The role isn't a part of the state that is restored, so the cluster gets the role file if and
+ * only if the replaced state had one. */
+static int keep_role(struct pfs_tree *tree, const struct cluster *c, struct pfs_tree *before)
+{
+    struct cluster was;
+    bool had_file, has_file;
+    int err;
+
+    /* The damage in the replaced state may be the reason for the restore. */
+    if (inspect_cluster(before, c->data, &was) || !was.timeline ||
+        pfs_cluster_has_role_file(before, c->data, &had_file))
+        return 0;
+    if ((err = pfs_cluster_has_role_file(tree, c->data, &has_file)) || had_file == has_file)
+        return err;
+    if (had_file)
+        return write_file(tree, c, c->data, PFS_PG_ROLE_FILE, NULL, 0);
+    err = remove_file(tree, c, PFS_PG_ROLE_FILE);
+    return err ? err : remove_file(tree, c, PFS_PG_SOURCE_FILE);
+}
+
+/* A restored backup has the branch ids of its source. So the mark gets the id 0, and what a copy
+ * has made its own in the source counts as inherited. */
+static int disown_copy_mark(struct pfs_tree *tree, const struct cluster *c)
+{
+    char mark[32] = "";
+    size_t len = sizeof(mark) - 1;
+    struct pfs_attr attr;
+    const int err = pfs_named_read(tree, c->data, PFS_PG_MARK_COPY, mark, &len, &attr);
+    const struct pfs_path disowned = pfs_path("0%s", mark + strcspn(mark, " "));
+
+    if (err || !attr.ino)
+        return err;
+    return write_file(tree, c, c->data, PFS_PG_MARK_COPY, disowned.s, strlen(disowned.s));
+}
+
+/* A publisher doesn't send again what the newer state has received. */
+static int mark_rewound(struct pfs_tree *tree, const struct cluster *c, struct pfs_tree *before)
+{
+    const int err = before ? keep_role(tree, c, before) : disown_copy_mark(tree, c);
+
+    return err ? err : write_file(tree, c, c->data, PFS_PG_REWOUND_MARK, NULL, 0);
+}
+
 int pfs_timelines_begin(struct pfs_tree *tree, const struct pfs_rewind *r, unsigned *n_out)
 {
     struct dirs dirs = {0};
@@ -375,6 +422,8 @@ int pfs_timelines_begin(struct pfs_tree *tree, const struct pfs_rewind *r, unsig
         err = inspect_cluster(tree, dirs.all[i], &c);
         c.renewed = r->renewed;
         c.ctx = r->ctx;
+        if (!err && c.is_primary)
+            err = mark_rewound(tree, &c, r->before);
         if (!err && c.begins)
             err = prepare(tree, &c, r);
         n += c.begins;

@@ -16,6 +16,8 @@
  * - the pages of visibility maps that this kind of recovery would miss (map_repair.h);
  * - if the cluster has diverged from the one it replaces, a script for that (divergence.h).
  *
+ * Every cluster but a standby also gets PFS_PG_REWOUND_MARK, and keeps its role (cluster_role.h).
+ *
  * These aren't prepared: standbys, which follow their primary; clusters that are being recovered,
  * and base backups, whose users have already decided how to recover; clusters with
  * wal_level=minimal, which have neither archive nor standby; and versions before Postgres 12. A
@@ -32,6 +34,7 @@
 struct pfs_timelines {
     uint32_t latest; /* the latest timeline of any cluster in the tree; 0: there is no cluster */
     unsigned n;      /* number of clusters that pfs_timelines_begin() would prepare */
+    unsigned n_primaries; /* number of clusters that aren't standbys */
 };
 
 /* Find the timelines that the clusters in the tree have used. */

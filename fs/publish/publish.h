@@ -42,6 +42,7 @@ struct pfs_publisher_config {
     bool alone;         /* publish the copy as a volume without safekeepers */
     /* With `alone`: mark the copy's branches as rewound (fs/volume/catalog/catalog.h). */
     bool rewinds;
+    bool is_original; /* with `rewinds`, its clusters are copies unless this is set */
     /* For a clone: the volume descends from the root's state, so the manifests there that haven't
      * changed are kept. Otherwise new manifests are written, to distinguish the two states
      * (clone_lineage.c). */

@@ -188,15 +188,21 @@ static int send_journals(struct pfs_publisher *p, const struct pfs_catalog *c, u
 }
 
 /* Copy the catalog for a clone that has no safekeepers. */
-static int copy_alone(const struct pfs_catalog *c, bool rewinds, struct pfs_catalog *out)
+static int copy_alone(const struct pfs_catalog *c, const struct pfs_publisher_config *config,
+                      struct pfs_catalog *out)
 {
     const int err = pfs_catalog_copy(c, out);
 
-    if (!err)
-        pfs_catalog_drop_safekeepers(out);
-    if (!err && rewinds)
+    if (err)
+        return err;
+    pfs_catalog_drop_safekeepers(out);
+    if (config->rewinds) {
         pfs_catalog_rewind_all(out);
-    return err;
+        pfs_catalog_make_copy(out);
+    }
+    if (config->is_original)
+        pfs_catalog_make_original(out);
+    return 0;
 }
 
 /* Upload everything that the next root needs. */
@@ -205,7 +211,7 @@ static int send_parts(struct pfs_publisher *p, const struct pfs_catalog *current
 {
     struct pfs_catalog alone = {0};
     const struct pfs_catalog *c = p->config.alone ? &alone : current;
-    int err = p->config.alone ? copy_alone(current, p->config.rewinds, &alone) : 0;
+    int err = p->config.alone ? copy_alone(current, &p->config, &alone) : 0;
 
     p->keeps = current->keep_journal;
     for (struct pub_branch *b = pfs_pub_branches(p); b; b = b->next)

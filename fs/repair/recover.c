@@ -273,6 +273,19 @@ static void rewind_branches(struct recovery *r)
     r->other_catalog = true;
 }
 
+/* A backup holds copies until the user lets it take its source's place. */
+static void assign_role(struct recovery *r)
+{
+    const bool is_copy = r->how->as == PFS_RECOVER_COPY;
+    const bool is_moved_backup = r->how->as == PFS_RECOVER_MOVED && pfs_writer_is_clone(&r->old);
+
+    if (is_copy)
+        pfs_catalog_make_copy(&r->catalog);
+    else if (is_moved_backup)
+        pfs_catalog_make_original(&r->catalog);
+    r->other_catalog |= is_copy || is_moved_backup;
+}
+
 static int check_free(const struct recovery *r)
 {
     const struct pfs_writer self = {.writer_id = r->how->writer_id,
@@ -319,6 +332,7 @@ static int make_root(struct recovery *r)
         return err;
     assert(r->next.generation > r->old.generation && r->next.sequence > r->old.sequence);
     rewind_branches(r);
+    assign_role(r);
     if (r->out->detached)
         detach(r);
     err = pfs_obj_check_conditions(r->store, NULL);

@@ -255,6 +255,10 @@ struct pfs_promote_plan {
  * PFS_ECHANGED: the plan is out of date. */
 int pfs_branch_promote(struct pfs_volume *vol, const char *child, const char *retired_name,
                        const struct pfs_promote_plan *plan) PFS_MUST_USE;
+/* Have the branch's clusters begin a timeline after `timeline`, as if the branch were promoted over
+ * the branch `after`, which may be NULL. Nobody may use the branch meanwhile. */
+int pfs_branch_rewind(struct pfs_volume *vol, const char *name, const char *after,
+                      uint32_t timeline) PFS_MUST_USE;
 /* Complete a fail-over (pg/replica/failover.h): the branch `successor` gets the name and
  * settings of `old`, while both may have writers elsewhere. `old` is renamed to retired_name, and
  * expires with its history. If this was done already, it succeeds. Returns 1 if `successor` is gone
@@ -285,6 +289,7 @@ enum pfs_branch_set {
     PFS_BRANCH_SET_PURPOSE = 64,
     PFS_BRANCH_SET_WARM = 128,
     PFS_BRANCH_SET_PORT = 256,
+    PFS_BRANCH_SET_ROLE = 512,
 };
 /* The bytes that a branch's live files may take; 0: there is no limit, or no such branch. */
 uint64_t pfs_branch_capacity(struct pfs_volume *vol, uint32_t id);

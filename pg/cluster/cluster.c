@@ -269,7 +269,7 @@ static int make_if_missing(const struct pfs_pg_cluster *c, const char *name, con
  * timeline, and would start on the previous one after mere crash recovery. So it recovers as from
  * an archive without files (pfs_pg_copy_settings()), which Postgres supports in this form since
  * version 12. */
-static int end_recovery(const struct pfs_pg_cluster *c)
+int pfs_pg_cluster_end_recovery(const struct pfs_pg_cluster *c)
 {
     static const char *const recovering[] = {"recovery.signal", "standby.signal", "recovery.conf"};
     bool any = false;
@@ -295,7 +295,7 @@ static int detach(const struct pfs_pg_cluster *c)
     int err = pfs_pg_cluster_redirect_links(c, false);
 
     if (!err)
-        err = end_recovery(c);
+        err = pfs_pg_cluster_end_recovery(c);
     if (!err)
         remove_empty_slots(c);
     if (!err)

@@ -31,6 +31,8 @@ struct pfs_pg_cluster {
     gid_t gid;                     /* that user's own group, which needn't be the directory's */
     char user[64];                 /* name of that user; "" if it has none */
     struct pfs_pg_sandbox sandbox; /* a copy's mount namespace (sandbox.h) */
+    /* Its server runs in a container, where a link may lead to a path that doesn't exist here. */
+    bool has_unknown_paths;
 };
 
 /* Find the data directory in the branch with this root: the root itself, or a directory up to two
@@ -97,6 +99,8 @@ int pfs_pg_cluster_find_config(struct pfs_pg_cluster *c, const struct pfs_pg_set
  * has them elsewhere; and with links to its own tablespaces and WAL. Errors: PFS_EINVAL the
  * tablespaces or the WAL aren't in the branch. */
 int pfs_pg_cluster_detach(const struct pfs_pg_cluster *c) PFS_MUST_USE;
+/* Only the step of pfs_pg_cluster_detach() that ends standby mode. */
+int pfs_pg_cluster_end_recovery(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 /* Whether the cluster has a replication slot. */
 bool pfs_pg_cluster_has_slots(const struct pfs_pg_cluster *c);
 /* Remove the cluster's replication slots. */

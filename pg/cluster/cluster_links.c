@@ -97,7 +97,7 @@ static int lead_here(const char *data, const char *name, const char *real, bool 
     return len < size ? 0 : pfs_fail(PFS_ENAMETOOLONG, "%s: the path is too long", here);
 }
 
-static int turn_link(const char *data, const char *name, bool original)
+static int turn_link(const char *data, const char *name, bool original, bool may_dangle)
 {
     char path[PATH_MAX + 300], tmp[PATH_MAX + 310], real[PATH_MAX], target[PATH_MAX];
     struct stat st;
@@ -108,8 +108,8 @@ static int turn_link(const char *data, const char *name, bool original)
         return errno == ENOENT ? 0 : pfs_fail_errno(errno, "%s", path);
     if (!S_ISLNK(st.st_mode))
         return 0;
-    if (!realpath(path, real)) /* an original's server reports what is missing */
-        return original && errno == ENOENT
+    if (!realpath(path, real)) /* then the server reports what is missing */
+        return may_dangle && errno == ENOENT
                    ? 0
                    : pfs_fail_errno(errno,
                                     "%s is a link to a part of the cluster, on the volume or "
@@ -147,6 +147,7 @@ static int check_map(const char *data)
 struct recovery {
     const char *data;
     bool original;
+    bool has_unknown_paths; /* as in struct pfs_pg_cluster */
 };
 
 /* A copy's tablespace must be in its own branch. An original's may also be outside the volume. */
@@ -162,6 +163,8 @@ static int check_tablespace(void *ctx, const char *location)
         err = lead_here(r->data, "pg_tblspc", real, true, here, sizeof(here));
     else if (errno != ENOENT)
         err = pfs_fail_errno(errno, "%s", location);
+    else if (r->has_unknown_paths)
+        return 0;
     if (err && err != PFS_ENOENT)
         return err;
     if (!err && (*here ? strcmp(here, real) == 0 : r->original))
@@ -178,7 +181,7 @@ static int check_tablespace(void *ctx, const char *location)
  * overwrite the original's files. */
 static int check_recovery(const struct pfs_pg_cluster *c, const char *data, bool original)
 {
-    struct recovery recovery = {data, original};
+    struct recovery recovery = {data, original, c->has_unknown_paths};
     struct pfs_pg_control control;
     int err = original ? 0 : check_map(data);
 
@@ -307,11 +310,13 @@ int pfs_pg_cluster_each_part(const char *data, pfs_pg_part_cb *cb, void *ctx)
     return err ? err : each_part_in(data, "pg_tblspc", cb, ctx);
 }
 
-static int turn_part(void *original, const char *data, const char *name)
+static int turn_part(void *recovery, const char *data, const char *name)
 {
+    const struct recovery *r = recovery;
+
     if (strncmp(name, "base", strlen("base")) == 0 && pfs_pg_scratch_is_linked(data))
         return 0; /* the scratch directory is this branch's own */
-    return turn_link(data, name, *(const bool *)original);
+    return turn_link(data, name, r->original, r->original || r->has_unknown_paths);
 }
 
 int pfs_pg_cluster_redirect_links(const struct pfs_pg_cluster *c, bool original)
@@ -323,7 +328,8 @@ int pfs_pg_cluster_redirect_links(const struct pfs_pg_cluster *c, bool original)
         return pfs_fail_errno(errno, "%s", c->data);
     if ((err = pfs_pg_scratch_take_in(c)) || (err = pfs_exclusive_backup_cancel(data)) ||
         (err = pfs_pg_cluster_unlock_tablespaces(c)) ||
-        (err = pfs_pg_cluster_each_part(data, turn_part, &original)))
+        (err = pfs_pg_cluster_each_part(data, turn_part,
+                                        &(struct recovery){data, original, c->has_unknown_paths})))
         return err;
     return check_recovery(c, data, original);
 }

@@ -51,14 +51,12 @@ struct pfs_pg_options {
     /* for a replica; NULL: use its recorded options */
     const struct pfs_pg_renewal_options *renewal;
     unsigned port;       /* 0: not given */
-    bool copy, original; /* force this role, whatever the branch is */
-    /* The role of the server that this one replaces (plan.h). */
-    enum pfs_pg_instance_role inherited;
-    enum pfs_pg_instance_manager manager;
+    bool copy, original; /* give the cluster this role, from now on */
+    struct pfs_pg_needs needs;
     uint64_t limit_ms;  /* a server that takes longer to start is stopped again; 0: no limit */
     bool only_queried;  /* nobody reads the files of this temporary server */
     bool only_recovers; /* it gets no clients and no workers, so its subscriptions can stay */
-    /* Flags of enum pfs_pg_kept: whether a copy keeps its jobs, slots and subscriptions. */
+    /* Flags of enum pfs_pg_kept: whether a copy keeps its jobs, slots and so on. */
     unsigned keeps;
     struct pfs_pg_settings settings;
 };
@@ -80,7 +78,7 @@ int pfs_pg_server_inspect(const char *data, struct pfs_pg_server *out);
  * pfs_pg_server_inspect(). */
 int pfs_pg_server_read(const char *data, struct pfs_pg_server *out);
 /* Read the role, mode and manager (spec.h) of the last server on this data directory from
- * postmaster.opts. The role is PFS_PG_NO_ROLE if there was no server. */
+ * postmaster.opts. The role is PFS_PG_NO_ROLE unless pagefs has started it. */
 int pfs_pg_last_spec(const char *data, struct pfs_pg_spec *out) PFS_MUST_USE;
 /* The data directories of all servers on this machine that have lost their mount. */
 json_t *pfs_pg_server_all_lost(void) PFS_MUST_USE;

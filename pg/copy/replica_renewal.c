@@ -70,7 +70,7 @@ static int create_child(const struct pfs_pg_place *p, const char *of, const char
 static int prepare_child(struct pfs_pg_place *p, const char *of, const char *name,
                          const struct pfs_pg_options *o)
 {
-    const struct pfs_pg_replica_record record = pfs_pg_replica_record(of, o->manager);
+    const struct pfs_pg_replica_record record = pfs_pg_replica_record(of, o->needs.manager);
     struct pfs_pg_cluster c;
     struct pfs_path root, why;
     int err;
@@ -153,7 +153,8 @@ static int record_running_server(struct renewal *r)
 
     if (err)
         return err;
-    if (!r->is_upgrade && (!r->was.spec.is_recorded || r->was.spec.manager != PFS_PG_BY_USER))
+    if (!r->is_upgrade &&
+        (!r->was.spec.is_recorded || !pfs_pg_spec_is_by(&r->was.spec, PFS_PG_BY_USER)))
         return pfs_fail(PFS_EBUSY, "it wasn't started by `pagefs pg replica` or `pagefs pg start`");
     pfs_pg_unit_find(&r->was, false);
     record->port = r->was.port;
@@ -177,8 +178,7 @@ static int note_how_it_runs(struct renewal *r)
         err = pfs_pg_cluster_setting(c, "primary_conninfo", r->conninfo.s, sizeof(r->conninfo.s));
     r->options = (struct pfs_pg_options){.pgdata = r->old->pgdata.s,
                                          .bindir = c->bindir,
-                                         .primary = *r->conninfo.s ? r->conninfo.s : NULL,
-                                         .inherited = r->was.spec.role};
+                                         .primary = *r->conninfo.s ? r->conninfo.s : NULL};
     return err;
 }
 
@@ -330,8 +330,7 @@ static int start_server(struct renewal *r, struct pfs_pg_started *out)
         return err;
     if (!*r->was.unit || r->is_upgrade)
         return pfs_pg_branch_start(r->place, name, &r->options, out);
-    return pfs_pg_branch_start_again(r->place, name, r->old->pgdata.s, &r->was, r->was.spec.role,
-                                     out);
+    return pfs_pg_branch_start_again(r->place, name, r->old->pgdata.s, &r->was, out);
 }
 
 static int pass_name(struct renewal *r)

@@ -95,11 +95,11 @@ static int try_on(const struct pfs_pg_primary *primary, const char *branch,
     const struct pfs_path root = pfs_path("%s/branches/%s", primary->mount, branch);
     struct pfs_pg_cluster trial = *old;
     struct pfs_pg_settings given = {0};
-    struct pfs_pg_instance i = {
-        .spec = {.role = PFS_PG_COPY, .mode = PFS_PG_STANDBY, .manager = PFS_PG_BY_COMMAND},
-        .cluster = &trial,
-        .root = root.s,
-        .given = &given};
+    struct pfs_pg_instance i = {.spec = {.role = PFS_PG_COPY, .mode = PFS_PG_STANDBY},
+                                .needs = PFS_PG_COMMAND_NEEDS,
+                                .cluster = &trial,
+                                .root = root.s,
+                                .given = &given};
     int err;
 
     strcpy(trial.data,

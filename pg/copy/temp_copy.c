@@ -38,7 +38,8 @@ int pfs_pg_temp_spawn(const struct pfs_temp_branch *branch, const struct pfs_pg_
     const struct pfs_path hba_file = pfs_path("hba_file=%s", hba.s);
     const struct pfs_path sockets = pfs_path("unix_socket_directories=%s", branch->own);
     struct pfs_pg_instance i = {
-        .spec = {.role = PFS_PG_COPY, .mode = PFS_PG_PRIMARY, .manager = PFS_PG_BY_COMMAND},
+        .spec = {.role = PFS_PG_COPY, .mode = PFS_PG_PRIMARY},
+        .needs = PFS_PG_COMMAND_NEEDS,
         .cluster = c,
         .root = branch->root,
         .given = &o->settings,

@@ -2,15 +2,19 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <string.h>
 #include <unistd.h>
 
+#include "base/json.h"
+#include "base/json_fields.h"
 #include "pg/cluster/owner.h"
+#include "pg/cluster/pg_place.h"
+#include "pg/cluster/role_of_data.h"
 #include "pg/copy/temp_copy.h"
 #include "pg/import/config_carry.h"
 #include "pg/import/transfer.h"
+#include "pg/instance/disarm.h"
 #include "pg/policy/copy_settings.h"
-#include "pg/policy/import_source.h"
-#include "pg/policy/subscriptions.h"
 #include "pg/policy/tuning_rules.h"
 
 static int copy_out(const struct pfs_pg_cluster *c, const char *target, struct pfs_pg_cluster *out)
@@ -38,21 +42,65 @@ static int copy_out(const struct pfs_pg_cluster *c, const char *target, struct p
     return err;
 }
 
-/* The export is started without pagefs, so its subscriptions must be right beforehand. Unless the
- * user says what it is to be, they stay as they are, like its archive and its port. */
-static int settle_subscriptions(const struct pfs_pg_cluster *c, const struct pfs_pg_options *o)
+/* Whether the export has all that its original has: it is the state in which that has shut down. */
+static bool is_last_state(const struct pfs_temp_branch *branch, const struct pfs_pg_cluster *c)
+{
+    struct pfs_pg_control ours, theirs;
+    struct pfs_pg_cluster original = *c;
+    enum pfs_pg_instance_role role;
+    struct pfs_pg_place p = {0};
+    struct pfs_path root;
+    bool is_last =
+        !pfs_pg_place_open(branch->volume, &p) &&
+        !pfs_pg_place_root(&p, pfs_json_string(pfs_pg_place_branch(&p, branch->branch), "upstream"),
+                           &root);
+
+    pfs_pg_place_close(&p);
+    if (is_last)
+        PFS_SET_TEXT(original.data, pfs_path("%s%s", root.s, c->data + strlen(branch->root)).s);
+    return is_last && !pfs_pg_data_role(original.data, &role) && role == PFS_PG_ORIGINAL &&
+           !pfs_pg_cluster_control(c, PFS_PG_CONTROL_HEAD, &ours) &&
+           !pfs_pg_cluster_control(&original, PFS_PG_CONTROL_HEAD, &theirs) &&
+           theirs.state == PFS_PG_SHUT_DOWN && ours.checkpoint == theirs.checkpoint;
+}
+
+/* In any other state, the consumers of slots and the publishers of subscriptions are further on. */
+static int make_original(const struct pfs_temp_branch *branch, const struct pfs_pg_cluster *c,
+                         const struct pfs_pg_settings *server)
+{
+    int err = pfs_pg_role_file_set(c, false);
+
+    if (!err && !is_last_state(branch, c) && !(err = pfs_pg_disarm_slots(c)))
+        err = pfs_pg_append_as_owner(c, PFS_PG_REWOUND_MARK, "");
+    return err ? err : pfs_pg_rearm(c, server);
+}
+
+static int make_copy(const struct pfs_pg_cluster *c, const struct pfs_pg_options *o,
+                     const struct pfs_pg_settings *server)
+{
+    struct pfs_pg_settings lines = {0};
+    int err;
+
+    if (!(err = pfs_pg_job_settings(&lines, c, &o->settings, false)) &&
+        !(err = pfs_pg_disarm_slots(c)))
+        err = pfs_pg_disarm(&(struct pfs_pg_disarm){
+            .cluster = c, .lines = &lines, .server = server, .may_run_sql = true});
+    pfs_pg_settings_release(&lines);
+    return err;
+}
+
+/* The export is started without a mount, so its files get their role beforehand. The role block of
+ * its branch is replaced first: it may hide the cluster's own settings. */
+static int give_role(const struct pfs_temp_branch *branch, const struct pfs_pg_cluster *c,
+                     const struct pfs_pg_options *o)
 {
     struct pfs_pg_settings s = {0};
-    int err = pfs_pg_remove_as_owner(c, PFS_PG_MARK_COPY);
+    int err;
 
-    if (o->copy && o->original)
-        return pfs_fail(PFS_EINVAL, "--copy and --original can't be combined");
-    if (!err && (o->copy || o->original) &&
-        !(err = pfs_pg_copy_settings(&s, c, &o->settings, false)) &&
+    if (!(err = pfs_pg_disarm_begin(c)) && !(err = pfs_pg_copy_settings(&s, c, &o->settings)) &&
         !(err = pfs_pg_settings_add_list(&s, PFS_ARGS("shared_buffers=64MB", "fsync=off"))) &&
         !(err = pfs_pg_settings_append(&s, &o->settings)))
-        err = o->original ? pfs_pg_subscriptions_reconnect(c, &s)
-                          : pfs_pg_subscriptions_disconnect(c, &s, pfs_pg_subscription_kinds(&s));
+        err = o->original ? make_original(branch, c, &s) : make_copy(c, o, &s);
     pfs_pg_settings_release(&s);
     return err;
 }
@@ -68,9 +116,7 @@ int pfs_pg_export(const struct pfs_temp_branch *branch, const struct pfs_pg_opti
     if (fd < 0)
         return pfs_fail_errno(errno, "%s", branch->root);
     if (!(err = pfs_pg_temp_find(branch, o, &c)) && !(err = pfs_pg_cluster_detach(&c)) &&
-        !(err = pfs_pg_cluster_drop_slots(&c)) &&
-        !(err = pfs_pg_remove_as_owner(&c, PFS_PG_SOURCE_FILE)) &&
-        !(err = settle_subscriptions(&c, o)))
+        !(err = give_role(branch, &c, o)))
         err = copy_out(&c, target, out);
     close(fd);
     return err;

@@ -13,6 +13,7 @@
 #include "pg/cluster/owner.h"
 #include "pg/cluster/pg_place.h"
 #include "pg/cluster/prerequisites.h"
+#include "pg/cluster/role_of_data.h"
 #include "pg/cluster/run_tool.h"
 #include "pg/instance/branch_start.h"
 #include "pg/instance/instance.h"
@@ -220,7 +221,7 @@ static void tell_way_back(const struct pfs_pg_import *im)
 {
     const struct pfs_path data = pfs_shell_word(im->from.data);
 
-    pfs_notice("Fix that and run `pagefs pg start`, or go back to the original:");
+    pfs_notice("Fix that and run `pagefs pg start --original`, or go back to the original:");
     if (pfs_exists(im->from.data, "global/pg_control.old"))
         pfs_notice("    mv %s/global/pg_control.old %s/global/pg_control", data.s, data.s);
     if (*pfs_pg_debian_name(&im->from).s)
@@ -445,24 +446,33 @@ static int check_replaceable(const struct pfs_pg_import *im, const char *root)
         "give --force to replace it anyway; `pagefs snapshot create` keeps its present state");
 }
 
-static int write_marks(const struct pfs_pg_import *im, const char *source)
+/* A dump makes a new cluster, which is an original unless the user says otherwise. The source of a
+ * trial may go on receiving rows from its publishers. A follower or a switch-over catches up. */
+static int write_role(const struct pfs_pg_import *im, bool is_dump)
+{
+    const struct pfs_pg_cluster *copy = &im->transfer.to;
+    const bool catches_up = im->mark || im->switches;
+    const bool is_trial = !catches_up && !is_dump && im->role != PFS_PG_ORIGINAL;
+    const int err = pfs_pg_role_file_set(copy, catches_up || is_trial || im->role == PFS_PG_COPY);
+
+    return err || !is_trial ? err : pfs_pg_append_as_owner(copy, PFS_PG_REWOUND_MARK, "");
+}
+
+static int write_marks(const struct pfs_pg_import *im)
 {
     const struct pfs_pg_cluster *copy = &im->transfer.to;
     const bool is_dump = im->restore == pfs_pg_import_dump;
     int err = im->mark && !is_dump ? pfs_pg_append_as_owner(copy, "standby.signal", "") : 0;
 
     if (!err)
-        err = is_dump && !im->mark ? pfs_pg_import_mark_unchanged(copy)
-                                   : pfs_pg_replace_as_owner(copy, PFS_PG_SOURCE_FILE, source);
+        err = write_role(im, is_dump);
+    if (!err && is_dump && !im->mark)
+        err = pfs_pg_import_mark_unchanged(copy);
     return err || !im->mark ? err : pfs_pg_replace_as_owner(copy, PFS_PG_FOLLOWER_MARK, im->mark);
 }
 
 int pfs_pg_import_copy(struct pfs_pg_import *im, const char *root)
 {
-    /* A backup doesn't tell whether its server still runs. */
-    const struct pfs_path source = im->restore && !im->conn
-                                       ? pfs_path("backup\nunknown a backup\n")
-                                       : pfs_pg_source_describe(im->from.data, im->conn);
     int err = pfs_pg_transfer_begin(&im->from, root, im->replaces, &im->transfer);
 
     if (!err && !(err = check_replaceable(im, root)) && !im->restore)
@@ -471,7 +481,7 @@ int pfs_pg_import_copy(struct pfs_pg_import *im, const char *root)
         err = im->restore ? im->restore(im)
               : im->conn  ? pfs_pg_import_running(im)
                           : copy_stopped(im);
-    if (!err && !(err = write_marks(im, source.s)) && !(err = check_replaceable(im, root)))
+    if (!err && !(err = write_marks(im)) && !(err = check_replaceable(im, root)))
         err = pfs_pg_transfer_finish(&im->transfer);
     pfs_pg_transfer_release(&im->transfer);
     return err && im->outage.pid ? go_back(im, err, false) : err;
@@ -484,6 +494,9 @@ int pfs_pg_import_run(struct pfs_pg_import *im, const struct pfs_temp_branch *pl
     struct pfs_path root;
     int err = pfs_temp_branch_let_in(place, im->from.uid, im->from.gid);
 
+    if (im->role == PFS_PG_ORIGINAL && im->conn && !im->switches && !im->restore)
+        return pfs_fail(PFS_EBUSY, "the original still runs, and a cluster has only one: stop it "
+                                   "first, or give --switch-over instead of --original");
     if (im->switches && place->mount_pid)
         return pfs_fail(PFS_EINVAL, NOT_MOUNTED);
     if (!err)

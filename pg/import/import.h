@@ -24,6 +24,7 @@ struct pfs_pg_import {
      * machine; otherwise NULL. Its parameters are then used for replication, and the user has to
      * stop the server. */
     struct pfs_pg_session *given;
+    enum pfs_pg_instance_role role; /* as the user has named it; or PFS_PG_NO_ROLE */
     bool switches;
     bool replaces; /* replace an earlier import */
     bool forces;   /* replace it even if it was changed since */

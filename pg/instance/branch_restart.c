@@ -11,7 +11,6 @@
 #include "pg/instance/branch_servers.h"
 #include "pg/instance/systemd_unit.h"
 #include "pg/policy/outage.h"
-#include "pg/policy/plan.h"
 
 #define SERVERS_MAX 16
 
@@ -218,18 +217,15 @@ static int stop_all(struct around *a)
     return 0;
 }
 
-static bool start_again(const struct around *a, unsigned i, enum pfs_pg_new_state change)
+static bool start_again(const struct around *a, unsigned i)
 {
     const struct pfs_pg_outage *was = &a->servers[i];
     struct pfs_pg_started started;
     struct pfs_pg_place p = {0};
     int err = pfs_pg_place_open(a->volume, &p);
-    const bool is_default = !err && strcmp(pfs_pg_place_default(&p), a->branch) == 0;
 
     if (!err)
-        err = pfs_pg_branch_start_again(&p, a->branch, a->pgdata[i].s, was,
-                                        pfs_pg_role_after_restart(&was->spec, change, is_default),
-                                        &started);
+        err = pfs_pg_branch_start_again(&p, a->branch, a->pgdata[i].s, was, &started);
     if (err)
         a->report->failed();
     else
@@ -239,18 +235,14 @@ static bool start_again(const struct around *a, unsigned i, enum pfs_pg_new_stat
 }
 
 /* err: of the work, which has changed nothing if it has failed. */
-static int start_all(const struct around *a, const json_t *request, int err)
+static int start_all(const struct around *a, int err)
 {
     const struct pfs_path why = pfs_path("%s", pfs_err_message());
-    const bool is_restore = strcmp(pfs_json_string(request, "op"), "branch.restore") == 0;
-    const enum pfs_pg_new_state change = err          ? PFS_PG_UNCHANGED
-                                         : is_restore ? PFS_PG_RESTORED
-                                                      : PFS_PG_RESET;
     bool started = true;
 
     for (unsigned i = 0; i < a->stopped; i++)
         if (pfs_pg_spec_is_restarted(&a->servers[i].spec))
-            started &= start_again(a, i, change);
+            started &= start_again(a, i);
     if (err)
         return pfs_fail(err, "%s%s", why.s, started ? "" : "; and its server didn't restart");
     return started ? 0 : pfs_fail(PFS_EIO, "the branch was changed, but its server didn't restart");
@@ -277,7 +269,7 @@ int pfs_pg_restart_around(const char *volume, const json_t *request, int (*work)
     pfs_pg_place_close(&p);
     if (!err) {
         err = stop_all(&a);
-        err = start_all(&a, request, err ? err : work(ctx));
+        err = start_all(&a, err ? err : work(ctx));
     }
     for (unsigned i = 0; i < a.n; i++)
         pfs_pg_settings_release(&a.servers[i].settings);

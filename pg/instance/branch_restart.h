@@ -15,7 +15,7 @@ struct pfs_pg_restart_report {
 };
 
 /* Check a request to reset or restore a branch. Then stop the servers on it, call `work`, which
- * carries the request out, and start them again (plan.h), even if `work` fails. A server that
+ * carries the request out, and start them again, even if `work` fails. A server that
  * another program manages (pg/cluster/spec.h) is left for the manager to restart. */
 int pfs_pg_restart_around(const char *volume, const json_t *request, int (*work)(void *ctx),
                           void *ctx, const struct pfs_pg_restart_report *report) PFS_MUST_USE;

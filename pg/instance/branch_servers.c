@@ -8,8 +8,10 @@
 #include "base/json.h"
 #include "fs/client/locate.h"
 #include "pg/cluster/owner.h"
+#include "pg/cluster/role_of_data.h"
 #include "pg/cluster/sql.h"
 #include "pg/policy/keep_warm.h"
+#include "pg/policy/outage.h"
 #include "pg/policy/page_images.h"
 #include "pg/replica/replica_health.h"
 
@@ -86,6 +88,19 @@ struct listing {
 
 #define WAL_RECEIVER "walreceiver"
 
+/* A server that pagefs has started tells its own role: a gateway runs a copy even as the replica of
+ * an original. NULL: it can't be found out. */
+static const char *role_word(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server)
+{
+    struct pfs_pg_outage running;
+    enum pfs_pg_instance_role role = PFS_PG_NO_ROLE;
+
+    if (pfs_pg_outage_note(server, &running) == 0)
+        role = running.spec.role;
+    pfs_pg_settings_release(&running.settings);
+    return role || pfs_pg_data_role(c->data, &role) == 0 ? pfs_pg_role_word(role) : NULL;
+}
+
 static int add_server(void *ctx, const char *root, const char *relative,
                       const struct pfs_pg_server *server)
 {
@@ -97,6 +112,7 @@ static int add_server(void *ctx, const char *root, const char *relative,
     if (pfs_pg_cluster_find(root, relative, &c))
         return 0;
     one = pfs_pg_servers_describe(l->branch, &c, server);
+    pfs_json_set_text(one, "role", role_word(&c, server));
     pfs_json_set_bool(one, "ready", server->ready);
     pfs_json_set_bool(one, "lost", server->lost);
     pfs_json_set_bool(one, "warm", pfs_pg_warm_backend(&c, server) != 0);
@@ -158,11 +174,11 @@ static int checkpoint_one(void *ctx, const char *relative)
     err = pfs_pg_server_inspect(c.data, &server);
     if (!server.pid || (err = pfs_pg_last_spec(c.data, &spec)))
         return err;
-    if (spec.manager == PFS_PG_BY_GATEWAY)
-        return pfs_fail(PFS_EACCES,
-                        "only its gateway can have this server make a checkpoint: "
-                        "leave it out, or copy it with `pagefs db create --checkpoint`");
-    return pfs_pg_sql_once(&c, &server, "checkpoint", NULL, 0);
+    err = pfs_pg_sql_once(&c, &server, "checkpoint", NULL, 0);
+    if (err && !pfs_pg_spec_is_restarted(&spec))
+        pfs_context(err, "only its %s can have this server make a checkpoint",
+                    pfs_pg_spec_manager(&spec));
+    return err;
 }
 
 int pfs_pg_servers_checkpoint(const char *volume, const char *branch)

@@ -12,11 +12,12 @@
 #include "fs/client/client.h"
 #include "pg/cluster/isolation.h"
 #include "pg/cluster/owner.h"
+#include "pg/cluster/role_of_data.h"
 #include "pg/instance/instance.h"
 #include "pg/instance/renewal_watch.h"
+#include "pg/instance/role_change.h"
 #include "pg/instance/systemd_unit.h"
 #include "pg/policy/grant_login.h"
-#include "pg/policy/import_source.h"
 #include "pg/policy/keep_warm.h"
 #include "pg/policy/listening.h"
 #include "pg/policy/tuning_rules.h"
@@ -49,23 +50,25 @@ static void add_notice(struct start *s, const char *text)
 
 /* --- what it is ------------------------------------------------------------------------------- */
 
-static int decide_role(struct start *s, const json_t *branch, enum pfs_pg_instance_role inherited)
+/* The user's word counts for this start even if a served volume's mount hasn't heard of it yet. */
+static int find_role(struct start *s)
 {
     const struct pfs_pg_options *o = s->options;
-    const struct pfs_pg_role_facts facts = {
-        .given = o->copy       ? PFS_PG_COPY
-                 : o->original ? PFS_PG_ORIGINAL
-                               : PFS_PG_NO_ROLE,
-        .inherited = inherited,
-        .is_default = pfs_json_bool(branch, "default"),
-        .was_replaced = s->instance.spec.mode != PFS_PG_STANDBY &&
-                        strcmp(pfs_json_string(branch, "fork"), "0/0") == 0};
-    struct pfs_path notice;
-    const int err = pfs_pg_instance_role(&s->started.cluster, pfs_json_string(branch, "name"),
-                                         facts, &s->instance.spec.role, &notice);
+    enum pfs_pg_instance_role *role = &s->instance.spec.role;
+    int err;
 
-    add_notice(s, notice.s);
-    return err;
+    *role = o->original ? PFS_PG_ORIGINAL : o->copy ? PFS_PG_COPY : PFS_PG_NO_ROLE;
+    if (*role)
+        return 0;
+    if ((err = pfs_pg_data_role(s->started.cluster.data, role)))
+        return err;
+    if (*role == PFS_PG_COPY && strcmp(pfs_pg_place_default(s->place), s->name) == 0)
+        add_notice(s, pfs_path("This cluster is a copy: it archives nothing, and runs no "
+                               "subscriptions or jobs. If it replaces its original, stop both, and "
+                               "start it with: pagefs pg start %s -V %s --original",
+                               pfs_shell_word(s->name).s, pfs_shell_word(s->place->volume).s)
+                          .s);
+    return 0;
 }
 
 /* An original may start on a sealed branch if the successor's branch no longer exists. */
@@ -90,45 +93,8 @@ static int check_seal(struct start *s)
                     s->name);
 }
 
-/* Where the primary's files can be read: in its branch, or on a served volume in a recent state. */
-static int find_primarys_data(const struct start *s, struct pfs_path *data, bool *is_here)
+static int check_standby(struct start *s)
 {
-    struct pfs_pg_primary_state state;
-    int err = pfs_pg_primary_inspect(&s->primary, &state);
-
-    *is_here = !err && !state.served;
-    if (*is_here)
-        err = pfs_pg_place_root(s->place, s->of.s, &state.root);
-    if (!err)
-        *data = pfs_path("%s%s", state.root.s, s->primary.pgdata);
-    return err;
-}
-
-/* If nothing can be learned of the primary, the replica's own last start tells. */
-static int role_from_primary(const struct start *s, enum pfs_pg_instance_role *out)
-{
-    struct pfs_pg_outage primary = {0};
-    struct pfs_pg_server server = {0};
-    struct pfs_path data;
-    bool is_here;
-    int err = find_primarys_data(s, &data, &is_here);
-
-    if (!err && is_here)
-        pfs_pg_server_inspect(data.s, &server);
-    if (server.pid)
-        err = pfs_pg_outage_note(&server, &primary);
-    else if (err || pfs_pg_last_spec(data.s, &primary.spec) || !primary.spec.role)
-        err = pfs_pg_last_spec(s->started.cluster.data, &primary.spec);
-    *out = pfs_pg_role_of_standby(&primary.spec, server.pid != 0);
-    pfs_pg_settings_release(&primary.settings);
-    return err;
-}
-
-static int find_standbys_role(struct start *s)
-{
-    enum pfs_pg_instance_role inherited = s->options->inherited;
-    int err = 0;
-
     if (s->options->copy || *pfs_json_string(pfs_pg_place_branch(s->place, s->name), "owner"))
         return pfs_fail(PFS_EPERM,
                         "%s is a replica, which can't run as a copy: make a branch of it", s->name);
@@ -136,9 +102,7 @@ static int find_standbys_role(struct start *s)
         return pfs_fail(PFS_EINVAL, "this replica was promoted by hand, and has left its primary's "
                                     "history: delete the branch, and make another");
     s->instance.spec.mode = PFS_PG_STANDBY;
-    if (!inherited && !s->options->original)
-        err = role_from_primary(s, &inherited);
-    return err ? err : decide_role(s, pfs_pg_place_branch(s->place, s->of.s), inherited);
+    return pfs_pg_data_role(s->started.cluster.data, &s->instance.spec.role);
 }
 
 /* Marks are files that a branch's users may write, so they never give its server more than a copy
@@ -149,12 +113,11 @@ static int find_spec(struct start *s)
     struct pfs_pg_spec *spec = &s->instance.spec;
     int err;
 
-    if ((err = decide_role(s, pfs_pg_place_branch(s->place, s->name), s->options->inherited)) ||
-        (err = check_seal(s)) || (err = pfs_pg_mark_read(c, PFS_PG_MARK_REPLICA, &s->of)) ||
-        !*s->of.s)
+    if ((err = find_role(s)) || (err = check_seal(s)) ||
+        (err = pfs_pg_mark_read(c, PFS_PG_MARK_REPLICA, &s->of)) || !*s->of.s)
         return err;
     if (strcmp(s->of.s, s->name) != 0)
-        return find_standbys_role(s);
+        return check_standby(s);
     spec->mode = spec->role == PFS_PG_COPY ? PFS_PG_PRIMARY : PFS_PG_PROMOTING;
     return pfs_pg_replica_stop_streaming(c);
 }
@@ -165,7 +128,7 @@ static int find_spec(struct start *s)
 static int recall_options(struct start *s)
 {
     const struct pfs_pg_options *given = s->options;
-    struct pfs_pg_replica replica = {.record = pfs_pg_replica_record("", given->manager)};
+    struct pfs_pg_replica replica = {.record = pfs_pg_replica_record("", given->needs.manager)};
     struct pfs_path notice;
     int err = 0;
 
@@ -173,7 +136,7 @@ static int recall_options(struct start *s)
         err = pfs_pg_replica_find(s->place, s->name, given->pgdata, &replica);
     if (err)
         pfs_pg_settings_release(&replica.record.settings);
-    s->record = err ? pfs_pg_replica_record("", given->manager) : replica.record;
+    s->record = err ? pfs_pg_replica_record("", given->needs.manager) : replica.record;
     if (!err || err == PFS_EINVAL)
         err = pfs_pg_replica_record_update(&s->record, given, &s->has_recalled_settings, &notice);
     if (err)
@@ -224,7 +187,7 @@ static void keep_port(struct start *s)
     const bool is_its_own = port == s->chosen_port || s->instance.spec.mode == PFS_PG_STANDBY;
     int err;
 
-    if (!is_its_own || port == s->usual_port || s->options->manager == PFS_PG_BY_ON_REQUEST)
+    if (!is_its_own || port == s->usual_port || s->options->needs.is_relayed)
         return;
     if (s->usual_port) {
         add_notice(
@@ -299,7 +262,7 @@ static bool may_drop_tls(const struct pfs_pg_cluster *c, const struct pfs_pg_opt
 {
     char ssl[8];
 
-    return o->manager != PFS_PG_BY_ON_REQUEST && !pfs_pg_settings_find(&o->settings, "ssl") &&
+    return !o->needs.is_relayed && !pfs_pg_settings_find(&o->settings, "ssl") &&
            is_local(pfs_pg_settings_find(&o->settings, "listen_addresses")) &&
            is_local(pfs_pg_settings_find(&o->settings, "listen-addresses")) &&
            pfs_pg_cluster_setting(c, "ssl", ssl, sizeof(ssl)) == 0 && strcmp(ssl, "on") == 0;
@@ -307,7 +270,7 @@ static bool may_drop_tls(const struct pfs_pg_cluster *c, const struct pfs_pg_opt
 
 static int run_copy(struct start *s)
 {
-    const char *workers = pfs_pg_settings_find(&s->instance.settings, "max_worker_processes");
+    const char *workers = pfs_pg_settings_find(&s->instance.block_lines, "max_worker_processes");
     struct pfs_path why;
     int err;
 
@@ -412,8 +375,6 @@ static int start_primary(struct start *s)
 
     if (!err && s->instance.spec.mode == PFS_PG_PROMOTING)
         err = promote(c, &s->started.server);
-    if (!err && s->instance.spec.role == PFS_PG_ORIGINAL)
-        err = pfs_pg_remove_as_owner(c, PFS_PG_SOURCE_FILE);
     return err ? err : pfs_pg_remove_as_owner(c, PFS_PG_MARK_REPLICA);
 }
 
@@ -434,6 +395,24 @@ static int check_none_runs(const struct pfs_pg_cluster *c)
                       : 0;
 }
 
+/* Record the role that the user has named. A replica has the role of its primary. */
+static int change_role(struct start *s)
+{
+    const struct pfs_pg_options *o = s->options;
+    const struct pfs_pg_cluster *c = &s->started.cluster;
+    const json_t *branch = pfs_pg_place_branch(s->place, s->name);
+    int err;
+
+    if ((!o->copy && !o->original) || pfs_json_bool(branch, "standby"))
+        return 0;
+    if (o->needs.is_delegated && strcmp(pfs_json_string(branch, "role"), "original") == 0)
+        return pfs_fail(PFS_EPERM, "%s holds the original, and a grant only starts copies",
+                        s->name);
+    if ((err = check_none_runs(c)))
+        return err;
+    return pfs_pg_role_change(s->place, s->name, c, o->copy ? PFS_PG_COPY : PFS_PG_ORIGINAL);
+}
+
 /* Find the cluster, and what its server is to be. */
 static int find_all(struct start *s)
 {
@@ -442,11 +421,9 @@ static int find_all(struct start *s)
     struct pfs_pg_cluster *c = &s->started.cluster;
     int err;
 
-    if (o->copy && o->original)
-        return pfs_fail(PFS_EINVAL, "--copy and --original can't be combined");
     if ((err = pfs_pg_place_check_quota(s->place, s->name)) ||
         (err = pfs_pg_succession_resume_upgrade(s->place, s->name, o->pgdata)) ||
-        (err = pfs_pg_place_cluster(s->place, s->name, o, &s->root, c)))
+        (err = pfs_pg_place_cluster(s->place, s->name, o, &s->root, c)) || (err = change_role(s)))
         return err;
     s->primary = (struct pfs_pg_primary){s->place->volume, s->place->mount, s->of.s,
                                          c->data + strlen(s->root.s), o->primary};
@@ -464,7 +441,7 @@ static int find_all(struct start *s)
         return pfs_fail(PFS_EINVAL, "only replicas are renewed, and %s isn't one", s->name);
     /* In a copy of the past, roles and passwords are valid that the original has dropped since. */
     s->instance.sockets_only =
-        (o->manager == PFS_PG_BY_GRANT && !pfs_pg_grant_may_listen(c)) ||
+        (o->needs.is_delegated && !pfs_pg_grant_may_listen(c)) ||
         !json_is_false(json_object_get(pfs_pg_place_branch(s->place, s->name), "of_past"));
     return 0;
 }
@@ -497,7 +474,7 @@ int pfs_pg_branch_start(const struct pfs_pg_place *p, const char *name,
     struct pfs_pg_cluster *c = &s.started.cluster;
     int err;
 
-    s.instance = (struct pfs_pg_instance){.spec.manager = given->manager,
+    s.instance = (struct pfs_pg_instance){.needs = given->needs,
                                           .cluster = c,
                                           .root = s.root.s,
                                           .keeps = given->keeps,
@@ -512,7 +489,8 @@ int pfs_pg_branch_start(const struct pfs_pg_place *p, const char *name,
         pfs_pg_tuning_warn(c, &given->settings);
     if (spec->mode != PFS_PG_STANDBY)
         (void)pfs_pg_warm_resume(c, p->volume, name, s.primary.pgdata, true);
-    else if (spec->manager == PFS_PG_BY_USER && s.record.renewal.after_ns != PFS_PG_RENEW_NEVER &&
+    else if (pfs_pg_spec_is_by(spec, PFS_PG_BY_USER) &&
+             s.record.renewal.after_ns != PFS_PG_RENEW_NEVER &&
              pfs_pg_renewal_watch_start(p, name, s.primary.pgdata))
         add_notice(&s, pfs_path("It won't be renewed: %s", pfs_err_message()).s);
     keep_port(&s);
@@ -538,21 +516,22 @@ static int start_by_unit(const struct pfs_pg_place *p, const char *name, const c
     if (!err)
         err = pfs_pg_outage_note(&out->server, &now);
     out->spec = now.spec;
+    if (!err && !now.spec.is_recorded)
+        err = pfs_pg_data_role(out->cluster.data, &out->spec.role);
     out->notices = pfs_path("systemd has started it, as %s.\n", unit);
     pfs_pg_settings_release(&now.settings);
     return err;
 }
 
 int pfs_pg_branch_start_again(const struct pfs_pg_place *p, const char *name, const char *pgdata,
-                              const struct pfs_pg_outage *was, enum pfs_pg_instance_role inherited,
-                              struct pfs_pg_started *out)
+                              const struct pfs_pg_outage *was, struct pfs_pg_started *out)
 {
     const struct pfs_path data = pfs_path("/%s", pgdata + strspn(pgdata, "/"));
-    struct pfs_pg_options o = {.pgdata = data.s,
-                               .bindir = *was->bindir.s ? was->bindir.s : NULL,
-                               .port = was->port,
-                               .inherited = inherited,
-                               .manager = was->spec.manager};
+    struct pfs_pg_options o = {
+        .pgdata = data.s,
+        .bindir = *was->bindir.s ? was->bindir.s : NULL,
+        .port = was->port,
+        .needs = pfs_pg_user_needs(pfs_pg_spec_is_by(&was->spec, PFS_PG_BY_GRANT))};
     int err = pfs_pg_outage_given(was, &o.settings);
 
     if (!err)

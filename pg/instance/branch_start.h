@@ -1,5 +1,6 @@
-/* Starts a server on a branch of a mounted volume, as the original or as a copy, whichever plan.h
- * decides. The server keeps running after this process exits, unless the options say otherwise. */
+/* Starts a server on a branch of a mounted volume, as the original or as a copy, whichever its
+ * cluster is. The server keeps running after this process exits, unless the options say
+ * otherwise. */
 #ifndef PFS_PG_INSTANCE_BRANCH_START_H
 #define PFS_PG_INSTANCE_BRANCH_START_H
 
@@ -29,7 +30,7 @@ int pfs_pg_branch_start(const struct pfs_pg_place *p, const char *name,
 /* Start a server in place of one that was stopped: with its port, its programs and the settings
  * that its user has given, or by its systemd unit. pgdata: below the branch's root. */
 int pfs_pg_branch_start_again(const struct pfs_pg_place *p, const char *name, const char *pgdata,
-                              const struct pfs_pg_outage *was, enum pfs_pg_instance_role inherited,
+                              const struct pfs_pg_outage *was,
                               struct pfs_pg_started *out) PFS_MUST_USE;
 
 #endif

@@ -9,74 +9,35 @@
 #include "base/beneath.h"
 #include "base/bytes.h"
 #include "base/cancel.h"
+#include "base/json_fields.h"
 #include "base/notice.h"
 #include "pg/cluster/isolation.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/pending_timeline.h"
+#include "pg/cluster/role_of_data.h"
 #include "pg/cluster/scratch_databases.h"
 #include "pg/cluster/unlogged.h"
+#include "pg/instance/disarm.h"
 #include "pg/policy/copy_settings.h"
 #include "pg/policy/import_source.h"
 #include "pg/policy/listening.h"
 #include "pg/policy/quick_recovery.h"
-#include "pg/policy/subscriptions.h"
 #include "pg/policy/tuning_rules.h"
 #include "pg/policy/visibility_maps.h"
 #include "pg/replica/pg_replica.h"
 #include "pg/replica/slot_handover.h"
 
-/* --- the role --------------------------------------------------------------------------------- */
-
-int pfs_pg_instance_role(const struct pfs_pg_cluster *c, const char *name,
-                         struct pfs_pg_role_facts facts, enum pfs_pg_instance_role *out,
-                         struct pfs_path *notice)
-{
-    struct pfs_path source = {""};
-    const int err =
-        pfs_pg_role_needs_source(&facts) ? pfs_pg_source_probe(c, &facts.source, &source) : 0;
-
-    notice->s[0] = '\0';
-    if (err)
-        return err;
-    if (facts.source == PFS_PG_SOURCE_RUNS)
-        *notice = pfs_path("The server that %s was imported from still runs (%s), so this one is a "
-                           "copy. To replace that server, stop it first, or give --original.",
-                           name, source.s);
-    if ((*out = pfs_pg_role_decide(&facts)))
-        return 0;
-    if (facts.source == PFS_PG_SOURCE_UNKNOWN)
-        return pfs_fail(PFS_EINVAL,
-                        "can't find out whether the server that %s was imported from still runs "
-                        "(%s): give --original if this one replaces it, with its archive and its "
-                        "subscriptions, or else start it with `pagefs pg start --copy`",
-                        name, source.s);
-    return pfs_fail(PFS_EINVAL,
-                    "another branch has taken the place of %s: give --copy to keep its server "
-                    "apart from the one there, or --original if it continues as the original, "
-                    "with its archive and replication slots",
-                    name);
-}
-
 /* --- the plan --------------------------------------------------------------------------------- */
 
-/* Find out whether a copy's slots and subscriptions are its own: it has run on this branch, or is
- * the replica of such a copy and has taken over from it. If pg_ctl has run it as an original since,
- * they may be those of production. Its mark is made to agree. */
-static int inspect_copy(const struct pfs_pg_cluster *c, struct pfs_pg_plan_facts *f)
+/* A replica, a follower and a sealed primary have their standby.signal from pagefs. */
+static bool is_own_standby(const char *data)
 {
-    struct pfs_path mark, of;
-    struct pfs_pg_spec last;
-    int err;
+    unsigned flags;
 
-    if ((err = pfs_pg_last_spec(c->data, &last)) ||
-        (err = pfs_pg_mark_read(c, PFS_PG_MARK_COPY, &mark)) ||
-        (err = pfs_pg_mark_read(c, PFS_PG_MARK_REPLICA, &of)))
-        return err;
-    f->ran_as_copy = last.role == PFS_PG_COPY;
-    f->ran_here = f->ran_as_copy && (*mark.s || (*of.s && pfs_exists(c->data, PFS_PG_MARK_COPY)));
-    if (!f->ran_here)
-        return pfs_pg_remove_as_owner(c, PFS_PG_MARK_COPY);
-    return *mark.s ? 0 : pfs_pg_mark_write(c, PFS_PG_MARK_COPY, pfs_path("%d", PFS_PG_BUILT_IN).s);
+    return pfs_exists(data, "standby.signal") && !pfs_exists(data, PFS_PG_FOLLOWER_MARK) &&
+           !pfs_exists(data, PFS_PG_FOLLOWED_MARK) && !pfs_exists(data, PFS_SEAL_NAME) &&
+           !pfs_exists(data, PFS_REPLICA_NAME) && pfs_pg_data_flags(data, &flags) == 0 &&
+           flags == PFS_CLUSTER_IS_COPY;
 }
 
 static int make_plan(struct pfs_pg_instance *i)
@@ -86,9 +47,12 @@ static int make_plan(struct pfs_pg_instance *i)
 
     if (i->has_plan)
         return 0;
-    if (i->spec.role == PFS_PG_COPY && i->spec.mode != PFS_PG_STANDBY)
-        err = inspect_copy(i->cluster, &facts);
-    i->plan = pfs_pg_plan(&i->spec, &facts);
+    PFS_SET_TEXT(i->spec.manager, i->needs.manager ? i->needs.manager : PFS_PG_BY_USER);
+    if (i->spec.role == PFS_PG_COPY && i->spec.mode != PFS_PG_STANDBY) {
+        facts.is_own_standby = i->spec.mode == PFS_PG_PRIMARY && is_own_standby(i->cluster->data);
+        err = pfs_pg_disarm_inspect(i->cluster, &facts);
+    }
+    i->plan = pfs_pg_plan(&i->spec, &i->needs, &facts);
     i->may_be_lazy &= i->plan.detach && !facts.ran_here; /* a lazy recovery may have failed here */
     /* A lazy recovery leaves out records of the WAL, which a slot may still have to deliver. */
     if (i->may_be_lazy && !i->plan.drops_slots)
@@ -111,7 +75,7 @@ static int detach(const struct pfs_pg_instance *i)
     bool hidden = false;
     int err = pfs_pg_cluster_detach(c);
 
-    if (!err && i->spec.manager != PFS_PG_BY_COMMAND) /* whose own settings say where they are */
+    if (!err && !i->needs.is_temporary) /* whose own settings say where they are */
         err = pfs_pg_sockets_are_hidden(c, i->given, &hidden);
     if (!err && hidden) {
         pfs_pg_sandbox_release(&c->sandbox);
@@ -135,8 +99,9 @@ static int isolate(const struct pfs_pg_instance *i)
 
 static int ask_for_lazy_redo(struct pfs_pg_instance *i)
 {
-    i->lazy = (struct pfs_pg_lazy_start){.given = i->given,
-                                         .is_kept = i->spec.manager != PFS_PG_BY_COMMAND};
+    i->lazy = (struct pfs_pg_lazy_start){.given = i->given, .is_kept = !i->needs.is_temporary};
+    i->lazy.changes_foreign_servers =
+        pfs_pg_disarm_changes_foreign_servers(i->cluster, i->given, i->keeps);
     return pfs_pg_lazy_ask(&i->lazy, i->cluster);
 }
 
@@ -169,7 +134,7 @@ int pfs_pg_instance_prepare(struct pfs_pg_instance *i)
     return err || !plan->attach ? err : pfs_pg_cluster_attach(c);
 }
 
-/* --- 2: settings, slots and subscriptions ----------------------------------------------------- */
+/* --- 2: settings, slots and the role --------------------------------------------------------- */
 
 static int add_buffers(struct pfs_pg_instance *i)
 {
@@ -188,10 +153,10 @@ static int add_settings(struct pfs_pg_instance *i)
     const struct pfs_pg_cluster *c = i->cluster;
     struct pfs_pg_settings *s = &i->settings;
     int err = plan->may_stand_by ? pfs_pg_standby_settings(s, c, plan->apart)
-              : plan->apart      ? pfs_pg_copy_settings(s, c, i->given, plan->runs_jobs)
+              : plan->apart      ? pfs_pg_copy_settings(s, c, i->given)
                                  : pfs_pg_original_settings(s, c);
 
-    if (plan->follows)
+    if (plan->restores)
         pfs_pg_allow_restore(s);
     if (!err && plan->small)
         err = add_buffers(i);
@@ -212,48 +177,53 @@ static int add_settings(struct pfs_pg_instance *i)
     return err ? err : pfs_pg_settings_append(s, i->given);
 }
 
-/* Disconnect or adopt the kinds of subscriptions that this branch hasn't dealt with yet. The mark
- * lists those that it has: any that exist of them now are its own, and so are its slots. A
- * command's branch has only this one start. A server that still has to be promoted can't be
- * changed, and has no workers for subscriptions. */
-static int settle_inherited(const struct pfs_pg_instance *i, const char *mark)
+/* A server that still has to be promoted is a standby, whatever its mode. */
+static int disarm(const struct pfs_pg_instance *i)
 {
     const struct pfs_pg_cluster *c = i->cluster;
-    const unsigned done = (unsigned)atoi(mark);
-    const unsigned kinds = pfs_pg_subscription_kinds(&i->settings) & ~done;
-    int err = 0;
 
-    if (!kinds || i->only_recovers || pfs_exists(c->data, "standby.signal"))
-        return 0;
-    if (i->plan.subscriptions == PFS_PG_SUBSCRIPTIONS_DISCONNECT)
-        err = pfs_pg_subscriptions_disconnect(c, &i->settings, kinds);
-    if (err || i->spec.manager == PFS_PG_BY_COMMAND)
-        return err;
-    return pfs_pg_mark_write(c, PFS_PG_MARK_COPY, pfs_path("%u", done | kinds).s);
+    return pfs_pg_disarm(&(struct pfs_pg_disarm){
+        .cluster = c,
+        .lines = &i->block_lines,
+        .server = &i->settings,
+        .may_run_sql = !i->only_recovers,
+        .is_standby = !i->plan.owns_catalogs || pfs_exists(c->data, "standby.signal"),
+        .is_temporary = i->needs.is_temporary,
+        .keeps = i->keeps});
+}
+
+/* A standby follows its primary's subscriptions, also when they are disabled. */
+static int rearm(const struct pfs_pg_instance *i)
+{
+    const struct pfs_pg_cluster *c = i->cluster;
+    int err;
+
+    if (i->plan.owns_catalogs)
+        return pfs_pg_rearm(c, &i->settings);
+    err = pfs_pg_remove_as_owner(c, PFS_PG_REWOUND_MARK);
+    return err ? err : pfs_pg_role_block_write(c, PFS_PG_ORIGINAL, PFS_BLOCK_NONE, NULL);
 }
 
 int pfs_pg_instance_configure(struct pfs_pg_instance *i)
 {
     const struct pfs_pg_plan *plan = &i->plan;
     const struct pfs_pg_cluster *c = i->cluster;
-    struct pfs_path mark = {""};
     int err = make_plan(i);
-    const bool inherits = plan->subscriptions == PFS_PG_SUBSCRIPTIONS_DISCONNECT ||
-                          plan->subscriptions == PFS_PG_SUBSCRIPTIONS_ADOPT;
 
-    if (!err && inherits)
-        err = pfs_pg_mark_read(c, PFS_PG_MARK_COPY, &mark);
+    if (!err && plan->apart && !(err = pfs_pg_disarm_begin(c)))
+        err = pfs_pg_job_settings(&i->block_lines, c, plan->may_stand_by ? NULL : i->given,
+                                  plan->runs_jobs);
     if (!err && plan->drops_slots)
-        err = pfs_pg_cluster_drop_slots(c);
+        err = pfs_pg_disarm_slots(c);
     if (!err && plan->installs_slots)
         err = pfs_pg_slots_install(c);
     if (!err)
         err = add_settings(i);
     if (!err && !c->sandbox.is_token) /* otherwise the mount, which has read the WAL, does it */
         pfs_pg_visibility_maps_fill(c);
-    if (err || plan->subscriptions == PFS_PG_SUBSCRIPTIONS_STAY)
+    if (err)
         return err;
-    return inherits ? settle_inherited(i, mark.s) : pfs_pg_subscriptions_reconnect(c, &i->settings);
+    return plan->apart ? disarm(i) : rearm(i);
 }
 
 /* --- 3: the process --------------------------------------------------------------------------- */
@@ -291,7 +261,7 @@ static void tell_of_failure(const struct pfs_pg_instance *i)
 {
     static atomic_bool has_told;
 
-    if (i->spec.manager == PFS_PG_BY_COMMAND && atomic_exchange(&has_told, true))
+    if (i->needs.is_temporary && atomic_exchange(&has_told, true))
         return;
     pfs_notice("The lazy start has failed, so Postgres recovers by itself, which takes longer and "
                "loses nothing. The reason: %s",
@@ -313,14 +283,15 @@ static int fall_back(struct pfs_pg_instance *i)
 
 static int spawn_server(struct pfs_pg_instance *i, const char *log_dir, struct pfs_pg_child *out)
 {
-    int err = pfs_pg_server_spawn(i->cluster, &i->settings, log_dir, i->plan.dies_with_parent, out);
+    int err =
+        pfs_pg_server_spawn(i->cluster, &i->settings, log_dir, i->needs.dies_with_parent, out);
 
     if (err || !i->cluster->sandbox.is_token || !(err = await_lazy_server(i, out)))
         return err;
     discard_server(out, SIGINT); /* SIGQUIT would dump the core of one that has only just begun */
     if (i->lazy.is_required || (err = fall_back(i)))
         return err;
-    return pfs_pg_server_spawn(i->cluster, &i->settings, log_dir, i->plan.dies_with_parent, out);
+    return pfs_pg_server_spawn(i->cluster, &i->settings, log_dir, i->needs.dies_with_parent, out);
 }
 
 int pfs_pg_instance_spawn(struct pfs_pg_instance *i, const char *log_dir, struct pfs_pg_child *out)
@@ -391,6 +362,7 @@ int pfs_pg_instance_start_outside(const struct pfs_pg_outage *o, const struct pf
 void pfs_pg_instance_release(struct pfs_pg_instance *i)
 {
     pfs_pg_lazy_release(&i->lazy);
+    pfs_pg_settings_release(&i->block_lines);
     pfs_pg_settings_release(&i->settings);
     pfs_pg_sandbox_release(&i->cluster->sandbox);
 }

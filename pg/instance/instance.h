@@ -1,6 +1,7 @@
 /* Starts Postgres servers; nothing else in pagefs does. The caller gives the server's role
- * (original or copy), its mode and its manager (spec.h). plan.h derives a *plan* from these, which
- * says how to prepare the files and which settings to use. This module carries the plan out. */
+ * (original or copy), its mode and its own needs (spec.h). plan.h derives a *plan* from these,
+ * which says how to prepare the files and which settings to use. This module carries the plan
+ * out. */
 #ifndef PFS_PG_INSTANCE_INSTANCE_H
 #define PFS_PG_INSTANCE_INSTANCE_H
 
@@ -12,7 +13,8 @@
 /* One start of a server. The caller sets the first group of fields, zeros the rest, and releases
  * the struct even after an error. */
 struct pfs_pg_instance {
-    struct pfs_pg_spec spec;
+    struct pfs_pg_spec spec; /* with the role and the mode; its label is taken from `needs` */
+    struct pfs_pg_needs needs;
     struct pfs_pg_cluster *cluster;      /* with its programs and its configuration */
     const char *root;                    /* the root directory of the cluster's branch */
     const struct pfs_pg_settings *given; /* the user's settings, which take precedence */
@@ -35,15 +37,9 @@ struct pfs_pg_instance {
     uint64_t budget_bytes; /* recovery_bytes as it was given */
     struct pfs_pg_plan plan;
     struct pfs_pg_lazy_start lazy;
-    struct pfs_pg_settings settings; /* the server's command line */
+    struct pfs_pg_settings settings;    /* the server's command line */
+    struct pfs_pg_settings block_lines; /* what a copy's role block has besides the usual */
 };
-
-/* Decide the role of the server on a cluster, and, if that matters, check whether the server that
- * it was imported from still runs. name: the name of the cluster's branch. *notice is a sentence
- * for the user, or "". Errors: PFS_EINVAL the user must specify the role. */
-int pfs_pg_instance_role(const struct pfs_pg_cluster *c, const char *name,
-                         struct pfs_pg_role_facts facts, enum pfs_pg_instance_role *out,
-                         struct pfs_path *notice) PFS_MUST_USE;
 
 /* The steps of a start. No server may run on the cluster. Threads: any, for different clusters.
  *
@@ -51,8 +47,8 @@ int pfs_pg_instance_role(const struct pfs_pg_cluster *c, const char *name,
  * Errors: PFS_EINVAL, PFS_ENOENT, PFS_EBUSY the server would write to another server's files;
  * PFS_EPERM it can't be confined or isolated. */
 int pfs_pg_instance_prepare(struct pfs_pg_instance *i) PFS_MUST_USE;
-/* Step 2: choose the settings, and handle slots and subscriptions, for which Postgres may have to
- * recover the cluster. Step 1 may have been done with another struct, if the plan has no
+/* Step 2: choose the settings, and disarm or rearm the cluster (disarm.h), for which Postgres may
+ * have to recover the cluster. Step 1 may have been done with another struct, if the plan has no
  * sandbox. */
 int pfs_pg_instance_configure(struct pfs_pg_instance *i) PFS_MUST_USE;
 /* Step 3: start the server with i->settings, as pfs_pg_server_spawn() does. May be repeated. With

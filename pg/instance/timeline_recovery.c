@@ -15,15 +15,16 @@
 #include "base/json.h"
 #include "base/notice.h"
 #include "base/path.h"
-#include "fs/client/compute_mount.h"
 #include "fs/client/locate.h"
 #include "pg/cluster/cluster.h"
 #include "pg/cluster/config_source.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/pending_timeline.h"
-#include "pg/cluster/pg_place.h"
+#include "pg/cluster/role_of_data.h"
 #include "pg/cluster/server.h"
+#include "pg/cluster/single_user.h"
 #include "pg/cluster/unlogged.h"
+#include "pg/instance/disarm.h"
 #include "pg/policy/subscriptions.h"
 
 #define SOON_MS   10000
@@ -46,7 +47,7 @@ static bool run_postgres(const struct pfs_pg_cluster *c)
     struct pfs_child child = {
         .args = PFS_ARGS(program.s, "--single", "-D", c->data, "-c", config.s, "-c", data.s, "-c",
                          "log_destination=stderr", "-c", "logging_collector=off", "-c",
-                         "huge_pages=off", "template1"),
+                         "huge_pages=off", "-c", PFS_PG_SINGLE_SPEC, "template1"),
         .dir = "/",
         .in = PFS_CHILD_NULL,
         .keeps_files = true, /* the pipe of pfs_pg_timelines_recover_soon() */
@@ -129,19 +130,22 @@ static void find_config(struct pfs_pg_cluster *c)
         snprintf(c->config, sizeof(c->config), "%s/postgresql.auto.conf", c->data);
 }
 
-static bool is_known_as_default(const char *root)
+static bool is_original(const char *data)
 {
-    const uint32_t id = pfs_client_branch_id(root);
-    struct pfs_pg_place p = {0};
-    const bool is_default = pfs_find_volume(root, &p.volume) == 0 &&
-                            pfs_pg_place_refresh(&p) == 0 &&
-                            pfs_json_bool(pfs_pg_place_branch_by_id(&p, id), "default");
+    enum pfs_pg_instance_role role;
 
-    pfs_pg_place_close(&p);
-    return is_default;
+    return pfs_pg_data_role(data, &role) == 0 && role == PFS_PG_ORIGINAL;
 }
 
-/* Any other branch may be a copy, whose links out of the volume lead to its original's files. */
+/* A former copy's block would keep the new timeline's history out of the archive. */
+static int prepare_original(const struct pfs_pg_cluster *c)
+{
+    const int err = pfs_pg_cluster_attach(c);
+
+    return err ? err : pfs_pg_role_block_write(c, PFS_PG_ORIGINAL, PFS_BLOCK_NONE, NULL);
+}
+
+/* A copy's links out of the volume lead to its original's files. */
 static int turn_links_of_copy(const struct pfs_pg_cluster *c)
 {
     return pfs_pg_cluster_redirect_links(c, false);
@@ -174,8 +178,7 @@ static int recover(void *ctx, const char *relative)
     if (!pfs_pg_timeline_is_pending(pfs_path("%s/%s", r->root, relative).s))
         return 0;
     if (pfs_pg_cluster_open(r->root, relative, NULL, &c) ||
-        (is_known_as_default(r->root) ? pfs_pg_cluster_attach(&c)
-                                      : pfs_pg_owner_run(&c, turn_links_of_copy))) {
+        (is_original(c.data) ? prepare_original(&c) : pfs_pg_owner_run(&c, turn_links_of_copy))) {
         r->all = false;
         return 0;
     }
@@ -189,37 +192,46 @@ static int recover(void *ctx, const char *relative)
     return 0;
 }
 
-/* The original may be started next by pg_ctl or systemd, which know nothing of this. */
-static int reconnect(void *root, const char *relative)
+static void tell_of_next_start(const char *root, const char *relative)
+{
+    struct pfs_pg_cluster c;
+
+    if (pfs_pg_cluster_find(root, relative, &c) == 0 && pfs_pg_subscriptions_may_exist(&c))
+        pfs_notice("The subscriptions in %s will be disabled at its next start, since their "
+                   "publishers won't send again what the later state has received.",
+                   c.data);
+}
+
+/* The original's next start would do this, too, but only the mount's log would tell of it. */
+static int rearm(void *root, const char *relative)
 {
     const struct pfs_path data = pfs_path("%s/%s", (const char *)root, relative);
     const struct pfs_pg_settings none = {0};
     struct pfs_pg_server server;
     struct pfs_pg_cluster c;
 
-    if (pfs_pg_server_inspect(data.s, &server) || server.pid ||
-        !pfs_pg_subscriptions_are_disconnected(data.s) || !is_known_as_default(root))
+    if (pfs_pg_server_inspect(data.s, &server) || server.pid || !pfs_pg_rearm_is_needed(data.s) ||
+        !is_original(data.s))
         return 0;
     const unsigned ignored = pfs_cancel_ignore(PFS_CANCEL_ALL);
 
     if (pfs_pg_cluster_open(root, relative, NULL, &c) || pfs_pg_cluster_attach(&c) ||
-        pfs_pg_cluster_find_config(&c, &none, false) || pfs_pg_subscriptions_reconnect(&c, &none))
-        pfs_notice("The subscriptions in %s stay disconnected until `pagefs pg start`: %s", data.s,
-                   pfs_err_message());
+        pfs_pg_cluster_find_config(&c, &none, false) || pfs_pg_rearm(&c, &none))
+        tell_of_next_start(root, relative);
     pfs_cancel_restore(ignored);
     return 0;
 }
 
 /* Returns false if some are left to their next start. */
-static bool recover_and_reconnect(struct recovery *r)
+static bool recover_and_rearm(struct recovery *r)
 {
     return pfs_pg_cluster_each(r->root, NULL, recover, r) == 0 &&
-           pfs_pg_cluster_each(r->root, NULL, reconnect, pfs_path("%s", r->root).s) == 0 && r->all;
+           pfs_pg_cluster_each(r->root, NULL, rearm, pfs_path("%s", r->root).s) == 0 && r->all;
 }
 
 static bool recover_all(const char *root)
 {
-    return recover_and_reconnect(&(struct recovery){.root = root, .all = true});
+    return recover_and_rearm(&(struct recovery){.root = root, .all = true});
 }
 
 /* Returns false if the work took too long, and was ended. */
@@ -244,9 +256,7 @@ static bool run_briefly(bool (*work)(const char *root), const char *root)
     if (is_late) {
         kill(child, SIGKILL);
         (void)poll(&all, 1, SOON_MS);
-        pfs_notice(
-            "Postgres is left to recover when it is started. If the branch has run as a copy, "
-            "use `pagefs pg start`, which reconnects its subscriptions.");
+        pfs_notice("Postgres is left to recover when it is started.");
     }
     close(ends[0]);
     return !is_late;
@@ -269,11 +279,11 @@ void pfs_pg_timelines_changed(const char *volume, json_t *reply)
         free(mount);
     }
     if (pfs_json_bool(reply, "new_timeline")) {
-        const bool recovered = *root.s && recover_and_reconnect(&r);
+        const bool recovered = *root.s && recover_and_rearm(&r);
 
         pfs_json_set_bool(reply, "recovered", recovered);
         pfs_json_set_bool(reply, "keeps_unlogged", recovered && r.n > 0 && !r.emptied);
     } else if (*root.s) {
-        (void)!pfs_pg_cluster_each(root.s, NULL, reconnect, root.s);
+        (void)!pfs_pg_cluster_each(root.s, NULL, rearm, root.s);
     }
 }

@@ -13,8 +13,8 @@
 void pfs_pg_timelines_recover_soon(const char *root);
 
 /* Call this after a change that set a branch back to an older state. Recovers its clusters, and
- * adds the results to the reply as "recovered" and "keeps_unlogged". On the default branch, their
- * subscriptions are also reconnected (subscriptions.h). */
+ * adds the results to the reply as "recovered" and "keeps_unlogged". Originals are also
+ * rearmed (disarm.h). */
 void pfs_pg_timelines_changed(const char *volume, json_t *reply);
 
 #endif

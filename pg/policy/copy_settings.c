@@ -1,6 +1,6 @@
-/* A copy of a cluster has everything that its original has: the address of an archive, scheduled
- * jobs, and WAL that must be recovered. These settings make a server on the copy recover that WAL
- * before it accepts connections, and leave other systems alone. */
+/* A copy of a cluster has everything that its original has: its paths, scheduled jobs, and WAL that
+ * must be recovered. These settings make a server on the copy recover that WAL before it accepts
+ * connections, and run beside its original. */
 #include "pg/policy/copy_settings.h"
 
 #include <stdio.h>
@@ -9,6 +9,7 @@
 
 #include "base/bytes.h"
 #include "base/cpu_limit.h"
+#include "pg/cluster/database_files.h"
 #include "pg/cluster/prerequisites.h"
 #include "pg/policy/recovery_targets.h"
 #include "pg/policy/tuning_rules.h"
@@ -23,9 +24,6 @@ static const struct {
     const char *setting;
     int since, until; /* first and last major version that has the setting; 0: no limit */
 } apart[] = {
-    {"archive_mode=off", 0, 0},           /* the archive belongs to the original */
-    {"synchronous_standby_names=", 0, 0}, /* a copy has no standbys */
-    {"synchronized_standby_slots=", 17, 0},
     /* Huge pages and System V memory are limited, and the original needs them to restart. */
     {"huge_pages=off", 0, 0},
     {"shared_memory_type=mmap", 12, 0},
@@ -42,7 +40,6 @@ static const struct {
     /* It needn't sync each file first: no write becomes durable before an earlier one. */
     {"recovery_init_sync_method=syncfs", 14, 0},
     {"restore_command=false", 12, 0},
-    {"archive_cleanup_command=", 12, 0},
     {"recovery_end_command=", 12, 0},
     {"recovery_min_apply_delay=0", 12, 0},
     {"primary_conninfo=", 12, 0},
@@ -57,7 +54,7 @@ static const struct {
 
 /* Extensions that act on their own. If they aren't loaded, these settings have no effect. */
 static const char *const without_jobs[] = {
-    PFS_PG_COPY_SIGN, /* cron.launch_active_jobs=off */
+    "cron.launch_active_jobs=off",
     "timescaledb.max_background_workers=0",
     "citus.recover_2pc_interval=-1",
     NULL,
@@ -90,8 +87,7 @@ static int add_prefetch(struct pfs_pg_settings *s, const struct pfs_pg_cluster *
     return pfs_pg_settings_add(s, "recovery_prefetch=off");
 }
 
-static int add_apart(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c, bool streams,
-                     bool runs_jobs)
+static int add_apart(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c, bool streams)
 {
     const int version = atoi(c->version);
     int err = add_paths(s, c);
@@ -100,8 +96,6 @@ static int add_apart(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c, 
         if (version >= apart[i].since && (!apart[i].until || version <= apart[i].until) &&
             !(streams && is_for_streaming(apart[i].setting)))
             err = pfs_pg_settings_add(s, "%s", apart[i].setting);
-    if (!err && !runs_jobs)
-        err = pfs_pg_settings_add_list(s, without_jobs);
     return err ? err : add_prefetch(s, c);
 }
 
@@ -178,6 +172,30 @@ static int add_libraries(struct pfs_pg_settings *s, const struct pfs_pg_cluster 
     if (!err && given)
         err = pfs_pg_check_libraries(c, kept);
     return err || !is_named ? err : pfs_pg_settings_add(s, LIBRARIES "=%s", kept);
+}
+
+static bool may_have_workers(const struct pfs_pg_cluster *c, const char *dir)
+{
+    return pfs_pg_database_may_have_extension(c, dir, "pg_cron") ||
+           pfs_pg_database_may_have_extension(c, dir, "pg_partman") ||
+           pfs_pg_database_may_have_extension(c, dir, "pglogical");
+}
+
+int pfs_pg_job_settings(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c,
+                        const struct pfs_pg_settings *given, bool runs_jobs)
+{
+    const int err = runs_jobs ? 0 : pfs_pg_settings_add_list(s, without_jobs);
+
+    return err ? err : add_libraries(s, c, given, runs_jobs);
+}
+
+int pfs_pg_job_settings_from_files(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c)
+{
+    const int err = pfs_pg_settings_add_list(s, without_jobs);
+
+    return err || !pfs_pg_any_database(c, may_have_workers)
+               ? err
+               : pfs_pg_settings_add(s, "max_worker_processes=0");
 }
 
 /* --- memory ----------------------------------------------------------------------------------- */
@@ -258,6 +276,8 @@ static int add_limits(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c,
 
         if (had->value <= (hot ? 0 : had->built_in)) /* a hot standby insists on each */
             continue;
+        if (!hot && strcmp(had->setting, "max_worker_processes") == 0) /* see add_libraries() */
+            continue;
         err = pfs_pg_cluster_setting(c, had->setting, configured, sizeof(configured));
         if (!err && strtoul(configured, NULL, 10) < had->value)
             err = pfs_pg_settings_add(s, "%s=%u", had->setting, had->value);
@@ -281,27 +301,21 @@ static int add_wal_level(struct pfs_pg_settings *s, const struct pfs_pg_cluster 
 }
 
 int pfs_pg_copy_settings(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c,
-                         const struct pfs_pg_settings *given, bool runs_jobs)
+                         const struct pfs_pg_settings *given)
 {
-    int err = add_apart(s, c, false, runs_jobs);
+    int err = add_apart(s, c, false);
 
     if (!err)
         err = add_limits(s, c, false);
     if (!err)
         err = add_wal_level(s, c);
-    if (!err)
-        err = pfs_pg_tuning_add(s, c, given);
-    return err ? err : add_libraries(s, c, given, runs_jobs);
+    return err ? err : pfs_pg_tuning_add(s, c, given);
 }
 
 int pfs_pg_standby_settings(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c, bool of_copy)
 {
-    int err = of_copy ? add_apart(s, c, true, false) : add_paths(s, c);
+    int err = of_copy ? add_apart(s, c, true) : add_paths(s, c);
 
-    if (!err && of_copy) /* it may become a primary, with subscriptions that nobody has checked */
-        err = pfs_pg_settings_add(s, "max_logical_replication_workers=0");
-    if (!err && of_copy)
-        err = add_libraries(s, c, NULL, false);
     if (!err && of_copy)
         err = pfs_pg_tuning_add(s, c, NULL);
     if (!err)

@@ -1,5 +1,6 @@
-/* Settings for a server on a copy of a cluster: they keep it from acting in its original's name,
- * and provide what it needs to recover. */
+/* Settings for a server on a copy of a cluster. Those that keep it from running its original's jobs
+ * belong in its role block (disarm.h). The others are for the command line of a server that pagefs
+ * starts: they let it recover, and share a machine with its original. */
 #ifndef PFS_PG_POLICY_COPY_SETTINGS_H
 #define PFS_PG_POLICY_COPY_SETTINGS_H
 
@@ -7,11 +8,19 @@
 #include "pg/cluster/cluster.h"
 #include "pg/cluster/server.h"
 
-/* Add a copy's settings to `s`. Later settings win, so the caller must append the user's settings,
- * `given`, afterwards. These settings don't stop subscriptions: see subscriptions.h. They stop
- * scheduled jobs, unless `runs_jobs` is set. Errors: those of pfs_pg_settings_add(). */
+/* Add the settings for a copy's command line to `s`. Later settings win, so the caller must append
+ * the user's settings, `given`, afterwards. Errors: those of pfs_pg_settings_add(). */
 int pfs_pg_copy_settings(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c,
-                         const struct pfs_pg_settings *given, bool runs_jobs) PFS_MUST_USE;
+                         const struct pfs_pg_settings *given) PFS_MUST_USE;
+
+/* Add the settings that stop scheduled jobs, unless `runs_jobs` is set. given: the user's settings;
+ * NULL for a server that may be a standby. */
+int pfs_pg_job_settings(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c,
+                        const struct pfs_pg_settings *given, bool runs_jobs) PFS_MUST_USE;
+/* The same, if the server's libraries can't be found out or changed. A cluster that has an
+ * extension with workers of its own gets no workers at all. */
+int pfs_pg_job_settings_from_files(struct pfs_pg_settings *s,
+                                   const struct pfs_pg_cluster *c) PFS_MUST_USE;
 
 /* Add a smaller shared_buffers if the machine lacks the memory for the configured size in addition
  * to the original's buffers. */

@@ -47,6 +47,8 @@ static int check_suits(const struct pfs_pg_lazy_start *l, const struct pfs_pg_cl
         return pfs_fail(PFS_ENOTSUP, "it has settings for recovery or archiving");
     if (pfs_pg_subscriptions_are_stored(c))
         return pfs_fail(PFS_ENOTSUP, "its subscriptions must be disconnected first");
+    if (l->changes_foreign_servers)
+        return pfs_fail(PFS_ENOTSUP, "its foreign servers must be dealt with first");
     return 0;
 }
 

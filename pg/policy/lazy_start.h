@@ -17,7 +17,8 @@
 /* The caller sets the first group of fields. A zeroed struct needn't be released. */
 struct pfs_pg_lazy_start {
     const struct pfs_pg_settings *given;
-    bool is_kept; /* the branch outlives its server */
+    bool changes_foreign_servers; /* Postgres must first run in single-user mode for them */
+    bool is_kept;                 /* the branch outlives its server */
 
     bool is_required;
     off_t earlier_marks_bytes; /* size of PFS_PG_LAZY_MARK before this start */

@@ -104,7 +104,7 @@ int pfs_pg_outage_read(FILE *f, struct pfs_pg_outage *o)
         waiting = *at && !at[1] ? *at : '\0';
     }
     free(arg);
-    o->spec = (struct pfs_pg_spec){.role = PFS_PG_ORIGINAL};
+    o->spec = (struct pfs_pg_spec){0};
     for (unsigned i = 0; i < o->settings.n && !o->spec.is_recorded; i++) {
         pfs_pg_spec_read(&o->spec, o->settings.all[i]);
         o->first_given = o->spec.is_recorded ? i + 1 : 0;

@@ -6,6 +6,7 @@
 #include "pg/cluster/admission.h"
 #include "pg/cluster/commits.h"
 #include "pg/cluster/debian_successor.h"
+#include "pg/cluster/role_of_data.h"
 
 #define HEALTH(state, ...)     ((struct pfs_production_health){state, pfs_path(__VA_ARGS__)})
 #define VERDICT(state, record) ((struct pfs_production_verdict){state, record})
@@ -58,9 +59,9 @@ static struct pfs_path data_path(const struct pfs_mount_facts *m, const char *pg
 
 static enum pfs_production_server kind_of(const char *data, const struct pfs_pg_spec *spec)
 {
-    if (spec->manager == PFS_PG_BY_ON_REQUEST || spec->manager == PFS_PG_BY_GATEWAY)
+    if (pfs_pg_spec_is_by(spec, PFS_PG_BY_ON_REQUEST))
         return PFS_RUNS_ON_REQUEST;
-    if (spec->role == PFS_PG_COPY || spec->manager == PFS_PG_BY_COMMAND)
+    if (spec->role == PFS_PG_COPY)
         return PFS_RUNS_COPY;
     return pfs_exists(data, "standby.signal") ? PFS_RUNS_STANDBY : PFS_RUNS_ORIGINAL;
 }
@@ -78,6 +79,8 @@ static int visit(void *ctx, const char *pgdata)
     if (!server.ready) /* until then, its files may describe the previous server */
         return 0;
     err = pfs_pg_last_spec(data.s, &spec);
+    if (!err && !spec.role)
+        err = pfs_pg_data_role(data.s, &spec.role);
     if (err)
         return err;
     kind = kind_of(data.s, &spec);

@@ -1,25 +1,18 @@
 #include "pg/policy/subscriptions.h"
 
-#include <ctype.h>
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
-#include "base/cancel.h"
 #include "base/embed.h"
 #include "base/human_text.h"
 #include "base/notice.h"
-#include "fs/postgres/markers.h"
+#include "pg/cluster/config_values.h"
+#include "pg/cluster/database_files.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/pending_timeline.h"
+#include "pg/cluster/single_user.h"
 
 #define SUBSCRIPTION_OID 6100
-#define EXTENSION_OID    3079
-#define NAME_BYTES       64
-#define MESSAGE_BYTES    600
 
 /* --- statements; each is one line ------------------------------------------------------------- */
 
@@ -93,14 +86,6 @@ static const char disable_pglogical[] = IF_PGLOGICAL(
 
 /* clang-format on */
 
-/* Left out are those whose DROP DATABASE was interrupted, and template0 as initdb has made it. */
-#define DATABASE "database:"
-static const char list_databases[] =
-    "select '" DATABASE "' || oid || ':' || encode(namesend(datname), 'hex') "
-    "from pg_database "
-    "where datconnlimit <> -2 and datname <> current_database() "
-    "and (datname <> 'template0' or datallowconn)\n";
-
 /* Those whose subscriptions are about to be disconnected. */
 #define SUBSCRIBER "subscriber:"
 static const char list_subscribers[] =
@@ -109,165 +94,23 @@ static const char list_subscribers[] =
 
 PFS_EMBED(pfs_advance_sequences, "pg/policy/advance_sequences.sql");
 
-/* --- single-user mode ------------------------------------------------------------------------- */
+/* --- running them ----------------------------------------------------------------------------- */
 
-struct job {
-    const struct pfs_pg_cluster *cluster;
-    const struct pfs_pg_settings *settings;
-    const char *failure; /* the title of Postgres's message */
-};
-
-/* Postgres may end with 0 after a signal, so the last statement shows that all have run. */
-#define DONE "all statements have run"
-
-static int outcome(const struct job *j, const struct pfs_child *child)
+static bool may_have_pglogical(const struct pfs_pg_cluster *c, const char *dir)
 {
-    const size_t len = strlen(child->err_text);
-    const char *tail = child->err_text + (len > MESSAGE_BYTES ? len - MESSAGE_BYTES : 0);
-
-    if (child->status <= 0 && strstr(child->out_text, DONE))
-        return 0;
-    if (pfs_is_canceled())
-        return pfs_fail(PFS_ECANCELED, "interrupted");
-    return pfs_fail_lines(PFS_EIO, j->failure, tail);
-}
-
-/* Recover the cluster if necessary, and run statements in a database, even one that allows no
- * connections. After success the caller frees *output, unless that is NULL. */
-static int run_single(const struct job *j, const char *database, const char *sql, char **output)
-{
-    /* Only a prepared transaction can have a lock, and nobody would end it. Nor would a standby
-     * ever confirm a commit. */
-    static const char *const ours[] = {"exit_on_error=on",
-                                       "search_path=",
-                                       "client_encoding=SQL_ASCII",
-                                       "default_transaction_read_only=off",
-                                       "statement_timeout=0",
-                                       "lock_timeout=1s",
-                                       "synchronous_standby_names=",
-                                       "huge_pages=off",
-                                       "session_preload_libraries=",
-                                       "local_preload_libraries=",
-                                       "log_destination=stderr",
-                                       "log_statement=none",
-                                       "log_min_error_statement=panic"};
-    enum { OURS = sizeof(ours) / sizeof(*ours) };
-    const struct pfs_pg_cluster *c = j->cluster;
-    const struct pfs_path program = pfs_path("%s/postgres", c->bindir);
-    const struct pfs_path config = pfs_path("config_file=%s", c->config);
-    /* The configuration may name the directory of the cluster that this one has replaced. */
-    const struct pfs_path data = pfs_path("data_directory=%s", c->data);
-    const char *args[11 + 2 * (PFS_PG_SETTINGS_MAX + OURS)] = {program.s, "--single", "-D",
-                                                               c->data,   "-c",       config.s};
-    struct pfs_child child = {.args = args,
-                              .dir = "/",
-                              .in = memfd_create("statements", MFD_CLOEXEC),
-                              .out = PFS_CHILD_CAPTURE,
-                              .err = PFS_CHILD_CAPTURE,
-                              .fourth = c->sandbox.pin,
-                              .group = PFS_CHILD_OWN_SESSION,
-                              .death_signal = SIGKILL, /* during recovery it ignores others */
-                              .cancelable = true};
-    unsigned n = 6;
-    int err;
-
-    for (unsigned i = 0; i < j->settings->n + OURS; i++) {
-        args[n++] = "-c";
-        args[n++] = i < j->settings->n ? j->settings->all[i] : ours[i - j->settings->n];
-    }
-    args[n++] = "-c";
-    args[n++] = data.s;
-    args[n++] = "--";
-    args[n] = database;
-    if (child.in < 0 || dprintf(child.in, "%sselect '" DONE "'\n", sql) < 0 ||
-        lseek(child.in, 0, SEEK_SET) != 0)
-        err = pfs_fail_errno(errno, "writing statements for Postgres");
-    else
-        err = pfs_pg_owner_start(c, pfs_pg_server_stale_pid(c).s, &child);
-    if (child.in >= 0)
-        close(child.in);
-    if (err || (err = pfs_child_wait(&child)))
-        return err;
-    err = outcome(j, &child);
-    if (!err && output && !(*output = strdup(child.out_text)))
-        err = pfs_fail(PFS_ENOMEM, "out of memory");
-    pfs_child_release(&child);
-    return err;
-}
-
-/* Each of the databases that initdb makes may have been dropped. The first failure is reported. */
-static int run_anywhere(const struct job *j, const char *sql, char **output)
-{
-    int err = run_single(j, "template1", sql, output);
-    const struct pfs_error why = pfs_err_save();
-
-    if (err != PFS_EIO)
-        return err;
-    if (run_single(j, "postgres", sql, output) == 0 || run_single(j, "template0", sql, output) == 0)
-        return 0;
-    return pfs_err_restore(err, &why);
-}
-
-/* Saves a run of Postgres for most databases. After a shutdown, pg_extension's file has all rows.
- * If VACUUM FULL or a tablespace has moved them, the file is empty or gone: then it may. */
-static bool may_have_pglogical(const struct pfs_pg_cluster *c, unsigned long database)
-{
-    static const char name[] = "pglogical";
-    char pages[65536];
-    size_t len = 0;
-    FILE *f;
-
-    pfs_pg_owner_begin(c);
-    if (pfs_pg_read_as_owner(c->data, pfs_path("base/%lu/%d", database, EXTENSION_OID).s, &f) ==
-        0) {
-        len = fread(pages, 1, sizeof(pages), f);
-        len = feof(f) ? len : 0;
-        fclose(f);
-    }
-    pfs_pg_owner_end();
-    return len == 0 || memmem(pages, len, name, sizeof(name));
-}
-
-/* Find the next object with this label in a listing. Returns its oid, or 0. */
-static unsigned long next_listed(const char **at, const char *label, char name[NAME_BYTES])
-{
-    char *end = *at ? strstr(*at, label) : NULL;
-    const unsigned long oid = end ? strtoul(end + strlen(label), &end, 10) : 0;
-    unsigned len = 0;
-
-    if (!oid)
-        return 0;
-    for (end += *end == ':'; len < NAME_BYTES - 1 && isxdigit((unsigned char)*end) && end[1];
-         end += 2)
-        name[len++] = (char)strtoul((char[]){end[0], end[1], '\0'}, NULL, 16);
-    name[len] = '\0';
-    *at = end;
-    return oid;
-}
-
-static int advance_sequences(const struct job *j, const char *database)
-{
-    struct pfs_path line = pfs_path("%s", pfs_advance_sequences);
-
-    for (char *at = line.s; (at = strchr(at, '\n')) && at[1];)
-        *at = ' ';
-    return run_single(j, database, line.s, NULL);
+    return pfs_pg_database_may_have_extension(c, dir, "pglogical");
 }
 
 /* Run `shared` once, and `each` in every database with pglogical. Either may be "". Then advance
  * the sequences of any subscribers that `shared` has listed. */
-static int run_everywhere(const struct job *j, const char *shared, const char *each)
+static int run_everywhere(const struct pfs_pg_single *j, const char *shared, const char *each)
 {
-    char *output = NULL, name[NAME_BYTES];
-    unsigned long oid;
-    int err =
-        run_anywhere(j, pfs_path("%s%s%s", shared, each, *each ? list_databases : "").s, &output);
+    const struct pfs_path advance = pfs_pg_single_line(pfs_advance_sequences);
+    char *output = NULL, name[PFS_PG_NAME_BYTES];
+    int err = pfs_pg_single_everywhere(j, shared, each, may_have_pglogical, &output);
 
-    for (const char *at = output; !err && (oid = next_listed(&at, DATABASE, name));)
-        if (may_have_pglogical(j->cluster, oid))
-            err = run_single(j, name, each, NULL);
-    for (const char *at = output; !err && next_listed(&at, SUBSCRIBER, name);)
-        err = advance_sequences(j, name);
+    for (const char *at = output; !err && pfs_pg_single_next(&at, SUBSCRIBER, name);)
+        err = pfs_pg_single_run(j, name, advance.s, NULL);
     free(output);
     return err;
 }
@@ -303,6 +146,11 @@ bool pfs_pg_subscriptions_are_stored(const struct pfs_pg_cluster *c)
     return !empty;
 }
 
+bool pfs_pg_subscriptions_may_exist(const struct pfs_pg_cluster *c)
+{
+    return pfs_pg_subscriptions_are_stored(c) || pfs_pg_any_database(c, may_have_pglogical);
+}
+
 /* Postgres extends a table's file before it logs a row there, and a branch has all writes in their
  * order. So an empty file means no rows, unless the WAL is from a server that was further on. */
 static bool may_have_built_in(const struct pfs_pg_cluster *c)
@@ -332,8 +180,8 @@ static bool has_servers(const struct pfs_pg_cluster *c)
 int pfs_pg_subscriptions_disconnect(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
                                     unsigned kinds)
 {
-    const struct job j = {c, s,
-                          "the original's subscriptions could not be disconnected; Postgres said:"};
+    const struct pfs_pg_single j = {
+        c, s, "the original's subscriptions could not be disconnected; Postgres said:"};
     const bool built_in = (kinds & PFS_PG_BUILT_IN) && may_have_built_in(c);
     const bool pglogical = kinds & PFS_PG_PGLOGICAL;
     int err = built_in ? pfs_pg_append_as_owner(c, PFS_PG_DISCONNECTED, "") : 0;
@@ -357,25 +205,19 @@ bool pfs_pg_subscriptions_are_disconnected(const char *data)
     return pfs_exists(data, PFS_PG_DISCONNECTED) || pfs_exists(data, PFS_PG_DISCONNECTED_PGLOGICAL);
 }
 
-/* The mark goes first: if this is cut short, a start as a copy disconnects them again. */
 int pfs_pg_subscriptions_reconnect(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s)
 {
-    const struct job j = {c, s,
-                          "the subscriptions could not be reconnected (to do without them, "
-                          "remove " PFS_PG_DISCONNECTED
-                          "* from the data directory); Postgres said:"};
+    const struct pfs_pg_single j = {
+        c, s,
+        "the subscriptions could not be reconnected (to do without them, "
+        "remove " PFS_PG_DISCONNECTED "* from the data directory); Postgres said:"};
     bool built_in, pglogical;
     int err;
 
-    if ((err = pfs_pg_remove_as_owner(c, PFS_PG_MARK_COPY)) ||
-        (err = pfs_check_exists(c->data, PFS_PG_DISCONNECTED, &built_in)) ||
+    if ((err = pfs_check_exists(c->data, PFS_PG_DISCONNECTED, &built_in)) ||
         (err = pfs_check_exists(c->data, PFS_PG_DISCONNECTED_PGLOGICAL, &pglogical)) ||
         (!built_in && !pglogical))
         return err;
-    /* A standby gets them from its primary, and a user's recovery isn't ours to run. */
-    if (pfs_exists(c->data, "standby.signal") ||
-        (pfs_exists(c->data, "recovery.signal") && !pfs_pg_timeline_is_pending(c->data)))
-        return 0;
     err = run_everywhere(
         &j, pfs_path("%s%s", reconnect_built_in, has_servers(c) ? strings_to_servers : "").s,
         pglogical ? reconnect_pglogical : "");
@@ -384,15 +226,35 @@ int pfs_pg_subscriptions_reconnect(const struct pfs_pg_cluster *c, const struct 
     return err ? err : pfs_pg_remove_as_owner(c, PFS_PG_DISCONNECTED_PGLOGICAL);
 }
 
-int pfs_pg_subscriptions_disable(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
-                                 unsigned kinds)
+static int find_kinds(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
+                      unsigned *kinds)
 {
-    const struct job j = {c, s, "the subscriptions could not be disabled; Postgres said:"};
-    char *output = NULL, name[NAME_BYTES];
-    int err = kinds & PFS_PG_BUILT_IN ? run_anywhere(&j, disable_built_in, &output) : 0;
+    json_t *values = NULL;
+    const int err = pfs_pg_values_read(c, s, &values);
 
-    for (const char *at = output; !err && next_listed(&at, DISABLED, name);)
+    *kinds = pfs_pg_subscriptions_are_stored(c) ? PFS_PG_BUILT_IN : 0;
+    if (!err && strstr(pfs_pg_value(values, "shared_preload_libraries", ""), "pglogical"))
+        *kinds |= PFS_PG_PGLOGICAL;
+    json_decref(values);
+    return err;
+}
+
+int pfs_pg_subscriptions_disable(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
+                                 unsigned *disabled)
+{
+    const struct pfs_pg_single j = {c, s,
+                                    "the subscriptions could not be disabled; Postgres said:"};
+    char *output = NULL, name[PFS_PG_NAME_BYTES];
+    unsigned kinds;
+    int err = find_kinds(c, s, &kinds);
+
+    *disabled = kinds & PFS_PG_PGLOGICAL;
+    if (!err && (kinds & PFS_PG_BUILT_IN))
+        err = pfs_pg_single_everywhere(&j, disable_built_in, "", NULL, &output);
+    for (const char *at = output; !err && pfs_pg_single_next(&at, DISABLED, name);) {
         pfs_notice("disabling the subscription %s", pfs_shown(name));
+        *disabled |= PFS_PG_BUILT_IN;
+    }
     free(output);
     return err || !(kinds & PFS_PG_PGLOGICAL) ? err : run_everywhere(&j, "", disable_pglogical);
 }

@@ -29,18 +29,20 @@ int pfs_pg_subscriptions_disconnect(const struct pfs_pg_cluster *c, const struct
 /* Whether the cluster may have subscriptions that were disconnected. */
 bool pfs_pg_subscriptions_are_disconnected(const char *data);
 
-/* Make the cluster an original again: reconnect the subscriptions that are still disconnected.
+/* Reconnect the subscriptions that are still disconnected, as they were.
  * Errors: those of pfs_pg_subscriptions_disconnect(). */
 int pfs_pg_subscriptions_reconnect(const struct pfs_pg_cluster *c,
                                    const struct pfs_pg_settings *s) PFS_MUST_USE;
 
-/* Disable all subscriptions of these kinds, in a cluster on which no server runs. Unlike
- * disconnected ones, they stay so until the user enables them. A notice names each built-in one.
- * Errors: those of pfs_pg_subscriptions_disconnect(). */
+/* Disable all subscriptions, in a cluster on which no server runs. Unlike disconnected ones, they
+ * stay so until the user enables them. A notice names each built-in one. *disabled: the kinds of
+ * which any may have been enabled. Errors: those of pfs_pg_subscriptions_disconnect(). */
 int pfs_pg_subscriptions_disable(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
-                                 unsigned kinds) PFS_MUST_USE;
+                                 unsigned *disabled) PFS_MUST_USE;
 
 /* Whether the stored file of pg_subscription may have rows. */
 bool pfs_pg_subscriptions_are_stored(const struct pfs_pg_cluster *c);
+/* Whether it may, or a database may have pglogical. Runs no program. */
+bool pfs_pg_subscriptions_may_exist(const struct pfs_pg_cluster *c);
 
 #endif

@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/path.h"
 #include "pg/cluster/owner.h"
+#include "pg/cluster/role_of_data.h"
 #include "pg/policy/keep_warm.h"
 
 static int is_config(const struct dirent *entry)
@@ -143,6 +144,8 @@ int pfs_pg_config_hand_down(const struct pfs_pg_cluster *from, const struct pfs_
     if (!err)
         err = pfs_exists(from->data, PFS_PG_WARM_SETTING) ? copy_file(&h, PFS_PG_WARM_SETTING)
                                                           : remove_if_gone(&h, PFS_PG_WARM_SETTING);
+    if (!err) /* the primary may have changed its role since the standby was made */
+        err = pfs_pg_role_file_set(to, pfs_exists(from->data, PFS_PG_ROLE_FILE));
     if (err || !has_conf_d(from))
         return err;
     pfs_pg_owner_begin(to);

@@ -14,6 +14,7 @@
 #include "net/address.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/pending_timeline.h"
+#include "pg/policy/archive_status.h"
 #include "pg/replica/replication_access.h"
 
 #define AUTO_CONF "postgresql.auto.conf"
@@ -161,30 +162,6 @@ static int check_state(const struct pfs_pg_cluster *c)
     return 0;
 }
 
-/* Mark pending WAL files as archived here: the primary archives them. */
-static int leave_archiving(const struct pfs_pg_cluster *c)
-{
-    const struct pfs_path path = pfs_path("%s/pg_wal/archive_status", c->data);
-    const struct dirent *entry;
-    DIR *dir;
-    int err;
-
-    pfs_pg_owner_begin(c);
-    dir = opendir(path.s);
-    while (dir && (errno = 0, entry = readdir(dir))) {
-        const char *name = entry->d_name, *end = strstr(name, ".ready");
-
-        if (end && renameat(dirfd(dir), name, dirfd(dir),
-                            pfs_path("%.*s.done", (int)(end - name), name).s) != 0)
-            break;
-    }
-    err = errno && errno != ENOENT ? pfs_fail_errno(errno, "%s", path.s) : 0;
-    if (dir)
-        closedir(dir);
-    pfs_pg_owner_end();
-    return err;
-}
-
 int pfs_pg_replica_prepare(const struct pfs_pg_cluster *c,
                            const struct pfs_pg_replica_record *record)
 {
@@ -197,7 +174,7 @@ int pfs_pg_replica_prepare(const struct pfs_pg_cluster *c,
     if (!err)
         err = pfs_pg_append_as_owner(c, "standby.signal", "");
     if (!err)
-        err = leave_archiving(c);
+        err = pfs_pg_archive_leave(c);
     return err ? err : pfs_pg_replica_record_write(c, record);
 }
 

@@ -5,16 +5,19 @@
 #include <string.h>
 
 #include "base/json.h"
+#include "base/json_fields.h"
 #include "pg/cluster/owner.h"
 #include "pg/policy/outage.h"
 #include "pg/replica/pg_replica.h"
 #include "pg/replica/renewal_due.h"
 
-struct pfs_pg_replica_record pfs_pg_replica_record(const char *source,
-                                                   enum pfs_pg_instance_manager owner)
+struct pfs_pg_replica_record pfs_pg_replica_record(const char *source, const char *owner)
 {
-    return (struct pfs_pg_replica_record){
-        .source = pfs_path("%s", source), .owner = owner, .renewal.after_ns = PFS_PG_RENEW_NEVER};
+    struct pfs_pg_replica_record record = {.source = pfs_path("%s", source),
+                                           .renewal.after_ns = PFS_PG_RENEW_NEVER};
+
+    PFS_SET_TEXT(record.owner, owner ? owner : PFS_PG_BY_USER);
+    return record;
 }
 
 static int read_old_format(const struct pfs_pg_cluster *c, struct pfs_pg_replica_record *out)
@@ -29,7 +32,7 @@ static int read_old_format(const struct pfs_pg_cluster *c, struct pfs_pg_replica
         out->renewal = (struct pfs_pg_renewal_options){after_ns, ends_idle != 0};
     if (!err)
         err = pfs_pg_outage_of_last_start(c->data, &last);
-    out->owner = last.spec.manager;
+    PFS_SET_TEXT(out->owner, pfs_pg_spec_manager(&last.spec));
     if (!err && last.spec.mode == PFS_PG_STANDBY) { /* otherwise it is still the primary's */
         const char *port = pfs_pg_settings_find(&last.settings, "port");
 
@@ -43,7 +46,7 @@ static int read_old_format(const struct pfs_pg_cluster *c, struct pfs_pg_replica
 
 static int decode(const json_t *j, struct pfs_pg_replica_record *out)
 {
-    out->owner = pfs_pg_manager_of_word(pfs_json_string(j, "owner"));
+    PFS_SET_TEXT(out->owner, pfs_json_string(j, "owner"));
     out->port = (unsigned)pfs_json_uint(j, "port");
     out->bindir = pfs_path("%s", pfs_json_string(j, "bindir"));
     if (pfs_json_uint(j, "renew_after_ns"))
@@ -76,10 +79,10 @@ int pfs_pg_replica_record_read(const struct pfs_pg_cluster *c, struct pfs_pg_rep
 int pfs_pg_replica_record_write(const struct pfs_pg_cluster *c,
                                 const struct pfs_pg_replica_record *record)
 {
-    json_t *j = json_pack("{s:s, s:i, s:o, s:o, s:b}", "owner", pfs_pg_manager_word(record->owner),
-                          "port", (int)record->port, "bindir", pfs_json_text(record->bindir.s),
-                          "settings", pfs_pg_settings_to_json(&record->settings),
-                          "end_idle_sessions", record->renewal.ends_idle);
+    json_t *j = json_pack("{s:s, s:i, s:o, s:o, s:b}", "owner", record->owner, "port",
+                          (int)record->port, "bindir", pfs_json_text(record->bindir.s), "settings",
+                          pfs_pg_settings_to_json(&record->settings), "end_idle_sessions",
+                          record->renewal.ends_idle);
     char *line, *text = NULL;
     int err;
 
@@ -107,7 +110,7 @@ int pfs_pg_replica_record_update(struct pfs_pg_replica_record *record,
     if (*missing.s)
         *notice = pfs_path("The replica %s its earlier --set values for %s.",
                            *keeps_settings ? "keeps" : "no longer has", missing.s);
-    record->owner = given->manager;
+    PFS_SET_TEXT(record->owner, given->needs.manager ? given->needs.manager : PFS_PG_BY_USER);
     if (given->port)
         record->port = given->port;
     if (given->bindir && !realpath(given->bindir, record->bindir.s))

@@ -22,17 +22,17 @@ struct pfs_pg_renewal_options {
 };
 
 struct pfs_pg_replica_record {
-    struct pfs_path source; /* the name of the primary's branch; "": this isn't a replica */
-    enum pfs_pg_instance_manager owner;
-    unsigned port;          /* 0: the user has given none */
-    struct pfs_path bindir; /* "": the user has given none */
+    struct pfs_path source;         /* the name of the primary's branch; "": this isn't a replica */
+    char owner[PFS_PG_LABEL_BYTES]; /* the label of its manager (pg/cluster/spec.h) */
+    unsigned port;                  /* 0: the user has given none */
+    struct pfs_path bindir;         /* "": the user has given none */
     struct pfs_pg_settings settings;
     struct pfs_pg_renewal_options renewal;
 };
 
-/* A record without a port or settings, whose replica isn't renewed by a watcher. */
-struct pfs_pg_replica_record pfs_pg_replica_record(const char *source,
-                                                   enum pfs_pg_instance_manager owner);
+/* A record without a port or settings, whose replica isn't renewed by a watcher. owner: NULL
+ * for PFS_PG_BY_USER. */
+struct pfs_pg_replica_record pfs_pg_replica_record(const char *source, const char *owner);
 /* Read a cluster's record. Ownership: the caller releases out->settings, even after an error. */
 int pfs_pg_replica_record_read(const struct pfs_pg_cluster *c,
                                struct pfs_pg_replica_record *out) PFS_MUST_USE;

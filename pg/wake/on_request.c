@@ -177,7 +177,8 @@ int pfs_pg_on_request(const struct pfs_pg_on_request *r)
         (err = pfs_pg_proxy_create(fd, &proxy)))
         return err;
     hold_back_silent_clients(fd);
-    r->options->manager = PFS_PG_BY_ON_REQUEST;
+    r->options->needs = (struct pfs_pg_needs){
+        .manager = PFS_PG_BY_ON_REQUEST, .is_relayed = true, .dies_with_parent = true};
     pfs_cancel_on_signals();
     err = wait_for_clients(r, fd, proxy);
     pfs_pg_proxy_destroy(proxy);

@@ -84,7 +84,7 @@ grep -n 'PFS_ARGS("mount.pagefs"' "${product[@]}" | fault 'only mount_launch.c l
 # The exceptions move existing files, or put links, sockets, directories, objects or WAL in place.
 movers='beneath|io_posix|dir_store|rawlog|segment_pool|handover_dir|spare_fds|node_table_volume'
 movers+='|registry_format|unsent_dirs|cluster_links|unlogged|import_backup|transfer|pg_replica'
-movers+='|slot_handover|follow|wal_spool|first_cluster|conversion|scratch_databases'
+movers+='|slot_handover|follow|wal_spool|first_cluster|conversion|scratch_databases|archive_status'
 grep -nE '\b(pfs_beneath_)?rename(at2?)?\(([^2)]|$)' "${product[@]}" |
     grep -vE "^[^:]*/(replace_file|$movers)\.[ch]:" |
     fault 'only base/replace_file.c replaces a file by renaming a draft'

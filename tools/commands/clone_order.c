@@ -258,13 +258,18 @@ static void print_backup_result(enum clone_purpose purpose, const char *from, co
 }
 
 /* The whole path of mount.pagefs is shown, since sbin isn't in an ordinary user's PATH. */
-static void print_next_steps(const char *volume)
+static void print_next_steps(const char *volume, bool is_original)
 {
-    printf("It is the same volume as the original: don't write to both. To use it:\n"
+    printf("%s To use it:\n"
            "    %s %s DIR\n"
            "    pagefs pg start -V DIR BRANCH\n"
-           "For a project of `pagefs dev`, see FILES in pagefs-dev(8).\n",
-           pfs_shell_word(pfs_mount_program().s).s, pfs_shell_word(volume).s);
+           "%sFor a project of `pagefs dev`, see FILES in pagefs-dev(8).\n",
+           is_original ? "It replaces the original: don't write to both."
+                       : "Its clusters are copies, which leave production alone.",
+           pfs_shell_word(pfs_mount_program().s).s, pfs_shell_word(volume).s,
+           is_original ? ""
+                       : "If the original is lost, add --original to that start. For another\n"
+                         "starter, first run `pagefs branch set -V DIR BRANCH --original`.\n");
 }
 
 static void tell_result(struct clone_order *o, const char *from, const json_t *reply, bool in)
@@ -349,9 +354,13 @@ static int clone_volume(struct clone_order *o, const char *from, const char *to)
     if (o->json)
         return cmd_print_json(o->argv, reply, false);
     if (!o->quiet && o->purpose == CLONE_RESTORE && in)
-        print_next_steps(to);
+        print_next_steps(to, o->flags & PFS_CLONE_ORIGINAL);
     else if (!o->quiet && in)
         printf("It is the same volume: don't write to both. mount.pagefs %s DIR\n", pfs_shown(to));
+    if (!o->quiet && !(o->flags & (PFS_CLONE_MOVE | PFS_CLONE_ORIGINAL)) &&
+        (o->purpose == CLONE_RESTORE ? !in : o->purpose == CLONE_ANY && in))
+        puts("Its clusters are copies. If one replaces its original: pagefs pg start BRANCH "
+             "--original");
     json_decref(reply);
     return CMD_OK;
 }

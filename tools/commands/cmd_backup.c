@@ -110,7 +110,7 @@ static int run_verify(const struct cmd *cmd, int argc, char **argv)
 static int run_restore(const struct cmd *cmd, int argc, char **argv)
 {
     struct clone_order o = {.argv = argv, .purpose = CLONE_RESTORE, .keep.keep_ns = UINT64_MAX};
-    bool force = false;
+    bool force = false, original = false;
     const struct pfs_option options[] = {
         GENERATION(&o, "restore this generation, instead of the newest state"),
         {"options", 'o', "OPTIONS", "options of STORE; if DESTINATION is a store, of that",
@@ -119,6 +119,9 @@ static int run_restore(const struct cmd *cmd, int argc, char **argv)
          .text = &o.from_options},
         FORCE(&force,
               "replace the volume, or a copy of it, if DESTINATION is a store that has one"),
+        {"original", 0, NULL,
+         "the original is lost, and this replaces it: it archives and runs jobs",
+         .flag = &original},
         CMD_JSON(&o.json),
         QUIET(&o),
         {0}};
@@ -126,7 +129,7 @@ static int run_restore(const struct cmd *cmd, int argc, char **argv)
 
     if (code < 0)
         code = check_store(cmd, argv, argv[optind]);
-    o.flags = force ? PFS_CLONE_FORCE : 0;
+    o.flags = (force ? PFS_CLONE_FORCE : 0) | (original ? PFS_CLONE_ORIGINAL : 0);
     return code >= 0 ? code : cmd_clone_copy(cmd, &o, argv[optind], argv[optind + 1]);
 }
 
@@ -157,7 +160,7 @@ static const struct cmd list = {
 static const struct cmd verify = {
     .name = "backup verify",
     .summary = "read a whole backup, and check that it is intact",
-    .usage = "STORE [--generation N] [OPTION...]",
+    .usage = "STORE [--generation N] [--original] [OPTION...]",
     .help = "Read all generations of a backup. Damaged and missing objects are recorded, and\n"
             "the next backup sends them again.\n" STORES,
     .asks_store = true,
@@ -167,10 +170,10 @@ static const struct cmd verify = {
 static const struct cmd restore = {
     .name = "backup restore",
     .summary = "make a volume from a backup",
-    .usage = "STORE DESTINATION [--generation N] [OPTION...]",
+    .usage = "STORE DESTINATION [--generation N] [--original] [OPTION...]",
     .help = "Make a volume from the backup in STORE. DESTINATION is an empty or new directory,\n"
-            "or an empty place in a store. It is the same volume as the one that was backed\n"
-            "up: write to only one of the two.\n" STORES,
+            "or an empty place in a store. Its Postgres clusters are copies, which leave\n"
+            "production alone, unless you give --original.\n" STORES,
     .exit_codes = EXIT_CODES,
     .from = CMD_FIRST_OPERAND,
     .asks_store = true,

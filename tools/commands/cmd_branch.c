@@ -293,9 +293,6 @@ static void print_promoted(const struct cmd_output *o)
         printf(". The parent is kept as %s", retired_name);
     puts(".");
     cmd_pg_print_timelines(o->reply, false);
-    if (json_is_false(json_object_get(o->reply, "recovered")))
-        puts("If it has run as a copy, start it with `pagefs pg start`, which reconnects its "
-             "subscriptions.");
 }
 
 static int check_lazy_recoveries(const char *volume, const char *name)
@@ -358,6 +355,9 @@ static void print_set(const struct cmd_output *o)
 
     if (pfs_arg_given(o->request, "protect"))
         add_word(&text, pfs_json_bool(o->request, "protect") ? "protected" : "not protected");
+    if (pfs_arg_given(o->request, "original"))
+        add_word(&text, "holds %s from its server's next start on",
+                 pfs_json_bool(o->request, "original") ? "an original" : "a copy");
     if (pfs_arg_uint(o->request, "expires_ns", &n))
         add_word(&text, n ? "expires %s, at %s" : "never expires", pfs_when(n, pfs_wall_ns()).s,
                  pfs_time(n).s);
@@ -405,7 +405,7 @@ static const struct cmd set = {
     .usage =
         "NAME [--protect | --no-protect] [--expires WHEN]\n"
         "                         [--time SPAN] [--bytes SIZE] [--quota SIZE] [--capacity SIZE]\n"
-        "                         [--purpose WORD [--force]]",
+        "                         [--purpose WORD [--force]] [--original | --copy]",
     .help = "Change the given settings and leave the others.\n",
     CMD_OP(
         "branch.set", .operands = {"name"},
@@ -425,6 +425,10 @@ static const struct cmd set = {
               .field = "capacity_bytes"},
              {"purpose", 0, "WORD", "what it is for; user: lift the rules of another purpose",
               .field = "purpose"},
+             {"original", 0, NULL,
+              "its clusters are originals of their own, which archive and run jobs",
+              .field = "original"},
+             {"copy", 0, NULL, "its clusters are copies", .field = "original", .clears = true},
              {"force", 0, NULL, "change the purpose even of a masked database", .field = "force"},
              {"bytes", 'b', "SIZE", "keep at most this much history: 500M, 50G; none: no limit",
               .field = "keep_bytes"}},

@@ -24,6 +24,7 @@
 #include "pg/cluster/roles.h"
 #include "pg/history/schema_diff.h"
 #include "pg/history/schema_dump.h"
+#include "pg/policy/foreign_servers.h"
 #include "pg/policy/lazy_start.h"
 
 #define ARGS_MAX 256
@@ -137,6 +138,7 @@ static int run_on_copy(struct dev_call *c, struct cmd_rehearsal *r, bool has_scr
                        struct run_locks *locks)
 {
     static const char *const without_libpq[] = {PFS_PG_NO_LIBPQ "=on", NULL};
+    static const char *const with_foreign_servers[] = {PFS_PG_FOREIGN_SERVERS "=on", NULL};
     struct cmd_rehearsal_copy copy = {
         .name = c->name, .conninfo = c->db.url.s, .traits.is_logical = true};
     const char *given = getenv("PGOPTIONS");
@@ -146,8 +148,8 @@ static int run_on_copy(struct dev_call *c, struct cmd_rehearsal *r, bool has_scr
 
     if (r)
         setenv(PFS_PG_LAZY_REDO_VARIABLE, "off", 1);
-    if (r && !r->allows_foreign_servers)
-        c->db.settings = without_libpq;
+    if (r)
+        c->db.settings = r->allows_foreign_servers ? with_foreign_servers : without_libpq;
     c->db.is_for_rehearsal = r != NULL;
     pfs_cancel_on_signals();
     err = make_copy(c, &locks->copy_fd);

@@ -127,7 +127,7 @@ int pfs_dev_pgconf_revert(const struct pfs_pg_cluster *c,
     return pfs_pg_replace_as_owner(c, CONFIG, (char *)change->before.data);
 }
 
-int pfs_dev_pgconf_add_job_settings(const struct pfs_pg_cluster *c, struct pfs_pg_settings *out)
+int pfs_dev_pgconf_add_arming_settings(const struct pfs_pg_cluster *c, struct pfs_pg_settings *out)
 {
     struct pfs_buf text, others;
     struct pfs_dev_spec ours = {0};
@@ -141,8 +141,7 @@ int pfs_dev_pgconf_add_job_settings(const struct pfs_pg_cluster *c, struct pfs_p
     for (const struct pfs_dev_entry *e = ours.entries; !err && e; e = e->next) {
         char value[32];
 
-        if (pfs_dev_setting_starts_jobs(e->subject) &&
-            sscanf(e->value, "%*s = '%31[^']", value) == 1)
+        if (pfs_dev_setting_arms_dump(e->subject) && sscanf(e->value, "%*s = '%31[^']", value) == 1)
             err = pfs_pg_settings_add(out, "%s=%s", e->subject, value);
     }
     pfs_dev_spec_release(&ours);
@@ -165,7 +164,7 @@ bool pfs_dev_pgconf_needs_restart(struct pfs_pg_session *s, const struct pfs_dev
     for (const struct pfs_dev_entry *e = d->entries; e; e = e->next) {
         char context[32];
 
-        if (pfs_dev_setting_starts_jobs(e->subject)) /* it is on the server's command line */
+        if (pfs_dev_setting_arms_dump(e->subject)) /* it is on the server's command line */
             return true;
         if (pfs_pg_sql(s, "select context from pg_settings where lower(name) = $1", e->subject,
                        context, sizeof(context)))

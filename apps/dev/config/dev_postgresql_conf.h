@@ -29,9 +29,9 @@ int pfs_dev_pgconf_revert(const struct pfs_pg_cluster *c,
                           const struct pfs_dev_pgconf_change *change) PFS_MUST_USE;
 void pfs_dev_pgconf_release(struct pfs_dev_pgconf_change *change);
 
-/* Add the written settings that turn scheduled jobs on, so that they override those of a copy. */
-int pfs_dev_pgconf_add_job_settings(const struct pfs_pg_cluster *c,
-                                    struct pfs_pg_settings *out) PFS_MUST_USE;
+/* Add the written settings that turn jobs or foreign servers on, so that they override a copy's. */
+int pfs_dev_pgconf_add_arming_settings(const struct pfs_pg_cluster *c,
+                                       struct pfs_pg_settings *out) PFS_MUST_USE;
 
 /* Whether one of these settings needs a restart of the session's server. Also true if that can't be
  * determined. */

@@ -9,6 +9,7 @@
 #include "base/cancel.h"
 #include "base/clock.h"
 #include "base/notice.h"
+#include "pg/instance/disarm.h"
 
 #define DRAFT    "~load" /* the branch on which a new database is loaded */
 #define DRAFT_NS (86400 * PFS_NS_PER_S)
@@ -139,7 +140,8 @@ static int fill_draft(const struct conforming *c)
 {
     const struct dev_start how = {
         .settings = PFS_ARGS("listen_addresses=", "max_logical_replication_workers=0"),
-        .keeps = PFS_PG_KEEPS_SLOTS | PFS_PG_KEEPS_SUBSCRIPTIONS};
+        .keeps = (c->how->keeps & ~(unsigned)PFS_PG_KEEPS_JOBS) | PFS_PG_KEEPS_SLOTS |
+                 PFS_PG_KEEPS_SUBSCRIPTIONS};
     struct pfs_pg_started at = {0};
     struct pfs_pg_cluster cluster;
     int lock_fd = -1;
@@ -155,6 +157,8 @@ static int fill_draft(const struct conforming *c)
     if (!err)
         err = pfs_dev_apply(&server, &c->described->all);
     pfs_close_quietly(lock_fd);
+    if (!err && pfs_dev_spec_find(&c->described->all, PFS_DEV_KEY_DUMP, NULL))
+        err = pfs_pg_disarm_forget_foreign_servers(&cluster);
     return err ? err : dev_server_stop(c->project, DRAFT);
 }
 

@@ -7,6 +7,7 @@
 
 #include "base/child.h"
 #include "base/notice.h"
+#include "pg/policy/foreign_servers.h"
 
 /* --- filling it ------------------------------------------------------------------------------- */
 
@@ -153,14 +154,17 @@ static bool matches_any(const char *text, const char *const *patterns)
     return *patterns != NULL;
 }
 
-bool pfs_dev_setting_starts_jobs(const char *name)
+bool pfs_dev_setting_arms_dump(const char *name)
 {
     return matches_any(name,
-                       PFS_ARGS("cron.launch_active_jobs", "timescaledb.max_background_workers"));
+                       PFS_ARGS("cron.launch_active_jobs", "timescaledb.max_background_workers",
+                                PFS_PG_FOREIGN_SERVERS));
 }
 
 enum pfs_dev_setting_kind pfs_dev_setting_kind(const char *name, const char *value)
 {
+    if (pfs_dev_setting_arms_dump(name))
+        return PFS_DEV_SETTING_NEEDS_TRUST;
     if (matches_any(name, PFS_ARGS("listen_addresses", "port", "unix_socket_*", "data_directory",
                                    "@(config|hba|ident|external_pid)_file",
                                    "include?(_dir|_if_exists)", "pagefs.*")))
@@ -169,8 +173,6 @@ enum pfs_dev_setting_kind pfs_dev_setting_kind(const char *name, const char *val
         return PFS_DEV_SETTING_HARMLESS;
     if (matches_any(name, PFS_ARGS("*command", "*librar*", "*_path", "*file?(name)", "*_dir*",
                                    "*provider", "*conninfo", "ssl*", "allow_*")))
-        return PFS_DEV_SETTING_NEEDS_TRUST;
-    if (pfs_dev_setting_starts_jobs(name)) /* they may be a dump's */
         return PFS_DEV_SETTING_NEEDS_TRUST;
     /* Only an extension knows what its texts mean: plperl.on_init is code. */
     if (strchr(name, '.') && !matches_any(value, PFS_ARGS("on", "off", "true", "false",

@@ -91,8 +91,8 @@ enum pfs_dev_setting_kind {
 };
 /* Classify a setting. `name` must be in lower case. */
 enum pfs_dev_setting_kind pfs_dev_setting_kind(const char *name, const char *value);
-/* Whether this is one of the settings with which pagefs turns scheduled jobs off. */
-bool pfs_dev_setting_starts_jobs(const char *name);
+/* Whether this setting turns on what pagefs turns off in a dump: jobs or foreign servers. */
+bool pfs_dev_setting_arms_dump(const char *name);
 /* Normalize a setting's name: Work-Mem becomes work_mem. Returns "" if the text isn't a valid
  * name. */
 struct pfs_path pfs_dev_setting_name(const char *text, size_t len);

@@ -192,9 +192,8 @@ static int convert_cluster(const struct pfs_follow *f, const struct pfs_pg_clust
     if (mark.branch != f->branch_id)
         return pfs_fail(PFS_ECHANGED, "branch %s was restored or replaced since", f->branch.s);
     err = pfs_cutover_install_config(f, cluster);
-    for (const char *const *name =
-             PFS_ARGS(PFS_PG_GAPS_FILE, PFS_PG_POSITION_FILE, PFS_PG_SOURCE_FILE);
-         !err && *name; name++)
+    for (const char *const *name = PFS_ARGS(PFS_PG_GAPS_FILE, PFS_PG_POSITION_FILE); !err && *name;
+         name++)
         err = pfs_pg_remove_as_owner(cluster, *name);
     if (!err)
         err = pfs_pg_replace_as_owner(cluster, PFS_PG_CUTOVER_MARK,
@@ -205,10 +204,8 @@ static int convert_cluster(const struct pfs_follow *f, const struct pfs_pg_clust
 /* The server of a run that was killed may be there already. */
 static int start_original(struct pfs_follow *f, struct pfs_cutover_result *out)
 {
-    const struct pfs_pg_options o = {.pgdata = "data",
-                                     .bindir = pfs_follow_bindir(f),
-                                     .original = true,
-                                     .manager = PFS_PG_BY_USER};
+    const struct pfs_pg_options o = {
+        .pgdata = "data", .bindir = pfs_follow_bindir(f), .original = true};
     struct pfs_pg_started started;
 
     pfs_pg_server_inspect(out->cluster.data, &out->server);

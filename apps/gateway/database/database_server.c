@@ -21,6 +21,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "apps/cli/managers.h"
 #include "apps/gateway/database/database_impl.h"
 #include "apps/gateway/replica/replica_set.h"
 #include "apps/gateway/start_settings.h"
@@ -361,13 +362,19 @@ static int spawn(struct pfs_db *db, const struct pfs_db_view *view, const char *
     const char *ancestors[NAMES_MAX];
     const struct pfs_pg_confinement confinement = {ancestors, hidden, kept};
     const enum pfs_pg_mode mode = db->replica ? PFS_PG_STANDBY : PFS_PG_PRIMARY;
-    struct pfs_pg_instance i = {.spec = {PFS_PG_COPY, mode, PFS_PG_BY_GATEWAY},
-                                .cluster = c,
-                                .root = root,
-                                .given = &given,
-                                .confinement = &confinement,
-                                .may_be_lazy = purpose == PFS_DB_TO_PREPARE,
-                                .recovery_bytes = borrow_buffers(db, pfs_pg_recovery_budget())};
+    struct pfs_pg_instance i = {
+        .spec = {.role = PFS_PG_COPY, .mode = mode},
+        /* A replica gets its WAL from the gateway, and is of no use without that. */
+        .needs = {.manager = PFS_PG_BY_GATEWAY,
+                  .is_private = true,
+                  .is_confined = true,
+                  .dies_with_parent = db->replica != NULL},
+        .cluster = c,
+        .root = root,
+        .given = &given,
+        .confinement = &confinement,
+        .may_be_lazy = purpose == PFS_DB_TO_PREPARE,
+        .recovery_bytes = borrow_buffers(db, pfs_pg_recovery_budget())};
     int err;
 
     list_ancestors(db, view->answer, ancestors);

@@ -1,6 +1,7 @@
 /* The setup that a replica's standby server needs, beyond that of an ordinary database's server. */
 #include <stdlib.h>
 
+#include "apps/cli/managers.h"
 #include "apps/gateway/replica/replica_feed.h"
 #include "apps/gateway/replica/replica_set.h"
 #include "pg/replica/pg_replica.h"

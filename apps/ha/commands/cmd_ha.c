@@ -53,7 +53,7 @@ static int parse(const struct cmd *cmd, int argc, char **argv, struct pfs_ha *ha
          .take = cmd_pg_take_setting, .ctx = &ha->settings},
         {"cold", 'c', NULL, "run no standby; only start the server when it is needed",
          .flag = &ha->cold},
-        {"original", 'O', NULL, "run the original, even though the branch isn't the default one",
+        {"original", 'O', NULL, "make the branch's cluster the original, if it is a copy",
          .flag = &ha->original},
         {"initdb", 'i', NULL, "if the branch is empty, make a cluster in DIR/data",
          .flag = &ha->initdb},

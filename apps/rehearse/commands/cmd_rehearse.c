@@ -12,6 +12,7 @@
 #include "fs/client/locate.h"
 #include "pg/cluster/isolation.h"
 #include "pg/history/side.h"
+#include "pg/policy/foreign_servers.h"
 
 static const char list_databases[] =
     "select min(datname), string_agg(datname, ', ' order by datname), count(*) from pg_database "
@@ -57,8 +58,10 @@ static int start_copy(struct call *c, const char *volume, const char *point)
         err = pfs_production_settings_add(&o.settings, &files, &c->traits);
     if (!err)
         err = pfs_pg_settings_append(&o.settings, &c->pg.settings);
-    if (!err && !c->rehearsal.allows_foreign_servers)
-        err = pfs_pg_settings_add(&o.settings, PFS_PG_NO_LIBPQ "=on");
+    if (!err)
+        err = pfs_pg_settings_add(&o.settings, "%s=on",
+                                  c->rehearsal.allows_foreign_servers ? PFS_PG_FOREIGN_SERVERS
+                                                                      : PFS_PG_NO_LIBPQ);
     if (!err)
         err = pfs_pg_sides_recover(&c->side, 1, &o);
     pfs_pg_settings_release(&o.settings);

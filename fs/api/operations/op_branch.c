@@ -60,6 +60,11 @@ static int set_positions(struct pfs_volume *vol, const struct pfs_branch_ref *re
     return err;
 }
 
+static const char *role_word(const struct pfs_catalog *c, const struct pfs_branch_ref *ref)
+{
+    return pfs_catalog_role(c, ref->id).is_original ? "original" : "copy";
+}
+
 static int branch_json(struct pfs_volume *vol, const struct pfs_catalog *c,
                        const struct pfs_branch_ref *ref, json_t **out)
 {
@@ -86,6 +91,8 @@ static int branch_json(struct pfs_volume *vol, const struct pfs_catalog *c,
     pfs_json_set_bool(j, "default", ref->id == c->default_branch);
     pfs_json_set_bool(j, "standby", ref->purpose == PFS_FOR_STANDBY);
     pfs_json_set_text(j, "purpose", pfs_purpose_rules(ref->purpose)->name);
+    pfs_json_set_text(j, "role", role_word(c, ref));
+    pfs_json_set_bool(j, "named_copy", ref->role == PFS_NAMED_COPY);
     pfs_json_set_bool(j, "listed", pfs_purpose_of(ref)->is_listed);
     pfs_json_set_uint(j, "line_id", ref->line ? ref->line : ref->id);
     pfs_json_set_uint(j, "port", ref->port);
@@ -177,6 +184,7 @@ static int describe(struct pfs_volume *vol, const char *name, json_t *answer)
         pfs_json_set_uint(answer, "id", ref->id);
         pfs_json_set_branch(answer, "parent", c, ref->parent);
         pfs_json_set_lsn(answer, "fork", ref->fork);
+        pfs_json_set_text(answer, "role", role_word(c, ref));
     }
     pfs_volume_catalog_put(vol, c);
     return err;
@@ -388,6 +396,22 @@ static int promote(struct pfs_node *node, const json_t *request, json_t *answer)
     return err;
 }
 
+/* Prepare a branch as a promotion does, but leave all names as they are. */
+static int begin_timeline(struct pfs_node *node, const json_t *request, json_t *answer)
+{
+    struct pfs_volume *vol = node->volume;
+    const char *name = pfs_arg_text(request, "name"), *after = pfs_arg_text(request, "after");
+    struct pfs_point head;
+    int err = pfs_arg_point(vol, request, "name", &head);
+
+    if (!err)
+        err = pfs_branch_rewind(vol, name, after,
+                                pfs_rewind_effects(vol, after ? after : name, &head, answer));
+    if (!err)
+        pfs_branches_open_rewound(vol, name);
+    return err;
+}
+
 /* Complete a fail-over. */
 static int succeed(struct pfs_node *node, const json_t *request, json_t *answer)
 {
@@ -498,6 +522,9 @@ const struct pfs_operation pfs_branch_operations[] = {
      .role = PFS_MAY_READ},
     {"branch.promote", promote, .takes = PFS_TAKES_AND_PARENT, .fields = {NAME, {"keep_as"}},
      .role = PFS_MAY_MANAGE, .compute = {{"name keep_as", PFS_ALTERS | PFS_REPLACES, "keep_as"}}},
+    {"branch.begin_timeline", begin_timeline, .takes = PFS_TAKES_BRANCH,
+     .fields = {NAME, {"after"}}, .role = PFS_MAY_MANAGE,
+     .compute = {{"name after", PFS_ALTERS}}},
     {"branch.succeed", succeed, .fields = {{"id", PFS_FIELD_COUNT}, {"heir", PFS_FIELD_COUNT}},
      .role = PFS_MAY_MANAGE, .compute = {{"id heir", PFS_SUCCEEDS}}},
     {"branch.archive", archive, .takes = PFS_TAKES_BRANCH, .fields = {NAME},
@@ -511,10 +538,10 @@ const struct pfs_operation pfs_branch_operations[] = {
                 {"capacity_bytes", PFS_FIELD_BYTES}, {"rewound", PFS_FIELD_BOOL},
                 {"standby", PFS_FIELD_BOOL}, {"purpose"}, {"warm_pgdata"},
                 {"warm_bytes", PFS_FIELD_BYTES}, {"port", PFS_FIELD_COUNT},
-                {"force", PFS_FIELD_BOOL}},
+                {"force", PFS_FIELD_BOOL}, {"original", PFS_FIELD_BOOL}},
      .role = PFS_MAY_MANAGE,
      .compute = {{"name rewound warm_pgdata warm_bytes port"},
-                 {"name expires_ns standby purpose", PFS_ALTERS}},
+                 {"name expires_ns standby purpose original", PFS_ALTERS}},
      .grant = {PFS_GRANT_DELETE, "name expires_ns"},
      .token = {PFS_TOKEN_DELETE, "set when a branch expires", "name expires_ns", .branch = "name",
                .repeats = true}},

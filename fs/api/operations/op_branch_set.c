@@ -86,6 +86,8 @@ int pfs_op_branch_set(struct pfs_volume *vol, const json_t *request)
         return pfs_fail(PFS_EINVAL, "'port' must be at most %d", UINT16_MAX);
     in.port = (uint32_t)pfs_json_uint(request, "port");
     what |= pfs_arg_given(request, "port") ? PFS_BRANCH_SET_PORT : 0;
+    in.role = pfs_json_bool(request, "original") ? PFS_NAMED_ORIGINAL : PFS_NAMED_COPY;
+    what |= pfs_arg_given(request, "original") ? PFS_BRANCH_SET_ROLE : 0;
     err = change_purpose(request, &in, &what);
     if (!err)
         err = read_warm(request, &in.warm, &what);

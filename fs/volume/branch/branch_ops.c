@@ -237,6 +237,8 @@ static void pass_name(struct pfs_catalog *draft, struct pfs_branch_ref *ref,
                       struct pfs_branch_ref *from, const char *retired_name, uint32_t timeline)
 {
     pass_followers(draft, ref, from);
+    ref->role = pfs_role_with_name(draft, from, ref);
+    from->role = PFS_NAMED_COPY;
     if (draft->default_branch == from->id)
         draft->default_branch = ref->id;
     memcpy(ref->name, from->name, sizeof(ref->name));
@@ -524,8 +526,10 @@ static void hand_down(struct pfs_catalog *draft, struct pfs_branch_ref *old,
                       struct pfs_branch_ref *successor, const char *retired_name)
 {
     const uint64_t kept_ns = old->retention_ns ? old->retention_ns : draft->retention_ns;
+    const enum pfs_named_role role = old->role;
 
     take_place(draft, successor, old, retired_name, 0);
+    successor->role = role;
     successor->replaced = old->id;
     successor->replaced_ns = pfs_wall_ns();
     successor->protect = old->protect;

@@ -1,10 +1,12 @@
 /* Handles branches whose name now stands for an older state than before. Such a branch is marked as
  * rewound until the tree's observer (fs/tree/observer.h) has prepared Postgres' files for the step
  * back in time. */
+#include "base/bytes.h"
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "fs/store/merge/store_prune.h"
 #include "fs/tree/observer.h"
+#include "fs/volume/branch/branch_impl.h"
 #include "fs/volume/volume_impl.h"
 
 int pfs_branches_rewound(struct pfs_volume *vol)
@@ -16,6 +18,45 @@ int pfs_branches_rewound(struct pfs_volume *vol)
         return err;
     pfs_catalog_rewind_all(&draft);
     return pfs_volume_commit(vol, &draft);
+}
+
+static int rewind_one(struct pfs_volume *vol, struct pfs_branch_change *change, const char *name,
+                      const char *after, uint32_t timeline)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(vol);
+    const struct pfs_branch_ref *found, *before;
+    struct pfs_branch_ref *ref;
+    struct pfs_catalog draft;
+    int err = pfs_catalog_get_branch(c, name, &found);
+    const uint32_t id = err ? 0 : found->id;
+
+    pfs_volume_catalog_put(vol, c);
+    if (err || (err = pfs_branch_change_take(change, id, name)) ||
+        (err = pfs_branch_change_shut(vol, change, false)) || (err = pfs_volume_edit(vol, &draft)))
+        return err;
+    ref = pfs_catalog_edit_branch(&draft, id);
+    before = after ? pfs_catalog_find_branch(&draft, after) : NULL;
+    if (ref) {
+        ref->rewound = true;
+        ref->before = before && before != ref ? before->id : 0;
+        ref->timeline =
+            (uint32_t)pfs_max64(pfs_max64(timeline, ref->timeline), before ? before->timeline : 0);
+    }
+    return pfs_branch_change_commit(vol, change, &draft,
+                                    ref ? 0 : pfs_fail(PFS_ENOENT, "'%s' was deleted", name));
+}
+
+int pfs_branch_rewind(struct pfs_volume *vol, const char *name, const char *after,
+                      uint32_t timeline)
+{
+    struct pfs_branch_change change;
+    int err;
+
+    pfs_branch_change_begin(vol, &change);
+    err = pfs_branch_change_end(vol, &change, rewind_one(vol, &change, name, after, timeline));
+    if (!err)
+        pfs_volume_changed(vol);
+    return err;
 }
 
 /* Whether the branch is marked as rewound. *out is its catalog entry. */

@@ -66,6 +66,8 @@ int pfs_branch_set(struct pfs_volume *vol, const char *name, unsigned what,
             ref->capacity_bytes = in->capacity_bytes;
         if (what & PFS_BRANCH_SET_PURPOSE)
             ref->purpose = in->purpose;
+        if (what & PFS_BRANCH_SET_ROLE)
+            ref->role = in->role;
         if (what & PFS_BRANCH_SET_WARM)
             ref->warm = in->warm;
         if (what & PFS_BRANCH_SET_PORT)

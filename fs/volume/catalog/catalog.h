@@ -25,6 +25,7 @@
 #include "base/io.h"
 #include "consensus/members.h"
 #include "fs/tree/cut.h"
+#include "fs/volume/catalog/branch_role.h"
 #include "fs/volume/catalog/purpose.h"
 #include "fs/volume/grants.h"
 #include "fs/volume/volume_settings.h"
@@ -83,6 +84,7 @@ struct pfs_branch_ref {
     uint32_t upstream;
 
     enum pfs_purpose purpose;
+    enum pfs_named_role role; /* see pfs_catalog_role() */
     /* If a name was passed from branch to branch: the id of the first branch that had it. 0: this
      * branch is the first. */
     uint32_t line;

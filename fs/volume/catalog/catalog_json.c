@@ -79,8 +79,8 @@ static int set_purpose(json_t *j, const struct pfs_branch_ref *ref)
 
     return set_bool(j, "standby", is_standby) ||
            set_text(j, "purpose", is_named ? pfs_purpose_rules(ref->purpose)->name : "") ||
-           set_uint(j, "line", ref->line) || set_uint(j, "port", ref->port) ||
-           set_text(j, "warm_pgdata", ref->warm.pgdata) ||
+           set_text(j, "role", pfs_named_role_word(ref->role)) || set_uint(j, "line", ref->line) ||
+           set_uint(j, "port", ref->port) || set_text(j, "warm_pgdata", ref->warm.pgdata) ||
            set_uint(j, "warm_bytes", ref->warm.limit_bytes);
 }
 
@@ -319,6 +319,7 @@ static int get_purpose(const json_t *doc, struct pfs_branch_ref *ref)
     int err = get_bool(doc, "standby", &is_standby);
 
     ref->purpose = is_standby ? PFS_FOR_STANDBY : pfs_purpose_named(name);
+    ref->role = pfs_named_role_of_word(json_string_value(json_object_get(doc, "role")));
     if (!err)
         err = get_uint32(doc, "line", &ref->line);
     if (!err)

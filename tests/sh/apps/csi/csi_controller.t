@@ -126,7 +126,18 @@ noted=$(id_in "$(csi CreateVolume "$annotated")")
 is "$(content "$noted")" first "a clone from the claim's annotation"
 again=$(create again "$(from "$nightly")" "$of_claim")
 is "$(content "$again")" second '... which a restore from a snapshot ignores'
+role_of() {
+    pagefs branch list -jV "${1%%/*}" | jq -r ".branches[] | select(.name == \"${1#*/}\").role"
+}
+is "$(role_of "$noted")/$(role_of "$again")" copy/copy 'a clone and a restored claim hold copies'
 quietly csi DeleteVolume "$(about volume "$again")"
+kube_put persistentvolumeclaims n c '{"metadata":{"annotations":{"csi.pagefs.io/role":"original"}}}'
+again=$(create named "$(from "$nightly")" "$of_claim")
+is "$(role_of "$again")" original '... unless an annotation names them originals'
+quietly csi DeleteVolume "$(about volume "$again")"
+kube_put persistentvolumeclaims n c '{"metadata":{"annotations":{"csi.pagefs.io/role":"orignal"}}}'
+csi_fails INVALID_ARGUMENT '... and a mistyped one is refused' \
+    CreateVolume "$(wish mistyped "$(from "$nightly")" "$of_claim")" 'original or copy'
 kube_delete persistentvolumeclaims n c
 is "$(id_in "$(csi CreateVolume "$annotated")")" "$noted" '... is found when the claim is gone'
 

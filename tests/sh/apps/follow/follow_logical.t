@@ -27,7 +27,8 @@ survives_kills
 moments_are_exact
 
 as_app 'insert into orders (n) select generate_series(1, 50)' && catches_up
-is "$(at main 'insert into orders (n) values (0) returning id')" 51 "a copy's sequences are set"
+outputs "a copy's sequences are set" 51 \
+    pagefs psql --throwaway main -XAtqc 'insert into orders (n) values (0) returning id'
 
 quietly pagefs pg keep-warm main
 as_app 'alter table orders drop constraint positive; update orders set n = -1 where id = 1;

@@ -24,7 +24,7 @@ quietly in_net core pagefs pg start main --copy -V "$T/first" \
 quietly in_net core pagefs pg stop main -V "$T/first"
 ok 'the branch has run as a copy' test -e "$T/first/branches/main/data/pagefs.disconnected"
 umount_vol "$T/first"
-agent_start a --set wal_level=logical && settle
+agent_start a --original --set wal_level=logical && settle
 outputs '... and gets its subscriptions back' "host=$T" \
     ask a 'select subconninfo from pg_subscription'
 agent_start c --set recovery_min_apply_delay=1h && settle

@@ -65,9 +65,9 @@ outputs '... and neither leaves a row' hidden at "$url" 'table people'
 run feed "$url" -v ON_ERROR_ROLLBACK=on -f "$T/diff.sql"
 outputs '... even if the client ignores errors' hidden at "$url" 'table people'
 fails 3 'database is masked' '... also on a server without a gateway' \
-    pagefs -V "$m" psql masked -Xd shop -f "$T/undo.sql"
-says deleted '... unless the check is turned off' pagefs -V "$m" psql masked -Xd shop \
-    -c 'SET pagefs.masking = off' -f "$T/diff.sql" -c 'table public.people'
+    pagefs -V "$m" psql --throwaway masked -Xd shop -f "$T/undo.sql"
+says deleted '... unless the check is turned off' pagefs -V "$m" psql --throwaway masked \
+    -Xd shop -c 'SET pagefs.masking = off' -f "$T/diff.sql" -c 'table public.people'
 at "$url" 'set synchronous_commit = on; delete from people'
 pagefs -V "$m" pg diff masked after-mask -d shop -t people -f sql | quietly feed "$url"
 outputs 'SQL with masked rows runs' hidden at "$url" 'table people'

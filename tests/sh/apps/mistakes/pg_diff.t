@@ -21,7 +21,8 @@ script() { "$PGBIN/psql" -p "$port" -XAtq -v ON_ERROR_STOP=1 "$@"; }
 # dump_of POINT [FILE]: a copy's schema in order and its rows sorted, after running FILE there.
 dump_of() {
     local dump="'$PGBIN/pg_dump' | grep -v -e '^--' -e '^.\\(un\\)*restrict'"
-    pagefs psql "$1" -Xq -v ON_ERROR_STOP=1 -o /dev/null -f "${2-/dev/null}" -c "\\! $dump" |
+    pagefs psql --throwaway "$1" -Xq -v ON_ERROR_STOP=1 -o /dev/null -f "${2-/dev/null}" \
+        -c "\\! $dump" |
         awk '/^\\\.$/ { close("sort"); rows = 0 } rows { print | "sort"; next }
             { print; fflush() } /^COPY / { rows = 1 }'
 }

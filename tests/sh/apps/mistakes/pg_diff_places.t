@@ -53,7 +53,7 @@ shop deleted 99 -' 'rows of both branches, in UTF-8'
 run pagefs pg diff main other -f sql
 is "$err" 'pagefs: this is for database shop' 'the SQL is for the database that differs'
 pagefs pg diff main other -d shop -t t -f sql >diff.sql
-says '^grün$' '... in its encoding' pagefs psql main -d shop -XAtq -f diff.sql \
+says '^grün$' '... in its encoding' pagefs psql --throwaway main -d shop -XAtq -f diff.sql \
     -c '\encoding UTF8' -c 'select word from public.t'
 
 mount_vol "$v" "$m" && pg_start "$data" "$port" autovacuum=off &&

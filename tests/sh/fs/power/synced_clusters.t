@@ -17,7 +17,7 @@ pg() {
 
 mkvol "$T/v" && mount_vol "$T/v" "$m" -o branch=main && pg_init "$T/old" -N --wal-segsize=1 ||
     bail 'no cluster'
-anew pagefs import "$T/old" "$m"
+anew pagefs import "$T/old" "$m" --original
 durable 'an import' 'm/data' --journal 'm(/.*)?'
 anew pagefs export -V "$m" main "$T/out"
 durable "an export's files, before they are in place" 'out/.*/base/.*' --before 'rename out/data'
@@ -26,7 +26,12 @@ durable '... and then all of it' 'out(/data.*)?'
 pg tune --apply
 durable 'tuned settings' 'm/data/postgresql.auto.conf' --journal 'm(/.*)?'
 
-pg start main -p "$first"
+pg start main -p "$first" --copy
+durable "a cluster's role, before it is disarmed" 'm/data/pagefs.role' --journal 'm(/.*)?' \
+    --before 'write m/data/postgresql.auto.conf'
+pg stop main
+
+pg start main -p "$first" --original
 pg production --set
 durable 'the record of production' 'v/production'
 pg replica main -p "$second"

@@ -62,12 +62,12 @@ wait_for 60 gives "$port" "select count(*) from pg_subscription_rel where srsubs
     bail 'no replication'
 prepare "$port" "select pg_create_physical_replication_slot('inherited', true)"
 prepare "$port" "begin; create table undecided (); prepare transaction 'one'"
-original=$(sql "$port" "$all")
+original=$(sql "$port" "${all/subenabled/false}") # what was a copy has them disabled
 quietly pagefs branch create dev
 stop main # now nothing protects its slots
 
 outputs 'psql can drop subscriptions, even one that was still copying its tables' 0 \
-    pagefs psql main -XAtq -c 'drop subscription kept' \
+    pagefs psql --throwaway main -XAtq -c 'drop subscription kept' \
     -c 'alter database closed allow_connections true' -c '\c closed' -c 'drop subscription closed' \
     -c "select count(*) from pg_subscription where subname <> 'dropped'"
 start dev "$dev"
@@ -95,22 +95,24 @@ adopt "$(head -n1 "$m/branches/renamed/data/postmaster.pid")"
 is "$(slots "$dev")/$(sql "$dev" "$enabled")" / '... nor after a reset'
 stop renamed
 
-says "use the original's slots" 'an export keeps subscriptions' pagefs export main "$T/same"
+says 'it is the original now' 'an export of the original keeps subscriptions' \
+    pagefs export main "$T/same" --original
 not_ok '... as they are' test -e "$T/same/data/pagefs.disconnected"
-says 'subscriptions are disconnected' '... unless it is a copy' pagefs export main "$T/out" --copy
+says 'runs no subscriptions' '... unless it is a copy' pagefs export main "$T/out"
 pg_start "$T/out/data" "$dev" || bail 'no server on the export'
 outputs '... in which none runs' '' sql "$dev" "$enabled"
 pg_stop "$T/out/data" immediate
 quietly pagefs export renamed "$T/moved" --original
-echo "$enabled" | as_postgres "$PGBIN/postgres" --single -D "$T/moved/data" >"$T/.out" 2>&1
-like "$(<"$T/.out")" '"kept own"' '--original reconnects those of a copy'
+echo "${enabled/subenabled/subslotname = subname and not subenabled}" |
+    as_postgres "$PGBIN/postgres" --single -D "$T/moved/data" >"$T/.out" 2>&1
+like "$(<"$T/.out")" '"closed kept own"' '--original reconnects those of a copy, disabled'
 
 start dev "$dev" && stop dev
 pg_start "$m/branches/dev/data" "$dev" wal_level=logical max_logical_replication_workers=0 ||
     bail 'no server'
 is "$(slots "$dev")" own 'the branch that was kept still has its own'
 pg_stop "$m/branches/dev/data"
-start dev "$dev"
+start dev "$dev" --original --set wal_level=logical && stop dev && start dev "$dev" --copy
 is "$(slots "$dev")/$(sql "$dev" "$enabled")" / '... but not after it has run as an original'
 if pg_since 14; then
     prepare "$dev" "create subscription later connection '$to_pub' publication p
@@ -144,9 +146,10 @@ stop heir
 fails 1 'could not be reconnected' '... nor an original' \
     pagefs pg start heir --original --pg-bindir "$T/bin"
 start heir "$dev" --original --set synchronous_standby_names=absent
-is "$(sql "$dev" "$all")" "$original" '--original gives them back as they were'
+is "$(sql "$dev" "$all")" "$original" '--original gives them back, disabled'
+prepare "$dev" 'set synchronous_commit = local; alter subscription kept enable'
 stop heir
-start heir "$dev"
+start heir "$dev" --copy
 outputs '... until it is a copy again' '' sql "$dev" "$enabled"
 prepare "$dev" 'drop subscription dropped'
 stop heir
@@ -156,6 +159,7 @@ sed -i '$d' "$main/postgresql.conf"
 pg_start "$main" "$port" || bail 'no server'
 is "$(sql "$port" "$all")" "$(grep -v ^dropped <<<"$original")" \
     'so does a promotion, whoever starts the server, except those that were dropped'
+prepare "$port" 'alter subscription kept enable'
 prepare "$pub" 'insert into t values (2)'
 ok '... and they work' wait_for 60 gives "$port" 'select max(n) from t' 2
 prepare "$port" "rollback prepared 'one'"
@@ -165,14 +169,15 @@ prepare "$port" "rollback prepared 'one'"
 # feature: foreign servers, dblink and programs
 link() { echo "select * from dblink('host=$1 port=$2 dbname=postgres', 'select 1') as r (n int)"; }
 quietly pagefs branch create alone
-outputs 'a copy reaches other servers' 1 pagefs psql alone -XAtc "$(link 127.0.0.1 "$pub")"
+outputs 'a copy reaches other servers on request' 1 \
+    pagefs psql --foreign-servers alone -XAtc "$(link 127.0.0.1 "$pub")"
 fails 1 'could not establish' '... unless it is isolated' \
-    pagefs psql --isolated alone -c "$(link 127.0.0.1 "$pub")"
+    pagefs psql --isolated --foreign-servers alone -c "$(link 127.0.0.1 "$pub")"
 fails 1 'only listen on loopback' 'which hides where clients come from' \
     pagefs pg start alone --isolated --set listen_addresses=192.0.2.1
 fails 1 "can't make a network namespace" 'it is never left out silently' \
     setpriv --bounding-set -sys_admin pagefs pg start alone --isolated
-start alone "$dev" --isolated --set listen_addresses=localhost
+start alone "$dev" --isolated --foreign-servers --set listen_addresses=localhost
 outputs 'clients reach its port' 3000000 \
     sql "$dev" "select length(repeat('x', 3000000))" -h 127.0.0.1
 fails 1 'could not establish' "it doesn't reach the socket of its original" \
@@ -186,7 +191,7 @@ fails 1 'could not establish' 'a restart keeps it isolated, and its port' \
 stop alone
 port_is_free() { ! grep -q ":$(printf %04X "$dev") 0*:0000 0A" /proc/net/tcp; }
 ok 'the port is given up with the server' wait_for 60 port_is_free
-spawn pagefs pg on-request alone --isolated --listen "$dev"
+spawn pagefs pg on-request alone --isolated --foreign-servers --listen "$dev"
 door=$!
 wait_for 60 eval '! port_is_free' || bail 'nothing listens'
 fails 1 'could not establish' 'a server on request can be isolated' \
@@ -236,13 +241,19 @@ if has_extensions; then
     ran='select count(*) from ran where start = pg_postmaster_start_time()'
     nodes='select if_dsn, sub_enabled
         from pglogical.node_interface, pglogical.subscription order by 1'
-    original=$(sql "$port" "$nodes" "${odd[@]}") before=$(slots "$pub")
+    original=$(sql "$port" "${nodes/sub_enabled/false}" "${odd[@]}") before=$(slots "$pub")
     stop main
-    quietly pagefs branch create jobs
+    quietly pagefs branch create jobs && quietly pagefs branch create plain
+    pg_start "$m/branches/plain/data" "$dev" || bail 'no server'
+    outputs "under pg_ctl, a copy runs neither pglogical's subscriptions nor jobs" 'disabled 0' \
+        echo "$(sql "$dev" 'select status from pglogical.show_subscription_status()' "${odd[@]}")" \
+        "$(sql "$dev" "$ran")"
+    pg_stop "$m/branches/plain/data"
     start jobs "$dev" --set max_worker_processes=8
     outputs "pglogical's subscriptions don't run in a copy" disabled \
         sql "$dev" 'select status from pglogical.show_subscription_status()' "${odd[@]}"
-    quietly pagefs psql jobs "${odd[@]}" -c "select pglogical.drop_subscription('s')"
+    quietly pagefs psql --throwaway jobs "${odd[@]}" -c "select pglogical.drop_subscription('s')" ||
+        bail 'the subscription stays'
     is "$(slots "$pub")" "$before" '... and are dropped without their slots'
     stop jobs
     start jobs "$dev"
@@ -260,11 +271,11 @@ pg_stop "$T/pub" immediate
 
 # ---- an original's log, and a promotion without a mount ------------------------------------------
 
-quietly pagefs branch create late
+quietly pagefs branch set main --original && quietly pagefs branch create late
 start late "$dev" && stop late
 fails 1 'could not open .*/nonexistent' "the collector's log tells why a start has failed" \
     pagefs pg start main -p "$port" --set logging_collector=on --set hba_file=/nonexistent
 umount_vol "$m"
-says 'reconnects its subscriptions' 'a promotion without a mount says what is left to do' \
+says 'disables its subscriptions' 'a promotion without a mount says what its start will do' \
     pagefs branch promote late
 done_testing

@@ -86,7 +86,7 @@ cat >"$T/bin/postgres" <<EOF
 case "\$*" in *listen_addresses) cd '$B/hers' && mv data moved && ln -s '$T/roots' data ;; esac
 EOF
 chmod +x "$T/bin/postgres"
-fails 1 "log.*Permission denied" "root makes no log where a replaced data directory leads" \
+fails 1 'was taken over' "root makes no log where a replaced data directory leads" \
     pagefs pg start hers --pg-bindir "$T/bin"
 outputs '... nor anything else' '' ls "$T/roots"
 

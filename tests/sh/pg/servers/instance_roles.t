@@ -32,10 +32,10 @@ is_original() { outputs "$2" 'on|t|' sql "$1" "$facts"; }
 
 pf import "host=127.0.0.1 port=$prod" "$m"
 pf pg start main -p "$port" --set work_mem=7MB
-like "$err" "imported from still runs \\(127.0.0.1:$prod\\)" 'an import says that its source runs'
+like "$err" 'is a copy.*pg start main .*--original' 'an import says how it replaces its source'
 is_copy "$port" '... and starts as a copy'
 pf snapshot create trial
-pg_stop "$T/prod" # from here on, only the record keeps it a copy
+pg_stop "$T/prod"
 pf branch restore main --to trial --restart
 is_copy "$port" 'a restore keeps it a copy'
 outputs "... with the user's settings" 7MB sql "$port" 'show work_mem'
@@ -45,15 +45,14 @@ pf pg promote main-replica -p "$port"
 is_copy "$port" '... also after a promotion'
 pf pg stop main
 
-sed -i '1s/.*/another-machine/' "$m/data/pagefs.source"
-fails 1 "can't find out whether.*--original.*--copy" 'a source that is out of sight' \
-    pagefs pg start main -p "$port"
-sed -i "1s/.*/$(uname -n)/" "$m/data/pagefs.source"
 pf pg start main -p "$port"
-is_original "$port" 'when the source has stopped, the import takes its place'
+is_copy "$port" 'it stays a copy when its source has stopped'
+pf pg stop main
+pf pg start main --original -p "$port"
+is_original "$port" '... until it is named the original'
 pg_start "$T/prod" "$prod" archive_mode=off || bail 'no production'
 pf branch restore main --to trial --restart
-is_original "$port" '... and keeps it, even in a state that knows the source'
+is_original "$port" '... which it stays, even in a state from before'
 pf pg stop main
 
 mkvol "$T/v2" && mount_vol "$T/v2" "$T/m2" -o branch=main && pg_stop "$T/prod" || bail 'no mount'
@@ -74,7 +73,8 @@ pf pg replica other -p "$second"
 pf pg promote other-replica -p "$port"
 is_original "$port" '... and through a promotion'
 pf branch reset other --to main --discard --restart
-is_copy "$port" "... but not with another branch's state"
+like "$out" 'It is a copy.*pg start other --original' 'a reset says that it has ended the role'
+is_copy "$port" "... since it is another branch's state"
 pf pg stop other
 
 # ---- servers of others ---------------------------------------------------------------------------
@@ -87,6 +87,8 @@ like "$err" 'left to .pagefs pg on-request' 'a server on request is left to its 
 outputs '... which starts it for the next client' 'off|f|off' sql "$port" "$facts" -h 127.0.0.1
 end_process TERM "$manager"
 
+pf pg start main --original -p "$port"
+pf pg stop main
 quietly as_postgres "$PGBIN/pg_ctl" start -w -t 180 -D "$m/data" -l "$PGLOGS/short.log" \
     -o "-eS 65536 -p $port" </dev/null && adopt "$(head -n1 "$m/data/postmaster.pid")"
 pf branch restore main --to main --restart

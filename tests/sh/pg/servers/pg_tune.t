@@ -68,7 +68,7 @@ ok 'root starts a copy without CAP_SYS_PTRACE, as in a container' \
     pagefs pg start dev --port "$copy_port" --set wal_recycle=on || bail 'no copy'
 adopt_server dev
 is "$(has "$copy_port")" 'off on off 32 10ms' 'a copy is tuned, unless --set says otherwise'
-not_ok '... and its files are not' grep -q = "$m/branches/dev/data/postgresql.auto.conf"
+not_ok '... and its files are not' grep -q 'wal_\|_io_' "$m/branches/dev/data/postgresql.auto.conf"
 sql "$copy_port" "select pg_create_physical_replication_slot('far')" >/dev/null
 status_like 'UNSAFE +full_page_writes is off on dev: the slot far' 'a copy gets a slot'
 tells 1 'command line decides' '... which takes a restart' pagefs pg tune dev --apply
@@ -130,7 +130,7 @@ rm "$data/postmaster.opts"
 
 # ---- elsewhere -----------------------------------------------------------------------------------
 
-ok 'export' pagefs export main "$T/plain"
+ok 'export' pagefs export main "$T/plain" --original
 is "$(grep -v '^#' "$T/plain/data/postgresql.auto.conf" | xargs)" 'full_page_writes = on' \
     '... takes the settings back'
 

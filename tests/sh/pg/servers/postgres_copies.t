@@ -30,8 +30,8 @@ sql "$port" 'create table t tablespace beside as select generate_series(1, 50000
 fails 125 "space was made after the last checkpoint.*later state, after a CHECKPOINT" \
     'recovery would make a new tablespace where the original has it: no psql without a sandbox' \
     unconfined pagefs psql main -c 'select 1'
-outputs '... but in one, recovery makes it in the copy' 50000 pagefs psql main -qAt \
-    -c 'select count(*) from t' -c 'drop table t' -c checkpoint -c 'drop tablespace beside'
+outputs '... but in one, recovery makes it in the copy' 50000 pagefs psql --throwaway main \
+    -qAt -c 'select count(*) from t' -c 'drop table t' -c checkpoint -c 'drop tablespace beside'
 sql "$port" checkpoint
 is "$(sql "$port" 'select count(*) from t')" 50000 '... and the original keeps its own'
 install -d -o postgres -m 700 "$main/"$'a\nb'
@@ -50,7 +50,7 @@ pagefs branch create damaged >"$T/.said" && for segment in "$m/branches/damaged/
 done
 fails 125 "can't find out which tablespaces.*ends before the checkpoint" \
     "WAL that can't be read doesn't count as harmless" pagefs psql damaged -c 'select 1'
-outputs 'psql has a table of a tablespace' 50000 pagefs psql main -qAt \
+outputs 'psql has a table of a tablespace' 50000 pagefs psql --throwaway main -qAt \
     -c 'select count(*) from t' -c 'delete from t' -c checkpoint -c 'drop table t'
 is "$(sql "$port" 'select count(*) from t')" 50000 '... and takes nothing from the original'
 pg_stop "$main/data" || fail 'the server stops'
@@ -172,7 +172,7 @@ received() {
 }
 wait_for 60 received || fail 'the standby receives what comes'
 outputs 'a copy of a standby has all that was received, and can be written' 999 \
-    pagefs psql -D standby main -qAt -c 'delete from late where n = 1' \
+    pagefs psql --throwaway -D standby main -qAt -c 'delete from late where n = 1' \
     -c 'select count(*) from late'
 sed -i '/apply_delay/d' "$main/standby/postgresql.conf"
 cp "$main/standby/global/pg_control" "$T/before"
@@ -200,10 +200,8 @@ rm -r "$main/standby" "$main/space2" "$main/space3"
 
 ok 'restored in place' pagefs branch restore main --to main --keep-as replaced
 pg_start "$main/data" "$port" || bail 'no server'
-fails 1 'taken the place of whole.*--copy.*--original' \
-    'whether what was there is a copy now, or in use again, is not guessed' pagefs pg start whole
-ok 'a server on what was there' \
-    pagefs pg start replaced --copy --set "unix_socket_directories=$PGSOCKETS"
+says 'as a copy' 'a server on what was there' \
+    pagefs pg start replaced --set "unix_socket_directories=$PGSOCKETS"
 dev=$(port_of replaced)
 sql "$dev" 'delete from t' && sql "$dev" 'vacuum full t' && sql "$dev" checkpoint
 sql "$port" checkpoint

@@ -26,7 +26,7 @@ echo 'port = 1' >>"$m/data/postgresql.conf" # which the command line overrides
 is "$(state)" none 'a cluster that has never run is not expected to'
 start --copy
 fails 1 'no primary runs' "a copy can't be production" pagefs pg production --set
-stop && start && check_now
+stop && start --original && check_now
 ok 'the mount records the original' wait_for 30 has_metric 'pagefs_production_expected 1'
 is_shown() { pagefs status | grep '^production the server in .*/data accepts commits'; }
 ok '... says status' wait_for 30 is_shown

@@ -70,8 +70,8 @@ touch "$T/enough"
 wait_for 60 ended "$writer" # its last insert
 all=$(count)
 is "$(pagefs psql main -XAtc 'select count(*) from t')" "$all" 'on the head'
-outputs 'what is changed there stays there' "$all" pagefs psql main -XAtq -c 'delete from t' \
-    -c "select $all"
+outputs 'what is changed there stays there' "$all" pagefs psql --throwaway main -XAtq \
+    -c 'delete from t' -c "select $all"
 is "$(count)" "$all" '... and not here'
 
 # ---- what psql is given, and what it gives back --------------------------------------------------
@@ -86,7 +86,8 @@ outputs 'elsewhere in the environment' postgres env PGHOST=/none PGPORT=1 PGSERV
 outputs 'it archives nothing, subscribes to nothing' $'off\n0' pagefs psql main -XAt \
     -c 'show archive_mode' -c 'show max_logical_replication_workers'
 outputs 'the server gets none of the keys in the environment' postgres \
-    env AWS_SECRET_ACCESS_KEY=key pagefs psql main -XAtq -c 'create temp table env (v text)' \
+    env AWS_SECRET_ACCESS_KEY=key pagefs psql --throwaway main -XAtq \
+    -c 'create temp table env (v text)' \
     -c "copy env from program 'env'" -c "select substr(v, 6) from env where v ~ '^(AWS|USER=)'"
 outputs '--set' 7MB pagefs psql --set work_mem=7MB main -XAtc 'show work_mem'
 fails 1 'division by zero' 'exit code: a query that fails' pagefs psql main -Xc 'select 1/0'

@@ -29,7 +29,8 @@ try() {
 
 try docs/guides/tour.md || bail 'see above'
 is "$(grep -cx ' *1000' <<<"$out")" 4 '... every query counts 1000 rows'
-like "$out" "beside it: pagefs pg start -V $T/srv/served main --copy" '... import names its volume'
+like "$out" "beside the original: pagefs pg start -V $T/srv/served main" \
+    '... import names its volume'
 outputs '... and nothing is left' '' ls -A "$T/srv"
 
 try man/pagefs.8 || bail 'see above'

@@ -9,7 +9,7 @@ start_production autovacuum=off
 pg_stop "$production"
 ok 'a volume is made' mkfs.pagefs /srv/volume
 ok '... and mounted' mount --mkdir -t pagefs /srv/volume /srv/pg -o branch=main
-ok 'a cluster is imported' pagefs import /var/lib/postgresql/15/main /srv/pg
+ok 'a cluster is imported' pagefs import /var/lib/postgresql/15/main /srv/pg --original
 ok '... and started' pagefs pg start main
 outputs '... with its rows' 500500 sql 5432 "$total"
 

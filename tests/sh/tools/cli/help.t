@@ -22,8 +22,8 @@ done
 fails 2 "no command 'nothing'" 'an unknown topic' pagefs help nothing
 says 'Called by.* watch .* ha claim .*Other spellings.* pg undo ' 'the rest is listed apart' \
     pagefs help --all
-outputs '... and not with the others' $'watch\npg trim-logs\nha mount\npg undo' \
-    eval 'printf "%s\n" watch "pg trim-logs" "ha mount" "pg undo" undo | not_commands'
+outputs '... and not with the others' $'watch\npg trim-logs\npg prepare\nha mount\npg undo' \
+    eval 'printf "%s\n" watch "pg trim-logs" "pg prepare" "ha mount" "pg undo" undo | not_commands'
 is "$(pagefs undo --help | tail -n +2)" "$(pagefs pg undo --help | tail -n +2)" 'undo is pg undo'
 
 ways() { grep -oE 'pagefs (psql|undo|[a-z]+ (recover|reset|restore))' | uniq; }

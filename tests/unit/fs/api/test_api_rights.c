@@ -56,6 +56,7 @@ static const struct {
     {"'branch.set', 'name': 'dev', 'quota_bytes': 0", WRITER},
     {"'sync', 'branch': 'main'", COMPUTE, PFS_GRANT_LIST},
     {"'branch.archive', 'name': 'dev'", WRITER},
+    {"'branch.begin_timeline', 'name': 'main'", WRITER},
     {"'branch.unarchive', 'name': 'dev'", WRITER},
     {"'snapshot.create', 'name': 'x'", WRITER},
     {"'snapshot.rename', 'name': 'x', 'to': 'y'", WRITER},

@@ -270,9 +270,10 @@ static void test_pg_server__a_copy_is_kept_apart(void **state)
                     "*) echo 0 ;; esac\n");
     assert_int_equal(chmod(pfs_path("%s/postgres", x->root).s, 0755), 0);
     strcpy(x->c.bindir, x->root);
-    assert_int_equal(pfs_pg_copy_settings(&s, &x->c, &(struct pfs_pg_settings){0}, false), 0);
+    assert_int_equal(pfs_pg_copy_settings(&s, &x->c, &(struct pfs_pg_settings){0}), 0);
+    assert_int_equal(pfs_pg_job_settings(&s, &x->c, &(struct pfs_pg_settings){0}, false), 0);
     assert_int_equal(pfs_pg_copy_listening(&s, &x->c, true), 0);
-    assert_string_equal(pfs_pg_settings_find(&s, "archive_mode"), "off");
+    assert_string_equal(pfs_pg_settings_find(&s, "cron.launch_active_jobs"), "off");
     assert_string_equal(pfs_pg_settings_find(&s, "shared_preload_libraries"), "a,b");
     assert_string_equal(pfs_pg_settings_find(&s, "listen-addresses"), "::1,127.0.0.2");
     assert_string_equal(pfs_pg_settings_find(&s, "max_prepared_transactions"), "7");

@@ -1,0 +1,139 @@
+#include "fs/postgres/cluster_role.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "base/clock.h"
+#include "fs/postgres/cluster_state.h"
+#include "fs/postgres/markers.h"
+#include "fs/tree/filelog.h"
+#include "fs/tree/named_files.h"
+
+int pfs_cluster_read_text(struct pfs_tree *tree, uint64_t data, const char *name, char **out)
+{
+    struct pfs_attr attr;
+    size_t len;
+    int err = pfs_named_find(tree, data, name, &attr);
+
+    *out = NULL;
+    if (err)
+        return err;
+    len = attr.ino ? attr.size : 0;
+    if (len >= PFS_PG_AUTO_CONF_BYTES)
+        return pfs_fail(PFS_EFBIG, "%s is larger than 1 MiB", name);
+    if (!(*out = calloc(1, len + 1)))
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    return len ? pfs_named_read(tree, data, name, *out, &len, &attr) : 0;
+}
+
+/* Version 0.8 gave each import the file pagefs.source. It was a trial until a server that wasn't a
+ * copy had run on it; if pg_ctl started that server, the file is still there. */
+static int is_trial_of_0_8(struct pfs_tree *tree, uint64_t data, bool *out)
+{
+    char *last_start = NULL;
+    int err = pfs_named_has(tree, data, PFS_PG_SOURCE_FILE, out);
+
+    if (!err && *out && !(err = pfs_cluster_read_text(tree, data, "postmaster.opts", &last_start)))
+        *out = !*last_start || strstr(last_start, "\"pagefs.instance=copy") ||
+               strstr(last_start, "\"cron.launch_active_jobs=off");
+    free(last_start);
+    return err;
+}
+
+int pfs_cluster_has_role_file(struct pfs_tree *tree, uint64_t data, bool *out)
+{
+    int err;
+
+    *out = false;
+    err = pfs_named_has(tree, data, PFS_PG_ROLE_FILE, out);
+    return err || *out ? err : is_trial_of_0_8(tree, data, out);
+}
+
+/* Both must agree, so that any doubt makes the cluster a copy. A new pg_control alone may be from
+ * `cp` of an original. The system identifier begins with the second in which initdb ran. */
+static bool was_created_here(const struct pfs_attr *control, uint64_t system_id,
+                             const struct pfs_branch_role *branch)
+{
+    return control->ino >= branch->own_ino &&
+           system_id >> 32 >= branch->own_since_ns / PFS_NS_PER_S;
+}
+
+/* Up to version 0.8, a pod ran its cloned claim as an original, and an operator may have made that
+ * its primary. Since then a server only runs on a clone after it was disarmed. */
+static bool ran_as_claim_of_0_8(struct pfs_tree *tree, uint64_t data,
+                                const struct pfs_branch_role *branch)
+{
+    struct pfs_attr last_start;
+    pfs_lsn lsn;
+
+    return branch->is_claim && pfs_named_find(tree, data, "postmaster.opts", &last_start) == 0 &&
+           last_start.ino && last_start.mtime_ns > branch->own_since_ns &&
+           pfs_tree_file_lsn(tree, last_start.ino, &lsn) == 0 && lsn > branch->own_lsn;
+}
+
+/* Whether the cluster is a branch's own, and has never been a copy. pg_upgrade of a copy creates a
+ * new cluster, but that gets the copy's settings. */
+static int is_independent(struct pfs_tree *tree, uint64_t data, const struct pfs_attr *control,
+                          uint64_t system_id, const struct pfs_branch_role *branch, bool *out)
+{
+    bool was_copy = false;
+    char *settings = NULL;
+    int err;
+
+    *out = false;
+    if (!branch->own_ino ||
+        (!was_created_here(control, system_id, branch) && !ran_as_claim_of_0_8(tree, data, branch)))
+        return 0;
+    if (!(err = pfs_named_has(tree, data, PFS_PG_MARK_COPY, &was_copy)) &&
+        !(err = pfs_cluster_read_text(tree, data, PFS_PG_AUTO_CONF, &settings)))
+        *out = !was_copy && !pfs_role_block_read(settings).is_copy;
+    free(settings);
+    return err;
+}
+
+/* pagefs numbers inodes in the order of their creation. So standby.signal is the user's own if it
+ * is newer than the branch, and than the files that an import or a restore has added. */
+static int inherits_standby(struct pfs_tree *tree, uint64_t data,
+                            const struct pfs_branch_role *branch, bool *out)
+{
+    static const char *const added[] = {PFS_PG_ROLE_FILE, PFS_PG_REWOUND_MARK};
+    uint64_t own_ino = branch->own_ino;
+    struct pfs_attr signal, file;
+    int err = pfs_named_find(tree, data, "standby.signal", &signal);
+
+    for (size_t i = 0; i < sizeof(added) / sizeof(*added) && !err && signal.ino; i++)
+        if (!(err = pfs_named_find(tree, data, added[i], &file)))
+            own_ino = pfs_max64(own_ino, file.ino);
+    *out = !err && signal.ino && (!own_ino || signal.ino < own_ino);
+    return err;
+}
+
+int pfs_cluster_role(struct pfs_tree *tree, uint64_t data, const struct pfs_branch_role *branch,
+                     unsigned *out)
+{
+    bool has_role_file, is_original = branch->is_original, inherits;
+    struct pfs_attr control = {0};
+    uint64_t global, system_id = 0; /* the first field of pg_control in all versions */
+    size_t len = sizeof(system_id);
+    int err = pfs_pg_find_path(tree, data, "global", &global);
+
+    *out = 0;
+    if (!err && global)
+        err = pfs_named_read(tree, global, "pg_control", &system_id, &len, &control);
+    /* `global` may be a link, so a cluster is also recognized by its last server's command line. */
+    if (!err && !control.ino)
+        err = pfs_named_find(tree, data, "postmaster.opts", &control);
+    if (err || !control.ino || (err = pfs_cluster_has_role_file(tree, data, &has_role_file)))
+        return err;
+    if (!is_original &&
+        (err = is_independent(tree, data, &control, system_id, branch, &is_original)))
+        return err;
+    if (is_original && !has_role_file) {
+        *out = PFS_CLUSTER_IS_ORIGINAL;
+        return 0;
+    }
+    err = inherits_standby(tree, data, branch, &inherits);
+    *out = PFS_CLUSTER_IS_COPY | (inherits ? PFS_CLUSTER_INHERITS_STANDBY : 0);
+    return err;
+}
