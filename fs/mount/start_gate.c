@@ -17,7 +17,7 @@
 #include "fs/tree/provisional.h"
 
 #define COMMAND_LINE_FILE "postmaster.opts"
-#define OUR_SERVER        "pagefs.instance=" /* on the command line of each that pagefs starts */
+#define OUR_SERVER        "pagefs.instance=" /* an argument of each server that pagefs starts */
 #define OUR_COPY          OUR_SERVER "copy"
 #define READY_SUFFIX      ".ready"
 
@@ -50,7 +50,8 @@ static int find_role(const struct pfs_mount *m, const struct pfs_fuse_node *data
 struct search {
     struct pfs_fuse_node data;
     uint64_t ino;
-    const char *name; /* of `ino` in the data directory; NULL: it is the WAL's archive_status */
+    /* The name that `ino` has in its data directory. NULL: `ino` is pg_wal/archive_status. */
+    const char *name;
 };
 
 static int check_dir(void *search, uint64_t dir)

@@ -19,7 +19,7 @@
 #define FORGET_NS  (10 * PFS_NS_PER_S)
 #define LIST_BYTES ((size_t)64 << 20)
 
-/* --- step 1 ----------------------------------------------------------------------------------- */
+/* --- step 1: writing the role block ----------------------------------------------------------- */
 
 /* A file that is missing gets the owner of its directory. */
 static int overwrite(struct pfs_tree *tree, uint64_t data, const struct pfs_role_edit *edit,
@@ -54,7 +54,9 @@ static int plan_edit(const struct pfs_fuse_node *data, const struct pfs_start_fa
     unsigned version;
     const int err = pfs_pg_data_dir_version(data->tree, data->ino, &version);
 
-    if (f->opener == PFS_OPENER_RUNNING) { /* the other two would only wait for a restart */
+    /* A running server applies neither the limit on subscriptions nor the refusal before it is
+     * restarted, so it only gets the setting that stops its jobs. */
+    if (f->opener == PFS_OPENER_RUNNING) {
         more[0] = "cron.launch_active_jobs=off";
         more[1] = NULL;
     }
@@ -64,7 +66,7 @@ static int plan_edit(const struct pfs_fuse_node *data, const struct pfs_start_fa
 int pfs_start_write_block(struct pfs_mount *m, const struct pfs_fuse_node *data,
                           const struct pfs_start_facts *f)
 {
-    static pthread_mutex_t mu = PTHREAD_MUTEX_INITIALIZER; /* all of a server's processes reload */
+    static pthread_mutex_t mu = PTHREAD_MUTEX_INITIALIZER; /* backends reload at the same time */
     struct pfs_role_edit edit = {0};
     uint64_t ino = 0;
     char *old;
@@ -88,7 +90,7 @@ int pfs_start_write_block(struct pfs_mount *m, const struct pfs_fuse_node *data,
     return err;
 }
 
-/* --- step 2 ----------------------------------------------------------------------------------- */
+/* --- step 2: running `pagefs pg prepare` ------------------------------------------------------ */
 
 /* Put the name of the directory *dir in front of *path, and move *dir to its parent. */
 static int step_up(struct pfs_tree *tree, uint64_t *dir, struct pfs_path *path)

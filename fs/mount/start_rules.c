@@ -22,7 +22,8 @@ static enum pfs_start_action action_for_copy(const struct pfs_start_facts *f)
     /* After ALTER SYSTEM RESET ALL, a reload would start the original's jobs. */
     if (f->opener == PFS_OPENER_RUNNING)
         return f->block.is_copy ? PFS_START_PASS : PFS_START_WRITE_BLOCK;
-    /* Without the server's programs, another attempt would get no further. */
+    /* The mount can't run a container's Postgres, so preparing a held copy again changes
+     * nothing. */
     if (is_ready(f) || (f->opener == PFS_OPENER_APART && has_own_block(f, PFS_BLOCK_HELD)))
         return PFS_START_PASS;
     return PFS_START_PREPARE;

@@ -25,11 +25,11 @@ struct pfs_start_facts {
 
 enum pfs_start_action {
     PFS_START_PASS,
-    PFS_START_WRITE_BLOCK, /* only step 1 */
-    PFS_START_PREPARE,     /* steps 1 and 2 */
+    PFS_START_WRITE_BLOCK, /* only write the role block */
+    PFS_START_PREPARE,     /* write the role block, and run `pagefs pg prepare` */
 };
 
-/* Decide. This is a pure function. */
+/* Choose the start gate's action for these facts. This is a pure function. */
 enum pfs_start_action pfs_start_action(const struct pfs_start_facts *f);
 
 /* Whether a copy's block lets a server start. */

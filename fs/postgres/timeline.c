@@ -376,7 +376,8 @@ static int keep_role(struct pfs_tree *tree, const struct cluster *c, struct pfs_
     bool had_file, has_file;
     int err;
 
-    /* The damage in the replaced state may be the reason for the restore. */
+    /* If the replaced state can't be read, the restore goes on, and the role file stays as it
+     * is. */
     if (inspect_cluster(before, c->data, &was) || !was.timeline ||
         pfs_cluster_has_role_file(before, c->data, &had_file))
         return 0;

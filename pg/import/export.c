@@ -64,7 +64,8 @@ static bool is_last_state(const struct pfs_temp_branch *branch, const struct pfs
            theirs.state == PFS_PG_SHUT_DOWN && ours.checkpoint == theirs.checkpoint;
 }
 
-/* In any other state, the consumers of slots and the publishers of subscriptions are further on. */
+/* Slots and subscriptions are only kept in the state in which the original has shut down. In any
+ * other state, their consumers and publishers may be further on. */
 static int make_original(const struct pfs_temp_branch *branch, const struct pfs_pg_cluster *c,
                          const struct pfs_pg_settings *server)
 {

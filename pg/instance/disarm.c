@@ -14,7 +14,8 @@
 #include "pg/policy/subscriptions.h"
 #include "pg/replica/pg_replica.h"
 
-/* The kinds in PFS_PG_MARK_COPY are those of enum pfs_pg_subscription_kind, and this one. */
+/* The file PFS_PG_MARK_COPY, the *mark*, lists the *kinds* of inherited things that a copy has
+ * dealt with: the flags of enum pfs_pg_subscription_kind, and FOREIGN_SERVERS. */
 #define FOREIGN_SERVERS 4U
 #define SUBSCRIPTIONS   ((unsigned)(PFS_PG_BUILT_IN | PFS_PG_PGLOGICAL))
 
@@ -129,7 +130,8 @@ int pfs_pg_disarm_forget_foreign_servers(const struct pfs_pg_cluster *c)
     return write_mark(c, inherited_kinds(c) & ~FOREIGN_SERVERS);
 }
 
-/* Deal with the kinds that aren't in *done, and add them. */
+/* Turn off the subscriptions and foreign servers whose kinds aren't in *done, and add those
+ * kinds. */
 static int change_catalogs(const struct pfs_pg_disarm *d, unsigned *done)
 {
     const struct pfs_pg_cluster *c = d->cluster;

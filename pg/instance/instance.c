@@ -75,7 +75,7 @@ static int detach(const struct pfs_pg_instance *i)
     bool hidden = false;
     int err = pfs_pg_cluster_detach(c);
 
-    if (!err && !i->needs.is_temporary) /* whose own settings say where they are */
+    if (!err && !i->needs.is_temporary) /* a temporary server has a private socket */
         err = pfs_pg_sockets_are_hidden(c, i->given, &hidden);
     if (!err && hidden) {
         pfs_pg_sandbox_release(&c->sandbox);

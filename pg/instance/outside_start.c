@@ -134,7 +134,7 @@ static int disarm(struct outside_start *s)
     return err;
 }
 
-/* Takes the error, and returns it. */
+/* Write the current error into the role block, where Postgres will report it. Returns `err`. */
 static int refuse(const struct pfs_pg_cluster *c, int err)
 {
     const struct pfs_error why = pfs_err_save();
@@ -142,7 +142,7 @@ static int refuse(const struct pfs_pg_cluster *c, int err)
         pfs_path("pagefs refuses to start this copy: %.900s", pfs_err_message()).s, false);
     const struct pfs_pg_settings lines = {1, {(char *)refusal.s}};
 
-    /* If this fails, too, the block is still pending. */
+    /* If the refusal can't be written, the pending role block still stops the server. */
     (void)!pfs_pg_role_block_write(c, PFS_PG_COPY, PFS_BLOCK_REFUSED, &lines);
     return pfs_err_restore(err, &why);
 }

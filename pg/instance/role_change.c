@@ -52,7 +52,8 @@ static int check_former(const struct pfs_pg_place *p, const char *other,
         return err;
     if ((err = pfs_pg_cluster_find(root.s, pgdata.s, &former)))
         return err == PFS_ENOENT ? 0 : err;
-    /* A damaged original is the usual reason for naming another. */
+    /* A cluster whose control file can't be read counts as the former original, since such damage
+     * is the usual reason for naming another. */
     *is_former = pfs_pg_cluster_control(&former, PFS_PG_CONTROL_HEAD, &theirs) != 0 ||
                  theirs.system_id == ours.system_id;
     if (!*is_former || (err = pfs_pg_server_inspect(former.data, &server)) || !server.pid)
@@ -113,7 +114,8 @@ static int take_role(const struct pfs_pg_place *p, const json_t *branch,
     json_t *formers = json_array();
     const json_t *former;
     int err = find_formers(p, c, formers);
-    /* A restored backup has begun its timeline, and a standby begins one when it is promoted. */
+    /* Two kinds of cluster need no new timeline here: a restored backup has begun one already, and
+     * a standby begins one when it is promoted. */
     const bool has_diverged = (json_array_size(formers) > 0 || !pfs_json_bool(branch, "default")) &&
                               !pfs_exists(c->data, "standby.signal");
 

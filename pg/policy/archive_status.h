@@ -4,7 +4,7 @@
 
 #include "pg/cluster/cluster.h"
 
-/* Let no file wait: the original or the primary archives them. */
+/* Take all WAL files off the archiver's queue, since the original or the primary archives them. */
 int pfs_pg_archive_leave(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 
 /* A former copy may have begun its timeline while it archived nothing. Let that timeline's history

@@ -14,7 +14,7 @@
 struct pfs_branch_ref;
 struct pfs_catalog;
 
-/* What the catalog records for a branch. */
+/* The role that a user or a backup has named for a branch, as the catalog stores it. */
 enum pfs_named_role {
     PFS_ROLE_NOT_NAMED, /* the default branch holds originals, and any other branch holds copies */
     PFS_NAMED_ORIGINAL,
