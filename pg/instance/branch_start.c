@@ -18,6 +18,7 @@
 #include "pg/instance/role_change.h"
 #include "pg/instance/systemd_unit.h"
 #include "pg/policy/grant_login.h"
+#include "pg/policy/import_source.h"
 #include "pg/policy/keep_warm.h"
 #include "pg/policy/listening.h"
 #include "pg/policy/tuning_rules.h"
@@ -408,7 +409,8 @@ static int change_role(struct start *s)
     if (o->needs.is_delegated && strcmp(pfs_json_string(branch, "role"), "original") == 0)
         return pfs_fail(PFS_EPERM, "%s holds the original, and a grant only starts copies",
                         s->name);
-    if ((err = check_none_runs(c)))
+    /* The start is refused on a branch that follows a server, so its role must not change. */
+    if ((err = check_none_runs(c)) || (err = pfs_pg_source_leave(c)))
         return err;
     return pfs_pg_role_change(s->place, s->name, c, o->copy ? PFS_PG_COPY : PFS_PG_ORIGINAL);
 }

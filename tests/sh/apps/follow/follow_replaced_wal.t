@@ -81,6 +81,9 @@ ok '... and it streams the rest' catches_up
 mv "$T/whole" "$T/archive/$segment"
 times_are_exact 'times after a pause'
 quietly pagefs follow --pause "$m"
+fails 1 'follows another server' "a paused follower isn't started as the original" \
+    pagefs pg start main --original
+says 'main/data is a copy' '... and stays a copy' pagefs status
 
 # ---- a standby that was set up by hand has such states -------------------------------------------
 
