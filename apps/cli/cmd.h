@@ -9,6 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/consent.h"
 #include "base/options.h"
 #include "base/path.h"
 
@@ -16,6 +17,7 @@ enum cmd_exit {
     CMD_OK = 0,
     CMD_FAILED = 1,
     CMD_USAGE = 2,
+    CMD_INCOMPLETE = 4, /* the work was done, but its result lacks something */
 };
 
 #define CMD_FIRST_OPERAND ""
@@ -83,6 +85,9 @@ static inline int cmd_failed_code(const struct cmd *cmd)
             "the data directory within the branch, if there are several or it is more than two "   \
             "levels deep",                                                                         \
             .text = (to))
+#define CMD_IGNORE(consent)                                                                        \
+    CMD_ROW("ignore", 0, "NAME,...", "accept these obstacles, which a refusal names; repeatable",  \
+            .take = pfs_consent_give, .ctx = (consent))
 #define CMD_PG_BINDIR(to)                                                                          \
     CMD_ROW("pg-bindir", 0, "DIR", "Postgres' programs (default: those of the cluster's version)", \
             .text = (to))
