@@ -60,6 +60,8 @@ const struct pfs_problem_help pfs_problem_help[PFS_PROBLEM_LIMIT] = {
         {"replica",
          "See its pagefs-postgres.log. To restart it: pagefs pg stop NAME; pagefs pg start NAME. "
          "After a restore of its primary, make a new one: pagefs pg replica"},
+    [PFS_PROBLEM_OUTSIDE] =
+        {"outside", "No backup, bucket or safekeeper has that data. Move it onto the volume."},
 };
 
 struct problem {

@@ -93,7 +93,8 @@ static const char help[] =
     "  local=DIR             its local directory (default: below /var/lib/pagefs)\n"
     "  cache_dir=DIR, cache_size=MIB   its local cache (default: a tenth of the disk)\n"
     "  nodiskcache           keep no pages of a served volume there\n"
-    "  offline               mount it even if the store doesn't answer, if it was last here\n"
+    "  offline               mount it even if the store doesn't answer, if it was last here;\n"
+    "                        with ro: a directory, even if its safekeepers don't answer\n"
     "  nowarm                don't prefetch its most-read data\n"
     "  journal_upload_interval=S   how often to upload what was written (default 5)\n"
     "  max_upload_lag=SPAN   slow writers down, so that the store never lacks more than this\n"
@@ -226,7 +227,7 @@ static int find_served(struct command *c)
     int err;
 
     c->opt.served = strdup(c->volume);
-    err = c->opt.served ? pfs_make_local_dir(c->volume, NULL, c->opt.local, &base)
+    err = c->opt.served ? pfs_make_local_dir(c->volume, NULL, c->opt.local, false, &base)
                         : pfs_fail(PFS_ENOMEM, "out of memory");
     pfs_wait_notice_start(&notice, pfs_daemon_tell);
     if (!err)
@@ -258,7 +259,8 @@ static int find_local(struct command *c)
                    : 0;
     err = pfs_home_full_url(c->volume, &c->opt.home);
     if (!err)
-        err = pfs_make_local_dir(c->opt.home, c->opt.home_options, c->opt.local, &c->local);
+        err = pfs_make_local_dir(c->opt.home, c->opt.home_options, c->opt.local, !c->opt.readonly,
+                                 &c->local);
     c->volume = c->local;
     return err;
 }

@@ -160,7 +160,7 @@ static int find_dir(struct pfs_mount_options *opt, const char *volume)
     int err = 0;
 
     if (pfs_objstore_is_url(volume) && !(err = pfs_home_full_url(volume, &opt->home)))
-        err = pfs_make_local_dir(opt->home, opt->home_options, opt->local, &dir);
+        err = pfs_make_local_dir(opt->home, opt->home_options, opt->local, true, &dir);
     if (!err)
         err = pfs_volume_resolve(dir ? dir : volume, &opt->volume);
     free(dir);

@@ -133,8 +133,9 @@ static int take_field(void *ctx, const char *text)
 /* Returns an exit code, or -1 to continue. */
 static int read_line(const struct cmd *cmd, struct call *call, int argc, char **argv)
 {
-    struct pfs_option options[3 + PFS_FIELDS_MAX + 1] = {0};
+    struct pfs_option options[4 + PFS_FIELDS_MAX + 1] = {0};
     struct field fields[PFS_FIELDS_MAX];
+    struct pfs_consent consent = {.names = cmd->op->obstacles};
     int n = 0, code, err;
 
     for (const struct pfs_option *own = cmd->op->options; own->name; own++, n++) {
@@ -145,6 +146,8 @@ static int read_line(const struct cmd *cmd, struct call *call, int argc, char **
         options[n].ctx = &fields[n];
         options[n].bare = fields[n].field.type == PFS_FIELD_BOOL;
     }
+    if (consent.names)
+        options[n++] = (struct pfs_option)CMD_IGNORE(&consent);
     options[n++] = (struct pfs_option)CMD_VOLUME(&call->volume);
     options[n++] = (struct pfs_option)CMD_JSON(&call->json);
     if (cmd->op->table)
@@ -152,6 +155,8 @@ static int read_line(const struct cmd *cmd, struct call *call, int argc, char **
     code = cmd_options(cmd, argc, argv, options);
     if (code >= 0)
         return code;
+    if (consent.names)
+        pfs_json_set_text(call->request, ".ignore", consent.given);
     if (cmd->op->extra && !call->script)
         pfs_json_set_bool(call->request, cmd->op->extra, true);
     err = set_operands(cmd->op, call->request, argc, argv);

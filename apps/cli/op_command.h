@@ -23,7 +23,10 @@ struct cmd_op {
     const char *operands[PFS_FIELDS_MAX + 1]; /* the request field that each operand sets */
     unsigned optional; /* the number of trailing operands that may be omitted */
     struct pfs_option options[PFS_FIELDS_MAX + 1]; /* terminated by an entry without a name */
-    bool table;                                    /* prints tables, so -H is available */
+    /* The names that --ignore accepts (base/consent.h); or NULL. The field ".ignore" gets those
+     * that the user has given. */
+    const char *obstacles;
+    bool table; /* prints tables, so -H is available */
     /* The name of a boolean field that requests extra details; or NULL. It is set unless -H is
      * given, and dropped if an older mount doesn't know it. */
     const char *extra;

@@ -7,6 +7,7 @@
 #include "base/human_text.h"
 #include "base/json.h"
 #include "fs/client/client.h"
+#include "pg/policy/page_images.h"
 #include "pg/policy/tune_cluster.h"
 #include "pg/policy/workload.h"
 
@@ -32,18 +33,6 @@ static void add_advice(struct cmd_table *t, const json_t *setting, const char *f
         cmd_table_text(t, is_in(setting, "good") ? "good" : "keep");
 }
 
-/* A base backup has all that ALTER SYSTEM has set. */
-static void warn_of_backups(const struct pfs_pg_tune *t)
-{
-    const json_t *images = pfs_json_named(t->settings, "full_page_writes");
-
-    if (strcmp(pfs_json_string(images, "advised"), "off") == 0 &&
-        !*pfs_json_string(images, "obstacle"))
-        fputs("warning: full_page_writes = off goes into base backups, and is unsafe on other\n"
-              "filesystems: turn it on in each backup that you restore there.\n",
-              stderr);
-}
-
 static void print_consequence(const json_t *setting)
 {
     const char *name = pfs_json_string(setting, "name");
@@ -55,9 +44,9 @@ static void print_consequence(const json_t *setting)
     else if (is_in(setting, "unsafe"))
         puts("The WAL written so far has no images of pages: take a new base backup.");
     else
-        puts(
-            "Turn full_page_writes on again before you add a standby or an archive, and in a base\n"
-            "backup that you restore on another filesystem.");
+        puts("The mount turns full_page_writes on again for pg_basebackup, a standby or an "
+             "archive.\n"
+             "Turn it on yourself before you copy the cluster's files by other means.");
 }
 
 static void print(const struct pfs_pg_tune *t, bool is_copy)
@@ -105,6 +94,7 @@ struct tune_options {
     const struct pfs_pg_workload *workload; /* or NULL */
     uint64_t memory_bytes;
     bool apply;
+    struct pfs_consent consent;
 };
 
 static int add_workload(const struct pfs_pg_place *p, const char *branch,
@@ -136,11 +126,9 @@ static int tune(char **argv, struct cmd_pg_options *o, const char *branch,
     if (!err && !branch)
         branch = pfs_pg_place_default(&p);
     if (!err)
-        err = pfs_pg_tune_inspect(&p, status, branch, &o->pg, &t);
+        err = pfs_pg_tune_inspect(&p, status, branch, &o->pg, &w->consent, &t);
     if (!err && w->workload)
         err = add_workload(&p, branch, w, &t);
-    if (!err && (apply || !o->json))
-        warn_of_backups(&t);
     if (!err && apply)
         err = pfs_pg_tune_apply(&t);
     code = err ? cmd_fail(argv, CMD_FAILED) : report(argv, &p, branch, &t, o->json);
@@ -185,7 +173,7 @@ static int take_memory(void *ctx, const char *text)
 static int run(const struct cmd *cmd, int argc, char **argv)
 {
     struct cmd_pg_options o = {0};
-    struct tune_options w = {0};
+    struct tune_options w = {.consent.names = PFS_PG_TORN_PAGES};
     bool dry_run = false;
     const struct pfs_option options[] = {
         CMD_VOLUME(&o.volume),
@@ -204,6 +192,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         {"memory", 0, "SIZE",
          "with --workload: for the server and its mount (default: all that the server may use)",
          .take = take_memory, .ctx = &w},
+        CMD_IGNORE(&w.consent),
         CMD_JSON(&o.json),
         {0},
     };
@@ -225,7 +214,8 @@ const struct cmd cmd_pg_tune = {
     .help = "Show which settings would make the cluster on a branch (default: the default\n"
             "branch) faster, and are safe for it, its standbys and its archive; and which are\n"
             "no longer safe. Values that you have set stay, unless they are unsafe. Copies\n"
-            "get these settings automatically.\n",
+            "get these settings automatically. full_page_writes is only turned off with\n"
+            "--ignore torn-pages.\n",
     .exit_codes = "0 shown or applied, 1 not available or not all applied, 2 wrong usage",
     .run = run,
 };

@@ -74,7 +74,8 @@ static int inspect_cluster(void *ctx, const char *relative)
         fflush(stdout);
     }
     pfs_pg_server_inspect(pfs_path("%s/%s", l->root.s, relative).s, &t.server);
-    if ((!is_default && !t.server.pid) || pfs_pg_tune_inspect(&l->place, l->status, name, &o, &t))
+    if ((!is_default && !t.server.pid) ||
+        pfs_pg_tune_inspect(&l->place, l->status, name, &o, NULL, &t))
         return 0;
     json_array_foreach(t.settings, i, one) {
         if (strcmp(pfs_json_string(one, "state"), "unsafe") != 0)

@@ -1,5 +1,6 @@
 #include "fs/api/follower_report.h"
 
+#include <string.h>
 #include <unistd.h>
 
 #include "base/bytes.h"
@@ -10,6 +11,7 @@
 #include "base/path.h"
 #include "base/problems.h"
 #include "base/replace_file.h"
+#include "base/timetext.h"
 #include "fs/node/node.h"
 
 #define NAME     "follower"
@@ -73,10 +75,43 @@ bool pfs_follow_report_is_live(const struct pfs_follow_report *report)
            getsid((pid_t)report->pid) >= 0;
 }
 
+static struct pfs_path problem_of(const struct pfs_follow_report *r)
+{
+    if (!r->exists || pfs_follow_report_is_live(r))
+        return pfs_path("%s", r->problem);
+    return pfs_path("its agent doesn't report; start it with: pagefs follow %s",
+                    pfs_shell_word(r->dir).s);
+}
+
+struct pfs_path pfs_follow_why_stale(const struct pfs_follow_report *report)
+{
+    const struct pfs_path problem = problem_of(report);
+
+    if (!*problem.s)
+        return problem;
+    return pfs_path("the follower is current only as of %s (%s)",
+                    report->as_of_ns > 1 ? pfs_time(report->as_of_ns).s : "its first copy",
+                    problem.s);
+}
+
+int pfs_follow_check_head(const char *volume, const char *point)
+{
+    const struct pfs_follow_report report = pfs_follow_report_read(volume);
+    const struct pfs_path why = pfs_follow_why_stale(&report);
+
+    if (!*why.s || (*point && strcmp(point, report.branch) != 0))
+        return 0;
+    if (report.as_of_ns <= 1)
+        return pfs_fail(PFS_EAGAIN, "%s", why.s);
+    return pfs_fail(
+        PFS_EAGAIN, "%s. To use that state, name it: %s", why.s,
+        pfs_shell_word(pfs_path("%s@%s", report.branch, pfs_time_print(report.as_of_ns).s).s).s);
+}
+
 struct pfs_path pfs_follow_age_warning(const char *volume)
 {
     const struct pfs_follow_report r = pfs_follow_report_read(volume);
-    const bool has_stopped = !pfs_follow_report_is_live(&r) || *r.problem;
+    const bool has_stopped = *problem_of(&r).s;
     const bool lags = r.fresh_ns + STALE_NS < pfs_wall_ns();
 
     if (!r.exists || (!has_stopped && !lags))
@@ -92,11 +127,7 @@ json_t *pfs_follow_status(struct pfs_node *node)
         node->volume_dir ? pfs_follow_report_read(pfs_volume_dir_path(node->volume_dir))
                          : (struct pfs_follow_report){0};
     const uint64_t now_ns = pfs_wall_ns();
-    const struct pfs_path problem =
-        !r.exists || pfs_follow_report_is_live(&r)
-            ? pfs_path("%s", r.problem)
-            : pfs_path("its agent doesn't report; start it with: pagefs follow %s",
-                       pfs_shell_word(r.dir).s);
+    const struct pfs_path problem = problem_of(&r);
     json_t *j;
 
     if (*problem.s)

@@ -6,6 +6,7 @@
 #include <jansson.h>
 #include <stdbool.h>
 
+#include "base/err.h"
 #include "base/path.h"
 
 struct pfs_node;
@@ -34,6 +35,13 @@ void pfs_follow_report_write(const char *volume, const struct pfs_follow_report 
 struct pfs_follow_report pfs_follow_report_read(const char *volume);
 /* Whether the agent that wrote the report is still running and reporting. */
 bool pfs_follow_report_is_live(const struct pfs_follow_report *report);
+/* If the volume has stopped following its source, a sentence that says why, and how far it has got;
+ * otherwise "". */
+struct pfs_path pfs_follow_why_stale(const struct pfs_follow_report *report);
+/* Refuse the head of a follower that has stopped: the user would take old data for the present. An
+ * empty `point` is the default branch. Errors: PFS_EAGAIN, and the message names the point that the
+ * follower has reached. */
+int pfs_follow_check_head(const char *volume, const char *point) PFS_MUST_USE;
 /* A warning for the users of new copies that says how old the data is, if the follower has stopped
  * or lags; otherwise "". */
 struct pfs_path pfs_follow_age_warning(const char *volume);

@@ -298,6 +298,7 @@ static bool has_problems(struct pfs_problems *list)
     counts[PFS_PROBLEM_PRODUCTION] = 0;
     counts[PFS_PROBLEM_RESTART] = 0;
     counts[PFS_PROBLEM_REPLICA] = 0;
+    counts[PFS_PROBLEM_OUTSIDE] = 0;
     return memcmp(counts, none, sizeof(none)) != 0;
 }
 
@@ -376,6 +377,9 @@ static const char *why_node_is_unhealthy(void *ctx)
         return "there are problems: production waits for a restart; see pagefs status\n";
     if (pfs_problem_counts(node->problems, PFS_PROBLEM_REPLICA))
         return "there are problems: a replica serves no current data; see pagefs status\n";
+    if (pfs_problem_counts(node->problems, PFS_PROBLEM_OUTSIDE))
+        return "there are problems: a part of a database is outside the volume; see pagefs "
+               "status\n";
     return NULL;
 }
 

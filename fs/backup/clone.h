@@ -10,8 +10,10 @@
 
 #include <stdint.h>
 
+#include "base/consent.h"
 #include "base/err.h"
 #include "fs/backup/expiry.h"
+#include "fs/layout/clone_state.h"
 #include "fs/volume/lost_data.h"
 #include "fs/volume/volume.h"
 #include "objstore/objstore.h"
@@ -35,6 +37,8 @@ struct pfs_clone_stats {
     /* Objects that were uploaded again, because they were lost, damaged or in cold storage. */
     uint64_t resent;
     uint64_t lost_earlier; /* faulty objects of earlier generations that the source lacks, too */
+    /* Sentences about data that the volume itself lacks (fs/api/volume_backup.h); or "". */
+    char outside[PFS_CLONE_TEXT_MAX], stale[PFS_CLONE_TEXT_MAX];
 };
 
 enum pfs_clone_flags {
@@ -51,16 +55,26 @@ enum pfs_clone_flags {
  * threads, one at a time. */
 typedef void pfs_clone_progress(void *ctx, uint64_t done_bytes, uint64_t total_bytes);
 
+/* All fields may be zero. */
+struct pfs_clone_how {
+    unsigned flags; /* enum pfs_clone_flags */
+    struct pfs_keep_rule keep;
+    const struct pfs_consent *consent; /* for the obstacle "gone" */
+    const char *outside;               /* stats->outside, to be recorded with the clone */
+    pfs_clone_progress *progress;
+    void *ctx;
+};
+
 /* Clone the volume to the store, make sure that the result can be restored, and then let
  * generations expire. The volume may be read-only. Errors: PFS_EAGAIN a concurrent expiry may
  * remove an object of the clone (rule 4 in expiry.h); PFS_EEXIST the store holds another volume, or
  * a copy of this volume that isn't an earlier clone; PFS_ENOTEMPTY it holds something else;
+ * PFS_EPERM the store lacks the last clone that the volume has made there;
  * PFS_ESTALE the volume has gone back to a state older than its clone; PFS_EBUSY the clone is
  * mounted; PFS_EFENCED another clone was started meanwhile; PFS_ECORRUPT a layer is damaged, or the
  * store has lost objects that can't be sent again; those of the volume and the store.
- * Threads: any; starts worker threads. keep and progress may be NULL. */
-int pfs_clone_out(struct pfs_volume *vol, struct pfs_objstore *to, unsigned flags,
-                  const struct pfs_keep_rule *keep, pfs_clone_progress *progress, void *ctx,
+ * Threads: any; starts worker threads. */
+int pfs_clone_out(struct pfs_volume *vol, struct pfs_objstore *to, const struct pfs_clone_how *how,
                   struct pfs_clone_stats *stats) PFS_MUST_USE;
 
 /* Create a volume in directory `path` from the clone in the store. The directory is created if

@@ -265,7 +265,7 @@ int pfs_clone_in(struct pfs_objstore *from, const char *path, unsigned flags,
     if (!err) {
         err = pfs_lease_take(from, &in.root, etag, NULL, &lease);
         if (!err)
-            err = pfs_clone_lacks_data(from, &in.root, &stats->is_incomplete);
+            err = pfs_clone_lacks_data(from, &in.root, &stats->is_incomplete, stats->outside);
         if (!err)
             err = fill(&in);
         if (err == PFS_ENOENT)

@@ -93,6 +93,8 @@ int pfs_clone_state_note(struct pfs_objstore *store, const struct pfs_root *root
         pfs_json_set_text(note, "source_endpoint", source->endpoint.s);
     pfs_json_set_uint(note, "incarnation", source->incarnation);
     pfs_json_set_bool(note, "incomplete", source->lacks_data);
+    if (source->outside && *source->outside)
+        pfs_json_set_text(note, "outside", source->outside);
     if (parent)
         json_object_set_new(note, "ancestors", line_of(parent));
     if (last_in(source->line))
@@ -264,9 +266,10 @@ static json_t *about_state(const struct pfs_clone_state *state)
     for (unsigned i = 0; i < state->catalog.n_branches; i++)
         if (*state->catalog.branches[i].name)
             json_array_append_new(names, pfs_json_text(state->catalog.branches[i].name));
-    return json_pack("{s:I, s:I, s:s, s:o, s:b}", "number", (json_int_t)state->number, "time_ns",
-                     (json_int_t)state->time_ns, "source", state->source.s, "names", names,
-                     "incomplete", pfs_json_bool(state->note, "incomplete"));
+    return json_pack("{s:I, s:I, s:s, s:o, s:b, s:O*}", "number", (json_int_t)state->number,
+                     "time_ns", (json_int_t)state->time_ns, "source", state->source.s, "names",
+                     names, "incomplete", pfs_json_bool(state->note, "incomplete"), "outside",
+                     json_object_get(state->note, "outside"));
 }
 
 static int add_root(struct pfs_bundle *bundle, const struct pfs_clone_state *state)

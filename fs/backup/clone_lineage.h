@@ -15,6 +15,7 @@
  *                          the source is a backup, or couldn't be written
  *     marks                by a branch's id: [LSN, time_ns]
  *     incomplete           the source had lost data
+ *     outside              if a part of a cluster was outside the source: a sentence that names it
  *     ancestors      hex   an array: the hashes of the latest states that this one descends from
  *     origin         hex   if the source is a backup: the hash of the source's state
  *
@@ -45,7 +46,8 @@ struct pfs_clone_source {
     uint32_t incarnation;       /* 0 for a backup */
     /* For a backup: the hashes of its ancestors, followed by that of its own state; or NULL. */
     json_t *line;
-    bool lacks_data; /* its files have lost pages */
+    bool lacks_data;     /* its files have lost pages */
+    const char *outside; /* names a part of a cluster that is outside the volume; or NULL or "" */
 };
 
 enum pfs_lineage {

@@ -1,5 +1,6 @@
 /* Creates or updates a volume's backup in object storage (a clone), by running the publisher
  * (fs/publish) once. */
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -22,7 +23,7 @@
 struct clone_run {
     struct pfs_clone_source source;
     struct pfs_objstore *to; /* with manifest_cache.h before it */
-    unsigned flags;
+    const struct pfs_clone_how *how;
     struct pfs_clone_stats *stats;
     struct pfs_object_list objects; /* as they were before anything was changed */
     struct pfs_root root;           /* the one that is replaced; the claim changes its writer */
@@ -85,6 +86,22 @@ static int skip_used_numbers(struct clone_run *x)
     return err;
 }
 
+/* An empty or older store is often the bare mount point of a disk that isn't mounted. A backup
+ * there would seem to protect the volume, but be on the wrong disk. */
+static int check_not_gone(struct clone_run *x)
+{
+    const uint64_t sent = pfs_clone_receipt_number(&x->source, x->to->place);
+
+    x->stats->went_back = sent > x->root.generation;
+    if (!x->stats->went_back)
+        return 0;
+    return pfs_consent_require(x->how->consent, "gone",
+                               "%s no longer has generation %" PRIu64
+                               ", which this volume has sent there. If its disk isn't mounted, "
+                               "mount it",
+                               x->to->url, sent);
+}
+
 /* Read the existing root, or prepare the first one. */
 static int find_root(struct clone_run *x, struct pfs_volume *vol, struct pfs_objstore *store)
 {
@@ -101,12 +118,13 @@ static int find_root(struct clone_run *x, struct pfs_volume *vol, struct pfs_obj
     if (!err)
         err = pfs_manifest_cache_open(store, &x->objects, &x->to);
     x->resumes = x->root.writer_id != 0;
-    if (err || *x->etag)
-        return err;
-    err = check_no_foreign(x);
-    if (!err)
+    if (!err && !*x->etag)
+        err = check_no_foreign(x);
+    if (!err && !*x->etag)
         err = skip_used_numbers(x);
-    return err ? err : put_volume(vol, x->to, &call);
+    if (!err)
+        err = check_not_gone(x);
+    return err || *x->etag ? err : put_volume(vol, x->to, &call);
 }
 
 static int find_source_store(struct pfs_remote *remote, struct pfs_clone_source *out)
@@ -200,9 +218,8 @@ static int keep_earlier(struct clone_run *x)
 
     if (err)
         return err;
-    x->stats->went_back = pfs_clone_receipt_number(&x->source, x->to->place) > x->root.generation;
     err = pfs_clone_state_compare(&x->earlier, &x->source, &lineage);
-    if (!err && !(x->flags & PFS_CLONE_FORCE))
+    if (!err && !(x->how->flags & PFS_CLONE_FORCE))
         err = check_replaceable(x->to, &x->earlier, &x->source, lineage);
     if (!err)
         err = pfs_clone_state_keep(x->to, &x->earlier, &x->objects);
@@ -253,7 +270,7 @@ static int claim(struct clone_run *x)
         return err;
     who.writer = writer;
     x->root.binding =
-        pfs_binding_make(x->to, x->flags & PFS_CLONE_NEW ? 0 : pfs_incarnation_make());
+        pfs_binding_make(x->to, x->how->flags & PFS_CLONE_NEW ? 0 : pfs_incarnation_make());
     err = pfs_root_claim(x->to, &call, &who, &x->root, x->etag);
     free(writer);
     return err;
@@ -346,10 +363,9 @@ static int confirm(struct clone_run *x, const struct pfs_root *root, const json_
     return err ? err : pfs_expiry_note_state(x->to, root->generation, !x->stats->is_incomplete);
 }
 
-static int expire(struct clone_run *x, const struct pfs_root *root,
-                  const struct pfs_keep_rule *keep)
+static int expire(struct clone_run *x, const struct pfs_root *root)
 {
-    const struct pfs_expiry how = {.keep = *keep,
+    const struct pfs_expiry how = {.keep = x->how->keep,
                                    .ends_clone = true,
                                    .is_unchanged = x->descends && !x->resumes &&
                                                    pfs_clone_state_equals(&x->earlier, root),
@@ -374,21 +390,20 @@ static void take_stats(struct pfs_publisher *p, struct pfs_clone_stats *stats)
     stats->lost_blocks = published.lost_blocks;
 }
 
-static int publish(struct clone_run *x, const struct pfs_keep_rule *keep,
-                   pfs_clone_progress *progress, void *ctx)
+static int publish(struct clone_run *x)
 {
-    const struct pfs_publisher_config config = {.volume = x->source.volume,
-                                                .store = x->to,
-                                                .root = &x->root,
-                                                .etag = x->etag,
-                                                .hold = PFS_HOLD_CLONE,
-                                                .alone = true,
-                                                .rewinds =
-                                                    !(x->flags & (PFS_CLONE_MOVE | PFS_CLONE_NEW)),
-                                                .is_original = x->flags & PFS_CLONE_ORIGINAL,
-                                                .descends = x->descends,
-                                                .progress = progress,
-                                                .ctx = ctx};
+    const struct pfs_publisher_config config = {
+        .volume = x->source.volume,
+        .store = x->to,
+        .root = &x->root,
+        .etag = x->etag,
+        .hold = PFS_HOLD_CLONE,
+        .alone = true,
+        .rewinds = !(x->how->flags & (PFS_CLONE_MOVE | PFS_CLONE_NEW)),
+        .is_original = x->how->flags & PFS_CLONE_ORIGINAL,
+        .descends = x->descends,
+        .progress = x->how->progress,
+        .ctx = x->how->ctx};
     const struct pfs_root *root;
     struct pfs_publisher *p;
     int err = pfs_publisher_create(&config, &p);
@@ -397,10 +412,10 @@ static int publish(struct clone_run *x, const struct pfs_keep_rule *keep,
         return err;
     err = pfs_publish_once(p, &root);
     take_stats(p, x->stats);
-    if (!err && !(x->flags & PFS_CLONE_NEW))
-        err = confirm(x, root, keep->also);
+    if (!err && !(x->how->flags & PFS_CLONE_NEW))
+        err = confirm(x, root, x->how->keep.also);
     if (!err)
-        err = expire(x, root, keep);
+        err = expire(x, root);
     pfs_publisher_destroy(p);
     return err;
 }
@@ -414,15 +429,17 @@ static void release_run(struct clone_run *x)
     json_decref(x->source.line);
 }
 
-int pfs_clone_out(struct pfs_volume *vol, struct pfs_objstore *to, unsigned flags,
-                  const struct pfs_keep_rule *keep, pfs_clone_progress *progress, void *ctx,
+int pfs_clone_out(struct pfs_volume *vol, struct pfs_objstore *to, const struct pfs_clone_how *how,
                   struct pfs_clone_stats *stats)
 {
-    struct clone_run x = {.flags = flags, .stats = stats};
+    struct clone_run x = {.how = how, .stats = stats};
     int err;
 
     memset(stats, 0, sizeof(*stats));
     err = pass_barriers(vol);
+    if (!err)
+        err = find_source(vol, &x.source);
+    x.source.outside = how->outside;
     if (!err)
         err = find_root(&x, vol, to);
     if (!err && *x.etag && is_put_out(vol))
@@ -431,13 +448,11 @@ int pfs_clone_out(struct pfs_volume *vol, struct pfs_objstore *to, unsigned flag
                        "volume now. Clone from that mount, or clone to another location",
                        to->url);
     if (!err)
-        err = find_source(vol, &x.source);
-    if (!err)
         err = check_lost_pages(&x);
     if (!err)
         err = claim(&x);
     if (!err)
-        err = publish(&x, keep ? keep : &(struct pfs_keep_rule){0}, progress, ctx);
+        err = publish(&x);
     release_run(&x);
     return err;
 }

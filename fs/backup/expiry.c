@@ -184,7 +184,9 @@ static void release_survey(struct expiry_survey *s)
         (struct expiry_survey){.retention_ns = PFS_RETENTION_NS_DEFAULT, .oldest_read = UINT64_MAX};
 }
 
-/* By default, generations are kept as long as the volume keeps its history. */
+/* By default, generations are kept as long as the volume keeps its history, but never for less than
+ * the default retention: a user who shortens the history to free the volume's disk doesn't mean the
+ * backups. */
 static int read_current(struct pfs_objstore *store, struct expiry_survey *s)
 {
     const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
@@ -199,10 +201,7 @@ static int read_current(struct pfs_objstore *store, struct expiry_survey *s)
         err = pfs_fetch_catalog(store, &call, &s->root, &c);
     }
     if (!err) {
-        /* A history that is limited only by size gives no time to go by. */
-        const bool by_size = !c.retention_ns && c.retention_bytes;
-
-        s->retention_ns = by_size ? PFS_RETENTION_NS_DEFAULT : c.retention_ns;
+        s->retention_ns = pfs_max64(c.retention_ns, PFS_RETENTION_NS_DEFAULT);
         s->keeps_journal = c.keep_journal;
         pfs_catalog_release(&c);
         err = pfs_root_walk(store, &s->root, &walk);

@@ -76,7 +76,7 @@ int pfs_client_open_served_node(struct pfs_client *c)
     const struct pfs_served_volume_config served = config_of(c);
     const struct pfs_node_config config = {.opt = &c->opt, .use = PFS_NODE_COMMAND};
     char *base;
-    int err = pfs_make_local_dir(c->volume, NULL, NULL, &base);
+    int err = pfs_make_local_dir(c->volume, NULL, NULL, false, &base);
 
     c->opt.readonly = true;
     if (!err && !(c->opt.served = strdup(c->volume)))

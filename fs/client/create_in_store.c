@@ -50,7 +50,8 @@ static int send(const char *path, struct pfs_objstore *store, bool keep_journal)
     if (keep_journal)
         err = pfs_volume_set(node->volume, "keep_journal", true);
     if (!err)
-        err = pfs_clone_out(node->volume, store, PFS_CLONE_NEW, NULL, NULL, NULL, &stats);
+        err = pfs_clone_out(node->volume, store, &(struct pfs_clone_how){.flags = PFS_CLONE_NEW},
+                            &stats);
     close_err = pfs_node_close(node);
     return close_err ? close_err : err;
 }

@@ -295,24 +295,21 @@ static int name_new_dir(struct dir_search *s)
     return 0;
 }
 
-/* The caller's place may be a replica that has taken over before it had everything. It may just as
- * well be a copy, so the volume isn't refused. */
-static void warn_if_behind(const struct dir_search *s, const char *dir)
+/* Whether `dir` has uploaded writes that the caller's place lacks. */
+static bool is_ahead(const struct dir_search *s, const char *dir)
 {
     struct pfs_home home;
     struct pfs_root root;
+    bool ahead = false;
 
     if (pfs_home_find(dir, &home))
-        return;
+        return false;
     if (read_root(s, &home, &root) == 0) {
-        if (pfs_remote_dir_is_ahead(dir, &root))
-            pfs_notice("at this endpoint, %s lacks writes that this machine has uploaded to "
-                       "another one. Unless it is meant to be a copy, it has gone back in time. "
-                       "Those writes are in %s; see ROLLBACKS in pagefs(7)",
-                       s->url, dir);
+        ahead = pfs_remote_dir_is_ahead(dir, &root);
         pfs_root_release(&root);
     }
     pfs_home_release(&home);
+    return ahead;
 }
 
 int pfs_local_dir_find(const char *url, const char *options, bool with_mounts,
@@ -335,8 +332,8 @@ int pfs_local_dir_find(const char *url, const char *options, bool with_mounts,
             url, s.best.dir.s, s.rival.s);
     if (s.fit == PFS_DIR_OTHER)
         err = name_new_dir(&s);
-    if (!err && s.fit == PFS_DIR_OTHER && s.place.is_named && *s.settled.s)
-        warn_if_behind(&s, s.settled.s);
+    if (!err && s.rank == 0 && s.place.is_named && *s.settled.s && is_ahead(&s, s.settled.s))
+        s.best.ahead = s.settled;
     if (*s.stranded.s)
         pfs_notice("%s has unsent writes for %s at another endpoint or account. If that is the "
                    "same store, mount it once with -o local=%s,store_endpoint=URL",

@@ -11,6 +11,10 @@
 struct pfs_local_dir {
     struct pfs_path dir;        /* it may not exist yet */
     struct pfs_path mountpoint; /* of the volume's last mount; "": none was found */
+    /* The directory of the same URL at another endpoint, if that has uploaded writes which this
+     * place lacks, and this machine hasn't written to this place yet; or "". The place is then a
+     * lagging replica of the bucket, or a copy. */
+    struct pfs_path ahead;
 };
 
 /* Find the local directory of the volume at `url`. url: as from pfs_home_full_url(). options: of

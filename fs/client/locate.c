@@ -12,6 +12,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#include "base/notice.h"
 #include "base/start_dir.h"
 #include "base/waiting.h"
 #include "fs/client/local_dir.h"
@@ -221,18 +222,47 @@ static int note_home(void *ctx, const struct pfs_mount_entry *entry)
     return note_served(b, entry);
 }
 
-int pfs_find_local_dir(const char *url, const char *options, const char *local, char **out)
+/* Production must not go on from a lagging replica without its last commits. Only the user knows
+ * whether the place is a copy instead, and says so by choosing the directory. */
+static int check_not_behind(const char *url, const struct pfs_local_dir *found, bool writes)
 {
-    struct pfs_local_dir found;
-    const int err = local ? 0 : pfs_local_dir_find(url, options, false, &found);
-
-    *out = NULL;
-    return err ? err : copy(local ? local : found.dir.s, out);
+    if (!*found->ahead.s)
+        return 0;
+    pfs_fail(
+        PFS_ESTALE,
+        "at this endpoint, %s lacks writes that this machine has uploaded to another one. If "
+        "it has gone back in time, mount it with -o local=%s,store_endpoint=URL, which uploads "
+        "them again. If it is meant to be a copy, mount it once with -o local=%s",
+        url, found->ahead.s, found->dir.s);
+    if (!writes)
+        pfs_notice("%s", pfs_err_message());
+    return writes ? PFS_ESTALE : 0;
 }
 
-int pfs_make_local_dir(const char *url, const char *options, const char *local, char **out)
+static int find_local_dir(const char *url, const char *options, const char *local, bool writes,
+                          char **out)
 {
-    const int err = pfs_find_local_dir(url, options, local, out);
+    struct pfs_local_dir found;
+    int err;
+
+    *out = NULL;
+    if (local)
+        return copy(local, out);
+    if ((err = pfs_local_dir_find(url, options, false, &found)) ||
+        (err = check_not_behind(url, &found, writes)))
+        return err;
+    return copy(found.dir.s, out);
+}
+
+int pfs_find_local_dir(const char *url, const char *options, const char *local, char **out)
+{
+    return find_local_dir(url, options, local, false, out);
+}
+
+int pfs_make_local_dir(const char *url, const char *options, const char *local, bool writes,
+                       char **out)
+{
+    const int err = find_local_dir(url, options, local, writes, out);
 
     return err ? err : pfs_home_make_dir(*out);
 }
@@ -252,6 +282,8 @@ static int volume_of_url(const char *given, char **out)
     config.url = url;
     config.dir = found.dir.s;
     err = pfs_local_dir_find(url, NULL, true, &found);
+    if (!err)
+        err = check_not_behind(url, &found, false);
     if (!err && !is_volume(found.dir.s)) {
         err = pfs_remote_open(&config, &remote);
         if (!err)

@@ -39,8 +39,9 @@ int pfs_check_local(const char *volume) PFS_MUST_USE;
  * also after an error. */
 int pfs_find_local_dir(const char *url, const char *options, const char *local,
                        char **out) PFS_MUST_USE;
-/* Like pfs_find_local_dir(), but also create the directory. */
-int pfs_make_local_dir(const char *url, const char *options, const char *local,
+/* Like pfs_find_local_dir(), but also create the directory. writes: the caller will write to the
+ * volume. Errors: also PFS_ESTALE if it writes, and the place is behind (local_dir.h). */
+int pfs_make_local_dir(const char *url, const char *options, const char *local, bool writes,
                        char **out) PFS_MUST_USE;
 
 /* Find a working mount of the volume: the directory that contains `branches` and `snapshots`, which

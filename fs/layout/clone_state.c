@@ -1,5 +1,6 @@
 #include "fs/layout/clone_state.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "base/cancel.h"
@@ -68,7 +69,8 @@ bool pfs_clone_state_equals(const struct pfs_clone_state *state, const struct pf
 }
 
 /* A generation has that in its bundle. */
-int pfs_clone_lacks_data(struct pfs_objstore *store, const struct pfs_root *root, bool *out)
+int pfs_clone_lacks_data(struct pfs_objstore *store, const struct pfs_root *root, bool *has_lost,
+                         char outside[PFS_CLONE_TEXT_MAX])
 {
     struct pfs_clone_state state = {0};
     struct pfs_bundle bundle = {0};
@@ -78,7 +80,9 @@ int pfs_clone_lacks_data(struct pfs_objstore *store, const struct pfs_root *root
                            : pfs_clone_state_read(store, root, &state);
     json_t *about = pfs_generation_about(&bundle);
 
-    *out = pfs_json_bool(number ? about : state.note, "incomplete");
+    *has_lost = pfs_json_bool(number ? about : state.note, "incomplete");
+    snprintf(outside, PFS_CLONE_TEXT_MAX, "%s",
+             pfs_json_string(number ? about : state.note, "outside"));
     json_decref(about);
     pfs_bundle_release(&bundle);
     pfs_clone_state_release(&state);

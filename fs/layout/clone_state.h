@@ -29,9 +29,13 @@ void pfs_clone_state_release(struct pfs_clone_state *state);
 uint64_t pfs_clone_state_hash(const struct pfs_root *root);
 /* Whether `root` has the same contents as state->root, according to pfs_clone_state_hash(). */
 bool pfs_clone_state_equals(const struct pfs_clone_state *state, const struct pfs_root *root);
-/* Find out whether the source volume had lost pages when the clone with this root was made. */
-int pfs_clone_lacks_data(struct pfs_objstore *store, const struct pfs_root *root,
-                         bool *out) PFS_MUST_USE;
+
+#define PFS_CLONE_TEXT_MAX 1024
+
+/* Find out what the source volume lacked when the clone with this root was made: whether it had
+ * lost pages, and the sentence that names a part of a cluster outside the volume, or "". */
+int pfs_clone_lacks_data(struct pfs_objstore *store, const struct pfs_root *root, bool *has_lost,
+                         char outside[PFS_CLONE_TEXT_MAX]) PFS_MUST_USE;
 
 /* Returns err, or 0 for a missing or damaged object: what a backup has lost must not prevent the
  * next one. */

@@ -93,6 +93,17 @@ static bool shares_namespace(pid_t pid, const char *kind)
            theirs.st_ino == ours.st_ino;
 }
 
+struct pfs_path pfs_caller_title(void)
+{
+    FILE *f = fopen(pfs_path("/proc/%u/cmdline", pfs_wire_request()->pid).s, "re");
+    struct pfs_path title;
+
+    title.s[f ? fread(title.s, 1, sizeof(title.s) - 1, f) : 0] = '\0';
+    if (f)
+        fclose(f);
+    return title;
+}
+
 bool pfs_caller_has_argument(const char *prefix)
 {
     FILE *f = fopen(pfs_path("/proc/%u/cmdline", pfs_wire_request()->pid).s, "re");

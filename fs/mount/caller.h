@@ -5,6 +5,7 @@
 
 #include <stdbool.h>
 
+#include "base/path.h"
 #include "fs/mount/fuse_api.h"
 
 /* Does the caller run a program of this name? Also true if that can't be determined (another pid
@@ -17,6 +18,8 @@ bool pfs_caller_is_postgres(void);
 /* Does an argument on the command line of this thread's current caller begin with this text? False
  * if that can't be determined. */
 bool pfs_caller_has_argument(const char *prefix);
+/* The first argument on that command line, where Postgres' processes keep their titles; or "". */
+struct pfs_path pfs_caller_title(void);
 /* Is this thread's current caller in the mount, network and user namespaces of this process? False
  * if that can't be determined. */
 bool pfs_caller_shares_namespaces(void);

@@ -7,6 +7,7 @@
 #include "fs/mount/ops.h"
 #include "fs/mount/redo_tokens.h"
 #include "fs/mount/request_slot.h"
+#include "fs/mount/server_maintenance.h"
 #include "fs/mount/synthetic.h"
 #include "fs/node/mountpoint.h"
 #include "fs/volume/branch/branch_names.h"
@@ -194,6 +195,8 @@ void pfs_op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const
     if (!pfs_fuse_dir_to_change(req, parent, &dir))
         return;
     err = pfs_tree_symlink(dir.tree, dir.ino, name, target, &cred, &attr);
+    if (!err)
+        pfs_server_maintenance_recheck_links();
     reply_made(req, "symlink", err, &dir, name, &attr);
 }
 

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/bytes.h"
 #include "base/cancel.h"
 #include "base/child.h"
 #include "base/clock.h"
@@ -17,17 +18,19 @@
 #include "fs/mount/caller.h"
 #include "fs/mount/fuse_node.h"
 #include "fs/mount/supervisor.h"
+#include "fs/postgres/outside_parts.h"
 #include "fs/postgres/pidfiles.h"
 #include "fs/postgres/timeline.h"
 
-#define CHECK_NS    (10 * PFS_NS_PER_S)
-#define COMMAND_NS  (60 * PFS_NS_PER_S)
-#define FORGET_NS   (10 * PFS_NS_PER_S)
-#define RETRY_BYTES (1 << 20) /* a log that stays too long is tried again after this much more */
+#define CHECK_NS     (10 * PFS_NS_PER_S)
+#define COMMAND_NS   (60 * PFS_NS_PER_S)
+#define FORGET_NS    (10 * PFS_NS_PER_S)
+#define PAUSE_FACTOR 100 /* the search for parts outside takes at most a hundredth of the time */
+#define RETRY_BYTES  (1 << 20) /* a log that stays too long is tried again after this much more */
 
 static struct {
     struct pfs_node *node;
-    struct pfs_task check, trim;
+    struct pfs_task check, trim, outside;
     atomic_bool is_checking, is_stopping;
     struct pfs_production_health health; /* written by the task `check`, under mu */
     json_t *replicas;                    /* the same; NULL: the volume has none */
@@ -160,6 +163,7 @@ static void begin_checks_if_wanted(void)
     if (maintenance.node->opt->metrics || has_record()) {
         maintenance.is_checking = true;
         pfs_task_wake_at(&maintenance.check, pfs_mono_ns() + PFS_NS_PER_S);
+        pfs_server_maintenance_recheck_links(); /* servers may be running from before a restart of the mount */
     }
 }
 
@@ -173,6 +177,35 @@ void pfs_server_maintenance_status(json_t *status)
     if (maintenance.replicas)
         json_object_set_new(status, "replicas", json_deep_copy(maintenance.replicas));
     pthread_mutex_unlock(&mu);
+}
+
+/* --- parts outside the volume ----------------------------------------------------------------- */
+
+/* A tablespace outside may get its first table at any time, so the search is repeated for as long
+ * as there are such links. */
+static uint64_t check_outside(void *arg)
+{
+    struct pfs_problems *problems = maintenance.node->problems;
+    const uint64_t began_ns = pfs_mono_ns();
+    struct pfs_pg_outside outside;
+    int err;
+
+    (void)arg;
+    pfs_cancel_by(&maintenance.is_stopping);
+    err = pfs_pg_outside_find(maintenance.node->volume, false, &outside);
+    pfs_cancel_by(NULL);
+    if (*outside.text.s)
+        pfs_problem_set(problems, PFS_PROBLEM_OUTSIDE, &maintenance, 0, "%s", outside.text.s);
+    else if (!err)
+        pfs_problem_clear(problems, PFS_PROBLEM_OUTSIDE, &maintenance);
+    if (!err && !outside.has_links)
+        return PFS_NEVER;
+    return began_ns + pfs_max64(CHECK_NS, PAUSE_FACTOR * (pfs_mono_ns() - began_ns));
+}
+
+void pfs_server_maintenance_recheck_links(void)
+{
+    pfs_task_wake_at(&maintenance.outside, pfs_mono_ns() + PFS_NS_PER_S);
 }
 
 /* --- logs ------------------------------------------------------------------------------------- */
@@ -223,8 +256,10 @@ void pfs_server_maintenance_created(struct pfs_mount *m, const struct pfs_fuse_n
 {
     struct starting_server server = {m, dir->branch};
 
-    if (pfs_pidfiles_is_name(name))
-        pfs_timeline_before_start(dir->tree, dir->ino, forget_file, &server);
+    if (!pfs_pidfiles_is_name(name))
+        return;
+    pfs_timeline_before_start(dir->tree, dir->ino, forget_file, &server);
+    pfs_server_maintenance_recheck_links();
 }
 
 /* --- start and stop --------------------------------------------------------------------------- */
@@ -233,6 +268,7 @@ void pfs_server_maintenance_start(struct pfs_node *node)
 {
     const struct pfs_task_config check = {.lane = PFS_LANE_VOLUME, .run = check_servers};
     const struct pfs_task_config trim = {.lane = PFS_LANE_VOLUME, .run = trim_logs};
+    const struct pfs_task_config outside = {.lane = PFS_LANE_VOLUME, .run = check_outside};
 
     /* The servers on a CSI driver's mount are in pods, which Kubernetes looks after. */
     if (node->opt->readonly || pfs_supervisor_dir())
@@ -240,7 +276,8 @@ void pfs_server_maintenance_start(struct pfs_node *node)
     maintenance.node = node;
     maintenance.health = not_checked("the first check is still to come");
     if (pfs_task_start(&maintenance.check, &check, PFS_NEVER) ||
-        pfs_task_start(&maintenance.trim, &trim, PFS_NEVER))
+        pfs_task_start(&maintenance.trim, &trim, PFS_NEVER) ||
+        pfs_task_start(&maintenance.outside, &outside, PFS_NEVER))
         pfs_log_warn("mount", "can't check production and trim logs: %s", pfs_err_message());
     begin_checks_if_wanted();
 }
@@ -250,4 +287,5 @@ void pfs_server_maintenance_stop(void)
     maintenance.is_stopping = true;
     pfs_task_stop(&maintenance.check);
     pfs_task_stop(&maintenance.trim);
+    pfs_task_stop(&maintenance.outside);
 }

@@ -25,6 +25,9 @@ void pfs_server_maintenance_status(json_t *status);
 /* Call this after the current request has written this range of a file that is open with these
  * flags. Schedules trimming if the file looks like a server's log that has grown too large. */
 void pfs_server_maintenance_written(int flags, uint64_t offset, size_t len_bytes);
+/* Look soon for parts of the default branch's clusters that are outside the volume, and report them
+ * as a problem. Call this when a symbolic link was created. */
+void pfs_server_maintenance_recheck_links(void);
 /* Call this after the current request has created a file, and before the reply. If the file is a
  * postmaster.pid, this prepares the server's start (pfs_timeline_before_start()). May block. */
 void pfs_server_maintenance_created(struct pfs_mount *m, const struct pfs_fuse_node *dir,

@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "fs/mount/caller.h"
 #include "fs/mount/fuse_wire.h"
+#include "fs/mount/page_image_guard.h"
 #include "fs/mount/start_prepare.h"
 #include "fs/postgres/cluster_role.h"
 #include "fs/postgres/cluster_state.h"
@@ -227,14 +228,20 @@ static int admit_postmaster(struct pfs_mount *m, const struct pfs_fuse_node *dat
     return PFS_EPERM;
 }
 
+static bool may_be_start_file(const struct pfs_fuse_node *file)
+{
+    const enum pfs_pgfile kind = pfs_pgfiles_kind(file->tree, file->ino);
+
+    return kind == PFS_PGFILE_START || kind == PFS_PGFILE_UNKNOWN;
+}
+
 int pfs_start_gate_open(struct pfs_mount *m, uint64_t nodeid, struct pfs_fuse_node *node, int flags)
 {
     struct pfs_fuse_node data;
     int err;
 
     /* Postgres opens its tables and WAL, and pagefs the settings that it changes, with O_RDWR. */
-    if ((flags & O_ACCMODE) == O_RDWR || !pfs_pgfiles_may_be_start_file(node->tree, node->ino) ||
-        !is_gated(m, node->branch))
+    if ((flags & O_ACCMODE) == O_RDWR || !may_be_start_file(node) || !is_gated(m, node->branch))
         return 0;
     if ((flags & O_ACCMODE) == O_RDONLY)
         return open_settings(m, nodeid, node);
@@ -284,6 +291,8 @@ int pfs_start_gate_create(struct pfs_mount *m, const struct pfs_fuse_node *dir, 
     if (skips_archive) {
         *name_out = pfs_path("%.*s.done", (int)(suffix - name), name);
         pfs_notifier_forget_name(&m->notifier, dir->branch, dir->ino, name_out->s);
+    } else if (data.ino) {
+        pfs_page_image_guard_archives(m, &data);
     }
     return 0;
 }

@@ -44,9 +44,15 @@ static int overwrite(struct pfs_tree *tree, uint64_t data, const struct pfs_role
     return err;
 }
 
-static int plan_edit(const struct pfs_fuse_node *data, const struct pfs_start_facts *f,
-                     const char *old, struct pfs_role_edit *out)
+struct block_edit {
+    const struct pfs_fuse_node *data;
+    const struct pfs_start_facts *facts;
+};
+
+static int plan_block(void *block_edit, const char *old, struct pfs_role_edit *out)
 {
+    const struct pfs_fuse_node *data = ((struct block_edit *)block_edit)->data;
+    const struct pfs_start_facts *f = ((struct block_edit *)block_edit)->facts;
     const struct pfs_role_block block = {
         f->is_copy || f->is_rewound ? PFS_BLOCK_PENDING : PFS_BLOCK_NONE, f->is_copy, f->branch};
     const struct pfs_path refusal = pfs_role_block_refusal(PFS_PG_NOT_PREPARED, true);
@@ -63,8 +69,8 @@ static int plan_edit(const struct pfs_fuse_node *data, const struct pfs_start_fa
     return err ? err : pfs_role_block_replace(old, &block, version, more, out);
 }
 
-int pfs_start_write_block(struct pfs_mount *m, const struct pfs_fuse_node *data,
-                          const struct pfs_start_facts *f)
+int pfs_start_edit_settings(struct pfs_mount *m, const struct pfs_fuse_node *data,
+                            pfs_settings_plan *plan, void *ctx)
 {
     static pthread_mutex_t mu = PTHREAD_MUTEX_INITIALIZER; /* backends reload at the same time */
     struct pfs_role_edit edit = {0};
@@ -76,7 +82,7 @@ int pfs_start_write_block(struct pfs_mount *m, const struct pfs_fuse_node *data,
     pthread_mutex_lock(&mu);
     err = pfs_cluster_read_text(data->tree, data->ino, PFS_PG_AUTO_CONF, &old);
     if (!err)
-        err = plan_edit(data, f, old, &edit);
+        err = plan(ctx, old, &edit);
     if (!err && edit.text.len > 0)
         err = overwrite(data->tree, data->ino, &edit, &ino);
     pthread_mutex_unlock(&mu);
@@ -88,6 +94,12 @@ int pfs_start_write_block(struct pfs_mount *m, const struct pfs_fuse_node *data,
     pfs_buf_release(&edit.text);
     free(old);
     return err;
+}
+
+int pfs_start_write_block(struct pfs_mount *m, const struct pfs_fuse_node *data,
+                          const struct pfs_start_facts *f)
+{
+    return pfs_start_edit_settings(m, data, plan_block, &(struct block_edit){data, f});
 }
 
 /* --- step 2: running `pagefs pg prepare` ------------------------------------------------------ */

@@ -5,6 +5,12 @@
 #include "fs/mount/fuse_node.h"
 #include "fs/mount/start_rules.h"
 
+/* Edit the postgresql.auto.conf of the cluster in the directory `data` in place. `plan` gets the
+ * file's text, and fills in the edit, or leaves it empty. */
+typedef int pfs_settings_plan(void *ctx, const char *old, struct pfs_role_edit *out);
+int pfs_start_edit_settings(struct pfs_mount *m, const struct pfs_fuse_node *data,
+                            pfs_settings_plan *plan, void *ctx) PFS_MUST_USE;
+
 /* Step 1: give the cluster in the directory `data` a pending block. An original that isn't rewound
  * loses its block instead. The file keeps its inode, since a server is just opening it. */
 int pfs_start_write_block(struct pfs_mount *m, const struct pfs_fuse_node *data,

@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "fs/api/api.h"
+#include "fs/api/follower_report.h"
 #include "fs/mount/synthetic.h"
 
 static const char *word(enum pfs_synthetic dir)
@@ -46,7 +47,9 @@ int pfs_synthetic_mkdir(struct pfs_mount *m, enum pfs_synthetic dir, const char 
 
     if (err)
         return err;
-    err = request(m, dir, "create", name, NULL);
+    err = pfs_follow_check_head(m->node->opt->volume, "");
+    if (!err)
+        err = request(m, dir, "create", name, NULL);
     if (!err)
         err = pfs_synthetic_lookup(m, dir, name, 0, e);
     return log_refusal(dir, "mkdir", name, err);

@@ -142,6 +142,8 @@ struct pfs_node {
     uint32_t page_size;
     /* The volume was taken over from another machine, whose last writes are missing. */
     bool writes_lost;
+    /* It is read after a crash, and the safekeepers that may have later commits are away. */
+    bool may_lack_commits;
 
     /* Private to fs/node. The flags are written under mu, and so are `served` and `remote`. */
     struct pfs_mount_options *own_opt;

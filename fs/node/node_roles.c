@@ -175,14 +175,25 @@ static int open_to_write(struct pfs_node *node)
     return err;
 }
 
-/* Without its safekeepers, a directory may be all that is left, and must be readable. */
-static void settle_or_warn(struct pfs_node *node)
+/* Without its safekeepers, a directory may be all that is left, and must be readable. So commands
+ * can check it and back it up, and a mount can show it if the user asks for that. */
+static int settle(struct pfs_node *node)
 {
-    if (!node->remote && !node->opt->resumes && pfs_unsettled_branches_fetch(node->opt))
-        pfs_log_warn("mount",
-                     "%s wasn't unmounted cleanly, and its last commits may be missing from what "
-                     "is read now, since they can't be fetched from its safekeepers: %s",
-                     node->opt->volume, pfs_err_message());
+    if (node->remote || node->opt->resumes || pfs_unsettled_branches_fetch(node->opt) == 0)
+        return 0;
+    pfs_context(PFS_EIO,
+                "%s wasn't unmounted cleanly, and may lack its last commits, which can't be "
+                "fetched from its safekeepers",
+                node->opt->volume);
+    if (is_service(node) && !node->opt->offline) {
+        const struct pfs_error why = pfs_err_save();
+
+        return pfs_fail(PFS_EIO, "%s. Start them, or read it without those commits: -o ro,offline",
+                        why.message);
+    }
+    pfs_log_warn("mount", "%s", pfs_err_message());
+    node->may_lack_commits = true;
+    return 0;
 }
 
 static int open_to_read(struct pfs_node *node)
@@ -191,10 +202,10 @@ static int open_to_read(struct pfs_node *node)
     char why[1024];
     int err = is_service(node) || node->remote ? 0 : pfs_absent_branches_fetch(dir);
 
-    if (!err) {
-        settle_or_warn(node);
+    if (!err)
+        err = settle(node);
+    if (!err)
         err = open_dir(node, PFS_VOLUME_READ);
-    }
     if (err != PFS_EBUSY || !is_service(node))
         return err;
     snprintf(why, sizeof(why), "%s", pfs_err_message());

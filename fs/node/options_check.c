@@ -85,7 +85,7 @@ static int check(struct pfs_mount_options *opt, bool mounts)
     if (opt->supervise && ((opt->readonly && !opt->isolate) || !mounts))
         return pfs_fail(PFS_EINVAL, "option supervise: only for writable mounts, or with isolate");
     opt->takeover |= opt->standby;
-    if (opt->readonly && opt->offline)
+    if (opt->readonly && opt->offline && (opt->home || opt->served))
         return pfs_fail(
             PFS_EINVAL,
             "option offline: a read-only mount reads from the store, so it needs the store");

@@ -98,22 +98,45 @@ static int on_version(struct listing *l, uint64_t dir, const char *name,
     return each_entry(l, attr->ino, on_database);
 }
 
-/* A link's path begins at the volume's mount point, which isn't known here. */
+static int find_dir(struct pfs_tree *tree, uint64_t from, const char *path, uint64_t *out)
+{
+    struct pfs_attr attr = {0};
+    int err = pfs_pg_find_path(tree, from, path, out);
+
+    if (*out)
+        err = pfs_tree_getattr(tree, *out, &attr);
+    if (!S_ISDIR(attr.mode))
+        *out = 0;
+    return err == PFS_ENOTDIR ? 0 : err;
+}
+
+/* An absolute target begins with the volume's mount point, which isn't known here. So the leading
+ * names are dropped one by one, until the rest is a directory of the branch. */
+int pfs_pg_data_dir_follow(struct pfs_tree *tree, uint64_t dir, const char *name, uint64_t *out)
+{
+    char target[PFS_SYMLINK_MAX + 1];
+    struct pfs_attr link;
+    int err = find_dir(tree, dir, name, out);
+
+    if (err || *out || (err = pfs_named_find(tree, dir, name, &link)) || !link.ino ||
+        !S_ISLNK(link.mode) || (err = pfs_tree_readlink(tree, link.ino, target)))
+        return err;
+    if (*target != '/')
+        return find_dir(tree, dir, target, out);
+    for (const char *path = target; path && !*out && !err; path = strchr(path + 1, '/'))
+        if (path[strspn(path, "/")]) /* a trailing slash isn't the branch's root */
+            err = find_dir(tree, PFS_ROOT_INO, path, out);
+    return err;
+}
+
 static int on_tablespace(struct listing *l, uint64_t dir, const char *name,
                          const struct pfs_attr *attr)
 {
-    char target[PFS_SYMLINK_MAX + 1];
-    uint64_t ino = S_ISDIR(attr->mode) ? attr->ino : 0;
-    int err = 0;
+    uint64_t ino;
+    const int err = pfs_pg_data_dir_follow(l->tree, dir, name, &ino);
 
+    (void)attr;
     l->tablespace = oid_of(name);
-    if (S_ISLNK(attr->mode) && !(err = pfs_tree_readlink(l->tree, attr->ino, target))) {
-        if (*target != '/')
-            err = pfs_pg_find_path(l->tree, dir, target, &ino);
-        for (const char *path = target; path && *path == '/' && !ino && !err;
-             path = strchr(path + 1, '/'))
-            err = pfs_pg_find_path(l->tree, PFS_ROOT_INO, path, &ino);
-    }
     return err || !l->tablespace ? err : each_entry(l, ino, on_version);
 }
 

@@ -13,6 +13,11 @@ struct pfs_pg_database_dir {
 /* Get the major version of the cluster whose data directory has the inode `data`, or 0. */
 int pfs_pg_data_dir_version(struct pfs_tree *tree, uint64_t data, unsigned *out) PFS_MUST_USE;
 
+/* Find the directory that the entry `name` of the directory `dir` is, or is a link to. *out is 0 if
+ * the branch has no such directory. */
+int pfs_pg_data_dir_follow(struct pfs_tree *tree, uint64_t dir, const char *name,
+                           uint64_t *out) PFS_MUST_USE;
+
 /* Call cb for each database directory that is in the tree. An error stops the loop. */
 typedef int pfs_pg_database_dir_cb(void *ctx, const struct pfs_pg_database_dir *dir);
 int pfs_pg_data_dir_databases(struct pfs_tree *tree, uint64_t data, pfs_pg_database_dir_cb *cb,

@@ -21,17 +21,9 @@
 #define SEGMENT_DEFAULT ((uint64_t)16 << 20)
 #define SEGMENT_MAX     ((uint64_t)1 << 30)
 
-enum kind {
-    UNKNOWN, /* its name hasn't been seen yet */
-    OTHER,
-    WAL_DIR, /* pg_wal */
-    SEGMENT,
-    START_FILE, /* postgresql.auto.conf or postmaster.opts */
-};
-
 /* What is known about an inode; kept in its `observed`. Guarded by the inode's mu, except `is`. */
 struct __attribute__((may_alias)) wal_file {
-    _Atomic(enum kind) is;
+    _Atomic(enum pfs_pgfile) is;
     bool start_known;   /* from the segment's own header */
     bool is_recycled;   /* it was copied here with the WAL of an earlier segment */
     uint32_t log, part; /* from the segment's name: the second and third group of eight digits */
@@ -57,6 +49,13 @@ static bool parse_segment_name(const char *name, uint32_t *log, uint32_t *part)
     return true;
 }
 
+static enum pfs_pgfile kind_of_name(const char *name)
+{
+    if (strcmp(name, "postgresql.auto.conf") == 0 || strcmp(name, "postmaster.opts") == 0)
+        return PFS_PGFILE_START;
+    return strcmp(name, "pg_control") == 0 ? PFS_PGFILE_CONTROL : PFS_PGFILE_OTHER;
+}
+
 static void named(struct pfs_inode *dir, const char *name, struct pfs_inode *inode)
 {
     struct wal_file *wal = wal_of(inode);
@@ -64,17 +63,16 @@ static void named(struct pfs_inode *dir, const char *name, struct pfs_inode *ino
     if (S_ISDIR(inode->v.mode)) {
         if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0)
             return;
-        wal->is = strcmp(name, "pg_wal") == 0 || strcmp(name, "pg_xlog") == 0 ? WAL_DIR : OTHER;
+        wal->is = strcmp(name, "pg_wal") == 0 || strcmp(name, "pg_xlog") == 0 ? PFS_PGFILE_WAL_DIR
+                                                                              : PFS_PGFILE_OTHER;
         pfs_pg_temp_note_dir(inode, name);
         return;
     }
     wal->start_known = false;
-    wal->is = strcmp(name, "postgresql.auto.conf") == 0 || strcmp(name, "postmaster.opts") == 0
-                  ? START_FILE
-                  : OTHER;
+    wal->is = kind_of_name(name);
     if (!S_ISREG(inode->v.mode) || !parse_segment_name(name, &wal->log, &wal->part))
         return;
-    wal->is = wal_of(dir)->is == WAL_DIR ? SEGMENT : wal_of(dir)->is;
+    wal->is = wal_of(dir)->is == PFS_PGFILE_WAL_DIR ? PFS_PGFILE_SEGMENT : wal_of(dir)->is;
     wal->start = ((uint64_t)wal->log << 32) + wal->part * SEGMENT_DEFAULT;
 }
 
@@ -128,11 +126,11 @@ static void learn_what(struct wal_file *wal, const void *buf, size_t size)
     if (size >= sizeof(head))
         memcpy(&head, buf, sizeof(head));
     segment = head.segment_bytes;
-    wal->is = OTHER;
+    wal->is = PFS_PGFILE_OTHER;
     if (!is_head(&head.page) || !(head.page.flags & PFS_PG_PAGE_IS_FIRST) ||
         head.page_bytes != WAL_PAGE || !is_segment_size(segment) || head.page.lsn % segment != 0)
         return;
-    wal->is = SEGMENT;
+    wal->is = PFS_PGFILE_SEGMENT;
     wal->start = head.page.lsn;
     wal->start_known = true;
 }
@@ -152,7 +150,7 @@ static void read_start(struct pfs_tree *tree, struct pfs_inode *inode)
         memcpy(state.truncations, inode->v.truncations,
                inode->v.n_truncations * sizeof(*state.truncations));
     if (page && pfs_pageio_read(tree, &state, 0, page, &version, &cut) == 0) {
-        if (wal_of(inode)->is == UNKNOWN)
+        if (wal_of(inode)->is == PFS_PGFILE_UNKNOWN)
             learn_what(wal_of(inode), page, tree->page_size);
         else
             learn_start(wal_of(inode), page, tree->page_size, 0);
@@ -217,17 +215,18 @@ static void written(struct pfs_tree *tree, struct pfs_inode *inode, const void *
     size_t len;
 
     /* zeros: the segment is being created. */
-    if (wal->is == OTHER || wal->is == START_FILE || (len = without_zeros(buf, size)) == 0)
+    if ((wal->is != PFS_PGFILE_UNKNOWN && wal->is != PFS_PGFILE_SEGMENT) ||
+        (len = without_zeros(buf, size)) == 0)
         return;
-    if (wal->is == UNKNOWN && off == 0)
+    if (wal->is == PFS_PGFILE_UNKNOWN && off == 0)
         learn_what(wal, buf, size);
-    else if (wal->is == SEGMENT && !wal->start_known)
+    else if (wal->is == PFS_PGFILE_SEGMENT && !wal->start_known)
         learn_start(wal, buf, size, off);
-    if (wal->is != OTHER && !wal->start_known && off > 0)
+    if (wal->is != PFS_PGFILE_OTHER && !wal->start_known && off > 0)
         read_start(tree, inode);
     if (off == 0)
         wal->is_recycled = !wal->start_known && begins_with_head(buf, size);
-    if (wal->is == SEGMENT && (wal->start_known || !wal->is_recycled))
+    if (wal->is == PFS_PGFILE_SEGMENT && (wal->start_known || !wal->is_recycled))
         pfs_store_note_pg_lsn(tree->store, wal->start + wal_end(buf, size, len, off));
 }
 
@@ -280,19 +279,19 @@ const struct pfs_tree_observer pfs_pg_observer = {
 
 bool pfs_pgfiles_is_segment(const struct pfs_handle *file)
 {
-    return wal_of(file->inode)->is == SEGMENT;
+    return wal_of(file->inode)->is == PFS_PGFILE_SEGMENT;
 }
 
-bool pfs_pgfiles_may_be_start_file(struct pfs_tree *tree, uint64_t ino)
+enum pfs_pgfile pfs_pgfiles_kind(struct pfs_tree *tree, uint64_t ino)
 {
     struct pfs_inode *inode;
-    enum kind kind;
+    enum pfs_pgfile kind;
 
     if (pfs_inode_get(tree, ino, &inode))
-        return false;
+        return PFS_PGFILE_OTHER;
     kind = wal_of(inode)->is;
     pfs_inode_put(tree, inode, 1);
-    return kind == START_FILE || kind == UNKNOWN;
+    return kind;
 }
 
 int pfs_pgfiles_each_dir(struct pfs_tree *tree, int (*cb)(void *ctx, uint64_t dir), void *ctx)

@@ -16,9 +16,17 @@ extern const struct pfs_tree_observer pfs_pg_observer;
 /* Whether an open file is known to be a WAL segment. */
 bool pfs_pgfiles_is_segment(const struct pfs_handle *file);
 
-/* Whether a file may be a postgresql.auto.conf or a postmaster.opts: it has that name, or its name
- * isn't known. Costs no more than finding the inode. */
-bool pfs_pgfiles_may_be_start_file(struct pfs_tree *tree, uint64_t ino);
+enum pfs_pgfile {
+    PFS_PGFILE_UNKNOWN, /* its name hasn't been seen yet */
+    PFS_PGFILE_OTHER,
+    PFS_PGFILE_WAL_DIR, /* pg_wal */
+    PFS_PGFILE_SEGMENT,
+    PFS_PGFILE_START,   /* postgresql.auto.conf or postmaster.opts */
+    PFS_PGFILE_CONTROL, /* pg_control */
+};
+
+/* What a file's name says about it. Costs no more than finding the inode. */
+enum pfs_pgfile pfs_pgfiles_kind(struct pfs_tree *tree, uint64_t ino);
 
 /* Call cb for each directory that was ever marked as a possible data directory, and for the root,
  * which old volumes didn't mark. The directory may no longer exist, or be passed twice. cb may

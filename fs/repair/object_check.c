@@ -542,7 +542,7 @@ static int once(struct examine *x)
     if (!err && !x->how->root)
         err = check_root(x);
     if (!err && x->how->purpose == PFS_CHECK_TO_VERIFY)
-        err = pfs_clone_lacks_data(x->store, &x->root, &x->out->lacks_data);
+        err = pfs_clone_lacks_data(x->store, &x->root, &x->out->lacks_data, x->out->outside);
     if (err)
         return err;
     take_kept(x);

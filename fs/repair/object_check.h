@@ -13,6 +13,7 @@
 
 #include "base/err.h"
 #include "base/io.h"
+#include "fs/layout/clone_state.h"
 #include "fs/layout/root.h"
 #include "objstore/objstore.h"
 
@@ -77,8 +78,9 @@ struct pfs_object_check_result {
      * `unusable_earlier`: those that only generations or retained journal need, except cold
      * ones. */
     uint64_t unusable, unusable_earlier;
-    bool lacks_data;  /* when verifying a backup: its source volume had lost pages */
-    bool is_unmarked; /* a faulty object couldn't be marked */
+    bool lacks_data; /* when verifying a backup: its source volume had lost pages */
+    char outside[PFS_CLONE_TEXT_MAX]; /* and what was outside that volume (clone_state.h) */
+    bool is_unmarked;                 /* a faulty object couldn't be marked */
 };
 
 /* Run the check. Faulty objects are counted in *out, and don't fail the call. Errors: PFS_ENOENT

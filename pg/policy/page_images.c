@@ -160,6 +160,8 @@ static void check_slot(const struct pfs_pg_cluster *c, const char *name, struct 
         note(need, PFS_PG_MAYBE_NEEDED, "can't read the replication slot %s", name);
     else if (slot.persistent && !slot.logical)
         note(need, of_a_standby(c), "the slot %s keeps WAL for a standby or an archive", name);
+    else if (slot.persistent)
+        note(need, PFS_PG_MAYBE_NEEDED, "the mount turns it on when the slot %s is read", name);
     pfs_buf_release(&state);
 }
 
@@ -324,6 +326,13 @@ void pfs_pg_need_of_remote_standbys(const struct pfs_pg_cluster *c, const json_t
 
     if (*addresses && !is_loopback(addresses))
         check_rules(c, values, need);
+}
+
+void pfs_pg_need_of_later_standbys(struct pfs_pg_need *need)
+{
+    note(need, PFS_PG_MAYBE_NEEDED,
+         "off is faster, but a standby made later with cp or rsync could be corrupted; "
+         "--ignore " PFS_PG_TORN_PAGES " accepts that");
 }
 
 /* Every server has a checkpointer. If none is found, the titles aren't as they are expected. */

@@ -41,6 +41,12 @@ void pfs_pg_need_of_standbys(const struct pfs_pg_cluster *c, const struct pfs_pg
 void pfs_pg_need_of_remote_standbys(const struct pfs_pg_cluster *c, const json_t *values,
                                     const json_t *line, struct pfs_pg_need *need);
 
+/* Note the need that remains for every cluster. The mount turns the setting on when WAL leaves the
+ * volume (fs/mount/page_image_guard.h). But a standby made from a plain copy of the files first
+ * replays the WAL from before it connects, which has no images. */
+#define PFS_PG_TORN_PAGES "torn-pages" /* the name of that obstacle */
+void pfs_pg_need_of_later_standbys(struct pfs_pg_need *need);
+
 /* Whether Patroni manages the cluster. */
 bool pfs_pg_has_patroni(const struct pfs_pg_cluster *c);
 

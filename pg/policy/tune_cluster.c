@@ -48,7 +48,8 @@ static void check_last_start(const struct pfs_pg_cluster *c, struct pfs_pg_need 
 }
 
 int pfs_pg_tune_inspect(const struct pfs_pg_place *p, const json_t *status, const char *branch,
-                        const struct pfs_pg_options *o, struct pfs_pg_tune *out)
+                        const struct pfs_pg_options *o, const struct pfs_consent *consent,
+                        struct pfs_pg_tune *out)
 {
     const struct pfs_pg_cluster *c = &out->cluster;
     struct pfs_pg_need need = {0};
@@ -71,6 +72,9 @@ int pfs_pg_tune_inspect(const struct pfs_pg_place *p, const json_t *status, cons
     if (!out->server.pid)
         check_last_start(c, &need);
     pfs_pg_need_of_standbys(c, &out->server, values, p->mount, &need);
+    if (!pfs_consent_has(consent, PFS_PG_TORN_PAGES) &&
+        !pfs_pg_value_is_off(pfs_pg_value(values, "full_page_writes", "on")))
+        pfs_pg_need_of_later_standbys(&need);
     out->settings = pfs_pg_tuning_advise(c, values, &need);
     out->values = values;
     return 0;

@@ -3,6 +3,7 @@
 #ifndef PFS_PG_POLICY_TUNE_CLUSTER_H
 #define PFS_PG_POLICY_TUNE_CLUSTER_H
 
+#include "base/consent.h"
 #include "pg/cluster/pg_place.h"
 
 #define PFS_PG_VOLUME_SOURCE "the volume" /* source of a setting that isn't Postgres' */
@@ -19,7 +20,8 @@ struct pfs_pg_tune {
  * and config_file are used. The caller releases *out, which is optional after an error.
  * Errors: those of finding the cluster and of reading its configuration. */
 int pfs_pg_tune_inspect(const struct pfs_pg_place *p, const json_t *status, const char *branch,
-                        const struct pfs_pg_options *o, struct pfs_pg_tune *out) PFS_MUST_USE;
+                        const struct pfs_pg_options *o, const struct pfs_consent *consent,
+                        struct pfs_pg_tune *out) PFS_MUST_USE;
 void pfs_pg_tune_release(struct pfs_pg_tune *t);
 
 /* Apply each advised setting that nothing prevents, and mark it as "applied" in t->settings. A

@@ -93,7 +93,8 @@ settings_of() {
 
 # tune DIR [OPTION…]: as a user of pagefs would
 tune() {
-    quietly pagefs pg tune --apply -V "$1" -D "${1##*/}" --pg-bindir "$PGBIN" "${@:2}" ||
+    quietly pagefs pg tune --apply --ignore torn-pages \
+        -V "$1" -D "${1##*/}" --pg-bindir "$PGBIN" "${@:2}" ||
         die "$1 can't be tuned"
 }
 

@@ -22,7 +22,8 @@ void machine_make_volume(struct pfs_objstore *store, bool keep_journal)
     hist_open(&x);
     assert_int_equal(pfs_volume_set_retention(x.volume, 0, 0), 0);
     assert_int_equal(pfs_volume_set(x.volume, "keep_journal", keep_journal), 0);
-    assert_int_equal(pfs_clone_out(x.volume, store, PFS_CLONE_NEW, NULL, NULL, NULL, &stats), 0);
+    assert_int_equal(
+        pfs_clone_out(x.volume, store, &(struct pfs_clone_how){.flags = PFS_CLONE_NEW}, &stats), 0);
     hist_close(&x);
     x.io->ops->destroy(x.io);
 }

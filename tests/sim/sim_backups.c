@@ -324,7 +324,7 @@ static int clone_to(struct backup_world *w, struct pfs_objstore *to, struct pfs_
 
     if (last && !last->replaced_ns)
         last->replaced_ns = simclock_now();
-    return pfs_clone_out(w->source.volume, to, 0, NULL, NULL, NULL, stats);
+    return pfs_clone_out(w->source.volume, to, &(struct pfs_clone_how){0}, stats);
 }
 
 static void back_up_surely(struct backup_world *w)

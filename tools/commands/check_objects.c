@@ -119,7 +119,7 @@ static int check_for(char **argv, const char *volume, const char *options,
     } else {
         const bool is_faulty = x->missing + x->damaged > x->repaired || x->unusable;
 
-        code = is_faulty || x->lacks_data ? CMD_OBJECTS_DAMAGED : 0;
+        code = is_faulty || x->lacks_data || *x->outside ? CMD_OBJECTS_DAMAGED : 0;
         summary = summarize(store->url, x, report.faults, code);
         if (doc)
             *doc = summary;
@@ -143,6 +143,8 @@ static void advise_on_backup(const char *url, const struct pfs_object_check_resu
                 "%s: this state was made when its source had lost pages. An earlier generation may "
                 "have them: see DAMAGE in pagefs(7).\n",
                 pfs_shown(url));
+    if (*x->outside)
+        fprintf(stderr, "%s is incomplete: %s.\n", pfs_shown(url), pfs_shown(x->outside));
     if (x->cold_to)
         fprintf(stderr,
                 "%s: generations %" PRIu64 " to %" PRIu64 " weren't verified in full, since they "
@@ -171,7 +173,7 @@ int cmd_verify_backup(char **argv, const char *url, const char *options, json_t 
     if (doc) {
         pfs_json_set_uint(*doc, "generations", found.generations);
         pfs_json_set_uint(*doc, "cold", found.cold);
-        pfs_json_set_bool(*doc, "incomplete", found.lacks_data);
+        pfs_json_set_bool(*doc, "incomplete", found.lacks_data || *found.outside);
     }
     return code;
 }

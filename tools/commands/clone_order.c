@@ -31,8 +31,6 @@
 #include "tools/commands/clone_list.h"
 #include "tools/commands/clone_options.h"
 
-#define LOST 4 /* an exit code */
-
 /* --- cloning a volume ------------------------------------------------------------------------- */
 
 struct mount_clone {
@@ -52,6 +50,8 @@ static int send_request(void *ctx, const char *options)
         pfs_json_set_bool(request, "force", true);
     if (o->flags & PFS_CLONE_MOVE)
         pfs_json_set_bool(request, "move", true);
+    if (*o->consent.given)
+        pfs_json_set_text(request, "ignore", o->consent.given);
     if (o->keep.is_given)
         pfs_json_set_uint(request, "keep_ns", o->keep.keep_ns);
     return pfs_client_ask_new(c->volume, request, c->reply);
@@ -124,8 +124,13 @@ static int clone_here(void *order, const char *from, const char *to,
                                 false, &node);
     free(dir);
     if (!err) {
-        err = pfs_clone_out(node->volume, store, o->flags, keep, pfs_progress_bytes, &o->progress,
-                            stats);
+        const struct pfs_clone_how how = {.flags = o->flags,
+                                          .keep = *keep,
+                                          .consent = &o->consent,
+                                          .progress = pfs_progress_bytes,
+                                          .ctx = &o->progress};
+
+        err = pfs_volume_back_up(node, store, how, stats);
         pfs_progress_clear(&o->progress);
         close_err = pfs_node_close(node);
         err = close_err ? close_err : err;
@@ -275,6 +280,8 @@ static void print_next_steps(const char *volume, bool is_original)
 static void tell_result(struct clone_order *o, const char *from, const json_t *reply, bool in)
 {
     const char *snapshot = pfs_json_string(reply, "lost_snapshot");
+    const char *outside = pfs_json_string(reply, "outside"),
+               *stale = pfs_json_string(reply, "stale");
     const uint64_t lost = pfs_json_uint(reply, "lost_blocks");
     const uint64_t resent = pfs_json_uint(reply, "resent");
     const uint64_t lost_earlier = pfs_json_uint(reply, "lost_earlier");
@@ -299,11 +306,14 @@ static void tell_result(struct clone_order *o, const char *from, const json_t *r
                 "is a complete generation, the last one is kept: see DAMAGE in pagefs(7)\n",
                 pfs_shown(from), *snapshot ? "snapshot" : "branch",
                 *snapshot ? snapshot : pfs_json_string(reply, "lost_branch"));
-    if (pfs_json_bool(reply, "went_back"))
+    if (*outside)
+        fprintf(stderr, "the backup is incomplete: %s%s\n", pfs_shown(outside),
+                in ? ". Put that directory back before you start the cluster"
+                   : ". Move it onto the volume, or accept that with --ignore outside");
+    if (*stale)
         fprintf(stderr,
-                "the backup of %s has gone back in time, or was replaced: it lacked the last "
-                "clone. The new clone is valid, but earlier generations may be gone\n",
-                pfs_shown(from));
+                "the backup may lack later commits: %s. To accept that, add --ignore stale\n",
+                pfs_shown(stale));
     if (resent && !o->json && !o->quiet)
         fprintf(stderr,
                 "objects that were lost, damaged or cold, and were sent again: %" PRIu64 "\n",
@@ -312,7 +322,7 @@ static void tell_result(struct clone_order *o, const char *from, const json_t *r
         fputs("earlier generations lack data that the source no longer has; `pagefs backup list "
               "STORE` shows them as incomplete\n",
               stderr);
-    o->has_lost |= lost > 0 || pfs_json_bool(reply, "incomplete");
+    o->has_lost |= lost > 0 || pfs_json_bool(reply, "incomplete") || *outside || *stale;
 }
 
 static void tell_expiry(const struct clone_order *o, const char *what, const json_t *report)
@@ -449,7 +459,7 @@ int cmd_clone_copy(const struct cmd *cmd, struct clone_order *o, const char *fro
         code = clone_prefix(o, from, to);
     else
         code = clone_volume(o, from, to);
-    return code == CMD_OK && o->has_lost ? LOST : code;
+    return code == CMD_OK && o->has_lost ? CMD_INCOMPLETE : code;
 }
 
 static int verify_volume(void *order, const char *url, json_t **doc)

@@ -4,7 +4,7 @@
 
 #include "apps/cli/cmd.h"
 #include "base/progress.h"
-#include "fs/backup/clone.h"
+#include "fs/api/volume_backup.h"
 
 enum clone_purpose { CLONE_ANY, CLONE_BACKUP, CLONE_RESTORE }; /* by the command's name */
 
@@ -14,12 +14,21 @@ struct clone_order {
     const char *options, *from_options;
     unsigned flags;
     struct pfs_keep_rule keep;
+    struct pfs_consent consent;
     uint64_t generation; /* of the source; 0: its current state */
     bool json, quiet;
     struct pfs_progress progress;
     json_t *results; /* of a prefix's volumes */
     bool has_lost;
 };
+
+#define CLONE_ORDER(args, its_purpose)                                                             \
+    {                                                                                              \
+        .argv = (args), .purpose = (its_purpose), .keep.keep_ns = UINT64_MAX,                      \
+        .consent.names = PFS_BACKUP_OBSTACLES                                                      \
+    }
+
+#define CLONE_EXIT_CODES "0 done; 1 it failed; 2 wrong usage; 4 done, but the backup lacks data"
 
 /* Copy a volume or a prefix. At least one of the two places must be a store. */
 int cmd_clone_copy(const struct cmd *cmd, struct clone_order *o, const char *from, const char *to);

@@ -7,8 +7,7 @@
 #include "tools/commands/clone_generations.h"
 #include "tools/commands/clone_order.h"
 
-#define STORES     "STORE is s3://BUCKET/PREFIX, az://..., gs://... or file://DIRECTORY.\n"
-#define EXIT_CODES "0 done; 1 it failed; 2 wrong usage; 4 done, but it lacks damaged or lost data"
+#define STORES "STORE is s3://BUCKET/PREFIX, az://..., gs://... or file://DIRECTORY.\n"
 
 #define FORCE(to, help) CMD_ROW("force", 0, NULL, (help), .flag = (to))
 #define GENERATION(o, help)                                                                        \
@@ -41,7 +40,7 @@ static int create_from_default(const struct cmd *cmd, struct clone_order *o, con
 
 static int run_create(const struct cmd *cmd, int argc, char **argv)
 {
-    struct clone_order o = {.argv = argv, .purpose = CLONE_BACKUP, .keep.keep_ns = UINT64_MAX};
+    struct clone_order o = CLONE_ORDER(argv, CLONE_BACKUP);
     const char *volume = NULL, *from = NULL;
     bool force = false;
     const struct pfs_option options[] = {
@@ -54,6 +53,7 @@ static int run_create(const struct cmd *cmd, int argc, char **argv)
         {"from-options", 'f', "OPTIONS", "those of SOURCE, if that is a store, too",
          .text = &o.from_options},
         FORCE(&force, "replace any copy of this volume in STORE, or the volume itself"),
+        CMD_IGNORE(&o.consent),
         CMD_JSON(&o.json),
         QUIET(&o),
         {0}};
@@ -109,7 +109,7 @@ static int run_verify(const struct cmd *cmd, int argc, char **argv)
 
 static int run_restore(const struct cmd *cmd, int argc, char **argv)
 {
-    struct clone_order o = {.argv = argv, .purpose = CLONE_RESTORE, .keep.keep_ns = UINT64_MAX};
+    struct clone_order o = CLONE_ORDER(argv, CLONE_RESTORE);
     bool force = false, original = false;
     const struct pfs_option options[] = {
         GENERATION(&o, "restore this generation, instead of the newest state"),
@@ -122,6 +122,7 @@ static int run_restore(const struct cmd *cmd, int argc, char **argv)
         {"original", 0, NULL,
          "the original is lost, and this replaces it: it archives and runs jobs",
          .flag = &original},
+        CMD_IGNORE(&o.consent),
         CMD_JSON(&o.json),
         QUIET(&o),
         {0}};
@@ -140,7 +141,7 @@ static const struct cmd create = {
     .help = "Copy a volume, which may be in use, to STORE. The next backup to the same place\n"
             "sends only what is new, and keeps the earlier state as a generation. SOURCE is a\n"
             "volume, or the prefix of pageservers with all its volumes.\n" STORES,
-    .exit_codes = EXIT_CODES,
+    .exit_codes = CLONE_EXIT_CODES,
     .asks_store = true,
     .takes_url = true,
     .run = run_create,
@@ -160,7 +161,7 @@ static const struct cmd list = {
 static const struct cmd verify = {
     .name = "backup verify",
     .summary = "read a whole backup, and check that it is intact",
-    .usage = "STORE [--generation N] [--original] [OPTION...]",
+    .usage = "STORE [--generation N] [OPTION...]",
     .help = "Read all generations of a backup. Damaged and missing objects are recorded, and\n"
             "the next backup sends them again.\n" STORES,
     .asks_store = true,
@@ -174,7 +175,7 @@ static const struct cmd restore = {
     .help = "Make a volume from the backup in STORE. DESTINATION is an empty or new directory,\n"
             "or an empty place in a store. Its Postgres clusters are copies, which leave\n"
             "production alone, unless you give --original.\n" STORES,
-    .exit_codes = EXIT_CODES,
+    .exit_codes = CLONE_EXIT_CODES,
     .from = CMD_FIRST_OPERAND,
     .asks_store = true,
     .run = run_restore,

@@ -13,6 +13,9 @@
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/human_text.h"
+#include "base/json.h"
+#include "fs/api/follower_report.h"
+#include "fs/client/client.h"
 #include "fs/client/locate.h"
 #include "pg/cluster/cluster.h"
 #include "pg/cluster/server.h"
@@ -20,6 +23,7 @@
 #include "pg/instance/branch_restart.h"
 #include "pg/instance/branch_servers.h"
 #include "pg/instance/timeline_recovery.h"
+#include "tools/commands/parent_changes.h"
 
 /* --- list ------------------------------------------------------------------------------------- */
 
@@ -102,12 +106,14 @@ static const struct cmd list = {
 
 /* --- create, rename, delete ------------------------------------------------------------------- */
 
-static int checkpoint_first(const char *volume, const json_t *request)
+static int prepare_parent(const char *volume, const json_t *request)
 {
-    const int err = json_object_get(request, ".checkpoint")
-                        ? pfs_pg_servers_checkpoint(volume, pfs_json_string(request, "from"))
-                        : 0;
+    const char *from = pfs_json_string(request, "from");
+    int err = pfs_follow_check_head(volume, from);
 
+    if (err || !json_object_get(request, ".checkpoint"))
+        return err;
+    err = pfs_pg_servers_checkpoint(volume, from);
     return err ? pfs_context(err, "--checkpoint") : 0;
 }
 
@@ -131,7 +137,7 @@ static const struct cmd create = {
                         "the new branch has almost nothing to recover",
                         .field = ".checkpoint"},
                        {"protect", 'p', NULL, "refuse to delete or reset it", .field = "protect"}},
-           .check = checkpoint_first, .says = "Created branch {name} from {parent} at {fork}.",
+           .check = prepare_parent, .says = "Created branch {name} from {parent} at {fork}.",
            .print = cmd_print_made),
 };
 
@@ -239,6 +245,35 @@ static void print_reset(const struct cmd_output *o)
                            strcmp(pfs_json_string(o->request, "op"), "branch.restore") == 0);
 }
 
+/* The request's branch as branch.list describes it; NULL if there is none. The caller releases
+ * it. */
+static int find_branch(const char *volume, const json_t *request, json_t **out)
+{
+    json_t *reply = NULL;
+    const int err = pfs_client_ask_new(volume, json_pack("{s:s}", "op", "branch.list"), &reply);
+
+    *out = json_deep_copy(
+        pfs_json_named(json_object_get(reply, "branches"), pfs_json_string(request, "name")));
+    json_decref(reply);
+    return err;
+}
+
+/* Without --to, the branch gets the head of its parent. */
+static int check_reset(const char *volume, const json_t *request)
+{
+    const char *point = pfs_json_string(request, "to");
+    json_t *branch = NULL;
+    int err = 0;
+
+    if (!*point && pfs_follow_report_read(volume).exists &&
+        find_branch(volume, request, &branch) == 0)
+        point = pfs_json_string(branch, "parent");
+    if (*point)
+        err = pfs_follow_check_head(volume, point);
+    json_decref(branch);
+    return err ? err : pfs_pg_check_going_back(volume, request);
+}
+
 static const struct cmd reset = {
     .name = "branch reset",
     .from = "to",
@@ -255,7 +290,7 @@ static const struct cmd reset = {
                  "keep the replaced state as branch NAME (default: the name with date and time)",
                  .field = "keep_as"},
                 {"discard", 'd', NULL, "delete the replaced state", .field = "discard"}},
-           .complete = one_way, .check = pfs_pg_check_going_back, .around = cmd_pg_restart_around,
+           .complete = one_way, .check = check_reset, .around = cmd_pg_restart_around,
            .then = pfs_pg_timelines_changed, .print = print_reset),
 };
 
@@ -307,22 +342,39 @@ static int check_lazy_recoveries(const char *volume, const char *name)
     return pfs_redo_check_past(volume, name, root.s, &(struct pfs_pg_options){0});
 }
 
+static int check_parent(const char *volume, const json_t *request)
+{
+    struct pfs_consent consent = {.names = CMD_PARENT_OBSTACLES};
+    json_t *branch = NULL;
+    int err = pfs_consent_give(&consent, pfs_json_string(request, ".ignore"));
+
+    if (!err)
+        err = find_branch(volume, request, &branch);
+    if (!err)
+        err = cmd_parent_changes_report(volume, branch, &consent);
+    json_decref(branch);
+    return err ? err : pfs_consent_check(&consent);
+}
+
 static int check_promotion(const char *volume, const json_t *request)
 {
     int err = check_no_server(volume, request);
 
     if (!err)
         err = pfs_pg_check_going_back(volume, request);
-    return err ? err : check_lazy_recoveries(volume, pfs_json_string(request, "name"));
+    if (!err)
+        err = check_lazy_recoveries(volume, pfs_json_string(request, "name"));
+    return err ? err : check_parent(volume, request);
 }
 
 static const struct cmd promote = {
     .name = "branch promote",
     .summary = "let a branch replace its parent",
-    .usage = "NAME [--keep-as NAME]",
+    .usage = "NAME [--keep-as NAME] [--ignore commits,files]",
     .help = "Give a branch its parent's name. The parent gets another name and is kept.\n"
-            "Servers on both branches must be stopped.\n",
-    CMD_OP("branch.promote", .operands = {"name"},
+            "Servers on both branches must be stopped. It is refused if the parent has commits\n"
+            "or changed files that the branch lacks.\n",
+    CMD_OP("branch.promote", .obstacles = CMD_PARENT_OBSTACLES, .operands = {"name"},
            .options = {{"keep-as", 'k', "NAME",
                         "the parent's new name (default: its name with date and time)",
                         .field = "keep_as"}},

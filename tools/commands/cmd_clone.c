@@ -26,7 +26,7 @@ static int expire(const struct clone_order *o, const char *url, bool dry_run, ui
 
 static int run(const struct cmd *cmd, int argc, char **argv)
 {
-    struct clone_order o = {.argv = argv, .keep.keep_ns = UINT64_MAX};
+    struct clone_order o = CLONE_ORDER(argv, CLONE_ANY);
     bool lists = false, verifies = false, force = false, move = false, generations = false;
     bool expires = false, dry_run = false;
     uint64_t removed = 0;
@@ -36,6 +36,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
          .text = &o.options},
         {"from-options", 'f', "OPTIONS", "options of the first of two stores",
          .text = &o.from_options},
+        CMD_IGNORE(&o.consent),
         CMD_JSON(&o.json),
         {"quiet", 'q', NULL, "print only errors, no progress", .flag = &o.quiet},
         {"list", 'l', NULL, "only show where VOLUME was cloned to from here, and how long ago",
@@ -105,8 +106,9 @@ const struct cmd cmd_clone = {
             "the same place again sends only what is new. If it is interrupted, the previous\n"
             "clone stays valid, and the next attempt continues where this one stopped.\n"
             "\n"
-            "The replaced clone stays as a generation, by default for the volume's retention\n"
-            "time. One that the new clone doesn't descend from stays until you remove it. A\n"
+            "The replaced clone stays as a generation, by default for seven days or the\n"
+            "volume's retention, whichever is longer.\n"
+            "One that the new clone doesn't descend from stays until you remove it. A\n"
             "clone that was mounted for writing isn't replaced. Each clone ends by removing\n"
             "the expired generations, if its keys may delete; --expire does only that.\n"
             "\n"
@@ -117,7 +119,7 @@ const struct cmd cmd_clone = {
             "are cloned. For pagefs://..., the pageserver makes the clone, and file:// is on\n"
             "its machine.\n"
             "Buckets of Azure and Google begin with az:// and gs://.\n",
-    .exit_codes = "0 done; 1 it failed; 2 wrong usage; 4 done, but it lacks damaged or lost data",
+    .exit_codes = CLONE_EXIT_CODES,
     .asks_store = true,
     .takes_url = true,
     .run = run,

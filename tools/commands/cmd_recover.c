@@ -88,7 +88,7 @@ static const char *outcome(const struct pfs_recovered *out, const struct pfs_rec
     if (out->put_back && !out->done)
         return *out->no_quorum ? "it may be unable to take a commit"
                : out->whole    ? "it is whole again"
-                            : "nothing else was changed; --accept-loss creates a root nevertheless";
+                            : "nothing else was changed; --ignore loss creates a root nevertheless";
     if (*out->no_quorum)
         return out->done ? "it has a new root, but may be unable to take a commit"
                          : "nothing was changed, and it may be unable to take a commit";
@@ -104,7 +104,7 @@ static const char *outcome(const struct pfs_recovered *out, const struct pfs_rec
         return "it has a new root, and can be mounted";
     if (how->dry_run)
         return out->detached ? "it needs new journals; nothing was changed" : "nothing was changed";
-    return "nothing was changed; --accept-loss creates a root nevertheless";
+    return "nothing was changed; --ignore loss creates a root nevertheless";
 }
 
 /* *doc is set if the report is JSON. Returns the exit code. */
@@ -373,6 +373,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     struct order o = {
         .how = {.branch = on_branch, .lost = on_lost, .copy = on_copy, .disks = disks}};
     const char *ca = NULL, *cert = NULL, *key = NULL, *safekeepers = NULL, *url;
+    struct pfs_consent consent = {.names = "loss"};
     bool copy = false, move = false;
     const struct pfs_option table[] = {
         {"options", 'o', "OPTIONS",
@@ -381,8 +382,8 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         {"dry-run", 'n', NULL, "only print what would be recovered", .flag = &o.how.dry_run},
         {"verify", 0, NULL, "read all layers instead of only checking their sizes",
          .flag = &o.how.read_all},
-        {"accept-loss", 0, NULL, "create a root even if something is lost",
-         .flag = &o.how.accept_loss},
+        CMD_IGNORE(&consent),
+        {"accept-loss", 0, NULL, "the same as --ignore loss", .flag = &o.how.accept_loss},
         {"takeover", 0, NULL,
          "fence the mount that writes to the volume, or whose machine was lost. Not needed on that "
          "machine if it has come back: the volume then continues there with everything that was "
@@ -421,6 +422,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     if (code >= 0)
         return code;
     url = argv[optind];
+    o.how.accept_loss |= pfs_consent_has(&consent, "loss");
     if (argc - optind != 1 || !pfs_objstore_is_url(url))
         return cmd_usage_error(
             cmd, argv,
@@ -431,7 +433,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         return cmd_usage_error(cmd, argv, "--same-place has no dry run");
     if (o.from && o.how.dry_run)
         return cmd_usage_error(cmd, argv,
-                               "--from has no dry run; without --accept-loss, it loses nothing");
+                               "--from has no dry run; without --ignore loss, it loses nothing");
     o.how.as = copy ? PFS_RECOVER_COPY : move ? PFS_RECOVER_MOVED : PFS_RECOVER_IN_PLACE;
     o.tls = (struct pfs_mount_options){.ca = (char *)ca,
                                        .cert = (char *)cert,
@@ -453,13 +455,13 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 const struct cmd cmd_recover = {
     .name = "recover",
     .summary = "repair volumes in object storage that have lost objects or safekeepers",
-    .usage = "[-jn] [-o OPTIONS] [--accept-loss] [--takeover] [--copy | --move] [OPTION...] STORE",
+    .usage = "[-jn] [-o OPTIONS] [--ignore loss] [--takeover] [--copy | --move] [OPTION...] STORE",
     .help = "Recover a volume in STORE, s3://BUCKET/PREFIX or file://DIRECTORY, whose root is\n"
             "missing or damaged, or something that the root refers to: catalog, manifests,\n"
             "layers, journal. Create a new root from what exists, and print how far each\n"
             "branch was recovered. If the volume keeps its journal (mkfs.pagefs\n"
             "--keep-journal), that alone is enough. If anything is lost, nothing is changed\n"
-            "without --accept-loss. Nothing is deleted now, but objects to which the new root\n"
+            "without --ignore loss. Nothing is deleted now, but objects to which the new root\n"
             "doesn't refer are, some time after a mount for writing. A volume that has lost\n"
             "most of its safekeepers keeps what the others have, and begins new journals when\n"
             "it is next opened. Stop its pageservers first if you can. STORE may be the\n"

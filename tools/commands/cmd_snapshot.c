@@ -2,6 +2,7 @@
 
 #include "apps/cli/op_command.h"
 #include "apps/cli/table.h"
+#include "fs/api/follower_report.h"
 
 static void add_holds(struct cmd_table *t, const json_t *snapshot, const char *field)
 {
@@ -34,6 +35,11 @@ static const struct cmd list = {
     CMD_OP("snapshot.list", .table = true, .print = print_list),
 };
 
+static int check_point(const char *volume, const json_t *request)
+{
+    return pfs_follow_check_head(volume, pfs_json_string(request, "of"));
+}
+
 static const struct cmd create = {
     .name = "snapshot create",
     .from = "of",
@@ -50,7 +56,8 @@ static const struct cmd create = {
                        {"expires", 'e', "WHEN",
                         "when to delete it automatically: 2h, 3d, 2026-11-23T10:00:00Z",
                         .field = "expires_ns"}},
-           .says = "Created snapshot {name} of {branch} at {lsn}.", .print = cmd_print_made),
+           .check = check_point, .says = "Created snapshot {name} of {branch} at {lsn}.",
+           .print = cmd_print_made),
 };
 
 static const struct cmd rename_command = {

@@ -1,7 +1,7 @@
 /* The request "clone", which copies a volume to an object store. Its fields `to` and `options` name
  * an object store, in the form that objstore.h describes. */
 #include "fs/api/operation.h"
-#include "fs/backup/clone.h"
+#include "fs/api/volume_backup.h"
 
 static int clone_to(struct pfs_node *node, const json_t *request, json_t *answer)
 {
@@ -11,15 +11,20 @@ static int clone_to(struct pfs_node *node, const json_t *request, json_t *answer
     const struct pfs_keep_rule keep = {.is_given = pfs_arg_given(request, "keep_ns"),
                                        .keep_ns = pfs_json_uint(request, "keep_ns"),
                                        .report = json_object()};
+    struct pfs_consent consent = {.names = PFS_BACKUP_OBSTACLES};
     struct pfs_clone_stats stats;
     struct pfs_objstore *store;
-    int err = pfs_objstore_open(to, pfs_arg_text(request, "options"), &store);
+    int err = pfs_consent_give(&consent, pfs_arg_text(request, "ignore"));
 
+    if (!err)
+        err = pfs_objstore_open(to, pfs_arg_text(request, "options"), &store);
     if (err) {
         json_decref(keep.report);
         return err;
     }
-    err = pfs_clone_out(node->volume, store, flags, &keep, NULL, NULL, &stats);
+    err = pfs_volume_back_up(
+        node, store, (struct pfs_clone_how){.flags = flags, .keep = keep, .consent = &consent},
+        &stats);
     json_object_set_new(answer, "expiry", keep.report);
     pfs_objstore_close(store);
     pfs_json_set_text(answer, "store", to);
@@ -42,6 +47,8 @@ void pfs_json_set_clone(json_t *j, const struct pfs_clone_stats *stats)
     pfs_json_set_bool(j, "incomplete", stats->is_incomplete);
     pfs_json_set_text(j, "lost_branch", stats->lost_in.branch);
     pfs_json_set_text(j, "lost_snapshot", stats->lost_in.snapshot);
+    pfs_json_set_text(j, "outside", stats->outside);
+    pfs_json_set_text(j, "stale", stats->stale);
     pfs_json_set_bool(j, "went_back", stats->went_back);
     pfs_json_set_uint(j, "resent", stats->resent);
     pfs_json_set_uint(j, "lost_earlier", stats->lost_earlier);
@@ -51,7 +58,7 @@ void pfs_json_set_clone(json_t *j, const struct pfs_clone_stats *stats)
 const struct pfs_operation pfs_clone_operations[] = {
     {"clone", clone_to,
      .fields = {{"to", .required = true}, {"options"}, {"force", PFS_FIELD_BOOL},
-                {"move", PFS_FIELD_BOOL}, {"keep_ns", PFS_FIELD_SPAN}},
+                {"move", PFS_FIELD_BOOL}, {"keep_ns", PFS_FIELD_SPAN}, {"ignore"}},
      .role = PFS_MAY_OWN, .uses_host = true},
     {0},
 };

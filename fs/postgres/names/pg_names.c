@@ -155,6 +155,39 @@ static bool describe_shared(const struct pfs_pg_names *n, uint32_t oid, struct p
     return false;
 }
 
+static bool is_unread(const struct pfs_pg_names *n, uint32_t database)
+{
+    const struct names_database *db = pfs_oid_map_get(&n->databases, database);
+
+    return !db || db->is_lost;
+}
+
+static bool database_may_use(const struct pfs_pg_names *n, const struct names_database *db,
+                             uint32_t tablespace)
+{
+    for (size_t i = 0; i < db->objects.n_slots; i++) {
+        const struct names_object *object = db->objects.slots[i].value;
+
+        if (!object || object->is_gone)
+            continue;
+        if (object->fact.catalog == NAMES_DATABASE ? is_unread(n, object->fact.oid)
+                                                   : object->fact.tablespace == tablespace)
+            return true;
+    }
+    return false;
+}
+
+bool pfs_pg_names_may_use(const struct pfs_pg_names *n, uint32_t tablespace)
+{
+    if (!n || is_unread(n, 0))
+        return true;
+    for (size_t i = 0; i < n->databases.n_slots; i++)
+        if (n->databases.slots[i].value &&
+            database_may_use(n, n->databases.slots[i].value, tablespace))
+            return true;
+    return false;
+}
+
 bool pfs_pg_names_find(const struct pfs_pg_names *n, uint32_t tablespace, uint32_t database,
                        uint32_t file_number, struct pfs_pg_relation *out)
 {

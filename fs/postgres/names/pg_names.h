@@ -81,6 +81,10 @@ bool pfs_pg_names_ddl(const struct pfs_pg_names *names, size_t i, struct pfs_pg_
 bool pfs_pg_names_find(const struct pfs_pg_names *names, uint32_t tablespace, uint32_t database,
                        uint32_t file_number, struct pfs_pg_relation *out);
 
+/* Whether a tablespace may hold a relation that isn't temporary. True also if the catalogs of some
+ * database couldn't be read, as happens when they are in that tablespace. */
+bool pfs_pg_names_may_use(const struct pfs_pg_names *names, uint32_t tablespace);
+
 /* Replace *relation by the partitioned table of which its table is a partition, or was until the
  * last record. False: there is no such parent. */
 bool pfs_pg_names_parent(const struct pfs_pg_names *names, struct pfs_pg_relation *relation);

@@ -28,7 +28,7 @@ quietly branch create early --from "masked@$fork"
 refused masked branch reset masked
 refused masked branch restore masked --to "masked@$fork"
 refused masked branch rename masked other
-refused masked branch promote masked --keep-as masked
+refused masked branch promote masked --keep-as masked --ignore commits,files
 quietly branch create child --from masked
 refused masked branch promote child
 fails 1 busy 'mv is refused, too' mv "$m/branches/masked" "$m/branches/other"

@@ -59,7 +59,7 @@ before=$(terms)
 like "$before" '^\[\[0,[1-9]' 'the journals of a new volume have its uuid'
 fails 32 'was in use.*--copy.*--move' 'a copy of a volume in use is refused' on used ,takeover
 fails 1 'has the objects of the volume at.*--copy' '... also by recover' \
-    recover used --takeover --accept-loss
+    recover used --takeover --ignore loss
 prints 4 'nothing shows that this is a copy' '... which takes no original for a copy' \
     recover v --copy --takeover
 says 'it has a new root' '... until it is told' recover used --copy
@@ -135,7 +135,7 @@ off renamed && copy renamed earlier && on renamed &&
     wait_for 60 knows_of "$(tail -n+2 "$T/earlier/root" | jq .sequence)" && put renamed later &&
     off renamed && copy renamed later && refill renamed earlier || bail 'no older objects'
 fails 32 'is behind.*--copy.*--move' 'a root that is behind is refused' on renamed ,takeover
-fails 1 'is behind' '... also by recover' recover renamed --takeover --accept-loss
+fails 1 'is behind' '... also by recover' recover renamed --takeover --ignore loss
 for i in 1 2 3; do sk_stop "$i" && sk_start "$i" --reserve 64M --trim || bail 'no restart'; done
 fails 32 'is behind' '... also after all safekeepers have restarted' on renamed ,takeover
 # Each attempt to mount replaces the root, without a word from the safekeepers.
@@ -165,13 +165,13 @@ fails 32 'is behind' 'so is a root that names no safekeepers yet' on early "$thr
 
 sk_stop 3 && put renamed six && crash renamed && sk_stop 2 || bail 'no commit'
 tells 1 'may be unable to take a commit' 'without a quorum, a volume is not well' recover renamed
-prints 4 'LOST.*--accept-loss' '... and loses nothing unasked' \
+prints 4 'LOST.*--ignore loss' '... and loses nothing unasked' \
     recover renamed --takeover --safekeepers-lost
 sk_start 2 --reserve 64M
 says 'nothing is wrong' '... so it is well when they are back' recover renamed
 sk_stop 2
 prints 4 'it has a new root' 'they are given up' \
-    recover renamed --takeover --safekeepers-lost --accept-loss
+    recover renamed --takeover --safekeepers-lost --ignore loss
 outputs '... and both branches have gone back' 2 rewound renamed
 sk_start 2 --reserve 64M && sk_start 3 --reserve 64M && on renamed "$three" || bail 'no mount'
 has renamed six '... with what the last one had, though the others are back'

@@ -70,7 +70,7 @@ lose_layers b 3p && rm -r "$T"/b/branches/1/journal && flip "$(layers backup | s
 tells 4 'LOST: branch main has damaged blocks .1.*pagefs check' \
     "a backup's damaged layer isn't taken unasked" recover b --from "file://$T/backup"
 prints 4 'main: up to LSN.* 2 layers.*LOST' '... and without it, more is lost' recover b
-prints 4 'new root' 'the branch goes back to the layers before the lost one' recover b --accept-loss
+prints 4 'new root' 'the branch goes back to the layers before the lost one' recover b --ignore loss
 on b || bail 'no mount'
 ok '... with the oldest file' has 1
 ok '... and takes writes' cp "$T/2" "$T/3" "$m/dir"
@@ -86,7 +86,7 @@ export PAGEFS_CA=$certs/ca.pem PAGEFS_CERT=$certs/writer.pem PAGEFS_KEY=$certs/w
 layers safe | sed -n 2p | xargs rm && rm -r "$T/safe/branches/1/journal"
 sk_stop 1
 prints 1 'nothing was changed' 'nothing is given up while the safekeeper is only silent' \
-    recover safe --accept-loss
+    recover safe --ignore loss
 sk_start 1 --reserve 64M || bail 'no safekeeper'
 json '[.put_back, .whole, .lost]' '[1,true,[]]' "the safekeeper's journal replaces a layer" \
     recover safe -j
@@ -117,7 +117,7 @@ sk_stop 1 && sk_start 1 --reserve 64M --trim && on restored && mkdir "$b/kid" "$
     cp "$T/1" "$b/kid/kept" && commit kid 1 && quietly pagefs clone "$m" "file://$T/old" &&
     first=$(first_of_kid) && commit kid 50 && wait_for 120 is_trimmed &&
     quietly pagefs branch restore kid --to kid --discard -V "$m" && commit kid 1 || bail 'no gap'
-prints 4 'kid is lost.*new root' 'a branch was restored since' recover old --move --accept-loss
+prints 4 'kid is lost.*new root' 'a branch was restored since' recover old --move --ignore loss
 json '[.volumes[].branches[] | select(.branch == 3).term > 1000000]' '[true]' \
     '... its journal is sealed, too' sk_report 1
 kill9_daemon "$state" && umount_vol "$m" && on old || bail 'no mount'

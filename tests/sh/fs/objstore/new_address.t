@@ -61,8 +61,16 @@ outputs '... which it keeps' unsent remount "store_endpoint=$azure/production"
 crash az://data/f "store_endpoint=$azure/production"
 copy_to_staging
 quietly remount "store_endpoint=$azure/production" || bail 'no upload'
-fails 0 'lacks writes.*gone back in time' 'a lagging replica at another endpoint is reported' \
+mkdir "$T/lagging"
+fails 0 'lacks writes.*gone back in time' \
+    'a reader of a lagging replica at another endpoint is told' \
+    pagefs backup create "$url" "file://$T/lagging" -f "endpoint=$azure/staging"
+fails 32 'lacks writes.*gone back in time' '... and a writer is refused' \
     mount_url "$url" m "store_endpoint=$azure/staging,takeover"
+ok '... until it is called a copy' \
+    mount_url "$url" m "store_endpoint=$azure/staging,takeover,local=${err##*local=}"
+pagefs umount m
+ok '... which is remembered' mount_url "$url" m "store_endpoint=$azure/staging"
 pagefs umount m
 
 mkdir .aws

@@ -116,8 +116,8 @@ ok '... the rest is whole' pagefs check --objects "$T/f"
 
 on_copy catalog
 rm refs-*
-prints 4 'no catalog.*accept-loss' 'without a catalog' pagefs recover "$s"
-prints 4 'new root' '... main is left' pagefs recover --accept-loss "$s"
+prints 4 'no catalog.*--ignore loss' 'without a catalog' pagefs recover "$s"
+prints 4 'new root' '... main is left' pagefs recover --ignore loss "$s"
 on g "$m" || fail 'it is mounted'
 is "$(ls "$m/branches") $(sums "$m/branches/main")" "main $(
     sed -n '/^branches.main$/,/^[bs].*[^0-9]$/p' "$T/sums" | grep '  ')" '... as it was'
@@ -135,7 +135,7 @@ is "$code $(jq -c '[.recovered, (.lost | length > 0)]' <<<"$out")" '4 [false,tru
     'a piece of the journal is missing: nothing is changed'
 not_ok '... there is no root' test -e root
 is "$(lsn16 "$(lsn_of main)")" "$seam" '... it says how far it would come'
-run pagefs recover --accept-loss "$s"
+run pagefs recover --ignore loss "$s"
 like "$code $out" '^4 .*main reached at least.*new root' 'if that will do there is a root'
 on h "$m" || fail 'it is mounted'
 is "$(sha256sum <"$m/branches/main/1")" "$(grep -m1 '/1$' "$T/sums" | cut -d' ' -f1)  -" \

@@ -82,7 +82,8 @@ back_up() { echo "$1" >"$m/note" && pagefs clone "${@:2}" "$m" "file://$T/backup
 quietly back_up monday && snapshot backup monday || bail 'no backup'
 json .went_back false 'a backup that continues the last one' back_up tuesday --json
 restore backup monday
-tells 0 'has gone back in time' 'a backup that has gone back is reported' back_up wednesday
+fails 1 'no longer has generation 2' 'a backup that has gone back is refused' back_up wednesday
+json .went_back true '... unless that is accepted' back_up wednesday --json --ignore gone
 quietly pagefs clone "file://$T/backup" "$T/wednesday"
 outputs '... and is whole again' wednesday pagefs cat -V "$T/wednesday" main:note
 

@@ -23,7 +23,7 @@ anew pagefs export -V "$m" main "$T/out"
 durable "an export's files, before they are in place" 'out/.*/base/.*' --before 'rename out/data'
 durable '... and then all of it' 'out(/data.*)?'
 
-pg tune --apply
+pg tune --apply --ignore torn-pages
 durable 'tuned settings' 'm/data/postgresql.auto.conf' --journal 'm(/.*)?'
 
 pg start main -p "$first" --copy

@@ -101,6 +101,13 @@ sync "$main"/*-missing
 sums "$main" >"$T/main.sums"
 kill9_daemon "$vol"
 umount_vol "$mnt"
+mkdir "$T/backup" && kill_sk 2 && kill_sk 3
+fails 32 'may lack its last commits.*ro,offline' 'a reader that cannot fetch the last commits' \
+    mount.pagefs "$vol" "$mnt" -o ro
+ok '... must ask for what is there' mount_vol "$vol" "$mnt" -o ro,offline && umount_vol "$mnt"
+tells 4 'may lack later commits' '... and its backup is incomplete' \
+    pagefs backup create "$vol" "file://$T/backup"
+start_sk 2 && start_sk 3
 mv "$vol" "$T/old" # it comes back later
 other=$T/other mnt2=$T/mnt2
 mkdir "$mnt2"

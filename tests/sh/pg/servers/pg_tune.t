@@ -20,7 +20,9 @@ has() { # PORT
         current_setting('wal_recycle'), current_setting('wal_init_zero'),
         current_setting('effective_io_concurrency'), current_setting('wal_writer_delay'))"
 }
-images() { pagefs pg tune --json | jq -r '.settings[0] | "\(.state): \(.reason)"'; }
+images() {
+    pagefs pg tune --json --ignore torn-pages | jq -r '.settings[0] | "\(.state): \(.reason)"'
+}
 adopt_server() { adopt "$(head -n1 "$m/branches/$1/data/postmaster.pid")"; }
 start() { quietly pagefs pg start "$@" && adopt_server "$1"; }
 senders_are() { test "$(sql "$port" 'select count(*) from pg_stat_replication')" = "$1"; }
@@ -29,11 +31,12 @@ status_like() { wait_for 120 status_ends && like "$out" "$@"; }
 
 # ---- a stopped original --------------------------------------------------------------------------
 
-status_like '[56] settings would make it faster: pagefs pg tune main -D data -V' \
+status_like '[45] settings would make it faster: pagefs pg tune main -D data -V' \
     'status points to it'
 says 'wal_recycle +on +set off +a reused.*Nothing was changed' 'the advice' pagefs pg tune
 undocumented() {
-    pagefs pg tune --json | jq -er '.settings[] | "\(.name) = \(.advised)"' | while read -r line; do
+    pagefs pg tune --json --ignore torn-pages |
+        jq -er '.settings[] | "\(.name) = \(.advised)"' | while read -r line; do
         for page in docs/guides/tuning.md man/pagefs.7; do
             grep -qF "$line" "$top/$page" || echo "$page: $line"
         done
@@ -44,7 +47,7 @@ is "$(pagefs pg tune --json | jq -c .recommendations)" '[]' '... and nothing els
 fails 2 'only config_file' 'other settings are refused' pagefs pg tune --set work_mem=1MB
 ok 'a branch of before' pagefs branch create dev
 touch "$m/branches/dev/used"
-says 'next start' 'it is applied' pagefs pg tune --apply
+says 'next start' 'it is applied' pagefs pg tune --apply --ignore torn-pages
 crash_and_mount "$v" "$m" && wait_for 120 status_ends || bail 'no mount'
 is "$(pagefs branch list --json | jq '.branches[] | select(.name == "dev").open')" false \
     'status opens no branch'
@@ -94,7 +97,10 @@ quietly pagefs pg stop dev --mode immediate
 
 sql "$port" 'alter system reset all' && sql "$port" 'select pg_reload_conf()' >/dev/null
 sql "$port" "select pg_create_logical_replication_slot('rows', 'pgoutput')" >/dev/null
-says 'now off.*keeps running' 'a logical slot is no obstacle' pagefs pg tune --apply
+like "$(images)" '^kept: .*slot rows' 'the setting stays on for a logical slot'
+quietly sql "$port" "select pg_drop_replication_slot('rows')"
+says 'now off.*keeps running' 'it is applied to a running server' \
+    pagefs pg tune --apply --ignore torn-pages
 is "$(has "$port")" "$tuned" '... and the server has the values at once'
 
 quietly pagefs pg replica main --port "$replica_port" &&
@@ -102,6 +108,9 @@ quietly pagefs pg replica main --port "$replica_port" &&
 like "$(images)" '^kept: .*replica main-replica' 'a replica of pagefs is no danger'
 quietly pagefs pg stop main-replica --mode immediate && wait_for 60 senders_are 0
 
+# The mount would turn a value of ALTER SYSTEM on by itself.
+echo 'full_page_writes = off' >>"$data/postgresql.conf"
+sql "$port" 'alter system reset full_page_writes' && quietly sql "$port" 'select pg_reload_conf()'
 mkdir "$T/wal"
 spawn "$PGBIN/pg_receivewal" -p "$port" -D "$T/wal" --no-loop 2>/dev/null
 receiver=$!
@@ -116,6 +125,7 @@ is "$(has "$port")" 'on off off 32 10ms' '... alone'
 end_process KILL "$receiver" && wait_for 60 senders_are 0
 
 sql "$port" 'alter system reset full_page_writes'
+sed -i /^full_page_writes/d "$data/postgresql.conf"
 mkdir "$T/outside" && chown postgres "$T/outside"
 sql "$port" "create tablespace outside location '$T/outside'"
 like "$(images)" '^kept: pg_tblspc/[0-9]+ is outside this branch' 'a tablespace elsewhere'
@@ -125,8 +135,9 @@ quietly pagefs pg stop main
 tells 0 'warning: full_page_writes is off, but its WAL is archived' 'a start with an archive' \
     pagefs pg start main --set archive_mode=on
 adopt_server main && quietly pagefs pg stop main
-like "$(images)" '^unsafe: its WAL is archived' '... which still counts when it is stopped'
+like "$(images)" '^kept: its WAL is archived' '... which still counts when it is stopped'
 rm "$data/postmaster.opts"
+sed -i "/^full_page_writes/s/'on' /'off'/" "$data/postgresql.auto.conf"
 
 # ---- elsewhere -----------------------------------------------------------------------------------
 

@@ -37,7 +37,11 @@ pg_start "$pg" "$port" && pg_start "$T/b/standby" "$other" archive_mode=off && w
     wait_for 60 has "$other" lost && pg_stop "$pg" || bail 'no standby'
 pg_stop "$T/b/standby"
 
-ok 'a branch that has diverged is promoted' pagefs branch promote kept
+echo signed >"$pg/../contract"
+fails 1 'has commits that the branch lacks.*such as contract.*--ignore commits,files' \
+    "a promotion doesn't drop the parent's later work" pagefs branch promote kept
+fails 1 'with --ignore files$' '... of either kind' pagefs branch promote kept --ignore commits
+ok 'a branch that has diverged is promoted' pagefs branch promote kept --ignore commits,files
 ok '... and its server starts' pg_start "$pg" "$port"
 write "$port" later && sql "$port" checkpoint
 ok '... and archives' wait_for 60 test -e "$T/archive/00000002.history"

@@ -76,7 +76,10 @@ static void expect_layers(unsigned n)
 
 static int try_clone(struct hist *x, const struct pfs_keep_rule *keep)
 {
-    return pfs_clone_out(x->volume, policed, PFS_CLONE_COPY, keep, NULL, NULL, &stats);
+    return pfs_clone_out(x->volume, policed,
+                         &(struct pfs_clone_how){.flags = PFS_CLONE_COPY,
+                                                 .keep = keep ? *keep : (struct pfs_keep_rule){0}},
+                         &stats);
 }
 
 static void write_and_clone(struct hist *x, const struct pfs_keep_rule *keep)
@@ -241,7 +244,9 @@ static void test_generations__the_last_complete_one_is_held_with_a_failed_one(vo
     assert_int_equal(try_clone(*state, NULL), PFS_EIO);
     must(hist_format(other.io));
     hist_open(&other);
-    must(pfs_clone_out(other.volume, store, PFS_CLONE_FORCE, &keep_none, NULL, NULL, &stats));
+    must(pfs_clone_out(other.volume, store,
+                       &(struct pfs_clone_how){.flags = PFS_CLONE_FORCE, .keep = keep_none},
+                       &stats));
     expect_left("1 2");
     hist_close(&other);
     other.io->ops->destroy(other.io);
@@ -387,7 +392,8 @@ static void replace_by_other_history(struct hist *x)
     make_states(x, 1);
     must(hist_format(other.io));
     hist_open(&other);
-    must(pfs_clone_out(other.volume, store, PFS_CLONE_FORCE, NULL, NULL, NULL, &stats));
+    must(pfs_clone_out(other.volume, store, &(struct pfs_clone_how){.flags = PFS_CLONE_FORCE},
+                       &stats));
     hist_close(&other);
     other.io->ops->destroy(other.io);
 }
@@ -406,7 +412,8 @@ static void clone_before_removal(void *ctx, const char *what, const char *name)
     s->has_run = true;
     if (s->has_second_expiry)
         expire_all();
-    must(pfs_clone_out(s->x->volume, store, PFS_CLONE_FORCE, NULL, NULL, NULL, &stats));
+    must(pfs_clone_out(s->x->volume, store, &(struct pfs_clone_how){.flags = PFS_CLONE_FORCE},
+                       &stats));
 }
 
 static void expect_reported_loss(struct stalled_removal *s, const struct pfs_expiry *how)

@@ -68,7 +68,8 @@ static int clone_to(struct fixture *f, struct pfs_objstore *store)
 {
     struct pfs_clone_stats stats;
 
-    return pfs_clone_out(f->x.volume, store, PFS_CLONE_COPY, NULL, NULL, NULL, &stats);
+    return pfs_clone_out(f->x.volume, store, &(struct pfs_clone_how){.flags = PFS_CLONE_COPY},
+                         &stats);
 }
 
 /* What is there can be made a volume, and nobody has it in use. */
@@ -187,7 +188,8 @@ static void test_remote_clone__generations_outlast_faults(void **state)
 
     for (unsigned i = 0; i < 20; i++) {
         replace_layers(f, i + 2);
-        assert_int_equal(pfs_clone_out(f->x.volume, f->below, 0, NULL, NULL, NULL, &stats[i]), 0);
+        assert_int_equal(
+            pfs_clone_out(f->x.volume, f->below, &(struct pfs_clone_how){0}, &stats[i]), 0);
         assert_int_equal(stats[i].held, 0);
         ends[i] = hist_head(&f->x, 1);
         faultstore_settle(f->store);

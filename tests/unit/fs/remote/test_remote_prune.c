@@ -200,10 +200,12 @@ static void test_remote_prune__a_later_backup(void **state)
     (void)state;
     begin(&f);
     backup = make_store(&f, "backup");
-    must(pfs_clone_out(f.a.volume, backup, PFS_CLONE_MOVE, NULL, NULL, NULL, &stats));
+    must(pfs_clone_out(f.a.volume, backup, &(struct pfs_clone_how){.flags = PFS_CLONE_MOVE},
+                       &stats));
     (void)pfs_volume_move_horizons(f.a.volume);
     must(pfs_volume_prune(f.a.volume, 1, &freed_bytes));
-    must(pfs_clone_out(f.a.volume, backup, PFS_CLONE_MOVE, NULL, NULL, NULL, &stats));
+    must(pfs_clone_out(f.a.volume, backup, &(struct pfs_clone_how){.flags = PFS_CLONE_MOVE},
+                       &stats));
     must(settle(&f.a, 1));
     machine_leave(&f.a);
     assert_int_equal(expect_elsewhere(&f, "b", backup), N);
