@@ -225,17 +225,10 @@ static int cut_over(struct pfs_follow *f, const struct pfs_cutover_options *o)
     return 0;
 }
 
-static int add_kinds(void *name_list, const char *kinds)
-{
-    const int err = pfs_cutover_check_kinds(kinds);
-
-    return err ? err : add_names(name_list, kinds);
-}
-
 static int run_cutover(const struct cmd *cmd, int argc, char **argv)
 {
-    struct pfs_cutover_options o = {.wait_ns = 10 * PFS_NS_PER_S};
-    struct name_list kinds = {.given = &o.without};
+    struct pfs_cutover_options o = {.consent.names = PFS_CUTOVER_OBSTACLES,
+                                    .wait_ns = 10 * PFS_NS_PER_S};
     bool rehearses = false;
     const struct pfs_option options[] = {
         {"dry-run", 'n', NULL, "only try it on a branch, while following goes on",
@@ -250,8 +243,9 @@ static int run_cutover(const struct cmd *cmd, int argc, char **argv)
          .span = &o.wait_ns},
         {"passwords", 0, "FILE", "lines of ROLE:PASSWORD, if the source's can't be read",
          .text = &o.passwords},
-        {"without", 0, "KIND,...", "go on although things of these kinds are missing",
-         .take = add_kinds, .ctx = &kinds},
+        CMD_IGNORE(&o.consent),
+        {"without", 0, "NAME,...", "the same as --ignore", .take = pfs_consent_give,
+         .ctx = &o.consent},
         {"port", 'p', "PORT", "the new server's port (default: the source's)", .number = &o.port,
          .min = 1, .max = UINT16_MAX},
         {"set", 0, "NAME=VALUE", "a setting for its postgresql.conf; repeatable",

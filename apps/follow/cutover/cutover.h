@@ -5,17 +5,17 @@
 #define PFS_APPS_FOLLOW_CUTOVER_CUTOVER_H
 
 #include "apps/follow/follow.h"
+#include "base/consent.h"
 
-/* The kinds of things that a cut-over may fail to carry over, and whose loss the user can
- * accept. */
-#define PFS_CUTOVER_KINDS "passwords,databases,definitions,replication,jobs"
+/* What a cut-over may fail to carry over, and whose loss the user can accept. */
+#define PFS_CUTOVER_OBSTACLES "passwords,databases,definitions,replication,jobs"
 
 /* The user's options. Strings may be NULL. */
 struct pfs_cutover_options {
-    const char *without;   /* some of PFS_CUTOVER_KINDS, with commas */
-    const char *passwords; /* a file with lines ROLE:PASSWORD */
-    const char *branch;    /* a new branch that keeps the result of a rehearsal */
-    bool fences;           /* make the source read-only, and terminate its sessions */
+    struct pfs_consent consent; /* for PFS_CUTOVER_OBSTACLES */
+    const char *passwords;      /* a file with lines ROLE:PASSWORD */
+    const char *branch;         /* a new branch that keeps the result of a rehearsal */
+    bool fences;                /* make the source read-only, and terminate its sessions */
     bool skips_rehearsal;
     uint64_t wait_ns; /* for the source's clients to leave; it also extends the fence's limit */
     uint64_t port;    /* 0: the source's */
@@ -24,7 +24,7 @@ struct pfs_cutover_options {
 
 /* Do on a branch what a cut-over would do, while the source runs and is followed.
  * *copy_ms: how long it has taken to copy the data that logical decoding leaves out.
- * Errors: PFS_ENOENT something would be missing; PFS_ECHANGED the follower differs. */
+ * Errors: PFS_EPERM something would be missing; PFS_ECHANGED the follower differs. */
 int pfs_cutover_rehearse(struct pfs_follow *f, const struct pfs_cutover_options *o,
                          uint64_t *copy_ms) PFS_MUST_USE;
 
@@ -48,8 +48,5 @@ int pfs_cutover_audit(const struct pfs_follow *f) PFS_MUST_USE;
 /* For the agent, if f->settings.must_unfence: make the source writable again, and record that.
  * Errors: PFS_EIO the source doesn't answer, or refuses. */
 int pfs_cutover_finish_unfencing(struct pfs_follow *f) PFS_MUST_USE;
-
-/* Check a value for `without`. Errors: PFS_EINVAL. */
-int pfs_cutover_check_kinds(const char *kinds) PFS_MUST_USE;
 
 #endif

@@ -16,21 +16,6 @@ PFS_EMBED(cutover_left_behind_sql, "apps/follow/cutover/left_behind.sql");
 
 /* --- findings --------------------------------------------------------------------------------- */
 
-static bool is_listed(const char *list, const char *word)
-{
-    return list && strstr(pfs_path(",%s,", list).s, pfs_path(",%s,", word).s);
-}
-
-int pfs_cutover_check_kinds(const char *kinds)
-{
-    struct pfs_path list = pfs_path("%s", kinds);
-
-    for (char *kind, *rest = list.s; (kind = strsep(&rest, ","));)
-        if (!is_listed(PFS_CUTOVER_KINDS, kind))
-            return pfs_fail(PFS_EINVAL, "'%s' isn't one of " PFS_CUTOVER_KINDS, pfs_shown(kind));
-    return 0;
-}
-
 void pfs_cutover_report(struct pfs_cutover *c, const char *kind, const char *text)
 {
     if (json_object_get(c->told, text))
@@ -38,11 +23,11 @@ void pfs_cutover_report(struct pfs_cutover *c, const char *kind, const char *tex
     json_object_set_new_nocheck(c->told, text, json_true());
     if (strcmp(kind, "note") == 0) {
         pfs_notice("warning: %s", pfs_shown(text));
-    } else if (is_listed(c->order->without, kind)) {
-        pfs_notice("left behind (%s): %s", kind, pfs_shown(text));
+    } else if (strcmp(kind, "data") == 0) {
+        pfs_notice("obstacle (data): %s", pfs_shown(text));
+        c->lacks_data = true;
     } else {
-        pfs_notice("missing (%s): %s", kind, pfs_shown(text));
-        c->n_missing++;
+        pfs_consent_report(&c->consent, kind, "%s", text);
     }
 }
 
@@ -54,10 +39,10 @@ void pfs_cutover_report_findings(struct pfs_cutover *c, const struct pfs_pg_sess
 
 int pfs_cutover_verdict(const struct pfs_cutover *c)
 {
-    if (!c->n_missing)
-        return 0;
-    return pfs_fail(PFS_ENOENT, "the new server would lack what is listed as missing above. Fix "
-                                "that, or accept any kind but data with --without KIND");
+    if (c->lacks_data)
+        return pfs_fail(PFS_EPERM, "the new server would lack data, which --ignore can't accept: "
+                                   "remove the obstacles above");
+    return pfs_consent_check(&c->consent);
 }
 
 int pfs_cutover_survey(struct pfs_cutover *c, struct pfs_pg_session *local, bool is_final)
@@ -155,7 +140,7 @@ static int check_contents(struct pfs_cutover *c)
 int pfs_cutover_prepare(struct pfs_follow *f, const struct pfs_cutover_options *o,
                         struct pfs_cutover *c)
 {
-    *c = (struct pfs_cutover){.f = f, .order = o, .told = json_object()};
+    *c = (struct pfs_cutover){.f = f, .order = o, .consent = o->consent, .told = json_object()};
     c->scope = pfs_follow_scope(f, &c->cluster);
     pfs_follow_clear_environment();
     int err = pfs_cutover_read_passwords(c);

@@ -32,12 +32,13 @@ struct pfs_cutover {
      * thread while that runs. */
     struct pfs_pg_session *spare;
     struct pfs_fence_timer timer;
-    uint64_t copy_ms;    /* how long the rehearsal has copied what isn't streamed; or 0 */
-    char *passwords;     /* the passwords that the user has given, as a JSON object by role */
-    json_t *told;        /* its keys: the findings that were printed */
-    unsigned n_missing;  /* the number of findings that forbid the cut-over */
-    uint64_t quiet_ms;   /* when the source's clients were gone; or 0 */
-    uint64_t audited_ms; /* when the source was found unchanged */
+    uint64_t copy_ms; /* how long the rehearsal has copied what isn't streamed; or 0 */
+    char *passwords;  /* the passwords that the user has given, as a JSON object by role */
+    json_t *told;     /* its keys: the findings that were printed */
+    struct pfs_consent consent; /* the order's, with the obstacles found so far */
+    bool lacks_data;            /* an obstacle that the user can't accept */
+    uint64_t quiet_ms;          /* when the source's clients were gone; or 0 */
+    uint64_t audited_ms;        /* when the source was found unchanged */
 };
 
 /* --- cutover_checks.c ------------------------------------------------------------------------- */
@@ -51,7 +52,7 @@ void pfs_cutover_release(struct pfs_cutover *c);
 int pfs_cutover_connect(const struct pfs_cutover *c, const char *dir,
                         struct pfs_pg_session **out) PFS_MUST_USE;
 /* Print a finding, unless that was done before. A finding of the kind "note" is a warning. Any
- * other counts as missing, unless the user has listed its kind in order->without. */
+ * other kind is an obstacle: "data", or one of PFS_CUTOVER_OBSTACLES. */
 void pfs_cutover_report(struct pfs_cutover *c, const char *kind, const char *text);
 /* Print the findings in a session's result, whose rows are KIND and TEXT. */
 void pfs_cutover_report_findings(struct pfs_cutover *c, const struct pfs_pg_session *s);
@@ -59,7 +60,7 @@ void pfs_cutover_report_findings(struct pfs_cutover *c, const struct pfs_pg_sess
  * source. is_final: also the gaps that catching up would close. */
 int pfs_cutover_survey(struct pfs_cutover *c, struct pfs_pg_session *local,
                        bool is_final) PFS_MUST_USE;
-/* Fail if any finding forbids the cut-over. Errors: PFS_ENOENT something counts as missing. */
+/* Fail if any finding forbids the cut-over. Errors: PFS_EPERM. */
 int pfs_cutover_verdict(const struct pfs_cutover *c) PFS_MUST_USE;
 
 /* --- cutover_config.c ------------------------------------------------------------------------- */

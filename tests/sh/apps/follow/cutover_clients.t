@@ -20,10 +20,10 @@ PATH=$old:$PATH quietly follow --logical "$url" || bail 'no follower'
 quietly pagefs follow --pause "$m" && quietly pagefs umount "$m" && quietly follow
 trust_locally
 
-fails 1 'missing .passwords.: batch, web could not log in' \
+fails 1 'obstacle .passwords.: batch, web could not log in' \
     'MD5 passwords that pg_hba.conf would reject are named' cutover --no-rehearsal
-like "$err" 'missing .definitions.: room .* public.outbox.short' "... and XIDs that wouldn't fit"
-like "$err" 'missing .definitions.: the order .* public.outbox' '... or would go backwards'
+like "$err" 'obstacle .definitions.: room .* public.outbox.short' "... and XIDs that wouldn't fit"
+like "$err" 'obstacle .definitions.: the order .* public.outbox' '... or would go backwards'
 
 quietly follow --resync --logical "$url" && trust_locally
 outputs "a new copy's XIDs are above the source's" t \

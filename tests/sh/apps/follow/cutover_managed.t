@@ -19,9 +19,9 @@ quietly sql "$port" "create sequence hidden; select nextval('hidden'), lo_from_b
 fails 1 'still production' 'it refuses' cutover
 for text in 'data.: .*public.hidden' 'data.: .*large objects of postgres' 'databases.: .*other' \
     'replication.: .*debezium' 'passwords.: .*app, postgres, web'; do
-    like "$(grep "^missing .$text" <<<"$err")" missing "... and names: $text"
+    like "$(grep "^obstacle .$text" <<<"$err")" obstacle "... and names: $text"
 done
-fails 2 "'data' isn't one of" "data can't be left behind" cutover --without data
+fails 2 "'data' isn't one of" "data can't be left behind" cutover --ignore data
 sql "$port" 'grant select on hidden to app; grant select on large object 9 to app'
 printf '%s\n' "app:$secret" web:w:eb postgres: >"$T/passwords"
 options=(--passwords "$T/passwords" --without 'databases,replication')

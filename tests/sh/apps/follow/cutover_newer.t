@@ -27,8 +27,8 @@ quietly sql "$port" "alter role web inherit; alter table offer alter price set (
     select lo_put(1, 0, 'new')"
 transfer && catches_up
 ok 'it follows migrations' wait_for 30 has_no_gaps || bail "$(<"$m/data/pagefs.gaps")"
-fails 1 'missing .definitions.: the order of columns' 'what a dump changes is named' cutover
-says "Postgres $PGMAJOR accepts commits" 'it takes over' cutover --without definitions ||
+fails 1 'obstacle .definitions.: the order of columns' 'what a dump changes is named' cutover
+says "Postgres $PGMAJOR accepts commits" 'it takes over' cutover --ignore definitions ||
     bail 'no cut-over'
 quietly pagefs unfollow "$m"
 

@@ -25,15 +25,15 @@ with_passwords() {
 }
 options=()
 
-fails 1 'missing .passwords.: the source rejects the password of the role web' 'a wrong password' \
+fails 1 'obstacle .passwords.: the source rejects the password of the role web' 'a wrong password' \
     with_passwords web:mistyped
 unlike "$err" 'read-only|mistyped' '... is found before the fence, and is not shown'
 fails 1 'rejects the password of the role web.*blank' 'a blank at its end' with_passwords 'web:w '
-fails 1 'missing .passwords.: the password of the role trusted .* tried.*blank' \
+fails 1 'obstacle .passwords.: the password of the role trusted .* tried.*blank' \
     "... also if the source doesn't ask for it" with_passwords 'trusted: t'
 
-options=(--without passwords)
-tells 0 'is production.*left behind .passwords.: .* role web' 'a new password can be meant' \
+options=(--ignore passwords)
+tells 0 'is production.*ignored .passwords.: .* role web' 'a new password can be meant' \
     with_passwords web:new
 is "$(grep -o 'password of the role [a-z]*' <<<"$err" | cut -d' ' -f5 | xargs)" \
     'hashed remote trusted web' "... and those that can't be tried are named"

@@ -21,7 +21,7 @@ sql "$port" "create unlogged table \"Größe: 1\" (t text); create table log (id
     create table odd (n picky); insert into odd values (1)"
 quietly follow --logical "host=$PGSOCKETS port=$port dbname='My shop'" || bail 'no follower'
 trust_locally
-options=(--fence --without passwords)
+options=(--fence --ignore passwords)
 
 fails 1 'membership of deploy in postgres.*postgres is a superuser here' \
     "members of postgres don't become superusers" cutover "${options[@]}"
@@ -29,7 +29,7 @@ as_provider 'drop role deploy'
 fails 1 'server.crt' 'a missing certificate is found in time' cutover "${options[@]}" --set ssl=on
 options+=(--no-rehearsal)
 sql "$port" 'insert into odd values (13); create index broken on odd ((1 / is_source()::int))'
-fails 1 'missing .data.: public.odd.*missing .definitions.: index public.broken' \
+fails 1 'obstacle .data.: public.odd.*obstacle .definitions.: index public.broken' \
     "what the follower couldn't take is named" cutover "${options[@]}"
 unlike "$err" 'read-only' '... before the source is fenced'
 
