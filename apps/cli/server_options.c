@@ -89,6 +89,7 @@ int cmd_pg_read_options(const struct cmd *cmd, int argc, char **argv, unsigned o
          .text = &o->locale},
         {"keep-going", 0, NULL, "list the statements of a dump that fail, and load the rest",
          .flag = &o->keep_going},
+        CMD_IGNORE(&o->consent),
         {0},
     };
     const int code = cmd_options_and_operands(

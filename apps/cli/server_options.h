@@ -11,6 +11,7 @@ struct cmd_pg_options {
     struct pfs_pg_options pg; /* the caller releases its settings */
     const char *volume, *mode, *name, *listen, *idle, *locale, *database, *role;
     struct pfs_path excluded_schemas, excluded_extensions; /* separated by commas */
+    struct pfs_consent consent;                            /* the command sets its names */
     bool json, script, switch_over, logical, replace, force, keep_going;
 
     /* For replicas. */

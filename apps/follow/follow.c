@@ -130,6 +130,7 @@ static int load_settings(struct pfs_follow *f)
     int err = json_is_object(j) ? 0 : pfs_fail(PFS_ECORRUPT, "%s: %s", path.s, error.text);
 
     pfs_json_fields_read(fields, j, &f->settings);
+    PFS_SET_TEXT(f->settings.consent.given, pfs_json_string(j, "ignore"));
     while (f->kind < PFS_FOLLOW_ARCHIVE &&
            strcmp(pfs_json_string(j, "kind"), pfs_follow_kinds[f->kind]) != 0)
         f->kind++;
@@ -149,6 +150,7 @@ static char *print_settings(const struct pfs_follow *f)
     for (unsigned i = 0; i < f->settings.set.n; i++)
         json_array_append_new(set, pfs_json_text(f->settings.set.all[i]));
     json_object_set_new(j, "set", set);
+    pfs_json_set_text(j, "ignore", f->settings.consent.given);
     pfs_json_set_text(j, "kind", pfs_follow_kinds[f->kind]);
     text = json_dumps(j, JSON_INDENT(2));
     json_decref(j);
@@ -160,7 +162,7 @@ int pfs_follow_open(const char *dir, bool creates, struct pfs_follow *f)
     bool has_settings;
     int err;
 
-    *f = (struct pfs_follow){.lock_fd = -1};
+    *f = (struct pfs_follow){.lock_fd = -1, .settings.consent.names = PFS_FOLLOW_OBSTACLES};
     if (geteuid() != 0)
         return pfs_fail(PFS_EPERM, "only root can do this: use sudo");
     if ((err = find_paths(dir, f)) || (err = open_state(f, creates)))

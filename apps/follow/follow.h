@@ -17,6 +17,7 @@
 #define PFS_APPS_FOLLOW_FOLLOW_H
 
 #include "apps/follow/wal_spool.h"
+#include "base/consent.h"
 #include "base/json_fields.h"
 #include "fs/postgres/follower_mark.h"
 #include "pg/cluster/pg_place.h"
@@ -24,8 +25,9 @@
 #include "pg/instance/branch_start.h"
 #include "pg/logical/source_reader.h"
 
-#define PFS_FOLLOW_RATE   (50 << 20)
-#define PFS_FOLLOWER_PORT "5432" /* only a part of its socket's name */
+#define PFS_FOLLOW_OBSTACLES "collations"
+#define PFS_FOLLOW_RATE      (50 << 20)
+#define PFS_FOLLOWER_PORT    "5432" /* only a part of its socket's name */
 #define PFS_FOLLOW_FENCED                                                                          \
     "a cut-over may have left the source read-only: run ALTER DATABASE ... RESET "                 \
     "default_transaction_read_only there, and reconnect its clients"
@@ -67,6 +69,7 @@ struct pfs_follow_settings {
     bool unbounded, event_trigger, never_resyncs;
     uint64_t max_rate; /* in bytes a second; 0: PFS_FOLLOW_RATE */
     struct pfs_pg_settings set;
+    struct pfs_consent consent; /* for PFS_FOLLOW_OBSTACLES */
 };
 
 struct pfs_follow {
@@ -92,6 +95,7 @@ struct pfs_follow_options {
     bool logical, unbounded, resync, event_trigger, auto_resync, no_auto_resync;
     uint64_t timeline, max_rate;
     struct pfs_pg_options pg;
+    struct pfs_consent consent; /* adds to what was accepted earlier */
 
     bool is_automatic; /* the agent asks for a resync, and not the user */
     pfs_lsn fork;      /* with `is_automatic`: rewinding to this position is enough; or 0 */

@@ -343,12 +343,21 @@ static int tend_server(struct agent *a)
     return err || a->server.child.pid ? err : start_server(a);
 }
 
-/* The only gap that a physical follower can have. */
+/* Another sort order is the only gap that a physical follower can have. Unless the user has
+ * accepted it, the branch also gets the source's sample, which each copy checks at its start. */
 static int compare_collations(const struct agent *a)
 {
-    if (!pfs_pg_collations_check(a->f->settings.collations))
-        return pfs_pg_remove_as_owner(&a->server.cluster, PFS_PG_GAPS_FILE);
-    return pfs_pg_replace_as_owner(&a->server.cluster, PFS_PG_GAPS_FILE,
+    const struct pfs_follow_settings *settings = &a->f->settings;
+    const struct pfs_pg_cluster *c = &a->server.cluster;
+    const int err = *settings->collations && !pfs_consent_has(&settings->consent, "collations")
+                        ? pfs_pg_replace_as_owner(c, PFS_PG_COLLATIONS_FILE, settings->collations)
+                        : pfs_pg_remove_as_owner(c, PFS_PG_COLLATIONS_FILE);
+
+    if (err)
+        return err;
+    if (!pfs_pg_collations_check(settings->collations))
+        return pfs_pg_remove_as_owner(c, PFS_PG_GAPS_FILE);
+    return pfs_pg_replace_as_owner(c, PFS_PG_GAPS_FILE,
                                    pfs_path("d\tindexes on text\t%s\n", pfs_err_message()).s);
 }
 

@@ -86,6 +86,8 @@ static int take_options(struct pfs_follow *f, const struct pfs_follow_options *o
         f->settings.unbounded = true;
     if (o->resync && !o->is_automatic) /* it may have been upgraded */
         f->settings.system[0] = '\0';
+    if (pfs_consent_give(&f->settings.consent, o->consent.given))
+        return PFS_EINVAL;
     if (o->pg.settings.n)
         pfs_pg_settings_release(&f->settings.set);
     return pfs_pg_settings_append(&f->settings.set, &o->pg.settings);

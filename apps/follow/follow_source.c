@@ -239,6 +239,19 @@ int pfs_follow_note_collations(struct pfs_follow *f, struct pfs_pg_session *s)
     return 1;
 }
 
+/* A logical follower builds its own indexes, so only the order of results differs there. The
+ * agent's own copy goes on as well: it keeps the history, and servers on it are refused. */
+static int check_collations(const struct pfs_follow *f)
+{
+    if (!pfs_pg_collations_check(f->settings.collations))
+        return 0;
+    if (f->kind != PFS_FOLLOW_LOGICAL && !f->settings.is_copying)
+        return pfs_consent_require(&f->settings.consent, "collations", "%s" PFS_PG_COLLATION_ADVICE,
+                                   pfs_err_message());
+    pfs_notice("warning: %s", pfs_err_message());
+    return 0;
+}
+
 /* Replay doesn't need the extensions. After the first copy, what is missing becomes a gap. */
 static int check_contents(struct pfs_follow *f, const struct pfs_pg_import *im)
 {
@@ -256,9 +269,7 @@ static int check_contents(struct pfs_follow *f, const struct pfs_pg_import *im)
     if (err || (err = pfs_pg_check_locales(im->conn, !is_logical)) ||
         (err = pfs_follow_note_collations(f, im->conn)) < 0)
         return err;
-    if (pfs_pg_collations_check(f->settings.collations))
-        pfs_notice("warning: %s%s", pfs_err_message(), is_logical ? "" : PFS_PG_COLLATION_ADVICE);
-    return 0;
+    return check_collations(f);
 }
 
 int pfs_follow_check(struct pfs_follow *f, const struct pfs_pg_import *im)

@@ -65,6 +65,7 @@ static struct pfs_pg_import import_for(const struct cmd_pg_options *o)
         .role = o->pg.original ? PFS_PG_ORIGINAL
                 : o->pg.copy   ? PFS_PG_COPY
                                : PFS_PG_NO_ROLE,
+        .consent = o->consent,
         .switches = o->switch_over,
         .replaces = o->replace,
         .forces = o->force,
@@ -107,7 +108,7 @@ int cmd_import_quietly(struct cmd_pg_options *o, const char *source, const char 
 
 static int run_import(const struct cmd *cmd, int argc, char **argv)
 {
-    struct cmd_pg_options o = {0};
+    struct cmd_pg_options o = {.consent.names = PFS_PG_IMPORT_OBSTACLES};
     char *volume = NULL;
     int code = cmd_pg_read_options(cmd, argc, argv, 2, &o);
     struct pfs_path source;
@@ -141,7 +142,7 @@ const struct cmd cmd_import = {
     .exit_codes = "0 imported, 1 it failed, 2 wrong usage, 4 imported with --keep-going, but some "
                   "statements failed",
     .shared_options = "switch-over logical replace force exclude-schema exclude-extension locale "
-                      "keep-going pg-bindir set copy original",
+                      "keep-going ignore pg-bindir set copy original",
     .takes_url = true,
     .run = run_import,
 };

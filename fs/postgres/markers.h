@@ -23,6 +23,8 @@
  * file, it can't be given a state of the former follower. */
 #define PFS_PG_CUTOVER_MARK "pagefs.cutover"
 #define PFS_PG_GAPS_FILE    "pagefs.gaps" /* what may differ from the source */
+/* How the source of a physical follower sorts text (pg/cluster/collations.h). */
+#define PFS_PG_COLLATIONS_FILE "pagefs.collations"
 /* How far a logical follower has read its source's WAL. */
 #define PFS_PG_POSITION_FILE "pagefs.position"
 #define PFS_PG_DIVERGED_FILE "pagefs.diverged" /* a script for the end of its next recovery */

@@ -9,7 +9,7 @@
 
 #define PFS_PG_COLLATION_ADVICE                                                                    \
     ", so indexes on text miss rows here until REINDEX. Use a machine with the source's C "        \
-    "library, or --logical"
+    "library, or --logical, which builds the indexes here"
 
 /* Describe the order of each locale of a server's databases, and of the columns and indexes in the
  * session's database. The text can be stored: it has a line "HASH IS_UTF8 LOCALE" for each. */

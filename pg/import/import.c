@@ -136,7 +136,7 @@ static int find_dump(const char *path, const struct pfs_pg_options *o, struct pf
  * may be another server's, but no two have started in the same microsecond. */
 static void find_source_files(const struct pfs_pg_options *o, struct pfs_pg_import *im)
 {
-    struct pfs_pg_import here = {.advice = im->advice, .switches = true};
+    struct pfs_pg_import here = {.advice = im->advice, .consent = im->consent, .switches = true};
     char pid[16], started[64], started_here[64];
 
     if (!pfs_pg_sql(im->conn, "select pg_backend_pid()", NULL, pid, sizeof(pid)) &&

@@ -7,6 +7,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 
+#include "base/consent.h"
 #include "fs/postgres/markers.h"
 #include "fs/postgres/wal/pg_wal_reader.h"
 #include "pg/cluster/sql.h"
@@ -14,7 +15,8 @@
 #include "pg/import/transfer.h"
 #include "pg/policy/outage.h"
 
-#define PFS_PG_IMPORT_SLOT "pagefs_import" /* also the standby's application_name */
+#define PFS_PG_IMPORT_SLOT      "pagefs_import" /* also the standby's application_name */
+#define PFS_PG_IMPORT_OBSTACLES "collations"
 
 struct pfs_pg_import {
     struct pfs_pg_cluster from;
@@ -25,6 +27,7 @@ struct pfs_pg_import {
      * stop the server. */
     struct pfs_pg_session *given;
     enum pfs_pg_instance_role role; /* as the user has named it; or PFS_PG_NO_ROLE */
+    struct pfs_consent consent;     /* for PFS_PG_IMPORT_OBSTACLES */
     bool switches;
     bool replaces; /* replace an earlier import */
     bool forces;   /* replace it even if it was changed since */

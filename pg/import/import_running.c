@@ -81,10 +81,8 @@ static int check_collations(const struct pfs_pg_import *im)
 
     if (err || !(err = pfs_pg_collations_check(sample.s)))
         return err;
-    if (im->switches)
-        return pfs_fail(err, "%s" PFS_PG_COLLATION_ADVICE, pfs_err_message());
-    pfs_notice("warning: %s" PFS_PG_COLLATION_ADVICE, pfs_err_message());
-    return 0;
+    return pfs_consent_require(&im->consent, "collations", "%s" PFS_PG_COLLATION_ADVICE,
+                               pfs_err_message());
 }
 
 /* pg_basebackup can't be told another place for those, and would write below its own directory. */

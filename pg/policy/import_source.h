@@ -12,7 +12,8 @@
 int pfs_pg_source_mark(const char *data, const char *name,
                        struct pfs_follow_mark *out) PFS_MUST_USE;
 /* Record that the cluster no longer follows a source, if it did. Errors: PFS_EBUSY the cluster is
- * on the follower's own branch, and not on a copy of it. */
+ * on the follower's own branch, and not on a copy of it; PFS_ECHANGED its indexes are in another
+ * sort order than this machine's. */
 int pfs_pg_source_leave(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 
 #endif

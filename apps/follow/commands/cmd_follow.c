@@ -95,7 +95,7 @@ static int add_names(void *name_list, const char *names)
 
 static int run_follow(const struct cmd *cmd, int argc, char **argv)
 {
-    struct pfs_follow_options o = {0};
+    struct pfs_follow_options o = {.consent.names = PFS_FOLLOW_OBSTACLES};
     struct name_list schemas = {.given = &o.excluded_schemas},
                      extensions = {.given = &o.excluded_extensions};
     bool foreground = false, pause = false, verifies = false;
@@ -109,6 +109,7 @@ static int run_follow(const struct cmd *cmd, int argc, char **argv)
         {"unbounded-slot", 0, NULL,
          "create a permanent replication slot even if the source has no max_slot_wal_keep_size",
          .flag = &o.unbounded},
+        CMD_IGNORE(&o.consent),
         {"resync", 0, NULL, "copy the source again; history and branches stay", .flag = &o.resync},
         {"no-auto-resync", 0, NULL, "never copy it again unasked, even if WAL is lost",
          .flag = &o.no_auto_resync},

@@ -8,7 +8,7 @@
 #include "base/consent.h"
 
 /* What a cut-over may fail to carry over, and whose loss the user can accept. */
-#define PFS_CUTOVER_OBSTACLES "passwords,databases,definitions,replication,jobs"
+#define PFS_CUTOVER_OBSTACLES "passwords,databases,definitions,replication,jobs,collations"
 
 /* The user's options. Strings may be NULL. */
 struct pfs_cutover_options {

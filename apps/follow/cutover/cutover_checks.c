@@ -122,7 +122,11 @@ static int check_contents(struct pfs_cutover *c)
     int err = pfs_cutover_connect(c, c->f->server_dir.s, &local);
 
     if (!err && pfs_pg_collations_check(c->f->settings.collations))
-        pfs_notice("warning: %s", pfs_err_message());
+        pfs_cutover_report(
+            c, "collations",
+            pfs_path("%s, so ORDER BY and comparisons of text would give other results",
+                     pfs_err_message())
+                .s);
     if (!err)
         err = pfs_cutover_survey(c, local, false);
     if (!err)
