@@ -245,7 +245,8 @@ struct pfs_logical_scope pfs_follow_scope(const struct pfs_follow *f,
                                       .source = f->settings.source,
                                       .name = f->settings.name,
                                       .excluded_schemas = f->settings.excluded_schemas,
-                                      .excluded_extensions = f->settings.excluded_extensions};
+                                      .excluded_extensions = f->settings.excluded_extensions,
+                                      .consent = &f->settings.consent};
 }
 
 bool pfs_follow_remove_tree(const char *dir)

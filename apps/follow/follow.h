@@ -25,7 +25,7 @@
 #include "pg/instance/branch_start.h"
 #include "pg/logical/source_reader.h"
 
-#define PFS_FOLLOW_OBSTACLES "collations"
+#define PFS_FOLLOW_OBSTACLES "collations,publication"
 #define PFS_FOLLOW_RATE      (50 << 20)
 #define PFS_FOLLOWER_PORT    "5432" /* only a part of its socket's name */
 #define PFS_FOLLOW_FENCED                                                                          \

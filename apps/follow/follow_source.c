@@ -272,6 +272,18 @@ static int check_contents(struct pfs_follow *f, const struct pfs_pg_import *im)
     return check_collations(f);
 }
 
+/* Up to 0.8, a follower created its publication without consent. A new copy replaces that
+ * publication, and must not stop a follower that has been working with it. */
+static int accept_existing_publication(struct pfs_follow *f, struct pfs_pg_session *s)
+{
+    const int err =
+        pfs_pg_sql(s, "select from pg_publication where pubname = $1", name_of(f), NULL, 0);
+
+    if (err || pfs_pg_sql_rows(s) == 0)
+        return err;
+    return pfs_consent_give(&f->settings.consent, "publication");
+}
+
 int pfs_follow_check(struct pfs_follow *f, const struct pfs_pg_import *im)
 {
     struct pfs_pg_session *s = im->conn, *replication = NULL;
@@ -282,6 +294,8 @@ int pfs_follow_check(struct pfs_follow *f, const struct pfs_pg_import *im)
     if (f->kind == PFS_FOLLOW_LOGICAL && !may_keep_slot(f, s))
         return pfs_fail(PFS_EPERM, "if the follower stopped, its replication slot would fill the "
                                    "source's disk: " LIMIT_ADVICE);
+    if (f->kind == PFS_FOLLOW_LOGICAL && (err = accept_existing_publication(f, s)))
+        return err;
     if ((err = check_contents(f, im)) || (err = ask_facts(f, s)) ||
         (err = open_replication(f, &im->from, &replication)))
         return err;

@@ -4,6 +4,7 @@
 #ifndef PFS_PG_LOGICAL_SOURCE_READER_H
 #define PFS_PG_LOGICAL_SOURCE_READER_H
 
+#include "base/consent.h"
 #include "pg/cluster/sql_bulk.h"
 
 /* What is followed. All pointers are borrowed. */
@@ -15,6 +16,7 @@ struct pfs_logical_scope {
     void (*tick)(void *ctx);                            /* called during long work; may be NULL */
     void *ctx;
     bool is_impatient; /* a reader also gives up after waiting a second for a table's lock */
+    const struct pfs_consent *consent; /* for the obstacle "publication"; may be NULL */
 };
 
 /* The texts of this directory's SQL files: pfs_NAME_sql holds NAME.sql. */

@@ -55,7 +55,8 @@ int pfs_subscriber_drop_ledger(struct pfs_pg_session *local, const char *name) P
 
 /* --- subscriber_slot.c: what it creates on the source ----------------------------------------- */
 
-/* Begin with a new slot. All tables then have to be copied. */
+/* Begin with a new slot. All tables then have to be copied.
+ * Errors: PFS_EPERM that needs a publication, which the user hasn't accepted. */
 int pfs_subscriber_start_over(struct pfs_subscriber *s, uint64_t as_of_ns) PFS_MUST_USE;
 /* If a subscription of pagefs 0.4 feeds the database, take its place. tables_hash: that version's
  * hash of the source's tables. */

@@ -145,13 +145,14 @@ static int create_slot(const struct pfs_subscriber *s)
 
     if (!lacks_plugin(s->source, err))
         return err;
-    pfs_notice(
-        "warning: the source can't load the plugin test_decoding, so it gets the publication %s. "
-        "If a migration drops a table's primary key, UPDATE and DELETE on that table FAIL until "
-        "the follower has noticed: "
-        "for seconds, or for as long as the follower is down. Set REPLICA IDENTITY FULL before "
-        "such a migration",
-        name);
+    err = pfs_consent_require(
+        s->scope->consent, "publication",
+        "the source can't load the plugin test_decoding, so it needs a publication. If a migration "
+        "then drops a table's primary key, UPDATE and DELETE on that table FAIL until the follower "
+        "has noticed: for seconds, or for as long as the follower is down. Allow the plugin there, "
+        "or set REPLICA IDENTITY FULL before such a migration");
+    if (err)
+        return err;
     if ((err = pfs_pg_sql_runf(s->source, "create publication %s", name)))
         return pfs_context(
             err, "creating the publication, for which the role needs CREATE on the database");

@@ -329,10 +329,13 @@ int subscriber_begin(const struct sql_message *slot, size_t fails_at)
     int err = subscriber_teardown(NULL);
 
     assert(!err);
-    fx = (struct subscriber_fixture){.scope = {&cluster, "source", "f", "", "", tick, &fx, false},
-                                     .slot = slot,
-                                     .confirmed = 0x100,
-                                     .origin = 0x100};
+    static const struct pfs_consent consent = {.names = "publication", .given = "publication"};
+
+    fx = (struct subscriber_fixture){
+        .scope = {&cluster, "source", "f", "", "", tick, &fx, false, &consent},
+        .slot = slot,
+        .confirmed = 0x100,
+        .origin = 0x100};
     servers = (struct servers){.durable = fx.origin};
     sql_mock_begin(rules, play);
     sql_mock.fails_at = fails_at;

@@ -10,7 +10,7 @@ mount --bind /dev/null "$("$PGBIN/pg_config" --pkglibdir)/test_decoding.so" ||
 production "${logical[@]}"
 sql "$port" 'alter role app superuser; create unlogged table cache (n int);
     create table keyless (n int); create publication feed for table item'
-quietly follow --logical "$url" || bail 'no follower'
+quietly follow --logical --ignore publication "$url" || bail 'no follower'
 trust_locally
 killed_at() { PAGEFS_FAILPOINT=cutover-$1 cutover --fence --no-rehearsal; }
 

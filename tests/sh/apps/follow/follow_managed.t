@@ -94,8 +94,13 @@ touch "$T/plain/open"
 # ---- without the plugin test_decoding ------------------------------------------------------------
 
 mount --bind /dev/null "$libraries/test_decoding.so" || bail "can't hide the plugin"
+fails 1 'UPDATE and DELETE on that table FAIL.*--ignore publication' \
+    'a source without test_decoding needs consent' follow --resync
+outputs '... and has got no publication' '' traces
 tells 0 'UPDATE and DELETE on that table FAIL.*public.item \(copied once' \
-    'a source without test_decoding is followed, with a warning' follow --resync
+    '... with which it is followed' follow --resync --ignore publication
+jq 'del(.ignore)' "$m.follow/settings" >"$T/settings" && cat "$T/settings" >"$m.follow/settings"
+ok 'a follower that has a publication from pagefs 0.8 needs none' follow --resync
 transfer
 as_app "create table late (id int primary key, t text); insert into late values (1, null);
     alter table item replica identity full" && catches_up && wait_for 120 has_no_gaps
