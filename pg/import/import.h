@@ -16,7 +16,7 @@
 #include "pg/policy/outage.h"
 
 #define PFS_PG_IMPORT_SLOT      "pagefs_import" /* also the standby's application_name */
-#define PFS_PG_IMPORT_OBSTACLES "collations"
+#define PFS_PG_IMPORT_OBSTACLES "collations,unlogged,slots"
 
 struct pfs_pg_import {
     struct pfs_pg_cluster from;
@@ -115,6 +115,13 @@ int pfs_pg_import_try_config(const struct pfs_pg_import *im) PFS_MUST_USE;
 /* Copy a running cluster, with its settings. If the import switches over, the original is stopped
  * on return, and the copy has all of its WAL. */
 int pfs_pg_import_running(struct pfs_pg_import *im) PFS_MUST_USE;
+
+/* Check for the obstacles to pfs_pg_import_running(). The first function asks the original before
+ * anything is copied; `conninfo` leads there. The second finds what has been created since, or is
+ * in a database that the role may not enter, and records the slots that a plain import lacks.
+ * Errors: PFS_EPERM the user hasn't accepted an obstacle. */
+int pfs_pg_import_check_source(struct pfs_pg_import *im, const char *conninfo) PFS_MUST_USE;
+int pfs_pg_import_check_copy(struct pfs_pg_import *im) PFS_MUST_USE;
 
 /* Find the checkpoint of the original's shutdown at the end of a stopped standby's WAL.
  * Errors: PFS_EIO the WAL ends with another record. */

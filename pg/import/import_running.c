@@ -4,7 +4,6 @@
  * original wrote when it shut down. So no commit is left behind, whoever stopped it and however. */
 #include <errno.h>
 #include <fcntl.h>
-#include <glob.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,7 +17,6 @@
 #include "base/path.h"
 #include "base/progress.h"
 #include "fs/postgres/pg_recovery.h"
-#include "pg/cluster/collations.h"
 #include "pg/cluster/commits.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
@@ -72,17 +70,6 @@ static int check_senders(struct pfs_pg_session *conn)
         return err;
     return pfs_fail(PFS_ENOTSUP, "a server with wal_level=minimal or max_wal_senders=0 gives no "
                                  "base backup: stop it, and import its directory");
-}
-
-static int check_collations(const struct pfs_pg_import *im)
-{
-    struct pfs_path sample;
-    int err = pfs_pg_collations_sample(im->given ? im->given : im->conn, &sample);
-
-    if (err || !(err = pfs_pg_collations_check(sample.s)))
-        return err;
-    return pfs_consent_require(&im->consent, "collations", "%s" PFS_PG_COLLATION_ADVICE,
-                               pfs_err_message());
 }
 
 /* pg_basebackup can't be told another place for those, and would write below its own directory. */
@@ -157,37 +144,6 @@ static int base_backup(const struct pfs_pg_import *im, const char *conninfo)
 static bool takes_the_rest(const struct pfs_pg_import *im)
 {
     return im->switches && im->server.pid;
-}
-
-#define TO_KEEP "import the cluster while it is stopped, or by its directory with --switch-over"
-
-/* Postgres doesn't replicate slots. After a switch-over, physical ones can be made anew. */
-static void warn_of_slots(const struct pfs_pg_import *im)
-{
-    char slots[512];
-
-    if (pfs_pg_sql(im->conn,
-                   "select string_agg(slot_name, ', ') from pg_replication_slots where slot_name "
-                   "<> '" SLOT "' and not temporary and (slot_type = 'logical' or not $1::bool)",
-                   im->switches ? "true" : "false", slots, sizeof(slots)))
-        snprintf(slots, sizeof(slots), "can't tell whether the original has any");
-    if (*slots)
-        pfs_notice("warning: the copy has no %sreplication slots; to keep them, %s: %s",
-                   im->switches ? "logical " : "", TO_KEEP, slots);
-}
-
-/* Nor the rows of unlogged tables. Of those, there is only a file `_init` until it recovers. */
-static void warn_of_unlogged(const struct pfs_pg_transfer *t)
-{
-    glob_t found = {0};
-
-    (void)glob(pfs_path("%s/base/*/*_init", t->to.data).s, GLOB_NOSORT, NULL, &found);
-    (void)glob(pfs_path("%s/pg_tblspc/*/*/*/*_init", t->to.data).s, GLOB_NOSORT | GLOB_APPEND, NULL,
-               &found);
-    if (found.gl_pathc > 0)
-        pfs_notice("warning: unlogged tables are empty in the copy; to keep their rows, %s",
-                   TO_KEEP);
-    globfree(&found);
 }
 
 /* --- the switch-over -------------------------------------------------------------------------- */
@@ -398,10 +354,10 @@ static int end_original(struct pfs_pg_import *im, const char *conninfo, pid_t *s
     if (im->server.pid)
         return stop_original(im, standby);
     err = note_physical_slots(im);
+    if (!err) /* again: the base backup may have been hours ago */
+        err = pfs_pg_import_check_copy(im);
     if (err)
-        return err;
-    warn_of_slots(im); /* again: the base backup may have been hours ago */
-    warn_of_unlogged(&im->transfer);
+        return pfs_context(err, "the original keeps running");
     pfs_notice(NOW_STOP);
     /* The shutdown begins by ending connections, so one unanswered ping proves nothing. */
     for (unsigned silent = 0; !err && silent < GONE_PINGS;) {
@@ -548,16 +504,14 @@ int pfs_pg_import_running(struct pfs_pg_import *im)
     if (!err && !(err = check_senders(im->conn)) && !(err = check_tablespaces(im->conn)))
         err = check_links(&im->from);
     if (!err && !im->mark)
-        err = check_collations(im);
+        err = pfs_pg_import_check_source(im, conninfo.s);
     if (!err && im->switches && (err = prepare_switch(im)) == 0)
         err = find_earlier(im, &earlier);
     if (err)
         return err;
-    if (!takes_the_rest(im) && !im->mark)
-        warn_of_slots(im);
     err = earlier ? 0 : base_backup(im, conninfo.s);
     if (!err && !im->switches && !im->mark)
-        warn_of_unlogged(&im->transfer);
+        err = pfs_pg_import_check_copy(im);
     if (!err)
         err = im->switches ? switch_over(im, conninfo.s) : pfs_pg_import_config(im);
     if (err && im->switches)

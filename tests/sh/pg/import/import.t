@@ -12,7 +12,8 @@ scripts+=(--rate 200)
 mkdir "$T/wal" "$T/a=space" && chown postgres "$T/wal" "$T/a=space"
 pg_init "$old" --waldir="$T/wal" --no-sync || bail 'no cluster'
 printf '%s\n' "port = $port" "listen_addresses = '127.0.0.1'" 'work_mem = 7MB' \
-    'full_page_writes = on' "data_directory = '$old'" >>"$old/postgresql.conf"
+    'wal_level = logical' 'full_page_writes = on' \
+    "data_directory = '$old'" >>"$old/postgresql.conf"
 mkdir "$T/shared.d" && echo 'temp_buffers = 9MB' >"$T/shared.d/a.conf"
 echo "include_dir = 'shared.d'" >"$T/shared.conf"
 printf '%s\n' "include '../shared.conf'" 'include_if_exists none' >>"$old/postgresql.conf"
@@ -35,7 +36,14 @@ ok '... nothing was made' test ! -e "$T/none"
 # ---- copies --------------------------------------------------------------------------------------
 
 # feature: unlogged tables
-tells 0 'unlogged tables are empty' 'a running cluster' pagefs import "$old" "$T/hot"
+fails 1 'unlogged tables in database postgres .*scratch.*--ignore unlogged' \
+    "a running cluster can't send unlogged tables" pagefs import "$old" "$T/hot"
+unlike "$err" 'base backup' '... which is found before anything is copied'
+sql "$port" "select from pg_create_physical_replication_slot('forgotten')"
+ok 'a running cluster' pagefs import --ignore unlogged "$old" "$T/hot"
+sql "$port" "select from pg_drop_replication_slot('forgotten')"
+outputs '... knows which slots it lacks' forgotten \
+    copy_has "$T/hot" "select trim(pg_read_file('pagefs.lost-slots'), E'\n')"
 outputs '... is there, with its settings' '2000000|7MB|9MB' copy_has "$T/hot" "$facts"
 fails 1 'already has a cluster' '... and is not overwritten' pagefs import "$old" "$T/hot"
 
@@ -95,25 +103,37 @@ follow() {
     local apart=(unshare -m sh -c 'mount -t tmpfs none "$0" && exec "$@"' "$T/m1")
     test $# = 0 || apart=()
     PGPASSWORD='a:b c' spawn "${apart[@]}" \
-        pagefs import -s "postgres://copier@127.0.0.1:$port" "${1-$T/m2}"
+        pagefs import -s --ignore "$ignored" "postgres://copier@127.0.0.1:$port" "${1-$T/m2}"
     importer=$! said=$T/spawn.$!.log
     wait_for 180 grep -Eq 'now stop the original|^pagefs import:' "$said"
+    test "$ignored" = unlogged,slots || return 0
     grep -q 'now stop the original' "$said" || bail "$(<"$said")"
 }
 sql "$port" "select from pg_create_physical_replication_slot('standby')"
 sql "$port" 'create unlogged table brief as select 1'
-follow
-like "$(<"$said")" 'unlogged tables are empty.*now stop' 'what is lost is said before the stop'
+sql "$port" "select from pg_create_logical_replication_slot('feed', 'pgoutput')"
+ignored='' && follow
+wait "$importer"
+like "$? $(<"$said")" '^1 .*unlogged.*brief.*slots.*feed.*--ignore unlogged,slots' \
+    'a switch-over that would lose rows and slots is refused'
+sql "$port" 'create database closed' && sql "$port" 'revoke connect on database closed from public'
+sql "$port" 'create unlogged table hidden ()' -d closed
+sql "$port" 'alter table brief set logged; alter table scratch set logged'
+ignored=slots && follow
+wait "$importer"
+like "$? $(<"$said")" '^1 .*original keeps running.*--ignore unlogged' \
+    "... also for a database that the role can't enter"
+ignored=unlogged,slots && follow
 install -do postgres "$T/late"
 sql "$port" "create tablespace late location '$T/late'"
-wait $importer
+wait "$importer"
 like "$? $(<"$said")" '^1 .*a tablespace was made' "the copy doesn't follow into a new tablespace"
 outputs "... which is the original's" '' find "$T/m2" -lname "$T/late"
 sql "$port" 'drop tablespace late'
 follow
 not_ok 'by a connection: no command line has the password' pgrep -f 'a:[b] c'
 pg_stop "$T/m1/data" immediate
-wait $importer
+wait "$importer"
 like "$? $(<"$said")" '^1 .*may lack its last commits' \
     '... an original that crashes is not replaced'
 pg_start "$T/m1/data" "$port" && bank_open
@@ -125,7 +145,7 @@ sql "$port" 'alter system set pre_auth_delay = 2'
 sql "$port" 'select pg_reload_conf()' >"$T/.out"
 wait_for 60 pgrep -P "$(head -n1 "$T/m1/data/postmaster.pid")" -f ' -D ' || bail 'no ping waits'
 pg_stop "$T/m1/data"
-wait $importer
+wait "$importer"
 is $? 0 '... and replaces one that was shut down' || bail "$(<"$said")"
 keep "$T/m2/data"
 wait "$load"
@@ -187,7 +207,7 @@ fails 1 'is relative' 'a link that a base backup cannot take' pagefs import "$T/
 for link in "$T"/out/data/pg_tblspc/*; do ln -sfn "$(realpath "$link")" "$link"; done
 follow "$T/m3"
 pg_stop "$T/out/data"
-wait $importer
+wait "$importer"
 is $? 0 'a connection that leads to this machine' || bail "$(<"$said")"
 keep "$T/m3/data"
 is "$(sql "$port" 'table last')" 1 '... takes the rest from its files'

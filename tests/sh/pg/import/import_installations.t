@@ -65,9 +65,11 @@ printf '%s\n' '[it]' host=127.0.0.1 "port=$port" user=shop >"$T/home/.pg_service
 as_postgres sh -c "umask 077; echo '*:*:*:shop:secret' >'$T/home/.pgpass'"
 # feature: timeouts and defaults of roles
 # shellcheck disable=SC2016 # for the inner shell
-tells 0 'has no replication slots' "the owner's service, with timeouts and no database postgres" \
+tells 0 'ignored .unlogged.: .*far, .*near' \
+    "the owner's service, with timeouts and no database postgres" \
     env -u PGUSER -u PGDATABASE HOME=/root unshare -m sh -c \
-    'mount --bind "$1/home" ~postgres && exec pagefs import service=it "$1/trial"' - "$T"
+    'mount --bind "$1/home" ~postgres &&
+        exec pagefs import --ignore unlogged service=it "$1/trial"' - "$T"
 outputs '... the copy has its settings, and psql finds a database' '7MB|9MB|1' \
     env -u PGDATABASE pagefs psql -V "$T/trial" main -XAtc "$facts"
 
