@@ -25,6 +25,7 @@
 
 PFS_EMBED(verify_follower_sql, "apps/follow/verify_follower.sql");
 PFS_EMBED(verify_sequences_sql, "apps/follow/verify_sequences.sql");
+PFS_EMBED(verify_left_out_sql, "apps/follow/verify_left_out.sql");
 PFS_EMBED(sequence_queries_sql, "pg/logical/sequences.sql");
 
 enum { NAME, OBSTACLE, FILE_NUMBER, QUERY }; /* the columns of verify_follower.sql */
@@ -177,7 +178,7 @@ static void tell(struct comparison *c, uint64_t *count, const char *what, const 
 {
     pfs_progress_clear(&c->progress);
     fprintf(c->verdict->out, "%s: %s\n",
-            count == &c->verdict->n_unchecked ? "not compared" : "differs",
+            count == &c->verdict->n_differences ? "differs" : "not compared",
             pfs_shown(pfs_path("%s in database %s: %s", what, c->database, how).s));
     ++*count;
 }
@@ -237,22 +238,6 @@ static int read_sequences(struct pfs_pg_session *s, char **out)
     return err ? pfs_context(err, "reading the sequences") : 0;
 }
 
-/* A role that may read all tables has always been enough for exit status 0. */
-static int warn_of_hidden_sequences(const struct comparison *c)
-{
-    const int err = pfs_pg_sql_runf(
-        c->source,
-        "%s select count(*), min(name) from relations where relkind = 'S' and not is_readable",
-        pfs_scope_sql);
-
-    if (!err && pfs_pg_sql_number(c->source, 0) > 0)
-        pfs_notice("warning: sequences in database %s that the role may not read aren't compared: "
-                   "%s, such as %s",
-                   pfs_shown(c->database), pfs_pg_sql_value(c->source, 0, 0),
-                   pfs_shown(pfs_pg_sql_value(c->source, 0, 1)));
-    return err;
-}
-
 static int compare_sequences(struct comparison *c)
 {
     struct pfs_pg_session *side = c->side.sql;
@@ -270,7 +255,7 @@ static int compare_sequences(struct comparison *c)
              pfs_pg_sql_value(side, i, 1));
     free(ours);
     free(late);
-    return err ? err : warn_of_hidden_sequences(c);
+    return err;
 }
 
 static int compare_table(struct comparison *c, const json_t *tables, size_t i)
@@ -295,6 +280,16 @@ static int compare_table(struct comparison *c, const json_t *tables, size_t i)
         v->n_rows += pfs_pg_sql_number(ours, 0);
     }
     return 0;
+}
+
+static int name_left_out(struct comparison *c)
+{
+    const int err = pfs_pg_sql_runf(c->source, "%s %s", pfs_scope_sql, verify_left_out_sql);
+
+    for (int i = 0; !err && i < pfs_pg_sql_rows(c->source); i++)
+        tell(c, &c->verdict->n_left_out, pfs_pg_sql_value(c->source, i, 0),
+             pfs_pg_sql_value(c->source, i, 1));
+    return err;
 }
 
 static int compare_database(struct comparison *c)
@@ -322,6 +317,8 @@ static int compare_database(struct comparison *c)
         else
             err = compare_table(c, tables, i);
     }
+    if (!err && !c->verdict->is_for_cutover)
+        err = name_left_out(c);
     json_decref(tables);
     free(c->sequences);
     pfs_progress_clear(&c->progress);

@@ -9,8 +9,11 @@
 
 struct pfs_follower_verdict {
     FILE *out; /* gets a line for each difference, and for each thing that wasn't compared */
+    bool is_for_cutover;       /* which copies the data that is left out, so that isn't listed */
     uint64_t n_tables, n_rows; /* that were found equal */
     uint64_t n_differences, n_unchecked;
+    uint64_t
+        n_left_out; /* such as materialized views and large objects, which are never compared */
 };
 
 /* Run the comparison. The follower must be mounted. url: a login that may read the source's tables;

@@ -25,6 +25,8 @@
 #define PFS_PG_GAPS_FILE    "pagefs.gaps" /* what may differ from the source */
 /* How the source of a physical follower sorts text (pg/cluster/collations.h). */
 #define PFS_PG_COLLATIONS_FILE "pagefs.collations"
+/* The cluster comes from a logical follower, and its materialized views are out of date. */
+#define PFS_PG_STALE_VIEWS_MARK "pagefs.stale-views"
 /* How far a logical follower has read its source's WAL. */
 #define PFS_PG_POSITION_FILE "pagefs.position"
 #define PFS_PG_DIVERGED_FILE "pagefs.diverged" /* a script for the end of its next recovery */

@@ -11,6 +11,7 @@
 #include "pg/cluster/role_of_data.h"
 #include "pg/policy/archive_status.h"
 #include "pg/policy/foreign_servers.h"
+#include "pg/policy/stale_views.h"
 #include "pg/policy/subscriptions.h"
 #include "pg/replica/pg_replica.h"
 
@@ -148,6 +149,9 @@ static int change_catalogs(const struct pfs_pg_disarm *d, unsigned *done)
         err = pfs_pg_foreign_servers_turn_on(c, &all);
     else if (!err && !(*done & FOREIGN_SERVERS))
         err = pfs_pg_foreign_servers_turn_off(c, &all);
+    if (!err) /* only now, since a view may read a foreign table */
+        err = d->keeps_stale_views ? pfs_pg_remove_as_owner(c, PFS_PG_STALE_VIEWS_MARK)
+                                   : pfs_pg_views_refresh(c, &all);
     *done |= kinds | FOREIGN_SERVERS;
     pfs_pg_settings_release(&all);
     return err;
@@ -281,6 +285,8 @@ int pfs_pg_rearm(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s
         err = pfs_pg_subscriptions_reconnect(c, server);
     if (!err && runs_sql)
         err = pfs_pg_foreign_servers_turn_on(c, server);
+    if (!err && runs_sql)
+        err = pfs_pg_views_refresh(c, server);
     if (!err && runs_sql && is_rewound)
         err = disable_subscriptions(c, server);
     return err || !is_rewound ? err : pfs_pg_remove_as_owner(c, PFS_PG_REWOUND_MARK);

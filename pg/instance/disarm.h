@@ -36,7 +36,8 @@ struct pfs_pg_disarm {
     /* Refuse a cluster whose foreign servers can't be turned off. Otherwise the caller sees to it
      * that no client uses them. */
     bool refuses_foreign_servers;
-    unsigned keeps; /* flags of enum pfs_pg_kept */
+    bool keeps_stale_views; /* see pg/policy/stale_views.h */
+    unsigned keeps;         /* flags of enum pfs_pg_kept */
 };
 
 /* Disarm a copy. If its catalogs can't be changed now, its block is held, and stops all

@@ -189,6 +189,8 @@ static int disarm(const struct pfs_pg_instance *i)
         .may_run_sql = !i->only_recovers,
         .is_standby = !i->plan.owns_catalogs || pfs_exists(c->data, "standby.signal"),
         .is_temporary = i->needs.is_temporary,
+        /* Commands such as `pg diff` and `undo` need the state as it was stored. */
+        .keeps_stale_views = i->needs.is_temporary && !i->only_queried,
         .keeps = i->keeps});
 }
 

@@ -2,7 +2,7 @@
 -- materialized views and large objects. The result is a JSON array of entries for the file
 -- pagefs.gaps (pg/policy/follower_gaps.h).
 select coalesce(jsonb_agg(gap), '[]') from (
-    select array['o', name, 'a materialized view isn''t refreshed'] from relations
+    select array['o', name, 'a materialized view is refreshed only in copies'] from relations
     where relkind = 'm' and relispopulated
     union all
     select array['o', name, 'the role may not read it'] from relations

@@ -6,6 +6,7 @@
 #include "base/json_fields.h"
 #include "pg/cluster/owner.h"
 
+#define VIEW_GAP     "a materialized view" /* begins its reason (pg/logical/unfollowed.sql) */
 #define NAMED_MAX    5
 #define SUFFIX_BYTES 24 /* for " and N more" */
 
@@ -24,11 +25,13 @@ struct pfs_pg_gaps pfs_pg_gaps_read(const char *data, const char *kinds)
     if (err)
         return err == PFS_ENOENT
                    ? gaps
-                   : (struct pfs_pg_gaps){1, "anything (" PFS_PG_GAPS_FILE " can't be read)"};
+                   : (struct pfs_pg_gaps){.n = 1,
+                                          .text = "anything (" PFS_PG_GAPS_FILE " can't be read)"};
     while (fgets(line, sizeof(line), f)) {
         if (sscanf(line, "%c\t%4095[^\t]\t%255[^\n]", &kind, name, why) != 3 ||
             !strchr(kinds, kind))
             continue;
+        gaps.has_views |= strncmp(why, VIEW_GAP, strlen(VIEW_GAP)) == 0;
         const struct pfs_path gap = pfs_path("%.200s (%s)", name, why);
         const struct pfs_path all =
             pfs_path("%s%s%s", gaps.text, gaps.n ? ", " : "", pfs_shown(gap.s));

@@ -16,6 +16,7 @@
 
 struct pfs_pg_gaps {
     unsigned n;
+    bool has_views; /* a materialized view is among them */
     char text[800]; /* for people: the first few, as "NAME (WHY), ... and 3 more" */
 };
 

@@ -77,7 +77,10 @@ int pfs_pg_source_leave(const struct pfs_pg_cluster *c)
     if (err)
         return err;
     warn_of_gaps(c->data);
-    err = pfs_pg_replace_as_owner(c, PFS_PG_FOLLOWED_MARK, pfs_follow_mark_print(&mark).s);
+    if (pfs_pg_gaps_read(c->data, "o").has_views)
+        err = pfs_pg_append_as_owner(c, PFS_PG_STALE_VIEWS_MARK, "");
+    if (!err)
+        err = pfs_pg_replace_as_owner(c, PFS_PG_FOLLOWED_MARK, pfs_follow_mark_print(&mark).s);
     if (!err)
         err = pfs_pg_remove_as_owner(c, PFS_PG_COLLATIONS_FILE);
     return err ? err : pfs_pg_remove_as_owner(c, PFS_PG_FOLLOWER_MARK);

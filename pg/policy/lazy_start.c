@@ -17,6 +17,7 @@
 #include "pg/cluster/owner.h"
 #include "pg/cluster/pending_timeline.h"
 #include "pg/policy/quick_recovery.h"
+#include "pg/policy/stale_views.h"
 #include "pg/policy/subscriptions.h"
 
 #define WAL_MIN_BYTES (16 << 20) /* less is replayed about as fast as a redo process starts */
@@ -49,6 +50,8 @@ static int check_suits(const struct pfs_pg_lazy_start *l, const struct pfs_pg_cl
         return pfs_fail(PFS_ENOTSUP, "its subscriptions must be disconnected first");
     if (l->changes_foreign_servers)
         return pfs_fail(PFS_ENOTSUP, "its foreign servers must be dealt with first");
+    if (pfs_pg_views_are_stale(c))
+        return pfs_fail(PFS_ENOTSUP, "its materialized views must be refreshed first");
     return 0;
 }
 

@@ -52,7 +52,8 @@ static int rehearse_undo(const struct pfs_follow *f, const char *on)
     return err ? pfs_context(err, "an undo with this --on wouldn't work") : 0;
 }
 
-static int verify(struct pfs_follow *f, const struct pfs_follow_options *o, const char *on)
+static int verify(struct pfs_follow *f, const struct pfs_follow_options *o, const char *on,
+                  bool *is_incomplete)
 {
     const uint64_t rate = o->max_rate ? o->max_rate : f->settings.max_rate;
     struct pfs_follower_verdict v = {.out = stdout};
@@ -72,10 +73,9 @@ static int verify(struct pfs_follow *f, const struct pfs_follow_options *o, cons
                         "same objects, repair it with: pagefs follow --resync %s",
                         pfs_shell_word(f->dir.s).s);
     if (v.n_unchecked)
-        return pfs_fail(
-            PFS_EACCES,
-            "not everything was compared; for another role, run: pagefs follow --verify URL %s",
-            pfs_shell_word(f->dir.s).s);
+        pfs_notice("to compare as another role, run: pagefs follow --verify URL %s",
+                   pfs_shell_word(f->dir.s).s);
+    *is_incomplete = v.n_unchecked || v.n_left_out;
     return 0;
 }
 
@@ -98,7 +98,7 @@ static int run_follow(const struct cmd *cmd, int argc, char **argv)
     struct pfs_follow_options o = {.consent.names = PFS_FOLLOW_OBSTACLES};
     struct name_list schemas = {.given = &o.excluded_schemas},
                      extensions = {.given = &o.excluded_extensions};
-    bool foreground = false, pause = false, verifies = false;
+    bool foreground = false, pause = false, verifies = false, is_incomplete = false;
     const char *on = NULL;
     const struct pfs_option options[] = {
         {"logical", 'L', NULL,
@@ -154,10 +154,12 @@ static int run_follow(const struct cmd *cmd, int argc, char **argv)
         code = pfs_follow_open(argv[argc - 1], o.source && !pause && !verifies, &f) ||
                        pfs_follow_check_not_over(&f) ||
                        (pause      ? pfs_follow_pause(&f)
-                        : verifies ? verify(&f, &o, on)
+                        : verifies ? verify(&f, &o, on, &is_incomplete)
                                    : follow(&f, &o, foreground))
                    ? cmd_fail(argv, CMD_FAILED)
                    : CMD_OK;
+        if (code == CMD_OK && is_incomplete)
+            code = CMD_INCOMPLETE;
         pfs_follow_close(&f);
     }
     pfs_pg_settings_release(&o.pg.settings);
@@ -175,6 +177,8 @@ static const struct cmd follow_command = {
             "  postgresql://ROLE@HOST   a server or its standby; ROLE needs REPLICATION\n"
             "  pgbackrest:STANZA        its oldest backup, and all WAL since\n"
             "  DIRECTORY                a base backup, with --restore-command\n",
+    .exit_codes = "0 done, 1 it failed or differs, 2 wrong usage, 4 --verify has found no "
+                  "difference, but hasn't compared everything",
     .run = run_follow,
 };
 

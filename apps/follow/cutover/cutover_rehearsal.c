@@ -16,7 +16,7 @@
 static int verify(const struct pfs_cutover *c)
 {
     const uint64_t rate = c->f->settings.max_rate;
-    struct pfs_follower_verdict v = {.out = stderr};
+    struct pfs_follower_verdict v = {.out = stderr, .is_for_cutover = true};
     const int err = pfs_follower_verify(c->f, NULL, rate ? rate : PFS_FOLLOW_RATE, &v);
 
     if (err)

@@ -28,7 +28,7 @@ ok 'a slow first copy' follow --no-auto-resync --pg-bindir "$T/slow" "$url" || b
 ok '... gets the WAL since its start' catches_up
 ok '... and then keeps none of it' test ! -e "$m.follow/wal"
 
-tells 1 'not compared: public.ballast.*may not read' "--verify says what it can't read" \
+tells 4 'not compared: public.ballast.*may not read' "--verify says what it can't read" \
     follow --verify
 under_load says 'equal: the schema, and 4 tables' '... and compares a busy source at one position' \
     follow --verify "$(as_root)"
