@@ -142,17 +142,20 @@ static int find_in(const struct pfs_history *h, uint64_t dir, pfs_lsn state,
 static int check_not_copying(struct pfs_pg_wal_history *w, pfs_lsn state)
 {
     struct pfs_pg_cluster_state s;
-    bool is_copying = false;
+    struct pfs_follow_mark mark;
+    bool is_copying = false, follows;
     int err = pfs_pg_cluster_state_open(&w->life, state, &s);
 
     if (!err && s.exists)
         err = pfs_pg_cluster_state_is_copying(&s, &is_copying);
+    if (!err && is_copying)
+        err = pfs_pg_cluster_state_follows(&s, &follows, &mark);
     pfs_pg_cluster_state_close(&s);
-    return err || !is_copying
-               ? err
-               : pfs_fail(
-                     PFS_ERANGE,
-                     "the follower has missed that time, and has since copied the source again");
+    return err || !is_copying ? err
+                              : pfs_fail(PFS_ERANGE,
+                                         "the follower has missed that time: it lacks the source's "
+                                         "commits from %s until it copied the source again",
+                                         pfs_time_print(mark.as_of_ns).s);
 }
 
 /* The last state before the next commit is the one that surely has all earlier ones. If there is no

@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "base/human_text.h"
 #include "base/json.h"
+#include "base/notice.h"
 #include "base/progress.h"
 #include "base/timetext.h"
 #include "fs/api/api.h"
@@ -157,6 +158,7 @@ struct output {
     json_t *fields;  /* of the answer, but for the list */
     json_t *summary; /* NULL: list each transaction */
     uint64_t n;
+    bool is_incomplete; /* a follower has missed a part of the period */
     struct pfs_progress progress;
 };
 
@@ -243,6 +245,19 @@ static void print_notes(const struct output *o, const json_t *request)
         fputs("There are more than --limit.\n", stderr);
 }
 
+/* An empty list would wrongly say that nothing was committed. */
+static int check_missed(struct output *o)
+{
+    const char *missed = pfs_json_string(o->fields, "missed");
+
+    if (*missed && o->n == 0)
+        return pfs_fail(PFS_ERANGE, "it isn't known what was committed then: %s", missed);
+    if (*missed)
+        pfs_notice("the list is incomplete: %s", missed);
+    o->is_incomplete = *missed;
+    return 0;
+}
+
 static int ask(const char *volume, json_t *request, struct output *o)
 {
     const struct pfs_api_list list = {begin_list, add_element, o};
@@ -262,7 +277,11 @@ static int ask(const char *volume, json_t *request, struct output *o)
     pfs_client_close(client);
     if (pfs_err_reason(err) == PFS_REASON_UNKNOWN_OPERATION)
         err = pfs_fail(PFS_ENOTSUP, "the mount is too old for this: mount the volume again");
-    if (!err && !(err = begin_list(o, reply, NULL)) && !(err = print_rest(o)) && !o->json)
+    if (!err)
+        err = begin_list(o, reply, NULL);
+    if (!err)
+        err = check_missed(o);
+    if (!err && !(err = print_rest(o)) && !o->json)
         print_notes(o, request);
     if (o->out != stdout)
         fclose(o->out);
@@ -369,7 +388,9 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     json_decref(o.summary);
     json_decref(request);
     free(volume);
-    return err ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
+    if (err)
+        return cmd_fail(argv, CMD_FAILED);
+    return o.is_incomplete ? CMD_INCOMPLETE : CMD_OK;
 }
 
 const struct cmd cmd_pg_log = {
@@ -380,6 +401,8 @@ const struct cmd cmd_pg_log = {
             "when, which tables, how many rows, what was dropped, truncated, altered or\n"
             "created, and the point just before each. This reads the WAL in history, and\n"
             "needs no server.\n",
+    .exit_codes = "0 listed, 1 it failed, 2 wrong usage, 4 listed, but a follower has missed a "
+                  "part of the period",
     .takes_url = true,
     .asks_store = true,
     .run = run,

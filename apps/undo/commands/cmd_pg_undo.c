@@ -116,6 +116,9 @@ static int choose(const struct pfs_pg_undo *u, struct undo_choice *c)
         if (tables[i])
             pfs_json_set_text(request, "table", tables[i]);
         err = pfs_client_stream(client, request, &list, &reply);
+        if (!err && *pfs_json_string(reply, "missed"))
+            err = pfs_fail(PFS_ERANGE, "it isn't known what was committed then: %s",
+                           pfs_json_string(reply, "missed"));
         json_decref(reply);
     }
     if (!err && json_object_get(request, "since_ns") &&

@@ -6,6 +6,7 @@
 #include "base/buf.h"
 #include "base/bytes.h"
 #include "fs/api/commit_json.h"
+#include "fs/api/follower_coverage.h"
 #include "fs/api/operation.h"
 #include "fs/postgres/wal/pg_page_image.h"
 #include "fs/postgres/wal/pg_row_write.h"
@@ -152,6 +153,7 @@ struct listing {
     const struct pfs_api_list *list;
     struct pfs_commit_filter filter;
     bool only_commits, takes_all;
+    bool has_commits, has_marker; /* as in struct pfs_listed_period */
     uint64_t left;
 };
 
@@ -181,6 +183,9 @@ static int add_commit(void *ctx, const struct pfs_pg_commit *c)
         return 0;
     if (l->left-- == 0)
         return ENOUGH;
+    l->has_commits = true;
+    for (size_t i = 0; i < c->skipped.n; i++)
+        l->has_marker |= !*c->skipped.tables[i].relation.table;
     j = json_object();
     set_commit(j, l->source, c->xid, c->time_ns, c->lsn);
     if (c->source_lsn)
@@ -201,6 +206,24 @@ static int add_progress(void *ctx, uint64_t done_bytes, uint64_t total_bytes)
 
     return l->list->add(l->list->ctx, json_pack("{s:I, s:I}", "done_bytes", (json_int_t)done_bytes,
                                                 "total_bytes", (json_int_t)total_bytes));
+}
+
+/* Say in the answer if a follower lacks commits of the span. */
+static int set_missed(struct pfs_node *node, const json_t *request, struct source *s,
+                      const struct pfs_pg_log_span *span, const struct listing *l, json_t *answer)
+{
+    const struct pfs_listed_period period = {.request = request,
+                                             .branch = s->branch,
+                                             .branch_id = s->point.branch,
+                                             .last = &s->range.wal.last,
+                                             .span = span,
+                                             .has_commits = l->has_commits,
+                                             .has_marker = l->has_marker};
+    const int err = pfs_follower_check_coverage(node, &period);
+
+    if (err == PFS_ERANGE)
+        pfs_json_set_text(answer, "missed", pfs_err_message());
+    return err == PFS_ERANGE ? 0 : err;
 }
 
 static int pg_log(struct pfs_node *node, const json_t *request, json_t *answer,
@@ -226,6 +249,8 @@ static int pg_log(struct pfs_node *node, const json_t *request, json_t *answer,
         err = list->begin(list->ctx, answer, "transactions");
         if (!err)
             err = pfs_pg_xact_log(&s.range, &span, add_commit, &l);
+        if (!err && !l.takes_all)
+            err = set_missed(node, request, &s, &span, &l, answer);
     }
     pfs_json_set_bool(answer, "more", err == ENOUGH);
     pfs_json_set_uint(answer, "wal_bytes", s.range.read_bytes);

@@ -36,12 +36,21 @@ as_app 'update item set price = price * 2' && skipped=$(now)
 wait_for 60 move_slots
 fails 1 'was moved from.*--resync' 'a slot that was moved forward is noticed' follow
 fails 1 'arrived only up to' "... and the time after it doesn't arrive" has_arrived "$skipped"
+fails 1 'arrived only up to' "... nor does pg log say that it was quiet" \
+    pagefs pg log --since "$skipped"
+tells 4 'public.item.*list is incomplete.*--until' '... or that an open-ended list is complete' \
+    pagefs pg log --since "$began"
 ok '... until the tables are copied again' follow --auto-resync
 catches_up
 is "$(in_follower "$prices")" 110 '... with the skipped change'
 fails 1 'missed that time' '... and the time in between is refused' has_arrived "$skipped"
 as_app 'update item set stock = 4' && catches_up
-says 'has missed.*has missed' '... and shown by pg log' pagefs pg log --since "$began" -t item
+fails 1 'missed that time: it lacks .* from 20' '... also by pg log' \
+    pagefs pg log --since "$skipped" --until "$skipped"
+fails 1 'missed that time' '... and undo' pagefs pg undo --since "$skipped" --until "$skipped" -n
+tells 4 'has missed.*has missed.*list is incomplete' '... and a list that includes it says so' \
+    pagefs pg log --since "$began" -t item
+ok '... but not one of a later time' pagefs pg log --since "$(now && catches_up >/dev/null)"
 for since in "$began" "$skipped"; do
     fails 1 'missed' "... and no undo reaches into it" \
         pagefs pg undo --since "$since" -t item --dry-run
