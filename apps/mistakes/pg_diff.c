@@ -3,8 +3,12 @@
 #include <string.h>
 
 #include "base/daemon.h"
+#include "base/embed.h"
+#include "base/human_text.h"
 #include "pg/cluster/sql_bulk.h"
 #include "pg/history/sql_script.h"
+
+PFS_EMBED(pg_diff_globals_sql, "apps/mistakes/pg_diff_globals.sql");
 
 struct database_diff {
     struct pfs_pg_side *sides;
@@ -14,6 +18,7 @@ struct database_diff {
     bool found[PFS_PG_DIFF_TABLES_MAX];
     FILE *script; /* of the one database that differs */
     char script_database[64];
+    bool is_script_incomplete;
 
     const struct pfs_pg_table *table; /* the one that is being compared */
     struct pfs_pg_table_change sums;
@@ -120,6 +125,59 @@ static int report_database(struct database_diff *d)
     return err;
 }
 
+/* --- roles, tablespaces, and the properties of databases -------------------------------------- */
+
+enum { KEY, DEFINITION, PASSWORD }; /* the columns of pg_diff_globals.sql */
+
+/* old, now: the definitions, or NULL on a side that lacks the object. */
+static void report_global(struct database_diff *d, const char *key, const char *old,
+                          const char *now)
+{
+    const struct pfs_path kind = pfs_path("%.*s", (int)strcspn(key, "\t"), key);
+    const char *name = key + strlen(kind.s) + 1;
+
+    if (strcmp(kind.s, "DATABASE") == 0 && (!old || !now)) /* see report_lone_database() */
+        return;
+    if (d->request->sql) {
+        pfs_daemon_tell("%s %s differs, too, and the SQL leaves that out", kind.s, pfs_shown(name));
+        d->is_script_incomplete = true;
+    } else {
+        d->report->object(d->report->ctx, kind.s, name, PFS_ARGS(old, now));
+    }
+}
+
+/* Each side's session has its objects as the last result, ordered by their keys' bytes. */
+static void merge_globals(struct database_diff *d, const struct pfs_pg_session *a,
+                          const struct pfs_pg_session *b)
+{
+    for (int i = 0, k = 0; i < pfs_pg_sql_rows(a) || k < pfs_pg_sql_rows(b);) {
+        const int order = i == pfs_pg_sql_rows(a) ? 1
+                          : k == pfs_pg_sql_rows(b)
+                              ? -1
+                              : strcmp(pfs_pg_sql_value(a, i, KEY), pfs_pg_sql_value(b, k, KEY));
+        const char *old = order <= 0 ? pfs_pg_sql_value(a, i, DEFINITION) : NULL;
+        const char *now = order >= 0 ? pfs_pg_sql_value(b, k, DEFINITION) : NULL;
+
+        if (order != 0 || strcmp(old, now) != 0 ||
+            strcmp(pfs_pg_sql_value(a, i, PASSWORD), pfs_pg_sql_value(b, k, PASSWORD)) != 0)
+            report_global(d, old ? pfs_pg_sql_value(a, i, KEY) : pfs_pg_sql_value(b, k, KEY), old,
+                          now);
+        i += order <= 0;
+        k += order >= 0;
+    }
+}
+
+static int compare_globals(struct database_diff *d)
+{
+    int err = 0;
+
+    for (unsigned i = 0; i < 2 && !err; i++)
+        err = pfs_pg_sql_run(d->sides[i].sql, pg_diff_globals_sql, 1, &d->request->database);
+    if (!err)
+        merge_globals(d, d->sides[0].sql, d->sides[1].sql);
+    return err;
+}
+
 /* --- databases -------------------------------------------------------------------------------- */
 
 static int write_script(struct database_diff *d, const char *database)
@@ -220,7 +278,7 @@ static int allow_connections(struct pfs_pg_session *sql)
 }
 
 int pfs_pg_diff(struct pfs_pg_side sides[2], const struct pfs_pg_diff_request *request,
-                const struct pfs_pg_diff_report *report)
+                const struct pfs_pg_diff_report *report, bool *is_incomplete)
 {
     struct database_diff d = {.sides = sides, .request = request, .report = report};
     json_t *const names[2] = {json_object(), json_object()};
@@ -233,6 +291,8 @@ int pfs_pg_diff(struct pfs_pg_side sides[2], const struct pfs_pg_diff_request *r
     report->progress(report->ctx, "pages");
     if (!err && !(err = pfs_pg_changed_pages_find(sides, &d.pages)) && d.pages.everything)
         pfs_daemon_tell("comparing whole tables, since %s", d.pages.why);
+    if (!err && !request->tables[0]) /* before allow_connections() changes them */
+        err = compare_globals(&d);
     for (unsigned i = 0; i < 2 && !err; i++) /* not earlier, since it takes an xid */
         err = allow_connections(sides[i].sql);
     if (!err)
@@ -248,5 +308,6 @@ int pfs_pg_diff(struct pfs_pg_side sides[2], const struct pfs_pg_diff_request *r
     pfs_pg_changed_pages_release(&d.pages);
     json_decref(names[0]);
     json_decref(names[1]);
+    *is_incomplete = d.is_script_incomplete;
     return err;
 }

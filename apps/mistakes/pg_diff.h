@@ -18,8 +18,8 @@ struct pfs_pg_table_change {
 };
 
 /* Callbacks that receive the differences. All texts are borrowed, and UTF-8 unless the database has
- * no encoding. Calls come in this order for each database. A nonzero result of `row` ends the
- * comparison. */
+ * no encoding. `object` is first called for what is outside the databases, such as roles. Then
+ * calls come in this order for each database. A nonzero result of `row` ends the comparison. */
 struct pfs_pg_diff_report {
     void *ctx;
     void (*database)(void *ctx, const char *name);
@@ -44,9 +44,10 @@ struct pfs_pg_diff_request {
 };
 
 /* Compare two sides. They must have been started, and needn't have sessions. With request->sql, the
- * first side is modified.
+ * first side is modified. *is_incomplete: the SQL leaves out a difference that is outside the
+ * databases, and a notice has named it.
  * Errors: PFS_ENOENT no such database or table; PFS_ENOTSUP SQL can't express something. */
 int pfs_pg_diff(struct pfs_pg_side sides[2], const struct pfs_pg_diff_request *request,
-                const struct pfs_pg_diff_report *report) PFS_MUST_USE;
+                const struct pfs_pg_diff_report *report, bool *is_incomplete) PFS_MUST_USE;
 
 #endif

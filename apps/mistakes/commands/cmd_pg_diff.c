@@ -10,7 +10,8 @@
 #include "fs/client/locate.h"
 
 static int compare(const char *volume, char *const typed[2], struct pfs_pg_options *o,
-                   struct pfs_pg_diff_request *request, struct cmd_diff_printer *printer)
+                   struct pfs_pg_diff_request *request, struct cmd_diff_printer *printer,
+                   bool *is_incomplete)
 {
     struct pfs_pg_side sides[2];
     struct pfs_path points[2];
@@ -31,7 +32,7 @@ static int compare(const char *volume, char *const typed[2], struct pfs_pg_optio
     if (!err) {
         const struct pfs_pg_diff_report report = cmd_diff_print_begin(printer);
 
-        err = pfs_pg_diff(sides, request, &report);
+        err = pfs_pg_diff(sides, request, &report, is_incomplete);
         cmd_diff_print_end(printer, !err);
         fflush(stdout);
     }
@@ -59,7 +60,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     struct cmd_diff_printer printer = {.format = CMD_DIFF_TABLE};
     struct pfs_pg_options o = {0};
     const char *given = NULL;
-    bool json = false;
+    bool json = false, is_incomplete = false;
     const struct pfs_option options[] = {
         {"database", 'd', "NAME", "only this database", .text = &request.database},
         {"table", 't', "NAME",
@@ -88,8 +89,8 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         code = cmd_no_volume(cmd, argv, err);
     } else if (code < 0) {
         printer.format = json ? CMD_DIFF_JSON : printer.format;
-        err = compare(volume, argv + optind, &o, &request, &printer);
-        code = err ? CMD_FAILED : CMD_OK;
+        err = compare(volume, argv + optind, &o, &request, &printer, &is_incomplete);
+        code = err ? CMD_FAILED : is_incomplete ? CMD_INCOMPLETE : CMD_OK;
         if (err && !ferror(stdout)) /* main() knows what to say about that */
             cmd_fail(argv, code);
         free(volume);
@@ -103,12 +104,13 @@ const struct cmd cmd_pg_diff = {
     .points_are_operands = true,
     .summary = "compare the schema and the rows at two points",
     .usage = "[OPTION...] A B",
-    .help = "Show how the databases at point or branch B differ from those at A: the schema,\n"
-            "and how many rows of each table. Two temporary servers read only the pages that\n"
-            "differ.\n"
+    .help = "Show how the databases at point or branch B differ from those at A: roles,\n"
+            "settings, the schema, and how many rows of each table. Two temporary servers\n"
+            "read only the pages that differ.\n"
             "\n"
             "  pagefs pg diff main@before-xid:7421 main --table orders\n",
-    .exit_codes = "0 compared, 1 failed, or SQL can't express a change, 2 wrong usage",
+    .exit_codes = "0 compared, 1 failed, or SQL can't express a change, 2 wrong usage, 4 the SQL "
+                  "leaves out roles, tablespaces or settings of databases",
     .takes_url = true,
     .run = run,
 };

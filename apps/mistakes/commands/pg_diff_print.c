@@ -162,7 +162,9 @@ static void begin_paragraph(struct cmd_diff_printer *p)
     flush_lines(p);
     if (p->n_changes++)
         putchar('\n');
-    if (!p->has_title)
+    if (!p->has_title && !*p->database)
+        puts("Cluster");
+    else if (!p->has_title)
         printf("Database %s\n", shown(p->database).s);
     p->has_title = true;
 }

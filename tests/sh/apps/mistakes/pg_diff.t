@@ -202,5 +202,18 @@ fails 1 "SQL can't express.*TYPE public.mood" 'a refusal names the object' \
 ok '... and prints no SQL' test -z "$out"
 fails 1 'there is no table nope' 'an unknown table' pagefs pg diff b c -t nope
 fails 2 'must be table, csv' 'an unknown format' pagefs pg diff b c -f xml
+
+q "create role web password 'one'; create role gone; create role member; create role same"
+quietly pagefs snapshot create d
+q "alter role web password 'two'; drop role gone; create role fresh login; grant web to member;
+    alter database postgres set work_mem = '7MB'"
+quietly pagefs snapshot create e
+members='changed role member, changed role web'
+json '[.changes[] | select(.database == "") | "\(.change) \(.kind) \(.name)"] | join(", ")' \
+    "changed database postgres, added role fresh, removed role gone, $members" \
+    "roles and a database's settings are compared" pagefs pg diff d e --json
+unlike "$out" 'SCRAM|md5' '... without showing a password'
+tells 4 'DATABASE postgres differs' '... and SQL that leaves them out is incomplete' \
+    pagefs pg diff d e -d postgres -f sql
 is "$(pagefs branch list -H | grep -c '^psql-')" 0 'no branch is left'
 done_testing
