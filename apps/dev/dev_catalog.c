@@ -62,6 +62,7 @@ static int decode_branch(json_t *json, struct pfs_dev_catalog *c)
     if (json_unpack_ex(json, &why, 0, "{s:s, s:o}", "purpose", &purpose, "snapshots", &snapshots))
         return pfs_fail(PFS_EINVAL, "the mount's list of branches: %s", why.text);
     branch.purpose = decode_purpose(purpose);
+    branch.is_protected = json_is_true(json_object_get(json, "protect"));
     err = pfs_dev_json_read_reply(branch_fields, json, &branch);
     for (size_t i = 0; !err && i < json_array_size(snapshots); i++) {
         const char *name = json_string_value(json_array_get(snapshots, i));

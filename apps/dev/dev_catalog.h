@@ -25,7 +25,7 @@ struct pfs_dev_branch {
     uint64_t created_ns;
     uint64_t expires_ns; /* 0: never */
     uint64_t port;       /* reserved for its server; or 0 */
-    bool is_default;
+    bool is_default, is_protected;
     enum pfs_purpose purpose; /* PFS_PURPOSES: a purpose that this release doesn't know */
 };
 

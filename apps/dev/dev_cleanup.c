@@ -115,6 +115,26 @@ struct pfs_path dev_run_lock(uint64_t line_id)
     return pfs_path(PFS_DEV_RUN_LOCK "%" PRIu64, line_id);
 }
 
+/* The user has protected the run's copy, so it becomes an ordinary database. If that fails, later
+ * commands try again, but don't stop a server that the user has started since. */
+static void keep_run(const struct dev_project *p, const char *branch, bool has_just_ended)
+{
+    struct pfs_pg_server server;
+    int err = has_just_ended ? dev_server_stop(p, branch) : 0;
+
+    dev_server_status(p, branch, &server);
+    if (!err && server.pid)
+        return;
+    if (!err && dev_scratch_is_used(p, branch))
+        err = dev_scratch_move_in(p, branch);
+    if (!err)
+        dev_record_named(p, branch)->run = false;
+    else
+        pfs_notice("warning: the databases that %s has created are still outside the volume, and "
+                   "a reboot may lose them: %s",
+                   pfs_dev_name_of(branch).s, pfs_err_message());
+}
+
 static int remove_ended_runs(struct dev_project *p)
 {
     struct pfs_dev_catalog all;
@@ -129,8 +149,12 @@ static int remove_ended_runs(struct dev_project *p)
             continue;
         if (dev_lock_holder(p->dir.s, lock.s)) /* its command is still running */
             continue;
-        err = dev_branch_remove(p, branch->name);
-        (void)unlink(pfs_path("%s/%s.lock", p->dir.s, lock.s).s);
+        const bool has_just_ended = unlink(pfs_path("%s/%s.lock", p->dir.s, lock.s).s) == 0;
+
+        if (branch->is_protected)
+            keep_run(p, branch->name, has_just_ended);
+        else
+            err = dev_branch_remove(p, branch->name);
     }
     pfs_dev_catalog_release(&all);
     return err;

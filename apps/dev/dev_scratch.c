@@ -130,6 +130,21 @@ void dev_scratch_watch(void *scratch)
                    "runs out of space, use `pagefs dev run --no-scratch`.");
 }
 
+/* --- keeping ---------------------------------------------------------------------------------- */
+
+bool dev_scratch_is_used(const struct dev_project *p, const char *branch)
+{
+    return pfs_pg_scratch_is_linked(pfs_path("%s/data", dev_root(p, branch).s).s);
+}
+
+int dev_scratch_move_in(const struct dev_project *p, const char *branch)
+{
+    struct pfs_pg_cluster c;
+    const int err = pfs_pg_cluster_find(dev_root(p, branch).s, "data", &c);
+
+    return err ? err : pfs_pg_scratch_move_in(&c);
+}
+
 /* --- removing --------------------------------------------------------------------------------- */
 
 static int remove_tree(const char *dir, const char *name)
@@ -154,7 +169,7 @@ static int remove_entry(const char *home, const char *name)
     return err ? err : remove_tree(home, name);
 }
 
-/* A run's branch may outlast the run, as when the user has protected it. */
+/* A protected run needs its entry until dev_scratch_move_in() has succeeded. */
 static bool is_in_use(const struct dev_project *p, const char *branch)
 {
     const struct pfs_dev_record *record = dev_record_named(p, branch);
@@ -162,6 +177,8 @@ static bool is_in_use(const struct dev_project *p, const char *branch)
 
     if (!record || !record->run)
         return false;
+    if (pfs_dev_branch_named(&p->catalog, branch)->is_protected && dev_scratch_is_used(p, branch))
+        return true;
     dev_server_status(p, branch, &server);
     return server.pid || dev_lock_holder(p->dir.s, dev_run_lock(record->line_id).s);
 }

@@ -29,6 +29,12 @@ int dev_scratch_begin(struct dev_scratch *s, const struct dev_project *p, const 
 /* Call this often during the run, with the struct dev_scratch. */
 void dev_scratch_watch(void *scratch);
 
+/* Whether a branch's cluster has its databases in a scratch directory. */
+bool dev_scratch_is_used(const struct dev_project *p, const char *branch);
+/* Move them into the volume. The branch's server must be stopped. Errors: those of
+ * pfs_pg_scratch_move_in(). */
+int dev_scratch_move_in(const struct dev_project *p, const char *branch) PFS_MUST_USE;
+
 /* Remove the entries of runs that have ended, and whose servers have stopped. */
 int dev_scratch_remove_ended(const struct dev_project *p) PFS_MUST_USE;
 

@@ -1,4 +1,5 @@
-/* Copies a cluster's scratch databases into its branch while a branch or snapshot of it is made. */
+/* Copies a cluster's scratch databases into its branch while a branch or snapshot of it is made,
+ * or for good. */
 #include <dirent.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -190,6 +191,34 @@ static int end_capture(struct capture *capture, int err)
     (void)!pfs_pg_scratch_drop_capture(&capture->cluster); /* a leftover is harmless */
     close(capture->lock);
     return err ? pfs_err_restore(err, &why) : 0;
+}
+
+/* Once the mark names no branch, the cluster is like a new branch with a capture, and any later
+ * start finishes the move. The volume's journal is ordered, so syncing the mark syncs the capture,
+ * too. */
+static int capture_and_disown(const struct pfs_pg_cluster *c)
+{
+    const bool is_lost = access(pfs_path("%s/base", c->data).s, F_OK) != 0 && errno == ENOENT;
+    int err = pfs_pg_scratch_drop_capture(c);
+
+    if (!err && !is_lost) /* as after a reboot, if the directory was in memory */
+        err = copy_and_stamp(c);
+    return err ? err : pfs_pg_replace_durably_as_owner(c, PFS_PG_SCRATCH_MARK, "0\n");
+}
+
+int pfs_pg_scratch_move_in(const struct pfs_pg_cluster *c)
+{
+    bool is_own = false;
+    int lock, err = pfs_pg_server_lock(c, &lock);
+
+    if (!err)
+        err = pfs_pg_scratch_is_own(c, &is_own);
+    if (!err && is_own)
+        err = capture_and_disown(c);
+    if (!err)
+        err = pfs_pg_scratch_take_in(c);
+    pfs_close_quietly(lock);
+    return err;
 }
 
 /* --- requests --------------------------------------------------------------------------------- */

@@ -62,6 +62,11 @@ int pfs_pg_scratch_drop_capture(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 struct pfs_path pfs_pg_scratch_home(const char *volume);
 #define PFS_PG_SCRATCH_DATA "data"
 
+/* Move the scratch databases into the cluster's own branch, which then no longer needs the scratch
+ * directory. No server may run. An interrupted call is finished by the next.
+ * Errors: PFS_ENOSPC they don't fit into the volume; PFS_EIO they can't be copied. */
+int pfs_pg_scratch_move_in(const struct pfs_pg_cluster *c) PFS_MUST_USE;
+
 /* Like pfs_client_ask(). If the request makes a branch or a snapshot from the head of a branch with
  * scratch databases, they are captured first, and its server is paused meanwhile.
  * Errors: also PFS_ENOSPC they don't fit into the volume; PFS_EIO they can't be copied. */

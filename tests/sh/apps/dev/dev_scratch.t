@@ -183,6 +183,23 @@ outputs '... and the change to the earlier one' 2 at "$main" "$count"
 outputs 'a branch has it, too' 1000 in_db "$(dev url kept)" tests "$rows"
 ok '... in the volume' me test ! -L "$project/mount/branches/kept/data/base"
 
+# ---- a run that is protected ---------------------------------------------------------------------
+
+hold
+create failures
+quietly me pagefs branch protect "$name"
+huge=$(me realpath "$data/base/$(oid_of failures)")/huge
+me truncate -s 100T "$huge"
+finish
+outputs "a protected run keeps databases that don't fit into the volume" 1000 \
+    in_db "$(dev url "$name" 2>/dev/null)" failures "$rows"
+me rm "$huge" && quietly dev stop "$name"
+url=$(dev url "$name")
+outputs '... until they do' '' leftovers
+outputs '... and then has the new ones' 1000 in_db "$url" failures "$rows"
+quietly me pagefs branch unprotect "$name" && quietly dev list
+outputs '... and the earlier ones, as an ordinary database' 2 at "$url" "$count"
+
 # ---- little memory -------------------------------------------------------------------------------
 
 hold
