@@ -23,6 +23,13 @@
 #define TOLERANCE       "ignore_invalid_pages"
 #define TOLERANCE_SINCE 13 /* the first version of Postgres with that setting */
 
+/* A base backup skips `base` if that is a link, and succeeds. But it fails at a path of more than
+ * 99 bytes, which a tar header can't hold, and its error shows that path. */
+#define BACKUP_REFUSAL                                                                             \
+    PFS_PG_OWN_BASE "/. A base backup would lack all databases: give `pagefs dev run` the option " \
+                    "--no-scratch, or use `pagefs export`"
+_Static_assert(sizeof(BACKUP_REFUSAL) > 100, "a base backup must fail at this path");
+
 static struct pfs_path path_of(const struct pfs_pg_cluster *c, const char *name)
 {
     return pfs_path("%s/%s", c->data, name);
@@ -122,9 +129,12 @@ static int link_first(const struct pfs_pg_cluster *c, const char *dir)
         err = link_unless_there(dir, own.s);
     if (!err)
         err = exchange_bases(c);
-    if (err || !(err = each_entry(own.s, dir, link_unless_there)))
+    if (err)
         return err;
-    return exchange_bases(c) ? PFS_EIO : err;
+    err = each_entry(own.s, dir, link_unless_there);
+    if (!err)
+        err = pfs_pg_append_as_owner(c, BACKUP_REFUSAL, "");
+    return err && exchange_bases(c) ? PFS_EIO : err;
 }
 
 /* The second pass finds what was created meanwhile, if the pause has lapsed. */
@@ -250,6 +260,8 @@ static int restore_base(const struct pfs_pg_cluster *c)
         err = each_entry(path_of(c, PFS_PG_CAPTURE_DIR).s, path_of(c, PFS_PG_OWN_BASE).s, move_in);
     else if (!err)
         err = tolerate_missing(c);
+    if (!err)
+        err = pfs_pg_remove_as_owner(c, BACKUP_REFUSAL);
     return err ? err : exchange_bases(c);
 }
 

@@ -17,7 +17,8 @@
  * 2. A capture is used only if its stamp fits the branch's WAL. So one that a killed command has
  *    left unfinished, or left behind while the server went on, is never used.
  * 3. In a state without a capture, Postgres either recovers a scratch database whole from the WAL,
- *    or refuses connections to it: its PG_VERSION is missing. The other databases work. */
+ *    or refuses connections to it: its PG_VERSION is missing. The other databases work.
+ * 4. While `base` is a link, a base backup fails. It would otherwise lack all databases. */
 #ifndef PFS_PG_CLUSTER_SCRATCH_DATABASES_H
 #define PFS_PG_CLUSTER_SCRATCH_DATABASES_H
 

@@ -49,6 +49,14 @@ run at "$url" 'drop database clone'
 is "$code: $out$err" '0: ' 'it is dropped without a warning'
 outputs 'temporary files are on disk' "$project/volume.scratch/${name/\//%2F}/tmp" \
     me realpath "$data/base/pgsql_tmp"
+base_backup() { # DIR
+    local superuser
+    superuser=$(at "$url" 'select rolname from pg_roles where oid = 10')
+    # shellcheck disable=SC2046 # two options with their values
+    me "$PGBIN/pg_basebackup" -U "$superuser" -c fast -D "$T/home/$1" \
+        $(me sed -n '4s/^/-p /p; 5s/^/-h /p' "$data/postmaster.pid")
+}
+fails 1 'would lack all databases.*--no-scratch' 'a base backup is refused' base_backup refused
 head_of_run() {
     me pagefs branch list -j |
         jq -r --arg n "${name/\//%2F}" '.branches[] | select(.name == $n).head'
@@ -181,7 +189,9 @@ main=$(dev url)
 outputs 'the reset has kept the new database' 400 in_db "$main" tests "$rows"
 outputs '... and the change to the earlier one' 2 at "$main" "$count"
 outputs 'a branch has it, too' 1000 in_db "$(dev url kept)" tests "$rows"
-ok '... in the volume' me test ! -L "$project/mount/branches/kept/data/base"
+data=$project/mount/branches/kept/data url=$(dev url kept)
+ok '... in the volume' me test ! -L "$data/base"
+ok '... where a base backup works' base_backup complete
 
 # ---- a run that is protected ---------------------------------------------------------------------
 
