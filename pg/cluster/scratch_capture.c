@@ -24,6 +24,7 @@
 struct capture {
     struct pfs_pg_cluster cluster;
     struct pfs_server_pause pause;
+    struct pfs_path stamp;
     int lock; /* from pfs_pg_server_lock(); -1: nothing is captured */
 };
 
@@ -121,16 +122,15 @@ static int make_as_owner(const struct pfs_pg_cluster *c, const char *stamp)
 }
 
 /* The stamp is chosen first: it then doesn't fit if the server has run while we were copying. */
-static int copy_and_stamp(const struct pfs_pg_cluster *c)
+static int copy_and_stamp(const struct pfs_pg_cluster *c, struct pfs_path *stamp)
 {
-    struct pfs_path stamp;
-    int err = pfs_pg_scratch_stamp(c, &stamp);
+    int err = pfs_pg_scratch_stamp(c, stamp);
 
     if (!err)
         err = make_as_owner(c, NULL);
     if (!err)
         err = copy_databases(c);
-    return err ? err : make_as_owner(c, stamp.s);
+    return err ? err : make_as_owner(c, stamp->s);
 }
 
 /* The pause lapses if this process is suspended, as by Ctrl-Z. Then the capture is made again. */
@@ -150,7 +150,7 @@ static int pause_and_copy(struct capture *capture)
         if (!err && server.pid)
             err = pfs_server_pause_and_wait(&capture->pause, server.pid);
         if (!err)
-            err = copy_and_stamp(c);
+            err = copy_and_stamp(c, &capture->stamp);
     } while (pfs_server_pause_has_lapsed(&capture->pause) && !pfs_is_canceled());
     return err ? err : pfs_canceled();
 }
@@ -179,8 +179,16 @@ static int begin_capture(const char *volume, const char *point, struct capture *
     return err ? pfs_context(err, "copying the databases that the run has created") : 0;
 }
 
-/* Returns err, the result so far, with its message. If the pause has lapsed during the request, the
- * new branch has a stamp that doesn't fit, and warns at its start. */
+/* The end of the WAL only advances. So if the stamp still fits, it has fitted all along. */
+static bool still_fits(const struct capture *capture)
+{
+    struct pfs_path now;
+
+    return pfs_pg_scratch_stamp(&capture->cluster, &now) == 0 &&
+           strcmp(now.s, capture->stamp.s) == 0;
+}
+
+/* Returns err, the result so far, with its message. */
 static int end_capture(struct capture *capture, int err)
 {
     if (capture->lock < 0)
@@ -199,10 +207,11 @@ static int end_capture(struct capture *capture, int err)
 static int capture_and_disown(const struct pfs_pg_cluster *c)
 {
     const bool is_lost = access(pfs_path("%s/base", c->data).s, F_OK) != 0 && errno == ENOENT;
+    struct pfs_path stamp;
     int err = pfs_pg_scratch_drop_capture(c);
 
     if (!err && !is_lost) /* as after a reboot, if the directory was in memory */
-        err = copy_and_stamp(c);
+        err = copy_and_stamp(c, &stamp);
     return err ? err : pfs_pg_replace_durably_as_owner(c, PFS_PG_SCRATCH_MARK, "0\n");
 }
 
@@ -255,6 +264,25 @@ static struct pfs_path source_of(const char *volume, const json_t *request)
     return parent_of(volume, pfs_json_string(request, "name"));
 }
 
+/* The pause has lapsed before the request was answered, so its result may lack the scratch
+ * databases. Delete a new branch or snapshot. A reset can't be taken back. Returns the error. */
+static int withdraw(const char *volume, const json_t *request, const json_t *reply)
+{
+    const char *op = pfs_json_string(request, "op"), *name = pfs_json_string(reply, "name");
+    const char *removal = strcmp(op, "branch.create") == 0     ? "branch.delete"
+                          : strcmp(op, "snapshot.create") == 0 ? "snapshot.delete"
+                                                               : NULL;
+    const bool is_removed =
+        removal &&
+        pfs_client_ask_new(volume, json_pack("{s:s, s:s}", "op", removal, "name", name), NULL) == 0;
+
+    return pfs_fail(PFS_EAGAIN,
+                    "the run's server went on while it was copied, so '%s' %s the databases that "
+                    "the run has created: %s",
+                    name, is_removed ? "would lack" : "may lack",
+                    removal && !is_removed ? "delete it, and run this again" : "run this again");
+}
+
 int pfs_pg_capture_and_ask(const char *volume, const json_t *request, json_t **reply)
 {
     struct capture capture = {.lock = -1};
@@ -262,6 +290,11 @@ int pfs_pg_capture_and_ask(const char *volume, const json_t *request, json_t **r
 
     if (!err)
         err = pfs_client_ask(volume, request, reply);
+    if (!err && capture.lock >= 0 && !still_fits(&capture)) {
+        err = withdraw(volume, request, *reply);
+        json_decref(*reply);
+        *reply = NULL;
+    }
     return end_capture(&capture, err);
 }
 

@@ -70,7 +70,8 @@ int pfs_pg_scratch_move_in(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 
 /* Like pfs_client_ask(). If the request makes a branch or a snapshot from the head of a branch with
  * scratch databases, they are captured first, and its server is paused meanwhile.
- * Errors: also PFS_ENOSPC they don't fit into the volume; PFS_EIO they can't be copied. */
+ * Errors: also PFS_ENOSPC they don't fit into the volume; PFS_EIO they can't be copied; PFS_EAGAIN
+ * the server was resumed too early, and the new branch or snapshot is deleted again. */
 int pfs_pg_capture_and_ask(const char *volume, const json_t *request, json_t **reply) PFS_MUST_USE;
 /* The same for pfs_client_ask_new(). */
 int pfs_pg_capture_and_ask_new(const char *volume, json_t *request, json_t **reply) PFS_MUST_USE;

@@ -161,6 +161,16 @@ kill -CONT "$copier"
 ok 'a copy that was suspended succeeds' wait "$copier"
 outputs '... and has what was written meanwhile' 7 psql_at late tests -c 'table meanwhile'
 
+# The server goes on, and the command doesn't notice that before its request.
+printf '%s\n' '#!/bin/sh' "/bin/cp \"\$@\" && kill -CONT $server \$(pgrep -P $server) &&" \
+    "$PGBIN/psql -Xqc 'update meanwhile set \"?column?\" = 8' '${url%/*}/tests'" >stalling/cp
+for kind in 'branch create stale --from' 'snapshot create stale --of'; do
+    # shellcheck disable=SC2086 # several words
+    fails 1 "'stale' would lack the databases" "${kind%% stale*} fails if the server has gone on" \
+        me env "PATH=$PWD/stalling:$T/bin:/usr/bin" pagefs $kind "$name"
+    is "$(me pagefs "${kind%% *}" list | grep -c stale)" 0 '... and leaves nothing behind'
+done
+
 oid=$(oid_of tests)
 me truncate -s 100T "$data/base/$oid/huge"
 fails 1 'they need .* free' "a copy that wouldn't fit is refused" \
