@@ -14,16 +14,16 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "apps/dev/address/run_mark.h"
 #include "apps/dev/text_list.h"
 #include "base/proc_stat.h"
 #include "base/textfile.h"
 #include "pg/cluster/server.h"
 
-#define FILE_MAX      (1 << 20) /* bytes to read a small file with */
-#define ANCESTORS_MAX 16
+#define FILE_MAX (1 << 20) /* bytes to read a small file with */
 
-/* Some client was a command of a run. It may outlive the run, and must then not get the
- * original. */
+/* Some client was a command of a run. Until then, environments are read only while a run lasts,
+ * since that is slow. */
 static atomic_bool has_seen_a_run;
 
 /* --- the worktrees, as in gitrepository-layout(5) --------------------------------------------- */
@@ -117,14 +117,12 @@ static void list_runs(const char *project_dir, struct pfs_text_list *runs)
     closedir(dir);
 }
 
-/* Find a run by its pid, or by its name unless that is "". */
-static bool find_run(const struct pfs_text_list *runs, pid_t pid, const char *name,
-                     struct pfs_dev_run *out)
+static bool find_run(const struct pfs_text_list *runs, uint32_t id, struct pfs_dev_run *out)
 {
     for (size_t i = 0; i < runs->n; i++) {
         const struct pfs_dev_run run = parse_run(runs->items[i]);
 
-        if (*name ? strcmp(run.name, name) == 0 : run.pid && run.pid == pid) {
+        if (*run.name && pfs_run_id(run.name) == id) {
             *out = run;
             return true;
         }
@@ -132,54 +130,18 @@ static bool find_run(const struct pfs_text_list *runs, pid_t pid, const char *na
     return false;
 }
 
-enum run_mark { UNMARKED, MARKED, OVERWRITTEN };
-
-/* A program that sets its title for ps(1) writes it, and padding, over what /proc shows here. */
-static enum run_mark read_mark(pid_t pid, const char *project_dir, struct pfs_path *name)
-{
-    static const char name_prefix[] = "PAGEFS_DB=";
-    const struct pfs_path mark = pfs_path(PFS_DEV_RUN_VARIABLE "=%s", project_dir);
-    FILE *f = fopen(pfs_path("/proc/%d/environ", (int)pid).s, "re");
-    bool is_marked = false, is_overwritten = false;
-    char *variable = NULL;
-    size_t size = 0;
-
-    *name->s = '\0';
-    if (!f)
-        return UNMARKED;
-    while (getdelim(&variable, &size, '\0', f) > 0) {
-        is_marked |= strcmp(variable, mark.s) == 0;
-        is_overwritten |= !strchr(variable, '=');
-        if (strncmp(variable, name_prefix, strlen(name_prefix)) == 0)
-            *name = pfs_path("%s", variable + strlen(name_prefix));
-    }
-    free(variable);
-    fclose(f);
-    return is_marked ? MARKED : is_overwritten ? OVERWRITTEN : UNMARKED;
-}
-
-/* Whether a process is a command of a run; *run stays zeroed if it is unknown of which. If a
- * process's environment is overwritten or has lost the run's name, its parent decides. */
+/* Whether a process belongs to a run; *run stays zeroed if that run has ended. The environment
+ * comes first, since a service that starts commands may itself descend from an earlier run. */
 static bool is_of_a_run(pid_t pid, const char *project_dir, const struct pfs_text_list *runs,
                         struct pfs_dev_run *run)
 {
-    struct pfs_proc_stat process;
-    struct pfs_path name;
-    bool is_marked = false;
+    const bool reads_environment = runs->n > 0 || has_seen_a_run;
+    const uint32_t named = reads_environment ? pfs_run_of_environment(pid, project_dir) : 0;
+    const uint32_t inherited = pfs_run_of_ancestry(pid, project_dir);
 
-    for (unsigned i = 0; i < ANCESTORS_MAX; i++) {
-        const enum run_mark mark = read_mark(pid, project_dir, &name);
-
-        is_marked |= mark == MARKED;
-        if (mark == MARKED && find_run(runs, 0, name.s, run))
-            return true;
-        if (mark == UNMARKED || !pfs_proc_stat_read(pid, &process))
-            break;
-        pid = process.parent;
-        if (find_run(runs, pid, "", run))
-            return true;
-    }
-    return is_marked;
+    if (find_run(runs, named, run) || find_run(runs, inherited, run))
+        return true;
+    return named || inherited;
 }
 
 /* --- the client's socket ---------------------------------------------------------------------- */
@@ -282,14 +244,13 @@ static bool examine(pid_t pid, const struct pfs_client_scope *scope,
         out->data = cwd;
         return true;
     }
-    if ((runs->n > 0 || has_seen_a_run) && is_of_a_run(pid, scope->project_dir.s, runs, &run)) {
+    if (is_of_a_run(pid, scope->project_dir.s, runs, &run)) {
         out->data = run.data;
         memcpy(out->superuser, run.superuser, sizeof(out->superuser));
         if (!*run.data.s)
             out->refusal = pfs_path(
-                "pagefs dev: `pagefs dev run` has made a copy for this program, which is gone or "
-                "unknown: use $DATABASE_URL, or unset " PFS_DEV_RUN_VARIABLE
-                " to reach the original");
+                "pagefs dev: `pagefs dev run` has started this program, and the run's copy is "
+                "gone. To reach the original, start it outside a run, or use `pagefs dev url`");
         return true;
     }
     const char *top = worktree_of(cwd.s, scope->worktree.s, tops);

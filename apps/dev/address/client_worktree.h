@@ -8,8 +8,6 @@
 #include "base/path.h"
 #include <sys/types.h>
 
-/* `dev run` sets this environment variable to the project's directory for its command. */
-#define PFS_DEV_RUN_VARIABLE "PAGEFS_DEV_RUN"
 /* The name prefix of a run's lock file in the project's directory. Unless the run is a rehearsal,
  * the file has four lines: the fields of struct pfs_dev_run. */
 #define PFS_DEV_RUN_LOCK "run-"

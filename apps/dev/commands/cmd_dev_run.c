@@ -8,6 +8,7 @@
 #include "apps/cli/server_options.h"
 #include "apps/dev/address/client_worktree.h"
 #include "apps/dev/address/dev_address.h"
+#include "apps/dev/address/run_mark.h"
 #include "apps/dev/commands/cmd_dev.h"
 #include "apps/dev/dev_cleanup.h"
 #include "apps/dev/dev_scratch.h"
@@ -169,8 +170,9 @@ static int run_on_copy(struct dev_call *c, struct cmd_rehearsal *r, bool has_scr
         return cmd_fail(argv, CMD_RUN_FAILED);
     if (given) /* it was removed for our own connections */
         setenv("PGOPTIONS", options.s, 1);
-    if (!r) /* a rehearsal has its own guard */
-        setenv(PFS_DEV_RUN_VARIABLE, c->project.dir.s, 1);
+    if (!r && pfs_run_mark_self(c->project.dir.s, c->name)) /* a rehearsal has its own guard */
+        pfs_notice("warning: a program that clears its environment would reach the original: %s",
+                   pfs_err_message());
     cmd_run_catch_signals();
     return r ? rehearse(r, copy, argv)
              : cmd_run_command(argv, NULL, NULL, dev_scratch_watch, &scratch);

@@ -14,7 +14,17 @@ echo "exec $PGBIN/psql -XAtqw -v ON_ERROR_STOP=1 \"\${URL-$url}\" \"\$@\"" >app.
 
 # ---- dev run -------------------------------------------------------------------------------------
 
+dev run -- env -i setsid -f sh -c 'until test -e go; do sleep 0.1; done
+    sh app.sh -c "delete from orders"; touch done' >leftover.log 2>&1
+touch go && wait_for 30 test -e 'done'
+like "$(<leftover.log)" 'copy is gone' 'a daemon that outlives its run is refused'
 outputs 'its tests change the copy' 0 dev run -- sh app.sh -c 'delete from orders' -c "$count"
+outputs '... also without their environment' 0 \
+    dev run -- env -i sh app.sh -c 'delete from orders' -c "$count"
+outputs '... or their parent' 0 dev run -- sh -c "
+    env -i setsid -f sh app.sh -c 'delete from orders' -c '$count' | cat"
+outputs '... or with only their environment, as from a service' 0 \
+    dev run -- prlimit --locks=unlimited sh app.sh -c 'delete from orders' -c "$count"
 outputs '... and not the original' 3 at "$url" "$count"
 fails 2 'password authentication' '... and still need the password' \
     dev run -- env "URL=${url/secret/wrong}" sh app.sh -c ''
@@ -29,10 +39,6 @@ outputs 'two runs have a copy each' $'1\n2' dev run -- sh -c "
     sh app.sh -c 'delete from orders where id = 1'
     pagefs dev run -- sh app.sh -c 'delete from orders where id > 1' -c '$count'
     sh app.sh -c '$count'"
-dev run -- sh -c 'sh app.sh -c ""; (until test -e go; do sleep 0.1; done
-    sh app.sh -c "delete from orders"; touch done) >leftover.log 2>&1 &'
-touch go && wait_for 30 test -e 'done'
-like "$(<leftover.log)" 'copy.*is gone' 'a process that outlives its run is refused'
 git worktree add -q ../second other && cd ../second || bail 'no worktree'
 outputs 'a run in another worktree may use this port' 0 \
     dev run -- sh ../shop/app.sh -c 'delete from orders' -c "$count"

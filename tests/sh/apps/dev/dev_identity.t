@@ -35,8 +35,6 @@ else:
 PYTHON
 outputs 'dev run knows a program that sets its title' copy dev run -- python3 titled.py "$url"
 outputs '... also below a shell' copy dev run -- sh -c "python3 titled.py $url; true"
-outputs '... unless that shell is exempt' original \
-    dev run -- env -u PAGEFS_DEV_RUN sh -c "python3 titled.py $url; true"
 
 git branch twin && git worktree add -q ../twin twin && cd ../twin || bail 'no worktree'
 at "$(dev url)" 'insert into orders values (5)' && git worktree add -qb child ../child twin

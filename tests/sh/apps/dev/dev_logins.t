@@ -45,8 +45,8 @@ outputs 'the nested worktree uses its own address' 3 from .agents/a/src "$nested
 fails 2 'in .*/shop,' "... which the first one can't" from . "$nested"
 outputs "a command of dev run doesn't reach the original" 0 \
     dev run -- "$PGBIN/psql" -XAtqw -c 'delete from orders' -c "$count" "$url"
-outputs '... unless it says so' 3 \
-    dev run -- env -u PAGEFS_DEV_RUN "$PGBIN/psql" -XAtwc "$count" "$url"
+outputs '... unless it has the URL of dev url' 3 \
+    dev run -- sh -c "psql -XAtwc '$count' \"\$(pagefs dev url)\""
 
 dev up --listen 5432 >/dev/null
 repository rival

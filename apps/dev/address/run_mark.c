@@ -1,0 +1,69 @@
+#include "apps/dev/address/run_mark.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+
+#include "base/checksum.h"
+#include "base/path.h"
+
+#define PROJECT_VARIABLE "PAGEFS_DEV_RUN" /* the project's directory */
+#define NAME_PREFIX      "PAGEFS_DB="
+
+uint32_t pfs_run_id(const char *name)
+{
+    return (uint32_t)pfs_checksum(name, strlen(name)) | 1;
+}
+
+/* The upper half of a mark; the lower one is the run's id. Bit 30 is set and bit 31 isn't, so that
+ * a mark is neither a limit that somebody would configure, nor RLIM_INFINITY. */
+static uint64_t project_id(const char *project_dir)
+{
+    const uint64_t bit_30 = UINT64_C(1) << 30;
+
+    return bit_30 | pfs_checksum(project_dir, strlen(project_dir)) % bit_30;
+}
+
+int pfs_run_mark_self(const char *project_dir, const char *name)
+{
+    struct rlimit limit;
+
+    if (setenv(PROJECT_VARIABLE, project_dir, 1) != 0 || getrlimit(RLIMIT_LOCKS, &limit) != 0)
+        return pfs_fail_errno(errno, "marking the command");
+    limit.rlim_cur = project_id(project_dir) << 32 | pfs_run_id(name);
+    if (setrlimit(RLIMIT_LOCKS, &limit) != 0)
+        return pfs_fail(PFS_EINVAL, "the hard limit on file locks (ulimit -Hx) isn't unlimited");
+    return 0;
+}
+
+uint32_t pfs_run_of_ancestry(pid_t pid, const char *project_dir)
+{
+    struct rlimit limit;
+
+    if (prlimit(pid, RLIMIT_LOCKS, NULL, &limit) != 0)
+        return 0;
+    return (uint64_t)limit.rlim_cur >> 32 == project_id(project_dir) ? (uint32_t)limit.rlim_cur : 0;
+}
+
+uint32_t pfs_run_of_environment(pid_t pid, const char *project_dir)
+{
+    const struct pfs_path wanted = pfs_path(PROJECT_VARIABLE "=%s", project_dir);
+    FILE *f = fopen(pfs_path("/proc/%d/environ", (int)pid).s, "re");
+    uint32_t id = pfs_run_id(""); /* without a name, it is of an unknown run */
+    bool is_of_project = false;
+    char *variable = NULL;
+    size_t size = 0;
+
+    if (!f)
+        return 0;
+    while (getdelim(&variable, &size, '\0', f) > 0) {
+        is_of_project |= strcmp(variable, wanted.s) == 0;
+        if (strncmp(variable, NAME_PREFIX, strlen(NAME_PREFIX)) == 0)
+            id = pfs_run_id(variable + strlen(NAME_PREFIX));
+    }
+    free(variable);
+    fclose(f);
+    return is_of_project ? id : 0;
+}
