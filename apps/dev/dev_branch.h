@@ -43,7 +43,7 @@ int dev_branch_drop_snapshots(struct dev_project *p, const char *branch) PFS_MUS
 int dev_branch_replace(struct dev_project *p, const char *branch, const char *from,
                        struct pfs_path *kept) PFS_MUST_USE;
 /* Like dev_branch_replace(), but the existing branch `newer` takes the branch's place. That avoids
- * a recovery, which would empty unlogged tables. */
+ * a recovery and a new timeline. */
 int dev_branch_adopt(struct dev_project *p, const char *branch, const char *newer,
                      struct pfs_path *kept) PFS_MUST_USE;
 /* Rename a branch. If another branch has the name `to`, that branch is renamed as by

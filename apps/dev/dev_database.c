@@ -14,6 +14,7 @@
 #include "net/cert_make.h"
 #include "pg/cluster/owner.h"
 #include "pg/instance/branch_servers.h"
+#include "pg/instance/timeline_recovery.h"
 #include "pg/policy/listening.h"
 
 #define SETTLE_S 120 /* for a server that is starting or stopping */
@@ -155,6 +156,8 @@ int dev_server_start_with(const struct dev_project *p, const char *branch,
     if (is_running(p, branch, &out->server))
         return 0;
     err = dev_server_stop(p, branch); /* one that has lost its mount */
+    if (!err)
+        pfs_pg_timeline_keep_unlogged(&found);
     if (!err)
         err = pfs_pg_settings_add_list(
             &o.settings, PFS_ARGS(("listen_addresses=" DEV_HOST),

@@ -16,12 +16,14 @@
 #include "base/cancel.h"
 #include "base/child.h"
 #include "base/daemon.h"
+#include "base/notice.h"
 #include "base/path.h"
 #include "fs/client/locate.h"
 #include "pg/cluster/isolation.h"
 #include "pg/cluster/roles.h"
 #include "pg/cluster/sql.h"
 #include "pg/copy/temp_copy.h"
+#include "pg/instance/unlogged_notice.h"
 #include "pg/policy/foreign_servers.h"
 
 #define PSQL_FAILED 125 /* psql's own exit codes are 0 to 3 */
@@ -135,6 +137,16 @@ static int run_psql(struct session *s)
 
 /* --- the command ------------------------------------------------------------------------------ */
 
+static void name_unlogged_tables(const struct session *s)
+{
+    struct pfs_pg_server server;
+    const bool is_found = pfs_pg_server_inspect(s->cluster.data, &server) == 0;
+    const struct pfs_path text = pfs_pg_unlogged_notice(&s->cluster, is_found ? &server : NULL);
+
+    if (*text.s)
+        pfs_notice("%s", text.s);
+}
+
 static int session(char **argv, const char *volume, const char *point, char **psql_argv,
                    bool is_writable, struct pfs_pg_options *o)
 {
@@ -153,6 +165,8 @@ static int session(char **argv, const char *volume, const char *point, char **ps
     if (err)
         return err > 0 ? 128 + pfs_cancel_last_signal() : cmd_fail(argv, PSQL_FAILED);
     err = pfs_pg_temp_start(&s.place, o, &s.cluster, &s.server);
+    if (err == 0)
+        name_unlogged_tables(&s);
     code = err == 0 ? run_psql(&s) : PSQL_FAILED;
     if (err < 0 || code < 0)
         code = cmd_fail(argv, PSQL_FAILED);
@@ -219,7 +233,8 @@ const struct cmd cmd_psql = {
     .usage = "[OPTION...] POINT [ARGUMENT OF PSQL...]",
     .help = "Create a temporary branch at POINT, start a private Postgres server on it, run\n"
             "psql, and remove everything again. The original database isn't disturbed.\n"
-            "The session is read-only, unless you give --throwaway. Unlogged tables are empty.\n"
+            "The session is read-only, unless you give --throwaway. Unlogged tables are\n"
+            "empty unless the server was shut down at POINT; a warning names them.\n"
             "\n"
             "    pagefs psql main@-5min -c 'select count(*) from orders'\n",
     .exit_codes = "psql's own; 125 psql was not reached, the volume wasn't saved, or wrong usage; "

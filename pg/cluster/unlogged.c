@@ -92,6 +92,48 @@ int pfs_pg_unlogged_each_dir(const struct pfs_pg_cluster *c, pfs_pg_unlogged_cb 
     return err ? err : cb(ctx, c->data, "base");
 }
 
+/* The files of a database are adjacent. One that has several tablespaces is listed for each. */
+static int add_databases_in(void *ctx, const char *data, const char *name)
+{
+    const struct pfs_path dir = pfs_path("%s/%s", data, name);
+    struct pfs_path *oids = ctx;
+    unsigned long last = 0;
+    glob_t found = {0};
+    int err = find_all(dir.s, "[0-9]*/[0-9]*_init", &found);
+
+    for (size_t i = 0; i < found.gl_pathc && !err; i++) {
+        const unsigned long oid = strtoul(found.gl_pathv[i] + strlen(dir.s) + 1, NULL, 10);
+
+        if (strlen(oids->s) + sizeof(",4294967295") > sizeof(oids->s))
+            err = pfs_fail(PFS_ERANGE, "too many databases have unlogged tables");
+        else if (oid != last)
+            *oids = pfs_path("%s%s%lu", oids->s, *oids->s ? "," : "", oid);
+        last = oid;
+    }
+    globfree(&found);
+    return err;
+}
+
+int pfs_pg_unlogged_databases(const struct pfs_pg_cluster *c, struct pfs_path *oids)
+{
+    int err;
+
+    *oids->s = '\0';
+    pfs_pg_owner_begin(c);
+    err = pfs_pg_unlogged_each_dir(c, add_databases_in, oids);
+    pfs_pg_owner_end();
+    if (err)
+        *oids->s = '\0';
+    return err;
+}
+
+bool pfs_pg_unlogged_may_exist(const struct pfs_pg_cluster *c)
+{
+    struct pfs_path oids;
+
+    return pfs_pg_unlogged_databases(c, &oids) || *oids.s;
+}
+
 /* --- keeping them through a recovery ---------------------------------------------------------- */
 
 struct aside {

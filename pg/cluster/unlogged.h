@@ -3,6 +3,7 @@
 #ifndef PFS_PG_CLUSTER_UNLOGGED_H
 #define PFS_PG_CLUSTER_UNLOGGED_H
 
+#include "base/path.h"
 #include "pg/cluster/cluster.h"
 
 /* Call cb for each file with data of an unlogged relation, with its path below `dir`, which is
@@ -14,6 +15,12 @@ int pfs_pg_unlogged_each(const char *dir, pfs_pg_unlogged_cb *cb, void *ctx) PFS
  * directory. */
 int pfs_pg_unlogged_each_dir(const struct pfs_pg_cluster *c, pfs_pg_unlogged_cb *cb,
                              void *ctx) PFS_MUST_USE;
+
+/* List the OIDs of the databases that have unlogged relations, separated by commas. Only
+ * directories are read. Errors: PFS_EIO; PFS_ERANGE there are too many. *oids is "" then. */
+int pfs_pg_unlogged_databases(const struct pfs_pg_cluster *c, struct pfs_path *oids) PFS_MUST_USE;
+/* Whether there are any such databases, or that can't be found out. */
+bool pfs_pg_unlogged_may_exist(const struct pfs_pg_cluster *c);
 
 /* Create hard links to the files of unlogged relations in pagefs.unlogged, where a recovery leaves
  * them alone. *n is their number. It fails if a tablespace is on another filesystem. */

@@ -17,6 +17,7 @@
 #include "pg/instance/renewal_watch.h"
 #include "pg/instance/role_change.h"
 #include "pg/instance/systemd_unit.h"
+#include "pg/instance/unlogged_notice.h"
 #include "pg/policy/grant_login.h"
 #include "pg/policy/import_source.h"
 #include "pg/policy/keep_warm.h"
@@ -372,8 +373,15 @@ static int promote(const struct pfs_pg_cluster *c, const struct pfs_pg_server *s
 static int start_primary(struct start *s)
 {
     const struct pfs_pg_cluster *c = &s->started.cluster;
+    const bool loses_rows =
+        s->instance.spec.role == PFS_PG_COPY && pfs_pg_start_empties_unlogged(c);
+    /* A grant's user may not be allowed into every database, and so gets no names. */
+    const struct pfs_pg_server *queried =
+        s->options->needs.is_delegated ? NULL : &s->started.server;
     int err = start_server(s);
 
+    if (!err && loses_rows)
+        add_notice(s, pfs_pg_unlogged_notice(c, queried).s);
     if (!err && s->instance.spec.mode == PFS_PG_PROMOTING)
         err = promote(c, &s->started.server);
     return err ? err : pfs_pg_remove_as_owner(c, PFS_PG_MARK_REPLICA);

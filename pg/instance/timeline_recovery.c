@@ -21,6 +21,7 @@
 #include "pg/cluster/owner.h"
 #include "pg/cluster/pending_timeline.h"
 #include "pg/cluster/role_of_data.h"
+#include "pg/cluster/scratch_databases.h"
 #include "pg/cluster/server.h"
 #include "pg/cluster/single_user.h"
 #include "pg/cluster/unlogged.h"
@@ -166,29 +167,46 @@ static bool resume_all(const char *root)
     return pfs_pg_cluster_each(root, NULL, resume, pfs_path("%s", root).s) == 0;
 }
 
+/* Returns false if the cluster is left to its next start. */
+static bool recover_cluster(struct recovery *r, struct pfs_pg_cluster *c)
+{
+    int lock = -1;
+    bool is_done;
+
+    if (is_original(c->data) ? prepare_original(c) : pfs_pg_owner_run(c, turn_links_of_copy))
+        return false;
+    find_config(c);
+    is_done = pfs_pg_server_lock(c, &lock) == 0 && run_recovery(r, c);
+    pfs_close_quietly(lock);
+    if (!is_done)
+        (void)!pfs_pg_timeline_resume(c);
+    return is_done;
+}
+
+void pfs_pg_timeline_keep_unlogged(const struct pfs_pg_cluster *c)
+{
+    struct pfs_pg_cluster recovered = *c;
+    struct pfs_pg_control control;
+
+    if (!pfs_pg_timeline_is_pending(c->data) ||
+        pfs_pg_cluster_control(c, PFS_PG_CONTROL_HEAD, &control) ||
+        control.state != PFS_PG_SHUT_DOWN)
+        return;
+    if (pfs_pg_scratch_take_in(c) == 0 && pfs_pg_unlogged_may_exist(c))
+        (void)recover_cluster(&(struct recovery){0}, &recovered);
+}
+
 /* Ignores errors: if something is wrong, the next start reports it. */
 static int recover(void *ctx, const char *relative)
 {
     struct recovery *r = ctx;
     struct pfs_pg_cluster c;
-    int lock = -1;
-    bool is_done;
 
     resume(pfs_path("%s", r->root).s, relative);
     if (!pfs_pg_timeline_is_pending(pfs_path("%s/%s", r->root, relative).s))
         return 0;
-    if (pfs_pg_cluster_open(r->root, relative, NULL, &c) ||
-        (is_original(c.data) ? prepare_original(&c) : pfs_pg_owner_run(&c, turn_links_of_copy))) {
+    if (pfs_pg_cluster_open(r->root, relative, NULL, &c) || !recover_cluster(r, &c))
         r->all = false;
-        return 0;
-    }
-    find_config(&c);
-    is_done = pfs_pg_server_lock(&c, &lock) == 0 && run_recovery(r, &c);
-    pfs_close_quietly(lock);
-    if (!is_done) {
-        r->all = false;
-        (void)!pfs_pg_timeline_resume(&c);
-    }
     return 0;
 }
 

@@ -7,6 +7,8 @@
 
 #include <jansson.h>
 
+#include "pg/cluster/cluster.h"
+
 /* Called by a mount: have Postgres recover the clusters below this root that must begin a new
  * timeline. To keep mounting fast, clusters that need more than ten seconds are left to their next
  * start. */
@@ -16,5 +18,10 @@ void pfs_pg_timelines_recover_soon(const char *root);
  * adds the results to the reply as "recovered" and "keeps_unlogged". Originals are also
  * rearmed (disarm.h). */
 void pfs_pg_timelines_changed(const char *volume, json_t *reply);
+
+/* Call this before starting a server on a cluster with its programs. If it was set back to a clean
+ * shutdown and has unlogged tables, it is recovered now, in a way that keeps their rows. After an
+ * error, the recovery is left to the server. */
+void pfs_pg_timeline_keep_unlogged(const struct pfs_pg_cluster *c);
 
 #endif

@@ -7,6 +7,7 @@
 #include "apps/cli/server_options.h"
 #include "apps/dev/address/dev_address.h"
 #include "apps/dev/dev_cleanup.h"
+#include "apps/dev/dev_unlogged.h"
 #include "apps/dev/dev_upgrade.h"
 #include "apps/dev/git/dev_origin.h"
 #include "base/human_text.h"
@@ -178,6 +179,7 @@ static int reset(struct dev_call *c)
     struct dev_project *p = &c->project;
     const char *branch = c->target.branch.s;
     struct pfs_path origin = pfs_path("%s", pfs_dev_import_point(&p->catalog)), kept;
+    struct dev_source source = {0};
     struct pfs_dev_branch previous;
     int err = find_to_reset(c);
 
@@ -189,7 +191,11 @@ static int reset(struct dev_call *c)
         return err;
     c->db.pins = dev_server_is_pinned(p, branch);
     c->db.applies = true; /* the import may lack a database that the file has gained since */
-    err = dev_branch_replace(p, branch, origin.s, &kept);
+    if (strcmp(origin.s, branch) != 0)
+        err = dev_source_stop(p, origin.s, NULL, &source);
+    if (!err)
+        err = dev_branch_replace(p, branch, origin.s, &kept);
+    err = dev_source_restart(p, &source, err);
     if (!err)
         err = dev_branch_get(p, kept.s, &previous);
     if (err)

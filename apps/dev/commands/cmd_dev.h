@@ -5,6 +5,7 @@
 #include "apps/cli/cmd.h"
 #include "apps/dev/dev_database.h"
 #include "apps/dev/git/dev_git.h"
+#include "base/consent.h"
 
 struct dev_call {
     struct dev_project project;
@@ -14,6 +15,7 @@ struct dev_call {
     /* From the command line. */
     const char *name, *from, *database, *role, *listen, *bindir, *old_bindir;
     uint64_t idle_ns;
+    struct pfs_consent consent;
     bool script, json, history, dry_run;
 
     /* Results, besides target and db. dev_call_end() frees them. */

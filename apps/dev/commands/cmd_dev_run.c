@@ -12,6 +12,7 @@
 #include "apps/dev/commands/cmd_dev.h"
 #include "apps/dev/dev_cleanup.h"
 #include "apps/dev/dev_scratch.h"
+#include "apps/dev/dev_unlogged.h"
 #include "apps/dev/git/dev_origin.h"
 #include "apps/rehearse/commands/rehearsal_command.h"
 #include "base/backoff.h"
@@ -53,7 +54,7 @@ struct run_locks {
     int copy_fd, baseline_fd;
 };
 
-static int start_branch(struct dev_call *c, const char *source, int *lock_fd)
+static int create_branch(struct dev_call *c, const char *source, int *lock_fd)
 {
     struct dev_project *p = &c->project;
     int err = dev_branch_create(p, pfs_dev_branch_of(c->name).s, source);
@@ -68,35 +69,44 @@ static int start_branch(struct dev_call *c, const char *source, int *lock_fd)
     err = dev_lock_take(p->dir.s, dev_run_lock(record->line_id).s, lock_fd);
     if (!err)
         err = dev_project_save(p);
-    if (!err)
-        err = dev_volume_keep_no_history(p, pfs_dev_branch_of(c->name).s);
-    return err ? err : dev_call_start(c);
+    return err ? err : dev_volume_keep_no_history(p, pfs_dev_branch_of(c->name).s);
 }
 
-static int make_copy(struct dev_call *c, int *lock_fd)
+static int make_copy(struct dev_call *c, const struct pfs_consent *consent, int *lock_fd)
 {
-    struct pfs_path source;
+    struct dev_source source = {0};
+    struct pfs_path point;
     int err = dev_project_enter(&c->project);
 
     if (!err)
-        err = find_source(c, &source);
-    return err ? err : start_branch(c, source.s, lock_fd);
+        err = find_source(c, &point);
+    if (!err)
+        err = dev_source_stop(&c->project, point.s, consent, &source);
+    if (!err)
+        err = create_branch(c, point.s, lock_fd);
+    err = dev_source_restart(&c->project, &source, err);
+    return err ? err : dev_call_start(c);
 }
 
 /* While the project is still open: entering it again would remove the copy, since a process doesn't
- * see its own locks. */
-static void make_baseline(struct dev_call *c, struct cmd_rehearsal_copy *copy, int *lock_fd)
+ * see its own locks. The copy's server is stopped if the baseline needs its unlogged tables. */
+static int make_baseline(struct dev_call *c, struct cmd_rehearsal_copy *copy, int *lock_fd)
 {
     const struct pfs_path name = pfs_path("%s-baseline", copy->name);
     const struct dev_database first = c->db;
+    const bool stops = dev_has_unlogged(&c->project, first.branch.s);
+    const int err = stops ? dev_server_stop(&c->project, first.branch.s) : 0;
 
+    if (err)
+        return err;
     c->name = name.s;
-    if (start_branch(c, first.branch.s, lock_fd))
+    if (create_branch(c, first.branch.s, lock_fd) || dev_call_start(c))
         cmd_rehearsal_lacks_baseline(copy);
     else
         copy->baseline = c->db.url;
     c->name = copy->name;
     c->db = first;
+    return stops ? dev_call_start(c) : 0;
 }
 
 /* Let the project's addresses connect the command to the copy, in case its settings are fixed. */
@@ -153,9 +163,9 @@ static int run_on_copy(struct dev_call *c, struct cmd_rehearsal *r, bool has_scr
         c->db.settings = r->allows_foreign_servers ? with_foreign_servers : without_libpq;
     c->db.is_for_rehearsal = r != NULL;
     pfs_cancel_on_signals();
-    err = make_copy(c, &locks->copy_fd);
+    err = make_copy(c, r ? NULL : &c->consent, &locks->copy_fd);
     if (!err && r)
-        make_baseline(c, &copy, &locks->baseline_fd);
+        err = make_baseline(c, &copy, &locks->baseline_fd);
     if (!err && !r)
         err = offer_at_addresses(c, locks->copy_fd);
     if (!err && has_scratch &&
@@ -181,7 +191,7 @@ static int run_on_copy(struct dev_call *c, struct cmd_rehearsal *r, bool has_scr
 static int run(const struct cmd *cmd, int argc, char **argv)
 {
     const struct pfs_path name = pfs_path("run/%012" PRIx64, pfs_random_id() >> 16);
-    struct dev_call c = {.name = name.s, .db.pins = true};
+    struct dev_call c = {.name = name.s, .db.pins = true, .consent.names = "unlogged"};
     struct cmd_rehearsal r = CMD_REHEARSAL_DEFAULTS;
     const bool is_rehearsal = cmd != &cmd_dev_run;
     bool no_scratch = false;
@@ -194,6 +204,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
                                         {"no-scratch", 0, NULL,
                                          "keep new databases in the volume, like the others",
                                          .flag = &no_scratch},
+                                        CMD_IGNORE(&c.consent),
                                         {0}};
     const struct pfs_option of_rehearsal[] = {
         from, CMD_URL_DATABASE(&c.database), CMD_URL_ROLE(&c.role), CMD_REHEARSAL_OPTIONS(&r), {0}};

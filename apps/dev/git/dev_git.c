@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "apps/dev/dev_unlogged.h"
 #include "apps/dev/git/dev_origin.h"
 #include "apps/dev/git/git_origin.h"
 #include "base/json_fields.h"
@@ -130,15 +131,19 @@ static int find_origin(struct dev_project *p, const struct dev_target *t, const 
 int dev_target_provide(struct dev_project *p, struct dev_target *t, const char *from)
 {
     struct pfs_dev_record *record;
+    struct dev_source source = {0};
     struct dev_origin origin;
     int err;
 
     if (t->exists)
         return 0;
     err = find_origin(p, t, from, &origin);
+    if (!err && strcmp(origin.point.s, t->branch.s) != 0) /* a reset stops that one anyway */
+        err = dev_source_stop(p, origin.point.s, NULL, &source);
     if (!err)
         err = *t->visit.s ? provide_for_visit(p, t, origin.point.s)
                           : dev_branch_create(p, t->branch.s, origin.point.s);
+    err = dev_source_restart(p, &source, err);
     if (err)
         return err;
     t->exists = true;
