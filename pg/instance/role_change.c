@@ -106,6 +106,20 @@ static int begin_timeline(const struct pfs_pg_place *p, const char *name, const 
     return err ? pfs_context(err, "beginning a new timeline") : 0;
 }
 
+/* The volume refuses the role to a gateway's database and its descendants (purpose.h), but by then
+ * the former original would have given it up. So that is found out first. */
+static int check_not_of_gateway(const struct pfs_pg_place *p, const json_t *branch)
+{
+    for (const json_t *at = branch; at && !pfs_json_bool(at, "default");
+         at = pfs_pg_place_branch_by_id(p, pfs_json_uint(at, "parent_id"))) {
+        const enum pfs_purpose purpose = pfs_purpose_named(pfs_json_string(at, "purpose"));
+
+        if (purpose == PFS_FOR_DATABASE || purpose == PFS_FOR_MASKED)
+            return pfs_purpose_fail_for_production(pfs_json_string(at, "name"));
+    }
+    return 0;
+}
+
 /* The former original gives up its role first, so that an interruption never leaves two. */
 static int take_role(const struct pfs_pg_place *p, const json_t *branch,
                      const struct pfs_pg_cluster *c)
@@ -113,7 +127,10 @@ static int take_role(const struct pfs_pg_place *p, const json_t *branch,
     const char *name = pfs_json_string(branch, "name");
     json_t *formers = json_array();
     const json_t *former;
-    int err = find_formers(p, c, formers);
+    int err = check_not_of_gateway(p, branch);
+
+    if (!err)
+        err = find_formers(p, c, formers);
     /* Two kinds of cluster need no new timeline here: a restored backup has begun one already, and
      * a standby begins one when it is promoted. */
     const bool has_diverged = (json_array_size(formers) > 0 || !pfs_json_bool(branch, "default")) &&

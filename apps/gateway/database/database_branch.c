@@ -131,6 +131,32 @@ bool pfs_db_is_masked(const struct pfs_db *db)
     return pfs_db_exists(db) && !*db->record.login && (db->record.masked || *db->record.script);
 }
 
+static int set_purpose(const struct pfs_db *db, struct pfs_db_view *view, const char *purpose)
+{
+    const int err = pfs_client_ask_new(
+        view->volume,
+        json_pack("{s:s, s:s, s:s}", "op", "branch.set", "name", db->branch, "purpose", purpose),
+        NULL);
+
+    if (!err)
+        pfs_json_set_text(view->answer, "purpose", purpose);
+    return err;
+}
+
+/* Keep a database without a mask from becoming production. A volume of 0.8 refuses that purpose. */
+static void guard_unmasked(const struct pfs_db *db, struct pfs_db_view *view)
+{
+    const char *database = pfs_purpose_rules(PFS_FOR_DATABASE)->name;
+    const char *user = pfs_purpose_rules(PFS_FOR_USER)->name;
+
+    if (*db->record.login || db->replica ||
+        strcmp(pfs_json_string(view->answer, "purpose"), user) != 0)
+        return;
+    if (set_purpose(db, view, database))
+        pfs_log_debug("db", "the volume hasn't recorded that '%s' is a database: %s",
+                      pfs_db_decode(db->branch).s, pfs_err_message());
+}
+
 void pfs_db_guard(struct pfs_db *db, struct pfs_db_view *view)
 {
     const char *masked = pfs_purpose_rules(PFS_FOR_MASKED)->name;
@@ -138,15 +164,14 @@ void pfs_db_guard(struct pfs_db *db, struct pfs_db_view *view)
 
     db->is_guarded = strcmp(purpose, masked) == 0;
     /* An older version doesn't tell the purpose, and can't record this one. */
-    if (db->is_guarded || !*purpose || !view->id || !pfs_db_is_masked(db))
+    if (db->is_guarded || !*purpose || !view->id)
         return;
-    db->is_guarded = pfs_client_ask_new(view->volume,
-                                        json_pack("{s:s, s:s, s:s}", "op", "branch.set", "name",
-                                                  db->branch, "purpose", masked),
-                                        NULL) == 0;
-    if (db->is_guarded)
-        pfs_json_set_text(view->answer, "purpose", masked);
-    else
+    if (!pfs_db_is_masked(db)) {
+        guard_unmasked(db, view);
+        return;
+    }
+    db->is_guarded = set_purpose(db, view, masked) == 0;
+    if (!db->is_guarded)
         pfs_log_warn("db", "the volume hasn't recorded that database '%s' is masked: %s",
                      pfs_db_decode(db->branch).s, pfs_err_message());
 }

@@ -17,7 +17,8 @@
  * 6. While a call works on a temporary database, it *lends* the real one: other threads may wake
  *    and use the real database, but wait if they want to change its data, its passwords or its
  *    branch.
- * 7. The volume knows which databases are masked, and lets only a gateway replace them.
+ * 7. The volume knows which branches are databases, and keeps their data from becoming
+ *    production's. It lets only a gateway replace the masked ones.
  * 8. A read-only database's server is *admitted* (opened to clients) only if it was started with
  *    PFS_DB_TO_SERVE. Settings change only while no server runs. */
 #ifndef PFS_APPS_GATEWAY_DATABASE_DATABASE_IMPL_H
@@ -194,7 +195,7 @@ uint32_t pfs_db_parent_in(const json_t *answer);
 /* Whether `db` is a non-temporary database that has a mask or descends from a masked state. The
  * caller holds the database or `mu`. */
 bool pfs_db_is_masked(const struct pfs_db *db);
-/* If the database is masked, have the volume record that (rule 7). Each pfs_db_refresh() tries this
+/* Have the volume record the branch's purpose (rule 7). Each pfs_db_refresh() tries this
  * again, so a failure is only logged. */
 void pfs_db_guard(struct pfs_db *db, struct pfs_db_view *view);
 /* Look up the database's branch. If the branch is gone, stop the server and forget the database. */

@@ -179,7 +179,7 @@ static bool may_be_copied(uint32_t branch)
     const struct pfs_catalog *c = pfs_volume_catalog(volume);
     const struct pfs_branch_ref *ref = pfs_catalog_branch(c, branch);
     const bool may = ref && (ref->purpose == PFS_FOR_USER || ref->purpose == PFS_FOR_FOLLOWER ||
-                             ref->purpose == PFS_FOR_MASKED);
+                             ref->purpose == PFS_FOR_MASKED || ref->purpose == PFS_FOR_DATABASE);
 
     pfs_volume_catalog_put(volume, c);
     return may;

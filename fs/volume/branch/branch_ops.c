@@ -195,6 +195,8 @@ static int check_promote(const struct pfs_catalog *c, const char *child, const c
         return err;
     if ((err = pfs_purpose_check_not_masked(found))) /* the parent could be kept under its name */
         return err;
+    if ((err = pfs_purpose_check_replacement(c, (*parent)->id, found->id)))
+        return err;
     if ((*parent)->capacity_bytes && found->capacity_bytes > (*parent)->capacity_bytes)
         return pfs_fail(PFS_EINVAL,
                         "branch '%s' would get its parent's smaller capacity, and might be full; "
@@ -384,6 +386,8 @@ static int check_reset(const struct pfs_catalog *c, const char *name, const char
     if (old->protect)
         return pfs_fail(PFS_EBUSY, "branch '%s' is protected", name);
     if (!is_by_gateway(c, old, to) && (err = pfs_purpose_check_unpinned(old)))
+        return err;
+    if ((err = pfs_purpose_check_replacement(c, old->id, to->branch)))
         return err;
     if (to->adopt && !retired_name) /* that branch may be its child; discarding checks that */
         return 0;

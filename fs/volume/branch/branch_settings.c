@@ -52,6 +52,8 @@ int pfs_branch_set(struct pfs_volume *vol, const char *name, unsigned what,
     if (!err && (what & PFS_BRANCH_SET_EXPIRES) && in->expires_ns &&
         found->id == draft.default_branch)
         err = pfs_fail(PFS_EINVAL, "'%s' is the default branch, so it can't expire", name);
+    if (!err && (what & PFS_BRANCH_SET_ROLE) && in->role == PFS_NAMED_ORIGINAL)
+        err = pfs_purpose_check_for_production(&draft, found->id);
     if (!err) {
         ref = pfs_catalog_edit_branch(&draft, found->id);
         if (what & PFS_BRANCH_SET_PROTECT)

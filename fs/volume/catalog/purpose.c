@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/path.h"
+#include "fs/volume/catalog/branch_role.h"
 #include "fs/volume/catalog/catalog.h"
 
 #define FOLLOWS                                                                                    \
@@ -24,6 +25,7 @@ static const struct pfs_purpose_rules table[PFS_PURPOSES] = {
     [PFS_FOR_CACHE]    = {"cache",    PFS_CLASS_COPY,    true,  false, false, false, TEMPORARY},
     [PFS_FOR_MASKED]   = {"masked",   PFS_CLASS_COPY,    true,  true,  true,  false, MASKED},
     [PFS_FOR_UNSENT]   = {"unsent",   PFS_CLASS_REPAIR,  false, false, false, true,  NULL},
+    [PFS_FOR_DATABASE] = {"database", PFS_CLASS_COPY,    true,  true,  true,  false, NULL},
 };
 /* clang-format on */
 
@@ -61,6 +63,46 @@ int pfs_purpose_check_not_masked(const struct pfs_branch_ref *ref)
                     "branch '%s' " MASKED ". To refresh it: pagefs db reset %s (add --to POINT for "
                     "another state)",
                     ref->name, pfs_shell_word(ref->name).s);
+}
+
+int pfs_purpose_fail_for_production(const char *database)
+{
+    return pfs_fail(
+        PFS_EBUSY,
+        "'%s' is a gateway's database, whose owners, privileges and event triggers were changed, "
+        "so its data can't become production's. Run your migration on production, or on a branch "
+        "of it (or, if no gateway serves the database any more: pagefs branch set %s --purpose "
+        "user --force)",
+        database, pfs_shell_word(database).s);
+}
+
+static bool is_in_default_lineage(const struct pfs_catalog *c, uint32_t id)
+{
+    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, c->default_branch);
+
+    while (ref && ref->id != id)
+        ref = pfs_catalog_branch(c, ref->parent);
+    return ref != NULL;
+}
+
+/* A database from which production descends already is no obstacle, so that production can always
+ * return to its own past. */
+int pfs_purpose_check_for_production(const struct pfs_catalog *c, uint32_t id)
+{
+    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, id);
+
+    while (ref && ref->purpose != PFS_FOR_DATABASE && ref->purpose != PFS_FOR_MASKED)
+        ref = pfs_catalog_branch(c, ref->parent);
+    if (!ref || is_in_default_lineage(c, ref->id))
+        return 0;
+    return pfs_purpose_fail_for_production(ref->name);
+}
+
+int pfs_purpose_check_replacement(const struct pfs_catalog *c, uint32_t replaced, uint32_t source)
+{
+    if (replaced != c->default_branch && !pfs_catalog_role(c, replaced).is_original)
+        return 0;
+    return pfs_purpose_check_for_production(c, source);
 }
 
 int pfs_purpose_check_change(const struct pfs_branch_ref *ref, enum pfs_purpose to)

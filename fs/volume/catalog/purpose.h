@@ -5,10 +5,12 @@
 #define PFS_FS_VOLUME_CATALOG_PURPOSE_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #include "base/err.h"
 
 struct pfs_branch_ref;
+struct pfs_catalog;
 
 enum pfs_purpose {
     PFS_FOR_USER,
@@ -20,6 +22,7 @@ enum pfs_purpose {
     PFS_FOR_CACHE,    /* a recovered state, from which copies start faster */
     PFS_FOR_MASKED,   /* a gateway's database that has a mask, or descends from a masked state */
     PFS_FOR_UNSENT,   /* writes that a machine hadn't uploaded when it was replaced (unsent.h) */
+    PFS_FOR_DATABASE, /* a gateway's database that isn't masked */
     PFS_PURPOSES,
 };
 
@@ -61,6 +64,14 @@ int pfs_purpose_check_unpinned(const struct pfs_branch_ref *ref) PFS_MUST_USE;
 /* Check that a branch isn't a masked database, since only its gateway may reassign or remove the
  * name of such a branch. Errors: PFS_EBUSY. */
 int pfs_purpose_check_not_masked(const struct pfs_branch_ref *ref) PFS_MUST_USE;
+/* Check that a branch's data may become production's. That of a gateway's database may not, nor
+ * that of a branch which descends from one. Errors: PFS_EBUSY. */
+int pfs_purpose_check_for_production(const struct pfs_catalog *c, uint32_t id) PFS_MUST_USE;
+/* Fail with that check's error. database: the name of the gateway's branch. */
+int pfs_purpose_fail_for_production(const char *database) PFS_MUST_USE;
+/* Make that check for `source`, if `replaced` is the default branch or holds an original. */
+int pfs_purpose_check_replacement(const struct pfs_catalog *c, uint32_t replaced,
+                                  uint32_t source) PFS_MUST_USE;
 /* Check that a branch may get this purpose without force. Errors: PFS_EBUSY. */
 int pfs_purpose_check_change(const struct pfs_branch_ref *ref, enum pfs_purpose to) PFS_MUST_USE;
 

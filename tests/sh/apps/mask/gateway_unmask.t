@@ -78,11 +78,23 @@ refused job branch reset job --to main
 fails 3 'database is masked' 'a new copy checks printed SQL, too' \
     feed "$(pagefs db url job)" -f "$T/undo.sql"
 quietly pagefs db create plain
-outputs 'a database without a mask is an ordinary branch' user of_branch plain purpose
+quietly branch create of-plain --from plain
+for words in 'branch reset main --to plain' 'branch set plain --original' \
+    'branch reset main --to of-plain' 'branch reset main --to lax' 'pg start of-plain --original'; do
+    # shellcheck disable=SC2086 # several words
+    fails 1 "gateway's database.*can't become production's" "refused: $words" pagefs -V "$m" $words
+done
+outputs '... and production keeps its role' original of_branch main role
+ok 'a copy may be reset to a database' branch reset of-plain --to plain --discard
+quietly branch delete of-plain
 quietly pagefs db reset plain --to masked
 refused plain branch reset plain --to main
 ok 'a masked database can be deleted' pagefs db delete job
+quietly pagefs db create trial
 ok 'the gateway ends' gateway_stop
+fails 1 "gateway's database" "a database without a mask can't be promoted" branch promote trial
 quietly branch set plain --purpose user --force
 outputs '--force makes a branch ordinary' user of_branch plain purpose
+quietly branch set trial --purpose user --force
+ok '... and then it can be promoted' branch promote trial
 done_testing
