@@ -23,6 +23,11 @@ facts() { # rows by a scan and by the index, those in the tablespace, and the ti
         pg_stop "$m/data"
 }
 
+quietly pagefs branch create copy --from running
+tells 0 'unlogged tables are empty.*: postgres.public.far, postgres.public.near' \
+    'a copy of a running server names them' pagefs pg start copy -p "$port"
+quietly pagefs pg stop copy && quietly pagefs branch delete copy
+
 json '[.new_timeline, .keeps_unlogged]' '[true,true]' 'a restore to a stopped server' \
     pagefs branch restore main --to stopped -j
 outputs '... keeps them, on a new timeline' $'1000\n1000|1|2' facts
