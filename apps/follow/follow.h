@@ -207,9 +207,10 @@ int pfs_follow_copy(struct pfs_follow *f, const struct pfs_follow_options *o,
 int pfs_follow_set_up(struct pfs_follow *f, const struct pfs_follow_options *order) PFS_MUST_USE;
 /* Stop following for good. force: even if the source can't be cleaned up. */
 int pfs_follow_end(struct pfs_follow *f, bool force) PFS_MUST_USE;
-/* Make a streaming follower the original, if it has all commits of its stopped source. */
+/* Make a streaming follower the original, if it has all commits of its stopped source.
+ * consent: for the obstacles `slots` and `unlogged`. */
 int pfs_follow_promote(struct pfs_follow *f, const struct pfs_pg_options *o,
-                       struct pfs_pg_started *out) PFS_MUST_USE;
+                       struct pfs_consent *consent, struct pfs_pg_started *out) PFS_MUST_USE;
 
 /* --- follow_agent.c --------------------------------------------------------------------------- */
 

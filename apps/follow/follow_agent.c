@@ -61,6 +61,7 @@ struct agent {
     uint64_t turn_ns; /* when this turn began */
     uint64_t read_ms; /* when the subscriber last completed a round */
     uint64_t watched_ms, asked_ms;
+    struct pfs_path logical_slots;    /* as in the report */
     struct pfs_path missing_standbys; /* for which the source holds back its changes */
 
     struct pfs_error locks_full; /* in the source's lock table */
@@ -164,6 +165,7 @@ static void report(const struct agent *a)
     r.as_of_ns = a->mark.as_of_ns;
     r.fresh_ns = pfs_max64(a->progress.fresh_ns, a->mark.as_of_ns);
     r.source_lsn = a->progress.seen.lsn;
+    PFS_SET_TEXT(r.logical_slots, a->logical_slots.s);
     r.has_begun = a->has_begun;
     r.has_seen_primary = a->progress.has_seen_primary;
     r.needs_resync = a->needs_user;
@@ -256,6 +258,18 @@ static void unfence_source(struct agent *a)
     a->unfence_at_ms = pfs_mono_ms() + UNFENCE_MS;
 }
 
+/* A promotion must know them, and can't ask the source, which has stopped by then. */
+static int note_logical_slots(struct agent *a)
+{
+    static const char sql[] = "select string_agg(slot_name, ', ' order by slot_name) from "
+                              "pg_replication_slots where slot_type = 'logical' and not temporary";
+    const int err = pfs_pg_sql_run(a->source, sql, 0, NULL);
+
+    if (!err)
+        a->logical_slots = pfs_path("%s", pfs_pg_sql_value(a->source, 0, 0));
+    return err;
+}
+
 static int ask_source(struct agent *a)
 {
     int err = a->source ? 0 : connect_source(a);
@@ -263,6 +277,7 @@ static int ask_source(struct agent *a)
     if (!err)
         unfence_source(a);
     if (err || (err = pfs_follow_keep_slot(a->f, a->source, &a->slot)) ||
+        (a->f->kind == PFS_FOLLOW_STREAMING && (err = note_logical_slots(a))) ||
         (err = pfs_pg_sql_run(a->source, pfs_source_position_sql, 0, NULL)))
         return err;
     const enum pfs_follow_source_state state =

@@ -1,4 +1,5 @@
 /* Sets up a follower, resynchronizes it with a new copy, and stops following. */
+#include <glob.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -444,8 +445,40 @@ static int check_promotion(const struct pfs_follow *f, const struct pfs_pg_optio
                      "the source, wait until `pagefs status` shows no problem, and stop it again");
 }
 
+/* Of an unlogged relation, a standby has only the file `_init`. */
+static bool has_unlogged_relations(const struct pfs_pg_cluster *c)
+{
+    glob_t found = {0};
+
+    (void)glob(pfs_path("%s/base/*/*_init", c->data).s, GLOB_NOSORT, NULL, &found);
+    (void)glob(pfs_path("%s/pg_tblspc/*/*/*/*_init", c->data).s, GLOB_NOSORT | GLOB_APPEND, NULL,
+               &found);
+    const bool has_any = found.gl_pathc > 0;
+
+    globfree(&found);
+    return has_any;
+}
+
+/* The source has stopped, so its slots are those that the agent has last seen. */
+static int check_unreplicated(const struct pfs_follow *f, const struct pfs_pg_cluster *c,
+                              struct pfs_consent *consent)
+{
+    static const char advice[] = "To keep them, move the source with `pagefs import`";
+    const struct pfs_follow_report report = pfs_follow_report_read(f->place.volume);
+
+    if (*report.logical_slots)
+        pfs_consent_report(consent, "slots",
+                           "the source's logical replication slots would be lost, with the changes "
+                           "that their consumers haven't read: %s. %s",
+                           report.logical_slots, advice);
+    if (has_unlogged_relations(c))
+        pfs_consent_report(consent, "unlogged",
+                           "the rows of the source's unlogged tables would be lost. %s", advice);
+    return pfs_consent_check(consent);
+}
+
 int pfs_follow_promote(struct pfs_follow *f, const struct pfs_pg_options *o,
-                       struct pfs_pg_started *out)
+                       struct pfs_consent *consent, struct pfs_pg_started *out)
 {
     struct pfs_pg_options start = *o;
     struct pfs_pg_cluster c;
@@ -453,7 +486,8 @@ int pfs_follow_promote(struct pfs_follow *f, const struct pfs_pg_options *o,
 
     pfs_follow_clear_environment();
     if ((err = pfs_follow_mount(f)) || (err = check_promotion(f, o, &c)) ||
-        (err = check_complete(f, &c)) || (err = pfs_follow_pause(f)))
+        (err = check_complete(f, &c)) || (err = check_unreplicated(f, &c, consent)) ||
+        (err = pfs_follow_pause(f)))
         return err;
     if ((err = check_complete(f, &c)))
         return pfs_context(err, "it is paused, until `pagefs follow %s`", f->dir.s);
@@ -461,8 +495,8 @@ int pfs_follow_promote(struct pfs_follow *f, const struct pfs_pg_options *o,
     if ((err = pfs_pg_mark_write(&c, PFS_PG_MARK_REPLICA, f->branch.s)) ||
         (err = pfs_follow_unmark(f)) || (err = pfs_follow_remove(f)))
         return err;
-    pfs_notice("Make sure that nothing starts the source again. Unlogged tables are empty here, "
-               "and replication slots are missing.");
+    pfs_notice("Make sure that nothing starts the source again. Its standbys need new replication "
+               "slots here.");
     start.original = true;
     start.pgdata = "data";
     start.bindir = o->bindir ? o->bindir : pfs_follow_bindir(f);

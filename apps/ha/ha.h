@@ -5,6 +5,7 @@
 #define PFS_APPS_HA_HA_H
 
 #include "apps/cli/managers.h"
+#include "base/consent.h"
 #include "consensus/link/conn.h"
 #include "fs/client/compute_mount.h"
 #include "fs/serve/served_volume.h"
@@ -82,8 +83,9 @@ bool pfs_ha_has_role(const json_t *status, const char *role);
 bool pfs_ha_has_handed_over(const json_t *status);
 /* Have the primary on this host step down, or, with `here`, this host take over. Waits until that
  * is done. *out: the agent's status, as for pfs_ha_status(). Errors: PFS_EAGAIN it isn't possible
- * now. */
-int pfs_ha_switch_over(const struct pfs_ha *ha, bool here, json_t **out) PFS_MUST_USE;
+ * now; PFS_EPERM the obstacle `unlogged`, which is only checked without `here`. */
+int pfs_ha_switch_over(const struct pfs_ha *ha, bool here, struct pfs_consent *consent,
+                       json_t **out) PFS_MUST_USE;
 
 /* ha_restart.c. On the primary's host: restart all servers with the present configuration.
  * *out: the agent's status, as for pfs_ha_status(). Errors: PFS_EINVAL this isn't the primary, or

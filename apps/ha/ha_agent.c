@@ -228,7 +228,7 @@ static int succeed(struct pfs_agent *a)
     pfs_pg_sql_close(&a->hold);
     err = pfs_pg_succession_run(&s);
     if (s.declined) {
-        err = take_instead(a, "copying the WAL of the replication slots would take longer");
+        err = take_instead(a, pfs_err_message());
         pfs_compute_end(s.fence, SIGKILL);
         pfs_pg_succession_clean(ha->dir.s);
         return err;

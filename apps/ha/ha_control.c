@@ -7,6 +7,7 @@
 
 #include "apps/ha/ha.h"
 #include "apps/ha/pending_settings.h"
+#include "apps/ha/unlogged_rows.h"
 #include "base/clock.h"
 #include "base/detach.h"
 #include "base/json.h"
@@ -174,6 +175,16 @@ static int check_config(void *status, const char *root, const char *relative,
     return err ? err : check_synchrony(&c, server, status);
 }
 
+static int check_unlogged(void *consent, const char *root, const char *relative,
+                          const struct pfs_pg_server *server)
+{
+    struct pfs_pg_cluster c;
+    const int err = pfs_pg_cluster_find(root, relative, &c);
+
+    (void)server;
+    return err ? err : pfs_ha_check_unlogged(&c, consent);
+}
+
 /* Whether there is another host can't be checked: one without a standby is seen by nobody. If none
  * takes over, the agent starts the server here again. */
 static int check_step_down(const struct pfs_ha *ha, const json_t *status)
@@ -212,7 +223,8 @@ static int check_step_up(void *status, const char *root, const char *relative,
                        "the primary keeps running, since this host can't take over");
 }
 
-int pfs_ha_switch_over(const struct pfs_ha *ha, bool here, json_t **out)
+int pfs_ha_switch_over(const struct pfs_ha *ha, bool here, struct pfs_consent *consent,
+                       json_t **out)
 {
     int err = pfs_ha_status(ha, out);
     const json_t *status = *out;
@@ -230,6 +242,8 @@ int pfs_ha_switch_over(const struct pfs_ha *ha, bool here, json_t **out)
         err = pfs_fail(PFS_EAGAIN, "this host isn't ready: %s", pfs_json_string(status, "problem"));
     if (!err && primary && !here)
         err = check_step_down(ha, status);
+    if (!err && primary && !here)
+        err = pfs_pg_servers_each(ha->dir.s, NULL, check_unlogged, consent);
     if (!err && here && pfs_json_bool(status, "streaming"))
         err = pfs_pg_servers_each(ha->dir.s, NULL, check_step_up, *out);
     if (!err && primary != here) {

@@ -4,7 +4,9 @@
 #include <sys/stat.h>
 
 #include "apps/cli/managers.h"
+#include "apps/ha/unlogged_rows.h"
 #include "base/clock.h"
+#include "base/json.h"
 #include "base/notice.h"
 #include "fs/client/locate.h"
 #include "fs/client/open_files.h"
@@ -31,6 +33,7 @@
 struct promotion {
     struct pfs_pg_place *place;
     const struct pfs_pg_options *options;
+    struct pfs_consent *consent;
     const char *name;     /* of the replica's branch */
     struct pfs_path of;   /* and of the primary's */
     struct pfs_path root; /* of the replica's branch */
@@ -44,6 +47,7 @@ struct promotion {
     uint32_t primary_id;
     struct pfs_pg_outage old; /* port 0: no primary runs */
     bool is_prepared;         /* as in struct pfs_pg_handover */
+    struct pfs_pg_carried carried;
 };
 
 /* --- while the primary runs ------------------------------------------------------------------- */
@@ -230,6 +234,30 @@ static int prepare_slots(struct promotion *pr)
     return err;
 }
 
+/* A crash has emptied them already. */
+static int check_unlogged_of_stopped(const struct promotion *pr)
+{
+    struct pfs_pg_control control;
+
+    if (pfs_pg_cluster_control(&pr->primary, PFS_PG_CONTROL_HEAD, &control) ||
+        control.state != PFS_PG_SHUT_DOWN)
+        return 0;
+    return pfs_ha_check_unlogged(&pr->primary, pr->consent);
+}
+
+/* Copy the files beside the cluster now, so that the outage only has to copy later changes. */
+static int prepare_files(struct promotion *pr)
+{
+    const struct pfs_pg_succession s = {.volume = pr->place->volume,
+                                        .root = pr->root.s,
+                                        .replica = &pr->replica,
+                                        .carried = &pr->carried,
+                                        .consent = pr->consent};
+    const char *state = *pr->url.s ? basename(pr->primary_root.s) : pr->of.s;
+
+    return pfs_pg_succession_carry(&s, state, pr->primary_root.s);
+}
+
 static int check_all(struct promotion *pr)
 {
     const bool is_here = !*pr->url.s;
@@ -237,6 +265,8 @@ static int check_all(struct promotion *pr)
 
     if (!err)
         err = check_synchrony(pr);
+    if (!err)
+        err = pfs_ha_check_unlogged(&pr->primary, pr->consent);
     if (!err && is_here)
         err = pfs_check_open_files(pr->primary_root.s, pr->of.s, &pr->old.pid, 1);
     /* This shortens the outage, and removes the WAL that the shutdown would, so that the check sees
@@ -250,6 +280,8 @@ static int check_all(struct promotion *pr)
         (void)!pfs_pg_sql_once(&pr->replica, &pr->standby, "checkpoint", NULL, 0);
     if (!err)
         err = prepare_slots(pr);
+    if (!err)
+        err = prepare_files(pr);
     return err ? pfs_context(err, "the primary keeps running, since the replica can't take over")
                : 0;
 }
@@ -325,7 +357,7 @@ static int start_old(const struct promotion *pr, const struct pfs_pg_succession 
     return start_again(pr, &pr->old);
 }
 
-static int take_over(const struct promotion *pr)
+static int take_over(struct promotion *pr)
 {
     const struct pfs_path log = pfs_path("%s/fence.log", pr->place->volume);
     struct pfs_compute fence = {0};
@@ -338,6 +370,8 @@ static int take_over(const struct promotion *pr)
                                   .fence = &fence,
                                   .fence_log = log.s,
                                   .patience_ms = PATIENCE_MS,
+                                  .carried = &pr->carried,
+                                  .consent = pr->consent,
                                   .is_prepared = pr->is_prepared};
     const int err = pfs_pg_succession_run(&s);
     const struct pfs_path why = pfs_path("%s", pfs_err_message());
@@ -353,6 +387,37 @@ static int take_over(const struct promotion *pr)
                     "the primary has stopped, but the replica can't take over; `pagefs pg start "
                     "%s` restarts it without data loss: %s",
                     pr->of.s, why.s);
+}
+
+/* Nothing fences a branch on this mount, so programs could write files there until the rename. */
+static int carry_late_changes(struct promotion *pr)
+{
+    struct pfs_pg_cluster successor;
+    struct pfs_path root, old_root;
+    int err = pfs_pg_place_refresh(pr->place);
+    const struct pfs_path old = pfs_path(
+        "%s", pfs_json_string(pfs_pg_place_branch_by_id(pr->place, pr->primary_id), "name"));
+
+    if (!err)
+        err = pfs_pg_place_root(pr->place, old.s, &old_root);
+    if (!err)
+        err = pfs_pg_place_root(pr->place, pr->of.s, &root);
+    if (!err)
+        err = pfs_pg_cluster_find(root.s, pr->pgdata, &successor);
+    if (!err)
+        err = pfs_pg_other_files_carry(&(struct pfs_pg_carry){.volume = pr->place->volume,
+                                                              .primary = old.s,
+                                                              .primary_root = old_root.s,
+                                                              .successor = &successor,
+                                                              .successor_root = root.s,
+                                                              .carried = &pr->carried,
+                                                              .is_late = true});
+    if (!err || pfs_consent_has(pr->consent, "files"))
+        return 0;
+    pfs_notice("%s lacks changes to files that were written during the promotion. They are in "
+               "branch %s, until that expires: %s",
+               pr->of.s, old.s, pfs_err_message());
+    return err;
 }
 
 /* There is no way back now. If the user's options are in the way, it starts without them. */
@@ -438,17 +503,17 @@ static void report_lost_settings(const struct promotion *pr, const struct pfs_pg
 }
 
 int pfs_pg_promote(struct pfs_pg_place *p, const char *name, const struct pfs_pg_options *o,
-                   struct pfs_pg_started *out)
+                   struct pfs_consent *consent, struct pfs_pg_started *out, bool *lacks_files)
 {
-    struct promotion pr = {.place = p, .options = o, .name = name};
+    struct promotion pr = {.place = p, .options = o, .consent = consent, .name = name};
     struct pfs_pg_settings kept = {0};
     int err = find_replica(&pr);
     const bool has_name = strcmp(name, pr.of.s) == 0; /* an earlier attempt came that far */
 
     if (!err && !has_name)
         err = find_primary(&pr);
-    if (!err && pr.old.port)
-        err = check_all(&pr);
+    if (!err && !has_name)
+        err = pr.old.port ? check_all(&pr) : check_unlogged_of_stopped(&pr);
     if (!err)
         err = keep_promises(&pr, &kept);
     if (!err)
@@ -457,6 +522,7 @@ int pfs_pg_promote(struct pfs_pg_place *p, const char *name, const struct pfs_pg
         pfs_pg_outage_begin();
     if (!err && !has_name)
         err = take_over(&pr);
+    *lacks_files = !err && !*pr.url.s && *pr.carried.primary && carry_late_changes(&pr) != 0;
     if (!err)
         err = start_new(&pr, &kept, out);
     pfs_pg_outage_end();

@@ -118,11 +118,13 @@ struct job {
     const char *branch;
     struct pfs_pg_renewal_options renewal;
     struct pfs_pg_started started;
+    bool is_incomplete;
 };
 
 static int run_on_branch(const struct cmd *cmd, int argc, char **argv, int (*work)(struct job *j))
 {
-    struct job j = {.o.pg.needs = pfs_pg_user_needs(getenv("PAGEFS_DELEGATED") != NULL)};
+    struct job j = {.o.pg.needs = pfs_pg_user_needs(getenv("PAGEFS_DELEGATED") != NULL),
+                    .o.consent.names = "files,slots,unlogged"}; /* only `pg promote` has --ignore */
     struct pfs_path branch = {""};
     int code = cmd_pg_read_options(cmd, argc, argv, 1, &j.o);
 
@@ -140,7 +142,7 @@ static int run_on_branch(const struct cmd *cmd, int argc, char **argv, int (*wor
             branch = cmd_stored_name(j.place.volume, argv[optind]);
         j.branch = branch.s;
         if (is_open && work(&j) == 0)
-            code = CMD_OK;
+            code = j.is_incomplete ? CMD_INCOMPLETE : CMD_OK;
         else if (pfs_pg_place_is_elsewhere(&j.place))
             code = advise_mount(j.place.volume, argc, argv);
         else
@@ -270,7 +272,8 @@ static int promote_replica(struct job *j)
     int hold, err = pfs_pg_replica_renewal_hold(&j->place, j->branch, &hold);
 
     if (!err)
-        err = pfs_pg_promote(&j->place, j->branch, &j->o.pg, &j->started);
+        err = pfs_pg_promote(&j->place, j->branch, &j->o.pg, &j->o.consent, &j->started,
+                             &j->is_incomplete);
     pfs_close_quietly(hold);
     return err;
 }
@@ -284,7 +287,7 @@ static int promote(struct job *j)
     if (!*dir.s)
         return promote_replica(j);
     if (!(err = pfs_follow_open(dir.s, false, &f)))
-        err = pfs_follow_promote(&f, &j->o.pg, &j->started);
+        err = pfs_follow_promote(&f, &j->o.pg, &j->o.consent, &j->started);
     pfs_follow_close(&f);
     return err;
 }
@@ -301,16 +304,20 @@ const struct cmd cmd_pg_promote = {
     .help = "Fence the primary, wherever it runs, and give the standby on the branch REPLICA\n"
             "the WAL that it hasn't received, out of the volume. Its branch then gets the\n"
             "name of the primary's, and its server is started again there as the primary, on\n"
-            "the same port. It has the primary's replication slots. The old branch is kept as\n"
-            "NAME-DATE for as long as history is.\n"
+            "the same port. It has the primary's replication slots, and the files beside the\n"
+            "cluster. The old branch is kept as NAME-DATE for as long as history is.\n"
             "\n"
             "A running primary is only stopped once the replica has replayed what it has\n"
             "received, and nothing else is in the way. If the replica fails even so, it is\n"
             "started again.\n"
             "\n"
-            "REPLICA may be the branch of `pagefs follow`, once you have stopped its source.\n",
-    .exit_codes = "0 it is the primary and accepts commits, 1 it doesn't, 2 wrong usage",
-    .shared_options = "volume pgdata pg-bindir set port",
+            "REPLICA may be the branch of `pagefs follow`, once you have stopped its source.\n"
+            "\n"
+            "Obstacles: unlogged (such tables would be emptied), slots (a follower lacks its\n"
+            "source's logical slots), files (those beside the cluster can't be copied).\n",
+    .exit_codes = "0 it is the primary and accepts commits, 1 it doesn't, 2 wrong usage, 4 it is, "
+                  "but a file that was written meanwhile is only on the old branch",
+    .shared_options = "volume pgdata pg-bindir set port ignore",
     .run = run_promote,
 };
 

@@ -18,25 +18,16 @@
 #define STALE_NS (120 * PFS_NS_PER_S) /* longer than an agent waits for its source */
 
 #define FIELD(member) PFS_JSON_FIELD(struct pfs_follow_report, member)
-static const struct pfs_json_field fields[] = {FIELD(kind),
-                                               FIELD(dir),
-                                               FIELD(branch),
-                                               FIELD(source),
-                                               FIELD(problem),
-                                               FIELD(pid),
-                                               FIELD(turn_ns),
-                                               FIELD(checked_ns),
-                                               FIELD(as_of_ns),
-                                               FIELD(fresh_ns),
-                                               FIELD(source_lsn),
-                                               FIELD(has_begun),
-                                               FIELD(has_seen_primary),
-                                               FIELD(needs_resync),
-                                               FIELD(gaps),
-                                               FIELD(n_gaps),
-                                               FIELD(is_streaming),
-                                               FIELD(is_copying),
-                                               {0}};
+static const struct pfs_json_field fields[] = {FIELD(kind),         FIELD(dir),
+                                               FIELD(branch),       FIELD(source),
+                                               FIELD(problem),      FIELD(pid),
+                                               FIELD(turn_ns),      FIELD(checked_ns),
+                                               FIELD(as_of_ns),     FIELD(fresh_ns),
+                                               FIELD(source_lsn),   FIELD(logical_slots),
+                                               FIELD(has_begun),    FIELD(has_seen_primary),
+                                               FIELD(needs_resync), FIELD(gaps),
+                                               FIELD(n_gaps),       FIELD(is_streaming),
+                                               FIELD(is_copying),   {0}};
 
 void pfs_follow_report_write(const char *volume, const struct pfs_follow_report *report)
 {

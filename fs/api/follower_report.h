@@ -21,8 +21,9 @@ struct pfs_follow_report {
     uint64_t as_of_ns;            /* the branch has the source's commits until then */
     uint64_t fresh_ns;            /* like as_of_ns, but by the agent's clock */
     uint64_t source_lsn;
-    char gaps[1024]; /* what may differ from the source (pg/policy/follower_gaps.h) */
-    uint64_t n_gaps; /* number of gaps, excluding objects that are only copied once */
+    char logical_slots[512]; /* of a streaming follower's source: their names, with commas */
+    char gaps[1024];         /* what may differ from the source (pg/policy/follower_gaps.h) */
+    uint64_t n_gaps;         /* number of gaps, excluding objects that are only copied once */
     bool has_begun, has_seen_primary, is_streaming;
     bool is_copying;   /* the agent is copying, and doesn't report until it has finished */
     bool needs_resync; /* the problem persists until the user acts */

@@ -53,6 +53,8 @@
 #define PFS_SEAL_NAME      "pagefs.heir"
 #define PFS_PG_SLOTS_STAGE "pagefs.slots.d" /* logical slots, for after a promotion */
 #define PFS_PG_SLOTS_MARK  "pagefs.slots"   /* pagefs.slots.d is complete */
+/* Files beside the cluster were copied to this replica (pg/replica/other_files.h). */
+#define PFS_PG_CARRIED_MARK "pagefs.carried"
 /* The major versions of Postgres on a standby's host. */
 #define PFS_PG_PROGRAMS_MARK "pagefs.programs"
 #define PFS_PG_PERMIT_MARK   "pagefs.permit"  /* whether a standby may be renewed */

@@ -8,6 +8,7 @@
 #include "base/beneath.h"
 #include "base/cancel.h"
 #include "base/failpoint.h"
+#include "base/human_text.h"
 #include "base/json.h"
 #include "base/notice.h"
 #include "fs/client/client.h"
@@ -19,6 +20,7 @@
 #include "pg/copy/temp_lifecycle.h"
 #include "pg/instance/systemd_unit.h"
 #include "pg/replica/config_files.h"
+#include "pg/replica/other_files.h"
 #include "pg/replica/renewal_due.h"
 #include "pg/replica/renewal_ready.h"
 
@@ -182,6 +184,20 @@ static int note_how_it_runs(struct renewal *r)
     return err;
 }
 
+/* The old branch is deleted, with all that users have written there. */
+static int check_no_own_files(const struct renewal *r, const char *root)
+{
+    struct pfs_path path;
+    const int err = pfs_pg_other_files_find_own(r->place->volume, &r->old->cluster, root, &path);
+
+    if (err || !*path.s)
+        return err;
+    return pfs_fail(PFS_EBUSY,
+                    "files that were written on its branch, such as %s, would be lost: move them "
+                    "elsewhere",
+                    pfs_shown(path.s));
+}
+
 static int check_can_stop(const struct renewal *r)
 {
     const struct pfs_pg_replica *old = r->old;
@@ -190,7 +206,7 @@ static int check_can_stop(const struct renewal *r)
 
     if (!err)
         err = pfs_check_open_files(root.s, old->name.s, &r->was.pid, r->was.pid != 0);
-    if (err || r->is_upgrade)
+    if (err || r->is_upgrade || (err = check_no_own_files(r, root.s)))
         return err;
     if (!*r->was.unit && pfs_pg_unit_depends_on(r->was.pid))
         return pfs_fail(PFS_EBUSY, "it runs in a systemd service that pagefs can't start again");

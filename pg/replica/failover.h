@@ -6,7 +6,8 @@
  * the only lock that is needed. A *succession* moves the name to a standby's branch, the successor:
  *
  *     FENCE      become the writer of the primary's branch: its WAL ends here
- *     CATCH_UP   the successor gets the rest of that WAL, durably, and replays it
+ *     CATCH_UP   the successor durably gets the rest of that WAL, which it replays, and the files
+ *                beside the cluster
  *     SEAL       record the successor in the primary's branch, in the same term as FENCE
  *     RENAME     the catalog gives the name to the successor
  *

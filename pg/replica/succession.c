@@ -17,6 +17,9 @@
 #include "pg/replica/failover.h"
 #include "pg/replica/pg_replica.h"
 
+/* With more other files to copy than this, a recovery on the primary's branch is likely faster. */
+#define CARRY_LIMIT_BYTES (64 << 20)
+
 struct run {
     struct pfs_pg_succession *s;
     struct pfs_path root; /* of the fenced branch */
@@ -119,6 +122,36 @@ static int fence(struct run *r)
 
 /* --- the other steps -------------------------------------------------------------------------- */
 
+int pfs_pg_succession_carry(const struct pfs_pg_succession *s, const char *state, const char *root)
+{
+    const struct pfs_pg_carry carry = {.volume = s->volume,
+                                       .primary = state,
+                                       .primary_root = root,
+                                       .successor = s->replica,
+                                       .successor_root = s->root,
+                                       .carried = s->carried,
+                                       .limit_bytes = s->may_decline ? CARRY_LIMIT_BYTES : 0,
+                                       .stuck_ms = s->stuck_ms};
+
+    if (pfs_pg_other_files_carry(&carry) == 0)
+        return 0;
+    return pfs_consent_require(s->consent, "files",
+                               "files beside the cluster can't be copied to the replica's branch, "
+                               "so their changes would be lost: %s",
+                               pfs_err_message());
+}
+
+/* Unless we have lost the fenced branch, it can still be used in the standby's place. */
+static int carry_other_files(const struct run *r)
+{
+    struct pfs_pg_succession *s = r->s;
+    const int err = pfs_pg_succession_carry(s, s->name, r->root.s);
+
+    s->unfit = err && pfs_client_branch_id(r->root.s) != 0;
+    s->declined = s->unfit && s->may_decline;
+    return err;
+}
+
 static int catch_up(const struct run *r)
 {
     struct pfs_pg_succession *s = r->s;
@@ -134,8 +167,10 @@ static int catch_up(const struct run *r)
     if (!err && !s->own_config)
         err = pfs_pg_slots_stage(&h, &s->declined);
     if (s->declined)
-        return pfs_fail(PFS_EAGAIN, "a replication slot lags far behind");
+        return pfs_fail(PFS_EAGAIN, "copying the WAL of the replication slots would take longer");
     s->unfit = err && pfs_client_branch_id(r->root.s) != 0;
+    if (!err)
+        err = carry_other_files(r);
     return err || s->own_config ? err : pfs_pg_config_hand_down(&r->primary, s->replica);
 }
 
@@ -175,11 +210,21 @@ static int rename_branches(const struct run *r)
     return err;
 }
 
+/* If an earlier attempt has sealed the branch for us, users may have written files there since. */
+static int fence_and_check_seal(struct run *r)
+{
+    const int err = fence(r);
+
+    if (err || strtoul(r->seal.s, NULL, 10) != pfs_client_branch_id(r->s->root))
+        return err;
+    return carry_other_files(r);
+}
+
 static int do_step(struct run *r, enum pfs_succession_step step)
 {
     switch (step) {
     case PFS_SUCCESSION_FENCE:
-        return fence(r);
+        return fence_and_check_seal(r);
     case PFS_SUCCESSION_CATCH_UP:
         return PFS_FAILPOINT("ha-fenced") ? PFS_EIO : catch_up(r);
     case PFS_SUCCESSION_SEAL:

@@ -4,8 +4,10 @@
 #ifndef PFS_PG_REPLICA_SUCCESSION_H
 #define PFS_PG_REPLICA_SUCCESSION_H
 
+#include "base/consent.h"
 #include "fs/client/compute_mount.h"
 #include "pg/cluster/pg_place.h"
+#include "pg/replica/other_files.h"
 
 struct pfs_pg_succession {
     const char *volume; /* the volume's directory on this machine */
@@ -20,6 +22,8 @@ struct pfs_pg_succession {
     const char *fence_log; /* log file of the fencing mount; NULL: our standard error */
     uint64_t patience_ms;  /* how long to wait for the standby */
     bool own_config;       /* the replica gets neither the primary's configuration nor its slots */
+    struct pfs_pg_carried *carried;    /* as in struct pfs_pg_carry */
+    const struct pfs_consent *consent; /* for `files`: other files can't be carried; or NULL */
 
     /* As in struct pfs_pg_handover. */
     _Atomic uint64_t *stuck_ms;
@@ -27,17 +31,24 @@ struct pfs_pg_succession {
 
     /* Results. */
     bool unfit; /* the succession failed because of the standby */
-    /* The succession was declined, because the slots need too much WAL to be copied. *fence then
-     * remains the branch's writer, so that no other host takes the branch. The caller stops that
-     * mount, and calls pfs_pg_succession_clean(). */
+    /* The succession was declined, because too much of the slots' WAL or of other files would have
+     * to be copied, or those files can't be. *fence then remains the branch's writer, so that no
+     * other host takes the branch. The caller stops that mount, and calls
+     * pfs_pg_succession_clean(). */
     bool declined;
     bool only_fenced; /* the primary has stopped, but its branch has no seal */
 };
 
-/* On success the replica's branch has the name and every commit, and its server may be promoted,
- * once its slots are installed (slot_handover.h). After an error the primary may be fenced, but
- * nothing is lost. */
+/* On success the replica's branch has the name, every commit and the other files (other_files.h).
+ * Its server may be promoted once its slots are installed (slot_handover.h). After an error the
+ * primary may be fenced, but nothing is lost. */
 int pfs_pg_succession_run(struct pfs_pg_succession *s) PFS_MUST_USE;
+
+/* Carry the other files over from a state of the primary's branch, which `root` shows. A succession
+ * does that itself, but has less to do if this was called while the primary ran.
+ * Errors: PFS_EPERM they can't be carried, and the user hasn't accepted that. */
+int pfs_pg_succession_carry(const struct pfs_pg_succession *s, const char *state,
+                            const char *root) PFS_MUST_USE;
 
 /* Run only the FENCE step, on a served volume: mount the branch in *s->fence, with the certificate
  * of the mount on s->root. The caller stops the new mount, and calls pfs_pg_succession_clean(). */

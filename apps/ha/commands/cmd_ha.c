@@ -16,6 +16,7 @@
 #define TIMEOUT_MIN_MS 2000 /* an idle writer is heard once a second */
 
 static bool as_json, here; /* options that only concern this command */
+static struct pfs_consent consent = {.names = "unlogged"};
 
 /* --- the command line ------------------------------------------------------------------------- */
 
@@ -69,6 +70,7 @@ static int parse(const struct cmd *cmd, int argc, char **argv, struct pfs_ha *ha
         CMD_JSON(&as_json),
         {"here", 'H', NULL,
          "on another host: fence the primary, as if it had failed, and take over", .flag = &here},
+        CMD_IGNORE(&consent),
         {0},
     };
     const int code = cmd_options(cmd, argc, argv, options);
@@ -182,7 +184,7 @@ static int show_status(struct pfs_ha *ha)
 static int switch_over(struct pfs_ha *ha)
 {
     json_t *status = NULL;
-    const int err = pfs_ha_switch_over(ha, here, &status);
+    const int err = pfs_ha_switch_over(ha, here, &consent, &status);
 
     return show(err, status);
 }
@@ -253,12 +255,13 @@ static const struct cmd status = {
 static const struct cmd switching = {
     .name = "ha switch-over",
     .summary = "move the primary to another host",
-    .usage = "DIR [--here]",
+    .usage = "DIR [--here] [--ignore unlogged]",
     .help = "On the primary's host: shut the server down, and wait until another host has\n"
             "taken over. This one then runs a standby. It is refused while no pageserver\n"
-            "answers, or Postgres wouldn't start with its configuration files.\n",
+            "answers, or Postgres wouldn't start with its configuration files. Unlogged\n"
+            "tables become empty, so their rows are an obstacle.\n",
     .exit_codes = "0 it has moved, 1 it hasn't, 2 wrong usage",
-    .shared_options = "here",
+    .shared_options = "here ignore",
     .run = run_switch,
 };
 

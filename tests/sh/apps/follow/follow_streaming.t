@@ -72,10 +72,15 @@ ok "it follows the source's failover" catches_up
 fails 1 'still runs' 'no promotion beside the source' pagefs pg promote main
 kill_source
 fails 1 'crashed or was cut off' '... nor after its crash' pagefs pg promote main
-pg_start "$prod" "$port" && catches_up && transfer
+pg_start "$prod" "$port" wal_level=logical && quietly sql "$port" "create unlogged table cache ();
+    commit; select pg_create_logical_replication_slot('feed', 'pgoutput')"
+transfer && catches_up && transfer
 all=$(sql "$port" "$digest")
 pg_stop "$prod"
-says 'as the primary' '... but after its shutdown' pagefs pg promote main --port "$port"
+fails 1 'slots.*: feed.*--ignore slots,unlogged' '... nor if it loses slots and unlogged tables' \
+    pagefs pg promote main
+says 'as the primary' '... but after its shutdown' \
+    pagefs pg promote main --port "$port" --ignore slots,unlogged
 adopt "$(head -n1 "$m/data/postmaster.pid")"
 is "$(sql "$port" "$digest")" "$all" '... with all commits'
 ok '... and it takes more' sql "$port" 'insert into far values (8)'
