@@ -139,7 +139,7 @@ static int visit_old(void *ctx, struct pfs_pg_session *s)
     if (err)
         return err;
     v->n_tables += pfs_pg_sql_number(s, 0);
-    return v->how->visit_old ? v->how->visit_old(v->how->ctx, s) : 0;
+    return pfs_stale_indexes_note(v->indexes, s);
 }
 
 /* pg_dump locks all tables of a database at once, and several run in parallel. */
@@ -206,6 +206,14 @@ static int fill_new(struct pfs_converter *v)
     return err ? err : pfs_conversion_dump(v);
 }
 
+static int check_indexes(void *ctx, struct pfs_pg_session *s)
+{
+    const struct pfs_converter *v = ctx;
+    const int err = pfs_stale_indexes_rebuild(v->indexes, s);
+
+    return err || v->how->is_quiet ? err : pfs_conversion_show_stored_lexemes(s);
+}
+
 /* Since Postgres 18, pg_upgrade carries most statistics over. */
 static int complete_new(struct pfs_converter *v)
 {
@@ -214,8 +222,8 @@ static int complete_new(struct pfs_converter *v)
     int err = pfs_conversion_start(&v->new, NULL);
 
     if (!err && !v->was_dumped)
-        err = pfs_pg_each_database(&v->new, conninfo.s, "checked for wrong indexes",
-                                   pfs_conversion_rebuild_indexes, v);
+        err = pfs_pg_each_database(&v->new, conninfo.s, "checked for wrong indexes", check_indexes,
+                                   v);
     if (!err && (how->analyzes_fully || atoi(v->new.version) < 18))
         err = pfs_pg_analyze_all(&v->new, conninfo.s, how->analyzes_fully);
     if (!err && how->visit_new)
@@ -309,7 +317,9 @@ static void use_programs(struct pfs_pg_cluster *c, const struct pfs_pg_cluster *
 
 int pfs_pg_convert(struct pfs_pg_conversion *how)
 {
-    struct pfs_converter v = {.how = how, .old = *how->cluster};
+    struct pfs_stale_indexes indexes = {0};
+    struct pfs_converter v = {
+        .how = how, .old = *how->cluster, .indexes = how->indexes ? how->indexes : &indexes};
     int err = pfs_pg_sandbox_make(&v.old, how->root);
     uint64_t began_ns;
 
@@ -330,7 +340,8 @@ int pfs_pg_convert(struct pfs_pg_conversion *how)
         err = replace_old(&v);
     if (!err)
         use_programs(how->cluster, how->programs);
-    how->took_ns = pfs_mono_ns() - began_ns - v.amcheck_ns;
+    how->took_ns = pfs_mono_ns() - began_ns;
+    pfs_stale_indexes_release(&indexes);
     pfs_pg_settings_release(&v.initdb);
     pfs_pg_sandbox_release(&v.old.sandbox);
     return err;

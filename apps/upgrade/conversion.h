@@ -9,6 +9,7 @@
 #define PFS_APPS_UPGRADE_CONVERSION_H
 
 #include "apps/upgrade/each_database.h"
+#include "apps/upgrade/stale_indexes.h"
 
 struct pfs_pg_conversion {
     const char *root;                      /* the root directory of the branch */
@@ -23,18 +24,15 @@ struct pfs_pg_conversion {
     bool keeps_slots;     /* pg_upgrade carries logical slots over, from Postgres 17 on */
     bool analyzes_fully;  /* analyze all tables fully, and not just enough for the first queries */
     bool may_dump;        /* if pg_upgrade fails, dump the cluster and load it */
-    bool is_quiet;        /* don't report the removed settings and the rebuilt indexes */
-    bool uses_amcheck;    /* also report what amcheck finds in those indexes */
+    bool is_quiet;        /* don't report the removed settings and the stored lexemes */
+    struct pfs_stale_indexes *indexes; /* what a rehearsal has found, and gets more; or NULL */
 
     /* Is called with a session on the old cluster, before it is changed; or NULL. */
     int (*examine)(void *ctx, struct pfs_pg_session *s);
-    /* Are called for each database of the old cluster, and of the new one; or NULL. */
-    pfs_pg_database_fn *visit_old, *visit_new;
-    /* Is called for each index that can't be rebuilt, after a warning; or NULL. */
-    void (*on_wrong_index)(void *ctx, const char *name);
+    pfs_pg_database_fn *visit_new; /* is called for each database of the new cluster; or NULL */
     void *ctx;
 
-    uint64_t took_ns; /* the result: how long it took, without recovery and amcheck */
+    uint64_t took_ns; /* the result: how long it took, from the first use of the new version */
 };
 
 /* Run the conversion.

@@ -23,7 +23,7 @@ struct pfs_converter {
     uint64_t n_tables;             /* in all databases */
     char max_locks[24];            /* per transaction, so that the tools can lock all tables */
     bool was_dumped;               /* so all indexes are new */
-    uint64_t amcheck_ns;           /* the time that amcheck has taken */
+    struct pfs_stale_indexes *indexes;
 };
 
 /* conversion_config.c. Remove the settings that the new version no longer has. */
@@ -46,10 +46,7 @@ int pfs_conversion_dump(const struct pfs_converter *v) PFS_MUST_USE;
 
 /* conversion_warnings.c. Show the warnings of a pg_upgrade that has succeeded. */
 int pfs_conversion_show_warnings(const struct pfs_converter *v) PFS_MUST_USE;
-
-/* stale_indexes.c. Rebuild the indexes whose entries the new version would compute differently, in
- * one database of the new cluster. This is a pfs_pg_database_fn for a struct pfs_converter. An
- * index that can't be rebuilt from its table's rows is reported, and is no error. */
-int pfs_conversion_rebuild_indexes(void *converter, struct pfs_pg_session *s) PFS_MUST_USE;
+/* Name the columns of one database of the new cluster whose lexemes may be outdated. */
+int pfs_conversion_show_stored_lexemes(struct pfs_pg_session *s) PFS_MUST_USE;
 
 #endif

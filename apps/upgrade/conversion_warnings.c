@@ -6,6 +6,8 @@
 #include <string.h>
 
 #include "apps/upgrade/conversion_impl.h"
+#include "base/human_text.h"
+#include "base/notice.h"
 #include "pg/cluster/run_tool.h"
 
 /* What follows is advice on statistics and on the old cluster, which pagefs sees to. */
@@ -97,5 +99,26 @@ int pfs_conversion_show_warnings(const struct pfs_converter *v)
         pfs_pg_tool_show_warnings("pg_upgrade", text);
     free(text);
     pfs_child_release(&output);
+    return err;
+}
+
+/* The parser has changed by Postgres 17, and the stemmers in 18 and 19. */
+int pfs_conversion_show_stored_lexemes(struct pfs_pg_session *s)
+{
+    const int err =
+        pfs_pg_sql(s,
+                   "select format('%s.%I', attrelid::regclass, attname) "
+                   "from pg_attribute join pg_class c on c.oid = attrelid "
+                   "where atttypid = 'tsvector'::regtype and relkind in ('r', 'p', 'm') and not "
+                   "relispartition "
+                   "and current_setting('server_version_num')::int >= 170000 order by 1",
+                   NULL, NULL, 0);
+
+    for (int i = 0; !err && i < pfs_pg_sql_rows(s); i++)
+        pfs_notice(
+            "warning: the column %s in %s keeps its values, but Postgres %d derives other "
+            "lexemes from some words. Compute it again afterwards, or searches may miss rows.",
+            pfs_shown(pfs_pg_sql_value(s, i, 0)), pfs_shown(pfs_pg_sql_database(s)),
+            pfs_pg_sql_version(s));
     return err;
 }

@@ -61,13 +61,6 @@ static int examine_for_rehearsal(void *ctx, struct pfs_pg_session *s)
     return pfs_pg_obstacles_of_cluster(&u->obstacles, s);
 }
 
-static int visit_old(void *ctx, struct pfs_pg_session *s)
-{
-    const struct pfs_pg_upgrade *u = ctx;
-
-    return pfs_pg_obstacles_note_collations(u->collations, s);
-}
-
 /* The libraries that roles load when they log in to this database: the role, and a statement. */
 static const char role_libraries_sql[] =
     "select setrole::regrole, format('load %L', case when m[1] = 'local' and library !~ '/' "
@@ -78,11 +71,12 @@ static const char role_libraries_sql[] =
     "where library <> '' and (setdatabase = 0 or datname = current_database())";
 
 /* pg_upgrade doesn't look at those, and a missing one locks its role out. */
-static int check_role_libraries(struct pfs_pg_session *s)
+static int check_role_libraries(void *unused, struct pfs_pg_session *s)
 {
     int err = pfs_pg_sql(s, role_libraries_sql, NULL, NULL, 0);
     json_t *rows = err ? NULL : pfs_pg_sql_keep(s);
 
+    (void)unused;
     for (size_t i = 0; !err && i < json_array_size(rows); i++) {
         err = pfs_pg_sql_run(s, pfs_pg_kept(rows, i, 1), 0, NULL);
         if (err)
@@ -95,19 +89,29 @@ static int check_role_libraries(struct pfs_pg_session *s)
     return err;
 }
 
-static int visit_new(void *ctx, struct pfs_pg_session *s)
-{
-    struct pfs_pg_upgrade *u = ctx;
-    const int err = check_role_libraries(s);
-
-    return err ? err : pfs_pg_obstacles_of_collations(&u->obstacles, u->collations, s);
-}
-
 static void note_wrong_index(void *ctx, const char *name)
 {
     struct pfs_pg_upgrade *u = ctx;
 
     pfs_pg_obstacles_add(&u->obstacles, PFS_OBSTACLE_INDEXES, name);
+}
+
+static void note_wrong_partitions(void *ctx, const char *name)
+{
+    struct pfs_pg_upgrade *u = ctx;
+
+    pfs_pg_obstacles_add(&u->obstacles, PFS_OBSTACLE_COLLATIONS, name);
+}
+
+/* The real upgrade doesn't repeat the rehearsal's checks of indexes, unless it can't tell which
+ * rows are new. */
+static uint64_t expected_downtime_ns(const struct pfs_pg_upgrade *u, uint64_t conversion_ns)
+{
+    const struct pfs_stale_indexes *x = &u->indexes;
+
+    if (*u->baseline.s)
+        return conversion_ns - x->once_ns - x->new_digests_ns;
+    return conversion_ns - x->once_ns + x->old_digests_ns;
 }
 
 /* pg_upgrade would refuse the idle slots that the user has agreed to lose. */
@@ -152,21 +156,22 @@ int pfs_pg_next_cluster_make(struct pfs_pg_upgrade *u, struct pfs_pg_work_branch
                                     .keeps_slots = !is_rehearsal || !d->server.pid,
                                     .analyzes_fully = !is_rehearsal && !d->server.pid,
                                     .is_quiet = !is_rehearsal,
-                                    .uses_amcheck = is_rehearsal,
+                                    .indexes = &u->indexes,
                                     .examine = is_rehearsal ? examine_for_rehearsal : examine,
-                                    .visit_old = is_rehearsal ? visit_old : NULL,
-                                    .visit_new = is_rehearsal ? visit_new : NULL,
-                                    .on_wrong_index = note_wrong_index,
+                                    .visit_new = is_rehearsal ? check_role_libraries : NULL,
                                     .ctx = u};
     int err = find_hba(d, &hba);
 
+    u->indexes.on_wrong_index = note_wrong_index;
+    u->indexes.on_wrong_partitions = note_wrong_partitions;
+    u->indexes.ctx = u;
     PFS_SET_TEXT(w->cluster.bindir, d->cluster.bindir);
     if (!err)
         err = choose_config(u, w);
     if (!err)
         err = pfs_pg_convert(&how);
     if (!err && is_rehearsal)
-        u->expected_ns = how.took_ns;
+        u->expected_ns = expected_downtime_ns(u, how.took_ns);
     if (!err && !is_rehearsal) /* rows that came after the rehearsal may not fit into an index */
         err = pfs_pg_obstacles_check(&u->obstacles);
     return err ? err : check_result(u, &w->cluster);

@@ -9,6 +9,7 @@
 #include "pg/cluster/config_values.h"
 #include "pg/cluster/role_of_data.h"
 #include "pg/cluster/run_tool.h"
+#include "pg/replica/other_files.h"
 #include "pg/replica/replica_record.h"
 
 /* From this old version on, pg_upgrade keeps logical slots and the state of subscriptions. */
@@ -38,19 +39,23 @@ static const struct {
         {"hosts", "Hosts don't report a package of the new version",
          "Install it there. Their agents must be of this pagefs, and run without "
          "--pg-bindir"},
-    [PFS_OBSTACLE_REPLICAS] = {"replicas", "Replicas have a configuration of their own",
+    [PFS_OBSTACLE_REPLICAS] = {"replicas", "Replicas have a configuration or files of their own",
                                "New replicas get the primary's files, and the old ones' command "
                                "lines. Make these changes again afterwards"},
     [PFS_OBSTACLE_CLUSTERS] = {"clusters", "The branch has other clusters",
                                "A rollback sets all files of the branch back, so those lose their "
                                "commits, too"},
     [PFS_OBSTACLE_COLLATIONS] = {"collations",
-                                 "Indexes were built with another version of a collation",
-                                 "They may miss rows and admit duplicates. Before clients return, "
-                                 "REINDEX those databases, and refresh their collations' versions"},
+                                 "Tables were partitioned by another version of a collation",
+                                 "Queries may miss rows that now belong into another partition. "
+                                 "Before clients return, move such rows"},
     [PFS_OBSTACLE_INDEXES] = {"indexes", "Indexes can't be rebuilt for the new version",
                               "They may miss rows and admit duplicates. Correct the rows or "
                               "functions that the warnings above name, or drop these indexes"},
+    [PFS_OBSTACLE_COMMITS] = {"commits", "Commits since the upgrade would be lost",
+                              "They stay in a branch that doesn't expire"},
+    [PFS_OBSTACLE_FILES] = {"files", "Files beside the cluster would lose their changes",
+                            "Their present state stays in a branch that doesn't expire"},
 };
 
 const char *pfs_pg_obstacle_name(enum pfs_pg_obstacle kind)
@@ -67,18 +72,14 @@ static const char *advice_on(const struct pfs_pg_obstacles *o, enum pfs_pg_obsta
     return kinds[kind].advice;
 }
 
-struct pfs_path pfs_pg_obstacle_text(const struct pfs_pg_obstacles *o, enum pfs_pg_obstacle kind)
-{
-    return pfs_path("%s (%s). %s.", kinds[kind].what, pfs_shown(o->found[kind]),
-                    advice_on(o, kind));
-}
-
 void pfs_pg_obstacles_add(struct pfs_pg_obstacles *o, enum pfs_pg_obstacle kind, const char *name)
 {
     const char *before = o->found[kind];
 
-    if (!strstr(pfs_path(" %s,", before).s, pfs_path(" %s,", name).s))
-        PFS_SET_TEXT(o->found[kind], pfs_path("%s%s%s", before, *before ? ", " : "", name).s);
+    if (strstr(pfs_path(" %s,", before).s, pfs_path(" %s,", name).s))
+        return;
+    PFS_SET_TEXT(o->found[kind], pfs_path("%s%s%s", before, *before ? ", " : "", name).s);
+    o->is_reported[kind] = false;
 }
 
 static int add_rows(struct pfs_pg_obstacles *o, enum pfs_pg_obstacle kind, struct pfs_pg_session *s,
@@ -133,6 +134,7 @@ static int check_replica(struct pfs_pg_obstacles *o, const struct pfs_pg_deploym
 {
     json_t *own = NULL, *primarys = NULL, *unused;
     struct pfs_pg_replica r;
+    struct pfs_path root, file;
     const char *name;
     int err = pfs_pg_replica_find(&d->place, branch, d->pgdata.s, &r);
 
@@ -150,6 +152,10 @@ static int check_replica(struct pfs_pg_obstacles *o, const struct pfs_pg_deploym
     }
     if (!err && has_own_rules(&r.cluster, d->cluster.data))
         pfs_pg_obstacles_add(o, PFS_OBSTACLE_REPLICAS, pfs_path("pg_hba.conf on %s", branch).s);
+    if (!err && !(err = pfs_pg_place_root(&d->place, branch, &root)))
+        err = pfs_pg_other_files_find_changed(d->place.volume, &r.cluster, root.s, NULL, &file);
+    if (!err && *file.s)
+        pfs_pg_obstacles_add(o, PFS_OBSTACLE_REPLICAS, pfs_path("%s on %s", file.s, branch).s);
     pfs_pg_settings_release(&r.record.settings);
     json_decref(primarys);
     json_decref(own);
@@ -264,6 +270,18 @@ int pfs_pg_obstacles_of_deployment(struct pfs_pg_obstacles *o, const struct pfs_
     return err || !d->server.pid ? err : check_server(o, d, goes_back);
 }
 
+int pfs_pg_obstacles_of_files(struct pfs_pg_obstacles *o, const struct pfs_pg_deployment *d,
+                              const char *previous)
+{
+    struct pfs_path file;
+    const int err =
+        pfs_pg_other_files_find_changed(d->place.volume, &d->cluster, d->root.s, previous, &file);
+
+    if (!err && *file.s && !*o->found[PFS_OBSTACLE_FILES])
+        pfs_pg_obstacles_add(o, PFS_OBSTACLE_FILES, pfs_path("such as %s", file.s).s);
+    return err;
+}
+
 /* --- the cluster ------------------------------------------------------------------------------ */
 
 /* pg_upgrade refuses them without a name. */
@@ -289,60 +307,20 @@ int pfs_pg_obstacles_of_cluster(struct pfs_pg_obstacles *o, struct pfs_pg_sessio
     return err ? err : add_replication(o, s, pfs_pg_sql_version(s) >= KEEPS_LOGICAL);
 }
 
-/* The collations that indexes use: a name, the recorded version, and the library's. pg_upgrade
- * records the new version for those that initdb makes, so Postgres itself would never warn of them.
- * A database's own collation has a version since Postgres 15. */
-static int list_collations(struct pfs_pg_session *s)
+/* --- consent ---------------------------------------------------------------------------------- */
+
+void pfs_pg_obstacles_report(struct pfs_pg_obstacles *o)
 {
-    static const char named[] =
-        "with used as (select unnest(indcollation) from pg_index) "
-        "select format('%s in %I', oid::regcollation, current_database()), collversion, "
-        "    pg_collation_actual_version(oid) "
-        "from pg_collation where oid in (table used) and collprovider <> 'd'";
-    static const char own[] =
-        " union all select format('the default in %I', datname), datcollversion, "
-        "    pg_database_collation_actual_version(oid) from pg_database "
-        "where datname = current_database() and 'default'::regcollation in (table used)";
-
-    return pfs_pg_sql(s, pfs_path("%s%s", named, pfs_pg_sql_version(s) >= 15 ? own : "").s, NULL,
-                      NULL, 0);
-}
-
-int pfs_pg_obstacles_note_collations(json_t *versions, struct pfs_pg_session *s)
-{
-    int err = list_collations(s);
-
-    for (int i = 0; !err && i < pfs_pg_sql_rows(s); i++)
-        if (json_object_set_new_nocheck(versions, pfs_pg_sql_value(s, i, 0),
-                                        json_string(pfs_pg_sql_value(s, i, 1))))
-            err = pfs_fail(PFS_ENOMEM, "out of memory");
-    return err;
-}
-
-int pfs_pg_obstacles_of_collations(struct pfs_pg_obstacles *o, const json_t *versions,
-                                   struct pfs_pg_session *s)
-{
-    const int err = list_collations(s);
-
-    for (int i = 0; !err && i < pfs_pg_sql_rows(s); i++) {
-        const char *name = pfs_pg_sql_value(s, i, 0);
-        const char *before = pfs_json_string(versions, name), *now = pfs_pg_sql_value(s, i, 2);
-
-        if (*before && *now && strcmp(before, now) != 0)
-            pfs_pg_obstacles_add(o, PFS_OBSTACLE_COLLATIONS, name);
+    for (enum pfs_pg_obstacle kind = 0; kind < PFS_OBSTACLES; kind++) {
+        if (*o->found[kind] && !o->is_reported[kind])
+            pfs_consent_report(&o->consent, kinds[kind].name, "%s (%s). %s.", kinds[kind].what,
+                               o->found[kind], advice_on(o, kind));
+        o->is_reported[kind] = true;
     }
-    return err;
 }
 
-int pfs_pg_obstacles_check(const struct pfs_pg_obstacles *o)
+int pfs_pg_obstacles_check(struct pfs_pg_obstacles *o)
 {
-    struct pfs_path names = {""};
-
-    for (enum pfs_pg_obstacle kind = 0; kind < PFS_OBSTACLES; kind++)
-        if (*o->found[kind] && !o->is_ignored[kind])
-            names = pfs_path("%s,%s", names.s, kinds[kind].name);
-    if (!*names.s)
-        return 0;
-    return pfs_fail(PFS_EINVAL, "see to what is listed above, or accept it with --ignore %s",
-                    names.s + 1);
+    pfs_pg_obstacles_report(o);
+    return pfs_consent_check(&o->consent);
 }

@@ -4,6 +4,7 @@
 #define PFS_APPS_UPGRADE_OBSTACLES_H
 
 #include "apps/upgrade/deployment.h"
+#include "base/consent.h"
 
 enum pfs_pg_obstacle {
     PFS_OBSTACLE_ARCHIVE,
@@ -15,12 +16,20 @@ enum pfs_pg_obstacle {
     PFS_OBSTACLE_CLUSTERS,
     PFS_OBSTACLE_COLLATIONS,
     PFS_OBSTACLE_INDEXES,
+    PFS_OBSTACLE_COMMITS,
+    PFS_OBSTACLE_FILES,
     PFS_OBSTACLES,
 };
 
+/* For struct pfs_consent. */
+#define PFS_PG_UPGRADE_OBSTACLES                                                                   \
+    "archive,slots,subscriptions,standbys,hosts,replicas,clusters,collations,indexes,commits,"     \
+    "files"
+
 struct pfs_pg_obstacles {
-    bool is_ignored[PFS_OBSTACLES];
+    struct pfs_consent consent;
     char found[PFS_OBSTACLES][512]; /* the names of what is affected, with commas; "": nothing */
+    bool is_reported[PFS_OBSTACLES];
     bool is_rollback;
 };
 
@@ -34,10 +43,7 @@ struct pfs_pg_obstacles {
     "Their consumers have positions and rows that the old version never had, and would skip "      \
     "changes. Set each consumer up anew, so that the rows are copied again"
 
-/* Return the name of a kind of obstacle, and a message that says what was found and what to do
- * about it. */
 const char *pfs_pg_obstacle_name(enum pfs_pg_obstacle kind);
-struct pfs_path pfs_pg_obstacle_text(const struct pfs_pg_obstacles *o, enum pfs_pg_obstacle kind);
 
 /* Record that an obstacle affects `name`. */
 void pfs_pg_obstacles_add(struct pfs_pg_obstacles *o, enum pfs_pg_obstacle kind, const char *name);
@@ -49,15 +55,13 @@ int pfs_pg_obstacles_of_deployment(struct pfs_pg_obstacles *o, const struct pfs_
 /* Find obstacles inside the cluster, through a session with a copy of it.
  * Errors: PFS_EBUSY it has prepared transactions. */
 int pfs_pg_obstacles_of_cluster(struct pfs_pg_obstacles *o, struct pfs_pg_session *s) PFS_MUST_USE;
-/* The first function records, in the JSON object `versions`, the versions of the collations that
- * the indexes of an old database use. The second runs in the upgraded database, and adds an
- * obstacle for each collation whose version has changed. */
-int pfs_pg_obstacles_note_collations(json_t *versions, struct pfs_pg_session *s) PFS_MUST_USE;
-int pfs_pg_obstacles_of_collations(struct pfs_pg_obstacles *o, const json_t *versions,
-                                   struct pfs_pg_session *s) PFS_MUST_USE;
+/* Find what a rollback to the branch `previous` would take back beside the cluster. */
+int pfs_pg_obstacles_of_files(struct pfs_pg_obstacles *o, const struct pfs_pg_deployment *d,
+                              const char *previous) PFS_MUST_USE;
 
-/* Check that the upgrade may proceed. Errors: PFS_EINVAL an obstacle was found that isn't
- * ignored. */
-int pfs_pg_obstacles_check(const struct pfs_pg_obstacles *o) PFS_MUST_USE;
+/* Show the obstacles that weren't shown yet. */
+void pfs_pg_obstacles_report(struct pfs_pg_obstacles *o);
+/* Show them, and check that the upgrade may proceed. Errors: those of pfs_consent_check(). */
+int pfs_pg_obstacles_check(struct pfs_pg_obstacles *o) PFS_MUST_USE;
 
 #endif

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "apps/upgrade/debian_cluster.h"
+#include "apps/upgrade/late_pages.h"
 #include "apps/upgrade/next_cluster.h"
 #include "apps/upgrade/rollback_replication.h"
 #include "apps/upgrade/statistics.h"
@@ -19,6 +20,7 @@
 #include "base/json.h"
 #include "base/json_fields.h"
 #include "base/notice.h"
+#include "fs/client/client.h"
 #include "pg/cluster/commits.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/prerequisites.h"
@@ -99,7 +101,7 @@ void pfs_pg_upgrade_close(struct pfs_pg_upgrade *u)
 {
     if (u->lock_fd > 0)
         close(u->lock_fd);
-    json_decref(u->collations);
+    pfs_stale_indexes_release(&u->indexes);
     pfs_pg_intent_release(&u->earlier);
     pfs_pg_deployment_release(&u->deployment);
 }
@@ -234,6 +236,26 @@ static void note_kept(struct pfs_pg_upgrade *u, uint64_t id)
     u->kept_until_ns = pfs_json_uint(kept, "expires_ns");
 }
 
+/* The branch that a rollback has replaced has the only copy of what was written since the
+ * upgrade. */
+static int keep_for_good(struct pfs_pg_upgrade *u)
+{
+    const int err = pfs_client_ask_new(
+        u->deployment.place.volume,
+        json_pack("{s:s, s:s, s:i}", "op", "branch.set", "name", u->kept.s, "expires_ns", 0), NULL);
+
+    if (err)
+        return pfs_context(err, "run `pagefs branch expire %s never`", pfs_shell_word(u->kept.s).s);
+    u->kept_until_ns = 0;
+    return 0;
+}
+
+static bool may_lose_data(const struct pfs_pg_obstacles *o)
+{
+    return o->is_rollback && (pfs_consent_has(&o->consent, "commits") ||
+                              *o->found[PFS_OBSTACLE_FILES] || *o->found[PFS_OBSTACLE_CLUSTERS]);
+}
+
 /* Stop the server, exchange the cluster, and start it. */
 static int change_version(struct pfs_pg_upgrade *u, const char *from, prepare_fn *prepare)
 {
@@ -253,6 +275,8 @@ static int change_version(struct pfs_pg_upgrade *u, const char *from, prepare_fn
     if ((err = exchange(u, from, prepare)))
         return u->is_undecided ? err : start_old_again(d, err);
     note_kept(u, d->id);
+    if (may_lose_data(&u->obstacles))
+        (void)!keep_for_good(u); /* the server comes first, and the caller tries again */
     err = pfs_pg_deployment_start(d, &u->programs);
     u->downtime_ns = d->server.pid && !err ? pfs_mono_ns() - began_ns : 0;
     return err;
@@ -306,6 +330,8 @@ int pfs_pg_upgrade_resume(struct pfs_pg_upgrade *u)
     u->programs = d->cluster;
     PFS_SET_TEXT(u->from, u->earlier.from);
     note_kept(u, u->earlier.branch);
+    if (u->earlier.rollback && *u->kept.s && keep_for_good(u))
+        return PFS_EIO;
     if (u->lacks_servers || !d->server.pid)
         return pfs_fail(PFS_EIO, "not all servers are back; see above, and then run this again");
     d->standbys.n = 0; /* they are back */
@@ -323,11 +349,23 @@ static int unseal(struct pfs_pg_upgrade *u, struct pfs_pg_work_branch *w)
     return err ? err : pfs_pg_remove_as_owner(&w->cluster, "standby.signal");
 }
 
+/* Clients could commit and write files until the server stopped. */
+static int check_losses_again(struct pfs_pg_upgrade *u)
+{
+    int err = pfs_consent_has(&u->obstacles.consent, "commits") ? 0 : u->find_commits(u->ctx);
+
+    if (!err)
+        err = pfs_pg_obstacles_of_files(&u->obstacles, &u->deployment, u->previous.s);
+    return err ? err : pfs_pg_obstacles_check(&u->obstacles);
+}
+
 /* For a rollback after the upgraded cluster has run. */
 static int revive(struct pfs_pg_upgrade *u, struct pfs_pg_work_branch *w)
 {
-    const int err = unseal(u, w);
+    int err = check_losses_again(u);
 
+    if (!err)
+        err = unseal(u, w);
     return err ? err : pfs_pg_rollback_stop_replication(&u->deployment, &u->programs, w);
 }
 
@@ -354,14 +392,18 @@ int pfs_pg_rollback_check(struct pfs_pg_upgrade *u)
     if (!err)
         err = check_previous(u);
     if (!err)
+        err = pfs_pg_obstacles_of_files(&u->obstacles, d, u->previous.s);
+    if (!err)
         err = pfs_pg_deployment_check(d, &u->programs);
     return err ? err : pfs_pg_obstacles_of_deployment(&u->obstacles, d, u->programs.version);
 }
 
 int pfs_pg_rollback_run(struct pfs_pg_upgrade *u)
 {
-    const int err = change_version(u, u->previous.s, revive);
+    int err = change_version(u, u->previous.s, revive);
 
+    if (!err && may_lose_data(&u->obstacles) && u->kept_until_ns)
+        err = keep_for_good(u);
     return err ? err : finish(u, false);
 }
 
@@ -418,7 +460,8 @@ int pfs_pg_upgrade_rehearse(struct pfs_pg_upgrade *u)
         return err;
     pfs_notice("rehearsing the upgrade from Postgres %s to %s on a copy of %s", d->cluster.version,
                u->programs.version, u->branch);
-    u->collations = json_object();
+    if ((err = pfs_pg_late_pages_baseline(d, &u->baseline)))
+        return err;
     err = pfs_pg_work_branch_make(d, u->branch, &w);
     if (!err)
         err = pfs_pg_next_cluster_make(u, &w, true);
@@ -432,6 +475,9 @@ static int convert(struct pfs_pg_upgrade *u, struct pfs_pg_work_branch *w)
 
     if (!err)
         err = check_shut_down(&u->deployment);
+    /* The baseline may have expired. All rows are checked then. */
+    if (!err && *u->baseline.s)
+        (void)!pfs_pg_late_pages_find(&u->deployment, u->baseline.s, &u->indexes.late_pages);
     if (!err)
         err = pfs_pg_next_cluster_make(u, w, false);
     return err ? err : pfs_pg_upgrade_record_write(&u->deployment, w);

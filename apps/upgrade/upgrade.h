@@ -4,20 +4,26 @@
 #define PFS_APPS_UPGRADE_UPGRADE_H
 
 #include "apps/upgrade/obstacles.h"
+#include "apps/upgrade/stale_indexes.h"
 #include "apps/upgrade/upgrade_intent.h"
 
-/* The caller sets the first group of fields and obstacles.is_ignored, and leaves the rest zeros. */
+/* The caller sets the first group of fields and obstacles.consent, and leaves the rest zeros. */
 struct pfs_pg_upgrade {
     const char *volume, *branch;
     struct pfs_pg_options current; /* the user's options for the existing cluster */
     const char *version, *bindir;  /* of the programs to change to; NULL: the newest installed */
+    /* For a rollback: adds the obstacle `commits`. Is called once the server has stopped, unless
+     * that obstacle is ignored. */
+    int (*find_commits)(void *ctx);
+    void *ctx;
 
     struct pfs_pg_deployment deployment;
     struct pfs_pg_cluster programs;
     struct pfs_pg_obstacles obstacles;
     struct pfs_path previous; /* the branch that a rollback returns to */
     pfs_lsn converted_at;     /* the last checkpoint of the new cluster, before its first start */
-    json_t *collations;       /* collation versions in the old cluster */
+    struct pfs_stale_indexes indexes;
+    struct pfs_path baseline; /* of the rehearsal (late_pages.h); or "" */
     int lock_fd;
     struct pfs_pg_intent earlier; /* of a run that hasn't finished */
     bool lacks_servers;           /* not all that it has stopped could be started again */
@@ -25,10 +31,10 @@ struct pfs_pg_upgrade {
     /* Results. */
     char from[16]; /* the major version before the change */
     uint64_t expected_ns, downtime_ns;
-    bool has_changed;     /* the branch has the other version now, even after an error */
-    bool is_undecided;    /* after an error: it may have either version */
-    struct pfs_path kept; /* the new name of the branch that was replaced */
-    uint64_t kept_until_ns;
+    bool has_changed;       /* the branch has the other version now, even after an error */
+    bool is_undecided;      /* after an error: it may have either version */
+    struct pfs_path kept;   /* the new name of the branch that was replaced */
+    uint64_t kept_until_ns; /* 0: it doesn't expire */
 };
 
 /* Find the cluster, and keep other upgrades on this volume out. Unless this is a dry run, first
@@ -55,7 +61,7 @@ int pfs_pg_upgrade_run(struct pfs_pg_upgrade *u) PFS_MUST_USE;
  * is none. */
 int pfs_pg_rollback_check(struct pfs_pg_upgrade *u) PFS_MUST_USE;
 /* Return to the state that pfs_pg_rollback_check() has found. The upgraded cluster is kept as a
- * branch. */
+ * branch, which doesn't expire if the user has accepted the loss of its commits or files. */
 int pfs_pg_rollback_run(struct pfs_pg_upgrade *u) PFS_MUST_USE;
 
 #endif

@@ -188,7 +188,8 @@ static int note_how_it_runs(struct renewal *r)
 static int check_no_own_files(const struct renewal *r, const char *root)
 {
     struct pfs_path path;
-    const int err = pfs_pg_other_files_find_own(r->place->volume, &r->old->cluster, root, &path);
+    const int err =
+        pfs_pg_other_files_find_changed(r->place->volume, &r->old->cluster, root, NULL, &path);
 
     if (err || !*path.s)
         return err;

@@ -425,7 +425,7 @@ int pfs_pg_other_files_carry(const struct pfs_pg_carry *c)
     return err;
 }
 
-/* --- a replica's own files -------------------------------------------------------------------- */
+/* --- finding changed files -------------------------------------------------------------------- */
 
 /* The server's earlier logs are beside those that it has open. */
 static bool is_log(const struct replica *r, const char *path)
@@ -441,16 +441,17 @@ static bool is_log(const struct replica *r, const char *path)
     return false;
 }
 
-int pfs_pg_other_files_find_own(const char *volume, const struct pfs_pg_cluster *replica,
-                                const char *root, struct pfs_path *path)
+int pfs_pg_other_files_find_changed(const char *volume, const struct pfs_pg_cluster *c,
+                                    const char *root, const char *before, struct pfs_path *path)
 {
     json_t *files = json_array(), *file;
     struct replica r;
     size_t i;
-    int err = open_replica(&r, volume, replica, root);
+    int err = open_replica(&r, volume, c, root);
 
     if (!err && may_have_other_files(&r, root, "") && !(err = find_branch(&r)))
-        err = list_own_changes(&r, files);
+        err = before ? list_differences(&r, before, pfs_json_string(r.branch, "name"), files)
+                     : list_own_changes(&r, files);
     *path = pfs_path("%s", "");
     json_array_foreach(files, i, file) {
         const char *name = pfs_json_string(file, "path");

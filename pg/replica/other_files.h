@@ -39,9 +39,11 @@ struct pfs_pg_carry {
  * PFS_ECHANGED a file has changed on both, with is_late; those of files. */
 int pfs_pg_other_files_carry(const struct pfs_pg_carry *carry) PFS_MUST_USE;
 
-/* Find an other file that was written on a replica's own branch, and would be lost with that. The
- * logs of its server don't count. *path is "" if there is none. */
-int pfs_pg_other_files_find_own(const char *volume, const struct pfs_pg_cluster *replica,
-                                const char *root, struct pfs_path *path) PFS_MUST_USE;
+/* Find an other file that was written on the branch of a cluster, and that the state `before`
+ * lacks. If `before` is NULL, the branch is a replica's, and is compared with its fork. Logs don't
+ * count. *path is "" if there is no such file. */
+int pfs_pg_other_files_find_changed(const char *volume, const struct pfs_pg_cluster *c,
+                                    const char *root, const char *before,
+                                    struct pfs_path *path) PFS_MUST_USE;
 
 #endif

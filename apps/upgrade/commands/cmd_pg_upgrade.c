@@ -17,8 +17,7 @@
 #include "fs/client/locate.h"
 #include "wal/lsn.h"
 
-#define UNFINISHED 4  /* an exit code */
-#define SHOWN_MAX  10 /* of the commits that a rollback loses */
+#define SHOWN_MAX 10 /* of the commits that a rollback loses */
 
 /* The commits of an upgraded cluster. */
 struct losses {
@@ -42,13 +41,6 @@ static double seconds(uint64_t ns)
 
 /* --- upgrading -------------------------------------------------------------------------------- */
 
-static void report_obstacles(const struct pfs_pg_obstacles *o)
-{
-    for (enum pfs_pg_obstacle kind = 0; kind < PFS_OBSTACLES; kind++)
-        if (*o->found[kind])
-            pfs_notice("%s: %s", pfs_pg_obstacle_name(kind), pfs_pg_obstacle_text(o, kind).s);
-}
-
 static int upgrade(struct command *c)
 {
     struct pfs_pg_upgrade *u = &c->u;
@@ -65,7 +57,7 @@ static int upgrade(struct command *c)
         pfs_context(err, "nothing was changed");
     else if (!c->dry_run)
         err = pfs_pg_upgrade_run(u);
-    report_obstacles(&u->obstacles);
+    pfs_pg_obstacles_report(&u->obstacles);
     return err;
 }
 
@@ -111,7 +103,8 @@ static int count_losses(struct command *c, const char *branch)
     int err = cmd_pg_log_request(volume, &all, &request);
 
     pfs_notice("looking for commits since the upgrade");
-    c->losses.shown = json_array();
+    json_decref(c->losses.shown);
+    c->losses = (struct losses){.shown = json_array()};
     c->losses.may_be_more = !has_whole_history(pfs_pg_place_branch(&c->u.deployment.place, branch));
     if (!err)
         err = pfs_client_open(volume, &client);
@@ -153,7 +146,25 @@ static int report_losses(struct command *c, const char *branch, const char *verb
     return err;
 }
 
-/* Clients may commit until the server stops, so only the kept branch has the final list. */
+static int find_commits(void *command)
+{
+    struct command *c = command;
+    const struct losses *l = &c->losses;
+    const int err = count_losses(c, c->u.branch);
+
+    c->losses.is_counted = !err;
+    if (err || (l->n == 0 && !l->may_be_more))
+        return err;
+    if (!c->json)
+        print_losses(l, c->u.branch, "loses");
+    fflush(stdout);
+    pfs_pg_obstacles_add(&c->u.obstacles, PFS_OBSTACLE_COMMITS,
+                         pfs_path("%" PRIu64 "%s", l->n, l->may_be_more ? " or more" : "").s);
+    return 0;
+}
+
+/* Clients may commit until the server stops, so only the kept branch has the final list. A dry run
+ * is for listing the commits, so they don't make it fail. */
 static int roll_back(struct command *c)
 {
     struct pfs_pg_upgrade *u = &c->u;
@@ -161,7 +172,9 @@ static int roll_back(struct command *c)
 
     if (!err && c->dry_run)
         err = report_losses(c, u->branch, "loses");
-    report_obstacles(&u->obstacles);
+    else if (!err && !pfs_consent_has(&u->obstacles.consent, "commits"))
+        err = find_commits(c);
+    pfs_pg_obstacles_report(&u->obstacles);
     if (!err)
         err = pfs_pg_obstacles_check(&u->obstacles);
     if (err || c->dry_run)
@@ -190,7 +203,7 @@ static void print_change(const struct command *c)
     if (u->downtime_ns)
         printf(", on port %u, after %.1f s of downtime", d->server.port, seconds(u->downtime_ns));
     printf(".\nIts last state in Postgres %s is kept as branch %s, until %s.\n", u->from, u->kept.s,
-           pfs_time(u->kept_until_ns).s);
+           u->kept_until_ns ? pfs_time(u->kept_until_ns).s : "you delete it");
     if (!c->rollback)
         printf("Leave Postgres %s installed: earlier history and older branches need it.\n"
                "To go back: pagefs pg upgrade %s --rollback\n",
@@ -222,26 +235,6 @@ static json_t *describe(const struct command *c)
 
 /* --- the command line ------------------------------------------------------------------------- */
 
-static int take_ignored(void *ctx, const char *list)
-{
-    struct pfs_pg_obstacles *o = ctx;
-    struct pfs_path names = pfs_path("%s", list);
-
-    for (char *rest = names.s; rest;) {
-        const char *name = strsep(&rest, ",");
-        enum pfs_pg_obstacle kind = 0;
-
-        while (kind < PFS_OBSTACLES && strcmp(name, pfs_pg_obstacle_name(kind)) != 0)
-            kind++;
-        if (kind == PFS_OBSTACLES)
-            return pfs_fail(PFS_EINVAL,
-                            "--ignore takes the names of obstacles, such as slots, not '%s'",
-                            pfs_shown(name));
-        o->is_ignored[kind] = true;
-    }
-    return 0;
-}
-
 static int check_volume(const char *given)
 {
     char *volume = NULL;
@@ -270,7 +263,7 @@ static int carry_out(struct command *c, char **argv)
         print_change(c);
     fflush(stdout);
     if (err)
-        code = cmd_fail(argv, c->u.has_changed || c->u.is_undecided ? UNFINISHED : CMD_FAILED);
+        code = cmd_fail(argv, c->u.has_changed || c->u.is_undecided ? CMD_INCOMPLETE : CMD_FAILED);
     if (c->json && *c->u.programs.version)
         (void)cmd_print_json(argv, describe(c), false);
     json_decref(c->losses.shown);
@@ -280,15 +273,16 @@ static int carry_out(struct command *c, char **argv)
 
 static int run(const struct cmd *cmd, int argc, char **argv)
 {
-    struct command c = {0};
+    struct command c = {.u = {.obstacles.consent.names = PFS_PG_UPGRADE_OBSTACLES,
+                              .find_commits = find_commits,
+                              .ctx = &c}};
     struct pfs_pg_upgrade *u = &c.u;
     const struct pfs_option options[] = {
         {"to", 't', "VERSION", "the major version (default: the newest that is installed)",
          .text = &u->version},
         {"dry-run", 'n', NULL, "only rehearse; with --rollback, only list what would be lost",
          .flag = &c.dry_run},
-        {"ignore", 0, "NAME,...", "accept these obstacles; the rehearsal names them",
-         .take = take_ignored, .ctx = &u->obstacles},
+        CMD_IGNORE(&u->obstacles.consent),
         {"rollback", 0, NULL, "return to the moment before the last upgrade", .flag = &c.rollback},
         {"pg-bindir", 'B', "DIR", "the programs of the version to change to", .text = &u->bindir},
         {"old-pg-bindir", 'b', "DIR", "those of a stopped cluster's present version",
@@ -323,8 +317,9 @@ const struct cmd cmd_pg_upgrade = {
             "are copied. If the upgrade fails, the old server is started again. If this\n"
             "command is killed, run it again. Under `pagefs ha`, run it on the primary's host.\n"
             "\n"
-            "--rollback returns to the old version, without the commits since the upgrade. It\n"
-            "lists those, and keeps them in a branch.\n",
+            "--rollback returns to the old version, without the commits since the upgrade. If\n"
+            "there are any, it lists them, and refuses without --ignore commits. They then stay\n"
+            "in a branch that doesn't expire.\n",
     .exit_codes =
         "0 done, 1 the version is unchanged, 2 wrong usage, 4 it has changed, but a later "
         "step has failed",

@@ -74,7 +74,7 @@ diag "$out"
 is "$(major "$port")" 17 '... is only listed'
 writer_stop
 rows=$(sql "$port" 'select count(*) from acked')
-json .to "$old" 'going back' pagefs pg upgrade main --rollback --json
+json .to "$old" 'going back' pagefs pg upgrade main --rollback --json --ignore commits
 kept=$(jq -r .kept <<<"$out")
 is "$(jq .lost_commits <<<"$out")" $((rows - $(sql "$port" 'select count(*) from acked'))) \
     '... counts the lost commits exactly'

@@ -43,11 +43,11 @@ run pg_dropcluster 15 shop
 outputs "dropping the old cluster, out of habit, does no harm" 1 sql "$port" 'table t'
 outputs 'earlier history has its settings' 7MB pagefs psql "main@$then" -XAtc 'show work_mem'
 
-PAGEFS_FAILPOINT=upgrade-prepared run pagefs pg upgrade main --rollback
+PAGEFS_FAILPOINT=upgrade-prepared run pagefs pg upgrade main --rollback --ignore commits
 is "$code" 137 'going back is killed'
 run pg_ctlcluster 15 shop start
 ok '... and a boot would start the right one of both' pg_ctlcluster 17 shop start
-says 'has Postgres 15' 'going back' pagefs pg upgrade main --rollback
+says 'has Postgres 15' 'going back' pagefs pg upgrade main --rollback --ignore commits
 is "$(clusters)" "15 shop $port online $M/data" '... brings the old cluster back'
 ok '... with its configuration' grep -q ^promote_trigger /etc/postgresql/15/shop/postgresql.conf
 

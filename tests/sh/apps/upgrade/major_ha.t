@@ -20,7 +20,7 @@ versions() {
 }
 
 fails 1 'where its server is' "on a standby's host" upgrade b
-fails 1 'hosts: .*\(b\)' "a host that couldn't run the new version" upgrade a --ignore archive
+fails 1 'hosts\): .*\(b\)' "a host that couldn't run the new version" upgrade a --ignore archive
 end_process TERM "${agent[b]}"
 agent_start b && settle
 
@@ -42,7 +42,7 @@ client_check 'a fail-over afterwards'
 revive a && settle
 client_stop
 rows=$(ask b 'select count(*) from acked')
-json .changed true 'going back on the other host' upgrade b --rollback --json --ignore archive
+json .changed true 'going back on the other host' upgrade b --rollback -j --ignore archive,commits
 diag "$err$out"
 is "$code $(versions)" '0 15 15' '... takes the standby along'
 is "$(jq .lost_commits <<<"$out")" $((rows - $(ask b 'select count(*) from acked'))) \

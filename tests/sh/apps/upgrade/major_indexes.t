@@ -46,11 +46,9 @@ done
 # rebuilt DATABASE: the indexes that the last command has named.
 rebuilt() { sed -n "s/.* rebuilds the index public.\(\w*\) in $1,.*/\1/p" <<<"$err" | xargs; }
 says 'Expect about' 'the rehearsal' pagefs pg upgrade main --dry-run
-is "$(rebuilt postgres)" 'collated lowered nocase partial paths stems trigrams unaccented wrapped' \
-    '... names the indexes that the changes concern'
+is "$(rebuilt postgres)" 'collated lowered nocase partial paths stems unaccented wrapped' \
+    '... names the indexes that fail their checks'
 is "$(rebuilt plain)" 'collated paths stems unaccented' '... which are fewer with the C library'
-like "$(grep 'public.wrapped in postgres' <<<"$err")" 'amcheck finds that it would miss rows' \
-    '... and what amcheck finds'
 like "$err" 'warning: the column public.t.ts in plain' '... and stored lexemes'
 like "$err" 'pg_upgrade says:.*Unicode.*In database: postgres.*lowered.*extension' \
     "... and shows pg_upgrade's warning, with its list"
@@ -66,7 +64,7 @@ sql "$port" "insert into t (word) values (U&'\\0264')"
 kill -CONT "$command"
 wait "$command"
 like "$? $(<"$T/spawn.$command.log")" \
-    '^1 .*stopping Postgres.*indexes: .*lowered.*runs Postgres 17' \
+    '^1 .*stopping Postgres.*indexes\): .*lowered.*runs Postgres 17' \
     'a row that becomes a duplicate makes the upgrade back out'
 json '[.changed, .obstacles.indexes]' '[false,"public.lowered in postgres"]' \
     '... and stops the next one at its rehearsal' pagefs pg upgrade main -j

@@ -37,7 +37,7 @@ says 'has Postgres 18' 'the publisher is upgraded' pagefs pg upgrade main -V "$T
 check_subscriber '... and its slot misses no commit'
 says 'has Postgres 18' 'the subscriber is upgraded' pagefs pg upgrade main -V "$T/$subscriber"
 check_subscriber '... and goes on where it was'
-fails 1 'slots: .*feed' 'going back would lose the slot' \
+fails 1 'slots\): .*feed' 'going back would lose the slot' \
     pagefs pg upgrade main -V "$T/$publisher" --rollback
 
 writer_stop

@@ -14,7 +14,7 @@ upgrade() { pagefs pg upgrade main "$@"; }
 
 fails 1 "Postgres 16 isn't installed" 'a missing version' upgrade --to 16
 fails 2 'major version' 'a minor release' upgrade --to 17.2
-fails 2 "not 'all'" 'an unknown obstacle' upgrade --ignore slots,all
+fails 2 "'all' isn't one" 'an unknown obstacle' upgrade --ignore slots,all
 exec {file}<"$data/PG_VERSION"
 fails 1 PG_VERSION 'an open file, which would keep the name from moving' upgrade
 exec {file}<&-
@@ -39,7 +39,7 @@ sql "$port" 'drop table handlers'
 quietly pagefs pg replica main -p $((port + 1))
 fails 1 'upgrade its primary, main' 'a replica' pagefs pg upgrade main-replica
 sql $((port + 1)) "alter system set recovery_min_apply_delay = '1h'"
-fails 1 'replicas: .*apply_delay on main-replica' '... with a setting of its own' upgrade
+fails 1 'replicas\): .*apply_delay on main-replica' '... with a setting of its own' upgrade
 quietly pagefs pg stop main-replica
 quietly sql "$port" "select pg_create_logical_replication_slot('cdc', 'pgoutput')"
 quietly sql "$port" "create subscription feed connection 'host=$T'
@@ -60,5 +60,5 @@ outputs '... and the subscription keeps its connection' "host=$T" \
 fails 1 'needs a new replica' "the old replica doesn't start" pagefs pg start main-replica
 quietly pagefs pg stop main
 pg_init "$data.2" -N --wal-segsize=1
-fails 1 'clusters: .*data.2' 'going back would hit another cluster' upgrade --rollback -D data
+fails 1 'clusters\): .*data.2' 'going back would hit another cluster' upgrade --rollback -D data
 done_testing

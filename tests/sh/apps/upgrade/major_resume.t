@@ -21,7 +21,7 @@ quietly pg stop main-replica && quietly pg start main-replica --set work_mem=3MB
 
 gateway_start --volume "shop=$m" --max-replicas 1 --pg-bindir "$PGBIN" &&
     url=$(pagefs db create ro --replicas 1 --role reader) || bail 'no gateway'
-fails 1 'standbys: .*a gateway that was started with --pg-bindir' \
+fails 1 'standbys\): .*a gateway that was started with --pg-bindir' \
     'a gateway that is tied to the old programs is an obstacle' pg upgrade main --dry-run
 gateway_stop && gateway_start --volume "shop=$m" --max-replicas 1 && quietly pagefs db start ro ||
     bail 'no gateway'
@@ -44,20 +44,20 @@ killed_at() {
 }
 
 killed_at upgrade-stopped 17
-killed_at upgrade-prepared 15 --rollback
+killed_at upgrade-prepared 15 --rollback --ignore commits
 killed_at ha-sealed 17
-killed_at upgrade-renamed 15 --rollback
+killed_at upgrade-renamed 15 --rollback --ignore commits
 killed_at upgrade-started 17
-killed_at renewal-drafted 15 --rollback
+killed_at renewal-drafted 15 --rollback --ignore commits
 killed_at renewal-named 17
 fails 1 'has Postgres 17 already' 'after that, nothing is left to do' pg upgrade main
 unlike "$err" earlier '... or to finish'
 
-PAGEFS_FAILPOINT=upgrade-prepared run pg upgrade main --rollback
+PAGEFS_FAILPOINT=upgrade-prepared run pg upgrade main --rollback --ignore commits
 install -o postgres /dev/null "$data/standby.signal" # the step before the seal
 fails 1 "earlier rollback of main hasn't finished: run that again" 'a dry run only tells' \
     pg upgrade main --rollback --dry-run
-says 'has Postgres 15 now' 'a kill just before the seal' pg upgrade main --rollback
+says 'has Postgres 15 now' 'a kill just before the seal' pg upgrade main --rollback --ignore commits
 
 # A session that hangs keeps the server from stopping.
 spawn sql "$port" 'select pg_sleep(600)'
@@ -72,7 +72,7 @@ command=$!
 wait_for 60 grep "hasn't finished" "$T/spawn.$command.log" && kill -CONT "$backend"
 ok 'a run just after a kill waits for the shutdown' wait "$command"
 outputs '... and finishes the job' '17|5MB' sql "$port" "$state"
-quietly pg upgrade main --rollback
+quietly pg upgrade main --rollback --ignore commits
 
 quietly pagefs -V "$m" snapshot create held --of main-replica
 tells 0 'old replica stays as branch main-replica-2' 'a replica with a snapshot is kept' \

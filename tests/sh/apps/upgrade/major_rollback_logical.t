@@ -39,14 +39,14 @@ rows() { sql "$1" 'table orders order by 1' | xargs; }
 
 subscribe && replicate 1
 quietly upgrade "$subscriber" && replicate 2 || bail 'no upgrade of the subscriber'
-fails 1 'subscriptions: .*feed.*copied again' 'a rollback says that rows must be copied again' \
+fails 1 'subscriptions\): .*feed.*copied again' 'a rollback says that rows must be copied again' \
     upgrade "$subscriber" --rollback
 PAGEFS_FAILPOINT=upgrade-prepared fails 137 'disabling' 'it is killed before it takes effect' \
-    upgrade "$subscriber" --rollback --ignore subscriptions
+    upgrade "$subscriber" --rollback --ignore subscriptions,commits
 quietly pagefs pg start main -V "$T/$subscriber" -p "$subscriber"
 ok '... and the upgraded subscriber goes on' replicate 3
 tells 0 'disabling the subscription feed' 'the subscriber is rolled back' \
-    upgrade "$subscriber" --rollback --ignore subscriptions
+    upgrade "$subscriber" --rollback --ignore subscriptions,commits
 outputs '... and its subscription is disabled' f sql "$subscriber" \
     'select subenabled from pg_subscription'
 subscribe_anew && replicate 4
@@ -55,15 +55,15 @@ is "$(rows "$subscriber")" '1 2 3 4' '... and the advice leaves no gap'
 # Without a server, no obstacle is found beforehand.
 quietly upgrade "$subscriber" && replicate 5 && quietly pagefs pg stop main -V "$T/$subscriber"
 tells 0 'subscription feed.*copied again' 'a stopped subscriber is rolled back' \
-    upgrade "$subscriber" --rollback
+    upgrade "$subscriber" --rollback --ignore commits
 quietly pagefs pg start main -V "$T/$subscriber" -p "$subscriber"
 outputs '... with the same result' '17|f' sql "$subscriber" \
     "select current_setting('server_version_num')::int / 10000, subenabled from pg_subscription"
 subscribe_anew && replicate 6
 
 quietly upgrade "$publisher" && replicate 7 || bail 'no upgrade of the publisher'
-tells 0 'slots: .*feed.*copied again' 'the publisher is rolled back' \
-    upgrade "$publisher" --rollback --ignore slots
+tells 0 'slots\): .*feed.*copied again' 'the publisher is rolled back' \
+    upgrade "$publisher" --rollback --ignore slots,commits
 outputs '... and has no slot at which its subscriber would skip rows' '' sql "$publisher" \
     'select slot_name from pg_replication_slots'
 

@@ -20,7 +20,7 @@ says 'has Postgres 17' 'the upgrade' pagefs pg upgrade main
 writer_goes_on
 is "$(place) $(lost "$port")" "$data 17 0" '... keeps the data directory, and all commits'
 
-PAGEFS_FAILPOINT=ha-sealed run pagefs pg upgrade main --rollback
+PAGEFS_FAILPOINT=ha-sealed run pagefs pg upgrade main --rollback --ignore commits
 is "$code" 137 'going back is killed just before the name moves'
 ok '... and a start completes it' pagefs pg start main -p "$port"
 writer_goes_on
