@@ -12,6 +12,7 @@
 #include "base/time_zone.h"
 #include "base/timetext.h"
 #include "base/typed_time.h"
+#include "fs/api/follower_report.h"
 #include "fs/client/client.h"
 
 bool cmd_is_name(const char *volume, const char *text)
@@ -84,6 +85,13 @@ int cmd_point(const char *volume, const char *text, const char *branch, bool cha
     const struct cmd_projects *project = cmd_project_of(volume);
 
     return (project ? project->point : cmd_point_plain)(volume, text, branch, changes, out);
+}
+
+int cmd_point_to_read(const char *volume, const char *text, struct pfs_path *out)
+{
+    const int err = cmd_point(volume, text, "", false, out);
+
+    return err ? err : pfs_follow_check_head(volume, out->s);
 }
 
 int pfs_parse_until(const char *text, uint64_t now_ns, uint64_t *ns_out)

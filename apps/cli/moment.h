@@ -23,6 +23,9 @@ bool cmd_is_name(const char *volume, const char *text);
  * Errors: PFS_EINVAL; PFS_ENOENT; PFS_ECANCELED. */
 int cmd_point(const char *volume, const char *text, const char *branch, bool changes,
               struct pfs_path *out) PFS_MUST_USE;
+/* Like cmd_point(), for a state whose rows the command shows or copies.
+ * Errors: also PFS_EAGAIN, for the head of a follower that has stopped. */
+int cmd_point_to_read(const char *volume, const char *text, struct pfs_path *out) PFS_MUST_USE;
 /* Like cmd_point(), but ignores projects of `pagefs dev`: an empty `branch` always means the
  * volume's default branch. */
 int cmd_point_plain(const char *volume, const char *text, const char *branch, bool changes,

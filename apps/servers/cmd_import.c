@@ -23,7 +23,7 @@ static int on_temp_branch(char **argv, const char *volume, const char *point,
     int code;
 
     pfs_cancel_on_signals();
-    if ((point && cmd_point(volume, point, "", false, &plain)) ||
+    if ((point && cmd_point_to_read(volume, point, &plain)) ||
         pfs_temp_branch_make(volume, point ? plain.s : NULL, pfs_daemon_tell, &branch)) {
         (void)!pfs_canceled();
         return cmd_fail(argv, CMD_FAILED);

@@ -154,7 +154,7 @@ static int session(char **argv, const char *volume, const char *point, char **ps
     struct pfs_path plain;
     int code, err;
 
-    err = cmd_point(volume, point, "", false, &plain);
+    err = cmd_point_to_read(volume, point, &plain);
     point = plain.s;
     if (!err)
         err = cmd_target_complete(

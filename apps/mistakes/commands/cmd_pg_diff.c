@@ -19,7 +19,7 @@ static int compare(const char *volume, char *const typed[2], struct pfs_pg_optio
     int err;
 
     for (unsigned i = 0; i < 2; i++)
-        if ((err = cmd_point(volume, typed[i], "", false, &points[i])))
+        if ((err = cmd_point_to_read(volume, typed[i], &points[i])))
             return err;
     err = cmd_target_complete(volume, (struct cmd_target){&later, .bindir = &o->bindir});
     if (err)

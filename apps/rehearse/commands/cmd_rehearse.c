@@ -144,14 +144,14 @@ static int find_point(const char *volume, const char *given, struct pfs_path *po
     int err;
 
     if (given)
-        return cmd_point(volume, given, "", false, point);
+        return cmd_point_to_read(volume, given, point);
     err = pfs_client_ask_new(volume, json_pack("{s:s, s:s}", "op", "branch.lineage", "name", ""),
                              &reply);
     if (err)
         return err;
     *point = pfs_path("%s", pfs_json_string(reply, "default"));
     json_decref(reply);
-    return 0;
+    return pfs_follow_check_head(volume, point->s);
 }
 
 static int with_copy(struct call *c, const char *volume, char **argv)
