@@ -43,6 +43,7 @@ struct pfs_pg_obstacles {
     "Their consumers have positions and rows that the old version never had, and would skip "      \
     "changes. Set each consumer up anew, so that the rows are copied again"
 
+/* The name that --ignore takes. */
 const char *pfs_pg_obstacle_name(enum pfs_pg_obstacle kind);
 
 /* Record that an obstacle affects `name`. */

@@ -163,7 +163,8 @@ static void begin_checks_if_wanted(void)
     if (maintenance.node->opt->metrics || has_record()) {
         maintenance.is_checking = true;
         pfs_task_wake_at(&maintenance.check, pfs_mono_ns() + PFS_NS_PER_S);
-        pfs_server_maintenance_recheck_links(); /* servers may be running from before a restart of the mount */
+        /* Servers may be running from before a restart of the mount. */
+        pfs_server_maintenance_recheck_links();
     }
 }
 

@@ -1,6 +1,6 @@
-/* Makes paths in one directory tree equal to the same paths in another: type, contents, owner, mode,
- * times and extended attributes. Both trees may belong to other users, so links are followed only
- * as base/beneath.h allows. Nothing is synced, and an error can leave a partial file.
+/* Makes paths in one directory tree equal to the same paths in another: type, contents, owner,
+ * mode, times and extended attributes. Both trees may belong to other users, so links are followed
+ * only as base/beneath.h allows. Nothing is synced, and an error can leave a partial file.
  * Threads: one for each struct. */
 #ifndef PFS_PG_REPLICA_FILE_MIRROR_H
 #define PFS_PG_REPLICA_FILE_MIRROR_H

@@ -80,7 +80,8 @@ fails 3 'database is masked' 'a new copy checks printed SQL, too' \
 quietly pagefs db create plain
 quietly branch create of-plain --from plain
 for words in 'branch reset main --to plain' 'branch set plain --original' \
-    'branch reset main --to of-plain' 'branch reset main --to lax' 'pg start of-plain --original'; do
+    'branch reset main --to of-plain' 'branch reset main --to lax' \
+    'pg start of-plain --original'; do
     # shellcheck disable=SC2086 # several words
     fails 1 "gateway's database.*can't become production's" "refused: $words" pagefs -V "$m" $words
 done

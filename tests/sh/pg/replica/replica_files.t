@@ -61,7 +61,12 @@ quietly pagefs pg replica main -p "$first" || bail 'no replica'
 adopt "$(head -n1 "$replica/data/postmaster.pid")"
 quietly pagefs retention -t 0 && sql "$second" checkpoint && wait_for 60 sql "$first" checkpoint &&
     quietly pagefs gc --now
-append() { for ((n = 1; ; n++)); do echo "$n" >"$m/up/n$n" && echo "$n" >"$T/last"; sleep 0.01; done; }
+append() {
+    for ((n = 1; ; n++)); do
+        echo "$n" >"$m/up/n$n" && echo "$n" >"$T/last.new" && mv "$T/last.new" "$T/last"
+        sleep 0.01
+    done
+}
 spawn append
 writer=$!
 wait_for 60 test -s "$T/last"
@@ -72,7 +77,8 @@ missing() { for ((n = 1; n <= $(<"$T/last"); n++)); do test -s "$m/up/n$n" || ec
 outputs 'no file is lost that was written during a promotion' '' missing
 quietly pagefs pg stop main
 
-served_plain_up && elsewhere a branch=main && elsewhere b && pg_init "$T/a/data" -N --wal-segsize=1 &&
+served_plain_up && elsewhere a branch=main && elsewhere b &&
+    pg_init "$T/a/data" -N --wal-segsize=1 &&
     quietly pagefs pg start main -V "$T/a" -p "$first" || bail 'no served cluster'
 adopt "$(head -n1 "$T/a/data/postmaster.pid")"
 quietly pagefs pg replica main -V "$T/b" -p "$second" || bail 'no replica'

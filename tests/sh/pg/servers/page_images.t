@@ -41,7 +41,8 @@ pg_start "$standby" "$standby_port" || bail 'no standby'
 has_rows() { test "$(sql "$standby_port" 'select count(*), sum(n) from orders')" = '500|250000'; }
 ok '... so the standby repairs a torn page' wait_for 20 has_rows
 
-sql "$port" 'alter system set full_page_writes = off' && quietly sql "$port" 'select pg_reload_conf()'
+sql "$port" 'alter system set full_page_writes = off' &&
+    quietly sql "$port" 'select pg_reload_conf()'
 ok 'a standby that is connected keeps the setting on' \
     wait_for 60 grep -q "^full_page_writes = 'on'" "$data/postgresql.auto.conf"
 pg_stop "$standby"
