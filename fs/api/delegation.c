@@ -1,5 +1,6 @@
 #include "fs/api/delegation.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <grp.h>
 #include <limits.h>
@@ -17,10 +18,18 @@ struct user {
     char scratch[1 << 20]; /* for the names of all members of a group */
 };
 
+static void set_name(struct user *u, uid_t uid)
+{
+    struct passwd entry, *found;
+
+    if (getpwuid_r(uid, &entry, u->scratch, sizeof(u->scratch), &found) != 0 || !found ||
+        snprintf(u->name, sizeof(u->name), "%s", found->pw_name) > PFS_USER_NAME_MAX)
+        snprintf(u->name, sizeof(u->name), "%u", uid);
+}
+
 static int identify(int fd, struct user *u)
 {
     socklen_t cred_len = sizeof(struct ucred), len = NGROUPS_MAX * sizeof(gid_t);
-    struct passwd entry, *found;
     struct ucred cred;
 
     if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &cred, &cred_len) != 0 ||
@@ -28,9 +37,7 @@ static int identify(int fd, struct user *u)
         return pfs_fail_errno(errno, "identifying the caller");
     u->n_groups = len / sizeof(gid_t);
     u->groups[u->n_groups++] = cred.gid;
-    if (getpwuid_r(cred.uid, &entry, u->scratch, sizeof(u->scratch), &found) != 0 || !found ||
-        snprintf(u->name, sizeof(u->name), "%s", found->pw_name) > PFS_USER_NAME_MAX)
-        snprintf(u->name, sizeof(u->name), "%u", cred.uid);
+    set_name(u, cred.uid);
     return 0;
 }
 
@@ -88,4 +95,25 @@ int pfs_delegation_identify(struct pfs_node *node, int fd, struct pfs_user *out)
         out->identity = identity;
     free(u);
     return err;
+}
+
+unsigned pfs_delegation_rights(struct pfs_node *node, uid_t uid, const gid_t *groups,
+                               unsigned n_groups)
+{
+    struct user *u = malloc(sizeof(*u));
+    struct pfs_user granted;
+    json_t *identity;
+
+    assert(n_groups <= NGROUPS_MAX + 1);
+    if (!u)
+        return 0;
+    set_name(u, uid);
+    u->n_groups = n_groups;
+    memcpy(u->groups, groups, n_groups * sizeof(gid_t));
+    identity = identity_of(node, u);
+    if (pfs_principal_user(node, identity, &granted))
+        granted.rights = 0;
+    json_decref(identity);
+    free(u);
+    return granted.rights;
 }

@@ -13,4 +13,9 @@
  * volume. Errors: PFS_ENOMEM; PFS_ECANCELED; those of sockets. Threads: any. */
 int pfs_delegation_identify(struct pfs_node *node, int fd, struct pfs_user *out) PFS_MUST_USE;
 
+/* What the catalog, as this node last saw it, grants to a user of this machine who is in these
+ * groups: a mask of enum pfs_granted, or 0 without memory. Threads: any. */
+unsigned pfs_delegation_rights(struct pfs_node *node, uid_t uid, const gid_t *groups,
+                               unsigned n_groups);
+
 #endif

@@ -1,7 +1,6 @@
 #include "fs/mount/caller.h"
 
 #include <fcntl.h>
-#include <linux/capability.h>
 #include <signal.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -128,14 +127,14 @@ bool pfs_caller_shares_namespaces(void)
 }
 
 /* Anyone can be the administrator of a new user namespace, so that counts for nothing here. */
-bool pfs_caller_is_admin(fuse_req_t req)
+bool pfs_caller_is_capable(fuse_req_t req, unsigned capability)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(req);
     uint64_t caps;
 
     if (ctx->pid == 0 || !capabilities_of(ctx->pid, &caps))
         return ctx->uid == 0;
-    return caps >> CAP_SYS_ADMIN & 1 && shares_namespace(ctx->pid, "user");
+    return caps >> capability & 1 && shares_namespace(ctx->pid, "user");
 }
 
 bool pfs_caller_is_in(uint32_t gid)

@@ -24,9 +24,9 @@ struct pfs_path pfs_caller_title(void);
  * if that can't be determined. */
 bool pfs_caller_shares_namespaces(void);
 
-/* May the caller see trusted.* attributes? That takes CAP_SYS_ADMIN outside its own user namespace.
- * If that can't be determined, only root may. */
-bool pfs_caller_is_admin(fuse_req_t req);
+/* Does the caller have this capability, such as CAP_SYS_ADMIN, in the user namespace of this
+ * process? If that can't be determined, only root does. */
+bool pfs_caller_is_capable(fuse_req_t req, unsigned capability);
 
 /* Is the sender of this thread's current request in this group? Always true for root, and if the
  * groups can't be determined. */

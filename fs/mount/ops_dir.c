@@ -5,6 +5,7 @@
 #include "fs/mount/fuse_node.h"
 #include "fs/mount/fuse_wire.h"
 #include "fs/mount/ops.h"
+#include "fs/mount/past_access.h"
 #include "fs/mount/synthetic.h"
 
 /* The kernel may cache the list of names, since it notices changes made through it. The access time
@@ -26,6 +27,8 @@ void pfs_op_opendir(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi
     struct pfs_fuse_node node;
     int err = pfs_fuse_node_find(m, nodeid, &node);
 
+    if (!err)
+        err = pfs_past_check_read(req, &node);
     if (err) {
         pfs_reply_result(req, "opendir", err);
         return;

@@ -1,5 +1,6 @@
 /* FUSE operations on extended attributes. */
 #include <errno.h>
+#include <linux/capability.h>
 #include <string.h>
 
 #include "fs/mount/caller.h"
@@ -8,6 +9,7 @@
 #include "fs/mount/handover.h"
 #include "fs/mount/info_xattr.h"
 #include "fs/mount/ops.h"
+#include "fs/mount/past_access.h"
 #include "fs/mount/request_slot.h"
 
 /* With noxattr, each kind of request comes only once: the kernel takes ENOSYS for "never ask
@@ -78,7 +80,8 @@ void pfs_op_getxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, size_t
         size = capacity;
     if (pfs_info_xattr_is(name))
         err = pfs_info_xattr_get(pfs_mount_of(req), &node, name, value, size, &len);
-    else
+    else if (strncmp(name, "user.", strlen("user.")) != 0 ||
+             !(err = pfs_past_check_read(req, &node)))
         err = pfs_tree_getxattr(node.tree, node.ino, name, value, size, &len);
     pfs_fuse_node_end(pfs_mount_of(req), &node);
     reply_xattr(req, "getxattr", err, size, value, len);
@@ -93,7 +96,7 @@ static size_t hide_trusted(fuse_req_t req, char *list, size_t len)
     for (size_t at = 0; at < len; at += n) {
         n = strlen(list + at) + 1;
         if (strncmp(list + at, prefix, sizeof(prefix) - 1) == 0) {
-            if (pfs_caller_is_admin(req))
+            if (pfs_caller_is_capable(req, CAP_SYS_ADMIN))
                 return len;
             continue;
         }

@@ -54,7 +54,7 @@ is "$(stat -c %h "$S")" 4 'they are counted'
 is "$(stat -c '%A %U' "$S")" 'drwxr-xr-x root' 'snapshots/ belongs to the owner of the volume'
 
 cp /usr/bin/id "$B/main/privileged" && cp /usr/bin/id "$B/main/plain"
-chmod 4755 "$B/main/privileged"
+chown nobody "$B"/main/{privileged,plain} && chmod 4755 "$B/main/privileged"
 mkdir "$S/third"
 rm "$B/main/privileged" "$B/main/plain"
 run as_nobody "$S/third/plain" -u
