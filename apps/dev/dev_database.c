@@ -11,10 +11,10 @@
 #include "base/json_fields.h"
 #include "base/notice.h"
 #include "fs/postgres/markers.h"
-#include "net/cert_make.h"
 #include "pg/cluster/owner.h"
 #include "pg/instance/branch_servers.h"
 #include "pg/instance/timeline_recovery.h"
+#include "pg/policy/default_tls.h"
 #include "pg/policy/listening.h"
 
 #define SETTLE_S 120 /* for a server that is starting or stopping */
@@ -108,32 +108,6 @@ static bool has_own_tls(struct pfs_pg_cluster *c, const struct pfs_pg_settings *
     return pfs_pg_cluster_setting(c, "ssl", ssl, sizeof(ssl)) == 0 && strcmp(ssl, "on") == 0;
 }
 
-/* Some drivers insist on TLS. A Postgres that was built without it wouldn't start with ssl=on. */
-static int offer_tls(const struct pfs_pg_cluster *c, struct pfs_pg_settings *settings)
-{
-    struct pfs_cert_pem pem;
-    char library[64];
-    int err;
-
-    if (atoi(c->version) < 12) /* it can't tell */
-        return 0;
-    err = pfs_pg_cluster_ask(c, library, sizeof(library), "postgres", "-D", c->data, "-c",
-                             "config_file=/dev/null", "-C", "ssl_library", NULL);
-    if (err || !*library)
-        return err;
-    err = pfs_cert_make_self_signed(&pem);
-    if (err)
-        return err;
-    err = pfs_pg_replace_as_owner(c, PFS_PG_TLS_FILE, pfs_path("%s%s", pem.cert, pem.key).s);
-    pfs_cert_pem_release(&pem);
-    if (err)
-        return err;
-    return pfs_pg_settings_add_list(
-        settings,
-        PFS_ARGS("ssl=on", ("ssl_cert_file=" PFS_PG_TLS_FILE), ("ssl_key_file=" PFS_PG_TLS_FILE),
-                 "ssl_ca_file=", "ssl_crl_file=", "ssl_dh_params_file="));
-}
-
 /* Whether it has a server that works. Otherwise out->pid is 0. */
 static bool is_running(const struct dev_project *p, const char *branch, struct pfs_pg_server *out)
 {
@@ -171,8 +145,8 @@ int dev_server_start_with(const struct dev_project *p, const char *branch,
         err = pfs_pg_settings_add(&o.settings, "cron.use_background_workers=on");
     if (!err && how->may_run_jobs)
         err = pfs_dev_pgconf_add_arming_settings(&found, &o.settings);
-    if (!err && !has_own_tls(&found, &o.settings))
-        err = offer_tls(&found, &o.settings);
+    if (!err && !has_own_tls(&found, &o.settings)) /* some drivers insist on TLS */
+        err = pfs_pg_default_tls(&found, &o.settings);
     if (!err)
         err = pfs_pg_branch_start(&p->place, branch, &o, out);
     pfs_pg_release_port(); /* a restart must get the same one */

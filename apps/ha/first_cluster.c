@@ -97,7 +97,7 @@ static int admit_other_hosts(const struct pfs_pg_cluster *c)
     return err ? err
                : pfs_pg_append_as_owner(c, "pg_hba.conf",
                                         "\n# Other hosts: clients, and the standbys of pagefs ha.\n"
-                                        "host all all all scram-sha-256\n" PFS_REPLICATION_RULE);
+                                        "hostssl all all all scram-sha-256\n" PFS_REPLICATION_RULE);
 }
 
 int pfs_ha_first_cluster(const struct pfs_ha *ha)

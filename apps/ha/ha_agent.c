@@ -65,20 +65,30 @@ static void drop(struct pfs_agent *a, bool gently)
     a->samples.n = 0;
 }
 
-/* Let standbys in, if they may come from other hosts, and the user hasn't said how. */
-static int prepare_access(const struct pfs_ha *ha)
+static bool has_other_hosts(const struct pfs_ha *ha)
 {
     const struct pfs_members *safekeepers = &ha->catalog.safekeepers;
-    bool has_other_hosts = false;
-    int err;
 
     for (unsigned i = 0; i < safekeepers->n; i++)
-        has_other_hosts |= !pfs_address_is_loopback(safekeepers->at[i].address);
-    if (!has_other_hosts || ha->manual_access)
+        if (!pfs_address_is_loopback(safekeepers->at[i].address))
+            return true;
+    return false;
+}
+
+/* Let standbys in, if they may come from other hosts, and the user hasn't said how. This may add to
+ * the settings for the start. */
+static int prepare_access(const struct pfs_ha *ha, struct pfs_pg_settings *settings)
+{
+    int err = 0;
+
+    if (ha->manual_access)
         return 0;
-    if ((err = pfs_pg_access_adopt(&ha->cluster)) || ha->primary || ha->cold)
-        return err;
-    return pfs_pg_access_configure(&ha->cluster, &ha->settings);
+    if (has_other_hosts(ha)) {
+        err = pfs_pg_access_adopt(&ha->cluster);
+        if (!err && !ha->primary && !ha->cold)
+            err = pfs_pg_access_configure(&ha->cluster, settings);
+    }
+    return err ? err : pfs_pg_access_encrypt(&ha->cluster, settings);
 }
 
 /* The cluster was prepared when it was mounted. */
@@ -86,18 +96,21 @@ static int start(struct pfs_agent *a)
 {
     struct pfs_ha *ha = a->ha;
     struct pfs_pg_cluster *c = &ha->cluster;
+    struct pfs_pg_settings settings = {0};
     struct pfs_pg_instance i = {
         .spec = {.role = ha->role, .mode = a->f.replica ? PFS_PG_STANDBY : PFS_PG_PRIMARY},
         .needs = PFS_HA_NEEDS,
         .cluster = c,
         .root = ha->dir.s,
-        .given = &ha->settings};
+        .given = &settings};
     /* An agent that is told to stop completes the start, and then steps down in order. */
     const unsigned ignored = pfs_cancel_ignore(PFS_CANCEL_ALL);
     int err = pfs_pg_cluster_find_config(c, &ha->settings, false);
 
+    if (!err)
+        err = pfs_pg_settings_append(&settings, &ha->settings);
     /* Also for a standby, which is promoted without a restart. The server is needed in any case. */
-    if (!err && prepare_access(ha))
+    if (!err && prepare_access(ha, &settings))
         pfs_log_warn("ha", "standbys may be unable to connect: %s", pfs_err_message());
     if (!err && !a->f.replica)
         err = pfs_pg_replica_stop_streaming(c);
@@ -109,6 +122,7 @@ static int start(struct pfs_agent *a)
         err = pfs_pg_instance_spawn(&i, c->data, &a->child);
     pfs_cancel_restore(ignored);
     pfs_pg_instance_release(&i);
+    pfs_pg_settings_release(&settings);
     a->watch.server = a->child.pid = err ? 0 : a->child.pid;
     a->f.lost = err != 0;
     if (err)
@@ -336,9 +350,11 @@ static void grant_access(struct pfs_agent *a)
         pfs_agent_role_now(a) != PFS_HA_PRIMARY || pfs_mono_ms() < a->grant_ms)
         return;
     const unsigned ignored = pfs_cancel_ignore(PFS_CANCEL_ALL);
+    const int err = pfs_pg_access_grant(&ha->cluster, a->conn, ha->dir.s, ha->branch);
 
-    a->has_granted = pfs_pg_access_grant(&ha->cluster, a->conn, ha->dir.s, ha->branch) == 0;
     pfs_cancel_restore(ignored);
+    /* Standbys on this host need no password, and so no secret. */
+    a->has_granted = !err || (err == PFS_EPERM && !has_other_hosts(ha));
     if (a->has_granted)
         return;
     pfs_log_warn("ha", "standbys may be unable to connect: %s", pfs_err_message());

@@ -33,7 +33,7 @@
 #define PFS_PG_LAZY_MARK     "pagefs.lazy"     /* states that were recovered lazily; not exported */
 #define PFS_PG_ACCESS_MARK   "pagefs.access"   /* pagefs ha may set up access for standbys */
 #define PFS_PG_PASSWORD_FILE "pagefs.pgpass"   /* for a standby's primary */
-#define PFS_PG_TLS_FILE      "pagefs.tls"      /* a certificate and its key, for `pagefs dev` */
+#define PFS_PG_TLS_FILE      "pagefs.tls"      /* a self-signed certificate and its key */
 /* Created before any inherited subscription, built-in or of pglogical, is disconnected. */
 #define PFS_PG_DISCONNECTED           "pagefs.disconnected"
 #define PFS_PG_DISCONNECTED_PGLOGICAL "pagefs.disconnected-pglogical"

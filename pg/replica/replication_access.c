@@ -16,6 +16,7 @@
 #include "pg/cluster/config_values.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/passwords.h"
+#include "pg/policy/default_tls.h"
 
 /* "PASSWORD BRANCH". A copy that gets agents of its own thus gets another password. */
 #define PASSWORD_FILE PFS_HA_PASSWORD_FILE
@@ -63,6 +64,11 @@ struct pfs_pg_rules pfs_pg_rules_judge(char *text)
     while (text)
         judge_line(strsep(&text, "\n"), &r);
     return r;
+}
+
+static struct pfs_path hba_path(const struct pfs_pg_cluster *c, const json_t *values)
+{
+    return pfs_pg_config_beside(c->config, pfs_pg_value(values, "hba_file", "pg_hba.conf"));
 }
 
 static int read_rules(const struct pfs_pg_cluster *c, const char *path, struct pfs_pg_rules *out)
@@ -124,7 +130,7 @@ int pfs_pg_access_configure(const struct pfs_pg_cluster *c, const struct pfs_pg_
 
     if (err)
         return err;
-    hba = pfs_pg_config_beside(c->config, pfs_pg_value(values, "hba_file", "pg_hba.conf"));
+    hba = hba_path(c, values);
     err = read_rules(c, hba.s, &rules);
     if (!err && !rules.has_ours && !rules.replication) {
         if (pfs_exists(c->data, PFS_PG_ACCESS_MARK))
@@ -136,6 +142,21 @@ int pfs_pg_access_configure(const struct pfs_pg_cluster *c, const struct pfs_pg_
                          "` on the primary's host, and restart the agents",
                          hba.s, c->data);
     }
+    json_decref(values);
+    return err;
+}
+
+int pfs_pg_access_encrypt(const struct pfs_pg_cluster *c, struct pfs_pg_settings *settings)
+{
+    struct pfs_pg_rules rules;
+    json_t *values;
+    int err = pfs_pg_values_read(c, settings, &values);
+
+    if (err)
+        return err;
+    err = read_rules(c, hba_path(c, values).s, &rules);
+    if (!err && rules.has_ours && !pfs_pg_value(values, "ssl", NULL))
+        err = pfs_pg_default_tls(c, settings);
     json_decref(values);
     return err;
 }
@@ -180,6 +201,14 @@ static int write_password(const char *root, const char *branch, const struct pfs
     return err;
 }
 
+static int fail_without_secret(void)
+{
+    return pfs_fail(PFS_EPERM,
+                    "standbys on other hosts need a secret. Give all hosts the same file, from "
+                    "`(umask 077; openssl rand -hex 32 >/etc/pagefs/replication.secret)`, and "
+                    "add `secret = /etc/pagefs/replication.secret` to " PFS_CLIENT_CONF);
+}
+
 /* Turn what the volume has into the role's password. */
 static int add_secret(struct pfs_pg_password *password)
 {
@@ -187,8 +216,10 @@ static int add_secret(struct pfs_pg_password *password)
     struct pfs_buf text;
     int err = pfs_client_conf_read(&conf);
 
-    if (err || !*conf.secret.s)
+    if (err)
         return err;
+    if (!*conf.secret.s)
+        return fail_without_secret();
     pfs_buf_init(&text, 64 << 10);
     if (!(err = pfs_textfile_read(conf.secret.s, &text))) {
         const char *secret = pfs_textfile_trim((char *)text.data);
@@ -200,25 +231,35 @@ static int add_secret(struct pfs_pg_password *password)
     return err;
 }
 
-/* The commit must not wait for synchronous standbys, which wait for this role. */
-static int set_role(struct pfs_pg_session *conn, struct pfs_pg_password password)
+/* verb: "create" or "alter". password: in SQL. The commit must not wait for synchronous standbys,
+ * which wait for this role. */
+static int write_role(struct pfs_pg_session *conn, const char *verb, const char *password)
+{
+    const struct pfs_path sql =
+        pfs_path("set local synchronous_commit = local; set local lock_timeout = '2s'; "
+                 "%s role " PFS_REPLICATION_ROLE " login replication password %s",
+                 verb, password);
+
+    return pfs_pg_sql_run(conn, sql.s, 0, NULL);
+}
+
+/* *has_secret is false if this host has no secret. The role then loses its password. */
+static int set_role(struct pfs_pg_session *conn, struct pfs_pg_password password, bool *has_secret)
 {
     struct pfs_pg_verifier verifier;
-    char exists[2];
-    int err;
+    char has_password[2]; /* "" if the role doesn't exist */
+    int err = pfs_pg_sql(conn, "select rolpassword is not null from pg_authid where rolname = $1",
+                         PFS_REPLICATION_ROLE, has_password, sizeof(has_password));
 
-    if ((err = add_secret(&password)) || (err = pfs_pg_password_verifier(password.s, &verifier)) ||
-        (err = pfs_pg_sql(conn, "select 1 from pg_roles where rolname = $1", PFS_REPLICATION_ROLE,
-                          exists, sizeof(exists))))
+    if (err)
         return err;
-    return pfs_pg_sql_run(conn,
-                          pfs_path("set local synchronous_commit = local; "
-                                   "set local lock_timeout = '2s'; "
-                                   "%s role " PFS_REPLICATION_ROLE
-                                   " login replication password '%s'",
-                                   *exists ? "alter" : "create", verifier.s)
-                              .s,
-                          0, NULL);
+    err = add_secret(&password);
+    *has_secret = err != PFS_EPERM;
+    if (!*has_secret)
+        return *has_password == 't' ? write_role(conn, "alter", "null") : 0;
+    if (err || (err = pfs_pg_password_verifier(password.s, &verifier)))
+        return err;
+    return write_role(conn, *has_password ? "alter" : "create", pfs_path("'%s'", verifier.s).s);
 }
 
 int pfs_pg_access_grant(const struct pfs_pg_cluster *c, struct pfs_pg_session *conn,
@@ -227,6 +268,7 @@ int pfs_pg_access_grant(const struct pfs_pg_cluster *c, struct pfs_pg_session *c
     struct pfs_pg_password password;
     struct pfs_pg_rules rules;
     struct pfs_path hba;
+    bool has_secret;
     int err;
 
     if ((err = pfs_pg_sql(conn, "show hba_file", NULL, hba.s, sizeof(hba.s))) ||
@@ -236,11 +278,14 @@ int pfs_pg_access_grant(const struct pfs_pg_cluster *c, struct pfs_pg_session *c
         return remove_password(root);
     if ((err = read_password(root, branch, &password)))
         return err;
-    if (*password.s)
-        return set_role(conn, password);
-    if ((err = pfs_pg_password_make(&password)) || (err = set_role(conn, password)))
+    const bool is_new = !*password.s;
+
+    /* The file is written without a secret, too: it tells standbys that they need one. */
+    if ((is_new && (err = pfs_pg_password_make(&password))) ||
+        (err = set_role(conn, password, &has_secret)) ||
+        (is_new && (err = write_password(root, branch, &password))))
         return err;
-    return write_password(root, branch, &password);
+    return has_secret ? 0 : fail_without_secret();
 }
 
 /* Only root can change the directory. A standby that runs may read the file at any moment. */

@@ -40,6 +40,8 @@ agent_start b "${synchronous[@]}" && becomes b 'standby, streaming' && becomes a
 ok 'a standby gets in, by a role of its own' replicates a
 is "$(locally a "select rolsuper from pg_roles where rolname = 'pagefs_replicator'")" f \
     '... which is no superuser'
+is "$(locally a 'select distinct ssl from pg_stat_replication join pg_stat_ssl using (pid)')" t \
+    '... over TLS'
 fails 2 'pg_hba.conf|password' '... and nobody else does' ask a 'select 1'
 is "$(stat -c '%U %a' "$T/a/.pagefs-replication")" 'root 600' "... its file is root's"
 passfile=$(grep -o "/run/pagefs/replication-[0-9a-f]*" "$T/b/data/postgresql.auto.conf")
@@ -66,7 +68,24 @@ is "$(locally a "select to_regclass('acked'), current_setting('server_encoding')
 locally a "create role app login password 'x'"
 PGUSER=app PGPASSWORD=x outputs '... clients get in by a password' 1 ask a 'select 1'
 PGPASSWORD=x fails 2 'password authentication failed' '... and not without' ask a 'select 1'
-agent_start b "${first[@]}" && becomes b 'standby, streaming'
-ok '... and so do standbys, also if the hosts have no secret' replicates a
+PGUSER=app PGPASSWORD=x PGSSLMODE=disable fails 2 'no pg_hba.conf entry' '... nor without TLS' \
+    ask a 'select 1'
+
+# An older release has taken the role's password from the volume alone.
+locally a "create role pagefs_replicator login replication
+    password '$(cut -d' ' -f1 "$T/a/.pagefs-replication")'"
+stop a && : >"$T/client.conf"
+export PAGEFS_CLIENT_CONF=$T/client.conf
+agent_start a "${first[@]}" && becomes a primary
+is_locked() {
+    test "$(locally a "select rolpassword is null from pg_authid where rolname ~ 'pagefs'")" = t
+}
+ok 'without a secret, nothing in the volume lets anybody replicate' wait_for 60 is_locked
+agent_start b "${first[@]}"
+needs_secret() { [[ $(pagefs ha status "$T/b") = *'need a secret'* ]]; }
+ok "... and a standby's status says what to do" wait_for 120 needs_secret
+echo "secret = $T/secret" >"$T/client.conf"
+becomes b 'standby, streaming'
+ok '... after which it gets in, without a restart' replicates a
 stop b && stop a
 done_testing
