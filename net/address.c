@@ -50,6 +50,19 @@ bool pfs_address_is_loopback(const char *address)
             (strncmp(host, "127.", 4) == 0 && strspn(host, "0123456789.") == strlen(host)));
 }
 
+int pfs_address_check_plain(const char *address, bool insecure)
+{
+    char host[PFS_HOST_MAX], port[8];
+    const int err = pfs_address_split(address, host, port);
+
+    if (err || insecure || pfs_address_is_loopback(address))
+        return err;
+    return pfs_fail(PFS_EPERM,
+                    "other machines could connect to %s without TLS. Listen on 127.0.0.1:%s and "
+                    "reach it with `ssh -L %s:127.0.0.1:%s HOST`, or add --insecure",
+                    address, port, port, port);
+}
+
 void pfs_address_print(int fd, bool other, char *text, size_t size)
 {
     struct sockaddr_storage at;

@@ -16,6 +16,10 @@ int pfs_address_split(const char *address, char host[PFS_HOST_MAX], char port[8]
 /* Whether the address is only reachable from this machine (127.0.0.0/8, ::1, localhost). */
 bool pfs_address_is_loopback(const char *address);
 
+/* Check an address at which a server is to listen without TLS: it must be on loopback, unless the
+ * user has given --insecure. Errors: PFS_EPERM, with that option and an alternative. */
+int pfs_address_check_plain(const char *address, bool insecure) PFS_MUST_USE;
+
 /* Open a nonblocking listening socket (host "*": on all addresses, IPv6 and IPv4; port 0: any free
  * one). Errors: PFS_EINVAL, PFS_ENOENT, PFS_EBUSY the port is taken, PFS_EACCES, PFS_EIO. */
 int pfs_address_listen(const char *address, int *fd_out) PFS_MUST_USE;

@@ -46,6 +46,8 @@ int cmd_pg_read_options(const struct cmd *cmd, int argc, char **argv, unsigned o
          "HOST is 127.0.0.1 by default. Without this option, the socket comes from systemd: "
          "pagefs-on-request@.socket",
          .text = &o->listen},
+        {"insecure", 0, NULL, "listen beyond loopback, where clients may come without TLS",
+         .flag = &o->insecure},
         {"idle", 'i', "TIME", "stop the server after this long without use (default: 5min)",
          .text = &o->idle},
         CMD_PG_BINDIR(&o->pg.bindir),

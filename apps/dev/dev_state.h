@@ -69,6 +69,7 @@ struct pfs_dev_address {
     char dir[PATH_MAX];     /* the worktree's top directory */
     char git_dir[PATH_MAX]; /* the worktree's own directory in the repository */
     char host[PFS_HOST_MAX];
+    bool insecure; /* clients from beyond loopback need no TLS */
     uint64_t port;
     uint64_t described_port; /* the port that `dev up` last saw in pagefs.conf; or 0 */
     char secret[sizeof(struct pfs_pg_password)]; /* the roles' passwords are derived from it */

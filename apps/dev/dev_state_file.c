@@ -7,7 +7,7 @@
  *                          tie               an enum pfs_dev_tie; 0 only if tying it has failed
  *                          ended.BRANCH_ID   when a reset replaced that branch, in ns since 1970
  *                          sleeper           its on-demand server: worktree, branch, pid
- *     addresses.WORKTREE   secret, host, idle_ns, port, described_port, dir, git_dir
+ *     addresses.WORKTREE   secret, host, insecure, idle_ns, port, described_port, dir, git_dir
  *                          roles.NAME        true
  *     retention            keep_ns, keep_bytes; only while history is off
  *
@@ -65,6 +65,7 @@ static const struct pfs_json_field on_demand_fields[] = {
 static const struct pfs_json_field address_fields[] = {
     PFS_JSON_FIELD(struct pfs_dev_address, secret),
     PFS_JSON_FIELD(struct pfs_dev_address, host),
+    PFS_JSON_FIELD(struct pfs_dev_address, insecure),
     PFS_JSON_FIELD(struct pfs_dev_address, idle_ns),
     PFS_JSON_FIELD(struct pfs_dev_address, port),
     PFS_JSON_FIELD(struct pfs_dev_address, described_port),

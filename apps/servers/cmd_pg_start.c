@@ -390,6 +390,7 @@ static int serve_requests(struct job *j)
     struct pfs_pg_on_request r = {.place = &j->place,
                                   .branch = j->branch,
                                   .listen = j->o.listen,
+                                  .insecure = j->o.insecure,
                                   .options = &j->o.pg,
                                   .start = start_requested,
                                   .stopped = tell_stopped};
@@ -414,6 +415,6 @@ const struct cmd cmd_pg_on_request = {
             "It chooses its own port, so there is no --port.\n",
     .exit_codes = "0 stopped by a signal, 1 the server can't run, 2 wrong usage",
     .shared_options =
-        "volume pgdata pg-bindir set listen idle copy original isolated foreign-servers",
+        "volume pgdata pg-bindir set listen insecure idle copy original isolated foreign-servers",
     .run = run_on_request,
 };

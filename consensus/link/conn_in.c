@@ -71,20 +71,21 @@ void pfs_conn_begin(struct pfs_conn *c)
 
 /* --- the greeting ----------------------------------------------------------------------------- */
 
-/* Is the peer another user of this machine? Without certificates, any user can connect. */
-static bool is_other_user(int fd)
+/* Is the peer known to be root, or the user of this process? If not, says why. Without
+ * certificates, any user can connect. */
+static bool is_own_user(int fd, char *why, size_t size)
 {
     uid_t user;
-    const int err = pfs_local_user(fd, &user);
 
-    if (err == PFS_EIO) { /* accepted, as in the first released version */
-        pfs_log_warn("safekeeper",
-                     "%s, so every user of this machine can read and write all volumes: use "
-                     "certificates",
-                     pfs_err_message());
+    if (pfs_local_user(fd, &user)) {
+        snprintf(why, size, "it has no certificate, and its user is unknown: %s",
+                 pfs_err_message());
         return false;
     }
-    return err || (user != 0 && user != geteuid());
+    if (user == 0 || user == geteuid())
+        return true;
+    snprintf(why, size, "it belongs to another user of this machine and has no certificate");
+    return false;
 }
 
 /* May the peer use this pageserver? If not, says why. */
@@ -116,10 +117,8 @@ static enum pfs_conn_refusal may_connect(const struct pfs_conn *c, char *why, si
     const struct pfs_greeting *g = &c->greeting;
     char uuid[PFS_UUID_TEXT];
 
-    if (c->own_user && is_other_user(c->fd)) {
-        snprintf(why, size, "it belongs to another user of this machine and has no certificate");
+    if (c->own_user && !is_own_user(c->fd, why, size))
         return PFS_CONN_NO_ROLE;
-    }
     pfs_uuid_print(g->uuid, uuid);
     if (c->own.role == PFS_ROLE_PAGESERVER)
         return may_call(c, why, size);

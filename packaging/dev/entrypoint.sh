@@ -417,7 +417,7 @@ start() {
     test -n "$has_user" || unset POSTGRES_USER
     test -z "$only_file" || unset POSTGRES_DB
     # The URL has the password, which doesn't belong in the container's log.
-    exec pagefs dev up --foreground --listen "$host:$port" >/dev/null
+    exec pagefs dev up --foreground --listen "$host:$port" --insecure >/dev/null
 }
 
 # source_scripts FILE…

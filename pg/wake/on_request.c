@@ -35,6 +35,17 @@ static int get_socket(const char *address, int *fd)
     return 0;
 }
 
+/* The relay doesn't see whether a client and the server agree on TLS. */
+static int check_socket(int fd, bool insecure)
+{
+    char address[96];
+    int family = AF_UNSPEC;
+
+    (void)getsockopt(fd, SOL_SOCKET, SO_DOMAIN, &family, &(socklen_t){sizeof(family)});
+    pfs_address_print(fd, false, address, sizeof(address));
+    return family == AF_UNIX ? 0 : pfs_address_check_plain(address, insecure);
+}
+
 /* Let the kernel keep a connection until its client has sent something, so that silent ones take no
  * descriptors. A unix socket has no such option. */
 static void hold_back_silent_clients(int fd)
@@ -172,7 +183,7 @@ int pfs_pg_on_request(const struct pfs_pg_on_request *r)
 
     if (!pfs_pg_place_branch(r->place, r->branch))
         return PFS_ENOENT;
-    if ((err = get_socket(r->listen, &fd)) ||
+    if ((err = get_socket(r->listen, &fd)) || (err = check_socket(fd, r->insecure)) ||
         (err = pfs_pg_settings_add(&r->options->settings, "listen_addresses=127.0.0.1")) ||
         (err = pfs_pg_proxy_create(fd, &proxy)))
         return err;

@@ -10,6 +10,7 @@ struct pfs_pg_on_request {
     struct pfs_pg_place *place;
     const char *branch;
     const char *listen; /* [HOST:]PORT; NULL: systemd passes the socket */
+    bool insecure;      /* the socket may be beyond loopback */
     uint64_t idle_ns;
     struct pfs_pg_options *options; /* modified: a port and a setting are added */
     /* Callbacks. `start` starts the server, or returns PFS_EEXIST if one is running. `stopped` is

@@ -532,10 +532,12 @@ static int serve(struct web *w)
 static int run(const struct cmd *cmd, int argc, char **argv)
 {
     struct web w = {.listen = "127.0.0.1:8432"};
-    bool answers = false;
+    bool answers = false, insecure = false;
     const struct pfs_option options[] = {
         CMD_VOLUME(&w.volume),
         {"listen", 'l', "HOST:PORT", "default: 127.0.0.1:8432", .text = &w.listen},
+        {"insecure", 0, NULL, "listen beyond loopback, although there is no TLS",
+         .flag = &insecure},
         {"rows", 0, NULL, "let the token read the rows of tables, too", .flag = &shows_rows},
         {"answer", .flag = &answers},
         {0},
@@ -546,7 +548,9 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         return code;
     if (answers)
         return answer_parent(argv);
-    return open_project(&w) || serve(&w) ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
+    if (pfs_address_check_plain(w.listen, insecure) || open_project(&w) || serve(&w))
+        return cmd_fail(argv, CMD_FAILED);
+    return CMD_OK;
 }
 
 const struct cmd cmd_web = {

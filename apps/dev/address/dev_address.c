@@ -340,8 +340,9 @@ static int make_new(const struct dev_project *p, struct pfs_dev_address *address
 
 static bool has_same_settings(const struct pfs_dev_address *a, const struct pfs_dev_address *b)
 {
-    return strcmp(a->host, b->host) == 0 && a->port == b->port && a->idle_ns == b->idle_ns &&
-           strcmp(a->dir, b->dir) == 0 && strcmp(a->git_dir, b->git_dir) == 0;
+    return strcmp(a->host, b->host) == 0 && a->insecure == b->insecure && a->port == b->port &&
+           a->idle_ns == b->idle_ns && strcmp(a->dir, b->dir) == 0 &&
+           strcmp(a->git_dir, b->git_dir) == 0;
 }
 
 static int check_can_listen(const struct pfs_dev_address *address)
@@ -409,7 +410,7 @@ static void mention_other_port(const struct dev_project *p, const struct pfs_dev
 }
 
 int dev_address_set(struct dev_project *p, const struct pfs_dev_entry *port, const char *listen,
-                    uint64_t idle_ns)
+                    bool insecure, uint64_t idle_ns)
 {
     const struct pfs_dev_address *old = dev_address(p);
     struct pfs_dev_address address = {0};
@@ -427,6 +428,8 @@ int dev_address_set(struct dev_project *p, const struct pfs_dev_entry *port, con
         err = set_listen(&address, listen);
     if (err)
         return err;
+    if (listen || insecure)
+        address.insecure = insecure;
     if (idle_ns)
         address.idle_ns = idle_ns;
     if (port && address.port != address.described_port)

@@ -330,6 +330,7 @@ static int read_address(struct serving *s, struct pfs_switchboard_config *config
     address = pfs_dev_address_find(&state, s->project.worktree);
     if (address && *address->secret) {
         snprintf(config->secret.s, sizeof(config->secret.s), "%s", address->secret);
+        config->insecure = address->insecure;
         config->trusts_all = dev_image_trusts_all();
         config->second_listener = dev_image_listen((unsigned)address->port);
         if (config->second_listener < 0)

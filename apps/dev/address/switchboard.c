@@ -162,7 +162,8 @@ static bool on_accept(void *ctx, struct pfs_pg_link *link, const struct sockaddr
     struct pfs_dev_conn *c = (struct pfs_dev_conn *)link;
 
     c->board = ctx;
-    c->is_trusted = c->board->config.trusts_all || from->ss_family == AF_UNIX;
+    c->is_on_unix_socket = from->ss_family == AF_UNIX;
+    c->is_trusted = c->board->config.trusts_all || c->is_on_unix_socket;
     c->deadline_ns = pfs_mono_ns() + PFS_DEV_CONN_LOGIN_S * PFS_NS_PER_S;
     return true;
 }

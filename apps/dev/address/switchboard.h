@@ -33,6 +33,7 @@ struct pfs_switchboard_config {
      * (pfs_pg_password_mix()). */
     struct pfs_pg_password secret;
     bool trusts_all;               /* no client needs a password; those of a Unix socket never do */
+    bool insecure;                 /* clients from beyond loopback need no TLS */
     const char *full_disk_hint;    /* added to a server's error about a full disk */
     const char *no_database_hint;  /* added to its refusal of a database that is missing */
     bool (*is_current)(void *ctx); /* see rule 1 */

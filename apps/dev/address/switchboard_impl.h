@@ -65,7 +65,8 @@ struct pfs_dev_conn {
     struct pfs_password_check password;
     struct pfs_client_origin origin;
     struct pfs_pg_server own_server; /* the one on origin.data */
-    bool is_trusted;                 /* it needs no password */
+    bool is_on_unix_socket;
+    bool is_trusted; /* it needs no password */
     bool is_replication;
     bool is_admitted; /* the client has been told that it is logged in */
     /* The server rejected the role, and the owner was asked to update the server's authentication

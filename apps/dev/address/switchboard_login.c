@@ -6,6 +6,7 @@
 #include "apps/dev/address/client_worktree.h"
 #include "apps/dev/address/switchboard_impl.h"
 #include "base/clock.h"
+#include "net/address.h"
 #include "pg/wire/optional_tls.h"
 
 #define CANCEL_HEADER_BYTES 8 /* the length and the code; the body of BackendKeyData follows */
@@ -42,10 +43,26 @@ static bool forward_cancel(struct pfs_dev_conn *c)
     return pfs_pg_link_dial(&c->link, &target->socket, sizeof(target->socket));
 }
 
+/* Whether a client that has sent its StartupMessage is without the TLS that it needs. */
+static bool lacks_tls(const struct pfs_dev_conn *c)
+{
+    char peer[96];
+
+    if (c->link.tls.ssl || c->board->config.insecure || c->is_on_unix_socket)
+        return false;
+    pfs_address_print(c->link.client.fd, true, peer, sizeof(peer));
+    return !pfs_address_is_loopback(peer);
+}
+
 static bool take_startup(struct pfs_dev_conn *c, struct pfs_startup s)
 {
     const char *name, *value;
 
+    if (lacks_tls(c))
+        return pfs_dev_conn_refuse(
+            c, PFS_SQLSTATE_INVALID_AUTHORIZATION,
+            "pagefs dev: clients from beyond loopback need TLS. Connect with "
+            "sslmode=require, or run `pagefs dev up --insecure`");
     /* A longer name would be cut by the server, and then be another role's. */
     if (strlen(s.user) >= sizeof(c->password.role))
         return pfs_dev_conn_refuse(c, PFS_SQLSTATE_INVALID_AUTHORIZATION,

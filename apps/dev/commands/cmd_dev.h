@@ -16,7 +16,7 @@ struct dev_call {
     const char *name, *from, *database, *role, *listen, *bindir, *old_bindir;
     uint64_t idle_ns;
     struct pfs_consent consent;
-    bool script, json, history, dry_run;
+    bool script, json, history, dry_run, insecure;
 
     /* Results, besides target and db. dev_call_end() frees them. */
     struct pfs_path kept_as;       /* reset: the name of the previous data */

@@ -14,9 +14,9 @@ static void warn_if_exposed(const struct pfs_dev_address *address)
     if (pfs_address_is_loopback(dev_address_text(address).s))
         return;
     pfs_notice(
-        "it listens on %s, also without TLS: whoever reaches that and has the password "
+        "it listens on %s, %s TLS: whoever reaches that and has the password "
         "gets in. If the role is a superuser, or a member of one, it can run programs as you",
-        dev_address_text(address).s);
+        dev_address_text(address).s, address->insecure ? "also without" : "for clients with");
     if (dev_address_is_wildcard(address))
         pfs_notice("in a container, replace " DEV_HOST " by host.docker.internal or "
                    "host.containers.internal");
@@ -51,7 +51,7 @@ static int up(struct dev_call *c)
         err = enter(c, &described);
     if (!err)
         err = dev_address_set(p, pfs_dev_spec_find(&described.all, PFS_DEV_KEY_PORT, NULL),
-                              c->listen, c->idle_ns);
+                              c->listen, c->insecure, c->idle_ns);
     dev_gathered_spec_release(&described);
     if (!err)
         err = dev_call_print_url(c);
@@ -83,6 +83,8 @@ static int run(const struct cmd *cmd, int argc, char **argv)
          "for a container: the bridge's address, such as 172.17.0.1, or 0.0.0.0 for all (default: "
          "127.0.0.1, and a free port)",
          .text = &c.listen},
+        {"insecure", 0, NULL, "admit clients from beyond loopback without TLS, too",
+         .flag = &c.insecure},
         {"idle", 'i', "SPAN", "stop a server after this long without a client (default: 15min)",
          .span = &c.idle_ns},
         CMD_URL_DATABASE(&c.database),
@@ -126,7 +128,7 @@ const struct cmd cmd_dev_up = {
     .help = "Give this worktree an address that always leads to the database of what is\n"
             "checked out, and print its URL. A new git branch begins with the data of the\n"
             "branch that it came from. Servers start for their first client, and sleep when\n"
-            "idle. The URL, --listen and --idle are kept; after a reboot, run this again.\n"
+            "idle. The URL and its options are kept; after a reboot, run this again.\n"
             "It also applies the worktree's pagefs.conf, and with one needs no `dev init`.\n"
             "That file can run programs, as a Makefile can: see pagefs.conf(5).\n",
     .run = run,

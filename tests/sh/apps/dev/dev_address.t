@@ -95,6 +95,12 @@ fails 1 '10.75.0.9' "... or another machine's" dev up --listen 10.75.0.9
 outputs '... changes nothing' 3 at "$url" "$count"
 outputs 'on request' "$url" dev up --listen 0.0.0.0
 outputs '... it can' 3 from_inside
+PGSSLMODE=disable fails 2 'need TLS.*--insecure' '... but not without TLS' from_inside
+PGSSLMODE=disable outputs '... which clients on loopback can do without' 3 at "$url" "$count"
+quietly dev up --insecure && quietly dev up
+PGSSLMODE=disable outputs '... and others after --insecure, which is kept' 3 from_inside
+quietly dev up --listen 0.0.0.0
+PGSSLMODE=disable fails 2 'need TLS' '... until the next --listen' from_inside
 
 # ---- the repository is cloned again --------------------------------------------------------------
 

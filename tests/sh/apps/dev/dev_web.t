@@ -25,7 +25,7 @@ sleep 1.1 # the page takes whole seconds
 before=$(TZ=Asia/Tokyo date +%FT%T)
 at "$url" 'delete from "<b>notes"'
 
-serve --listen 0.0.0.0:8431
+serve --listen 0.0.0.0:8431 --insecure
 like "$(query 'select 1')" 'needs .*--rows' 'other machines get no queries unasked'
 serve
 for time in '' "$before+09:00"; do

@@ -160,6 +160,16 @@ run report as_him
 like "$code $err" '^1 .*refuses: without certificates it serves only root and' \
     '... another user is not'
 stop
+# Its mount namespace has no /proc/net, where the kernel says whose a connection is.
+pagefs-safekeeper() {
+    exec unshare -m sh -c 'mount -t proc -o subset=pid proc /proc && exec "$@"' - \
+        pagefs-safekeeper "$@"
+}
+start prec --data-dir prec --listen 127.0.0.1:0
+unset -f pagefs-safekeeper
+fails 1 'refuses' "... nor anybody, if the user can't be told" report as_him
+ok '... as the log says' grep -q 'its user is unknown' prec.log
+stop
 start prec --data-dir prec --listen 127.0.0.1:0 --insecure
 ok '... but with --insecure' report as_him
 stop

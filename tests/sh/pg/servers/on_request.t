@@ -13,7 +13,7 @@ mkvol "$T/v" && mount_vol "$T/v" "$T/m" && pg_init "$T/m/branches/main" -N &&
     mkdir "$T/m/branches/dev" || bail 'no cluster'
 listens() { in_net host ss -Hltn 'sport = 5440' | grep .; }
 serve() {
-    spawn nsenter --net="/run/netns/$nets-host" pagefs pg on-request dev --idle 1s --listen "$1"
+    spawn nsenter --net="/run/netns/$nets-host" pagefs pg on-request dev --idle 1s --listen "$@"
     id=$!
     wait_for 60 listens
 }
@@ -105,13 +105,15 @@ quietly pagefs pg stop dev
 ok '... but the port works again after it' ask 'table t'
 kill $id && wait $id
 
-serve '*:5440'
+fails 1 'without TLS.*--insecure' 'an address beyond loopback needs --insecure' \
+    in_net host timeout 60 pagefs pg on-request dev --listen '*:5440'
+serve '*:5440' --insecure
 fails 2 'connection to server' 'other machines are not let in as if they were this one' \
     ask 'table t'
 not_ok '... it ends' wait $id
 ok '... and says why' grep 'without a password' "$T/spawn.$id.log"
 sed -i '/^host/s/trust/scram-sha-256/' "$T/m/branches/dev/pg_hba.conf"
-serve '*:5440'
+serve '*:5440' --insecure
 PGPASSWORD=x fails 2 'password authentication failed' '... with passwords they are' ask 'table t'
 kill $id && wait $id
 done_testing

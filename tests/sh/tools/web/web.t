@@ -17,6 +17,8 @@ mkdir "$T/m/snapshots/release-1"
 
 at=127.0.0.1:$(free_port)
 fails 1 'at least 16' 'a short token is refused' env PAGEFS_WEB_TOKEN=short pagefs web -l "$at"
+fails 1 'without TLS.*--insecure' '... and so is an address beyond loopback' \
+    unshare -n timeout 60 pagefs web --listen 0.0.0.0:8432
 spawn pagefs web --listen "$at" --rows
 web=$!
 wait_for 30 grep -q http "$T/spawn.$web.log" || bail 'no server'
