@@ -34,7 +34,8 @@ bool dev_address_is_of_0_6(const struct dev_project *p, const char *worktree);
 /* Give this worktree an address, unless it has one, and apply the given values to it. listen: HOST,
  * PORT or HOST:PORT; or NULL. idle_ns may be 0. port: the configuration's entry for the port
  * (dev_spec.h), or NULL; it applies when it is new or has changed, unless `listen` has a port.
- * `insecure` is kept until `listen` is given without it. After an error the address is as before. */
+ * `insecure` is kept until `listen` is given without it.
+ * After an error the address is as before. */
 int dev_address_set(struct dev_project *p, const struct pfs_dev_entry *port, const char *listen,
                     bool insecure, uint64_t idle_ns) PFS_MUST_USE;
 /* Start the address's process unless it is running, let db's role log in, and replace db->url by a

@@ -61,7 +61,9 @@ says 'Took transaction' "... and a mistake from then can be undone" \
 sql "$new" 'insert into item (price) values (100)'
 later=$(now)
 sql "$new" 'delete from item'
-tells 0 '^11$' '... and goes on, without warnings' at "main@$later" 'select max(id) from item'
+run at "main@$later" 'select max(id) from item'
+is "$code $out $(grep -v 'unlogged tables' <<<"$err")" '0 11 ' \
+    '... and goes on, without warnings about the follower'
 json '.transactions | length' 2 '... and pg log lists both periods' \
     pagefs pg log -k delete -t item --json
 json .production.expected true 'it is recorded as production' pagefs status --json

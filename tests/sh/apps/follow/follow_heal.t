@@ -41,7 +41,7 @@ is "$(backups)" 1 '... without another base backup'
 
 file=$m/data/$(sql "$port" "select pg_relation_filepath('ballast')")
 inode=$(stat -c %i "$file") past=$(at "main@${moments[0]}" "$digest")
-quietly pagefs follow --pause "$m" && quietly pagefs snapshot create old
+quietly pagefs snapshot create old && quietly pagefs follow --pause "$m"
 quietly pagefs umount "$m"
 transfer && churn
 ok 'after a reboot, it takes a base backup by itself' follow --auto-resync --restore-command ''

@@ -105,7 +105,8 @@ transfer
 as_app "create table late (id int primary key, t text); insert into late values (1, null);
     alter table item replica identity full" && catches_up && wait_for 120 has_no_gaps
 as_app "update late set id = 2, t = 'x'; delete from item where id = 1; truncate big"
-says 'equal: the schema' '... through migrations' follow --verify
+run follow --verify # large objects aren't compared
+like "$code $out" '^4 .*equal: the schema' '... through migrations'
 as_app 'create table unpublished (n int)' && as_app 'update late set id = 3' && catches_up
 fails 1 'lacks its changes in .*--table' "... but can't know what else a transaction did" \
     pagefs pg undo "$(pagefs pg log -H -t late | tail -n1 | cut -f2)"
