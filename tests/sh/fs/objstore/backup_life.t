@@ -47,9 +47,9 @@ outputs 'nothing stays of a deleted branch' 1 ls "$T/backup/branches"
 
 cp -a "$T/backup" "$T/before" && put saturday && pagefs clone -q "$v" "$backup" || bail 'no backup'
 json '[.held, .expiry.expired[].number]' '[0,1]' 'a backup of a backup expires' \
-    pagefs clone -j "$backup" "file://$T/second"
+    pagefs clone -j --keep 0 "$backup" "file://$T/second"
 find "$T/backup" -mindepth 1 -delete && cp -a "$T/before/." "$T/backup" && put sunday &&
-    quietly pagefs clone "$v" "$backup" || bail 'no rollback'
+    quietly pagefs clone --ignore gone "$v" "$backup" || bail 'no rollback'
 json .held 2 '... unless its source may have gone back' pagefs clone -j "$backup" "file://$T/second"
 umount "$T/backup"
 

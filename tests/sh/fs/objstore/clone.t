@@ -87,7 +87,7 @@ ok 'something is let go of' rmdir_branch
 ok '... and collected' pagefs retention -t 0 -V "$v"
 pagefs gc -V "$v" >"$T/.said" || fail 'gc'
 before=$(du -s "$T/store" | cut -f1)
-ok 'an unmounted volume is cloned' pagefs clone -q "$v" "$s"
+ok 'an unmounted volume is cloned' pagefs clone -q --keep 0 "$v" "$s"
 ok '... and what it let go of goes there' test "$(du -s "$T/store" | cut -f1)" -lt "$before"
 is "$(find "$T/store" -name 'manifest-*' | wc -l) $(find "$T/store" -name 'refs-*' | wc -l)" '1 1' \
     '... nothing of before is left'
@@ -223,7 +223,8 @@ done
 # ---- damaged -------------------------------------------------------------------------------------
 
 # A new backup has no layers that only earlier generations need.
-rm -r "$T/store" && mkdir "$T/store" && pagefs clone -q "$v" "$s" || bail 'no backup'
+rm -r "$T/store" && mkdir "$T/store" && pagefs clone -q --ignore gone "$v" "$s" ||
+    bail 'no backup'
 layer=$(find "$T/store" -name '*.delta' -size +0 | sort | head -n1)
 cp "$layer" "$T/good"
 rm -rf "$T/r"

@@ -18,7 +18,9 @@ layer_of() { find "$1/branches/1/layers" -type f; }
 damaged() { rm -rf "$2" && cp -a "$1" "$2" && flip "$(layer_of "$2")" "$3"; } # FROM TO OFFSET
 is_whole() { quietly pagefs check "$1" && pagefs cat -V "$1" dev:big | cmp - "$T/big"; }
 loses_a_block() { json '[.lost[] | .path, .bytes]' '["/big",32768]' "$2" pagefs check -j "$1"; }
-clone_anew() { rm -rf "$T/store" && mkdir "$T/store" && pagefs clone "$1" "$store" "${@:2}"; }
+clone_anew() {
+    rm -rf "$T/store" && mkdir "$T/store" && pagefs clone --ignore gone "$1" "$store" "${@:2}"
+}
 
 size=$(stat -c %s "$(layer_of "$v")")
 for place in header:20 index:$((size - 600)) filter:$((size - 150)) footer:$((size - 100)); do

@@ -24,7 +24,7 @@ update() {
 }
 fill() { cp "$T/first" "$T/table" && cp "$T/table" "$m" && sync "$m/table"; }
 anew() { rm -rf "$T/backup" "$1" && mkdir "$T/backup"; }
-back_up() { pagefs clone -q "$1" "$backup"; }
+back_up() { pagefs clone -q --ignore gone "$1" "$backup"; }
 is_right() { pagefs cat -V "$1" "${2:-main}:table" | cmp - "$T/table"; }
 repair() { pagefs check --repair --from "$backup" "$v"; }
 attach() { mount_vol "$v" "$m" -o "branch=main,cache=direct,metrics=$metrics${1-}"; }
