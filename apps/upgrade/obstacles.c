@@ -45,10 +45,10 @@ static const struct {
     [PFS_OBSTACLE_CLUSTERS] = {"clusters", "The branch has other clusters",
                                "A rollback sets all files of the branch back, so those lose their "
                                "commits, too"},
-    [PFS_OBSTACLE_COLLATIONS] = {"collations",
-                                 "Tables were partitioned by another version of a collation",
-                                 "Queries may miss rows that now belong into another partition. "
-                                 "Before clients return, move such rows"},
+    [PFS_OBSTACLE_COLLATIONS] =
+        {"collations", "Tables were partitioned by a collation or function that has changed",
+         "Queries may miss rows that now belong into another partition. "
+         "Before clients return, move such rows"},
     [PFS_OBSTACLE_INDEXES] = {"indexes", "Indexes can't be rebuilt for the new version",
                               "They may miss rows and admit duplicates. Correct the rows or "
                               "functions that the warnings above name, or drop these indexes"},

@@ -27,7 +27,7 @@ enum column {
     OID,
     NAME,
     FILENODE,
-    METHOD,        /* "": it is a partitioned table */
+    METHOD,        /* "": it is a partitioned table or a partition */
     COLLATIONS,    /* a line NAME=VERSION for each whose version is known */
     HAS_ORDER,     /* it is a B-tree whose order may change */
     HAS_OWN_ORDER, /* ... since an extension defines that */
@@ -260,14 +260,22 @@ static int rebuild(const struct pfs_stale_indexes *x, struct pfs_pg_session *s, 
     return 0;
 }
 
-static void report_partitions(const struct pfs_stale_indexes *x, const char *name)
+/* Rows in the wrong partition can't be put right by a rebuild. */
+static int check_partitions(struct pfs_stale_indexes *x, struct pfs_pg_session *s, struct row r,
+                            struct pfs_suspect_index *table, const char *name)
 {
+    const int err = table->has_digest ? check_entries(x, s, r, table) : 0;
+
+    table->was_checked = true;
+    if (err || !(table->fault || has_other_collations(table->collations, text(r, COLLATIONS))))
+        return err;
     if (x->on_wrong_partitions)
         x->on_wrong_partitions(x->ctx, name);
     else
-        pfs_notice("warning: the table %s is partitioned by another version of a collation, so its "
-                   "rows may be in the wrong partitions",
+        pfs_notice("warning: the table %s is partitioned by a collation or a function that has "
+                   "changed, so its rows may be in the wrong partitions",
                    pfs_shown(name));
+    return 0;
 }
 
 static int check_index(struct pfs_stale_indexes *x, struct pfs_pg_session *s, struct row r)
@@ -278,11 +286,8 @@ static int check_index(struct pfs_stale_indexes *x, struct pfs_pg_session *s, st
 
     if (err)
         return err;
-    if (!*text(r, METHOD)) {
-        if (has_other_collations(index->collations, text(r, COLLATIONS)))
-            report_partitions(x, name.s);
-        return 0;
-    }
+    if (!*text(r, METHOD))
+        return check_partitions(x, s, r, index, name.s);
     if (!index->fault && !(err = judge(x, s, r, index)) && index->fault)
         pfs_notice("The upgrade rebuilds the index %s, since %s.", pfs_shown(name.s), index->fault);
     index->was_checked = true;

@@ -1,6 +1,7 @@
 -- Lists the *suspect* indexes of a database: those whose contents depend on a function, on an
 -- extension's operator class, or on a collation. It also lists the tables that are partitioned by
--- ranges of text. The columns are those of `enum column` in stale_indexes.c.
+-- ranges of text, and the partitions whose rows are chosen by an expression.
+-- The columns are those of `enum column` in stale_indexes.c.
 --
 -- $1 is the version of the database's default collation, or ''. If $2 is true, the other versions
 -- are those that the catalog has recorded, and otherwise those of this server's libraries.
@@ -44,6 +45,14 @@ traits (id, has_own_order, stored) as (
     left join (select id, string_agg(expression, ', ' order by expression) as stored
                from stored_values group by id) s using (id)
     group by id),
+tables (oid, name, schema, owner, forces_row_security, file) as not materialized (
+    select oid, oid::regclass::text, relnamespace::regnamespace::text, relowner::regrole::text,
+           relforcerowsecurity,
+           -- A copy of a running server has no unlogged rows, so the rehearsal hasn't seen any.
+           case when relpersistence = 'p' and current_setting('block_size') = '8192'
+                    and current_setting('segment_size') = '1GB'
+               then substring(pg_relation_filepath(oid) from '\d+/\d+$') end
+    from pg_class where relkind in ('r', 'm')),
 -- The only list of known changes, for what can't be checked: ltree's GiST signatures fold case by
 -- the database's collation since Postgres 18.2.
 listed (id) as (
@@ -57,18 +66,21 @@ select indexrelid, indexrelid::regclass::text, pg_relation_filenode(indexrelid),
        case when nodes <> '' or stored is not null then
            concat_ws(', ', 'ctid', pg_get_expr(indexprs, indrelid), stored) end,
        coalesce(pg_get_expr(indpred, indrelid), 'true'),
-       indrelid::regclass::text, t.relnamespace::regnamespace::text, t.relowner::regrole::text,
-       t.relforcerowsecurity,
-       -- A copy of a running server has no unlogged rows, so the rehearsal hasn't seen any.
-       case when t.relpersistence = 'p' and current_setting('block_size') = '8192'
-                and current_setting('segment_size') = '1GB'
-           then substring(pg_relation_filepath(indrelid) from '\d+/\d+$') end
+       t.name, schema, owner, forces_row_security, file
 from indexes join traits on id = indexrelid left join collation_versions using (id)
-join pg_class t on t.oid = indrelid
+join tables t on t.oid = indrelid
 where nodes <> '' or stored is not null or has_own_order or versions is not null
     or indexrelid in (table listed)
 union all
 select partrelid, partrelid::regclass::text, 0, '', versions, false, false, false,
        null, null, null, null, null, null, null
 from pg_partitioned_table join collation_versions on id = partrelid
+union all
+-- Such a partition is checked like a partial index: the same rows must satisfy its constraint.
+select t.oid, t.name, pg_relation_filenode(t.oid), '', '', false, false, false, 'ctid',
+       coalesce(pg_get_partition_constraintdef(t.oid), 'true'),
+       t.name, schema, owner, forces_row_security, file
+from tables t
+where t.oid in (select relid from pg_partitioned_table, pg_partition_tree(partrelid)
+                where partexprs is not null and isleaf)
 order by 2

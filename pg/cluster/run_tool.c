@@ -21,13 +21,25 @@
 
 /* --- warnings --------------------------------------------------------------------------------- */
 
+/* The order of the lines doesn't count: pg_upgrade examines several databases at once. */
+static uint64_t checksum_of_lines(const char *text)
+{
+    uint64_t sum = 0;
+
+    for (size_t len; *text; text += len + strspn(text + len, "\n")) {
+        len = strcspn(text, "\n");
+        sum += pfs_checksum(text, len);
+    }
+    return sum;
+}
+
 /* Return whether this process has recently shown the same warning, and remember the warning. */
 static bool was_shown(const char *text)
 {
     static pthread_mutex_t mu = PTHREAD_MUTEX_INITIALIZER;
     static uint64_t shown[REMEMBERED]; /* checksums, as a ring; guarded by mu */
     static size_t n_shown;             /* guarded by mu */
-    const uint64_t checksum = pfs_checksum(text, strlen(text));
+    const uint64_t checksum = checksum_of_lines(text);
     bool is_known = false;
 
     pthread_mutex_lock(&mu);

@@ -41,6 +41,13 @@ found() {
         select count(*) from $1 where words(body) @@ plainto_tsquery('simple', $word)"
 }
 
+sql "$port" "create table parts (body text) partition by list (length(to_tsvector('simple', body)));
+    create table part_1 partition of parts for values in (1);
+    create table part_2 partition of parts default; insert into parts values ('one'), ($word)"
+fails 1 'partitioned by.*public.part_2 in postgres.*--ignore collations' \
+    'a row that belongs into another partition now is an obstacle' pagefs pg upgrade main --dry-run
+sql "$port" 'truncate part_2'
+
 ok 'an upgrade with late rows' upgrade_while sql "$port" "set role app;
     update late set body = $word where body = 'w5000'; insert into fine values ('plain')" ||
     diag "$(<"$log")"
