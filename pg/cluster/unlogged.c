@@ -219,3 +219,50 @@ int pfs_pg_unlogged_discard(const struct pfs_pg_cluster *c)
 {
     return empty_aside(c, false);
 }
+
+/* --- rows ------------------------------------------------------------------------------------- */
+
+/* An empty table or index is as large as its init fork. */
+bool pfs_pg_unlogged_has_rows(const char *data, const char *name)
+{
+    const struct pfs_path path = pfs_path("%s/%s", data, name);
+    struct stat file, init;
+
+    return stat(path.s, &file) == 0 && stat(pfs_path("%s_init", path.s).s, &init) == 0 &&
+           file.st_size > init.st_size;
+}
+
+struct rows_search {
+    const char *data, *below; /* below: the directory that is being searched, relative to data */
+    pfs_pg_unlogged_cb *cb;
+    void *ctx;
+};
+
+static int search_file(void *ctx, const char *dir, const char *name)
+{
+    const struct rows_search *s = ctx;
+
+    if (!pfs_pg_unlogged_has_rows(dir, name))
+        return 0;
+    return s->cb(s->ctx, s->data, pfs_path("%s/%s", s->below, name).s);
+}
+
+static int search_dir(void *ctx, const char *data, const char *name)
+{
+    struct rows_search *s = ctx;
+
+    s->below = name;
+    return pfs_pg_unlogged_each(pfs_path("%s/%s", data, name).s, search_file, s);
+}
+
+int pfs_pg_unlogged_each_with_rows(const struct pfs_pg_cluster *c, pfs_pg_unlogged_cb *cb,
+                                   void *ctx)
+{
+    struct rows_search s = {.data = c->data, .cb = cb, .ctx = ctx};
+
+    pfs_pg_owner_begin(c);
+    const int result = pfs_pg_unlogged_each_dir(c, search_dir, &s);
+
+    pfs_pg_owner_end();
+    return result;
+}

@@ -16,6 +16,13 @@ int pfs_pg_unlogged_each(const char *dir, pfs_pg_unlogged_cb *cb, void *ctx) PFS
 int pfs_pg_unlogged_each_dir(const struct pfs_pg_cluster *c, pfs_pg_unlogged_cb *cb,
                              void *ctx) PFS_MUST_USE;
 
+/* Whether the file of an unlogged table or index has rows. name: its path below `data`. */
+bool pfs_pg_unlogged_has_rows(const char *data, const char *name);
+/* As the cluster's owner, call cb for each such file that has rows, with the data directory and
+ * the path below it. */
+int pfs_pg_unlogged_each_with_rows(const struct pfs_pg_cluster *c, pfs_pg_unlogged_cb *cb,
+                                   void *ctx) PFS_MUST_USE;
+
 /* List the OIDs of the databases that have unlogged relations, separated by commas. Only
  * directories are read. Errors: PFS_EIO; PFS_ERANGE there are too many. *oids is "" then. */
 int pfs_pg_unlogged_databases(const struct pfs_pg_cluster *c, struct pfs_path *oids) PFS_MUST_USE;

@@ -370,10 +370,10 @@ static int check_promotion(const char *volume, const json_t *request)
 static const struct cmd promote = {
     .name = "branch promote",
     .summary = "let a branch replace its parent",
-    .usage = "NAME [--keep-as NAME] [--ignore commits,files]",
+    .usage = "NAME [--keep-as NAME] [--ignore commits,files,unlogged]",
     .help = "Give a branch its parent's name. The parent gets another name and is kept.\n"
-            "Servers on both branches must be stopped. It is refused if the parent has commits\n"
-            "or changed files that the branch lacks.\n",
+            "Servers on both branches must be stopped. It is refused if the parent has commits,\n"
+            "changed files or unlogged rows that the branch lacks.\n",
     CMD_OP("branch.promote", .obstacles = CMD_PARENT_OBSTACLES, .operands = {"name"},
            .options = {{"keep-as", 'k', "NAME",
                         "the parent's new name (default: its name with date and time)",

@@ -1,11 +1,17 @@
 #include "tools/commands/parent_changes.h"
 
 #include <fnmatch.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
+#include "base/clock.h"
 #include "base/human_text.h"
 #include "base/json.h"
 #include "fs/client/client.h"
+#include "fs/client/locate.h"
+#include "pg/cluster/unlogged.h"
+#include "pg/instance/unlogged_notice.h"
 
 struct comparison {
     const char *volume, *parent;
@@ -26,16 +32,17 @@ static struct pfs_path cluster_of(const char *path)
     return data;
 }
 
-/* A server changes its files even without commits, for example when it is stopped. Commits that
- * can't be listed may exist. */
+/* A server changes its files even without commits, for example when it is stopped. Only the
+ * transactions that `pg log` shows count, so automatic ANALYZE doesn't. Commits that can't be
+ * listed may exist. */
 static void report_commits(const struct comparison *c, const char *data)
 {
     json_t *reply = NULL;
-    const int err = pfs_client_ask_new(c->volume,
-                                       json_pack("{s:s, s:s, s:s, s:s, s:b, s:i}", "op", "pg.log",
-                                                 "since", c->fork.s, "until", c->parent, "cluster",
-                                                 data, "commits", true, "limit", 1),
-                                       &reply);
+    const int err =
+        pfs_client_ask_new(c->volume,
+                           json_pack("{s:s, s:s, s:s, s:s, s:i}", "op", "pg.log", "since",
+                                     c->fork.s, "until", c->parent, "cluster", data, "limit", 1),
+                           &reply);
     const json_t *first = json_array_get(json_object_get(reply, "transactions"), 0);
 
     if (err)
@@ -95,6 +102,60 @@ static void report_changes(const struct comparison *c, const json_t *files)
     json_decref(clusters);
 }
 
+/* --- unlogged tables -------------------------------------------------------------------------- */
+
+struct unlogged_check {
+    struct pfs_path parent_root, branch_root;
+    uint64_t fork_ns;
+    struct pfs_pg_cluster parent, branch;
+    bool start_empties; /* the branch's next start empties its unlogged tables */
+};
+
+/* A table that the branch has dropped isn't missed. */
+static int loses_rows(void *ctx, const char *data, const char *name)
+{
+    const struct unlogged_check *u = ctx;
+    struct stat st;
+
+    if (stat(pfs_path("%s/%s", data, name).s, &st) == 0 &&
+        pfs_ns_of_timespec(&st.st_mtim) > u->fork_ns)
+        return true;
+    return pfs_exists(u->branch.data, pfs_path("%s_init", name).s) &&
+           (u->start_empties || !pfs_pg_unlogged_has_rows(u->branch.data, name));
+}
+
+static int cluster_loses_rows(void *ctx, const char *relative)
+{
+    struct unlogged_check *u = ctx;
+
+    if (pfs_pg_cluster_find(u->parent_root.s, relative, &u->parent) ||
+        pfs_pg_cluster_find(u->branch_root.s, relative, &u->branch))
+        return false;
+    u->start_empties = pfs_pg_start_empties_unlogged(&u->branch);
+    return pfs_pg_unlogged_each_with_rows(&u->parent, loses_rows, u) > 0;
+}
+
+/* A branch of a running server loses its unlogged rows in its recovery, and the parent's later
+ * changes to such tables aren't in the WAL. This needs a mount. */
+static void report_unlogged(const struct comparison *c, const json_t *branch)
+{
+    struct unlogged_check u = {.fork_ns = pfs_json_uint(branch, "created_ns")};
+    char *mount;
+
+    if (pfs_find_mount(c->volume, &mount))
+        return;
+    u.parent_root = pfs_path("%s/branches/%s", mount, c->parent);
+    u.branch_root = pfs_path("%s/branches/%s", mount, pfs_json_string(branch, "name"));
+    free(mount);
+    if (pfs_pg_cluster_each(u.parent_root.s, NULL, cluster_loses_rows, &u) > 0)
+        pfs_consent_report(c->consent, "unlogged",
+                           "%s has rows in unlogged tables that the branch lacks. A branch keeps "
+                           "them only if it is made while the server is stopped",
+                           c->parent);
+}
+
+/* --- all of it -------------------------------------------------------------------------------- */
+
 int cmd_parent_changes_report(const char *volume, const json_t *branch, struct pfs_consent *consent)
 {
     const char *parent = pfs_json_string(branch, "parent");
@@ -107,6 +168,7 @@ int cmd_parent_changes_report(const char *volume, const json_t *branch, struct p
      * original has replaced its parent already. */
     if (!*parent || strcmp(pfs_json_string(branch, "role"), "original") == 0)
         return 0;
+    report_unlogged(&c, branch);
     if (pfs_consent_has(consent, "commits") && pfs_consent_has(consent, "files"))
         return 0;
     err = pfs_client_ask_new(
@@ -114,8 +176,7 @@ int cmd_parent_changes_report(const char *volume, const json_t *branch, struct p
     if (err)
         return pfs_context(
             err,
-            "can't tell what %s has that the branch lacks (--ignore " CMD_PARENT_OBSTACLES
-            " doesn't ask)",
+            "can't tell what %s has that the branch lacks (--ignore commits,files doesn't ask)",
             parent);
     report_changes(&c, json_object_get(reply, "files"));
     json_decref(reply);

@@ -8,8 +8,8 @@
 #include "base/consent.h"
 
 /* commits: transactions in the parent's Postgres clusters. files: all its other changes, including
- * those to a cluster's configuration. */
-#define CMD_PARENT_OBSTACLES "commits,files"
+ * those to a cluster's configuration. unlogged: the rows of its unlogged tables. */
+#define CMD_PARENT_OBSTACLES "commits,files,unlogged"
 
 /* Report these obstacles, unless they are accepted anyway. branch: an element of the reply to
  * branch.list. Errors: those of comparing the two states. */

@@ -82,6 +82,16 @@ like "$(forks_at 4)" '^0/[0-9A-F]{6}' 'a restore continues the history'
 quietly pagefs branch restore main --to in-kept
 is "$(forks_at 5)" 0/1 '... unless it goes back into the WAL that had diverged'
 ok '... and that server starts, too' pg_start "$pg" "$port"
-pg_stop "$pg"
+
+sql "$port" 'create unlogged table cache as select 1 n' && quietly pagefs branch create running &&
+    sql "$port" 'analyze t' && pg_stop "$pg"
+fails 1 'rows in unlogged tables.*with --ignore unlogged$' \
+    "a promotion doesn't empty unlogged tables, and ANALYZE is no obstacle" \
+    pagefs branch promote running
+quietly pagefs branch create stopped
+ok '... a branch of the stopped server has their rows' pagefs branch promote stopped
+quietly pagefs branch create earlier && pg_start "$pg" "$port" &&
+    sql "$port" 'update cache set n = 2' && pg_stop "$pg"
+fails 1 'ignore .*unlogged' '... but not their later changes' pagefs branch promote earlier
 umount_vol "$m"
 done_testing
