@@ -8,6 +8,7 @@
 
 #include "base/checksum.h"
 #include "base/path.h"
+#include "base/process.h"
 
 #define PROJECT_VARIABLE "PAGEFS_DEV_RUN" /* the project's directory */
 #define NAME_PREFIX      "PAGEFS_DB="
@@ -42,9 +43,13 @@ uint32_t pfs_run_of_ancestry(pid_t pid, const char *project_dir)
 {
     struct rlimit limit;
 
-    if (prlimit(pid, RLIMIT_LOCKS, NULL, &limit) != 0)
-        return 0;
-    return (uint64_t)limit.rlim_cur >> 32 == project_id(project_dir) ? (uint32_t)limit.rlim_cur : 0;
+    /* sudo and su reset the limits, but wait for their command. */
+    for (; pid > 1; pid = pfs_process_parent(pid)) {
+        if (prlimit(pid, RLIMIT_LOCKS, NULL, &limit) == 0 &&
+            (uint64_t)limit.rlim_cur >> 32 == project_id(project_dir))
+            return (uint32_t)limit.rlim_cur;
+    }
+    return 0;
 }
 
 uint32_t pfs_run_of_environment(pid_t pid, const char *project_dir)

@@ -22,7 +22,7 @@ uint32_t pfs_run_id(const char *name);
  * PAGEFS_DEV_RUN. Errors: PFS_EINVAL the hard limit is too low; only the variable is set then. */
 int pfs_run_mark_self(const char *project_dir, const char *name) PFS_MUST_USE;
 
-/* The id of the project's run that a process descends from; 0: none, or it is another user's. */
+/* The id of the project's run that a process descends from; 0: none. */
 uint32_t pfs_run_of_ancestry(pid_t pid, const char *project_dir);
 /* The same, judging by its environment. That finds a process which a service has started on the
  * command's behalf, as tmux and systemd-run do. */

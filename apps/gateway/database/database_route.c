@@ -9,6 +9,7 @@
 #include "apps/gateway/replica/replica_set.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/process.h"
 
 #define RETRY_NS   PFS_NS_PER_S /* after a start that has failed */
 #define WAKES_MAX  3            /* a reset may stop the server that a client has just woken */
@@ -185,23 +186,9 @@ void pfs_db_route_release(struct pfs_db_route *r)
     free(r);
 }
 
-/* 0 if it isn't known. */
-static pid_t parent_of(pid_t pid)
-{
-    FILE *f = fopen(pfs_path("/proc/%d/status", (int)pid).s, "re");
-    char line[128];
-    int parent = 0;
-
-    while (f && fgets(line, sizeof(line), f) && sscanf(line, "PPid: %d", &parent) != 1)
-        continue;
-    if (f)
-        fclose(f);
-    return parent;
-}
-
 bool pfs_databases_find_backend(struct pfs_databases *d, pid_t backend, struct pfs_path *socket)
 {
-    const pid_t parent = parent_of(backend);
+    const pid_t parent = pfs_process_parent(backend);
     bool found = false;
 
     pthread_mutex_lock(&d->mu);

@@ -25,6 +25,8 @@ outputs '... or their parent' 0 dev run -- sh -c "
     env -i setsid -f sh app.sh -c 'delete from orders' -c '$count' | cat"
 outputs '... or with only their environment, as from a service' 0 \
     dev run -- prlimit --locks=unlimited sh app.sh -c 'delete from orders' -c "$count"
+outputs '... or with neither, as below sudo' 0 \
+    dev run -- env -i prlimit --locks=unlimited sh app.sh -c 'delete from orders' -c "$count"
 outputs '... and not the original' 3 at "$url" "$count"
 fails 2 'password authentication' '... and still need the password' \
     dev run -- env "URL=${url/secret/wrong}" sh app.sh -c ''
