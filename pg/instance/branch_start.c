@@ -404,6 +404,18 @@ static int check_none_runs(const struct pfs_pg_cluster *c)
                       : 0;
 }
 
+/* An original stays a standby if it is one, but nothing feeds a branch of a follower. Its recovery
+ * ends with the WAL that it has. */
+static int end_followers_standby(const struct pfs_pg_cluster *c)
+{
+    if (!pfs_exists(c->data, "standby.signal"))
+        return 0;
+    const int err =
+        pfs_pg_append_as_owner(c, "postgresql.auto.conf", "restore_command = 'false'\n");
+
+    return err ? err : pfs_pg_cluster_end_recovery(c);
+}
+
 /* Record the role that the user has named. A replica has the role of its primary. */
 static int change_role(struct start *s)
 {
@@ -417,8 +429,12 @@ static int change_role(struct start *s)
     if (o->needs.is_delegated && strcmp(pfs_json_string(branch, "role"), "original") == 0)
         return pfs_fail(PFS_EPERM, "%s holds the original, and a grant only starts copies",
                         s->name);
+    const bool has_followed = pfs_exists(c->data, PFS_PG_FOLLOWER_MARK);
+
     /* The start is refused on a branch that follows a server, so its role must not change. */
     if ((err = check_none_runs(c)) || (err = pfs_pg_source_leave(c)))
+        return err;
+    if (has_followed && o->original && (err = end_followers_standby(c)))
         return err;
     return pfs_pg_role_change(s->place, s->name, c, o->copy ? PFS_PG_COPY : PFS_PG_ORIGINAL);
 }

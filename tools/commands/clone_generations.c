@@ -74,6 +74,8 @@ static void note_cell(struct cmd_table *t, const json_t *generation, const char 
     for (const char *const *flag = flags; *flag; flag++)
         if (pfs_json_bool(generation, *flag))
             text = pfs_path("%s%s%s", text.s, *text.s ? ", " : "", *flag);
+    if (*pfs_json_string(generation, "outside"))
+        text = pfs_path("%s%slacks data outside the volume", text.s, *text.s ? ", " : "");
     cmd_table_text(t, *text.s ? text.s : NULL);
 }
 

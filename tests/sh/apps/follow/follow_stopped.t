@@ -29,6 +29,15 @@ outputs 'the point that it has reached can be named' 10 at "$reached" 'select co
 
 quietly follow && catches_up
 outputs 'its head is current again' 11 at main 'select count(*) from item'
+
+quietly pagefs backup restore --original "file://$T/backup" "$T/restored" &&
+    mount_vol "$T/restored" "$T/r" && quietly pagefs branch create -V "$T/r" live || bail 'no restore'
+new=$(free_port)
+quietly pagefs pg start -V "$T/r" live --original -p "$new"
+outputs "a branch of a follower's backup can become the original" 11 \
+    sql "$new" 'insert into item (price) values (12); select count(*) from item'
+quietly pagefs pg stop -V "$T/r" live && umount_vol "$T/r"
+
 quietly pagefs unfollow "$m" && quietly pagefs umount "$m"
 pg_stop "$prod"
 done_testing

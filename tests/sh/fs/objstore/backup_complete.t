@@ -48,6 +48,7 @@ sql "$port" 'create table orders tablespace other as select 1 n'
 lacks="pg_tblspc/[0-9]+ .*branch main leads to $T/other"
 tells 4 "$lacks.*--ignore outside" 'with a table there, the backup is incomplete' back_up
 fails 1 "$lacks" "... and isn't verified" pagefs backup verify "$backup"
+says 'lacks data outside' '... and is listed so' pagefs backup list "$backup"
 fails 4 "$lacks" '... and its restore says so' pagefs backup restore "$backup" "$T/restored"
 has_problem() { pagefs status | grep -E "PROBLEM.*$lacks"; }
 ok 'status reports the tablespace' wait_for 60 has_problem

@@ -83,7 +83,8 @@ export AWS_ACCESS_KEY_ID=good AWS_SECRET_ACCESS_KEY=secret
 pagefs clone -q "$v" s3://undeleting/b && put monday || bail 'no backup'
 tells 0 "can't delete.*--expire" 'keys need not delete' pagefs clone "$v" s3://undeleting/b
 fails 1 AccessDenied '... except for an expiry' pagefs clone --expire s3://undeleting/b
-says 'generation 1 is removed' '... which others can run' pagefs clone --expire s3://plain/b
+says 'generation 1 is removed' '... which others can run' \
+    pagefs clone --expire --keep 0 s3://plain/b
 
 put tuesday && pagefs clone -q --keep 30d "$v" s3://plain/b || bail 'no backup'
 outputs 'generations in cold storage are listed' '[2,3]' numbers s3://tiered/b 'select(.cold)'

@@ -153,7 +153,7 @@ static void test_generations__that_are_damaged_need_every_object(void **state)
     assert_int_equal(verify().unusable_earlier, 1);
 }
 
-static void test_generations__are_kept_as_long_as_the_history(void **state)
+static void test_generations__outlast_a_short_history(void **state)
 {
     struct hist *x = *state;
 
@@ -165,7 +165,7 @@ static void test_generations__are_kept_as_long_as_the_history(void **state)
     expect_left("1 2");
     assert_int_equal(pfs_volume_set_retention(x->volume, 0, 0), 0);
     write_and_clone(x, NULL);
-    expect_left("");
+    expect_left("1 2 3");
 }
 
 static void test_generations__of_a_prefix_outlast_a_clone_of_one_volume(void **state)
@@ -513,7 +513,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_generations__stay_if_held_or_in_doubt),
         TEST(test_generations__that_are_damaged_need_every_object),
-        TEST(test_generations__are_kept_as_long_as_the_history),
+        TEST(test_generations__outlast_a_short_history),
         TEST(test_generations__of_a_prefix_outlast_a_clone_of_one_volume),
         TEST(test_generations__stay_while_a_clone_lacks_blocks),
         TEST(test_generations__stay_if_the_only_note_is_of_an_incomplete_state),
