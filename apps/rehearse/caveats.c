@@ -135,11 +135,10 @@ void pfs_judge_caveats(struct pfs_judge *j)
                         "and with track_counts."));
     if (facts->other_connections)
         add(j, pfs_path("Only the tables of database %s were observed.", facts->database));
-    if (facts->unguarded)
-        add(j, pfs_path("Nothing kept the command from other servers: %s.", facts->unguarded));
-    if (facts->has_uninspected)
-        add(j, pfs_path("The command made connections whose protocol pagefs couldn't check. One of "
-                        "them may have led to another Postgres server."));
+    if (facts->is_unguarded)
+        add(j, pfs_path("Nothing kept the command from other servers: --allow-connect all was "
+                        "given."));
     if (facts->hides_values)
-        add(j, pfs_path("Values in statements, and the messages of errors, are hidden."));
+        add(j, pfs_path("Values in statements, and the messages of errors, are hidden.%s",
+                        facts->copy.is_masked ? "" : " --show-values puts them in the report."));
 }

@@ -152,6 +152,7 @@ void pfs_rehearsal_compare(struct pfs_rehearsal *r)
         err = pfs_compare_schemas(&c);
     if (!err)
         err = pfs_compare_values(&c);
+    r->facts.has_compared_values = !err;
     if (!err)
         err = pfs_try_application(&c);
     if (err)

@@ -163,10 +163,11 @@ struct pfs_effect {
 
 struct pfs_statement_facts {
     struct pfs_statement_facts *next;
-    uint64_t number; /* from 1, across all connections */
-    const char *sql;
-    const char *command; /* its command tag without numbers; NULL: it hasn't succeeded */
-    uint64_t start_ns;   /* relative to the start of the transaction */
+    uint64_t number;       /* from 1, across all connections */
+    const char *sql;       /* for the verdict; it has values, so no report may print it */
+    const char *shown_sql; /* for the report */
+    const char *command;   /* its command tag without numbers; NULL: it hasn't succeeded */
+    uint64_t start_ns;     /* relative to the start of the transaction */
     struct pfs_costs costs;
     bool is_sampled;         /* the statement may have released locks before they were read */
     bool may_have_committed; /* the statement may also have ended transactions */
@@ -315,8 +316,8 @@ struct pfs_production_span {
 struct pfs_blocked_connection {
     struct pfs_blocked_connection *next;
     const char *program, *address;
-    const char *reason; /* what that address is, such as "the server of DATABASE_URL" */
-    const char *advice; /* which setting to change */
+    const char *advice; /* has the option that would allow the address */
+    bool is_fatal;      /* the connection was certainly part of the migration */
 };
 
 struct pfs_rehearsal_facts {
@@ -341,17 +342,16 @@ struct pfs_rehearsal_facts {
     struct pfs_index_gap *index_gaps;
     struct pfs_failed_trial *failed_trials;
     struct pfs_changed_write *changed_writes;
-    const char *uncompared; /* why the five lists above may be incomplete; or NULL */
-    bool tries_only_reads;  /* writes weren't tried, since a trigger could reach another system */
+    const char *uncompared;   /* why the five lists above may be incomplete; or NULL */
+    bool has_compared_values; /* `overwrites` is complete, whatever `uncompared` says */
+    bool tries_only_reads;    /* writes weren't tried, since a trigger could reach another system */
 
     /* Set by whoever has run the migration's command. */
     const char *machine;
     /* The command's exit status (0: success), and the signal that killed it (0: none). */
     int exit_status, signal;
     struct pfs_blocked_connection *blocked;
-    /* Why the command's connections to other servers couldn't be blocked; or NULL. */
-    const char *unguarded;
-    bool has_uninspected; /* it made a connection whose protocol couldn't be checked */
+    bool is_unguarded; /* the user has allowed the command to connect anywhere */
 
     struct pfs_memory_pool pool; /* owns the memory of all of the above */
 };

@@ -44,6 +44,8 @@ static const char *find_waiver(const struct pfs_rehearsal_policy *policy,
  *     above a limit               error    error
  *     harmless by the policy      note     note
  *     the policy rates its rule   that     that
+ *     within --max-destroyed      error    warning
+ *     its rule is a basic one     error    error
  *     any other                   error    warning */
 static void weigh_hazard(const struct pfs_judge *j, struct pfs_finding *f)
 {
@@ -65,7 +67,7 @@ static void weigh_hazard(const struct pfs_judge *j, struct pfs_finding *f)
         f->severity = policy->rules[f->rule].severity;
         f->policy = pfs_memory_pool_copy(
             &j->report->pool, pfs_path("%s = %s", rule, pfs_finding_severity_name(f->severity)).s);
-    } else if (j->limits->is_strict) {
+    } else if (j->limits->is_strict || (pfs_hazard_rule_is_basic(f->rule) && !f->is_within_limit)) {
         f->severity = PFS_SEVERITY_ERROR;
     }
 }

@@ -1,5 +1,5 @@
 /* What a migration says that it means to do: the names that it drops, and the hazards that it
- * acknowledges. Both are read from its statements before --hide-values removes their literals.
+ * acknowledges. Both are read from its statements before their literals are hidden.
  *
  *     ALTER TABLE users DROP CONSTRAINT users_phone_key
  *     SET pagefs.allow = 'data-loss users.phone, users.fax: moved to contacts in May'

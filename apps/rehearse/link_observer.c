@@ -201,7 +201,7 @@ static void settle(struct pfs_link_observer *o, bool is_over)
 /* --- statements ------------------------------------------------------------------------------- */
 
 /* Under mu. */
-static void start_statement(struct pfs_link_observer *o, const char *shown,
+static void start_statement(struct pfs_link_observer *o, struct pfs_statement_texts texts,
                             enum pfs_statement_kind kind, uint64_t now_ns)
 {
     struct pfs_statement_facts *s = pfs_rehearsal_alloc(o->r, sizeof(*s));
@@ -213,7 +213,8 @@ static void start_statement(struct pfs_link_observer *o, const char *shown,
     else if (!open_transaction(o, s, now_ns))
         return;
     s->number = ++o->r->n_statements;
-    s->sql = pfs_rehearsal_text(o->r, shown);
+    s->sql = pfs_rehearsal_text(o->r, texts.sql);
+    s->shown_sql = o->r->config->hides_values ? pfs_rehearsal_text(o->r, texts.shown) : s->sql;
     s->start_ns = now_ns - o->begin_ns;
     pfs_lock_tracker_begin(&o->locks, s, kind == PFS_STATEMENT_CONCURRENT, now_ns);
     o->statement = s;
@@ -241,7 +242,7 @@ void pfs_link_observer_read(struct pfs_link_observer *o, const char *sql, bool e
     pthread_mutex_unlock(&o->r->mu);
 }
 
-void pfs_link_observer_begin(struct pfs_link_observer *o, const char *shown,
+void pfs_link_observer_begin(struct pfs_link_observer *o, struct pfs_statement_texts texts,
                              enum pfs_statement_kind kind)
 {
     if (!o || kind == PFS_STATEMENT_EMPTY)
@@ -254,7 +255,7 @@ void pfs_link_observer_begin(struct pfs_link_observer *o, const char *shown,
     if (kind == PFS_STATEMENT_ROUTINE)
         note_first_xid(o);
     pthread_mutex_lock(&o->r->mu);
-    start_statement(o, shown, kind, now_ns);
+    start_statement(o, texts, kind, now_ns);
     pthread_mutex_unlock(&o->r->mu);
     if (!o->is_running) /* for lack of memory; no sample would end the wait for the snapshot */
         drop_snapshot(o);

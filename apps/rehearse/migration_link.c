@@ -29,7 +29,8 @@
 
 struct prepared {
     enum pfs_statement_kind kind;
-    char sql[]; /* as the report shows it */
+    struct pfs_statement_texts texts; /* they point into `bytes` */
+    char bytes[];
 };
 
 /* The text of a Query, or of a piece of it. */
@@ -45,17 +46,21 @@ struct client_names {
 
 /* --- telling the observer --------------------------------------------------------------------- */
 
-static struct pfs_path shown(const struct pfs_migration_session *s, const char *sql)
+/* Returns the texts, which point into `buffers`. Hiding values mustn't change the verdict. */
+static struct pfs_statement_texts texts_of(const struct pfs_migration_session *s, const char *sql,
+                                           struct pfs_path buffers[2])
 {
-    return pfs_statement_shown(sql, s->escapes, s->r->config->hides_values);
+    buffers[0] = pfs_statement_shown(sql, s->escapes, false);
+    buffers[1] = pfs_statement_shown(sql, s->escapes, s->r->config->hides_values);
+    return (struct pfs_statement_texts){buffers[0].s, buffers[1].s};
 }
 
-static void begin_statement(struct pfs_migration_session *s, const char *shown_sql,
+static void begin_statement(struct pfs_migration_session *s, struct pfs_statement_texts texts,
                             enum pfs_statement_kind kind)
 {
     *s->tag = '\0';
-    s->unexecuted_sql = NULL;
-    pfs_link_observer_begin(s->observer, shown_sql, kind);
+    s->unexecuted.sql = NULL;
+    pfs_link_observer_begin(s->observer, texts, kind);
 }
 
 static void end_statement(struct pfs_migration_session *s)
@@ -71,7 +76,7 @@ static bool end_cycle(struct pfs_migration_session *s)
 
     assert(s->is_synced || s->is_over);
     s->has_failed = false;
-    s->unexecuted_sql = NULL;
+    s->unexecuted.sql = NULL;
     if (!s->is_over)
         pfs_link_observer_ready(s->observer, s->status);
     return succeeded;
@@ -98,9 +103,10 @@ static bool run_statement(struct pfs_migration_session *s, struct query_text tex
 {
     struct pfs_pg_end *server = &s->link->server;
     const char *sql = text.lexable;
+    struct pfs_path buffers[2];
 
     pfs_link_observer_read(s->observer, sql, s->escapes);
-    begin_statement(s, shown(s, sql).s, pfs_statement_kind(sql, s->escapes));
+    begin_statement(s, texts_of(s, sql, buffers), pfs_statement_kind(sql, s->escapes));
     if (origin == PFS_FROM_SPLIT_QUERY && s->status == PFS_PG_STATUS_IDLE) {
         /* Rule 2. Describe gives the RowDescription that a Query would have given. */
         pfs_pg_send_parse(server, UNNAMED, text.sent);
@@ -221,24 +227,31 @@ static void run_query(struct pfs_migration_session *s, const struct pfs_pg_messa
 
 /* --- the extended protocol -------------------------------------------------------------------- */
 
-/* Returns the map's copy of the text. */
-static const char *remember(struct pfs_migration_session *s, struct pfs_name_map *map,
-                            const char *name, const char *sql, enum pfs_statement_kind kind)
+/* Returns the map's copy of the texts. */
+static struct pfs_statement_texts remember(struct pfs_migration_session *s,
+                                           struct pfs_name_map *map, const char *name,
+                                           struct pfs_statement_texts texts,
+                                           enum pfs_statement_kind kind)
 {
-    struct prepared *p = pfs_name_map_put(map, name, sizeof(*p) + strlen(sql) + 1);
+    const size_t sql_size = strlen(texts.sql) + 1;
+    struct prepared *p =
+        pfs_name_map_put(map, name, sizeof(*p) + sql_size + strlen(texts.shown) + 1);
 
     if (!p) {
         pfs_rehearsal_give_up(s->r, "out of memory");
-        return NULL;
+        return (struct pfs_statement_texts){0};
     }
     p->kind = kind;
-    return strcpy(p->sql, sql);
+    p->texts.sql = strcpy(p->bytes, texts.sql);
+    p->texts.shown = strcpy(p->bytes + sql_size, texts.shown);
+    return p->texts;
 }
 
 static void note_parse(struct pfs_migration_session *s, struct client_names *names,
                        struct pfs_pg_parse m)
 {
     char *sql = pfs_statement_lexable(m.sql, s->encoding);
+    struct pfs_path buffers[2];
 
     if (!sql) {
         pfs_rehearsal_give_up(s->r, "out of memory");
@@ -247,7 +260,7 @@ static void note_parse(struct pfs_migration_session *s, struct client_names *nam
     const enum pfs_statement_kind kind = pfs_statement_kind(sql, s->escapes);
 
     pfs_link_observer_read(s->observer, sql, s->escapes);
-    s->unexecuted_sql = remember(s, &names->statements, m.statement, shown(s, sql).s, kind);
+    s->unexecuted = remember(s, &names->statements, m.statement, texts_of(s, sql, buffers), kind);
     free(sql);
 }
 
@@ -256,9 +269,9 @@ static void note_bind(struct pfs_migration_session *s, struct client_names *name
 {
     const struct prepared *p = pfs_name_map_get(&names->statements, m.statement);
 
-    s->unexecuted_sql = NULL;
+    s->unexecuted.sql = NULL;
     if (p)
-        s->unexecuted_sql = remember(s, &names->portals, m.portal, p->sql, p->kind);
+        s->unexecuted = remember(s, &names->portals, m.portal, p->texts, p->kind);
     else
         pfs_name_map_remove(&names->portals, m.portal);
 }
@@ -270,14 +283,16 @@ static void note_close(struct pfs_migration_session *s, struct client_names *nam
 
     if (!m.name)
         return;
-    s->unexecuted_sql = NULL;
+    s->unexecuted.sql = NULL;
     pfs_name_map_remove(is_statement ? &names->statements : &names->portals, m.name);
 }
 
 /* Rule 1. p is NULL if the portal comes from SQL's DECLARE or PREPARE. */
 static void run_execute(struct pfs_migration_session *s, const struct prepared *p)
 {
-    begin_statement(s, p ? p->sql : "EXECUTE", p ? p->kind : PFS_STATEMENT_PLAIN);
+    const struct pfs_statement_texts unknown = {"EXECUTE", "EXECUTE"};
+
+    begin_statement(s, p ? p->texts : unknown, p ? p->kind : PFS_STATEMENT_PLAIN);
     pfs_pg_send_flush(&s->link->server);
     pfs_migration_await_executed(s, PFS_FROM_CLIENT);
     end_statement(s);

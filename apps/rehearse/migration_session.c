@@ -83,9 +83,9 @@ static bool ends_close(char type)
 static void note_error(struct pfs_migration_session *s, const struct pfs_pg_message *m)
 {
     /* A statement that can't be prepared is never executed, but belongs in the report. */
-    if (s->unexecuted_sql)
-        pfs_link_observer_begin(s->observer, s->unexecuted_sql, PFS_STATEMENT_PLAIN);
-    s->unexecuted_sql = NULL;
+    if (s->unexecuted.sql)
+        pfs_link_observer_begin(s->observer, s->unexecuted, PFS_STATEMENT_PLAIN);
+    s->unexecuted.sql = NULL;
     s->has_failed = true;
     s->n_unanswered = 0;
     s->is_copying = false;

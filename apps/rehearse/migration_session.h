@@ -21,8 +21,8 @@ struct pfs_migration_session {
     struct pfs_link_observer *observer;
     struct pfs_migration_clock clock;
 
-    /* The statement that was last parsed or bound, unless it has been executed since; or NULL. */
-    const char *unexecuted_sql;
+    /* The statement that was last parsed or bound, unless it has been executed since; or NULLs. */
+    struct pfs_statement_texts unexecuted;
     bool drops_notices;
 
     enum pfs_pg_transaction_status status; /* of the last ReadyForQuery */

@@ -26,6 +26,12 @@ const char *pfs_hazard_rule_name(enum pfs_hazard_rule rule)
     return names[rule];
 }
 
+bool pfs_hazard_rule_is_basic(enum pfs_hazard_rule rule)
+{
+    return rule == PFS_RULE_FAILED_STATEMENT || rule == PFS_RULE_DATA_LOSS ||
+           rule == PFS_RULE_OVERWRITTEN;
+}
+
 const char *pfs_finding_severity_name(enum pfs_finding_severity severity)
 {
     static const char *const names[] = {[PFS_SEVERITY_ERROR] = "error",

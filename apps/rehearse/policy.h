@@ -30,6 +30,8 @@ enum pfs_hazard_rule {
 const char *pfs_finding_severity_name(enum pfs_finding_severity severity);
 /* A rule's name, such as "data-loss"; NULL for PFS_RULE_NONE. */
 const char *pfs_hazard_rule_name(enum pfs_hazard_rule rule);
+/* Whether a rule is about destroyed data or failed statements, and so applies without --strict. */
+bool pfs_hazard_rule_is_basic(enum pfs_hazard_rule rule);
 
 struct pfs_table_pattern {
     struct pfs_table_pattern *next;

@@ -1,5 +1,6 @@
 /* Runs a rehearsal: surveys the tables, serves each connection of the migration in its own thread,
  * and surveys the tables again. */
+#include <netinet/in.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -249,13 +250,19 @@ int pfs_rehearsal_create(const struct pfs_rehearsal_config *config, struct pfs_r
     return err;
 }
 
+unsigned pfs_rehearsal_port(const struct pfs_rehearsal *r)
+{
+    struct sockaddr_in address = {0};
+    socklen_t len = sizeof(address);
+
+    (void)getsockname(r->listener, (struct sockaddr *)&address, &len);
+    return ntohs(address.sin_port);
+}
+
 struct pfs_path pfs_rehearsal_url(const struct pfs_rehearsal *r)
 {
-    char address[64];
-
-    pfs_address_print(r->listener, false, address, sizeof(address));
-    return pfs_path("postgresql://%s:%s@%s/%s", pfs_pg_url_part(r->user.s).s, r->password.s,
-                    address, pfs_pg_url_part(r->database.s).s);
+    return pfs_path("postgresql://%s:%s@127.0.0.1:%u/%s", pfs_pg_url_part(r->user.s).s,
+                    r->password.s, pfs_rehearsal_port(r), pfs_pg_url_part(r->database.s).s);
 }
 
 /* Signals are for the caller's thread. */

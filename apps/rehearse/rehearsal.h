@@ -19,7 +19,7 @@ struct pfs_rehearsal_config {
     uint64_t lock_timeout_ms; /* with which the migration's sessions begin; 0: their own */
     const char *warm;         /* a regular expression: the tables to read first; NULL: all */
     const char *ignore;       /* a regular expression: the tables not to observe; NULL: none */
-    bool hides_values;        /* record no literals and no error messages */
+    bool hides_values;        /* report no literals and no error messages */
     /* Fail if the copy has foreign servers: it could reach them, and the user hasn't allowed
      * that. */
     bool refuses_foreign_servers;
@@ -37,6 +37,8 @@ int pfs_rehearsal_create(const struct pfs_rehearsal_config *config,
                          struct pfs_rehearsal **out) PFS_MUST_USE;
 /* The URL of the rehearsal's proxy, to which the migration must connect. */
 struct pfs_path pfs_rehearsal_url(const struct pfs_rehearsal *r);
+/* The port of that URL, at 127.0.0.1. */
+unsigned pfs_rehearsal_port(const struct pfs_rehearsal *r);
 /* Begin to accept connections. The environment must not change from now on. */
 int pfs_rehearsal_start(struct pfs_rehearsal *r) PFS_MUST_USE;
 /* Admit the next client that connects from this port without a password, since it is known to be

@@ -180,8 +180,12 @@ void pfs_link_observer_destroy(struct pfs_link_observer *o);
 
 /* The client has sent this statement, to be run now or later. */
 void pfs_link_observer_read(struct pfs_link_observer *o, const char *sql, bool escapes);
-/* A statement is about to be sent. shown: its text for the report, from pfs_statement_shown(). */
-void pfs_link_observer_begin(struct pfs_link_observer *o, const char *shown,
+/* A statement's texts, as in struct pfs_statement_facts. Both come from pfs_statement_shown(). */
+struct pfs_statement_texts {
+    const char *sql, *shown;
+};
+/* A statement is about to be sent. */
+void pfs_link_observer_begin(struct pfs_link_observer *o, struct pfs_statement_texts texts,
                              enum pfs_statement_kind kind);
 /* Called periodically while the server runs the statement, to sample its locks. */
 void pfs_link_observer_tick(struct pfs_link_observer *o);

@@ -69,13 +69,27 @@ static enum pfs_rehearsal_verdict verdict_of(const struct pfs_rehearsal_report *
     return PFS_REHEARSAL_EXCEEDED;
 }
 
+/* Only the baseline shows which values were overwritten. */
+bool pfs_rehearsal_needs_baseline(const struct pfs_rehearsal_limits *limits)
+{
+    return limits->is_strict || !limits->policy.rules[PFS_RULE_OVERWRITTEN].is_set ||
+           limits->policy.rules[PFS_RULE_OVERWRITTEN].severity == PFS_SEVERITY_ERROR;
+}
+
+/* A strict verdict needs all of the comparison, and another one only that of the values. */
+static bool depends_on_uncompared(const struct pfs_judge *j)
+{
+    return pfs_rehearsal_needs_baseline(j->limits) &&
+           (j->limits->is_strict || !j->facts->has_compared_values);
+}
+
 static int judge_all(struct pfs_judge *j)
 {
     struct pfs_rehearsal_report *r = j->report;
 
     r->incomplete = r->losses.incomplete ? r->losses.incomplete : j->facts->incomplete;
     /* Without the comparison, nothing shows that the migration is safe. */
-    if (!r->incomplete && r->is_strict && pfs_judge_command_succeeded(j))
+    if (!r->incomplete && depends_on_uncompared(j) && pfs_judge_command_succeeded(j))
         r->incomplete = j->facts->uncompared;
     pfs_judge_outcome(j);
     pfs_judge_application(j);

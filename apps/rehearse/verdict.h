@@ -18,7 +18,7 @@ struct pfs_rehearsal_limits {
     uint64_t wal_bytes; /* the total WAL of all transactions */
     uint64_t rows;      /* rows that one transaction may update or delete in one table */
     uint64_t destroyed; /* rows that one table loses, or values of one dropped column */
-    bool is_strict;     /* a hazard is an error, unless the migration acknowledges it */
+    bool is_strict;     /* every hazard is an error, unless the migration acknowledges it */
     struct pfs_rehearsal_policy policy;
 };
 
@@ -66,6 +66,7 @@ struct pfs_finding {
     const char *policy; /* the policy's line that has set the severity; or NULL */
     uint64_t repeats;   /* the number of similar findings that were left out; none is worse */
     bool is_above_limit;
+    bool is_within_limit; /* a loss that --max-destroyed allows */
 
     /* It does harm only while the old code runs, or only if its table is large in production. */
     bool needs_old_code, needs_large_table;
@@ -97,6 +98,9 @@ struct pfs_rehearsal_report {
     size_t n_proposals;
     struct pfs_memory_pool pool; /* owns the strings */
 };
+
+/* Whether the verdict depends on the comparison with the baseline. */
+bool pfs_rehearsal_needs_baseline(const struct pfs_rehearsal_limits *limits);
 
 /* Build the report.
  * Ownership: the report points into the facts and the limits; the caller releases it, unless this

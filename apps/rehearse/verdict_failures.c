@@ -226,19 +226,28 @@ static void judge_exit(struct pfs_judge *j)
         judge_ignored_failure(j);
 }
 
-static void judge_blocked(struct pfs_judge *j, const struct pfs_blocked_connection *b)
+/* Tools check for updates and send telemetry, so a refused connection alone is only a warning. But
+ * if nothing has reached the copy, that connection was probably meant for the migration. */
+static bool is_blocked_fatally(const struct pfs_judge *j, const struct pfs_blocked_connection *b)
 {
-    const struct pfs_finding f = {PFS_FINDING_BLOCKED, PFS_SEVERITY_ERROR, .advice = b->advice};
-
-    pfs_judge_add(j, f,
-                  pfs_path("%s tried to connect to %s, %s, and was stopped.", b->program,
-                           b->address, b->reason));
+    return b->is_fatal || j->facts->connections == 0;
 }
 
 void pfs_judge_ending(struct pfs_judge *j)
 {
-    for (const struct pfs_blocked_connection *b = j->facts->blocked; b; b = b->next)
-        judge_blocked(j, b);
-    if (!j->facts->blocked) /* which explains a failure better */
+    bool is_explained = false;
+
+    for (const struct pfs_blocked_connection *b = j->facts->blocked; b; b = b->next) {
+        const bool is_fatal = is_blocked_fatally(j, b);
+        const struct pfs_finding f = {.kind = PFS_FINDING_BLOCKED,
+                                      .severity =
+                                          is_fatal ? PFS_SEVERITY_ERROR : PFS_SEVERITY_WARNING,
+                                      .advice = b->advice};
+
+        pfs_judge_add(
+            j, f, pfs_path("%s tried to connect to %s, and was stopped.", b->program, b->address));
+        is_explained |= is_fatal;
+    }
+    if (!is_explained)
         judge_exit(j);
 }

@@ -36,14 +36,15 @@ static void judge_loss(struct pfs_judge *j, const struct pfs_loss *loss)
 {
     const bool is_exceeded = loss->total > j->limits->destroyed;
     const struct pfs_path object = pfs_judge_part_name(loss->whole, loss->column);
-    const struct pfs_finding f = {.kind = PFS_FINDING_DESTROYED,
-                                  .rule = PFS_RULE_DATA_LOSS,
-                                  .object = object.s,
-                                  .severity =
-                                      is_exceeded ? PFS_SEVERITY_ERROR : PFS_SEVERITY_WARNING,
-                                  .amount = loss->count,
-                                  .table = loss->table,
-                                  .statement = loss->statement};
+    const struct pfs_finding f = {
+        .kind = PFS_FINDING_DESTROYED,
+        .rule = PFS_RULE_DATA_LOSS,
+        .object = object.s,
+        .severity = is_exceeded ? PFS_SEVERITY_ERROR : PFS_SEVERITY_WARNING,
+        .amount = loss->count,
+        .table = loss->table,
+        .statement = loss->statement,
+        .is_within_limit = !is_exceeded && j->limits->destroyed != PFS_NO_LIMIT};
 
     assert(loss->count > 0 && loss->total >= loss->count);
     pfs_judge_add(j, f, describe_loss(loss));

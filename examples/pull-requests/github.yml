@@ -71,7 +71,7 @@ jobs:
           sh "$RUNNER_TEMP/pagefs-db.sh" delete "$DB"
 
   # What the migrations would do to production: docs/guides/rehearse.md. PAGEFS_TARBALL is a URL of
-  # pagefs' portable tarball.
+  # pagefs' portable tarball. The migration has no network, so install its packages in a step before.
   rehearse:
     if: vars.PAGEFS_TARBALL && github.event.action != 'closed' && github.event.pull_request.head.repo.full_name == github.repository
     runs-on: ubuntu-latest
@@ -83,11 +83,14 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      # The report has none of the database's values, but the tool's own errors can quote rows. So
+      # standard error is shown only if there is no report.
       - name: Rehearse the migrations
         env:
           PAGEFS_TOKEN: ${{ secrets.PAGEFS_TOKEN }}
         run: |
           "$RUNNER_TEMP/bin/pagefs" db rehearse --role app --strict --markdown -- \
-            env -u PAGEFS_TOKEN make migrate >"$RUNNER_TEMP/report" || status=$?
+            env -u PAGEFS_TOKEN make migrate >"$RUNNER_TEMP/report" 2>"$RUNNER_TEMP/log" || status=$?
+          test -s "$RUNNER_TEMP/report" || cat "$RUNNER_TEMP/log"
           tee -a "$GITHUB_STEP_SUMMARY" <"$RUNNER_TEMP/report"
           exit "${status:-0}"

@@ -44,7 +44,9 @@ delete:
     - sh "$tmp/pagefs-db.sh" delete "$DB"
 
 # What the migrations would do to production: docs/guides/rehearse.md. PAGEFS_TARBALL is a URL of
-# pagefs' portable tarball.
+# pagefs' portable tarball. The migration has no network, so install its packages in before_script.
+# The report has none of the database's values, but the tool's own errors can quote rows. So
+# standard error is shown only if there is no report.
 rehearse:
   stage: test
   rules:
@@ -55,7 +57,8 @@ rehearse:
   script:
     - |
       "$tmp/bin/pagefs" db rehearse --role app --strict --markdown -- \
-        env -u PAGEFS_TOKEN make migrate >rehearsal.md || status=$?
+        env -u PAGEFS_TOKEN make migrate >rehearsal.md 2>"$tmp/log" || status=$?
+      test -s rehearsal.md || cat "$tmp/log"
       cat rehearsal.md
       exit "${status:-0}"
   artifacts:

@@ -15,8 +15,9 @@
  * settings when a server is restarted. */
 #define PFS_PG_ISOLATED "pagefs.isolated"
 
-/* With this setting, a server that isn't isolated can at least not connect by libpq, which dblink
- * and postgres_fdw use. That needs no root. */
+/* With this setting, a server that isn't isolated still can't connect anywhere. That needs no
+ * root: see pfs_pg_isolation_refuse_connections(). Before Postgres 15, the setting only disables
+ * libpq, which dblink and postgres_fdw use. */
 #define PFS_PG_NO_LIBPQ "pagefs.no_libpq"
 
 #define PFS_PG_ISOLATED_SOCKETS 8
@@ -31,6 +32,10 @@ int pfs_pg_isolate(struct pfs_pg_cluster *c, const struct pfs_pg_settings *s) PF
 /* Move the calling child process, which runs as root, into the copy's network namespace. Returns
  * false and sets errno on failure. */
 bool pfs_pg_isolation_enter(int network_fd);
+
+/* Make every connect() of the calling child process and its descendants fail, and set no_new_privs.
+ * Returns false and sets errno on failure. */
+bool pfs_pg_isolation_refuse_connections(void);
 
 /* The listening sockets for an isolated server's TCP port, in the machine's own network
  * namespace. */

@@ -340,7 +340,7 @@ static uint64_t pid_file_ns(const char *data)
 
 struct server_setup {
     int token_fd;
-    bool disables_libpq;
+    bool disables_libpq, refuses_connections;
 };
 
 /* libpq makes no connection whose service it can't find, and quotes the name in its error. */
@@ -357,6 +357,9 @@ static const char *become_server(void *ctx)
 
     if (setup->disables_libpq && !disable_libpq())
         return "setting its environment";
+    /* EINVAL: the kernel has no seccomp filters. A rehearsal then runs only with its guard off. */
+    if (setup->refuses_connections && !pfs_pg_isolation_refuse_connections() && errno != EINVAL)
+        return "keeping it from other servers";
     umask(077);
     if (setup->token_fd > 0)
         (void)ioctl(setup->token_fd, PFS_IOCTL_REDO_CLAIM);
@@ -397,6 +400,8 @@ int pfs_pg_server_spawn(const struct pfs_pg_cluster *c, const struct pfs_pg_sett
                               .ctx = &setup};
     int err;
 
+    /* Older versions connect a socket to their own statistics collector. */
+    setup.refuses_connections = setup.disables_libpq && atoi(c->version) >= 15;
     pfs_pg_owner_begin(c);
     err =
         pfs_pg_open_as_owner(log_dir, PFS_PG_SERVER_LOG, O_RDWR | O_CREAT | O_APPEND, &out->log_fd);

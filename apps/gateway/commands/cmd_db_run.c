@@ -189,7 +189,6 @@ static int rehearse(struct cmd_rehearsal *r, const json_t *database, const struc
         leases.baseline = *lease;
         leases.baseline.create = create;
     }
-    pfs_guard_add_server(&r->guard, copy.conninfo, "the gateway");
     code = cmd_run_caught ? -cmd_run_caught : cmd_rehearse_on(r, &copy, argv);
     if (!err || cmd_run_caught)
         delete_database(pfs_json_string(create, "name"), !err, argv);

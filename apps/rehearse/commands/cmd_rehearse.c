@@ -77,6 +77,8 @@ static int start_baseline(struct call *c)
 
     if (!err)
         err = pfs_pg_settings_add(&o.settings, "shared_buffers=64MB");
+    if (!err && !c->rehearsal.allows_foreign_servers) /* trials fire its triggers, too */
+        err = pfs_pg_settings_add(&o.settings, PFS_PG_NO_LIBPQ "=on");
     if (!err)
         err = pfs_pg_sides_start(c->side.branch.volume, &point, 1, &o, &c->baseline);
     pfs_pg_settings_release(&o.settings);
@@ -168,8 +170,6 @@ static int with_copy(struct call *c, const char *volume, char **argv)
     code = cmd_rehearsal_prepare(&c->rehearsal, argv);
     if (code >= 0)
         return code;
-    pfs_guard_add_server(&c->rehearsal.guard, pfs_follow_report_read(volume).source,
-                         "the follower's source");
     pfs_cancel_on_signals();
     c->traffic = find_traffic(c, volume); /* first, so that the copy has the rows that it names */
     if (find_point(volume, c->from, &point) || start_copy(c, volume, point.s))

@@ -20,10 +20,9 @@ void cmd_rehearsal_drop_options(struct pfs_option *options, const struct cmd_reh
 
 int cmd_rehearsal_prepare(struct cmd_rehearsal *r, char **argv)
 {
-    r->guard.is_strict = r->limits.is_strict;
     if (pfs_policy_read(&r->limits.policy))
         return cmd_fail(argv, CMD_RUN_FAILED);
-    if (pfs_guard_prepare(&r->guard, (const char *const *)(argv + optind))) {
+    if (pfs_guard_prepare(&r->guard)) {
         pfs_memory_pool_release(&r->limits.policy.pool);
         return cmd_fail(argv, CMD_RUN_FAILED);
     }
@@ -140,27 +139,21 @@ static bool could_not_start(int code, const struct pfs_rehearsal_facts *facts)
            !facts->blocked;
 }
 
-/* A refusal that isn't fatal is only a finding if it may be why nothing has reached the copy. */
 static int add_refusals(const struct pfs_guard *guard, struct pfs_rehearsal_facts *facts)
 {
     struct pfs_blocked_connection **last = &facts->blocked;
     struct pfs_memory_pool *pool = &facts->pool;
 
-    if (*guard->unguarded.s)
-        facts->unguarded = pfs_memory_pool_utf8(pool, guard->unguarded.s);
-    facts->has_uninspected = guard->has_uninspected;
+    facts->is_unguarded = guard->is_off;
     for (size_t i = 0; i < guard->n_refusals; i++) {
         const struct pfs_guard_refusal *refusal = &guard->refusals[i];
-        struct pfs_blocked_connection *b;
+        struct pfs_blocked_connection *b = pfs_memory_pool_alloc(pool, sizeof(*b));
 
-        if (!refusal->is_fatal && facts->connections > 0)
-            continue;
-        b = pfs_memory_pool_alloc(pool, sizeof(*b));
         if (!b)
             return pfs_fail(PFS_ENOMEM, "out of memory");
         b->program = pfs_memory_pool_utf8(pool, refusal->program.s);
         b->address = pfs_memory_pool_utf8(pool, refusal->address.s);
-        b->reason = pfs_memory_pool_utf8(pool, refusal->reason.s);
+        b->is_fatal = refusal->is_fatal;
         b->advice = pfs_memory_pool_utf8(pool, refusal->advice.s);
         *last = b;
         last = &b->next;
@@ -173,7 +166,7 @@ static void mention_setuid(const struct pfs_rehearsal_facts *facts)
 {
     const bool is_unexplained = facts->exit_status && !facts->connections && !facts->blocked;
 
-    if (is_unexplained && !facts->unguarded && geteuid() != 0)
+    if (is_unexplained && !facts->is_unguarded && geteuid() != 0)
         pfs_notice("if the command needs sudo, a snap or another setuid program, rehearse as root, "
                    "or turn off the guard on its connections with --allow-connect all");
 }
@@ -195,7 +188,7 @@ static int run_and_report(struct cmd_rehearsal *options, const struct cmd_rehear
     if (!err)
         err = pfs_rehearsal_start(r);
     if (!err)
-        err = pfs_guard_start(&options->guard, pfs_rehearsal_url(r).s);
+        err = pfs_guard_start(&options->guard, pfs_rehearsal_port(r));
     if (!err)
         err = run_aside(copy, &options->guard, argv, &code);
     pfs_guard_stop(&options->guard);
@@ -215,6 +208,14 @@ static int run_and_report(struct cmd_rehearsal *options, const struct cmd_rehear
     return code;
 }
 
+/* A report that goes to a file or a pipe often ends up where others read it. */
+static bool hides_values(const struct cmd_rehearsal *options, const struct cmd_rehearsal_copy *copy)
+{
+    if (options->hides_values || copy->traits.is_masked)
+        return true;
+    return !options->shows_values && !isatty(STDOUT_FILENO);
+}
+
 int cmd_rehearse_on(struct cmd_rehearsal *options, const struct cmd_rehearsal_copy *copy,
                     char **argv)
 {
@@ -223,12 +224,12 @@ int cmd_rehearse_on(struct cmd_rehearsal *options, const struct cmd_rehearsal_co
         .conninfo = copy->conninfo,
         .baseline = *copy->baseline.s ? copy->baseline.s : NULL,
         .no_baseline = copy->no_baseline.s,
-        .needs_baseline = options->limits.is_strict,
+        .needs_baseline = pfs_rehearsal_needs_baseline(&options->limits),
         .copy = copy->traits,
         .lock_timeout_ms = options->limits.policy.lock_timeout_ms.n,
         .warm = options->warm,
         .ignore = options->ignore,
-        .hides_values = options->hides_values || copy->traits.is_masked,
+        .hides_values = hides_values(options, copy),
         .refuses_foreign_servers = !copy->traits.is_isolated && !options->allows_foreign_servers,
         .traffic = &traffic,
         .go_on = goes_on,
@@ -236,8 +237,9 @@ int cmd_rehearse_on(struct cmd_rehearsal *options, const struct cmd_rehearsal_co
     struct pfs_rehearsal *r;
     int code;
 
-    if (options->limits.is_strict && !config.baseline) {
-        (void)pfs_fail(PFS_EIO, "--strict can't decide, since %s", config.no_baseline);
+    if (config.needs_baseline && !config.baseline) {
+        (void)pfs_fail(PFS_EIO, "the rehearsal couldn't tell what the migration changes, since %s",
+                       config.no_baseline);
         return cmd_fail(argv, CMD_RUN_FAILED);
     }
     if (pfs_production_traffic_decode(copy->traffic, &traffic))

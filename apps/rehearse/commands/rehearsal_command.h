@@ -11,7 +11,7 @@
 struct cmd_rehearsal {
     struct pfs_rehearsal_limits limits;
     const char *warm, *ignore;
-    bool json, markdown, hides_values, allows_foreign_servers;
+    bool json, markdown, hides_values, shows_values, allows_foreign_servers;
     struct pfs_guard guard;
 };
 
@@ -33,13 +33,16 @@ struct cmd_rehearsal {
         CMD_ROW("max-destroyed", 0, "N",                                                           \
                 "limit: rows that a table loses, or values of a dropped column",                   \
                 .number = &(r)->limits.destroyed, .max = INT64_MAX - 1),                           \
-        CMD_ROW("strict", 0, NULL, "fail on every hazard that the migration doesn't acknowledge",  \
+        CMD_ROW("strict", 0, NULL, "also fail on locks and all other hazards",                     \
                 .flag = &(r)->limits.is_strict),                                                   \
         CMD_ROW("warm", 0, "REGEX", "first read only the tables whose SCHEMA.NAME matches",        \
                 .text = &(r)->warm),                                                               \
         CMD_ROW("ignore", 0, "REGEX", "leave out the tables that match, such as the tool's own",   \
                 .text = &(r)->ignore),                                                             \
-        CMD_ROW("hide-values", 0, NULL, "report no literals and no error messages",                \
+        CMD_ROW("show-values", 0, NULL,                                                            \
+                "report literals and error messages to a file or pipe, too",                       \
+                .flag = &(r)->shows_values),                                                       \
+        CMD_ROW("hide-values", 0, NULL, "don't report them even on a terminal",                    \
                 .flag = &(r)->hides_values),                                                       \
         CMD_ROW("foreign-servers", 0, NULL, "go on even if the copy could reach them",             \
                 .flag = &(r)->allows_foreign_servers),                                             \
@@ -56,18 +59,18 @@ void cmd_rehearsal_drop_options(struct pfs_option *options, const struct cmd_reh
     "Run a migration on a fresh copy, and report its locks, times, rewrites and losses.\n"         \
     "The command must connect by DATABASE_URL, or by PGHOST, PGPORT, PGUSER,\n"                    \
     "PGPASSWORD and PGDATABASE. Its output goes to standard error. The copy is deleted.\n"         \
-    "Connections to other Postgres servers are stopped, and fail the rehearsal.\n"                 \
+    "The command can connect only to the copy, to itself, and to what --allow-connect\n"           \
+    "names. Lost or overwritten data, or a failed statement, fails the rehearsal.\n"               \
     "In a project of `pagefs dev`, the usual URL leads the command to the copy, too.\n"            \
     "The section [rehearse] of pagefs.conf(5) adapts the rules to your deployment.\n"
 
 #define CMD_REHEARSAL_EXIT_CODES                                                                   \
-    "0 within the limits; 1 a limit is exceeded, or --strict finds a hazard; 2 the command has "   \
-    "failed, or sent nothing; 125 "                                                                \
-    "there is no copy or no full report, or wrong usage; 126 the command can't be run; 127 it "    \
-    "isn't found"
+    "0 the migration passes; 1 it destroys data, has a failed statement or another hazard, or "    \
+    "exceeds a limit; 2 the command has failed, or sent nothing; 125 there is no copy, no guard "  \
+    "or no full report, or wrong usage; 126 the command can't be run; 127 it isn't found"
 
-/* Read the policy and check the command at argv[optind], before a copy is made or the environment
- * changes. Returns -1 to go on, and then the caller releases r; or else the exit code. */
+/* Read the policy and check that the command can be guarded, before a copy is made.
+ * Returns -1 to go on, and then the caller releases r; or else the exit code. */
 int cmd_rehearsal_prepare(struct cmd_rehearsal *r, char **argv);
 void cmd_rehearsal_release(struct cmd_rehearsal *r);
 
@@ -84,7 +87,7 @@ struct cmd_rehearsal_copy {
     struct pfs_copy_traits traits;
 };
 
-/* Note that creating the baseline has just failed. Only a strict rehearsal requires a baseline. */
+/* Note that creating the baseline has just failed. */
 void cmd_rehearsal_lacks_baseline(struct cmd_rehearsal_copy *copy);
 /* Build a value for `traffic` that only says why production's traffic is unknown. The caller
  * releases it. */

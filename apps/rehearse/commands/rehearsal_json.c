@@ -104,7 +104,7 @@ static json_t *statement_json(const struct pfs_rehearsal_report *r,
     json_t *j = json_object(), *effects;
 
     pfs_json_set_uint(j, "number", s->number);
-    pfs_json_set_text(j, "sql", s->sql);
+    pfs_json_set_text(j, "sql", s->shown_sql);
     pfs_json_set_uint(j, "start_ns", s->start_ns);
     pfs_json_set_uint(j, "time_ns", s->costs.time_ns);
     set_sizes(j, &s->costs);
@@ -219,7 +219,7 @@ static json_t *finding_json(const struct pfs_finding *f)
     pfs_json_set_text(j, "text", f->text);
     pfs_json_set_text(j, "table", f->table ? f->table->name : NULL);
     json_object_set_new(j, "statement", s ? json_integer((json_int_t)s->number) : json_null());
-    pfs_json_set_text(j, "sql", s ? s->sql : NULL);
+    pfs_json_set_text(j, "sql", s ? s->shown_sql : NULL);
     pfs_json_set_uint(j, "amount", f->amount);
     pfs_json_set_text(j, "advice", f->advice);
     pfs_json_set_text(j, "rule", pfs_hazard_rule_name(f->rule));

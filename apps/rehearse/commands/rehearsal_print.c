@@ -158,7 +158,7 @@ static void print_group(const struct page *p, const struct pfs_finding *f)
 
     item(p, 0, pfs_path("%s:", pfs_finding_severity_name(f->severity)).s, f->text, SIZE_MAX);
     if (s)
-        item(p, 1, pfs_path("Statement %" PRIu64 ":", s->number).s, s->sql, SQL_MAX);
+        item(p, 1, pfs_path("Statement %" PRIu64 ":", s->number).s, s->shown_sql, SQL_MAX);
     print_members(p, f);
     if (f->advice)
         item(p, 1, f->kind == PFS_FINDING_BLOCKED ? "To do:" : "Safer:", f->advice, SIZE_MAX);
@@ -242,7 +242,7 @@ static void print_statement(struct page *p, const struct pfs_statement_facts *s)
         join(&costs, "sampled");
     if (s->sqlstate)
         join(&costs, pfs_path("failed with SQLSTATE %s", s->sqlstate).s);
-    item(p, 1, pfs_path("%" PRIu64 ":", s->number).s, s->sql, SQL_MAX);
+    item(p, 1, pfs_path("%" PRIu64 ":", s->number).s, s->shown_sql, SQL_MAX);
     item(p, 2, "", pfs_path("took %s", costs.s).s, SIZE_MAX);
     for (const struct pfs_effect *e = s->effects; e; e = e->next)
         print_effect(p, e);
@@ -280,6 +280,11 @@ static void print_transaction(struct page *p, size_t number, const struct pfs_tr
 
 /* --- the report ------------------------------------------------------------------------------- */
 
+static bool is_hazard_without_limit(const struct pfs_finding *f)
+{
+    return f->rule != PFS_RULE_NONE && !f->is_above_limit;
+}
+
 static const char *title_of(const struct pfs_rehearsal_report *report)
 {
     static const char *const titles[] = {
@@ -290,7 +295,8 @@ static const char *title_of(const struct pfs_rehearsal_report *report)
 
     if (report->is_strict && report->verdict == PFS_REHEARSAL_PASSED)
         return "The migration passes all checks";
-    if (report->is_strict && report->verdict == PFS_REHEARSAL_EXCEEDED)
+    if (report->verdict == PFS_REHEARSAL_EXCEEDED &&
+        (report->is_strict || is_hazard_without_limit(&report->findings[0])))
         return "The migration isn't safe to deploy";
     return titles[report->verdict];
 }

@@ -5,7 +5,6 @@
 #include <linux/audit.h>
 #include <linux/filter.h>
 #include <linux/seccomp.h>
-#include <netinet/tcp.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
@@ -281,15 +280,6 @@ int pfs_connect_filter_divert(int socket, unsigned port, unsigned *own_port)
     if ((errnum == 0 || errnum == EINPROGRESS) && getsockname(socket, &at.any, &len) == 0)
         *own_port = ntohs(at.v4.sin_port);
     return errnum;
-}
-
-bool pfs_connect_filter_is_unconnected(int socket)
-{
-    struct tcp_info info;
-    socklen_t len = sizeof(info);
-
-    return getsockopt(socket, IPPROTO_TCP, TCP_INFO, &info, &len) == 0 &&
-           info.tcpi_state == TCP_CLOSE;
 }
 
 /* --- the check -------------------------------------------------------------------------------- */

@@ -44,9 +44,6 @@ int pfs_connect_filter_borrow(int listener, const struct pfs_connect_call *call)
  * for. Returns the call's result, such as 0 or EINPROGRESS. *own_port is the socket's port if a new
  * connection was begun, and otherwise 0. */
 int pfs_connect_filter_divert(int socket, unsigned port, unsigned *own_port);
-/* Whether a borrowed socket is for TCP, and is neither connected nor connecting. Some programs call
- * connect() again to learn the result of their first call. */
-bool pfs_connect_filter_is_unconnected(int socket);
 /* End the call with this result, without running it. Returns as pfs_connect_filter_answer(). */
 bool pfs_connect_filter_finish(int listener, const struct pfs_connect_call *call, int errnum);
 

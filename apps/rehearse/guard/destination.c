@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/un.h>
 
+#include "net/address.h"
 #include "net/resolve.h"
 
 static struct in6_addr mapped(in_addr_t ipv4)
@@ -38,10 +39,10 @@ static struct pfs_destination decode_ip(const void *address)
     return d;
 }
 
-struct pfs_destination pfs_destination_of(const struct sockaddr_storage *address)
+struct pfs_destination pfs_destination_of(const struct sockaddr_storage *address, pid_t caller)
 {
     const char *path = (const char *)address + offsetof(struct sockaddr_un, sun_path);
-    struct pfs_destination d = {0};
+    struct pfs_destination d = {.caller = caller};
 
     if (is_ip((const struct sockaddr *)address))
         return decode_ip(address);
@@ -52,8 +53,12 @@ struct pfs_destination pfs_destination_of(const struct sockaddr_storage *address
 
 struct pfs_path pfs_destination_text(const struct pfs_destination *d)
 {
+    const bool is_relative = *d->path && !strchr("/@", *d->path);
     char ip[INET6_ADDRSTRLEN];
+    struct pfs_path dir;
 
+    if (is_relative && realpath(pfs_path("/proc/%d/cwd", (int)d->caller).s, dir.s))
+        return pfs_path("%s/%s", dir.s, d->path);
     if (*d->path)
         return pfs_path("%s", d->path);
     if (IN6_IS_ADDR_V4MAPPED(&d->ip))
@@ -69,7 +74,7 @@ bool pfs_destination_is_local(const struct pfs_destination *d)
     if (IN6_IS_ADDR_V4MAPPED(&d->ip) && d->ip.s6_addr[12] == IN_LOOPBACKNET)
         return true;
     if (getifaddrs(&all) != 0)
-        return true; /* which only causes more checks */
+        return false;
     for (const struct ifaddrs *one = all; one; one = one->ifa_next) {
         if (is_ip(one->ifa_addr)) {
             const struct pfs_destination own = decode_ip(one->ifa_addr);
@@ -91,43 +96,21 @@ static bool is_same_path(const char *a, const char *b)
     return strcmp(a, b) == 0;
 }
 
-enum pfs_destination_match pfs_destination_compare(const struct pfs_destination *d,
-                                                   const char *address)
+bool pfs_destination_matches(const struct pfs_destination *d, const char *address)
 {
-    const struct pfs_server_names names = pfs_server_names_from_address(address);
-    enum pfs_destination_match match = PFS_DESTINATION_DIFFERS;
-    struct pfs_server_name name;
+    char host[PFS_HOST_MAX], port[8];
     struct pfs_resolved resolved;
 
     if (*d->path)
-        return is_same_path(d->path, address) ? PFS_DESTINATION_MATCHES : PFS_DESTINATION_DIFFERS;
-    if (!d->port || !pfs_server_names_at(&names, 0, &name) || name.port != d->port)
-        return PFS_DESTINATION_DIFFERS;
-    if (pfs_resolve(name.host, &resolved))
-        return PFS_DESTINATION_MAY_MATCH;
+        return is_same_path(pfs_destination_text(d).s, address);
+    if (!d->port || pfs_address_split(address, host, port) || (unsigned)atoi(port) != d->port ||
+        pfs_resolve(host, &resolved))
+        return false;
     for (unsigned i = 0; i < resolved.n; i++) {
         const struct pfs_destination other = decode_ip(&resolved.at[i]);
 
         if (IN6_ARE_ADDR_EQUAL(&other.ip, &d->ip))
-            return PFS_DESTINATION_MATCHES;
-        if (pfs_destination_is_local(&other) && pfs_destination_is_local(d))
-            match = PFS_DESTINATION_MAY_MATCH;
+            return true;
     }
-    return match;
-}
-
-bool pfs_destination_is_same(const char *a, const char *b)
-{
-    const struct pfs_server_names names = pfs_server_names_from_address(a);
-    struct pfs_server_name name;
-    struct pfs_resolved resolved;
-    struct pfs_destination d;
-
-    if (is_same_path(a, b))
-        return true;
-    if (*a == '/' || !pfs_server_names_at(&names, 0, &name) || pfs_resolve(name.host, &resolved))
-        return false;
-    d = decode_ip(&resolved.at[0]);
-    d.port = name.port;
-    return pfs_destination_compare(&d, b) == PFS_DESTINATION_MATCHES;
+    return false;
 }

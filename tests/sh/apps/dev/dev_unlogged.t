@@ -30,7 +30,7 @@ outputs 'a run has their rows, indexes and sequences' $'100\n101' dev run -- psq
     -c 'insert into cache default values returning id'
 send 'show work_mem' show
 is "$(xargs <answers)" 'did set 4321kB did show' '... and an idle client notices nothing'
-says 'cache is truncated, with 100 rows' 'a rehearsal has them' \
+prints 1 'cache is truncated, with 100 rows' 'a rehearsal has them' \
     dev rehearse -- psql -Xc 'truncate cache'
 
 send 'begin; insert into orders values (4)' begin

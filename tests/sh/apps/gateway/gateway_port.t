@@ -175,6 +175,7 @@ for system in github gitlab; do
     says $'r/7/fix/_a__id_run[^\t]*\tmasked\t' '... in its own database' pagefs db list -H
     says '^Deleted' '... which goes when it is closed' job $system delete
     says '^### The migration passes.*items is locked' '... and a rehearsal' job $system rehearse
+    unlike "$out$err" 'lock_timeout = 500' "... whose log has no values, nor the tool's output"
 done
 ok "the branch's name was never run" test ! -e run
 done_testing

@@ -8,17 +8,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 libc = ctypes.CDLL(None, use_errno=True)
 IO_URING_SETUP, PR_SET_DUMPABLE = 425, 4
-SSL_REQUEST = bytes.fromhex("0000000804d2162f")
 
 
 def tcp(port, host="127.0.0.1"):
     socket.create_connection((host, int(port))).close()
-
-
-def postgres(port: str) -> None:
-    with socket.create_connection(("127.0.0.1", int(port))) as server:
-        server.sendall(SSL_REQUEST)
-        server.recv(1)
 
 
 def mapped(port):
@@ -39,6 +32,19 @@ def unix(path):
 
 def own(port):
     with socket.create_server(("127.0.0.1", int(port))):
+        tcp(port)
+
+
+def own_unix(path):
+    with socket.socket(socket.AF_UNIX) as listener:
+        listener.bind(path)
+        listener.listen()
+        unix(path)
+
+
+def beside(port):
+    """Listens on the port at another IP address than the one that it connects to."""
+    with socket.create_server(("127.0.0.2", int(port))):
         tcp(port)
 
 

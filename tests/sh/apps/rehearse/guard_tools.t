@@ -14,19 +14,21 @@ sequelize=node_modules/.bin/sequelize
 quietly alembic init alembic && quietly alembic revision -m phone || bail 'no Alembic'
 sed -i "s|^sqlalchemy.url.*|sqlalchemy.url = $url|" alembic.ini
 sed -i "s|^    pass|    op.execute('$drop')|" alembic/versions/*.py
-line=$(sed -n '/^sqlalchemy.url/=' alembic.ini)
-prints 2 "is set in alembic.ini:$line" 'Alembic is stopped' rehearse -- alembic upgrade head
-prints 2 "is set in alembic.ini:$line" '... also without root' dev rehearse -- alembic upgrade head
+stopped='error: .* tried to connect to 127.0.0.1:5432'
+prints 2 "$stopped" 'Alembic is stopped' rehearse -- alembic upgrade head
+prints 2 "$stopped" '... also without root' dev rehearse -- alembic upgrade head
 sed -i 's|^sqlalchemy.url.*|sqlalchemy.url = postgresql://|' alembic.ini
-says 'customers is dropped' '... and works by the environment' rehearse -- alembic upgrade head
+prints 1 'customers is dropped' '... and works by the environment' \
+    rehearse -- alembic upgrade head
 
 quietly "$sequelize" init || bail 'no Sequelize'
 sed -i -E 's/mysql|root|database_development/postgres/' config/config.json
 echo "exports.up = q => q.removeColumn('customers', 'phone')" >migrations/1-phone.js
-prints 2 'is set in config/config.json:6' 'Sequelize is stopped' rehearse -- "$sequelize" db:migrate
-prints 2 'is set in config/config.json:6' '... also without root' \
+prints 2 "$stopped" 'Sequelize is stopped' rehearse -- "$sequelize" db:migrate
+prints 2 "$stopped" '... also without root' \
     dev rehearse -- "$sequelize" db:migrate
 echo '{"development": {"use_env_variable": "DATABASE_URL"}}' >config/config.json
-says 'customers is dropped' '... and works by the environment' rehearse -- "$sequelize" db:migrate
+prints 1 'customers is dropped' '... and works by the environment' \
+    rehearse -- "$sequelize" db:migrate
 production_is_untouched
 done_testing

@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# A rehearsal's command reaches no other Postgres: as an ordinary user.
+# A rehearsal's command and its copy reach no other server: as an ordinary user.
 . "$(dirname "$0")/../../dev_lib.sh"
 . "$(dirname "$0")/guard_lib.sh"
 need /usr/bin/python3
@@ -9,12 +9,12 @@ production 7001
 quietly dev init --superuser shop.dump && address=$(dev up) || bail 'no project'
 address=${address##*:}
 
-fails 125 'Leave out the host and the port' 'a port as an argument is refused' \
+fails 2 'stopped a connection to 127.0.0.1:7001' 'a port as an argument is stopped' \
     dev rehearse -- psql -h localhost -p 7001 -c "$drop"
 fails 2 '<EACCES EACCES ok EACCES>' "another user's server, but not the project's own address" \
     dev rehearse -- python3 connects.py tcp:7001 "unix:$PGHOST/.s.PGSQL.7001" \
     "tcp:${address%%/*}" undumpable:7001
-like "$out" "doesn't let pagefs read" "... and an address that can't be read"
+like "$out" 'pagefs may not read' "... and an address that can't be read"
 fails 2 'needs sudo.*--allow-connect all' "setuid programs don't work" \
     dev rehearse -- grep 'NoNewPrivs:.0' /proc/self/status
 says 'Nothing kept the command' '... unless the guard is off, which the report says' \
@@ -31,6 +31,13 @@ fails 2 'only with --foreign-servers' '... nor by a new foreign server' \
     dev rehearse -- "$PGBIN/psql" -Xc "create extension postgres_fdw;
     create server s foreign data wrapper postgres_fdw options (host '127.0.0.1', port '7001');
     create user mapping for public server s; import foreign schema public from server s into public"
+if pg_since 15; then
+    fails 2 'Network is unreachable' '... nor by a program' \
+        dev rehearse -- "$PGBIN/psql" -Xc "do \$\$ declare said text; begin
+        create temp table output (line text);
+        copy output from program 'bash -c \": </dev/tcp/127.0.0.1/7001\" 2>&1; true';
+        select string_agg(line, ' ') into said from output; raise '%', said; end \$\$"
+fi
 production_is_untouched
 fails 0 'ALTER TABLE' '--foreign-servers allows it' dev rehearse --foreign-servers -- "${dblink[@]}"
 done_testing

@@ -18,9 +18,11 @@ select 'update orders set note = note where id = 1' from generate_series(1, 40) 
 SQL
 psql=(psql -Xq -v ON_ERROR_STOP=1)
 report() { jq -cr "$1" <<<"$out"; }
+# With this policy, a rehearsal passes overwritten values, and so needs no baseline.
+mkdir "$T/lenient" && printf '%s\n' '[rehearse]' 'overwritten = warning' >"$T/lenient/pagefs.conf"
 
 prints 1 '"verdict": "exceeded"' 'a long lock exceeds the limit' \
-    pagefs rehearse --json --max-lock 2s -- "${psql[@]}" \
+    env -C "$T/lenient" pagefs rehearse --json --max-lock 2s --max-destroyed 1000 -- "${psql[@]}" \
     -c 'begin; alter table orders drop note; select pg_sleep(3); commit' \
     -c 'begin; drop table logs; rollback' -c 'create index on orders (mail)' \
     -c 'begin; savepoint s; truncate logs; rollback to s; delete from logs where n > 23; commit' \
@@ -124,9 +126,9 @@ ok 'the gateway ends' gateway_stop
 
 gateway_start --volume "$T/shop" --max-servers 1 --hide-traffic || bail 'no gateway'
 prints 0 "weren't all checked.*--max-servers" 'with room for one server, there is still a report' \
-    timeout 100 pagefs db rehearse -- psql -Xc select
+    env -C "$T/lenient" timeout 100 pagefs db rehearse -- psql -Xc select
 PAGEFS_TOKEN=$confined prints 0 "writes aren't known: .*limited to a subtree" \
     "--hide-traffic keeps production's writes from a confined token" \
-    timeout 100 pagefs db rehearse -- psql -Xc select
+    env -C "$T/lenient" timeout 100 pagefs db rehearse -- psql -Xc select
 ok 'that gateway ends, too' gateway_stop
 done_testing

@@ -96,8 +96,8 @@ is_right() {
 check() {
     local name=$1 claim="$1 $2" known_miss
     known_miss=$(header "$name" known-miss)
-    run pagefs rehearse --strict --max-lock 1h --json --database "$name" --role migrator -- \
-        "${psql[@]}" -f "$T/$name.sql"
+    run pagefs rehearse --strict --max-lock 1h --json --show-values --database "$name" \
+        --role migrator -- "${psql[@]}" -f "$T/$name.sql"
     if test -z "$out" || test "$code" -gt 2; then
         fail "$name has a full report"
     elif is_right "$name"; then

@@ -39,12 +39,12 @@ prints 1 "s1.t may be overwritten. It wasn't compared" "a table that --warm spar
 prints 1 'For role web, logging in now fails' 'a role that is locked out is reported' \
     pagefs rehearse --strict -- psql -Xc 'alter role web nologin'
 prints 1 'row security hides all of them' '... and so is one that no longer sees rows' \
-    pagefs rehearse --strict -- psql -Xc 'alter table s1.t enable row level security'
+    pagefs rehearse --strict --show-values -- psql -Xc 'alter table s1.t enable row level security'
 prints 1 'SQLSTATE 22P02' '--hide-values' pagefs rehearse --strict --hide-values -- \
     psql -Xc 'alter table s1.t alter state type int using 0'
 unlike "$out" '"new"' "... hides the rows of the application's statements, too"
 
-# Without its baseline, a strict rehearsal can't be green.
+# Without its baseline, a rehearsal can't be green.
 cat >"$T/end-baseline" <<SCRIPT
 own=\$(psql -XAtc 'show data_directory')
 for pid in "$m"/branches/*/data/postmaster.pid; do
@@ -54,12 +54,14 @@ done
 SCRIPT
 prints 125 'The rehearsal is incomplete' "a baseline's crash isn't green" \
     pagefs rehearse --strict -- sh "$T/end-baseline"
-prints 0 "weren't all checked" '... and is mentioned without --strict' \
+prints 125 'The rehearsal is incomplete' '... nor without --strict' \
     pagefs rehearse -- sh "$T/end-baseline"
 
 sql "$port" 'revoke usage on language plpgsql from public' -d shop
 prints 125 'acting as role' "a role that can't be tried isn't green either" \
     pagefs rehearse --strict -- psql -Xc select
+prints 0 "weren't all checked" '... but is only mentioned without --strict' \
+    pagefs rehearse -- psql -Xc select
 sql "$port" 'revoke connect on database shop from public'
 prints 0 'passes all checks' "... unless it may not connect at all" \
     pagefs rehearse --strict -- psql -Xc select

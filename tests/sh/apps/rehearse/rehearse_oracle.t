@@ -14,9 +14,10 @@ mkvol "$T/shop" && mount_vol "$T/shop" "$m" || bail 'no mount'
 "${blocking[@]}" schema >"$T/schema.sql" && make_shop autovacuum=off fsync=off <"$T/schema.sql"
 export PGPORT=$port PGDATABASE=shop
 
-pagefs rehearse -V "$m" --json --max-lock 1h --set fsync=off -- "${blocking[@]}" migrate \
-    >"$T/report" 2>"$T/errors"
-is "$?" 0 'each form of DDL runs, sent in several ways' || diag "$(<"$T/errors")"
+pagefs rehearse -V "$m" --json --max-lock 1h --set fsync=off --show-values -- \
+    "${blocking[@]}" migrate >"$T/report" 2>"$T/errors"
+is "$? $(jq .exit_status "$T/report")" '1 0' \
+    'each form of DDL runs, sent in several ways; some destroy data' || diag "$(<"$T/errors")"
 says '^[5-9][0-9] forms agree$' '... and a second session is blocked where the report says so' \
     "${blocking[@]}" check "$T/report"
 

@@ -225,10 +225,12 @@ migration safe 'alter table u add constraint up foreign key (a) references t not
 create_schemas
 quietly as web -f "$T/writes" || bail "the application doesn't work"
 summary='select(.rule) | "\(.rule) \(.object)\(if .amount > 0 then " \(.amount)" else "" end)"'
-prints 0 '"verdict": "passed"' 'without --strict, all of them pass' rehearse migrations
-warnings=$(by_schema warning "$summary")
-prints 1 '"verdict": "exceeded"' "with it, they don't" rehearse migrations --strict
-is "$(by_schema error "$summary")" "$warnings" '... since the warnings become errors'
+prints 1 '"verdict": "exceeded"' 'a rehearsal finds errors' rehearse migrations
+is "$(report '[.findings[] | select(.severity == "error").rule] | unique')" \
+    '["data-loss","overwritten"]' '... but without --strict only for destroyed data'
+hazards=$(by_schema 'error|warning' "$summary")
+prints 1 '"verdict": "exceeded"' 'so does a strict one' rehearse migrations --strict
+is "$(by_schema error "$summary")" "$hazards" '... in which the warnings become errors'
 mapfile -t -O 1 found < <(by_schema error "$summary")
 is "$(report '[.findings[].acknowledged | select(length > 0)]')" "[\"they're spam\"]" \
     "the report has an acknowledgement's reason"

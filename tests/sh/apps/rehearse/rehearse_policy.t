@@ -23,7 +23,7 @@ mkdir -p "$T/repo/.git" "$T/repo/service" && cd "$T/repo/service" || bail 'no re
 # strict SQL [OPTION...]: with a psql that goes on after errors, and exits with 0.
 strict() {
     printf 'set search_path = s1;\n%s;\n' "$1" >"$T/migration"
-    pagefs rehearse --strict -d shop --role owner "${@:2}" -- \
+    pagefs rehearse --strict --show-values -d shop --role owner "${@:2}" -- \
         psql -Xq -o /dev/null -f "$T/migration"
 }
 policy() { printf '%s\n' '[rehearse]' "$@" >../pagefs.conf; }

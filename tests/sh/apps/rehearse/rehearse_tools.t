@@ -22,13 +22,13 @@ PGPORT=$port PGDATABASE=shop quietly "${migrate[@]}" contenttypes 0001 &&
 gateway_start --volume "$T/shop" && PAGEFS_TOKEN=$(pagefs token create ci) || bail 'no gateway'
 rehearse() { pagefs db rehearse --max-lock 1h -- "$@"; }
 
-says 'Column name of public.django_content_type is dropped, with 2 values' Django \
+prints 1 'Column name of public.django_content_type is dropped, with 2 values' Django \
     rehearse "${migrate[@]}"
 says 'is scanned.*SET NOT NULL.*NOT VALID.*Held SHARE UPDATE EXCLUSIVE on public.orders' Rails \
     rehearse rake -C "$tools/rails" db:migrate
 if test -x "$knex"; then
-    says 'Column note of public.orders is dropped, with 50 values.*is rewritten.* 10 updated' Knex \
-        rehearse "$knex" --cwd "$tools/knex" migrate:latest
+    prints 1 'Column note of public.orders is dropped, with 50 values.*is rewritten.* 10 updated' \
+        Knex rehearse "$knex" --cwd "$tools/knex" migrate:latest
 else
     skip Knex 'needs node and its modules knex and pg'
 fi

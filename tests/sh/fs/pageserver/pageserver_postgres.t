@@ -73,7 +73,8 @@ ok 'a machine that mounts the whole volume' elsewhere other
 moves=$(sql "$port" 'select count(*) from moved')
 outputs '... asks a copy of what the first one writes' "$moves" \
     pagefs psql -V "$T/other" main -Atc 'select count(*) from moved'
-says "moved is dropped, with $moves rows.* it gets [0-9.]+ writes a" '... rehearses a migration' \
+prints 1 "moved is dropped, with $moves rows.* it gets [0-9.]+ writes a" \
+    '... rehearses a migration' \
     pagefs rehearse -V "$T/other" --max-lock 1h -- "$PGBIN/psql" -Xc 'drop table moved'
 ok '... makes a branch' pagefs branch create -V "$T/other" dev
 dev_port=$(free_port)

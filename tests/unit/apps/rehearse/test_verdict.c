@@ -41,6 +41,7 @@ struct row {
     int exit_status, signal;
     bool is_elsewhere; /* it connects only to another database */
     const char *incomplete, *uncompared;
+    bool has_compared_values;
     const char *says;                   /* a statement that acknowledges something */
     bool writes_u_first;                /* production does, and then t */
     size_t n_findings;                  /* 0: any number */
@@ -129,6 +130,7 @@ static void judge(const struct row *row)
                   .version = 15,
                   .deadlock_timeout_ms = 1000,
                   .uncompared = row->uncompared,
+                  .has_compared_values = row->has_compared_values,
                   .shared_buffers = "",
                   .has_exact_counts = true,
                   .production.span_ns = 10000 * NS_PER_MS,
@@ -221,10 +223,10 @@ static const struct row losses[] = {
      {{"DELETE", T_HAS(DELETED, 30)}}, .t = {ROWS(30), LEFT(30)}},
     {"rolled back", PASSED, "",
      {{"DELETE", T_HAS(DELETED, 30)}}, OUTCOME(ROLLED_BACK), .t.is_cold = true},
-    {"deleted unseen", PASSED, "t loses 8 rows", {SELECT}, .t = {ROWS(30), LEFT(22)}},
-    {"hidden by new rows", PASSED, "t loses 4 rows",
+    {"deleted unseen", EXCEEDED, "t loses 8 rows", {SELECT}, .t = {ROWS(30), LEFT(22)}},
+    {"hidden by new rows", EXCEEDED, "t loses 4 rows",
      {{"DO", T_HAS(DELETED, 4), T_HAS(INSERTED, 100)}}, .t = {ROWS(30), LEFT(126)}},
-    {"a column", PASSED, "warning Column c of t is dropped, with 7 values",
+    {"a column", EXCEEDED, "error Column c of t is dropped, with 7 values",
      {SELECT}, .t = {ROWS(9), .columns = &column}},
     {"an uncounted drop", EXCEEDED, "with an unknown number of rows",
      {SELECT}, .t = {.is_cold = true, .is_dropped = true}, .limits.destroyed = 99},
@@ -232,7 +234,7 @@ static const struct row losses[] = {
      {{"TRUNCATE TABLE", T_IS(TRUNCATED)}}, .t = {.is_cold = true, .has_new_file = true},
      .limits.destroyed = 99},
     {"a drop that was undone", PASSED, "", {{"DROP TABLE", T_IS(DROPPED)}}, .t = {ROWS(7)}},
-    {"a routine truncates and refills", PASSED, "t is truncated, with 30 rows",
+    {"a routine truncates and refills", EXCEEDED, "t is truncated, with 30 rows",
      {{"DO", T_IS(REWRITTEN), T_HAS(INSERTED, 90)}},
      .t = {ROWS(30), LEFT(90), .has_new_file = true}},
     {"a routine rewrites and adds", PASSED, "",
@@ -246,8 +248,8 @@ static const struct row losses[] = {
      .is_partitioned = true, .limits.destroyed = 19},
     {"no count at the end", INCOMPLETE, "t can't be counted any more",
      {SELECT}, .t = {ROWS(5), .is_unreadable = true}},
-    {"an error goes before a loss", EXCEEDED, "error t is locked",
-     {ALTER}, .blocked_ms[T] = 2000, .t = {ROWS(5), LEFT(4)}},
+    {"an error goes before a loss that is allowed", EXCEEDED, "error t is locked",
+     {ALTER}, .blocked_ms[T] = 2000, .t = {ROWS(5), LEFT(4)}, .limits.destroyed = 1},
 };
 
 static const struct row endings[] = {
@@ -303,7 +305,14 @@ static const struct row hazards[] = {
     {"which no policy lifts", EXCEEDED, "limit: 1.0 s", {ALTER}, .blocked_ms[T] = 2000, STRICT,
      MAX_LOCK, SEVERITY(LONG_LOCK, NOTE)},
     {"a lowered rule", PASSED, "warning t loses", LOSS, STRICT, SEVERITY(DATA_LOSS, WARNING)},
-    {"a raised rule", EXCEEDED, "error t loses", LOSS, SEVERITY(DATA_LOSS, ERROR)},
+    {"a raised rule", EXCEEDED, "error t is locked without", {LOCKS(t, 0)},
+     SEVERITY(LOCK_TIMEOUT, ERROR)},
+    {"a loss without --strict", EXCEEDED, "error t loses 1 row", LOSS},
+    {"which is acknowledged", PASSED, "note t loses", LOSS,
+     .says = "set pagefs.allow = 'data-loss t: why'"},
+    {"or lowered", PASSED, "warning t loses", LOSS, SEVERITY(DATA_LOSS, WARNING)},
+    {"a failed change without --strict", EXCEEDED, "error A statement failed",
+     {FAILS("alter table v", "42P01")}, OUTCOME(ROLLED_BACK)},
     {"a failed change", EXCEEDED, "error A statement failed", {FAILS("altre table t", "42601")},
      OUTCOME(ROLLED_BACK), STRICT},
     {"a failed query", PASSED, "warning A statement", {ERROR("42P01")}, OUTCOME(ROLLED_BACK),
@@ -342,8 +351,13 @@ static const struct row hazards[] = {
      .writes_u_first = true, STRICT},
     {"in production's order", PASSED, "", {LOCKS(u, 1000), LOCKS(t, 1000)},
      .writes_u_first = true, STRICT},
-    {"no comparison", PASSED, "", {SELECT}, .uncompared = "why"},
-    {"isn't green", INCOMPLETE, "observed: why", {SELECT}, .uncompared = "why", STRICT},
+    {"no comparison", INCOMPLETE, "observed: why", {SELECT}, .uncompared = "why"},
+    {"which the policy doesn't need", PASSED, "", {SELECT}, .uncompared = "why",
+     SEVERITY(OVERWRITTEN, WARNING)},
+    {"only the values are compared", PASSED, "", {SELECT}, .uncompared = "why",
+     .has_compared_values = true},
+    {"which --strict doesn't accept", INCOMPLETE, "observed: why", {SELECT}, .uncompared = "why",
+     .has_compared_values = true, STRICT},
 };
 /* clang-format on */
 
