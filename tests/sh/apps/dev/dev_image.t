@@ -100,7 +100,7 @@ rows='select count(*) from remote'
 insert='insert into remote default values'
 outputs "a copy's foreign table leads to the copy" 1 \
     inside pagefs dev run -- psql -XAtq -c "$insert" -c "$rows"
-outputs "... also in the past" 1 inside pagefs dev psql @-0s -XAtq -c "$insert" -c "$rows"
+fails 1 'foreign-servers' '... nowhere in the past' inside pagefs dev psql @-0s -Xc "$rows"
 outputs '... and never to the original' 0 ask app:secret shop "$rows"
 fails 1 'run this as the user who' 'another user is told so' \
     inside setpriv --reuid postgres --regid postgres --init-groups pagefs dev list
