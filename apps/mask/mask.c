@@ -10,12 +10,16 @@
 #include "base/beneath.h"
 #include "base/buf.h"
 #include "base/embed.h"
+#include "pg/cluster/config_values.h"
 #include "pg/cluster/owner.h"
 #include "pg/replica/pg_replica.h"
 
 PFS_EMBED(mask_clean, "apps/mask/mask_clean.sql");
 PFS_EMBED(mask_extensions, "apps/mask/mask_extensions.sql");
+PFS_EMBED(mask_extras, "apps/mask/mask_extras.sql");
 PFS_EMBED(mask_tools, "apps/mask/mask_tools.sql");
+PFS_EMBED(mask_directives, "apps/mask/mask_directives.sql");
+PFS_EMBED(mask_catalog, "apps/mask/mask_catalog.sql");
 PFS_EMBED(mask_vocabulary, "apps/mask/mask_vocabulary.sql");
 PFS_EMBED(mask_redact, "apps/mask/mask_redact.sql");
 PFS_EMBED(mask_values, "apps/mask/mask_values.sql");
@@ -27,6 +31,7 @@ PFS_EMBED(mask_guess, "apps/mask/mask_guess.sql");
 PFS_EMBED(mask_marks, "apps/mask/mask_marks.sql");
 PFS_EMBED(mask_model, "apps/undo/data_model.sql");
 PFS_EMBED(mask_draft, "apps/mask/mask_draft.sql");
+PFS_EMBED(mask_layout, "apps/mask/mask_layout.sql");
 
 /* --- as a superuser --------------------------------------------------------------------------- */
 
@@ -88,6 +93,60 @@ static int clean_cluster(const struct pfs_db_login *l, const char *database)
     return err;
 }
 
+/* The columns of mask_extras.sql. */
+enum { EXTRA_NAME, EXTRA_READER, EXTRA_STATEMENT, EXTRA_SETTING, EXTRA_VALUE };
+
+/* In the encoding of the role's session, which gets the names. */
+static int open_for_extras(const struct pfs_db_login *l, const char *database,
+                           struct pfs_pg_session **s)
+{
+    const int err = pfs_db_open_as_admin(l, database, s);
+
+    return err ? err
+               : pfs_pg_sql_run(*s,
+                                "set client_encoding = utf8; set standard_conforming_strings = on; "
+                                "set jit = off",
+                                0, NULL);
+}
+
+/* Postgres reads postgresql.auto.conf last, wherever the other files are. */
+static int empty_extra(const struct pfs_db_login *l, struct pfs_pg_session *admin,
+                       const struct pfs_pg_session *list, int row)
+{
+    const char *setting = pfs_pg_sql_value(list, row, EXTRA_SETTING);
+    int err = pfs_pg_sql_run(admin, pfs_pg_sql_value(list, row, EXTRA_STATEMENT), 0, NULL);
+
+    if (!err && *setting)
+        err = pfs_pg_values_change(&l->cluster, setting, NULL,
+                                   pfs_pg_sql_value(list, row, EXTRA_VALUE));
+    return err ? pfs_context(err, "emptying %s", pfs_pg_sql_value(list, row, EXTRA_NAME)) : 0;
+}
+
+/* Show each extra to the role's session `s`. If `empties`, empty those that the mask doesn't keep.
+ * The mask's author controls that session, so it only answers yes or no. */
+static int visit_extras(const struct pfs_db_login *l, const char *database,
+                        struct pfs_pg_session *s, bool empties)
+{
+    struct pfs_pg_session *list = NULL, *admin = NULL;
+    int err = open_for_extras(l, database, &list);
+
+    if (!err)
+        err = pfs_pg_sql_run(list, mask_extras, 0, NULL);
+    if (!err && empties)
+        err = open_for_extras(l, database, &admin);
+    for (int row = 0; !err && row < pfs_pg_sql_rows(list); row++) {
+        const char *const args[] = {pfs_pg_sql_value(list, row, EXTRA_NAME),
+                                    pfs_pg_sql_value(list, row, EXTRA_READER)};
+
+        err = pfs_pg_sql_run(s, "select pg_temp.note_extra($1, $2)", 2, args);
+        if (!err && empties && *pfs_pg_sql_value(s, 0, 0) == 't')
+            err = empty_extra(l, admin, list, row);
+    }
+    pfs_pg_sql_close(&admin);
+    pfs_pg_sql_close(&list);
+    return err;
+}
+
 /* --- as the role ------------------------------------------------------------------------------ */
 
 static int run_each(struct pfs_pg_session *s, const char *const *texts)
@@ -103,7 +162,8 @@ static int open_tools(const struct pfs_db_login *l, const char *database, struct
 {
     const int err = pfs_db_open_as_role(l, database, s);
 
-    return err ? err : run_each(*s, PFS_ARGS(mask_tools, mask_check));
+    return err ? err
+               : run_each(*s, PFS_ARGS(mask_tools, mask_directives, mask_catalog, mask_check));
 }
 
 static int copy_value(const struct pfs_pg_session *s, char **out)
@@ -157,8 +217,11 @@ static int apply_script(const struct pfs_db_login *l, const char *database, stru
     char xid[24], changed[2];
     int err;
 
-    if ((err = open_tools(l, database, s)) ||
-        (err = pfs_pg_sql(*s, "select pg_temp.compare_columns($1)", m->known, NULL, 0)) ||
+    if ((err = open_tools(l, database, s)))
+        return err;
+    if ((err = pfs_pg_sql(*s, "call pg_temp.read_script($1)", m->text, NULL, 0)))
+        return blame_mask(*s, err, "the mask's script has failed");
+    if ((err = pfs_pg_sql(*s, "select pg_temp.compare_columns($1)", m->known, NULL, 0)) ||
         (!*m->known && (err = copy_value(*s, &m->columns))) ||
         (err = run_each(*s,
                         PFS_ARGS("call pg_temp.lift_policies()", "call pg_temp.take_samples(false)",
@@ -175,18 +238,34 @@ static int apply_script(const struct pfs_db_login *l, const char *database, stru
                           database);
 }
 
+static int refuse_findings(struct pfs_pg_session *s, bool has_rules)
+{
+    const int err =
+        pfs_pg_sql(s, "select pg_temp.open_findings($1)", has_rules ? "" : "-- pagefs: ", NULL, 0);
+
+    if (err || !*pfs_pg_sql_value(s, 0, 0))
+        return err;
+    return pfs_fail_lines(PFS_EINVAL,
+                          "the mask has failed its check. Mask what these lines name; or, if it "
+                          "may be handed out, add its line to the mask:",
+                          pfs_pg_sql_value(s, 0, 0));
+}
+
 /* Materialized views are searched, too, so they are refreshed first. */
 static int clean_and_check(const struct pfs_db_login *l, const char *database,
                            struct pfs_pg_session *s, bool has_rules)
 {
-    int err = clean_cluster(l, database);
+    int err = visit_extras(l, database, s, true);
 
+    if (!err)
+        err = clean_cluster(l, database);
     if (!err)
         err = pfs_pg_sql(s, "call pg_temp.refresh_views()", NULL, NULL, 0);
     if (err)
         return pfs_context(err, "cleaning up after the mask");
     err = pfs_pg_sql(s, "call pg_temp.check_result($1)", has_rules ? "t" : "f", NULL, 0);
-    return err ? blame_mask(s, err, "the mask has failed its check") : 0;
+    return err ? blame_mask(s, err, "the mask has failed its check")
+               : refuse_findings(s, has_rules);
 }
 
 /* If it may, the role bypasses row security, as the superusers did whose views it refreshes. */
@@ -196,6 +275,8 @@ int pfs_mask_run(const struct pfs_db_login *l, const char *database, struct pfs_
     struct pfs_pg_session *s = NULL;
     int err = l->may_bypass ? alter_role(l, database, "bypassrls") : 0;
 
+    if (!err && has_rules && !(m->columns = strdup(""))) /* a later script starts anew */
+        err = pfs_fail(PFS_ENOMEM, "out of memory");
     if (!err)
         err = has_rules ? apply_rules(l, database, m, &s) : apply_script(l, database, m, &s);
     if (!err)
@@ -214,9 +295,11 @@ int pfs_mask_draft(const struct pfs_db_login *l, const char *database, char **te
     int err = open_tools(l, database, &s);
 
     if (!err)
+        err = visit_extras(l, database, s, false);
+    if (!err)
         err = run_each(s, PFS_ARGS(mask_vocabulary, mask_values, mask_redact, mask_guess,
-                                   mask_marks, mask_model, mask_draft, "call pg_temp.guess_all()",
-                                   "table mask_draft"));
+                                   mask_marks, mask_model, mask_draft, mask_layout,
+                                   "call pg_temp.guess_all()", "table mask_draft"));
     if (!err)
         err = copy_value(s, text);
     pfs_pg_sql_close(&s);

@@ -1,6 +1,7 @@
 /* Masks (anonymizes) a copy of a cluster: applies a user's rules or script, and then removes
  * everything else that would reveal the unmasked data to a non-superuser:
  *
+ *     mask_extras.sql's items  emptied, unless the mask keeps them: settings, comments and more
  *     other databases          dropped; postgres and template1 are made anew, with extensions
  *     materialized views       refreshed
  *     planner statistics       deleted, and collected again
@@ -16,18 +17,18 @@
 struct pfs_mask {
     const char *text;    /* rules if it begins with '#' (mask_rules.sql), and else SQL */
     struct pfs_path key; /* the key for the rules' hashes */
-    const char *known;   /* the columns that a script was written for, as a JSON array; or "" */
+    const char *known;   /* the columns when a script was first set, as a JSON array; or "" */
 
     /* Results. */
-    /* If `known` was empty, the value to pass as `known` in later runs; or NULL. The caller frees
-     * it. */
+    /* The value to pass as `known` in later runs; NULL: the same. The caller frees it. */
     char *columns;
     struct pfs_path warning; /* what the mask's author should look at; or "" */
 };
 
 /* Run the mask in this database as the role of `l`, clean up, and check the result
  * (mask_check.sql). The server must have no autovacuum.
- * Errors: PFS_EINVAL the mask has failed, with Postgres' message; PFS_EIO. */
+ * Errors: PFS_EINVAL the mask has failed, with Postgres' message, or has an open decision or
+ * finding; PFS_EIO. After any error, the database must not be handed out. */
 int pfs_mask_run(const struct pfs_db_login *l, const char *database,
                  struct pfs_mask *mask) PFS_MUST_USE;
 

@@ -15,6 +15,9 @@ union all select 'create database template1 is_template true' || source from fre
 union all select format('create database postgres owner %I', $1::text) || source from fresh
   where current_database() <> 'postgres'
 
+-- A logical follower's notes about the source's tables (pg/logical/ledger.sql).
+union all select 'delete from pg_description where objsubid < 0'
+
 -- ANALYZE would keep the statistics of a table that the mask has emptied. Before Postgres 15,
 -- extended statistics must keep their row.
 union all select 'delete from pg_statistic'

@@ -1,7 +1,8 @@
 -- Generates a first draft of a mask's rules: a guess for each column (mask_guess.sql), adjusted to
 -- its constraints, and marked where the user has to decide (mask_marks.sql). It runs in a temporary
--- copy.
-create temp table mask_guesses (id oid, attnum int2, rule text, why text, marks text);
+-- copy. mask_layout.sql writes the file.
+create temp table mask_guesses (id oid, attnum int2, rule text, why text, decision text,
+  examples text);
 
 -- The distinct values in some of a table's rows, and how often they occur in all, as
 -- {COLUMN_NUMBER: {"values": ARRAY, "occurrences": N}}. An array gives its first elements.
@@ -10,7 +11,8 @@ declare
   cells constant text := (select string_agg(format(case category
       when 'A' then '(%s, (t.%I::text[])[:20] collate "C")'
       else '(%s, array[t.%I::text] collate "C")' end, attnum, attname), ', ')
-    from mask_columns where id = t.id and category in ('S', 'N', 'D', 'A'));
+    from mask_columns where id = t.id
+    and (category in ('S', 'N', 'D', 'A', 'B', 'E') or typname in ('json', 'jsonb')));
   samples jsonb;
 begin
   if t.bytes > 0 and cells is not null then
@@ -109,6 +111,15 @@ begin
 exception when insufficient_privilege then return true;
 end $$;
 
+-- Random values would break a key, a reference, or an index such as "one primary address".
+create function pg_temp.is_constrained(c mask_columns) returns bool language sql stable as $$
+  select pg_temp.is_unique(c)
+    or exists (select from pg_constraint
+      where conrelid = c.id and contype in ('f', 'x') and c.attnum = any (conkey))
+    or exists (select from pg_index where indrelid = c.id and (indisunique or indisexclusion)
+      and indpred::text like format('%%:varattno %s %%', c.attnum))
+$$;
+
 create function pg_temp.fits(t mask_tables, c mask_columns, rule text) returns bool
   language plpgsql as $$
 declare
@@ -120,7 +131,8 @@ begin
     else rule not in ('scramble', 'phone') and l.width < least(c.width, 36) end) then
     return false;
   end if;
-  if expression is null or not pg_temp.is_accepted(t, c, expression) then
+  if expression is null or rule = 'pick' and pg_temp.is_constrained(c)
+    or not pg_temp.is_accepted(t, c, expression) then
     return false;
   end if;
   return not pg_temp.is_unique(c) or pg_temp.stays_unique(t, c, rule);
@@ -134,6 +146,8 @@ declare
 begin
   if guess[1] = 'keep' or pg_temp.fits(t, c, guess[1]) then
     return guess;
+  elsif guess[1] = 'pick' then
+    return '{keep, one of a list of values}';
   end if;
   foreach other in array '{scramble, hash, empty}'::text[] loop
     if pg_temp.fits(t, c, other) then
@@ -141,6 +155,22 @@ begin
     end if;
   end loop;
   return array[null, guess[2]];
+end $$;
+
+-- The lines that would take each of a column's decisions the other way.
+create function pg_temp.alternatives(t mask_tables, c mask_columns, marks text) returns text
+  language plpgsql as $$
+declare
+  masking text;
+begin
+  if marks like '%(kept)%' then
+    foreach masking in array '{pick, hash, scramble, empty, = EXPRESSION}'::text[] loop
+      exit when masking like '=%' or pg_temp.fits(t, c, masking);
+    end loop;
+  end if;
+  return concat('. To mask them: ' || pg_temp.written(c.attname) || ': ' || masking,
+    case when marks like '%(masked)%' then format('. To keep them: %s: keep',
+      pg_temp.written(c.attname)) end);
 end $$;
 
 create temp table mask_references as
@@ -177,13 +207,16 @@ begin
   end loop;
 end $$;
 
--- Marks take the place of the reason. A column gets those of the same column in other schemas, so
--- that tenants can still share a section. A kept value matters most, and its mark sorts first.
+-- A decision takes the place of the reason. A column gets that of the same column in other schemas,
+-- so that tenants can still share a section. A kept value matters most, and its mark sorts first.
 create procedure pg_temp.show_marks() language sql as $$
-  update mask_guesses g set why = shared.marks from (
-    select id, attnum, min(marks collate "C") over (partition by relname, attname, rule) as marks
-    from mask_guesses join mask_columns using (id, attnum) join mask_tables using (id)) shared
-  where (g.id, g.attnum) = (shared.id, shared.attnum) and shared.marks is not null
+  update mask_guesses g set why = coalesce(shared.decision, why), examples = shared.examples from (
+    select id, attnum, min(decision collate "C") over same as decision,
+      min(examples collate "C") over same as examples
+    from mask_guesses join mask_columns using (id, attnum) join mask_tables using (id)
+    window same as (partition by relname, attname, rule)) shared
+  where (g.id, g.attnum) = (shared.id, shared.attnum)
+    and (shared.decision is not null or shared.examples is not null)
 $$;
 
 create procedure pg_temp.guess_all() language plpgsql as $$
@@ -202,11 +235,14 @@ begin
     samples := pg_temp.sample_columns(t);
     may_be_seeded := pg_temp.may_be_seeded(t);
     insert into mask_guesses select id, attnum, guess[1], guess[2],
-        pg_temp.marks_for(t, c, guess, sample, occurrences, may_be_seeded)
+        case when marks is not null
+          then marks || pg_temp.examples(sample) || pg_temp.alternatives(t, c, marks) end,
+        case when guess[1] is null or t.relname = 'settings' then pg_temp.examples(sample) end
       from mask_columns c,
       lateral (select (samples -> attnum::text ->> 'values')::text[],
         (samples -> attnum::text ->> 'occurrences')::int) s (sample, occurrences),
-      pg_temp.fitted(t, c, pg_temp.guess(c, t.relname, sample)) guess
+      pg_temp.fitted(t, c, pg_temp.guess(c, t.relname, sample)) guess,
+      pg_temp.marks_for(t, c, guess, sample, occurrences, may_be_seeded) marks
       where id = t.id;
     commit;
   end loop;
@@ -260,62 +296,3 @@ create temp view mask_choices as
       else format('lower(%s)', pg_temp.written(l.attname)) end as rule
   from own c left join mask_followers f using (id, attnum)
   left join own l on (l.id, l.attnum) = (f.id, f.leader);
-
-create temp view mask_lines as
-  select id, min(attnum) as place, format('%s: %s  %s %s',
-    string_agg(pg_temp.written(attname), ', ' order by attnum), coalesce(rule, '= EXPRESSION'),
-    case when rule not like '=%' then '#' else '--' end, why) as line
-  from mask_choices group by id, rule, why;
-
--- A draft must apply, and must not leave what it can't mask. So such a table loses its rows, and
--- so do those that refer to it.
-create temp view mask_emptied as
-  with recursive emptied (id, why) as (
-    select id, format('NO RULE FITS %s: to keep the rows, complete the rules below',
-      string_agg(pg_temp.written(attname), ', ' order by attnum))
-      from mask_choices where rule is null group by id
-    union select conrelid, 'it refers to a table for which NO RULE FITS'
-      from emptied join pg_constraint on confrelid = id)
-  select id, min(why collate "C") as why from emptied group by id;
-
--- No one rule suits all the values in a table of settings.
-create temp view mask_sections as
-  select pg_temp.written(nspname) || '.' || pg_temp.written(relname) as name, relname, case
-    when e.why is not null then format(E'*: empty  # %s\n%s', e.why,
-      regexp_replace(body, '^', '# ', 'gn'))
-    when relname = 'settings' and not is_referenced and (select count(*) = 2 from mask_columns c
-      where c.id = t.id and attname in ('name', 'key', 'var', 'value'))
-      then '*: empty  # DECIDE (masked): settings may hold secrets; without them, defaults apply'
-    else body end as body
-  from mask_tables t join (select id, string_agg(line, E'\n' order by place) as body
-    from mask_lines group by id) b using (id) left join mask_emptied e using (id);
-
--- Each word is listed once, with a column that has it.
-create temp view mask_kept_words as
-  select string_agg(line, E'\n' order by source) as body from (
-    select source, format('%s  # DECIDE (kept): found in %s',
-      string_agg(word, ', ' order by word), replace(source, E'\n', ' ')) as line
-    from (select word, min(source) as source from mask_shared group by word) w group by source) l;
-
--- Where three or more schemas have the same rules for a table, they share a section.
-create temp view mask_draft as
-  with each_table as (table mask_sections),
-  shared as (
-    select distinct on (relname) relname, body from each_table group by relname, body
-    having count(*) >= 3 order by relname, count(*) desc, body),
-  sections as (
-    select name, body from each_table e
-      where not exists (select from shared s where (s.relname, s.body) = (e.relname, e.body))
-    union all select '*.' || pg_temp.written(relname), body from shared
-    union all select 'large objects', '*: empty  # may hold anything'
-      where exists (select from pg_largeobject_metadata)
-    union all select 'kept words', body from mask_kept_words where body is not null)
-  select E'# Rules for a mask, guessed from names and values: review each line. See pagefs-db(8).\n'
-    '# COLUMN, ...: keep | empty | redact | hash | scramble | email | name | phone | = SQL\n'
-    '# "lower(COLUMN)" is the masked value of that column, in lower case.\n'
-    '# "*: empty" deletes all rows of a table.\n'
-    '# "redact" keeps defaults, the names of tables and columns, and the [kept words].\n'
-    '# Settle each line that is marked DECIDE, and then remove its mark:\n'
-    '#   (kept)    These values stay unmasked. If any is personal, hash it or unlist the word.\n'
-    '#   (masked)  The application may need these. If none is personal, keep or list them.\n' ||
-    coalesce(string_agg(format(E'\n[%s]\n%s\n', name, body), '' order by name), '') from sections;

@@ -181,6 +181,10 @@ declare
 begin
   if pg_temp.is_framework_table(table_name) and c.attname !~* 'mail' then
     return array['keep', 'a framework''s own records'];
+  elsif (pg_temp.is_private_topic(c.attname)
+    or c.category <> 'B' and pg_temp.is_sensitive(c.attname)) -- not a flag such as phone_verified
+    and pg_temp.legal_values(c) is not null then
+    return '{pick, personal by the name}';
   elsif c.category in ('B', 'E') then
     return '{keep, one of a list of values}';
   elsif c.category = 'S' then

@@ -1,7 +1,8 @@
--- Marks the guesses of a draft that only the user can settle. Neither repetition nor the schema
--- tells a code from a diagnosis or a login, so a mark never changes a rule, and quotes no value.
+-- Marks the guesses of a draft that only the user can settle: neither repetition nor the schema
+-- tells a code from a diagnosis or a login. A mask is refused while it has a mark, so the sample
+-- values, which follow the mark on its line, get into no mask that is in use.
 --
---     DECIDE (kept)     values stay because they look harmless; a mask warns of this mark
+--     DECIDE (kept)     values stay because they look harmless
 --     DECIDE (masked)   values are replaced, although the application may depend on them
 
 -- --- what the schema names -----------------------------------------------------------------------
@@ -17,45 +18,13 @@ create procedure pg_temp.note_literals(definition text) language sql as $$
     where octet_length(piece) <= 2000 on conflict do nothing
 $$;
 
-create function pg_temp.definition_of(catalog regclass, id oid) returns text
-  language sql stable as $$
-  select case catalog
-    when 'pg_class'::regclass then pg_get_viewdef(id)
-    when 'pg_proc'::regclass then pg_get_functiondef(id)
-    else (select concat(pg_get_expr(polqual, polrelid), pg_get_expr(polwithcheck, polrelid))
-      from pg_policy where oid = id) end
-$$;
-
--- Printing a view, function or policy locks its tables, so each gets a transaction.
 create procedure pg_temp.find_literals() language plpgsql as $$
 declare
-  one record;
+  definition text;
 begin
-  for one in
-    select pg_get_expr(conbin, conrelid) as definition from pg_constraint
-      where oid >= 16384 and contype = 'c'
-    union select pg_get_expr(indpred, indrelid) from pg_index where indpred is not null
-    union select pg_get_expr(relpartbound, oid) from pg_class where relispartition
-    union select pg_get_expr(adbin, adrelid) from pg_attrdef join pg_attribute
-      on (attrelid, attnum) = (adrelid, adnum) where attgenerated <> ''
-    union select pg_get_triggerdef(oid) from pg_trigger where not tgisinternal
-  loop
-    call pg_temp.note_literals(one.definition);
-  end loop;
-  for one in
-    select tableoid, oid from pg_class
-      where oid >= 16384 and relkind in ('v', 'm') and relpersistence <> 't'
-    union all select tableoid, oid from pg_proc p
-      where oid >= 16384 and prokind in ('f', 'p') and pronamespace <> pg_my_temp_schema()
-      and not exists (select from pg_depend
-        where (classid, objid, deptype) = (p.tableoid, p.oid, 'e'))
-    union all select tableoid, oid from pg_policy
-  loop
-    begin
-      call pg_temp.note_literals(pg_temp.definition_of(one.tableoid, one.oid));
-    exception when insufficient_privilege then null;
-    end;
-    commit;
+  call pg_temp.collect_definitions();
+  for definition in select distinct content from mask_definitions where is_code loop
+    call pg_temp.note_literals(definition);
   end loop;
   analyze mask_literals;
 end $$;
@@ -109,7 +78,9 @@ create function pg_temp.doubt_if_masked(t mask_tables, c mask_columns, guess tex
 declare
   lost text[];
 begin
-  if guess[1] in ('keep', 'email', 'phone') or pg_temp.is_about_people(c.attname, t.relname) then
+  if guess[1] = 'pick' then
+    return guess[2];
+  elsif guess[1] in ('keep', 'email', 'phone') or pg_temp.is_about_people(c.attname, t.relname) then
     return null;
   elsif c.typname in ('json', 'jsonb') then
     return case when may_be_seeded then 'may be seed data' end;
@@ -134,4 +105,12 @@ create function pg_temp.marks_for(t mask_tables, c mask_columns, guess text[], s
   select nullif(concat_ws('; ', 'DECIDE (kept): ' || pg_temp.doubt_if_kept(t, c, guess, sample),
     'DECIDE (masked): ' || pg_temp.doubt_if_masked(t, c, guess, sample, occurrences, may_be_seeded)
   ), '') where guess[1] is not null
+$$;
+
+-- Up to five values, on one line. Those that a rule such as redact would replace come first.
+create function pg_temp.examples(sample text[]) returns text language sql stable as $$
+  select '. Values: ' || coalesce(string_agg(to_json(case when length(value) > 40
+    then left(value, 37) || '...' else value end)::text, ', '), 'none to show')
+  from (select value from unnest(sample) value
+    order by pg_temp.is_vocabulary(value), value collate "C" limit 5) v
 $$;

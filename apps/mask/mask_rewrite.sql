@@ -108,8 +108,8 @@ begin
     if pg_temp.has_read_pending(t.id) and not pg_temp.reads_only_kept(t.id, query) then
       raise sqlstate 'PF001';
     end if;
-    insert into mask_warnings
-      select distinct 'materialized views that a rule has read before they were masked', m.name
+    insert into mask_findings
+      select 'accept', 'materialized view ' || m.name, 'a rule has read it before it was masked'
       from pg_locks join mask_tables m on m.id = relation
       where pid = pg_backend_pid() and m.kind = 'm' and mode = 'AccessShareLock';
   end if;
@@ -180,6 +180,7 @@ begin
     set session_replication_role = replica;
   end if;
   perform set_config('pagefs.mask_key', key, false);
+  call pg_temp.refuse_marks(file);
   call pg_temp.read_rules(file);
   call pg_temp.learn_schema();
   call pg_temp.expand_patterns();
@@ -196,12 +197,6 @@ begin
   call pg_temp.lift_violated_checks();
   call pg_temp.drop_invalid_indexes();
   call pg_temp.rewrite_tables();
-  loop
-    perform lo_unlink(oid) from pg_largeobject_metadata, mask_rules
-      where (target, rule) = ('large objects', 'empty') limit 1000;
-    exit when not found;
-    commit;
-  end loop;
   call pg_temp.check_foreign_keys();
   reset row_security;
   call pg_temp.restore_schema();

@@ -9,8 +9,9 @@
 --     profile.contact.mail: email
 --     [kept words]
 --     wikitext, utf-8
+--     keep comments
 
--- target: a table or a column, named as in mask_tables and mask_columns; or "large objects".
+-- target: a table or a column, named as in mask_tables and mask_columns.
 create temp table mask_rules (target text collate "C" primary key, rule text, line int);
 
 -- The rules of sections such as [tenant_*.people]. attname is null for a whole table.
@@ -69,10 +70,12 @@ create procedure pg_temp.add_rule(section text, name text[], rule text, number i
 declare
   schemas constant text := pg_temp.schema_pattern(section);
 begin
-  if cardinality(name) > 1 and rule like '%=%' then
+  if section = 'large objects' and name is null then
+    insert into mask_directives values (rule, section);
+  elsif cardinality(name) > 1 and rule like '%=%' then
     raise 'an expression is for a whole column, not for a part of a document';
-  elsif cardinality(name) > 1 and rule like 'lower(%' then
-    raise 'lower() is for a whole column, not for a part of a document';
+  elsif cardinality(name) > 1 and rule ~ '^(lower\(|pick)' then
+    raise '% is for a whole column, not for a part of a document', rule;
   elsif cardinality(name) > 1 then
     insert into mask_paths values (section, name[1], name[2:], rule, number);
   elsif schemas is null then
@@ -94,10 +97,10 @@ declare
 begin
   if section is null then
     raise 'expected [SCHEMA.TABLE]';
-  elsif concat(rule) !~ '^(?:keep|empty|redact|hash|scramble|email|name|phone)$'
+  elsif concat(rule) !~ '^(?:keep|empty|redact|hash|scramble|pick|email|name|phone)$'
     and concat(rule) !~ '^(?:keep\s*)?=\s*\S' and leader is null then
-    raise 'expected COLUMN, ...: and then keep, empty, redact, hash, scramble, email, name, phone, '
-      'lower(COLUMN) or = EXPRESSION';
+    raise 'expected COLUMN, ...: and then keep, empty, redact, hash, scramble, pick, email, name, '
+      'phone, lower(COLUMN) or = EXPRESSION';
   elsif trim(parts[1]) <> '*' then
     for name in select parse_ident(m[1]) from regexp_matches(parts[1], '(?:"[^"]*"|[^",])+', 'g') m
     loop
@@ -107,6 +110,19 @@ begin
     raise 'a whole table can only be emptied: name its columns, so that new ones are noticed';
   else
     call pg_temp.add_rule(section, null, rule, number);
+  end if;
+end $$;
+
+-- See mask_marks.sql. The lines aren't quoted, since they have sample values.
+create procedure pg_temp.refuse_marks(file text) language plpgsql as $$
+declare
+  numbers constant text[] := array(select number
+    from unnest(string_to_array(file, E'\n')) with ordinality l (content, number)
+    where content !~ '^\s*#' and content ~ '(#|--).*\mDECIDE\M' order by number);
+begin
+  if numbers <> '{}' then
+    raise 'these lines are still marked DECIDE: %. In each, delete the comment if you agree with '
+      'the line, or write the line that the comment offers', pg_temp.some_of(numbers);
   end if;
 end $$;
 
@@ -123,16 +139,13 @@ begin
     if content like '%U&"%' then
       content := pg_temp.with_line_breaks(content);
     end if;
+    continue when content ~ '^(keep|empty|accept)\s' and pg_temp.read_directive(content);
     if content like '[%]' then
       section := pg_temp.section_name(substr(content, 2, length(content) - 2));
     elsif section = 'kept words' then
       call pg_temp.read_words(content);
     else
       call pg_temp.read_rule(section, content, number);
-    end if;
-    if content like '%DECIDE (kept)%' then -- see mask_marks.sql
-      insert into mask_warnings values ('values that the draft has kept on a guess, in lines still '
-        'marked DECIDE', format('%s (line %s)', section, number));
     end if;
   end loop;
   analyze mask_rules;
@@ -236,18 +249,15 @@ end $$;
 
 create temp view mask_unused as
   select * from mask_rules where target in (
-    select target from mask_rules where target <> 'large objects'
+    select target from mask_rules
     except select name from mask_columns except select name from mask_tables);
 
 create procedure pg_temp.check_rules() language plpgsql as $$
 declare
-  missing text[] := array(select name from mask_plan where rule is null order by id, attnum);
+  missing constant text[] :=
+    array(select name from mask_plan where rule is null order by id, attnum);
   wrong record;
 begin
-  if exists (select from pg_largeobject_metadata) and
-    not exists (select from mask_rules where target = 'large objects') then
-    missing := missing || '[large objects]'::text;
-  end if;
   if missing <> '{}' then
     raise 'there is no rule for %. `pagefs db draft-mask` suggests rules, and `pagefs db mask` '
       'sets them', pg_temp.some_of(missing);

@@ -94,13 +94,14 @@ create function pg_temp.warnings() returns text language sql as $$
     from mask_warnings group by what) w (line)
 $$;
 
--- Warn of the columns that a script's author hasn't seen. Returns those that there are now.
+-- The columns that a script's author hasn't seen.
+create temp table mask_new_columns (id oid, attnum int2, name text);
+
+-- Returns the columns that there are now.
 create function pg_temp.compare_columns(known text) returns text language sql as $$
-  insert into mask_warnings
-    select 'columns that are newer than the mask''s script, and may be unmasked (review the script,'
-      ' and set it again with `pagefs db mask`)', name
-    from (select name from mask_columns where known <> ''
-      except select json_array_elements_text(nullif(known, '')::json)) added;
+  insert into mask_new_columns select id, attnum, name from mask_columns where name in (
+    select name from mask_columns where known <> ''
+    except select json_array_elements_text(nullif(known, '')::json));
   select coalesce(json_agg(name), '[]')::text from mask_columns
 $$;
 

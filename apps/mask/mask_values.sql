@@ -1,7 +1,7 @@
--- Implements the built-in masking rules. A replacement depends only on the value and the mask's
--- hash key, so equal values stay equal in all columns and across refreshes. The key has a fixed
--- length, and no hash is shown whole, so hashing with the key as a prefix is as good as an HMAC
--- here.
+-- Implements the built-in masking rules. Except for "pick", a replacement depends only on the value
+-- and the mask's hash key, so equal values stay equal in all columns and across refreshes. The key
+-- has a fixed length, and no hash is shown whole, so hashing with the key as a prefix is as good as
+-- an HMAC here.
 create function pg_temp.keyed(value text) returns text language sql stable as $$
   select encode(sha256(convert_to(current_setting('pagefs.mask_key') || value,
     getdatabaseencoding())), 'hex')
@@ -128,12 +128,33 @@ begin
   return c;
 end $$;
 
+-- The values of a boolean, an enum, or a text for which a check constraint has a list; or null.
+create function pg_temp.legal_values(c mask_columns) returns text[] language sql stable as $$
+  select case c.category
+    when 'B' then '{false, true}'
+    when 'E' then (select array_agg(enumlabel::text) from pg_enum where enumtypid = c.type)
+    when 'S' then (select array_agg(distinct replace(literal[1], repeat(chr(39), 2), chr(39)))
+      from pg_constraint k,
+        substring(pg_get_constraintdef(k.oid) from '= ANY \(+ARRAY\[(.*)\]') list,
+        regexp_matches(list, $r$'((?:[^']|'')*)'$r$, 'g') literal
+      where conrelid = c.id and conkey = array[c.attnum] and contype = 'c') end
+$$;
+
+-- With so few values, any function of the original could be reversed. So the choice is random.
+create function pg_temp.pick_expression(c mask_columns) returns text language sql stable as $$
+  select format('case when %I is not null then (%L::%s[])[1 + floor(random() * %s)::int] end',
+    c.attname, choices, case c.category when 'S' then 'text' else format_type(c.type, null) end,
+    cardinality(choices))
+  from pg_temp.legal_values(c) choices where choices is not null
+$$;
+
 -- The expression for a rule on a single value; null if the rule doesn't fit the type.
 create function pg_temp.value_expression(c mask_columns, rule text) returns text
   language sql stable as $$
   select case
     when rule = 'keep' then quote_ident(c.attname)
     when rule like '%=%' then '(' || substr(rule, strpos(rule, '=') + 1) || E'\n)'
+    when rule = 'pick' then pg_temp.pick_expression(c)
     when rule = 'empty' then case
       when not c.required then 'null'
       when c.category = 'S' or c.typname in ('bytea', 'tsvector', 'hstore', 'xml') then ''''''

@@ -61,3 +61,14 @@ connect() {
     wait_for 60 has_field "$1" clients 1
 }
 disconnect() { kill "$2" && wait_for 60 has_field "$1" clients 0; }
+
+# Agree with each decision in the draft of a mask on standard input.
+agree() { sed 's/  # DECIDE.*//'; }
+
+# accept_findings RULES COMMAND…: run a command that applies this file, and accept what it finds.
+accept_findings() {
+    until "${@:2}" 2>"$T/findings"; do
+        grep '^accept ' "$T/findings" | tee -a "$1" | sed 's/^/# /' >&2
+        grep -q '^accept ' "$T/findings" || { cat "$T/findings" >&2 && return 1; }
+    done
+}

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Debian's MediaWiki and Zabbix run on their unedited drafts, and no planted value is left.
+# Debian's MediaWiki and Zabbix run on their answered drafts, and no planted value is left.
 #
 #     APPS=DIR, into which these are unpacked by `apt-get download` and `dpkg -x`, with the
 #     libraries that the machine lacks: mediawiki, mediawiki-classes, zabbix-server-pgsql,
@@ -25,10 +25,11 @@ for name in bcmath ctype dom fileinfo gettext iconv intl mbstring pgsql xml xmlr
     php+=(-d "extension=$name")
 done
 
-# mask NAME: mask that database by its draft, and point the application at the result.
+# mask NAME [SED-SCRIPT]: mask that database by its draft, with these other answers, and
+# point the application at the result.
 mask() {
-    pagefs db draft-mask -d "$1" >"$T/$1.rules" &&
-        url=$(pagefs db create "$1" -d "$1" --mask "$T/$1.rules") &&
+    pagefs db draft-mask -d "$1" | agree | sed "${2-}" >"$T/$1.rules" &&
+        url=$(accept_findings "$T/$1.rules" pagefs db create "$1" -d "$1" --mask "$T/$1.rules") &&
         "$PGBIN/pg_dump" "$url" >"$T/dump" || bail "$1 can't be masked"
     not_ok "$1: the draft empties no table" grep '^\*: empty' "$T/$1.rules"
     not_ok "$1: no planted value is left, nor its bytes" grep -iE 'planted|6c616e746564' "$T/dump"
@@ -83,7 +84,7 @@ zabbix() {
     return "$status"
 }
 quietly zabbix plant || bail 'nothing is planted'
-mask zabbix
+mask zabbix 's/^details: redact$/details: empty/' # the audit log's page parses them
 hash=$("${php[@]}" -r 'echo password_hash("zabbix", PASSWORD_BCRYPT);')
 at "$url" "update users set passwd = '$hash' where username = 'Admin'"
 says 'an administrator logs in, reads and writes' 'zabbix: its frontend works' zabbix use

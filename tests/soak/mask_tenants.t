@@ -15,7 +15,7 @@ select format('create table s%s.t%s as select 1 as id, %L::varchar(99) as email 
     from generate_series(1, $n) s, generate_series(0, 9) t \\gexec
 SQL
 SECONDS=0
-gateway_start --volume "$T/shop" && pagefs db draft-mask >"$T/patterns" || bail 'no draft'
+gateway_start --volume "$T/shop" && pagefs db draft-mask | agree >"$T/patterns" || bail 'no draft'
 outputs "the draft has ten sections ($SECONDS s)" 10 grep -c '^\[' "$T/patterns"
 for s in $(seq "$n"); do sed "s/^\[\*/[s$s/" "$T/patterns"; done >"$T/sections"
 for rules in patterns sections; do

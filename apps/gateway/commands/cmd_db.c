@@ -406,7 +406,8 @@ static const struct cmd mask = {
     .usage = "NAME FILE",
     .help = "Set the mask that is applied at each reset, and reset the database now. FILE has\n"
             "rules, as `pagefs db draft-mask` prints them, or SQL; it may be -. If the mask\n"
-            "fails, the last masked data keeps serving; if there is none, nobody gets in.\n"
+            "fails, has a line marked DECIDE, or leaves original values that it doesn't accept,\n"
+            "the last masked data keeps serving; if there is none, nobody gets in.\n"
             "\n" CMD_GATEWAY_HELP,
     .shared_options = "json",
     .run = run,
@@ -417,8 +418,9 @@ static const struct cmd draft_mask = {
     .name = "db draft-mask",
     .summary = "print a first draft of a mask's rules",
     .usage = "[--from POINT] [--database NAME]",
-    .help = "Print a rule for each column, guessed from its name and values. Review them, and\n"
-            "give the file to `pagefs db create --mask`.\n"
+    .help = "Print a rule for each column, guessed from its name and values. Settle the lines at\n"
+            "the top that are marked DECIDE, which quote real values, review the others, and give\n"
+            "the file to `pagefs db create --mask`.\n"
             "\n" CMD_GATEWAY_HELP,
     .shared_options = "json from database",
     .run = run,

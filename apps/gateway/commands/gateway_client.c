@@ -97,6 +97,17 @@ static int read_environment(struct gateway *g)
 
 /* --- a request -------------------------------------------------------------------------------- */
 
+/* A mask's findings and Postgres' messages have several lines. Takes the body. */
+static int take_error(json_t *body)
+{
+    struct pfs_path text = pfs_path("%s", pfs_json_string(json_object_get(body, "error"), "text"));
+    const int err = pfs_api_take_error(&body);
+    char *rest = text.s;
+    const char *title = strsep(&rest, "\n");
+
+    return rest ? pfs_fail_lines(err, title, rest) : err;
+}
+
 /* The error of an answer whose status isn't 2xx. A proxy in front of the gateway sends no JSON. */
 static int refusal(const struct gateway *g, const struct pfs_http_answer *a, bool *is_ours)
 {
@@ -104,7 +115,7 @@ static int refusal(const struct gateway *g, const struct pfs_http_answer *a, boo
 
     *is_ours = json_is_object(json_object_get(body, "error"));
     if (*is_ours)
-        return pfs_api_take_error(&body);
+        return take_error(body);
     json_decref(body);
     if (a->status >= 300 && a->status <= 399)
         return pfs_fail(PFS_EIO,

@@ -22,12 +22,12 @@ sql "$port" 'create database forum' &&
     PGPORT=$port PGDATABASE=forum quietly "${forum[@]}" plant || bail 'no forum'
 gateway_start --volume "$T/shop" || bail 'no gateway'
 
-url=$(pagefs db draft-mask -d forum | pagefs db create forum -d forum --mask -) &&
+url=$(pagefs db draft-mask -d forum | agree | pagefs db create forum -d forum --mask -) &&
     "$PGBIN/pg_dump" "$url" >"$T/dump" || bail 'no masked forum'
 not_ok "the draft for a Django project leaves no planted value" grep -i planted "$T/dump"
 says 'it works' '... and the project runs on it' pagefs db run --from forum -- "${forum[@]}" use
 
-pagefs db draft-mask -d shop >"$T/rules" &&
+pagefs db draft-mask -d shop | agree >"$T/rules" &&
     quietly pagefs db create masked -d shop --mask "$T/rules" &&
     PAGEFS_TOKEN=$(pagefs token create ci --subtree masked) || bail 'no masked database'
 job() { pagefs db run "$@" 2>&1; }

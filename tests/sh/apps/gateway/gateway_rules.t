@@ -42,7 +42,7 @@ gateway_start --volume "$T/shop" || bail 'no gateway'
 # ---- rules ---------------------------------------------------------------------------------------
 
 pagefs db draft-mask | sed 's/  # .*//' >"$T/draft"
-like "$(<"$T/draft")" $'\\[public.orders]\nid: keep\nbuyer: email\n.*\nstatus: keep\n' 'a draft'
+like "$(<"$T/draft")" $'\nstatus: keep\n.*\\[public.orders]\nid: keep\nbuyer: email\n' 'a draft'
 is "$(branches)" main '... leaves nothing'
 sed "s/^born: empty/born: = date_trunc('year', born) -- enough/
     /^.public.audit/{n;s/.*/*: empty/}" "$T/draft" >"$T/rules"
@@ -95,18 +95,15 @@ is "$(people "select email from people where id = 1 and iban <> 'secret'") $(fie
 
 fails 1 'changed nothing' 'a script without effect is no mask' pagefs db mask masked - \
     <<<'begin; delete from audit; rollback; update people set name = null where id < 0'
-says 'warning.: .columns that still hold masked values: public.audit.line [^;]*public.lines.line' \
-    'one with an effect is; what its trigger has copied is found' \
-    pagefs db mask masked --json <(echo 'update people set name = null')
-sql "$port" 'alter table cards add pin text' -d shop
-like "$(pagefs db reset masked 2>&1)" 'newer than .*: public.cards.pin' 'a new column is named'
-like "$(pagefs db reset masked 2>&1)" 'public.cards.pin' '... at each refresh'
+fails 1 'accept public.audit.line, public.lines.line' 'what its trigger has copied is found' \
+    pagefs db mask masked <(echo 'update people set name = null')
 
 # ---- an extension's rows, which no mask covers ---------------------------------------------------
 
-sql "$port" "alter table cards drop pin; create role web; create table jobs as select 'secret';
+sql "$port" "create role web; create table jobs as select 'secret';
     grant select on jobs to public; alter table jobs enable row level security;
     alter extension pgrowlocks add table jobs" -d shop
+echo 'accept table public.jobs' >>"$T/rules"
 like "$(pagefs db mask masked "$T/rules" 2>&1)" 'may have hidden rows: public.everybody' \
     "if an extension has policies, these aren't bypassed"
 quietly pagefs db url masked --role web

@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# An unedited draft masks an untidy database, and a mask finds what its rules have left.
+# A draft masks an untidy database, and a mask finds what its rules have left.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/../../gateway_lib.sh"
 . "$(dirname "$0")/../../gateway_db_lib.sh"
@@ -33,14 +33,15 @@ select format('create schema %1$I; create table %1$I.plans as select %2$s as id;
     create table %1$I.users as select ''planted'' as nick', 'tenant_' || n, n)
     from generate_series(1, 3) n \gexec
 SQL
-gateway_start --volume "$T/shop" && pagefs db draft-mask >"$T/draft" || bail 'no draft'
+gateway_start --volume "$T/shop" && pagefs db draft-mask >"$T/marked" || bail 'no draft'
+agree <"$T/marked" >"$T/draft"
 
 # ---- the draft -----------------------------------------------------------------------------------
 
-not_ok 'each line says why' grep -vE '^(#|\[|$)|  (#|--) \w' "$T/draft"
+not_ok 'each line says why' grep -vE '^(#|\[|$)|  (#|--) \w' "$T/marked"
 outputs 'tenants share a section' '[*.users]' grep users "$T/draft"
 seq -f '# %0500.0f' 2200 | cat "$T/draft" - >"$T/large"
-fails 0 'masked: invalid indexes that were dropped: failed;' 'it works unedited, in a large file' \
+fails 0 'masked: invalid indexes that were dropped: failed$' 'it works, also in a large file' \
     pagefs db create masked --mask "$T/large"
 url=$out
 "$PGBIN/pg_dump" "$url" >"$T/dump" || bail 'no dump'
@@ -59,21 +60,23 @@ ok 'a table with a foreign key to it has not grown' \
 
 # ---- the check -----------------------------------------------------------------------------------
 
-mask() { pagefs db mask masked <(sed "s/DECIDE//; $1" "$T/draft"); }
-fails 1 'output of public.events.payload \(from [a-z.]*\), public.people.login \(from' \
+mask() { pagefs db mask masked <(sed "$1" "$T/draft"); }
+fails 1 'accept public.events.payload  # has values of .*accept public.people.login  #' \
     'expressions that leave originals' mask "s/^payload: .*/payload: = payload - 'other'/
     s/^login, role:/login: = 'user' || login || id\nrole:/"
 unlike "${err,,}" planted '... are named without a value'
-fails 0 'masked values: public.events.payload \(from public.people.contact\), public.people.cont' \
-    'what is kept on purpose is reported' mask "s/^payload: .*/payload: keep/
-    s/^contact: .*/contact: keep = case id when 1 then contact end/
-    s/^.\*.users/[tenant_3.users]\nnick: = 'own'\n[ten*_*.users/
+kept="s/^payload: .*/payload: keep/
+    s/^contact: .*/contact: keep = case id when 1 then contact end/"
+fails 1 'accept public.events.payload  # has values of public.people.contact$' \
+    'a column that is kept, and copies a masked one' mask "$kept"
+ok '... until it is accepted, as "keep =" does for its own column' mask "$kept
+    s/^.\*.users/accept events.payload\n[tenant_3.users]\nnick: = 'own'\n[ten*_*.users/
     s/^nick: .*/nick: = (select id from plans)/"
 outputs "a pattern reads its tenant's tables, and yields to a section" '1|2|own' \
     at "$url" 'select * from tenant_1.users a, tenant_2.users b, tenant_3.users c'
-fails 0 'before they were masked: public.totals' 'a stale view' \
+fails 1 'accept materialized view public.totals  # a rule has read it' 'a stale view' \
     mask 's/^nick: .*/nick: = (table public.totals)/'
-fails 0 'masked values: public.events.payload \(from public.people.contact\)$' 'a script, too' \
+fails 1 'accept public.events.payload  # has values of public.people.contact$' 'a script, too' \
     pagefs db mask masked - <<<'alter table people drop contact'
 ok 'the gateway ends' gateway_stop
 done_testing

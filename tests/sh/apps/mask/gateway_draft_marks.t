@@ -67,10 +67,9 @@ select format('create schema t%1$s; create table t%1$s.labels as select %2$L as 
 SQL
 gateway_start --volume "$T/shop" && pagefs db draft-mask >"$T/draft" || bail 'no draft'
 personal='john|smith|mcdonald|nora|jones|springfield|asthma|catholic'
-not_ok 'the draft quotes no personal value' grep -iE "$personal" "$T/draft"
-fails 0 'marked DECIDE: kept words \(line [0-9]+\), .*public.guesses \(line' \
-    'the unedited draft applies, and its open decisions are named' \
-    pagefs db create masked --mask "$T/draft"
+agree <"$T/draft" >"$T/agreed"
+not_ok 'only the marks quote personal values' grep -iE "$personal" "$T/agreed"
+says ^postgresql 'the draft applies as proposed' pagefs db create masked --mask "$T/agreed"
 url=$out
 "$PGBIN/pg_dump" "$url" >"$T/dump" || bail 'no dump'
 not_ok 'no personal value is left' grep -iE "$personal" "$T/dump"
@@ -90,8 +89,9 @@ marked() {
     sed -n "/^\[[a-z*]*\.$1]/,/^\$/s/: .* DECIDE ($2).*//p" "$T/draft" | tr -s ', ' '\n' |
         sort | paste -sd ' '
 }
-outputs 'each guess that keeps values is marked' 'creed is_ethnic religion status town type' \
+outputs 'each guess that keeps values is marked' 'creed is_ethnic status town type' \
     marked guesses kept
+outputs '... or picks others' religion marked guesses masked
 outputs '... and so is each boolean about a person' smokes marked users kept
 
 # ---- what is masked ------------------------------------------------------------------------------
@@ -111,11 +111,10 @@ done
 
 # ---- decisions -----------------------------------------------------------------------------------
 
-sed 's/DECIDE (kept)//; s/^bergen .*/Gold, Not rated/' "$T/draft" >"$T/rules"
+sed 's/^bergen$/Gold, Not rated/' "$T/agreed" >"$T/rules"
 sql "$port" "insert into roles values (4, '__new_role__', 'SuperAdmin,ReadOrder')" -d shop
 says masked 'the user decides' pagefs db mask masked --json "$T/rules"
-unlike "$out$err" DECIDE '... which ends the warning'
-outputs '... and has an effect' 'Gold|Not rated|0' at "$url" "select min(grade), max(grade),
+outputs '... which has an effect' 'Gold|Not rated|0' at "$url" "select min(grade), max(grade),
     (select count(*) from guesses where place = 'bergen') from visits"
 outputs 'a new list of kept words stays, but no new word' 'f|SuperAdmin,ReadOrder' at "$url" \
     "select code = '__new_role__', permissions from roles where id = 4"

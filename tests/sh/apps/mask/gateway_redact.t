@@ -46,8 +46,9 @@ create table visits (place int references places);
 insert into places values (1, '(1,1)');
 insert into visits values (1);
 SQL
-gateway_start --volume "$T/shop" && pagefs db draft-mask >"$T/draft" || bail 'no draft'
-not_ok 'the draft quotes no personal value' grep -i planted "$T/draft"
+gateway_start --volume "$T/shop" && pagefs db draft-mask >"$T/marked" || bail 'no draft'
+agree <"$T/marked" >"$T/draft"
+not_ok 'the answered draft quotes no personal value' grep -i planted "$T/draft"
 url=$(pagefs db create masked --mask "$T/draft") && "$PGBIN/pg_dump" "$url" >"$T/dump" ||
     bail "the draft doesn't apply: $(<"$T/draft")"
 not_ok 'no personal value is left' \
@@ -72,7 +73,7 @@ gives 'keys stay unique, and referred to' '100|100' 'select count(*), count(dist
 gives '... also without a foreign key' 30 \
     'select count(*) from posts join accounts on email = made_by'
 outputs 'only what no rule fits is emptied, and the draft says so' 2 \
-    grep -c '^\*: empty.*NO RULE FITS' "$T/draft"
+    grep -c '^\*: empty.*NO RULE FITS' "$T/marked"
 
 # ---- documents -----------------------------------------------------------------------------------
 
@@ -86,8 +87,9 @@ mask() { pagefs db mask masked <(sed "$1" "$T/draft"); }
 ok 'rules for paths' mask '/^.public.orders/a doc.to.note: keep\ndoc.kind, doc.day: empty'
 gives '... act on their parts' 'kept1|null|t' "select doc #>> '{to, 0, note}', doc -> 'kind',
     doc #>> '{to, 0, mail}' like '%@example.org' from orders where id = 1"
-fails 0 'still hold masked values: public.orders.doc' 'what is kept in part is searched' \
-    mask 's/^doc, raw: redact/doc: keep\ndoc.pin: hash\nraw: empty/'
+in_part='s/^doc, raw: redact/doc: keep\ndoc.pin: hash\nraw: empty/'
+fails 1 'accept public.orders.doc ' 'what is kept in part is searched' mask "$in_part"
+quietly mask "$in_part; \$a accept orders.doc"
 gives '... and masked there' 'f|click' \
     "select doc ->> 'pin' = 'admin', doc ->> 'kind' from orders where id = 1"
 fails 1 'a path needs a column of type json' 'a path in text is refused' \

@@ -13,7 +13,7 @@ insert into people select n, 'private' || n || '@mail.example' from generate_ser
 SQL
 emails="select count(distinct email), count(*) filter (where email ~ 'private') from people"
 
-gateway_start --volume "$T/shop" && pagefs db draft-mask >"$T/rules" || bail 'no draft'
+gateway_start --volume "$T/shop" && pagefs db draft-mask | agree >"$T/rules" || bail 'no draft'
 says '^postgresql://' 'the drafted mask is applied' pagefs db create masked --mask "$T/rules"
 outputs '... and replaces each address' '100|0' at "$out" "$emails"
 outputs 'production keeps them' '100|100' sql "$port" "$emails" -d shop
