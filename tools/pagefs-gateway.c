@@ -184,7 +184,8 @@ static void say_what_to_type(const struct pfs_gateway_config *c, const struct pf
     if (*f->first_token.s)
         printf("    export PAGEFS_TOKEN=$(sudo cat %s)\n", pfs_shell_word(f->first_token.s).s);
     else
-        printf("    export PAGEFS_TOKEN=$(sudo pagefs token create \"$USER\"%s%s)\n",
+        printf("    export PAGEFS_TOKEN=$(sudo pagefs token create \"$USER\" -V %s%s%s)\n",
+               *f->volume.s ? pfs_shell_word(f->volume.s).s : "VOLUME",
                is_usual ? "" : " --state-dir ", is_usual ? "" : pfs_shell_word(c->state_dir).s);
     printf("    psql \"$(pagefs db create first --expires 2h)\"\n\n");
     if (*f->first_token.s)

@@ -173,6 +173,12 @@ static int admit(struct pfs_gateway_call *call, const struct pfs_operation *op)
     return op->token.no_volume || !call->gateway ? 0 : pfs_call_enter(call, call->volume_name);
 }
 
+/* Setting when a branch expires deletes it, too. */
+static bool changes_branch(const struct pfs_operation *op)
+{
+    return op->takes || op->token.right == PFS_TOKEN_DELETE;
+}
+
 int pfs_call_run(struct pfs_gateway_call *call, const struct pfs_operation *op,
                  const json_t *request, json_t **answer)
 {
@@ -180,8 +186,8 @@ int pfs_call_run(struct pfs_gateway_call *call, const struct pfs_operation *op,
 
     *answer = NULL;
     if (!err && !op->serve)
-        err = op->takes && call->gateway ? pfs_call_take_branch(call, request, answer)
-                                         : pfs_call_ask(call, request, answer);
+        err = changes_branch(op) && call->gateway ? pfs_call_change_branch(call, request, answer)
+                                                  : pfs_call_ask(call, request, answer);
     else if (!err)
         err = (*answer = json_object()) ? op->serve(call, request, *answer)
                                         : pfs_fail(PFS_ENOMEM, "out of memory");

@@ -12,6 +12,7 @@
 #include "apps/gateway/gateway_volumes.h"
 
 #define PFS_GATEWAY_STATE_DIR "/var/lib/pagefs/gateway"
+#define PFS_GATEWAY_LOCK      "lock" /* in that directory; a running gateway has locked it */
 /* An unbounded list is cut to this many elements, keeping the last. */
 #define PFS_GATEWAY_LIST_MAX 1000
 
@@ -60,10 +61,10 @@ int pfs_call_volumes(const struct pfs_gateway_call *call, json_t **names) PFS_MU
 
 /* --- tokens and databases (gateway_databases.c) ----------------------------------------------- */
 
-/* As pfs_call_ask(), for a request that deletes or replaces a branch.
- * Errors: PFS_EBUSY the branch belongs to a database. */
-int pfs_call_take_branch(struct pfs_gateway_call *call, const json_t *request,
-                         json_t **reply) PFS_MUST_USE;
+/* As pfs_call_ask(), for a request that deletes or replaces a branch, or sets when it expires.
+ * Errors: those of pfs_databases_change_branch(). */
+int pfs_call_change_branch(struct pfs_gateway_call *call, const json_t *request,
+                           json_t **reply) PFS_MUST_USE;
 
 /* Convert the name of a database or branch to the branch's name in the volume (pfs_db_encode()). */
 struct pfs_path pfs_gateway_branch_name(const char *name);

@@ -21,6 +21,7 @@ static struct pfs_db_caller caller_of(const struct pfs_gateway_call *call)
 
     return (struct pfs_db_caller){.databases = call->gateway->databases,
                                   .who = t->name,
+                                  .token_id = t->id,
                                   .uuid = call->volume.uuid,
                                   .volume_name = call->volume.name,
                                   .volume = call->volume.dir.s,
@@ -45,11 +46,11 @@ static int serve(struct pfs_gateway_call *call, const json_t *request, json_t *a
     return err ? err : op->run(call->gateway->databases, &caller, request, answer);
 }
 
-int pfs_call_take_branch(struct pfs_gateway_call *call, const json_t *request, json_t **reply)
+int pfs_call_change_branch(struct pfs_gateway_call *call, const json_t *request, json_t **reply)
 {
     const struct pfs_db_caller caller = caller_of(call);
 
-    return pfs_databases_take_branch(call->gateway->databases, &caller, request, reply);
+    return pfs_databases_change_branch(call->gateway->databases, &caller, request, reply);
 }
 
 static struct pfs_operation rows[ROWS_MAX];

@@ -63,9 +63,10 @@ static int take_state(struct pfs_gateway_server *s)
     if ((err = make_dirs(s->config.state_dir, &s->state_dir)) ||
         (err = pfs_tokens_prepare(s->state_dir.s)))
         return err;
-    s->lock = open(pfs_path("%s/lock", s->state_dir.s).s, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    s->lock = open(pfs_path("%s/" PFS_GATEWAY_LOCK, s->state_dir.s).s, O_RDWR | O_CREAT | O_CLOEXEC,
+                   0600);
     if (s->lock < 0)
-        return pfs_fail_errno(errno, "%s/lock", s->state_dir.s);
+        return pfs_fail_errno(errno, "%s/" PFS_GATEWAY_LOCK, s->state_dir.s);
     if (fcntl(s->lock, F_SETLK, &lock) != 0) {
         (void)fcntl(s->lock, F_GETLK, &lock);
         return pfs_fail(PFS_EBUSY,

@@ -248,6 +248,8 @@ static int create(struct pfs_databases *d, const struct pfs_db_caller *caller,
     struct pfs_db_call c = pfs_db_call_begin(caller, request, PFS_DB_TO_USE);
     int err = hold_for_create(d, &c);
 
+    if (!err && (c.view.id || (pfs_db_call_has_set(&c) && !caller->subtree)))
+        err = pfs_db_call_check_owner(&c);
     if (!err && is_about_replicas(&c))
         return pfs_db_call_end(&c, create_replicas(&c, answer));
     if (!err && !(err = create_held(&c, answer)))
@@ -311,13 +313,23 @@ static int delete_db(struct pfs_databases *d, const struct pfs_db_caller *caller
     return pfs_db_call_end(&c, err ? err : pfs_db_remove(c.db, caller, &c.view));
 }
 
+/* A URL that can't write changes nothing. */
+static int check_url(const struct pfs_db_call *c)
+{
+    const struct pfs_db_record *r = &c->db->record;
+    const int err = check_superuser(c, r->superuser);
+
+    return err || r->settings.read_only || r->replicas ? err : pfs_db_call_check_owner(c);
+}
+
 static int url(struct pfs_databases *d, const struct pfs_db_caller *caller, const json_t *request,
                json_t *answer)
 {
     struct pfs_db_call c = pfs_db_call_begin(caller, request, PFS_DB_TO_USE);
-    int err = pfs_db_call_hold_own(d, &c);
+    int err;
 
-    if (!err && !(err = check_ready(&c)) && !(err = check_superuser(&c, c.db->record.superuser)))
+    c.only_reads = true;
+    if (!(err = pfs_db_call_hold_own(d, &c)) && !(err = check_ready(&c)) && !(err = check_url(&c)))
         err = pfs_db_call_answer(&c, true, answer);
     return pfs_db_call_end(&c, err);
 }
@@ -347,6 +359,18 @@ static int set_replicas(const struct pfs_db_call *c, json_t *answer)
     return err ? err : pfs_db_call_answer(c, false, answer);
 }
 
+/* Other tokens may have got the URL only because it couldn't write. */
+static int end_shared_urls(const struct pfs_db_call *c, const struct pfs_db_settings *settings)
+{
+    const struct pfs_db_record *r = &c->db->record;
+
+    if (!r->settings.read_only || settings->read_only || !*r->url_tokens ||
+        strcmp(r->url_tokens, c->caller->token_id) == 0)
+        return 0;
+    pfs_db_server_stop(c->db, SIGINT);
+    return pfs_db_urls_end(c->db);
+}
+
 static int set(struct pfs_databases *d, const struct pfs_db_caller *caller, const json_t *request,
                json_t *answer)
 {
@@ -362,18 +386,28 @@ static int set(struct pfs_databases *d, const struct pfs_db_caller *caller, cons
         err = check_superuser(&c, c.db->record.superuser);
     if (!err)
         err = read_settings(&c, c.db->record.superuser, &settings);
+    const uint64_t rotations = err ? 0 : c.db->record.rotations;
+
+    if (!err)
+        err = end_shared_urls(&c, &settings);
     if (!err && !pfs_db_settings_equal(&settings, &c.db->record.settings))
         err = pfs_db_server_configure(c.db, &c.view, &settings);
-    return pfs_db_call_end(&c, err ? err : pfs_db_call_answer(&c, false, answer));
+    if (!err && !(err = pfs_db_call_answer(&c, false, answer)) &&
+        c.db->record.rotations != rotations)
+        add_warning(
+            answer,
+            "it has a new URL, since other tokens had the read-only one: see `pagefs db url`");
+    return pfs_db_call_end(&c, err);
 }
 
 static int start(struct pfs_databases *d, const struct pfs_db_caller *caller, const json_t *request,
                  json_t *answer)
 {
     struct pfs_db_call c = pfs_db_call_begin(caller, request, PFS_DB_TO_USE);
-    int err = pfs_db_call_hold_own(d, &c);
+    int err;
 
-    if (!err && !(err = check_ready(&c)))
+    c.only_reads = true;
+    if (!(err = pfs_db_call_hold_own(d, &c)) && !(err = check_ready(&c)))
         err = pfs_db_call_has_set(&c) ? pfs_db_replicas_start(c.db)
                                       : pfs_db_server_wake(c.db, &c.view, PFS_DB_IN_TURN);
     if (!err)
@@ -399,9 +433,10 @@ static int diff(struct pfs_databases *d, const struct pfs_db_caller *caller, con
 {
     struct pfs_db_call c = pfs_db_call_begin(caller, request, PFS_DB_TO_CHANGE);
     char *text = NULL;
-    int err = pfs_db_call_hold_copy(d, &c);
+    int err;
 
-    if (!err && !(err = check_ready(&c)) &&
+    c.only_reads = true;
+    if (!(err = pfs_db_call_hold_copy(d, &c)) && !(err = check_ready(&c)) &&
         !(err = pfs_db_diff(c.db, caller, &c.view, pfs_path("%s", pfs_db_call_database(&c)).s,
                             &text)))
         pfs_json_set_text(answer, "text", text);
@@ -430,19 +465,30 @@ static int draft_mask(struct pfs_databases *d, const struct pfs_db_caller *calle
     return pfs_db_call_end(&c, err);
 }
 
+static int check_branch_change(const struct pfs_db_call *c)
+{
+    const struct pfs_operation *op = pfs_operation_find(pfs_json_string(c->request, "op"));
+    const int err = pfs_db_call_check_branch(c, true, NULL);
+
+    if (!err && op->takes)
+        return pfs_fail(PFS_EBUSY, "branch '%s' is a database's: use db.reset or db.delete",
+                        c->name);
+    return err ? err : pfs_db_call_check_owner(c);
+}
+
 /* The name is held meanwhile, so that it doesn't become a database's. */
-int pfs_databases_take_branch(struct pfs_databases *d, const struct pfs_db_caller *caller,
-                              const json_t *request, json_t **reply)
+int pfs_databases_change_branch(struct pfs_databases *d, const struct pfs_db_caller *caller,
+                                const json_t *request, json_t **reply)
 {
     struct pfs_db_call c = pfs_db_call_begin(caller, request, PFS_DB_TO_CHANGE);
     int err = strlen(c.name) > PFS_DB_NAME_MAX || pfs_ref_name_check(c.name)
                   ? 0
                   : pfs_db_call_hold(d, &c);
 
-    if (!err && !c.view.id)
+    if (!err && c.view.id)
+        err = check_branch_change(&c);
+    if (!err)
         err = pfs_db_ask(caller, json_deep_copy(request), reply);
-    else if (!err && !(err = pfs_db_call_check_branch(&c, true, NULL)))
-        err = pfs_fail(PFS_EBUSY, "branch '%s' is a database's: use db.reset or db.delete", c.name);
     return pfs_db_call_end(&c, err);
 }
 

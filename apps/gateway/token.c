@@ -120,6 +120,14 @@ bool pfs_token_has_volume(const struct pfs_token *token, const char *name)
     return token->n_volumes == 0;
 }
 
+bool pfs_token_is_made_by(const struct pfs_token *token, const char *id)
+{
+    for (unsigned i = 0; i < token->n_makers; i++)
+        if (strcmp(token->makers[i], id) == 0)
+            return true;
+    return false;
+}
+
 /* --- JSON ------------------------------------------------------------------------------------- */
 
 json_t *pfs_token_json(const struct pfs_token *t, bool stored)

@@ -71,6 +71,9 @@ int pfs_token_check_rights(const struct pfs_token *token, unsigned rights) PFS_M
 /* Whether the token is valid for the volume of this name. */
 bool pfs_token_has_volume(const struct pfs_token *token, const char *name);
 
+/* Whether the token with this id has created the token, directly or indirectly. */
+bool pfs_token_is_made_by(const struct pfs_token *token, const char *id);
+
 /* Encode a token as JSON: only the fields that may be shown or, with `stored`, all fields.
  * Ownership: the caller's. */
 json_t *pfs_token_json(const struct pfs_token *token, bool stored);

@@ -1,8 +1,11 @@
 /* Operations on tokens. An admin token can create, list and revoke only tokens whose permissions it
  * has itself. */
+#include <fcntl.h>
 #include <openssl/crypto.h>
+#include <poll.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "apps/gateway/database/databases.h"
 #include "apps/gateway/gateway.h"
@@ -10,7 +13,9 @@
 #include "base/clock.h"
 #include "base/human_text.h"
 
-#define LIFE_NS (PFS_NS_PER_S * 90 * 86400)
+#define LIFE_NS     (PFS_NS_PER_S * 90 * 86400)
+#define URLS_END_NS (10 * PFS_NS_PER_S)
+#define POLL_MS     50
 
 static int add_token(json_t *answer, const struct pfs_token *token)
 {
@@ -83,6 +88,29 @@ static int set_volumes(const struct pfs_token *giver, const char *text, struct p
         text += len;
     } while (*text++);
     return 0;
+}
+
+/* The volume of the URL, or else the only one. A token for all volumes would also cover those that
+ * are mounted later, so it must be asked for. */
+static int set_default_volume(const struct pfs_gateway_call *call, struct pfs_token *t)
+{
+    json_t *names = NULL;
+    int err;
+
+    if (*call->volume_name)
+        return set_volumes(call->token, call->volume_name, t);
+    if (call->token->n_volumes == 1)
+        return set_volumes(call->token, call->token->volumes[0], t);
+    err = pfs_call_volumes(call, &names);
+    if (!err && json_array_size(names) != 1)
+        err = pfs_fail(PFS_EINVAL,
+                       "which volume is the token for? %zu were found: add --volume NAME, or "
+                       "--volume '*' for all present and future ones",
+                       json_array_size(names));
+    if (!err)
+        err = set_volumes(call->token, json_string_value(json_array_get(names, 0)), t);
+    json_decref(names);
+    return err;
 }
 
 static bool has_roles_of(const struct pfs_token *giver, const struct pfs_token *t)
@@ -190,7 +218,6 @@ static int create(struct pfs_gateway_call *call, const json_t *request, json_t *
     const struct pfs_token *giver = call->token;
     const char *name = pfs_arg_text(request, "name"), *subtree = pfs_arg_text(request, "subtree");
     const char *volumes = pfs_arg_text(request, "volumes");
-    const char *of_url = *call->volume_name ? call->volume_name : "*";
     struct pfs_token t = {.created_ns = pfs_wall_ns()};
     char text[PFS_TOKEN_TEXT_LEN + 1];
     int err;
@@ -199,7 +226,7 @@ static int create(struct pfs_gateway_call *call, const json_t *request, json_t *
         (err = set_rights(giver, pfs_arg_text(request, "rights"), &t)) ||
         (err = set_roles(giver, pfs_arg_text(request, "roles"), &t)) ||
         (err = set_expiry(giver, request, &t)) ||
-        (err = set_volumes(giver, volumes ? volumes : of_url, &t)) ||
+        (err = volumes ? set_volumes(giver, volumes, &t) : set_default_volume(call, &t)) ||
         ((subtree || giver->n_roots) &&
          (err = set_subtree(call, subtree ? subtree : giver->subtree, &t))))
         return err;
@@ -278,10 +305,72 @@ static int list(struct pfs_gateway_call *call, const json_t *request, json_t *an
     return err;
 }
 
+struct revocation {
+    const char *id;
+    json_t *ids; /* as keys: `id`, and those of the tokens that it has made */
+};
+
+static int note_if_revoked(void *ctx, struct pfs_token *t)
+{
+    const struct revocation *r = ctx;
+
+    if (strcmp(t->id, r->id) != 0 && !pfs_token_is_made_by(t, r->id))
+        return 0;
+    return json_object_set_new(r->ids, t->id, json_null()) ? pfs_fail(PFS_ENOMEM, "out of memory")
+                                                           : 0;
+}
+
+/* A call with a token runs in the gateway, which would lose its lock by closing that file. */
+static bool is_gateway_running(const struct pfs_gateway_call *call)
+{
+    struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
+    int fd;
+
+    if (*call->token->id)
+        return true;
+    fd = open(pfs_path("%s/" PFS_GATEWAY_LOCK, call->gateway->state_dir).s, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    (void)fcntl(fd, F_GETLK, &lock);
+    close(fd);
+    return lock.l_type != F_UNLCK;
+}
+
+/* The gateway's watcher ends the URLs (database_urls.c). The record of a busy database changes
+ * later, but its sessions end and it admits nobody as soon as the watcher has polled. */
+static void wait_for_urls_to_end(const struct pfs_gateway_call *call, const json_t *ids)
+{
+    const uint64_t deadline_ns = pfs_mono_ns() + URLS_END_NS;
+    json_t *left = json_array();
+
+    while (pfs_mono_ns() < deadline_ns && is_gateway_running(call) &&
+           (pfs_databases_stored_urls(call->gateway->state_dir, ids, left) ||
+            json_array_size(left) > 0)) {
+        json_array_clear(left);
+        (void)poll(NULL, 0, POLL_MS);
+    }
+    json_decref(left);
+}
+
+/* A record that can't be read must not keep a token from being revoked. */
+static int remove_token(const struct pfs_gateway_call *call, const char *id, json_t *made,
+                        json_t *databases)
+{
+    const char *state_dir = call->gateway->state_dir;
+    struct revocation r = {id, json_object()};
+    int err = pfs_tokens_each(state_dir, note_if_revoked, &r);
+
+    (void)!pfs_databases_stored_urls(state_dir, r.ids, databases);
+    if (!err && !(err = pfs_tokens_remove(state_dir, id, made)))
+        wait_for_urls_to_end(call, r.ids);
+    json_decref(r.ids);
+    return err;
+}
+
 static int revoke_token(struct pfs_gateway_call *call, const json_t *request, json_t *answer)
 {
     const char *name = pfs_arg_text(request, "name");
-    json_t *tokens = json_array(), *made = json_array();
+    json_t *tokens = json_array(), *made = json_array(), *databases = json_array();
     int err = pfs_token_check_name(name); /* it may be a token's text, which must not be shown */
     const json_t *token;
 
@@ -291,9 +380,10 @@ static int revoke_token(struct pfs_gateway_call *call, const json_t *request, js
     if (!err && !token)
         err = pfs_fail(PFS_ENOENT, "there is no token '%s'; `pagefs token list` shows them", name);
     if (!err)
-        err = pfs_tokens_remove(call->gateway->state_dir, pfs_json_string(token, "id"), made);
+        err = remove_token(call, pfs_json_string(token, "id"), made, databases);
     pfs_json_set_text(answer, "name", name);
     json_object_set_new(answer, "made", made);
+    json_object_set_new(answer, "databases", databases);
     json_decref(tokens);
     return err;
 }
@@ -329,7 +419,8 @@ static int list_volumes(struct pfs_gateway_call *call, const json_t *request, js
 static const struct pfs_field
     created[] = {{"token", PFS_FIELD_TEXT, "the secret, which is shown only here"}, A_TOKEN, {0}},
     listed[] = {{"tokens", PFS_FIELD_ANY, "a list, each as of token.self"}, {0}},
-    revoked[] = {NAME, {"made", PFS_FIELD_ANY, "the names of those that went with it"}, {0}},
+    revoked[] = {NAME, {"made", PFS_FIELD_ANY, "the names of those that went with it"},
+                 {"databases", PFS_FIELD_ANY, "the names of those whose URLs have ended"}, {0}},
     myself[] = {A_TOKEN, {"gateway", PFS_FIELD_BOOL, "false under `pagefs web`"}, {0}},
     served[] = {{"volumes", PFS_FIELD_ANY, "a list of names"}, {0}};
 
@@ -339,7 +430,8 @@ const struct pfs_operation pfs_token_operations[] = {
                 {"rights", PFS_FIELD_TEXT,
                  "separated by commas; default: list,connect,start,create,reset,delete"},
                 {"volumes", PFS_FIELD_TEXT,
-                 "separated by commas, or * for all of the caller's; default: that of the URL"},
+                 "separated by commas, or * for all of the caller's; default: that of the URL, or "
+                 "the only one"},
                 {"subtree", PFS_FIELD_TEXT, "only this branch and its descendants"},
                 {"roles", PFS_FIELD_TEXT, "only URLs for these roles, separated by commas"},
                 {"expires_ns", PFS_FIELD_EXPIRY, "default: in 90 days"}},
@@ -349,8 +441,8 @@ const struct pfs_operation pfs_token_operations[] = {
      .token = {PFS_TOKEN_ADMIN, "list the tokens that have no more than the caller's",
                .no_volume = true, .answer = listed}},
     {"token.revoke", .serve = revoke_token, .fields = {NAME},
-     .token = {PFS_TOKEN_ADMIN, "revoke a token, and all that it has made", .no_volume = true,
-               .answer = revoked}},
+     .token = {PFS_TOKEN_ADMIN, "revoke a token, the tokens that it has made, and their URLs",
+               .no_volume = true, .answer = revoked}},
     {"gateway.volumes", .serve = list_volumes, .reads = true,
      .token = {PFS_TOKEN_VALID, "list the volumes that the token is for", .no_volume = true,
                .answer = served}},

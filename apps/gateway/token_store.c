@@ -137,6 +137,21 @@ int pfs_tokens_authenticate(const char *state_dir, const char *text, struct pfs_
     return err;
 }
 
+int pfs_tokens_check(const char *state_dir, const char *id)
+{
+    struct pfs_token token;
+    struct pfs_io *io;
+    int err = open_tokens(state_dir, &io);
+
+    if (err)
+        return err;
+    err = read_token(io, id, &token);
+    io->ops->destroy(io);
+    if (err == PFS_ENOENT || err == PFS_ECORRUPT || (!err && has_expired(&token)))
+        return pfs_fail(PFS_EACCES, "the token was revoked, or has expired");
+    return err;
+}
+
 struct visiting {
     struct pfs_io *io;
     int (*visit)(void *ctx, struct pfs_token *token);
@@ -232,11 +247,8 @@ struct revoking {
 static int remove_if_made(void *ctx, struct pfs_token *t)
 {
     const struct revoking *r = ctx;
-    unsigned i = 0;
 
-    while (i < t->n_makers && strcmp(t->makers[i], r->id) != 0)
-        i++;
-    if (i == t->n_makers)
+    if (!pfs_token_is_made_by(t, r->id))
         return 0;
     if (r->made)
         json_array_append_new(r->made, json_string(t->name));

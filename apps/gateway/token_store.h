@@ -21,6 +21,10 @@ int pfs_tokens_prepare(const char *state_dir) PFS_MUST_USE;
 int pfs_tokens_authenticate(const char *state_dir, const char *text,
                             struct pfs_token *out) PFS_MUST_USE;
 
+/* Check that the token with this id is still valid. Errors: PFS_EACCES it was revoked, has expired
+ * or is damaged; others: the token couldn't be checked. */
+int pfs_tokens_check(const char *state_dir, const char *id) PFS_MUST_USE;
+
 /* Call `visit` for each token, also expired ones. A nonzero result stops the iteration and is
  * returned. */
 int pfs_tokens_each(const char *state_dir, int (*visit)(void *ctx, struct pfs_token *token),

@@ -115,7 +115,7 @@ step_gateway() {
     local volume token
     bank_open
     volume=$(volume_id "$bank_claim") && volume=${volume%/*}
-    token=$(kp exec pagefs-gateway-0 -- pagefs token create "test-$EPOCHSECONDS" 2>/dev/null)
+    token=$(kp exec pagefs-gateway-0 -- pagefs token create "test-$EPOCHSECONDS" --volume '*')
     kp get secret pagefs-gateway-tls -o 'jsonpath={.data.ca\.crt}' | base64 -d >"$T/ca.pem"
     # shellcheck disable=SC2016 # for the shell there
     says $'^2000000\n0$' 'the gateway gives a copy of the claim, and its client may change that' \

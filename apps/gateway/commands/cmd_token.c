@@ -108,7 +108,8 @@ static int run(const struct cmd *cmd, int argc, char **argv)
          "default: list,connect,start,create,reset,delete. Further: history, mask, superuser, "
          "protected, admin; or all",
          .texts = rights, .max = PFS_TOKEN_VOLUMES_MAX},
-        {"volume", 'V', "NAME", "repeatable; default: that of PAGEFS_URL, else '*', for all",
+        {"volume", 'V', "NAME",
+         "repeatable, or '*' for all; default: that of PAGEFS_URL, or the only one",
          .texts = volumes, .max = PFS_TOKEN_VOLUMES_MAX},
         {"subtree", 's', "BRANCH", "only this branch or database and its descendants",
          .text = &subtree},
@@ -189,6 +190,7 @@ static void print_list(const json_t *reply, bool script)
 static void print_revoked(const json_t *reply, bool script)
 {
     const json_t *made = json_object_get(reply, "made");
+    const json_t *databases = json_object_get(reply, "databases");
 
     (void)script;
     printf("Revoked token %s", pfs_shown(pfs_json_string(reply, "name")));
@@ -196,6 +198,11 @@ static void print_revoked(const json_t *reply, bool script)
         printf("%s %s", i ? "," : ", and with it",
                pfs_shown(json_string_value(json_array_get(made, i))));
     puts(".");
+    for (size_t i = 0; json_is_string(json_array_get(databases, i)); i++)
+        printf("%s %s", i ? "," : "The URLs of these databases have ended:",
+               pfs_shown(json_string_value(json_array_get(databases, i))));
+    if (json_array_size(databases) > 0)
+        puts(". `pagefs db url NAME` prints the new one.");
 }
 
 /* --- the commands ----------------------------------------------------------------------------- */
@@ -226,8 +233,8 @@ static const struct cmd revoke_command = {
     .name = "token revoke",
     .summary = "revoke a token",
     .usage = "NAME",
-    .help = "Revoke a token at once, and all tokens that it has made. Its databases stay, and\n"
-            "so do their passwords: `pagefs db rotate` changes one.\n"
+    .help = "Revoke a token at once, and all tokens that it has made. Each database whose URL\n"
+            "they have obtained keeps its data, disconnects its clients, and gets a new URL.\n"
             "\n" CMD_GATEWAY_HELP "Your token needs the right admin.\n",
     .shared_options = "json state-dir",
     .run = run,

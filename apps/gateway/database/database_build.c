@@ -224,17 +224,17 @@ static int prepare(struct pfs_db *db, const struct pfs_db_plan *plan,
 
 /* --- passwords -------------------------------------------------------------------------------- */
 
-static int save_roles(struct pfs_db *db, const char *roles)
+/* The cluster has the record's passwords for these roles. */
+static int note_passwords(struct pfs_db *db, const char *roles)
 {
     struct pfs_db_record r = db->record;
 
     r.roles = roles;
+    r.has_old_passwords = false;
     return pfs_db_save(db, &r);
 }
 
-/* Set the passwords on a new server, whose place is reserved. added: a further role, or NULL. */
-static int start_and_set_passwords(struct pfs_db *db, const struct pfs_db_view *view,
-                                   const char *added)
+int pfs_db_set_passwords(struct pfs_db *db, const struct pfs_db_view *view, const char *added)
 {
     struct pfs_db_login l;
     int err = describe_login(db, &l);
@@ -244,19 +244,17 @@ static int start_and_set_passwords(struct pfs_db *db, const struct pfs_db_view *
     if (!err)
         err = pfs_db_role_set_passwords(&l, added);
     if (!err)
-        err = save_roles(db, l.roles.s);
+        err = note_passwords(db, l.roles.s);
     return err ? err : pfs_db_server_open(db, view);
 }
 
 /* The record stays "ready": the only way out of any other stage would discard the data. */
 int pfs_db_rotate(struct pfs_db *db, const struct pfs_db_view *view)
 {
-    struct pfs_db_record r = db->record;
     int err;
 
-    r.rotations++;
-    if ((err = pfs_db_server_reserve(db, PFS_DB_IN_TURN)) || (err = pfs_db_save(db, &r)) ||
-        (err = start_and_set_passwords(db, view, NULL)))
+    if ((err = pfs_db_server_reserve(db, PFS_DB_IN_TURN)) || (err = pfs_db_urls_end(db)) ||
+        (err = pfs_db_set_passwords(db, view, NULL)))
         pfs_db_server_stop(db, SIGQUIT);
     return err;
 }
@@ -274,7 +272,7 @@ static int add_role_by_restart(struct pfs_db *db, const struct pfs_db_view *view
         return pfs_fail(PFS_EBUSY, "a read-only database must restart to admit another role, but "
                                    "it has clients: wait for them, or run `pagefs db stop` first");
     if ((err = pfs_db_server_reserve(db, PFS_DB_IN_TURN)) ||
-        (err = start_and_set_passwords(db, view, role)))
+        (err = pfs_db_set_passwords(db, view, role)))
         pfs_db_server_stop(db, SIGINT);
     return err;
 }
@@ -293,7 +291,7 @@ int pfs_db_add_role(struct pfs_db *db, const struct pfs_db_view *view, const cha
         return err;
     if (!(err = pfs_db_server_enter(db, view, &l.cluster)) &&
         !(err = pfs_db_role_set_passwords(&l, role)))
-        err = save_roles(db, l.roles.s);
+        err = note_passwords(db, l.roles.s);
     if (pfs_db_server_admit(db))
         pfs_db_server_stop(db, SIGINT);
     return err;

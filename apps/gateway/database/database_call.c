@@ -4,6 +4,18 @@
 
 /* --- answers ---------------------------------------------------------------------------------- */
 
+int pfs_db_call_check_owner(const struct pfs_db_call *c)
+{
+    const char *owner = c->db->record.created_by;
+
+    if (c->caller->protected_too || strcmp(owner, c->caller->who) == 0)
+        return 0;
+    return pfs_fail(PFS_EACCES,
+                    "database '%s' belongs to token '%s', and token '%s' lacks the right "
+                    "'protected': get your own copy with `pagefs db create NAME --from %s`",
+                    c->name, owner, c->caller->who, pfs_shell_word(c->name).s);
+}
+
 int pfs_db_call_check_branch(const struct pfs_db_call *c, bool change, json_t **entry)
 {
     return pfs_db_ask(c->caller,
@@ -59,6 +71,8 @@ int pfs_db_call_answer(const struct pfs_db_call *c, bool url, json_t *answer)
     if (pfs_db_call_has_set(c))
         return answer_with_set(c, url, answer);
     err = url && *c->role.s ? pfs_db_add_role(c->db, &c->view, c->role.s) : 0;
+    if (!err && url)
+        err = pfs_db_urls_give(c->db, c->caller);
     if (err || (err = pfs_db_call_check_branch(c, false, &entry)))
         return err;
     pthread_mutex_lock(&c->db->all->mu);
@@ -110,7 +124,8 @@ int pfs_db_call_hold(struct pfs_databases *d, struct pfs_db_call *c)
     if ((err = pfs_db_lineage(c->view.volume, "", false, &c->view.answer)))
         return err;
     uuid = pfs_path("%s", pfs_json_string(c->view.answer, "uuid"));
-    if (c->intent == PFS_DB_TO_END && c->caller->within && pfs_db_call_check_branch(c, true, NULL))
+    if (c->intent == PFS_DB_TO_END &&
+        (!c->caller->protected_too || pfs_db_call_check_branch(c, true, NULL)))
         c->intent = PFS_DB_TO_END_OWN; /* a create that waits its turn has no branch yet */
     if (c->intent == PFS_DB_TO_USE && *c->role.s) /* the role may need a password */
         c->intent = PFS_DB_TO_CHANGE;
@@ -123,7 +138,7 @@ int pfs_db_call_hold(struct pfs_databases *d, struct pfs_db_call *c)
     }
     if (!err && *c->db->record.login)
         return pfs_fail(PFS_EBUSY, "'%s' is a temporary branch of the gateway", c->name);
-    return err;
+    return err ? err : pfs_db_urls_end_if_revoked(c->db);
 }
 
 static int no_database(struct pfs_db_call *c)
@@ -144,7 +159,7 @@ static int check_own_set(struct pfs_db_call *c)
     return 0;
 }
 
-int pfs_db_call_hold_own(struct pfs_databases *d, struct pfs_db_call *c)
+static int hold_in_reach(struct pfs_databases *d, struct pfs_db_call *c)
 {
     int err = pfs_db_call_hold(d, c);
 
@@ -155,6 +170,13 @@ int pfs_db_call_hold_own(struct pfs_databases *d, struct pfs_db_call *c)
     if (!err && c->caller->within && (err = pfs_db_call_check_branch(c, true, NULL)) == PFS_ENOENT)
         return no_database(c);
     return err;
+}
+
+int pfs_db_call_hold_own(struct pfs_databases *d, struct pfs_db_call *c)
+{
+    const int err = hold_in_reach(d, c);
+
+    return err || c->only_reads ? err : pfs_db_call_check_owner(c);
 }
 
 int pfs_db_call_hold_copy(struct pfs_databases *d, struct pfs_db_call *c)

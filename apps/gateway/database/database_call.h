@@ -16,6 +16,7 @@ struct pfs_db_call {
     struct pfs_db *db;
     struct pfs_db_view view;
     enum pfs_db_intent intent;
+    bool only_reads; /* the call changes nothing, so the database may be another token's */
     bool is_missing; /* the database doesn't exist, or is outside the caller's subtree */
     /* A role of the cluster that was copied, to use in the URL; "": the database's own role. */
     struct pfs_path role;
@@ -40,6 +41,10 @@ int pfs_db_call_hold_copy(struct pfs_databases *d, struct pfs_db_call *c) PFS_MU
 /* Whether the call's database is a replica set. */
 bool pfs_db_call_has_set(const struct pfs_db_call *c);
 
+/* Check that the database is the caller's, or that the caller may change those of others. A
+ * database belongs to the name of the token that has created it, and so passes to a later token of
+ * that name. Errors: PFS_EACCES. */
+int pfs_db_call_check_owner(const struct pfs_db_call *c) PFS_MUST_USE;
 /* Check that the caller may see, or change, the database's branch. *entry receives the reply to
  * branch.check; `entry` may be NULL. */
 int pfs_db_call_check_branch(const struct pfs_db_call *c, bool change, json_t **entry) PFS_MUST_USE;

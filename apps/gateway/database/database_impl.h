@@ -20,7 +20,9 @@
  * 7. The volume knows which branches are databases, and keeps their data from becoming
  *    production's. It lets only a gateway replace the masked ones.
  * 8. A read-only database's server is *admitted* (opened to clients) only if it was started with
- *    PFS_DB_TO_SERVE. Settings change only while no server runs. */
+ *    PFS_DB_TO_SERVE. Settings change only while no server runs.
+ * 9. A token gets a URL only after the record lists it. When a listed token ends, the password
+ *    changes, and no server is admitted until its cluster has the new one. */
 #ifndef PFS_APPS_GATEWAY_DATABASE_DATABASE_IMPL_H
 #define PFS_APPS_GATEWAY_DATABASE_DATABASE_IMPL_H
 
@@ -81,6 +83,7 @@ struct pfs_db {
     uint64_t turned_away_ns;
     /* monotonic: the times of the last use and the last check; checked_ns 0: check at once. */
     uint64_t used_ns, checked_ns;
+    bool is_revoked; /* a token that has its URL has ended, and the password is yet to change */
     bool is_guarded; /* at the last check, its volume had it recorded as masked */
 };
 
@@ -116,7 +119,7 @@ enum pfs_db_intent {
     PFS_DB_TO_USE, /* the caller accepts a database that is lent (rule 6) */
     PFS_DB_TO_CHANGE,
     PFS_DB_TO_END, /* interrupt the holder if it is masking, or waiting for a server */
-    /* Like PFS_DB_TO_END, but only if the holder is a call with the same token. */
+    /* Like PFS_DB_TO_END, but only if the same token has created the database, or holds it. */
     PFS_DB_TO_END_OWN,
 };
 
@@ -296,6 +299,19 @@ int pfs_db_check_standby(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 /* Check that a recovery would lose no rows. Errors: PFS_EBUSY. */
 int pfs_db_check_no_unlogged_rows(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 
+/* --- database_urls.c: for the holder, except the last ----------------------------------------- */
+
+/* Record that the caller's token gets a URL. Errors: PFS_EACCES the token has ended meanwhile. */
+int pfs_db_urls_give(struct pfs_db *db, const struct pfs_db_caller *caller) PFS_MUST_USE;
+/* Give the record a new password, which the next server gets. No admitted server may be running. */
+int pfs_db_urls_end(struct pfs_db *db) PFS_MUST_USE;
+/* If db->is_revoked is set, stop the server, and end the URLs. */
+int pfs_db_urls_end_if_revoked(struct pfs_db *db) PFS_MUST_USE;
+/* A record of pagefs 0.8 doesn't say which tokens have a URL. List the one that has created it. */
+int pfs_db_urls_upgrade(struct pfs_db *db) PFS_MUST_USE;
+/* Read the tokens that have a URL, and close the databases of those that have ended. Takes mu. */
+void pfs_db_urls_check(struct pfs_databases *d);
+
 /* --- database_watch.c ------------------------------------------------------------------------- */
 
 /* The thread that stops idle servers, and notices what has happened to branches. */
@@ -312,7 +328,8 @@ struct pfs_db_plan {
     const char *database; /* the name of the Postgres database; or NULL */
     bool superuser;
     uint64_t expires_ns;
-    /* The columns that the mask was written for (mask.h); NULL: the mask is new. */
+    /* The columns when a script was first set (mask.h); or NULL. A changed script inherits them,
+     * so that it has to name the newer ones. */
     const char *columns;
     const char *roles;                    /* as in struct pfs_db_record; or NULL */
     uint64_t rotations;                   /* as in struct pfs_db_record */
@@ -354,8 +371,11 @@ struct pfs_db_record pfs_db_planned(const struct pfs_db *db, const struct pfs_db
  * reserved. The view is kept up to date. A temporary database has no server afterwards. */
 int pfs_db_build(struct pfs_db *db, const struct pfs_db_caller *caller,
                  const struct pfs_db_plan *plan, struct pfs_db_view *view) PFS_MUST_USE;
-/* Give a database that is ready a new password. Its server is started anew for that. After a
- * failure the old password may still be valid, and the new one not. */
+/* Start a server in the reserved slot, give its roles the record's passwords, and admit it. added:
+ * a further role, or NULL. After an error the caller stops the server. */
+int pfs_db_set_passwords(struct pfs_db *db, const struct pfs_db_view *view,
+                         const char *added) PFS_MUST_USE;
+/* Give a database that is ready a new password. Its server is started anew for that. */
 int pfs_db_rotate(struct pfs_db *db, const struct pfs_db_view *view) PFS_MUST_USE;
 /* Give a role of the copied cluster a password, and allow it to log in. Errors: PFS_EINVAL this
  * role can't have a URL. */

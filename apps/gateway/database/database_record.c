@@ -19,7 +19,7 @@ static const struct record_field texts[] = {
     FIELD(uuid), FIELD(volume_name), FIELD(volume), FIELD(branch), FIELD(from), FIELD(database),
     FIELD(created_by), FIELD(changed_by), FIELD(script), FIELD(columns), FIELD(warning),
     FIELD(roles), FIELD(login), FIELD(pending_point), FIELD(pending_script), FIELD(pending_scope),
-    {0}};
+    FIELD(url_tokens), {0}};
 static const struct record_field numbers[] = {
     FIELD(branch_id), FIELD(claim_ns), FIELD(previous_id), FIELD(created_ns), FIELD(expires_ns),
     FIELD(rotations), FIELD(replicas), FIELD(max_lag_ns), {0}};
@@ -38,6 +38,7 @@ static void read_fields(json_t *json, struct pfs_db_record *r)
     *r = (struct pfs_db_record){.error = pfs_json_string(json, "error"),
                                 .superuser = pfs_json_bool(json, "superuser"),
                                 .may_bypass = pfs_json_bool(json, "may_bypass"),
+                                .has_old_passwords = pfs_json_bool(json, "has_old_passwords"),
                                 .was_ready = json_object_get(json, "masked") != NULL,
                                 .masked = pfs_json_bool(json, "masked"),
                                 .storage = json};
@@ -110,6 +111,8 @@ json_t *pfs_db_record_encode(const struct pfs_db_record *r)
                                 json_integer((json_int_t)r->floors[i].lsn));
     if (!pfs_db_settings_equal(&r->settings, &(struct pfs_db_settings){0}))
         failed |= !pfs_db_settings_write(&r->settings, json);
+    if (r->has_old_passwords)
+        failed |= json_object_set_new(json, "has_old_passwords", json_true());
     if (r->was_ready)
         failed |= json_object_set_new(json, "masked", json_boolean(r->masked));
     pfs_json_set_text(json, "error", *r->error ? r->error : NULL); /* it needn't be UTF-8 */

@@ -39,7 +39,10 @@ struct pfs_db_record {
 
     const char *from, *database, *created_by, *changed_by;
     uint64_t created_ns, expires_ns;
-    uint64_t rotations; /* how often its password was changed */
+    uint64_t rotations;     /* how often its password was changed */
+    bool has_old_passwords; /* its cluster may still have those from before the last change */
+    /* The ids of the tokens that have obtained a URL since that change, separated by commas. */
+    const char *url_tokens;
     bool superuser;
     bool may_bypass;   /* its role may bypass row security; see database_role.h */
     const char *roles; /* the roles of the copied cluster that have a URL, separated by commas */
@@ -54,7 +57,7 @@ struct pfs_db_record {
     const char *pending_point, *pending_script, *pending_scope;
 
     const char *script; /* the database's own masking script */
-    /* The columns that the script was written for, and a warning for its author (mask.h). */
+    /* The columns when a script was first set, and a warning for its author (mask.h). */
     const char *columns, *warning;
     /* The database has been ready at least once; stored as the presence of the key "masked". */
     bool was_ready;

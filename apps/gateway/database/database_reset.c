@@ -48,7 +48,7 @@ static int note_begin(struct pfs_db *db, const struct pfs_db_caller *caller,
     r.error = "";
     r.changed_by = caller->who;
     r.pending_point = plan->point;
-    r.pending_script = plan->script && !plan->columns ? plan->script : "";
+    r.pending_script = plan->script && strcmp(plan->script, r.script) != 0 ? plan->script : "";
     r.pending_scope = scope ? scope : "";
     err = is_closed ? pfs_db_save_floor(db, &r, view->id, PFS_SCOPE_CLOSED) : pfs_db_save(db, &r);
     if (!err && !serves) {
@@ -117,6 +117,7 @@ static int note_end(struct pfs_db *db, const struct pfs_db_record *next, uint64_
     r.warning = next->warning;
     r.masked = next->masked;
     r.may_bypass = next->may_bypass;
+    r.has_old_passwords = next->rotations != r.rotations; /* a token has ended during the reset */
     r.was_ready = true;
     r.pending_point = r.pending_script = r.pending_scope = "";
     return pfs_db_save_floor(db, &r, id, floor);
@@ -257,7 +258,7 @@ int pfs_db_reset(struct pfs_db *db, const struct pfs_db_caller *caller, const ch
     const struct pfs_db_plan plan = {.from = r->from,
                                      .point = point ? point : r->from,
                                      .script = script || !*r->script ? script : r->script,
-                                     .columns = script ? NULL : r->columns,
+                                     .columns = r->columns,
                                      .database = *r->database ? r->database : NULL,
                                      .superuser = r->superuser,
                                      .expires_ns = is_claim ? r->expires_ns : expires_ns};

@@ -73,6 +73,8 @@ static int advance(struct pfs_db_route *r)
         return pfs_fail(PFS_ENOENT, "the database has no such role after its reset");
     if (db->record.replicas)
         return pfs_db_replica_seat_find(&r->seat, db);
+    if (db->is_revoked) /* until the watcher's job has changed the password */
+        return 0;
     if (db->server == PFS_DB_RUNNING && db->record.stage == PFS_DB_READY &&
         !pfs_db_server_has_ended(db))
         return 1;

@@ -292,7 +292,7 @@ void pfs_db_server_adopt(struct pfs_db *db)
     db->server = PFS_DB_STARTING;
     db->all->servers++;
     if ((pid = listener(db)) <= 0 || set_process(db, pid) || dir.st_uid != 0 ||
-        db->record.stage != PFS_DB_READY || pfs_db_server_admit(db))
+        db->record.stage != PFS_DB_READY || db->record.has_old_passwords || pfs_db_server_admit(db))
         pfs_db_server_stop(db, SIGQUIT);
 }
 
@@ -495,8 +495,11 @@ int pfs_db_server_start(struct pfs_db *db, const struct pfs_db_view *view,
 static int serve(struct pfs_db *db, const struct pfs_db_view *view)
 {
     struct pfs_pg_cluster c;
-    const int err = pfs_db_server_start(db, view, PFS_DB_TO_SERVE, &c);
+    int err;
 
+    if (db->record.has_old_passwords)
+        return pfs_db_set_passwords(db, view, NULL);
+    err = pfs_db_server_start(db, view, PFS_DB_TO_SERVE, &c);
     return err ? err : pfs_db_server_admit(db);
 }
 

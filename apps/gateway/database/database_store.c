@@ -155,6 +155,26 @@ void pfs_databases_stored_record(const char *state_dir, const char *uuid, uint32
         closedir(dir);
 }
 
+int pfs_databases_stored_urls(const char *state_dir, const json_t *token_ids, json_t *names)
+{
+    DIR *dir = opendir(pfs_path("%s/" DIR_NAME, state_dir).s);
+    struct pfs_db_record r;
+    struct pfs_path id;
+    int found;
+
+    for (; (found = next_stored(dir, state_dir, &r)) > 0; pfs_db_record_release(&r)) {
+        bool has_url = false;
+
+        for (const char *list = r.url_tokens; pfs_role_list_next(&list, &id);)
+            has_url |= json_object_get(token_ids, id.s) != NULL;
+        if (has_url && r.stage != PFS_DB_GONE)
+            json_array_append_new(names, pfs_json_text(pfs_db_decode(r.branch).s));
+    }
+    if (dir)
+        closedir(dir);
+    return found;
+}
+
 static void publish(struct pfs_db *db, const struct pfs_db_record *record)
 {
     struct pfs_db_record old = db->record;

@@ -96,6 +96,12 @@ static void interrupt(struct pfs_db *db)
         pfs_db_server_signal(built, SIGQUIT);
 }
 
+static bool is_own(const struct pfs_db *db, const char *who)
+{
+    return who && (strcmp(db->record.created_by, who) == 0 ||
+                   (db->holder && strcmp(db->holder, who) == 0));
+}
+
 int pfs_db_take(struct pfs_databases *d, const char *uuid, const char *branch,
                 enum pfs_db_intent intent, const char *who, struct pfs_db **out)
 {
@@ -109,11 +115,12 @@ int pfs_db_take(struct pfs_databases *d, const char *uuid, const char *branch,
             err = pfs_fail(PFS_EBUSY, "'%s' is one of the gateway's replicas", branch);
             break;
         }
-        if (intent == PFS_DB_TO_END ||
-            (intent == PFS_DB_TO_END_OWN && who && db->holder && strcmp(db->holder, who) == 0))
+        const bool ends =
+            intent == PFS_DB_TO_END || (intent == PFS_DB_TO_END_OWN && is_own(db, who));
+
+        if (ends)
             interrupt(db);
-        pfs_cond_wait_until(&d->changed, &d->mu,
-                            intent == PFS_DB_TO_END ? pfs_mono_ns() + AGAIN_NS : UINT64_MAX);
+        pfs_cond_wait_until(&d->changed, &d->mu, ends ? pfs_mono_ns() + AGAIN_NS : UINT64_MAX);
     }
     if (!err && d->canceled)
         err = pfs_fail(PFS_ECANCELED, "the gateway is stopping");
@@ -249,6 +256,17 @@ static int add_loaded(struct pfs_databases *d, const char *role, struct pfs_db_r
     return 0;
 }
 
+/* Tokens may have ended while no gateway ran. That must be known before the port opens. */
+static int check_tokens(struct pfs_databases *d)
+{
+    int err = 0;
+
+    for (size_t i = 0; i < d->n && !err; i++)
+        err = pfs_db_urls_upgrade(d->dbs[i]);
+    pfs_db_urls_check(d);
+    return err;
+}
+
 /* Only the last part is made private: other programs have their files beside it. */
 static int make_run_dir(const char *path)
 {
@@ -312,7 +330,7 @@ int pfs_databases_open(const struct pfs_databases_config *config, struct pfs_dat
     if ((err = make_run_dir(config->run_dir)) ||
         (err = pfs_io_posix_create(config->run_dir, &d->run)) ||
         (err = pfs_io_posix_create(config->state_dir, &d->state)) ||
-        (err = pfs_db_records_load(d, add_loaded)) ||
+        (err = pfs_db_records_load(d, add_loaded)) || (err = check_tokens(d)) ||
         (err = pfs_thread_start(&d->watcher, "db-watch", pfs_db_watch, d))) {
         destroy(d);
         return err;

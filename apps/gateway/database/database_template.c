@@ -92,7 +92,11 @@ static void renew(struct pfs_db *temp)
         continue;
     pthread_mutex_unlock(&d->mu);
     const struct pfs_path volume = s->volume;
-    const struct pfs_db_caller gateway = {d, "pagefs-gateway", s->volume_name.s, volume.s, s->uuid};
+    const struct pfs_db_caller gateway = {.databases = d,
+                                          .who = "pagefs-gateway",
+                                          .volume_name = s->volume_name.s,
+                                          .volume = volume.s,
+                                          .uuid = s->uuid};
 
     made.was_behind = follower_is_behind(volume.s);
     err = pfs_db_build_template(temp, &gateway, s->branch, s->superuser, s->keep_ns, &made);

@@ -91,6 +91,9 @@ static void tend(struct pfs_db *db)
     struct pfs_path volume;
     struct pfs_db_view view = {.volume = volume.s};
 
+    if (pfs_db_urls_end_if_revoked(db))
+        pfs_log_error("db", "database '%s' stays closed: %s", pfs_db_decode(db->branch).s,
+                      pfs_err_message());
     if (db->server == PFS_DB_RUNNING && (pfs_db_server_has_ended(db) || is_lost(db))) {
         pfs_log_warn("db", "the server of database '%s' has ended, or has lost its mount",
                      pfs_db_decode(db->branch).s);
@@ -114,6 +117,8 @@ static bool is_due(const struct pfs_db *db, uint64_t wall_ns)
 
     if (!pfs_db_exists(db))
         return ago_ns >= GONE_NS;
+    if (db->is_revoked)
+        return true;
     if (is_unfinished(db) && ago_ns >= RUNNING_NS)
         return true;
     /* An older version may have made it. Its volume may not be mounted or upgraded yet. */
@@ -134,6 +139,9 @@ void *pfs_db_watch(void *databases)
     while (!d->canceled) {
         const uint64_t until_ns = pfs_mono_ns() + TICK_NS, wall_ns = pfs_wall_ns();
 
+        pthread_mutex_unlock(&d->mu);
+        pfs_db_urls_check(d);
+        pthread_mutex_lock(&d->mu);
         for (size_t i = 0; i < d->n && d->jobs < d->config.max_servers + d->waiting + SPARE_JOBS;
              i++) {
             struct pfs_db *db = d->dbs[i];

@@ -70,13 +70,15 @@ void pfs_databases_close(struct pfs_databases *d);
 struct pfs_db_caller {
     struct pfs_databases *databases;
     const char *who;         /* the token's name */
+    const char *token_id;    /* the token's id */
     const char *volume_name; /* the volume's name at the gateway, such as "shop" */
     const char *volume;      /* for pfs_client_open(); it is mounted on this machine */
     const char *uuid;        /* of the volume */
     /* The caller is confined to this branch and its descendants; NULL: the whole volume. */
     const char *subtree;
     const json_t *within; /* its scope (fs/api/scope.h); or NULL */
-    /* The scope has "protected", so its roots and reserved branches may be changed. */
+    /* The scope has "protected", so its roots, reserved branches and the databases of other tokens
+     * may be changed. */
     bool protected_too;
     bool superuser; /* the caller may request a superuser role, and get a superuser's URL */
     /* The only roles for which the caller gets URLs, separated by commas; or NULL. */
@@ -108,11 +110,12 @@ struct pfs_db_operation {
 /* The operations db.* (op_db.c), terminated by an entry without a name. */
 extern const struct pfs_db_operation pfs_db_operations[];
 
-/* Send a request of fs/api that deletes or replaces the branch in its field "name". This is refused
- * for a database's branch, since the database would lose its URL and its mask.
- * Errors: PFS_EBUSY the branch belongs to a database; those of the request. */
-int pfs_databases_take_branch(struct pfs_databases *d, const struct pfs_db_caller *caller,
-                              const json_t *request, json_t **reply) PFS_MUST_USE;
+/* Send a request of fs/api that changes the branch in its field "name". A database's branch may be
+ * changed only by a caller who may change the database. It can't be deleted or replaced, since the
+ * database would lose its URL and its mask.
+ * Errors: PFS_EACCES; PFS_EBUSY the branch belongs to a database; those of the request. */
+int pfs_databases_change_branch(struct pfs_databases *d, const struct pfs_db_caller *caller,
+                                const json_t *request, json_t **reply) PFS_MUST_USE;
 
 /* Return a branch's *floor*, the first LSN at which its data is masked: 0 if it has no mask of its
  * own, UINT64_MAX if masking isn't complete. branch: the branch's name, to find a record that
@@ -128,6 +131,11 @@ uint64_t pfs_databases_stored_floor(const char *state_dir, const char *uuid, uin
  * Ownership: the caller releases *out, which is empty if there is none. */
 void pfs_databases_stored_record(const char *state_dir, const char *uuid, uint32_t branch_id,
                                  const char *branch, struct pfs_db_record *out);
+
+/* Append to the array `names` the databases whose records on disk say that one of these tokens has
+ * a URL. token_ids: an object with the ids as keys. Errors: a record can't be read. */
+int pfs_databases_stored_urls(const char *state_dir, const json_t *token_ids,
+                              json_t *names) PFS_MUST_USE;
 
 /* Whether a database of this volume has a server, or is being worked on. */
 bool pfs_databases_need_volume(struct pfs_databases *d, const char *volume_name);

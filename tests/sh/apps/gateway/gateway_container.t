@@ -28,7 +28,7 @@ up
 PGPASSWORD=$POSTGRES_PASSWORD ok 'Postgres serves the branch main' \
     ask postgresql://app@127.0.0.1:5432/app 'create table items as select 1'
 podman exec pagefs cat /var/lib/pagefs/gateway/tls/ca.pem >"$PAGEFS_CA"
-PAGEFS_TOKEN=$(podman exec pagefs pagefs token create me)
+PAGEFS_TOKEN=$(podman exec pagefs pagefs token create me --volume app)
 export PAGEFS_TOKEN
 ok 'the gateway has its client' \
     curl -fsS --noproxy '*' --cacert "$PAGEFS_CA" -O "$PAGEFS_URL/pagefs-db.sh"

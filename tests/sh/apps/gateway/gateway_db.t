@@ -160,7 +160,7 @@ limited=$(pagefs token create limited)
 PAGEFS_TOKEN=$limited fails 1 "right 'superuser'" 'a superuser takes a right' \
     pagefs db create fourth --superuser
 PAGEFS_TOKEN=$limited fails 1 "right 'superuser'" '... and so does its URL' pagefs db url third
-PAGEFS_TOKEN=$limited fails 1 "right 'superuser'" '... or a new one' pagefs db rotate third
+PAGEFS_TOKEN=$limited fails 1 "belongs to token" '... or a new one' pagefs db rotate third
 PAGEFS_TOKEN=$limited fails 1 "right 'mask'" 'so does a mask' \
     pagefs db create fourth --mask - <<<'select'
 

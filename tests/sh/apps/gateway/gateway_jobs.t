@@ -68,7 +68,7 @@ json '.branches[] | select(.name == "masked") | "\(.parent) \(.quota_bytes)"' "m
     'the branch keeps its place and its quota' pagefs -V "$v" branch list -j
 
 quietly pagefs token revoke ci
-PAGEFS_TOKEN=$new says '^Deleted' 'the new token reaches what the old one has made' \
+PAGEFS_TOKEN=$(new_token ci) says '^Deleted' 'a successor reaches what the old token has made' \
     pagefs db delete pr/1
 
 # A database that moves below the mask doesn't bring its unmasked children along.

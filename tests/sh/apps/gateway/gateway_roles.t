@@ -106,7 +106,7 @@ not_ok '... and the server trusts nobody afterwards' grep -q trust "$T/run/$user
 fails 1 'has no role' 'no database with a wrong role' pagefs db create typo --role ap
 is "$(names)" pr '... is left'
 
-token=$(pagefs token create tests --role web --rights list,connect,create,reset,admin)
+token=$(pagefs token create tests --role web --rights list,connect,create,reset,protected,admin)
 limited() { PAGEFS_TOKEN=$token pagefs "$@"; }
 outputs "a token's role is its default" "$web" limited db create pr
 fails 1 'only for these roles: web' '... and it gets no other' limited db url pr --role app

@@ -64,6 +64,6 @@ durable 'a certificate authority' 'certs(/.*)?'
 anew pagefs cluster init a b c --store s3://bucket/prefix --dir "$T/plan"
 durable "a cluster's plan" 'plan(/[^/]*)?'
 mkdir "$T/state"
-anew pagefs token create first --state-dir "$T/state"
+anew pagefs token create first -V shop --state-dir "$T/state"
 durable "a token for a gateway that hasn't run yet" 'state/tokens(/.*)?'
 done_testing
