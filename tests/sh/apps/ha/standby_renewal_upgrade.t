@@ -27,7 +27,7 @@ ok 'the upgrade waits for the renewal' wait_for 20 holds a "count(*) = 1 from pg
     where application_name = 'pagefs maintenance' and query_start > backend_start + '1s'"
 signal_part CONT b agent
 wait "$upgrade"
-ok '... finds the host that lacks the new version' grep -E 'hosts: .*\(b\)' "$T/report" ||
+ok '... finds the host that lacks the new version' grep -E 'hosts\): .*\(b\)' "$T/report" ||
     diag "$(cat "$T/report")"
 is "$(grep -c standbys: "$T/report")" 0 '... and no standby that it would leave behind'
 done_testing
