@@ -14,7 +14,8 @@ struct pfs_stale_indexes {
     /* The caller may set these before each conversion. */
     json_t *late_pages; /* as in late_pages.h, and owned by this struct; NULL: all pages are late */
     /* Are called for an index that is stale and can't be rebuilt, and for a table that is
-     * partitioned by a collation or function that has changed. If they are NULL, there is only a warning. */
+     * partitioned by a collation or function that has changed. If they are NULL, there is only a
+     * warning. */
     void (*on_wrong_index)(void *ctx, const char *name);
     void (*on_wrong_partitions)(void *ctx, const char *name);
     void *ctx;

@@ -31,7 +31,8 @@ quietly follow && catches_up
 outputs 'its head is current again' 11 at main 'select count(*) from item'
 
 quietly pagefs backup restore --original "file://$T/backup" "$T/restored" &&
-    mount_vol "$T/restored" "$T/r" && quietly pagefs branch create -V "$T/r" live || bail 'no restore'
+    mount_vol "$T/restored" "$T/r" && quietly pagefs branch create -V "$T/r" live ||
+    bail 'no restore'
 new=$(free_port)
 quietly pagefs pg start -V "$T/r" live --original -p "$new"
 outputs "a branch of a follower's backup can become the original" 11 \
