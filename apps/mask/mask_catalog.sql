@@ -70,16 +70,21 @@ begin
     union all select tableoid, oid, 0, true, pg_get_triggerdef(oid) from pg_trigger
       where not tgisinternal;
   insert into mask_definitions (catalog, id, part, content)
-    -- ADD COLUMN has left this value for the rows that existed then.
-    select 'pg_class'::regclass::oid, attrelid, attnum, attmissingval::text from pg_attribute
-      where atthasmissing
-    union all select tableoid, oid, 0, typdefault from pg_type where typdefault is not null
+    select tableoid, oid, 0, typdefault from pg_type where typdefault is not null
+    union all select tableoid, oid, 0, pg_get_statisticsobjdef(oid) from pg_statistic_ext
     union all select 'pg_type'::regclass, enumtypid, 0, enumlabel::text from pg_enum
     union all select classoid, objoid, objsubid, label from pg_seclabel
     union all select 'pg_authid'::regclass, oid, 0, rolname::text from pg_roles where oid >= 16384
     union all select case setrole when 0 then 'pg_database' else 'pg_authid' end::regclass,
       coalesce(nullif(setrole, 0), setdatabase), 0, item
-      from pg_db_role_setting, unnest(setconfig) item where split_part(item, '=', 1) !~ '\.';
+      from pg_db_role_setting, unnest(setconfig) item where split_part(item, '=', 1) !~ '\.'
+      -- The gateway's roles have random names, and only copies of other roles' settings.
+      and setrole::regrole::text !~ '^pagefs_[0-9a-f]+$';
+  if current_setting('server_version_num')::int >= 150000 then
+    insert into mask_definitions
+      select 'pg_publication'::regclass, prpubid, 0, false, pg_get_expr(prqual, prrelid)
+      from pg_publication_rel where prqual is not null;
+  end if;
   for one in
     select tableoid, oid from pg_class
       where oid >= 16384 and relkind in ('v', 'm') and relpersistence <> 't'

@@ -18,6 +18,15 @@ union all select format('create database postgres owner %I', $1::text) || source
 -- A logical follower's notes about the source's tables (pg/logical/ledger.sql).
 union all select 'delete from pg_description where objsubid < 0'
 
+-- ADD COLUMN leaves its default in the catalog, for the rows that existed then. A value that no row
+-- has any more was masked. format() runs none of the users' casts or operators.
+union all select format($$update pg_attribute set atthasmissing = false, attmissingval = null
+    where (attrelid, attnum) = (%s, %s)
+    and not exists (select from only %s where format('%%s', %I) collate "C" = %L)$$,
+    attrelid, attnum, attrelid::regclass, attname, (attmissingval::text::text[])[1])
+  from pg_attribute join pg_class c on c.oid = attrelid
+  where atthasmissing and relkind = 'r' and relpersistence <> 't'
+
 -- ANALYZE would keep the statistics of a table that the mask has emptied. Before Postgres 15,
 -- extended statistics must keep their row.
 union all select 'delete from pg_statistic'

@@ -17,6 +17,12 @@ create unique index on patients ((id % 2)) where is_main;
 insert into patients select n, 'planted' || n || '@mail.example', 'worse', nullif(n > 1, false),
     'sikh', n <= 2 from generate_series(1, 200) n;
 
+alter table patients add api_token text not null default 'planted-14', add level int default 7;
+alter table patients alter api_token drop default;
+update patients set api_token = md5(id::text);
+create table untouched as select 1 as id;
+alter table untouched add level int default 7, add levels int[] default '{7,8}';
+
 create role web;
 alter database shop set app.of_database = 'planted-3';
 alter role web set app.of_role = 'planted-4';
@@ -83,14 +89,18 @@ planted() {
         table pg_db_role_setting; table pg_description; table pg_shdescription;
         select encode(lo_get(oid), 'escape') from pg_largeobject_metadata; table pg_foreign_server;
         table pg_foreign_table; table pg_user_mappings; table pg_foreign_data_wrapper;
-        table secrets; table units; table pg_stats" |
+        table secrets; table units; table pg_stats;
+        select attmissingval from pg_attribute" |
         tr -cs 'a-z0-9-' '\n' | sed -n 's/^planted-\([0-9]*\).*/\1/p' | sort -nu | xargs
 }
-outputs 'a copy without a mask shows most of them' '1 3 4 5 6 7 8 9 11 12 13' \
+outputs 'a copy without a mask shows most of them' '1 3 4 5 6 7 8 9 11 12 13 14' \
     planted "$(pagefs db create plain)"
 outputs 'one below the mask shows nothing' '' planted "$url"
 outputs "... but has what is kept, switches, and an extension's own rows" 'eu-west|on|metre' \
     at "$url" "select current_setting('app.region'), current_setting('app.switch'), name from units"
+
+outputs '... and the defaults that old rows still have' '7|{7,8}' \
+    at "$url" 'select level, levels from untouched'
 
 mask() { pagefs db mask masked - <<<"$1"; }
 current() { pagefs db url masked; }
@@ -114,6 +124,12 @@ like "$err" 'accept view public.signed  # has values of setting app.in_file' '..
 unlike "$err" planted '... are named without a value'
 ok 'the lines of the message accept them' mask "$keeping"$'\n'"$(grep ^accept <<<"$err")"
 production 'drop function greet; drop view signed'
+if (($(production 'show server_version_num') >= 150000)); then
+    production "create publication others for table patients
+        where (email <> 'planted7@mail.example') with (publish = insert)" 2>/dev/null
+    fails 1 'accept .*publication others' "an original in a publication's filter" mask "$keeping"
+    production 'drop publication others'
+fi
 
 # ---- a script ------------------------------------------------------------------------------------
 
