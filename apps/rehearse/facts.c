@@ -34,6 +34,7 @@ static const char *const bookkeeping_tables[] = {
     "atlas_schema_revisions",
     "databasechangelog",
     "databasechangeloglock",
+    "django_content_type",
     "django_migrations",
     "doctrine_migration_versions",
     "flyway_schema_history",

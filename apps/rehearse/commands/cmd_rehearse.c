@@ -68,6 +68,16 @@ static int start_copy(struct call *c, const char *volume, const char *point)
     return err ? err : open_database(c);
 }
 
+/* Whether the server has a network namespace of its own. In doubt, it hasn't. */
+static bool is_isolated(struct pfs_pg_session *sql)
+{
+    char value[8];
+
+    return pfs_pg_sql(sql, "select current_setting($1, true)", PFS_PG_ISOLATED, value,
+                      sizeof(value)) == 0 &&
+           strcmp(value, "on") == 0;
+}
+
 /* A branch of the copy has exactly its state, and nothing left to recover. */
 static int start_baseline(struct call *c)
 {
@@ -128,7 +138,7 @@ static int rehearse(struct call *c, char **argv)
                                       .traits = c->traits};
 
     copy.traits.superuser = superuser.s;
-    copy.traits.is_isolated = c->side.cluster.sandbox.network > 0;
+    copy.traits.is_isolated = is_isolated(c->side.sql);
     if (start_baseline(c))
         cmd_rehearsal_lacks_baseline(&copy);
     else

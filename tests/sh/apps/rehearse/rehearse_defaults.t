@@ -11,6 +11,8 @@ mkvol "$T/shop" && mount_vol "$T/shop" "$m" || bail 'no mount'
 make_shop autovacuum=off <<'SQL'
 create table orders (id int primary key, total numeric, mail text);
 insert into orders select n, n, 'secret' from generate_series(1, 100) n;
+create extension postgres_fdw; -- root's copy is cut off from the network, so this is no obstacle
+create server crm foreign data wrapper postgres_fdw;
 SQL
 mkdir "$T/project" && cd "$T/project" || exit
 rehearse() { # SQL [OPTION…]
