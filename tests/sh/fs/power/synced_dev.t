@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# pagefs dev makes the secrets durable that its URLs are made from.
+# pagefs dev makes the secrets durable that its URLs are made from, and the databases that it keeps.
 . "$(dirname "$0")/../../lib.sh"
 need_postgres
 . "$(dirname "$0")/trace.sh"
@@ -20,4 +20,10 @@ durable 'its choices' '.*/dev.json'
 forget_trace
 quietly "${traced_alone[@]}" pagefs dev up || bail 'no address'
 durable 'its address' '.*/project.json'
+forget_trace
+# shellcheck disable=SC2016 # the run's variables
+quietly "${traced_alone[@]}" pagefs dev run -- sh -c '
+    psql -Xqc "create database kept" && pagefs branch protect "$PAGEFS_DB"' || bail 'no run'
+durable "a protected run's databases, once they are in the volume" '.*/pagefs.scratch' \
+    --journal '.*/mount/.*' --before 'remove .*/pagefs.scratch'
 done_testing
