@@ -82,6 +82,17 @@ static bool capabilities_of(pid_t pid, uint64_t *caps_out)
     return found;
 }
 
+/* An NFS server's threads act for its clients, but /proc shows their own credentials. */
+static bool acts_as_itself(const struct fuse_ctx *ctx)
+{
+    char *uids = status_of(ctx->pid, "Uid:"); /* real, effective, saved, for files */
+    const char *last = uids ? strrchr(uids, '\t') : NULL;
+    const bool is_same = last && strtoul(last, NULL, 10) == ctx->uid;
+
+    free(uids);
+    return is_same;
+}
+
 static bool shares_namespace(pid_t pid, const char *kind)
 {
     struct stat theirs, ours;
@@ -132,7 +143,7 @@ bool pfs_caller_is_capable(fuse_req_t req, unsigned capability)
     const struct fuse_ctx *ctx = fuse_req_ctx(req);
     uint64_t caps;
 
-    if (ctx->pid == 0 || !capabilities_of(ctx->pid, &caps))
+    if (ctx->pid == 0 || !acts_as_itself(ctx) || !capabilities_of(ctx->pid, &caps))
         return ctx->uid == 0;
     return caps >> capability & 1 && shares_namespace(ctx->pid, "user");
 }

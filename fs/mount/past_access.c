@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "fs/api/delegation.h"
 #include "fs/mount/caller.h"
+#include "fs/node/mountpoint.h"
 
 #define FMODE_EXEC 0x20 /* the kernel's own flag: the file is opened to be executed */
 
@@ -22,17 +23,21 @@ static bool has_grant(fuse_req_t req)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(req);
     gid_t *groups = malloc((NGROUPS_MAX + 1) * sizeof(gid_t));
-    unsigned rights;
+    bool may_read = false;
     int n;
 
     if (!groups)
         return false;
     groups[0] = ctx->gid;
     n = fuse_req_getgroups(req, NGROUPS_MAX, groups + 1);
-    rights = pfs_delegation_rights(pfs_mount_of(req)->node, ctx->uid, groups,
-                                   n > 0 ? (unsigned)n + 1 : 1);
+    n = n > 0 ? n + 1 : 1;
+    for (int i = 1; i < n; i++)
+        may_read |= groups[i] == PFS_PAST_READER_GID;
+    if (!may_read)
+        may_read = pfs_delegation_rights(pfs_mount_of(req)->node, ctx->uid, groups, (unsigned)n) &
+                   PFS_GRANT_CREATE;
     free(groups);
-    return rights & PFS_GRANT_CREATE;
+    return may_read;
 }
 
 int pfs_past_check_read(fuse_req_t req, const struct pfs_fuse_node *node)

@@ -6,7 +6,8 @@
  *
  *   - its owner at that time, who can thus get old files back;
  *   - root, the volume's owner, and programs with CAP_DAC_READ_SEARCH;
- *   - users with the grant `create`, who could read the state in a new branch anyway.
+ *   - users with the grant `create`, who could read the state in a new branch anyway;
+ *   - processes in the group PFS_PAST_READER_GID, which only root can give them.
  *
  * The modes that stat(2) shows stay as they were, so that `cp -a` restores them. Lookups aren't
  * checked, since the kernel shares their results among all users, and a user's own files may lie

@@ -15,6 +15,11 @@
  * whole volume. */
 #define PFS_LOCAL_NAME "local"
 
+/* A supplementary group that opens past states (fs/mount/past_access.h). Root's commands give it to
+ * a program that they run as a cluster's owner. Systems leave this id unused, since it is -1 in 16
+ * bits. */
+#define PFS_PAST_READER_GID 65535
+
 struct pfs_mount_entry {
     const char *device; /* "0:52", of the filesystem */
     const char *dir;

@@ -33,6 +33,8 @@ struct pfs_pg_cluster {
     struct pfs_pg_sandbox sandbox; /* a copy's mount namespace (sandbox.h) */
     /* Its server runs in a container, where a link may lead to a path that doesn't exist here. */
     bool has_unknown_paths;
+    /* It is in a past state, whose files of other users its owner must be able to read. */
+    bool is_in_past;
 };
 
 /* Find the data directory in the branch with this root: the root itself, or a directory up to two

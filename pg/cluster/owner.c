@@ -20,6 +20,7 @@
 #include "base/clock.h"
 #include "base/path.h"
 #include "base/replace_file.h"
+#include "fs/node/mountpoint.h"
 #include "fs/postgres/markers.h"
 
 #define GROUPS_MAX 1024
@@ -63,6 +64,8 @@ static void groups_of(const struct pfs_pg_cluster *c, struct groups *g)
     g->all[0] = c->gid;
     if (asks && getgrouplist(c->user, c->gid, g->all, &g->n) < 0)
         g->n = g->n > GROUPS_MAX ? GROUPS_MAX : 1;
+    if (c->is_in_past && g->n < GROUPS_MAX)
+        g->all[g->n++] = PFS_PAST_READER_GID;
 }
 
 /* --- in a child process ----------------------------------------------------------------------- */
@@ -213,11 +216,14 @@ static const struct groups *recent_groups_of(const struct pfs_pg_cluster *c)
     static _Thread_local char user[sizeof(c->user)];
     static _Thread_local gid_t gid;
     static _Thread_local uint64_t until_ms;
+    static _Thread_local bool is_in_past;
 
-    if (pfs_mono_ms() >= until_ms || gid != c->gid || strcmp(user, c->user) != 0) {
+    if (pfs_mono_ms() >= until_ms || is_in_past != c->is_in_past || gid != c->gid ||
+        strcmp(user, c->user) != 0) {
         groups_of(c, &known);
         memcpy(user, c->user, sizeof(user));
         gid = c->gid;
+        is_in_past = c->is_in_past;
         until_ms = pfs_mono_ms() + 1000;
     }
     return &known;

@@ -92,6 +92,7 @@ static int check_state(const char *state, const char *pgdata, const struct pfs_p
                         "that state has Postgres %s, from before the upgrade: go back with "
                         "`pagefs pg upgrade --rollback` first",
                         c.version);
+    c.is_in_past = true; /* its configuration may include files of root's */
     if (!err)
         err = move_settings(server, c.data, &settings);
     if (!err)

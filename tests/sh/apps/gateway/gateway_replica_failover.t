@@ -10,6 +10,8 @@
 
 export -n PGPASSWORD # it would replace the standbys' own
 untouched=yes
+echo 'only the hosts know this' >"$T/secret" && echo "secret = $T/secret" >"$T/client.conf"
+export PAGEFS_CLIENT_CONF=$T/client.conf
 hosts_up a b || bail 'no cluster'
 on_host() { as_postgres "$PGBIN/psql" -h "$T/$1.run" -XAtqc "$2"; }
 is_streaming() { [[ $(pagefs ha status "$T/b") = 'b: standby, streaming'* ]]; }

@@ -171,7 +171,8 @@ is "$(sql "$first" 'select left(pg_walfile_name(pg_current_wal_lsn()), 8)')" 000
     'a restore to the old primary begins an unused timeline'
 quietly pg replica main -p "$second"
 set_second primary_conninfo ''
-quietly pagefs branch restore -V "$m" main --to main --restart
+ok "a restore checks a configuration that includes a file of root's" \
+    pagefs branch restore -V "$m" main --to main --restart
 before=$(primary) && adopt "$before"
 refused 'another timeline' 'a replica from before a restore'
 is "$(primary)" "$before" '... which has not stopped the primary'
@@ -193,7 +194,11 @@ outputs 'psql finds the superuser' shop \
 says 'as a replica.*connect: .* -U shop postgres' 'a replica elsewhere' \
     pg replica main -n next -p "$second"
 sql "$first" 'insert into t values (1)' && wait_for 60 rows "$second" 1
-adopt "$(sql "$first" "select pid from pg_stat_replication where state <> 'startup'")"
+# The row may have come from the volume, before the replica has connected.
+find_sender() {
+    sql "$first" "select pid from pg_stat_replication where state <> 'startup'" | grep .
+}
+wait_for 60 find_sender && adopt "$(find_sender)" || bail 'no WAL sender'
 sender=${started[-1]}
 kill -STOP "$sender"
 sql "$first" 'select pg_switch_wal(); insert into t select generate_series(2, 9999)' >"$T/.out"
