@@ -45,7 +45,7 @@ int pfs_pg_servers_each(const char *root, const char *pgdata, pfs_pg_server_cb *
 /* A server that has lost its mount can't save anything, nor remove its lock file. */
 static int stop_lost(const char *data, pid_t pid)
 {
-    struct pfs_pg_cluster c;
+    struct pfs_pg_cluster c = {0};
     struct stat st;
     int err;
 

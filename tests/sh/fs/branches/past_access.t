@@ -14,7 +14,7 @@ echo key >"$main/server.key" && setfattr -n user.note -v secret "$main/server.ke
     as_nobody sh -c "echo mine >'$main/home/notes' && chmod 640 '$main/home/notes'" &&
     mkdir "$T/m/snapshots/monday" || bail 'no files'
 moment=$(pagefs snapshot list --json | jq -r '.snapshots[0].lsn | sub("/"; "-")')
-chmod 600 "$main/server.key" && chmod 700 "$main/dumps" && rm -r "$main/leaked" "$main/home"
+chmod 600 "$main/server.key" && chmod 700 "$main/dumps" && rm -r "${main:?}"/{leaked,home}
 denied() { fails 1 'Permission denied' "$@"; }
 
 for past in "$T/m/snapshots/main@$moment" "$T/m/snapshots/monday"; do

@@ -7,6 +7,7 @@
 need jq python3 curl
 load=${PAGEFS_TEST_TOOLS:?is set by the Makefile}/skload
 volume=11111111-2222-3333-4444-555555555555
+start_under=()
 cd "$T" || exit
 
 # ---- helpers -------------------------------------------------------------------------------------
@@ -17,7 +18,7 @@ start() {
     shift
     touch "$name.log"
     before=$(wc -l <"$name.log")
-    pagefs-safekeeper "$@" </dev/null 2>>"$name.log" &
+    "${start_under[@]}" pagefs-safekeeper "$@" </dev/null 2>>"$name.log" &
     pid=$!
     adopt "$pid"
     wait_for 60 listens "$name" "$before" || { diag "$(tail -n5 "$name.log")" && return 1; }
@@ -161,12 +162,9 @@ like "$code $err" '^1 .*refuses: without certificates it serves only root and' \
     '... another user is not'
 stop
 # Its mount namespace has no /proc/net, where the kernel says whose a connection is.
-pagefs-safekeeper() {
-    exec unshare -m sh -c 'mount -t proc -o subset=pid proc /proc && exec "$@"' - \
-        pagefs-safekeeper "$@"
-}
+start_under=(unshare -m sh -c 'mount -t proc -o subset=pid proc /proc && exec "$@"' -)
 start prec --data-dir prec --listen 127.0.0.1:0
-unset -f pagefs-safekeeper
+start_under=()
 fails 1 'refuses' "... nor anybody, if the user can't be told" report as_him
 ok '... as the log says' grep -q 'its user is unknown' prec.log
 stop
