@@ -3,6 +3,7 @@
 # sanitizers: address
 # The databases that a command of `dev run` creates stay out of the volume, and yet each copy of the
 # run is complete, or says that it isn't.
+unset TMPDIR # which may name /dev/shm, and the test covers that with its own
 . "$(dirname "$0")/../../dev_lib.sh"
 developer
 mount -t tmpfs -o size=3G tmpfs /dev/shm || bail 'no memory'
