@@ -148,23 +148,37 @@ bool pfs_caller_is_capable(fuse_req_t req, unsigned capability)
     return caps >> capability & 1 && shares_namespace(ctx->pid, "user");
 }
 
-bool pfs_caller_is_in(uint32_t gid)
+/* Not fuse_req_getgroups(), which reads past the end of its buffer. */
+gid_t *pfs_caller_groups(pid_t pid, unsigned *n_out)
 {
-    const struct pfs_wire_request *request = pfs_wire_request();
-    char *groups, *at, *end;
-    bool found;
+    char *text = status_of(pid, "Groups:"), *end;
+    gid_t *groups = text ? calloc(strlen(text) / 2 + 1, sizeof(gid_t)) : NULL;
 
-    if (request->uid == 0 || request->gid == gid || request->pid == 0)
-        return true;
-    groups = status_of((pid_t)request->pid, "Groups:");
-    found = groups == NULL;
-    for (at = groups; at && !found; at = end) {
+    *n_out = 0;
+    for (char *at = text; groups; at = end) {
         const unsigned long one = strtoul(at, &end, 10);
 
         if (end == at)
             break;
-        found = one == gid;
+        groups[(*n_out)++] = (gid_t)one;
     }
+    free(text);
+    return groups;
+}
+
+bool pfs_caller_is_in(uint32_t gid)
+{
+    const struct pfs_wire_request *request = pfs_wire_request();
+    gid_t *groups;
+    unsigned n;
+    bool found;
+
+    if (request->uid == 0 || request->gid == gid || request->pid == 0)
+        return true;
+    groups = pfs_caller_groups((pid_t)request->pid, &n);
+    found = groups == NULL;
+    for (unsigned i = 0; i < n; i++)
+        found |= groups[i] == gid;
     free(groups);
     return found;
 }

@@ -28,6 +28,9 @@ bool pfs_caller_shares_namespaces(void);
  * process? If that can't be determined, only root does. */
 bool pfs_caller_is_capable(fuse_req_t req, unsigned capability);
 
+/* The supplementary groups of a sender, in an array that has room for one more and must be freed.
+ * NULL, with a count of 0, if they can't be determined. */
+gid_t *pfs_caller_groups(pid_t pid, unsigned *n_out);
 /* Is the sender of this thread's current request in this group? Always true for root, and if the
  * groups can't be determined. */
 bool pfs_caller_is_in(uint32_t gid);

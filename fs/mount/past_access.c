@@ -1,6 +1,5 @@
 #include "fs/mount/past_access.h"
 
-#include <limits.h>
 #include <linux/capability.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -22,19 +21,17 @@ static bool is_restricted(fuse_req_t req, const struct pfs_fuse_node *node)
 static bool has_grant(fuse_req_t req)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(req);
-    gid_t *groups = malloc((NGROUPS_MAX + 1) * sizeof(gid_t));
+    unsigned n;
+    gid_t *groups = pfs_caller_groups(ctx->pid, &n);
     bool may_read = false;
-    int n;
 
-    if (!groups)
-        return false;
-    groups[0] = ctx->gid;
-    n = fuse_req_getgroups(req, NGROUPS_MAX, groups + 1);
-    n = n > 0 ? n + 1 : 1;
-    for (int i = 1; i < n; i++)
+    for (unsigned i = 0; i < n; i++)
         may_read |= groups[i] == PFS_PAST_READER_GID;
+    if (groups)
+        groups[n] = ctx->gid;
     if (!may_read)
-        may_read = pfs_delegation_rights(pfs_mount_of(req)->node, ctx->uid, groups, (unsigned)n) &
+        may_read = pfs_delegation_rights(pfs_mount_of(req)->node, ctx->uid,
+                                         groups ? groups : &ctx->gid, n + 1) &
                    PFS_GRANT_CREATE;
     free(groups);
     return may_read;

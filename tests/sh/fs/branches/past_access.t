@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: integration
+# sanitizers: address
 # Tightening a permission also protects the past: snapshots/ shows users only their own files.
 . "$(dirname "$0")/../../lib.sh"
 need_mounts
@@ -45,6 +46,8 @@ denied "a grant to list doesn't open the past" as_nobody cat "$past/server.key"
 quietly pagefs allow @daemon
 outputs 'a grant to create branches does, also for a group' key \
     "${stranger[@]}" --groups daemon cat "$past/server.key"
+outputs '... among thousands' key \
+    "${stranger[@]}" --groups "daemon,$(seq -s, 70000 73000)" cat "$past/server.key"
 quietly pagefs unallow @daemon
 denied '... until it is revoked' "${stranger[@]}" --groups daemon cat "$past/server.key"
 done_testing
