@@ -320,11 +320,13 @@ static void note_clone(struct backup_world *w, int err, const struct pfs_clone_s
 
 static int clone_to(struct backup_world *w, struct pfs_objstore *to, struct pfs_clone_stats *stats)
 {
+    /* Without a rule, generations would outlast the simulation. */
+    const struct pfs_clone_how how = {.keep = {.is_given = true, .keep_ns = w->retention_ns}};
     struct backed_state *last = w->n_sent ? &w->sent[w->n_sent - 1] : NULL;
 
     if (last && !last->replaced_ns)
         last->replaced_ns = simclock_now();
-    return pfs_clone_out(w->source.volume, to, &(struct pfs_clone_how){0}, stats);
+    return pfs_clone_out(w->source.volume, to, &how, stats);
 }
 
 static void back_up_surely(struct backup_world *w)

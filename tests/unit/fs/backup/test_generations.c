@@ -127,11 +127,16 @@ static struct pfs_object_check_result verify(void)
 
 static void test_generations__stay_if_held_or_in_doubt(void **state)
 {
+    const struct pfs_keep_rule stored = {.report = json_object()};
+
     make_states(*state, 3);
     must(pfs_generation_hold(store, 1, true));
     put(PFS_BUNDLE_DIR "rule", "damaged");
-    must(pfs_volume_set_retention(((struct hist *)*state)->volume, 0, 0));
-    write_and_clone(*state, NULL);
+    write_and_clone(*state, &stored);
+    assert_string_equal(
+        json_string_value(json_array_get(json_object_get(stored.report, "notices"), 0)),
+        "nothing expires until --keep is given again, since the stored rule is damaged");
+    json_decref(stored.report);
     expect_left("1 2 3");
     expire_all();
     expect_left("1");
