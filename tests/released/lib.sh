@@ -36,8 +36,7 @@ commands() {
     options() {
         grep -oE -- '(^|[ ,[])(--[a-z0-9][a-z0-9-]+|-[a-zA-Z]\b)' | tr -d ' ,[' | sort -u
     }
-    { pagefs help --all 2>/dev/null || pagefs --help; } | # the latter up to 0.7
-        sed -nE 's/^  ([a-z][a-z -]*[a-z])  .*/\1/p' | while read -r command; do
+    pagefs help --all | sed -nE 's/^  ([a-z][a-z -]*[a-z])  .*/\1/p' | while read -r command; do
         echo "command pagefs $command"
         # shellcheck disable=SC2086 # two words
         pagefs $command --help 2>&1 </dev/null | options | sed "s/^/command pagefs $command /"

@@ -12,12 +12,15 @@
 #   content.txt      all that is in the first two
 #   quorum.txt       all that is in the third
 #   served.txt       all that is in the fourth
-#   interface.txt    its commands, their options, the fields of their JSON
 #
-# Add mount_options.txt: the mount options of its manual that no earlier list has, one a line.
+# Run it once for each release. released.t opens these with every later version. The directory 1 is
+# of the first release, which had no pageserver.
 #
-# released.t holds every later version to it. To be run once for each released version. The
-# directory 1 is of the first one, which had no pageserver.
+# Only the last release's names are kept, beside this file:
+#
+#   interface.txt      its commands, their options, the fields of their JSON; this script renews it
+#   mount_options.txt  the mount options of its manual, one a line; add the new ones yourself
+#   removed.txt        what has been removed on purpose since; empty it
 set -eu
 . "$(dirname "$0")/lib.sh"
 
@@ -120,7 +123,7 @@ all_content "$W/m" >"$out/content.txt"
 umount "$W/m"
 wait_for_volume "$W/directory"
 cp "$W/quorum.txt" "$W/served.txt" "$out"
-{ commands && json_fields "$W/directory"; } >"$out/interface.txt"
+{ commands && json_fields "$W/directory"; } >"$out/../interface.txt"
 tar -C "$W" --sparse --sort=name -c directory objects quorum served sk1 sk2 sk3 |
     zstd -q -19 --long -f -o "$out/stored.tar.zst"
 ls -l "$out"

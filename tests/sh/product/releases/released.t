@@ -1,8 +1,8 @@
 #!/bin/bash
 # tier: quick
 # sanitizers: address
-# What released versions stored opens whole, and what they offered is still there: see
-# tests/released/make.sh.
+# What each release has stored opens whole. What the last one offered is still there, unless
+# tests/released/removed.txt lists it. See tests/released/make.sh.
 . "$(dirname "$0")/../../lib.sh"
 need_mounts
 need jq zstd getfattr ip unshare
@@ -25,29 +25,33 @@ same() {
     ok "$name" diff "$wanted" <("$@")
 }
 
-# unknown_options FILE: those of its mount options that don't exist, whatever else is wrong.
-unknown_options() {
+# Prints the lines of interface.txt that today's programs lack, and "mount OPTION" likewise.
+missing_names() {
     local option said
+    mkdir "$T/last" && tar --zstd -xf "$released/26b27e9/stored.tar.zst" -C "$T/last" directory
+    grep -vxFf <(commands && json_fields "$T/last/directory") "$released/interface.txt"
     while read -r option; do
         said=$(mount.pagefs "$T/none" "$T/nowhere" -o "$option" 2>&1)
-        [[ -n $said && $said != *'unknown option'* ]] || echo "$option"
-    done <"$1"
+        [[ -n $said && $said != *'unknown option'* ]] || echo "mount $option"
+    done <"$released/mount_options.txt"
 }
+
+missing_names >"$T/missing"
+grep '^[^#]' "$released/removed.txt" >"$T/removed"
+sed -E 's/ -[^ ]+$//' "$T/missing" | paste "$T/missing" - >"$T/with_command"
+outputs "the last release's commands, options and JSON fields are there" '' awk -F '\t' \
+    'FILENAME == ARGV[1] { removed[$0]; next } !($1 in removed || $2 in removed) { print $1 }' \
+    "$T/removed" "$T/with_command"
+not_ok '... and those in removed.txt are not' grep -vxFf "$T/missing" "$T/removed"
 
 is "$(printf '%s\n' "$released"/*/ | wc -l)" "$(grep -c '^## [0-9]' "$top/CHANGELOG.md")" \
     'each release of the changelog is here'
 
-commands >"$T/commands"
 for kept in "$released"/*/; do
     kept=${kept%/}
     n=version-${kept##*/} W=$T/${kept##*/}
     mkdir -p "$W/m"
     tar --zstd -xf "$kept/stored.tar.zst" -C "$W" || bail "$n can be unpacked"
-
-    # Before it is mounted, since that changes it.
-    json_fields "$W/directory" | cat - "$T/commands" >"$W/interface"
-    not_ok "$n: commands and JSON" grep -vxFf "$W/interface" "$kept/interface.txt"
-    outputs "$n: mount options" '' unknown_options "$kept/mount_options.txt"
 
     ok "$n: the volume is whole" pagefs check "$W/directory"
     ok "$n: a volume in a directory is mounted" mount_vol "$W/directory" "$W/m"
