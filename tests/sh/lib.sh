@@ -35,7 +35,7 @@ own_mounts=(unshare -m --propagation private bash -c '
 
 # Tests stop and kill the daemons of their mounts, and some commands look at all mounts. So each
 # test begins anew in a mount namespace of its own.
-if [[ $0 = @(*.t|*/bench/measure.sh) && -z ${PAGEFS_NAMESPACE-} ]] &&
+if [[ $0 = @(*.t|*/bench/measure.sh|*/released/make/*.sh) && -z ${PAGEFS_NAMESPACE-} ]] &&
     unshare -m true 2>/dev/null; then
     PAGEFS_NAMESPACE=yes exec "${own_mounts[@]}" bash "$0" "$@"
 fi
@@ -387,3 +387,5 @@ trap clean_up EXIT
 trap 'exit 129' HUP
 trap 'exit 130' INT
 trap 'exit 143' TERM
+
+! declare -F fix_surroundings >/dev/null || fix_surroundings # of stored.sh
