@@ -157,7 +157,9 @@ static int read_page(struct pfs_bucket *s3, const struct pfs_obj_call *call, con
     int err;
 
     snprintf(p->prefix, sizeof(p->prefix), "%s%s", s3->url.prefix, prefix);
-    snprintf(p->after, sizeof(p->after), "%s%s", *after ? s3->url.prefix : "", after);
+    if (snprintf(p->after, sizeof(p->after), "%s%s", *after ? s3->url.prefix : "", after) >=
+        (int)sizeof(p->after))
+        return pfs_fail(PFS_ENAMETOOLONG, "the name %.100s... is too long for a listing", after);
     err = pfs_sign_encode(p->prefix, 0, prefix_text, sizeof(prefix_text));
     if (!err)
         err = pfs_sign_encode(p->after, 0, after_text, sizeof(after_text));
