@@ -36,7 +36,7 @@ $(OUT)/tests/unit/base/test_blocking: private WRAPS = \
 $(OUT)/tests/unit/objstore/test_bucket_dialects: private WRAPS = \
     -Wl,--wrap=clock_gettime,--wrap=pfs_http_exchange
 $(OUT)/tests/unit/fs/serve/test_pageserver_client: private WRAPS = -Wl,--wrap=connect
-$(OUT)/tests/unit/pg/cluster/test_pg_sandbox: private WRAPS = -Wl,--wrap=pfs_pg_open_cwd
+$(OUT)/tests/unit/pg/sandbox/test_pg_sandbox: private WRAPS = -Wl,--wrap=pfs_pg_open_cwd
 wraps_in = $(shell sed -n 's/^WRAP.[^,]*, \(\w*\),.*/-Wl,--wrap=\1/p' $(1))
 $(addprefix $(OUT)/tests/unit/apps/follow/,test_follow_source test_follow_stall): private WRAPS = \
     $(call wraps_in,tests/lib/pg/sql_mock.c tests/unit/apps/follow/$(@F).c)

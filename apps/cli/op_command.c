@@ -13,7 +13,7 @@
 #include "base/progress.h"
 #include "fs/client/client.h"
 #include "fs/client/locate.h"
-#include "pg/cluster/scratch_databases.h"
+#include "pg/scratch/scratch_databases.h"
 
 /* --- the request ------------------------------------------------------------------------------ */
 

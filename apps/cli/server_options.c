@@ -2,8 +2,8 @@
 
 #include <string.h>
 
-#include "pg/cluster/isolation.h"
 #include "pg/policy/foreign_servers.h"
+#include "pg/sandbox/isolation.h"
 
 int cmd_pg_take_setting(void *settings, const char *text)
 {

@@ -3,7 +3,7 @@
 #define PFS_APPS_CLI_SERVER_OPTIONS_H
 
 #include "apps/cli/cmd.h"
-#include "pg/cluster/server.h"
+#include "pg/process/server.h"
 
 struct pfs_pg_import;
 

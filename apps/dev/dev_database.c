@@ -12,6 +12,7 @@
 #include "base/notice.h"
 #include "fs/postgres/markers.h"
 #include "pg/cluster/owner.h"
+#include "pg/config/cluster_config.h"
 #include "pg/instance/branch_servers.h"
 #include "pg/instance/timeline_recovery.h"
 #include "pg/policy/default_tls.h"

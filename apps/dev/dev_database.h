@@ -7,8 +7,8 @@
 #include "apps/dev/config/dev_apply.h"
 #include "apps/dev/config/dev_spec_sources.h"
 #include "apps/dev/dev_branch.h"
-#include "pg/cluster/passwords.h"
 #include "pg/instance/branch_start.h"
+#include "pg/sql/passwords.h"
 
 /* Read a branch's metadata, which must exist. Release *out even after an error.
  * Errors: PFS_EINVAL it is missing or damaged. */

@@ -9,8 +9,8 @@
 #include "base/json_fields.h"
 #include "base/textfile.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/sql_bulk.h"
-#include "pg/cluster/url_part.h"
+#include "pg/sql/sql_bulk.h"
+#include "pg/sql/url_part.h"
 
 /* --- with a password -------------------------------------------------------------------------- */
 

@@ -15,7 +15,7 @@
 #include "apps/dev/dev_catalog.h"
 #include "apps/dev/dev_names.h"
 #include "apps/dev/git/git_repo.h"
-#include "pg/cluster/pg_place.h"
+#include "pg/process/pg_place.h"
 
 #define DEV_HOST         "127.0.0.1"
 #define DEV_DIR_VARIABLE "PAGEFS_DEV_DIR" /* names the project's directory, in place of the hash */

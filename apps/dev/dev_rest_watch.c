@@ -12,8 +12,8 @@
 #include "base/beneath.h"
 #include "base/detach.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/sql.h"
 #include "pg/policy/rest_checkpoint.h"
+#include "pg/sql/sql.h"
 
 #define PROCESS_NAME "pagefs-rest"
 

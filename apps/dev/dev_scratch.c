@@ -16,8 +16,8 @@
 #include "base/cpu_limit.h"
 #include "base/io.h"
 #include "base/notice.h"
-#include "pg/cluster/scratch_databases.h"
 #include "pg/policy/copy_settings.h"
+#include "pg/scratch/scratch_databases.h"
 
 #define MEMORY_DIR   "/dev/shm"
 #define MEMORY_NAME  "pagefs-run-"

@@ -1,5 +1,5 @@
 /* Provides the directories for the scratch databases of a `dev run`
- * (pg/cluster/scratch_databases.h), and removes them. A run has this entry beside the volume:
+ * (pg/scratch/scratch_databases.h), and removes them. A run has this entry beside the volume:
  *
  *     volume.scratch/BRANCH/data     a link to its data directory
  *                          /memory   a link to a directory in /dev/shm

@@ -12,7 +12,7 @@
 #include "base/path.h"
 #include "fs/volume/catalog/catalog.h"
 #include "net/address.h"
-#include "pg/cluster/passwords.h"
+#include "pg/sql/passwords.h"
 
 #define PFS_DEV_STATE_FILE "project.json"
 

@@ -9,8 +9,8 @@
 #include "base/cancel.h"
 #include "base/clock.h"
 #include "base/notice.h"
-#include "pg/cluster/sql.h"
 #include "pg/cluster/unlogged.h"
+#include "pg/sql/sql.h"
 
 #define WAIT_S 3 /* for open transactions; an address waits as long for a running statement */
 

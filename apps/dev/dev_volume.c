@@ -6,7 +6,7 @@
 #include "apps/dev/dev_json.h"
 #include "base/array.h"
 #include "fs/client/client.h"
-#include "pg/cluster/scratch_databases.h"
+#include "pg/scratch/scratch_databases.h"
 
 #define NO_HISTORY_NS 1 /* 0 would mean the volume's retention */
 

@@ -20,10 +20,10 @@
 #include "base/consent.h"
 #include "base/json_fields.h"
 #include "fs/postgres/follower_mark.h"
-#include "pg/cluster/pg_place.h"
 #include "pg/import/import.h"
 #include "pg/instance/branch_start.h"
 #include "pg/logical/source_reader.h"
+#include "pg/process/pg_place.h"
 
 #define PFS_FOLLOW_OBSTACLES "collations,publication"
 #define PFS_FOLLOW_RATE      (50 << 20)
@@ -43,7 +43,7 @@ struct pfs_follow_settings {
     char name[64];
     char system[32];           /* the source's system identifier */
     char schema[64];           /* the hash of the source's tables that pagefs 0.4 has stored */
-    char collations[PATH_MAX]; /* how the source sorts (pg/cluster/collations.h) */
+    char collations[PATH_MAX]; /* how the source sorts (pg/sql/collations.h) */
     bool copied;               /* the first copy of the source is complete */
     bool is_copying;           /* the agent has begun another copy */
     bool is_rewound;           /* the source has gone back in time since the last copy */

@@ -23,13 +23,13 @@
 #include "base/log_file.h"
 #include "fs/api/follower_report.h"
 #include "fs/client/compute_mount.h"
-#include "pg/cluster/collations.h"
 #include "pg/cluster/owner.h"
 #include "pg/logical/subscriber.h"
 #include "pg/policy/follower_gaps.h"
 #include "pg/policy/import_source.h"
 #include "pg/policy/keep_warm.h"
 #include "pg/policy/rest_checkpoint.h"
+#include "pg/sql/collations.h"
 
 #define UNFENCE_MS    10000
 #define TURN_MS       1000

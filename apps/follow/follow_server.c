@@ -9,9 +9,10 @@
 #include "base/bytes.h"
 #include "base/cancel.h"
 #include "base/cpu_limit.h"
-#include "pg/cluster/config_values.h"
 #include "pg/cluster/owner.h"
+#include "pg/config/config_values.h"
 #include "pg/instance/instance.h"
+#include "pg/policy/cluster_detach.h"
 
 #define STOP_S        20
 #define LOG_MAX_BYTES (16 << 20)

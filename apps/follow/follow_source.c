@@ -8,10 +8,10 @@
 #include "base/embed.h"
 #include "base/human_text.h"
 #include "base/notice.h"
-#include "pg/cluster/collations.h"
-#include "pg/cluster/commits.h"
-#include "pg/cluster/prerequisites.h"
+#include "pg/config/prerequisites.h"
 #include "pg/logical/subscriber.h"
+#include "pg/sql/collations.h"
+#include "pg/sql/commits.h"
 
 #define LIMIT_ADVICE "set max_slot_wal_keep_size on the source, or give --unbounded-slot"
 

@@ -9,8 +9,8 @@
 #include "base/log.h"
 #include "fs/postgres/timeline_history.h"
 #include "fs/postgres/wal/pg_segments.h"
-#include "pg/cluster/sql_bulk.h"
-#include "pg/cluster/sql_states.h"
+#include "pg/sql/sql_bulk.h"
+#include "pg/sql/sql_states.h"
 
 #define CHECK_TURNS    4   /* between two diagnoses */
 #define DOWNLOAD_TURNS 300 /* between two downloads of a segment from an idle archive */

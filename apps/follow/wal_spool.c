@@ -17,8 +17,8 @@
 #include "base/notice.h"
 #include "base/thread.h"
 #include "fs/postgres/wal/pg_segments.h"
-#include "pg/cluster/commits.h"
-#include "pg/cluster/sql_bulk.h"
+#include "pg/sql/commits.h"
+#include "pg/sql/sql_bulk.h"
 
 #define OVERLAP_BYTES (64 << 20) /* stay on the source, for the standby's change to streaming */
 #define CONFIRM_MS    1000

@@ -4,7 +4,7 @@
 #ifndef PFS_APPS_FOLLOW_WAL_SPOOL_H
 #define PFS_APPS_FOLLOW_WAL_SPOOL_H
 
-#include "pg/cluster/sql.h"
+#include "pg/sql/sql.h"
 
 struct pfs_wal_spool;
 

@@ -4,8 +4,9 @@
 #include <string.h>
 
 #include "apps/gateway/replica/replica_set.h"
-#include "pg/cluster/isolation.h"
+#include "pg/config/cluster_config.h"
 #include "pg/history/mask_guard.h"
+#include "pg/sandbox/isolation.h"
 
 /* A new copy isn't recorded as masked yet, and a mask of pagefs 0.5 has left no id. */
 static int announce_masking(const struct pfs_db *db, const struct pfs_pg_cluster *c,

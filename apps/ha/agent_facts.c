@@ -9,10 +9,10 @@
 #include "base/clock.h"
 #include "base/json.h"
 #include "base/log.h"
-#include "pg/cluster/commits.h"
-#include "pg/cluster/startup_error.h"
 #include "pg/policy/keep_warm.h"
 #include "pg/policy/outage.h"
+#include "pg/process/startup_error.h"
+#include "pg/sql/commits.h"
 
 #define RECONNECT_MS 400 /* a writer whose connections break has new ones by then */
 #define RETRY_MAX_MS 16000

@@ -7,9 +7,9 @@
 
 #include "apps/ha/ha_watch.h"
 #include "apps/ha/standby_renewal.h"
-#include "pg/cluster/sql.h"
 #include "pg/replica/failover.h"
 #include "pg/replica/replica_lag.h"
+#include "pg/sql/sql.h"
 
 #define PFS_AGENT_RETRY_MS 500 /* after a failure; doubles with each further one */
 

@@ -10,7 +10,7 @@
 #include "fs/client/compute_mount.h"
 #include "fs/serve/served_volume.h"
 #include "fs/volume/catalog/catalog.h"
-#include "pg/cluster/server.h"
+#include "pg/process/server.h"
 
 #define PFS_HA_INITDB_OPTIONS 16
 

@@ -20,6 +20,7 @@
 #include "fs/node/mountpoint.h"
 #include "net/address.h"
 #include "pg/cluster/owner.h"
+#include "pg/config/cluster_config.h"
 #include "pg/instance/instance.h"
 #include "pg/replica/pg_replica.h"
 #include "pg/replica/replication_access.h"

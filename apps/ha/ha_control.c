@@ -14,10 +14,11 @@
 #include "base/peer_error.h"
 #include "base/progress.h"
 #include "fs/node/mountpoint.h"
-#include "pg/cluster/commits.h"
+#include "pg/config/cluster_config.h"
 #include "pg/instance/branch_servers.h"
 #include "pg/policy/outage.h"
 #include "pg/replica/succession.h"
+#include "pg/sql/commits.h"
 
 #define SWITCH_MS   600000
 #define STORAGE_MS  15000

@@ -17,8 +17,8 @@
 #include "fs/node/mountpoint.h"
 #include "fs/node/tls_files.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/role_of_data.h"
 #include "pg/instance/instance.h"
+#include "pg/process/role_of_data.h"
 #include "pg/replica/config_files.h"
 #include "pg/replica/pg_replica.h"
 

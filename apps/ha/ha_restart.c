@@ -19,6 +19,7 @@
 #include "base/json.h"
 #include "base/notice.h"
 #include "fs/client/locate.h"
+#include "pg/config/cluster_config.h"
 #include "pg/copy/temp_copy.h"
 #include "pg/instance/branch_servers.h"
 #include "pg/policy/outage.h"

@@ -15,7 +15,7 @@
 #include "apps/ha/writer_liveness.h"
 #include "consensus/link/trunks.h"
 #include "net/metrics_http.h"
-#include "pg/cluster/server_pause.h"
+#include "pg/process/server_pause.h"
 
 enum pfs_ha_role { PFS_HA_SPARE, PFS_HA_STARTING, PFS_HA_STANDBY, PFS_HA_PRIMARY };
 extern const char *const pfs_ha_roles[];

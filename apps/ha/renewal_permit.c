@@ -12,9 +12,9 @@
 #include "base/failpoint.h"
 #include "base/progress.h"
 #include "fs/node/mountpoint.h"
-#include "pg/cluster/commits.h"
 #include "pg/cluster/owner.h"
 #include "pg/replica/pg_replica.h"
+#include "pg/sql/commits.h"
 
 #define PREFIX          "pagefs-renewal/"
 #define REQUESTS        "from pg_stat_replication where application_name like '" PREFIX "%' "

@@ -13,7 +13,7 @@
 #define PFS_APPS_HA_RENEWAL_PERMIT_H
 
 #include "apps/ha/agent_job.h"
-#include "pg/cluster/sql.h"
+#include "pg/sql/sql.h"
 
 struct pfs_ha_request_name {
     char s[64];

@@ -4,8 +4,8 @@
 #define PFS_APPS_HA_STANDBY_HOSTS_H
 
 #include "apps/ha/ha.h"
-#include "pg/cluster/pg_place.h"
-#include "pg/cluster/sql.h"
+#include "pg/process/pg_place.h"
+#include "pg/sql/sql.h"
 
 #define PFS_HA_STANDBYS_MAX 32
 

@@ -10,8 +10,8 @@
 #include "base/beneath.h"
 #include "base/buf.h"
 #include "base/embed.h"
-#include "pg/cluster/config_values.h"
 #include "pg/cluster/owner.h"
+#include "pg/config/config_values.h"
 #include "pg/replica/pg_replica.h"
 
 PFS_EMBED(mask_clean, "apps/mask/mask_clean.sql");

@@ -9,7 +9,7 @@
 
 #include <jansson.h>
 
-#include "pg/cluster/server.h"
+#include "pg/process/server.h"
 
 struct pfs_bisect_question {
     const char *volume; /* from pfs_find_volume() */

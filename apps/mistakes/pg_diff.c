@@ -5,8 +5,8 @@
 #include "base/daemon.h"
 #include "base/embed.h"
 #include "base/human_text.h"
-#include "pg/cluster/sql_bulk.h"
 #include "pg/history/sql_script.h"
+#include "pg/sql/sql_bulk.h"
 
 PFS_EMBED(pg_diff_globals_sql, "apps/mistakes/pg_diff_globals.sql");
 

@@ -6,7 +6,7 @@
 
 #include <jansson.h>
 
-#include "pg/cluster/server.h"
+#include "pg/process/server.h"
 
 struct pfs_object_recovery {
     const char *volume;         /* from pfs_find_volume() */

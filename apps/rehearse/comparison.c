@@ -5,7 +5,7 @@
 
 #include "base/clock.h"
 #include "base/embed.h"
-#include "pg/cluster/sql_raw.h"
+#include "pg/sql/sql_raw.h"
 
 #define CONNECT_S     10
 #define PATIENT_TRIES 12

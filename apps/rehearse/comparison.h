@@ -5,7 +5,7 @@
 #define PFS_APPS_REHEARSE_COMPARISON_H
 
 #include "apps/rehearse/rehearsal_impl.h"
-#include "pg/cluster/sql_bulk.h"
+#include "pg/sql/sql_bulk.h"
 
 enum pfs_compared_side { PFS_BASELINE, PFS_MIGRATED, PFS_COMPARED_SIDES };
 

@@ -10,7 +10,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/embed.h"
-#include "pg/cluster/sql_raw.h"
+#include "pg/sql/sql_raw.h"
 
 #define SAMPLE_NS (PFS_REHEARSAL_SAMPLE_MS * PFS_NS_PER_S / 1000)
 

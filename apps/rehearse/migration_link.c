@@ -21,7 +21,7 @@
 
 #include "apps/rehearse/migration_session.h"
 #include "apps/rehearse/name_map.h"
-#include "pg/cluster/sql_raw.h"
+#include "pg/sql/sql_raw.h"
 #include "pg/wire/message_build.h"
 #include "pg/wire/message_decode.h"
 

@@ -8,7 +8,7 @@
 
 #include "apps/rehearse/rehearsal_impl.h"
 #include "base/clock.h"
-#include "pg/cluster/sql_raw.h"
+#include "pg/sql/sql_raw.h"
 #include "pg/wire/message_build.h"
 #include "pg/wire/message_decode.h"
 #include "pg/wire/optional_tls.h"

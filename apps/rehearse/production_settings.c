@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/json.h"
-#include "pg/cluster/config_values.h"
+#include "pg/config/config_values.h"
 #include "pg/policy/import_source.h"
 
 /* The copy reads production's files, but production may have these on its command line. */

@@ -3,7 +3,7 @@
 #define PFS_APPS_REHEARSE_PRODUCTION_SETTINGS_H
 
 #include "apps/rehearse/facts.h"
-#include "pg/cluster/server.h"
+#include "pg/process/server.h"
 
 /* Add these settings to `s`, and note in *traits what the files say about the copy. c: the copy,
  * before any server has run on it. Errors: those of reading its configuration and pg_control. */

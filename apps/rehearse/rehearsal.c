@@ -10,8 +10,8 @@
 #include "apps/rehearse/comparison.h"
 #include "base/thread.h"
 #include "net/address.h"
-#include "pg/cluster/sql_raw.h"
-#include "pg/cluster/url_part.h"
+#include "pg/sql/sql_raw.h"
+#include "pg/sql/url_part.h"
 
 #define CLIENTS_MAX 256 /* at a time */
 

@@ -13,8 +13,8 @@
 #include "apps/rehearse/readings.h"
 #include "apps/rehearse/rehearsal.h"
 #include "apps/rehearse/statement_text.h"
-#include "pg/cluster/passwords.h"
-#include "pg/cluster/sql.h"
+#include "pg/sql/passwords.h"
+#include "pg/sql/sql.h"
 #include "pg/wire/relay_link.h"
 
 #define PFS_REHEARSAL_SAMPLE_MS 10 /* between two samples of a running statement's locks */

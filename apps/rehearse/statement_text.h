@@ -7,7 +7,7 @@
 #include <stddef.h>
 
 #include "base/path.h"
-#include "pg/cluster/sql_lexer.h"
+#include "pg/sql/sql_lexer.h"
 
 enum pfs_statement_kind {
     PFS_STATEMENT_EMPTY,

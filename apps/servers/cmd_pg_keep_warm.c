@@ -4,8 +4,8 @@
 #include "apps/follow/follow.h"
 #include "apps/servers/cmd_pg.h"
 #include "base/human_text.h"
-#include "pg/cluster/pg_place.h"
 #include "pg/policy/keep_warm.h"
+#include "pg/process/pg_place.h"
 
 #define LIMIT_MIN (UINT64_C(64) << 10) /* far more than a checkpoint itself logs */
 

@@ -19,12 +19,12 @@
 #include "base/notice.h"
 #include "base/path.h"
 #include "fs/client/locate.h"
-#include "pg/cluster/isolation.h"
 #include "pg/cluster/roles.h"
-#include "pg/cluster/sql.h"
 #include "pg/copy/temp_copy.h"
 #include "pg/instance/unlogged_notice.h"
 #include "pg/policy/foreign_servers.h"
+#include "pg/sandbox/isolation.h"
+#include "pg/sql/sql.h"
 
 #define PSQL_FAILED 125 /* psql's own exit codes are 0 to 3 */
 #define RENEW_S     60

@@ -15,9 +15,9 @@
 #include "base/human_text.h"
 #include "base/json.h"
 #include "fs/client/locate.h"
-#include "pg/cluster/role_of_data.h"
 #include "pg/policy/keep_warm.h"
 #include "pg/policy/tune_cluster.h"
+#include "pg/process/role_of_data.h"
 
 #define PATIENCE_MS 2000
 

@@ -7,7 +7,7 @@
 #include "base/json.h"
 #include "fs/client/client.h"
 #include "fs/postgres/wal/pg_xact_record.h"
-#include "pg/cluster/scratch_databases.h"
+#include "pg/scratch/scratch_databases.h"
 
 #define FIRST_USER_OID  16384
 #define RAISE_EXCEPTION "P0001" /* an SQLSTATE */

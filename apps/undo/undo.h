@@ -12,7 +12,7 @@
 
 #include "base/progress.h"
 #include "fs/postgres/wal/xid_set.h"
-#include "pg/cluster/server.h"
+#include "pg/process/server.h"
 
 #define PFS_PG_UNDO_TABLES_MAX    256
 #define PFS_PG_UNDO_CONFLICTS_MAX 1000 /* the most conflicts that a result lists */

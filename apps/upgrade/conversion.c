@@ -16,9 +16,11 @@
 #include "pg/cluster/owner.h"
 #include "pg/cluster/roles.h"
 #include "pg/cluster/run_tool.h"
-#include "pg/cluster/sql_bulk.h"
 #include "pg/instance/instance.h"
+#include "pg/policy/cluster_detach.h"
 #include "pg/policy/visibility_maps.h"
+#include "pg/sandbox/sandbox.h"
+#include "pg/sql/sql_bulk.h"
 
 #define STOP_S    3600
 #define AUTO_CONF "postgresql.auto.conf"

@@ -5,9 +5,9 @@
 
 #include "apps/upgrade/conversion_impl.h"
 #include "base/notice.h"
-#include "pg/cluster/config_values.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
+#include "pg/config/config_values.h"
 #include "pg/policy/copy_settings.h"
 
 /* --- obsolete settings ------------------------------------------------------------------------ */

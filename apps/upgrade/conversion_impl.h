@@ -10,6 +10,7 @@
 #define PFS_APPS_UPGRADE_CONVERSION_IMPL_H
 
 #include "apps/upgrade/conversion.h"
+#include "pg/process/server.h"
 
 #define PFS_CONVERSION_PORT   "50432" /* only a part of the socket's name */
 #define PFS_CONVERSION_OUTPUT "output"

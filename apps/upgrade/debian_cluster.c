@@ -8,9 +8,10 @@
 
 #include "base/json_fields.h"
 #include "base/notice.h"
-#include "pg/cluster/config_values.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
+#include "pg/config/config_values.h"
+#include "pg/process/server.h"
 
 #define CONFIG        "postgresql.conf"
 #define RETIRED       ".retired" /* the end of a directory's name */

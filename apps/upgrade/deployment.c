@@ -13,6 +13,7 @@
 #include "fs/client/locate.h"
 #include "fs/client/open_files.h"
 #include "pg/cluster/run_tool.h"
+#include "pg/config/cluster_config.h"
 #include "pg/instance/branch_servers.h"
 #include "pg/instance/branch_start.h"
 #include "pg/instance/systemd_unit.h"

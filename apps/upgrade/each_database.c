@@ -4,7 +4,7 @@
 
 #include "base/human_text.h"
 #include "base/notice.h"
-#include "pg/cluster/sql_bulk.h"
+#include "pg/sql/sql_bulk.h"
 
 static int list_databases(const struct pfs_pg_cluster *c, const char *conninfo, json_t **out)
 {

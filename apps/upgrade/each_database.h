@@ -2,7 +2,7 @@
 #ifndef PFS_APPS_UPGRADE_EACH_DATABASE_H
 #define PFS_APPS_UPGRADE_EACH_DATABASE_H
 
-#include "pg/cluster/sql.h"
+#include "pg/sql/sql.h"
 
 typedef int pfs_pg_database_fn(void *ctx, struct pfs_pg_session *s);
 

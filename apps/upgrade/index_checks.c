@@ -3,8 +3,8 @@
 #include <stdlib.h>
 
 #include "base/json_fields.h"
-#include "pg/cluster/sql_bulk.h"
-#include "pg/cluster/sql_states.h"
+#include "pg/sql/sql_bulk.h"
+#include "pg/sql/sql_states.h"
 
 /* Each check is a transaction that is rolled back. It fires no event triggers. */
 #define BEGIN "begin; set local session_replication_role = replica; "

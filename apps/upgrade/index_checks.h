@@ -4,7 +4,7 @@
 #define PFS_APPS_UPGRADE_INDEX_CHECKS_H
 
 #include "base/json.h"
-#include "pg/cluster/sql.h"
+#include "pg/sql/sql.h"
 
 /* All texts are SQL. */
 struct pfs_index_source {

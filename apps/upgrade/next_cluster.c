@@ -7,8 +7,9 @@
 #include "apps/upgrade/debian_cluster.h"
 #include "base/human_text.h"
 #include "base/json_fields.h"
-#include "pg/cluster/sql_bulk.h"
+#include "pg/config/cluster_config.h"
 #include "pg/import/config_carry.h"
+#include "pg/sql/sql_bulk.h"
 
 /* The same file in the work branch, if the path leads into the deployment's. */
 static struct pfs_path in_work_branch(const struct pfs_pg_deployment *d,

@@ -6,9 +6,10 @@
 #include "base/human_text.h"
 #include "base/json.h"
 #include "base/json_fields.h"
-#include "pg/cluster/config_values.h"
-#include "pg/cluster/role_of_data.h"
 #include "pg/cluster/run_tool.h"
+#include "pg/config/cluster_config.h"
+#include "pg/config/config_values.h"
+#include "pg/process/role_of_data.h"
 #include "pg/replica/other_files.h"
 #include "pg/replica/replica_record.h"
 

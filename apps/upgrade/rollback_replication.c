@@ -11,7 +11,10 @@
 #include "base/notice.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
+#include "pg/config/cluster_config.h"
+#include "pg/policy/cluster_detach.h"
 #include "pg/policy/subscriptions.h"
+#include "pg/sandbox/sandbox.h"
 
 /* --- slots ------------------------------------------------------------------------------------ */
 

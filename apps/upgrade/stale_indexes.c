@@ -19,7 +19,7 @@
 #include "base/human_text.h"
 #include "base/json_fields.h"
 #include "base/notice.h"
-#include "pg/cluster/sql_bulk.h"
+#include "pg/sql/sql_bulk.h"
 
 PFS_EMBED(pfs_suspect_indexes_sql, "apps/upgrade/suspect_indexes.sql");
 

@@ -6,7 +6,7 @@
 #define PFS_APPS_UPGRADE_STALE_INDEXES_H
 
 #include "base/json.h"
-#include "pg/cluster/sql.h"
+#include "pg/sql/sql.h"
 
 /* What is known of a cluster's indexes. It lasts from a rehearsal to the real upgrade, which then
  * only checks what has changed. Initially zeroed. */

@@ -4,7 +4,7 @@
 #include "base/human_text.h"
 #include "base/notice.h"
 #include "base/progress.h"
-#include "pg/cluster/sql_bulk.h"
+#include "pg/sql/sql_bulk.h"
 
 /* A target of 3 reads at most 900 pages of a table, however large that is. */
 #define SMALL_SAMPLE "set default_statistics_target = 3; set vacuum_cost_delay = 0"

@@ -21,10 +21,11 @@
 #include "base/json_fields.h"
 #include "base/notice.h"
 #include "fs/client/client.h"
-#include "pg/cluster/commits.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/prerequisites.h"
+#include "pg/config/cluster_config.h"
+#include "pg/config/prerequisites.h"
 #include "pg/replica/pg_replica.h"
+#include "pg/sql/commits.h"
 
 #define STANDBYS_MS 30000 /* synchronous ones have connected by then */
 

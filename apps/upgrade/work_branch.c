@@ -15,9 +15,10 @@
 #include "base/notice.h"
 #include "fs/client/client.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/role_of_data.h"
 #include "pg/cluster/run_tool.h"
+#include "pg/config/cluster_config.h"
 #include "pg/copy/temp_lifecycle.h"
+#include "pg/process/role_of_data.h"
 #include "pg/replica/pg_replica.h"
 #include "pg/replica/succession.h"
 

@@ -23,7 +23,7 @@
  * file, it can't be given a state of the former follower. */
 #define PFS_PG_CUTOVER_MARK "pagefs.cutover"
 #define PFS_PG_GAPS_FILE    "pagefs.gaps" /* what may differ from the source */
-/* How the source of a physical follower sorts text (pg/cluster/collations.h). */
+/* How the source of a physical follower sorts text (pg/sql/collations.h). */
 #define PFS_PG_COLLATIONS_FILE "pagefs.collations"
 /* The cluster comes from a logical follower, and its materialized views are out of date. */
 #define PFS_PG_STALE_VIEWS_MARK "pagefs.stale-views"
@@ -65,7 +65,7 @@
 #define PFS_PG_COPY_PID_FILE "pagefs-postgres.pid" /* a copy's external_pid_file */
 #define PFS_PG_SERVER_LOG    "pagefs-postgres.log"
 
-/* While a cluster has scratch databases (pg/cluster/scratch_databases.h). */
+/* While a cluster has scratch databases (pg/scratch/scratch_databases.h). */
 #define PFS_PG_SCRATCH_MARK "pagefs.scratch"  /* the branch whose server uses them */
 #define PFS_PG_OWN_BASE     "pagefs.base"     /* the directory that was `base` before */
 #define PFS_PG_CAPTURE_DIR  "pagefs.base.new" /* copies of them, for a new branch */

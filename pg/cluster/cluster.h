@@ -11,7 +11,7 @@
 #include "base/err.h"
 #include "base/path.h"
 #include "fs/postgres/pg_control.h"
-#include "pg/cluster/sandbox.h"
+#include "pg/cluster/sandbox_entry.h"
 
 /* After a major upgrade, the new name of postgresql.conf in Debian's old cluster. Debian's tools no
  * longer see that cluster, but copies of earlier states still use its configuration. */
@@ -19,8 +19,6 @@
 
 /* An import makes its cluster in this directory, and moves it up when it is complete. */
 #define PFS_PG_IMPORT_DIR ".incomplete"
-
-struct pfs_pg_settings;
 
 struct pfs_pg_cluster {
     char data[PATH_MAX];
@@ -30,7 +28,7 @@ struct pfs_pg_cluster {
     uid_t uid;                     /* owner of the data directory, who also runs the server */
     gid_t gid;                     /* that user's own group, which needn't be the directory's */
     char user[64];                 /* name of that user; "" if it has none */
-    struct pfs_pg_sandbox sandbox; /* a copy's mount namespace (sandbox.h) */
+    struct pfs_pg_sandbox sandbox; /* a copy's mount namespace (pg/sandbox) */
     /* Its server runs in a container, where a link may lead to a path that doesn't exist here. */
     bool has_unknown_paths;
     /* It is in a past state, whose files of other users its owner must be able to read. */
@@ -62,6 +60,9 @@ int pfs_pg_cluster_ask_version(struct pfs_pg_cluster *c) PFS_MUST_USE;
 /* The major versions that Debian's or PGDG's packages have installed: "15, 18". Runs nothing. */
 struct pfs_path pfs_pg_packaged_versions(void);
 
+/* Find the length of a path's first part that leads to the root of its branch; the rest is the same
+ * in every branch. 0: the path isn't on a mount of that device. The path has no links. */
+int pfs_pg_root_length(const char *path, dev_t device, size_t *out) PFS_MUST_USE;
 /* The data directory's path from the root of its branch, as "/data" or "/". */
 int pfs_pg_cluster_pgdata(const struct pfs_pg_cluster *c, struct pfs_path *out) PFS_MUST_USE;
 
@@ -72,6 +73,10 @@ int pfs_pg_cluster_open(const char *root, const char *pgdata, const char *bindir
 /* Read the cluster's control file as its owner. Errors: those of pfs_pg_control_read(). */
 int pfs_pg_cluster_control(const struct pfs_pg_cluster *c, enum pfs_pg_control_part need,
                            struct pfs_pg_control *out) PFS_MUST_USE;
+/* Likewise of another data directory, as the owner of this cluster. */
+int pfs_pg_cluster_control_of(const struct pfs_pg_cluster *c, const char *data,
+                              enum pfs_pg_control_part need,
+                              struct pfs_pg_control *out) PFS_MUST_USE;
 /* Read the control file, and find the end of the WAL that is in the files. The server may run.
  * Errors: those of pfs_pg_cluster_control() and pfs_pg_wal_walk(). */
 int pfs_pg_cluster_wal_end(const struct pfs_pg_cluster *c, struct pfs_pg_control *control,
@@ -85,49 +90,9 @@ bool pfs_pg_version_is_unknown(const char *root, const char *pgdata);
  * doesn't fit. text is then "". */
 int pfs_pg_cluster_ask(const struct pfs_pg_cluster *c, char *text, size_t size, const char *program,
                        ...) __attribute__((sentinel)) PFS_MUST_USE;
-/* Get the value of a Postgres setting from the cluster's configuration. Errors: those of
- * pfs_pg_cluster_ask(). */
-int pfs_pg_cluster_setting(const struct pfs_pg_cluster *c, const char *name, char *value,
-                           size_t size) PFS_MUST_USE;
-
-/* Find the cluster's configuration: given as config_file, in the data directory, or where Debian
- * keeps it for this cluster, or for the one that it is a copy of. Its programs must be known. If
- * there is none for a copy, pfs_pg_cluster_detach() creates one. Errors: PFS_ENOENT. */
-int pfs_pg_cluster_find_config(struct pfs_pg_cluster *c, const struct pfs_pg_settings *given,
-                               bool copy) PFS_MUST_USE;
-
-/* Prepare a copy to start as an independent cluster, whatever its original was: not as a standby,
- * and without recovering from an archive; with its own configuration files, even if the original
- * has them elsewhere; and with links to its own tablespaces and WAL. Errors: PFS_EINVAL the
- * tablespaces or the WAL aren't in the branch. */
-int pfs_pg_cluster_detach(const struct pfs_pg_cluster *c) PFS_MUST_USE;
-/* Only the step of pfs_pg_cluster_detach() that ends standby mode. */
-int pfs_pg_cluster_end_recovery(const struct pfs_pg_cluster *c) PFS_MUST_USE;
-/* Whether the cluster has a replication slot. */
-bool pfs_pg_cluster_has_slots(const struct pfs_pg_cluster *c);
-/* Remove the cluster's replication slots. */
-int pfs_pg_cluster_drop_slots(const struct pfs_pg_cluster *c) PFS_MUST_USE;
-/* Prepare a cluster to continue as the original, even in another branch: links into its former
- * branch are changed to lead into this one, and what is left of a temporary slot is removed.
- * Errors: PFS_EINVAL the cluster was set back to an earlier state, but its parts outside the volume
- * were not. */
-int pfs_pg_cluster_attach(const struct pfs_pg_cluster *c) PFS_MUST_USE;
-/* Redirect the data directory's symbolic links that point into other branches, so that they point
- * to the same place in this branch. Detaching and attaching call this, as the cluster's owner
- * (cluster_links.c).
- * The links of an original may lead out of the volume and are absolute, as pg_basebackup expects.
- * Those of a copy are relative, because its branch may be renamed. */
-int pfs_pg_cluster_redirect_links(const struct pfs_pg_cluster *c, bool original) PFS_MUST_USE;
-
 /* Call cb for each directory of a cluster that may be a link, with its name below `data`: pg_wal,
  * each database, each tablespace, and so on. A nonzero result ends the loop and is returned. */
 typedef int pfs_pg_part_cb(void *ctx, const char *data, const char *name);
 int pfs_pg_cluster_each_part(const char *data, pfs_pg_part_cb *cb, void *ctx) PFS_MUST_USE;
-
-/* Lock pg_tblspc by making it read-only, or unlock it. A standby replays CREATE TABLESPACE with its
- * primary's path, and would then write to the primary's files. While pg_tblspc is locked, the
- * standby exits instead. Detaching and attaching also unlock it. */
-int pfs_pg_cluster_lock_tablespaces(const struct pfs_pg_cluster *c) PFS_MUST_USE;
-int pfs_pg_cluster_unlock_tablespaces(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 
 #endif

@@ -5,7 +5,7 @@
 
 #include "fs/postgres/timeline.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/server.h"
+#include "pg/cluster/postmaster_files.h"
 
 bool pfs_pg_timeline_has_settings(const char *data)
 {

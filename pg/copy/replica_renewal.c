@@ -13,9 +13,8 @@
 #include "base/notice.h"
 #include "fs/client/client.h"
 #include "fs/client/open_files.h"
-#include "pg/cluster/commits.h"
-#include "pg/cluster/config_values.h"
-#include "pg/cluster/scratch_databases.h"
+#include "pg/config/cluster_config.h"
+#include "pg/config/config_values.h"
 #include "pg/copy/replica_trial.h"
 #include "pg/copy/temp_lifecycle.h"
 #include "pg/instance/systemd_unit.h"
@@ -23,6 +22,8 @@
 #include "pg/replica/other_files.h"
 #include "pg/replica/renewal_due.h"
 #include "pg/replica/renewal_ready.h"
+#include "pg/scratch/scratch_databases.h"
+#include "pg/sql/commits.h"
 
 #define UNUSED_MS 5000  /* time without a login before a renewal, unless idle sessions may end */
 #define LULL_MS   10000 /* the wait for a moment without a query, if they may */

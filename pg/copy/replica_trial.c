@@ -8,6 +8,7 @@
 #include "pg/cluster/owner.h"
 #include "pg/copy/temp_lifecycle.h"
 #include "pg/instance/instance.h"
+#include "pg/policy/cluster_detach.h"
 #include "pg/replica/config_files.h"
 
 #define START_S 15

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
+#include "pg/config/cluster_config.h"
 #include "pg/instance/instance.h"
 #include "pg/policy/quick_recovery.h"
 

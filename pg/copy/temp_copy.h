@@ -2,8 +2,8 @@
 #ifndef PFS_PG_COPY_TEMP_COPY_H
 #define PFS_PG_COPY_TEMP_COPY_H
 
-#include "pg/cluster/server.h"
 #include "pg/copy/temp_branch.h"
+#include "pg/process/server.h"
 
 #define PFS_PG_TEMP_PORT "5432" /* only a part of the socket's name: nobody else can see it */
 

@@ -10,7 +10,7 @@
 #include "base/json.h"
 #include "base/log.h"
 #include "fs/client/client.h"
-#include "pg/cluster/scratch_databases.h"
+#include "pg/scratch/scratch_databases.h"
 
 #define RETIRED_NS (5 * PFS_NS_PER_S) /* a time that has passed would be refused */
 

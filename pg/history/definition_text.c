@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "pg/cluster/sql_lexer.h"
+#include "pg/sql/sql_lexer.h"
 
 static bool begins(const char *text, const char *word)
 {

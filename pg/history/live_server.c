@@ -14,10 +14,10 @@
 #include "fs/client/compute_mount.h"
 #include "fs/serve/served_volume.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/pg_place.h"
 #include "pg/history/mask_guard.h"
 #include "pg/history/side.h"
 #include "pg/policy/import_source.h"
+#include "pg/process/pg_place.h"
 
 #define ARRIVAL_MS 30000
 #define LSN_AND_TIME                                                                               \

@@ -6,7 +6,8 @@
 #ifndef PFS_PG_HISTORY_LIVE_SERVER_H
 #define PFS_PG_HISTORY_LIVE_SERVER_H
 
-#include "pg/cluster/sql.h"
+#include "pg/process/server.h"
+#include "pg/sql/sql.h"
 #include "wal/lsn.h"
 
 struct pfs_live_server {

@@ -6,7 +6,7 @@
 #ifndef PFS_PG_HISTORY_REDO_CHECK_H
 #define PFS_PG_HISTORY_REDO_CHECK_H
 
-#include "pg/cluster/server.h"
+#include "pg/process/server.h"
 
 struct pfs_redo_comparison {
     uint64_t files, pages; /* of the files that either recovery has written */

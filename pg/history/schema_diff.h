@@ -2,7 +2,7 @@
 #ifndef PFS_PG_HISTORY_SCHEMA_DIFF_H
 #define PFS_PG_HISTORY_SCHEMA_DIFF_H
 
-#include "pg/cluster/dump_archive.h"
+#include "pg/sql/dump_archive.h"
 
 /* Write the differences to *text, which the caller frees; it is "" if the schemas are the same.
  * This reorders the objects of both schemas, so afterwards they can only be released. */

@@ -3,8 +3,8 @@
 #ifndef PFS_PG_HISTORY_SCHEMA_DUMP_H
 #define PFS_PG_HISTORY_SCHEMA_DUMP_H
 
-#include "pg/cluster/dump_archive.h"
 #include "pg/history/side.h"
+#include "pg/sql/dump_archive.h"
 
 /* Dump the databases of n sides (1 or 2) at the same time, in the encoding of their sessions.
  * Release the results in any case. */

@@ -8,9 +8,9 @@
 #include <string.h>
 
 #include "base/json.h"
-#include "pg/cluster/sql_lexer.h"
 #include "pg/history/definition_text.h"
 #include "pg/history/sql_script.h"
+#include "pg/sql/sql_lexer.h"
 
 #define ROUNDS      5
 #define REFUSED_MAX 8 /* named in the message */

@@ -6,8 +6,8 @@
 
 #include "base/cancel.h"
 #include "base/daemon.h"
-#include "pg/cluster/isolation.h"
 #include "pg/cluster/roles.h"
+#include "pg/sandbox/isolation.h"
 
 /* The sides that are in use. Whichever is waited for, all their branches are renewed. */
 static struct pfs_pg_side *in_use[PFS_PG_SIDES_MAX];

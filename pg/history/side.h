@@ -7,8 +7,8 @@
 #ifndef PFS_PG_HISTORY_SIDE_H
 #define PFS_PG_HISTORY_SIDE_H
 
-#include "pg/cluster/sql.h"
 #include "pg/copy/temp_copy.h"
+#include "pg/sql/sql.h"
 
 #define PFS_PG_SIDES_MAX 16 /* at a time; they must not move in memory */
 

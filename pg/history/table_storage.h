@@ -5,8 +5,8 @@
 
 #include <jansson.h>
 
-#include "pg/cluster/sql.h"
 #include "pg/history/row_layout.h"
+#include "pg/sql/sql.h"
 
 /* Define the functions of table_storage.sql, which the others here need in the session. */
 int pfs_table_storage_define_functions(struct pfs_pg_session *sql) PFS_MUST_USE;

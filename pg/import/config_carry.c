@@ -7,8 +7,9 @@
 #include <unistd.h>
 
 #include "base/notice.h"
-#include "pg/cluster/config_text.h"
 #include "pg/cluster/owner.h"
+#include "pg/config/cluster_config.h"
+#include "pg/config/config_text.h"
 
 #define AUTO_CONF "postgresql.auto.conf"
 

@@ -2,7 +2,7 @@
 #ifndef PFS_PG_IMPORT_CONFIG_CARRY_H
 #define PFS_PG_IMPORT_CONFIG_CARRY_H
 
-#include "pg/cluster/config_source.h"
+#include "pg/config/config_source.h"
 
 /* Write postgresql.conf, postgresql.auto.conf, pg_hba.conf and pg_ident.conf in the copy's data
  * directory (config_text.h), and the certificates that belong there. May be repeated. If `from`

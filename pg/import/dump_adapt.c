@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/notice.h"
-#include "pg/cluster/prerequisites.h"
+#include "pg/config/prerequisites.h"
 #include "pg/import/dump.h"
 
 struct pfs_path pfs_dump_created(const struct pfs_dump_script *s, const char *kind)

@@ -8,8 +8,8 @@
 
 #include "base/notice.h"
 #include "base/parallel.h"
-#include "pg/cluster/sql_bulk.h"
 #include "pg/import/dump.h"
+#include "pg/sql/sql_bulk.h"
 
 #define LARGE_BYTES  (8 << 20) /* below this, more sessions cost more than they save */
 #define CHUNK_BYTES  (2 << 20)

@@ -8,7 +8,7 @@
 
 #include "base/array.h"
 #include "base/cancel.h"
-#include "pg/cluster/sql_lexer.h"
+#include "pg/sql/sql_lexer.h"
 
 #define STATEMENT_BYTES_MAX (1u << 30) /* as in Postgres */
 #define JUNK_BYTES_MAX      (1u << 20) /* a dump may have a few stray messages */

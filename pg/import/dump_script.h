@@ -10,7 +10,7 @@
 
 #define PFS_DUMP_ENCODING_SIZE 24
 
-/* A token of pg/cluster/sql_lexer.h, other than whitespace or a comment. */
+/* A token of pg/sql/sql_lexer.h, other than whitespace or a comment. */
 struct pfs_dump_token {
     size_t at, len; /* in the statement's text */
 };

@@ -5,9 +5,9 @@
 #include "base/beneath.h"
 #include "base/notice.h"
 #include "base/progress.h"
-#include "pg/cluster/prerequisites.h"
-#include "pg/cluster/sql_bulk.h"
+#include "pg/config/prerequisites.h"
 #include "pg/import/dump.h"
+#include "pg/sql/sql_bulk.h"
 
 #define INCLUDES_DEEP 32
 

@@ -1,8 +1,8 @@
 /* Analyzes and freezes a cluster that was just loaded. Otherwise each of its copies would do that
  * again: set hint bits at its first scan, vacuum, and so store its own version of every page. */
 #include "base/cancel.h"
-#include "pg/cluster/sql_bulk.h"
 #include "pg/import/dump.h"
+#include "pg/sql/sql_bulk.h"
 
 static const char list_databases[] =
     "select datname from pg_database where datallowconn and datconnlimit <> -2";

@@ -8,14 +8,15 @@
 #include "base/json.h"
 #include "base/json_fields.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/pg_place.h"
-#include "pg/cluster/role_of_data.h"
 #include "pg/copy/temp_copy.h"
 #include "pg/import/config_carry.h"
 #include "pg/import/transfer.h"
 #include "pg/instance/disarm.h"
+#include "pg/policy/cluster_detach.h"
 #include "pg/policy/copy_settings.h"
 #include "pg/policy/tuning_rules.h"
+#include "pg/process/pg_place.h"
+#include "pg/process/role_of_data.h"
 
 static int copy_out(const struct pfs_pg_cluster *c, const char *target, struct pfs_pg_cluster *out)
 {

@@ -2,8 +2,8 @@
 #ifndef PFS_PG_IMPORT_EXPORT_H
 #define PFS_PG_IMPORT_EXPORT_H
 
-#include "pg/cluster/server.h"
 #include "pg/copy/temp_branch.h"
+#include "pg/process/server.h"
 
 /* Copy the cluster to an ordinary directory, as in transfer.h. *out is the cluster there. Its
  * subscriptions are disconnected if the options say "copy", and reconnected if "original". */

@@ -9,15 +9,16 @@
 
 #include "base/notice.h"
 #include "fs/client/locate.h"
-#include "pg/cluster/commits.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/pg_place.h"
-#include "pg/cluster/prerequisites.h"
-#include "pg/cluster/role_of_data.h"
 #include "pg/cluster/run_tool.h"
+#include "pg/config/cluster_config.h"
+#include "pg/config/prerequisites.h"
 #include "pg/instance/branch_start.h"
 #include "pg/instance/instance.h"
 #include "pg/policy/import_source.h"
+#include "pg/process/pg_place.h"
+#include "pg/process/role_of_data.h"
+#include "pg/sql/commits.h"
 
 #define STANDBYS_MS 120000 /* they try again every 5 seconds, unless they were told otherwise */
 #define NOT_MOUNTED "to switch over, first mount the volume at its permanent location"

@@ -10,10 +10,10 @@
 #include "base/consent.h"
 #include "fs/postgres/markers.h"
 #include "fs/postgres/wal/pg_wal_reader.h"
-#include "pg/cluster/sql.h"
 #include "pg/copy/temp_branch.h"
 #include "pg/import/transfer.h"
 #include "pg/policy/outage.h"
+#include "pg/sql/sql.h"
 
 #define PFS_PG_IMPORT_SLOT      "pagefs_import" /* also the standby's application_name */
 #define PFS_PG_IMPORT_OBSTACLES "collations,unlogged,slots"

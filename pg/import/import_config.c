@@ -8,6 +8,7 @@
 #include "base/notice.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
+#include "pg/config/cluster_config.h"
 #include "pg/import/config_carry.h"
 #include "pg/import/import.h"
 

@@ -10,9 +10,9 @@
 #include "base/notice.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
-#include "pg/cluster/sql_bulk.h"
 #include "pg/import/dump.h"
 #include "pg/instance/instance.h"
+#include "pg/sql/sql_bulk.h"
 
 #define EPOCH_MIN          3000 /* of XIDs; these have 14 digits */
 #define EPOCHS             20000

@@ -4,10 +4,10 @@
 #include <glob.h>
 #include <string.h>
 
-#include "pg/cluster/collations.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/sql_bulk.h"
 #include "pg/import/import.h"
+#include "pg/sql/collations.h"
+#include "pg/sql/sql_bulk.h"
 
 #define TO_KEEP                                                                                    \
     "To keep them, import the cluster while it is stopped, or by its directory with --switch-over"

@@ -17,11 +17,12 @@
 #include "base/path.h"
 #include "base/progress.h"
 #include "fs/postgres/pg_recovery.h"
-#include "pg/cluster/commits.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
 #include "pg/import/import.h"
 #include "pg/instance/instance.h"
+#include "pg/policy/cluster_detach.h"
+#include "pg/sql/commits.h"
 
 #define SLOT        PFS_PG_IMPORT_SLOT
 #define CLOSE_BYTES (16 << 20) /* with no more WAL than this to replay, the pause is short */

@@ -16,6 +16,7 @@
 #include "pg/cluster/cluster.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
+#include "pg/policy/cluster_detach.h"
 
 #define WORK PFS_PG_IMPORT_DIR
 

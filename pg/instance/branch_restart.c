@@ -8,6 +8,7 @@
 #include "fs/client/open_files.h"
 #include "pg/cluster/external_dirs.h"
 #include "pg/cluster/owner.h"
+#include "pg/config/cluster_config.h"
 #include "pg/instance/branch_servers.h"
 #include "pg/instance/systemd_unit.h"
 #include "pg/policy/outage.h"

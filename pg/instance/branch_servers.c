@@ -8,12 +8,13 @@
 #include "base/json.h"
 #include "fs/client/locate.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/role_of_data.h"
-#include "pg/cluster/sql.h"
+#include "pg/config/cluster_config.h"
 #include "pg/policy/keep_warm.h"
 #include "pg/policy/outage.h"
 #include "pg/policy/page_images.h"
+#include "pg/process/role_of_data.h"
 #include "pg/replica/replica_health.h"
+#include "pg/sql/sql.h"
 
 struct walk {
     const char *root;

@@ -3,7 +3,7 @@
 #ifndef PFS_PG_INSTANCE_BRANCH_SERVERS_H
 #define PFS_PG_INSTANCE_BRANCH_SERVERS_H
 
-#include "pg/cluster/pg_place.h"
+#include "pg/process/pg_place.h"
 
 /* Call cb for each server on this machine that runs below `root`, a branch's root directory, or
  * only in `pgdata` if that is given. relative: its data directory, as for pfs_pg_cluster_each(). A

@@ -4,8 +4,8 @@
 #ifndef PFS_PG_INSTANCE_BRANCH_START_H
 #define PFS_PG_INSTANCE_BRANCH_START_H
 
-#include "pg/cluster/pg_place.h"
 #include "pg/policy/outage.h"
+#include "pg/process/pg_place.h"
 
 /* A server that accepts connections. */
 struct pfs_pg_started {

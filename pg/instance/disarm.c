@@ -8,11 +8,12 @@
 #include "base/notice.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/pending_timeline.h"
-#include "pg/cluster/role_of_data.h"
 #include "pg/policy/archive_status.h"
+#include "pg/policy/cluster_detach.h"
 #include "pg/policy/foreign_servers.h"
 #include "pg/policy/stale_views.h"
 #include "pg/policy/subscriptions.h"
+#include "pg/process/role_of_data.h"
 #include "pg/replica/pg_replica.h"
 
 /* The file PFS_PG_MARK_COPY, the *mark*, lists the *kinds* of inherited things that a copy has

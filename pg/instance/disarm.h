@@ -12,8 +12,8 @@
 #ifndef PFS_PG_INSTANCE_DISARM_H
 #define PFS_PG_INSTANCE_DISARM_H
 
-#include "pg/cluster/server.h"
 #include "pg/policy/plan.h"
+#include "pg/process/server.h"
 
 /* Find out whether a copy has run on these files before, and whether on this branch. Sets
  * ran_as_copy and ran_here. */

@@ -5,10 +5,10 @@
 #ifndef PFS_PG_INSTANCE_INSTANCE_H
 #define PFS_PG_INSTANCE_INSTANCE_H
 
-#include "pg/cluster/server.h"
 #include "pg/policy/lazy_start.h"
 #include "pg/policy/outage.h"
 #include "pg/policy/plan.h"
+#include "pg/process/server.h"
 
 /* One start of a server. The caller sets the first group of fields, zeros the rest, and releases
  * the struct even after an error. */
@@ -19,8 +19,8 @@ struct pfs_pg_instance {
     const char *root;                    /* the root directory of the cluster's branch */
     const struct pfs_pg_settings *given; /* the user's settings, which take precedence */
     const char *const *own;              /* the manager's settings, NULL-terminated; or NULL */
-    /* Unless NULL, the server must be confined (pg/cluster/sandbox.h) and cut off from the network
-     * (pg/cluster/isolation.h). */
+    /* Unless NULL, the server must be confined (pg/sandbox/sandbox.h) and cut off from the network
+     * (pg/sandbox/isolation.h). */
     const struct pfs_pg_confinement *confinement;
     unsigned port;     /* 0: the configured one */
     bool sockets_only; /* a copy doesn't even listen on loopback */

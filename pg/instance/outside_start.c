@@ -9,12 +9,14 @@
 
 #include "base/json_fields.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/role_of_data.h"
 #include "pg/cluster/unlogged.h"
+#include "pg/config/cluster_config.h"
 #include "pg/instance/disarm.h"
+#include "pg/policy/cluster_detach.h"
 #include "pg/policy/copy_settings.h"
 #include "pg/policy/import_source.h"
 #include "pg/policy/outage.h"
+#include "pg/process/role_of_data.h"
 #include "pg/replica/pg_replica.h"
 
 struct outside_start {

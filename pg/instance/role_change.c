@@ -7,7 +7,7 @@
 #include "base/json.h"
 #include "base/notice.h"
 #include "fs/client/client.h"
-#include "pg/cluster/role_of_data.h"
+#include "pg/process/role_of_data.h"
 #include "pg/replica/pg_replica.h"
 
 static bool holds_originals(const json_t *branch)

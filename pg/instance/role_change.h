@@ -2,7 +2,7 @@
 #ifndef PFS_PG_INSTANCE_ROLE_CHANGE_H
 #define PFS_PG_INSTANCE_ROLE_CHANGE_H
 
-#include "pg/cluster/pg_place.h"
+#include "pg/process/pg_place.h"
 
 /* Record the role of the stopped cluster `c` in branch `name`; do nothing if it has that role. A
  * cluster has one original, so another branch that holds it becomes a copy. The new original has

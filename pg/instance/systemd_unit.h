@@ -1,6 +1,6 @@
 /* Stops and starts a Postgres server through its systemd unit, if it has one. Started outside its
  * unit, the server would lack the unit's limits, stay down after a crash, and keep the mount busy
- * at shutdown. Debian's own units are left to pg_ctlcluster (pg/cluster/debian.c). */
+ * at shutdown. Debian's own units are left to pg_ctlcluster (pg/process/debian.c). */
 #ifndef PFS_PG_INSTANCE_SYSTEMD_UNIT_H
 #define PFS_PG_INSTANCE_SYSTEMD_UNIT_H
 

@@ -3,8 +3,8 @@
 #include "base/beneath.h"
 #include "base/human_text.h"
 #include "pg/cluster/roles.h"
-#include "pg/cluster/sql.h"
 #include "pg/cluster/unlogged.h"
+#include "pg/sql/sql.h"
 
 #define NAMES_MAX 10
 

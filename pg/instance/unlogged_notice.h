@@ -2,7 +2,7 @@
 #ifndef PFS_PG_INSTANCE_UNLOGGED_NOTICE_H
 #define PFS_PG_INSTANCE_UNLOGGED_NOTICE_H
 
-#include "pg/cluster/server.h"
+#include "pg/process/server.h"
 
 /* Whether the next start of a stopped cluster empties its unlogged tables. */
 bool pfs_pg_start_empties_unlogged(const struct pfs_pg_cluster *c);

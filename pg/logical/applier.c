@@ -4,7 +4,7 @@
 
 #include "base/clock.h"
 #include "base/json_fields.h"
-#include "pg/cluster/sql_states.h"
+#include "pg/sql/sql_states.h"
 
 int pfs_applier_give_up(struct pfs_applier *a, uint32_t table, const char *why)
 {

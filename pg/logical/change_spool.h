@@ -9,7 +9,7 @@
 #define PFS_PG_LOGICAL_CHANGE_SPOOL_H
 
 #include "base/buf.h"
-#include "pg/cluster/sql_bulk.h"
+#include "pg/sql/sql_bulk.h"
 
 #define PFS_CHANGE_SPOOL_MEMORY_BYTES (1 << 20)
 

@@ -3,7 +3,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "pg/cluster/sql_bulk.h"
+#include "pg/sql/sql_bulk.h"
 
 struct writer {
     const json_t *layout;

@@ -13,8 +13,8 @@
 #include "base/clock.h"
 #include "base/json_fields.h"
 #include "fs/postgres/timeline_history.h"
-#include "pg/cluster/sql_states.h"
 #include "pg/logical/subscriber_impl.h"
+#include "pg/sql/sql_states.h"
 
 #define START_TRIES   100 /* while the previous sender ends */
 #define RETRY_MS      100

@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "base/embed.h"
-#include "pg/cluster/sql_states.h"
 #include "pg/logical/subscriber_impl.h"
+#include "pg/sql/sql_states.h"
 
 PFS_EMBED(pfs_sequences_sql, "pg/logical/sequences.sql");
 

@@ -11,9 +11,9 @@
 #include "base/cancel.h"
 #include "base/clock.h"
 #include "base/embed.h"
-#include "pg/cluster/dump_archive.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
+#include "pg/sql/dump_archive.h"
 
 #define POLL_MS  10
 #define GUARD_MS 2000 /* for its end, after that of the reader */

@@ -5,7 +5,7 @@
 #define PFS_PG_LOGICAL_SOURCE_READER_H
 
 #include "base/consent.h"
-#include "pg/cluster/sql_bulk.h"
+#include "pg/sql/sql_bulk.h"
 
 /* What is followed. All pointers are borrowed. */
 struct pfs_logical_scope {

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "pg/cluster/sql_states.h"
+#include "pg/sql/sql_states.h"
 
 #define BATCH_BYTES (1 << 20)
 

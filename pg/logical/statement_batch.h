@@ -5,7 +5,7 @@
 
 #include <stdio.h>
 
-#include "pg/cluster/sql_bulk.h"
+#include "pg/sql/sql_bulk.h"
 
 #define PFS_BATCH_STATEMENTS 500
 /* The maximum number of statements that one replicated change adds. */

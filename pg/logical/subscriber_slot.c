@@ -6,8 +6,8 @@
 
 #include "base/embed.h"
 #include "base/notice.h"
-#include "pg/cluster/sql_states.h"
 #include "pg/logical/subscriber_impl.h"
+#include "pg/sql/sql_states.h"
 
 #define DROP_TRIES 100 /* while the slot's sender ends */
 #define POLL_MS    100

@@ -6,9 +6,9 @@
 #include "base/clock.h"
 #include "base/human_text.h"
 #include "base/progress.h"
-#include "pg/cluster/sql_states.h"
 #include "pg/logical/statement_batch.h"
 #include "pg/logical/subscriber_impl.h"
+#include "pg/sql/sql_states.h"
 
 #define TURN_MS 120000 /* then the slot is read, and the next table gets a new snapshot */
 

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/textfile.h"
-#include "pg/cluster/config_values.h"
+#include "pg/config/config_values.h"
 #include "pg/policy/copy_settings.h"
 
 #define PROC_FILE_MAX     (1 << 20)

@@ -10,7 +10,9 @@
 #include "base/bytes.h"
 #include "base/cpu_limit.h"
 #include "pg/cluster/database_files.h"
-#include "pg/cluster/prerequisites.h"
+#include "pg/config/cluster_config.h"
+#include "pg/config/prerequisites.h"
+#include "pg/policy/cluster_detach.h"
 #include "pg/policy/recovery_targets.h"
 #include "pg/policy/tuning_rules.h"
 

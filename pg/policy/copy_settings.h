@@ -6,7 +6,7 @@
 
 #include "base/err.h"
 #include "pg/cluster/cluster.h"
-#include "pg/cluster/server.h"
+#include "pg/process/server.h"
 
 /* Add the settings for a copy's command line to `s`. Later settings win, so the caller must append
  * the user's settings, `given`, afterwards. Errors: those of pfs_pg_settings_add(). */

@@ -2,7 +2,7 @@
 #ifndef PFS_PG_POLICY_DEFAULT_TLS_H
 #define PFS_PG_POLICY_DEFAULT_TLS_H
 
-#include "pg/cluster/server.h"
+#include "pg/process/server.h"
 
 /* Write a new self-signed certificate and its key into the data directory, and add the settings
  * that turn TLS on with it. Does nothing if this Postgres was built without TLS, since it wouldn't

@@ -3,9 +3,9 @@
 #include <stdlib.h>
 
 #include "base/embed.h"
-#include "pg/cluster/config_values.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/single_user.h"
+#include "pg/config/config_values.h"
+#include "pg/process/single_user.h"
 
 PFS_EMBED(pfs_foreign_servers_sql, "pg/policy/foreign_servers.sql");
 

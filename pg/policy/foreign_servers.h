@@ -8,7 +8,7 @@
 #ifndef PFS_PG_POLICY_FOREIGN_SERVERS_H
 #define PFS_PG_POLICY_FOREIGN_SERVERS_H
 
-#include "pg/cluster/server.h"
+#include "pg/process/server.h"
 
 /* The option --foreign-servers is passed as this Postgres setting. The cluster's configuration may
  * have it, too. */

@@ -5,8 +5,9 @@
 
 #include <string.h>
 
-#include "pg/cluster/config_source.h"
-#include "pg/cluster/config_text.h"
+#include "pg/config/cluster_config.h"
+#include "pg/config/config_source.h"
+#include "pg/config/config_text.h"
 
 #define DEPTH_MAX 10 /* as in Postgres */
 #define BETWEEN   " \t\r,"

@@ -6,9 +6,9 @@
 #include "base/notice.h"
 #include "fs/client/compute_mount.h"
 #include "fs/postgres/crc32c.h"
-#include "pg/cluster/collations.h"
 #include "pg/cluster/owner.h"
 #include "pg/policy/follower_gaps.h"
+#include "pg/sql/collations.h"
 
 int pfs_pg_source_mark(const char *data, const char *name, struct pfs_follow_mark *out)
 {

@@ -10,8 +10,8 @@
 #include <stdint.h>
 
 #include "fs/postgres/markers.h"
-#include "pg/cluster/server.h"
 #include "pg/policy/warm_setting.h"
+#include "pg/process/server.h"
 
 #define PFS_PG_WARM_BYTES (UINT64_C(256) << 10) /* the default limit */
 /* Prefix of the keeper's slot, which no standby uses. */

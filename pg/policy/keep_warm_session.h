@@ -3,8 +3,8 @@
 #ifndef PFS_PG_POLICY_KEEP_WARM_SESSION_H
 #define PFS_PG_POLICY_KEEP_WARM_SESSION_H
 
-#include "pg/cluster/sql.h"
 #include "pg/policy/warm_pace.h"
+#include "pg/sql/sql.h"
 
 struct pfs_pg_keeper {
     struct pfs_pg_session *session;

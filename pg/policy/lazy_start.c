@@ -16,6 +16,7 @@
 #include "fs/postgres/redo/redo_worker.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/pending_timeline.h"
+#include "pg/config/cluster_config.h"
 #include "pg/policy/quick_recovery.h"
 #include "pg/policy/stale_views.h"
 #include "pg/policy/subscriptions.h"

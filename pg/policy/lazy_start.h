@@ -6,7 +6,7 @@
 #define PFS_PG_POLICY_LAZY_START_H
 
 #include "fs/postgres/redo/redo_channel.h"
-#include "pg/cluster/server.h"
+#include "pg/process/server.h"
 
 /* The Postgres setting that controls lazy redo, and the environment variable that is used if the
  * setting isn't given. "on" is the default. With "always", even a small amount of WAL is recovered

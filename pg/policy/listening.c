@@ -17,6 +17,7 @@
 #include "base/json.h"
 #include "base/notice.h"
 #include "pg/cluster/owner.h"
+#include "pg/config/cluster_config.h"
 
 #define FIRST_PORT 5433
 #define LAST_PORT  5999

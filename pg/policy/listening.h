@@ -2,7 +2,7 @@
 #ifndef PFS_PG_POLICY_LISTENING_H
 #define PFS_PG_POLICY_LISTENING_H
 
-#include "pg/cluster/server.h"
+#include "pg/process/server.h"
 
 #include <jansson.h>
 

@@ -10,9 +10,9 @@
 #include "base/textfile.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
-#include "pg/cluster/sql.h"
 #include "pg/policy/listening.h"
 #include "pg/policy/tuning_rules.h"
+#include "pg/sql/sql.h"
 
 /* --- before ----------------------------------------------------------------------------------- */
 

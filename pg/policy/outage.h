@@ -10,7 +10,7 @@
 #include <stdio.h>
 
 #include "base/path.h"
-#include "pg/cluster/server.h"
+#include "pg/process/server.h"
 
 /* A server, and how it was started. */
 struct pfs_pg_outage {

@@ -12,10 +12,10 @@
 #include "base/json.h"
 #include "fs/postgres/logical_slots.h"
 #include "fs/tree/tree.h"
-#include "pg/cluster/config_text.h"
-#include "pg/cluster/config_values.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/sql.h"
+#include "pg/config/config_text.h"
+#include "pg/config/config_values.h"
+#include "pg/sql/sql.h"
 
 __attribute__((format(printf, 3, 4))) static void
 note(struct pfs_pg_need *need, enum pfs_pg_need_level level, const char *fmt, ...)

@@ -5,7 +5,7 @@
 #ifndef PFS_PG_POLICY_PAGE_IMAGES_H
 #define PFS_PG_POLICY_PAGE_IMAGES_H
 
-#include "pg/cluster/server.h"
+#include "pg/process/server.h"
 
 enum pfs_pg_need_level {
     PFS_PG_NOT_NEEDED,

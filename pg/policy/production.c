@@ -3,10 +3,10 @@
 #include <string.h>
 
 #include "base/json_fields.h"
-#include "pg/cluster/admission.h"
-#include "pg/cluster/commits.h"
-#include "pg/cluster/debian_successor.h"
-#include "pg/cluster/role_of_data.h"
+#include "pg/config/debian_successor.h"
+#include "pg/process/role_of_data.h"
+#include "pg/sql/admission.h"
+#include "pg/sql/commits.h"
 
 #define HEALTH(state, ...)     ((struct pfs_production_health){state, pfs_path(__VA_ARGS__)})
 #define VERDICT(state, record) ((struct pfs_production_verdict){state, record})

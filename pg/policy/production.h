@@ -39,7 +39,7 @@ struct pfs_production_facts {
     bool is_recorded;
     enum pfs_production_server runs;
     bool has_its_port; /* that server listens on the recorded port */
-    /* pg_upgradecluster has moved the database off the volume (pg/cluster/debian_successor.h). */
+    /* pg_upgradecluster has moved the database off the volume (pg/config/debian_successor.h). */
     bool has_successor;
 };
 

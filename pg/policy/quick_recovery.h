@@ -5,7 +5,7 @@
 #ifndef PFS_PG_POLICY_QUICK_RECOVERY_H
 #define PFS_PG_POLICY_QUICK_RECOVERY_H
 
-#include "pg/cluster/server.h"
+#include "pg/process/server.h"
 
 #define PFS_PG_SMALL_BUFFERS (UINT64_C(64) << 20) /* minimum for a private server */
 

@@ -3,6 +3,7 @@
 #include <ctype.h>
 
 #include "base/path.h"
+#include "pg/config/cluster_config.h"
 
 int pfs_pg_recovery_targets_cancel(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c)
 {

@@ -5,7 +5,7 @@
 #ifndef PFS_PG_POLICY_RECOVERY_TARGETS_H
 #define PFS_PG_POLICY_RECOVERY_TARGETS_H
 
-#include "pg/cluster/server.h"
+#include "pg/process/server.h"
 
 /* Add the settings that override the leftover recovery settings, for Postgres 12 and later. Errors:
  * the cluster's configuration can't be read. */

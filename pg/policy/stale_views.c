@@ -5,7 +5,7 @@
 #include "base/embed.h"
 #include "fs/postgres/markers.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/single_user.h"
+#include "pg/process/single_user.h"
 
 PFS_EMBED(pfs_stale_views_sql, "pg/policy/stale_views.sql");
 

@@ -3,7 +3,7 @@
 #ifndef PFS_PG_POLICY_STALE_VIEWS_H
 #define PFS_PG_POLICY_STALE_VIEWS_H
 
-#include "pg/cluster/server.h"
+#include "pg/process/server.h"
 
 /* Whether the cluster comes from a logical follower, and its views haven't been refreshed yet. */
 bool pfs_pg_views_are_stale(const struct pfs_pg_cluster *c);

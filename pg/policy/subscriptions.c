@@ -7,10 +7,10 @@
 #include "base/embed.h"
 #include "base/human_text.h"
 #include "base/notice.h"
-#include "pg/cluster/config_values.h"
 #include "pg/cluster/database_files.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/single_user.h"
+#include "pg/config/config_values.h"
+#include "pg/process/single_user.h"
 
 #define SUBSCRIPTION_OID 6100
 

@@ -11,7 +11,7 @@
 #define PFS_PG_POLICY_SUBSCRIPTIONS_H
 
 #include "fs/postgres/markers.h"
-#include "pg/cluster/server.h"
+#include "pg/process/server.h"
 
 enum pfs_pg_subscription_kind { PFS_PG_BUILT_IN = 1, PFS_PG_PGLOGICAL = 2 };
 

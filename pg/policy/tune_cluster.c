@@ -6,10 +6,11 @@
 #include "base/clock.h"
 #include "base/json.h"
 #include "fs/client/client.h"
-#include "pg/cluster/config_values.h"
-#include "pg/cluster/sql.h"
+#include "pg/config/cluster_config.h"
+#include "pg/config/config_values.h"
 #include "pg/policy/outage.h"
 #include "pg/policy/tuning_rules.h"
+#include "pg/sql/sql.h"
 
 #define RELOAD_MS 30000
 

@@ -4,7 +4,7 @@
 #define PFS_PG_POLICY_TUNE_CLUSTER_H
 
 #include "base/consent.h"
-#include "pg/cluster/pg_place.h"
+#include "pg/process/pg_place.h"
 
 #define PFS_PG_VOLUME_SOURCE "the volume" /* source of a setting that isn't Postgres' */
 

@@ -8,7 +8,7 @@
 #include "base/json.h"
 #include "base/notice.h"
 #include "fs/client/client.h"
-#include "pg/cluster/config_values.h"
+#include "pg/config/config_values.h"
 
 enum kind {
     SWITCH,   /* is better off */

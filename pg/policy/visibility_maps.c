@@ -9,8 +9,8 @@
 #include "fs/postgres/data_page.h"
 #include "fs/postgres/map_repair.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/server.h"
 #include "pg/cluster/unlogged.h"
+#include "pg/process/server.h"
 
 #define RECORDS_PER_CHECK 1024 /* for an interrupt */
 

@@ -7,7 +7,7 @@
 #include "base/human_text.h"
 #include "base/json.h"
 #include "fs/client/client.h"
-#include "pg/cluster/config_values.h"
+#include "pg/config/config_values.h"
 #include "pg/policy/buffer_limits.h"
 #include "pg/policy/tuning_rules.h"
 

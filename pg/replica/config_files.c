@@ -9,8 +9,8 @@
 #include "base/log.h"
 #include "base/path.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/role_of_data.h"
 #include "pg/policy/keep_warm.h"
+#include "pg/process/role_of_data.h"
 
 static int is_config(const struct dirent *entry)
 {

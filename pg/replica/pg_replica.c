@@ -14,7 +14,9 @@
 #include "net/address.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/pending_timeline.h"
+#include "pg/config/cluster_config.h"
 #include "pg/policy/archive_status.h"
+#include "pg/policy/cluster_detach.h"
 #include "pg/replica/replication_access.h"
 
 #define AUTO_CONF "postgresql.auto.conf"

@@ -9,8 +9,8 @@
 #include <stdint.h>
 
 #include "fs/postgres/timeline.h"
-#include "pg/cluster/sql.h"
 #include "pg/replica/replica_record.h"
+#include "pg/sql/sql.h"
 
 #define PFS_PG_MARK_REPLICA PFS_REPLICA_NAME /* see replica_record.h */
 /* Holds the id of the branch that replaces this one in a fail-over (pg/replica/failover.h). */

@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-#include "pg/cluster/sql.h"
+#include "pg/sql/sql.h"
 
 /* pagefs logs in to a replica with these parameters, so that it doesn't count as a client. */
 #define PFS_PG_CHECK_DATABASE "template1"

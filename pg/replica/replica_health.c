@@ -10,12 +10,12 @@
 #include "base/bytes.h"
 #include "base/json.h"
 #include "fs/client/compute_mount.h"
-#include "pg/cluster/admission.h"
 #include "pg/cluster/owner.h"
 #include "pg/policy/outage.h"
 #include "pg/policy/plan.h"
 #include "pg/replica/renewal_ready.h"
 #include "pg/replica/replica_lag.h"
+#include "pg/sql/admission.h"
 
 /* Each check is a process of its own, so the samples are kept in a file in /run. */
 static int measure_lag(const struct pfs_pg_server *server, const struct pfs_pg_progress *p,

@@ -5,7 +5,7 @@
 #define PFS_PG_REPLICA_REPLICA_HEALTH_H
 
 #include "pg/cluster/mount_facts.h"
-#include "pg/cluster/server.h"
+#include "pg/process/server.h"
 
 struct pfs_pg_replica_health {
     enum { PFS_REPLICA_CURRENT, PFS_REPLICA_FAILING, PFS_REPLICA_UNCHECKED } state;

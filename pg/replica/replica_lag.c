@@ -6,8 +6,8 @@
 
 #include "base/bytes.h"
 #include "fs/postgres/wal/pg_segments.h"
-#include "pg/cluster/admission.h"
 #include "pg/cluster/owner.h"
+#include "pg/sql/admission.h"
 
 /* --- asking the replica ----------------------------------------------------------------------- */
 

@@ -8,7 +8,7 @@
 
 #include "base/clock.h"
 #include "fs/postgres/pg_control.h"
-#include "pg/cluster/sql.h"
+#include "pg/sql/sql.h"
 
 /* What a server says about its replay. */
 struct pfs_pg_progress {

@@ -14,7 +14,7 @@
 #ifndef PFS_PG_REPLICA_REPLICA_RECORD_H
 #define PFS_PG_REPLICA_REPLICA_RECORD_H
 
-#include "pg/cluster/pg_place.h"
+#include "pg/process/pg_place.h"
 
 struct pfs_pg_renewal_options {
     uint64_t after_ns; /* as in renewal_due.h */

@@ -12,11 +12,11 @@
 #include "fs/client/compute_mount.h"
 #include "fs/node/client_conf.h"
 #include "fs/postgres/markers.h"
-#include "pg/cluster/config_text.h"
-#include "pg/cluster/config_values.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/passwords.h"
+#include "pg/config/config_text.h"
+#include "pg/config/config_values.h"
 #include "pg/policy/default_tls.h"
+#include "pg/sql/passwords.h"
 
 /* "PASSWORD BRANCH". A copy that gets agents of its own thus gets another password. */
 #define PASSWORD_FILE PFS_HA_PASSWORD_FILE

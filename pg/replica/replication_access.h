@@ -11,7 +11,8 @@
 #ifndef PFS_PG_REPLICA_REPLICATION_ACCESS_H
 #define PFS_PG_REPLICA_REPLICATION_ACCESS_H
 
-#include "pg/cluster/sql.h"
+#include "pg/cluster/server_settings.h"
+#include "pg/sql/sql.h"
 
 #define PFS_REPLICATION_ROLE "pagefs_replicator"
 #define PFS_REPLICATION_RULE "hostssl replication " PFS_REPLICATION_ROLE " all scram-sha-256\n"

@@ -16,6 +16,7 @@
 #include "fs/postgres/markers.h"
 #include "fs/postgres/wal/pg_segments.h"
 #include "pg/cluster/owner.h"
+#include "pg/config/cluster_config.h"
 #include "pg/replica/pg_replica.h"
 
 #define EARLY       PFS_PG_SLOTS_STAGE "/early" /* segments copied while the primary ran */

@@ -16,7 +16,7 @@
 #include <stdatomic.h>
 #include <stdint.h>
 
-#include "pg/cluster/server.h"
+#include "pg/process/server.h"
 
 struct pfs_pg_handover {
     const struct pfs_pg_cluster *primary, *successor;

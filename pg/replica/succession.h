@@ -6,7 +6,7 @@
 
 #include "base/consent.h"
 #include "fs/client/compute_mount.h"
-#include "pg/cluster/pg_place.h"
+#include "pg/process/pg_place.h"
 #include "pg/replica/other_files.h"
 
 struct pfs_pg_succession {

@@ -11,8 +11,8 @@
 #include "base/embed.h"
 #include "base/hex.h"
 #include "base/parallel.h"
-#include "pg/cluster/passwords.h"
 #include "pg/cluster/roles.h"
+#include "pg/sql/passwords.h"
 
 #define PASSWORD_BYTES 16
 #define SESSIONS       3

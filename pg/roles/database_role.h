@@ -22,8 +22,8 @@
 #ifndef PFS_PG_ROLES_DATABASE_ROLE_H
 #define PFS_PG_ROLES_DATABASE_ROLE_H
 
-#include "pg/cluster/sql.h"
 #include "pg/roles/role_list.h"
+#include "pg/sql/sql.h"
 #include <stdatomic.h>
 
 /* A server that lets superusers in without a password, and the role that is to be given the

@@ -11,8 +11,8 @@
 
 #include "base/clock.h"
 #include "base/notice.h"
-#include "pg/cluster/sql.h"
 #include "pg/policy/keep_warm.h"
+#include "pg/sql/sql.h"
 
 static const struct {
     const char *pattern;

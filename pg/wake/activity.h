@@ -5,7 +5,7 @@
 
 #include <stdint.h>
 
-#include "pg/cluster/server.h"
+#include "pg/process/server.h"
 
 enum pfs_pg_process {
     PFS_PG_PROCESS_SERVICE, /* always there, and finishes its work at a shutdown */

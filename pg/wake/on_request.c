@@ -12,8 +12,8 @@
 #include "base/clock.h"
 #include "base/notice.h"
 #include "net/address.h"
-#include "pg/cluster/sql.h"
 #include "pg/policy/keep_warm.h"
+#include "pg/sql/sql.h"
 #include "pg/wake/activity.h"
 #include "pg/wake/proxy.h"
 

@@ -4,7 +4,7 @@
 #ifndef PFS_PG_WAKE_ON_REQUEST_H
 #define PFS_PG_WAKE_ON_REQUEST_H
 
-#include "pg/cluster/pg_place.h"
+#include "pg/process/pg_place.h"
 
 struct pfs_pg_on_request {
     struct pfs_pg_place *place;

@@ -7,9 +7,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "pg/cluster/config_text.h"
-#include "pg/cluster/config_values.h"
-#include "pg/cluster/plain_settings.h"
+#include "pg/config/config_text.h"
+#include "pg/config/config_values.h"
+#include "pg/config/plain_settings.h"
 
 static char dir[256];
 static struct pfs_pg_cluster copy;

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "apps/rehearse/statement_text.h"
-#include "pg/cluster/sql_lexer.h"
+#include "pg/sql/sql_lexer.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -50,8 +50,13 @@ module("fs/client", "fs/mount")
 
 module("pg/wire", "net")  # only the protocol: it knows neither volumes nor libpq
 module("pg/cluster", "pg/wire fs/client")
-module("pg/roles", "pg/cluster")
-module("pg/policy", "pg/cluster")
+module("pg/sandbox", "pg/cluster")
+module("pg/sql", "pg/cluster")
+module("pg/config", "pg/sql")
+module("pg/process", "pg/config pg/sandbox")
+module("pg/scratch", "pg/process")
+module("pg/roles", "pg/process")
+module("pg/policy", "pg/scratch")
 module("pg/replica", "pg/policy")
 module("pg/instance", "pg/replica")
 module("pg/copy", "pg/instance")
@@ -83,7 +88,7 @@ BETWEEN_APPS: dict[str, list[str]] = {
 }
 
 # Libraries that not every program may link, and the one module that uses each.
-LIBRARIES = {"fuse": "fs/mount", "libpq": "pg/cluster", "curses": "tools", "curl": "net",
+LIBRARIES = {"fuse": "fs/mount", "libpq": "pg/sql", "curses": "tools", "curl": "net",
              "gnutls": "net", "nghttp2": "net"}
 
 INCLUDE = re.compile(r'(?:^\s*#\s*include\s*|PFS_EMBED\w*\(\w+,\s*)(["<])([^">]+)', re.M)

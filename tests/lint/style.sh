@@ -75,7 +75,7 @@ grep -nE '\b(posix_spawnp?|vfork|f?exec[lv]p?e?(at)?)\(' "${product[@]}" |
     fault 'only base/child.c starts programs'
 grep -nE '\b(setsid|setpgid|setpgrp|daemon|closefrom)\(' "${product[@]}" |
     grep -vE '^base/(child|detach)\.c:' | fault 'only base/detach.c detaches helper processes'
-grep -nw pfs_pg_server_spawn "${product[@]}" | grep -vE '^pg/(cluster/server|instance/instance)\.' |
+grep -nw pfs_pg_server_spawn "${product[@]}" | grep -vE '^pg/(process/server|instance/instance)\.' |
     fault 'only instance.c starts Postgres servers'
 mapfile -t with_postgres < <(list {fs/postgres,pg,apps}/'*.[ch]' | grep -vE "$commands")
 grep -nE '\bkill\(.*SIG(INT|QUIT)' "${with_postgres[@]}" |

@@ -3,7 +3,7 @@
 #ifndef PFS_TOOLS_CLUSTER_INIT_HOST_SCRIPT_H
 #define PFS_TOOLS_CLUSTER_INIT_HOST_SCRIPT_H
 
-#include "pg/cluster/passwords.h"
+#include "pg/sql/passwords.h"
 #include "tools/cluster_init/cluster_plan.h"
 
 #define CMD_SECRET_FILE "replication.secret"

@@ -18,11 +18,11 @@
 #include "fs/client/client.h"
 #include "fs/client/locate.h"
 #include "pg/cluster/cluster.h"
-#include "pg/cluster/server.h"
 #include "pg/history/redo_check.h"
 #include "pg/instance/branch_restart.h"
 #include "pg/instance/branch_servers.h"
 #include "pg/instance/timeline_recovery.h"
+#include "pg/process/server.h"
 #include "tools/commands/parent_changes.h"
 
 /* --- list ------------------------------------------------------------------------------------- */

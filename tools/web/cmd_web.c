@@ -23,7 +23,7 @@
 #include "fs/client/client.h"
 #include "net/address.h"
 #include "net/http_server.h"
-#include "pg/cluster/pg_place.h"
+#include "pg/process/pg_place.h"
 #include "tools/cmd_list.h"
 #include "tools/commands/cmd_files.h"
 #include "tools/web/web_files.h"

@@ -7,8 +7,8 @@
 #include "apps/dev/dev_space.h"
 #include "base/cancel.h"
 #include "base/json.h"
-#include "pg/cluster/sql_bulk.h"
 #include "pg/history/side.h"
+#include "pg/sql/sql_bulk.h"
 
 #define ROWS_MAX        1000
 #define VALUE_MAX_BYTES 2000

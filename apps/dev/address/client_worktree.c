@@ -18,7 +18,7 @@
 #include "apps/dev/text_list.h"
 #include "base/proc_stat.h"
 #include "base/textfile.h"
-#include "pg/cluster/server.h"
+#include "pg/process/server.h"
 
 #define FILE_MAX (1 << 20) /* bytes to read a small file with */
 

@@ -14,8 +14,8 @@
 #include "base/beneath.h"
 #include "base/cancel.h"
 #include "base/notice.h"
-#include "pg/cluster/commits.h"
 #include "pg/cluster/roles.h"
+#include "pg/sql/commits.h"
 
 #define TICK_MS      250
 #define SERVERS_MAX  64

@@ -11,7 +11,7 @@
 #include "apps/dev/dev_database.h"
 #include "base/textfile.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/sql.h"
+#include "pg/sql/sql.h"
 
 #define RULES_MAX (16 << 20) /* bytes of one file */
 #define ALL_RULE  "local all,replication all trust # pagefs dev\n"

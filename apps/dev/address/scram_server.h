@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include "pg/cluster/passwords.h"
+#include "pg/sql/passwords.h"
 
 #define PFS_SCRAM_MESSAGE_MAX 512
 

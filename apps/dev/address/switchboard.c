@@ -10,7 +10,7 @@
 #include "apps/dev/address/switchboard_impl.h"
 #include "base/clock.h"
 #include "base/thread.h"
-#include "pg/cluster/server.h"
+#include "pg/process/server.h"
 
 #define CONNECTIONS_MAX 1000
 

@@ -22,7 +22,7 @@
 
 #include "apps/dev/address/client_worktree.h"
 #include "base/path.h"
-#include "pg/cluster/passwords.h"
+#include "pg/sql/passwords.h"
 
 struct pfs_switchboard;
 

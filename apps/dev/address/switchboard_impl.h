@@ -23,7 +23,7 @@
 #include "apps/dev/address/password_check.h"
 #include "apps/dev/address/session_state.h"
 #include "apps/dev/address/switchboard.h"
-#include "pg/cluster/server.h"
+#include "pg/process/server.h"
 #include "pg/wire/conversation.h"
 #include "pg/wire/relay.h"
 

@@ -22,12 +22,12 @@
 #include "base/json.h"
 #include "base/json_fields.h"
 #include "base/notice.h"
-#include "pg/cluster/isolation.h"
 #include "pg/cluster/roles.h"
 #include "pg/history/schema_diff.h"
 #include "pg/history/schema_dump.h"
 #include "pg/policy/foreign_servers.h"
 #include "pg/policy/lazy_start.h"
+#include "pg/sandbox/isolation.h"
 
 #define ARGS_MAX 256
 

@@ -4,9 +4,9 @@
 
 #include "apps/dev/config/dev_post_import.h"
 #include "base/notice.h"
-#include "pg/cluster/prerequisites.h"
 #include "pg/cluster/roles.h"
-#include "pg/cluster/sql_bulk.h"
+#include "pg/config/prerequisites.h"
+#include "pg/sql/sql_bulk.h"
 
 /* --- sessions --------------------------------------------------------------------------------- */
 

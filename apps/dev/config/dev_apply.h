@@ -6,7 +6,7 @@
 #define PFS_APPS_DEV_CONFIG_DEV_APPLY_H
 
 #include "apps/dev/config/dev_spec.h"
-#include "pg/cluster/sql.h"
+#include "pg/sql/sql.h"
 
 struct pfs_dev_server {
     const struct pfs_pg_cluster *cluster;

@@ -7,7 +7,7 @@
 #include "base/embed.h"
 #include "base/notice.h"
 #include "pg/cluster/run_tool.h"
-#include "pg/cluster/sql_bulk.h"
+#include "pg/sql/sql_bulk.h"
 
 PFS_EMBED(dev_replace_database_sql, "apps/dev/config/replace_database.sql");
 

@@ -14,8 +14,8 @@
 #include "base/textfile.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
-#include "pg/cluster/sql_bulk.h"
 #include "pg/import/dump.h"
+#include "pg/sql/sql_bulk.h"
 
 #define RULES           "pg_hba.conf"
 #define RULES_BYTES_MAX (1 << 20)

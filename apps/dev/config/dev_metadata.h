@@ -6,7 +6,7 @@
 
 #include "apps/dev/text_list.h"
 #include "base/path.h"
-#include "pg/cluster/passwords.h"
+#include "pg/sql/passwords.h"
 
 #define PFS_DEV_METADATA_FILE "dev.json"
 

@@ -7,8 +7,8 @@
 #include "apps/dev/config/dev_postgresql_conf.h"
 #include "base/embed.h"
 #include "base/json_fields.h"
-#include "pg/cluster/sql_bulk.h"
 #include "pg/import/dump.h"
+#include "pg/sql/sql_bulk.h"
 
 PFS_EMBED(dev_extensions_sql, "apps/mask/mask_extensions.sql");
 

@@ -4,8 +4,8 @@
 
 #include "base/notice.h"
 #include "base/textfile.h"
-#include "pg/cluster/config_values.h"
 #include "pg/cluster/owner.h"
+#include "pg/config/config_values.h"
 
 #define CONFIG           "postgresql.conf"
 #define CONFIG_BYTES_MAX (4 << 20)

@@ -6,7 +6,8 @@
 
 #include "apps/dev/config/dev_spec.h"
 #include "base/buf.h"
-#include "pg/cluster/sql.h"
+#include "pg/cluster/server_settings.h"
+#include "pg/sql/sql.h"
 
 /* A change to postgresql.conf. A zeroed struct means no change. */
 struct pfs_dev_pgconf_change {

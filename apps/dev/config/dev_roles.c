@@ -5,7 +5,7 @@
 
 #include "apps/dev/config/dev_apply.h"
 #include "apps/dev/config/dev_post_import.h"
-#include "pg/cluster/sql_bulk.h"
+#include "pg/sql/sql_bulk.h"
 
 /* With a fixed salt, comparing two verifiers tells whether the password has changed. */
 #define SALT "from pagefs.conf"

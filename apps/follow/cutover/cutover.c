@@ -9,11 +9,11 @@
 #include "base/failpoint.h"
 #include "base/human_text.h"
 #include "base/notice.h"
-#include "pg/cluster/commits.h"
 #include "pg/cluster/owner.h"
 #include "pg/logical/subscriber.h"
 #include "pg/policy/import_source.h"
 #include "pg/policy/production.h"
+#include "pg/sql/commits.h"
 
 #define STANDBYS_MS 10000 /* if the user's settings ask for synchronous ones */
 #define STALL_MS    3000  /* between the audit and the decision */

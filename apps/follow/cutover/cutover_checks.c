@@ -8,8 +8,8 @@
 #include "base/human_text.h"
 #include "base/notice.h"
 #include "fs/api/follower_report.h"
-#include "pg/cluster/collations.h"
 #include "pg/logical/subscriber.h"
+#include "pg/sql/collations.h"
 
 PFS_EMBED(cutover_carry_sql, "apps/follow/cutover/carry.sql");
 PFS_EMBED(cutover_left_behind_sql, "apps/follow/cutover/left_behind.sql");

@@ -13,9 +13,9 @@
 #include "base/durable.h"
 #include "base/embed.h"
 #include "base/notice.h"
-#include "pg/cluster/config_values.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/prerequisites.h"
+#include "pg/config/config_values.h"
+#include "pg/config/prerequisites.h"
 #include "pg/policy/listening.h"
 
 #define DRAFT      "production.conf"

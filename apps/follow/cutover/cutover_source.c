@@ -7,8 +7,8 @@
 #include "base/embed.h"
 #include "base/human_text.h"
 #include "base/notice.h"
-#include "pg/cluster/sql_states.h"
 #include "pg/logical/subscriber.h"
+#include "pg/sql/sql_states.h"
 
 #define POLL_MS    20
 #define SLOT_TRIES 500 /* while the slot's sender ends */

@@ -7,8 +7,9 @@
 
 #include "apps/gateway/database/database_impl.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/server.h"
 #include "pg/cluster/unlogged.h"
+#include "pg/config/cluster_config.h"
+#include "pg/process/server.h"
 
 bool pfs_db_can_stand_by(const struct pfs_pg_cluster *c)
 {

@@ -33,11 +33,13 @@
 #include "fs/api/delegation.h"
 #include "fs/client/compute_mount.h"
 #include "fs/client/locate.h"
-#include "pg/cluster/isolation.h"
 #include "pg/cluster/owner.h"
+#include "pg/config/cluster_config.h"
 #include "pg/instance/instance.h"
 #include "pg/policy/quick_recovery.h"
 #include "pg/replica/pg_replica.h"
+#include "pg/sandbox/isolation.h"
+#include "pg/sandbox/sandbox.h"
 #include "pg/wake/activity.h"
 
 #define BY_PIDFD  ((idtype_t)3) /* P_PIDFD, which older headers lack */

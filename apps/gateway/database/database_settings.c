@@ -6,7 +6,7 @@
 
 #include "base/amount.h"
 #include "base/bytes.h"
-#include "pg/cluster/server.h"
+#include "pg/process/server.h"
 
 #define KB (UINT64_C(1) << 10)
 #define MB (UINT64_C(1) << 20)

@@ -13,7 +13,7 @@
 #include "base/bytes.h"
 #include "base/hex.h"
 #include "base/replace_file.h"
-#include "pg/cluster/url_part.h"
+#include "pg/sql/url_part.h"
 
 #define DIR_NAME   "db"
 #define SETS_DIR   "replicas"

@@ -11,7 +11,7 @@
 
 #include "base/beneath.h"
 #include "base/thread.h"
-#include "pg/cluster/sql_raw.h"
+#include "pg/sql/sql_raw.h"
 #include "pg/wire/message_build.h"
 #include "pg/wire/wal_stream.h"
 

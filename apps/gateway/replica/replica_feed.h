@@ -9,7 +9,7 @@
 #ifndef PFS_APPS_GATEWAY_REPLICA_REPLICA_FEED_H
 #define PFS_APPS_GATEWAY_REPLICA_REPLICA_FEED_H
 
-#include "pg/cluster/sql.h"
+#include "pg/sql/sql.h"
 
 #define PFS_FEED_PORT "5431"
 /* The standby's primary_conninfo. */

@@ -2,6 +2,7 @@
  * decides. */
 #include "apps/gateway/replica/replica_set.h"
 
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>

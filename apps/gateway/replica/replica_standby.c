@@ -4,6 +4,7 @@
 #include "apps/cli/managers.h"
 #include "apps/gateway/replica/replica_feed.h"
 #include "apps/gateway/replica/replica_set.h"
+#include "pg/policy/cluster_detach.h"
 #include "pg/replica/pg_replica.h"
 
 /* Feedback would let any client keep production's dead rows. Instead, replay waits for a query that

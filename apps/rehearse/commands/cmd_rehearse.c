@@ -10,9 +10,9 @@
 #include "fs/api/follower_report.h"
 #include "fs/client/client.h"
 #include "fs/client/locate.h"
-#include "pg/cluster/isolation.h"
 #include "pg/history/side.h"
 #include "pg/policy/foreign_servers.h"
+#include "pg/sandbox/isolation.h"
 
 static const char list_databases[] =
     "select min(datname), string_agg(datname, ', ' order by datname), count(*) from pg_database "

@@ -14,8 +14,8 @@
 #include "base/embed.h"
 #include "base/json.h"
 #include "fs/postgres/pg_heap_page.h"
-#include "pg/cluster/sql_states.h"
 #include "pg/history/scratch_table.h"
+#include "pg/sql/sql_states.h"
 
 PFS_EMBED(changes_replay_sql, "apps/undo/changes/changes_replay.sql");
 

@@ -4,7 +4,7 @@
 #ifndef PFS_TESTS_LIB_PG_SQL_MOCK_H
 #define PFS_TESTS_LIB_PG_SQL_MOCK_H
 
-#include "pg/cluster/sql_bulk.h"
+#include "pg/sql/sql_bulk.h"
 
 #define WRAP(type, name, ...)                                                                      \
     type __real_##name(__VA_ARGS__);                                                               \

@@ -11,8 +11,8 @@
 
 #include "base/json_fields.h"
 #include "fs/postgres/markers.h"
-#include "pg/cluster/dump_archive.h"
 #include "pg/cluster/owner.h"
+#include "pg/sql/dump_archive.h"
 
 #define MARKER "begin; select txid_current(); commit"
 

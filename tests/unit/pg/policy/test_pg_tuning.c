@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "base/json.h"
-#include "pg/cluster/config_values.h"
+#include "pg/config/config_values.h"
 #include "pg/policy/tuning_rules.h"
 #include "tests/lib/pg/pg_cluster.h"
 

@@ -13,10 +13,10 @@
 #include <cmocka.h>
 
 #include "fs/postgres/timeline.h"
-#include "pg/cluster/commits.h"
 #include "pg/replica/config_files.h"
 #include "pg/replica/failover.h"
 #include "pg/replica/pg_replica.h"
+#include "pg/sql/commits.h"
 #include "tests/lib/pg/pg_cluster.h"
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, pg_cluster_setup, pg_cluster_teardown)
