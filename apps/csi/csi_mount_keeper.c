@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "apps/csi/csi_keeper_plan.h"
 #include "apps/csi/csi_mount_dir.h"
 #include "apps/csi/csi_mount_launch.h"
 #include "apps/csi/csi_mount_server.h"
@@ -26,19 +27,12 @@
 #define LEAVE_S 20 /* after SIGTERM, for somebody to hold the connections */
 #define SAVE_S  25 /* after that, for the mounts to end */
 
-#define ATTEMPTS 8 /* to continue a paused mount before it is given up; they take a minute */
-
 /* One mount, and its thread. */
 struct tended {
-    struct tended *next; /* guarded by the keeper's mu */
-    _Atomic enum csi_mount_state state;
-    atomic_bool awaited;  /* it is yet to be taken over */
-    atomic_bool hopeless; /* but no version could continue it, so readiness doesn't wait */
-    bool finishes;        /* the thread is ending it */
-    bool fence_handled;   /* it is fenced, and all is done about that */
-    unsigned failures;
-    unsigned attempts; /* to continue it that have failed during this pause */
-    uint64_t retry_ns;
+    struct tended *next;                /* guarded by the keeper's mu */
+    struct csi_keeper_plan plan;        /* only its thread uses this */
+    _Atomic enum csi_mount_state state; /* as last observed, for the metrics */
+    atomic_bool is_awaited; /* csi_keeper_awaits() of the plan's state, for the scanner */
     char dir[];
 };
 
@@ -75,7 +69,7 @@ static bool gives_up(void *ctx)
 {
     const struct tended *t = ctx;
 
-    return t->finishes ? keeper.stops : keeper.leaving || is_ending(t);
+    return t->plan.action == CSI_KEEPER_FINISH ? keeper.stops : keeper.leaving || is_ending(t);
 }
 
 static void note_handover(const json_t *record)
@@ -85,30 +79,40 @@ static void note_handover(const json_t *record)
     pfs_log_info("mounts", "%s is served from here now", pfs_json_string(record, "mountpoint"));
 }
 
-/* Continue a mount that another supervisor has, or that an older keeper would continue otherwise.
- * If this has paused the mount in vain, the next attempt comes much later. */
-static int take_over(struct tended *t, const json_t *record, pid_t from)
+static enum csi_keeper_result result_of(int err)
+{
+    if (!err)
+        return CSI_RESULT_DONE;
+    if (err == PFS_ECANCELED)
+        return CSI_RESULT_CANCELED;
+    return err == PFS_EAGAIN ? CSI_RESULT_BUSY : CSI_RESULT_FAILED;
+}
+
+/* Continue a mount that the supervisor `from` has, or that an older keeper would continue
+ * otherwise. If this has paused the mount in vain, the next attempt comes much later. */
+static enum csi_keeper_result take_over(const char *dir, const json_t *record, pid_t from)
 {
     bool is_untouched;
     int err;
 
     if (pfs_mono_ns() < keeper.next_trial_ns)
-        return 0;
-    (void)csi_spares_hold(t->dir);
-    err = csi_supervisor_launch(t->dir, record, true, keeper.is_oldest ? 0 : TRIAL_S);
-    is_untouched = from && pfs_handover_locker(t->dir, "supervisor") == from;
-    t->hopeless = err == PFS_ESTALE && is_untouched;
+        return CSI_RESULT_POSTPONED;
+    (void)csi_spares_hold(dir);
+    err = csi_supervisor_launch(dir, record, true, keeper.is_oldest ? 0 : TRIAL_S);
+    is_untouched = from && pfs_handover_locker(dir, "supervisor") == from;
+    if (err == PFS_ESTALE && is_untouched)
+        return CSI_RESULT_STRANDED;
     if (!err)
         note_handover(record);
-    if (!err || err == PFS_EFENCED || err == PFS_ECANCELED || t->hopeless)
-        return err;
+    if (!err || err == PFS_EFENCED || err == PFS_ECANCELED)
+        return result_of(err);
     pthread_mutex_lock(&keeper.mu);
     snprintf(keeper.obstacle, sizeof(keeper.obstacle), "%s", pfs_err_message());
     pthread_mutex_unlock(&keeper.mu);
     if (!is_untouched)
         keeper.next_trial_ns =
             pfs_mono_ns() + pfs_backoff(keeper.failed_trials++, 60, 3600) * PFS_NS_PER_S;
-    return err;
+    return result_of(err);
 }
 
 static bool is_held_by(const char *dir, const char *who)
@@ -132,12 +136,11 @@ static bool is_held_elsewhere(const char *dir)
 
 /* Leave the mount paused, for the next keeper. This waits neither for the turn nor for the lock: a
  * newer keeper has them for as long as it waits for pageservers, or for a worker that hangs. */
-static void park(const char *dir)
+static void park(const char *dir, pid_t supervisor)
 {
-    const pid_t supervisor = pfs_handover_locker(dir, "supervisor");
     int lock;
 
-    if (!csi_supervisor_is_ours(supervisor) || !is_held_elsewhere(dir))
+    if (!is_held_elsewhere(dir))
         return;
     if (pfs_handover_lock(dir, "successor", false, &lock) || !pfs_handover_locker(dir, "ready") ||
         pfs_handover_stop_supervisor(dir))
@@ -145,80 +148,107 @@ static void park(const char *dir)
     pfs_close_quietly(lock);
 }
 
-/* Called with the turn. record may be NULL. */
-static int act(struct tended *t, const json_t *record)
+/* Carry out the plan. Called with the turn. record may be NULL if the mount is to be finished. */
+static enum csi_keeper_result act(const struct tended *t, const json_t *record, pid_t supervisor)
 {
-    const pid_t supervisor = pfs_handover_locker(t->dir, "supervisor");
+    enum csi_keeper_result result = CSI_RESULT_POSTPONED;
     int err;
 
-    t->finishes = !record || is_ending(t);
-    if (t->finishes)
-        return csi_step_finish(t->dir, record);
-    if (keeper.leaving || (supervisor && csi_supervisor_is_ours(supervisor)))
-        return 0;
-    if (supervisor) {
-        if (!t->awaited || !keeper.is_newest || pthread_mutex_trylock(&keeper.taking) != 0)
-            return 0;
-        err = take_over(t, record, supervisor);
-        pthread_mutex_unlock(&keeper.taking);
-        return err;
+    switch (t->plan.action) {
+    case CSI_KEEPER_FINISH:
+        return result_of(csi_step_finish(t->dir, record));
+    case CSI_KEEPER_TAKE_OVER:
+        if (pthread_mutex_trylock(&keeper.taking) == 0) {
+            result = take_over(t->dir, record, supervisor);
+            pthread_mutex_unlock(&keeper.taking);
+        }
+        return result;
+    case CSI_KEEPER_CONTINUE:
+        return take_over(t->dir, record, 0);
+    case CSI_KEEPER_REVIVE:
+    case CSI_KEEPER_GIVE_UP:
+        err = csi_step_revive(t->dir, record, t->plan.action == CSI_KEEPER_GIVE_UP);
+        if (err == PFS_EFENCED && csi_spares_hold(t->dir) == PFS_ENOENT)
+            return CSI_RESULT_RELEASED;
+        return result_of(err);
+    case CSI_KEEPER_WAIT:
+    case CSI_KEEPER_PARK: /* in the next round, without the turn */
+        break;
     }
-    if (t->state == CSI_MOUNT_PAUSED && !keeper.is_oldest) /* only the oldest gives a mount up */
-        return take_over(t, record, 0);
-    err = csi_step_revive(t->dir, record, t->attempts >= ATTEMPTS);
-    t->attempts += err && err != PFS_EAGAIN;
-    t->fence_handled = err == PFS_EFENCED && csi_spares_hold(t->dir) == PFS_ENOENT;
-    return err;
+    return CSI_RESULT_DONE;
 }
 
-/* Returns whether there may be something to do. */
-static bool poll_mount(struct tended *t)
+static enum csi_supervisor_kind kind_of(pid_t supervisor)
+{
+    if (!supervisor)
+        return CSI_SUPERVISOR_NONE;
+    if (csi_supervisor_is_ours(supervisor))
+        return CSI_SUPERVISOR_OURS;
+    if (keeper.roles == CSI_ROLE_ALL && csi_supervisor_is_current(supervisor))
+        return CSI_SUPERVISOR_CURRENT;
+    return CSI_SUPERVISOR_FOREIGN;
+}
+
+static enum csi_mount_state state_of(const char *dir)
+{
+    if (*pfs_handover_note(dir, "fenced").s)
+        return CSI_MOUNT_FENCED;
+    if (pfs_handover_locker(dir, "ready"))
+        return CSI_MOUNT_SERVING;
+    return csi_spares_hold(dir) != PFS_ENOENT ? CSI_MOUNT_PAUSED : CSI_MOUNT_DEAD;
+}
+
+/* Observe the mount, and update its plan. Returns its supervisor, or 0. */
+static pid_t poll_mount(struct tended *t, bool lacks_record)
 {
     const pid_t supervisor = pfs_handover_locker(t->dir, "supervisor");
-    const bool ours = supervisor && csi_supervisor_is_ours(supervisor);
-    const bool stays = ours || (supervisor && keeper.roles == CSI_ROLE_ALL &&
-                                csi_supervisor_is_current(supervisor));
+    struct csi_keeper_facts facts = {.supervisor = kind_of(supervisor)};
 
-    t->state = *pfs_handover_note(t->dir, "fenced").s  ? CSI_MOUNT_FENCED
-               : pfs_handover_locker(t->dir, "ready")  ? CSI_MOUNT_SERVING
-               : csi_spares_hold(t->dir) != PFS_ENOENT ? CSI_MOUNT_PAUSED
-                                                       : CSI_MOUNT_DEAD;
-    t->fence_handled &= t->state == CSI_MOUNT_FENCED && !supervisor;
-    t->awaited = stays ? t->state == CSI_MOUNT_PAUSED
-                       : t->state == CSI_MOUNT_SERVING || t->state == CSI_MOUNT_PAUSED;
-    if (!supervisor && t->hopeless) { /* its programs wait now */
-        t->hopeless = false;
-        t->failures = 0;
-        t->retry_ns = 0;
+    facts.mount = t->state = state_of(t->dir); /* may wait, so the rest is observed afterwards */
+    facts.is_ending = lacks_record || is_ending(t);
+    facts.is_oldest = keeper.is_oldest;
+    facts.is_newest = keeper.is_newest;
+    facts.is_leaving = keeper.leaving;
+    facts.has_own_pod = keeper.roles == CSI_ROLE_MOUNTS;
+    facts.now_ns = pfs_mono_ns();
+    t->plan = csi_keeper_decide(t->plan, &facts);
+    t->is_awaited = csi_keeper_awaits(t->plan.state);
+    return supervisor;
+}
+
+/* Called with the turn. Until now, another keeper could change the mount, so decide again. */
+static void take_turn(struct tended *t)
+{
+    enum csi_keeper_result result;
+    json_t *record;
+    const int err = csi_mount_record_read(t->dir, &record);
+
+    if (!err || err == PFS_ENOENT) {
+        const pid_t supervisor = poll_mount(t, !record);
+
+        result = act(t, record, supervisor);
+    } else {
+        t->plan.action = CSI_KEEPER_WAIT; /* nothing was attempted */
+        result = result_of(err);
     }
-    if (t->state != CSI_MOUNT_PAUSED)
-        t->attempts = 0;
-    return pfs_mono_ns() >= t->retry_ns &&
-           (is_ending(t) ||
-            (supervisor ? !stays && t->awaited && keeper.is_newest : !t->fence_handled));
+    t->plan = csi_keeper_conclude(t->plan, result, pfs_mono_ns());
+    if (t->plan.failures > 0)
+        pfs_log_warn("mounts", "%s: %s", record ? pfs_json_string(record, "mountpoint") : t->dir,
+                     pfs_err_message());
+    json_decref(record);
 }
 
 static void attend(struct tended *t)
 {
-    json_t *record;
-    int turn, err;
+    const pid_t supervisor = poll_mount(t, false);
+    int turn;
 
-    if (!poll_mount(t) || csi_mount_turn(t->dir, false, &turn))
-        return;
-    (void)poll_mount(t);
-    err = csi_mount_record_read(t->dir, &record);
-    if (!err || err == PFS_ENOENT)
-        err = act(t, record);
-    t->finishes = false;
-    close(turn);
-    if (err && err != PFS_ECANCELED) {
-        pfs_log_warn("mounts", "%s: %s", record ? pfs_json_string(record, "mountpoint") : t->dir,
-                     pfs_err_message());
-        t->retry_ns = pfs_mono_ns() + pfs_backoff(t->failures++, 2, 64) * POLL_NS;
-    } else {
-        t->failures = 0;
+    if (t->plan.action == CSI_KEEPER_PARK) {
+        park(t->dir, supervisor);
+    } else if (t->plan.action != CSI_KEEPER_WAIT && csi_mount_turn(t->dir, false, &turn) == 0) {
+        take_turn(t);
+        close(turn);
     }
-    json_decref(record);
 }
 
 static bool has_stopped(void *ctx)
@@ -233,10 +263,8 @@ static void *tend(void *arg)
 
     do {
         pfs_cancel_if(gives_up, t);
-        if (keeper.leaving && keeper.roles == CSI_ROLE_MOUNTS && !is_ending(t))
-            park(t->dir);
         attend(t);
-        (void)poll_mount(t);
+        (void)poll_mount(t, false);
         pfs_cancel_if(has_stopped, NULL);
     } while (access(t->dir, F_OK) == 0 && pfs_cancel_sleep(POLL_NS) == 0);
     pthread_mutex_lock(&keeper.mu);
@@ -260,12 +288,12 @@ static int adopt(void *ctx, const char *dir)
     pthread_mutex_lock(&keeper.mu);
     for (t = keeper.all; t && strcmp(t->dir, dir) != 0; t = t->next)
         continue;
-    *awaits |= !t || (t->awaited && !t->hopeless);
+    *awaits |= !t || t->is_awaited;
     if (!t && (t = calloc(1, sizeof(*t) + strlen(dir) + 1)) != NULL) {
         memcpy(t->dir, dir, strlen(dir) + 1);
         t->next = keeper.all;
         t->state = CSI_MOUNT_PAUSED;
-        t->awaited = true;
+        t->is_awaited = true;
         if (pfs_thread_start(NULL, "tend", tend, t))
             free(t);
         else

@@ -1,6 +1,6 @@
 /* The keeper: for each mount of the node, a thread ensures that the mount is served, and that its
- * supervisor process (csi_mount_launch.h) belongs to the newest keeper. docs/design/mount.md has
- * the rules. */
+ * supervisor process (csi_mount_launch.h) belongs to the newest keeper. csi_keeper_plan.h has the
+ * states of a mount, and decides what to do in each. */
 #ifndef PFS_APPS_CSI_CSI_MOUNT_KEEPER_H
 #define PFS_APPS_CSI_CSI_MOUNT_KEEPER_H
 
