@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/path.h"
+#include "base/proc_files.h"
 
 #define FIRST_NAMESPACE "cgroup:[4026531835]" /* the kernel's PROC_CGROUP_INIT_INO */
 
@@ -24,20 +25,17 @@ static bool sees_all_cgroups(const char *root)
 static bool find_cgroup(const char *root, const char *process, const char *controller,
                         struct pfs_path *dir, size_t *top_len)
 {
-    FILE *f = fopen(pfs_path("%s/proc/%s/cgroup", root, process).s, "re");
+    struct pfs_proc_file f = pfs_proc_open(pfs_path("%s/proc/%s/cgroup", root, process).s, '\n');
     bool version1 = false;
-    char line[PATH_MAX];
 
     *dir = (struct pfs_path){""};
-    while (f && !version1 && fgets(line, sizeof(line), f)) { /* NUMBER:CONTROLLERS:PATH */
-        char *path = line;
+    for (char *path; !version1 && (path = pfs_proc_next(&f));) { /* NUMBER:CONTROLLERS:PATH */
         const char *controllers;
 
         (void)strsep(&path, ":");
         controllers = strsep(&path, ":");
         if (!path)
             break;
-        path[strcspn(path, "\n")] = '\0';
         version1 = strstr(pfs_path(",%s,", controllers).s, pfs_path(",%s,", controller).s) != NULL;
         if (version1 || !*controllers) {
             *dir = pfs_path("%s/sys/fs/cgroup%s%s%s", root, version1 ? "/" : "",
@@ -45,8 +43,7 @@ static bool find_cgroup(const char *root, const char *process, const char *contr
             *top_len = strlen(dir->s) - strlen(path);
         }
     }
-    if (f)
-        fclose(f);
+    pfs_proc_close(&f);
     return *dir->s && pfs_exists(dir->s, "cgroup.procs");
 }
 
@@ -90,14 +87,12 @@ bool pfs_cpu_is_unlimited(const char *root)
 
 bool pfs_cpu_is_spare(const char *root)
 {
-    FILE *f = fopen(pfs_path("%s/proc/loadavg", root).s, "re");
+    char text[128];
     int runnable = INT_MAX;
     cpu_set_t cpus;
 
-    if (f) {
-        (void)!fscanf(f, "%*s %*s %*s %d/", &runnable);
-        fclose(f);
-    }
+    (void)pfs_proc_read(pfs_path("%s/proc/loadavg", root).s, text, sizeof(text));
+    (void)sscanf(text, "%*s %*s %*s %d/", &runnable);
     return sched_getaffinity(0, sizeof(cpus), &cpus) == 0 && runnable <= CPU_COUNT(&cpus) &&
            pfs_cpu_is_unlimited(root);
 }

@@ -16,6 +16,7 @@
 #include "base/clock.h"
 #include "base/cpu_limit.h"
 #include "base/log.h"
+#include "base/proc_files.h"
 #include "base/thread.h"
 
 #define CHECK_CALLS 8                  /* a thread looks at its waits after so many requests, */
@@ -189,13 +190,9 @@ static uint64_t take_used_ns(struct urgent *u)
 
 static bool read_waits(struct pfs_cpu_waits *out)
 {
-    const int fd = open("/proc/thread-self/schedstat", O_RDONLY | O_CLOEXEC);
-    char text[80] = "";
+    char text[80];
 
-    if (fd < 0)
-        return false;
-    (void)!read(fd, text, sizeof(text) - 1);
-    close(fd);
+    (void)pfs_proc_read("/proc/thread-self/schedstat", text, sizeof(text));
     return sscanf(text, "%*s %" SCNu64 " %" SCNu64, &out->ns, &out->runs) == 2;
 }
 

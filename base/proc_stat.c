@@ -7,11 +7,11 @@
 #include "base/proc_stat.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
+
+#include "base/proc_files.h"
 
 #define TEXT_BYTES 1024 /* enough for all fields up to the last one that is used */
 
@@ -43,29 +43,19 @@ bool pfs_proc_stat_parse(const char *text, struct pfs_proc_stat *out)
 
 static bool read_file(const char *path, struct pfs_proc_stat *out)
 {
-    const int fd = open(path, O_RDONLY | O_CLOEXEC);
-    char text[TEXT_BYTES] = "";
-    int errnum = 0;
+    char text[TEXT_BYTES];
+    const ssize_t n = pfs_proc_read(path, text, sizeof(text));
 
     *out = (struct pfs_proc_stat){0};
-    if (fd < 0)
-        return false;
-    if (read(fd, text, sizeof(text) - 1) < 0)
-        errnum = errno;
-    else if (!pfs_proc_stat_parse(text, out))
-        errnum = EINVAL;
-    close(fd);
-    if (errnum)
-        errno = errnum;
-    return errnum == 0;
+    if (pfs_proc_stat_parse(text, out))
+        return true;
+    errno = n < 0 ? (int)-n : EINVAL;
+    return false;
 }
 
 bool pfs_proc_stat_read(pid_t pid, struct pfs_proc_stat *out)
 {
-    char path[64];
-
-    snprintf(path, sizeof(path), "/proc/%d/stat", (int)pid);
-    return read_file(path, out);
+    return read_file(pfs_proc_path(pid, "stat").s, out);
 }
 
 bool pfs_proc_stat_read_thread(pid_t thread, struct pfs_proc_stat *out)

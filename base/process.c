@@ -11,7 +11,6 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "base/path.h"
 #include "base/start_dir.h"
 
 static void do_nothing(int sig)
@@ -73,17 +72,4 @@ void pfs_process_notify(const char *text)
     (void)!sendto(fd, text, strlen(text), MSG_NOSIGNAL, (struct sockaddr *)&to,
                   (socklen_t)(offsetof(struct sockaddr_un, sun_path) + strlen(path)));
     close(fd);
-}
-
-pid_t pfs_process_parent(pid_t pid)
-{
-    FILE *f = fopen(pfs_path("/proc/%d/status", (int)pid).s, "re");
-    char line[128];
-    int parent = 0;
-
-    while (f && fgets(line, sizeof(line), f) && sscanf(line, "PPid: %d", &parent) != 1)
-        continue;
-    if (f)
-        fclose(f);
-    return parent;
 }

@@ -1,8 +1,6 @@
-/* Process-wide setup that every pagefs program does first, and a process's relations. */
+/* Process-wide setup that every pagefs program does first. */
 #ifndef PFS_BASE_PROCESS_H
 #define PFS_BASE_PROCESS_H
-
-#include <sys/types.h>
 
 /* Opens standard input, output and error on /dev/null if they are closed, as cron jobs and
  * supervisors may leave them. Otherwise the next file to be opened, perhaps a journal segment,
@@ -21,8 +19,5 @@ void pfs_process_raise_file_limit(void);
 
 /* Tell systemd a state, such as "READY=1", if it has started this process. */
 void pfs_process_notify(const char *text);
-
-/* The parent of any process; 0 if it has none, or has ended. */
-pid_t pfs_process_parent(pid_t pid);
 
 #endif

@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/priority.h"
 #include "base/problems.h"
+#include "base/proc_files.h"
 #include "base/program_version.h"
 #include "fs/api/follower_report.h"
 #include "fs/node/member_change.h"
@@ -156,19 +157,11 @@ static void add_trees(struct pfs_node *node, json_t *j)
 
 static json_t *memory_json(void)
 {
+    static const char status[] = "/proc/self/status";
     json_t *j = json_object();
-    unsigned long long kib;
-    char line[256];
-    FILE *f = fopen("/proc/self/status", "re");
 
-    while (f && fgets(line, sizeof(line), f)) {
-        if (sscanf(line, "VmRSS: %llu", &kib) == 1)
-            pfs_json_set_uint(j, "rss_bytes", kib * 1024);
-        else if (sscanf(line, "VmHWM: %llu", &kib) == 1)
-            pfs_json_set_uint(j, "peak_rss_bytes", kib * 1024);
-    }
-    if (f)
-        fclose(f);
+    pfs_json_set_uint(j, "rss_bytes", pfs_proc_number(status, "VmRSS:", 10, 0) * 1024);
+    pfs_json_set_uint(j, "peak_rss_bytes", pfs_proc_number(status, "VmHWM:", 10, 0) * 1024);
     return j;
 }
 

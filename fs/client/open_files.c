@@ -1,11 +1,9 @@
 #include "fs/client/open_files.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/xattr.h>
@@ -14,6 +12,7 @@
 #include "base/clock.h"
 #include "base/human_text.h"
 #include "base/path.h"
+#include "base/proc_files.h"
 #include "base/proc_stat.h"
 #include "fs/tree/tree.h"
 
@@ -53,12 +52,11 @@ static bool is_of_branch(struct search *s, unsigned major, unsigned minor, uint6
 
 static bool find_descriptor(struct search *s, int pid, struct pfs_path *file)
 {
-    DIR *dir = opendir(pfs_path("/proc/%d/fd", pid).s);
-    const struct dirent *entry;
+    struct pfs_proc_list fds = pfs_proc_list_fds(pid);
     bool found = false;
 
-    while (dir && !found && (entry = readdir(dir))) {
-        const struct pfs_path link = pfs_path("/proc/%d/fd/%s", pid, entry->d_name);
+    for (int fd; !found && pfs_proc_list_next(&fds, &fd);) {
+        const struct pfs_path link = pfs_path("/proc/%d/fd/%d", pid, fd);
         struct statx st;
         struct stat mode;
 
@@ -68,25 +66,22 @@ static bool find_descriptor(struct search *s, int pid, struct pfs_path *file)
                 lstat(link.s, &mode) == 0 && (mode.st_mode & S_IRWXU) &&
                 readlink(link.s, file->s, sizeof(file->s) - 1) > 0;
     }
-    if (dir)
-        closedir(dir);
+    pfs_proc_list_close(&fds);
     return found;
 }
 
 static bool find_mapping(struct search *s, int pid, struct pfs_path *file)
 {
-    FILE *f = fopen(pfs_path("/proc/%d/maps", pid).s, "re");
-    char line[PATH_MAX + 128];
+    struct pfs_proc_file maps = pfs_proc_open(pfs_proc_path(pid, "maps").s, '\n');
     unsigned long long ino;
     unsigned major, minor;
     bool found = false;
 
-    while (f && !found && fgets(line, sizeof(line), f))
+    for (const char *line; !found && (line = pfs_proc_next(&maps));)
         found =
             sscanf(line, "%*s %*s %*s %x:%x %llu %4095[^\n]", &major, &minor, &ino, file->s) == 4 &&
             is_of_branch(s, major, minor, ino, file->s);
-    if (f)
-        fclose(f);
+    pfs_proc_close(&maps);
     return found;
 }
 
@@ -107,16 +102,14 @@ static bool is_allowed(int pid, const pid_t *allowed, unsigned n)
 
 static int check_once(struct search *s, const pid_t *allowed, unsigned n)
 {
-    DIR *dir = opendir("/proc");
-    const struct dirent *entry;
-    int err = dir ? 0 : pfs_fail_errno(errno, "/proc");
+    struct pfs_proc_list processes = pfs_proc_list_processes();
+    int err = processes.dir ? 0 : pfs_fail_errno(errno, "/proc");
 
-    while (dir && !err && (entry = readdir(dir))) {
-        const int pid = atoi(entry->d_name);
+    for (pid_t pid; !err && pfs_proc_list_next(&processes, &pid);) {
         struct pfs_path file = {""};
         struct pfs_proc_stat process;
 
-        if (pid <= 0 || !(find_descriptor(s, pid, &file) || find_mapping(s, pid, &file)) ||
+        if (!(find_descriptor(s, pid, &file) || find_mapping(s, pid, &file)) ||
             is_allowed(pid, allowed, n))
             continue;
         pfs_proc_stat_read(pid, &process); /* if it has just ended, it has no name */
@@ -124,8 +117,7 @@ static int check_once(struct search *s, const pid_t *allowed, unsigned n)
         err = pfs_fail(PFS_EBUSY, "branch '%s' is in use: process %d (%s) has %s open", s->name,
                        pid, pfs_shown(process.name), file.s);
     }
-    if (dir)
-        closedir(dir);
+    pfs_proc_list_close(&processes);
     return err;
 }
 

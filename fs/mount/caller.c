@@ -1,131 +1,63 @@
 #include "fs/mount/caller.h"
 
-#include <fcntl.h>
 #include <signal.h>
 #include <stdint.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "base/path.h"
+#include "base/proc_files.h"
 #include "fs/mount/fuse_wire.h"
-
-struct program {
-    char name[32];
-};
-
-/* The name is empty if it can't be read. */
-static struct program program_of(pid_t pid)
-{
-    struct program p = {""};
-    char path[64];
-    int fd;
-
-    snprintf(path, sizeof(path), "/proc/%d/comm", (int)pid);
-    fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return p;
-    (void)!read(fd, p.name, sizeof(p.name) - 1);
-    close(fd);
-    p.name[strcspn(p.name, "\n")] = '\0';
-    return p;
-}
 
 bool pfs_caller_is(fuse_req_t req, const char *program)
 {
     const pid_t pid = fuse_req_ctx(req)->pid;
 
-    return pid == 0 || strcmp(program_of(pid).name, program) == 0;
+    return pid == 0 || strcmp(pfs_proc_name(pid).s, program) == 0;
 }
 
 /* Packages also call it edb-postgres and .postgres-wrapped. */
 bool pfs_caller_is_postgres(void)
 {
     const pid_t pid = (pid_t)pfs_wire_request()->pid;
-    const struct program p = pid ? program_of(pid) : (struct program){"postgres"};
+    const struct pfs_proc_name name = pid ? pfs_proc_name(pid) : (struct pfs_proc_name){"postgres"};
 
-    return strstr(p.name, "postgres") || strstr(p.name, "postmaster");
-}
-
-/* Read a line of /proc/PID/status, without its title. The caller frees it. NULL: unreadable. */
-static char *status_of(pid_t pid, const char *title)
-{
-    char path[64], *line = NULL;
-    size_t size = 0;
-    bool found = false;
-    FILE *f;
-
-    snprintf(path, sizeof(path), "/proc/%d/status", (int)pid);
-    f = fopen(path, "re");
-    if (!f)
-        return NULL;
-    while (!found && getline(&line, &size, f) > 0)
-        found = strncmp(line, title, strlen(title)) == 0;
-    fclose(f);
-    if (found)
-        return memmove(line, line + strlen(title), strlen(line + strlen(title)) + 1);
-    free(line);
-    return NULL;
-}
-
-/* Read the process's effective capabilities; false if they can't be read. */
-static bool capabilities_of(pid_t pid, uint64_t *caps_out)
-{
-    char *text = status_of(pid, "CapEff:");
-    const bool found = text != NULL;
-
-    if (found)
-        *caps_out = strtoull(text, NULL, 16);
-    free(text);
-    return found;
+    return strstr(name.s, "postgres") || strstr(name.s, "postmaster");
 }
 
 /* An NFS server's threads act for its clients, but /proc shows their own credentials. */
 static bool acts_as_itself(const struct fuse_ctx *ctx)
 {
-    char *uids = status_of(ctx->pid, "Uid:"); /* real, effective, saved, for files */
-    const char *last = uids ? strrchr(uids, '\t') : NULL;
+    char *uids = pfs_proc_field(pfs_proc_path(ctx->pid, "status").s, "Uid:");
+    const char *last = uids ? strrchr(uids, '\t') : NULL; /* real, effective, saved, for files */
     const bool is_same = last && strtoul(last, NULL, 10) == ctx->uid;
 
     free(uids);
     return is_same;
 }
 
-static bool shares_namespace(pid_t pid, const char *kind)
+/* A file in /proc of the current request's thread. */
+static struct pfs_proc_path callers(const char *name)
 {
-    struct stat theirs, ours;
-
-    if (stat(pfs_path("/proc/self/ns/%s", kind).s, &ours) != 0)
-        return true; /* a kernel without such namespaces */
-    return stat(pfs_path("/proc/%d/ns/%s", (int)pid, kind).s, &theirs) == 0 &&
-           theirs.st_ino == ours.st_ino;
+    return pfs_proc_path((pid_t)pfs_wire_request()->pid, name);
 }
 
 struct pfs_path pfs_caller_title(void)
 {
-    FILE *f = fopen(pfs_path("/proc/%u/cmdline", pfs_wire_request()->pid).s, "re");
     struct pfs_path title;
 
-    title.s[f ? fread(title.s, 1, sizeof(title.s) - 1, f) : 0] = '\0';
-    if (f)
-        fclose(f);
+    (void)pfs_proc_read(callers("cmdline").s, title.s, sizeof(title.s));
     return title;
 }
 
 bool pfs_caller_has_argument(const char *prefix)
 {
-    FILE *f = fopen(pfs_path("/proc/%u/cmdline", pfs_wire_request()->pid).s, "re");
-    char *argument = NULL;
-    size_t size = 0;
+    struct pfs_proc_file arguments = pfs_proc_open(callers("cmdline").s, '\0');
     bool found = false;
 
-    while (f && !found && getdelim(&argument, &size, '\0', f) > 0)
+    for (const char *argument; !found && (argument = pfs_proc_next(&arguments));)
         found = strncmp(argument, prefix, strlen(prefix)) == 0;
-    free(argument);
-    if (f)
-        fclose(f);
+    pfs_proc_close(&arguments);
     return found;
 }
 
@@ -133,25 +65,26 @@ bool pfs_caller_shares_namespaces(void)
 {
     const pid_t pid = (pid_t)pfs_wire_request()->pid;
 
-    return shares_namespace(pid, "mnt") && shares_namespace(pid, "net") &&
-           shares_namespace(pid, "user");
+    return pfs_proc_shares_namespace(pid, "mnt") && pfs_proc_shares_namespace(pid, "net") &&
+           pfs_proc_shares_namespace(pid, "user");
 }
 
 /* Anyone can be the administrator of a new user namespace, so that counts for nothing here. */
 bool pfs_caller_is_capable(fuse_req_t req, unsigned capability)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(req);
-    uint64_t caps;
 
-    if (ctx->pid == 0 || !acts_as_itself(ctx) || !capabilities_of(ctx->pid, &caps))
+    if (ctx->pid == 0 || !acts_as_itself(ctx))
         return ctx->uid == 0;
-    return caps >> capability & 1 && shares_namespace(ctx->pid, "user");
+    const uint64_t caps = pfs_proc_number(pfs_proc_path(ctx->pid, "status").s, "CapEff:", 16, 0);
+
+    return caps >> capability & 1 && pfs_proc_shares_namespace(ctx->pid, "user");
 }
 
 /* Not fuse_req_getgroups(), which reads past the end of its buffer. */
 gid_t *pfs_caller_groups(pid_t pid, unsigned *n_out)
 {
-    char *text = status_of(pid, "Groups:"), *end;
+    char *text = pfs_proc_field(pfs_proc_path(pid, "status").s, "Groups:"), *end;
     gid_t *groups = text ? calloc(strlen(text) / 2 + 1, sizeof(gid_t)) : NULL;
 
     *n_out = 0;
@@ -186,9 +119,5 @@ bool pfs_caller_is_in(uint32_t gid)
 /* The kernel turns such a signal into a SIGKILL for each thread. */
 bool pfs_caller_is_killed(void)
 {
-    char *pending = status_of((pid_t)pfs_wire_request()->pid, "SigPnd:");
-    const bool killed = pending && strtoull(pending, NULL, 16) >> (SIGKILL - 1) & 1;
-
-    free(pending);
-    return killed;
+    return pfs_proc_number(callers("status").s, "SigPnd:", 16, 0) >> (SIGKILL - 1) & 1;
 }

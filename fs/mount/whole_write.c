@@ -19,6 +19,7 @@
 #include "base/epoch.h"
 #include "base/log.h"
 #include "base/priority.h"
+#include "base/proc_files.h"
 #include "base/proc_stat.h"
 
 #define YIELDS     200 /* looks at a running caller before there are pauses between them */
@@ -39,28 +40,6 @@ struct source {
     uint64_t total;
 };
 
-static int open_proc(uint32_t pid, const char *name)
-{
-    char path[64];
-
-    snprintf(path, sizeof(path), "/proc/%u/%s", pid, name);
-    return open(path, O_RDONLY | O_CLOEXEC);
-}
-
-static ssize_t read_proc(uint32_t pid, const char *name, char *text, size_t size)
-{
-    const int fd = open_proc(pid, name);
-    ssize_t n;
-
-    if (fd < 0)
-        return -errno;
-    n = read(fd, text, size - 1);
-    n = n < 0 ? -errno : n;
-    close(fd);
-    text[n > 0 ? n : 0] = '\0';
-    return n;
-}
-
 /* Open /proc/PID/syscall files, kept because a thread that writes will write again. Each refers to
  * that very process: once it has ended, reading fails, even if its number is reused. */
 static struct {
@@ -76,13 +55,13 @@ static ssize_t read_syscall(uint32_t pid, char *text, size_t size)
     ssize_t n = -1;
 
     if (atomic_flag_test_and_set_explicit(&callers[i].taken, memory_order_acquire))
-        return read_proc(pid, "syscall", text, size);
+        return pfs_proc_read(pfs_proc_path((pid_t)pid, "syscall").s, text, size);
     if (callers[i].pid == pid)
         n = pread(callers[i].fd, text, size - 1, 0);
     if (n <= 0) {
         if (callers[i].pid)
             close(callers[i].fd);
-        callers[i].fd = open_proc(pid, "syscall");
+        callers[i].fd = open(pfs_proc_path((pid_t)pid, "syscall").s, O_RDONLY | O_CLOEXEC);
         callers[i].pid = callers[i].fd < 0 ? 0 : pid;
         n = callers[i].fd < 0 ? -1 : pread(callers[i].fd, text, size - 1, 0);
     }
@@ -269,7 +248,7 @@ static bool find_start(uint32_t pid, const struct call *call, uint64_t *start_ou
     }
     /* The file's position only moves when the call ends. */
     snprintf(name, sizeof(name), "fdinfo/%d", (int)call->arg[0]);
-    return read_proc(pid, name, text, sizeof(text)) > 0 &&
+    return pfs_proc_read(pfs_proc_path((pid_t)pid, name).s, text, sizeof(text)) > 0 &&
            sscanf(text, "pos: %" SCNu64, start_out) == 1;
 }
 
@@ -297,8 +276,7 @@ static uint64_t size_limit(uint32_t pid)
     const char *line;
     uint64_t limit;
 
-    if (read_proc(pid, "limits", text, sizeof(text)) <= 0)
-        return 0;
+    (void)pfs_proc_read(pfs_proc_path((pid_t)pid, "limits").s, text, sizeof(text));
     line = strstr(text, title);
     if (!line)
         return 0;

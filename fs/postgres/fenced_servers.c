@@ -1,6 +1,5 @@
 #include "fs/postgres/fenced_servers.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -14,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "base/proc_files.h"
 #include "fs/tree/tree.h"
 
 static pthread_mutex_t mu = PTHREAD_MUTEX_INITIALIZER;
@@ -63,34 +63,32 @@ bool pfs_postgres_works_in(int process, uint32_t branch)
 }
 
 /* The signal goes by the descriptor, so it can't hit another process that got the same number. */
-static bool stop_process(int proc, const char *pid, uint32_t branch)
+static bool stop_process(pid_t pid, uint32_t branch)
 {
-    const int process = openat(proc, pid, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    const int process = open(pfs_proc_path(pid, "").s, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     bool found;
 
     if (process < 0)
         return false;
     found = is_postgres(process) && works_in(process, branch);
     if (found && syscall(SYS_pidfd_send_signal, process, SIGQUIT, NULL, 0) != 0 && errno != ESRCH)
-        pfs_log_error("mount", "Postgres (process %s) has outdated data, but can't be stopped: %s",
-                      pid, strerror(errno));
+        pfs_log_error("mount", "Postgres (process %d) has outdated data, but can't be stopped: %s",
+                      (int)pid, strerror(errno));
     close(process);
     return found;
 }
 
 static unsigned stop_all(uint32_t branch, bool is_dead)
 {
-    const struct dirent *entry;
+    struct pfs_proc_list processes = {0};
     unsigned n = 0;
-    DIR *proc;
 
     pthread_mutex_lock(&mu);
-    proc = connection < 0 && !is_dead ? NULL : opendir("/proc");
-    while (proc && (entry = readdir(proc)) != NULL)
-        if (entry->d_name[0] >= '1' && entry->d_name[0] <= '9')
-            n += stop_process(dirfd(proc), entry->d_name, branch);
-    if (proc)
-        closedir(proc);
+    if (connection >= 0 || is_dead)
+        processes = pfs_proc_list_processes();
+    for (pid_t pid; pfs_proc_list_next(&processes, &pid);)
+        n += stop_process(pid, branch);
+    pfs_proc_list_close(&processes);
     pthread_mutex_unlock(&mu);
     if (n > 0)
         pfs_log_warn("mount", "stopped Postgres (%u processes): it has lost its data directory", n);

@@ -6,6 +6,7 @@
 
 #include "base/blocking.h"
 #include "base/clock.h"
+#include "base/proc_files.h"
 #include "base/proc_stat.h"
 #include "fs/volume/branch/branches.h"
 
@@ -22,19 +23,7 @@ void pfs_relative_release(struct pfs_relative_names *r)
 
 pid_t pfs_relative_process(pid_t thread)
 {
-    char path[64], line[256];
-    int process = 0;
-    FILE *f;
-
-    if (thread == 0)
-        return 0;
-    snprintf(path, sizeof(path), "/proc/%d/status", (int)thread);
-    f = fopen(path, "re");
-    while (f && fgets(line, sizeof(line), f) && sscanf(line, "Tgid: %d", &process) != 1)
-        continue;
-    if (f)
-        fclose(f);
-    return process;
+    return thread ? pfs_proc_of_thread(thread) : 0;
 }
 
 /* When a process was started, in ticks since boot; 0: there is no such process. */
@@ -58,22 +47,16 @@ static bool path_has(const char *path, const char *name)
 /* Whether the process still lives, and has the name in one of its arguments. */
 static bool is_argument(const struct pfs_relative_name *n)
 {
-    char path[64], *argument = NULL;
     bool found = false;
-    size_t size = 0;
-    FILE *f;
 
     pfs_blocking();
     if (n->started == 0 || start_of(n->process) != n->started)
         return false;
-    snprintf(path, sizeof(path), "/proc/%d/cmdline", (int)n->process);
-    f = fopen(path, "re");
-    if (!f)
-        return false;
-    while (!found && getdelim(&argument, &size, '\0', f) > 0)
+    struct pfs_proc_file arguments = pfs_proc_open(pfs_proc_path(n->process, "cmdline").s, '\0');
+
+    for (const char *argument; !found && (argument = pfs_proc_next(&arguments));)
         found = path_has(argument, n->name);
-    free(argument);
-    fclose(f);
+    pfs_proc_close(&arguments);
     return found;
 }
 

@@ -1,6 +1,5 @@
 #include "pg/cluster/mount_facts.h"
 
-#include <dirent.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,6 +8,7 @@
 
 #include "base/beneath.h"
 #include "base/json.h"
+#include "base/proc_files.h"
 #include "base/proc_stat.h"
 #include "fs/api/control_client.h"
 #include "fs/api/production_state.h"
@@ -104,19 +104,16 @@ static uint64_t working_branch(pid_t pid, dev_t device, struct pfs_path *dir)
 bool pfs_mount_facts_each_postgres(const struct pfs_mount_facts *m, pfs_mount_postgres_cb *cb,
                                    void *ctx)
 {
-    DIR *all = opendir("/proc");
-    const struct dirent *entry;
+    struct pfs_proc_list all = pfs_proc_list_processes();
     bool is_done = false;
 
-    while (all && !is_done && (entry = readdir(all))) {
-        const pid_t pid = atoi(entry->d_name);
+    for (pid_t pid; !is_done && pfs_proc_list_next(&all, &pid);) {
         struct pfs_path dir;
         const uint64_t id = is_postgres(pid) ? working_branch(pid, m->device, &dir) : 0;
 
         is_done = id && cb(ctx, pid, id, dir.s);
     }
-    if (all)
-        closedir(all);
+    pfs_proc_list_close(&all);
     return is_done;
 }
 

@@ -1,7 +1,7 @@
 #include "pg/cluster/postmaster_files.h"
 
-#include <dirent.h>
 #include <errno.h>
+#include <fnmatch.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,31 +11,24 @@
 #include <unistd.h>
 
 #include "base/json.h"
+#include "base/proc_files.h"
 #include "pg/cluster/owner.h"
 
 /* The DATA of a process `postgres -D DATA`; "" for any other process. */
 static void read_data(pid_t pid, char *out, size_t size)
 {
-    static const char name[] = "postgres";
-    char path[64], *arg = NULL;
-    size_t capacity = 0;
+    struct pfs_proc_file arguments = pfs_proc_open(pfs_proc_path(pid, "cmdline").s, '\0');
+    const char *arg = pfs_proc_next(&arguments);
     bool is_next = false;
-    ssize_t n;
-    FILE *f;
 
     out[0] = '\0';
-    snprintf(path, sizeof(path), "/proc/%d/cmdline", (int)pid);
-    f = fopen(path, "re");
-    n = f ? getdelim(&arg, &capacity, '\0', f) : 0;
-    if (n >= (ssize_t)sizeof(name) && strcmp(arg + n - sizeof(name), name) == 0)
-        while (!*out && getdelim(&arg, &capacity, '\0', f) > 0) {
+    if (arg && fnmatch("*postgres", arg, 0) == 0)
+        while (!*out && (arg = pfs_proc_next(&arguments))) {
             if (is_next)
                 snprintf(out, size, "%s", arg);
             is_next = strcmp(arg, "-D") == 0;
         }
-    free(arg);
-    if (f)
-        fclose(f);
+    pfs_proc_close(&arguments);
 }
 
 /* Like stat(), of a process's working directory. */
@@ -65,13 +58,10 @@ static bool is_lost(pid_t pid, const char *data, struct stat *dir)
  * owner. */
 static bool serves(pid_t pid, const char *data, bool *lost)
 {
-    struct stat process, cwd, dir, given;
-    char path[64], given_data[PATH_MAX];
+    struct stat cwd, dir, given;
+    char given_data[PATH_MAX];
 
-    if (pid <= 0 || stat(data, &dir) != 0)
-        return false;
-    snprintf(path, sizeof(path), "/proc/%d", (int)pid);
-    if (stat(path, &process) != 0 || process.st_uid != dir.st_uid)
+    if (pid <= 0 || stat(data, &dir) != 0 || !pfs_proc_belongs_to(pid, dir.st_uid))
         return false;
     if (stat_cwd(pid, &cwd) == 0 && cwd.st_dev == dir.st_dev)
         return cwd.st_ino == dir.st_ino;
@@ -84,22 +74,16 @@ static bool serves(pid_t pid, const char *data, bool *lost)
 json_t *pfs_pg_server_all_lost(void)
 {
     json_t *all = json_array();
-    DIR *dir = opendir("/proc");
-    const struct dirent *entry;
+    struct pfs_proc_list processes = pfs_proc_list_processes();
     char data[PATH_MAX];
     struct stat st;
 
-    while (dir && (entry = readdir(dir))) {
-        const pid_t pid = (pid_t)atoi(entry->d_name);
-
-        if (pid <= 0)
-            continue;
+    for (pid_t pid; pfs_proc_list_next(&processes, &pid);) {
         read_data(pid, data, sizeof(data));
         if (is_lost(pid, data, &st))
             json_array_append_new(all, pfs_json_text(data));
     }
-    if (dir)
-        closedir(dir);
+    pfs_proc_list_close(&processes);
     return all;
 }
 

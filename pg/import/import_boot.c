@@ -1,6 +1,7 @@
 /* Reports what a cluster that was switched over still needs in order to come back after a reboot.
  * The machine's configuration is only read. */
 #include <ctype.h>
+#include <fnmatch.h>
 #include <mntent.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,6 +9,7 @@
 
 #include "base/human_text.h"
 #include "base/json.h"
+#include "base/proc_files.h"
 #include "fs/client/client.h"
 #include "fs/node/mount_options.h"
 #include "fs/node/mountpoint.h"
@@ -19,18 +21,16 @@
 
 static struct pfs_path service_of(pid_t pid)
 {
-    FILE *f = fopen(pfs_path("/proc/%d/cgroup", (int)pid).s, "re");
+    struct pfs_proc_file groups = pfs_proc_open(pfs_proc_path(pid, "cgroup").s, '\n');
     struct pfs_path unit = {""};
-    char line[PATH_MAX];
 
-    while (f && fgets(line, sizeof(line), f)) {
-        const char *name = strrchr(line, '/'), *end = name ? strstr(name, ".service\n") : NULL;
+    for (const char *line; (line = pfs_proc_next(&groups));)
+        if (fnmatch("*:/system.slice/*.service", line, 0) == 0) {
+            const char *name = strrchr(line, '/') + 1;
 
-        if (end && strstr(line, ":/system.slice/"))
-            unit = pfs_path("%.*s", (int)(end - name - 1), name + 1);
-    }
-    if (f)
-        fclose(f);
+            unit = pfs_path("%.*s", (int)(strlen(name) - strlen(".service")), name);
+        }
+    pfs_proc_close(&groups);
     return unit;
 }
 

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/proc_files.h"
 #include "pg/cluster/run_tool.h"
 
 #define POLL_MS   100
@@ -20,16 +21,13 @@
 /* The control group in which systemd has put a process; or "". */
 static struct pfs_path group_of(pid_t pid)
 {
-    FILE *f = fopen(pfs_path("/proc/%d/cgroup", (int)pid).s, "re");
-    struct pfs_path line, group = {""};
+    struct pfs_proc_file groups = pfs_proc_open(pfs_proc_path(pid, "cgroup").s, '\n');
+    struct pfs_path group = {""};
 
-    while (f && fgets(line.s, sizeof(line.s), f)) {
-        line.s[strcspn(line.s, "\n")] = '\0';
-        if (fnmatch("0::/*.s*", line.s, 0) == 0 || fnmatch("*:name=systemd:/*.s*", line.s, 0) == 0)
-            group = pfs_path("%s", strchr(line.s, '/'));
-    }
-    if (f)
-        fclose(f);
+    for (const char *line; (line = pfs_proc_next(&groups));)
+        if (fnmatch("0::/*.s*", line, 0) == 0 || fnmatch("*:name=systemd:/*.s*", line, 0) == 0)
+            group = pfs_path("%s", strchr(line, '/'));
+    pfs_proc_close(&groups);
     return group;
 }
 

@@ -3,11 +3,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/textfile.h"
+#include "base/proc_files.h"
 #include "pg/config/config_values.h"
 #include "pg/policy/copy_settings.h"
 
-#define PROC_FILE_MAX     (1 << 20)
 #define STRICT_OVERCOMMIT 2
 
 uint64_t pfs_pg_buffers_bytes(const char *value)
@@ -30,27 +29,13 @@ uint64_t pfs_pg_buffers_bytes(const char *value)
     return 0;
 }
 
-/* The number after a label in a file below /proc; 0 if there is none, as for "unlimited". */
-static uint64_t kernel_number(const char *name, const char *label)
-{
-    struct pfs_buf text;
-
-    pfs_buf_init(&text, PROC_FILE_MAX);
-    const int err = pfs_textfile_read(pfs_path("/proc/%s", name).s, &text);
-    const char *at = err ? NULL : strstr((const char *)text.data, label);
-    const uint64_t number = at ? strtoull(at + strlen(label), NULL, 10) : 0;
-
-    pfs_buf_release(&text);
-    return number;
-}
-
 /* With "try", buffers that outgrow the reserved pages use none of them, and that memory is lost. */
 static bool uses_huge_pages(const struct pfs_pg_tune *t)
 {
     const char *value = pfs_pg_value(t->values, "huge_pages", "try");
 
     if (strcasecmp(value, "try") == 0)
-        return kernel_number("meminfo", "HugePages_Total:") > 0;
+        return pfs_proc_number("/proc/meminfo", "HugePages_Total:", 10, 0) > 0;
     return !pfs_pg_value_is_off(value);
 }
 
@@ -59,8 +44,9 @@ const char *pfs_pg_buffers_obstacle(const struct pfs_pg_tune *t, uint64_t from_b
                                     uint64_t to_bytes)
 {
     const uint64_t address_bytes =
-        kernel_number(pfs_path("%d/limits", (int)t->server.pid).s, "Max address space");
-    const bool is_strict = kernel_number("sys/vm/overcommit_memory", "") == STRICT_OVERCOMMIT;
+        pfs_proc_number(pfs_proc_path(t->server.pid, "limits").s, "Max address space", 10, 0);
+    const bool is_strict =
+        pfs_proc_number("/proc/sys/vm/overcommit_memory", "", 10, 0) == STRICT_OVERCOMMIT;
     const uint64_t held_bytes = t->server.pid ? from_bytes : 0;
 
     if (to_bytes <= from_bytes)

@@ -9,6 +9,7 @@
 
 #include "base/bytes.h"
 #include "base/cpu_limit.h"
+#include "base/proc_files.h"
 #include "pg/cluster/database_files.h"
 #include "pg/config/cluster_config.h"
 #include "pg/config/prerequisites.h"
@@ -202,22 +203,10 @@ int pfs_pg_job_settings_from_files(struct pfs_pg_settings *s, const struct pfs_p
 
 /* --- memory ----------------------------------------------------------------------------------- */
 
-/* The number behind `label` at the start of a line; UINT64_MAX if there is none. */
+/* The number after `label` in a file of /proc or /sys; UINT64_MAX if there is none. */
 static uint64_t number_in(const char *path, const char *label)
 {
-    FILE *f = fopen(path, "re");
-    uint64_t value = UINT64_MAX;
-    char line[256], *end;
-
-    while (f && value == UINT64_MAX && fgets(line, sizeof(line), f)) {
-        if (strncmp(line, label, strlen(label)) != 0)
-            continue;
-        value = strtoull(line + strlen(label), &end, 10);
-        value = end > line + strlen(label) ? value : UINT64_MAX;
-    }
-    if (f)
-        fclose(f);
-    return value;
+    return pfs_proc_number(path, label, 10, UINT64_MAX);
 }
 
 static uint64_t rest_of(uint64_t all, uint64_t used)

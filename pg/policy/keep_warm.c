@@ -13,6 +13,7 @@
 #include "base/bytes.h"
 #include "base/detach.h"
 #include "base/notice.h"
+#include "base/proc_files.h"
 #include "fs/postgres/markers.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
@@ -41,17 +42,7 @@ int pfs_pg_warm_save(const struct pfs_pg_cluster *c, const char *branch, uint64_
 /* The cluster's owner may have written any id into the file. name: NULL for any. */
 static bool is_process(const struct pfs_pg_cluster *c, pid_t pid, const char *name)
 {
-    char line[32] = "";
-    struct stat st;
-    FILE *f;
-
-    if (pid <= 0 || stat(pfs_path("/proc/%d", (int)pid).s, &st) != 0 || st.st_uid != c->uid ||
-        !(f = fopen(pfs_path("/proc/%d/comm", (int)pid).s, "re")))
-        return false;
-    (void)!fgets(line, sizeof(line), f);
-    fclose(f);
-    line[strcspn(line, "\n")] = '\0';
-    return !name || strcmp(line, name) == 0;
+    return pfs_proc_belongs_to(pid, c->uid) && (!name || strcmp(pfs_proc_name(pid).s, name) == 0);
 }
 
 /* The keeper of this server, or 0; and its backend, or 0. */

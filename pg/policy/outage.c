@@ -7,6 +7,7 @@
 
 #include "base/cancel.h"
 #include "base/path.h"
+#include "base/proc_files.h"
 #include "base/textfile.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
@@ -114,16 +115,14 @@ int pfs_pg_outage_read(FILE *f, struct pfs_pg_outage *o)
 
 int pfs_pg_outage_note(const struct pfs_pg_server *server, struct pfs_pg_outage *out)
 {
-    const struct pfs_path path = pfs_path("/proc/%d/cmdline", (int)server->pid);
-    FILE *f = fopen(path.s, "re");
+    const struct pfs_proc_path path = pfs_proc_path(server->pid, "cmdline");
+    struct pfs_proc_file arguments = pfs_proc_open(path.s, '\0');
     int err;
 
     *out = (struct pfs_pg_outage){.pid = server->pid, .port = server->port};
     out->data = pfs_path("%s", server->data);
-    if (!f)
-        return pfs_fail_errno(errno, "%s", path.s);
-    err = pfs_pg_outage_read(f, out);
-    fclose(f);
+    err = arguments.f ? pfs_pg_outage_read(arguments.f, out) : pfs_fail_errno(errno, "%s", path.s);
+    pfs_proc_close(&arguments);
     return err;
 }
 

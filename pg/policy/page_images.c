@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/json.h"
+#include "base/proc_files.h"
 #include "fs/postgres/logical_slots.h"
 #include "fs/tree/tree.h"
 #include "pg/cluster/owner.h"
@@ -30,42 +31,30 @@ note(struct pfs_pg_need *need, enum pfs_pg_need_level level, const char *fmt, ..
     va_end(ap);
 }
 
-/* The beginning of a file below /proc; "" if it can't be read. */
-static struct pfs_path read_proc(const char *dir, const char *name)
+/* The beginning of a file in /proc; "" if it can't be read. */
+static struct pfs_path text_of(pid_t pid, const char *name)
 {
-    const int fd = open(pfs_path("/proc/%s/%s", dir, name).s, O_RDONLY | O_CLOEXEC);
     struct pfs_path text;
-    const ssize_t n = fd < 0 ? 0 : read(fd, text.s, sizeof(text.s) - 1);
 
-    text.s[n > 0 ? n : 0] = '\0';
-    if (fd >= 0)
-        close(fd);
+    (void)pfs_proc_read(pfs_proc_path(pid, name).s, text.s, sizeof(text.s));
     return text;
-}
-
-/* What follows a label in /proc/PID/status; "" if it is missing. */
-static const char *field(const struct pfs_path *status, const char *label)
-{
-    const char *at = strstr(status->s, pfs_path("\n%s:\t", label).s);
-
-    return at ? at + strlen(label) + 3 : "";
 }
 
 /* --- its own pages ---------------------------------------------------------------------------- */
 
 /* Whether that process is the mount, in our namespaces of processes and users. The mount knows only
  * the number that it has in its own. */
-static bool is_mount_beside_us(const char *pid, const struct pfs_path *process,
-                               const json_t *status)
+static bool is_mount_beside_us(pid_t pid, const json_t *status)
 {
-    const char *numbers = field(process, "NSpid");
+    char *numbers = pfs_proc_field(pfs_proc_path(pid, "status").s, "NSpid:");
+    const bool has_one_number = numbers && !strchr(numbers, '\t');
     char host[256] = "";
 
+    free(numbers);
     gethostname(host, sizeof(host) - 1);
-    return strcmp(host, pfs_json_string(status, "host")) == 0 &&
-           strstr(read_proc(pid, "cmdline").s, "pagefs") &&
-           numbers[strspn(numbers, "0123456789")] == '\n' &&
-           strcmp(read_proc(pid, "uid_map").s, read_proc("self", "uid_map").s) == 0;
+    return strcmp(host, pfs_json_string(status, "host")) == 0 && has_one_number &&
+           strstr(text_of(pid, "cmdline").s, "pagefs") &&
+           strcmp(text_of(pid, "uid_map").s, text_of(getpid(), "uid_map").s) == 0;
 }
 
 /* The mount reads the rest of a page from the server's memory (fs/mount/whole_write.h), which the
@@ -73,13 +62,13 @@ static bool is_mount_beside_us(const char *pid, const struct pfs_path *process,
 static void check_ptrace_access(const struct pfs_pg_cluster *c, const json_t *status,
                                 struct pfs_pg_need *need)
 {
-    const struct pfs_path pid = pfs_path("%u", (unsigned)pfs_json_uint(status, "pid"));
-    const struct pfs_path process = read_proc(pid.s, "status");
-    const int scope = atoi(read_proc("sys/kernel/yama", "ptrace_scope").s);
-    const bool may_trace_all = strtoull(field(&process, "CapEff"), NULL, 16) >> CAP_SYS_PTRACE & 1;
+    const pid_t pid = (pid_t)pfs_json_uint(status, "pid");
+    const struct pfs_proc_path process = pfs_proc_path(pid, "status");
+    const uint64_t scope = pfs_proc_number("/proc/sys/kernel/yama/ptrace_scope", "", 10, 0);
+    const bool may_trace_all = pfs_proc_number(process.s, "CapEff:", 16, 0) >> CAP_SYS_PTRACE & 1;
     const bool is_owner =
-        strtoul(field(&process, "Uid"), NULL, 10) == c->uid &&
-        strtoul(field(&process, "Gid"), NULL, 10) == (geteuid() == 0 ? c->gid : getegid());
+        pfs_proc_number(process.s, "Uid:", 10, 0) == c->uid &&
+        pfs_proc_number(process.s, "Gid:", 10, 0) == (geteuid() == 0 ? c->gid : getegid());
     const json_t *problem;
     size_t i;
 
@@ -87,7 +76,7 @@ static void check_ptrace_access(const struct pfs_pg_cluster *c, const json_t *st
         if (strcmp(pfs_json_string(problem, "kind"), "unseen") == 0)
             note(need, PFS_PG_NEEDED, "the mount has had writes from a process that it can't see");
     }
-    if (!is_mount_beside_us(pid.s, &process, status))
+    if (!is_mount_beside_us(pid, status))
         note(need, PFS_PG_MAYBE_NEEDED,
              "can't tell whether the mount sees the server: run this as root, in its container");
     else if (may_trace_all ? scope >= 3 : !is_owner || scope > 0)
@@ -211,23 +200,12 @@ void pfs_pg_need_of_receivers(const struct pfs_pg_cluster *c, const json_t *valu
 
 bool pfs_pg_may_have_process(pid_t server, const char *title)
 {
-    DIR *dir = opendir("/proc");
-    const struct dirent *entry;
-    bool found = !dir;
+    struct pfs_proc_list processes = pfs_proc_list_processes();
+    bool found = !processes.dir;
 
-    while (!found && (entry = readdir(dir))) {
-        struct pfs_path text;
-
-        if (atoi(entry->d_name) <= 0)
-            continue;
-        text = read_proc(entry->d_name, "status");
-        if (atoi(field(&text, "PPid")) != server)
-            continue;
-        text = read_proc(entry->d_name, "cmdline");
-        found = strstr(text.s, title) != NULL;
-    }
-    if (dir)
-        closedir(dir);
+    for (pid_t pid; !found && pfs_proc_list_next(&processes, &pid);)
+        found = pfs_proc_parent(pid) == server && strstr(text_of(pid, "cmdline").s, title);
+    pfs_proc_list_close(&processes);
     return found;
 }
 

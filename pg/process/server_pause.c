@@ -1,6 +1,5 @@
 #include "pg/process/server_pause.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -13,6 +12,7 @@
 #include "base/cancel.h"
 #include "base/child.h"
 #include "base/detach.h"
+#include "base/proc_files.h"
 #include "base/proc_stat.h"
 
 #define GUARD_POLL_MS 500
@@ -106,16 +106,13 @@ static int await_stop(const struct pfs_server_pause *p, pid_t pid)
 /* Each child of the postmaster has a session of its own, so no one signal reaches them all. */
 static int stop_children(struct pfs_server_pause *p)
 {
-    const struct dirent *entry;
-    DIR *dir = opendir("/proc");
-    int err = 0;
+    struct pfs_proc_list processes = pfs_proc_list_processes();
+    int err = processes.dir ? 0 : pfs_fail_errno(errno, "/proc");
 
-    if (!dir)
-        return pfs_fail_errno(errno, "/proc");
-    while (!err && (entry = readdir(dir)))
-        if (atoi(entry->d_name) > 0 && atoi(entry->d_name) != p->server)
-            err = stop(p, atoi(entry->d_name));
-    closedir(dir);
+    for (pid_t pid; !err && pfs_proc_list_next(&processes, &pid);)
+        if (pid != p->server)
+            err = stop(p, pid);
+    pfs_proc_list_close(&processes);
     return err;
 }
 

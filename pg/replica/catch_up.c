@@ -15,6 +15,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/proc_files.h"
 #include "base/progress.h"
 #include "fs/postgres/wal/pg_segments.h"
 #include "fs/postgres/wal/pg_wal_reader.h"
@@ -258,10 +259,8 @@ static int wake_recovery(const struct pfs_pg_cluster *standby, struct pfs_pg_ses
                                "select max(pid), pg_reload_conf(), pg_wal_replay_resume() "
                                "from pg_stat_activity where backend_type = 'walreceiver'",
                                NULL, pid, sizeof(pid));
-    struct stat st;
 
-    if (!err && atoi(pid) > 0 && stat(pfs_path("/proc/%d", atoi(pid)).s, &st) == 0 &&
-        st.st_uid == standby->uid)
+    if (!err && atoi(pid) > 0 && pfs_proc_belongs_to(atoi(pid), standby->uid))
         kill(atoi(pid), SIGTERM);
     return err;
 }

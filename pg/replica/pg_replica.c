@@ -1,6 +1,5 @@
 #include "pg/replica/pg_replica.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -9,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/json.h"
+#include "base/proc_files.h"
 #include "fs/client/client.h"
 #include "fs/client/compute_mount.h"
 #include "net/address.h"
@@ -295,11 +295,9 @@ static int add_raised_limits(const struct pfs_pg_cluster *c, const char *primary
  * yes only moves the replica's log. */
 static bool is_on_this_machine(const struct pfs_pg_cluster *c, const struct pfs_pg_primary_state *s)
 {
-    struct stat st;
-
     return strcmp(s->server.data, c->data) != 0 &&
            (!s->served || pfs_address_is_loopback(s->writer.s) ||
-            (stat(pfs_path("/proc/%d", (int)s->server.pid).s, &st) == 0 && st.st_uid == c->uid));
+            pfs_proc_belongs_to(s->server.pid, c->uid));
 }
 
 /* For directories that may be outside the data directory, and so the primary's. */

@@ -18,6 +18,7 @@
 #include "base/beneath.h"
 #include "base/detached_mount.h"
 #include "base/path.h"
+#include "base/proc_files.h"
 #include "base/thread.h"
 #include "fs/node/mountpoint.h"
 #include "fs/serve/served_volume.h"
@@ -275,12 +276,12 @@ static int cover_parts(const struct builder *b, const char *data)
  * served volume may make this machine their writer. */
 static int cover_outside_parts(const struct builder *b)
 {
-    struct names processes = {0};
+    struct pfs_proc_list processes = pfs_proc_list_processes();
     uint64_t ino, last = 0;
-    int err = list("/proc", &processes);
+    int err = processes.dir ? 0 : pfs_fail_errno(errno, "/proc");
 
-    for (int i = 0; i < processes.n && !err; i++) {
-        const int fd = pfs_pg_open_cwd(atoi(processes.at[i]->d_name));
+    for (pid_t pid; !err && pfs_proc_list_next(&processes, &pid);) {
+        const int fd = pfs_pg_open_cwd(pid);
         struct pfs_path cwd;
 
         if (fd < 0) {
@@ -294,7 +295,7 @@ static int cover_outside_parts(const struct builder *b)
         }
         close(fd);
     }
-    release_names(&processes);
+    pfs_proc_list_close(&processes);
     return err;
 }
 

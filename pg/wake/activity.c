@@ -11,6 +11,7 @@
 
 #include "base/clock.h"
 #include "base/notice.h"
+#include "base/proc_files.h"
 #include "pg/policy/keep_warm.h"
 #include "pg/sql/sql.h"
 
@@ -53,48 +54,37 @@ enum pfs_pg_process pfs_pg_process_of(const char *title)
     return PFS_PG_PROCESS_WORK; /* it still has the postmaster's command line */
 }
 
-/* The start of a file in /proc, up to a null byte and without blanks at its end; or "". */
-static struct pfs_path read_proc(const char *pid, const char *name)
+static enum pfs_pg_process kind_of(pid_t pid)
 {
-    FILE *f = fopen(pfs_path("/proc/%s/%s", pid, name).s, "re");
-    struct pfs_path text = {""};
+    struct pfs_path title;
 
-    if (!f)
-        return text;
-    (void)!fread(text.s, 1, sizeof(text.s) - 1, f);
-    fclose(f);
-    for (size_t len = strlen(text.s); len > 0 && text.s[len - 1] == ' '; len--)
-        text.s[len - 1] = '\0';
-    return text;
+    (void)pfs_proc_read(pfs_proc_path(pid, "cmdline").s, title.s, sizeof(title.s));
+    for (size_t len = strlen(title.s); len > 0 && title.s[len - 1] == ' '; len--)
+        title.s[len - 1] = '\0';
+    return pfs_pg_process_of(title.s);
 }
 
 /* How often a process has begun to wait, as a session does after each statement. */
-static uint64_t waits_of(const char *pid)
+static uint64_t waits_of(pid_t pid)
 {
-    static const char field[] = "\nvoluntary_ctxt_switches:";
-    const struct pfs_path status = read_proc(pid, "status");
-    const char *at = strstr(status.s, field);
-
-    return at ? strtoull(at + strlen(field), NULL, 10) : 0;
+    return pfs_proc_number(pfs_proc_path(pid, "status").s, "voluntary_ctxt_switches:", 10, 0);
 }
 
 struct pfs_pg_activity pfs_pg_activity_sample(pid_t postmaster, pid_t ignored)
 {
-    FILE *f = fopen(pfs_path("/proc/%d/task/%d/children", postmaster, postmaster).s, "re");
-    struct pfs_pg_activity a = {.n[PFS_PG_PROCESS_OTHER] = !f};
-    char pid[16];
+    struct pfs_proc_file children =
+        pfs_proc_open(pfs_path("/proc/%d/task/%d/children", postmaster, postmaster).s, ' ');
+    struct pfs_pg_activity a = {.n[PFS_PG_PROCESS_OTHER] = !children.f};
 
-    while (f && fscanf(f, "%15s", pid) == 1) {
-        const enum pfs_pg_process kind = atoi(pid) == ignored
-                                             ? PFS_PG_PROCESS_SERVICE
-                                             : pfs_pg_process_of(read_proc(pid, "cmdline").s);
+    for (const char *child; (child = pfs_proc_next(&children));) {
+        const pid_t pid = atoi(child);
+        const enum pfs_pg_process kind = pid == ignored ? PFS_PG_PROCESS_SERVICE : kind_of(pid);
 
         a.n[kind]++;
         if (kind == PFS_PG_PROCESS_IDLE || kind == PFS_PG_PROCESS_BUSY)
-            a.trace += (strtoull(pid, NULL, 10) << 32) + waits_of(pid);
+            a.trace += ((uint64_t)pid << 32) + waits_of(pid);
     }
-    if (f)
-        fclose(f);
+    pfs_proc_close(&children);
     return a;
 }
 

@@ -7,17 +7,19 @@
 #include "apps/dev/address/client_worktree.h"
 
 #include <dirent.h>
-#include <netdb.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #include "apps/dev/address/run_mark.h"
 #include "apps/dev/text_list.h"
+#include "base/proc_files.h"
 #include "base/proc_stat.h"
 #include "base/textfile.h"
+#include "net/proc_sockets.h"
 #include "pg/process/server.h"
 
 #define FILE_MAX (1 << 20) /* bytes to read a small file with */
@@ -146,66 +148,8 @@ static bool is_of_a_run(pid_t pid, const char *project_dir, const struct pfs_tex
 
 /* --- the client's socket ---------------------------------------------------------------------- */
 
-static unsigned port_of(int fd, bool of_peer)
-{
-    struct sockaddr_storage storage = {0};
-    struct sockaddr *at = (struct sockaddr *)&storage;
-    socklen_t len = sizeof(storage);
-    char port[8] = "";
-
-    if ((of_peer ? getpeername(fd, at, &len) : getsockname(fd, at, &len)) == 0)
-        (void)getnameinfo(at, len, NULL, 0, port, sizeof(port), NI_NUMERICSERV);
-    return (unsigned)atoi(port);
-}
-
-/* Columns: slot, local address, remote one, state, queues, timer, retries, uid, probes, inode. */
-static unsigned long find_peer_inode(const char *table, int fd)
-{
-    const unsigned theirs = port_of(fd, true), ours = port_of(fd, false);
-    FILE *f = fopen(table, "re");
-    unsigned long found = 0, inode;
-    unsigned from, to;
-    char line[512];
-
-    if (!f)
-        return 0;
-    while (!found && fgets(line, sizeof(line), f)) {
-        const int n =
-            sscanf(line, "%*s %*[^:]:%x %*[^:]:%x %*s %*s %*s %*s %*s %*s %lu", &from, &to, &inode);
-
-        if (n == 3 && from == theirs && to == ours)
-            found = inode;
-    }
-    fclose(f);
-    return found;
-}
-
-/* As a link in /proc/PID/fd has it. */
-static struct pfs_path peer_socket(int fd)
-{
-    const unsigned long inode = find_peer_inode("/proc/net/tcp", fd);
-
-    return pfs_path("socket:[%lu]", inode ? inode : find_peer_inode("/proc/net/tcp6", fd));
-}
-
-static bool has_open(pid_t pid, const char *name)
-{
-    DIR *fds = opendir(pfs_path("/proc/%d/fd", (int)pid).s);
-    char target[64] = "";
-
-    if (!fds)
-        return false;
-    for (const struct dirent *fd; strcmp(target, name) != 0 && (fd = readdir(fds));) {
-        const ssize_t len = readlinkat(dirfd(fds), fd->d_name, target, sizeof(target) - 1);
-
-        target[len > 0 ? len : 0] = '\0';
-    }
-    closedir(fds);
-    return strcmp(target, name) == 0;
-}
-
-/* Whether the connection's other end belongs to a process. *peer keeps that socket's name. */
-static bool is_client(pid_t pid, int fd, struct pfs_path *peer)
+/* Whether the connection's other end belongs to a process. *peer keeps that socket. */
+static bool is_client(pid_t pid, int fd, struct pfs_tcp_socket *peer)
 {
     struct ucred process = {0};
     socklen_t len = sizeof(process);
@@ -213,9 +157,7 @@ static bool is_client(pid_t pid, int fd, struct pfs_path *peer)
     /* Only a Unix socket tells its peer. */
     if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &process, &len) == 0 && process.pid > 0)
         return process.pid == pid;
-    if (!*peer->s)
-        *peer = peer_socket(fd);
-    return has_open(pid, peer->s);
+    return (peer->inode || pfs_tcp_find_peer(fd, peer)) && pfs_process_has_socket(pid, peer->inode);
 }
 
 /* Postgres' processes work in their data directory. */
@@ -267,7 +209,7 @@ static bool examine(pid_t pid, const struct pfs_client_scope *scope,
 struct pfs_client_origin pfs_client_origin(int fd, const struct pfs_client_scope *scope)
 {
     struct pfs_client_origin origin;
-    struct pfs_path peer = {""};
+    struct pfs_tcp_socket peer = {0};
     struct pfs_text_list tops = {0}, runs = {0};
     bool is_found = false;
 
@@ -275,15 +217,11 @@ struct pfs_client_origin pfs_client_origin(int fd, const struct pfs_client_scope
     list_worktrees(scope->git_common.s, &tops);
     for (size_t i = 0; i < scope->same_port.n; i++)
         (void)!pfs_text_list_add(&tops, scope->same_port.items[i]);
-    DIR *processes = opendir("/proc");
+    struct pfs_proc_list processes = pfs_proc_list_processes();
 
-    for (const struct dirent *entry; processes && !is_found && (entry = readdir(processes));) {
-        const pid_t pid = atoi(entry->d_name);
-
-        is_found = pid && examine(pid, scope, &tops, &runs, &origin) && is_client(pid, fd, &peer);
-    }
-    if (processes)
-        closedir(processes);
+    for (pid_t pid; !is_found && pfs_proc_list_next(&processes, &pid);)
+        is_found = examine(pid, scope, &tops, &runs, &origin) && is_client(pid, fd, &peer);
+    pfs_proc_list_close(&processes);
     pfs_text_list_release(&tops);
     pfs_text_list_release(&runs);
     if (is_found && *origin.superuser)

@@ -8,7 +8,7 @@
 
 #include "base/checksum.h"
 #include "base/path.h"
-#include "base/process.h"
+#include "base/proc_files.h"
 
 #define PROJECT_VARIABLE "PAGEFS_DEV_RUN" /* the project's directory */
 #define NAME_PREFIX      "PAGEFS_DB="
@@ -44,7 +44,7 @@ uint32_t pfs_run_of_ancestry(pid_t pid, const char *project_dir)
     struct rlimit limit;
 
     /* sudo and su reset the limits, but wait for their command. */
-    for (; pid > 1; pid = pfs_process_parent(pid)) {
+    for (; pid > 1; pid = pfs_proc_parent(pid)) {
         if (prlimit(pid, RLIMIT_LOCKS, NULL, &limit) == 0 &&
             (uint64_t)limit.rlim_cur >> 32 == project_id(project_dir))
             return (uint32_t)limit.rlim_cur;
@@ -55,20 +55,15 @@ uint32_t pfs_run_of_ancestry(pid_t pid, const char *project_dir)
 uint32_t pfs_run_of_environment(pid_t pid, const char *project_dir)
 {
     const struct pfs_path wanted = pfs_path(PROJECT_VARIABLE "=%s", project_dir);
-    FILE *f = fopen(pfs_path("/proc/%d/environ", (int)pid).s, "re");
+    struct pfs_proc_file variables = pfs_proc_open(pfs_proc_path(pid, "environ").s, '\0');
     uint32_t id = pfs_run_id(""); /* without a name, it is of an unknown run */
     bool is_of_project = false;
-    char *variable = NULL;
-    size_t size = 0;
 
-    if (!f)
-        return 0;
-    while (getdelim(&variable, &size, '\0', f) > 0) {
+    for (const char *variable; (variable = pfs_proc_next(&variables));) {
         is_of_project |= strcmp(variable, wanted.s) == 0;
         if (strncmp(variable, NAME_PREFIX, strlen(NAME_PREFIX)) == 0)
             id = pfs_run_id(variable + strlen(NAME_PREFIX));
     }
-    free(variable);
-    fclose(f);
+    pfs_proc_close(&variables);
     return is_of_project ? id : 0;
 }

@@ -9,7 +9,7 @@
 #include "apps/gateway/replica/replica_set.h"
 #include "base/clock.h"
 #include "base/log.h"
-#include "base/process.h"
+#include "base/proc_files.h"
 
 #define RETRY_NS   PFS_NS_PER_S /* after a start that has failed */
 #define WAKES_MAX  3            /* a reset may stop the server that a client has just woken */
@@ -190,7 +190,7 @@ void pfs_db_route_release(struct pfs_db_route *r)
 
 bool pfs_databases_find_backend(struct pfs_databases *d, pid_t backend, struct pfs_path *socket)
 {
-    const pid_t parent = pfs_process_parent(backend);
+    const pid_t parent = pfs_proc_parent(backend);
     bool found = false;
 
     pthread_mutex_lock(&d->mu);

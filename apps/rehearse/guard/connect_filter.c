@@ -19,6 +19,7 @@
 
 #include "base/beneath.h"
 #include "base/path.h"
+#include "base/proc_files.h"
 
 #define WAIT_KILLABLE (1U << 5) /* SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV, from Linux 5.19 on */
 #define X32_CALLS     0x40000000
@@ -216,37 +217,17 @@ bool pfs_connect_filter_answer(int listener, const struct pfs_connect_call *call
 /* A descriptor of ours for the call's socket; or -1. pidfd_open() takes a process, not a thread. */
 static int copy_descriptor(const struct pfs_connect_call *call)
 {
-    FILE *status = fopen(pfs_path("/proc/%d/status", (int)call->thread).s, "re");
-    char line[128];
-    int process = 0;
-
-    if (!status)
-        return -1;
-    while (!process && fgets(line, sizeof(line), status))
-        (void)sscanf(line, "Tgid: %d", &process);
-    fclose(status);
-    const int pidfd = (int)syscall(SYS_pidfd_open, process, 0);
+    const int pidfd = (int)syscall(SYS_pidfd_open, pfs_proc_of_thread(call->thread), 0);
     const int fd = pidfd < 0 ? -1 : (int)syscall(SYS_pidfd_getfd, pidfd, call->fd, 0);
 
     pfs_close_quietly(pidfd);
     return fd;
 }
 
-static bool shares_our_network(pid_t thread)
-{
-    struct stat ours, theirs;
-
-    /* A kernel without network namespaces has no such file. */
-    if (stat("/proc/self/ns/net", &ours) != 0)
-        return true;
-    return stat(pfs_path("/proc/%d/ns/net", (int)thread).s, &theirs) == 0 &&
-           ours.st_ino == theirs.st_ino;
-}
-
 int pfs_connect_filter_borrow(int listener, const struct pfs_connect_call *call)
 {
     uint64_t id = call->id;
-    const int fd = shares_our_network(call->thread) ? copy_descriptor(call) : -1;
+    const int fd = pfs_proc_shares_namespace(call->thread, "net") ? copy_descriptor(call) : -1;
 
     /* If the call has ended since, that may be another process's descriptor. */
     if (fd >= 0 && ioctl(listener, SECCOMP_IOCTL_NOTIF_ID_VALID, &id) == 0)

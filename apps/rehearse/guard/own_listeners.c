@@ -1,13 +1,11 @@
 #include "apps/rehearse/guard/own_listeners.h"
 
-#include <dirent.h>
-#include <netinet/tcp.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
+#include "base/proc_files.h"
 #include "base/proc_stat.h"
+#include "net/proc_sockets.h"
 
 #define LISTENERS_MAX  64
 #define UNIX_LISTENING 0x10000 /* __SO_ACCEPTCON, among the flags in /proc/net/unix */
@@ -15,6 +13,7 @@
 /* The sockets that listen on one port or path. Two programs can share a port, each on an IP address
  * of its own, so one socket of the command proves nothing. */
 struct listeners {
+    unsigned port;
     unsigned n; /* above LISTENERS_MAX, some inodes are missing */
     unsigned long inodes[LISTENERS_MAX];
 };
@@ -26,46 +25,21 @@ static void add(struct listeners *l, unsigned long inode)
     l->n++;
 }
 
-static void cross_off(struct listeners *l, unsigned long inode)
+static void add_if_on_port(void *ctx, const struct pfs_tcp_socket *socket)
 {
-    for (unsigned i = l->n; i-- > 0;)
-        if (l->inodes[i] == inode)
-            l->inodes[i] = l->inodes[--l->n];
-}
+    struct listeners *l = ctx;
 
-/* The columns: slot, local address, remote one, state, queues, timer, retries, uid, probes, inode.
- * Listeners come first, and a busy server has many other rows. */
-static void read_tcp(const char *table, unsigned port, struct listeners *l)
-{
-    FILE *f = fopen(table, "re");
-    char line[512];
-
-    if (!f)
-        return;
-    while (fgets(line, sizeof(line), f)) {
-        unsigned local_port, state;
-        unsigned long inode;
-
-        if (sscanf(line, "%*s %*[^:]:%x %*s %x %*s %*s %*s %*s %*s %lu", &local_port, &state,
-                   &inode) != 3)
-            continue;
-        if (state != TCP_LISTEN)
-            break;
-        if (local_port == port)
-            add(l, inode);
-    }
-    fclose(f);
+    if (socket->local.port == l->port)
+        add(l, socket->inode);
 }
 
 /* The columns: slot, references, protocol, flags, type, state, inode, and the path as bound. */
 static void read_unix(const struct pfs_destination *d, struct listeners *l)
 {
-    FILE *f = fopen("/proc/net/unix", "re");
-    char line[512], path[sizeof(d->path)];
+    struct pfs_proc_file table = pfs_proc_open("/proc/net/unix", '\n');
+    char path[sizeof(d->path)];
 
-    if (!f)
-        return;
-    while (fgets(line, sizeof(line), f)) {
+    for (const char *line; (line = pfs_proc_next(&table));) {
         unsigned flags, type;
         unsigned long inode;
 
@@ -74,7 +48,7 @@ static void read_unix(const struct pfs_destination *d, struct listeners *l)
         if (((flags & UNIX_LISTENING) || type == SOCK_DGRAM) && strcmp(path, d->path) == 0)
             add(l, inode);
     }
-    fclose(f);
+    pfs_proc_close(&table);
 }
 
 static bool descends_from(pid_t pid, pid_t ancestor)
@@ -88,41 +62,26 @@ static bool descends_from(pid_t pid, pid_t ancestor)
 
 static void cross_off_sockets_of(pid_t pid, struct listeners *l)
 {
-    DIR *dir = opendir(pfs_path("/proc/%d/fd", (int)pid).s);
-
-    if (!dir)
-        return;
-    for (const struct dirent *entry; l->n > 0 && (entry = readdir(dir));) {
-        char target[64] = "";
-        unsigned long inode;
-
-        (void)!readlinkat(dirfd(dir), entry->d_name, target, sizeof(target) - 1);
-        if (sscanf(target, "socket:[%lu]", &inode) == 1)
-            cross_off(l, inode);
-    }
-    closedir(dir);
+    for (unsigned i = l->n; i-- > 0;)
+        if (pfs_process_has_socket(pid, l->inodes[i]))
+            l->inodes[i] = l->inodes[--l->n];
 }
 
 bool pfs_command_listens_at(pid_t command, const struct pfs_destination *d)
 {
-    struct listeners l = {0};
+    struct listeners l = {.port = d->port};
 
-    if (*d->path) {
+    if (*d->path)
         read_unix(d, &l);
-    } else if (d->port && pfs_destination_is_local(d)) {
-        read_tcp("/proc/net/tcp", d->port, &l);
-        read_tcp("/proc/net/tcp6", d->port, &l);
-    }
-    DIR *dir = l.n > 0 && l.n <= LISTENERS_MAX ? opendir("/proc") : NULL;
-
-    if (!dir)
+    else if (d->port && pfs_destination_is_local(d))
+        pfs_tcp_each_listener(add_if_on_port, &l);
+    if (l.n == 0 || l.n > LISTENERS_MAX)
         return false;
-    for (const struct dirent *entry; l.n > 0 && (entry = readdir(dir));) {
-        const pid_t pid = atoi(entry->d_name);
+    struct pfs_proc_list processes = pfs_proc_list_processes();
 
-        if (pid > 0 && descends_from(pid, command))
+    for (pid_t pid; l.n > 0 && pfs_proc_list_next(&processes, &pid);)
+        if (descends_from(pid, command))
             cross_off_sockets_of(pid, &l);
-    }
-    closedir(dir);
+    pfs_proc_list_close(&processes);
     return l.n == 0;
 }
