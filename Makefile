@@ -73,9 +73,9 @@ GEN := $(OUT)/gen
 # $(call below,FOLDERS,PATTERN): the matching files, down to three levels of subfolders.
 below = $(sort $(wildcard $(foreach depth,/ /*/ /*/*/ /*/*/*/,$(1:%=%$(depth)$(2)))))
 
-FS_DIRS  := base wal net consensus objstore fs
+FS_DIRS  := base wal net consensus objstore fs migrate/objstore migrate/fs
 FS_SRC   := $(call below,$(FS_DIRS),*.c)
-APP_SRC  := $(call below,pg apps,*.c)
+APP_SRC  := $(call below,pg apps migrate/pg migrate/apps,*.c)
 PROGRAMS := $(patsubst tools/%.c,%,$(wildcard tools/pagefs.c tools/mount.pagefs.c tools/pagefs-*.c))
 FS_PROGRAMS := pagefs-pageserver pagefs-safekeeper
 PROTOS   := $(patsubst apps/csi/%.proto,$(GEN)/%.pb-c,$(wildcard apps/csi/*.proto))
@@ -180,7 +180,7 @@ $(APP_OBJECTS) $(PROTOS:%=%.o): $(OUT)/app-flags
 $(APP_OBJECTS) $(PROTOS:%=%.o): private OWN_CFLAGS = $(APP_CFLAGS) -isystem $(GEN)
 
 # The compiler doesn't list the files that a source embeds (base/embed.h).
-EMBEDDED := $(shell grep -oE '"(fs|pg|apps|tools)/[a-z_/]+\.(sql|sh)"' /dev/null \
+EMBEDDED := $(shell grep -oE '"(fs|pg|apps|migrate|tools)/[a-z_/]+\.(sql|sh)"' /dev/null \
     $(FS_SRC) $(APP_SRC) $(CMD_SRC) | tr -d '"')
 $(foreach pair,$(EMBEDDED),$(eval $(OUT)/obj/$(subst .c:,.o: ,$(pair))))
 $(call obj,tools/web/cmd_web.c tools/pagefs-gateway.c): $(wildcard tools/web/static/*)

@@ -9,35 +9,6 @@
 #include "fs/node/node.h"
 #include "fs/volume/volume_dir.h"
 
-static int set_formats(struct pfs_volume_dir *dir, const struct pfs_new_volume *how)
-{
-    struct pfs_catalog catalog;
-    int err = pfs_volume_dir_catalog(dir, &catalog);
-
-    if (err)
-        return err;
-    catalog.delta_moves = true;
-    catalog.sliced_layers = !how->no_sliced_layers;
-    err = pfs_catalog_write(pfs_volume_dir_io(dir), &catalog);
-    pfs_catalog_release(&catalog);
-    return err;
-}
-
-int pfs_create_in_dir(const char *path, const struct pfs_new_volume *how)
-{
-    struct pfs_volume_dir *dir;
-    int err = pfs_volume_dir_create(path, how->page_size);
-
-    if (err || how->no_delta_moves) /* it begins with the oldest formats */
-        return err;
-    err = pfs_volume_dir_open(path, PFS_VOLUME_READ, 0, &dir);
-    if (err)
-        return err;
-    err = set_formats(dir, how);
-    pfs_volume_dir_close(dir);
-    return err;
-}
-
 /* Copy the new volume in the directory `path` to the store. */
 static int send(const char *path, struct pfs_objstore *store, bool keep_journal)
 {
@@ -68,7 +39,7 @@ int pfs_create_in_store(const char *url, const char *options, const struct pfs_n
     err = mkdtemp(dir) ? 0 : pfs_fail_errno(errno, "%s", dir);
     snprintf(path, sizeof(path), "%s/v", dir);
     if (!err)
-        err = pfs_create_in_dir(path, how);
+        err = pfs_volume_dir_create(path, how->page_size);
     if (!err)
         err = send(path, store, how->keep_journal);
     snprintf(why, sizeof(why), "%s", pfs_err_message());

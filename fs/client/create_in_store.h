@@ -1,4 +1,4 @@
-/* Creates volumes. A volume in object storage is first created in a temporary directory. */
+/* Creates a volume in object storage, by way of a temporary directory. */
 #ifndef PFS_FS_CLIENT_CREATE_IN_STORE_H
 #define PFS_FS_CLIENT_CREATE_IN_STORE_H
 
@@ -9,13 +9,8 @@
 
 struct pfs_new_volume {
     uint32_t page_size;
-    bool keep_journal;     /* only in object storage */
-    bool no_sliced_layers; /* for compatibility with pagefs 0.4 */
-    bool no_delta_moves;   /* for 0.3 and older; implies no_sliced_layers */
+    bool keep_journal; /* only in object storage */
 };
-
-/* Create a volume in a directory. Errors: those of pfs_volume_dir_create(). */
-int pfs_create_in_dir(const char *path, const struct pfs_new_volume *how) PFS_MUST_USE;
 
 /* Create a volume in a temporary directory and copy it to the store at url. options are those of
  * the store, or NULL. Errors: PFS_EEXIST there is a volume already; those of the store. */

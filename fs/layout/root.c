@@ -18,8 +18,6 @@
 
 #define MAGIC   "pagefs-root"
 #define VERSION 2
-/* A root without `base` keeps version 1, which older programs can use, too. */
-#define VERSION_WHOLE 1
 
 pfs_lsn pfs_root_branch_end(const struct pfs_root_branch *b)
 {
@@ -191,8 +189,7 @@ int pfs_root_text(const struct pfs_root *root, char **text, size_t *len)
     if (!doc || err)
         err = pfs_fail(PFS_ENOMEM, "out of memory");
     else
-        err = pfs_sealed_text(PFS_OBJECT_ROOT, MAGIC, *root->base ? VERSION : VERSION_WHOLE, doc,
-                              text, len);
+        err = pfs_sealed_text(PFS_OBJECT_ROOT, MAGIC, VERSION, doc, text, len);
     json_decref(doc);
     return err;
 }

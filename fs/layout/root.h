@@ -20,7 +20,7 @@
  *                                       Older programs omit it
  *         refs                          tag of the catalog
  *         base                          if that is a change: tag of the whole catalog before it.
- *                                       Only such a root has version 2
+ *                                       Version 1 had none
  *         catalog                       generation of the catalog
  *         default                       id of its default branch. Older programs omit it
  *         place                         where its journals belong (binding.h): url, endpoint, ids

@@ -105,8 +105,6 @@ int pfs_pub_send_refs(struct pfs_publisher *p, const struct pfs_catalog *c, stru
     const int err = compare_refs(p, c, &same);
 
     next->default_branch = c->default_branch;
-    if (*p->root.base && !pfs_catalog_is_large(c)) /* the limit was raised, for older programs */
-        same = false;
     return err || same ? err : put_refs(p, c, next);
 }
 

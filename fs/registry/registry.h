@@ -142,7 +142,6 @@ struct pfs_registry_facts {
     uint8_t journals[16]; /* the uuid of its journals on the safekeepers */
     enum pfs_journal_claim claim;
     bool has_root;
-    bool delta_moves, sliced_layers; /* its settings */
     /* The root object's field `vouched`: the root sequence that the safekeepers are told
      * (root.h). */
     uint64_t vouched;

@@ -97,8 +97,6 @@ int pfs_registry_inspect(struct pfs_registry *r, const struct pfs_registry_entry
     pfs_uuid_of_journals(entry->uuid, c.incarnation, out->journals);
     if (err)
         return err;
-    out->delta_moves = c.delta_moves;
-    out->sliced_layers = c.sliced_layers;
     out->retention_ns = span_ns(c.retention_ns, c.retention_bytes);
     for (const struct pfs_branch_ref *b = c.branches; b < c.branches + c.n_branches; b++)
         out->retention_ns =

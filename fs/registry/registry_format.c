@@ -86,26 +86,6 @@ static int put_root(struct pfs_objstore *store, const struct pfs_volume_info *in
     return err == PFS_ECHANGED ? 0 : err;
 }
 
-/* Older programs may be using the prefix, unless it is new or its oldest volume keeps them out. If
- * that can't be found out, the older formats are safe. */
-static void choose_formats(struct pfs_registry *r, struct pfs_catalog *c)
-{
-    struct pfs_registry_facts facts = {.delta_moves = true, .sliced_layers = true};
-    struct pfs_registry_entry *all, *oldest = NULL;
-    unsigned n;
-
-    if (pfs_registry_list(r, &all, &n))
-        return;
-    for (struct pfs_registry_entry *e = all; e < all + n; e++)
-        if (e->state == PFS_REGISTRY_LIVE && (!oldest || e->created_ns < oldest->created_ns))
-            oldest = e;
-    if (!oldest || pfs_registry_inspect(r, oldest, &facts) == 0) {
-        c->delta_moves = facts.delta_moves;
-        c->sliced_layers = facts.sliced_layers;
-    }
-    free(all);
-}
-
 static int fill_store(struct pfs_registry *r, const char *place, const struct pfs_volume_info *info)
 {
     struct pfs_objstore *store;
@@ -115,7 +95,6 @@ static int fill_store(struct pfs_registry *r, const char *place, const struct pf
     if (err)
         return err;
     if (!(err = put_volume_file(store, info)) && !(err = pfs_catalog_init(&c, info->created_ns))) {
-        choose_formats(r, &c);
         err = put_root(store, info, &c);
         pfs_catalog_release(&c);
     }

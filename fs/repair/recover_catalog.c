@@ -32,14 +32,6 @@ static int try_catalog(struct recovery *r, const char *tag, bool *found)
     return err == PFS_ENOENT || err == PFS_ECORRUPT ? 0 : err;
 }
 
-/* A lost catalog may have allowed formats that older programs must not meet. */
-static void assume_newest_formats(struct recovery *r)
-{
-    r->catalog.delta_moves = true;
-    r->catalog.sliced_layers = true;
-    r->other_catalog = true;
-}
-
 /* Create a catalog. The names and parents of branches are unknown, except for the first branch,
  * which has no parent. It is also unknown whether journal must be kept; to be safe, it is. */
 static int make_up(struct recovery *r)
@@ -49,7 +41,7 @@ static int make_up(struct recovery *r)
     if (err)
         return err;
     r->catalog.keep_journal = true;
-    assume_newest_formats(r);
+    r->other_catalog = true;
     pfs_rec_lost(r, "no catalog (refs-...) is left: snapshots, all branches but main, and settings "
                     "are lost");
     for (unsigned i = 0; i < r->n_branches; i++)
@@ -81,7 +73,7 @@ int pfs_rec_catalog(struct recovery *r)
     for (unsigned i = 0; i < r->n_refs && !err && !found; i++) {
         err = try_catalog(r, r->refs[i].tag, &found);
         if (!err && found && (i > 0 || r->old.refs[0])) {
-            assume_newest_formats(r);
+            r->other_catalog = true;
             pfs_rec_lost(r,
                          "the last catalog is missing or damaged: branches and snapshots are as "
                          "they were at %s",

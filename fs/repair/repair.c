@@ -242,7 +242,6 @@ static int use_donor(struct branch_repair *r, const struct donor *d)
     struct pfs_layer_repair how = {.own = &r->own,
                                    .donor = &copy,
                                    .page_size = r->how->volume->page_size,
-                                   .moves = c->delta_moves,
                                    .style = pfs_catalog_layer_style(c)};
     int err;
 

@@ -206,15 +206,14 @@ static bool apply_moves(unsigned char *page, size_t page_size, const unsigned ch
 
 /* --- deltas ----------------------------------------------------------------------------------- */
 
-size_t pfs_delta_encode(const void *old_page, const void *new_page, size_t page_size, bool moves,
-                        void *out, size_t cap)
+size_t pfs_delta_encode(const void *old_page, const void *new_page, size_t page_size, void *out,
+                        size_t cap)
 {
-    size_t len = 0;
+    size_t len;
 
     assert(page_size <= PAGE_MAX);
-    if (moves)
-        len = encode_ranges(old_page, new_page, page_size, out, pfs_min64(cap, SHORT_DELTA));
-    if (moves && !len)
+    len = encode_ranges(old_page, new_page, page_size, out, pfs_min64(cap, SHORT_DELTA));
+    if (!len)
         len = encode_with_moves(old_page, new_page, page_size, out, cap);
     return len ? len : encode_ranges(old_page, new_page, page_size, out, cap);
 }

@@ -6,11 +6,7 @@
  *
  * Postgres rewrites the last page of its WAL with each commit, adding a little: that is a range.
  * Pruning a heap page, or inserting into an index page, shifts bytes: those are moves. All moves of
- * a step copy from the page as it was before the step.
- *
- * Programs before 0.4 don't know moves, and refuse a volume that may have them (the setting
- * delta_moves). If such a program reads a move anyway, it sees a range outside the page, and
- * fails. */
+ * a step copy from the page as it was before the step. */
 #ifndef PFS_STORE_DELTA_H
 #define PFS_STORE_DELTA_H
 
@@ -41,11 +37,10 @@
  * bases. */
 #define PFS_DELTA_DEPTH_SERVED 3
 
-/* Write the delta from `old_page` to `new_page` (`page_size` bytes each) to `out`. The delta may
- * contain moves if `moves` is set. Returns the length, or 0 if it would exceed `cap`. Equal pages
+/* Write the delta from `old_page` to `new_page` (`page_size` bytes each) to `out`. Returns the length, or 0 if it would exceed `cap`. Equal pages
  * give one empty range, so 0 always means that the delta doesn't fit. */
-size_t pfs_delta_encode(const void *old_page, const void *new_page, size_t page_size, bool moves,
-                        void *out, size_t cap);
+size_t pfs_delta_encode(const void *old_page, const void *new_page, size_t page_size, void *out,
+                        size_t cap);
 
 /* Apply to a page in place. Errors: PFS_ECORRUPT, the page is then undefined. */
 int pfs_delta_apply(void *page, size_t page_size, const void *delta, size_t len) PFS_MUST_USE;

@@ -42,9 +42,7 @@
  *
  * Otherwise a layer's LSN range is that of its run. After a crash, a merge continues after the last
  * key of its last layer; readers ignore an unfinished merge. Version 4 had no kept layers, version
- * 3 no closed forks, and version 2 no copies; a manifest is written in the oldest version that can
- * represent it. Instead of start, horizon, runs and merge, version 1 had "layers", each of which
- * was a run with from and to, and without keys. */
+ * 3 no closed forks, and version 2 no copies. No release has written version 1. */
 #ifndef PFS_STORE_MANIFEST_H
 #define PFS_STORE_MANIFEST_H
 
@@ -62,7 +60,7 @@
 
 struct pfs_manifest_layer {
     uint64_t number;
-    /* The first and last key in the layer; version 1: the full range of keys. */
+    /* The first and last key in the layer. */
     struct pfs_key first, last;
     struct pfs_lost_range lost;
     struct pfs_layer_info info;

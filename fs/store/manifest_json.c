@@ -1,4 +1,4 @@
-/* Writes a branch's manifest as JSON, and parses the current and older versions of that format. */
+/* Writes a branch's manifest as JSON, and parses it. Older versions only lack fields. */
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdio.h>
@@ -184,27 +184,6 @@ static void put_manifest(struct writer *w, const struct pfs_manifest *m)
     end_nested(w, "}");
 }
 
-static bool has_kept_layers(const struct pfs_manifest_run *run)
-{
-    for (unsigned i = 0; i < run->n_layers; i++)
-        if (pfs_manifest_layer_is_kept(run, &run->layers[i]))
-            return true;
-    return false;
-}
-
-/* The oldest version that can represent the manifest, so that older programs can read it. */
-static unsigned version(const struct pfs_manifest *m)
-{
-    for (unsigned i = 0; i < m->n_runs; i++)
-        if (has_kept_layers(&m->runs[i]))
-            return 5;
-    if (m->merge && has_kept_layers(m->merge))
-        return 5;
-    if (m->closed.n > 0)
-        return 4;
-    return pfs_manifest_begin(m) < m->start || pfs_manifest_copies(m) ? 3 : 2;
-}
-
 static int to_text(const char *name, const struct pfs_manifest *m, char **text_out, size_t *len_out)
 {
     struct pfs_buf body;
@@ -215,7 +194,8 @@ static int to_text(const char *name, const struct pfs_manifest *m, char **text_o
     put_manifest(&w, m);
     err = w.text.err ? w.text.err : pfs_buf_add(&body, "", 1);
     if (!err)
-        err = pfs_sealed_wrap(name, MAGIC, version(m), (const char *)body.data, text_out, len_out);
+        err = pfs_sealed_wrap(name, MAGIC, PFS_MANIFEST_VERSION, (const char *)body.data, text_out,
+                              len_out);
     pfs_buf_release(&body);
     return err;
 }
@@ -351,27 +331,6 @@ static int merge_from_json(struct pfs_manifest *m, const json_t *doc)
     return 0;
 }
 
-/* Version 1: each layer is a run of its own. */
-static int layers_from_json(struct pfs_manifest *m, const json_t *layers)
-{
-    int err = 0;
-
-    for (size_t i = 0; i < json_array_size(layers) && !err; i++) {
-        const json_t *layer = json_array_get(layers, i);
-        struct pfs_manifest_layer l;
-
-        if ((err = layer_from_json(m, layer, &l)) ||
-            (err = pfs_json_get_hex64(layer, "from", &l.info.lsn_from)) ||
-            (err = pfs_json_get_hex64(layer, "to", &l.info.lsn_to)))
-            return err;
-        l.last = (struct pfs_key){.type = UINT8_MAX, .a = UINT64_MAX, .b = UINT64_MAX};
-        err = pfs_manifest_add_run(m, l.info.lsn_from, l.info.lsn_to);
-        if (!err)
-            err = pfs_manifest_run_add(&m->runs[i], &l);
-    }
-    return err;
-}
-
 static int header_from_json(struct pfs_manifest *m, const json_t *doc)
 {
     uint64_t high, low, branch;
@@ -446,18 +405,10 @@ static int closed_from_json(struct pfs_closed_forks *closed, const json_t *all)
 static int from_json(struct pfs_manifest *m, const json_t *doc)
 {
     const json_t *runs = json_object_get(doc, "runs"), *merge = json_object_get(doc, "merge");
-    const json_t *v1 = json_object_get(doc, "layers");
     int err = header_from_json(m, doc);
 
     if (err)
         return err;
-    if (json_is_array(v1) && !runs) {
-        m->start = PFS_LSN_FIRST;
-        if (json_object_get(doc, "start") && (err = pfs_json_get_hex64(doc, "start", &m->start)))
-            return err;
-        m->horizon = m->start;
-        return layers_from_json(m, v1);
-    }
     if ((err = pfs_json_get_hex64(doc, "start", &m->start)) ||
         (err = pfs_json_get_hex64(doc, "horizon", &m->horizon)))
         return err;

@@ -101,8 +101,6 @@ struct pfs_store_config {
     bool precedes_writer;
     /* Merged layers will be discarded, as on a standby, so don't merge just to speed up reads. */
     bool layers_are_temporary;
-    /* borrowed: new deltas may contain moves (delta.h); NULL: they may not. */
-    const atomic_bool *delta_moves;
     const atomic_uint *layer_style; /* borrowed: the style of new layers (layer.h); NULL: 0 */
     /* Called before each commit that frees no space; an error makes the commit fail. May be
      * NULL. */
@@ -238,8 +236,6 @@ int pfs_store_sweep_page(struct pfs_store *store, uint64_t ino, uint64_t first, 
  * Threads: any; the caller keeps others from writing the page. */
 bool pfs_store_delta_base(struct pfs_store *store, uint64_t ino, uint64_t block, void *page,
                           struct pfs_page_version *version_out);
-/* Whether new deltas may contain moves, which shift bytes within a page (delta.h). */
-bool pfs_store_delta_moves(const struct pfs_store *store);
 
 /* For serving other machines: get the newest version of any key at lsn, including deletes. A page
  * delta is returned as the complete page. The version's data is appended to `data`, where out->data

@@ -59,8 +59,6 @@ static const struct pfs_mem_version *find_appended(struct pfs_store *s,
     struct pfs_source_set *sources;
     const struct pfs_mem_version *first;
 
-    if (!pfs_store_keeps_layers(s))
-        return NULL;
     sources = pfs_store_sources(s);
     first = pfs_appended_find(
         &(struct pfs_appended_search){.previous = sources->n_runs ? sources->runs[0] : NULL,

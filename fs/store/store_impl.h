@@ -547,11 +547,4 @@ static inline unsigned pfs_store_layer_style(const struct pfs_store *s)
     return s->config.layer_style ? *s->config.layer_style : 0;
 }
 
-/* Whether merges may keep layers unchanged (merge_plan.h). pagefs 0.7 and older can't read the
- * result, so a volume that does without sliced layers for old programs does without this, too. */
-static inline bool pfs_store_keeps_layers(const struct pfs_store *s)
-{
-    return pfs_store_layer_style(s) & PFS_LAYER_SLICED;
-}
-
 #endif

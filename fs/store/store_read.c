@@ -530,8 +530,6 @@ bool pfs_store_delta_base(struct pfs_store *s, uint64_t ino, uint64_t block, voi
              (f.kind == PFS_KIND_VALUE || f.kind == PFS_KIND_DELTA);
     *version_out = (struct pfs_page_version){
         .lsn = f.lsn, .kind = f.kind, .depth = f.depth + (f.whole ? PFS_DELTA_DEPTH_SERVED : 0)};
-    /* An older mount may take this journal over, and couldn't rely on a base in the pageserver. */
-    usable = usable && (!f.whole || pfs_store_delta_moves(s));
     usable = usable && version_out->depth < PFS_DELTA_DEPTH_MAX;
     usable = usable && (!page || build_page(&walk, &key, &f, page) == 0) && may_continue(&walk);
     usable = usable && !pfs_walk_is_outdated(&walk);
@@ -545,11 +543,6 @@ bool pfs_store_delta_base(struct pfs_store *s, uint64_t ino, uint64_t block, voi
 bool pfs_store_has_moved_on(const struct pfs_store *s, pfs_lsn lsn)
 {
     return lsn < s->head && lsn < pfs_max64(pfs_store_horizon(s), s->served_end);
-}
-
-bool pfs_store_delta_moves(const struct pfs_store *s)
-{
-    return s->config.delta_moves && *s->config.delta_moves;
 }
 
 int pfs_store_newest(struct pfs_store *s, const struct pfs_key *key, pfs_lsn lsn,

@@ -105,7 +105,7 @@ bool pfs_recent_delta(struct pfs_recent_pages *r, uint64_t epoch, uint64_t block
     delta->len = 0;
     if (here && slot->depth < PFS_DELTA_DEPTH_MAX)
         delta->len = pfs_delta_encode(r->pages + i * r->page_size, new_page, r->page_size,
-                                      delta->moves, delta->out, delta->cap);
+                                      delta->out, delta->cap);
     delta->depth = delta->len > 0 ? (uint8_t)(slot->depth + 1) : 0;
     unlock_slot(r, i);
     return here;

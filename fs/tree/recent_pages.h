@@ -28,7 +28,6 @@ uint64_t pfs_recent_epoch(struct pfs_recent_pages *recent);
 struct pfs_recent_delta {
     void *out; /* a buffer of `cap` bytes */
     size_t cap;
-    bool moves; /* the delta may contain them */
     /* The results. The length is 0 if the page must be journaled whole, because the delta would
      * exceed `cap`, or the chain of deltas would be too long (fs/store/delta.h). */
     size_t len;

@@ -81,7 +81,6 @@ struct writing {
     uint64_t new_pages; /* pages that held no data before */
     bool sparse;        /* the file has holes: check for each page whether it is new */
     bool unrelated;     /* a page was unlike its base, as in a reused log: read no more bases */
-    bool moves;         /* deltas may contain them */
     unsigned caps;      /* number of attributes that the write removes: 1 or 0 */
 };
 
@@ -182,8 +181,7 @@ static struct pfs_entry uncached_entry(struct writing *w, uint64_t block, const 
     if ((base_bytes = find_base(w, block, &base))) {
         size_t cap;
         unsigned char *delta = delta_buffer(w, &cap);
-        const size_t len =
-            pfs_delta_encode(base_bytes, page, tree->page_size, w->moves, delta, cap);
+        const size_t len = pfs_delta_encode(base_bytes, page, tree->page_size, delta, cap);
 
         if (len) {
             w->inode->unrelated = 0;
@@ -200,7 +198,7 @@ static struct pfs_entry uncached_entry(struct writing *w, uint64_t block, const 
 /* The entry for a page's new contents: a delta if the previous version is at hand, else a value. */
 static struct pfs_entry page_entry(struct writing *w, uint64_t block, const void *page)
 {
-    struct pfs_recent_delta delta = {.moves = w->moves};
+    struct pfs_recent_delta delta = {0};
 
     delta.out = delta_buffer(w, &delta.cap);
     if (!pfs_recent_delta(w->tree->recent, w->s->state.epoch, block, page, &delta))
@@ -218,7 +216,6 @@ static void encode_ahead(struct writing *w, const unsigned char *buf, size_t siz
 
     pfs_read_state_take(w->tree, w->inode, &s->state);
     w->ahead_epoch = s->state.epoch;
-    w->moves = pfs_store_delta_moves(w->tree->store);
     for (uint64_t block = pfs_pages_of(w->tree, off); block < end; block++) {
         s->pages[block - first].writes = pfs_recent_writes(w->tree->recent, s->state.epoch, block);
         s->entries[block - first] = page_entry(w, block, buf + (block * page_size - off));
@@ -359,7 +356,6 @@ static int write_locked(struct writing *w, const void *buf, size_t size, uint64_
     pfs_read_state_lend(w->tree, inode, &s->before);
     s->state = s->before;
     s->state.lsn = PFS_LSN_MAX; /* nobody else can write while we hold mu */
-    w->moves = pfs_store_delta_moves(w->tree->store);
     w->sparse = inode->v.pages < pfs_pages_of(w->tree, inode->v.size);
     err = add_pages(w, buf, size, off);
     n_pages = w->n;

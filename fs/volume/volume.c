@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "fs/volume/volume_impl.h"
+#include "migrate/fs/volume/old_catalog.h"
 
 #define CACHE_BYTES ((size_t)32 << 20)
 #define INDEX_BYTES ((size_t)96 << 20)
@@ -241,6 +242,8 @@ int pfs_volume_open(const struct pfs_volume_config *config, struct pfs_volume **
     }
     if (!err && vol->role->manages)
         err = pfs_volume_clean_dirs(vol);
+    if (!err && vol->role->manages)
+        err = pfs_old_catalog_migrate(vol);
     if (!err && vol->log)
         pfs_volume_tell_live(vol);
     if (!err && config->trees)

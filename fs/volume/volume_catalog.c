@@ -266,7 +266,6 @@ int pfs_volume_show(struct pfs_volume *vol, struct pfs_catalog *catalog)
     vol->any_capacity = counts.with_capacity > 0;
     vol->has_wide_ids = pfs_catalog_has_wide_ids(catalog);
     vol->direct_branch = catalog->direct_io ? catalog->default_branch : 0;
-    vol->delta_moves = catalog->delta_moves;
     vol->layer_style = pfs_catalog_layer_style(catalog);
     if (!vol->config.cache && !vol->config.cache_bytes)
         pfs_block_cache_set_lean(vol->cache, catalog->direct_io);

@@ -40,8 +40,6 @@ struct pfs_volume_dir {
     int lock_fd; /* -1: not locked */
     bool own_io;
     struct pfs_volume_info info;
-    bool v1;                    /* the volume file has version 1, */
-    struct pfs_catalog catalog; /* and this is the list of branches in it */
 };
 
 /* --- the volume file ------------------------------------------------------------------------- */
@@ -111,42 +109,6 @@ int pfs_volume_dir_parse(const char *name, const void *text, size_t len,
     return err ? pfs_context(err, "%s", name) : 0;
 }
 
-/* Create the catalog of a volume of version 1, whose volume file lists the branches. There was
- * never more than one, but all that are listed are used. */
-static int catalog_of_v1(const json_t *branches, struct pfs_catalog *c)
-{
-    struct pfs_branch_ref ref = {.start = PFS_LSN_FIRST, .first_ino = 2};
-    uint64_t id;
-    int err = 0;
-
-    *c = (struct pfs_catalog){.generation = 1, .retention_ns = PFS_RETENTION_NS_DEFAULT};
-    if (json_array_size(branches) == 0 || json_array_size(branches) > PFS_BRANCHES_MAX)
-        return pfs_fail(PFS_ECORRUPT, "'branches' is empty or too long");
-    for (size_t i = 0; i < json_array_size(branches) && !err; i++) {
-        const json_t *doc = json_array_get(branches, i);
-        const char *name = json_string_value(json_object_get(doc, "name"));
-
-        if (!name || pfs_ref_name_check(name))
-            return pfs_fail(PFS_ECORRUPT, "a branch has an invalid name");
-        ref.made = true;
-        if ((err = pfs_json_get_uint(doc, "id", &id)) ||
-            (err = pfs_json_get_uint(doc, "created_ns", &ref.created_ns)))
-            return err;
-        if (id == 0 || id > PFS_BRANCH_ID_MAX || pfs_catalog_branch(c, (uint32_t)id))
-            return pfs_fail(PFS_ECORRUPT, "branch id %" PRIu64 " is out of range", id);
-        ref.id = (uint32_t)id;
-        snprintf(ref.name, sizeof(ref.name), "%s", name);
-        if (ref.id >= c->next_id)
-            c->next_id = ref.id + 1;
-        err = pfs_catalog_add_branch(c, &ref);
-    }
-    if (!err) {
-        c->default_branch = c->branches[0].id;
-        err = pfs_catalog_check(c);
-    }
-    return err;
-}
-
 static int read_volume_file(struct pfs_volume_dir *v)
 {
     json_t *doc;
@@ -160,32 +122,15 @@ static int read_volume_file(struct pfs_volume_dir *v)
     if (err)
         return pfs_context(err, "%s", v->path);
     err = info_from_json(doc, &v->info);
-    v->v1 = json_object_get(doc, "branches") != NULL;
-    if (!err && v->v1)
-        err = catalog_of_v1(json_object_get(doc, "branches"), &v->catalog);
     json_decref(doc);
     if (err)
         return pfs_context(err, "%s/volume", v->path);
     return 0;
 }
 
-/* Upgrade a volume of version 1. As long as the old volume file exists, nobody has changed the
- * catalog, so it doesn't matter how far an earlier attempt came. */
-static int migrate(struct pfs_volume_dir *v)
-{
-    int err = pfs_catalog_write(v->io, &v->catalog);
-
-    if (!err)
-        err = write_volume_file(v->io, &v->info);
-    if (err)
-        return pfs_context(err, "%s: upgrading the volume to version %d", v->path, VOLUME_VERSION);
-    v->v1 = false;
-    return 0;
-}
-
 int pfs_volume_dir_catalog(struct pfs_volume_dir *v, struct pfs_catalog *out)
 {
-    int err = v->v1 ? pfs_catalog_copy(&v->catalog, out) : pfs_catalog_read(v->io, out);
+    int err = pfs_catalog_read(v->io, out);
 
     if (err == PFS_ENOENT)
         return pfs_fail(PFS_ECORRUPT,
@@ -385,12 +330,6 @@ static int open_volume(struct pfs_volume_dir *v, unsigned wait_ms)
         err = v->io->ops->sync_dir(v->io, ".");
     if (!err && v->mode == PFS_VOLUME_WRITE)
         err = pfs_catalog_sync(v->io);
-    if (!err && v->mode == PFS_VOLUME_WRITE && v->v1) {
-        pfs_catalog_release(&v->catalog);
-        err = read_volume_file(v); /* the lock's last holder may have upgraded it */
-        if (!err && v->v1)
-            err = migrate(v);
-    }
     if (err) {
         if (v->lock_fd >= 0) /* its holder writes the lock file: don't change it */
             close(v->lock_fd);
@@ -471,7 +410,6 @@ void pfs_volume_dir_close(struct pfs_volume_dir *v)
     }
     if (v->own_io)
         v->io->ops->destroy(v->io);
-    pfs_catalog_release(&v->catalog);
     pfs_reserve_destroy(&v->own_reserve);
     free(v->path);
     free(v);

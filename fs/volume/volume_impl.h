@@ -118,7 +118,6 @@ struct pfs_volume {
     atomic_bool any_over_quota, any_capacity, has_wide_ids; /* cached from the current catalog */
     _Atomic uint32_t direct_branch;                         /* likewise */
     atomic_uint layer_style;                                /* likewise */
-    atomic_bool delta_moves;                                /* likewise */
     /* The sizes of branches by slot (wal/branch_id.h), as the background task last measured them;
      * NULL if there is no background task. */
     struct pfs_measured_branch *sizes;

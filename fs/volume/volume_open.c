@@ -169,7 +169,6 @@ static void configure(struct pfs_volume *vol, const struct pfs_catalog *c,
     config->replicated = vol->log || ref->replicated;
     config->fresh = vol->log && !ref->replicated;
     config->layers_are_temporary = vol->config.role == PFS_AS_STANDBY;
-    config->delta_moves = &vol->delta_moves;
     config->layer_style = &vol->layer_style;
     config->cache = vol->cache;
     config->index = vol->config.index ? vol->config.index : &vol->index;

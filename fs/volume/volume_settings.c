@@ -38,36 +38,19 @@ int pfs_volume_set(struct pfs_volume *vol, const char *name, uint64_t value)
 {
     const struct pfs_metric *setting;
     struct pfs_catalog draft;
-    bool had_moves, had_slices;
     int err = pfs_volume_setting_find(name, &setting);
 
     if (!err)
         err = pfs_volume_edit(vol, &draft);
     if (err)
         return err;
-    had_moves = draft.delta_moves;
-    had_slices = draft.sliced_layers;
     pfs_metric_set(setting, &draft, value);
-    if (had_moves && !draft.delta_moves)
-        err = pfs_fail(
-            PFS_EINVAL,
-            "delta_moves can't be turned off, because the volume's history may contain them. "
-            "For an older pagefs, copy the files to a volume made by: mkfs.pagefs "
-            "--no-delta-moves");
-    else if (had_slices && !draft.sliced_layers)
-        err =
-            pfs_fail(PFS_EINVAL,
-                     "sliced_layers can't be turned off, because the volume may have such layers. "
-                     "For an older pagefs, copy the files to a volume made by: mkfs.pagefs "
-                     "--no-sliced-layers");
-    else if (draft.delta_moves != had_moves || draft.sliced_layers != had_slices)
-        pfs_catalog_unindex(&draft); /* so it is stored and sent whole, with its new version */
-    return pfs_volume_finish(vol, &draft, err);
+    return pfs_volume_finish(vol, &draft, 0);
 }
 
 unsigned pfs_catalog_layer_style(const struct pfs_catalog *c)
 {
-    return (c->sliced_layers ? PFS_LAYER_SLICED : 0) | (c->light_compression ? PFS_LAYER_LIGHT : 0);
+    return c->light_compression ? PFS_LAYER_LIGHT : 0;
 }
 
 uint32_t pfs_volume_direct_branch(const struct pfs_volume *vol)

@@ -33,10 +33,6 @@
             "maximum number of branches; 0: no limit")                                             \
     SETTING(uint64_t, user_branches, "user_branches", PFS_UNIT_NONE,                               \
             "maximum number of branches of each user; 0: no limit")                                \
-    SETTING(bool, delta_moves, "delta_moves", PFS_UNIT_SWITCH,                                     \
-            "write smaller deltas, which need pagefs 0.4 or later; can't be turned off")           \
-    SETTING(bool, sliced_layers, "sliced_layers", PFS_UNIT_SWITCH,                                 \
-            "write faster layers, which need a pagefs after 0.4; can't be turned off")             \
     SETTING(bool, direct_io, "direct_io", PFS_UNIT_SWITCH,                                         \
             "the default branch's files bypass the kernel's cache; see pg tune")                   \
     SETTING(bool, light_compression, "light_compression", PFS_UNIT_SWITCH,                         \

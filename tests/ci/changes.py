@@ -37,6 +37,7 @@ TESTED_BY = {
     "pg/history": "apps/mistakes apps/undo",
     "pg/logical": "apps/follow",
     "pg/roles": "apps/gateway",
+    "migrate": "product/releases",
     "apps/cli": "tools/cli",
     "apps/servers": "pg/servers pg/replica pg/import",
     "tools": "tools/cli",

@@ -52,7 +52,7 @@ static void there_and_back(const uint8_t *data, size_t size, size_t cap)
     if (!old_page || !new_page || !delta)
         abort();
     make_pages(data, size, old_page, new_page);
-    len = pfs_delta_encode(old_page, new_page, PAGE, size % 4 != 1, delta, cap);
+    len = pfs_delta_encode(old_page, new_page, PAGE, delta, cap);
     assert(len <= cap);
     if (len > 0) {
         assert(pfs_delta_apply(old_page, PAGE, delta, len) == 0);

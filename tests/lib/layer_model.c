@@ -104,7 +104,7 @@ int model_write(const struct model *m, struct pfs_io *io, const char *name,
 {
     struct pfs_layer_info info = model_info();
     struct pfs_layer_writer *w;
-    int err = pfs_layer_writer_create(io, name, &info, m->sliced ? PFS_LAYER_SLICED : 0, &w);
+    int err = pfs_layer_writer_create(io, name, &info, m->sliced ? 0 : PFS_LAYER_UNSLICED, &w);
 
     if (err)
         return err;

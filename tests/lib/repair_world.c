@@ -52,7 +52,6 @@ void world_set_snapshot(struct world *w, pfs_lsn lsn)
 
     w->pin = lsn;
     assert_int_equal(pfs_catalog_init(&c, 1), 0);
-    c.sliced_layers = true;
     if (lsn)
         assert_int_equal(pfs_catalog_add_snapshot(&c, &snapshot), 0);
     if (second.lsn)

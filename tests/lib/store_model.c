@@ -160,8 +160,7 @@ static bool change_by_delta(struct history *h, struct change *c)
     memcpy(c->after, old->bytes, HISTORY_PAGE);
     for (unsigned i = 0; i < 3; i++)
         random_bytes(h, c->after + random_below(h, HISTORY_PAGE - 8), random_below(h, 8));
-    len =
-        pfs_delta_encode(old->bytes, c->after, HISTORY_PAGE, true, c->payload, sizeof(c->payload));
+    len = pfs_delta_encode(old->bytes, c->after, HISTORY_PAGE, c->payload, sizeof(c->payload));
     assert_int_not_equal(len, 0);
     c->entry.kind = PFS_KIND_DELTA;
     c->entry.depth = (uint8_t)(old->depth + 1);

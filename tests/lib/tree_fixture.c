@@ -24,7 +24,7 @@ static const uint8_t uuid[16] = {1, 2, 3};
 static const struct pfs_cred root_cred = {0};
 
 uint64_t fixture_mark_ns = UINT64_MAX;
-atomic_uint fixture_layer_style = PFS_LAYER_SLICED;
+atomic_uint fixture_layer_style;
 
 static struct pfs_store_config config(struct fixture *x)
 {

@@ -5,7 +5,7 @@ cd "$(dirname "$0")/../.."
 
 shopt -s nullglob globstar
 files=("$@")
-test $# -gt 0 || files=({base,wal,net,consensus,objstore,fs,pg,apps,tools,tests}/**/*.c)
+test $# -gt 0 || files=({base,wal,net,consensus,objstore,fs,pg,apps,migrate,tools,tests}/**/*.c)
 mapfile -t product < <(printf '%s\n' "${files[@]}" | grep -v ^tests/)
 flags=$(pkg-config --cflags fuse3 libcurl openssl libzstd jansson libpq)
 jobs=$(nproc)

@@ -95,13 +95,15 @@ INCLUDE = re.compile(r'(?:^\s*#\s*include\s*|PFS_EMBED\w*\(\w+,\s*)(["<])([^">]+
 
 
 def module_of(file: str) -> str:
-    return next((str(folder) for folder in Path(file).parents if str(folder) in MAY_INCLUDE), "")
+    """The folders in migrate/ are named after the modules that they belong to."""
+    folders = Path(file.removeprefix("migrate/")).parents
+    return next((str(folder) for folder in folders if str(folder) in MAY_INCLUDE), "")
 
 
 def list_faults() -> Iterator[str]:
     listed = {(f"apps/{app}", f"apps/{file}") for app in BETWEEN_APPS for file in BETWEEN_APPS[app]}
     used = set()
-    floors = {name.split("/")[0] for name in MAY_INCLUDE}
+    floors = {name.split("/")[0] for name in MAY_INCLUDE} | {"migrate"}
     for path in sorted(path for floor in floors for path in (TOP / floor).rglob("*.[ch]")):
         file = str(path.relative_to(TOP))
         own = module_of(file)

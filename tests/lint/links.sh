@@ -76,12 +76,12 @@ if test -z "$root"; then
     done
     while IFS=: read -r source name; do
         test -e "$name" || fault "$source: there is no $name"
-    done < <(grep -roE 'docs/[a-z0-9/-]+\.md' base wal consensus objstore fs pg apps tools tests \
+    done < <(grep -roE 'docs/[a-z0-9/-]+\.md' base wal consensus objstore fs pg apps migrate tools tests \
         packaging)
     while read -r name; do
         grep -q "\`$name\`" docs/design/testing.md ||
             fault "docs/design/testing.md lacks the failpoint $name"
-    done < <(grep -rhoE 'PFS_FAILPOINT\("[a-z-]+"' base wal consensus objstore fs pg apps tools |
+    done < <(grep -rhoE 'PFS_FAILPOINT\("[a-z-]+"' base wal consensus objstore fs pg apps migrate tools |
         cut -d'"' -f2)
 fi
 

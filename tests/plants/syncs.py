@@ -8,7 +8,7 @@ import sys
 from table import TOP, read_table
 
 TABLE = TOP / "tests/plants/sync.plants"
-PRODUCT = ("base", "wal", "net", "consensus", "objstore", "fs", "pg", "apps", "tools")
+PRODUCT = ("base", "wal", "net", "consensus", "objstore", "fs", "pg", "apps", "migrate", "tools")
 SYNC = re.compile(r"""(?: ops->sync(?:_dir)? | \b(?: f(?:data)?sync | syncfs | msync
     | pfs_(?!subscriber_|pg_send_)\w+(?<!wants)_sync | pfs_segment_pool_sync_range | pfs_sync_\w+
     | pfs_\w+_durably\w* | sk_root_sync | sync_(?:parent|path|replica) ) )\(""", re.X)

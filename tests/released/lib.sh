@@ -57,3 +57,9 @@ json_fields() {
             sort -u | sed "s/^/json $command /"
     done
 }
+
+# is_migrated FILE: it is a small catalog in today's format, of a volume that needs no migration.
+is_migrated() { grep -q '^pagefs-refs 6 ' "$1" && ! grep -q needs_migration "$1"; }
+
+# bucket_catalog DIR: the file with the current catalog of the volume in file://DIR.
+bucket_catalog() { echo "$1/refs-$(tail -n +2 "$1/root" | jq -r .refs)"; }

@@ -256,7 +256,6 @@ mkvol() {
 # age_volume VOLUME ID: as if it had had all branches below that id. It isn't mounted.
 age_volume() {
     sed -i -E "s/\"next_id\": [0-9]+/\"next_id\": $2/" "$1/refs" || return
-    test "$2" -le 262144 || sed -i '1s/^pagefs-refs ./pagefs-refs 6/' "$1/refs"
     "${PAGEFS_TEST_TOOLS:?is set by the Makefile}/reseal" sealed "$1/refs"
 }
 

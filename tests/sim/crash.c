@@ -115,8 +115,7 @@ static void end_life(struct crash *c)
 
 static void configure(struct crash *c)
 {
-    static const atomic_bool yes = true;
-    static const atomic_uint styles[] = {0, PFS_LAYER_SLICED, PFS_LAYER_SLICED | PFS_LAYER_LIGHT};
+    static const atomic_uint styles[] = {PFS_LAYER_UNSLICED, 0, PFS_LAYER_LIGHT};
     struct rng *rng = &c->rng;
 
     c->config = (struct pfs_store_config){.io = c->io,
@@ -133,7 +132,6 @@ static void configure(struct crash *c)
     c->collects = !rng_one_in(rng, 3);
     c->max_write = c->config.segment_bytes / 2;
     c->name_seed = rng_next(rng);
-    c->config.delta_moves = c->name_seed % 4 ? &yes : NULL;
     c->config.layer_style = &styles[c->name_seed % 3];
 }
 

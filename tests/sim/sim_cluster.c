@@ -83,10 +83,13 @@ static uint64_t cpu_ms(void)
 /* Passing the baton is cheapest on one CPU, and if a thread that is woken doesn't interrupt. */
 static _Noreturn void direct(struct run run, const char *dir, pid_t parent)
 {
-    static const char *const settings[] = {
-        "PAGEFS_CA",        "PAGEFS_CERT",          "PAGEFS_KEY",
-        "PAGEFS_FAILPOINT", "PAGEFS_SMALL_CATALOG", "PAGEFS_TEST_GARBAGE_SECONDS",
-        "NOTIFY_SOCKET"};
+    static const char *const settings[] = {"PAGEFS_CA",
+                                           "PAGEFS_CERT",
+                                           "PAGEFS_KEY",
+                                           "PAGEFS_FAILPOINT",
+                                           "PAGEFS_TEST_SMALL_CATALOG",
+                                           "PAGEFS_TEST_GARBAGE_SECONDS",
+                                           "NOTIFY_SOCKET"};
     cpu_set_t one;
 
     CPU_ZERO(&one);

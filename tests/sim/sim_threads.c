@@ -297,7 +297,6 @@ static void empty_files(struct shared *sh)
 
 static void run_seed(uint64_t seed)
 {
-    static const atomic_uint sliced = PFS_LAYER_SLICED;
     struct shared *sh = sim_need(calloc(1, sizeof(*sh)));
     struct rng rng = rng_make(seed);
 
@@ -311,7 +310,6 @@ static void run_seed(uint64_t seed)
                                            .memtable_bytes = (size_t)1 << 20,
                                            .flush_journal_bytes = UINT64_C(1) << 19,
                                            .layer_bytes = UINT64_C(1) << 17,
-                                           .layer_style = &sliced,
                                            .threads = 8,
                                            .cache_bytes = (size_t)1 << 18,
                                            .segment_bytes = UINT32_C(1) << 18};

@@ -30,8 +30,6 @@
 #define TABLE_PAGES 32768
 
 static struct pfs_io *io;
-static const atomic_uint sliced = PFS_LAYER_SLICED;
-static const atomic_bool moves = true;
 
 static void must(int err)
 {
@@ -116,9 +114,7 @@ static struct pfs_store *new_store(const char *dir, unsigned threads, uint64_t l
                                             .page_size = PAGE,
                                             .flush_journal_bytes = UINT64_C(1) << 40,
                                             .layer_bytes = layer_bytes,
-                                            .threads = threads,
-                                            .layer_style = &sliced,
-                                            .delta_moves = &moves};
+                                            .threads = threads};
     struct pfs_store *store = NULL;
 
     must(io->ops->mkdir(io, dir));

@@ -43,7 +43,8 @@ static int make(char **argv, const char *path, const struct pfs_new_volume *how,
     struct pfs_volume_dir *volume_dir;
 
     /* Read the new volume back and print it, which proves that it can be read. */
-    if (pfs_create_in_dir(path, how) || pfs_volume_dir_open(path, PFS_VOLUME_READ, 0, &volume_dir))
+    if (pfs_volume_dir_create(path, how->page_size) ||
+        pfs_volume_dir_open(path, PFS_VOLUME_READ, 0, &volume_dir))
         return cmd_fail(argv, CMD_FAILED);
     if (pfs_volume_dir_catalog(volume_dir, &catalog)) {
         pfs_volume_dir_close(volume_dir);
@@ -104,13 +105,6 @@ static int run(const struct cmd *cmd, int argc, char **argv)
          "which `pagefs recover` can rebuild the volume. It takes the space of everything ever "
          "written, compressed",
          .flag = &how.keep_journal},
-        {"no-delta-moves", 0, NULL,
-         "keep the volume readable by pagefs 0.3 and older, at the cost of a larger history",
-         .flag = &how.no_delta_moves},
-        {"no-sliced-layers", 0, NULL,
-         "keep the volume readable by pagefs 0.4, at the cost of slower reads. --no-delta-moves "
-         "implies this",
-         .flag = &how.no_sliced_layers},
         {"quiet", 'q', NULL, "print only errors", .flag = &quiet},
         {"verbose", 'v', .flag = &ignored}, /* mkfs(8) passes it on */
         {NULL, 'V', .version = true},       /* as for every mkfs(8) */

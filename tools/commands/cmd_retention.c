@@ -98,7 +98,8 @@ static int read_setting(json_t *request)
     char name[64];
     int err;
 
-    if (!text)
+    /* The guides of 0.8 have users turn on these formats, which every volume has. */
+    if (!text || strcmp(text, "delta_moves=yes") == 0 || strcmp(text, "sliced_layers=yes") == 0)
         return 0;
     equals = strchr(text, '=');
     if (!equals)

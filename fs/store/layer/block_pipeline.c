@@ -64,7 +64,7 @@ static int take_turn(struct batch *batch, int err)
     while (p->turn != batch->number)
         pthread_cond_wait(&p->turn_over, &p->mu);
     pthread_mutex_unlock(&p->mu);
-    if (!err && p->config.style & PFS_LAYER_SLICED)
+    if (!err && !(p->config.style & PFS_LAYER_UNSLICED))
         err = pfs_block_packer_plan(&p->packer, batch->cctx, batch->blocks, batch->n);
     if (!err)
         err = pfs_block_packer_copy(&p->packer, &batch->packer);

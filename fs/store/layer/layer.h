@@ -37,8 +37,8 @@ struct pfs_layer_writer;
 
 /* Flags for the `style` in which a layer is written. */
 enum {
-    /* Blocks may be compressed in slices (layer_format.h), which pagefs 0.4 can't read. */
-    PFS_LAYER_SLICED = 1,
+    /* Version 2 of the format, only to rebuild a damaged layer of that version byte for byte. */
+    PFS_LAYER_UNSLICED = 1,
     PFS_LAYER_LIGHT = 2, /* compressed less, to be read faster; readers needn't know */
     PFS_LAYER_STYLES = 4,
 };

@@ -1,5 +1,4 @@
-/* The format of a layer file, version 3. Version 2 has no sliced blocks and no dictionaries, and
- * is written for volumes without the setting sliced_layers.
+/* The format of a layer file, version 3. Version 2 has no sliced blocks and no dictionaries.
  *
  *     header | block 0 | block 1 | … | index | filter | footer
  *

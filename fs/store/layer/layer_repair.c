@@ -93,7 +93,6 @@ static int merge_gap(const struct rewrite *w, const struct pfs_gap *gap,
 {
     struct gap_sink sink = {gap, take, ctx};
     struct pfs_merge_config config = {.page_size = w->how->page_size,
-                                      .moves = w->how->moves,
                                       .retain = &w->retain,
                                       .bottom = w->is_replay && w->run->from == PFS_LSN_FIRST &&
                                                 w->how->own->manifest->start == PFS_LSN_FIRST,

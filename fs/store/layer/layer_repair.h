@@ -27,7 +27,6 @@ struct pfs_layer_repair {
     unsigned run, layer; /* indexes in own->manifest */
     const struct pfs_gaps *gaps;
     uint32_t page_size;
-    bool moves;       /* the volume's setting delta_moves */
     unsigned style;   /* the style of the volume's new layers (layer.h) */
     const char *name; /* of the file to create, in own's scratch directory */
 };

@@ -356,7 +356,7 @@ int pfs_layer_writer_create(struct pfs_io *io, const char *name, const struct pf
     w->footer.info.branch = info->branch;
     w->footer.info.lsn_from = info->lsn_from;
     w->footer.info.lsn_to = info->lsn_to;
-    w->footer.version = style & PFS_LAYER_SLICED ? PFS_LAYER_VERSION : PFS_LAYER_VERSION_UNSLICED;
+    w->footer.version = style & PFS_LAYER_UNSLICED ? PFS_LAYER_VERSION_UNSLICED : PFS_LAYER_VERSION;
     pfs_buf_init(&w->dictionaries, PFS_LAYER_INDEX_MAX);
     pfs_buf_init(&w->index, PFS_LAYER_INDEX_MAX);
     pfs_buf_init(&w->hashes, HASHES_MAX * sizeof(uint64_t));

@@ -220,7 +220,6 @@ static int create(const struct pfs_merge_config *config, struct pfs_merge_stats 
 {
     struct merge *m = calloc(1, sizeof(*m));
     const struct pfs_repack_config repack = {.page_size = config->page_size,
-                                             .moves = config->moves,
                                              .only_shrink = collects,
                                              .emit = emit,
                                              .below = below,

@@ -21,7 +21,6 @@ struct pfs_merge_config {
     struct pfs_run *const *runs; /* newest first, adjacent */
     unsigned n_runs;
     uint32_t page_size;
-    bool moves; /* new deltas may contain moves (delta.h) */
     const struct pfs_retain *retain;
     bool bottom;                       /* there are no versions older than those of the runs */
     const struct pfs_key *first, *end; /* process only the keys in [first, end); or both NULL */

@@ -107,7 +107,7 @@ static int find_kept(struct pfs_merge_plan *plan)
     size_t branch_layers;
     int err = 0;
 
-    if (j->exact || j->retain.ceiling || j->n_runs < 2 || !pfs_store_keeps_layers(j->s))
+    if (j->exact || j->retain.ceiling || j->n_runs < 2)
         return 0;
     if (j->s->damage.to > j->from) /* only reading all layers shows whether that is over */
         return 0;

@@ -127,7 +127,7 @@ static int emit_kept(struct pfs_repack *r)
     for (unsigned i = 0; i + 1 < n; i++)
         if (r->kept[i].kind == PFS_KIND_VALUE && r->kept[i + 1].kind != PFS_KIND_DELETE)
             len[i] = pfs_delta_encode(page_at(r, r->wait, i + 1), page_at(r, r->wait, i), page_size,
-                                      r->config.moves, r->deltas + (size_t)i * cap, cap);
+                                      r->deltas + (size_t)i * cap, cap);
     if (!r->first_done)
         fit_in_block(len, page_size);
     for (unsigned i = n - 1; i-- > 0;)
@@ -321,7 +321,7 @@ static int emit_rebased(struct pfs_repack *r, unsigned at, unsigned base)
 
     v.data = r->deltas;
     v.len = (uint32_t)pfs_delta_encode(page_at(r, r->pages, base), page, r->config.page_size,
-                                       r->config.moves, r->deltas, r->config.page_size / 2);
+                                       r->deltas, r->config.page_size / 2);
     return v.len
                ? r->config.emit(r->config.ctx, &v)
                : emit_whole(r, &(struct kept){.lsn = v.lsn, .kind = PFS_KIND_VALUE}, v.depth, page);

@@ -25,7 +25,6 @@ struct pfs_repack;
 
 struct pfs_repack_config {
     uint32_t page_size;
-    bool moves; /* new deltas may contain moves (delta.h) */
     /* For a full disk: the output is never longer than the input. Versions keep their form, except
      * that a delta is made whole if the dropped versions that it is based on take more space.
      * Otherwise those versions are kept. `below` isn't called. */

@@ -292,7 +292,6 @@ struct pfs_merge_config pfs_merge_job_config(struct pfs_merge_job *j)
     return (struct pfs_merge_config){.runs = j->runs,
                                      .n_runs = j->n_runs,
                                      .page_size = j->s->config.page_size,
-                                     .moves = pfs_store_delta_moves(j->s),
                                      .retain = &j->retain,
                                      .bottom =
                                          j->from == j->s->config.start && !j->s->config.parent,

@@ -131,6 +131,8 @@ struct pfs_catalog {
      * safekeepers. */
     uint32_t incarnation;
     struct pfs_grants grants;
+    /* An old release has made the volume, and no owner has migrated it (migrate/README.md). */
+    bool needs_migration;
 
     /* The entries. */
     unsigned n_branches, n_snapshots;
@@ -239,8 +241,6 @@ struct pfs_snapshot_ref *pfs_catalog_edit_snapshot(struct pfs_catalog *c, const 
 int pfs_catalog_take_id(struct pfs_catalog *c, uint32_t *out) PFS_MUST_USE;
 /* Whether the catalog has ever allocated a wide id (wal/branch_id.h). */
 bool pfs_catalog_has_wide_ids(const struct pfs_catalog *c);
-/* Whether the volume uses a feature that pagefs 0.4 doesn't support. */
-bool pfs_catalog_needs_version_6(const struct pfs_catalog *c);
 
 /* Add a copy of ref; pointers to other entries become invalid. The name must be unused. Errors:
  * PFS_ENOMEM; PFS_ENOSPC there are too many. */

@@ -2,7 +2,7 @@
  * (catalog_change.h). When the changes are as long as the catalog, a new chain begins. So a change
  * costs the same however large the catalog is, and reading takes at most twice as long.
  *
- * A small catalog is always stored whole, which every version of pagefs can read. VOLUME/refs is
+ * A small catalog is always stored whole, which is simpler to recover. VOLUME/refs is
  * then just that text, and is replaced by rename(2). For a large one the file is:
  *
  *     pagefs-refs 3 chain <length> <XXH3-64 of length>\n       16 hex digits each
@@ -17,10 +17,10 @@
 
 #include "fs/volume/catalog/catalog_change.h"
 
-/* A catalog is large if it has more branches and snapshots than this, or than the environment
- * variable says. */
+/* A catalog is large if it has more branches and snapshots than this, or than a test says in the
+ * environment. */
 #define PFS_CATALOG_SMALL          256
-#define PFS_CATALOG_SMALL_VARIABLE "PAGEFS_SMALL_CATALOG"
+#define PFS_CATALOG_SMALL_VARIABLE "PAGEFS_TEST_SMALL_CATALOG"
 bool pfs_catalog_is_large(const struct pfs_catalog *c);
 
 /* The writer's record of the stored chain. All zeros: a whole catalog must be stored next. */

@@ -54,8 +54,6 @@ int pfs_catalog_take_id(struct pfs_catalog *c, uint32_t *out)
 
     if (id > PFS_BRANCH_ID_MAX)
         return pfs_fail(PFS_ENOSPC, "all branch ids are used up: copy the files to a new volume");
-    if (id >= PFS_WIDE_ID_MIN && !pfs_catalog_has_wide_ids(c))
-        pfs_catalog_unindex(c); /* so it is stored and sent whole, with its new version */
     c->next_id = id + 1;
     *out = id;
     return 0;

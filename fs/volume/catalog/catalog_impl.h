@@ -32,6 +32,7 @@ const struct pfs_branch_ref *pfs_catalog_find_same_name(const struct pfs_catalog
 #define PFS_REFS_MAGIC "pagefs-refs"
 /* A whole catalog has version 1, 2, or 4 and up (catalog_json.c). Version 3 marks a change, so
  * programs that don't support changes refuse it. */
+#define PFS_REFS_VERSION         6
 #define PFS_REFS_VERSION_CHANGES 3
 
 /* Encode the volume-wide fields, and the entries named by `keys`, or all entries if `keys` is NULL.

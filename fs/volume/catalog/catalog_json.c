@@ -11,20 +11,17 @@
  *                   "holds": ["audit"]}]}
  *
  * and the other settings that aren't 0 (volume_settings.h), and any "grants" (grants.h). A branch
- * or snapshot with a cut (fs/tree/cut.h) has "cut_ino" and "cut_offset". An older program ignores
- * the cut, so it shows the whole write, and drops these two fields.
+ * or snapshot with a cut (fs/tree/cut.h) has "cut_ino" and "cut_offset".
  *
- * For a replicated volume the version is 2, so that programs that don't know replication don't
- * write it. Each branch whose journal is on the safekeepers has "replicated": true, and there
- * is also:
+ * In a replicated volume, each branch whose journal is on the safekeepers has "replicated": true,
+ * and there is also an "incarnation", and:
  *
  *    "safekeepers": [{"id": 1, "incarnation": "16 hex digits", "address": "host:port"}]
  *
  * and, while the branches move to other safekeepers, "next_safekeepers" in the same form.
  *
- * With an "incarnation" the version is 4: older programs would use the journals of another
- * incarnation. With "delta_moves" it is 5: they couldn't read the pages (fs/store/delta.h). With
- * wide ids (wal/branch_id.h) or "sliced_layers" (fs/store/layer/layer_format.h) it is 6. */
+ * This is version 6. Its "delta_moves" and "sliced_layers" are always true, and tell it from
+ * earlier versions (migrate/fs/volume/old_catalog.h). */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -34,13 +31,7 @@
 #include "fs/store/sealed.h"
 #include "fs/volume/catalog/catalog_impl.h"
 #include "fs/volume/volume_settings.h"
-
-/* Other catalogs keep version 1, which older programs can use, too. */
-#define REFS_VERSION             2
-#define REFS_VERSION_LOCAL       1
-#define REFS_VERSION_INCARNATION 4
-#define REFS_VERSION_MOVES       5
-#define REFS_VERSION_NEWEST      6
+#include "migrate/fs/volume/old_catalog.h"
 
 /* --- writing ---------------------------------------------------------------------------------- */
 
@@ -210,7 +201,9 @@ json_t *pfs_catalog_to_json(const struct pfs_catalog *c, const struct pfs_catalo
     json_t *doc = json_object(), *branches = json_array(), *snapshots = json_array();
     bool failed = set_uint(doc, "generation", c->generation) ||
                   set_uint(doc, "next_id", c->next_id) ||
-                  set_uint(doc, "default_branch", c->default_branch) || set_settings(doc, c);
+                  set_uint(doc, "default_branch", c->default_branch) || set_settings(doc, c) ||
+                  set_bool(doc, "delta_moves", true) || set_bool(doc, "sliced_layers", true) ||
+                  set_bool(doc, "needs_migration", c->needs_migration);
 
     if (c->grants.n && !failed)
         failed = json_object_set_new(doc, "grants", pfs_grants_json(&c->grants));
@@ -222,25 +215,15 @@ json_t *pfs_catalog_to_json(const struct pfs_catalog *c, const struct pfs_catalo
     return whole(doc, failed);
 }
 
-bool pfs_catalog_needs_version_6(const struct pfs_catalog *c)
-{
-    return c->sliced_layers || pfs_catalog_has_wide_ids(c);
-}
-
 int pfs_catalog_text(const struct pfs_catalog *c, char **text_out, size_t *len_out)
 {
-    const unsigned version = pfs_catalog_needs_version_6(c) ? REFS_VERSION_NEWEST
-                             : c->delta_moves               ? REFS_VERSION_MOVES
-                             : c->incarnation               ? REFS_VERSION_INCARNATION
-                             : c->safekeepers.n > 0         ? REFS_VERSION
-                                                            : REFS_VERSION_LOCAL;
     int err = pfs_catalog_check(c);
     json_t *doc = err ? NULL : pfs_catalog_to_json(c, NULL);
 
     assert(err == 0 || err == PFS_ENOMEM);
     if (!doc)
         return pfs_fail(PFS_ENOMEM, "%s: out of memory", PFS_REFS_NAME);
-    err = pfs_sealed_text(PFS_REFS_NAME, PFS_REFS_MAGIC, version, doc, text_out, len_out);
+    err = pfs_sealed_text(PFS_REFS_NAME, PFS_REFS_MAGIC, PFS_REFS_VERSION, doc, text_out, len_out);
     json_decref(doc);
     return err;
 }
@@ -468,7 +451,7 @@ int pfs_catalog_from_json(const json_t *doc, struct pfs_catalog *c)
 {
     int err;
 
-    *c = (struct pfs_catalog){0};
+    *c = (struct pfs_catalog){.needs_migration = pfs_old_catalog_needs_migration(doc)};
     if (!(err = get_uint(doc, "generation", INT64_MAX - 1, &c->generation)) &&
         !(err = get_uint32(doc, "next_id", &c->next_id)) &&
         !(err = get_uint32(doc, "default_branch", &c->default_branch)) &&
@@ -481,21 +464,10 @@ int pfs_catalog_from_json(const json_t *doc, struct pfs_catalog *c)
     return err;
 }
 
-/* The seal's checksum doesn't cover the version, and one flipped bit turns 1 or 4 into 5. */
-static int check_version(const char *text, const struct pfs_catalog *c)
-{
-    const int version = text[sizeof(PFS_REFS_MAGIC)] - '0';
-    const bool matches = pfs_catalog_needs_version_6(c) ? version == REFS_VERSION_NEWEST
-                         : c->delta_moves               ? version == REFS_VERSION_MOVES
-                                                        : version < REFS_VERSION_MOVES;
-
-    return matches ? 0 : pfs_fail(PFS_ECORRUPT, "its format version doesn't match its contents");
-}
-
 int pfs_catalog_parse_whole(const void *text, size_t len, struct pfs_catalog *c)
 {
     json_t *doc;
-    int err = pfs_sealed_parse(PFS_REFS_NAME, text, len, PFS_REFS_MAGIC, REFS_VERSION_NEWEST, &doc);
+    int err = pfs_sealed_parse(PFS_REFS_NAME, text, len, PFS_REFS_MAGIC, PFS_REFS_VERSION, &doc);
 
     if (err)
         return err;
@@ -503,7 +475,8 @@ int pfs_catalog_parse_whole(const void *text, size_t len, struct pfs_catalog *c)
         err = pfs_fail(PFS_ECORRUPT, "a change without the catalog that it belongs to");
     else
         err = pfs_catalog_from_json(doc, c);
-    if (!err && ((err = pfs_catalog_check(c)) || (err = check_version(text, c))))
+    if (!err &&
+        ((err = pfs_catalog_check(c)) || (err = pfs_old_catalog_check_version(text, doc, c))))
         pfs_catalog_release(c);
     json_decref(doc);
     return err ? pfs_context(err, "%s", PFS_REFS_NAME) : 0;

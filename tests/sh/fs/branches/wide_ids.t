@@ -14,7 +14,7 @@ export PAGEFS_VOLUME=$M
 id_of() { json_of ".branches[] | select(.name == \"$1\").id" pagefs branch list; }
 put() { dd of="$1" conv=fsync status=none <<<"$2"; }
 
-mkvol "$v" --no-sliced-layers && quietly pagefs branch create -V "$v" old &&
+mkvol "$v" && quietly pagefs branch create -V "$v" old &&
     age_volume "$v" 262143 && mount_vol "$v" "$M" -o supervise || bail 'no mount'
 put "$B/main/f" main && put "$B/old/g" old && mkdir "$B/last"
 cd "$B/old" || bail 'no branch'

@@ -33,7 +33,7 @@ put() { printf %s "$1" | "$T/postgres" of="$2" conv=notrunc status=none; }
 
 mkdir "$T/bin" && cp "$PAGEFS_BIN/mount.pagefs" "$T/bin" && cp "$(command -v dd)" "$T/postgres"
 # Root mounts a volume of another user.
-mkvol "$v" --no-delta-moves && chown -R postgres "$v" &&
+mkvol "$v" && chown -R postgres "$v" &&
     PATH=$T/bin:$PATH mount_vol "$v" "$m" -o supervise &&
     pg_init "$pg" -N &&
     install -d -o postgres -m 700 "$space" && pg_start "$pg" "$port" "${settings[@]}" &&

@@ -37,25 +37,17 @@ is_small() { # MOUNT
 }
 fill() { cp "$T/first" "$1/file" && cp "$T/first" "$T/want" && quietly pagefs gc -V "$1"; }
 
-# ---- in object storage, with the setting off at first --------------------------------------------
+# ---- in object storage ---------------------------------------------------------------------------
 
-mkdir "$T/store" "$T/m" && quietly mkfs.pagefs --no-delta-moves "$store"
+mkdir "$T/store" "$T/m" && quietly mkfs.pagefs "$store"
 machine() {
     mount.pagefs "$store" "$T/m" \
         -o "branch=main,cache=direct,local=$ram/$1,cache_dir=$ram/$1.cache" || bail 'no mount'
     daemon_of[$T/m]=$(daemon_pid "$ram/$1") && adopt "${daemon_of[$T/m]}"
 }
-export PAGEFS_SMALL_CATALOG=0
 machine one && fill "$T/m"
-not_ok 'without the setting, pages with moved bytes are journaled whole' is_small "$T/m"
 quietly pagefs snapshot create -V "$T/m" before && cp "$T/want" "$T/before"
-ok 'it is turned on' pagefs settings -V "$T/m" delta_moves=yes
-ok '... which gives even a large catalog its new version' grep -q '^pagefs-refs 5 ' "$ram/one/refs"
-ok '... and takes effect at once' is_small "$T/m"
-like "$(pagefs settings -V "$T/m" delta_moves=no 2>&1)" "can't be turned off" '... for good'
-ok 'sliced layers are turned on' pagefs settings -V "$T/m" sliced_layers=yes
-ok '... with the next version' grep -q '^pagefs-refs 6 ' "$ram/one/refs"
-like "$(pagefs settings -V "$T/m" sliced_layers=no 2>&1)" "can't be turned off" '... also for good'
+ok 'pages with moved bytes are journaled as deltas' is_small "$T/m"
 quietly pagefs gc -V "$T/m" && umount_vol "$T/m"
 machine two
 ok 'another machine uses bases that it has read from the bucket' is_small "$T/m"
@@ -66,7 +58,6 @@ cp "$T/before" "$T/want"
 ok '... which are bases again' is_small "$T/m"
 ok '... with the right result' cmp "$T/want" "$T/m/file"
 umount_vol "$T/m"
-unset PAGEFS_SMALL_CATALOG
 
 # ---- served --------------------------------------------------------------------------------------
 

@@ -74,6 +74,7 @@ for kept in "$released"/*/; do
     ok "$n: one on safekeepers is mounted" mount_vol "$W/quorum" "$W/m" \
         -o "branch=main,safekeepers=${members// /+}"
     same '... and has everything' "$kept/quorum.txt" content "$W/m"
+    ok '... and is migrated' is_migrated "$W/quorum/refs"
     umount_vol "$W/m"
     uuid=$(pagefs status --json -V "$W/quorum" | jq -r .uuid)
     rm -rf "$W/quorum"
@@ -95,6 +96,7 @@ for kept in "$released"/*/; do
         same '... and has everything' "$kept/served.txt" all_content "$W/m"
         ok '... and is left' pagefs umount "$W/m"
         end_process TERM "$server"
+        ok '... and is migrated' is_migrated "$(bucket_catalog "$W/served")"
     fi
     end_process TERM "${keepers[@]}"
 done

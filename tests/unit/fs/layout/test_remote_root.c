@@ -1,4 +1,4 @@
-/* The root of a volume in object storage, and the names of its objects. golden/remote_root_v1 holds
+/* The root of a volume in object storage, and the names of its objects. golden/remote_root_v2 holds
  * the text fast (WRITE_GOLDEN=1 replaces it, for a new version). */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -16,8 +16,9 @@
 #include "tests/lib/golden.h"
 #include "tests/lib/jsonfail.h"
 
-#define GOLDEN "remote_root_v1"
-#define MAGIC  "pagefs-root"
+#define GOLDEN     "remote_root_v2"
+#define OLD_GOLDEN "remote_root_v1"
+#define MAGIC      "pagefs-root"
 
 /* --- the text --------------------------------------------------------------------------------- */
 
@@ -144,6 +145,7 @@ static void test_remote_root__golden(void **state)
     golden_len = golden_read(GOLDEN, golden, sizeof(golden));
     assert_int_equal(golden_len, len);
     assert_memory_equal(golden, text, len);
+    golden_len = golden_read(OLD_GOLDEN, golden, sizeof(golden));
     assert_int_equal(pfs_root_parse("root", golden, golden_len, &again), 0);
     same(&root, &again);
     free(text);
@@ -166,7 +168,7 @@ static int parse_with(bool branch, const char *key, const char *value)
     make(&root);
     assert_int_equal(pfs_root_text(&root, &text, &len), 0);
     pfs_root_release(&root);
-    assert_int_equal(pfs_sealed_parse("root", text, len, MAGIC, 1, &doc), 0);
+    assert_int_equal(pfs_sealed_parse("root", text, len, MAGIC, 2, &doc), 0);
     free(text);
     in = branch ? json_array_get(json_object_get(doc, "branches"), 2) : doc;
     assert_non_null(json_object_get(in, key));
@@ -283,7 +285,7 @@ static void test_remote_root__damaged_or_newer(void **state)
         text[i] ^= 4;
         assert_int_equal(pfs_root_parse("root", text, i, &out), PFS_ECORRUPT);
     }
-    newer = strstr(text, " 1 ");
+    newer = strstr(text, " 2 ");
     newer[1] = '3';
     assert_int_equal(pfs_root_parse("root", text, len, &out), PFS_EVERSION);
     free(text);

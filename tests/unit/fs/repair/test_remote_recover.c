@@ -284,8 +284,6 @@ static void test_remote_recover__without_a_catalog(void **state)
     must(pfs_fetch_catalog(f->store, NULL, &now, &c));
     assert_int_equal(c.n_branches, 1);
     assert_string_equal(c.branches[0].name, "main");
-    assert_true(c.delta_moves);
-    assert_true(c.sliced_layers);
     assert_int_equal(c.next_id, 3);
     assert_int_equal(pfs_root_branch_end(&now.branches[0]),
                      pfs_root_branch_end(&f->root.branches[0]));
@@ -349,7 +347,6 @@ static void test_remote_recover__a_catalog_in_two_objects(void **state)
     assert_int_equal(f->out.lost, 1);
     now = read_root(f);
     must(pfs_fetch_catalog(f->store, NULL, &now, &c));
-    assert_true(c.delta_moves && c.sliced_layers); /* the lost change may have allowed them */
     pfs_catalog_release(&c);
     pfs_root_release(&now);
     put_change(f);

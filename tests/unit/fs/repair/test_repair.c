@@ -238,7 +238,7 @@ static void test_repair__an_older_backup_serves_for_pages_that_have_not_changed(
 
         fixture_layer_style = style;
         w = begin_stale(2);
-        fixture_layer_style = PFS_LAYER_SLICED;
+        fixture_layer_style = 0;
         assert_int_not_equal(world_unreadable(w), 0);
         world_repair(w);
         assert_int_equal(world_unreadable(w), 0);

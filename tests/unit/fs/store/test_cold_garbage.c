@@ -283,7 +283,7 @@ static void test_cold_garbage__pages_under_deltas(void **state)
     struct pfs_entry delta = {.kind = PFS_KIND_DELTA, .depth = 1, .data = bytes};
     struct fixture *f = *state;
 
-    delta.len = (uint32_t)pfs_delta_encode(zeros, page, PAGE_BYTES, false, bytes, sizeof(bytes));
+    delta.len = (uint32_t)pfs_delta_encode(zeros, page, PAGE_BYTES, bytes, sizeof(bytes));
     write_noise(f, INGEST, 0, FILE_PAGES); /* which dwarfs the deltas in their layer */
     overwrite_table(f, delta);
     delete_file(f, ARCHIVE);

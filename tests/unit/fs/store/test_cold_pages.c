@@ -58,7 +58,7 @@ static void write_layer(const char *name, bool is_changed, struct pfs_layer_info
     *info = model_info();
     info->lsn_from = is_changed ? 2000 : 1000;
     info->lsn_to = v.lsn = info->lsn_from + 1000;
-    assert_int_equal(pfs_layer_writer_create(f.disk, name, info, PFS_LAYER_SLICED, &w), 0);
+    assert_int_equal(pfs_layer_writer_create(f.disk, name, info, 0, &w), 0);
     for (uint64_t i = 0; i < PAGES; i += is_changed ? CHANGED : 1) {
         v.key = key_of(i);
         make_page(page, i, is_changed);

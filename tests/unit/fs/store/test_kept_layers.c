@@ -44,7 +44,6 @@ static void open_store(struct world *w)
 
 static struct world *begin(unsigned threads)
 {
-    static const atomic_uint sliced = PFS_LAYER_SLICED;
     struct world *w = calloc(1, sizeof(*w));
 
     assert_non_null(w);
@@ -55,7 +54,6 @@ static struct world *begin(unsigned threads)
                                           .branch_id = 1,
                                           .page_size = PAGE,
                                           .layer_bytes = LAYER_BYTES,
-                                          .layer_style = &sliced,
                                           .threads = threads,
                                           .mark_ns = UINT64_MAX,
                                           .segment_bytes = 65536};
@@ -157,13 +155,15 @@ static uint64_t layer_of(const struct world *w, uint64_t ino, uint64_t block)
     return pfs_run_layer_of(w->store->runs[w->store->n_runs - 1], &key)->number;
 }
 
-static bool has_manifest_5(struct world *w)
+static bool has_kept_layers(const struct world *w)
 {
-    static const char magic[] = "pagefs-manifest 5";
-    size_t len;
-    const unsigned char *text = memio_bytes(w->io, "b/manifest", &len);
+    const struct pfs_manifest *m = &w->store->manifest;
 
-    return memmem(text, len, magic, sizeof(magic) - 1) != NULL;
+    for (const struct pfs_manifest_run *run = m->runs; run < m->runs + m->n_runs; run++)
+        for (unsigned i = 0; i < run->n_layers; i++)
+            if (pfs_manifest_layer_is_kept(run, &run->layers[i]))
+                return true;
+    return false;
 }
 
 static void test_kept_layers__appended_pages_are_written_once(void **state)
@@ -258,11 +258,11 @@ static void test_kept_layers__a_full_compaction_leaves_the_older_format(void **s
 
     (void)state;
     load(w, 4);
-    assert_false(has_manifest_5(w));
+    assert_false(has_kept_layers(w));
     assert_int_equal(merge(w), 0);
-    assert_true(has_manifest_5(w));
+    assert_true(has_kept_layers(w));
     assert_int_equal(pfs_store_compact(w->store, PFS_COMPACT_FULL, NULL, NULL), 0);
-    assert_false(has_manifest_5(w));
+    assert_false(has_kept_layers(w));
     end(w, 0);
 }
 
@@ -326,19 +326,6 @@ static void test_kept_layers__dropping_a_failed_result_spares_them(void **state)
             assert_int_equal(pfs_store_drop_unnamed(w->store, &one, 0, PFS_EIO), PFS_EIO);
     }
     assert_int_equal(pfs_manifest_write(w->io, "b", &w->store->manifest), 0);
-    end(w, 0);
-}
-
-static void test_kept_layers__a_volume_for_old_programs_has_none(void **state)
-{
-    struct world *w = begin(4);
-
-    (void)state;
-    w->store->config.layer_style = NULL;
-    load(w, 4);
-    assert_int_equal(pfs_manifest_layers(&w->store->manifest), 4);
-    assert_int_equal(merge(w), 0);
-    assert_false(has_manifest_5(w));
     end(w, 0);
 }
 
@@ -410,7 +397,6 @@ int main(void)
         cmocka_unit_test(test_kept_layers__one_that_is_collected_gets_the_lsns_of_its_run),
         cmocka_unit_test(test_kept_layers__damage_that_was_found_is_not_kept_and_forgotten),
         cmocka_unit_test(test_kept_layers__dropping_a_failed_result_spares_them),
-        cmocka_unit_test(test_kept_layers__a_volume_for_old_programs_has_none),
         cmocka_unit_test(test_kept_layers__survive_a_merge_that_fails_anywhere),
         cmocka_unit_test(test_kept_layers__threads_split_a_merge_into_full_layers),
         cmocka_unit_test(test_kept_layers__small_ones_are_joined_in_a_branch_with_very_many),

@@ -190,7 +190,7 @@ static void test_layer__holds_the_largest_value_and_no_larger(void **state)
     pfs_layer_close(write_and_open(f, &m));
 
     m.v[0].len = PFS_LAYER_VALUE_MAX + 1;
-    assert_int_equal(pfs_layer_writer_create(f->io, "long", &info, PFS_LAYER_SLICED, &w), 0);
+    assert_int_equal(pfs_layer_writer_create(f->io, "long", &info, 0, &w), 0);
     assert_int_equal(pfs_layer_writer_add(w, &m.v[0]), PFS_EINVAL);
     pfs_layer_writer_destroy(w);
     model_release(&m);
@@ -310,9 +310,8 @@ static void test_layer__writer_stays_failed(void **state)
     size_t i = 0;
     int err = 0;
 
-    assert_int_equal(pfs_layer_writer_create(f->io, "l", &info, PFS_LAYER_SLICED, &w), 0);
-    assert_int_equal(pfs_layer_writer_create(f->io, "l", &info, PFS_LAYER_SLICED,
-                                             &(struct pfs_layer_writer *){0}),
+    assert_int_equal(pfs_layer_writer_create(f->io, "l", &info, 0, &w), 0);
+    assert_int_equal(pfs_layer_writer_create(f->io, "l", &info, 0, &(struct pfs_layer_writer *){0}),
                      PFS_EEXIST);
     pfs_layer_writer_set_threads(w, 1); /* more threads would hold all blocks until the end */
     memio_fail_at(f->io, 1, PFS_ENOSPC, false);
@@ -341,7 +340,7 @@ static int write_from_sources(struct fixture *f, const struct model *m, unsigned
     int err = 0;
 
     *info = model_info();
-    assert_int_equal(pfs_layer_writer_create(f->io, "l", info, PFS_LAYER_SLICED, &w), 0);
+    assert_int_equal(pfs_layer_writer_create(f->io, "l", info, 0, &w), 0);
     pfs_layer_writer_set_threads(w, threads);
     pfs_layer_writer_set_sources(w, read_source, broken);
     for (size_t i = 0; i < m->count && !err; i++) {
@@ -379,7 +378,7 @@ static void test_layer__is_the_same_whichever_threads_read_and_compress(void **s
 
 static void test_layer__only_slicing_needs_version_3(void **state)
 {
-    static const uint32_t version_of_style[PFS_LAYER_STYLES] = {2, 3, 2, 3};
+    static const uint32_t version_of_style[PFS_LAYER_STYLES] = {3, 2, 3, 2};
     enum { VERSION_AT = 8 };
     struct fixture *f = *state;
 

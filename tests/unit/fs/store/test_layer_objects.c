@@ -145,7 +145,7 @@ static void test_layer_objects__a_second_request_for_a_long_index(void **state)
     unsigned char *zeros = calloc(1, 17500);
 
     remove_file(f);
-    assert_int_equal(pfs_layer_writer_create(f->io, FILE_NAME, &info, PFS_LAYER_SLICED, &w), 0);
+    assert_int_equal(pfs_layer_writer_create(f->io, FILE_NAME, &info, 0, &w), 0);
     for (uint64_t i = 0; i < 4000; i++) {
         const struct pfs_version v = {.key = pfs_key(PFS_KEY_PAGE, 1, i),
                                       .lsn = 1500,

@@ -169,20 +169,7 @@ static void test_manifest__a_merge_takes_the_place_of_its_runs(void **state)
     pfs_manifest_release(&m);
 }
 
-/* The format of a manifest as it would be written. */
-static int format_of(const struct pfs_manifest *m)
-{
-    int version = 0;
-    size_t len;
-    char *text;
-
-    assert_int_equal(pfs_manifest_text(m, &text, &len), 0);
-    assert_int_equal(sscanf(text, "pagefs-manifest %d", &version), 1);
-    free(text);
-    return version;
-}
-
-/* A copy of what ancestors wrote comes before all other runs. Older programs can't read that. */
+/* A copy of what ancestors wrote comes before all other runs. */
 static void test_manifest__a_copy_is_the_oldest_run(void **state)
 {
     struct pfs_manifest m = make(3), next;
@@ -192,13 +179,11 @@ static void test_manifest__a_copy_is_the_oldest_run(void **state)
     m.start = m.runs[1].from; /* the first run, which has no layers, becomes a copy */
     memmove(m.runs, m.runs + 1, --m.n_runs * sizeof(*m.runs));
     assert_int_equal(pfs_manifest_check(&m), 0);
-    assert_int_equal(format_of(&m), 2);
     m.merge = calloc(1, sizeof(*m.merge));
     assert_non_null(m.merge);
     *m.merge = (struct pfs_manifest_run){.from = PFS_LSN_FIRST, .to = m.start};
     add_layers(&m, m.merge, 1, 1);
     assert_int_equal(pfs_manifest_check(&m), 0);
-    assert_int_equal(format_of(&m), 3);
     assert_int_equal(pfs_manifest_merged(&m, &next, &first, &count), 0);
     assert_int_equal(first, 0);
     assert_int_equal(count, 0);
@@ -206,7 +191,6 @@ static void test_manifest__a_copy_is_the_oldest_run(void **state)
     assert_int_equal(m.n_runs, 3);
     assert_int_equal(pfs_manifest_begin(&m), PFS_LSN_FIRST);
     assert_int_equal(pfs_manifest_check(&m), 0);
-    assert_int_equal(format_of(&m), 3);
     pfs_manifest_release(&m);
 }
 
@@ -411,44 +395,7 @@ static void put_golden(struct pfs_io *io, const char *name)
     memio_put(io, "b/manifest", bytes, len);
 }
 
-/* Three layers: each becomes a run that may have any key. */
-static void test_manifest__golden_version_1(void **state)
-{
-    struct pfs_io *io = *state;
-    struct pfs_manifest m;
-
-    put_golden(io, "manifest_v1");
-    assert_int_equal(pfs_manifest_read(io, "b", &m), 0);
-    assert_int_equal(m.branch_id, 12);
-    assert_int_equal(m.start, PFS_LSN_FIRST);
-    assert_int_equal(m.horizon, PFS_LSN_FIRST);
-    assert_int_equal(m.flushed, PFS_LSN_FIRST + 3000);
-    assert_int_equal(m.durable, PFS_LSN_FIRST + 3500);
-    assert_int_equal(m.next_ino, 77);
-    assert_int_equal(m.next_layer, 4);
-    assert_int_equal(m.n_runs, 3);
-    assert_null(m.merge);
-    for (unsigned i = 0; i < 3; i++) {
-        const struct pfs_manifest_layer *l = &m.runs[i].layers[0];
-
-        assert_int_equal(m.runs[i].from, PFS_LSN_FIRST + 1000 * i);
-        assert_int_equal(m.runs[i].to, PFS_LSN_FIRST + 1000 * (i + 1));
-        assert_int_equal(m.runs[i].retain, 0);
-        assert_int_equal(m.runs[i].n_layers, 1);
-        assert_int_equal(l->number, i + 1);
-        assert_int_equal(l->info.lsn_from, m.runs[i].from);
-        assert_int_equal(l->info.lsn_to, m.runs[i].to);
-        assert_int_equal(l->info.entries, i);
-        assert_int_equal(l->info.raw_bytes, 10 * i);
-        assert_int_equal(l->info.size_bytes, 20 * i);
-        assert_true(l->info.checksum == ~(uint64_t)i);
-        assert_int_equal(l->first.type, 0);
-        assert_int_equal(l->last.type, 255);
-    }
-    pfs_manifest_release(&m);
-}
-
-static void test_manifest__golden_version_2(void **state)
+static void test_manifest__golden(void **state)
 {
     struct pfs_io *io = *state;
     struct pfs_manifest want = make(4), m;
@@ -460,8 +407,8 @@ static void test_manifest__golden_version_2(void **state)
     assert_int_equal(pfs_manifest_write(io, "b", &want), 0);
     now = memio_bytes(io, "b/manifest", &len);
     if (getenv("WRITE_GOLDEN"))
-        assert_int_equal(golden_write("manifest_v2", now, len), 0);
-    golden_len = golden_read("manifest_v2", golden, sizeof(golden));
+        assert_int_equal(golden_write("manifest_v5", now, len), 0);
+    golden_len = golden_read("manifest_v5", golden, sizeof(golden));
     assert_int_equal(golden_len, len);
     assert_memory_equal(golden, now, len);
     put_golden(io, "manifest_v2");
@@ -497,8 +444,9 @@ static void test_manifest__has_the_layout_of_other_documents(void **state)
     pfs_manifest_note_given_up(&m, 7);
     pfs_manifest_note_given_up(&m, 8);
     assert_int_equal(pfs_manifest_text(&m, &ours, &len), 0);
-    assert_int_equal(pfs_sealed_parse("manifest", ours, len, MAGIC, 2, &doc), 0);
-    assert_int_equal(pfs_sealed_text("manifest", MAGIC, 2, doc, &theirs, &len), 0);
+    assert_int_equal(pfs_sealed_parse("manifest", ours, len, MAGIC, PFS_MANIFEST_VERSION, &doc), 0);
+    assert_int_equal(pfs_sealed_text("manifest", MAGIC, PFS_MANIFEST_VERSION, doc, &theirs, &len),
+                     0);
     assert_string_equal(ours, theirs);
     json_decref(doc);
     free(ours);
@@ -521,8 +469,7 @@ int main(void)
         TEST(test_manifest__newer),
         TEST(test_manifest__has_the_layout_of_other_documents),
         TEST(test_manifest__keys_of_layers_have_one_form),
-        TEST(test_manifest__golden_version_1),
-        TEST(test_manifest__golden_version_2),
+        TEST(test_manifest__golden),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

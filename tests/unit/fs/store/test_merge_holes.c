@@ -47,7 +47,7 @@ static void test_merge_holes__stay_in_the_window_and_under_a_delta(void **state)
     pfs_lsn base;
     bool has[3];
 
-    delta.len = (uint32_t)pfs_delta_encode(zeros, page, PAGE_BYTES, false, bytes, sizeof(bytes));
+    delta.len = (uint32_t)pfs_delta_encode(zeros, page, PAGE_BYTES, bytes, sizeof(bytes));
     assert_int_equal(pfs_volume_branch(x->volume, 1, &store), 0);
     for (unsigned i = 0; i < 5; i++) /* so that collecting is worth it */
         (void)commit(store, 0, whole);

@@ -27,7 +27,6 @@ static struct {
     struct pfs_store *store;
     struct pfs_handle *h;
     uint64_t ino, random;
-    atomic_bool moves;
     unsigned char pages[PAGES][PAGE];
 } f;
 
@@ -43,8 +42,6 @@ static int setup(void **state)
         return -1;
     f.c = *state;
     f.store = f.c->x->store;
-    f.moves = true;
-    f.store->config.delta_moves = &f.moves;
     f.ino = calls_file(f.c, PFS_ROOT_INO, "f");
     f.h = calls_open(f.c, f.ino);
     scramble((unsigned char *)f.pages, sizeof(f.pages));
@@ -222,30 +219,19 @@ static void test_page_history__a_chain_spans_few_layers(void **state)
     }
 }
 
-/* That holds for a base in a layer, for a cached one, and for merges. */
-static void test_page_history__moves_need_the_setting(void **state)
+/* That holds for a base in a layer, and for a cached one. */
+static void test_page_history__shifted_bytes_become_moves(void **state)
 {
     uint64_t before;
 
     (void)state;
-    f.moves = false;
     flush();
-    for (unsigned i = 0; i < 2; i++) {
-        shift(0);
-        assert_int_equal(newest(0).kind, PFS_KIND_VALUE);
-    }
-    shift(1);
-    merge();
-    assert_int_equal(newest(1).kind, PFS_KIND_VALUE);
-
-    f.moves = true;
     before = stats().payload_bytes;
     shift(2);
     shift(2);
     assert_in_range(stats().payload_bytes - before, 0, 500);
     merge();
-    assert_int_equal(newest(1).kind, PFS_KIND_DELTA);
-    newest(2);
+    assert_int_equal(newest(2).kind, PFS_KIND_DELTA);
 }
 
 /* The deltas that expire are folded into the newest, which stays based on the large run. */
@@ -491,7 +477,7 @@ int main(void)
         TEST(chains_end),
         TEST(cold_layers_are_left_to_merges),
         TEST(a_chain_spans_few_layers),
-        TEST(moves_need_the_setting),
+        TEST(shifted_bytes_become_moves),
         TEST(small_runs_merge_into_a_small_one),
         TEST(unrelated_writes_stop_searching),
         TEST(a_held_write_blocks_no_read),

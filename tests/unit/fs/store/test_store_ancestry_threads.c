@@ -78,7 +78,7 @@ static void make_page(struct pfs_entry *e, unsigned file, uint64_t count, unsign
     fill_page(new, file, count);
     if (e->depth) {
         fill_page(old, file, count - BLOCKS);
-        e->len = (uint32_t)pfs_delta_encode(old, new, PAGE, false, data, PAGE);
+        e->len = (uint32_t)pfs_delta_encode(old, new, PAGE, data, PAGE);
     } else {
         memcpy(data, new, PAGE);
         e->len = PAGE;

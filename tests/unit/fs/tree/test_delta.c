@@ -32,10 +32,10 @@ static void test_delta__equal_pages_give_one_empty_range(void **state)
     (void)state;
     memset(old_page, 7, PAGE);
     memcpy(new_page, old_page, PAGE);
-    len = pfs_delta_encode(old_page, new_page, PAGE, true, delta, sizeof(delta));
+    len = pfs_delta_encode(old_page, new_page, PAGE, delta, sizeof(delta));
     assert_int_equal(len, 4);
     assert_makes_new(len);
-    assert_int_equal(pfs_delta_encode(old_page, new_page, PAGE, true, delta, 3), 0);
+    assert_int_equal(pfs_delta_encode(old_page, new_page, PAGE, delta, 3), 0);
 }
 
 /* One byte, wherever it stands. */
@@ -48,7 +48,7 @@ static void test_delta__one_byte(void **state)
         memset(old_page, 0, PAGE);
         memcpy(new_page, old_page, PAGE);
         new_page[at] = 1;
-        len = pfs_delta_encode(old_page, new_page, PAGE, true, delta, sizeof(delta));
+        len = pfs_delta_encode(old_page, new_page, PAGE, delta, sizeof(delta));
         assert_int_equal(len, 5);
         assert_int_equal(pfs_get16(delta), at);
         assert_makes_new(len);
@@ -64,7 +64,7 @@ static void test_delta__near_ranges_are_joined_far_ones_are_not(void **state)
 
         memset(new_page, 0, PAGE);
         new_page[100] = new_page[101 + gap] = 1;
-        len = pfs_delta_encode(old_page, new_page, PAGE, true, delta, sizeof(delta));
+        len = pfs_delta_encode(old_page, new_page, PAGE, delta, sizeof(delta));
         assert_makes_new(len);
         assert_true(len <= 4 + 2 + gap || len == 10);
     }
@@ -87,11 +87,11 @@ static void test_delta__any_two_pages(void **state)
             for (size_t k = rng_below(&rng, 60); k > 0 && at < PAGE; k--)
                 new_page[at++] ^= (unsigned char)rng_next(&rng);
         }
-        len = pfs_delta_encode(old_page, new_page, PAGE, true, delta, cap);
+        len = pfs_delta_encode(old_page, new_page, PAGE, delta, cap);
         assert_true(len <= cap);
         if (len > 0)
             assert_makes_new(len);
-        len = pfs_delta_encode(old_page, new_page, PAGE, true, delta, sizeof(delta));
+        len = pfs_delta_encode(old_page, new_page, PAGE, delta, sizeof(delta));
         assert_true(len > 0);
         assert_makes_new(len);
     }
@@ -115,7 +115,7 @@ static void test_delta__moved_bytes_cost_little(void **state)
                    old_page + (round & 1) * (PAGE - len), len);
             new_page[rng_below(&rng, PAGE)]++;
         }
-        len = pfs_delta_encode(old_page, new_page, PAGE, true, delta, PAGE / 2);
+        len = pfs_delta_encode(old_page, new_page, PAGE, delta, PAGE / 2);
         assert_in_range(len, 1, n * 200);
         assert_makes_new(len);
     }
@@ -151,14 +151,14 @@ static void test_delta__the_largest_page(void **state)
     (void)state;
     assert_true(x && y && d);
     memset(y, 1, size);
-    len = pfs_delta_encode(x, y, size, true, d, 2 * size);
+    len = pfs_delta_encode(x, y, size, d, 2 * size);
     if (len > 0) {
         assert_int_equal(pfs_delta_apply(x, size, d, len), 0);
         assert_memory_equal(x, y, size);
     }
     memset(x, 1, size);
     x[size - 1] = 2;
-    len = pfs_delta_encode(x, y, size, true, d, 2 * size);
+    len = pfs_delta_encode(x, y, size, d, 2 * size);
     assert_int_equal(len, 5);
     assert_int_equal(pfs_delta_apply(x, size, d, len), 0);
     assert_memory_equal(x, y, size);

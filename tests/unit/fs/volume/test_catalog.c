@@ -1,4 +1,4 @@
-/* The catalog: names, finding, what is refused on reading; golden/refs_v1.bin holds its format fast
+/* The catalog: names, finding, what is refused on reading; golden/refs_v6.bin holds its format fast
  * (WRITE_GOLDEN=1 replaces it, for a new version). */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -257,7 +257,9 @@ static void test_catalog__comes_back(void **state)
     pfs_catalog_release(&c);
 }
 
-static void golden_is_kept(struct pfs_io *io, const struct pfs_catalog *c, const char *name)
+/* Today's text is still that of the file `name`, and the file `old_name` has the same catalog. */
+static void golden_is_kept(struct pfs_io *io, const struct pfs_catalog *c, const char *name,
+                           const char *old_name)
 {
     unsigned char golden[4096], *bytes;
     struct pfs_catalog again;
@@ -270,9 +272,19 @@ static void golden_is_kept(struct pfs_io *io, const struct pfs_catalog *c, const
     golden_len = golden_read(name, golden, sizeof(golden));
     assert_int_equal(golden_len, len);
     assert_memory_equal(golden, bytes, len);
-    memio_put(io, "refs", golden, golden_len);
     assert_int_equal(pfs_catalog_read(io, &again), 0);
     same(c, &again);
+    assert_false(again.needs_migration);
+    pfs_catalog_release(&again);
+
+    memio_put(io, "refs", golden, golden_read(old_name, golden, sizeof(golden)));
+    assert_int_equal(pfs_catalog_read(io, &again), 0);
+    same(c, &again);
+    /* A reader that stores it again, as a restore does, leaves the migration to the owner. */
+    assert_int_equal(pfs_catalog_write(io, &again), 0);
+    pfs_catalog_release(&again);
+    assert_int_equal(pfs_catalog_read(io, &again), 0);
+    assert_true(again.needs_migration);
     pfs_catalog_release(&again);
 }
 
@@ -296,7 +308,7 @@ static void test_catalog__golden(void **state)
     struct pfs_catalog c;
 
     make(&c);
-    golden_is_kept(*state, &c, "refs_v1.bin");
+    golden_is_kept(*state, &c, "refs_v6.bin", "refs_v1.bin");
     pfs_catalog_release(&c);
 }
 
@@ -314,14 +326,12 @@ static void make_replicated(struct pfs_catalog *c)
     c->branches[0].replicated = true;
 }
 
-/* Who doesn't know what that is must not write it: the version says so. */
 static void test_catalog__golden_of_a_replicated_volume(void **state)
 {
     struct pfs_catalog c;
 
     make_replicated(&c);
-    golden_is_kept(*state, &c, "refs_v2.bin");
-    assert_memory_equal(memio_bytes(*state, "refs", &(size_t){0}), "pagefs-refs 2 ", 14);
+    golden_is_kept(*state, &c, "refs_v6_replicated.bin", "refs_v2.bin");
     pfs_catalog_release(&c);
 }
 
@@ -334,12 +344,12 @@ static void replicated_nonsense(struct pfs_io *io, const char *key, json_t *valu
     make_replicated(&c);
     assert_int_equal(pfs_catalog_write(io, &c), 0);
     pfs_catalog_release(&c);
-    assert_int_equal(pfs_sealed_read(io, "refs", "pagefs-refs", 2, &doc), 0);
+    assert_int_equal(pfs_sealed_read(io, "refs", "pagefs-refs", 6, &doc), 0);
     if (value)
         json_object_set_new(json_array_get(json_object_get(doc, "safekeepers"), 1), key, value);
     else
         json_object_del(doc, key);
-    assert_int_equal(pfs_sealed_write(io, ".", "refs", "pagefs-refs", 2, doc), 0);
+    assert_int_equal(pfs_sealed_write(io, ".", "refs", "pagefs-refs", 6, doc), 0);
     json_decref(doc);
     assert_int_equal(pfs_catalog_read(io, &c), PFS_ECORRUPT);
     said(words);
@@ -436,9 +446,9 @@ static void test_catalog__sealed_nonsense_is_refused(void **state)
     make(&c);
     for (unsigned i = 0; i < sizeof(nonsense) / sizeof(nonsense[0]); i++) {
         assert_int_equal(pfs_catalog_write(*state, &c), 0);
-        assert_int_equal(pfs_sealed_read(*state, "refs", "pagefs-refs", 1, &doc), 0);
+        assert_int_equal(pfs_sealed_read(*state, "refs", "pagefs-refs", 6, &doc), 0);
         change(doc, nonsense[i].path, nonsense[i].json);
-        assert_int_equal(pfs_sealed_write(*state, ".", "refs", "pagefs-refs", 1, doc), 0);
+        assert_int_equal(pfs_sealed_write(*state, ".", "refs", "pagefs-refs", 6, doc), 0);
         json_decref(doc);
         if (pfs_catalog_read(*state, &again) != PFS_ECORRUPT)
             fail_msg("accepted: %s = %s", nonsense[i].path, nonsense[i].json);

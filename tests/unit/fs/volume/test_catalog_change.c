@@ -1,5 +1,5 @@
 /* Changes of the catalog: what they cost, that they lead to the same catalog everywhere, and their
- * file. golden/refs_v3.bin holds that format fast (WRITE_GOLDEN=1 replaces it, for a new
+ * file. GOLDEN holds that format fast (WRITE_GOLDEN=1 replaces it, for a new
  * version). */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -19,7 +19,8 @@
 #include "tests/lib/history_fixture.h"
 #include "tests/sim/rng.h"
 
-#define GOLDEN "refs_v3.bin"
+#define GOLDEN     "refs_v3_after_v6.bin"
+#define OLD_GOLDEN "refs_v3.bin" /* its changes follow a catalog of version 1 */
 
 static void must(int err)
 {
@@ -373,7 +374,6 @@ static void test_catalog_change__damage_never_gives_an_older_catalog(void **stat
     struct pfs_io *io = sample(&c);
     size_t len, golden_len;
     const unsigned char *bytes = memio_bytes(io, "refs", &len);
-    json_t *doc;
 
     (void)state;
     if (getenv("WRITE_GOLDEN"))
@@ -381,8 +381,6 @@ static void test_catalog_change__damage_never_gives_an_older_catalog(void **stat
     golden_len = golden_read(GOLDEN, file, sizeof(file));
     assert_int_equal(golden_len, len);
     assert_memory_equal(file, bytes, len);
-    /* This is how programs that know no changes read it. */
-    assert_int_equal(pfs_sealed_read(io, "refs", PFS_REFS_MAGIC, 2, &doc), PFS_EVERSION);
 
     must(read_as(io, file, len, &c));
     memcpy(file + len, "pagefs-refs 3 2", 15); /* an append that was torn */
@@ -396,16 +394,18 @@ static void test_catalog_change__damage_never_gives_an_older_catalog(void **stat
         assert_int_equal(read_as(io, file, len, &c) == 0, tolerated);
         file[at] = (char)(file[at] ^ 1 << at % 8);
     }
+    c.needs_migration = true;
+    must(read_as(io, file, golden_read(OLD_GOLDEN, file, sizeof(file)), &c));
     pfs_catalog_release(&c);
     io->ops->destroy(io);
 }
 
 static bool is_whole(struct hist *x)
 {
-    return memcmp(memio_bytes(x->io, "refs", &(size_t){0}), "pagefs-refs 1 ", 14) == 0;
+    return memcmp(memio_bytes(x->io, "refs", &(size_t){0}), "pagefs-refs 6 ", 14) == 0;
 }
 
-static void test_catalog_change__a_small_catalog_is_stored_as_ever(void **state)
+static void test_catalog_change__a_small_catalog_is_stored_whole(void **state)
 {
     struct hist x;
 
@@ -459,7 +459,7 @@ int main(void)
         cmocka_unit_test(test_catalog_change__file_and_follower_agree),
         cmocka_unit_test(test_catalog_change__one_that_does_not_fit_is_refused),
         cmocka_unit_test(test_catalog_change__damage_never_gives_an_older_catalog),
-        cmocka_unit_test(test_catalog_change__a_small_catalog_is_stored_as_ever),
+        cmocka_unit_test(test_catalog_change__a_small_catalog_is_stored_whole),
         cmocka_unit_test(test_catalog_change__an_append_that_fails),
     };
 

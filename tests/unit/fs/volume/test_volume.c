@@ -284,8 +284,6 @@ static void test_volume__file_comes_back(void **state)
 
 static void test_volume__sealed_nonsense_is_refused(void **state)
 {
-    char name[PFS_REF_NAME_MAX + 2];
-
     (void)state;
     reseal("page_size", json_integer(8193));
     refused(PFS_VOLUME_PEEK, PFS_ECORRUPT, "page size");
@@ -297,98 +295,6 @@ static void test_volume__sealed_nonsense_is_refused(void **state)
     refused(PFS_VOLUME_PEEK, PFS_ECORRUPT, "uuid");
     reseal("name_seed", json_integer(1));
     refused(PFS_VOLUME_PEEK, PFS_ECORRUPT, "name_seed");
-    reseal("branches", json_array());
-    refused(PFS_VOLUME_PEEK, PFS_ECORRUPT, "branches");
-    reseal("branches", json_pack("[{s:i, s:s, s:i}]", "id", 0, "name", "m", "created_ns", 1));
-    refused(PFS_VOLUME_PEEK, PFS_ECORRUPT, "branch id 0");
-    reseal("branches", json_pack("[{s:i, s:s, s:i}]", "id", 1, "name", "", "created_ns", 1));
-    refused(PFS_VOLUME_PEEK, PFS_ECORRUPT, "an invalid name");
-    memset(name, 'n', sizeof(name));
-    name[sizeof(name) - 1] = '\0';
-    reseal("branches", json_pack("[{s:i, s:s, s:i}]", "id", 1, "name", name, "created_ns", 1));
-    refused(PFS_VOLUME_PEEK, PFS_ECORRUPT, "an invalid name");
-}
-
-/* --- from version 1 --------------------------------------------------------------------------- */
-
-static json_t *main_of_v1(void)
-{
-    return json_pack("[{s:i, s:s, s:i}]", "id", 1, "name", "main", "created_ns", 77);
-}
-
-static void check_catalog_of_v1(struct pfs_volume_dir *v)
-{
-    struct pfs_catalog c;
-
-    assert_int_equal(pfs_volume_dir_catalog(v, &c), 0);
-    assert_int_equal(c.n_branches, 1);
-    assert_string_equal(c.branches[0].name, "main");
-    assert_int_equal(c.branches[0].id, 1);
-    assert_int_equal(c.branches[0].created_ns, 77);
-    assert_true(c.branches[0].made);
-    assert_int_equal(c.branches[0].parent, 0);
-    assert_int_equal(c.default_branch, 1);
-    assert_int_equal(c.next_id, 2);
-    assert_int_equal(c.retention_ns, PFS_RETENTION_NS_DEFAULT);
-    pfs_catalog_release(&c);
-}
-
-/* Who only looks changes nothing; who may write brings it up to date. */
-static void test_volume__version_1_gets_its_catalog(void **state)
-{
-    static const enum pfs_volume_mode modes[] = {PFS_VOLUME_PEEK, PFS_VOLUME_READ, PFS_VOLUME_WRITE,
-                                                 PFS_VOLUME_PEEK};
-    struct pfs_volume_dir *v;
-
-    (void)state;
-    reseal("branches", main_of_v1());
-    for (unsigned i = 0; i < 4; i++) {
-        v = open_volume(modes[i]);
-        check_catalog_of_v1(v);
-        assert_int_equal(pfs_volume_dir_info(v)->name_seed, 0xfeed);
-        pfs_volume_dir_close(v);
-        assert_int_equal(run("test -e '%s'/refs") != 0, i < 2);
-        assert_int_equal(run("grep -q '^pagefs-volume 1 ' '%s'/volume") == 0, i < 2);
-    }
-}
-
-/* Any call may fail, for good: then the volume is of version 1 still, or of version 2 already, and
- * the next one who may write finishes it. */
-static void test_volume__version_1_and_failures(void **state)
-{
-    static struct pfs_io *io;
-    unsigned nth = 0;
-    bool failed;
-
-    (void)state;
-    do {
-        struct pfs_volume_dir *v;
-        json_t *doc;
-        int err;
-
-        io = memio_create();
-        assert_int_equal(pfs_volume_dir_format(io, 8192, uuid, 0xfeed, 123), 0);
-        assert_int_equal(io->ops->unlink(io, "refs"), 0);
-        assert_int_equal(pfs_sealed_read(io, "volume", "pagefs-volume", 2, &doc), 0);
-        json_object_set_new(doc, "branches", main_of_v1());
-        assert_int_equal(pfs_sealed_write(io, ".", "volume", "pagefs-volume", 1, doc), 0);
-        json_decref(doc);
-        memio_fail_at(io, ++nth, PFS_EIO, true);
-        err = pfs_volume_dir_open_io(io, PFS_VOLUME_WRITE, &v);
-        failed = memio_failed(io);
-        assert_int_equal(err, failed ? PFS_EIO : 0);
-        memio_fail_at(io, 0, 0, false);
-        if (!err)
-            pfs_volume_dir_close(v);
-        for (unsigned i = 0; i < 2; i++) {
-            assert_int_equal(pfs_volume_dir_open_io(io, i ? PFS_VOLUME_WRITE : PFS_VOLUME_READ, &v),
-                             0);
-            check_catalog_of_v1(v);
-            pfs_volume_dir_close(v);
-        }
-        io->ops->destroy(io);
-    } while (failed);
-    assert_in_range(nth, 10, 40);
 }
 
 static void test_volume__refs_missing_is_damage(void **state)
@@ -453,8 +359,6 @@ int main(void)
         TEST(test_volume__lock_ends_with_its_process),
         TEST(test_volume__file_comes_back),
         TEST(test_volume__sealed_nonsense_is_refused),
-        TEST(test_volume__version_1_gets_its_catalog),
-        TEST(test_volume__version_1_and_failures),
         TEST(test_volume__refs_missing_is_damage),
         TEST(test_volume__half_made_is_no_volume),
     };
