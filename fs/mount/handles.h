@@ -27,7 +27,7 @@ struct pfs_open_handle {
     /* The kernel may have cached the file's content before this process acquired the branch
      * (fs/tree/provisional.h). Guarded by the list's mu. */
     bool provisional;
-    atomic_bool has_appended; /* an append has arrived with the correct offset; see ops_file.c */
+    atomic_bool has_appended; /* an append has arrived with the correct offset; see ops_write.c */
     /* Set if a lazy recovery is tied to this open file (redo_tokens.h); else NULL. */
     struct pfs_redo_token *token;
     unsigned content; /* what reads return: an enum pfs_lazy_content; 0: the stored data */

@@ -32,7 +32,7 @@ void pfs_op_getxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, size_t
 void pfs_op_listxattr(fuse_req_t req, fuse_ino_t nodeid, size_t size);
 void pfs_op_removexattr(fuse_req_t req, fuse_ino_t nodeid, const char *name);
 
-/* ops_file.c: open files. */
+/* ops_file.c: open files. ops_write.c: writing to them. */
 void pfs_op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
                    struct fuse_file_info *fi);
 void pfs_op_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi);
