@@ -73,9 +73,9 @@ GEN := $(OUT)/gen
 # $(call below,FOLDERS,PATTERN): the matching files, down to three levels of subfolders.
 below = $(sort $(wildcard $(foreach depth,/ /*/ /*/*/ /*/*/*/,$(1:%=%$(depth)$(2)))))
 
-FS_DIRS  := base wal net consensus objstore fs migrate/objstore migrate/fs
+FS_DIRS  := base wal net consensus objstore fs migrate/fs
 FS_SRC   := $(call below,$(FS_DIRS),*.c)
-APP_SRC  := $(call below,pg apps migrate/pg migrate/apps,*.c)
+APP_SRC  := $(call below,pg apps migrate/pg,*.c)
 PROGRAMS := $(patsubst tools/%.c,%,$(wildcard tools/pagefs.c tools/mount.pagefs.c tools/pagefs-*.c))
 FS_PROGRAMS := pagefs-pageserver pagefs-safekeeper
 PROTOS   := $(patsubst apps/csi/%.proto,$(GEN)/%.pb-c,$(wildcard apps/csi/*.proto))

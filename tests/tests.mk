@@ -294,7 +294,7 @@ lint: lint-style ## that, and the static analysis of C and of shell scripts
 	tests/lint/analysis.sh
 
 format: ## lay out the C sources with clang-format 14 (FILES=... for some of them)
-	clang-format -i $(or $(FILES),$(call below,$(FS_DIRS) pg apps migrate/pg migrate/apps tools tests tests/unit,*.[ch]))
+	clang-format -i $(or $(FILES),$(call below,$(FS_DIRS) pg apps migrate/pg tools tests tests/unit,*.[ch]))
 
 fuzz: ## fuzz each target for FUZZ_SECONDS with libFuzzer (clang)
 	@$(MAKE) --no-print-directory CC=clang SAN=fuzzer,address,undefined fuzz-run

@@ -8,6 +8,7 @@
 #include "base/replace_file.h"
 #include "fs/layout/journal_piece.h"
 #include "fs/layout/writer.h"
+#include "migrate/fs/layout/old_backup.h"
 
 int pfs_fetch_text(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *name,
                    struct pfs_buf *out)
@@ -177,15 +178,6 @@ int pfs_fetch_volume_with(struct pfs_objstore *store, const struct pfs_obj_call 
     return err;
 }
 
-/* Up to version 0.8, a backup had no roles in its catalog. Unlike a moved volume, it was
- * rewound. */
-static bool is_backup_of_0_8(const struct pfs_root *root, const struct pfs_catalog *c)
-{
-    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, c->default_branch);
-
-    return pfs_writer_is_clone(root) && ref->rewound && !ref->before && !ref->role;
-}
-
 int pfs_fetch_volume(struct pfs_objstore *store, const struct pfs_obj_call *call,
                      const struct pfs_root *root, struct pfs_io *io)
 {
@@ -194,7 +186,7 @@ int pfs_fetch_volume(struct pfs_objstore *store, const struct pfs_obj_call *call
 
     if (err)
         return err;
-    if (is_backup_of_0_8(root, &catalog))
+    if (pfs_old_backup_lacks_roles(root, &catalog))
         pfs_catalog_make_copy(&catalog);
     err = pfs_fetch_volume_with(store, call, &catalog, io);
     pfs_catalog_release(&catalog);

@@ -14,6 +14,7 @@
 #include "fs/layout/hot_layers.h"
 #include "fs/store/sealed.h"
 #include "fs/volume/catalog/catalog.h"
+#include "migrate/fs/layout/old_backup.h"
 #include "objstore/bundle.h"
 
 #define MAGIC   "pagefs-root"
@@ -330,19 +331,6 @@ static int get_fields(const json_t *doc, struct pfs_root *root)
     return err ? err : get_branches(json_object_get(doc, "branches"), root);
 }
 
-/* The reverse of guard_generations(). */
-static int remove_guard(json_t *doc)
-{
-    json_t *writer = json_object_get(doc, "writer"), *owner = json_object_get(doc, "clone_owner");
-
-    if (!owner)
-        return 0;
-    json_object_del(writer, "mount");
-    if (json_object_set(doc, "owner", owner) || json_object_set_new(writer, "clone", json_true()))
-        return wrong("writer");
-    return 0;
-}
-
 int pfs_root_parse(const char *name, const void *text, size_t len, struct pfs_root *out)
 {
     json_t *doc;
@@ -351,7 +339,7 @@ int pfs_root_parse(const char *name, const void *text, size_t len, struct pfs_ro
     memset(out, 0, sizeof(*out));
     if (err)
         return err;
-    err = remove_guard(doc);
+    err = pfs_old_backup_remove_guard(doc);
     if (!err)
         err = get_fields(doc, out);
     json_decref(doc);

@@ -8,6 +8,7 @@
 #include "base/cancel.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "migrate/fs/registry/unbound_volume.h"
 
 #define BIND_AGAIN_NS (60 * PFS_NS_PER_S)
 

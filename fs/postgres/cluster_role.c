@@ -7,8 +7,8 @@
 #include "base/clock.h"
 #include "fs/postgres/cluster_state.h"
 #include "fs/postgres/markers.h"
-#include "fs/tree/filelog.h"
 #include "fs/tree/named_files.h"
+#include "migrate/fs/postgres/old_cluster_role.h"
 
 int pfs_cluster_read_text(struct pfs_tree *tree, uint64_t data, const char *name, char **out)
 {
@@ -27,27 +27,13 @@ int pfs_cluster_read_text(struct pfs_tree *tree, uint64_t data, const char *name
     return len ? pfs_named_read(tree, data, name, *out, &len, &attr) : 0;
 }
 
-/* Version 0.8 gave each import the file pagefs.source. It was a trial until a server that wasn't a
- * copy had run on it; if pg_ctl started that server, the file is still there. */
-static int is_trial_of_0_8(struct pfs_tree *tree, uint64_t data, bool *out)
-{
-    char *last_start = NULL;
-    int err = pfs_named_has(tree, data, PFS_PG_SOURCE_FILE, out);
-
-    if (!err && *out && !(err = pfs_cluster_read_text(tree, data, "postmaster.opts", &last_start)))
-        *out = !*last_start || strstr(last_start, "\"pagefs.instance=copy") ||
-               strstr(last_start, "\"cron.launch_active_jobs=off");
-    free(last_start);
-    return err;
-}
-
 int pfs_cluster_has_role_file(struct pfs_tree *tree, uint64_t data, bool *out)
 {
     int err;
 
     *out = false;
     err = pfs_named_has(tree, data, PFS_PG_ROLE_FILE, out);
-    return err || *out ? err : is_trial_of_0_8(tree, data, out);
+    return err || *out ? err : pfs_old_cluster_is_trial(tree, data, out);
 }
 
 /* Both must agree, so that any doubt makes the cluster a copy. A new pg_control alone may be from
@@ -57,19 +43,6 @@ static bool was_created_here(const struct pfs_attr *control, uint64_t system_id,
 {
     return control->ino >= branch->own_ino &&
            system_id >> 32 >= branch->own_since_ns / PFS_NS_PER_S;
-}
-
-/* Up to version 0.8, a pod ran its cloned claim as an original, and an operator may have made that
- * its primary. Since then a server only runs on a clone after it was disarmed. */
-static bool ran_as_claim_of_0_8(struct pfs_tree *tree, uint64_t data,
-                                const struct pfs_branch_role *branch)
-{
-    struct pfs_attr last_start;
-    pfs_lsn lsn;
-
-    return branch->is_claim && pfs_named_find(tree, data, "postmaster.opts", &last_start) == 0 &&
-           last_start.ino && last_start.mtime_ns > branch->own_since_ns &&
-           pfs_tree_file_lsn(tree, last_start.ino, &lsn) == 0 && lsn > branch->own_lsn;
 }
 
 /* Whether the cluster is a branch's own, and has never been a copy. pg_upgrade of a copy creates a
@@ -82,8 +55,8 @@ static int is_independent(struct pfs_tree *tree, uint64_t data, const struct pfs
     int err;
 
     *out = false;
-    if (!branch->own_ino ||
-        (!was_created_here(control, system_id, branch) && !ran_as_claim_of_0_8(tree, data, branch)))
+    if (!branch->own_ino || (!was_created_here(control, system_id, branch) &&
+                             !pfs_old_cluster_ran_as_claim(tree, data, branch)))
         return 0;
     if (!(err = pfs_named_has(tree, data, PFS_PG_MARK_COPY, &was_copy)) &&
         !(err = pfs_cluster_read_text(tree, data, PFS_PG_AUTO_CONF, &settings)))

@@ -154,12 +154,6 @@ struct pfs_registry_facts {
 int pfs_registry_inspect(struct pfs_registry *r, const struct pfs_registry_entry *entry,
                          struct pfs_registry_facts *out) PFS_MUST_USE;
 
-/* Bind a closed volume in a store to its place (binding.h), if an older program has left its root
- * unbound. This is done only if one of the volume's safekeepers is in `given`, or no safekeepers
- * are given. Opening the volume would do the same. */
-int pfs_registry_bind(struct pfs_registry *r, const struct pfs_registry_entry *entry,
-                      const struct pfs_members *given) PFS_MUST_USE;
-
 /* Mark a volume deleted until purge_ns, unless it is deleted already. Errors: PFS_ENOENT. */
 int pfs_registry_delete(struct pfs_registry *r, const uint8_t uuid[16], uint64_t purge_ns,
                         struct pfs_registry_entry *out) PFS_MUST_USE;

@@ -4,25 +4,15 @@
 #include <string.h>
 
 #include "fs/volume/volume_dir.h"
+#include "migrate/fs/remote/old_place.h"
 #include "objstore/bucket_url.h"
 
 enum pfs_home_relation pfs_home_relate(const struct pfs_home *home,
                                        const struct pfs_store_place *place)
 {
-    struct pfs_store_place stored;
-
     if (*home->place)
         return strcmp(home->place, place->name) == 0 ? PFS_HOME_HERE : PFS_HOME_ELSEWHERE;
-    /* Older versions record only a hash, whenever they begin to write. */
-    if (!home->checked_ns)
-        return PFS_HOME_UNKNOWN;
-    if (pfs_store_place_has_hash(place, home->checked_place))
-        return PFS_HOME_HERE;
-    /* That hash also depends on options such as region= and style=. */
-    if (pfs_store_place_resolve(home->url, home->options, &stored) ||
-        !pfs_store_place_has_hash(&stored, home->checked_place))
-        return PFS_HOME_ELSEWHERE;
-    return strcmp(stored.name, place->name) == 0 ? PFS_HOME_HERE : PFS_HOME_ELSEWHERE;
+    return pfs_old_home_relate(home, place);
 }
 
 bool pfs_home_has_other_volume(const char *dir, const char *uuid)

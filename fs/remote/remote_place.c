@@ -10,6 +10,7 @@
 #include "fs/layout/writer.h"
 #include "fs/remote/remote_impl.h"
 #include "fs/repair/recover.h"
+#include "migrate/fs/remote/old_place.h"
 
 #define ASK_MS    5000
 #define CAS_TRIES 5
@@ -106,23 +107,6 @@ static int ask_given(const struct pfs_members *given, struct pfs_tls *tls, const
 }
 
 /* --- the check -------------------------------------------------------------------------------- */
-
-/* An older program has recorded no place, so this one is taken for it, unless the safekeepers speak
- * against that. */
-static int check_unbound(struct pfs_remote *r, const struct pfs_members *members,
-                         const struct answers *given)
-{
-    r->binds = true;
-    r->uuid_taken = members->n == 0 && (given->related || !given->majority);
-    if (members->n == 0 || given->related)
-        return 0;
-    return pfs_recover_ask_which(
-        r->store,
-        pfs_path("%s doesn't record its place, and none of its safekeepers is among those in the "
-                 "options",
-                 r->store->url)
-            .s);
-}
 
 static int detach(struct pfs_remote *r, struct pfs_recover *how)
 {
@@ -245,7 +229,8 @@ int pfs_remote_check_place(struct pfs_remote *r, const struct pfs_members *given
             return err;
         if (!r->root.binding.n_ids) {
             err = ask_given(given, tls, uuid, &members, &answers);
-            return err ? err : check_unbound(r, &members, &answers);
+            return err ? err
+                       : pfs_old_root_check_place(r, &members, answers.related, answers.majority);
         }
         /* Without journals, a new incarnation from pfs_remote_bind() is always safe. But older
          * mounts can't use it, so it is avoided where that can be proved needless. */

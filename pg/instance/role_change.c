@@ -7,6 +7,7 @@
 #include "base/json.h"
 #include "base/notice.h"
 #include "fs/client/client.h"
+#include "migrate/pg/instance/old_original.h"
 #include "pg/process/role_of_data.h"
 #include "pg/replica/pg_replica.h"
 
@@ -21,19 +22,6 @@ static int set_role(const struct pfs_pg_place *p, const char *name, bool is_orig
         p->volume,
         json_pack("{s:s, s:s, s:b}", "op", "branch.set", "name", name, "original", is_original),
         NULL);
-}
-
-/* Version 0.8 had the role only on the command line, which Postgres keeps in postmaster.opts. */
-static bool ran_as_original_here(const struct pfs_pg_cluster *c, const json_t *branch)
-{
-    struct pfs_pg_spec last;
-    struct stat st;
-
-    return pfs_pg_last_spec(c->data, &last) == 0 && last.role == PFS_PG_ORIGINAL &&
-           !pfs_json_bool(branch, "default") && !pfs_json_bool(branch, "named_copy") &&
-           stat(pfs_path("%s/postmaster.opts", c->data).s, &st) == 0 &&
-           (uint64_t)st.st_mtim.tv_sec * PFS_NS_PER_S + (uint64_t)st.st_mtim.tv_nsec >
-               pfs_json_uint(branch, "created_ns");
 }
 
 /* Set *is_former if the branch `other` holds the original of this cluster. */
@@ -155,7 +143,8 @@ int pfs_pg_role_change(const struct pfs_pg_place *p, const char *name,
     if (err || now == role)
         return err;
     if (role == PFS_PG_ORIGINAL && !holds_originals(branch))
-        err = ran_as_original_here(c, branch) ? set_role(p, name, true) : take_role(p, branch, c);
+        err = pfs_old_original_ran_here(c, branch) ? set_role(p, name, true)
+                                                   : take_role(p, branch, c);
     if (!err)
         err = pfs_pg_role_file_set(c, role == PFS_PG_COPY);
     return err ? err : pfs_pg_cluster_sync(c);

@@ -195,5 +195,13 @@ int pfs_subscriber_sync(struct pfs_subscriber *s) PFS_MUST_USE;
 int pfs_subscriber_copy_tables(struct pfs_subscriber *s, bool with_schema) PFS_MUST_USE;
 /* Update the publication to contain exactly the tables whose rows Postgres can identify. */
 int pfs_subscriber_update_publication(struct pfs_subscriber *s) PFS_MUST_USE;
+int pfs_subscriber_drop_publication(struct pfs_pg_session *source, const char *name) PFS_MUST_USE;
+/* Record that the stream was applied up to `lsn`. */
+int pfs_subscriber_set_position(struct pfs_subscriber *s, pfs_lsn lsn) PFS_MUST_USE;
+
+/* A condition on the `oid` of a table of the source. */
+#define PFS_IS_PUBLISHED                                                                           \
+    "oid in (select prrelid from pg_publication_rel join pg_publication p on p.oid = prpubid "     \
+    "where pubname = current_setting('pagefs.follower'))"
 
 #endif

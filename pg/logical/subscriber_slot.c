@@ -13,10 +13,6 @@
 #define POLL_MS    100
 #define FEW_LOCKS  "25" /* tables that one transaction adds to a publication, or takes out */
 
-#define IS_PUBLISHED                                                                               \
-    "oid in (select prrelid from pg_publication_rel join pg_publication p on p.oid = prpubid "     \
-    "where pubname = current_setting('pagefs.follower'))"
-
 PFS_EMBED(pfs_source_tables_sql, "pg/logical/source_tables.sql");
 PFS_EMBED(pfs_ddl_trigger_sql, "pg/logical/ddl_trigger.sql");
 
@@ -72,7 +68,7 @@ static int shrink_publication(struct pfs_pg_session *source, const char *name)
     return err;
 }
 
-static int drop_publication(struct pfs_pg_session *source, const char *name)
+int pfs_subscriber_drop_publication(struct pfs_pg_session *source, const char *name)
 {
     int err = shrink_publication(source, name);
 
@@ -89,7 +85,7 @@ int pfs_subscriber_clean_source(struct pfs_pg_session *source, const char *name)
     int err = pfs_subscriber_drop_slot(source, name);
 
     if (!err)
-        err = drop_publication(source, name);
+        err = pfs_subscriber_drop_publication(source, name);
     if (!err)
         err = pfs_pg_sql_run(
             source,
@@ -119,7 +115,7 @@ int pfs_subscriber_update_publication(struct pfs_subscriber *s)
         "%s select string_agg(format('alter publication %s %%s table only %%s;', "
         "case when obstacle is null then 'add' else 'drop' end, name), '') from "
         "(select *, row_number() over (order by obstacle is null, oid) / " FEW_LOCKS " as batch "
-        "from tables where (obstacle is null) <> (" IS_PUBLISHED ")) numbered "
+        "from tables where (obstacle is null) <> (" PFS_IS_PUBLISHED ")) numbered "
         "group by batch order by batch",
         pfs_source_tables_sql, s->scope->name);
 
@@ -176,7 +172,7 @@ static int await_older_transactions(struct pfs_pg_session *source)
 }
 
 /* Such a change of the origin isn't transactional, and may also go back. */
-static int set_position(struct pfs_subscriber *s, pfs_lsn lsn)
+int pfs_subscriber_set_position(struct pfs_subscriber *s, pfs_lsn lsn)
 {
     s->applied = lsn;
     s->stream.commit = 0;
@@ -191,85 +187,17 @@ int pfs_subscriber_start_over(struct pfs_subscriber *s, uint64_t as_of_ns)
     pfs_change_stream_close(&s->stream);
     s->stored = (struct pfs_slot_position){0};
     pfs_subscriber_set_time(s, as_of_ns + PFS_NS_PER_US);
-    if (!err && !(err = set_position(s, 0)))
+    if (!err && !(err = pfs_subscriber_set_position(s, 0)))
         err = pfs_subscriber_publish_gaps(s);
     if (!err)
         err = pfs_subscriber_mark_missed(s);
     if (!err && !(err = pfs_subscriber_drop_slot(s->source, s->scope->name)))
-        err = drop_publication(s->source, s->scope->name);
+        err = pfs_subscriber_drop_publication(s->source, s->scope->name);
     if (!err && !(err = create_slot(s)))
         err = await_older_transactions(s->source);
     if (!err && !(err = pfs_change_stream_locate(s)))
-        err = set_position(s, s->stream.confirmed);
+        err = pfs_subscriber_set_position(s, s->stream.confirmed);
     return err ? err
                : pfs_pg_sql_runf(s->local.sql, "select pg_temp.note(" PFS_LEDGER_STATE
                                                ", '{\"phase\": \"copying\"}')");
-}
-
-/* --- a follower of pagefs 0.4 ----------------------------------------------------------------- */
-
-/* A slot keeps its position when it is copied for another plugin. If that isn't possible, the
- * publication stays. If it is interrupted, the slot is lost, and nothing is left behind. */
-static int change_plugin(const struct pfs_subscriber *s)
-{
-    const char *name = s->scope->name;
-    int err = pfs_pg_sql_runf(
-        s->source, "select pg_copy_logical_replication_slot('%s', '%s_new', true, 'test_decoding')",
-        name, name);
-
-    if (err == PFS_EIO && *pfs_pg_sql_state(s->source)) {
-        pfs_notice("warning: the publication %s stays on the source: %s", name, pfs_err_message());
-        return 0;
-    }
-    if (!err && !(err = pfs_subscriber_drop_slot(s->source, name)))
-        err = pfs_pg_sql_runf(s->source,
-                              "select pg_copy_logical_replication_slot('%s_new', '%s', false), "
-                              "pg_drop_replication_slot('%s_new')",
-                              name, name, name);
-    return err ? err : drop_publication(s->source, name);
-}
-
-/* If the hash still matches, the subscribed tables have had their present shapes since the copy. */
-static int adopt_tables(const struct pfs_subscriber *s, const char *tables_hash)
-{
-    int err = pfs_pg_sql_runf(s->source,
-                              "%s select md5(concat(string_agg(tables::text, '' order by oid), "
-                              "array(select enumlabel from pg_enum order by oid))), "
-                              "(select jsonb_agg(shape) from (%s %s) shapes), (select "
-                              "jsonb_object_agg(oid, enumlabel) from pg_enum) "
-                              "from tables where obstacle is not null or " IS_PUBLISHED,
-                              pfs_source_tables_sql, pfs_scope_sql, pfs_shapes_sql);
-
-    if (err || strcmp(pfs_pg_sql_value(s->source, 0, 0), tables_hash) != 0)
-        return err;
-    return pfs_pg_sql_run(
-        s->local.sql,
-        "select pg_temp.note(srrelid, jsonb_build_object('shape', shape)) from "
-        "jsonb_array_elements($1) shape "
-        "join pg_subscription_rel on srrelid = to_regclass(shape->>'name') "
-        "union all select pg_temp.note(pg_temp.page('labels'), $2)",
-        2, PFS_ARGS(pfs_pg_sql_nullable(s->source, 0, 1), pfs_pg_sql_nullable(s->source, 0, 2)));
-}
-
-int pfs_subscriber_adopt(struct pfs_subscriber *s, const char *tables_hash)
-{
-    struct pfs_pg_session *ours = s->local.sql;
-    const char *name = s->scope->name;
-    int err = pfs_pg_sql_run(ours,
-                             "select pg_replication_origin_progress('pg_' || oid, true) - '0/0' "
-                             "from pg_subscription where subname = $1",
-                             1, &name);
-
-    if (err || pfs_pg_sql_rows(ours) == 0)
-        return err;
-    err = set_position(s, pfs_pg_sql_number(ours, 0));
-    if (!err)
-        err = adopt_tables(s, tables_hash);
-    if (!err)
-        err = change_plugin(s);
-    return err ? err
-               : pfs_pg_sql_runf(ours,
-                                 "alter subscription %s disable; alter subscription %s set "
-                                 "(slot_name = none); drop subscription %s",
-                                 name, name, name);
 }

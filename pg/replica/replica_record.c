@@ -1,13 +1,12 @@
 #include "pg/replica/replica_record.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/json.h"
 #include "base/json_fields.h"
+#include "migrate/pg/replica/old_replica_record.h"
 #include "pg/cluster/owner.h"
-#include "pg/policy/outage.h"
 #include "pg/replica/pg_replica.h"
 #include "pg/replica/renewal_due.h"
 
@@ -18,30 +17,6 @@ struct pfs_pg_replica_record pfs_pg_replica_record(const char *source, const cha
 
     PFS_SET_TEXT(record.owner, owner ? owner : PFS_PG_BY_USER);
     return record;
-}
-
-static int read_old_format(const struct pfs_pg_cluster *c, struct pfs_pg_replica_record *out)
-{
-    struct pfs_pg_outage last = {0};
-    struct pfs_path text;
-    uint64_t after_ns;
-    int ends_idle;
-    int err = pfs_pg_mark_read(c, PFS_PG_RENEWAL_MARK, &text);
-
-    if (!err && sscanf(text.s, "%" SCNu64 " %d", &after_ns, &ends_idle) == 2)
-        out->renewal = (struct pfs_pg_renewal_options){after_ns, ends_idle != 0};
-    if (!err)
-        err = pfs_pg_outage_of_last_start(c->data, &last);
-    PFS_SET_TEXT(out->owner, pfs_pg_spec_manager(&last.spec));
-    if (!err && last.spec.mode == PFS_PG_STANDBY) { /* otherwise it is still the primary's */
-        const char *port = pfs_pg_settings_find(&last.settings, "port");
-
-        out->port = port ? (unsigned)atoi(port) : 0;
-        out->bindir = last.bindir;
-        err = pfs_pg_outage_given(&last, &out->settings);
-    }
-    pfs_pg_settings_release(&last.settings);
-    return err;
 }
 
 static int decode(const json_t *j, struct pfs_pg_replica_record *out)
@@ -70,7 +45,7 @@ int pfs_pg_replica_record_read(const struct pfs_pg_cluster *c, struct pfs_pg_rep
     if (ferror(f))
         err = pfs_fail(PFS_EIO, "%s/" PFS_PG_MARK_REPLICA " can't be read", c->data);
     else
-        err = j ? decode(j, out) : read_old_format(c, out);
+        err = j ? decode(j, out) : pfs_old_replica_record_read(c, out);
     fclose(f);
     json_decref(j);
     return err;
