@@ -8,9 +8,9 @@
 
 #include "base/amount.h"
 #include "base/clock.h"
+#include "base/time_scan.h"
 
 #define NS_PER_MS UINT64_C(1000000)
-#define YEAR_MAX  2261 /* the last whole year that fits in 63 bits of nanoseconds */
 
 /* --- times ------------------------------------------------------------------------------------ */
 
@@ -35,130 +35,56 @@ struct pfs_time_str pfs_time_print(uint64_t ns)
     return out;
 }
 
-/* Parse exactly n digits and move *p past them. Returns -1 if there are fewer. */
-static int digits(const char **p, int n)
-{
-    int value = 0;
-
-    for (int i = 0; i < n; i++) {
-        if (!isdigit((unsigned char)(*p)[i]))
-            return -1;
-        value = value * 10 + ((*p)[i] - '0');
-    }
-    *p += n;
-    return value;
-}
-
 static int bad_time(const char *text, const char *why)
 {
     return pfs_fail(PFS_EINVAL, "'%.60s' is not a time (as in 2026-11-23T10:00:00Z): %s", text,
                     why);
 }
 
-/* Parse up to nine decimals. */
-static uint64_t fraction(const char **p)
+/* Read "T10:00" or " 10:00" with any smaller units, if a time of day follows. */
+static const char *scan_clock(const char **at, struct tm *tm, uint64_t *fraction_ns)
 {
-    uint64_t ns = 0, unit = PFS_NS_PER_S;
-
-    for (; isdigit((unsigned char)**p) && unit > 1; ++*p) {
-        unit /= 10;
-        ns += unit * (uint64_t)(**p - '0');
-    }
-    return ns;
-}
-
-/* Parse "Z", "UTC", "GMT", "+01", "+01:00", "+0100" or nothing; *offset_s is how far local time is
- * ahead of UTC. */
-static int zone(const char **p, int *offset_s)
-{
-    int sign, hours, minutes = 0;
-
-    *offset_s = 0;
-    *p += strspn(*p, " ");
-    if (strncmp(*p, "UTC", 3) == 0 || strncmp(*p, "GMT", 3) == 0) {
-        *p += 3;
-        return 0;
-    }
-    if (**p == 'Z' || **p == 'z') {
-        ++*p;
-        return 0;
-    }
-    if (**p != '+' && **p != '-')
-        return 0;
-    sign = *(*p)++ == '-' ? -1 : 1;
-    hours = digits(p, 2);
-    if (hours >= 0 && **p == ':')
-        ++*p;
-    if (hours >= 0 && isdigit((unsigned char)**p))
-        minutes = digits(p, 2);
-    if (hours < 0 || hours > 15 || minutes < 0 || minutes > 59)
-        return -1;
-    *offset_s = sign * (hours * 3600 + minutes * 60);
-    return 0;
-}
-
-/* Parse the hours and any smaller units that follow. */
-static const char *time_of_day(const char **p, struct tm *tm, uint64_t *ns)
-{
-    ++*p;
-    tm->tm_hour = digits(p, 2);
-    if (tm->tm_hour < 0 || tm->tm_hour > 23 || **p != ':')
-        return "the hour";
-    ++*p;
-    tm->tm_min = digits(p, 2);
-    if (tm->tm_min < 0 || tm->tm_min > 59)
-        return "the minute";
-    if (**p != ':')
+    if (**at != 'T' && **at != 't' && !(**at == ' ' && isdigit((unsigned char)(*at)[1])))
         return NULL;
-    ++*p;
-    tm->tm_sec = digits(p, 2);
-    if (tm->tm_sec < 0 || tm->tm_sec > 59)
-        return "the second";
-    if (**p == '.' || **p == ',') {
-        ++*p;
-        if (!isdigit((unsigned char)**p))
-            return "the fraction of the second";
-        *ns = fraction(p);
-    }
+    ++*at;
+    if (!pfs_time_scan(at, "%H", tm) || **at != ':')
+        return "the hour";
+    return pfs_time_scan_minutes(at, tm, fraction_ns);
+}
+
+/* Read "Z", "UTC", "GMT", an offset, or nothing. */
+static const char *scan_zone(const char **at, long *offset_s)
+{
+    *at += strspn(*at, " ");
+    if (**at == '+' || **at == '-')
+        return pfs_time_scan_offset(at, offset_s);
+    if (strncmp(*at, "UTC", 3) == 0 || strncmp(*at, "GMT", 3) == 0)
+        *at += 3;
+    else if (**at == 'Z' || **at == 'z')
+        ++*at;
     return NULL;
 }
 
 int pfs_time_parse(const char *text, uint64_t *ns_out)
 {
-    const char *p = text + strspn(text, " "), *why = NULL;
+    const char *at = text + strspn(text, " "), *why;
     struct tm tm = {0};
-    uint64_t ns = 0;
-    int year, offset_s, day, month;
-    time_t seconds;
+    uint64_t fraction_ns = 0;
+    long offset_s = 0;
 
-    year = digits(&p, 4);
-    if (year < 0 || *p++ != '-')
-        return bad_time(text, "it doesn't begin with a year");
-    if (year < 1970 || year > YEAR_MAX)
-        return bad_time(text, "the year");
-    month = digits(&p, 2);
-    if (month < 1 || month > 12 || *p++ != '-')
-        return bad_time(text, "the month");
-    day = digits(&p, 2);
-    if (day < 1)
-        return bad_time(text, "the day");
-    tm.tm_year = year - 1900;
-    tm.tm_mon = month - 1;
-    tm.tm_mday = day;
-    if (*p == 'T' || *p == 't' || (*p == ' ' && isdigit((unsigned char)p[1])))
-        why = time_of_day(&p, &tm, &ns);
-    if (why)
+    if ((why = pfs_time_scan_date(&at, &tm)) || (why = scan_clock(&at, &tm, &fraction_ns)) ||
+        (why = scan_zone(&at, &offset_s)))
         return bad_time(text, why);
-    if (zone(&p, &offset_s))
-        return bad_time(text, "the zone");
-    if (p[strspn(p, " \r\n")])
+    if (at[strspn(at, " \r\n")])
         return bad_time(text, "something follows it");
-    seconds = timegm(&tm);
+    const int day = tm.tm_mday;
+    const time_t seconds = timegm(&tm); /* turns February 30 into a day of March */
+
     if (tm.tm_mday != day)
         return bad_time(text, "the month has no such day");
     if (seconds < offset_s)
         return bad_time(text, "it is before 1970");
-    *ns_out = (uint64_t)(seconds - offset_s) * PFS_NS_PER_S + ns;
+    *ns_out = (uint64_t)(seconds - offset_s) * PFS_NS_PER_S + fraction_ns;
     return 0;
 }
 

@@ -10,11 +10,11 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/time_scan.h"
 #include "base/time_zone.h"
 #include "base/timetext.h"
 
 #define DAY_S    86400
-#define YEAR_MAX 2261 /* the last whole year that fits in 63 bits of nanoseconds */
 #define BLANKS   " \t\r\n"
 #define DIGITS   "0123456789"
 #define CAPITALS "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
@@ -23,18 +23,13 @@
 
 static const char *const near_days[] = {"yesterday", "today", "tomorrow", NULL};
 static const char *const halves[] = {"am", "pm", NULL};
-static const char *const weekdays[] = {"Sunday",   "Monday", "Tuesday",  "Wednesday",
-                                       "Thursday", "Friday", "Saturday", NULL};
-static const char *const months[] = {"January",  "February", "March",  "April",     "May",
-                                     "June",     "July",     "August", "September", "October",
-                                     "November", "December", NULL};
 
 /* What a text has said. Numbers are NONE if it hasn't. */
 struct parts {
     const char *text, *at; /* all of it, and what is left to read */
     time_t now;
     int year, month, day;  /* months count from 0 */
-    int near_day, weekday; /* indexes of the lists above */
+    int near_day, weekday; /* an index of near_days; days since Sunday */
     int clock_s;           /* since midnight */
     uint64_t fraction_ns;
     bool has_seconds, has_month_name, has_zone;
@@ -51,16 +46,38 @@ static int bad(const struct parts *p, const char *why)
 
 /* --- words and numbers ------------------------------------------------------------------------ */
 
-/* The index of the word at which `at` points, or NONE. Capitalized names may be abbreviated. */
+/* The index of the word at which `at` points, or NONE. A zone, such as Etc/UTC, is no word. */
 static int word_in(const char *const *list, const char *at)
 {
     const size_t len = strspn(at, LETTERS);
 
     for (int i = 0; list[i] && at[len] != '/'; i++)
-        if ((len == strlen(list[i]) || (len >= 3 && isupper((unsigned char)*list[i]))) &&
-            strncasecmp(at, list[i], len) == 0)
+        if (len == strlen(list[i]) && strncasecmp(at, list[i], len) == 0)
             return i;
     return NONE;
+}
+
+/* The month or weekday at which `at` points, or NONE. Three or more of its letters will do. */
+static int name_at(const char *at, bool of_month)
+{
+    const size_t len = strspn(at, LETTERS);
+    struct tm tm = {0};
+    char name[16];
+
+    if (len == 0 || at[len] == '/' || !strptime(at, of_month ? "%B" : "%A", &tm))
+        return NONE;
+    strftime(name, sizeof(name), of_month ? "%B" : "%A", &tm);
+    return strncasecmp(at, name, len) != 0 ? NONE : of_month ? tm.tm_mon : tm.tm_wday;
+}
+
+static int month_at(const char *at)
+{
+    return name_at(at, true);
+}
+
+static int weekday_at(const char *at)
+{
+    return name_at(at, false);
 }
 
 /* Whether the text begins with this shape, in which 9 stands for any digit. */
@@ -72,13 +89,12 @@ static bool has_shape(const char *at, const char *shape)
     return true;
 }
 
-/* Read n digits, which the caller has seen, behind `skip` other characters. */
-static int take(struct parts *p, size_t skip, size_t n)
+/* Read the few digits that the caller has seen. */
+static int take_number(struct parts *p)
 {
-    int value = 0;
+    const int value = (int)strtol(p->at, NULL, 10);
 
-    for (p->at += skip; n > 0; n--)
-        value = value * 10 + (*p->at++ - '0');
+    p->at += strspn(p->at, DIGITS);
     return value;
 }
 
@@ -94,15 +110,18 @@ static int set_once(const struct parts *p, int *part, int value)
 
 static int read_date(struct parts *p)
 {
+    struct tm tm = {0};
+    const char *why = pfs_time_scan_date(&p->at, &tm);
     int err;
 
-    if ((err = set_once(p, &p->year, take(p, 0, 4))) ||
-        (err = set_once(p, &p->month, take(p, 1, 2) - 1)) ||
-        (err = set_once(p, &p->day, take(p, 1, 2))))
-        return err;
+    if (why)
+        return bad(p, why);
     if (has_shape(p->at, "T99:") || has_shape(p->at, "t99:"))
         p->at++;
-    return p->month < 0 || p->month > 11 ? bad(p, "the month") : 0;
+    if ((err = set_once(p, &p->year, tm.tm_year + 1900)) ||
+        (err = set_once(p, &p->month, tm.tm_mon)))
+        return err;
+    return set_once(p, &p->day, tm.tm_mday);
 }
 
 static bool is_clock(const char *at)
@@ -115,17 +134,13 @@ static bool is_clock(const char *at)
 
 static int read_clock(struct parts *p)
 {
-    int hour = take(p, 0, strspn(p->at, DIGITS)), minute = 0, second = 0, half;
-    uint64_t unit = PFS_NS_PER_S;
+    int hour = take_number(p), half;
+    struct tm tm = {0};
+    const char *why;
 
-    if (*p->at == ':' && (!has_shape(p->at, ":99") || (minute = take(p, 1, 2)) > 59))
-        return bad(p, "the minute");
-    p->has_seconds = *p->at == ':';
-    if (p->has_seconds && (!has_shape(p->at, ":99") || (second = take(p, 1, 2)) > 59))
-        return bad(p, "the second");
-    if (p->has_seconds && (has_shape(p->at, ".9") || has_shape(p->at, ",9")))
-        for (p->at++; isdigit((unsigned char)*p->at) && unit > 1;)
-            p->fraction_ns += (unit /= 10) * (uint64_t)take(p, 0, 1);
+    p->has_seconds = has_shape(p->at, ":99:");
+    if (*p->at == ':' && (why = pfs_time_scan_minutes(&p->at, &tm, &p->fraction_ns)))
+        return bad(p, why);
     if (isdigit((unsigned char)*p->at))
         return bad(p, "it has too many digits");
     half = word_in(halves, p->at + strspn(p->at, " "));
@@ -135,22 +150,16 @@ static int read_clock(struct parts *p)
         p->at += strspn(p->at, " ") + strlen("am");
         hour = hour % 12 + 12 * half;
     }
-    return set_once(p, &p->clock_s, hour * 3600 + minute * 60 + second);
+    return set_once(p, &p->clock_s, hour * 3600 + tm.tm_min * 60 + tm.tm_sec);
 }
 
-/* "+01", "+01:00" or "+0100". */
 static int read_offset(struct parts *p)
 {
-    const long sign = *p->at == '-' ? -1 : 1;
-    const long hours = has_shape(p->at + 1, "99") ? take(p, 1, 2) : NONE;
-    const long minutes = has_shape(p->at, ":99")  ? take(p, 1, 2)
-                         : has_shape(p->at, "99") ? take(p, 0, 2)
-                                                  : 0;
+    long offset_s = 0;
 
-    if (hours < 0 || hours > 15 || minutes > 59 || isdigit((unsigned char)*p->at) ||
-        has_shape(p->at, ":9"))
+    if (pfs_time_scan_offset(&p->at, &offset_s) || has_shape(p->at, ":9"))
         return bad(p, "the zone");
-    p->zone = pfs_zone_fixed(sign * (hours * 3600 + minutes * 60));
+    p->zone = pfs_zone_fixed(offset_s);
     return 0;
 }
 
@@ -170,7 +179,7 @@ static int read_zone(struct parts *p)
 
 static int read_word(struct parts *p)
 {
-    const int month = word_in(months, p->at), weekday = word_in(weekdays, p->at);
+    const int month = month_at(p->at), weekday = weekday_at(p->at);
     const int near_day = word_in(near_days, p->at);
 
     if (month == NONE && weekday == NONE && near_day == NONE)
@@ -191,7 +200,7 @@ static int read_part(struct parts *p)
     if (is_clock(p->at))
         return read_clock(p);
     if (n == 1 || n == 2 || n == 4)
-        return set_once(p, n == 4 ? &p->year : &p->day, take(p, 0, n));
+        return set_once(p, n == 4 ? &p->year : &p->day, take_number(p));
     if (*p->at == '+' || *p->at == '-')
         return read_zone(p);
     return strspn(p->at, LETTERS) ? read_word(p) : bad(p, "something follows it");
@@ -259,6 +268,7 @@ static int find_day(const struct parts *p, enum pfs_time_side side, time_t *out)
     const time_t today = midnight(now.tm_year + 1900, now.tm_mon, now.tm_mday);
     int year = p->year;
     struct tm found;
+    char why[48];
 
     if (p->day == NONE) {
         *out = today + (p->near_day == NONE ? 0 : (time_t)(p->near_day - 1) * DAY_S);
@@ -269,15 +279,16 @@ static int find_day(const struct parts *p, enum pfs_time_side side, time_t *out)
 
         year = now.tm_year + 1900 + (side == PFS_TIME_PAST ? -(ahead > DAY_S) : ahead < -DAY_S);
     }
-    if (year < 1970 || year > YEAR_MAX)
+    if (year < 1970 || year > PFS_YEAR_MAX)
         return bad(p, "the year");
     *out = midnight(year, p->month, p->day);
     gmtime_r(out, &found);
     if (found.tm_mday != p->day)
         return bad(p, "the month has no such day");
-    if (p->weekday != NONE && found.tm_wday != p->weekday)
-        return bad(p, pfs_path("that day of %d is a %s", year, weekdays[found.tm_wday]).s);
-    return 0;
+    if (p->weekday == NONE || found.tm_wday == p->weekday)
+        return 0;
+    strftime(why, sizeof(why), "that day of %Y is a %A", &found);
+    return bad(p, why);
 }
 
 static int wrong_side(const struct parts *p, enum pfs_time_side side)
@@ -319,8 +330,8 @@ bool pfs_typed_time_is_meant(const char *text)
     return is_span(text, &span) || has_shape(at, "9999-99-99") || is_clock(at) ||
            (word_in(near_days, at) != NONE && strspn(at, LETTERS) == strcspn(at, " ")) ||
            (*second && strchr(" ,", at[strspn(at, LETTERS)]) &&
-            (word_in(weekdays, at) != NONE || word_in(months, at) != NONE)) ||
-           (isdigit((unsigned char)*at) && word_in(months, second) != NONE);
+            (weekday_at(at) != NONE || month_at(at) != NONE)) ||
+           (isdigit((unsigned char)*at) && month_at(second) != NONE);
 }
 
 int pfs_typed_time_parse(const char *text, uint64_t now_ns, enum pfs_time_side side,

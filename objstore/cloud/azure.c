@@ -38,18 +38,13 @@ static int locate(struct pfs_bucket *b)
 
 /* --- signatures ------------------------------------------------------------------------------- */
 
-/* strftime() would use the locale's names. */
+/* The names are English, since no program sets LC_TIME. */
 static void print_date(uint64_t time_ns, char *out, size_t size)
 {
-    static const char days[] = "SunMonTueWedThuFriSat";
-    static const char months[] = "JanFebMarAprMayJunJulAugSepOctNovDec";
     const time_t t = (time_t)(time_ns / PFS_NS_PER_S);
     struct tm tm;
 
-    gmtime_r(&t, &tm);
-    snprintf(out, size, "%.3s, %02d %.3s %d %02d:%02d:%02d GMT", &days[(size_t)tm.tm_wday * 3],
-             tm.tm_mday, &months[(size_t)tm.tm_mon * 3], tm.tm_year + 1900, tm.tm_hour, tm.tm_min,
-             tm.tm_sec);
+    strftime(out, size, "%a, %d %b %Y %T GMT", gmtime_r(&t, &tm));
 }
 
 static const char *header(const struct pfs_bucket_draft *d, const char *name)

@@ -53,7 +53,7 @@ static void test_base_timetext__times(void **state)
         {"2026-11-23T10", "the hour"},
         {"2026-11-23T10:60", "the minute"},
         {"2026-11-23T10:00:60", "the second"},
-        {"2026-11-23T10:00:00.", "the fraction"},
+        {"2026-11-23T10:00:00.", "follows"},
         {"2026-11-23T10:00:00+1", "the zone"},
         {"2026-11-23T10:00:00+99:00", "the zone"},
         {"2026-11-23T10:00:00Z x", "follows"},
