@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <iconv.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
@@ -12,54 +13,30 @@
 
 #define PART 4096
 
-/* --- UTF-16 ----------------------------------------------------------------------------------- */
+/* Append the text as UTF-8. The caller has made room for it. */
+static int convert(const char *encoding, const void *bytes, size_t len, struct pfs_buf *out)
+{
+    iconv_t converter = iconv_open("UTF-8", encoding);
+    char *from = (char *)(uintptr_t)bytes, *to = (char *)out->data + out->len;
+    size_t room = out->cap - out->len;
 
-/* Detected by the byte-order mark, or because the first character is ASCII: other text has no zero
- * bytes. */
-static bool is_utf16(const unsigned char *bytes, size_t len, bool *little)
+    if ((intptr_t)converter == -1)
+        return pfs_fail(PFS_ENOTSUP, "this system can't convert %s: save it as UTF-8", encoding);
+    const bool is_valid = iconv(converter, &from, &len, &to, &room) != (size_t)-1;
+
+    iconv_close(converter);
+    out->len = out->cap - room;
+    return is_valid ? 0 : pfs_fail(PFS_EINVAL, "it is not text: it isn't valid %s", encoding);
+}
+
+const char *pfs_textfile_encoding(const void *bytes, size_t len)
 {
     if (len < 2 || len % 2 != 0)
-        return false;
-    *little = (bytes[0] == 0xFF && bytes[1] == 0xFE) || (bytes[0] && !bytes[1]);
-    return *little || (bytes[0] == 0xFE && bytes[1] == 0xFF) || (!bytes[0] && bytes[1]);
+        return NULL;
+    if (memcmp(bytes, "\xFF\xFE", 2) == 0)
+        return "UTF-16LE";
+    return memcmp(bytes, "\xFE\xFF", 2) == 0 ? "UTF-16BE" : NULL;
 }
-
-static uint32_t unit_at(const unsigned char *at, bool little)
-{
-    return little ? at[0] | (uint32_t)at[1] << 8 : at[1] | (uint32_t)at[0] << 8;
-}
-
-static int add_character(struct pfs_buf *out, uint32_t c)
-{
-    unsigned char utf8[4];
-    size_t len = c < 0x80 ? 1 : c < 0x800 ? 2 : c < 0x10000 ? 3 : 4;
-
-    for (size_t i = len; i > 1; c >>= 6)
-        utf8[--i] = (unsigned char)(0x80 | (c & 0x3F));
-    utf8[0] = (unsigned char)(len == 1 ? c : c | (0xF00U >> len & 0xFF));
-    return pfs_buf_add(out, utf8, len);
-}
-
-static int from_utf16(const unsigned char *bytes, size_t len, bool little, struct pfs_buf *out)
-{
-    int err = 0;
-
-    for (size_t i = 0; i < len && !err; i += 2) {
-        uint32_t c = unit_at(bytes + i, little), low;
-
-        if (c >= 0xD800 && c < 0xE000) { /* a surrogate; the second one must follow */
-            low = i + 2 < len ? unit_at(bytes + i + 2, little) : 0;
-            if (c >= 0xDC00 || low < 0xDC00 || low >= 0xE000)
-                return pfs_fail(PFS_EINVAL, "it isn't text: UTF-16 with an incomplete character");
-            c = 0x10000 + ((c - 0xD800) << 10) + (low - 0xDC00);
-            i += 2;
-        }
-        err = add_character(out, c);
-    }
-    return err;
-}
-
-/* --- all -------------------------------------------------------------------------------------- */
 
 /* Remove the byte-order mark and the CRs from what was added after `start`. */
 static void normalize(struct pfs_buf *text, size_t start)
@@ -75,26 +52,25 @@ static void normalize(struct pfs_buf *text, size_t start)
     text->len = to;
 }
 
-int pfs_textfile_decode(const void *bytes, size_t len, struct pfs_buf *out)
+int pfs_textfile_decode_as(const char *encoding, const void *bytes, size_t len, struct pfs_buf *out)
 {
     const size_t start = out->len;
-    bool little;
-    int err;
+    /* Allocate once: growing would leave copies of a secret in freed memory. */
+    int err = pfs_buf_reserve(out, len + len / 2 + 1);
 
-    /* allocate once: growing would leave copies of a secret in freed memory */
-    err = pfs_buf_reserve(out, len + len / 2 + 1);
-    if (err)
-        return err;
-    if (is_utf16(bytes, len, &little))
-        err = from_utf16(bytes, len, little, out);
-    else
-        err = pfs_buf_add(out, bytes, len);
+    if (!err)
+        err = encoding ? convert(encoding, bytes, len, out) : pfs_buf_add(out, bytes, len);
     if (err)
         return err;
     normalize(out, start);
     if (memchr(out->data + start, '\0', out->len - start))
-        return pfs_fail(PFS_EINVAL, "it is not text: it contains zero bytes");
+        return pfs_fail(PFS_EINVAL, "it is not text: " PFS_TEXTFILE_HAS_NUL);
     return pfs_buf_add(out, "", 1);
+}
+
+int pfs_textfile_decode(const void *bytes, size_t len, struct pfs_buf *out)
+{
+    return pfs_textfile_decode_as(pfs_textfile_encoding(bytes, len), bytes, len, out);
 }
 
 static int read_bytes(int fd, struct pfs_buf *out)
@@ -117,34 +93,39 @@ static int read_bytes(int fd, struct pfs_buf *out)
     return err;
 }
 
-/* Closes the file. */
-static int read_text(int fd, const char *path, struct pfs_buf *out)
+/* dir may be NULL. */
+static int read_file(const char *dir, const char *name, bool decodes, struct pfs_buf *out)
 {
+    const struct pfs_path path = dir ? pfs_path("%s/%s", dir, name) : pfs_path("%s", name);
+    const int fd = dir ? pfs_beneath_open_in(dir, name, O_RDONLY)
+                       : open(name, O_RDONLY | O_CLOEXEC | O_NOCTTY);
     struct pfs_buf bytes;
     int err;
 
+    if (fd < 0)
+        return dir ? pfs_beneath_fail(errno, "%s", path.s) : pfs_fail_errno(errno, "%s", name);
     pfs_buf_init(&bytes, out->max);
-    err = read_bytes(fd, &bytes);
+    err = read_bytes(fd, decodes ? &bytes : out);
     close(fd);
     if (!err)
-        err = pfs_textfile_decode(bytes.data, bytes.len, out);
+        err = decodes ? pfs_textfile_decode(bytes.data, bytes.len, out) : pfs_buf_add(out, "", 1);
     pfs_textfile_wipe(&bytes);
-    return err ? pfs_context(err, "%s", path) : 0;
+    return err ? pfs_context(err, "%s", path.s) : 0;
 }
 
 int pfs_textfile_read(const char *path, struct pfs_buf *out)
 {
-    const int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
-
-    return fd < 0 ? pfs_fail_errno(errno, "%s", path) : read_text(fd, path, out);
+    return read_file(NULL, path, true, out);
 }
 
 int pfs_textfile_read_in(const char *dir, const char *name, struct pfs_buf *out)
 {
-    const struct pfs_path path = pfs_path("%s/%s", dir, name);
-    const int fd = pfs_beneath_open_in(dir, name, O_RDONLY);
+    return read_file(dir, name, true, out);
+}
 
-    return fd < 0 ? pfs_beneath_fail(errno, "%s", path.s) : read_text(fd, path.s, out);
+int pfs_textfile_read_verbatim(const char *dir, const char *name, struct pfs_buf *out)
+{
+    return read_file(dir, name, false, out);
 }
 
 void pfs_textfile_wipe(struct pfs_buf *buf)

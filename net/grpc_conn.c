@@ -9,6 +9,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/percent_code.h"
 #include "base/textfile.h"
 
 #define PREFIX_BYTES 5
@@ -45,20 +46,10 @@ static nghttp2_nv header(const char *name, const char *value)
                         strlen(value), NGHTTP2_NV_FLAG_NONE};
 }
 
-/* A header's value may not begin or end with a blank. */
-static void percent_encode(const char *text, char out[WHY_MAX])
+/* Spaces are encoded, too, since a header's value may not begin or end with one. */
+static bool is_plain_in_message(unsigned char c)
 {
-    size_t len = 0;
-
-    for (const unsigned char *p = (const unsigned char *)text; *p && len + 4 <= WHY_MAX; p++) {
-        const bool inside = len > 0 && p[1] && len + 5 <= WHY_MAX;
-
-        if ((*p > ' ' && *p <= '~' && *p != '%') || (*p == ' ' && inside))
-            out[len++] = (char)*p;
-        else
-            len += (size_t)sprintf(out + len, "%%%02X", *p);
-    }
-    out[len] = '\0';
+    return c > ' ' && c <= '~' && c != '%';
 }
 
 static ssize_t read_reply(nghttp2_session *session, int32_t id, uint8_t *out, size_t capacity,
@@ -98,7 +89,7 @@ static void respond(struct pfs_grpc_stream *s, const char *http_status, enum pfs
     s->state = ANSWERED;
     if (code) {
         snprintf(number, sizeof(number), "%d", (int)code);
-        percent_encode(why, encoded);
+        (void)pfs_percent_encode(why, is_plain_in_message, encoded, sizeof(encoded));
         headers[2] = header("grpc-status", number);
         headers[3] = header("grpc-message", encoded);
     }

@@ -10,6 +10,7 @@
 
 #include "base/cancel.h"
 #include "base/child.h"
+#include "base/percent_code.h"
 #include "base/quote.h"
 
 #define POLL_MS 200
@@ -58,19 +59,11 @@ void cmd_run_catch_signals(void)
 /* Set a variable to the part of a URL at *at, which ends before one of these characters. */
 static bool set_part(const char *variable, const char **at, const char *ends)
 {
-    struct pfs_path value;
-    const char *end = *at + strcspn(*at, ends);
-    size_t len = 0;
+    const size_t len = strcspn(*at, ends);
+    struct pfs_path value = pfs_path("%.*s", (int)len, *at);
 
-    for (; *at < end && len < sizeof(value.s) - 1; ++*at) {
-        unsigned char c = (unsigned char)**at;
-
-        if (c == '%' && end - *at > 2 && sscanf(*at + 1, "%2hhx", &c) == 1)
-            *at += 2;
-        value.s[len++] = (char)c;
-    }
-    value.s[len] = 0;
-    *at += **at != 0;
+    (void)pfs_percent_decode(value.s, false, value.s, sizeof(value.s));
+    *at += len + ((*at)[len] != '\0');
     return len > 0 && setenv(variable, value.s, 1) == 0;
 }
 

@@ -158,7 +158,8 @@ static int read_text(const char *suffix, char **out)
     int err;
 
     pfs_buf_init(&text, PEM_MAX);
-    err = pfs_textfile_read(pfs_path("%s/" PFS_CERT_NAME "%s", issuer.dir.s, suffix).s, &text);
+    err = pfs_textfile_read_verbatim(
+        NULL, pfs_path("%s/" PFS_CERT_NAME "%s", issuer.dir.s, suffix).s, &text);
     if (!err && !(*out = strdup((const char *)text.data)))
         err = pfs_fail(PFS_ENOMEM, "out of memory");
     pfs_textfile_wipe(&text);

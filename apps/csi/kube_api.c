@@ -123,7 +123,7 @@ static int read_authorization(const struct kube_api *api, struct pfs_buf *header
     int err;
 
     pfs_buf_init(&file, TOKEN_MAX);
-    err = pfs_textfile_read(api->token_file.s, &file);
+    err = pfs_textfile_read_verbatim(NULL, api->token_file.s, &file);
     if (!err) {
         const char *token = pfs_textfile_trim((char *)file.data);
 

@@ -11,7 +11,7 @@
 #include "base/cancel.h"
 #include "base/clock.h"
 #include "base/notice.h"
-#include "pg/cluster/run_tool.h"
+#include "base/remove_tree.h"
 
 /* --- who uses a branch ------------------------------------------------------------------------ */
 
@@ -91,7 +91,7 @@ static int drop_failed_load(const struct dev_project *p)
 
     if (dev_is_loading(p))
         return 0;
-    return pfs_pg_run_tool(NULL, PFS_ARGS("rm", "-rf", work.s));
+    return pfs_remove_tree(work.s);
 }
 
 int dev_drop_history(struct dev_project *p)

@@ -7,10 +7,10 @@
 #include "apps/dev/config/dev_post_import.h"
 #include "apps/dev/dev_database.h"
 #include "base/json_fields.h"
+#include "base/percent_code.h"
 #include "base/textfile.h"
 #include "pg/cluster/owner.h"
 #include "pg/sql/sql_bulk.h"
-#include "pg/sql/url_part.h"
 
 /* --- with a password -------------------------------------------------------------------------- */
 
@@ -137,8 +137,8 @@ static int use_described(const struct pfs_pg_started *at, const struct pfs_dev_e
 
 struct pfs_path dev_url(const struct dev_database *db, const char *password, const char *address)
 {
-    return pfs_path("postgresql://%s:%s@%s/%s", pfs_pg_url_part(db->role.s).s,
-                    pfs_pg_url_part(password).s, address, pfs_pg_url_part(db->database.s).s);
+    return pfs_path("postgresql://%s:%s@%s/%s", pfs_url_part(db->role.s).s,
+                    pfs_url_part(password).s, address, pfs_url_part(db->database.s).s);
 }
 
 int dev_login(const struct pfs_pg_started *at, const struct pfs_dev_metadata *metadata,

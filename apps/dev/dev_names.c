@@ -5,24 +5,31 @@
 #include <string.h>
 
 #include "base/checksum.h"
+#include "base/percent_code.h"
 #include "fs/volume/catalog/catalog.h"
 
 #define PREFIX_BYTES 60 /* are kept of a long name; escaping may triple them */
 
-/* is_strict: also escape every byte for which a volume could refuse the name. */
-static struct pfs_path escape(const char *name, bool is_strict)
+static bool is_plain(unsigned char c)
+{
+    return !strchr("/@:%", c);
+}
+
+/* Without the bytes for which a volume could refuse a name. */
+static bool is_always_allowed(unsigned char c)
+{
+    return is_plain(c) && c > ' ' && c < 0x7f && !strchr("-.", c);
+}
+
+static struct pfs_path escape(const char *name, pfs_percent_plain_fn *stays)
 {
     struct pfs_path out = {""};
 
-    for (const unsigned char *at = (const unsigned char *)name; *at; at++) {
-        const bool is_reserved = !*out.s && strcmp(name, PFS_DEV_IMPORTED) == 0;
-        const bool is_unsafe = is_strict && (*at >= 0x7f || *at <= ' ' || strchr("-.", *at));
+    if (strcmp(name, PFS_DEV_IMPORTED) == 0) /* reserved, so its first letter is escaped */
+        (void)pfs_percent_encode((const char[]){*name++, '\0'}, NULL, out.s, sizeof(out.s));
+    const size_t len = strlen(out.s);
 
-        if (is_reserved || is_unsafe || strchr("/@:%", *at))
-            out = pfs_path("%s%%%02X", out.s, *at);
-        else
-            out = pfs_path("%s%c", out.s, *at);
-    }
+    (void)pfs_percent_encode(name, stays, out.s + len, sizeof(out.s) - len);
     return out;
 }
 
@@ -40,12 +47,12 @@ static struct pfs_path shorten(const char *name)
 struct pfs_path pfs_dev_branch_of(const char *name)
 {
     const struct pfs_error before = pfs_err_save();
-    struct pfs_path branch = escape(name, false);
+    struct pfs_path branch = escape(name, is_plain);
 
     if (strlen(branch.s) <= PFS_REF_NAME_MAX && pfs_ref_name_check(branch.s) != 0)
-        branch = escape(name, true);
+        branch = escape(name, is_always_allowed);
     if (strlen(branch.s) > PFS_REF_NAME_MAX)
-        branch = escape(shorten(name).s, false);
+        branch = escape(shorten(name).s, is_plain);
     assert(strlen(branch.s) <= PFS_REF_NAME_MAX);
     (void)pfs_err_restore(0, &before);
     return branch;
@@ -53,17 +60,9 @@ struct pfs_path pfs_dev_branch_of(const char *name)
 
 struct pfs_path pfs_dev_name_of(const char *branch)
 {
-    struct pfs_path name = {""};
+    struct pfs_path name;
 
-    for (size_t n = 0; *branch; n++) {
-        unsigned code = (unsigned char)*branch;
-        int len = 1;
-
-        if (*branch == '%')
-            (void)sscanf(branch, "%%%2x%n", &code, &len);
-        name.s[n] = (char)code;
-        branch += len;
-    }
+    (void)pfs_percent_decode(branch, false, name.s, sizeof(name.s));
     return name;
 }
 

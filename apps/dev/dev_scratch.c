@@ -14,8 +14,8 @@
 #include "base/backoff.h"
 #include "base/bytes.h"
 #include "base/cpu_limit.h"
-#include "base/io.h"
 #include "base/notice.h"
+#include "base/remove_tree.h"
 #include "pg/policy/copy_settings.h"
 #include "pg/scratch/scratch_databases.h"
 
@@ -147,26 +147,15 @@ int dev_scratch_move_in(const struct dev_project *p, const char *branch)
 
 /* --- removing --------------------------------------------------------------------------------- */
 
-static int remove_tree(const char *dir, const char *name)
-{
-    struct pfs_io *io;
-    int err = pfs_io_posix_create(dir, &io);
-
-    if (err)
-        return err;
-    err = pfs_io_remove_tree(io, name);
-    io->ops->destroy(io);
-    return err == PFS_ENOENT ? 0 : err;
-}
-
 static int remove_entry(const char *home, const char *name)
 {
     struct pfs_path memory = {""};
     int err = 0;
 
-    if (readlink(pfs_path("%s/%s/memory", home, name).s, memory.s, sizeof(memory.s) - 1) > 0)
-        err = remove_tree(MEMORY_DIR, basename(memory.s));
-    return err ? err : remove_tree(home, name);
+    if (readlink(pfs_path("%s/%s/memory", home, name).s, memory.s, sizeof(memory.s) - 1) > 0 &&
+        strncmp(basename(memory.s), MEMORY_NAME, strlen(MEMORY_NAME)) == 0)
+        err = pfs_remove_tree(pfs_path(MEMORY_DIR "/%s", basename(memory.s)).s);
+    return err ? err : pfs_remove_tree(pfs_path("%s/%s", home, name).s);
 }
 
 /* A protected run needs its entry until dev_scratch_move_in() has succeeded. */

@@ -16,6 +16,7 @@
 #include "base/json.h"
 #include "base/notice.h"
 #include "base/progress.h"
+#include "base/remove_tree.h"
 #include "base/replace_file.h"
 #include "fs/api/follower_report.h"
 #include "fs/client/compute_mount.h"
@@ -249,13 +250,6 @@ struct pfs_logical_scope pfs_follow_scope(const struct pfs_follow *f,
                                       .consent = &f->settings.consent};
 }
 
-bool pfs_follow_remove_tree(const char *dir)
-{
-    struct pfs_child rm = {.args = PFS_ARGS("rm", "-rf", "--one-file-system", "--", dir)};
-
-    return pfs_child_run(&rm) == 0 && rm.status == 0;
-}
-
 int pfs_follow_release_branch(const struct pfs_follow *f)
 {
     if (f->place.volume)
@@ -267,9 +261,7 @@ int pfs_follow_remove(const struct pfs_follow *f)
 {
     if (pfs_follow_release_branch(f))
         pfs_notice("warning: the branch still counts as a follower: %s", pfs_err_message());
-    return pfs_follow_remove_tree(f->state.s)
-               ? 0
-               : pfs_fail(PFS_EIO, "%s can't be removed", f->state.s);
+    return pfs_remove_tree(f->state.s);
 }
 
 /* --- its volume ------------------------------------------------------------------------------- */

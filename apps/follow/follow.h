@@ -147,8 +147,6 @@ struct pfs_path pfs_follow_unit(const struct pfs_follow *f);
 /* Describe what is followed, for pg/logical. The result borrows both arguments. */
 struct pfs_logical_scope pfs_follow_scope(const struct pfs_follow *f,
                                           const struct pfs_pg_cluster *c);
-/* Remove a directory with its contents. Returns whether it is gone. */
-bool pfs_follow_remove_tree(const char *dir);
 /* Make the follower's branch an ordinary one, and remove the report in the volume's status. */
 int pfs_follow_release_branch(const struct pfs_follow *f) PFS_MUST_USE;
 /* Like pfs_follow_release_branch(), and also remove DIR.follow. A failure to release the branch is

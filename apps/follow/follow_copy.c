@@ -11,9 +11,11 @@
 #include "base/clock.h"
 #include "base/human_text.h"
 #include "base/notice.h"
+#include "base/remove_tree.h"
 #include "fs/api/follower_report.h"
 #include "fs/volume/catalog/catalog.h"
 #include "pg/cluster/owner.h"
+#include "pg/cluster/owner_removal.h"
 #include "pg/cluster/run_tool.h"
 #include "pg/copy/temp_lifecycle.h"
 #include "pg/logical/subscriber.h"
@@ -185,12 +187,12 @@ static int take_backup(struct pfs_follow *f, struct pfs_pg_import *im, bool is_s
         pfs_notice("warning: no WAL is received during the copy: %s", pfs_err_message());
         pfs_wal_spool_stop(&f->spool);
     }
-    pfs_follow_remove_tree(staging.s);
+    (void)!pfs_remove_tree(staging.s);
     if (!is_same_cluster || !can_stage(f, &im->from))
         return pfs_pg_import_copy(im, f->root.s);
     if (!(err = pfs_pg_import_copy(im, staging.s)))
         err = patch_from(f, *im, staging.s);
-    pfs_follow_remove_tree(staging.s);
+    (void)!pfs_remove_tree(staging.s);
     return err;
 }
 
@@ -217,8 +219,7 @@ static int replace_cluster(struct pfs_follow *f, const struct pfs_follow_options
                            struct pfs_pg_import im)
 {
     struct pfs_follow_mark mark = {f->branch_id, f->kind == PFS_FOLLOW_LOGICAL, .as_of_ns = 1};
-    int err =
-        pfs_pg_run_tool(&im.from, PFS_ARGS("rm", "-rf", pfs_path("%s/trial", im.private_dir).s));
+    int err = pfs_pg_remove_tree_as_owner(&im.from, pfs_path("%s/trial", im.private_dir).s);
 
     /* From here on the old cluster doesn't match the slot, so it must never follow again. */
     if (err || (im.replaces && (err = pfs_follow_unmark(f))))

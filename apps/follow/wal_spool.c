@@ -15,6 +15,7 @@
 #include "base/cancel.h"
 #include "base/clock.h"
 #include "base/notice.h"
+#include "base/remove_tree.h"
 #include "base/thread.h"
 #include "fs/postgres/wal/pg_segments.h"
 #include "pg/sql/commits.h"
@@ -149,7 +150,7 @@ int pfs_wal_spool_start(const struct pfs_pg_cluster *owner, const char *conninfo
         return pfs_fail(PFS_ENOMEM, "out of memory");
     s->dir = pfs_path("%s", dir);
     s->file_fd = -1;
-    (void)pfs_follow_remove_tree(dir);
+    (void)!pfs_remove_tree(dir);
     (void)mkdir(dir, 0700);
     s->dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (s->dir_fd < 0 || fchmod(s->dir_fd, 0755) != 0)
@@ -175,7 +176,7 @@ void pfs_wal_spool_stop(struct pfs_wal_spool **spool)
     pfs_pg_sql_close(&s->sentinel);
     pfs_close_quietly(s->file_fd);
     pfs_close_quietly(s->dir_fd);
-    (void)pfs_follow_remove_tree(s->dir.s);
+    (void)!pfs_remove_tree(s->dir.s);
     free(s);
     *spool = NULL;
 }

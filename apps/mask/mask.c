@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -10,6 +9,7 @@
 #include "base/beneath.h"
 #include "base/buf.h"
 #include "base/embed.h"
+#include "base/remove_tree.h"
 #include "pg/cluster/owner.h"
 #include "pg/config/config_values.h"
 #include "pg/replica/pg_replica.h"
@@ -308,13 +308,6 @@ int pfs_mask_draft(const struct pfs_db_login *l, const char *database, char **te
 
 /* --- files ------------------------------------------------------------------------------------ */
 
-static int remove_below(const char *path, const struct stat *st, int type, struct FTW *ftw)
-{
-    (void)st;
-    (void)type;
-    return ftw->level > 0 && remove(path) != 0 ? -1 : 0;
-}
-
 /* Links aren't followed: they may lead to the original's logs. */
 static int remove_files(const struct pfs_pg_cluster *c)
 {
@@ -322,9 +315,7 @@ static int remove_files(const struct pfs_pg_cluster *c)
     int err = pfs_pg_remove_as_owner(c, PFS_PG_SERVER_LOG);
 
     for (const char *const *dir = dirs; *dir && !err; dir++)
-        if (nftw(pfs_path("%s/%s", c->data, *dir).s, remove_below, 8, FTW_DEPTH | FTW_PHYS) != 0 &&
-            errno != ENOENT)
-            err = pfs_fail_errno(errno, "emptying %s/%s", c->data, *dir);
+        err = pfs_remove_contents(pfs_path("%s/%s", c->data, *dir).s);
     return err;
 }
 

@@ -8,10 +8,10 @@
 #include <unistd.h>
 
 #include "apps/rehearse/comparison.h"
+#include "base/percent_code.h"
 #include "base/thread.h"
 #include "net/address.h"
 #include "pg/sql/sql_raw.h"
-#include "pg/sql/url_part.h"
 
 #define CLIENTS_MAX 256 /* at a time */
 
@@ -261,8 +261,8 @@ unsigned pfs_rehearsal_port(const struct pfs_rehearsal *r)
 
 struct pfs_path pfs_rehearsal_url(const struct pfs_rehearsal *r)
 {
-    return pfs_path("postgresql://%s:%s@127.0.0.1:%u/%s", pfs_pg_url_part(r->user.s).s,
-                    r->password.s, pfs_rehearsal_port(r), pfs_pg_url_part(r->database.s).s);
+    return pfs_path("postgresql://%s:%s@127.0.0.1:%u/%s", pfs_url_part(r->user.s).s, r->password.s,
+                    pfs_rehearsal_port(r), pfs_url_part(r->database.s).s);
 }
 
 /* Signals are for the caller's thread. */

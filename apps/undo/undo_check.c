@@ -6,15 +6,7 @@
 #include "apps/undo/undo_stages.h"
 #include "base/cancel.h"
 #include "base/child.h"
-
-static struct pfs_path url_part(const char *text)
-{
-    struct pfs_path part = {""};
-
-    for (; *text; text++)
-        part = pfs_path("%s%%%02X", part.s, (unsigned char)*text);
-    return part;
-}
+#include "base/percent_code.h"
 
 /* In the command's process. No variable may lead it to the real server instead. */
 static const char *point_to_side(void *ctx)
@@ -22,8 +14,8 @@ static const char *point_to_side(void *ctx)
     const struct pfs_pg_side *side = ctx;
     const char *user = pfs_pg_sql_user(side->sql);
     const struct pfs_path url =
-        pfs_path("postgresql://%s@%s:" PFS_PG_TEMP_PORT "/%s", url_part(user).s,
-                 url_part(side->branch.own).s, url_part(side->database).s);
+        pfs_path("postgresql://%s@%s:" PFS_PG_TEMP_PORT "/%s", pfs_url_part(user).s,
+                 pfs_url_part(side->branch.own).s, pfs_url_part(side->database).s);
 
     unsetenv("PGHOSTADDR");
     unsetenv("PGSERVICE");

@@ -2,6 +2,7 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,9 +14,10 @@
 #include "base/clock.h"
 #include "base/json_fields.h"
 #include "base/notice.h"
+#include "base/remove_tree.h"
 #include "pg/cluster/owner.h"
+#include "pg/cluster/owner_removal.h"
 #include "pg/cluster/roles.h"
-#include "pg/cluster/run_tool.h"
 #include "pg/instance/instance.h"
 #include "pg/policy/cluster_detach.h"
 #include "pg/policy/visibility_maps.h"
@@ -286,27 +288,43 @@ static int replace_entries(const struct pfs_pg_cluster *c)
     return err ? err : pfs_pg_cluster_redirect_links(c, false); /* the branch will be renamed */
 }
 
+static int remove_matching(const char *data, const char *part, const char *pattern)
+{
+    const struct pfs_path path = pfs_path("%s/%s", data, part);
+    DIR *dir = opendir(path.s);
+    int err = 0;
+
+    if (!dir)
+        return pfs_fail_errno(errno, "%s", path.s);
+    for (const struct dirent *entry; !err && (entry = readdir(dir));)
+        if (fnmatch(pattern, entry->d_name, 0) == 0)
+            err = pfs_remove_tree(pfs_path("%s/%s", path.s, entry->d_name).s);
+    closedir(dir);
+    return err;
+}
+
 /* Tablespaces have a directory for each version. They, and maybe the WAL, are behind links. */
+static int remove_linked_part(void *old_pattern, const char *data, const char *part)
+{
+    if (strcmp(part, "pg_wal") == 0)
+        return remove_matching(data, part, "0*");
+    return fnmatch("pg_tblspc/[0-9]*", part, 0) == 0 ? remove_matching(data, part, old_pattern) : 0;
+}
+
 static int remove_linked_parts(const struct pfs_pg_cluster *old)
 {
-    const struct pfs_path tablespaces = pfs_path("%s/pg_tblspc", old->data);
-    const int err = pfs_pg_run_tool(
-        old, PFS_ARGS("find", "-L", tablespaces.s, "-mindepth", "2", "-maxdepth", "2", "-name",
-                      pfs_path("PG_%s_*", old->version).s, "-exec", "rm", "-r", "{}", "+"));
+    struct pfs_path pattern = pfs_path("PG_%s_*", old->version);
 
-    if (err)
-        return err;
-    return pfs_pg_run_tool(old, PFS_ARGS("find", pfs_path("%s/pg_wal/", old->data).s, "-maxdepth",
-                                         "1", "-name", "0*", "-delete"));
+    return pfs_pg_cluster_each_part(old->data, remove_linked_part, pattern.s);
 }
 
 static int replace_old(const struct pfs_converter *v)
 {
-    int err = remove_linked_parts(&v->old);
+    int err = pfs_pg_owner_run(&v->old, remove_linked_parts);
 
     if (!err)
         err = pfs_pg_owner_run(&v->old, replace_entries);
-    return err ? err : pfs_pg_run_tool(&v->old, PFS_ARGS("rm", "-r", v->work.s));
+    return err ? err : pfs_pg_remove_tree_as_owner(&v->old, v->work.s);
 }
 
 /* --- all steps -------------------------------------------------------------------------------- */

@@ -10,6 +10,7 @@
 #include "base/notice.h"
 #include "base/progress.h"
 #include "pg/cluster/owner.h"
+#include "pg/cluster/owner_removal.h"
 #include "pg/cluster/run_tool.h"
 #include "pg/cluster/spec.h"
 
@@ -25,7 +26,7 @@ int pfs_conversion_initdb(const struct pfs_converter *v)
     const char *args[PFS_PG_SETTINGS_MAX + 9] = {
         program.s, "--no-sync", "--auth=peer", "--locale=C", "-U", v->superuser, "-D", v->new.data};
     struct pfs_child child = {.args = args, .out = PFS_CHILD_NULL};
-    int err = pfs_pg_run_tool(&v->old, PFS_ARGS("rm", "-rf", v->new.data));
+    int err = pfs_pg_remove_tree_as_owner(&v->old, v->new.data);
 
     memcpy(args + 8, v->initdb.all, v->initdb.n * sizeof(*args));
     if (!err)

@@ -9,6 +9,7 @@
 #include "base/json_fields.h"
 #include "base/notice.h"
 #include "pg/cluster/owner.h"
+#include "pg/cluster/owner_removal.h"
 #include "pg/cluster/run_tool.h"
 #include "pg/config/config_values.h"
 #include "pg/process/server.h"
@@ -209,7 +210,7 @@ static int revive(const struct pfs_pg_cluster *c, const char *dir)
         err = pfs_pg_run_tool(c, PFS_ARGS("cp", "-auT", retired.s, dir));
     if (!err)
         err = rename_config(c, dir, PFS_PG_RETIRED_CONFIG, CONFIG);
-    return err ? err : pfs_pg_run_tool(c, PFS_ARGS("rm", "-rf", retired.s));
+    return err ? err : pfs_pg_remove_tree_as_owner(c, retired.s);
 }
 
 /* What an earlier upgrade has left there is kept as NAME.~1~. */

@@ -10,7 +10,7 @@
 #include "base/json_fields.h"
 #include "base/notice.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/run_tool.h"
+#include "pg/cluster/owner_removal.h"
 #include "pg/config/cluster_config.h"
 #include "pg/policy/cluster_detach.h"
 #include "pg/policy/subscriptions.h"
@@ -43,7 +43,7 @@ static int drop_used_slots(const struct pfs_pg_cluster *upgraded, const struct p
             err = pfs_check_exists(dir.s, name, &exists);
         if (!err && exists) {
             pfs_notice("dropping the replication slot %s", pfs_shown(name));
-            err = pfs_pg_run_tool(old, PFS_ARGS("rm", "-r", pfs_path("%s/%s", dir.s, name).s));
+            err = pfs_pg_remove_tree_as_owner(old, pfs_path("%s/%s", dir.s, name).s);
             has_dropped = true;
         }
         free(slots[i]);

@@ -15,7 +15,7 @@
 #include "base/notice.h"
 #include "fs/client/client.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/run_tool.h"
+#include "pg/cluster/owner_removal.h"
 #include "pg/config/cluster_config.h"
 #include "pg/copy/temp_lifecycle.h"
 #include "pg/process/role_of_data.h"
@@ -62,10 +62,9 @@ int pfs_pg_work_branch_make(struct pfs_pg_deployment *d, const char *from,
 void pfs_pg_work_branch_end(const struct pfs_pg_deployment *d, struct pfs_pg_work_branch *w)
 {
     const struct pfs_error why = pfs_err_save();
-    struct pfs_child removal = {.args = PFS_ARGS("rm", "-rf", w->private_dir.s), .dir = "/"};
 
-    if (*w->private_dir.s && pfs_pg_owner_start(&w->cluster, NULL, &removal) == 0)
-        (void)!pfs_child_wait(&removal);
+    if (*w->private_dir.s)
+        (void)!pfs_pg_remove_tree_as_owner(&w->cluster, w->private_dir.s);
     if (*w->name.s)
         pfs_temp_discard(d->place.volume, w->name.s);
     (void)pfs_err_restore(PFS_EIO, &why);

@@ -65,7 +65,7 @@ int pfs_store_trial_answer(const char *dir)
     int err;
 
     pfs_buf_init(&options, OPTIONS_MAX);
-    err = pfs_textfile_read("/proc/self/fd/0", &options);
+    err = pfs_textfile_read_verbatim(NULL, "/proc/self/fd/0", &options);
     if (!err)
         err = pfs_store_trial_here(dir, (const char *)options.data);
     pfs_textfile_wipe(&options);

@@ -121,7 +121,7 @@ static bool was_mounted_as(const char *dir, const struct pfs_mount_entry *entry)
     struct pfs_buf text;
 
     pfs_buf_init(&text, LOCK_FILE_MAX);
-    if (pfs_textfile_read_in(dir, "lock", &text) == 0)
+    if (pfs_textfile_read_verbatim(dir, "lock", &text) == 0)
         line = strstr((char *)text.data, "\nmount=");
     if (line && !strstr(line, "\nleaving=")) {
         line += strlen("\nmount=");

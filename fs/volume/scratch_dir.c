@@ -12,8 +12,8 @@
 #include <unistd.h>
 
 #include "base/beneath.h"
-#include "base/io.h"
 #include "base/log.h"
+#include "base/remove_tree.h"
 
 #define MAKING_S 3600 /* a new directory is locked within this time */
 
@@ -37,12 +37,7 @@ static bool is_abandoned(const char *dir)
 
 void pfs_scratch_dir_remove(const char *dir)
 {
-    struct pfs_io *io;
-
-    if (pfs_io_posix_create_nofollow(dir, &io))
-        return;
-    (void)!pfs_io_remove_tree(io, ".");
-    io->ops->destroy(io);
+    (void)!pfs_remove_contents(dir);
     (void)rmdir(dir);
 }
 

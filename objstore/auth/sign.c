@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "base/clock.h"
+#include "base/percent_code.h"
 
 #define CANONICAL_MAX 8192
 
@@ -40,23 +41,16 @@ void pfs_sign_sha256(const void *data, size_t len, char hex[65])
     hex_of(sum, 32, hex);
 }
 
+static bool is_plain_in_path(unsigned char c)
+{
+    return c == '/' || pfs_percent_is_unreserved(c);
+}
+
 int pfs_sign_encode(const char *text, int keep_slash, char *out, size_t size)
 {
-    size_t n = 0;
-
-    for (; *text; text++) {
-        const unsigned char c = (unsigned char)*text;
-        const int plain = (c >= 'A' && c <= 'Z') || (c >= 'a' && c <= 'z') ||
-                          (c >= '0' && c <= '9') || strchr("-._~", c) || (c == '/' && keep_slash);
-
-        if (n + 4 > size)
-            return pfs_fail(PFS_ERANGE, "a name is too long");
-        if (plain)
-            out[n++] = (char)c;
-        else
-            n += (size_t)snprintf(out + n, size - n, "%%%02X", c);
-    }
-    out[n] = '\0';
+    if (!pfs_percent_encode(text, keep_slash ? is_plain_in_path : pfs_percent_is_unreserved, out,
+                            size))
+        return pfs_fail(PFS_ERANGE, "a name is too long");
     return 0;
 }
 

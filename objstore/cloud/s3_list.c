@@ -1,10 +1,10 @@
 /* Lists objects, and deletes them in batches, with S3's API. Google uses the same listing. */
-#include <ctype.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/percent_code.h"
 #include "base/text_builder.h"
 #include "base/timetext.h"
 #include "objstore/auth/sign.h"
@@ -51,19 +51,8 @@ void pfs_s3_set_listed(struct pfs_obj_info *info, const char *field, const char 
 
 int pfs_s3_decode_key(const char *text, char *out, size_t size)
 {
-    size_t n = 0;
-
-    for (; *text && n + 1 < size; text++) {
-        if (*text == '%' && isxdigit((unsigned char)text[1]) && isxdigit((unsigned char)text[2])) {
-            out[n++] = (char)strtoul((const char[]){text[1], text[2], '\0'}, NULL, 16);
-            text += 2;
-        } else {
-            out[n++] = (char)(*text == '+' ? ' ' : *text);
-        }
-    }
-    if (*text)
+    if (!pfs_percent_decode(text, true, out, size))
         return pfs_fail(PFS_EIO, "the list has a name that is too long");
-    out[n] = '\0';
     return 0;
 }
 

@@ -113,6 +113,15 @@ static int take_text(char *text, const unsigned char *bytes, size_t first_line,
     return 0;
 }
 
+/* The passphrase of a stored key ring depends on this rule, so it can't change: a file of even
+ * length, in which one of the first two bytes is NUL, is read as UTF-16 even without a mark. */
+static int decode_passphrase(const unsigned char *bytes, size_t len, struct pfs_buf *text)
+{
+    if (len >= 2 && len % 2 == 0 && !bytes[0] != !bytes[1])
+        return pfs_textfile_decode_as(bytes[0] ? "UTF-16LE" : "UTF-16BE", bytes, len, text);
+    return pfs_textfile_decode(bytes, len, text);
+}
+
 int pfs_key_secret_read_passphrase(const char *path, struct pfs_key_secret *secret)
 {
     unsigned char bytes[TEXT_MAX];
@@ -125,9 +134,10 @@ int pfs_key_secret_read_passphrase(const char *path, struct pfs_key_secret *secr
         const unsigned char *eol = memchr(bytes, '\n', len);
 
         first_line = eol ? (size_t)(eol - bytes) : len;
-        if (pfs_textfile_decode(bytes, len, &text) == 0)
+        err = decode_passphrase(bytes, len, &text);
+        if (!err)
             err = take_text((char *)text.data, bytes, first_line, secret);
-        else /* use random bytes instead */
+        else if (err == PFS_EINVAL) /* it has random bytes */
             err = pfs_key_secret_passphrase(bytes, first_line, secret);
         err = err ? pfs_context(err, "the first line of the passphrase file %s", path) : 0;
     }
@@ -190,12 +200,12 @@ static int decode_file(const unsigned char *bytes, size_t len, unsigned char *ke
         return 0;
     }
     pfs_buf_init(&text, 2 * TEXT_MAX);
-    if (pfs_textfile_decode(bytes, len, &text) == 0)
+    err = pfs_textfile_decode(bytes, len, &text);
+    if (!err)
         err = from_hex((char *)text.data, key);
     else
-        err = pfs_fail(
-            PFS_EINVAL,
-            "a key file has 32 bytes or 64 hexadecimal digits, but this one has %s%zu bytes",
+        err = pfs_context(
+            err, "a key file has 32 bytes or 64 hexadecimal digits, but this one has %s%zu bytes",
             len == TEXT_MAX ? "more than " : "", len);
     pfs_textfile_wipe(&text);
     return err;

@@ -1,7 +1,6 @@
 #include "pg/copy/temp_branch.h"
 
 #include <assert.h>
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -21,6 +20,7 @@
 #include "base/json.h"
 #include "base/path.h"
 #include "base/progress.h"
+#include "base/remove_tree.h"
 #include "fs/client/client.h"
 #include "fs/client/locate.h"
 #include "fs/client/mount_launch.h"
@@ -307,39 +307,20 @@ static int delete_branch(const struct pfs_temp_branch *t)
 
 /* --- creating and removing everything --------------------------------------------------------- */
 
-/* Delete a directory with its contents, while others may be changing them and replacing them by
- * links. */
-static int remove_all(int parent, const char *name, dev_t device)
-{
-    const int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
-    const struct dirent *entry;
-    struct stat st;
-    bool mounted;
-    int err = 0;
-
-    if (!dir)
-        return unlinkat(parent, name, 0);
-    mounted = fstat(fd, &st) != 0 || st.st_dev != device; /* a mount point can't be removed */
-    while (!mounted && !err && (entry = readdir(dir)))
-        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
-            err = remove_all(fd, entry->d_name, device);
-    closedir(dir);
-    return err ? err : unlinkat(parent, name, AT_REMOVEDIR);
-}
-
 int pfs_temp_branch_end(struct pfs_temp_branch *t)
 {
     int err = *t->branch ? delete_branch(t) : 0, end_err = 0;
-    struct stat st;
 
     if (t->mount_pid)
         end_err = end_mount(t);
     if (end_err)
         err = end_err;
-    if (!t->mount_pid && (stat(t->dir, &st) != 0 || remove_all(AT_FDCWD, t->dir, st.st_dev) != 0) &&
-        !err)
-        err = pfs_fail_errno(errno, "removing %s", t->dir);
+    if (!t->mount_pid) {
+        const struct pfs_error why = pfs_err_save();
+        const int remove_err = pfs_remove_tree(t->dir);
+
+        err = err ? pfs_err_restore(err, &why) : remove_err;
+    }
     free(t->local);
     t->local = NULL;
     return err;

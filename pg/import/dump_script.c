@@ -8,6 +8,7 @@
 
 #include "base/array.h"
 #include "base/cancel.h"
+#include "base/textfile.h"
 #include "pg/sql/sql_lexer.h"
 
 #define STATEMENT_BYTES_MAX (1u << 30) /* as in Postgres */
@@ -80,8 +81,10 @@ static bool read_piece(struct pfs_dump_script *s)
     s->line.len += len;
     s->junk_bytes += s->is_sql || !strncmp(line_of(s), "--", 2) ? 0 : len;
     if (goes_on && len < PIECE_BYTES - 1) /* a '\0' has ended it */
-        s->err = pfs_fail(PFS_EINVAL, "it is damaged, or isn't a dump: line %llu isn't text",
-                          (unsigned long long)s->n_lines + 1);
+        s->err =
+            pfs_fail(PFS_EINVAL,
+                     "it is damaged, or isn't a dump: line %llu isn't text: " PFS_TEXTFILE_HAS_NUL,
+                     (unsigned long long)s->n_lines + 1);
     else if (s->junk_bytes > JUNK_BYTES_MAX && !begins_as_sql(line_of(s)))
         s->err = pfs_fail(PFS_EINVAL, NO_DUMP " (line %llu isn't SQL)",
                           (unsigned long long)s->first_line + !s->first_line);

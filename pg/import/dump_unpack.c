@@ -16,6 +16,7 @@
 #include "base/beneath.h"
 #include "base/notice.h"
 #include "pg/cluster/owner.h"
+#include "pg/cluster/owner_removal.h"
 #include "pg/import/dump.h"
 
 #define NAMED_MAX      8   /* files in a message */
@@ -64,21 +65,21 @@ static int tidy(FTS *tree, FTSENT *entry, void *ctx)
     return 0;
 }
 
-static int discard(FTS *tree, FTSENT *entry, void *ctx)
+/* An archive may contain directories that are read-only. */
+static int make_writable(FTS *tree, FTSENT *entry, void *ctx)
 {
     (void)tree;
     (void)ctx;
     if (entry->fts_info == FTS_D)
         (void)chmod(entry->fts_path, 0700);
-    else
-        (void)remove(entry->fts_path);
     return 0;
 }
 
 void pfs_dump_remove_unpacked(const struct pfs_dump *d)
 {
-    if (*d->unpacked.s && walk(d, d->unpacked.s, discard, NULL) == 0)
-        (void)rmdir(d->unpacked.s); /* if only root may change its parent */
+    if (*d->unpacked.s && walk(d, d->unpacked.s, make_writable, NULL) == 0 &&
+        pfs_pg_remove_contents_as_owner(&d->im->from, d->unpacked.s) == 0)
+        (void)rmdir(d->unpacked.s); /* maybe only root may change its parent */
 }
 
 /* A package within a package is unpacked below the first one's directory. */

@@ -15,6 +15,7 @@
 
 #include "fs/postgres/wal/pg_segments.h"
 #include "pg/cluster/owner.h"
+#include "pg/cluster/owner_removal.h"
 #include "pg/cluster/run_tool.h"
 #include "pg/cluster/unlogged.h"
 #include "pg/import/import.h"
@@ -85,11 +86,6 @@ static int gather_before(const struct pfs_pg_import *im, pfs_lsn lsn, uint32_t s
                        pfs_pg_segment_name(0, lsn, segment_bytes).s, "--ignore-existing");
 }
 
-static int remove_tree(const struct pfs_pg_import *im, const char *path)
-{
-    return pfs_pg_run_tool(&im->from, PFS_ARGS("rm", "-rf", "--", path));
-}
-
 /* The segments that were gathered and have been removed since are removed again here. One of them
  * may have been reused while it was read. */
 static int take_wal(const struct pfs_pg_import *im, pfs_lsn end)
@@ -107,7 +103,7 @@ static int take_wal(const struct pfs_pg_import *im, pfs_lsn end)
                                                  "--include=/summaries/***", "--include=/*.history",
                                                  "--include=/*.backup", "--include=/*.partial",
                                                  "--exclude=*", from.s, wal.s))) ||
-        (err = remove_tree(im, to.s)))
+        (err = pfs_pg_remove_tree_as_owner(&im->from, to.s)))
         return err;
     return pfs_pg_run_tool(&im->from, PFS_ARGS("mv", "-T", wal.s, to.s));
 }
@@ -123,7 +119,7 @@ void pfs_pg_import_gather_wal(const struct pfs_pg_import *im)
 
 int pfs_pg_import_drop_gathered(const struct pfs_pg_import *im)
 {
-    return im->transfer.resumes ? remove_tree(im, gathered(im).s) : 0;
+    return im->transfer.resumes ? pfs_pg_remove_tree_as_owner(&im->from, gathered(im).s) : 0;
 }
 
 /* --- unlogged tables -------------------------------------------------------------------------- */

@@ -15,6 +15,7 @@
 #include "base/path.h"
 #include "pg/cluster/cluster.h"
 #include "pg/cluster/owner.h"
+#include "pg/cluster/owner_removal.h"
 #include "pg/cluster/run_tool.h"
 #include "pg/policy/cluster_detach.h"
 
@@ -192,8 +193,7 @@ int pfs_pg_transfer_clear(const struct pfs_pg_transfer *t)
 {
     const int err = pfs_pg_cluster_unlock_tablespaces(&t->to);
 
-    return err ? err
-               : pfs_pg_run_tool(t->from, PFS_ARGS("find", t->work.s, "-mindepth", "1", "-delete"));
+    return err ? err : pfs_pg_remove_contents_as_owner(t->from, t->work.s);
 }
 
 int pfs_pg_transfer_files(const struct pfs_pg_transfer *t)

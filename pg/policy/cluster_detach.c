@@ -3,31 +3,20 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "base/remove_tree.h"
 #include "pg/cluster/external_dirs.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/pending_timeline.h"
 
-static int remove_one(const char *path, const struct stat *st, int type, struct FTW *ftw)
-{
-    (void)st;
-    (void)type;
-    return ftw->level > 0 && remove(path) != 0 ? -1 : 0;
-}
-
 /* Replication slots would keep WAL for clients that never come to a copy. */
 static int remove_slots(const struct pfs_pg_cluster *c)
 {
-    const struct pfs_path path = pfs_path("%s/pg_replslot", c->data);
-
-    if (nftw(path.s, remove_one, 8, FTW_DEPTH | FTW_PHYS) != 0 && errno != ENOENT)
-        return pfs_fail_errno(errno, "removing the contents of %s", path.s);
-    return 0;
+    return pfs_remove_contents(pfs_path("%s/pg_replslot", c->data).s);
 }
 
 /* At its start, Postgres removes a temporary slot in two steps: its state, then its directory. If

@@ -3,7 +3,6 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -12,6 +11,7 @@
 #include "base/bytes.h"
 #include "base/failpoint.h"
 #include "base/log.h"
+#include "base/remove_tree.h"
 #include "fs/postgres/logical_slots.h"
 #include "fs/postgres/markers.h"
 #include "fs/postgres/wal/pg_segments.h"
@@ -85,19 +85,6 @@ static int each_name(struct job *j, const char *dir, int (*cb)(struct job *j, co
     }
     free(names);
     return err;
-}
-
-static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *at)
-{
-    (void)st, (void)type, (void)at;
-    return remove(path);
-}
-
-static int remove_all(const char *path)
-{
-    return nftw(path, remove_entry, 8, FTW_DEPTH | FTW_PHYS) == 0 || errno == ENOENT
-               ? 0
-               : pfs_fail_errno(errno, "removing %s", path);
 }
 
 static int make_dir(const struct job *j, const char *path)
@@ -228,7 +215,7 @@ static int install_one(struct job *j, const char *name)
     if (j->part == STATUS || j->part == WAL)
         err = pfs_check_exists(j->places[WAL].s, pfs_path("%.24s", name).s, &is_here);
     else if (j->part == SLOTS)
-        err = remove_all(to.s);
+        err = pfs_remove_tree(to.s);
     if (err || is_here)
         return err;
     if (rename(staged(j, j->part, name).s, to.s) != 0)
@@ -242,7 +229,7 @@ static int clear_stage(const struct pfs_pg_cluster *c)
 
     pfs_pg_owner_begin(c);
     if (!err)
-        err = remove_all(pfs_path("%s/" PFS_PG_SLOTS_STAGE, c->data).s);
+        err = pfs_remove_tree(pfs_path("%s/" PFS_PG_SLOTS_STAGE, c->data).s);
     pfs_pg_owner_end();
     return err;
 }

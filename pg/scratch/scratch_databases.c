@@ -11,8 +11,8 @@
 #include <unistd.h>
 
 #include "base/beneath.h"
-#include "base/io.h"
 #include "base/notice.h"
+#include "base/remove_tree.h"
 #include "fs/client/compute_mount.h"
 #include "fs/postgres/markers.h"
 #include "pg/cluster/owner.h"
@@ -192,18 +192,15 @@ int pfs_pg_scratch_stamp(const struct pfs_pg_cluster *c, struct pfs_path *out)
 
 int pfs_pg_scratch_drop_capture(const struct pfs_pg_cluster *c)
 {
-    struct pfs_io *io;
     int err = 0;
 
     pfs_pg_owner_begin(c);
     if (unlink(path_of(c, PFS_PG_STAMP).s) != 0 && errno != ENOENT)
         err = pfs_fail_errno(errno, "%s/" PFS_PG_STAMP, c->data);
-    if (!err && !(err = pfs_io_posix_create(c->data, &io))) {
-        err = pfs_io_remove_tree(io, PFS_PG_CAPTURE_DIR);
-        io->ops->destroy(io);
-    }
+    if (!err)
+        err = pfs_remove_tree(path_of(c, PFS_PG_CAPTURE_DIR).s);
     pfs_pg_owner_end();
-    return err == PFS_ENOENT ? 0 : err;
+    return err;
 }
 
 /* A dropped database may have left an empty directory of that name, which is replaced. */

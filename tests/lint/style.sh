@@ -93,6 +93,23 @@ grep -nE '\b(sig(timed)?wait(info)?|sigpending|signalfd)\(|sig_atomic_t|\(\*inte
     "${product[@]}" | grep -vE '^(base/(cancel|daemon)|tools/pagefs-\w+)\.c:' |
     grep -vE '/(supervisor|stop_signals|ha_watch|csi_mount_keeper|cmd_psql|cmd_web)\.c:' |
     fault 'only base/cancel.c cancels work: call pfs_canceled()'
+# Links in /proc, and the directory of one process, may be used anywhere.
+grep -nE '\b(fopen|opendir|scandir|glob|pfs_textfile_read)\(.*(/proc\b|pfs_proc_path)' \
+    "${product[@]}" | grep -v '^base/proc_files\.c:' | fault 'only base/proc_files.c reads /proc'
+grep -nE '"/proc/(%\w+|self)/(stat|cmdline|comm|environ|cgroup|maps|fd)"|/mountinfo"|/net/tcp6"' \
+    "${product[@]}" | grep -vE '/(proc_files|proc_sockets|mountpoint|invalidator)\.c:' |
+    fault 'a second parser of a file in /proc: see base/proc_files.h'
+grep -nE "%%%0?2(hh)?[xX]|== '%' && (isxdigit|.*sscanf)|curl_easy_(un)?escape" "${product[@]}" |
+    grep -v '^base/percent_code\.c:' | fault 'only base/percent_code.c does percent-encoding'
+# The exceptions remove one directory, or only what a mirror has no reason to keep.
+grep -nE '"rm", "-|"-delete"|\b(FTW_DEPTH|AT_REMOVEDIR)\b|[^>.[:alnum:]_]remove\(' "${product[@]}" |
+    grep -vE '/(remove_tree|io_posix|dir_store|cluster_detach|transfer|file_mirror)\.c:.*AT_REMOVEDIR' |
+    fault 'only base/remove_tree.c removes a tree'
+grep -nE '\btm_(year|mon|mday) = [^=]|"Jan(uary|Feb)?|"%4d-%|setlocale\(LC_(ALL|TIME)' \
+    "${product[@]}" | grep -v '^base/typed_time\.c:.*struct tm tm = ' |
+    fault "dates are read by strptime(), in the C locale: see base/time_scan.h"
+grep -niE '\biconv(_open)?\(|\b0xd[8c]00\b' "${product[@]}" |
+    grep -vE '^(base/textfile|pg/sql/sql_lexer)\.c:' | fault 'only base/textfile.c converts text'
 grep -nE '(strstr|strncmp)\(pfs_err_message' "${product[@]}" | grep -v '^base/peer_error\.c' |
     fault "don't decide by a message: give the error a reason"
 grep -nE '\b(printf|puts|putchar|perror)\(|\(std(out|err),|, std(out|err)\)' "${product[@]}" |

@@ -45,7 +45,7 @@ static void add_linked(struct pfs_text_list *tops, const char *dir)
     struct pfs_buf text;
 
     pfs_buf_init(&text, FILE_MAX);
-    if (pfs_textfile_read_in(dir, "gitdir", &text) == 0) {
+    if (pfs_textfile_read_verbatim(dir, "gitdir", &text) == 0) {
         const char *path = pfs_textfile_trim((char *)text.data);
 
         add_parent_of(tops, pfs_path("%s/%s", *path == '/' ? "" : dir, path).s);
@@ -112,7 +112,7 @@ static void list_runs(const char *project_dir, struct pfs_text_list *runs)
         if (strncmp(entry->d_name, PFS_DEV_RUN_LOCK, strlen(PFS_DEV_RUN_LOCK)) != 0)
             continue;
         pfs_buf_init(&text, FILE_MAX);
-        if (pfs_textfile_read_in(project_dir, entry->d_name, &text) == 0)
+        if (pfs_textfile_read_verbatim(project_dir, entry->d_name, &text) == 0)
             (void)!pfs_text_list_add(runs, (const char *)text.data);
         pfs_buf_release(&text);
     }

@@ -4,12 +4,14 @@
  * the owner is a superuser. */
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "apps/dev/config/dev_apply.h"
+#include "base/beneath.h"
 #include "base/notice.h"
 #include "base/textfile.h"
 #include "pg/cluster/owner.h"
@@ -87,6 +89,36 @@ static int run_connected(const struct loading *l, const char *script, const char
     "-cdo $$ begin if now() <> statement_timestamp() then raise 'the last transaction has no "     \
     "COMMIT'; end if; end $$"
 
+/* psql can't read UTF-16, and silently skips the rest of a line after a NUL. */
+static int check_encoding(const char *path, bool *is_utf16)
+{
+    const int fd = open(path, O_RDONLY | O_CLOEXEC);
+    char head[512];
+    const ssize_t len = fd < 0 ? -1 : read(fd, head, sizeof(head));
+
+    pfs_close_quietly(fd);
+    if (len < 0)
+        return pfs_fail_errno(errno, "%s", path);
+    *is_utf16 = pfs_textfile_encoding(head, (size_t)len) != NULL;
+    if (!*is_utf16 && memchr(head, '\0', (size_t)len))
+        return pfs_fail(PFS_EINVAL, "%s is not text: " PFS_TEXTFILE_HAS_NUL, path);
+    return 0;
+}
+
+static int run_sql(const struct loading *l, const char *path, const char *decoder)
+{
+    const char *const *decompress = PFS_ARGS(decoder, "-cd", path);
+    const char *const *convert = PFS_ARGS("iconv", "-fUTF-16", "-tUTF-8", path);
+    bool is_utf16 = false;
+    const int err = decoder ? 0 : check_encoding(path, &is_utf16);
+    const char *const *input = decoder ? decompress : is_utf16 ? convert : NULL;
+
+    return err ? err
+               : run_connected(l, path, input,
+                               PFS_ARGS("psql", "-Xqw", "-o/dev/null", "-vON_ERROR_STOP=1", "-f",
+                                        input ? "-" : path, CHECK_COMMITTED));
+}
+
 static int run_script(const struct loading *l, const char *path)
 {
     const struct script_kind *kind = kind_of(path);
@@ -100,9 +132,7 @@ static int run_script(const struct loading *l, const char *path)
     if (kind->is_program)
         err = run_connected(l, path, NULL, PFS_ARGS(path));
     else
-        err = run_connected(l, path, kind->decoder ? PFS_ARGS(kind->decoder, "-cd", path) : NULL,
-                            PFS_ARGS("psql", "-Xqw", "-o/dev/null", "-vON_ERROR_STOP=1", "-f",
-                                     kind->decoder ? "-" : path, CHECK_COMMITTED));
+        err = run_sql(l, path, kind->decoder);
     return err == PFS_EIO ? pfs_fail(err, "%s has failed, and nothing of it is kept", path) : err;
 }
 

@@ -12,8 +12,8 @@
 #include "apps/gateway/token.h"
 #include "base/bytes.h"
 #include "base/hex.h"
+#include "base/percent_code.h"
 #include "base/replace_file.h"
-#include "pg/sql/url_part.h"
 
 #define DIR_NAME   "db"
 #define SETS_DIR   "replicas"
@@ -303,11 +303,11 @@ struct pfs_path pfs_db_url(const struct pfs_db *db, const char *host, const char
     const char *query = db->all->config.url_query;
     const bool brackets = strchr(host, ':') && *host != '[';
     const struct pfs_path user =
-        role ? pfs_path("%s.%s", db->role, pfs_pg_url_part(role).s) : pfs_path("%s", db->role);
+        role ? pfs_path("%s.%s", db->role, pfs_url_part(role).s) : pfs_path("%s", db->role);
 
     return pfs_path("postgresql://%s%s%s@%s%s%s:%u/%s%s%s", user.s, *password ? ":" : "", password,
                     brackets ? "[" : "", host, brackets ? "]" : "", db->all->config.port,
-                    pfs_pg_url_part(database).s, query ? "?" : "", query ? query : "");
+                    pfs_url_part(database).s, query ? "?" : "", query ? query : "");
 }
 
 /* Replace `from` in the first len bytes. A result that is too long is empty. */

@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <glob.h>
 #include <poll.h>
 #include <signal.h>
@@ -16,6 +15,7 @@
 #include "base/bytes.h"
 #include "base/child.h"
 #include "base/clock.h"
+#include "base/remove_tree.h"
 #include "fs/postgres/redo/page_record.h"
 #include "fs/postgres/redo/record_kinds.h"
 
@@ -25,18 +25,6 @@
 #define WAKE_MS        10
 
 /* --- its directory ---------------------------------------------------------------------------- */
-
-static int remove_one(const char *path, const struct stat *st, int type, struct FTW *at)
-{
-    (void)st, (void)type, (void)at;
-    (void)remove(path);
-    return 0;
-}
-
-static void remove_tree(const char *path)
-{
-    (void)nftw(path, remove_one, 8, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
-}
 
 /* Remove what killed workers have left. A worker locks its directory before it fills it. */
 static void remove_orphans(const char *parent)
@@ -52,7 +40,7 @@ static void remove_orphans(const char *parent)
             continue;
         if (fstat(fd, &st) == 0 && st.st_uid == geteuid() &&
             faccessat(fd, "standby.signal", F_OK, 0) == 0 && flock(fd, LOCK_EX | LOCK_NB) == 0)
-            remove_tree(found.gl_pathv[i]);
+            (void)!pfs_remove_tree(found.gl_pathv[i]);
         close(fd);
     }
     globfree(&found);
@@ -348,7 +336,7 @@ void pfs_redo_process_stop(struct pfs_redo_process *p)
         (void)!pfs_child_stop(p->server, SIGKILL, 10);
     p->server = p->startup = 0;
     if (*p->dir)
-        remove_tree(p->dir);
+        (void)!pfs_remove_tree(p->dir);
     *p->dir = '\0';
     close_if_open(&p->segment_fd);
     close_if_open(&p->watch_fd);

@@ -36,8 +36,9 @@ static void test_textfile__decodes(void **state)
               "a\0\r\0\n\0"),
          "a\n"},
         {TEXT("\xFE\xFF\0a\0\n"), "a\n"},
-        {TEXT("a\0\xE4\0"), "a\xC3\xA4"},
-        {TEXT("\0a\x20\xAC"), "a\xE2\x82\xAC"},
+        {TEXT("\xFE\xFF\0a\x20\xAC"), "a\xE2\x82\xAC"},
+        {TEXT("a\0\xE4\0"), NULL}, /* no mark */
+        {TEXT("\0a\x20\xAC"), NULL},
         {TEXT("\xFF\xFE\x3D\xD8\x00\xDE"), "\xF0\x9F\x98\x80"},
         {TEXT("\xE4 in Latin-1"), "\xE4 in Latin-1"},
         {TEXT("\xFF\xFE\x3D\xD8"), NULL},

@@ -36,7 +36,7 @@ fails 1 'To have both.*pagefs.conf' 'a second dump replaces no other database' \
 printf '%s\n' '[database shop]' 'owner = the app' '[role the app]' '[role clerk]' \
     '[database billing]' 'owner = clerk' 'dump = billing.dump' 'init = scripts' >pagefs.conf
 mkdir scripts
-echo 'create role auditor; create table notes (n int)' >scripts/1.sql
+echo 'create role auditor; create table notes (n int)' | iconv -tUTF-16 >scripts/1.sql
 echo 'insert into notes values (1);' | gzip >scripts/2.sql.gz
 traces="select (select count(*) from pg_database where datname = 'billing'),
     to_regrole('auditor'), ($count)"
@@ -46,6 +46,8 @@ mv archive billing.dump
 echo 'begin; insert into notes values (9);' >scripts/3.sql
 fails 1 'no COMMIT.*pagefs.conf:8: .*3.sql' 'a load that fails' dev up
 outputs '... leaves nothing' '0||4' at "$own" "$traces"
+echo 'insert into notes values (9);' | iconv -tUTF-16BE >scripts/3.sql
+fails 1 '3.sql is not text: it contains NUL bytes.*iconv' 'UTF-16 without a mark' dev up
 rm scripts/3.sql
 # shellcheck disable=SC2016 # for the script
 printf '#!/bin/sh\nkill -KILL $PPID\n' >scripts/3.sh && chmod +x scripts/3.sh

@@ -88,6 +88,7 @@ fails 1 'cut short' 'gzip without its checksum' import <(gzip <"$T/plain" | head
 fails 1 'damaged' 'half an archive' import <(head -c2000 "$T/custom")
 fails 1 'creates nothing' 'an empty file' import /dev/null
 fails 1 "isn't text" 'a program' import /bin/true
+fails 1 'NUL bytes.*iconv' 'UTF-16 without a mark' import <(iconv -fUTF-8 -tUTF-16LE "$T/plain")
 
 start && ask 'create table mine ()' -d postgres
 fails 1 'a server runs' 'a running server is not replaced' import --force "$T/custom"

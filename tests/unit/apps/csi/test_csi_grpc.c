@@ -287,7 +287,7 @@ static void test_csi_grpc__errors_have_a_code_and_a_message(void **state)
 
     (void)state;
     assert_int_equal(ask(&call, "fail", " 5% of caf\xc3\xa9 "), PFS_GRPC_NOT_FOUND);
-    assert_string_equal(call.why, "%205%25 of caf%C3%A9%20");
+    assert_string_equal(call.why, "%205%25%20of%20caf%C3%A9%20");
     assert_int_equal(ask(&(struct call){.path = "/test/Not"}, "", ""), PFS_GRPC_UNIMPLEMENTED);
     assert_int_equal(ask(&(struct call){.timeout = "5"}, "", ""), PFS_GRPC_INTERNAL);
     assert_int_equal(ask(&(struct call){.timeout = "99999999H"}, "", ""), PFS_GRPC_OK);
