@@ -187,7 +187,8 @@ static void answer_and_forget(const struct write_request *w, size_t written, int
 static void answer_written(const struct write_request *w)
 {
     pfs_server_maintenance_written(w->open_flags, w->off, w->size);
-    /* The kernel's cache is wrong if the data went elsewhere, or if lazy redo shows other content. */
+    /* The kernel's cache is wrong if the data went elsewhere, or if lazy redo shows other
+     * content. */
     if (w->off != w->sent_off || w->open->content) {
         answer_and_forget(w, w->size, 0);
         return;

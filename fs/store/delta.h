@@ -37,8 +37,9 @@
  * bases. */
 #define PFS_DELTA_DEPTH_SERVED 3
 
-/* Write the delta from `old_page` to `new_page` (`page_size` bytes each) to `out`. Returns the length, or 0 if it would exceed `cap`. Equal pages
- * give one empty range, so 0 always means that the delta doesn't fit. */
+/* Write the delta from `old_page` to `new_page` (`page_size` bytes each) to `out`. Returns the
+ * length, or 0 if it would exceed `cap`. Equal pages give one empty range, so 0 always means that
+ * the delta doesn't fit. */
 size_t pfs_delta_encode(const void *old_page, const void *new_page, size_t page_size, void *out,
                         size_t cap);
 

@@ -12,7 +12,8 @@ stored=(apps/gateway/{token,database/database_record}.c apps/upgrade/upgrade_int
 between_programs=(apps/csi/*.c apps/undo/{script_write,undo,undo_model,undo_source}.c
     fs/serve/answers.c objstore/auth/auth_google.c tools/web/web_project.c)
 metrics_and_schemas=(apps/gateway/{database/database_table,openapi}.c)
-mapfile -t sources < <(printf '%s\n' {apps,base,consensus,fs,migrate,net,objstore,pg,tools,wal}/**/*.c |
+mapfile -t sources < <(printf '%s\n' \
+    {apps,base,consensus,fs,migrate,net,objstore,pg,tools,wal}/**/*.c |
     grep -vxFf <(printf '%s\n' "${stored[@]}" "${between_programs[@]}" "${metrics_and_schemas[@]}"))
 
 # Prints "FILE FIELD" for the words in the calls that make JSON, including the calls of a file's own

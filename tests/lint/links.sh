@@ -76,13 +76,13 @@ if test -z "$root"; then
     done
     while IFS=: read -r source name; do
         test -e "$name" || fault "$source: there is no $name"
-    done < <(grep -roE 'docs/[a-z0-9/-]+\.md' base wal consensus objstore fs pg apps migrate tools tests \
-        packaging)
+    done < <(grep -roE 'docs/[a-z0-9/-]+\.md' base wal consensus objstore fs pg apps migrate tools \
+        tests packaging)
     while read -r name; do
         grep -q "\`$name\`" docs/design/testing.md ||
             fault "docs/design/testing.md lacks the failpoint $name"
-    done < <(grep -rhoE 'PFS_FAILPOINT\("[a-z-]+"' base wal consensus objstore fs pg apps migrate tools |
-        cut -d'"' -f2)
+    done < <(grep -rhoE 'PFS_FAILPOINT\("[a-z-]+"' base wal consensus objstore fs pg apps \
+        migrate tools | cut -d'"' -f2)
 fi
 
 test "$faults" = 0 || exit 1

@@ -75,7 +75,8 @@ done
 # A large catalog: the first change after opening writes all of it, and later ones are appended.
 for step in refs-appended refs-committed; do
     again
-    PAGEFS_TEST_SMALL_CATALOG=0 PAGEFS_FAILPOINT=$step:2 mount_vol "$v" "$m" || bail "$step: no mount"
+    PAGEFS_TEST_SMALL_CATALOG=0 PAGEFS_FAILPOINT=$step:2 mount_vol "$v" "$m" ||
+        bail "$step: no mount"
     quietly pagefs branch create whole && quietly pagefs branch create appended ||
         bail "$step: no branches"
     fails 1 'without an answer' "$step: the mount is killed" pagefs branch create last

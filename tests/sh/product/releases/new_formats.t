@@ -19,7 +19,7 @@ mkvol "$T/plain"
 ok 'mkfs.pagefs in a directory' is_migrated "$T/plain/refs"
 mkdir "$T/bucket" && quietly mkfs.pagefs "file://$T/bucket"
 ok '... and in a bucket' is_migrated "$(bucket_catalog "$T/bucket")"
-ok "the setting that 0.8's guides recommend is accepted" pagefs settings -V "$T/plain" delta_moves=yes
+ok "what 0.8's guides recommend is accepted" pagefs settings -V "$T/plain" delta_moves=yes
 fails 2 'no setting' "... but there is no way back" pagefs settings -V "$T/plain" sliced_layers=no
 
 # create PREFIX NAME: by a pageserver.

@@ -308,16 +308,17 @@ static void test_store_compact__readers_keep_their_layers(void **state)
     struct pfs_store_stats stats;
     struct pfs_scan *scan;
     struct pfs_version v;
-    unsigned n = 0, again = 0, files;
+    unsigned n = 0, again = 0, files, before;
 
     for (unsigned i = 0; i < 5; i++)
         commits_and_flush(h, 15);
+    before = files_in(h->io, DIR "/layers");
     assert_int_equal(pfs_scan_begin(h->store, &from, &to, PFS_LSN_MAX, &scan), 0);
     compact(h, PFS_COMPACT_FULL);
     pfs_store_stats(h->store, &stats);
     files = files_in(h->io, DIR "/layers");
-    assert_int_equal(stats.doomed_layers, 5);
-    assert_int_equal(files, stats.layers + 5);
+    assert_int_equal(stats.doomed_layers, before);
+    assert_int_equal(files, stats.layers + before);
     while (pfs_scan_next(scan, &v) == 0)
         n++;
     pfs_scan_end(scan);

@@ -57,12 +57,15 @@ static int teardown(void **state)
     return 0;
 }
 
+/* Each makes one layer: appended pages get their own only if they fill a part of layer_bytes. */
 static void flushes(struct history *h, unsigned n)
 {
+    h->store->config.layer_bytes = 1 << 30;
     while (n-- > 0) {
         history_commits(h, 15);
         assert_int_equal(pfs_store_flush(h->store), 0);
     }
+    h->store->config.layer_bytes = h->config.layer_bytes;
 }
 
 static int count(void *ctx, const char *name)

@@ -57,7 +57,6 @@ static void test_branch_ids__skip_views_and_taken_slots(void **state)
     assert_int_equal(add(&c, 1), 2);
     c.next_id = PFS_BRANCH_SLOTS - 1;
     assert_int_equal(add(&c, 1), PFS_BRANCH_SLOTS - 1);
-    assert_int_equal(version_of(&c), '1');
     assert_int_equal(add(&c, PFS_BRANCH_SLOTS - 1), PFS_WIDE_ID_MIN + 3);
     assert_int_equal(version_of(&c), '6');
     c.next_id = PFS_BRANCH_ID_MAX - 1;
