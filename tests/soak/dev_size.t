@@ -1,4 +1,5 @@
 #!/bin/bash
+# long: yes
 # What test databases at the usual URL cost a project, for docs/figures.md.
 . "$(dirname "$0")/../sh/dev_lib.sh"
 developer

@@ -1,4 +1,5 @@
 #!/bin/bash
+# soak: only by name
 # A developer's week of switches, worktrees and reviews, once with Gitea (Go) and once with Unleash
 # (Node). Both are unmodified, run their own migrations, and use their committed settings. The
 # oracle is their own API. Unleash is also upgraded by a major version, which changes its schema.

@@ -1,4 +1,5 @@
 #!/bin/bash
+# soak: always
 # The oracle of lazy redo at a thousand points, or at 32 for each of fewer than 30 SOAK_MINUTES.
 minutes=${SOAK_MINUTES:-30}
 export POINTS=$((minutes < 30 ? 4 * minutes : 125)) # in each of eight branches

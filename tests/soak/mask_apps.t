@@ -1,4 +1,5 @@
 #!/bin/bash
+# soak: only by name
 # Debian's MediaWiki and Zabbix run on their answered drafts, and no planted value is left.
 #
 #     APPS=DIR, into which these are unpacked by `apt-get download` and `dpkg -x`, with the

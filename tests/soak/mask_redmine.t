@@ -1,4 +1,5 @@
 #!/bin/bash
+# soak: only by name
 # Debian's Redmine runs on its draft as proposed, and no planted value is left.
 . "$(dirname "$0")/../sh/lib.sh"
 . "$(dirname "$0")/../sh/gateway_lib.sh"

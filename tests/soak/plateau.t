@@ -1,4 +1,6 @@
 #!/bin/bash
+# long: yes
+# soak: always
 # A small file is overwritten steadily, with short retention and without `pagefs gc`, in each
 # topology at once: no disk and no store may keep growing. That takes SOAK_MINUTES, but at least 10.
 # Each third must see some of the largest merges, so a run of less than 30 minutes writes faster.

@@ -1,4 +1,5 @@
 #!/bin/bash
+# soak: only by name
 # Strict rehearsals of consecutive real migrations: all 49 of MLflow, and the 65 that follow
 # Unleash's initial schema. Each is rehearsed unmodified, by the application's own tool, and then
 # applied to production. The oracle is histories_labels.tsv, and histories_data.py makes the data.

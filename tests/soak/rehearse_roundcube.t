@@ -1,4 +1,5 @@
 #!/bin/bash
+# soak: only by name
 # Roundcube's upgrade from the schema of 1.4, by its own code and scripts, rehearsed on a follower.
 # The oracle is the same upgrade on production. APPS: as for undo_apps.t.
 . "$(dirname "$0")/../sh/lib.sh"

@@ -1,4 +1,5 @@
 #!/bin/bash
+# soak: only by name
 # Runs SCALE_GIB of pages through each kind of mount in SCALE_MOUNTS, with updates, a copy, backups
 # and expiry, and compares what they read with what was written. For each phase and process it
 # prints the seconds of CPU, the calls that read, the MiB read and written by such calls (those from

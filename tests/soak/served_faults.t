@@ -1,4 +1,5 @@
 #!/bin/bash
+# soak: always
 # Random faults against a served volume for SOAK_MINUTES: real processes, each in a network of its
 # own. One machine commits to main all the time (ledger.py). Two others read it, as monitors do, and
 # one of them takes snapshots and makes branches, also during the faults.

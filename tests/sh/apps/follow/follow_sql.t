@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: quick
+# postgres: each version
 # What a follower decides in SQL, and what it relies on there, on one server without a volume.
 . "$(dirname "$0")/../../lib.sh"
 need_postgres

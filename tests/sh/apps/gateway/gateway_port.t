@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: integration
+# postgres: each version
 # Real clients reach a database through the gateway's one port, with TLS, and can cancel. The guides
 # to databases and pull requests do what they say. The test has a network of its own, in which
 # 192.0.2.1 stands for another machine.

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
 # With --role, a copy answers as production does: the same migrations and queries give the same
 # results and the same dump. Tokens can be limited to roles. `db diff` shows what has changed.
 # sanitizers: address

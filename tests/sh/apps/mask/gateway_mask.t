@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
 # A mask runs before anybody gets in, and nothing below it shows the data of before. The volume
 # is a served one, and is mounted where the gateway would mount it: in a directory that its servers
 # don't see.

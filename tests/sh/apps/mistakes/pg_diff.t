@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
 # pagefs pg diff: what it shows; that it finds rows on pages that are the same on both sides; and,
 # after random transactions, that its SQL turns A into B. SEED=n repeats a run.
 . "$(dirname "$0")/../../lib.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
 # pagefs pg diff on unusual clusters: another superuser and encoding, branches that have both gone
 # on, a table with two segments, several databases, a login trigger, values that change with their
 # type, wal_level=minimal, and a volume that isn't mounted.

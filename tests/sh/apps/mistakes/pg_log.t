@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
 # pagefs pg log lists what each committed transaction did, under the names of that time, and
 # pg.transaction the pages that one has touched.
 . "$(dirname "$0")/../../lib.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
 # pg diff and pg recover change the catalogs of a side, to reach what a server would refuse.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/../undo/spared.sh"

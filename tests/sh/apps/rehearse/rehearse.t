@@ -1,6 +1,7 @@
 #!/bin/bash
 # tier: full
 # sanitizers: yes
+# postgres: each version
 # pagefs rehearse and db rehearse: the report, limits, production's writes, endings, and masks.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/../../gateway_lib.sh"

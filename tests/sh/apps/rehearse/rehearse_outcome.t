@@ -1,6 +1,7 @@
 #!/bin/bash
 # tier: full
 # sanitizers: address
+# postgres: each version
 # What a migration leaves: overwritten values, missing objects, and a broken application. Postgres
 # confirms each of the last: production is migrated at the end, and the application tries again.
 . "$(dirname "$0")/schemas_lib.sh"

@@ -1,6 +1,7 @@
 #!/bin/bash
 # tier: full
 # sanitizers: address
+# postgres: each version
 # A strict rehearsal in a team's CI: the policy in pagefs.conf, one finding for each cause, failed
 # statements, and a verdict that no stopwatch decides.
 . "$(dirname "$0")/schemas_lib.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: integration
+# long: yes
 # pg upgrade fails, is interrupted or is overtaken during its outage, and loses no commit. The data
 # directory is the branch's root.
 . "$(dirname "$0")/../../lib.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: integration
+# long: yes
 # pg upgrade under `pagefs ha`, and going back after a fail-over.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/../../two_versions.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
 # Marks in the journal, with a real Postgres: times that agree with the clock, LSNs that agree with
 # what Postgres says it has written, and the directories that have had a postmaster.pid.
 . "$(dirname "$0")/../../lib.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# uring: yes
 # A mount is killed while a notification waits in the kernel for requests that are unanswered. The
 # process ends, and so does the connection, unless a supervisor has it continued.
 # sanitizers: address

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# uring: yes
 # FUSE over io_uring is used exactly where the kernel offers it. `make check-uring` makes it do so.
 . "$(dirname "$0")/../../lib.sh"
 need_mounts

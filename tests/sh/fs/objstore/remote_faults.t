@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: integration
+# long: yes
 # A mount whose volume is in S3, while requests come to harm in every way, and while the store is
 # down: never a wrong byte, nothing that was written is lost, and all is sent when it is over.
 . "$(dirname "$0")/../../lib.sh"

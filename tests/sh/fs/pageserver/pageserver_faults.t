@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# long: yes
 # A whole cluster, each process in a network of its own, under a Postgres that moves money. Each
 # kind of process, and each pair, is killed, paused and cut off; then all pageservers are away for a
 # minute. No error reaches Postgres, and nothing that was acknowledged is lost.

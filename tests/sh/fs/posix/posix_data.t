@@ -1,6 +1,7 @@
 #!/bin/bash
 # tier: full
 # sanitizers: yes
+# uring: yes
 # What is in files: holes, truncation, mappings, direct I/O, appending, locks, in both cache modes;
 # and that all see the same who use one at the same time, through the kernel's cache and past it.
 . "$(dirname "$0")/../../lib.sh"

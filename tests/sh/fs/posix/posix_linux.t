@@ -1,6 +1,7 @@
 #!/bin/bash
 # tier: full
 # sanitizers: yes
+# uring: yes
 # What Linux adds to POSIX, and the corners of POSIX itself: each case on ext4 first, which shows
 # that it asks for what a filesystem does, then on pagefs in both cache modes.
 . "$(dirname "$0")/../../lib.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# uring: yes
 # A page that a program writes by one call is never seen in two halves, at no LSN, although the
 # kernel may send it in two parts: of a program whose buffers aren't mapped yet, and of Postgres
 # after a restart. And each write that must be durable is, also where the kernel sends no fsync.

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
 # Exact points where a cluster's history is not one plain line: on a replica, across a fail-over,
 # within a DROP DATABASE, and where the WAL can't tell them.
 . "$(dirname "$0")/../../lib.sh"

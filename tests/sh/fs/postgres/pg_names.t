@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
 # Tables are named without a server, as Postgres itself names them: from files that lag the WAL, and
 # from the WAL alone. Also `pagefs pg du`, and what `pagefs diff` says about Postgres.
 . "$(dirname "$0")/../../lib.sh"

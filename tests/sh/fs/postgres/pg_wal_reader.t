@@ -1,6 +1,7 @@
 #!/bin/bash
 # tier: full
 # sanitizers: address
+# postgres: each version
 # pagefs reads the same in pg_control as pg_controldata, and the same records as pg_waldump.
 # `make check-postgres` tries each version. With WRITE_GOLDEN, samples are kept for the unit tests.
 . "$(dirname "$0")/../../lib.sh"

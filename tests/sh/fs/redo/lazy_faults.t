@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
 # Whatever interrupts a lazy recovery, no wrong row is shown, and no commit is lost.
 # VOLUME=served, remote or s3 runs this on such a volume.
 # sanitizers: yes

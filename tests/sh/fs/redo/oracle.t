@@ -1,5 +1,7 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
+# long: yes
 # Lazy redo gives the same bytes as Postgres' own recovery, at the end of a workload and at POINTS
 # random records in it, for each kind of cluster. SEED=n chooses the same records again, and
 # ONLY=bare one kind of cluster. All copies share versions, from earlier and later points.

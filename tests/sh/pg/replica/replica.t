@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
 # pagefs pg replica and pg promote, beside the primary and on another machine.
 # sanitizers: address
 . "$(dirname "$0")/../../lib.sh"

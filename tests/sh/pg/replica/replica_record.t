@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
 # A replica comes back on its port and with its settings, however it has ended.
 # sanitizers: address
 . "$(dirname "$0")/../../lib.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
 # A replica's storage stays small, and what its primary has dropped is freed.
 # sanitizers: address
 . "$(dirname "$0")/../../lib.sh"

@@ -1,6 +1,7 @@
 #!/bin/bash
 # tier: full
 # sanitizers: address
+# postgres: each version
 # The server on a copy: whose rights it has, where it listens, and what it sees of the volume.
 . "$(dirname "$0")/../../lib.sh"
 need_postgres

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: quick
+# postgres: each version
 # Behaviour that Postgres doesn't promise (docs/design/postgres-internals.md), as far as no test of
 # a command would notice a change.
 . "$(dirname "$0")/../../lib.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
 # pagefs pg on-request, without systemd; guides.t has its units. In a network of its own, since one
 # case listens on more than loopback.
 . "$(dirname "$0")/../../lib.sh"

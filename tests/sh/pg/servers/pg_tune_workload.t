@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
 # `pg tune --workload`, and the volume's setting direct_io, which changes under a running mount.
 # sanitizers: address
 . "$(dirname "$0")/../../lib.sh"

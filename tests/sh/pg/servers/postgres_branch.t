@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
 # Servers on branches: one of a running server's branch starts while that goes on, both write, and
 # each has what it wrote. A state of the past is there after it was dropped.
 . "$(dirname "$0")/../../lib.sh"

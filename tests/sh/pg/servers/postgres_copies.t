@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
 # Copies of a cluster that has parts outside its data directory: a server on a copy writes to none
 # of the original's files. What a server works on isn't taken from under it. And times between a
 # restore and the state that it went back to.

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
 # A cluster that goes back in time begins a new timeline: its archive takes everything and mixes no
 # histories, a standby doesn't go on with rows that were abandoned, and logical slots are invalid.
 # Twice, to the same state.

@@ -1,6 +1,7 @@
 #!/bin/bash
 # tier: full
 # sanitizers: address
+# postgres: each version
 # pagefs psql and pagefs pg, with a real Postgres: queries on the past while the present goes on,
 # servers on branches, and that nothing is left behind, whatever is killed.
 . "$(dirname "$0")/../../lib.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
 # A private copy gets buffers for a long recovery, and has the same rows however that ends.
 # sanitizers: address
 . "$(dirname "$0")/../../lib.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
 # Users who aren't root work with branches as far as they were allowed to, and no further.
 . "$(dirname "$0")/../../lib.sh"
 need_postgres

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: integration
+# long: yes
 # before: tests/sh/product/docs/packages.sh
 # From a git URL to packages, and from these to all that the guides and the manual pages of
 # the servers say: on a fresh Debian that boots with systemd, in a container without a network.
