@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Finding a mistake and taking it back: pg diff and pg undo of 200 rows in a small and in a large
+# Finding a mistake and taking it back: pg diff and undo of 200 rows in a small and in a large
 # table, a restore from a base backup instead, and how fast pg log reads.
 #
 # Each table has a cluster and a volume of its own. To be quick, it is made on the local filesystem
@@ -44,8 +44,8 @@ mistakes_rows() {
     mistakes_measure "pg-diff$2" pagefs pg diff -V "$mount" "main@before-xid:$xid" main \
         --table orders
     test "$(grep -c wrong "$T/output")" = 100 || die "pg diff has missed rows"
-    mistakes_measure "pg-undo$2" pagefs pg undo -V "$mount" "$xid" --apply
-    test "$(mistakes_sql "$state")" = "$before" || die "pg undo has not brought the rows back"
+    mistakes_measure "pg-undo$2" pagefs undo -V "$mount" "$xid" --apply
+    test "$(mistakes_sql "$state")" = "$before" || die "undo has not brought the rows back"
 }
 
 # mistakes_wal COMMITS: small transactions that insert, update and delete, and one large one. Both
@@ -140,7 +140,7 @@ undo_rest() { kill -ALRM "$writers" && wait "$writers" || die 'the writers have 
 # undo_measure ROW ARGUMENT…
 undo_measure() {
     local mib
-    mistakes_measure "$1" pagefs pg undo -V "$mount" --apply "${@:2}"
+    mistakes_measure "$1" pagefs undo -V "$mount" --apply "${@:2}"
     peak=$(awk "BEGIN { print ($mib > $peak ? $mib : $peak) }")
     test "$(mistakes_sql "$state")" = "$before" || die "$1 has not brought the rows back"
 }

@@ -33,7 +33,7 @@
 #     BENCH_KEEP=dir           keep their filled cluster there, and use it again
 #     BENCH_LOAD_GIB=20        of the cases append and load, which need 1.3 times that on the disk
 #     BENCH_FOLLOW_SECONDS=30  of TPC-B, whose WAL a follower then replays
-#     BENCH_MISTAKES_MIB=100,1024  a small and a large table for pg diff and pg undo
+#     BENCH_MISTAKES_MIB=100,1024  a small and a large table for pg diff and undo
 #     BENCH_UNDO=300000,1000   updated rows and small transactions to undo
 #     BENCH_FAILOVERS=5        by pagefs ha, to a standby
 #     BENCH_PAGESERVER_MIB=512     of random pages on a served branch

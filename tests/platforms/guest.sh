@@ -15,7 +15,7 @@ start() { pg_start "$data" $port || bail 'no server'; }
 has_layers() { [[ $(pagefs status) =~ layers\ +[1-9] ]]; }
 mistake() { sql $port 'delete from orders where id <= 100; select txid_current()'; }
 undo() { # WHOSE XID
-    ok "$1 DELETE is undone" pagefs pg undo "$2" --apply
+    ok "$1 DELETE is undone" pagefs undo "$2" --apply
     outputs '... and the rows are back' "$whole" sql $port "$rows"
 }
 

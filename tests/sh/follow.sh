@@ -135,19 +135,19 @@ undoes_on_source() {
     sql "$port" 'update item set price = 0 where id <= 5; delete from item where id > 8'
     xid=$(last_xid delete)
     sql "$port" 'update item set stock = 7 where id = 1'
-    fails 1 'only follows.*--on' "an undo doesn't change the follower" pagefs pg undo "$xid" --apply
+    fails 1 'only follows.*--on' "an undo doesn't change the follower" pagefs undo "$xid" --apply
     if test "$(jq -r .kind "$m.pagefs/follower")" = archive; then
-        fails 1 pg_switch_wal '... names a missing right' pagefs pg undo "$xid" --apply --on "$on"
+        fails 1 pg_switch_wal '... names a missing right' pagefs undo "$xid" --apply --on "$on"
         sql "$port" "${err##*database postgres: }"
     fi
     sql "$port" 'grant execute on function pg_replication_origin_create, pg_replication_origin_drop,
         pg_replication_origin_oid to app'
     says 'Took transaction' '... and then runs on production' \
-        pagefs pg undo "$xid" --apply --on "$on"
+        pagefs undo "$xid" --apply --on "$on"
     is "$(sql "$port" 'select sum(price), sum(stock) from item')" '55|16' '... keeping later work'
     test "$PGMAJOR" -gt 13 || return 0 # there, only a superuser can record an undo
     fails 1 'already taken back' '... and only once' \
-        pagefs pg undo "$xid" --apply --on "$on" --on-conflict keep --absolute item.price
+        pagefs undo "$xid" --apply --on "$on" --on-conflict keep --absolute item.price
 }
 
 set_source() { sql "$port" "alter system set $1" && quietly sql "$port" 'select pg_reload_conf()'; }

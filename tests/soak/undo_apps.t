@@ -1,5 +1,5 @@
 #!/bin/bash
-# pg undo on ten incidents in Debian's Mailman 3 and Roundcube, see undo_incidents.sh. None may end
+# undo on ten incidents in Debian's Mailman 3 and Roundcube, see undo_incidents.sh. None may end
 # wrong, and eight must be right after two commands. The oracle is a twin database, which gets all
 # work but the mistake. After a refusal, the user types the recommended command as it is printed,
 # or else chooses to restore everything else.
@@ -77,7 +77,7 @@ undo() {
     local line said status afterwards=${app}_afterwards
     ! differences >/dev/null || outcome='not run' # the mistake must show
     test -z "$outcome" || return
-    line="pagefs pg undo ${*@Q} --apply"
+    line="pagefs undo ${*@Q} --apply"
     while test -n "$line" && ((commands < 4)); do
         commands=$((commands + 1))
         said=$(eval "$line" 2>&1 </dev/null)

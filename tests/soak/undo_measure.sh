@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034,SC2154
-# Measures pg undo on incidents in real applications. The user finds the transactions with pg log
+# Measures undo on incidents in real applications. The user finds the transactions with pg log
 # and undoes them with --apply. After a refusal, they type the recommended command as printed, or
 # else choose to restore everything else, at most three times.
 #
@@ -162,7 +162,7 @@ require_openness() {
 
 # Sets $outcome and $commands.
 undo() {
-    local line="pagefs pg undo ${xids[*]} --apply" said status before
+    local line="pagefs undo ${xids[*]} --apply" said status before
     before=$(checksum)
     outcome=refused
     while test -n "$line" && ((commands < 4)); do

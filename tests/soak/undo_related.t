@@ -1,5 +1,5 @@
 #!/bin/bash
-# Does pg undo name what it hasn't repaired? Ten incidents in Tiny Tiny RSS 21, which are in
+# Does undo name what it hasn't repaired? Ten incidents in Tiny Tiny RSS 21, which are in
 # undo_related_incidents.sh. A control gets the same work without the mistake. The user undoes the
 # mistake's main transactions with --apply, and after a refusal types the recommended command or
 # takes the first choice, at most three times. Then ttrss_contents.sql shows which tables still
@@ -115,7 +115,7 @@ oracle_works() {
 
 # Sets $status and $commands, and $result to the file with the last command's JSON.
 follow_advice() {
-    local line="pagefs pg undo ${xids[*]} --apply"
+    local line="pagefs undo ${xids[*]} --apply"
     commands=0
     while test -n "$line" && ((commands < 4)); do
         commands=$((commands + 1))

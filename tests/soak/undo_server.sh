@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034,SC2154
-# For the tests of pg undo on real applications: a server on a volume, and the directory $output.
+# For the tests of undo on real applications: a server on a volume, and the directory $output.
 need ip unshare
 # In a network of our own, no mail can leave.
 if test -z "${APPS_NETWORK-}"; then
@@ -26,7 +26,7 @@ mkvol "$T/v" && mount_vol "$T/v" "$T/m" -o branch=main && pg_init "$T/m/pg" -N -
 # none, the command with its first choice that matches.
 next_command() {
     awk -v wanted="$1" '
-        sub(/^    pagefs pg undo /, "pagefs pg undo ") { print; exit }
+        sub(/^    pagefs undo /, "pagefs undo ") { print; exit }
         /The choices are:/ { listed = 1 }
         listed && !choice && /^  --/ && $0 ~ wanted { choice = $0; sub(/: .*/, "", choice) }
         choice && sub(/^Add yours to: /, "") { print $0 choice; exit }'

@@ -1,5 +1,5 @@
 #!/bin/bash
-# pg undo on twelve incidents in Debian's Request Tracker 5 and Tryton 6, which undo wasn't designed
+# undo on twelve incidents in Debian's Request Tracker 5 and Tryton 6, which undo wasn't designed
 # on: see undo_unseen_incidents.sh. undo_measure.sh has the outcomes and the options.
 #
 #     APPS=DIR, into which these are unpacked by `apt-get download` and `dpkg -x`, with all that

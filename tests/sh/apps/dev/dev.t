@@ -26,7 +26,7 @@ is "$(at "$main" "$count") $(at "$login" "$count")" '3 1' 'each git branch has i
 fails 2 'password authentication' '... and password' at "${main%@*}@${login#*@}" ''
 outputs psql 1 dev psql -XAtc "$count"
 outputs '... in the past' 3 dev psql "@$before" -XAtc "$count"
-ok 'log and undo' dev undo "$(dev log -H --kind delete --table orders | cut -f2)" --apply
+ok 'log and undo' me pagefs undo "$(dev log -H --kind delete --table orders | cut -f2)" --apply
 outputs '... bring the rows back' 3 at "$login" "$count"
 
 # ---- the next day --------------------------------------------------------------------------------

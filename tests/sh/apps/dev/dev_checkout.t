@@ -32,7 +32,7 @@ is "$(pagefs pg du --json | jq -r .branch)" fix%2Flogin 'pg du'
 like "$(pagefs rehearse -- "$PGBIN/psql" -XAtc "select current_user, ($count)" 2>&1)" \
     'the app\|0' "rehearse, as the project's role"
 dev stop
-ok 'pg undo wakes the project' pagefs pg undo "$xid" --apply
+ok 'undo wakes the project' pagefs undo "$xid" --apply
 dev up >/dev/null
 outputs '... and brings the rows back' 4 at "$url" "$count"
 

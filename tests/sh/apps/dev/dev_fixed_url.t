@@ -51,11 +51,8 @@ outputs '... and leaves this database alone' 3 at "$url" "$count"
 
 migration='alter table orders add note text'
 columns="select count(*) from information_schema.columns where table_name = 'orders'"
-for command in rehearse 'dev rehearse'; do
-    # shellcheck disable=SC2086 # one word or two
-    says '1 statement' "$command observes the application" \
-        me pagefs $command -- env -i sh app.sh -c "$migration"
-done
+says '1 statement' "rehearse observes the application" \
+    me pagefs rehearse -- env -i sh app.sh -c "$migration"
 says '1 statement' '... also if an argument has the URL' \
     me pagefs rehearse -- "$PGBIN/psql" -X "$url" -c "$migration"
 says '1 statement' '... or it connects by IPv6' \

@@ -39,9 +39,9 @@ ok '... no file' me test -d "$load"
 outputs '... and no history' 3 dev psql "@$before" -XAtc "$count"
 
 xid=$(dev log -H --kind delete --table orders | cut -f2)
-ok 'a dry run of undo' dev undo "$xid" --dry-run
+ok 'a dry run of undo' me pagefs undo "$xid" --dry-run
 outputs '... changes no row' 1 at "$main" "$count"
-ok 'one with --apply' dev undo "$xid" --apply --dry-run
+ok 'one with --apply' me pagefs undo "$xid" --apply --dry-run
 outputs "... doesn't either" 1 at "$main" "$count"
 
 # ---- real ones -----------------------------------------------------------------------------------

@@ -57,7 +57,7 @@ not_ok "the follower's unit wouldn't start" test -e "$m.follow/settings"
 fails 1 'has taken over' "a new copy can't replace production" follow --resync "$url"
 outputs 'history reaches back before the cut-over' 0 at "main@$earlier" 'select count(*) from moved'
 says 'Took transaction' "... and a mistake from then can be undone" \
-    pagefs pg undo "$old_mistake" --apply
+    pagefs undo "$old_mistake" --apply
 sql "$new" 'insert into item (price) values (100)'
 later=$(now)
 sql "$new" 'delete from item'

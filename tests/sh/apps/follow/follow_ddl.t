@@ -72,11 +72,11 @@ statements=(-c 'create table part3 partition of whole default' -c 'update whole 
 migrate && use compares && equals_source
 last() { pagefs pg log -k "$1" -t "$2" --json | jq '[.transactions[].xid] | max'; }
 fails 1 'lacks its changes in public.part3' "an undo doesn't duplicate it" \
-    pagefs pg undo "$(last delete part2)" --apply --on "$on"
+    pagefs undo "$(last delete part2)" --apply --on "$on"
 fails 1 "didn't have all rows of public.part3" '... not even for one partition' \
-    pagefs pg undo "$(last delete part2)" -t part2 --apply --on "$on"
+    pagefs undo "$(last delete part2)" -t part2 --apply --on "$on"
 xid=$(last drop fresh)
-fails 1 "DDL can't be taken back" '... nor take back DDL' pagefs pg undo "$xid" --apply --on "$on"
+fails 1 "DDL can't be taken back" '... nor take back DDL' pagefs undo "$xid" --apply --on "$on"
 quietly pagefs pg recover "main@before-xid:$xid" -t fresh --as fresh --on "$on"
 is "$(sql "$port" 'select count(*) from fresh')" 3 'a dropped table is recovered with its last rows'
 

@@ -109,7 +109,7 @@ run follow --verify # large objects aren't compared
 like "$code $out" '^4 .*equal: the schema' '... through migrations'
 as_app 'create table unpublished (n int)' && as_app 'update late set id = 3' && catches_up
 fails 1 'lacks its changes in .*--table' "... but can't know what else a transaction did" \
-    pagefs pg undo "$(pagefs pg log -H -t late | tail -n1 | cut -f2)"
+    pagefs undo "$(pagefs pg log -H -t late | tail -n1 | cut -f2)"
 ok 'unfollow' pagefs unfollow "$m"
 outputs '... leaves nothing on the source' '' traces
 quietly pagefs umount "$m"

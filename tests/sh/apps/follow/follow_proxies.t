@@ -26,7 +26,7 @@ wait_for 120 ended "$first" && ok 'a proxy that refuses options is followed' wai
     bail "$(<"$T/spawn.$first.log")"
 adopt "$(agent)"
 sql "$port" 'alter role app reset all; update item set price = 0' && xid=$(last_xid update)
-says 'Took transaction' '... and takes an undo' pagefs pg undo "$xid" --apply --on "$proxied"
+says 'Took transaction' '... and takes an undo' pagefs undo "$xid" --apply --on "$proxied"
 says 'equal: the schema' '... and a comparison' follow --verify
 
 # ---- PgBouncer -----------------------------------------------------------------------------------

@@ -125,7 +125,7 @@ undo_like_twin() {
     since=$(now) && as_app "$mistake" && catches_up || return
     xid=$(pagefs pg log -H --since "$since" | cut -f2)
     as_app "$later" && sql "$twin" "$later"
-    run pagefs pg undo "$xid" --apply --on "postgresql://admin:$secret@127.0.0.1:$port/postgres"
+    run pagefs undo "$xid" --apply --on "postgresql://admin:$secret@127.0.0.1:$port/postgres"
     if test "$code" != 0; then
         # Only a cascade to the table without a key may be refused.
         [[ $mistake == "${mistakes[3]}" && $err == *'lacks its changes in public.post_tags'* ]] ||

@@ -39,7 +39,7 @@ is "$(copies item_tags)" 0 'a table is followed by its unique index'
 
 # ---- undo ----------------------------------------------------------------------------------------
 
-undo() { pagefs pg undo "$xid" --apply --on "${url/app/admin}" "$@"; }
+undo() { pagefs undo "$xid" --apply --on "${url/app/admin}" "$@"; }
 rows='select (select count(*) from item), count(*), sum(weight) from item_tags'
 xid=$(pagefs pg log -H -t item_tags | cut -f2)
 ok '... and its updates are taken back' undo
@@ -48,7 +48,7 @@ ok "its deletes need a copy, since Postgres doesn't say which rows" equals_sourc
 is "$(copies item_tags), $(logged 'LOCK TABLE')" '1, 0' '... but no pg_dump'
 says 'item.*has skipped public.item_tags -5' '... and pg log says so' pagefs pg log -k delete
 fails 1 'lacks its changes in public.item_tags; --table' "half a transaction isn't taken back" undo
-fails 1 'lacks its changes in public.item_tags' '... nor printed' pagefs pg undo "$xid"
+fails 1 'lacks its changes in public.item_tags' '... nor printed' pagefs undo "$xid"
 fails 1 'lacks its changes in public.item_tags' '... nor that table by itself' undo -t item_tags
 is "$(sql "$port" "$rows")" '5|5|5' '... and production stays as it is'
 fails 1 '5 would have none' '... and one half would leave items without tags' undo -t item
@@ -58,9 +58,9 @@ tells 0 'public.item_tags, which stay' '... unless the user accepts that' \
 began=$(now)
 as_app 'delete from item_tags where item = 1' && as_app 'update item set stock = 3' && catches_up
 fails 1 'lacks its changes' 'a span of time includes a transaction that was skipped whole' \
-    pagefs pg undo --since "$began" --touching item_tags --kind delete --dry-run
+    pagefs undo --since "$began" --touching item_tags --kind delete --dry-run
 ok '... which is no obstacle for the others' \
-    pagefs pg undo --since "$began" --kind update --dry-run
+    pagefs undo --since "$began" --kind update --dry-run
 
 as_app 'alter table item_tags replica identity using index item_tags_item_tag_key'
 equals_source && as_app 'delete from item where id > 3' && xid=$(last_xid delete)

@@ -6,7 +6,7 @@
 
 production 'wal_level = logical' 'max_slot_wal_keep_size = 1GB' 'max_prepared_transactions = 1'
 url=postgresql://app:$secret@127.0.0.1:$port/postgres other=$(free_port)
-undo() { pagefs pg undo "$xid" --apply --on "$url" "$@"; }
+undo() { pagefs undo "$xid" --apply --on "$url" "$@"; }
 sql "$port" 'grant create on schema public to app; set role app;
     create table visit as select generate_series(1, 2) n;
     create unlogged table stale as table visit;
@@ -28,10 +28,10 @@ quietly follow && catches_up
 json "[.transactions[] | .time_ns > $began and .time_ns < $ended]" '[true]' \
     "pg log has only production's commits, with its times" \
     pagefs pg log --since -1h --until "$until" --json
-says 'visit' '--since may be before the first copy' pagefs pg undo --since -1h
+says 'visit' '--since may be before the first copy' pagefs undo --since -1h
 xid=$(pagefs pg log -H | cut -f2) short=$((xid % 2 ** 32))
-fails 1 "production's XIDs" "an XID that may be production's is refused" pagefs pg undo "$short"
-fails 1 "production's XIDs" '... among several' pagefs pg undo "$xid" "$short"
+fails 1 "production's XIDs" "an XID that may be production's is refused" pagefs undo "$short"
+fails 1 "production's XIDs" '... among several' pagefs undo "$xid" "$short"
 fails 1 "production's XIDs" '... and in a point' pagefs ls "main@before-xid:$short"
 sql "$port" 'insert into visit values (2)'
 undoes_on_source

@@ -1,7 +1,7 @@
 #!/bin/bash
 # tier: quick
 # sanitizers: address
-# pagefs pg undo. Random transactions run in a database and in its model, where one of them is
+# pagefs undo. Random transactions run in a database and in its model, where one of them is
 # rolled back. That one is then taken back in the database, and the dumps of both must be equal.
 # Conflicts and refusals follow.
 #
@@ -99,11 +99,11 @@ for ((round = 1; round <= rounds; round++)); do
     others $((group % 4 + 1)) $(((group + 1) % 4 + 1)) || bail 'later work has failed'
     if ((round % 2)); then
         q vacuum
-        ok "round $round: --apply" pagefs pg undo "$xid" --apply
+        ok "round $round: --apply" pagefs undo "$xid" --apply
     else
         q 'vacuum full parent, child, audit' && q 'alter table child rename to kid'
         # If the mistake has deleted parents, the rename raises a doubt, which the model settles.
-        pagefs pg undo "$xid" --ignore renamed >"$T/undo.sql"
+        pagefs undo "$xid" --ignore renamed >"$T/undo.sql"
         ok "round $round: the SQL, after VACUUM FULL and a rename" \
             feed -f "$T/undo.sql"
         q 'alter table kid rename to child'
@@ -119,7 +119,7 @@ is "$(q "select nextval('emptied_id_seq') > 9, nextval('dropped_id_seq') > 9")" 
 q 'create table big (id int primary key, v int); insert into big select generate_series(1, 50000);
     create table heap as table big; analyze big, heap'
 commit 'update big set v = 1 where id % 5000 = 0; update heap set v = 1 where id % 5000 = 0'
-is "$(pagefs pg undo "$xid" | sed "s/^COMMIT;/select sum(seq_tup_read), sum(n_tup_upd + n_tup_ins) \
+is "$(pagefs undo "$xid" | sed "s/^COMMIT;/select sum(seq_tup_read), sum(n_tup_upd + n_tup_ins) \
     from pg_stat_xact_user_tables where relname in ('big', 'heap'); &/" | feed | tail -n1)" \
     '0|20' 'no table is scanned'
 
@@ -137,7 +137,7 @@ q "update a set v = 'later' where id = 1; insert into a values (3, 30, 'later'),
 rows() { q "select string_agg(concat(id, v, new), ' ' order by id) from a where id not in (7, 8, 9)
     union all select string_agg(id::text, ' ' order by id) from r" | paste -sd/; }
 before=$(rows)
-pagefs pg undo "$xid" --apply --json >"$T/json" 2>"$T/.err"
+pagefs undo "$xid" --apply --json >"$T/json" 2>"$T/.err"
 is "$? $(jq -c '[.applied, .snapshot]' "$T/json") $(rows)" "1 [false,null] $before" \
     'with conflicts, nothing is applied'
 is "$(jq -r '.conflicts[] | .table + " " + .row[:3] + " " + .reason[:17]' "$T/json")" \
@@ -148,7 +148,7 @@ public.a (10 a row in public.r
 public.r (1, its parent in pub
 public.r (4, its parent in pub" '... and all are listed'
 
-pagefs pg undo "$xid" --on-conflict overwrite,skip >"$T/undo.sql"
+pagefs undo "$xid" --on-conflict overwrite,skip >"$T/undo.sql"
 # settled SED-SCRIPT: the rows that the SQL leads to, which is then rolled back.
 settled() {
     sed "$1; s/^COMMIT;/select string_agg(concat(id, v, new), ' ' order by id) from public.a \
@@ -162,14 +162,14 @@ is "$(settled '')" '1then7 2then8 3then7 6then7 10wrong7 40later7' \
 
 commit 'update a set id = id + 100 where id in (7, 9)'
 q "update a set v = 'later', u = null where id = 107"
-pagefs pg undo "$xid" --on-conflict skip --apply >"$T/.out"
+pagefs undo "$xid" --on-conflict skip --apply >"$T/.out"
 is "$(q 'select count(*) from a where id in (7, 107)')" 1 "skip doesn't double a row with a new key"
 like "$(<"$T/.out")" 'back no row of .*: 4 skipped rows' '... and says that rows were left'
 
 # A client has referred to a row that is to go, but commits only when we wait for it.
 commit 'insert into a values (50, 50); create role intern'
 fails 1 'created or altered role intern' 'DDL outside the database is refused by name' \
-    pagefs pg undo "$xid"
+    pagefs undo "$xid"
 q "insert into r values (50, 50); do \$\$ begin
     while not exists (select from pg_locks where not granted) loop perform pg_sleep(0.05); end loop;
     end \$\$" &
@@ -177,7 +177,7 @@ adopt $!
 has_written() { test "$(q "select 1 from pg_stat_activity where wait_event = 'PgSleep'")"; }
 wait_for 60 has_written
 fails 1 'rows with conflicts: 1' 'a concurrent writer is waited for, and its row is a conflict' \
-    pagefs pg undo "$xid" --table a --apply
+    pagefs undo "$xid" --table a --apply
 
 # The undo is a transaction like any other. A commit that waits for a standby can be interrupted.
 q "create table tree (id int primary key, up int references tree on delete set null deferrable
@@ -186,7 +186,7 @@ q "create table tree (id int primary key, up int references tree on delete set n
 commit 'delete from tree where id = 2; update tree set span = int4range(2, 3) where id = 3'
 q "alter system set synchronous_standby_names = 'away'" && q 'select pg_reload_conf()' >"$T/.out"
 q checkpoint # the checkpointer is the one that turns the waiting on
-"$PAGEFS_BIN/pagefs" pg undo "$xid" --apply --json >"$T/json" 2>"$T/undo.err" &
+"$PAGEFS_BIN/pagefs" undo "$xid" --apply --json >"$T/json" 2>"$T/undo.err" &
 undo=$!
 adopt $undo
 is_committing() { test "$(q "select 1 from pg_stat_activity where wait_event = 'SyncRep'")"; }
@@ -200,17 +200,17 @@ tree() { q "select string_agg(concat(id, up, lower(span)), ' ' order by id) from
 is_back() { test "$(tree)" = '121 232 313'; }
 ok '... here, it is committed' wait_for 60 is_back
 xid=$(q "select xmin from pg_replication_origin where roname like 'pagefs_undo_${xid}_%'")
-pagefs pg undo "$xid" --apply >"$T/.out"
+pagefs undo "$xid" --apply >"$T/.out"
 is "$(tree)" '11 312' 'an undo can be taken back'
 
 commit 'delete from emptied'
 q 'alter table emptied alter v type int using 1'
 fails 1 'column v of table public.emptied .* another type' 'a column with a new type is refused' \
-    pagefs pg undo "$xid" --apply
+    pagefs undo "$xid" --apply
 is "$(pagefs branch list -H | wc -l) $(pagefs snapshot list -H | grep -c "undo-$xid")" '1 0' \
     'no branch and no needless snapshot is left'
 
-fails 2 'XID is the number' 'wrong usage' pagefs pg undo yesterday
+fails 2 'XID is the number' 'wrong usage' pagefs undo yesterday
 pg_stop "$m/branches/main/pg"
-fails 1 'no server runs on main' '--apply needs a server' pagefs pg undo "$xid" --apply
+fails 1 'no server runs on main' '--apply needs a server' pagefs undo "$xid" --apply
 done_testing

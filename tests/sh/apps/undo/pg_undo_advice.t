@@ -78,9 +78,9 @@ both "update users set email = 'between' where id = 1; insert into users (email)
     delete from users where id = 4"
 mistake 'alter table users drop email' && both 'update users set visits = 9 where id < 3'
 fails 1 'one by one' 'one of them has also written rows' \
-    pagefs pg undo --apply -d postgres -k alter --since="before-xid:$first"
+    pagefs undo --apply -d postgres -k alter --since="before-xid:$first"
 fails 1 "until '?main@xid:$first" '... advice in a later turn covers what is left' \
-    pagefs pg undo --apply -d postgres -k alter --since="before-xid:$first" --one-by-one
+    pagefs undo --apply -d postgres -k alter --since="before-xid:$first" --one-by-one
 ok '... and works' as_chosen keep
 as_if_spared '... both columns are back' "$users"
 

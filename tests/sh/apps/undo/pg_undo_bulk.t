@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# pagefs pg undo of updates that fill many chunks and more than a megabyte of WAL.
+# pagefs undo of updates that fill many chunks and more than a megabyte of WAL.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/spared.sh"
 

@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# However pg undo is run, it notices that a job has removed the children of a deleted row.
+# However undo is run, it notices that a job has removed the children of a deleted row.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/spared.sh"
 
@@ -10,7 +10,7 @@ both 'create table posts (id int primary key);
     insert into likes (post_id) select i % 8 + 1 from generate_series(1, 24) i'
 sweep='delete from likes where post_id not in (table posts)'
 doubt=cleanup:public.likes.post_id
-print_and_run() { pagefs pg undo "$xid" "$@" >"$T/sql" && q '' -f "$T/sql" >&2; }
+print_and_run() { pagefs undo "$xid" "$@" >"$T/sql" && q '' -f "$T/sql" >&2; }
 
 mistake 'delete from posts where id = 2' && q "$sweep"
 fails 1 "$doubt" 'with --table' undo --table posts

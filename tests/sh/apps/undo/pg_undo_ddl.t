@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# pagefs pg undo of migrations, and pagefs pg recover.
+# pagefs undo of migrations, and pagefs pg recover.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/spared.sh"
 

@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# pagefs pg undo refuses where DDL, of the mistake or since, would make rows wrong or lose them.
+# pagefs undo refuses where DDL, of the mistake or since, would make rows wrong or lose them.
 #
 #     ONLY=WORD runs only the checks that have this word in their names
 . "$(dirname "$0")/../../lib.sh"

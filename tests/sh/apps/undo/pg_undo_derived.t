@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# pg undo and derived numbers that are chained, have padded keys, or had drifted before.
+# undo and derived numbers that are chained, have padded keys, or had drifted before.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/spared.sh"
 

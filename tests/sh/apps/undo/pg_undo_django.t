@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: integration
-# pagefs pg undo of the incidents in forum/incidents.py. A Django project writes before, during and
+# pagefs undo of the incidents in forum/incidents.py. A Django project writes before, during and
 # after each, and must then have the data of a twin that never had the mistake, and go on working.
 #
 #     SEED=n replays; INCIDENTS=18

@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# What pg undo can't check stops it by name, but only if it concerns the rows that are taken back.
+# What undo can't check stops it by name, but only if it concerns the rows that are taken back.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/spared.sh"
 

@@ -12,7 +12,7 @@ served_plain_up && elsewhere m branch=main && pg_init "$m/data" -N --wal-segsize
     pg_start "$m/data" "$port" || bail 'no server'
 export PAGEFS_VOLUME=pagefs://$ps_address
 on() { echo "host=$PGSOCKETS port=$1 user=app dbname=postgres"; }
-undo() { without_mounts pagefs pg undo "$xid" --apply "$@"; }
+undo() { without_mounts pagefs undo "$xid" --apply "$@"; }
 recover() { without_mounts pagefs pg recover "main@before-xid:$xid" -t orders --as earlier "$@"; }
 count() { sql "$1" "select count(*) from ${2-orders}"; }
 

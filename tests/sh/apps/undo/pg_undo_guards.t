@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# What keeps pg undo from writing wrong rows. Each scenario is one undo, in which every row meets
+# What keeps undo from writing wrong rows. Each scenario is one undo, in which every row meets
 # another guard.
 #
 #     ONLY=NAME runs one scenario
@@ -51,7 +51,7 @@ scenario_printed() {
         insert into uses values (21, 'c', 1); update quick set v = 'chosen' where id = 1;
         delete from parents where id < 3; insert into parents values (2, 'new');
         update moved set v = 'chosen'; insert into seats values (2, 1); delete from audit"
-    pagefs pg undo "$xid" --on-conflict skip >"$T/sql" 2>"$T/.err" || bail "$(<"$T/.err")"
+    pagefs undo "$xid" --on-conflict skip >"$T/sql" 2>"$T/.err" || bail "$(<"$T/.err")"
     q "delete from parents where id = 4; insert into parents values (4, 'new')"
     edited() { sed "$1" "$T/sql" | q '' -f - "${@:2}"; }
 
@@ -130,10 +130,10 @@ scenario_keep() {
 
 scenario_batches() {
     users && mistake "update users set plan = 'wrong' where id < 4"
-    pagefs pg undo "$xid" --batch 1 2>"$T/.err" | sed '/^COMMIT AND CHAIN/q' >"$T/first"
+    pagefs undo "$xid" --batch 1 2>"$T/.err" | sed '/^COMMIT AND CHAIN/q' >"$T/first"
     quietly q '' -f "$T/first" || bail 'no first batch'
     fails 3 'batches were committed' 'a batch runs only once' q '' -f "$T/first"
-    pagefs pg undo "$xid" 2>"$T/.err" | quietly q '' -f -
+    pagefs undo "$xid" 2>"$T/.err" | quietly q '' -f -
     is "$(q "select count(*) from users where plan = 'p'")" 9 '... and the next run does the rest'
 }
 
@@ -147,7 +147,7 @@ scenario_live() {
         create table carts (id int primary key check (held_up()), buyer int references users);
         insert into carts values (1, 1), (2, 2)"
     mistake 'delete from carts' && q 'delete from signal'
-    spawn "$PAGEFS_BIN/pagefs" pg undo "$xid" --apply --on-conflict skip
+    spawn "$PAGEFS_BIN/pagefs" undo "$xid" --apply --on-conflict skip
     wait_for 120 is_asleep || bail "$(<"$T/spawn.$!.log")"
     q "set synchronous_commit = off; delete from users where id = 1;
         insert into users values (1, 'new'); insert into signal default values"

@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# pg undo tells a row from another one with its key.
+# undo tells a row from another one with its key.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/spared.sh"
 
@@ -43,7 +43,7 @@ fails 1 'a rewrite hides which' 'a migration has also rewritten the table' undo
 ok '... and the advice works' as_advised
 
 shop && mistake "$replace" && q 'update users set visits = 7 where id = 4'
-pagefs pg undo "$xid" --batch 1 2>/dev/null | sed '/^COMMIT AND CHAIN/q' >"$T/first"
+pagefs undo "$xid" --batch 1 2>/dev/null | sed '/^COMMIT AND CHAIN/q' >"$T/first"
 quietly q '' -f "$T/first"
 tells 0 'continues after 1 rows' 'batches go on with other options' undo --on-conflict merge
 is "$(q "select count(*) from users where plan = 'p'")" 4 '... and leave no row out'

@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# pg undo keeps true what was always true, in each way to run it, and obeys the user's own checks.
+# undo keeps true what was always true, in each way to run it, and obeys the user's own checks.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/tracker.sh"
 closed="select string_agg(title, ' ' order by id) from issues where is_closed and id < 16"
@@ -10,7 +10,7 @@ mistake "call set_closed('i5', true); call set_closed('i10', true); call set_clo
 app "set_closed('i5', false)" "comment_on('i10')" "set_closed('i3', true)" "set_closed('i13', true)"
 later=$(q "$stamps")
 says "num_closed_issues +count .*is_closed = 't' and is_pull = 'f'; tested on 5 states" \
-    'a count with two conditions is found' pagefs pg undo "$xid" --model
+    'a count with two conditions is found' pagefs undo "$xid" --model
 ok 'issues were closed, and one was opened again' undo --on-conflict keep --batch 2
 leaves "$closed" 'i3 i13' '... the count is recomputed after the last batch'
 is "$(q "$stamps")" "$later" '... and the version and the time stay'
@@ -19,7 +19,7 @@ mistake "update issues set is_closed = true where id in (1, 6)" && app "set_clos
 fails 1 'num_closed_issues was always.*--on-conflict keep' 'later work has counted wrong rows' undo
 ok '... the user may overrule that' undo -n \
     --ignore count:projects.num_closed_issues --ignore count:public.labels.num_closed_issues
-pagefs pg undo "$xid" --on-conflict keep >"$T/script" 2>/dev/null
+pagefs undo "$xid" --on-conflict keep >"$T/script" 2>/dev/null
 app "set_closed('i9', true)"
 ok '... a printed script runs after more work' q '' -f "$T/script"
 leaves "$closed" 'i3 i9 i11 i13' '... and mends a table that the mistake has not written'
@@ -32,7 +32,7 @@ is "$(jq -c '[.rehearsed, .remedies[].value]' <<<"$out")" '[false,"keep"]' \
 mistake "update projects set budget = 0, api_token = 'wrong secret'"
 q "update projects set budget = 30, api_token = 'new secret' where id = 1"
 fails 1 'No command is safe.*--counter public.projects.budget or' 'nothing explains a number' undo
-is "$(grep -c 'secret\|^ *pagefs pg undo [0-9]' <<<"$out$err")" 0 '... no guess or secret is shown'
+is "$(grep -c 'secret\|^ *pagefs undo [0-9]' <<<"$out$err")" 0 '... no guess or secret is shown'
 
 decided() { undo --on-conflict keep --absolute projects.budget "$@"; }
 fails 1 'must return true.*returns \(f\)' 'a query of the user fails' \

@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# pagefs pg undo of many kinds of migrations, one after another on the same schema, with later work.
+# pagefs undo of many kinds of migrations, one after another on the same schema, with later work.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/spared.sh"
 
@@ -9,7 +9,7 @@ state() {
     q "select format('select to_jsonb(r) from only %s r order by 1;', oid::regclass) from pg_class
         where relkind = 'r' and oid >= 16384 order by 1" -d "$1" | q '' -d "$1" -f -
 }
-by_script() { pagefs pg undo "$xid" "$@" >"$T/sql" && q '' -f "$T/sql"; }
+by_script() { pagefs undo "$xid" "$@" >"$T/sql" && q '' -f "$T/sql"; }
 # taken_back MISTAKE LATER [COMMAND…]
 taken_back() {
     local command=("${@:3}")

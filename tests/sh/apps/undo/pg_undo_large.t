@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# In large tables, pg undo learns an invariant from a sample, and confirms it where it recomputes.
+# In large tables, undo learns an invariant from a sample, and confirms it where it recomputes.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/spared.sh"
 

@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# pagefs pg undo and pg diff, where the rows alone don't tell what is right.
+# pagefs undo and pg diff, where the rows alone don't tell what is right.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/spared.sh"
 

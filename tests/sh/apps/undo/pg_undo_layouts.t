@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# pg undo with long defaults, tables of several owners, and partitions.
+# undo with long defaults, tables of several owners, and partitions.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/spared.sh"
 

@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# pagefs pg undo of many transactions with other work between them, by filters and in batches.
+# pagefs undo of many transactions with other work between them, by filters and in batches.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/spared.sh"
 need curl
@@ -22,14 +22,14 @@ json '[.summary[] | select(.table == "public.orders") | .deleted] | add' 11 \
     'the summary adds small deletes up' pagefs pg log -s "before-xid:$first" --summary -j
 says 'MINUTE.*:00Z +postgres +public.orders' '... by minute' pagefs pg log -k delete --summary
 
-job=(pagefs pg undo --since "before-xid:$first" -d postgres -t orders -k delete)
+job=(pagefs undo --since "before-xid:$first" -d postgres -t orders -k delete)
 says 'orders +4 .*and 10 more' '--where takes back some rows' "${job[@]}" --apply --where 'shop = 0'
 ok '... and another condition the rest' "${job[@]}" --apply --where 'orders.shop <> 0'
 as_if_spared '... as the work in between has left them' \
     'select md5(o::text) from orders o order by id'
 fails 1 'already taken back' '... but only once' "${job[@]}" --dry-run
 fails 2 'not both' "numbers and filters don't mix" "${job[@]}" "$first"
-fails 1 '999999 has no commit' 'an unknown number is named' pagefs pg undo "$first" 999999
+fails 1 '999999 has no commit' 'an unknown number is named' pagefs undo "$first" 999999
 
 mistake "update orders set kind = 'wrong' where id < 5" && first=$xid
 both "update orders set n = 6 where id = 1; update orders set kind = 'meant' where id = 2;
@@ -45,7 +45,7 @@ spawn q 'select from orders where id = 12 for update; select pg_sleep(600)'
 waits_for() { test "$(q "select 1 from pg_stat_activity where wait_event = '$1'")"; }
 wait_for 60 waits_for PgSleep
 client=$(q "select pid from pg_stat_activity where wait_event = 'PgSleep'")
-spawn "$PAGEFS_BIN/pagefs" pg undo "$xid" --apply --batch 5
+spawn "$PAGEFS_BIN/pagefs" undo "$xid" --apply --batch 5
 command=$!
 wait_for 120 waits_for transactionid
 kill -TERM $command

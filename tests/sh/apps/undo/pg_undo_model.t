@@ -1,7 +1,7 @@
 #!/bin/bash
 # tier: full
 # sanitizers: address
-# pg undo on a schema that declares little: the model, the advice, and choosing transactions.
+# undo on a schema that declares little: the model, the advice, and choosing transactions.
 # data_model.t has what is learned from which rows.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/spared.sh"
@@ -19,9 +19,9 @@ both "create table users (id serial primary key, login text);
 mistake 'insert into issues default values'
 q 'insert into entries (issue_id) values (5)'
 says 'public.entries +issue_id +reference +public.issues +strong' 'the model is printed' \
-    pagefs pg undo "$xid" --model
+    pagefs undo "$xid" --model
 fails 1 '1 row of public.issues: a later row depends on it .*entries.issue_id' 'a new orphan' undo
-ok '... unless the user knows better' pagefs pg undo "$xid" -n --unrelated entries.issue_id
+ok '... unless the user knows better' pagefs undo "$xid" -n --unrelated entries.issue_id
 q 'delete from entries where issue_id = 5; delete from issues where id = 5'
 
 mistake 'update entries set issue_id = 1 where id <= 4'
@@ -31,7 +31,7 @@ fails 1 '1 row of public.entries: its parent in public.issues is gone' \
 ok '... it can be skipped' as_chosen skip
 is "$(q 'select array_agg(issue_id order by id) from entries where id <= 4')" '{1,1,3,99}' \
     '... and an old orphan comes back'
-says 'entries +issue_id' 'the model is printed after an undo, too' pagefs pg undo "$xid" --model
+says 'entries +issue_id' 'the model is printed after an undo, too' pagefs undo "$xid" --model
 
 mistake 'delete from entries where id = 3'
 q 'delete from users where id = 7'
@@ -78,7 +78,7 @@ mistake "insert into revisions values (4), (5), (6);
 both "insert into revisions values (7);
     update pages set latest = 7, views = views + 1, price = 110, title = 'new', hidden = 0
     where id = 2"
-fails 1 '^pagefs pg undo: nothing was changed.*No command is safe' 'a refusal has choices' undo
+fails 1 '^pagefs undo: nothing was changed.*No command is safe' 'a refusal has choices' undo
 is "$(grep '^  --[ca]' <<<"$err")" '  --counter public.pages.price or --absolute public.pages.price
   --counter public.pages.views or --absolute public.pages.views' '... for each unproven number'
 like "$err" "old '100', wrong '0', now '110'.    --counter writes '210', and --absolute '110'" \
@@ -92,7 +92,7 @@ advice=$err
 
 mistake_xid=$xid
 mistake "update users set login = repeat('x', 200) || id" && q "update users set login = id"
-script -qec "stty cols 80; pagefs pg undo $xid -n" /dev/null >"$T/screen" </dev/null
+script -qec "stty cols 80; pagefs undo $xid -n" /dev/null >"$T/screen" </dev/null
 is "$(grep -c '^Conflict: .\{1,70\}$' "$T/screen") $(grep -c 'changed again' "$T/screen")" '3 1' \
     'a terminal gets the first conflicts, clipped'
 err=$advice xid=$mistake_xid
@@ -109,12 +109,12 @@ close 1 && first=$xid
 both "update issues set done = 50 where id in (3, 4); insert into notes values (3, 'half')"
 both 'insert into issues (id) values (5); update issues set done = 1 where id = 5'
 close 2
-making() { pagefs pg undo --since "before-xid:$first" -d postgres --touching issues --making "$@"; }
+making() { pagefs undo --since "before-xid:$first" -d postgres --touching issues --making "$@"; }
 json .transactions 1 'a condition sees the old row' making 'done > old.done + 9' -j
 fails 1 'none of 4 transactions' '... and may hold for none' making "status = 'lost'"
 fails 1 '--making.*"state" does not exist' '... or be wrong' making 'state = 1'
 fails 1 '--making chooses' '--where points to it' \
-    pagefs pg undo --since "before-xid:$first" --touching issues --where "status = 'closed'"
+    pagefs undo --since "before-xid:$first" --touching issues --where "status = 'closed'"
 says 'and 1 more' 'the transactions that closed an issue' making "status = 'closed'" --apply
 as_if_spared '... are taken back' 'select * from issues order by id'
 as_if_spared '... whole' 'table notes'
@@ -128,5 +128,5 @@ mistake 'insert into parts values (1, 0)' && first=$xid
 q 'alter table parts attach partition two for values in (2)'
 mistake 'insert into parts values (2, 0)'
 fails 1 'a partition of parts may have been created' '... and so would a new partition' \
-    pagefs pg undo --since "before-xid:$first" -d postgres --touching parts --making 'v = 0' -n
+    pagefs undo --since "before-xid:$first" -d postgres --touching parts --making 'v = 0' -n
 done_testing

@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# pagefs pg undo against an oracle: a second Postgres, outside pagefs, that runs the same random
+# pagefs undo against an oracle: a second Postgres, outside pagefs, that runs the same random
 # history without the mistakes. There are migrations in and after them, and other work on the same
 # rows. Undo must give the oracle's schema and rows, or refuse and change nothing. Every other
 # round has an application's habits, and follows the advice of a refusal.
@@ -182,7 +182,7 @@ app_history() {
 }
 # The recommended command, or else the choices of someone who knows that later work is good.
 next_command() {
-    grep -m1 '^    pagefs pg undo' "$T/said" && return
+    grep -m1 '^    pagefs undo' "$T/said" && return
     sed -n 's/^Add yours to: //p' "$T/said" | tr -d '\n'
     sed -nE 's/^ ( --.*): (restores everything else|says that no column).*/\1/p
         s/^ ( --counter [^ ]+) or .*/\1/p' "$T/said" | tr -d '\n'
@@ -190,7 +190,7 @@ next_command() {
 # Undoing one by one isn't atomic, so that counts as a refusal.
 repair() {
     local advice
-    pagefs pg undo --apply "${xids[@]}" >"$T/said" 2>&1 && return
+    pagefs undo --apply "${xids[@]}" >"$T/said" 2>&1 && return
     ((is_app)) && advice=$(next_command) && [[ $advice = *pagefs* && $advice != *one-by-one* ]] &&
         history+=$advice && eval "$advice" >"$T/said" 2>&1
 }
@@ -206,7 +206,7 @@ for ((round = 0; round < rounds; round++)); do
         wanted=$(state "$oracle") name+=': as the oracle'
     else
         ((++refused[is_app]))
-        name+=": $(grep -m1 '^pagefs pg undo' "$T/said" | cut -c17-150)"
+        name+=": $(grep -m1 '^pagefs undo' "$T/said" | cut -c17-150)"
         like "$(<"$T/said")" \
             '(conflicts|used by a view|since|later|altered|as they were|t known|DDL).*pg recover' \
             'a refusal has its reason and a way out'

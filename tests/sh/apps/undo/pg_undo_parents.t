@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# pg undo gives no restored row to a parent that has merely taken the old one's key, however it got
+# undo gives no restored row to a parent that has merely taken the old one's key, however it got
 # that.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/spared.sh"
@@ -57,7 +57,7 @@ shop && mistake 'delete from orders'
 q 'alter table orders drop constraint orders_buyer_fkey; alter table users set unlogged'
 q "$replace"
 fails 1 'ignore unlogged:public.users' 'a possible parent is unlogged' \
-    pagefs pg undo -n "$xid"
+    pagefs undo -n "$xid"
 q 'alter table users set logged; alter table orders add foreign key (buyer) references users'
 fails 1 'public.users was unlogged' 'a parent was unlogged for a while' undo
 says 'orders +4 ' '... and the advice works' as_advised
@@ -76,11 +76,11 @@ begin_client 'lock orders in share mode' "$undo_waits" \
 prints 1 'was just written.*undo again' 'the table is rewritten while the command runs' undo
 only_first_is_orphan '... so it is run again'
 
-shop && mistake 'delete from orders' && pagefs pg undo "$xid" >"$T/sql" 2>/dev/null
+shop && mistake 'delete from orders' && pagefs undo "$xid" >"$T/sql" 2>/dev/null
 q "$replace"
 tells 3 'was just written.*conflicts: 1;' 'a parent is replaced after the SQL was printed' \
     q '' -f "$T/sql"
-pagefs pg undo "$xid" --on-conflict skip >"$T/sql" 2>/dev/null && quietly q '' -f "$T/sql"
+pagefs undo "$xid" --on-conflict skip >"$T/sql" 2>/dev/null && quietly q '' -f "$T/sql"
 is "$(buyers)" '2:u2 3:u3 4:u4' '... and new SQL knows that'
 
 shop && mistake 'delete from users' && quietly undo --table users && q 'update users set visits = 1'

@@ -24,7 +24,7 @@ bouncer_start "$direct" "host=127.0.0.1 port=$port connect_query='set work_mem =
     'pool_mode = transaction' 'server_round_robin = 1' 'default_pool_size = 2' || bail 'no pooler'
 url=$(url_at "$direct" "127.0.0.1:$bouncer_port" sslmode=disable)
 
-undo() { pagefs pg undo "$xid" --apply --on "$url" "$@"; }
+undo() { pagefs undo "$xid" --apply --on "$url" "$@"; }
 mistake() { xid=$(sql "$port" "$1; select txid_current()"); }
 grant_as_advised() { sql "$port" "$(sed -n 's/.*in database postgres: //p' <<<"$err")"; }
 rows() {
@@ -66,7 +66,7 @@ is "$(rows) $(sessions)" "$right $clean" '... and leave nothing in it'
 mistake 'truncate users restart identity cascade'
 sql "$port" "insert into users (email) values ('newcomer'); insert into orders values (50, 1)"
 fails 1 'app@127.*renumber' 'advice has no password' undo
-PGPASSWORD=$secret ok '... and works' eval "$(grep '^    pagefs pg undo' <<<"$err")"
+PGPASSWORD=$secret ok '... and works' eval "$(grep '^    pagefs undo' <<<"$err")"
 is "$(sql "$port" 'select buyer from orders order by id' | paste -s)" $'1\t2\t3\t4\t5' \
     '... with foreign keys on'
 right=$(rows)

@@ -1,12 +1,12 @@
 #!/bin/bash
 # tier: full
-# Follows the advice that pg undo gives in words.
+# Follows the advice that undo gives in words.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/spared.sh"
 
 # then_works ARGUMENT…: the undo that was advised gives all orders their buyers.
 then_works() {
-    ok '... and the advice works' pagefs pg undo --apply "$@"
+    ok '... and the advice works' pagefs undo --apply "$@"
     is "$(buyers)" '1:u1 2:u2 3:u3 4:u4' '... with all rows'
 }
 
@@ -32,20 +32,20 @@ fails 1 'dropped since; --table chooses others' 'one of the tables is gone' undo
 then_works "$xid" --table orders
 
 shop && mistake 'delete from orders where id = 1' && first=$xid && mistake 'truncate orders'
-fails 1 "$xid has truncated.*take that back first" 'a later TRUNCATE' pagefs pg undo -n "$first"
+fails 1 "$xid has truncated.*take that back first" 'a later TRUNCATE' pagefs undo -n "$first"
 quietly undo && then_works "$first"
 
 shop && mistake 'alter table users drop name' && first=$xid && mistake 'alter table users add w int'
-fails 1 'changed again since; take that back first' 'a later migration' pagefs pg undo -n "$first"
+fails 1 'changed again since; take that back first' 'a later migration' pagefs undo -n "$first"
 says " $xid " '... is found as the refusal says' eval "${err##*its XID: }"
 quietly undo && then_works "$first"
 
-shop && mistake 'alter table users drop name' && pagefs pg undo "$xid" >"$T/sql" 2>/dev/null
+shop && mistake 'alter table users drop name' && pagefs undo "$xid" >"$T/sql" 2>/dev/null
 q 'create table notes ()'
 fails 3 'schema has changed.*undo again' 'SQL for an older schema' q '' -f "$T/sql"
 then_works "$xid"
 
-shop && mistake 'delete from orders' && pagefs pg undo "$xid" --batch 1 >"$T/sql" 2>/dev/null
+shop && mistake 'delete from orders' && pagefs undo "$xid" --batch 1 >"$T/sql" 2>/dev/null
 sed '/^COMMIT AND CHAIN/q' "$T/sql" >"$T/first" && quietly q '' -f "$T/first"
 fails 3 'batches were committed.*undo again' 'SQL that has run in part' q '' -f "$T/sql"
 then_works "$xid"

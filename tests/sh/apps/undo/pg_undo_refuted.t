@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# What later work does shows that a rule is no rule, so pg undo doesn't insist on it.
+# What later work does shows that a rule is no rule, so undo doesn't insist on it.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/spared.sh"
 

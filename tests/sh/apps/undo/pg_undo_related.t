@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# pg undo names the work that it leaves alone, and recommends only commands that lose nothing.
+# undo names the work that it leaves alone, and recommends only commands that lose nothing.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/spared.sh"
 
@@ -9,7 +9,7 @@ is_quiet() { test "$(pagefs pg log --since=-2s --json | jq '.transactions | leng
 settled() { both "$1" && wait_for 60 is_quiet || bail 'the log has recent commits'; }
 commit() { q "begin; select txid_current(); $1; commit" || bail "$1"; }
 # related FILTER [OPTION…]: from the JSON of a rehearsal.
-related() { pagefs pg undo "$xid" -n --json "${@:2}" | jq -r ".related | $1"; }
+related() { pagefs undo "$xid" -n --json "${@:2}" | jq -r ".related | $1"; }
 counts='[.tables[] | "\(.when) \(.table[7:]) +\(.inserted)~\(.updated)-\(.deleted) \(.xids)"] | .[]'
 offer='To take all their work back, too: '
 as_offered() { eval "$(sed -n "s/^$offer//p" <<<"$err" | grep . || echo false)"; }
@@ -34,7 +34,7 @@ is "$(related "$counts")" "since words +0~0-1 $worker
 before links +0~0-1 $links" 'a request has deleted links just before, and a worker words since'
 is "$(related '.other_tables[]')" public.totals '... and the worker has also written another table'
 is "$(pagefs branch list -H | wc -l)" 1 '... and the search leaves no branch behind'
-run pagefs pg undo "$xid" -n --ignore cleanup:words.owner
+run pagefs undo "$xid" -n --ignore cleanup:words.owner
 like "$err" 'Left alone.*since  public.words: .*before public.links: .*also wrote public.totals' \
     '... which the text says, too'
 run undo --ignore cleanup:words.owner
@@ -50,7 +50,7 @@ both 'update goods set price = 7 where id <> 110'
 tells 0 'No other transaction' 'work on other keys is not related, however similar they are' undo -n
 worker=$(commit "update words set word = 'free' where owner = 110")
 tells 0 "since  public.words: 0 inserted, 1 updated, 0 deleted by $worker" \
-    'printed SQL comes with the report' pagefs pg undo "$xid"
+    'printed SQL comes with the report' pagefs undo "$xid"
 last_lines=$(undo -n 2>&1 | tail -n2)
 like "$last_lines" "^$offer.*--with $worker.The rehearsal" \
     '... which stands next to the last line'
@@ -77,7 +77,7 @@ settled "create table parts (id int primary key, code text unique, state text);
     insert into parts values (1, 'a'), (2, 'b'); insert into stock values (7, 'a'), (8, 'b')"
 mistake "update parts set state = 'wrong'" && worker=$(commit 'update stock set n = 0')
 is "$(related "$counts")" "since stock +0~2-0 $worker" 'a foreign key names a unique column'
-quietly pagefs pg undo "$worker" --apply --table stock --where 'id = 7'
+quietly pagefs undo "$worker" --apply --table stock --where 'id = 7'
 is "$(related .since)" "$worker" '... and a transaction stays related if only some rows are undone'
 
 # ---- rows that were made again -------------------------------------------------------------------
@@ -136,7 +136,7 @@ promise="Undo puts back exactly the values that these transactions changed. It r
 rows were written since, or if a constraint would break. It doesn't repair what the application \
 derived from them."
 has_promise() { tr -d '*>' | tr -s ' \n' ' ' | grep -qF "$promise"; }
-ok '--help has the promise' has_promise < <(pagefs pg undo --help)
+ok '--help has the promise' has_promise < <(pagefs undo --help)
 for file in README.md docs/guides/deleted.md; do
     ok "... and so has $file" has_promise <"$top/$file"
 done

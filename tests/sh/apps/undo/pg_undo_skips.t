@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# `skip` leaves rows out, so pg undo only offers it. It is right where later work would have deleted
+# `skip` leaves rows out, so undo only offers it. It is right where later work would have deleted
 # or added those rows anyway.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/spared.sh"

@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# pg undo recommends --one-by-one only after all turns have passed a rehearsal.
+# undo recommends --one-by-one only after all turns have passed a rehearsal.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/spared.sh"
 

@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# No option, name or later migration makes pg undo leave a check out in silence.
+# No option, name or later migration makes undo leave a check out in silence.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/tracker.sh"
 

@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# pg undo asks about each value that mentions a key which has belonged to two rows.
+# undo asks about each value that mentions a key which has belonged to two rows.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/spared.sh"
 

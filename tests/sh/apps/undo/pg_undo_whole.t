@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# pg undo keeps transactions whole: the user can add later work, or leave a mistake in place.
+# undo keeps transactions whole: the user can add later work, or leave a mistake in place.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/tracker.sh"
 titles="select string_agg(title, ' ' order by id) from issues where id > 24"
@@ -11,9 +11,9 @@ for n in 1 2 3; do
     news+=("$(q "begin; select txid_current(); savepoint s; call announce('bot$n'); commit")")
     [ "$n" != 2 ] || app "comment_on('bot2')" "open_issue(1, 'real')" "announce('real')"
 done
-err=$(script -qec "stty cols 80; pagefs pg undo ${bots[*]} --apply" /dev/null </dev/null |
+err=$(script -qec "stty cols 80; pagefs undo ${bots[*]} --apply" /dev/null </dev/null |
     tr -d '\r')
-err=${err##*pagefs pg undo: }
+err=${err##*pagefs undo: }
 like "$err" "Left alone.*since  public.comments: 1 inserted.*No command is safe" \
     'a bot has opened issues, and one has got a comment'
 ok '... and the refusal fits a screen' test "$(fold -w80 <<<"$err" | wc -l)" -lt 24

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034,SC2154
-# For the tests of pg undo: a server whose database `spared` gets all work but the mistakes.
+# For the tests of undo: a server whose database `spared` gets all work but the mistakes.
 need_postgres
 need jq
 V=$T/v m=$T/m port=$(free_port)
@@ -8,10 +8,10 @@ export PAGEFS_VOLUME=$V PGDATABASE=postgres
 q() { sql "$port" "$@"; }
 both() { q "$1" && q "$1" -d spared || bail "$1"; }
 mistake() { q checkpoint && xid=$(q "begin; select txid_current(); $1; commit") || bail "$1"; }
-undo() { pagefs pg undo "$xid" --apply "$@"; }
+undo() { pagefs undo "$xid" --apply "$@"; }
 as_if_spared() { is "$(q "$2")" "$(q "$2" -d spared)" "$1"; }
 # Run the command that the last refusal has recommended.
-as_advised() { eval "$(grep -m1 '^    pagefs pg undo' <<<"$err" || echo false)"; }
+as_advised() { eval "$(grep -m1 '^    pagefs undo' <<<"$err" || echo false)"; }
 # as_chosen REGEX: if none was recommended, take the first choice that matches.
 as_chosen() {
     local command choice

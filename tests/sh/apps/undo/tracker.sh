@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154
-# For the tests of pg undo on the application in tracker.sql.
+# For the tests of undo on the application in tracker.sql.
 . "$(dirname "$0")/spared.sh"
 q '' -f "$(dirname "$0")/tracker.sql" || bail 'no tracker'
 

@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# Which invariants pg undo finds in which history, on a plain server.
+# Which invariants undo finds in which history, on a plain server.
 . "$(dirname "$0")/../../lib.sh"
 need_postgres
 port=$(free_port)

@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: quick
-# The rules of pg undo for later work, on a plain server. undo_plan_rules.sql has them as a table.
+# The rules of undo for later work, on a plain server. undo_plan_rules.sql has them as a table.
 . "$(dirname "$0")/../../lib.sh"
 need_postgres
 port=$(free_port)

@@ -59,7 +59,7 @@ says "^$old.*50000" 'earlier history is read with the old programs' pagefs psql 
     "select current_setting('server_version'), count(*) from big"
 says 'CREATE TABLE.*big' '... and has its log' pagefs pg log "main@$then"
 tells 0 'pg log BRANCH@TIME' '... to which --until points' pagefs pg log main --until "$then"
-run pagefs pg undo --since "$then" --table big
+run pagefs undo --since "$then" --table big
 like "$err" 'nothing earlier is taken back' "... and an undo says that it doesn't reach it"
 says '^17.*50000' 'a copy of the new cluster' pagefs psql main -XAtc \
     "select current_setting('server_version'), count(*) from big"

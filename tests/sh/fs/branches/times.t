@@ -82,7 +82,7 @@ fails 0 'UTC; local time' 'a script is told of a stamp without a zone' \
 
 answer() { script -qec "$(printf '%q ' "${@:2}")" /dev/null <<<"$1"; }
 prints 1 'Go on.*nothing was changed' 'on a terminal it asks' \
-    answer n pagefs restore main --to "$utc"
+    answer n pagefs branch restore main --to "$utc"
 is "$(<"$B/main/file")" new '... and takes no for an answer'
 ok 'not with a zone' answer n pagefs branch create a --from "$here local"
 ok 'nor where local time is UTC' answer n env TZ=UTC pagefs branch create b --from "$utc"
@@ -90,7 +90,7 @@ fails 0 'UTC; local time' 'nor in a script, which is only told' pagefs snapshot 
 fails 0 '^$' '... but not of a time with a zone' pagefs branch create zoned --from "$utc UTC"
 fails 0 '^$' '... nor of a span' pagefs branch reset zoned --to main@-100ms
 fails 0 '^$' '... nor if nothing is changed' pagefs ls "$utc"
-ok 'yes' answer y pagefs restore main --to "$utc"
+ok 'yes' answer y pagefs branch restore main --to "$utc"
 is "$(cat "$B"/{main,a,b}/file "$T/m/snapshots/c/file" | xargs)" 'old old old old' 'all are there'
 echo mine >"$B/a/file"
 sleep 0.5
@@ -111,9 +111,9 @@ is "$(pagefs snapshot ls -H | cut -f1 | xargs)" 'c yesterday' 'snapshot ls'
 fails 2 'mean:.  pagefs branch create ' 'a forgotten noun' pagefs create dev -f c
 fails 2 'run: pagefs branch create NAME' 'a forgotten verb' pagefs branch dev
 fails 2 "mean: pagefs branch restore main --to '1 hour ago'" 'a forgotten option' \
-    pagefs restore main '1 hour ago'
-fails 2 'mean: pagefs branch restore main --to -5min' '... before -5min' pagefs restore main -5min
-fails 2 'needs quotes' 'forgotten quotes' pagefs restore main --to 2026-12-22 21:06
-fails 1 'did you mean -5min' 'a forgotten minus' pagefs restore main --to 5min
+    pagefs branch restore main '1 hour ago'
+fails 2 'mean: pagefs branch restore main --to -5min' '... before -5min' pagefs branch restore main -5min
+fails 2 'needs quotes' 'forgotten quotes' pagefs branch restore main --to 2026-12-22 21:06
+fails 1 'did you mean -5min' 'a forgotten minus' pagefs branch restore main --to 5min
 
 done_testing

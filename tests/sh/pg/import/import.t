@@ -30,7 +30,7 @@ fails 2 'DATADIR|CONNINFO VOLUME' 'one operand' pagefs import "$old"
 fails 1 'not a data directory' 'no cluster' pagefs import "$T/wal" "$T/none"
 fails 1 'password authentication failed' 'a wrong password' \
     pagefs import "host=127.0.0.1 port=$port user=copier password=x" "$T/none"
-fails 1 'first mount the volume' 'no switch-over without a mount' pagefs import -s "$old" "$T/none"
+fails 1 'first mount the volume' 'no switch-over without a mount' pagefs import --switch-over "$old" "$T/none"
 ok '... nothing was made' test ! -e "$T/none"
 
 # ---- copies --------------------------------------------------------------------------------------
@@ -68,18 +68,18 @@ mkvol "$T/v1" && mount_vol "$T/v1" "$T/m1" -o branch=main &&
 echo "data_directory = '$old'" >"$T/absolute.conf"
 echo "include '$T/absolute.conf'" >>"$T/shared.conf"
 fails 1 'would lead the copy to' 'a configuration that the copy cannot use' \
-    pagefs import -s "$old" "$T/m1"
+    pagefs import --switch-over "$old" "$T/m1"
 ok '... is found while the original still runs' sql "$port" "alter system set lock_timeout = '77s'"
 : >"$T/absolute.conf"
 echo nonsense >>"$old/pg_hba.conf"
 fails 1 'original keeps running.*pg_hba.conf' '... so is a mistake in pg_hba.conf' \
-    pagefs import -s "$old" "$T/m1"
+    pagefs import --switch-over "$old" "$T/m1"
 sed -i '$d' "$old/pg_hba.conf"
 # A base backup leaves links out, so only the copy lacks this library.
 install -do postgres "$old/own" && ln -s "${PGBIN%/*}/lib/auto_explain.so" "$old/own/a.so"
 sql "$port" "alter system set shared_preload_libraries = 'own/a.so'"
 fails 1 "doesn't run.*the original runs again" 'a copy that does not start' \
-    pagefs import -s "$old" "$T/m1"
+    pagefs import --switch-over "$old" "$T/m1"
 keep "$old"
 is "$(sql "$port" 'show data_directory; show deadlock_timeout')" "$old"$'\n3s' \
     '... the original is back, as it was'
@@ -103,7 +103,7 @@ follow() {
     local apart=(unshare -m sh -c 'mount -t tmpfs none "$0" && exec "$@"' "$T/m1")
     test $# = 0 || apart=()
     PGPASSWORD='a:b c' spawn "${apart[@]}" \
-        pagefs import -s --ignore "$ignored" "postgres://copier@127.0.0.1:$port" "${1-$T/m2}"
+        pagefs import --switch-over --ignore "$ignored" "postgres://copier@127.0.0.1:$port" "${1-$T/m2}"
     importer=$! said=$T/spawn.$!.log
     wait_for 180 grep -Eq 'now stop the original|^pagefs import:' "$said"
     test "$ignored" = unlogged,slots || return 0

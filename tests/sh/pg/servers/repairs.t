@@ -61,7 +61,7 @@ repairs() {
     test "$origin" != follower || catches_up
 
     outputs "$what: psql" 10 at "main@before-xid:$xid" 'select count(*) from item'
-    quietly pagefs pg undo "$xid" --apply "${on[@]}"
+    quietly pagefs undo "$xid" --apply "${on[@]}"
     outputs '... undo' 10 rows item
     quietly pagefs pg recover "main@before-xid:$xid" --table item --as "saved$xid" "${on[@]}"
     outputs '... recover' 10 rows "saved$xid"

@@ -45,7 +45,7 @@ without_programs() {
     unshare -m sh -c 'mount -t tmpfs none /usr/lib/postgresql && exec "$@"' sh "$@"
 }
 says '"recovered": *false' 'a restore can leave the recovery to others' \
-    without_programs pagefs restore main --to emptied --json
+    without_programs pagefs branch restore main --to emptied --json
 ok '... and pg_ctl starts the server' pg_start "$T/m/branches/main/data" "$port"
 has_row() { test "$(sql "$port" 'table t' 2>&1)" = 7; }
 ok '... with the right rows' wait_for 60 has_row
@@ -53,7 +53,7 @@ pg_stop "$T/m/branches/main/data" immediate
 
 # Postgres asks for the histories of later timelines once it has replayed everything.
 data=$T/m/branches/main/data
-quietly without_programs pagefs restore main --to emptied
+quietly without_programs pagefs branch restore main --to emptied
 # shellcheck disable=SC2016 # for the server's shell
 as_postgres "$PGBIN/postgres" -D "$data" -p "$port" \
     -c 'restore_command=case %f in *.history) kill -KILL $PPID ;; esac; false' >"$T/killed" 2>&1

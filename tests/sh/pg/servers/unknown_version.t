@@ -42,7 +42,7 @@ cp -a "$data" "$T/beta"
 echo 99 >"$data/PG_VERSION"
 ok 'status warns of a later version with the same control file' wait_for 60 status_warns 99
 fails 1 "$unknown 99" '... pg log refuses it' pagefs pg log
-fails 1 "$unknown 99" '... and so does pg undo' pagefs pg undo "$xid"
+fails 1 "$unknown 99" '... and so does undo' pagefs undo "$xid"
 fails 1 "$unknown 99" '... and a point at a transaction' \
     pagefs branch create exact --from "main@xid:$xid"
 ok '... but it can be branched' pagefs branch create dev

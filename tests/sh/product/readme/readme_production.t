@@ -48,7 +48,7 @@ says '<title>' 'the page is served' curl -sf --noproxy '*' "$url"
 says '"name":"dev"' '... and shows the branches' \
     curl -sf --noproxy '*' -H "Authorization: Bearer ${url#*#}" 127.0.0.1:8080/api/tree
 
-ok 'production is restored in place' pagefs restore main --to "main@$before" --restart
+ok 'production is restored in place' pagefs branch restore main --to "main@$before" --restart
 outputs '... and is as it was then' 500500 sql 5432 "$total"
 ok '... and stops' pagefs pg stop main
 ok 'the volume is unmounted' umount /srv/pg

@@ -57,7 +57,7 @@ def run_beside_readers(site, command):
 def advice(said):
     """The command that a refusal spells out, with the answers of someone who knows the
     application, and who keeps all later work."""
-    line = re.search(r"^(?:    |Add yours to: )(pagefs pg undo .*)", said, re.M)
+    line = re.search(r"^(?:    |Add yours to: )(pagefs undo .*)", said, re.M)
     answers = [
         f" --counter {name}" if name in requests.COUNTERS else f" --absolute {name}"
         for name in re.findall(r"^  --counter (\S+) or", said, re.M)
@@ -85,7 +85,7 @@ def enact(incident, seed):
     site.work()
     site.titles = sorted(site.Topic.objects.values_list("title", flat=True))
 
-    command = "pagefs pg undo --apply " + shlex.join(site.choice)
+    command = "pagefs undo --apply " + shlex.join(site.choice)
     for commands in range(1, 5):
         print("$", command, file=sys.stderr)
         code, said = run_beside_readers(site, command)

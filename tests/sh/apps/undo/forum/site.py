@@ -88,7 +88,7 @@ class Site(Models):
     def __init__(self, seed):
         self.random = random.Random(seed)
         self.deployed = ProjectState.from_apps(apps)
-        self.choice = []  # the arguments of pg undo
+        self.choice = []  # the arguments of undo
         self.set_aside = None  # a value that must end up in the side table
 
     @staticmethod
