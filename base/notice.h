@@ -8,6 +8,9 @@
 /* Print notices on this stream. By default they are warnings in the log. */
 void pfs_notices_to(FILE *stream);
 
+/* Let a function print each notice on that stream, and add its newline. */
+void pfs_notices_print_with(void (*print)(FILE *stream, const char *text));
+
 /* Issue a notice. The text has no trailing newline. This thread's error message is unchanged. */
 void pfs_notice(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 

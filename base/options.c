@@ -73,7 +73,7 @@ static bool is_row(const struct pfs_option *o)
 /* A table in the form that getopt_long() takes. */
 struct getopt_table {
     struct option longs[PFS_OPTIONS_MAX + 3];
-    char letters[2 * PFS_OPTIONS_MAX + 3];
+    char letters[3 * PFS_OPTIONS_MAX + 3];
 };
 
 static void translate(const struct pfs_option *options, bool options_first, struct getopt_table *t)
@@ -93,6 +93,8 @@ static void translate(const struct pfs_option *options, bool options_first, stru
             *letter++ = o->letter;
         if (o->letter && has_value)
             *letter++ = ':';
+        if (o->refused_letter)
+            *letter++ = o->refused_letter;
     }
     *letter = '\0';
     *next++ = (struct option){"help", no_argument, NULL, 'h'};
@@ -104,7 +106,8 @@ static void translate(const struct pfs_option *options, bool options_first, stru
 static const struct pfs_option *find_row(const struct pfs_option *options, int found)
 {
     for (int i = 0; is_row(&options[i]); i++)
-        if (found == LONG_FIRST_ROW + i || found == options[i].letter)
+        if (found == LONG_FIRST_ROW + i || found == options[i].letter ||
+            found == options[i].refused_letter)
             return &options[i];
     return NULL;
 }
@@ -188,17 +191,29 @@ static int refuse(const struct pfs_usage *usage, const struct pfs_option *o, int
                    : pfs_usage_error(usage, "-%c: %s", o->letter, pfs_err_message());
 }
 
+/* Whether the long option that getopt_long() has just returned was typed in full. */
+static bool is_spelled_out(char **argv, const char *name)
+{
+    const char *typed = argv[optind - (optarg == argv[optind - 1] ? 2 : 1)];
+
+    return strcspn(typed + strlen("--"), "=") == strlen(name);
+}
+
 int pfs_options_parse(const struct pfs_usage *usage, const struct pfs_option *options, int argc,
                       char **argv)
 {
     struct getopt_table t;
-    int found, err;
+    int found, long_index = -1, err;
 
     translate(options, usage->options_first, &t);
     optind = 0; /* forget any earlier command line */
-    while ((found = getopt_long(argc, argv, t.letters, t.longs, NULL)) != -1) {
+    while ((found = getopt_long(argc, argv, t.letters, t.longs, &long_index)) != -1) {
         const struct pfs_option *o = find_row(options, found);
 
+        if (found != '?' && long_index >= 0 && !is_spelled_out(argv, t.longs[long_index].name))
+            return pfs_usage_error(usage, "options can't be abbreviated: write --%s",
+                                   t.longs[long_index].name);
+        long_index = -1; /* a letter doesn't set it */
         if (found == 'h') {
             print_help(usage, options);
             return EXIT_SUCCESS;
@@ -209,6 +224,11 @@ int pfs_options_parse(const struct pfs_usage *usage, const struct pfs_option *op
         }
         if (!o) /* getopt_long() has said what is wrong */
             return point_to_help(usage);
+        if (found == o->refused_letter)
+            return pfs_usage_error(usage,
+                                   "-%c is refused here, since it is easy to mistake: if you mean "
+                                   "--%s, write that",
+                                   found, o->name);
         err = pfs_option_set(o, optarg);
         if (err)
             return refuse(usage, o, err);

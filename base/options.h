@@ -38,6 +38,9 @@ struct pfs_option {
      * that uses `take`. */
     const char *field;
 
+    /* A letter that users may type for this option, but that means something harmless in other
+     * commands. It is refused, with a message that names the option. */
+    char refused_letter;
     uint64_t min, max;
     void *ctx;
     bool bare;   /* the option has no value, and `take` gets NULL */
@@ -56,10 +59,10 @@ struct pfs_usage {
     bool options_first; /* stop parsing options at the first operand */
 };
 
-/* Read the options of a command line, as getopt_long() does; -h, --help and --version are always
- * known. Returns -1 to continue, with the operands from argv[optind] on, or else the exit code,
- * after printing help, the version or an error. PFS_ECANCELED from `take` is not wrong usage, and
- * gives 1. Threads: one at a time. */
+/* Read the options of a command line, as getopt_long() does, except that long options can't be
+ * abbreviated; -h, --help and --version are always known. Returns -1 to continue, with the operands
+ * from argv[optind] on, or else the exit code, after printing help, the version or an error.
+ * PFS_ECANCELED from `take` is not wrong usage, and gives 1. Threads: one at a time. */
 int pfs_options_parse(const struct pfs_usage *usage, const struct pfs_option *options, int argc,
                       char **argv) PFS_MUST_USE;
 

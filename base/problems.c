@@ -18,7 +18,8 @@ const struct pfs_problem_help pfs_problem_help[PFS_PROBLEM_LIMIT] = {
         {"flush",
          "Writes will stop. If the disk is full, make room: pagefs retention -t 1h; pagefs gc"},
     [PFS_PROBLEM_MERGE] =
-        {"merge", "Reads get slower. If the disk is full, make room; otherwise run pagefs check."},
+        {"merge",
+         "Reads get slower. If the disk is full, make room; otherwise run `pagefs check`."},
     [PFS_PROBLEM_STORE] =
         {"store",
          "New data stays here meanwhile. Try network, keys and bucket: pagefs objstore check URL"},
@@ -32,7 +33,8 @@ const struct pfs_problem_help pfs_problem_help[PFS_PROBLEM_LIMIT] = {
     [PFS_PROBLEM_FENCED] =
         {"fenced", "Nothing can be written here any more. Unmount it, and use the other mount."},
     [PFS_PROBLEM_DAMAGE] =
-        {"damage", "Reading this fails. Run pagefs check, while a clone may still have the data."},
+        {"damage",
+         "Reading this fails. Run `pagefs check`, while a backup may still have the data."},
     [PFS_PROBLEM_SUPERVISOR] =
         {"supervisor", "A crash would end the mount. When it suits you, unmount and mount again."},
     [PFS_PROBLEM_SCHEDULE] =
@@ -46,9 +48,8 @@ const struct pfs_problem_help pfs_problem_help[PFS_PROBLEM_LIMIT] = {
                                     "pagefs retention -t 1h; pagefs gc"},
     [PFS_PROBLEM_COPIES] =
         {"copies", "Stop no other safekeeper. Start or replace this one: pagefs safekeeper list"},
-    [PFS_PROBLEM_HISTORY] =
-        {"history",
-         "Writes go on. Give it more room or less time: pagefs branch set --bytes, --time"},
+    [PFS_PROBLEM_HISTORY] = {"history", "Writes go on. Give it more room or less time: pagefs "
+                                        "branch set NAME --bytes SIZE, or --time SPAN"},
     [PFS_PROBLEM_UPLOAD] =
         {"upload", "Losing this machine would lose that. Write less, or look at the store's link."},
     [PFS_PROBLEM_PRODUCTION] = {"production", "See Postgres' log. If it has moved or ended on "
@@ -59,7 +60,7 @@ const struct pfs_problem_help pfs_problem_help[PFS_PROBLEM_LIMIT] = {
     [PFS_PROBLEM_REPLICA] =
         {"replica",
          "See its pagefs-postgres.log. To restart it: pagefs pg stop NAME; pagefs pg start NAME. "
-         "After a restore of its primary, make a new one: pagefs pg replica"},
+         "After a restore of its primary, make a new one: pagefs pg replica BRANCH"},
     [PFS_PROBLEM_OUTSIDE] =
         {"outside", "No backup, bucket or safekeeper has that data. Move it onto the volume."},
 };

@@ -40,7 +40,6 @@
     GROUP(dev)                                                                                     \
     SECTION("Rehearsing migrations", "rehearse")                                                   \
     ONE(rehearse)                                                                                  \
-    ONE(dev_rehearse)                                                                              \
     ONE(db_rehearse)                                                                               \
     SECTION("Beside production", "follow")                                                         \
     GROUP(follow)                                                                                  \

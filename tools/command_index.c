@@ -69,8 +69,6 @@ static int match(const struct cmd *cmd, int argc, char **argv)
 {
     const char *word = cmd->name;
 
-    if (strcmp(word, "branch restore") == 0 && strcmp(argv[0], "restore") == 0)
-        return 1;
     for (int n = 0; n < argc; n++) {
         const size_t len = strcspn(word, " ");
         const char *given = n > 0 ? long_word(argv[n]) : argv[n];

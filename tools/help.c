@@ -9,6 +9,8 @@
 #include "tools/first_steps.h"
 #include "tools/suggest.h"
 
+#define TOPICS "Topics for `pagefs help`: back, points, volumes, dev, backup, db, cluster, ha.\n"
+
 /* It must fit a terminal of 80 by 24, with the next prompt. */
 static const char tasks[] =
     "Usage: pagefs COMMAND [OPTION...] [OPERAND...]\n"
@@ -32,8 +34,27 @@ static const char tasks[] =
     "  backup create    back up a volume to a bucket or a directory\n"
     "  web              show branches and transactions in a browser\n"
     "\n"
-    "`pagefs help COMMAND` explains one, and `pagefs help --all` lists them all.\n"
-    "Topics for `pagefs help`: back, points, volumes, dev, backup, db, cluster, ha.\n";
+    "`pagefs help COMMAND` explains one, and `pagefs help` lists all core commands.\n" TOPICS;
+
+/* The commands that most users need. All others are listed only under their topics. */
+static const struct {
+    const char *task, *commands[10];
+} core[] = {
+    {"Develop and test",
+     {"dev init", "dev up", "dev run", "dev reset", "dev list", "dev stop", "rehearse"}},
+    {"Find and fix a mistake", {"pg log", "pg diff", "bisect", "psql", "undo", "pg recover"}},
+    {"Make copies",
+     {"branch create", "branch list", "branch delete", "branch reset", "branch restore",
+      "branch set", "snapshot create", "snapshot list", "snapshot delete"}},
+    {"Run servers",
+     {"pg start", "pg stop", "pg list", "pg replica", "pg promote", "import", "export"}},
+    {"Work beside production", {"follow", "cutover", "unfollow"}},
+    {"Back up", {"backup create", "backup list", "backup verify", "backup restore"}},
+    {"Share databases through a gateway",
+     {"db create", "db list", "db reset", "db delete", "db run"}},
+    {"Look after a volume",
+     {"status", "tree", "web", "check", "settings", "retention", "gc", "restart"}},
+};
 
 static const struct {
     const char *name, *text;
@@ -74,6 +95,18 @@ void help_print_tasks(void)
     fputs(tasks, stdout);
 }
 
+void help_print_core(void)
+{
+    puts("Usage: pagefs COMMAND [OPTION...] [OPERAND...]");
+    for (size_t i = 0; i < sizeof(core) / sizeof(*core); i++) {
+        puts(core[i].task);
+        for (const char *const *name = core[i].commands; *name; name++)
+            printf("  %-16s %s\n", *name, cmd_named(*name)->summary);
+    }
+    fputs("\n`pagefs help COMMAND` explains one, and `pagefs help --all` lists them all.\n" TOPICS,
+          stdout);
+}
+
 void help_print_first_steps(void)
 {
     const struct first_steps *steps = first_steps_here();
@@ -81,7 +114,7 @@ void help_print_first_steps(void)
     fprintf(stderr, "pagefs: a command is missing\n%s:\n\n", steps->heading);
     for (const char *const *name = steps->commands; *name; name++)
         print_line(stderr, cmd_named(*name));
-    fputs("\n`pagefs COMMAND --help` explains one, and `pagefs --help` has more.\n", stderr);
+    fputs("\n`pagefs COMMAND --help` explains one, and `pagefs help` has more.\n", stderr);
 }
 
 /* --- lists ------------------------------------------------------------------------------------ */
@@ -117,7 +150,7 @@ void help_print_all(void)
         if (e->cmd->same_as)
             printf("  %-20s the same as `pagefs %s`\n", e->cmd->name, e->cmd->same_as);
     puts(
-        "ls and rm stand for list and delete, and restore for branch restore.\n"
+        "ls and rm stand for list and delete.\n"
         "\n"
         "pagefs(7) explains what pagefs is and guarantees. `pagefs --version` prints the version.");
 }

@@ -6,6 +6,8 @@
 
 /* One screen with the usual commands, by task. */
 void help_print_tasks(void);
+/* One page with the core commands, by task. */
+void help_print_core(void);
 /* All commands, by manual page. */
 void help_print_all(void);
 /* To standard error: a few commands that suit the working directory. */

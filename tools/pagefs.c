@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "apps/cli/advice.h"
 #include "apps/cli/cmd.h"
 #include "apps/cli/op_command.h"
 #include "apps/dev/dev_checkout.h"
@@ -163,9 +164,12 @@ static int call_any(int argc, char **argv)
         printf("pagefs %s\n", PFS_VERSION);
         return finish("pagefs", CMD_OK, CMD_FAILED);
     }
-    if (strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0 ||
-        (strcmp(argv[1], "help") == 0 && argc == 2)) {
+    if (strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0) {
         help_print_tasks();
+        return finish("pagefs", CMD_OK, CMD_FAILED);
+    }
+    if (strcmp(argv[1], "help") == 0 && argc == 2) {
+        help_print_core();
         return finish("pagefs", CMD_OK, CMD_FAILED);
     }
     if (strcmp(argv[1], "help") == 0 && strcmp(argv[2], "--all") == 0) {
@@ -185,6 +189,7 @@ int main(int argc, char **argv)
 
     pfs_process_begin();
     pfs_notices_to(stderr);
+    cmd_advice_enable();
     pfs_log_set_level(PFS_LOG_WARN);
     if (strcmp(name, mkfs) == 0)
         return call(&cmd_init, mkfs, argc, argv);

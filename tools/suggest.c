@@ -25,7 +25,7 @@ static const struct guess {
     {"dev @(restore|rollback|revert)", {"undo", "dev reset"}, WAYS_BACK},
     {"snapshot @(restore|rollback|revert)", {"psql", "branch restore", "dev reset"}, WAYS_BACK},
     {"?(pg |branch )@(rollback|revert|rewind|pitr)?( *)", {"undo", "branch restore"}, WAYS_BACK},
-    {"restor?(es) *", {"branch restore", "backup restore"}, WAYS_BACK},
+    {"restor?(e|es) *", {"branch restore", "backup restore"}, WAYS_BACK},
     {"pg restore", {"import", "pg recover", "branch restore"}, WAYS_BACK},
     {"pg restart", {"pg stop", "pg start"}, NULL},
     {"backup @(check|test)", {"backup verify"}, NULL},

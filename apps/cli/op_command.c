@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "apps/cli/advice.h"
 #include "apps/cli/moment.h"
 #include "apps/cli/target.h"
 #include "base/clock.h"
@@ -74,7 +75,21 @@ static const char *as_typed(const char *operand)
     return operand + (strncmp(operand, "@-", 2) == 0);
 }
 
-static int set_operands(const struct cmd_op *op, json_t *request, int argc, char **argv)
+/* The last operand was probably meant as the value of the command's first option. */
+static int suggest_option(const struct cmd_op *op, char **argv, const char *typed_volume)
+{
+    const char *value = as_typed(argv[optind]);
+    char *found = NULL;
+    const char *volume = pfs_find_volume(typed_volume, &found) ? "VOLUME" : cmd_advice_volume();
+
+    free(found);
+    return pfs_fail(PFS_EINVAL, "'%s' is one operand too many; did you mean: %s %s --%s %s -V %s",
+                    value, argv[0], pfs_shell_word(argv[optind - 1]).s, op->options[0].name,
+                    pfs_shell_word(value).s, pfs_shell_word(volume).s);
+}
+
+static int set_operands(const struct cmd_op *op, json_t *request, const char *volume, int argc,
+                        char **argv)
 {
     const char *first = op->options[0].field;
     int err = 0;
@@ -91,9 +106,7 @@ static int set_operands(const struct cmd_op *op, json_t *request, int argc, char
         return pfs_fail(PFS_EINVAL, "it takes no store; for backups, see `pagefs help backup`");
     if (!err && optind + 1 == argc && first && !json_object_get(request, first) &&
         field_of(op, first, PFS_FIELD_BOOL).type == PFS_FIELD_POINT)
-        return pfs_fail(PFS_EINVAL, "'%s' is one operand too many; did you mean: %s %s --%s %s",
-                        as_typed(argv[optind]), argv[0], pfs_shell_word(argv[optind - 1]).s,
-                        op->options[0].name, pfs_shell_word(as_typed(argv[optind])).s);
+        return suggest_option(op, argv, volume);
     if (!err && optind < argc)
         return pfs_fail(PFS_EINVAL, "'%s' is one operand too many%s", as_typed(argv[optind]),
                         cmd_op_has_points(op) ? "; a time with spaces needs quotes" : "");
@@ -159,7 +172,7 @@ static int read_line(const struct cmd *cmd, struct call *call, int argc, char **
         pfs_json_set_text(call->request, ".ignore", consent.given);
     if (cmd->op->extra && !call->script)
         pfs_json_set_bool(call->request, cmd->op->extra, true);
-    err = set_operands(cmd->op, call->request, argc, argv);
+    err = set_operands(cmd->op, call->request, call->volume, argc, argv);
     if (!err && cmd->op->complete)
         err = cmd->op->complete(call->request);
     if (pfs_arg_given(call->request, ".volume"))

@@ -69,10 +69,10 @@ int cmd_pg_read_options(const struct cmd *cmd, int argc, char **argv, unsigned o
          .number = &port, .min = 1, .max = 65535},
         CMD_JSON(&o->json),
         CMD_SCRIPT(&o->script),
-        {"switch-over", 's', NULL,
+        {"switch-over", 0, NULL,
          "then stop the original and start the copy in its place, losing no commit; with CONNINFO, "
          "you are told when to stop it. VOLUME must be mounted",
-         .flag = &o->switch_over},
+         .flag = &o->switch_over, .refused_letter = 's'},
         {"logical", 'L', NULL, "copy one database with pg_dump, which needs no REPLICATION",
          .flag = &o->logical},
         {"replace", 'R', NULL, "replace an earlier logical import; its history and branches stay",

@@ -45,6 +45,9 @@ struct cmd_projects {
     int (*point)(const char *volume, const char *text, const char *branch, bool changes,
                  struct pfs_path *out);
     struct pfs_path (*stored_name)(const char *volume, const char *name);
+    /* Call `copy`, which makes a branch at `point`, so that the branch has the rows of unlogged
+     * tables if possible (apps/dev/dev_unlogged.h). */
+    int (*with_unlogged)(const char *volume, const char *point, int (*copy)(void *ctx), void *ctx);
     /* Does the work of cmd_spelled(), for any volume. */
     struct pfs_path (*spelled)(const char *text);
 };

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "apps/cli/advice.h"
 #include "apps/cli/cmd.h"
 #include "apps/cli/target.h"
 #include "base/err.h"
@@ -33,35 +34,24 @@ static int put_in_environment(void *name, const char *file)
     return 0;
 }
 
-/* The option that a beginning of a name stands for; NULL if there is none, or several. */
-static const struct pfs_option *abbreviated(const struct pfs_option *options, const char *start)
+static const struct pfs_option *row_named(const struct pfs_option *o, const char *name)
 {
-    const struct pfs_option *found = NULL;
-
-    for (const struct pfs_option *o = options; o->name || o->letter; o++)
-        if (o->name && strncmp(o->name, start, strlen(start)) == 0) {
-            if (found)
-                return NULL;
-            found = o;
-        }
-    return found;
+    for (; o->name || o->letter; o++)
+        if (o->name && strcmp(o->name, name) == 0)
+            return o;
+    return NULL;
 }
 
-/* Copy the command's rows. Released commands accept all options of a shared table that have no
- * letter, so these are only hidden. Returns the number of rows. */
+/* Copy the command's own rows of a table that it may share. Returns the number of rows. */
 static unsigned own_rows(const struct cmd *cmd, const struct pfs_option *o, struct pfs_option *out)
 {
     unsigned n = 0;
 
     for (; o->name || o->letter; o++) {
-        const bool is_own = !cmd->shared_options || strstr(pfs_path(" %s ", cmd->shared_options).s,
-                                                           pfs_path(" %s ", o->name).s);
-
         assert(n < PFS_OPTIONS_MAX);
-        if (is_own || !o->letter) {
-            out[n] = *o;
-            out[n++].help = is_own ? o->help : NULL;
-        }
+        if (!cmd->shared_options ||
+            strstr(pfs_path(" %s ", cmd->shared_options).s, pfs_path(" %s ", o->name).s))
+            out[n++] = *o;
     }
     return n;
 }
@@ -77,15 +67,9 @@ static int take_source(void *source, const char *value)
 static unsigned add_from(const struct cmd *cmd, struct pfs_option *all, unsigned n, char **source)
 {
     static char help[64];
-    const struct pfs_option *shortened = abbreviated(all, "f");
-    const struct pfs_option *same = *cmd->from ? abbreviated(all, cmd->from) : NULL;
+    const struct pfs_option *same = *cmd->from ? row_named(all, cmd->from) : NULL;
 
     assert(same || !*cmd->from);
-    if (shortened) { /* --f keeps its meaning */
-        all[n] = *shortened;
-        all[n].help = NULL;
-        all[n++].name = "f";
-    }
     snprintf(help, sizeof(help), "the same as %s%s", same ? "--" : "the first operand", cmd->from);
     all[n] =
         same ? *same : (struct pfs_option){.value = "SOURCE", .take = take_source, .ctx = source};
@@ -97,8 +81,6 @@ static unsigned add_from(const struct cmd *cmd, struct pfs_option *all, unsigned
 
 int cmd_options(const struct cmd *cmd, int argc, char **argv, const struct pfs_option *options)
 {
-    /* These stand for a command's own option, as they did before there were --cert and --key. */
-    static const char *const short_names[] = {"c", "k", "ke"};
     const struct pfs_option tls[] = {
         {"ca", 0, "FILE",
          "if the volume is pagefs://HOST:PORT[,HOST:PORT...], which needn't be mounted: the CA's "
@@ -109,22 +91,13 @@ int cmd_options(const struct cmd *cmd, int argc, char **argv, const struct pfs_o
         {"key", 0, "FILE", "its key (default: $PAGEFS_KEY)", .take = put_in_environment,
          .ctx = (char[]){"PAGEFS_KEY"}}};
     const struct pfs_usage usage = usage_of(cmd, argv);
-    struct pfs_option all[PFS_OPTIONS_MAX + 9] = {0};
+    struct pfs_option all[PFS_OPTIONS_MAX + 5] = {0};
     unsigned n = own_rows(cmd, options, all);
     char *source = NULL;
     int code;
 
     if (cmd->from)
         n = add_from(cmd, all, n, &source);
-    for (unsigned i = 0; i < 3 && cmd->takes_url; i++) {
-        const struct pfs_option *own = abbreviated(all, short_names[i]);
-
-        if (own) {
-            all[n] = *own;
-            all[n].help = NULL;
-            all[n++].name = short_names[i];
-        }
-    }
     if (cmd->takes_url)
         memcpy(all + n, tls, sizeof(tls));
     code = pfs_options_parse(&usage, all, argc, argv);
@@ -203,7 +176,7 @@ int cmd_volume(const struct cmd *cmd, int argc, char **argv, const char *option,
 
 int cmd_fail(char **argv, int code)
 {
-    fprintf(stderr, "%s: %s\n", argv[0], cmd_spelled(pfs_err_message()).s);
+    cmd_advise(stderr, "%s: %s\n", argv[0], cmd_spelled(pfs_err_message()).s);
     return code;
 }
 

@@ -8,6 +8,7 @@
 #include "apps/cli/target.h"
 #include "apps/dev/address/dev_address.h"
 #include "apps/dev/dev_database.h"
+#include "apps/dev/dev_unlogged.h"
 #include "apps/dev/git/dev_git.h"
 #include "fs/client/locate.h"
 
@@ -246,10 +247,28 @@ static int translate(const char *volume, const char *text, const char *branch, b
     return dev_project_close(&p, err);
 }
 
+/* An open transaction is no obstacle: the copy then lacks those rows, and says so. */
+static int with_unlogged(const char *volume, const char *point, int (*copy)(void *ctx), void *ctx)
+{
+    const struct pfs_consent consent = {.names = "unlogged", .given = "unlogged"};
+    struct dev_source source = {0};
+    struct dev_project p;
+    int err;
+
+    if (!dev_checkout_has_volume(volume))
+        return copy(ctx);
+    err = dev_project_enter(&p);
+    if (!err)
+        err = dev_source_stop(&p, point, &consent, &source);
+    if (!err)
+        err = copy(ctx);
+    return dev_project_close(&p, dev_source_restart(&p, &source, err));
+}
+
 void dev_checkout_enable(void)
 {
-    static const struct cmd_projects projects = {is_of_a_project, complete, translate, stored_name,
-                                                 spelled};
+    static const struct cmd_projects projects = {is_of_a_project, complete,      translate,
+                                                 stored_name,     with_unlogged, spelled};
 
     pfs_find_volume_prefer(default_volume);
     cmd_target_use(&projects);

@@ -274,9 +274,7 @@ static int plan_start(const struct dev_project *p, const struct dev_database *db
     bool is_first = false;
     int err;
 
-    *out = (struct dev_start){.settings = db->settings};
-    if (db->is_for_rehearsal)
-        return 0;
+    *out = (struct dev_start){0};
     err = claim_import(p, db->branch.s, metadata, &is_first);
     if (!err && metadata->has_own_jobs && db->applies &&
         pfs_dev_spec_find(d, PFS_DEV_KEY_DUMP, NULL)) {

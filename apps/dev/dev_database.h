@@ -57,8 +57,6 @@ struct dev_database {
     bool pins;
     bool needs_password; /* the direct URL must work, even if that replaces the user's password */
     bool applies; /* the user has asked for pagefs.conf to be applied, also to a running server */
-    const char *const *settings; /* as in struct dev_start */
-    bool is_for_rehearsal;       /* nothing but the migration may write to it */
 
     /* Results. */
     struct pfs_path first_name; /* its branch's original name, on which the password depends */

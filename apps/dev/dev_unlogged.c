@@ -1,9 +1,7 @@
 #include "apps/dev/dev_unlogged.h"
 
 #include <string.h>
-#include <sys/stat.h>
 
-#include "apps/dev/dev_cleanup.h"
 #include "apps/dev/dev_database.h"
 #include "apps/dev/git/dev_git.h"
 #include "base/cancel.h"
@@ -18,21 +16,12 @@ static const char busy_sql[] =
     "select pid from pg_stat_activity where backend_type = 'client backend' and "
     "xact_start is not null and pid <> pg_backend_pid() order by xact_start limit 1";
 
-bool dev_has_unlogged(const struct dev_project *p, const char *branch)
+static bool has_unlogged(const struct dev_project *p, const char *branch)
 {
     struct pfs_pg_cluster c;
 
     return pfs_pg_cluster_find(dev_root(p, branch).s, "data", &c) == 0 &&
            pfs_pg_unlogged_may_exist(&c);
-}
-
-/* A rehearsal's server must not be disturbed. Only its run has an empty lock file. */
-static bool is_rehearsal(const struct dev_project *p, const struct pfs_dev_record *record)
-{
-    const struct pfs_path lock = pfs_path("%s/%s.lock", p->dir.s, dev_run_lock(record->line_id).s);
-    struct stat st;
-
-    return record->run && stat(lock.s, &st) == 0 && st.st_size == 0;
 }
 
 /* Whether the server runs only for this worktree's address, whose clients are about to move to
@@ -80,7 +69,7 @@ int dev_source_stop(struct dev_project *p, const char *point, const struct pfs_c
     if (!record) /* a past state, a snapshot or the import */
         return 0;
     dev_server_status(p, point, &server);
-    if (!server.pid || is_rehearsal(p, record) || !dev_has_unlogged(p, point))
+    if (!server.pid || !has_unlogged(p, point))
         return 0;
     out->on_demand = record->on_demand;
     out->was_pinned = dev_server_is_pinned(p, point);

@@ -16,9 +16,6 @@ struct dev_source {
     bool was_pinned;
 };
 
-/* Whether a branch's cluster may have unlogged relations. */
-bool dev_has_unlogged(const struct dev_project *p, const char *branch);
-
 /* Call this before a copy of `point` is made. If the point is the present state of a database with
  * unlogged relations, its server is stopped. An open transaction is the obstacle "unlogged"; with
  * consent, which may be NULL, the server keeps running.

@@ -2,10 +2,12 @@
  * point. */
 #include <stdlib.h>
 
+#include "apps/cli/advice.h"
 #include "apps/cli/moment.h"
 #include "apps/servers/cmd_pg.h"
 #include "base/cancel.h"
 #include "base/daemon.h"
+#include "base/json.h"
 #include "base/notice.h"
 #include "fs/client/locate.h"
 #include "pg/history/redo_check.h"
@@ -34,29 +36,53 @@ static int on_temp_branch(char **argv, const char *volume, const char *point,
 
 /* --- import ----------------------------------------------------------------------------------- */
 
-static int import_to(void *ctx, const struct pfs_temp_branch *place, const char *given)
-{
-    const struct pfs_path volume = pfs_shell_word(given);
-    struct pfs_pg_import *im = ctx;
-    struct pfs_path name;
-    const int err = pfs_pg_import_run(im, place, &name);
+struct importing {
+    struct pfs_pg_import im;
+    const char *volume; /* from pfs_find_volume() */
+    bool json;
+    json_t *result; /* with --json; printed once the volume has saved everything */
+};
 
-    if (!err && pfs_pg_version_is_unknown(im->transfer.to.data, ""))
-        pfs_notice("warning: %s", pfs_err_message());
-    if (!err && im->switches)
+static void print_imported(const struct pfs_pg_import *im, const char *given, const char *name)
+{
+    const struct pfs_path volume = pfs_shell_word(given), branch = pfs_shell_word(name);
+
+    if (im->switches)
         printf("the cluster runs on %s now; the original's files are no longer needed\n",
                im->transfer.to.data);
-    else if (!err && !pfs_exists(im->transfer.to.data, PFS_PG_ROLE_FILE))
-        printf("imported into the directory data of branch %s\n%s -V %s %s\n", name.s,
+    else if (!pfs_exists(im->transfer.to.data, PFS_PG_ROLE_FILE))
+        printf("imported into the directory data of branch %s\n%s -V %s %s\n", name,
                im->restore ? "query it: pagefs psql"
                            : "start it in place of the original: pagefs pg start",
-               volume.s, pfs_shell_word(name.s).s);
-    else if (!err)
+               volume.s, branch.s);
+    else
         printf("imported into the directory data of branch %s, as a copy\n"
                "try it beside the original: pagefs pg start -V %s %s\n"
                "or in place of the original: pagefs pg start -V %s %s --original\n",
-               name.s, volume.s, pfs_shell_word(name.s).s, volume.s, pfs_shell_word(name.s).s);
-    return err;
+               name, volume.s, branch.s, volume.s, branch.s);
+}
+
+static int import_to(void *ctx, const struct pfs_temp_branch *place, const char *given)
+{
+    struct importing *job = ctx;
+    struct pfs_pg_import *im = &job->im;
+    const char *volume = cmd_volume_name(given, job->volume);
+    struct pfs_path name;
+    const int err = pfs_pg_import_run(im, place, &name);
+
+    if (err)
+        return err;
+    if (pfs_pg_version_is_unknown(im->transfer.to.data, ""))
+        pfs_notice("warning: %s", pfs_err_message());
+    if (job->json)
+        job->result =
+            json_pack("{s:o, s:o, s:s, s:s, s:b, s:b}", "volume", pfs_json_text(volume), "branch",
+                      pfs_json_text(name.s), "version", im->transfer.to.version, "role",
+                      pfs_exists(im->transfer.to.data, PFS_PG_ROLE_FILE) ? "copy" : "original",
+                      "running", im->switches, "complete", !im->has_failures);
+    else
+        print_imported(im, volume, name.s);
+    return 0;
 }
 
 static struct pfs_pg_import import_for(const struct cmd_pg_options *o)
@@ -79,7 +105,7 @@ static struct pfs_pg_import import_for(const struct cmd_pg_options *o)
         .settings = o->load_settings,
         .configuration = &o->pg.settings,
         .restore = o->logical ? pfs_pg_import_dump : NULL,
-        .advice = stdout};
+        .advice = o->json ? stderr : stdout};
 }
 
 int cmd_import_quietly(struct cmd_pg_options *o, const char *source, const char *volume)
@@ -112,16 +138,20 @@ static int run_import(const struct cmd *cmd, int argc, char **argv)
     char *volume = NULL;
     int code = cmd_pg_read_options(cmd, argc, argv, 2, &o);
     struct pfs_path source;
-    struct pfs_pg_import im = import_for(&o);
+    struct importing job = {.im = import_for(&o), .json = o.json};
 
+    if (code < 0 && pfs_pg_import_find(&job.im, cmd_hide_argument(argv[optind], &source),
+                                       argv[optind + 1], &o.pg, &volume))
+        code = cmd_fail(argv, CMD_FAILED);
+    job.volume = volume;
     if (code < 0)
-        code = pfs_pg_import_find(&im, cmd_hide_argument(argv[optind], &source), argv[optind + 1],
-                                  &o.pg, &volume)
-                   ? cmd_fail(argv, CMD_FAILED)
-                   : on_temp_branch(argv, volume, NULL, import_to, &im);
-    if (code == CMD_OK && im.has_failures)
+        code = on_temp_branch(argv, volume, NULL, import_to, &job);
+    if (code == CMD_OK && job.result)
+        code = cmd_print_json(argv, json_incref(job.result), false);
+    if (code == CMD_OK && job.im.has_failures)
         code = CMD_IMPORT_INCOMPLETE;
-    pfs_pg_import_release(&im);
+    json_decref(job.result);
+    pfs_pg_import_release(&job.im);
     pfs_pg_settings_release(&o.pg.settings);
     free(volume);
     return code;
@@ -142,40 +172,59 @@ const struct cmd cmd_import = {
     .exit_codes = "0 imported, 1 it failed, 2 wrong usage, 4 imported with --keep-going, but some "
                   "statements failed",
     .shared_options = "switch-over logical replace force exclude-schema exclude-extension locale "
-                      "keep-going ignore pg-bindir set copy original",
+                      "keep-going ignore pg-bindir set copy original json",
     .takes_url = true,
     .run = run_import,
 };
 
 /* --- export ----------------------------------------------------------------------------------- */
 
-static int export_to(void *options, const struct pfs_temp_branch *branch, const char *target)
-{
-    const struct pfs_pg_options *o = options;
-    struct pfs_pg_cluster c;
-    int err = pfs_redo_check_past(branch->volume, branch->branch, branch->root, o);
+struct exporting {
+    const struct pfs_pg_options *options;
+    struct pfs_pg_cluster cluster; /* the result */
+};
 
-    if (err || (err = pfs_pg_export(branch, o, target, &c)))
-        return err;
+static int export_to(void *ctx, const struct pfs_temp_branch *branch, const char *target)
+{
+    struct exporting *job = ctx;
+    const int err = pfs_redo_check_past(branch->volume, branch->branch, branch->root, job->options);
+
+    return err ? err : pfs_pg_export(branch, job->options, target, &job->cluster);
+}
+
+static int print_exported(char **argv, const struct cmd_pg_options *o,
+                          const struct pfs_pg_cluster *c)
+{
+    if (o->json)
+        return cmd_print_json(argv,
+                              json_pack("{s:o, s:s, s:o, s:o, s:s}", "data", pfs_json_text(c->data),
+                                        "version", c->version, "bindir", pfs_json_text(c->bindir),
+                                        "user", pfs_json_text(c->user), "role",
+                                        o->pg.original ? "original" : "copy"),
+                              false);
     printf("exported to %s, with the original's port\n"
            "start it: sudo -u %s %s/pg_ctl start -D %s\n",
-           c.data, c.user, pfs_shell_word(c.bindir).s, pfs_shell_word(c.data).s);
-    puts(o->original ? "it is the original now: don't start the one in the volume again"
-                     : "it is a copy, which archives nothing and runs no subscriptions or jobs; to "
-                       "replace the original, export with --original");
-    return 0;
+           c->data, c->user, pfs_shell_word(c->bindir).s, pfs_shell_word(c->data).s);
+    puts(o->pg.original
+             ? "it is the original now: don't start the one in the volume again"
+             : "it is a copy, which archives nothing and runs no subscriptions or jobs; to "
+               "replace the original, export with --original");
+    return CMD_OK;
 }
 
 static int run_export(const struct cmd *cmd, int argc, char **argv)
 {
     struct cmd_pg_options o = {0};
+    struct exporting job = {.options = &o.pg};
     char *volume = NULL;
     int code = cmd_pg_read_options(cmd, argc, argv, 2, &o);
 
     if (code < 0)
         code = pfs_find_volume(o.volume, &volume)
                    ? cmd_fail(argv, CMD_FAILED)
-                   : on_temp_branch(argv, volume, argv[optind], export_to, &o.pg);
+                   : on_temp_branch(argv, volume, argv[optind], export_to, &job);
+    if (code == CMD_OK && *job.cluster.data) /* not after --help */
+        code = print_exported(argv, &o, &job.cluster);
     pfs_pg_settings_release(&o.pg.settings);
     free(volume);
     return code;
@@ -194,7 +243,7 @@ const struct cmd cmd_export = {
             "\n"
             "The export is a copy, unless you give --original. Then it has the original's\n"
             "replication slots and subscriptions if the original was shut down in that state.\n",
-    .shared_options = "volume pgdata pg-bindir copy original foreign-servers",
+    .shared_options = "volume pgdata pg-bindir copy original foreign-servers json",
     .takes_url = true,
     .run = run_export,
 };

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "apps/cli/advice.h"
 #include "apps/cli/table.h"
 #include "apps/cli/target.h"
 #include "base/beneath.h"
@@ -84,9 +85,10 @@ void cmd_pg_print_timelines(const json_t *reply, bool is_own_past)
     if (is_own_past)
         puts("Its standbys need pg_rewind or a new base backup: see TIMELINES in pagefs(7)");
     else if (is_copy)
-        printf("It is a copy, which archives nothing. To make it the original: "
-               "pagefs pg start %s --original\n",
-               pfs_shown(pfs_shell_word(pfs_json_string(reply, "name")).s));
+        cmd_advise(stdout,
+                   "It is a copy, which archives nothing. To make it the original: "
+                   "pagefs pg start %s --original\n",
+                   pfs_shown(pfs_shell_word(pfs_json_string(reply, "name")).s));
     else
         puts("Take a new full base backup, also for each standby. pg_rewind and incremental\n"
              "backups on an older one may be refused: see TIMELINES in pagefs(7)");
@@ -178,7 +180,7 @@ static int list_delegated(const char *volume, json_t *servers)
     return err;
 }
 
-/* A server's state in `pg list`. Output for scripts omits a replica's problem and its lag. */
+/* A server's state in `pg list`. Scripts get a replica's lag and problem in columns of their own. */
 static struct pfs_path state_of(const json_t *server, bool script)
 {
     const unsigned lag_s = (unsigned)(pfs_json_uint(server, "lag_ns") / PFS_NS_PER_S);
@@ -187,10 +189,10 @@ static struct pfs_path state_of(const json_t *server, bool script)
         return pfs_path("mount gone");
     if (!pfs_json_bool(server, "ready"))
         return pfs_path("not ready");
-    if (script)
-        return pfs_path("ready");
     if (json_is_false(json_object_get(server, "streaming")))
-        return pfs_path("ready, not streaming");
+        return pfs_path("%snot streaming", script ? "" : "ready, ");
+    if (script)
+        return pfs_path("%s", *pfs_json_string(server, "problem") ? "stale" : "ready");
     if (*pfs_json_string(server, "problem"))
         return pfs_path("ready, but %s", pfs_json_string(server, "problem"));
     if (lag_s > 0)
@@ -200,8 +202,10 @@ static struct pfs_path state_of(const json_t *server, bool script)
 
 static void print_servers(const json_t *servers, bool script)
 {
-    static const char *const titles[] = {"BRANCH", "VERSION", ">PROCESS", ">PORT", "SOCKETS",
-                                         "DATA",   "STATE",   "ROLE",     NULL};
+    const char *const titles[] = {"BRANCH",  "VERSION", ">PROCESS",
+                                  ">PORT",   "SOCKETS", "DATA",
+                                  "STATE",   "ROLE",    script ? "LAG" : NULL,
+                                  "PROBLEM", NULL};
     const json_t *server;
     struct cmd_table t;
     size_t i;
@@ -216,6 +220,10 @@ static void print_servers(const json_t *servers, bool script)
         cmd_table_text_of(&t, server, "data");
         cmd_table_text(&t, state_of(server, script).s);
         cmd_table_text_of(&t, server, "role");
+        if (script) {
+            cmd_table_number_of(&t, server, "lag_ns");
+            cmd_table_text_of(&t, server, "problem");
+        }
     }
     cmd_table_print(&t);
 }

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "apps/cli/advice.h"
 #include "apps/cli/managers.h"
 #include "apps/cli/target.h"
 #include "apps/follow/follow.h"
@@ -103,11 +104,11 @@ static int advise_mount(const char *url, int argc, char **argv)
     pfs_mount_add_certificate(&options);
     for (int i = 1; i < argc; i++)
         again = pfs_path("%s %s", again.s, pfs_shell_word(argv[i]).s);
-    fprintf(stderr,
-            "%s: a server needs the volume to be mounted on its machine. As root:\n"
-            "    mount -t pagefs %s /mnt/pagefs -o %s\n"
-            "    %s\n",
-            argv[0], pfs_shell_word(url).s, pfs_shell_word(options.s).s, again.s);
+    cmd_advise(stderr,
+               "%s: a server needs the volume to be mounted on its machine. As root:\n"
+               "    mount -t pagefs %s /mnt/pagefs -o %s\n"
+               "    %s\n",
+               argv[0], pfs_shell_word(url).s, pfs_shell_word(options.s).s, again.s);
     return CMD_FAILED;
 }
 
@@ -148,7 +149,7 @@ static int run_on_branch(const struct cmd *cmd, int argc, char **argv, int (*wor
         else
             code = cmd_fail(argv, CMD_FAILED);
     }
-    fputs(j.started.notices.s, stderr);
+    cmd_advise(stderr, "%s", j.started.notices.s);
     if (j.started.server.pid && j.o.json)
         code = print_json(argv, &j.started) == CMD_OK ? code : CMD_FAILED;
     else if (j.started.server.pid)
@@ -226,7 +227,8 @@ const struct cmd cmd_pg_replica = {
             "So that it keeps sharing its primary's storage, it is regularly replaced by a\n"
             "fresh one while it has no clients: see `pagefs pg renew --help`.\n",
     .exit_codes = "0 it is running, 1 it isn't, 2 wrong usage",
-    .shared_options = "volume pgdata pg-bindir set port name primary renew-after end-idle-sessions",
+    .shared_options = "volume pgdata pg-bindir set port name primary json copy original isolated "
+                      "foreign-servers renew-after end-idle-sessions",
     .run = run_replica,
 };
 
@@ -263,7 +265,7 @@ const struct cmd cmd_pg_renew = {
             "This happens by itself when a replica stores over 5 % of what its primary does,\n"
             "or is older than the primary's history.\n",
     .exit_codes = "0 it was renewed, 1 it wasn't, 2 wrong usage",
-    .shared_options = "volume pgdata end-idle-sessions watch",
+    .shared_options = "volume pgdata end-idle-sessions watch json",
     .run = run_renew,
 };
 
@@ -317,7 +319,8 @@ const struct cmd cmd_pg_promote = {
             "source's logical slots), files (those beside the cluster can't be copied).\n",
     .exit_codes = "0 it is the primary and accepts commits, 1 it doesn't, 2 wrong usage, 4 it is, "
                   "but a file that was written meanwhile is only on the old branch",
-    .shared_options = "volume pgdata pg-bindir set port ignore",
+    .shared_options = "volume pgdata pg-bindir set port ignore json copy original isolated "
+                      "foreign-servers",
     .run = run_promote,
 };
 
@@ -347,13 +350,13 @@ static void tell_outage(const char *branch, const struct pfs_pg_outage *server)
 
 static void tell_restart(const struct pfs_pg_started *s)
 {
-    fputs(s->notices.s, stderr);
+    cmd_advise(stderr, "%s", s->notices.s);
     print_text(stderr, s);
 }
 
 static void tell_failure(void)
 {
-    fprintf(stderr, "pagefs pg start: %s\n", pfs_err_message());
+    cmd_advise(stderr, "pagefs pg start: %s\n", pfs_err_message());
 }
 
 int cmd_pg_restart_around(const char *volume, const json_t *request, int (*work)(void *ctx),
@@ -373,7 +376,7 @@ static int start_requested(const struct pfs_pg_on_request *r)
 
     if (err)
         return err;
-    fputs(started.notices.s, stderr);
+    cmd_advise(stderr, "%s", started.notices.s);
     print_text(stdout, &started);
     fflush(stdout);
     return 0;
@@ -414,7 +417,7 @@ const struct cmd cmd_pg_on_request = {
             "clients come from 127.0.0.1.\n"
             "It chooses its own port, so there is no --port.\n",
     .exit_codes = "0 stopped by a signal, 1 the server can't run, 2 wrong usage",
-    .shared_options =
-        "volume pgdata pg-bindir set listen insecure idle copy original isolated foreign-servers",
+    .shared_options = "volume pgdata pg-bindir set listen insecure idle copy original isolated "
+                      "foreign-servers renew-after end-idle-sessions",
     .run = run_on_request,
 };

@@ -75,16 +75,14 @@ static void print(const struct pfs_pg_tune *t, bool is_copy)
         puts("Nothing was changed. --apply follows the advice, and stops no server.");
 }
 
-/* "recommendations" is always empty. It stays for the scripts that read it. */
 static int report(char **argv, const struct pfs_pg_place *p, const char *branch,
                   const struct pfs_pg_tune *t, bool json)
 {
     if (json)
         return cmd_print_json(argv,
-                              json_pack("{s:s, s:o, s:b, s:O, s:[]}", "branch", branch, "data",
+                              json_pack("{s:s, s:o, s:b, s:O}", "branch", branch, "data",
                                         pfs_json_text(t->cluster.data), "running",
-                                        t->server.pid != 0, "settings", t->settings,
-                                        "recommendations"),
+                                        t->server.pid != 0, "settings", t->settings),
                               false);
     print(t, strcmp(branch, pfs_pg_place_default(p)) != 0);
     return CMD_OK;

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "apps/cli/advice.h"
 #include "apps/cli/target.h"
 #include "base/clock.h"
 #include "base/detach.h"
@@ -51,8 +52,9 @@ static void print_role(const struct inspection *l, const char *relative)
            role == PFS_PG_ORIGINAL ? "the original" : "a copy");
     if (role == PFS_PG_COPY && pfs_json_bool(l->branch, "default") &&
         !json_object_get(l->status, "follower"))
-        printf("           if it replaces its original: pagefs pg start %s --original\n",
-               pfs_shown(pfs_shell_word(name).s));
+        cmd_advise(stdout,
+                   "           if it replaces its original: pagefs pg start %s --original\n",
+                   pfs_shown(pfs_shell_word(name).s));
     fflush(stdout);
 }
 
@@ -187,7 +189,8 @@ void cmd_tuning_hint(const json_t *status)
     close(ends[1]);
     if (child > 0 && !pass_on(ends[0])) {
         kill(child, SIGKILL);
-        printf("\npostgres   its settings couldn't be checked in time: see pagefs pg tune\n");
+        cmd_advise(stdout,
+                   "\npostgres   its settings couldn't be checked in time: see `pagefs pg tune`\n");
     }
     close(ends[0]);
 }

@@ -76,7 +76,7 @@ int pfs_undo_source_refuse_ddl(const struct pfs_undo_job *job)
             return pfs_fail(PFS_ENOTSUP,
                             "DDL can't be taken back through logical replication; `pagefs pg "
                             "recover %s --table NAME --on URL` brings a table back",
-                            pfs_json_string(job->transaction, "before"));
+                            pfs_shell_word(pfs_json_string(job->transaction, "before")).s);
     return 0;
 }
 

@@ -367,6 +367,21 @@ static int volume_named(const char *given, bool changes, char **out)
                             out);
 }
 
+static pfs_found_volume_fn *observer; /* set before any thread starts */
+
+void pfs_find_volume_observe(pfs_found_volume_fn *fn)
+{
+    observer = fn;
+}
+
+/* Tell the observer the result of a search. Returns err. */
+static int observed(int err, const char *typed, char *const *found)
+{
+    if (!err && observer)
+        observer(typed, *found);
+    return err;
+}
+
 int pfs_find_cluster(const char *given, char **out)
 {
     const char *variable = getenv("PAGEFS_VOLUME");
@@ -376,8 +391,9 @@ int pfs_find_cluster(const char *given, char **out)
     if (given || (variable && *variable))
         return pfs_find_volume(given, out);
     if ((err = volume_of_path(".", out)) || *out || (err = pfs_client_conf_read(&conf)))
-        return err;
-    return *conf.cluster.s ? copy(conf.cluster.s, out) : pfs_find_volume(NULL, out);
+        return observed(err, NULL, out);
+    return *conf.cluster.s ? observed(copy(conf.cluster.s, out), NULL, out)
+                           : pfs_find_volume(NULL, out);
 }
 
 static pfs_preferred_volume_fn *preferred_volume; /* set before any thread starts */
@@ -402,15 +418,19 @@ static int unnamed_volume(char **out)
 
 static int find_volume(const char *given, bool changes, char **out)
 {
+    int err;
+
     if (!given)
         given = getenv("PAGEFS_VOLUME");
     if (given && pfs_objstore_is_url(given))
-        return volume_of_url(given, out);
-    if (given && pfs_served_is_url(given))
-        return volume_of_served(given, changes, out);
-    if (given && *given)
-        return volume_named(given, changes, out);
-    return unnamed_volume(out);
+        err = volume_of_url(given, out);
+    else if (given && pfs_served_is_url(given))
+        err = volume_of_served(given, changes, out);
+    else if (given && *given)
+        err = volume_named(given, changes, out);
+    else
+        err = unnamed_volume(out);
+    return observed(err, given, out);
 }
 
 int pfs_find_volume(const char *given, char **out)

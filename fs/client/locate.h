@@ -24,6 +24,10 @@ int pfs_find_volume(const char *given, char **out) PFS_MUST_USE;
  * The function returns the volume to use, or "" for none. */
 typedef struct pfs_path pfs_preferred_volume_fn(void);
 void pfs_find_volume_prefer(pfs_preferred_volume_fn *fn);
+/* Register a function that is called for each volume or cluster that is found. `typed` is what the
+ * caller or $PAGEFS_VOLUME has named, or NULL. */
+typedef void pfs_found_volume_fn(const char *typed, const char *found);
+void pfs_find_volume_observe(pfs_found_volume_fn *fn);
 /* Like pfs_find_volume(), but a pagefs:// URL doesn't stand for a read-only mount, which refuses
  * changes. */
 int pfs_find_volume_to_change(const char *given, char **out) PFS_MUST_USE;

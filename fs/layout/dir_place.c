@@ -54,6 +54,7 @@ int pfs_dir_place_check(struct pfs_volume_dir *dir)
         return 0;
     return pfs_fail(PFS_ESTALE,
                     "%s is a copy of %s, and would write to its journals. To move the volume, "
-                    "remove or rename the original; for an independent volume, use `pagefs clone`",
+                    "remove or rename the original; for an independent volume, use `pagefs backup "
+                    "create` and `pagefs backup restore`",
                     here, there.s);
 }

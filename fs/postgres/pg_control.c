@@ -212,12 +212,11 @@ int pfs_pg_version_check(unsigned major, const struct pfs_pg_control *control)
 
     if (has_layout && major <= NEWEST_MAJOR)
         return 0;
-    return pfs_fail(
-        PFS_ENOTSUP,
-        "this pagefs doesn't know the formats of Postgres %u (pg_control version %u). "
-        "Storage, branches and snapshots work, but points in time are approximate, "
-        "and %spoints at a transaction, `pg log` and `pg undo` don't work: upgrade pagefs",
-        major, control->layout, has_layout ? "" : "replicas, ");
+    return pfs_fail(PFS_ENOTSUP,
+                    "this pagefs doesn't know the formats of Postgres %u (pg_control version %u). "
+                    "Storage, branches and snapshots work, but points in time are approximate, "
+                    "and %spoints at a transaction, `pg log` and `undo` don't work: upgrade pagefs",
+                    major, control->layout, has_layout ? "" : "replicas, ");
 }
 
 uint32_t pfs_pg_control_timeline(const struct pfs_pg_control *control)

@@ -227,7 +227,8 @@ int pfs_pg_usage_measure(const struct pfs_history *h, struct pfs_store *view,
 
     *out = (struct pfs_pg_usage){0};
     if (!err && !s.state->clusters.n)
-        err = pfs_fail(PFS_ENOENT, "it has no Postgres cluster; pagefs sizes shows its disk usage");
+        err =
+            pfs_fail(PFS_ENOENT, "it has no Postgres cluster; `pagefs sizes` shows its disk usage");
     if (!err)
         err = pfs_file_usages_measure(view, range, &out->files);
     if (!err)

@@ -399,7 +399,8 @@ static int check_none_runs(const struct pfs_pg_cluster *c)
     if (server.lost)
         return pfs_fail(
             PFS_EEXIST,
-            "a server whose mount is gone still runs, process %d: stop it with pagefs pg stop",
+            "a server whose mount is gone still runs, process %d: stop it with `pagefs pg stop "
+            "BRANCH`",
             (int)server.pid);
     return server.pid ? pfs_fail(PFS_EEXIST, "a server runs there already: process %d, port %u",
                                  (int)server.pid, server.port)

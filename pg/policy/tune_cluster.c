@@ -65,7 +65,8 @@ int pfs_pg_tune_inspect(const struct pfs_pg_place *p, const json_t *status, cons
         return err;
     pfs_pg_server_inspect(c->data, &out->server);
     if (out->server.lost)
-        return pfs_fail(PFS_ESTALE, "its server has lost its mount: stop it with pagefs pg stop");
+        return pfs_fail(PFS_ESTALE,
+                        "its server has lost its mount: stop it with `pagefs pg stop BRANCH`");
     if ((err = read_values(out, o, &values)))
         return err;
     pfs_pg_need_of_storage(c, status, &need);

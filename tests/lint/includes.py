@@ -72,8 +72,7 @@ module("tools", " ".join(MAY_INCLUDE))
 
 # All includes between apps: the app, and the files of other apps that it uses.
 BETWEEN_APPS: dict[str, list[str]] = {
-    "dev": ["rehearse/commands/rehearsal_command.h",  # dev rehearse
-            "servers/cmd_pg.h",  # dev init imports a dump
+    "dev": ["servers/cmd_pg.h",  # dev init imports a dump
             "upgrade/conversion.h",  # dev upgrade
             "mask/mask_extensions.sql"],
     "gateway": ["rehearse/commands/rehearsal_command.h",  # db rehearse

@@ -6,10 +6,11 @@
 
 #include "apps/cli/cmd.h"
 #include "apps/cli/table.h"
+#include "base/json.h"
 #include "objstore/bucket_url.h"
 #include "tools/cluster_init/cluster_dir.h"
 
-static void warn_of_no_keys(const struct cmd_cluster *c, const char *dir)
+static void warn_of_no_keys(const struct cmd_cluster *c, const char *dir, FILE *out)
 {
     static const struct {
         const char *identity, *variables;
@@ -32,9 +33,10 @@ static void warn_of_no_keys(const struct cmd_cluster *c, const char *dir)
     for (unsigned i = 0; i < 4 && clouds[cloud].signs[i]; i++)
         if (strstr(c->store_variables.s, clouds[cloud].signs[i]))
             return;
-    printf("The pageservers get no keys for the store. Unless their machines have a %s, put\n"
-           "%s into %s/store.env, and run this again.\n",
-           clouds[cloud].identity, clouds[cloud].variables, dir);
+    fprintf(out,
+            "The pageservers get no keys for the store. Unless their machines have a %s, put\n"
+            "%s into %s/store.env, and run this again.\n",
+            clouds[cloud].identity, clouds[cloud].variables, dir);
 }
 
 static void print_hosts(const struct cmd_plan *plan)
@@ -57,23 +59,23 @@ static void print_hosts(const struct cmd_plan *plan)
     cmd_table_print(&t);
 }
 
-static void print_verdict(struct pfs_zone_verdict v)
+static void print_verdict(struct pfs_zone_verdict v, FILE *out)
 {
     if (v.outcome == PFS_ZONE_SURVIVES)
-        printf("With these zones, %s.\n", pfs_zone_verdict_text(&v).s);
+        fprintf(out, "With these zones, %s.\n", pfs_zone_verdict_text(&v).s);
     else
         fprintf(stderr, "pagefs cluster init: warning: %s\n", pfs_zone_verdict_text(&v).s);
 }
 
-static void print_zone_loss(const struct cmd_plan *plan)
+static void print_zone_loss(const struct cmd_plan *plan, FILE *out)
 {
     const struct pfs_zoned_servers safekeepers = cmd_plan_servers(plan, CMD_SAFEKEEPER);
     const struct pfs_zoned_servers pageservers = cmd_plan_servers(plan, CMD_PAGESERVER);
 
     if (!pfs_zones_are_used(&safekeepers) && !pfs_zones_are_used(&pageservers))
         return;
-    print_verdict(pfs_zones_judge_commits(&safekeepers));
-    print_verdict(pfs_zones_judge_reads(&safekeepers, &pageservers));
+    print_verdict(pfs_zones_judge_commits(&safekeepers), out);
+    print_verdict(pfs_zones_judge_reads(&safekeepers, &pageservers), out);
 }
 
 static void print_next_steps(const struct cmd_cluster *c)
@@ -97,17 +99,46 @@ static void print_next_steps(const struct cmd_cluster *c)
                plan->postgres[i].volume);
     for (const struct cmd_host *h = plan->hosts; h < plan->hosts + plan->n_hosts; h++)
         if (h->is[CMD_SPARE_SAFEKEEPER])
-            printf(
-                "The spare safekeeper gets a volume by `pagefs safekeeper add %s`, or replace.\n",
-                cmd_host_address(h, CMD_PORT_SAFEKEEPER).s);
-    warn_of_no_keys(c, dir.s);
+            printf("The spare safekeeper gets a volume by `pagefs safekeeper add %s -V VOLUME`, or "
+                   "replace.\n",
+                   cmd_host_address(h, CMD_PORT_SAFEKEEPER).s);
+    warn_of_no_keys(c, dir.s, stdout);
     printf("Keep %s secret, and back it up: it has the key that signs certificates.\n", dir.s);
+}
+
+static json_t *encode_host(const struct cmd_cluster *c, const struct cmd_host *h)
+{
+    json_t *j = json_object(), *roles = json_array();
+
+    for (enum cmd_role role = 0; role < CMD_ROLES; role++)
+        if (h->is[role])
+            json_array_append_new(roles, json_string(cmd_role_names[role]));
+    pfs_json_set_text(j, "name", h->name);
+    json_object_set_new(j, "roles", roles);
+    pfs_json_set_text(j, "zone", *h->zone ? h->zone : NULL);
+    pfs_json_set_text(j, "script", pfs_path("%s/%s.sh", c->dir, h->name).s);
+    return j;
+}
+
+static json_t *encode(const struct cmd_cluster *c)
+{
+    const struct cmd_plan *plan = &c->plan;
+    json_t *hosts = json_array(), *postgres = json_array();
+
+    for (unsigned i = 0; i < plan->n_hosts; i++)
+        json_array_append_new(hosts, encode_host(c, &plan->hosts[i]));
+    for (unsigned i = 0; i < plan->n_postgres; i++)
+        json_array_append_new(postgres, json_pack("{s:s, s:i}", "volume", plan->postgres[i].volume,
+                                                  "port", (int)plan->postgres[i].port));
+    return json_pack("{s:o, s:o, s:o}", "dir", pfs_json_text(c->dir), "hosts", hosts, "postgres",
+                     postgres);
 }
 
 static int run(const struct cmd *cmd, int argc, char **argv)
 {
     static struct cmd_cluster cluster; /* too large for a stack */
     struct cmd_plan_options w = {0};
+    bool json = false;
     const struct pfs_option options[] = {
         {"store", 's', "URL",
          "s3://BUCKET/PREFIX, or az:// or gs://, for all volumes. The first run takes its keys and "
@@ -128,6 +159,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         {"zone", 'z', "NAME=HOST,...", "these hosts are in that zone; repeatable", .texts = w.zones,
          .max = CMD_PLAN_ZONES},
         {"gateway", 0, "HOST", "run pagefs-gateway there", .text = &w.roles[CMD_GATEWAY]},
+        CMD_JSON(&json),
         {0},
     };
     const int code = cmd_options(cmd, argc, argv, options);
@@ -140,8 +172,13 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     umask(077);
     if (cmd_cluster_dir_write(&cluster, &w))
         return cmd_fail(argv, CMD_FAILED);
-    print_hosts(&cluster.plan);
-    print_zone_loss(&cluster.plan);
+    if (!json)
+        print_hosts(&cluster.plan);
+    print_zone_loss(&cluster.plan, json ? stderr : stdout);
+    if (json) {
+        warn_of_no_keys(&cluster, pfs_shell_word(cluster.dir).s, stderr);
+        return cmd_print_json(argv, encode(&cluster), false);
+    }
     print_next_steps(&cluster);
     return CMD_OK;
 }

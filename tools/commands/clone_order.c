@@ -208,8 +208,8 @@ static int clone_out(struct clone_order *o, const char *from, const char *to, js
     if (!err && !pfs_served_is_url(volume) &&
         (pfs_home_full_url(to, &store) ||
          cmd_clone_note(volume, store, o->options, began_ns, *reply)))
-        fprintf(stderr, "it is complete, but `pagefs backup list` won't show it: %s\n",
-                pfs_err_message());
+        fprintf(stderr, "it is complete, but `pagefs backup list -V %s` won't show it: %s\n",
+                pfs_shown(pfs_shell_word(volume).s), pfs_err_message());
     free(store);
     free(volume);
     return err;
@@ -293,8 +293,8 @@ static void tell_result(struct clone_order *o, const char *from, const json_t *r
     if (lost)
         fprintf(stderr,
                 "%s has damaged blocks (%" PRIu64
-                "), which its clone lacks, too; `pagefs check` names their files\n",
-                pfs_shown(from), lost);
+                "), which its clone lacks, too; `pagefs check %s` names their files\n",
+                pfs_shown(from), lost, pfs_shown(pfs_shell_word(from).s));
     else if (pfs_json_bool(reply, "incomplete") && in)
         fprintf(stderr,
                 "%s was made when its source had lost pages. An earlier generation may have them: "
@@ -366,11 +366,13 @@ static int clone_volume(struct clone_order *o, const char *from, const char *to)
     if (!o->quiet && o->purpose == CLONE_RESTORE && in)
         print_next_steps(to, o->flags & PFS_CLONE_ORIGINAL);
     else if (!o->quiet && in)
-        printf("It is the same volume: don't write to both. mount.pagefs %s DIR\n", pfs_shown(to));
+        printf("It is the same volume: don't write to both. mount.pagefs %s DIR\n",
+               pfs_shown(pfs_shell_word(to).s));
     if (!o->quiet && !(o->flags & (PFS_CLONE_MOVE | PFS_CLONE_ORIGINAL)) &&
         (o->purpose == CLONE_RESTORE ? !in : o->purpose == CLONE_ANY && in))
-        puts("Its clusters are copies. If one replaces its original: pagefs pg start BRANCH "
-             "--original");
+        printf("Its clusters are copies. If one replaces its original: pagefs pg start BRANCH "
+               "--original -V %s\n",
+               pfs_shown(pfs_shell_word(to).s));
     json_decref(reply);
     return CMD_OK;
 }

@@ -154,7 +154,7 @@ static int check_server(void *ctx, const char *relative)
     return pfs_fail(
         PFS_EBUSY,
         "a server is using %s, which would disappear: process %d, port %u; stop it first "
-        "(pagefs pg stop)",
+        "(pagefs pg stop BRANCH)",
         server.data, (int)server.pid, server.port);
 }
 
@@ -289,7 +289,8 @@ static const struct cmd reset = {
                 {"keep-as", 'k', "NAME",
                  "keep the replaced state as branch NAME (default: the name with date and time)",
                  .field = "keep_as"},
-                {"discard", 'd', NULL, "delete the replaced state", .field = "discard"}},
+                {"discard", 0, NULL, "delete the replaced state", .field = "discard",
+                 .refused_letter = 'd'}},
            .complete = one_way, .check = check_reset, .around = cmd_pg_restart_around,
            .then = pfs_pg_timelines_changed, .print = print_reset),
 };
@@ -311,7 +312,8 @@ static const struct cmd restore = {
                 {"keep-as", 'k', "NAME",
                  "keep the replaced state as branch NAME (default: the name with date and time)",
                  .field = "keep_as"},
-                {"discard", 'd', NULL, "delete the replaced state", .field = "discard"}},
+                {"discard", 0, NULL, "delete the replaced state", .field = "discard",
+                 .refused_letter = 'd'}},
            .complete = back_to, .check = pfs_pg_check_going_back, .around = cmd_pg_restart_around,
            .then = pfs_pg_timelines_changed, .print = print_reset),
 };

@@ -24,7 +24,8 @@
 
 struct order {
     time_t end; /* 0: not given */
-    bool replace;
+    bool replace, json;
+    json_t *made;         /* with --json: the list of the certificates made so far */
     enum pfs_right right; /* 0: not given */
     const char *branches[PFS_GRANTS_MAX + 1];
     int n_branches;
@@ -67,9 +68,10 @@ static int read_line(const struct cmd *cmd, int argc, char **argv, int min, int 
          "protected nor the default one\nreader: only read",
          .take = take_role, .ctx = &out->right},
         {"branch", 'b', "N",
-         "only this branch, whose id `pagefs branch list -j` shows; repeatable. The role is "
+         "only this branch, whose id `pagefs branch list --json` shows; repeatable. The role is "
          "writer, unless another is given",
          .texts = out->branches, .max = PFS_GRANTS_MAX},
+        CMD_JSON(&out->json),
         {0},
     };
     int code;
@@ -80,13 +82,22 @@ static int read_line(const struct cmd *cmd, int argc, char **argv, int min, int 
         out->n_branches++;
     out->n = argc - optind;
     out->operands = argv + optind;
+    out->made = code < 0 && out->json ? json_array() : NULL;
     return code;
 }
 
-static void say_made(const char *dir, const char *name, const char *what, const char *of_what)
+static void say_made(const struct order *order, const char *dir, const char *name, const char *what,
+                     const char *of_what)
 {
     char files[PATH_MAX], shown[2 * PATH_MAX];
 
+    if (order->made) {
+        json_array_append_new(
+            order->made, json_pack("{s:o, s:o, s:o}", "name", pfs_json_text(name), "cert_file",
+                                   pfs_json_text(pfs_path("%s/%s.pem", dir, name).s), "key_file",
+                                   pfs_json_text(pfs_path("%s/%s.key", dir, name).s)));
+        return;
+    }
     snprintf(files, sizeof(files), "%s/%s.pem, .key", dir, name);
     pfs_quote_name(files, shown, sizeof(shown));
     printf("%-38s %s%s\n", shown, what, of_what);
@@ -99,7 +110,7 @@ static int make_ca(const char *dir, const struct order *order)
     int err = pfs_cert_make_ca(dir, order->end, order->replace);
 
     if (!err)
-        say_made(dir, PFS_CERT_NAME, "the CA", "");
+        say_made(order, dir, PFS_CERT_NAME, "the CA", "");
     return err;
 }
 
@@ -151,7 +162,7 @@ static int make_server(const char *dir, const char *name, const char *const *vol
     if (!err)
         err = pfs_cert_make(dir, &what);
     if (!err)
-        say_made(dir, name, volumes ? "a pageserver at " : "a safekeeper at ", own[0]);
+        say_made(order, dir, name, volumes ? "a pageserver at " : "a safekeeper at ", own[0]);
     return err;
 }
 
@@ -180,7 +191,8 @@ static int make_mount(const char *dir, const char *name, const char *const *volu
     snprintf(what, sizeof(what), "mounts%s%s of ", cert.right ? " as " : "",
              cert.right ? pfs_right_role(cert.right) : "");
     if (!err)
-        say_made(dir, name, what, strcmp(volumes[0], "*") == 0 ? "all volumes" : cert.volumes[0]);
+        say_made(order, dir, name, what,
+                 strcmp(volumes[0], "*") == 0 ? "all volumes" : cert.volumes[0]);
     return err;
 }
 
@@ -213,8 +225,11 @@ static int resolve(const char *operand, char out[PFS_GRANT_URI])
     return 0;
 }
 
-static int finish(char **argv, int err)
+static int finish(char **argv, const struct order *order, int err)
 {
+    if (!err && order->made)
+        return cmd_print_json(argv, json_pack("{s:o}", "certificates", order->made), false);
+    json_decref(order->made);
     return err ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
 }
 
@@ -223,7 +238,7 @@ static int run_init(const struct cmd *cmd, int argc, char **argv)
     struct order order;
     int code = read_line(cmd, argc, argv, 1, 1, &order);
 
-    return code >= 0 ? code : finish(argv, make_ca(order.operands[0], &order));
+    return code >= 0 ? code : finish(argv, &order, make_ca(order.operands[0], &order));
 }
 
 static int run_safekeeper(const struct cmd *cmd, int argc, char **argv)
@@ -233,8 +248,9 @@ static int run_safekeeper(const struct cmd *cmd, int argc, char **argv)
 
     if (code >= 0)
         return code;
-    return finish(argv, make_server(order.operands[0], order.operands[1], NULL, order.operands + 2,
-                                    order.n - 2, &order));
+    return finish(argv, &order,
+                  make_server(order.operands[0], order.operands[1], NULL, order.operands + 2,
+                              order.n - 2, &order));
 }
 
 static int run_pageserver(const struct cmd *cmd, int argc, char **argv)
@@ -244,9 +260,10 @@ static int run_pageserver(const struct cmd *cmd, int argc, char **argv)
 
     if (code >= 0)
         return code;
-    return finish(argv, make_server(order.operands[0], order.operands[1],
-                                    (const char *const[]){order.operands[2], NULL},
-                                    order.operands + 3, order.n - 3, &order));
+    return finish(argv, &order,
+                  make_server(order.operands[0], order.operands[1],
+                              (const char *const[]){order.operands[2], NULL}, order.operands + 3,
+                              order.n - 3, &order));
 }
 
 static int run_volume(const struct cmd *cmd, int argc, char **argv)
@@ -264,7 +281,7 @@ static int run_volume(const struct cmd *cmd, int argc, char **argv)
         err = resolve(order.operands[i + 2], uuids[i]);
         volumes[i] = uuids[i];
     }
-    return finish(argv,
+    return finish(argv, &order,
                   err ? err : make_mount(order.operands[0], order.operands[1], volumes, &order));
 }
 
@@ -273,7 +290,7 @@ static int make_cluster(const struct order *order)
     static const char *const all[] = {"*", NULL};
     const char *dir = order->operands[0];
     /* --days applies only to the certificates that the CA signs. */
-    const struct order ca = {.replace = order->replace};
+    const struct order ca = {.replace = order->replace, .made = order->made};
     char host[PFS_HOST_MAX];
     int err = 0;
 
@@ -289,7 +306,7 @@ static int make_cluster(const struct order *order)
     }
     if (!err)
         err = make_mount(dir, ALL_NAME, all, order);
-    if (!err)
+    if (!err && !order->json)
         printf("Each safekeeper and each mount needs %s.pem and its own two files. None needs "
                "%s.key:\n"
                "it signs further certificates, and is best kept elsewhere.\n",
@@ -302,7 +319,7 @@ static int run_cluster(const struct cmd *cmd, int argc, char **argv)
     struct order order;
     int code = read_line(cmd, argc, argv, 2, INT_MAX, &order);
 
-    return code >= 0 ? code : finish(argv, make_cluster(&order));
+    return code >= 0 ? code : finish(argv, &order, make_cluster(&order));
 }
 
 /* --- the commands ----------------------------------------------------------------------------- */
@@ -315,7 +332,7 @@ static const struct cmd cert_cluster = {
             "(safekeeper-1, safekeeper-2, ...), and one that lets mounts write all volumes\n"
             "(volumes). Each consists of two files: NAME.pem, the certificate, and NAME.key,\n"
             "the key, which must be kept secret.\n",
-    .shared_options = "days force",
+    .shared_options = "days force json",
     .run = run_cluster,
 };
 
@@ -325,7 +342,7 @@ static const struct cmd cert_init = {
     .usage = "DIR [--days N] [--force]",
     .help = "Create in DIR a CA: ca.pem and its key, ca.key. A program that knows only the\n"
             "new CA refuses certificates of an earlier one.\n",
-    .shared_options = "days force",
+    .shared_options = "days force json",
     .run = run_init,
 };
 
@@ -336,7 +353,7 @@ static const struct cmd cert_safekeeper = {
     .help = "Create DIR/NAME.pem and DIR/NAME.key, signed by the CA in DIR, for a safekeeper\n"
             "that is found at these hosts: names and IP addresses, as its clients use them to\n"
             "connect. With --force, renew an existing one.\n",
-    .shared_options = "days force",
+    .shared_options = "days force json",
     .run = run_safekeeper,
 };
 
@@ -347,7 +364,7 @@ static const struct cmd cert_pageserver = {
     .help = "Create DIR/NAME.pem and DIR/NAME.key, signed by the CA in DIR, for a pageserver\n"
             "that is found at these hosts and serves the volume UUID, as shown by `pagefs\n"
             "status`, or '*' for any volume.\n",
-    .shared_options = "days force",
+    .shared_options = "days force json",
     .run = run_pageserver,
 };
 

@@ -1,6 +1,7 @@
 /* pagefs cluster status: who writes and who serves each branch, and the lag of each stage. */
 #include <stdio.h>
 
+#include "apps/cli/advice.h"
 #include "apps/cli/op_command.h"
 #include "apps/cli/table.h"
 #include "base/human_text.h"
@@ -129,7 +130,7 @@ static void print_volumes(const json_t *volumes, bool script)
 
     cmd_table_list(volumes, columns, script);
     if (!script && json_array_size(volumes) == 0)
-        puts("There are no volumes yet; `pagefs volume create NAME` makes one.");
+        cmd_advise(stdout, "There are no volumes yet; `pagefs volume create NAME` makes one.\n");
 }
 
 static void print_owners(const json_t *pageservers)

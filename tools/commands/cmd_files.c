@@ -16,6 +16,7 @@
 #include "base/array.h"
 #include "base/clock.h"
 #include "base/human_text.h"
+#include "base/json.h"
 #include "fs/client/locate.h"
 #include "fs/client/point_files.h"
 
@@ -193,12 +194,16 @@ static void add_owner(struct cmd_table *table, const struct stat *st)
         cmd_table_number(table, st->st_gid);
 }
 
-static int add_row(struct cmd_table *table, struct pfs_point_files *files,
-                   struct pfs_point_file *file, const char *name)
+/* Where `ls` puts its entries. If neither is set, it prints only their names. */
+struct listing {
+    struct cmd_table *table;
+    json_t *entries;
+};
+
+static void add_row(struct cmd_table *table, const struct stat *st, const char *name,
+                    const char *target)
 {
-    const struct stat *st = &file->st;
-    char target[4096] = "", text[11];
-    int err = 0;
+    char text[11];
 
     mode_text(st->st_mode, text);
     cmd_table_text(table, text);
@@ -207,9 +212,38 @@ static int add_row(struct cmd_table *table, struct pfs_point_files *files,
     cmd_table_bytes(table, (uint64_t)st->st_size);
     cmd_table_text(table, pfs_time(pfs_ns_of_timespec(&st->st_mtim)).s);
     cmd_table_text(table, name);
-    if (S_ISLNK(st->st_mode))
-        err = files->ops->readlink(files, file, target, sizeof(target));
     cmd_table_text(table, target);
+}
+
+static json_t *encode_entry(const struct stat *st, const char *name, const char *target)
+{
+    json_t *j = json_object();
+    char text[11];
+
+    mode_text(st->st_mode, text);
+    pfs_json_set_text(j, "name", name);
+    pfs_json_set_text(j, "mode", text);
+    pfs_json_set_uint(j, "links", st->st_nlink);
+    pfs_json_set_uint(j, "uid", st->st_uid);
+    pfs_json_set_uint(j, "gid", st->st_gid);
+    pfs_json_set_uint(j, "bytes", (uint64_t)st->st_size);
+    pfs_json_set_uint(j, "modified_ns", pfs_ns_of_timespec(&st->st_mtim));
+    pfs_json_set_text(j, "target", S_ISLNK(st->st_mode) ? target : NULL);
+    return j;
+}
+
+static int add_entry(struct listing to, struct pfs_point_files *files, struct pfs_point_file *file,
+                     const char *name)
+{
+    char target[4096] = "";
+    int err = 0;
+
+    if (S_ISLNK(file->st.st_mode))
+        err = files->ops->readlink(files, file, target, sizeof(target));
+    if (to.entries)
+        json_array_append_new(to.entries, encode_entry(&file->st, name, target));
+    else
+        add_row(to.table, &file->st, name, target);
     return err;
 }
 
@@ -221,8 +255,9 @@ static void print_name(const char *name)
     puts(quoted);
 }
 
-static int list_directory(struct target *t, struct cmd_table *table)
+static int list_directory(struct target *t, struct listing to)
 {
+    const bool in_long = to.table || to.entries;
     struct names names = {0};
     struct pfs_point_file file;
     int err = t->files->ops->list(t->files, &t->file, add_name, &names);
@@ -230,12 +265,12 @@ static int list_directory(struct target *t, struct cmd_table *table)
     if (names.n > 0)
         qsort(names.all, names.n, sizeof(*names.all), by_bytes);
     for (size_t i = 0; i < names.n; i++) {
-        if (!err && !table)
+        if (!err && !in_long)
             print_name(names.all[i]);
-        if (!err && table)
+        if (!err && in_long)
             err = t->files->ops->open(t->files, &t->file, names.all[i], false, &file);
-        if (!err && table) {
-            err = add_row(table, t->files, &file, names.all[i]);
+        if (!err && in_long) {
+            err = add_entry(to, t->files, &file, names.all[i]);
             t->files->ops->close(t->files, &file);
         }
         free(names.all[i]);
@@ -244,26 +279,29 @@ static int list_directory(struct target *t, struct cmd_table *table)
     return err;
 }
 
-static int list_target(struct target *t, bool in_long, bool script, FILE *out)
+static int list_target(struct target *t, bool in_long, bool script, FILE *out, json_t *entries)
 {
     static const char *const titles[] = {"MODE",    ">LINKS", "OWNER",     "GROUP", ">SIZE",
                                          "CHANGED", "NAME",   "POINTS TO", NULL};
     struct cmd_table table;
+    const struct listing to = {in_long ? &table : NULL, entries};
     int err = 0;
 
     cmd_table_init(&table, script, titles);
     table.out = out;
     if (S_ISDIR(t->file.st.st_mode))
-        err = list_directory(t, in_long ? &table : NULL);
-    else if (in_long)
-        err = add_row(&table, t->files, &t->file, t->path);
+        err = list_directory(t, to);
+    else if (in_long || entries)
+        err = add_entry(to, t->files, &t->file, t->path);
     else
         print_name(t->path);
     cmd_table_print(&table);
     return err;
 }
 
-static int list(const char *volume, char *operand, bool in_long, bool script, FILE *out)
+/* entries: a JSON array that gets the entries instead of `out`; or NULL. */
+static int list(const char *volume, char *operand, bool in_long, bool script, FILE *out,
+                json_t *entries)
 {
     struct target t;
     int err;
@@ -272,23 +310,24 @@ static int list(const char *volume, char *operand, bool in_long, bool script, FI
     if (!t.path)
         t.path = "/";
     err = open_point(volume, &t);
-    return err ? err : close_target(&t, list_target(&t, in_long, script, out));
+    return err ? err : close_target(&t, list_target(&t, in_long, script, out, entries));
 }
 
 int cmd_ls_script(const char *volume, const char *operand, FILE *out)
 {
     struct pfs_path copy = pfs_path("%s", operand);
 
-    return list(volume, copy.s, true, true, out);
+    return list(volume, copy.s, true, true, out, NULL);
 }
 
 static int run_ls(const struct cmd *cmd, int argc, char **argv)
 {
-    bool in_long = false, script = false;
+    bool in_long = false, script = false, json = false;
     const char *given = NULL;
     const struct pfs_option options[] = {
         CMD_VOLUME(&given),
         {"long", 'l', NULL, "with type, permissions, owner, size and time", .flag = &in_long},
+        CMD_JSON(&json),
         CMD_SCRIPT(&script),
         {0},
     };
@@ -301,8 +340,13 @@ static int run_ls(const struct cmd *cmd, int argc, char **argv)
         return code;
     if ((err = pfs_find_volume(given, &volume)))
         return cmd_no_volume(cmd, argv, err);
-    err = list(volume, argv[optind], in_long || script, script, stdout);
+    json_t *entries = json ? json_array() : NULL;
+
+    err = list(volume, argv[optind], !json && (in_long || script), script, stdout, entries);
     free(volume);
+    if (!err && json)
+        return cmd_print_json(argv, json_pack("{s:o}", "entries", entries), false);
+    json_decref(entries);
     return err ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
 }
 
@@ -311,7 +355,7 @@ const struct cmd cmd_ls = {
     .asks_store = true,
     .points_are_operands = true,
     .summary = "list a directory as it was at a point in history",
-    .usage = "POINT[:PATH] [-l] [-V VOLUME]",
+    .usage = "POINT[:PATH] [-l] [-j | -H] [-V VOLUME]",
     .help = "List a directory as it was at a point in history. PATH begins at the root of the\n"
             "branch.\n",
     .takes_url = true,

@@ -8,6 +8,7 @@
 #include "base/amount.h"
 #include "base/err.h"
 #include "base/human_text.h"
+#include "base/json.h"
 #include "fs/client/create_in_store.h"
 #include "fs/layout/home.h"
 #include "fs/volume/volume_dir.h"
@@ -34,7 +35,16 @@ static void say(const char *path, const struct pfs_volume_info *info, const stru
     printf("  page size  %s\n", pfs_bytes(info->page_size).s);
     for (unsigned i = 0; i < c->n_branches; i++)
         printf("  branch     %s\n", c->branches[i].name);
-    printf("Mount it with: mount -t pagefs %s DIRECTORY -o branch=main\n", pfs_shown(path));
+    printf("Mount it with: mount -t pagefs %s DIRECTORY -o branch=main\n",
+           pfs_shown(pfs_shell_word(path).s));
+}
+
+static int print_json(char **argv, const char *volume, const struct pfs_new_volume *how)
+{
+    return cmd_print_json(
+        argv,
+        json_pack("{s:o, s:i}", "volume", pfs_json_text(volume), "page_size", (int)how->page_size),
+        false);
 }
 
 static int make(char **argv, const char *path, const struct pfs_new_volume *how, bool quiet)
@@ -65,7 +75,7 @@ static void say_there(const char *url, const char *options)
     printf("%s is a pagefs volume now\n"
            "Mount it%s with: mount -t pagefs %s DIRECTORY -o branch=main",
            pfs_shown(url), pfs_cloud_of(url) != PFS_CLOUD_NONE ? " on any machine" : "",
-           pfs_shown(url));
+           pfs_shown(pfs_shell_word(url).s));
     while ((one = strsep(&rest, ",")) != NULL)
         if (*one)
             printf(",store_%s", one);
@@ -92,7 +102,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 {
     const char *options = NULL;
     struct pfs_new_volume how = {.page_size = PFS_PAGE_SIZE_DEFAULT};
-    bool quiet = false, ignored;
+    bool quiet = false, json = false, ignored;
     const struct pfs_option table[] = {
         {"page-size", 'p', "N",
          "page size: 4096, 8192 (default), 16384, 32768, 65536, or 4k to 64k; it can't be changed "
@@ -105,6 +115,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
          "which `pagefs recover` can rebuild the volume. It takes the space of everything ever "
          "written, compressed",
          .flag = &how.keep_journal},
+        CMD_JSON(&json),
         {"quiet", 'q', NULL, "print only errors", .flag = &quiet},
         {"verbose", 'v', .flag = &ignored}, /* mkfs(8) passes it on */
         {NULL, 'V', .version = true},       /* as for every mkfs(8) */
@@ -117,11 +128,13 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         return code;
     path = argv[optind];
     if (pfs_objstore_is_url(path))
-        return make_there(argv, path, options, &how, quiet);
-    return options || how.keep_journal
-               ? cmd_usage_error(cmd, argv,
-                                 "-o and --keep-journal are only for volumes in object storage")
-               : make(argv, path, &how, quiet);
+        code = make_there(argv, path, options, &how, quiet || json);
+    else if (options || how.keep_journal)
+        code = cmd_usage_error(cmd, argv,
+                               "-o and --keep-journal are only for volumes in object storage");
+    else
+        code = make(argv, path, &how, quiet || json);
+    return code == CMD_OK && json ? print_json(argv, path, &how) : code;
 }
 
 const struct cmd cmd_init = {

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "apps/cli/advice.h"
 #include "apps/cli/op_command.h"
 #include "apps/cli/table.h"
 #include "apps/mistakes/commands/cmd_pg_du.h"
@@ -167,7 +168,7 @@ static void warn_of_unwritten(const struct cmd_output *o)
     if (json_equal(a, b) || (!pfs_json_bool(a, "unwritten") && !pfs_json_bool(b, "unwritten")))
         return;
     fflush(stdout);
-    fprintf(
+    cmd_advise(
         stderr,
         "Postgres had changes that it writes to its tables' files only at the next checkpoint,\n"
         "so these may not be the tables that differ. To compare those: pagefs pg diff %s %s\n",

@@ -37,23 +37,24 @@ static int open_store(const struct cmd *cmd, char **argv, struct order *o, bool 
 }
 
 /* Parse the command line. The first operand is the store; `second` describes another one, or is
- * NULL. own: two options besides -o, or NULL. secret: the options must name a secret. Returns
+ * NULL. own: at most two options besides -o and --json, or NULL. secret: the options must name a secret. Returns
  * an exit code, or -1 to continue; the caller then releases *out. */
 static int read_line(const struct cmd *cmd, int argc, char **argv, const struct pfs_option own[2],
                      const char *second, bool secret, struct order *out)
 {
-    struct pfs_option options[4] = {
+    struct pfs_option options[5] = {
         {"options", 'o', "OPTIONS",
          "the store's options, as for `pagefs objstore check`, and the secret that opens its key "
          "ring: key_file=FILE, with 32 bytes or 64 hexadecimal digits (openssl rand -out FILE 32), "
          "or passphrase_file=FILE, whose first line is a passphrase. Only their owner may have "
          "access to these files",
-         .text = &out->options}};
+         .text = &out->options},
+        CMD_JSON(&out->json)};
     int code;
 
     memset(out, 0, sizeof(*out));
     if (own)
-        memcpy(options + 1, own, 2 * sizeof(*own));
+        memcpy(options + 2, own, 2 * sizeof(*own));
     code = cmd_options_and_operands(
         cmd, argc, argv, options, 1, second ? 2 : 1,
         "one store is needed: s3://BUCKET/PREFIX (or az://, gs://), or a directory");
@@ -66,10 +67,15 @@ static int read_line(const struct cmd *cmd, int argc, char **argv, const struct 
     return open_store(cmd, argv, out, secret);
 }
 
+static int list_slots(char **argv, const struct order *o);
+
+/* End a command that changes the key ring. Its JSON is that of `objstore key list`. */
 static int finish(char **argv, struct order *o, int err)
 {
+    const int code = err ? cmd_fail(argv, CMD_FAILED) : o->json ? list_slots(argv, o) : CMD_OK;
+
     release(o);
-    return err ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
+    return code;
 }
 
 static const char *kind_text(enum pfs_secret_kind kind)
@@ -87,7 +93,7 @@ static int run_create(const struct cmd *cmd, int argc, char **argv)
     if (code >= 0)
         return code;
     err = pfs_obj_keyring_create(o.store, &o.secret);
-    if (!err)
+    if (!err && !o.json)
         printf("%s: encrypted from now on, and this %s opens it. If everything that opens\n"
                "it is lost, or the object `" PFS_KEYRING_NAME
                "` there, its data is lost, too: keep copies of both.\n",
@@ -180,24 +186,30 @@ static int print_list(char **argv, const struct order *o, const struct pfs_keyri
     return CMD_OK;
 }
 
-static int run_list(const struct cmd *cmd, int argc, char **argv)
+static int list_slots(char **argv, const struct order *o)
 {
     unsigned opened = PFS_KEY_SLOTS_MAX;
     struct pfs_volume_key key;
     struct pfs_obj_info info;
     struct pfs_keyring ring;
+    int err = pfs_obj_keyring_get(o->store, &ring, &info);
+
+    if (!err && o->secret.kind != PFS_SECRET_NONE) {
+        err = pfs_keyring_open(&ring, &o->secret, &key, &opened);
+        pfs_volume_key_wipe(&key);
+    }
+    return err ? cmd_fail(argv, CMD_FAILED) : print_list(argv, o, &ring, &info, opened);
+}
+
+static int run_list(const struct cmd *cmd, int argc, char **argv)
+{
     struct order o;
-    const struct pfs_option own[] = {CMD_JSON(&o.json), CMD_SCRIPT(&o.script)};
-    int code = read_line(cmd, argc, argv, own, NULL, false, &o), err;
+    const struct pfs_option own[2] = {CMD_SCRIPT(&o.script)};
+    int code = read_line(cmd, argc, argv, own, NULL, false, &o);
 
     if (code >= 0)
         return code;
-    err = pfs_obj_keyring_get(o.store, &ring, &info);
-    if (!err && o.secret.kind != PFS_SECRET_NONE) {
-        err = pfs_keyring_open(&ring, &o.secret, &key, &opened);
-        pfs_volume_key_wipe(&key);
-    }
-    code = err ? cmd_fail(argv, CMD_FAILED) : print_list(argv, &o, &ring, &info, opened);
+    code = list_slots(argv, &o);
     release(&o);
     return code;
 }
@@ -243,7 +255,7 @@ static int run_add(const struct cmd *cmd, int argc, char **argv)
     err = read_new(&o, &added);
     if (!err)
         err = pfs_obj_keyring_add(o.store, &o.secret, &added, &ring);
-    if (!err) {
+    if (!err && !o.json) {
         pfs_key_slot_id(&ring.slots[ring.n - 1], id);
         printf("%s: the %s now opens it, too (slot %s)\n", pfs_shown(o.url), kind_text(added.kind),
                id);
@@ -281,7 +293,7 @@ static int run_remove(const struct cmd *cmd, int argc, char **argv)
         return code;
     }
     err = pfs_obj_keyring_remove(o.store, &o.secret, o.operand, &ring);
-    if (!err)
+    if (!err && !o.json)
         printf("%s: slot %s is removed; there %s %u left\n", pfs_shown(o.url), o.operand,
                ring.n == 1 ? "is" : "are", ring.n);
     return finish(argv, &o, err);

@@ -214,7 +214,7 @@ static int recover_store(const struct order *o, struct pfs_objstore *store, cons
                 "read: copy the others from a read-only mount before you accept the loss.\n",
                 o->from ? "The backup can't repair them, but `pagefs backup restore` may work."
                         : "If a backup may have them, add --from BACKUP.",
-                pfs_shown(store->url));
+                pfs_shown(pfs_shell_word(store->url).s));
     if (how->backup)
         pfs_objstore_close(how->backup);
     if (how->local)
@@ -245,10 +245,11 @@ static int report_lost_pages(const char *url, const char *dir, const struct pfs_
     }
     if (!err && *lost.branch) {
         out->lost++;
-        on_lost(how->ctx, pfs_path("pages of files in branch %s, which `pagefs check` names. See "
-                                   "DAMAGE in pagefs(7)",
-                                   lost.branch)
-                              .s);
+        on_lost(how->ctx,
+                pfs_path("pages of files in branch %s, which `pagefs check %s` names. See "
+                         "DAMAGE in pagefs(7)",
+                         lost.branch, pfs_shell_word(url).s)
+                    .s);
     }
     return err ? err : close_err;
 }
@@ -278,8 +279,8 @@ static int recover_volume(char **argv, const struct order *o, const char *url, j
         err = recover_store(o, store, path, &home, &how, &out);
         if (!err && out.has_lost_versions && (out.whole || out.done) &&
             report_lost_pages(url, path, &how, &out) != 0)
-            fprintf(stderr, "Files may still have lost pages, which `pagefs status` shows: %s\n",
-                    pfs_shown(pfs_err_message()));
+            fprintf(stderr, "Files may still have lost pages, which `pagefs status %s` shows: %s\n",
+                    pfs_shown(pfs_shell_word(url).s), pfs_shown(pfs_err_message()));
         code =
             err ? cmd_fail(argv, CMD_FAILED) : answer(argv, store->url, &how, &out, &report, doc);
         pfs_objstore_close(store);
@@ -418,7 +419,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     json_t *doc = NULL;
 
     if (code == CMD_USAGE)
-        fputs("To get a table or rows back, use `pagefs pg recover`.\n", stderr);
+        fputs("To get a table or rows back, use `pagefs pg recover POINT -V VOLUME`.\n", stderr);
     if (code >= 0)
         return code;
     url = argv[optind];

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "apps/cli/advice.h"
 #include "apps/cli/op_command.h"
 #include "apps/cli/table.h"
 #include "base/err.h"
@@ -54,16 +55,16 @@ static const struct cmd retention = {
         "keep",
         .options =
             {{"time", 't', "SPAN", "1h, 7d, 4w, forever, or 0: no history", .field = "keep_ns"},
-             {"bytes", 'b', "SIZE", "500M, 50G, or none, which is 0 as well: no limit",
-              .field = "keep_bytes"},
+             {"bytes", 0, "SIZE", "500M, 50G, or none, which is 0 as well: no limit",
+              .field = "keep_bytes", .refused_letter = 'b'},
              {"branch", 'B', "NAME", "only this branch; --time 0 --bytes none: as for the volume",
               .field = "branch"},
              {"keep-journal", 'K', NULL,
               "keep journal in object storage even after layers have it: a second copy of history, "
               "for `pagefs recover`. It takes as much space as everything ever written, compressed",
               .field = "keep_journal"},
-             {"drop-journal", 'D', NULL, "stop keeping it", .field = "keep_journal",
-              .clears = true}},
+             {"drop-journal", 0, NULL, "stop keeping it", .field = "keep_journal", .clears = true,
+              .refused_letter = 'D'}},
         .print = print_retention),
 };
 
@@ -166,10 +167,10 @@ static void print_gc(const struct cmd_output *o)
 
     cmd_table_list(branches, columns, o->script);
     if (*lost_in)
-        fprintf(stderr,
-                "Files of branch %s have lost pages to damage. `pagefs check` names them, and a "
-                "backup may repair them: see DAMAGE in pagefs(7).\n",
-                pfs_shown(lost_in));
+        cmd_advise(stderr,
+                   "Files of branch %s have lost pages to damage. `pagefs check` names them, and a "
+                   "backup may repair them: see DAMAGE in pagefs(7).\n",
+                   pfs_shown(lost_in));
     if (*lost_snapshot)
         fprintf(stderr,
                 "Files of snapshot %s have lost pages to damage. A backup may repair them: see "
@@ -183,9 +184,10 @@ static void print_gc(const struct cmd_output *o)
         printf("%s has expired%s\n", json_string_value(name), dry ? "" : " and was deleted");
     printf("%s %s\n", pfs_bytes(reclaimed).s, dry ? "would be reclaimed" : "reclaimed");
     if (dry && fflush(stdout) == 0)
-        fputs("The reclaimed sizes are estimates. A large branch is only sampled, so its damage "
-              "may go unseen; `pagefs check` reads everything.\n",
-              stderr);
+        cmd_advise(
+            stderr,
+            "The reclaimed sizes are estimates. A large branch is only sampled, so its damage "
+            "may go unseen; `pagefs check` reads everything.\n");
     if (pfs_json_uint(o->reply, "objects"))
         printf("%d objects that nothing referred to were removed from object storage\n",
                (int)pfs_json_uint(o->reply, "objects"));
@@ -209,10 +211,10 @@ static const struct cmd gc = {
             "replicas on this machine that are due (see `pagefs pg renew --help`).\n",
     CMD_OP("gc",
            .options = {{"dry-run", 'n', NULL, "only estimate the result", .field = "dry_run"},
-                       {"now", 'N', NULL,
+                       {"now", 0, NULL,
                         "for a volume in object storage: also remove objects at once that other "
                         "readers of the volume may still need (default: after 10 minutes)",
-                        .field = "now"}},
+                        .field = "now", .refused_letter = 'N'}},
            .table = true, .check = renew_replicas, .print = print_gc),
 };
 

@@ -279,7 +279,7 @@ static int say_outcome(const struct server *s, char **argv, int fd)
         fprintf(stderr,
                 "Whatever programs had synced is safe. The mount's log says what went wrong: fix "
                 "that, run `pagefs check %s`, mount it again and check what was written last.\n",
-                pfs_shown(s->volume));
+                pfs_shown(pfs_shell_word(s->volume).s));
     return UNSAVED;
 }
 

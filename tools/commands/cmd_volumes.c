@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "apps/cli/advice.h"
 #include "apps/cli/op_command.h"
 #include "apps/cli/table.h"
 #include "base/clock.h"
@@ -59,16 +60,16 @@ static const struct cmd list = {
     .usage = "[pagefs://HOSTS] [--deleted] [--scan]",
     .help = "List the volumes below the prefix of these pageservers, if the certificate gives\n"
             "access to them. None of them is opened.\n",
-    CMD_OP(
-        "volume.list", .operands = {".volume"}, .optional = 1,
-        .options =
-            {{"deleted", 'd', NULL, "also those that are deleted, and when they will be purged",
-              .field = "deleted"},
-             {"scan", 's', NULL,
-              "first search the prefix for volumes that `pagefs init` or `pagefs clone` has made. "
-              "Otherwise they are found when they are first named, or when a pageserver starts",
-              .field = "scan"}},
-        .complete = take_url, .table = true, .print = print_list),
+    CMD_OP("volume.list", .operands = {".volume"}, .optional = 1,
+           .options =
+               {{"deleted", 'd', NULL, "also those that are deleted, and when they will be purged",
+                 .field = "deleted"},
+                {"scan", 's', NULL,
+                 "first search the prefix for volumes that `pagefs init` or `pagefs backup "
+                 "restore` has made. "
+                 "Otherwise they are found when they are first named, or when a pageserver starts",
+                 .field = "scan"}},
+           .complete = take_url, .table = true, .print = print_list),
 };
 
 /* --- create ----------------------------------------------------------------------------------- */
@@ -122,8 +123,8 @@ static void print_deleted(const struct cmd_output *o)
     if (strcmp(state, "purged") == 0)
         puts("All its data is removed.");
     else if (strcmp(state, "deleted") == 0 && purge_ns > pfs_wall_ns())
-        printf("Until %s, this brings it back: pagefs volume undelete %s\n", pfs_time(purge_ns).s,
-               pfs_shown(pfs_json_string(o->request, "name")));
+        cmd_advise(stdout, "Until %s, this brings it back: pagefs volume undelete %s\n",
+                   pfs_time(purge_ns).s, pfs_shown(pfs_json_string(o->request, "name")));
     else
         puts("Its data is being removed, and it can't be brought back.");
     if (*pfs_json_string(o->reply, "unpurged"))
@@ -158,7 +159,8 @@ static const struct cmd delete_command = {
 
 static void print_undeleted(const struct cmd_output *o)
 {
-    printf(
+    cmd_advise(
+        stdout,
         pfs_json_bool(o->reply, "undeleted")
             ? "The volume %s is back.\n"
             : "The volume %s isn't deleted; `pagefs volume list --deleted` shows those that are.\n",

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "apps/cli/advice.h"
 #include "apps/cli/target.h"
 #include "base/clock.h"
 #include "base/human_text.h"
@@ -302,7 +303,7 @@ static const char *unmounted(const json_t *h)
     if (pfs_json_bool(h, "lost"))
         return "LOST: another machine has taken the volume over; the last writes made here aren't "
                "part of it. The next mount here makes branches of them; elsewhere, `pagefs branch "
-               "rescue` does that with a copy of this directory";
+               "rescue DIR` does that with a copy of this directory";
     if (pfs_json_bool(h, "unused"))
         return "this directory has no writes; for a mount with its own local=DIR: pagefs status "
                "DIR";
@@ -340,13 +341,15 @@ static void print_unsent(const json_t *list)
         const json_t *u = json_array_get(list, i);
 
         if (has(u, "branch"))
-            printf("UNSENT     branch %s has writes that weren't uploaded before a takeover\n"
-                   "           Copy what you need, and then: pagefs branch delete %s\n",
-                   string(u, "branch"), pfs_shell_word(pfs_json_string(u, "branch")).s);
+            cmd_advise(stdout,
+                       "UNSENT     branch %s has writes that weren't uploaded before a takeover\n"
+                       "           Copy what you need, and then: pagefs branch delete %s\n",
+                       string(u, "branch"), pfs_shell_word(pfs_json_string(u, "branch")).s);
         else
-            printf("UNSENT     %s may have writes that the volume lacks\n"
-                   "           Remove it, or make branches of them: pagefs branch rescue %s\n",
-                   string(u, "directory"), pfs_shell_word(pfs_json_string(u, "directory")).s);
+            cmd_advise(stdout,
+                       "UNSENT     %s may have writes that the volume lacks\n"
+                       "           Remove it, or make branches of them: pagefs branch rescue %s\n",
+                       string(u, "directory"), pfs_shell_word(pfs_json_string(u, "directory")).s);
     }
 }
 
@@ -358,7 +361,7 @@ static void print_home(const json_t *j)
         return;
     printf("home       %s\n", string(h, "url"));
     if (has(h, "settled")) { /* it isn't mounted */
-        printf("  %s\n", unmounted(h));
+        cmd_advise(stdout, "  %s\n", unmounted(h));
         if (has(h, "error"))
             printf("  NO ANSWER  %s\n%s", string(h, "error"),
                    pfs_json_bool(h, "lost")
@@ -459,8 +462,8 @@ void cmd_status_print_problems(FILE *f, const json_t *j)
     size_t i;
 
     json_array_foreach(json_object_get(j, "problems"), i, p) {
-        fprintf(f, "PROBLEM    for %s: %s\n           %s\n",
-                duration(pfs_json_uint(p, "lasts_s")).s, string(p, "text"), string(p, "advice"));
+        cmd_advise(f, "PROBLEM    for %s: %s\n           %s\n",
+                   duration(pfs_json_uint(p, "lasts_s")).s, string(p, "text"), string(p, "advice"));
     }
 }
 

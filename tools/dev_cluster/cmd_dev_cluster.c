@@ -164,9 +164,12 @@ static int say_volumes(const struct cmd_dev *dev, const char *names)
            url.s, pfs_shell_word(cmd_dev_cert(dev, PFS_CERT_NAME, ".pem").s).s,
            pfs_shell_word(cmd_dev_cert(dev, CMD_DEV_MOUNTS, ".pem").s).s,
            pfs_shell_word(cmd_dev_cert(dev, CMD_DEV_MOUNTS, ".key").s).s);
-    printf("Their logs are %s/*/log; `pagefs dev-cluster stop` stops them.\n", pfs_shown(dev->dir));
+    printf("Their logs are %s/*/log; `pagefs dev-cluster stop %s` stops them.\n",
+           pfs_shown(dev->dir), pfs_shown(pfs_shell_word(dev->dir).s));
     return CMD_OK;
 }
+
+static int run_status(const struct order *o, char **argv);
 
 static int run_start(const struct order *o, char **argv)
 {
@@ -178,6 +181,8 @@ static int run_start(const struct order *o, char **argv)
         start_all(&dev) ||
         start_pageservers(&dev, o->pageservers ? (unsigned)o->pageservers : dev.has_many))
         return cmd_fail(argv, CMD_FAILED);
+    if (o->json)
+        return run_status(o, argv);
     if (dev.has_many)
         return say_volumes(&dev, o->volumes);
     options = cmd_dev_options(&dev, NULL, true);
@@ -188,7 +193,8 @@ static int run_start(const struct order *o, char **argv)
            dev.n);
     print_quoted(options);
     puts("\n");
-    printf("Their logs are %s/N/log; `pagefs dev-cluster stop` stops them.\n", pfs_shown(dev.dir));
+    printf("Their logs are %s/N/log; `pagefs dev-cluster stop %s` stops them.\n",
+           pfs_shown(dev.dir), pfs_shown(pfs_shell_word(dev.dir).s));
     free(options);
     return dev.n_pageservers ? say_pageservers(&dev) : CMD_OK;
 }
@@ -430,7 +436,7 @@ static const struct cmd dev_start = {
             "cluster, those of its safekeepers that aren't running are started. Only for\n"
             "trying things out: it is lost with this machine.\n",
     .exit_codes = "0 all are running, 1 not, 2 wrong usage",
-    .shared_options = "safekeepers port pageservers volumes zones",
+    .shared_options = "safekeepers port pageservers volumes zones json",
     .run = start,
 };
 

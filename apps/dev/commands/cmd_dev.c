@@ -74,8 +74,8 @@ int cmd_dev_verb(const struct cmd *cmd, int argc, char **argv)
         {"from", 'f', "NAME[@TIME]", "another database, or its past", .text = &c.from},
         CMD_URL_DATABASE(&c.database),
         CMD_URL_ROLE(&c.role),
-        {"history", 'a', NULL, "also the past of all databases, to free its space",
-         .flag = &c.history},
+        {"history", 0, NULL, "also the past of all databases, to free its space",
+         .flag = &c.history, .refused_letter = 'a'},
         {"dry-run", 'n', NULL, "only print what would be deleted", .flag = &c.dry_run},
         {"pg-bindir", 'B', "DIR",
          "the new programs (default: pagefs.conf's version, or the newest)", .text = &c.bindir},
@@ -325,6 +325,7 @@ static const struct cmd upgrade_command = {
 };
 
 const struct cmd *const cmd_dev[] = {
-    &cmd_dev_init, &cmd_dev_up,     &url_command,   &reset_command,   &cmd_dev_list,
-    &stop_command, &cmd_dev_delete, &cmd_dev_prune, &upgrade_command, &cmd_dev_run,
-    &cmd_dev_diff, &cmd_dev_psql,   &cmd_dev_log,   &cmd_dev_undo,    NULL};
+    &cmd_dev_init,    &cmd_dev_up,   &url_command,    &reset_command,
+    &cmd_dev_list,    &stop_command, &cmd_dev_delete, &cmd_dev_prune,
+    &upgrade_command, &cmd_dev_run,  &cmd_dev_diff,   &cmd_dev_psql,
+    &cmd_dev_log,     NULL};

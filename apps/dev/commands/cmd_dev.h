@@ -61,6 +61,6 @@ int dev_import_described(struct dev_project *p,
 int dev_call_keep_names(const struct dev_call *c) PFS_MUST_USE;
 
 extern const struct cmd cmd_dev_init, cmd_dev_up, cmd_dev_list, cmd_dev_prune, cmd_dev_delete;
-extern const struct cmd cmd_dev_run, cmd_dev_diff, cmd_dev_psql, cmd_dev_log, cmd_dev_undo;
+extern const struct cmd cmd_dev_run, cmd_dev_diff, cmd_dev_psql, cmd_dev_log;
 
 #endif

@@ -109,17 +109,15 @@ static json_t *encode_list(const struct dev_call *c)
 
 static void print_table(const struct dev_call *c)
 {
-    struct cmd_column columns[] = {{"NAME", cmd_table_text_of, "name"},
-                                   {"STATE", cmd_table_text_of, "state"},
-                                   {">PORT", cmd_table_number_of, "port"},
-                                   {"CREATED", cmd_table_when_of, "created_ns"},
-                                   {"EXPIRES", cmd_table_when_of, "expires_ns"},
-                                   {"NOTE", cmd_table_text_of, "note"},
-                                   {0}};
+    static const struct cmd_column columns[] = {{"NAME", cmd_table_text_of, "name"},
+                                                {"STATE", cmd_table_text_of, "state"},
+                                                {">PORT", cmd_table_number_of, "port"},
+                                                {"CREATED", cmd_table_when_of, "created_ns"},
+                                                {"EXPIRES", cmd_table_when_of, "expires_ns"},
+                                                {"NOTE", cmd_table_text_of, "note"},
+                                                {0}};
     json_t *rows = encode_databases(c);
 
-    if (c->script) /* scripts rely on five columns */
-        columns[5] = (struct cmd_column){0};
     cmd_table_list(rows, columns, c->script);
     json_decref(rows);
 }

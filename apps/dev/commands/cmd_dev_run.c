@@ -1,10 +1,10 @@
-/* pagefs dev run, rehearse, diff, psql, log and undo: run other programs on a developer's
- * database. */
+/* pagefs dev run, diff, psql and log: run other programs on a developer's database. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
 
+#include "apps/cli/db_command.h"
 #include "apps/cli/server_options.h"
 #include "apps/dev/address/client_worktree.h"
 #include "apps/dev/address/dev_address.h"
@@ -14,7 +14,6 @@
 #include "apps/dev/dev_scratch.h"
 #include "apps/dev/dev_unlogged.h"
 #include "apps/dev/git/dev_origin.h"
-#include "apps/rehearse/commands/rehearsal_command.h"
 #include "base/backoff.h"
 #include "base/beneath.h"
 #include "base/cancel.h"
@@ -25,9 +24,6 @@
 #include "pg/cluster/roles.h"
 #include "pg/history/schema_diff.h"
 #include "pg/history/schema_dump.h"
-#include "pg/policy/foreign_servers.h"
-#include "pg/policy/lazy_start.h"
-#include "pg/sandbox/isolation.h"
 
 #define ARGS_MAX 256
 
@@ -50,10 +46,6 @@ static int find_source(struct dev_call *c, struct pfs_path *point)
 }
 
 /* A copy lasts as long as its lock. After that, the next command removes it. */
-struct run_locks {
-    int copy_fd, baseline_fd;
-};
-
 static int create_branch(struct dev_call *c, const char *source, int *lock_fd)
 {
     struct dev_project *p = &c->project;
@@ -72,7 +64,7 @@ static int create_branch(struct dev_call *c, const char *source, int *lock_fd)
     return err ? err : dev_volume_keep_no_history(p, pfs_dev_branch_of(c->name).s);
 }
 
-static int make_copy(struct dev_call *c, const struct pfs_consent *consent, int *lock_fd)
+static int make_copy(struct dev_call *c, int *lock_fd)
 {
     struct dev_source source = {0};
     struct pfs_path point;
@@ -81,32 +73,11 @@ static int make_copy(struct dev_call *c, const struct pfs_consent *consent, int 
     if (!err)
         err = find_source(c, &point);
     if (!err)
-        err = dev_source_stop(&c->project, point.s, consent, &source);
+        err = dev_source_stop(&c->project, point.s, &c->consent, &source);
     if (!err)
         err = create_branch(c, point.s, lock_fd);
     err = dev_source_restart(&c->project, &source, err);
     return err ? err : dev_call_start(c);
-}
-
-/* While the project is still open: entering it again would remove the copy, since a process doesn't
- * see its own locks. The copy's server is stopped if the baseline needs its unlogged tables. */
-static int make_baseline(struct dev_call *c, struct cmd_rehearsal_copy *copy, int *lock_fd)
-{
-    const struct pfs_path name = pfs_path("%s-baseline", copy->name);
-    const struct dev_database first = c->db;
-    const bool stops = dev_has_unlogged(&c->project, first.branch.s);
-    const int err = stops ? dev_server_stop(&c->project, first.branch.s) : 0;
-
-    if (err)
-        return err;
-    c->name = name.s;
-    if (create_branch(c, first.branch.s, lock_fd) || dev_call_start(c))
-        cmd_rehearsal_lacks_baseline(copy);
-    else
-        copy->baseline = c->db.url;
-    c->name = copy->name;
-    c->db = first;
-    return stops ? dev_call_start(c) : 0;
 }
 
 /* Let the project's addresses connect the command to the copy, in case its settings are fixed. */
@@ -121,53 +92,17 @@ static int offer_at_addresses(const struct dev_call *c, int lock_fd)
     return c->project.state.n_addresses > 0 ? dev_login_all_by_socket(&c->db.at) : 0;
 }
 
-/* The worktree's address, without opening the project; or "". */
-static struct pfs_path usual_address(void)
+static int run_on_copy(struct dev_call *c, bool has_scratch, char **argv, int *lock_fd)
 {
-    struct dev_project p;
-    struct pfs_path address = {""};
-
-    if (dev_project_find(&p) == 0 && pfs_dev_state_read(p.dir.s, &p.state) == 0)
-        address = dev_address_for_clients(&p);
-    (void)dev_project_close(&p, 0);
-    return address;
-}
-
-static int rehearse(struct cmd_rehearsal *r, struct cmd_rehearsal_copy copy, char **argv)
-{
-    json_t *traffic = cmd_traffic_unknown("`pagefs dev` has none of its history");
-    int code;
-
-    copy.traffic = traffic;
-    code = cmd_rehearse_on(r, &copy, argv);
-    json_decref(traffic);
-    return code;
-}
-
-/* r: NULL unless it is a rehearsal, whose times must not include a recovery. */
-static int run_on_copy(struct dev_call *c, struct cmd_rehearsal *r, bool has_scratch, char **argv,
-                       struct run_locks *locks)
-{
-    static const char *const without_libpq[] = {PFS_PG_NO_LIBPQ "=on", NULL};
-    static const char *const with_foreign_servers[] = {PFS_PG_FOREIGN_SERVERS "=on", NULL};
-    struct cmd_rehearsal_copy copy = {
-        .name = c->name, .conninfo = c->db.url.s, .traits.is_logical = true};
     const char *given = getenv("PGOPTIONS");
     const struct pfs_path options = pfs_path("%s", given ? given : "");
     struct dev_scratch scratch = {0};
     int err;
 
-    if (r)
-        setenv(PFS_PG_LAZY_REDO_VARIABLE, "off", 1);
-    if (r)
-        c->db.settings = r->allows_foreign_servers ? with_foreign_servers : without_libpq;
-    c->db.is_for_rehearsal = r != NULL;
     pfs_cancel_on_signals();
-    err = make_copy(c, r ? NULL : &c->consent, &locks->copy_fd);
-    if (!err && r)
-        err = make_baseline(c, &copy, &locks->baseline_fd);
-    if (!err && !r)
-        err = offer_at_addresses(c, locks->copy_fd);
+    err = make_copy(c, lock_fd);
+    if (!err)
+        err = offer_at_addresses(c, *lock_fd);
     if (!err && has_scratch &&
         dev_scratch_begin(&scratch, &c->project, c->db.branch.s, &c->db.at.cluster))
         pfs_notice("warning: new databases will be slower: %s", pfs_err_message());
@@ -180,51 +115,36 @@ static int run_on_copy(struct dev_call *c, struct cmd_rehearsal *r, bool has_scr
         return cmd_fail(argv, CMD_RUN_FAILED);
     if (given) /* it was removed for our own connections */
         setenv("PGOPTIONS", options.s, 1);
-    if (!r && pfs_run_mark_self(c->project.dir.s, c->name)) /* a rehearsal has its own guard */
+    if (pfs_run_mark_self(c->project.dir.s, c->name))
         pfs_notice("warning: a program that clears its environment would reach the original: %s",
                    pfs_err_message());
     cmd_run_catch_signals();
-    return r ? rehearse(r, copy, argv)
-             : cmd_run_command(argv, NULL, NULL, dev_scratch_watch, &scratch);
+    return cmd_run_command(argv, NULL, NULL, dev_scratch_watch, &scratch);
 }
 
 static int run(const struct cmd *cmd, int argc, char **argv)
 {
     const struct pfs_path name = pfs_path("run/%012" PRIx64, pfs_random_id() >> 16);
     struct dev_call c = {.name = name.s, .db.pins = true, .consent.names = "unlogged"};
-    struct cmd_rehearsal r = CMD_REHEARSAL_DEFAULTS;
-    const bool is_rehearsal = cmd != &cmd_dev_run;
     bool no_scratch = false;
-    const struct pfs_option from = {"from", 'f', "NAME[@TIME]",
-                                    "the database to copy (default: the one that is checked out)",
-                                    .text = &c.from};
-    const struct pfs_option of_run[] = {from,
-                                        CMD_URL_DATABASE(&c.database),
-                                        CMD_URL_ROLE(&c.role),
-                                        {"no-scratch", 0, NULL,
-                                         "keep new databases in the volume, like the others",
-                                         .flag = &no_scratch},
-                                        CMD_IGNORE(&c.consent),
-                                        {0}};
-    const struct pfs_option of_rehearsal[] = {
-        from, CMD_URL_DATABASE(&c.database), CMD_URL_ROLE(&c.role), CMD_REHEARSAL_OPTIONS(&r), {0}};
-    const struct pfs_option *options = is_rehearsal ? of_rehearsal : of_run;
-    struct run_locks locks = {-1, -1};
-    int code;
+    const struct pfs_option options[] = {
+        {"from", 'f', "NAME[@TIME]", "the database to copy (default: the one that is checked out)",
+         .text = &c.from},
+        CMD_URL_DATABASE(&c.database),
+        CMD_URL_ROLE(&c.role),
+        {"no-scratch", 0, NULL, "keep new databases in the volume, like the others",
+         .flag = &no_scratch},
+        CMD_IGNORE(&c.consent),
+        {0}};
+    int lock_fd = -1;
+    int code =
+        cmd_options_and_operands(cmd, argc, argv, options, 1, argc, "the command is missing");
 
-    code = cmd_options_and_operands(cmd, argc, argv, options, 1, argc, "the command is missing");
-    if (code < 0 && is_rehearsal) {
-        r.guard.redirected = usual_address();
-        code = cmd_rehearsal_prepare(&r, argv);
-    }
     if (code >= 0)
         return code;
-    code = run_on_copy(&c, is_rehearsal ? &r : NULL, !is_rehearsal && !no_scratch, argv, &locks);
-    cmd_rehearsal_release(&r);
-    if (locks.baseline_fd >= 0)
-        close(locks.baseline_fd);
-    if (locks.copy_fd >= 0) { /* without the locks, entering the project removes the copies */
-        close(locks.copy_fd);
+    code = run_on_copy(&c, !no_scratch, argv, &lock_fd);
+    if (lock_fd >= 0) { /* without the lock, entering the project removes the copy */
+        close(lock_fd);
         pfs_cancel_forget_signal();
         if (dev_project_close(&c.project, dev_project_enter(&c.project)))
             pfs_notice("%s stays until the next command: %s", name.s, pfs_err_message());
@@ -363,7 +283,7 @@ static void mention_reset(const struct dev_call *c)
 
 static int run_forwarded(const struct cmd *cmd, int argc, char **argv)
 {
-    const bool is_past = cmd != &cmd_dev_undo && argc > 1 && *argv[1] == '@';
+    const bool is_past = argc > 1 && *argv[1] == '@';
     struct dev_call c = {0};
     const struct dev_database *db = &c.db;
     struct pfs_path point;
@@ -385,11 +305,6 @@ static int run_forwarded(const struct cmd *cmd, int argc, char **argv)
     setenv("PAGEFS_VOLUME", c.project.volume.s, 1);
     if (cmd == &cmd_dev_log)
         return forward(argv, PFS_ARGS(PFS_SELF, "pg", "log", point.s), argv + 1 + is_past);
-    if (cmd == &cmd_dev_undo)
-        return forward(argv,
-                       PFS_ARGS(PFS_SELF, "pg", "undo", "-V", c.project.volume.s, "--branch",
-                                db->branch.s, "--pg-bindir", db->at.cluster.bindir),
-                       argv + 1);
     setenv("PGDATABASE", db->database.s, 1);
     if (!is_past)
         return psql(db, argv);
@@ -419,19 +334,6 @@ const struct cmd cmd_dev_run = {
     .run = run,
 };
 
-const struct cmd cmd_dev_rehearse = {
-    .name = "dev rehearse",
-    .same_as = "rehearse",
-    .summary = "try a migration on a copy of the git branch's database",
-    .usage = "[OPTION...] -- COMMAND [ARGUMENT...]",
-    .help = CMD_REHEARSAL_HELP,
-    .exit_codes = CMD_REHEARSAL_EXIT_CODES,
-    .usage_code = CMD_RUN_FAILED,
-    .failed_code = CMD_RUN_FAILED,
-    .options_first = true,
-    .run = run,
-};
-
 const struct cmd cmd_dev_diff = {
     .name = "dev diff",
     .summary = "show how a database's schema has changed",
@@ -457,17 +359,8 @@ const struct cmd cmd_dev_log = {
     .name = "dev log",
     .summary = "list the transactions of the git branch's database",
     .usage = "[@TIME] [OPTION OF PG LOG...]",
-    .help = "Run `pagefs pg log` on the current git branch's database. With a time, list what\n"
-            "led to that state, also if the database was reset since.\n",
-    .run = run_forwarded,
-};
-
-const struct cmd cmd_dev_undo = {
-    .name = "dev undo",
-    .same_as = "undo",
-    .summary = "undo transactions in the git branch's database",
-    .usage = "XID... [OPTION OF UNDO...]",
-    .help = "Run `pagefs undo` on the current git branch's database.\n",
-    .exit_codes = "those of `pagefs undo`",
+    .help = "Run `pagefs pg log` on the current git branch's database, with that command's\n"
+            "options, such as --json. With a time, list what led to that state, also if the\n"
+            "database was reset since.\n",
     .run = run_forwarded,
 };

@@ -15,7 +15,17 @@
 #include "base/json.h"
 #include "base/notice.h"
 
-static int follow(struct pfs_follow *f, const struct pfs_follow_options *order, bool foreground)
+static json_t *encode_follower(const struct pfs_follow *f, bool is_paused)
+{
+    return json_pack("{s:o, s:o, s:s, s:o, s:o, s:b}", "dir", pfs_json_text(f->dir.s), "source",
+                     pfs_json_text(f->settings.shown), "kind", pfs_follow_kinds[f->kind], "branch",
+                     pfs_json_text(f->branch.s), "unit", pfs_json_text(pfs_follow_unit(f).s),
+                     "paused", is_paused);
+}
+
+/* In this file, `result` is the object that --json prints, or NULL to print text for people. */
+static int follow(struct pfs_follow *f, const struct pfs_follow_options *order, bool foreground,
+                  json_t *result)
 {
     const struct pfs_path dir = pfs_shell_word(f->dir.s);
     int err = pfs_follow_set_up(f, order);
@@ -28,6 +38,10 @@ static int follow(struct pfs_follow *f, const struct pfs_follow_options *order, 
         return err ? err : pfs_follow_agent(f);
     if ((err = pfs_follow_resume(f)))
         return err;
+    if (result) {
+        json_object_update_new(result, encode_follower(f, false));
+        return 0;
+    }
     printf("%s follows %s (%s)\n"
            "query it: pagefs psql -V %s %s\n"
            "keep it following after a reboot: systemctl enable --now %s\n",
@@ -36,37 +50,54 @@ static int follow(struct pfs_follow *f, const struct pfs_follow_options *order, 
     return 0;
 }
 
-static int rehearse_undo(const struct pfs_follow *f, const char *on)
+static int pause_follower(struct pfs_follow *f, json_t *result)
+{
+    const int err = pfs_follow_pause(f);
+
+    if (!err && result)
+        json_object_update_new(result, encode_follower(f, true));
+    return err;
+}
+
+static int rehearse_undo(const struct pfs_follow *f, const char *on, FILE *out)
 {
     const struct pfs_pg_options o = {.pgdata = "data", .bindir = pfs_follow_bindir(f)};
     json_t *limits = json_array(), *limit;
     const int err = pfs_pg_undo_rehearse(f->place.volume, f->branch.s, on, &o, limits);
 
     if (!err)
-        printf("an undo with this --on would work%s\n", json_array_size(limits) ? ", except:" : "");
+        fprintf(out, "an undo with this --on would work%s\n",
+                json_array_size(limits) ? ", except:" : "");
     for (size_t i = 0; !err && (limit = json_array_get(limits, i)); i++) {
-        printf("  %s\n", pfs_shown(pfs_json_string(limit, "repair")));
-        printf("    to allow it: %s\n", pfs_shown(pfs_json_string(limit, "grant")));
+        fprintf(out, "  %s\n", pfs_shown(pfs_json_string(limit, "repair")));
+        fprintf(out, "    to allow it: %s\n", pfs_shown(pfs_json_string(limit, "grant")));
     }
     json_decref(limits);
     return err ? pfs_context(err, "an undo with this --on wouldn't work") : 0;
 }
 
 static int verify(struct pfs_follow *f, const struct pfs_follow_options *o, const char *on,
-                  bool *is_incomplete)
+                  bool *is_incomplete, json_t *result)
 {
     const uint64_t rate = o->max_rate ? o->max_rate : f->settings.max_rate;
-    struct pfs_follower_verdict v = {.out = stdout};
+    struct pfs_follower_verdict v = {.out = result ? stderr : stdout};
     int err = pfs_follow_mount(f);
 
     if (!err)
         err = pfs_follow_unlock(f);
     if (!err && on)
-        err = rehearse_undo(f, on);
+        err = rehearse_undo(f, on, v.out);
     if (err || (err = pfs_follower_verify(f, o->source, rate ? rate : PFS_FOLLOW_RATE, &v)))
         return err;
-    printf("equal: %s%" PRIu64 " tables with %" PRIu64 " rows\n",
-           v.n_differences || v.n_unchecked ? "" : "the schema, and ", v.n_tables, v.n_rows);
+    if (result) {
+        pfs_json_set_uint(result, "n_tables", v.n_tables);
+        pfs_json_set_uint(result, "n_rows", v.n_rows);
+        pfs_json_set_uint(result, "n_differences", v.n_differences);
+        pfs_json_set_uint(result, "n_unchecked", v.n_unchecked);
+        pfs_json_set_uint(result, "n_left_out", v.n_left_out);
+    }
+    fprintf(v.out, "equal: %s%" PRIu64 " tables with %" PRIu64 " rows\n",
+            v.n_differences || v.n_unchecked ? "" : "the schema, and ", v.n_tables, v.n_rows);
     if (v.n_differences)
         return pfs_fail(PFS_ECHANGED,
                         "the follower differs from its source. Unless a warning above names the "
@@ -93,12 +124,21 @@ static int add_names(void *name_list, const char *names)
     return pfs_path_check(list->all.s);
 }
 
+/* Print the result, if there is one, and release it. Returns the exit code. */
+static int print_result(char **argv, json_t *result, int code)
+{
+    if (json_object_size(result) > 0)
+        return cmd_print_json(argv, result, false) == CMD_OK ? code : CMD_FAILED;
+    json_decref(result);
+    return code;
+}
+
 static int run_follow(const struct cmd *cmd, int argc, char **argv)
 {
     struct pfs_follow_options o = {.consent.names = PFS_FOLLOW_OBSTACLES};
     struct name_list schemas = {.given = &o.excluded_schemas},
                      extensions = {.given = &o.excluded_extensions};
-    bool foreground = false, pause = false, verifies = false, is_incomplete = false;
+    bool foreground = false, pause = false, verifies = false, is_incomplete = false, json = false;
     const char *on = NULL;
     const struct pfs_option options[] = {
         {"logical", 'L', NULL,
@@ -127,8 +167,7 @@ static int run_follow(const struct cmd *cmd, int argc, char **argv)
         {"exclude-extension", 0, "NAME,...", "with --logical: leave these extensions out",
          .take = add_names, .ctx = &extensions},
         {"verify", 0, NULL, "compare its schema and rows with the source's", .flag = &verifies},
-        {"on", 0, "URL", "with --verify: also check that `pg undo --on URL` would work",
-         .text = &on},
+        {"on", 0, "URL", "with --verify: also check that `undo --on URL` would work", .text = &on},
         {"options", 'o', "OPTIONS", "mount options, such as metrics=ADDRESS",
          .text = &o.mount_options},
         {"pause", 0, NULL, "stop until the next `pagefs follow DIR`", .flag = &pause},
@@ -136,6 +175,7 @@ static int run_follow(const struct cmd *cmd, int argc, char **argv)
          .flag = &foreground},
         CMD_PG_BINDIR(&o.pg.bindir),
         CMD_PG_SET(&o.pg.settings),
+        CMD_JSON(&json),
         {0},
     };
     int code = cmd_options_and_operands(cmd, argc, argv, options, 1, 2, NULL);
@@ -146,20 +186,25 @@ static int run_follow(const struct cmd *cmd, int argc, char **argv)
         code = cmd_usage_error(
             cmd, argv,
             "--on needs --verify, which can't be combined with --pause, --foreground or --resync");
+    if (code < 0 && json && foreground)
+        code = cmd_usage_error(cmd, argv, "--foreground has no result to print: leave out --json");
     if (code < 0) {
+        json_t *result = json ? json_object() : NULL;
+
         on = cmd_hide_argument(on, &production);
         o.source = cmd_hide_argument(argc - optind == 2 ? argv[optind] : NULL, &source);
         o.restore_command = cmd_hide_argument(o.restore_command, &command);
         pfs_cancel_on_signals();
         code = pfs_follow_open(argv[argc - 1], o.source && !pause && !verifies, &f) ||
                        pfs_follow_check_not_over(&f) ||
-                       (pause      ? pfs_follow_pause(&f)
-                        : verifies ? verify(&f, &o, on, &is_incomplete)
-                                   : follow(&f, &o, foreground))
+                       (pause      ? pause_follower(&f, result)
+                        : verifies ? verify(&f, &o, on, &is_incomplete, result)
+                                   : follow(&f, &o, foreground, result))
                    ? cmd_fail(argv, CMD_FAILED)
                    : CMD_OK;
         if (code == CMD_OK && is_incomplete)
             code = CMD_INCOMPLETE;
+        code = print_result(argv, result, code);
         pfs_follow_close(&f);
     }
     pfs_pg_settings_release(&o.pg.settings);
@@ -182,13 +227,19 @@ static const struct cmd follow_command = {
     .run = run_follow,
 };
 
-static int rehearse_cutover(struct pfs_follow *f, const struct pfs_cutover_options *o)
+static int rehearse_cutover(struct pfs_follow *f, const struct pfs_cutover_options *o,
+                            json_t *result)
 {
     uint64_t copy_ms;
     const int err = pfs_cutover_rehearse(f, o, &copy_ms);
 
     if (err)
         return err;
+    if (result) {
+        pfs_json_set_uint(result, "copy_ns", copy_ms * 1000000);
+        pfs_json_set_text(result, "kept", o->branch);
+        return 0;
+    }
     printf("a cut-over would work; %.1f s of its pause would go to copying what isn't streamed,\n"
            "and more to comparing the schemas again\n",
            (double)copy_ms / 1000);
@@ -198,35 +249,44 @@ static int rehearse_cutover(struct pfs_follow *f, const struct pfs_cutover_optio
     return 0;
 }
 
-static void print_production(const struct pfs_follow *f, const struct pfs_cutover_result *r)
+static void print_production(const struct pfs_follow *f, const struct pfs_cutover_result *r,
+                             FILE *out)
 {
-    struct pfs_pg_import im = {.transfer.to = r->cluster, .advice = stdout};
+    struct pfs_pg_import im = {.transfer.to = r->cluster, .advice = out};
 
-    printf("%s is production: Postgres %s accepts commits on port %u\n", f->dir.s,
-           r->cluster.version, r->server.port);
+    fprintf(out, "%s is production: Postgres %s accepts commits on port %u\n", f->dir.s,
+            r->cluster.version, r->server.port);
     if (r->pause_ms)
-        printf("the pause was %.1f s\n", (double)r->pause_ms / 1000);
+        fprintf(out, "the pause was %.1f s\n", (double)r->pause_ms / 1000);
     PFS_SET_TEXT(im.from.bindir, r->cluster.bindir);
     pfs_pg_import_advise_boot(&im, f->place.volume, f->branch.s);
-    fflush(stdout); /* clients can move while the source is checked again */
+    fflush(out); /* clients can move while the source is checked again */
 }
 
-static int cut_over(struct pfs_follow *f, const struct pfs_cutover_options *o)
+static int cut_over(struct pfs_follow *f, const struct pfs_cutover_options *o, json_t *result)
 {
-    struct pfs_cutover_result result;
+    FILE *out = result ? stderr : stdout;
+    struct pfs_cutover_result done;
     int err;
 
     if (!f->settings.is_production) {
-        if ((err = pfs_cutover_run(f, o, &result)))
+        if ((err = pfs_cutover_run(f, o, &done)))
             return err;
-        print_production(f, &result);
+        print_production(f, &done, out);
+        if (result) {
+            pfs_json_set_uint(result, "port", done.server.port);
+            pfs_json_set_uint(result, "pause_ns", done.pause_ms * 1000000);
+        }
     }
+    if (result)
+        pfs_json_set_text(result, "slot", f->settings.name);
     if ((err = pfs_cutover_audit(f)))
         return pfs_context(err, "%s is production, but may lack commits", f->dir.s);
-    printf("nothing was written to the source after the cut-over\n"
-           "the slot %s stays there to show that, and keeps WAL. Once all clients have moved:\n"
-           "    pagefs unfollow %s\n",
-           f->settings.name, pfs_shell_word(f->dir.s).s);
+    fprintf(out,
+            "nothing was written to the source after the cut-over\n"
+            "the slot %s stays there to show that, and keeps WAL. Once all clients have moved:\n"
+            "    pagefs unfollow %s\n",
+            f->settings.name, pfs_shell_word(f->dir.s).s);
     return 0;
 }
 
@@ -234,7 +294,7 @@ static int run_cutover(const struct cmd *cmd, int argc, char **argv)
 {
     struct pfs_cutover_options o = {.consent.names = PFS_CUTOVER_OBSTACLES,
                                     .wait_ns = 10 * PFS_NS_PER_S};
-    bool rehearses = false;
+    bool rehearses = false, json = false;
     const struct pfs_option options[] = {
         {"dry-run", 'n', NULL, "only try it on a branch, while following goes on",
          .flag = &rehearses},
@@ -255,6 +315,7 @@ static int run_cutover(const struct cmd *cmd, int argc, char **argv)
          .min = 1, .max = UINT16_MAX},
         {"set", 0, "NAME=VALUE", "a setting for its postgresql.conf; repeatable",
          .take = cmd_pg_take_setting, .ctx = &o.settings},
+        CMD_JSON(&json),
         {0},
     };
     int code = cmd_options_and_operands(cmd, argc, argv, options, 1, 1, NULL);
@@ -265,11 +326,12 @@ static int run_cutover(const struct cmd *cmd, int argc, char **argv)
             cmd, argv, "--keep needs --dry-run, which can't be combined with --no-rehearsal");
     if (code < 0) {
         pfs_cancel_on_signals();
+        json_t *result = json ? json_object() : NULL;
         int err = pfs_follow_open(argv[optind], false, &f);
 
         if (!err)
-            err = rehearses ? rehearse_cutover(&f, &o) : cut_over(&f, &o);
-        code = err ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
+            err = rehearses ? rehearse_cutover(&f, &o, result) : cut_over(&f, &o, result);
+        code = print_result(argv, result, err ? cmd_fail(argv, CMD_FAILED) : CMD_OK);
         pfs_follow_close(&f);
     }
     pfs_pg_settings_release(&o.settings);
@@ -310,9 +372,10 @@ static int check_unfollow(const struct pfs_follow *f, bool force)
 static int run_unfollow(const struct cmd *cmd, int argc, char **argv)
 {
     bool force = false;
-    const struct pfs_option options[] = {
-        {"force", 'f', NULL, "even if the source or the volume is unavailable", .flag = &force},
-        {0}};
+    const struct pfs_option options[] = {{"force", 0, NULL,
+                                          "even if the source or the volume is unavailable",
+                                          .flag = &force, .refused_letter = 'f'},
+                                         {0}};
     int code = cmd_options_and_operands(cmd, argc, argv, options, 1, 1, NULL);
     struct pfs_follow f;
 

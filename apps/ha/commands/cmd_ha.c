@@ -68,8 +68,8 @@ static int parse(const struct cmd *cmd, int argc, char **argv, struct pfs_ha *ha
         {"end-idle-sessions", 0, NULL, "renew the standby even if idle clients are connected",
          .flag = &ha->end_idle_sessions},
         CMD_JSON(&as_json),
-        {"here", 'H', NULL,
-         "on another host: fence the primary, as if it had failed, and take over", .flag = &here},
+        {"here", 0, NULL, "on another host: fence the primary, as if it had failed, and take over",
+         .flag = &here, .refused_letter = 'H'},
         CMD_IGNORE(&consent),
         {0},
     };

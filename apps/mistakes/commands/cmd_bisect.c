@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "apps/cli/advice.h"
 #include "apps/cli/moment.h"
 #include "apps/cli/server_options.h"
 #include "apps/cli/target.h"
@@ -59,7 +60,7 @@ static void print_found(const struct arguments *a, const json_t *result)
     const uint64_t xid = pfs_json_uint(found, "xid");
     const struct pfs_path after = pfs_shell_word(shown_name(found, "after").s);
     const struct pfs_path where =
-        pfs_path("%s%s%s", option("-V", a->volume).s, option("-D", a->pg.pgdata).s,
+        pfs_path("%s%s%s", option("-V", cmd_advice_volume()).s, option("-D", a->pg.pgdata).s,
                  option("--pg-bindir", a->pg.bindir).s);
 
     printf("The answer changed with transaction %" PRIu64 ":\n", xid);
@@ -70,7 +71,7 @@ static void print_found(const struct arguments *a, const json_t *result)
     cmd_pg_log_print(found, false);
     printf("\nTo see what it changed:  pagefs pg diff%s%s %s %s\n", where.s,
            option("-d", a->database).s, pfs_shell_word(shown_name(found, "before").s).s, after.s);
-    printf("To take it back:         pagefs pg undo%s%s %" PRIu64 " --apply\n\n", where.s,
+    printf("To take it back:         pagefs undo%s%s %" PRIu64 " --apply\n\n", where.s,
            option("--branch", shown_name(result, "branch").s).s, xid);
     if (pfs_json_bool(result, "changed_again"))
         printf("The answer changed again later; to find that, use --since %s.\n", after.s);
@@ -89,8 +90,10 @@ static void print_same(const json_t *result)
     }
     puts("The answer is the same at both ends:");
     print_answer("", answer);
-    puts("It may have changed and changed back, or before --since. Try an earlier --since, or see\n"
-         "`pagefs pg log`.");
+    cmd_advise(
+        stdout,
+        "It may have changed and changed back, or before --since. Try an earlier --since, or see\n"
+        "`pagefs pg log`.\n");
 }
 
 /* --- the command ------------------------------------------------------------------------------ */

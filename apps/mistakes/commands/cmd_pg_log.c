@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "apps/cli/advice.h"
 #include "apps/cli/cmd.h"
 #include "apps/cli/moment.h"
 #include "apps/cli/target.h"
@@ -234,9 +235,9 @@ static void print_notes(const struct output *o, const json_t *request)
         fprintf(stderr, "The cluster's history begins at %s; nothing earlier is listed.\n",
                 pfs_time(begins_ns).s);
     if (json_object_get(request, "until_ns") && pfs_json_uint(request, "until_ns") < begins_ns)
-        fputs("For the cluster before a major upgrade, name that time with the branch: "
-              "pagefs pg log BRANCH@TIME\n",
-              stderr);
+        cmd_advise(stderr,
+                   "For the cluster before a major upgrade, name that time with the branch: "
+                   "pagefs pg log BRANCH@TIME\n");
     if (strcmp(pfs_json_string(o->fields, "wal_level"), "minimal") == 0)
         fputs("With wal_level=minimal, rows that go into a table in the transaction that creates "
               "or truncates it aren't counted.\n",

@@ -44,18 +44,39 @@ static int open_database(struct call *c)
     return *only.s ? pfs_pg_side_connect(side, only.s, true) : 0;
 }
 
+struct copying {
+    struct call *call;
+    const char *volume, *point;
+};
+
+/* The baseline is made before the copy's server starts, since a branch of a running server would
+ * lack the rows of unlogged tables. */
+static int branch_copy_and_baseline(void *ctx)
+{
+    const struct copying *job = ctx;
+    struct call *c = job->call;
+    const char *copy = c->side.branch.branch;
+    const int err = pfs_pg_sides_branch(job->volume, &job->point, 1, &c->side);
+
+    return err ? err : pfs_pg_sides_branch(c->side.branch.volume, &copy, 1, &c->baseline);
+}
+
 /* Unlike other temporary servers, this one does all the work that production would. Its recovery
  * isn't lazy, and ends with a checkpoint. */
 static int start_copy(struct call *c, const char *volume, const char *point)
 {
     struct pfs_pg_options o = {.pgdata = c->pg.pgdata, .bindir = c->pg.bindir};
     struct pfs_pg_cluster files = {0};
-    int err = pfs_pg_sides_branch(volume, &point, 1, &c->side);
+    const struct cmd_projects *project = cmd_project_of(volume);
+    struct copying job = {c, volume, point};
+    int err = project ? project->with_unlogged(volume, point, branch_copy_and_baseline, &job)
+                      : pfs_pg_sides_branch(volume, &point, 1, &c->side);
 
     if (!err)
         err = pfs_pg_temp_find(&c->side.branch, &c->pg, &files);
     if (!err)
         err = pfs_production_settings_add(&o.settings, &files, &c->traits);
+    c->traits.is_logical |= project != NULL; /* its data comes from a dump */
     if (!err)
         err = pfs_pg_settings_append(&o.settings, &c->pg.settings);
     if (!err)
@@ -89,8 +110,10 @@ static int start_baseline(struct call *c)
         err = pfs_pg_settings_add(&o.settings, "shared_buffers=64MB");
     if (!err && !c->rehearsal.allows_foreign_servers) /* trials fire its triggers, too */
         err = pfs_pg_settings_add(&o.settings, PFS_PG_NO_LIBPQ "=on");
+    if (!err && !c->baseline.has_branch)
+        err = pfs_pg_sides_branch(c->side.branch.volume, &point, 1, &c->baseline);
     if (!err)
-        err = pfs_pg_sides_start(c->side.branch.volume, &point, 1, &o, &c->baseline);
+        err = pfs_pg_sides_recover(&c->baseline, 1, &o);
     pfs_pg_settings_release(&o.settings);
     return err;
 }
@@ -227,7 +250,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 
 const struct cmd cmd_rehearse = {
     .name = "rehearse",
-    .summary = "try a migration on a copy, and report what production would feel",
+    .summary = "try a migration on a copy, and report what it would lock",
     .usage = "[OPTION...] -- COMMAND [ARGUMENT...]",
     .help = CMD_REHEARSAL_HELP "\n"
                                "    pagefs rehearse --strict -- bin/rails db:migrate\n",

@@ -1,4 +1,4 @@
-/* What `pagefs rehearse`, `db rehearse` and `dev rehearse` share: everything except creating the
+/* What `pagefs rehearse` and `db rehearse` share: everything except creating the
  * copy. */
 #ifndef PFS_APPS_REHEARSE_COMMANDS_REHEARSAL_COMMAND_H
 #define PFS_APPS_REHEARSE_COMMANDS_REHEARSAL_COMMAND_H

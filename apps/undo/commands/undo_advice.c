@@ -3,9 +3,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "apps/cli/advice.h"
 #include "base/json.h"
 #include "base/quote.h"
 
+#define COMMAND        "pagefs undo"
 #define DOUBTS_SHOWN   3
 #define LIST_BYTES_MAX 1000 /* a longer list of related transactions is left to the JSON */
 
@@ -63,11 +65,12 @@ static void put_options(FILE *to, const struct cmd_undo_line *line, const struct
         {"--since", line->since, line->since ? line->first_point : NULL},
         {"--until", line->until, line->since ? line->last_point : NULL},
         {"--on", line->on, u->on ? url.s : NULL},
-        {"--on-conflict", line->on_conflict, *ways ? ways : NULL}};
+        {"--on-conflict", line->on_conflict, *ways ? ways : NULL},
+        {"-V", line->volume, line->volume ? cmd_advice_volume() : NULL}};
     const size_t n = sizeof(values) / sizeof(*values);
 
     for (int i = 1; i < line->first_operand; i++) {
-        if (drops_batch && strncmp(line->argv[i], "--ba", 4) == 0)
+        if (drops_batch && strncmp(line->argv[i], "--batch", strlen("--batch")) == 0)
             i += !strchr(line->argv[i], '=');
         else
             put_option_word(to, line->argv[i], values, n);
@@ -126,12 +129,16 @@ static void put_command(FILE *to, const struct cmd_undo_line *line, const struct
     /* renumber doesn't work in batches, nor does skip if rows refer to each other. */
     const bool drops_batch = is_unbatched || strstr(ways.s, "renumber") || strstr(ways.s, "skip");
 
-    fputs(line->argv[0], to);
+    fputs(COMMAND, to);
     for (char **xid = line->argv + line->first_operand; *xid; xid++)
         if (!line->last_xid || strtoull(*xid, NULL, 10) <= line->last_xid)
             put_word(to, *xid);
     put_options(to, line, u, ways.s, drops_batch);
     put_remedies(to, remedies);
+    if (!line->volume) {
+        put_word(to, "-V");
+        put_word(to, cmd_advice_volume());
+    }
     fputc('\n', to);
 }
 
@@ -260,17 +267,16 @@ void cmd_undo_advise(FILE *to, const struct cmd_undo_line *line, const struct pf
 }
 
 /* A command for other transactions of the same cluster. `list` is a value for --with. */
-static void put_other_command(FILE *to, const struct cmd_undo_line *line,
-                              const struct pfs_pg_undo *u, const char *list)
+static void put_other_command(FILE *to, const struct pfs_pg_undo *u, const char *list)
 {
     const struct pfs_path url = without_password(u->on ? u->on : "");
     const char *const options[][2] = {{"--branch", u->branch},
                                       {"--on", u->on ? url.s : NULL},
                                       {"--pgdata", u->pg.pgdata},
                                       {"--pg-bindir", u->pg.bindir},
-                                      {"-V", line->volume}};
+                                      {"-V", cmd_advice_volume()}};
 
-    fprintf(to, "%s %llu", line->argv[0], strtoull(list, NULL, 10));
+    fprintf(to, COMMAND " %llu", strtoull(list, NULL, 10));
     if (strpbrk(list, ",+"))
         fprintf(to, " --with %s", *list == '+' ? list : strchr(list, ',') + 1);
     fputs(u->script ? "" : u->dry_run ? " --dry-run" : " --apply", to);
@@ -297,7 +303,7 @@ void cmd_undo_offer_related(FILE *to, const struct cmd_undo_line *line, const st
         fputs("give --with the list that --json prints as related.with\n", to);
     else if (*list &&
              (pfs_json_bool(result, "applied") || u->tables[0] || u->where || u->is_one_turn))
-        put_other_command(to, line, u, list);
+        put_other_command(to, u, list);
     else if (*list)
         put_command(to, line, u, remedies, false);
     json_decref(remedies);

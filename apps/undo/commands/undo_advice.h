@@ -1,4 +1,4 @@
-/* Prints the command lines that may follow `pg undo`: after a refusal, and for related work. */
+/* Prints the command lines that may follow `undo`: after a refusal, and for related work. */
 #ifndef PFS_APPS_UNDO_COMMANDS_UNDO_ADVICE_H
 #define PFS_APPS_UNDO_COMMANDS_UNDO_ADVICE_H
 

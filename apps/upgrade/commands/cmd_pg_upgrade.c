@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "apps/cli/advice.h"
 #include "apps/cli/server_options.h"
 #include "apps/cli/target.h"
 #include "apps/mistakes/commands/cmd_pg_log.h"
@@ -129,7 +130,7 @@ static void print_losses(const struct losses *l, const char *branch, const char 
     for (size_t i = 0; i < json_array_size(l->shown); i++)
         cmd_pg_log_print(json_array_get(l->shown, i), false);
     if (l->n > SHOWN_MAX)
-        printf("To list all: pagefs pg log %s\n", pfs_shell_word(branch).s);
+        cmd_advise(stdout, "To list all: pagefs pg log %s\n", pfs_shell_word(branch).s);
     if (l->may_be_more)
         puts("Earlier commits since the upgrade go, too, but can't be counted: their history has "
              "expired.");
@@ -205,9 +206,10 @@ static void print_change(const struct command *c)
     printf(".\nIts last state in Postgres %s is kept as branch %s, until %s.\n", u->from, u->kept.s,
            u->kept_until_ns ? pfs_time(u->kept_until_ns).s : "you delete it");
     if (!c->rollback)
-        printf("Leave Postgres %s installed: earlier history and older branches need it.\n"
-               "To go back: pagefs pg upgrade %s --rollback\n",
-               u->from, pfs_shell_word(u->branch).s);
+        cmd_advise(stdout,
+                   "Leave Postgres %s installed: earlier history and older branches need it.\n"
+                   "To go back: pagefs pg upgrade %s --rollback\n",
+                   u->from, pfs_shell_word(u->branch).s);
 }
 
 static json_t *describe(const struct command *c)

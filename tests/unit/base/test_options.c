@@ -42,7 +42,7 @@ static const struct pfs_option options[] = {
     {"set", 0, "A_LONG_NAME=VALUE", "a setting, with so many words that they need a second line",
      .texts = got.sets, .max = 2},
     {"port", 'p', .number = &got.port, .min = 1, .max = 65535},
-    {"quota", .size = &got.quota},
+    {"quota", .size = &got.quota, .refused_letter = 'u'},
     {"idle", .span = &got.idle_ns},
     {"ask", .take = ask, .ctx = got.asked},
     {"fresh", .take = ask, .ctx = got.asked, .bare = true},
@@ -111,10 +111,10 @@ static void test_options__each_kind_is_stored(void **state)
     assert_string_equal(got.operands, " a");
 }
 
-static void test_options__operands_and_abbreviations(void **state)
+static void test_options__operands_stand_anywhere(void **state)
 {
     (void)state;
-    assert_int_equal(parse("a --js b --fro -2m -- -q"), -1);
+    assert_int_equal(parse("a --json b --from -2m -- -q"), -1);
     assert_true(got.json && !got.quiet);
     assert_string_equal(got.from, "-2m");
     assert_string_equal(got.operands, " a b -q");
@@ -160,6 +160,26 @@ static void test_options__mistakes_are_named(void **state)
     assert_string_equal(got.printed, "tool run: the user has said no\n");
 }
 
+static void test_options__abbreviations_are_refused(void **state)
+{
+    (void)state;
+    refuses("--js", "tool run: options can't be abbreviated: write --json");
+    refuses("a --fro b", "write --from");
+    refuses("--json a --por=5", "write --port");
+    refuses("--fro --from", "write --from");
+    refuses("--hel", "write --help");
+    refuses("--vers", "write --version");
+    assert_int_equal(parse("--from --fro -j --set=--se -fx=y"), -1);
+}
+
+static void test_options__a_refused_letter_names_its_option(void **state)
+{
+    (void)state;
+    refuses("-u 1K", "-u is refused here");
+    refuses("-ju", "if you mean --quota");
+    assert_int_equal(got.quota, 0);
+}
+
 static void test_options__a_flag_in_a_file_is_yes_or_no(void **state)
 {
     (void)state;
@@ -174,9 +194,11 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_options__each_kind_is_stored),
-        cmocka_unit_test(test_options__operands_and_abbreviations),
+        cmocka_unit_test(test_options__operands_stand_anywhere),
         cmocka_unit_test(test_options__help_and_version),
         cmocka_unit_test(test_options__mistakes_are_named),
+        cmocka_unit_test(test_options__abbreviations_are_refused),
+        cmocka_unit_test(test_options__a_refused_letter_names_its_option),
         cmocka_unit_test(test_options__a_flag_in_a_file_is_yes_or_no),
     };
 

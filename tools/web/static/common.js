@@ -51,6 +51,8 @@ export const call = (...request) => queue = queue.catch(() => {}).then(() => sen
 
 // The answer to token.self. The server checks rights; the page only leaves out what would be refused.
 export const me = {rights: []};
+// The volume's path, once `status` has told it. A gateway doesn't tell.
+export const volume = {path: ''};
 export const may = (right) => me.rights.includes(right);
 
 export const problems = {};

@@ -1,7 +1,7 @@
 // The page of `pagefs web` and of pagefs-gateway: branches, snapshots, transactions and plots.
 
 import {$, askFor, button, bytes, call, cell, date, html, labeled, may, me, problems, readable, repeat, report,
-  send, svg} from './common.js';
+  send, svg, volume} from './common.js';
 import {createDatabase, drawDatabases, isDatabase, loadDatabases} from './databases.js';
 import {loadProject, project} from './project.js';
 import {openTransaction, wayBack} from './transaction.js';
@@ -283,7 +283,7 @@ function plot([title, format, series]) {
 async function loadStatus() {
   try {
     const status = await call('status'), ms = Date.now();
-    if (!me.gateway) $('#volume').textContent = status.volume;
+    if (!me.gateway) $('#volume').textContent = volume.path = status.volume;
     const {source, lag_seconds: lag} = status.follower ?? {};
     report('follower', lag > 60 ? `This volume is ${Math.round(lag / 60)} min behind ${source}.` : '');
     report('status', (status.problems ?? []).map((p) => p.text).join('\n'));

@@ -1,9 +1,9 @@
 // One transaction: the command that takes it back, and the dialog with its changed rows.
 
-import {$, button, html, send} from './common.js';
+import {$, button, html, send, volume} from './common.js';
 
 const word = (text) => /^[\w@:./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
-const command = (...words) => `pagefs ${words.map(word).join(' ')}`;
+const command = (...words) => `pagefs ${[...words, '-V', volume.path || 'VOLUME'].map(word).join(' ')}`;
 
 // The options that name its cluster, if the branch has several.
 function clusterOf(t) {

@@ -31,7 +31,7 @@ outputs 'a run has their rows, indexes and sequences' $'100\n101' dev run -- psq
 send 'show work_mem' show
 is "$(xargs <answers)" 'did set 4321kB did show' '... and an idle client notices nothing'
 prints 1 'cache is truncated, with 100 rows' 'a rehearsal has them' \
-    dev rehearse -- psql -Xc 'truncate cache'
+    me pagefs rehearse -- psql -Xc 'truncate cache'
 
 send 'begin; insert into orders values (4)' begin
 fails 125 'in a transaction.*--ignore unlogged' 'a run never ends a transaction' in_run

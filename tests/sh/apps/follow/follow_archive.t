@@ -71,6 +71,7 @@ ok 'an import that was made a standby starts as one' \
     wait_for 60 answers "$standby" "select txid_status($xid)" committed
 is "$(at "main@${moments[-1]}" 'select count(*) from orders')" 100 "... and has its source's times"
 says 'not streaming' "... and pg list says that it doesn't stream" pagefs pg list
+says $'\tnot streaming\t[a-z]+\t[^\t]+\t' '... also to scripts' pagefs pg list -H
 quietly pagefs pg stop main && umount_vol "$m"
 
 # ---- pgBackRest ----------------------------------------------------------------------------------

@@ -16,7 +16,7 @@ sed -i "s|^sqlalchemy.url.*|sqlalchemy.url = $url|" alembic.ini
 sed -i "s|^    pass|    op.execute('$drop')|" alembic/versions/*.py
 stopped='error: .* tried to connect to 127.0.0.1:5432'
 prints 2 "$stopped" 'Alembic is stopped' rehearse -- alembic upgrade head
-prints 2 "$stopped" '... also without root' dev rehearse -- alembic upgrade head
+prints 2 "$stopped" '... also without root' me pagefs rehearse -- alembic upgrade head
 sed -i 's|^sqlalchemy.url.*|sqlalchemy.url = postgresql://|' alembic.ini
 prints 1 'customers is dropped' '... and works by the environment' \
     rehearse -- alembic upgrade head
@@ -26,7 +26,7 @@ sed -i -E 's/mysql|root|database_development/postgres/' config/config.json
 echo "exports.up = q => q.removeColumn('customers', 'phone')" >migrations/1-phone.js
 prints 2 "$stopped" 'Sequelize is stopped' rehearse -- "$sequelize" db:migrate
 prints 2 "$stopped" '... also without root' \
-    dev rehearse -- "$sequelize" db:migrate
+    me pagefs rehearse -- "$sequelize" db:migrate
 echo '{"development": {"use_env_variable": "DATABASE_URL"}}' >config/config.json
 prints 1 'customers is dropped' '... and works by the environment' \
     rehearse -- "$sequelize" db:migrate

@@ -43,7 +43,6 @@ undocumented() {
     done
 }
 outputs '... is that of the manual' '' undocumented
-is "$(pagefs pg tune --json | jq -c .recommendations)" '[]' '... and nothing else is recommended'
 fails 2 'only config_file' 'other settings are refused' pagefs pg tune --set work_mem=1MB
 ok 'a branch of before' pagefs branch create dev
 touch "$m/branches/dev/used"

@@ -38,7 +38,6 @@ fails 2 "branch's name is missing.*--help" 'no name' pagefs branch create
 fails 2 "'b' is one operand too many" 'two names' pagefs branch create a b
 fails 2 'new name is missing' 'rename to nothing' pagefs branch rename main
 fails 2 'unrecognized option' 'an unknown option' pagefs branch create a --frob
-fails 2 "branch's name is missing" 'an abbreviation, in spite of --key' pagefs branch reset --ke a
 fails 2 'requires an argument' 'an option without its argument' pagefs branch create a --from
 fails 2 'is not an expiry time.*2h' 'a wrong time' pagefs branch create a --expires soon
 fails 2 'is in the past' 'a time in the past, as dates are printed' \
@@ -199,7 +198,7 @@ for way in alone mounted; do
         '... as JSON'
     pagefs retention -B main --time 0 >"$T/.said"
     says 'keeps 7d of history, however large it is' '... as it was' \
-        pagefs retention -t '7 days' -b 0
+        pagefs retention -t '7 days' --bytes 0
 
     outputs 'cat of a point' one pagefs cat "main@$at_one:dir/file"
     outputs 'cat of a snapshot' one pagefs cat "t-$way:/dir/file"

@@ -1,8 +1,11 @@
 #!/bin/bash
 # tier: integration
-# The help by task, the list of commands in pagefs(8), and what a mistaken command line is told.
+# The help by task, the list of commands in pagefs(8), what holds for all commands, and what a
+# mistaken command line is told.
 # WRITE_GOLDEN=1 renews that list.
 . "$(dirname "$0")/../../lib.sh"
+
+need python3
 
 names() { sed -nE 's/^  ([a-z][a-z -]*[a-z])  .*/\1/p'; }
 listed() { pagefs help --all | sed '/^Called by/,$d'; }
@@ -16,6 +19,13 @@ ok 'the help fits 24 lines with a prompt' test "$(pagefs --help | wc -l)" -le 23
 ok '... and 80 columns' test "$(pagefs --help | wc -L)" -le 80
 says ' rehearse .* undo .* follow ' '... and has the main tasks' pagefs --help
 outputs '... under their documented names' '' eval 'pagefs --help | names | not_commands'
+core=$(pagefs help)
+ok 'the core commands fit a page of 66 lines' test "$(wc -l <<<"$core")" -le 66
+ok '... and 80 columns' test "$(wc -L <<<"$core")" -le 80
+like "$(names <<<"$core" | sort -u | wc -l)" '^(49|50)$' '... there are fifty'
+outputs '... under their documented names' '' eval 'pagefs help | names | not_commands'
+not_ok '... and those of --help are among them' \
+    grep -vxFf <(names <<<"$core") <(pagefs --help | names)
 for topic in $(pagefs --help | sed -n 's/^Topics.*: //p' | tr -d ,.) mistakes history; do
     says '[a-z]' "help $topic" pagefs help "$topic"
 done
@@ -65,6 +75,57 @@ fi
 is "$(sed -n "$begin,${end}p" "$manual" | sed '1,2d;$d')" "$(command_list)" \
     'pagefs(8) lists all commands'
 
+# ---- JSON ----------------------------------------------------------------------------------------
+
+# Every command has --json, unless it is here because it neither makes nor lists anything.
+without_json=(
+    cat psql 'dev psql' 'dev run' 'db run'          # they print other data, or another program's
+    top web 'pg on-request' 'ha run' takeover       # they keep running
+    umount 'pg stop' 'dev-cluster stop' unfollow    # they end something
+    restart 'pg keep-warm' 'ha switch-over'         # they change how something runs
+    'pg check-redo'                                 # its result is its exit code
+)
+lacking=$(listed | names | while read -r command; do
+    # shellcheck disable=SC2086 # several words
+    [[ $(pagefs help $command) == *--json* ]] || echo "$command"
+done)
+is "$(sort <<<"$lacking")" "$(printf '%s\n' "${without_json[@]}" | sort)" \
+    'all commands that make or list something have --json'
+
+# ---- suggested commands --------------------------------------------------------------------------
+
+mapfile -t sources < <(find "$top"/{apps,base,consensus,fs,net,objstore,pg,tools,wal} -name '*.[ch]')
+outputs 'the commands and options that messages suggest exist, and get their volume' '' \
+    python3 "$(dirname "$0")/printed_commands.py" "${sources[@]}"
+
+# ---- options -------------------------------------------------------------------------------------
+
+for line in 'pg stop main --isolated' 'export main dir --force' 'db delete shop --read-only' \
+    'token list --rights all' 'dev-cluster stop dir --json' 'ha status dir --ignore unlogged'; do
+    # shellcheck disable=SC2086 # several words
+    fails 2 "unrecognized option.*Try 'pagefs .* --help'" "a sibling's option: $line" pagefs $line
+done
+fails 2 'write --discard' 'an abbreviation' pagefs branch reset dev --disc
+fails 1 'write --handover' '... also in mount.pagefs' mount.pagefs a b --hand c
+for program in safekeeper pageserver gateway csi; do
+    fails 2 'write --verbose' "... and in pagefs-$program" "pagefs-$program" --verb
+done
+while IFS='=' read -r typed option; do
+    # shellcheck disable=SC2086 # several words
+    fails 2 "if you mean${option}, write" "pagefs ${typed% }" pagefs $typed
+done <<'END'
+branch reset dev -d = --discard
+branch restore dev -t -1h -rd = --discard
+ha switch-over dir -H = --here
+gc -N = --now
+retention -D = --drop-journal
+retention -b 10k -t 1h = --bytes
+backup create -f volume file:///backup = --from-options
+dev prune -a = --history
+import -s data volume = --switch-over
+unfollow -f dir = --force
+END
+
 # ---- mistakes ------------------------------------------------------------------------------------
 
 suggested() {
@@ -80,7 +141,6 @@ dev down = dev stop
 dev status = dev list
 dev web = web
 dev snapshot = snapshot list,snapshot create
-dev rehears = rehearse
 dev start = dev up
 dev exec = dev run
 dev load = dev init
@@ -104,6 +164,9 @@ pg revert 7 = undo,branch restore
 pg restore = import,pg recover,branch restore
 pg psql = psql
 pg dump = export,backup create
+restore main = branch restore,backup restore
+dev undo 7 = undo
+dev rehearse = rehearse
 restor = branch restore,backup restore
 udno 7 = undo
 pg udno 7 = undo
@@ -127,7 +190,7 @@ unmount x = umount
 pg trim-log =
 END
 fails 2 'pagefs branch create NAME' "git's way to make a branch" pagefs branch feature
-fails 2 'pagefs help backup' "a store isn't taken for a branch" pagefs restore file:///b /v
+fails 2 'pagefs help backup' "a store isn't taken for a branch" pagefs branch restore file:///b /v
 fails 2 'mount.pagefs VOLUME' 'mount' pagefs mount a b
 fails 2 'pagefs branch create NAME' "clone doesn't copy a branch" pagefs clone main test
 fails 2 'pagefs pg recover' 'recover is for volumes' pagefs recover --table orders

@@ -60,14 +60,24 @@ documented 'pg production' pg production
 documented 'pg upgrade' pg upgrade main --to "$PGMAJOR"
 documented pg.log pg log
 documented bisect bisect --since main 'select 1'
-documented 'pg undo' undo 999999
-documented 'pg undo' pg undo 999999
+documented undo undo 999999
+documented undo pg undo 999999
 documented 'pg recover' pg recover main --schema public --as copy
 documented snapshot.create+snapshot.list+branch.create snapshot create before
 documented branch.create branch create dev --from before
 documented 'pg start' pg start dev --port "$(free_port)"
 adopt "$(jq .pid <<<"$out")"
 quietly pagefs pg stop dev -m immediate
+for command in 'replica main' 'renew main-replica'; do
+    # shellcheck disable=SC2086 # two words
+    documented 'pg start' pg $command
+    adopt "$(jq .pid <<<"$out")"
+done
+quietly pagefs pg stop main-replica -m immediate && quietly pagefs branch delete main-replica
+documented export export before "$T/exported"
+documented import import "$main/data" "$T/imported"
+documented init init "$T/empty"
+documented ls ls main:data
 documented 'pg diff' pg diff before before -t pg_largeobject
 documented branch.list branch list
 for change in 'rename dev other' 'protect other' 'unprotect other' 'expire other 3d' \
@@ -128,12 +138,21 @@ documented Status status
 documented 'check --objects' check --objects
 mkdir "$T/sealed"
 (umask 077 && echo secret >"$T/passphrase")
-pagefs objstore key create -o "passphrase_file=$T/passphrase" "file://$T/sealed" >"$T/key.log"
+(umask 077 && echo other >"$T/other")
+sealed=(-o "passphrase_file=$T/passphrase" "file://$T/sealed")
+documented 'objstore key list' objstore key create "${sealed[@]}"
 documented 'objstore key list' objstore key list "file://$T/sealed"
+documented 'objstore key list' objstore key add "${sealed[@]}" --new-passphrase-file "$T/other"
+documented 'objstore key list' objstore key remove "${sealed[@]}" "$(jq -r '.slots[1].slot' <<<"$out")"
 
 # ---- on safekeepers ------------------------------------------------------------------------------
 
-pagefs dev-cluster start "$T/sks" >"$T/sks.log" || bail 'no safekeepers'
+documented 'cluster init' cluster init db1 db2 db3 --store s3://bucket/a --postgres shop -d "$T/plan"
+for command in 'cluster db1' 'safekeeper sk db2' 'pageserver ps * db2' 'volume mount *' 'init -f'; do
+    read -ra words <<<"$command"
+    documented 'cert cluster' cert "${words[0]}" "$T/certs" "${words[@]:1}"
+done
+documented 'dev-cluster status' dev-cluster start "$T/sks"
 at_end+=("pagefs dev-cluster stop '$T/sks' >/dev/null")
 documented 'dev-cluster status' dev-cluster status "$T/sks"
 documented 'cert show' cert show "$T/sks/certs/ca.pem"
@@ -168,6 +187,8 @@ documented 'ha status' ha status "$m"
 # The rest answers as safekeeper.list does, or as the gateway's OpenAPI file says.
 # dev_project.t tries the commands of dev.
 tried[rehearse]=1 # by rehearse.t
+tried[follow]=1 tried[cutover]=1 # by follow_json.t
+tried['pg promote']=1 # it prints what pg start does
 tried['ha restart']=1 # it prints what ha status does
 tried['objstore history']=1 # by stolen_keys.t, since it needs a bucket
 for command in "${commands[@]}"; do

@@ -61,8 +61,6 @@ ok 'import' pagefs import "$v" --from "$T/outside"
 ok 'export' pagefs export --from main "$T/exported"
 ok '... has the cluster' test -e "$T/exported/data/PG_VERSION"
 fails 2 'one operand too many' 'a source that is given twice' pagefs export --from main main "$T/x"
-run pagefs follow --f
-ok 'an abbreviation keeps its meaning' test "${err/ambiguous/}" = "$err"
 for command in 'db reset' 'dev init' 'pg recover' 'pg replica' follow; do
     # shellcheck disable=SC2086 # two words
     says '--from .*the same as' "$command accepts it" pagefs $command --help
