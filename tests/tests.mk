@@ -81,27 +81,33 @@ $(FUZZ_BIN): $(OUT)/%: $(OUT)/obj/%.o $(if $(FUZZING),,$(OUT)/obj/tests/fuzz/dri
 # ---- tiers -------------------------------------------------------------------------------------
 .PHONY: unit check-fs sim fuzz-replay sh sh-programs check check-full check-integration run-tiers coverage coverage-run
 
-# These run no program that is shipped: a model, and programs with planted faults.
-MODEL_TESTS   := $(OUT)/tests/sim/sim_consensus_plants tests/sh/fs/safekeeper/consensus_model.t
+# $(call named,NAMES,PROGRAMS): those of the programs that have these names, each of which must exist.
+named = $(foreach name,$(1),$(or $(filter %/$(name),$(2)),$(error no test program is named $(name))))
+# $(call marked,MARK[,FILES]): the shell tests that have the line `# MARK`, a regular expression.
+ALL_SH   := $(sort $(wildcard tests/sh/*/*/*.t))
+ALL_SOAK := $(sort $(wildcard tests/soak/*.t))
+marked = $(shell grep -lxE '\# $(1)' $(or $(2),$(SH_TESTS)))
+
 # Some that take long begin first, so that no core is idle at the end.
-LONG_UNITS    := $(filter $(addprefix %/test_,store_served remote_torture store_compact),$(UNIT_BIN))
-TEST_PROGRAMS := $(LONG_UNITS) $(filter-out $(MODEL_TESTS) $(LONG_UNITS),$(SIM_BIN) $(UNIT_BIN)) $(FUZZ_BIN)
-LONG_TESTS := $(addprefix %/,guides.t guides_year.t dev_size.t plateau.t repairs.t major_faults.t \
-    major_ha.t follow_logical.t follow_ddl.t follow_random.t oracle.t pageserver_faults.t \
-    remote_faults.t sim_cluster)
+LONG_UNITS := $(call named,test_store_served test_remote_torture test_store_compact,$(UNIT_BIN))
+LONG_TESTS := $(call marked,long: yes,$(ALL_SH) $(ALL_SOAK)) $(call named,sim_cluster,$(SIM_BIN))
 long_first = $(filter $(LONG_TESTS),$(1)) $(filter-out $(LONG_TESTS),$(1))
-SH_TESTS   := $(call long_first,$(sort $(wildcard tests/sh/*/*/*.t)))
-# The shell tests that have the line `# $(1)`, a regular expression.
-marked = $(shell grep -lxE '\# $(1)' $(SH_TESTS))
+SH_TESTS   := $(call long_first,$(ALL_SH))
+# These run no program that is shipped: a model, and programs with planted faults.
+MODEL_TESTS   := $(call named,sim_consensus_plants,$(SIM_BIN)) $(call marked,tier: models)
+TEST_PROGRAMS := $(LONG_UNITS) $(filter-out $(MODEL_TESTS) $(LONG_UNITS),$(SIM_BIN) $(UNIT_BIN)) $(FUZZ_BIN)
 
 # Test programs come last: they are short. In the full tier, simulations run more seeds.
 quick_tests       = $(call marked,tier: quick) $(TEST_PROGRAMS)
-full_tests        = $(call marked,tier: full) $(filter $(SIM_BIN) %/test_lost_pages,$(TEST_PROGRAMS))
+full_tests        = $(call marked,tier: full) $(filter $(SIM_BIN) $(call named,test_lost_pages,$(UNIT_BIN)),$(TEST_PROGRAMS))
 integration_tests = $(call marked,tier: integration)
 
 # Those of $(1) that have one of the words of $(TESTS) in their names.
 is_chosen = $(strip $(foreach part,$(TESTS),$(findstring $(part),$(1))))
 chosen = $(strip $(if $(TESTS),$(foreach t,$(1),$(if $(call is_chosen,$(t)),$(t))),$(1)))
+# Likewise, but each of the words must choose a test.
+all_chosen = $(foreach part,$(TESTS),$(if $(findstring $(part),$(1)),,$(error \
+    no test of this target has $(part) in its name)))$(call chosen,$(1))
 TEST_ENV = PAGEFS_BIN='$(abspath $(BIN))' PAGEFS_TEST_TOOLS='$(abspath $(OUT)/tests/tools)' \
     SAN='$(SAN)' TEST_LOGS='$(OUT)/logs' TEST_RESULTS='$(RESULTS)' \
     TEST_JOBS=$(TEST_JOBS) TEST_GOAL='$(or $(GOAL),$(MAKECMDGOALS))'
@@ -163,8 +169,7 @@ check-models: $(MODEL_TESTS) ## Spin's search of the consensus; simulations must
 check-plants: ## each fault of tests/plants must fail its test (as root; PLANTS=words chooses some)
 	$(Q)$(TEST_ENV) OUT='$(OUT)' python3 -B tests/plants/check.py $(PLANTS)
 
-URING_TESTS := $(wildcard $(addprefix tests/sh/*/*/, \
-    uring.t killed_notifying.t posix_data.t posix_linux.t whole_writes.t))
+URING_TESTS = $(call marked,uring: yes)
 check-uring: sh-programs ## some shell tests by FUSE over io_uring, which it switches on meanwhile
 	$(Q)tests/with-uring env $(TEST_ENV) tests/run $(URING_TESTS)
 
@@ -176,19 +181,10 @@ check-s3-full: all $(TOOL_BIN) ## the tests of object storage on a cluster: 3 di
 POSTGRES_VERSIONS := 13 14 15 16 17 18 19 17.2
 # Those that a row of docs/guides/postgres-features.md relies on, and the others with Postgres, but none
 # that takes long and doesn't depend on the version.
-POSTGRES_TESTS = $(sort $(shell grep -l '^ *\# feature: ' $(SH_TESTS)) $(wildcard $(addprefix tests/sh/*/*/, \
-    copy_sandbox.t import.t marks.t on_request.t pg_wal_reader.t postgres_branch.t \
-    postgres_copies.t postgres_timeline.t psql.t replica.t team.t exact_points_edges.t \
-    pg_diff.t pg_diff_places.t pg_log.t pg_names.t pg_undo.t pg_undo_later.t gateway_port.t \
-    gateway_roles.t gateway_rules.t follow_ddl.t quick_recovery.t oracle.t lazy_faults.t \
-    truncated_map.t fallback.t pg_undo_stored.t pg_side_catalogs.t internals.t follow_sql.t \
-    follow_logical.t follow_position.t follow_tables.t follow_random.t cutover.t \
-    pg_undo_invariants.t pg_undo_derived.t rehearse.t rehearse_outcome.t gateway_mask.t \
-    replica_renewal.t replica_record.t pg_tune_workload.t follow_not_null.t rehearse_policy.t)))
+POSTGRES_TESTS = $(sort $(shell grep -l '^ *\# feature: ' $(SH_TESTS)) $(call marked,postgres: each version))
 check-postgres: all $(TOOL_BIN) ## the tests that depend on Postgres, on each of POSTGRES_VERSIONS, which it fetches
 	$(Q)$(TEST_ENV) tests/each-postgres.sh '$(POSTGRES_VERSIONS)' \
-	    tests/run \
-	    $(or $(call chosen,$(POSTGRES_TESTS)),$(error no test of Postgres has $(TESTS) in its name))
+	    tests/run $(call all_chosen,$(POSTGRES_TESTS))
 
 # One short test each of undo, of a restore and of lazy redo.
 check-postgres-short:
@@ -234,9 +230,9 @@ check-san: ## the tests under AddressSanitizer with UBSan, then under ThreadSani
 # Not those that prove that a simulation finds faults: they take long, and prove no more here. Nor,
 # under ThreadSanitizer, the longer ones that never start a thread.
 ONE_THREAD := $(filter-out %/sim_threads %/sim_takeover,$(SIM_BIN)) $(FUZZ_BIN) \
-    $(addprefix %/test_,clock_steps delta diff history_replicated marks reader retention sealed \
+    $(call named,$(addprefix test_,clock_steps delta diff history_replicated marks reader retention sealed \
     store store_ancestry store_compact tree_attr tree_check tree_check_names tree_files tree_names \
-    volume_log)
+    volume_log),$(UNIT_BIN))
 NOT_SANITIZED := %_plants $(if $(filter thread,$(SAN)),$(ONE_THREAD) %/sim_cluster)
 # Shell tests that also run under the sanitizers, or all but ThreadSanitizer, say so in a line.
 SAN_SH_TESTS := $(call marked,sanitizers: (yes$(if $(filter thread,$(SAN)),,|address)))
@@ -252,12 +248,8 @@ fetch-servers:
 	@for release in 15 17 18 13; do tests/fetch-postgres.sh $$release || exit; done
 	@tests/fetch-azurite.sh
 
-# installation.t is only a longer busy_installation.t, and the applications for masks, undo and dev
-# are never installed automatically. scale.t is for measuring.
-SOAK_TESTS := $(filter-out %/installation.t %/mask_redmine.t %/mask_apps.t %/undo_apps.t \
-    %/undo_unseen.t %/undo_blind.t %/undo_related.t %/dev_week.t \
-    %/rehearse_roundcube.t %/rehearse_histories.t %/scale.t, \
-    $(wildcard tests/soak/*.t))
+# Those left out need applications that are never installed automatically, or only measure.
+SOAK_TESTS = $(filter-out $(call marked,soak: only by name,$(ALL_SOAK)),$(ALL_SOAK))
 PLAIN_TESTS = $(call long_first,$(SOAK_TESTS) $(MODEL_TESTS) $(integration_tests) $(full_tests))
 # A line for each suite: its name, then its tests (tests/ci/suites.py). The other suites use 15.
 list-suites:
@@ -275,9 +267,7 @@ check-release: ## all that a version must pass; continues where it stopped (as r
 	@python3 -B tests/ci/release.py $(PARTS)
 
 # ---- lint, fuzzing and long runs ---------------------------------------------------------------
-.PHONY: lint lint-style format fuzz fuzz-run soak plateau soak-masks soak-undo soak-served soak-scale
-.PHONY: soak-rehearse
-.PHONY: soak-dev
+.PHONY: lint lint-style format fuzz fuzz-run soak
 
 lint-style: ## include order, style, manual pages, links, the tables of planted faults
 	tests/lint/includes.py
@@ -308,30 +298,13 @@ fuzz-run: $(FUZZ_BIN)
 	        -artifact_prefix=$$new- $$new $$(test ! -d $$old || echo $$old); \
 	done
 
-soak = SOAK_TESTS='$(1)' SOAK_MINUTES=$(SOAK_MINUTES) $(TEST_ENV) tests/soak.sh
-soak: all tests $(SIM_BIN) ## simulations and crash tests with new seeds for SOAK_MINUTES; all tiers and sanitizers
-	$(call soak,plateau served_faults lazy_redo lazy_served lazy_s3) $(SIM_BIN) $(SH_TESTS)
+# $(call soak,TESTS): run these of tests/soak at the same time.
+soak = SOAK_TESTS='$(basename $(notdir $(1)))' SOAK_MINUTES=$(SOAK_MINUTES) $(TEST_ENV) tests/soak.sh
+soak: sh-programs $(if $(TESTS),,tests $(SIM_BIN)) ## new seeds for SOAK_MINUTES, all tiers and sanitizers; with TESTS=, only those of tests/soak
+ifneq ($(TESTS),)
+	$(Q)$(foreach test,$(call all_chosen,$(ALL_SOAK)),$(call soak,$(test)) &&) true
+else
+	$(call soak,$(call marked,soak: always,$(ALL_SOAK))) $(SIM_BIN) $(SH_TESTS)
 	@$(MAKE) --no-print-directory check-full TIERS='full integration'
 	@$(MAKE) --no-print-directory check-san
-
-plateau: all ## no disk keeps growing under steady writing, nor in a busy installation
-	$(call soak,plateau installation)
-
-soak-masks: all ## drafted masks for Redmine (SOAK_PACKAGES), MediaWiki and Zabbix (APPS), and 10,000 tables
-	$(call soak,mask_redmine mask_apps mask_tenants)
-
-soak-undo: all ## pg undo on incidents in seven applications (APPS); a rehearsal of Roundcube's upgrade
-	$(call soak,undo_apps undo_unseen undo_blind undo_related rehearse_roundcube)
-
-soak-rehearse: all ## strict rehearsals of 114 consecutive migrations of MLflow and Unleash (APPS)
-	$(call soak,rehearse_histories)
-
-soak-dev: all ## pagefs dev under Gitea and Unleash (APPS), through a week of switches, worktrees and reviews
-	$(call soak,dev_week)
-	$(call soak,dev_size)
-
-soak-served: all $(TOOL_BIN) ## of `make soak` only this: random faults against a served volume
-	$(call soak,served_faults)
-
-soak-scale: all $(TOOL_BIN) ## what each phase of a volume's life costs with SCALE_GIB of pages
-	$(call soak,scale)
+endif

@@ -123,6 +123,9 @@ uniq -d <<<"$markers" | fault 'names of more than one file in a data directory'
 comm -23 - <(grep '^\.It Pa' man/pagefs.5 | tr ' ' '\n' | sort) <<<"$markers" |
     fault 'files in a data directory that pagefs(5) lacks'
 grep -LxE '# tier: (quick|full|integration|models)' tests/sh/*/*/*.t | fault 'tests without a tier'
+marks='sanitizers: (yes|address)|postgres: each version|(uring|long): yes'
+grep -nE '^# (sanitizers|postgres|uring|long|soak): ' tests/sh/*/*/*.t tests/soak/*.t |
+    grep -vE ":# ($marks|soak: (always|only by name))$" | fault 'marks that tests.mk lacks'
 grep -LE '^(static )?const struct cmd ' {apps,tools}/**/cmd_*.c |
     fault 'files cmd_*.c without a command'
 

@@ -3,7 +3,7 @@
 # A whole installation at a small scale. A database at 90 % of its capacity is updated at full
 # speed, while snapshots, copies and other volumes come, fill up and go. Production sees no error.
 #
-# With INSTALLATION_MINUTES (`make plateau`), it must also keep its speed, and each disk and process
+# With INSTALLATION_MINUTES (tests/soak), it must also keep its speed, and each disk and process
 # must level off, within the sizes that docs/guides/volumes.md gives.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/../../postgres.sh"
