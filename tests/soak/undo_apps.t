@@ -1,4 +1,5 @@
 #!/bin/bash
+# soak: only by name
 # undo on ten incidents in Debian's Mailman 3 and Roundcube, see undo_incidents.sh. None may end
 # wrong, and eight must be right after two commands. The oracle is a twin database, which gets all
 # work but the mistake. After a refusal, the user types the recommended command as it is printed,

@@ -1,4 +1,5 @@
 #!/bin/bash
+# soak: only by name
 # undo on ten incidents in PowerDNS 4.7 and MLflow 3.10, which were written without knowledge of
 # undo's code: see undo_blind_incidents.sh. undo_measure.sh has the outcomes and the options.
 #

@@ -1,4 +1,5 @@
 #!/bin/bash
+# soak: only by name
 # Does undo name what it hasn't repaired? Ten incidents in Tiny Tiny RSS 21, which are in
 # undo_related_incidents.sh. A control gets the same work without the mistake. The user undoes the
 # mistake's main transactions with --apply, and after a refusal types the recommended command or

@@ -1,4 +1,5 @@
 #!/bin/bash
+# soak: only by name
 # undo on twelve incidents in Debian's Request Tracker 5 and Tryton 6, which undo wasn't designed
 # on: see undo_unseen_incidents.sh. undo_measure.sh has the outcomes and the options.
 #

@@ -1,5 +1,7 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
+# long: yes
 # A logical follower survives migrations: by comparing schemas, and with --event-trigger.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/../../gateway_lib.sh"

@@ -1,5 +1,7 @@
 #!/bin/bash
 # tier: integration
+# postgres: each version
+# long: yes
 # Each kind of follower beside one production, under Django's migrations and random DDL, writes,
 # a job that truncates, kills, reboots, a slot that is moved, and a failover. A server that nobody
 # follows gets the same statements, and must answer alike. A follower that claims to be complete

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
 # On a logical follower, one table's trouble is that table's, and an undo is whole or refused.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/../../follow.sh"

@@ -1,6 +1,7 @@
 #!/bin/bash
 # tier: quick
 # sanitizers: address
+# postgres: each version
 # pagefs undo. Random transactions run in a database and in its model, where one of them is
 # rolled back. That one is then taken back in the database, and the dumps of both must be equal.
 # Conflicts and refusals follow.

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
 # undo and derived numbers that are chained, have padded keys, or had drifted before.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/spared.sh"

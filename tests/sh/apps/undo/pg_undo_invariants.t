@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
 # undo keeps true what was always true, in each way to run it, and obeys the user's own checks.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/tracker.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
 # pagefs undo and pg diff, where the rows alone don't tell what is right.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/spared.sh"

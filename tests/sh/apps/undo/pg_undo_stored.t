@@ -1,6 +1,7 @@
 #!/bin/bash
 # tier: quick
 # sanitizers: address
+# postgres: each version
 # pagefs undo where it has only the bytes of rows, from the WAL, and a side has to decode them.
 # The cluster has data checksums.
 . "$(dirname "$0")/../../lib.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
 # pagefs import and export, of a cluster with a tablespace and its WAL apart: stopped, running and
 # "elsewhere"; interrupted; and switching over under load. Debian's clusters are in guides.t.
 . "$(dirname "$0")/../../lib.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# long: yes
 # Wherever a cluster has come from, and whichever limit copies have reached, its owner can repair
 # it.
 . "$(dirname "$0")/../../lib.sh"

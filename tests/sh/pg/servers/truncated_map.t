@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
 # Replicas, lazy copies and restored servers start although VACUUM has truncated a visibility map to
 # which WAL without page images refers. Left to themselves, Postgres 17.12 and 18.6 panic.
 . "$(dirname "$0")/../../lib.sh"
