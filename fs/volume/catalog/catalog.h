@@ -131,7 +131,7 @@ struct pfs_catalog {
      * safekeepers. */
     uint32_t incarnation;
     struct pfs_grants grants;
-    /* An old release has made the volume, and no owner has migrated it (migrate/README.md). */
+    /* An old release has made the volume, and no owner has migrated it (migrate/fs/volume). */
     bool needs_migration;
 
     /* The entries. */
