@@ -1,6 +1,5 @@
 #include "base/io.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 int pfs_io_read_file(struct pfs_io *io, const char *name, size_t max, void **data_out,
@@ -39,28 +38,7 @@ out:
     return err;
 }
 
-struct removal {
-    struct pfs_io *io;
-    const char *dir;
-};
-
-static int remove_entry(void *ctx, const char *name)
-{
-    const struct removal *r = ctx;
-    char path[512];
-    int err;
-
-    if (snprintf(path, sizeof(path), "%s/%s", r->dir, name) >= (int)sizeof(path))
-        return pfs_fail(PFS_ENAMETOOLONG, "%s/%s: the name is too long", r->dir, name);
-    err = pfs_io_remove_tree(r->io, path);
-    return err == PFS_ENOENT ? 0 : err;
-}
-
 int pfs_io_remove_tree(struct pfs_io *io, const char *name)
 {
-    struct removal r = {.io = io, .dir = name};
-    const bool is_link = io->ops->is_link && io->ops->is_link(io, name);
-    const int err = is_link ? 0 : io->ops->list(io, name, remove_entry, &r);
-
-    return err && err != PFS_ENOTDIR ? err : io->ops->unlink(io, name);
+    return io->ops->remove_tree(io, name);
 }

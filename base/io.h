@@ -59,8 +59,8 @@ struct pfs_io_ops {
     int (*space)(struct pfs_io *io, uint64_t *free_out, uint64_t *total_out);
     /* When a file was last written, by the wall clock. May be NULL: not known. */
     int (*written)(struct pfs_io *io, const char *name, uint64_t *ns_out);
-    /* Whether the name is a symbolic link. May be NULL: there are none. */
-    bool (*is_link)(struct pfs_io *io, const char *name);
+    /* See pfs_io_remove_tree(). */
+    int (*remove_tree)(struct pfs_io *io, const char *name);
     void (*destroy)(struct pfs_io *io);
     /* Free the disk space of a range, which then may read as zeros. A hint; may be NULL. */
     void (*discard)(struct pfs_file *file, uint64_t off, uint64_t len);
@@ -94,7 +94,7 @@ int pfs_io_read_file(struct pfs_io *io, const char *name, size_t max, void **dat
                      size_t *len_out) PFS_MUST_USE;
 
 /* Remove a file, or a directory with its contents. If that is interrupted, a part of them is left.
- * A link is removed, not what it leads to. Not durable by itself. Errors: PFS_ENOENT. */
+ * Links and mounts: see base/remove_tree.h. Not durable by itself. Errors: PFS_ENOENT. */
 int pfs_io_remove_tree(struct pfs_io *io, const char *name) PFS_MUST_USE;
 
 #endif

@@ -16,6 +16,7 @@
 #include "base/clock.h"
 #include "base/create_at.h"
 #include "base/io.h"
+#include "base/remove_tree.h"
 
 struct posix_io {
     struct pfs_io base;
@@ -295,11 +296,15 @@ static int posix_written(struct pfs_io *io, const char *name, uint64_t *ns_out)
     return 0;
 }
 
-static bool posix_is_link(struct pfs_io *io, const char *name)
+static int posix_remove_tree(struct pfs_io *io, const char *name)
 {
-    struct stat st;
+    struct posix_io *p = io_of(io);
+    const char *last = name;
+    const int parent = pfs_beneath_parent(p->dirfd, &last);
+    const int errnum = parent < 0 ? errno : pfs_remove_tree_at(parent, last);
 
-    return pfs_beneath_stat(io_of(io)->dirfd, name, &st) == 0 && S_ISLNK(st.st_mode);
+    pfs_close_quietly(parent);
+    return errnum ? pfs_beneath_fail(errnum, "cannot remove %s/%s", p->path, name) : 0;
 }
 
 static void posix_destroy(struct pfs_io *io)
@@ -329,7 +334,7 @@ static const struct pfs_io_ops posix_ops = {
     .list = posix_list,
     .space = posix_space,
     .written = posix_written,
-    .is_link = posix_is_link,
+    .remove_tree = posix_remove_tree,
     .destroy = posix_destroy,
     .discard = posix_discard,
 };

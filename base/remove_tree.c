@@ -15,8 +15,7 @@
 /* The functions that follow return 0 or an errno. */
 static int remove_at(int parent, const char *name, unsigned depth);
 
-/* Before Linux 5.8, only another device reveals a mount. Neither filesystem is asked: it may hang.
- */
+/* Before Linux 5.8, only another device reveals a mount. */
 static bool is_mount_point(int parent, int fd)
 {
     struct statx outer, inner;
@@ -54,8 +53,10 @@ static int empty_at(int parent, const char *name, unsigned depth)
 
 static int remove_at(int parent, const char *name, unsigned depth)
 {
-    if (unlinkat(parent, name, 0) == 0 || errno == ENOENT)
+    if (unlinkat(parent, name, 0) == 0)
         return 0;
+    if (errno == ENOENT)
+        return depth == 0 ? ENOENT : 0;
     /* The error isn't always EISDIR: we may own a directory, but not its parent. */
     const int unlink_errnum = errno, errnum = empty_at(parent, name, depth);
 
@@ -64,11 +65,16 @@ static int remove_at(int parent, const char *name, unsigned depth)
     return errnum ? errnum : errno == ENOTDIR ? unlink_errnum : errno;
 }
 
+int pfs_remove_tree_at(int parent, const char *name)
+{
+    return remove_at(parent, name, 0);
+}
+
 int pfs_remove_tree(const char *path)
 {
     const int errnum = remove_at(AT_FDCWD, path, 0);
 
-    return errnum ? pfs_fail_errno(errnum, "removing %s", path) : 0;
+    return errnum && errnum != ENOENT ? pfs_fail_errno(errnum, "removing %s", path) : 0;
 }
 
 int pfs_remove_contents(const char *path)

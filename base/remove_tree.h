@@ -4,8 +4,7 @@
  * followed, and a filesystem that is mounted below `path` is left alone. After a failure the rest
  * is still removed, and the first error is returned. Nothing is synced.
  *
- * For another user's files, see pg/cluster/owner_removal.h. Code that works through the I/O object
- * calls pfs_io_remove_tree(), so that a simulated disk can fail at each step.
+ * For another user's files, see pg/cluster/owner_removal.h. 
  * Threads: any; also a child after fork(). */
 #ifndef PFS_BASE_REMOVE_TREE_H
 #define PFS_BASE_REMOVE_TREE_H
@@ -18,5 +17,9 @@ int pfs_remove_tree(const char *path) PFS_MUST_USE;
 
 /* Like pfs_remove_tree(), but keep `path` itself. Does nothing unless it is a directory. */
 int pfs_remove_contents(const char *path) PFS_MUST_USE;
+
+/* Like pfs_remove_tree(), for `name` in the open directory `parent`. Returns 0 or an errno: ENOENT
+ * if it doesn't exist. */
+int pfs_remove_tree_at(int parent, const char *name) PFS_MUST_USE;
 
 #endif

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/remove_tree.h"
 #include "fs/backup/clone.h"
 #include "fs/node/node.h"
 #include "fs/volume/volume_dir.h"
@@ -31,7 +32,6 @@ int pfs_create_in_store(const char *url, const char *options, const struct pfs_n
 {
     char dir[] = "/tmp/pagefs-init.XXXXXX", path[sizeof(dir) + 2], why[1024];
     struct pfs_objstore *store;
-    struct pfs_io *io;
     int err = pfs_objstore_open(url, options, &store);
 
     if (err)
@@ -43,11 +43,7 @@ int pfs_create_in_store(const char *url, const char *options, const struct pfs_n
     if (!err)
         err = send(path, store, how->keep_journal);
     snprintf(why, sizeof(why), "%s", pfs_err_message());
-    if (pfs_io_posix_create(dir, &io) == 0) {
-        (void)!pfs_io_remove_tree(io, "v");
-        io->ops->destroy(io);
-    }
-    (void)rmdir(dir);
+    (void)!pfs_remove_tree(dir);
     pfs_objstore_close(store);
     return err ? pfs_fail(err, "%s", why) : 0;
 }

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/lib/remove_by_steps.h"
+
 struct gateio {
     struct pfs_io base;
     struct pfs_io *inner;
@@ -179,6 +181,7 @@ struct pfs_io *gateio_create(struct pfs_io *inner)
         .allocate = gate_allocate,
         .rename = gate_rename,
         .unlink = gate_unlink,
+        .remove_tree = remove_by_steps,
         .mkdir = gate_mkdir,
         .sync_dir = gate_sync_dir,
         .list = gate_list,

@@ -1,5 +1,6 @@
 #include "tests/lib/memio.h"
 #include "base/blocking.h"
+#include "tests/lib/remove_by_steps.h"
 
 #include <assert.h>
 #include <pthread.h>
@@ -402,6 +403,7 @@ static const struct pfs_io_ops mem_ops = {
     .truncate = mem_truncate,
     .rename = mem_rename,
     .unlink = mem_unlink,
+    .remove_tree = remove_by_steps,
     .mkdir = mem_mkdir,
     .sync_dir = mem_sync_dir,
     .list = mem_list,

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/lib/remove_by_steps.h"
 #include "tests/sim/simdisk_impl.h"
 
 struct sim_file {
@@ -339,6 +340,7 @@ static const struct pfs_io_ops sim_ops = {
     .allocate = sim_allocate,
     .rename = sim_rename,
     .unlink = sim_unlink,
+    .remove_tree = remove_by_steps,
     .mkdir = sim_mkdir,
     .sync_dir = sim_sync_dir,
     .list = sim_list,
