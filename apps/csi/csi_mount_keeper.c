@@ -204,7 +204,7 @@ static pid_t poll_mount(struct tended *t, bool lacks_record)
     const pid_t supervisor = pfs_handover_locker(t->dir, "supervisor");
     struct csi_keeper_facts facts = {.supervisor = kind_of(supervisor)};
 
-    facts.mount = t->state = state_of(t->dir); /* may wait, so the rest is observed afterwards */
+    facts.mount = state_of(t->dir); /* may wait, so the rest is observed afterwards */
     facts.is_ending = lacks_record || is_ending(t);
     facts.is_oldest = keeper.is_oldest;
     facts.is_newest = keeper.is_newest;
@@ -212,6 +212,7 @@ static pid_t poll_mount(struct tended *t, bool lacks_record)
     facts.has_own_pod = keeper.roles == CSI_ROLE_MOUNTS;
     facts.now_ns = pfs_mono_ns();
     t->plan = csi_keeper_decide(t->plan, &facts);
+    t->state = facts.mount;
     t->is_awaited = csi_keeper_awaits(t->plan.state);
     return supervisor;
 }
