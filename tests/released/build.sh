@@ -9,6 +9,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 commit=${1:?which commit}
+test "$commit" != 1 || commit=3621971 # the first release, whose directory here has that name
 dir=$PWD/build/released/$commit
 mkdir -p "$dir"
 exec {lock}>"$dir.lock"

@@ -16,6 +16,13 @@
 # Run it once for each release. released.t opens these with every later version. The directory 1 is
 # of the first release, which had no pageserver.
 #
+# The scripts in make/ store further kinds of state, each as NAME.tar.patch in the same directory:
+#
+#     RELEASE=COMMIT tests/released/make/NAME.sh                              (as root)
+#
+# Run one for a release if that has changed what it stores. All keys and passwords there are
+# throwaway ones. tests/sh/stored.sh says how to unpack such an archive.
+#
 # Only the last release's names are kept, beside this file:
 #
 #   interface.txt      its commands, their options, the fields of their JSON; this script renews it

@@ -39,6 +39,7 @@ missing_names() {
 missing_names >"$T/missing"
 grep '^[^#]' "$released/removed.txt" >"$T/removed"
 sed -E 's/ -[^ ]+$//' "$T/missing" | paste "$T/missing" - >"$T/with_command"
+# shellcheck disable=SC2016 # for awk
 outputs "the last release's commands, options and JSON fields are there" '' awk -F '\t' \
     'FILENAME == ARGV[1] { removed[$0]; next } !($1 in removed || $2 in removed) { print $1 }' \
     "$T/removed" "$T/with_command"
