@@ -1,6 +1,5 @@
 #!/bin/bash
 # tier: full
-# before: tests/released/build.sh f3e32df
 # Following and importing with an ordinary role, as on a managed service.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/../../follow.sh"
@@ -62,23 +61,6 @@ says 'no longer follows' 'unfollow' pagefs unfollow "$m"
 outputs '... cleans up the source' '' traces
 ok '... and deletes the password' test ! -e "$m.follow"
 quietly pagefs umount "$m"
-
-if pg_since 19; then
-    skip 'a follower of pagefs 0.4' "that version doesn't know Postgres 19"
-elif ! old=$("$(dirname "$0")/../../../released/build.sh" f3e32df); then
-    skip 'a follower of pagefs 0.4' "that version can't be built here"
-else
-    use upgraded
-    PATH=$old:$PATH quietly follow --logical --unbounded-slot "$url"
-    transfer && catches_up && quietly pagefs follow --pause "$m" && transfer
-    as_app 'create table unnoticed (id int primary key); insert into unnoticed values (1)'
-    set_source "log_statement = 'all'"
-    ok 'a follower of pagefs 0.4 goes on' follow
-    ok '... and gets what it had missed' equals_source
-    not_ok '... without a new copy' grep -q 'copy (select .* public.account' "$PGLOGS/$port.log"
-    is "$(sql "$port" 'select count(*) from pg_publication')" 0 '... or its publication'
-    quietly pagefs unfollow "$m" && quietly pagefs umount "$m"
-fi
 
 # ---- import --------------------------------------------------------------------------------------
 

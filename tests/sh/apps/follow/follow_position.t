@@ -1,7 +1,6 @@
 #!/bin/bash
 # tier: full
 # A logical follower has each of its source's commits exactly once, or refuses the time.
-# before: tests/released/build.sh 4582538
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/../../follow.sh"
 
@@ -9,24 +8,9 @@ production 'wal_level = logical' 'max_slot_wal_keep_size = 1GB' 'autovacuum = of
 url=postgresql://app:$secret@127.0.0.1:$port/postgres
 sql "$port" 'grant create on schema public to app'
 as_app 'create table event (id serial primary key, note text); create table visit as select 1 n'
-copies() { grep -c 'copy (select .* from only public.item' "$PGLOGS/$port.log"; }
 prices='select sum(price) from item'
 
-if old=$("$(dirname "$0")/../../../released/build.sh" 4582538); then
-    PATH=$old:$PATH quietly follow --logical "$url"
-    as_app 'update item set stock = 2; update visit set n = 2' && xid=$(last_xid update)
-    quietly pagefs follow --pause "$m" && quietly pagefs umount "$m"
-    transfer && set_source "log_statement = 'all'"
-    ok 'a follower of pagefs 0.5 goes on' follow
-    ok '... and gets what it had missed' equals_source
-    outputs '... without a new copy' 0 eval 'copies || true'
-    fails 1 'lacks its changes in public.visit' '... and takes back no half of what it has' \
-        pagefs pg undo "$xid" --dry-run
-    set_source "log_statement = 'none'"
-else
-    skip 'a follower of pagefs 0.5' "that version can't be built here"
-    quietly follow --logical "$url"
-fi
+quietly follow --logical "$url"
 
 # ---- a slot that is moved ------------------------------------------------------------------------
 

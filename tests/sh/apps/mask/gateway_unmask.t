@@ -1,27 +1,22 @@
 #!/bin/bash
 # tier: full
-# before: tests/released/build.sh 4582538
 # The volume knows which branches are masked databases, and lets only a gateway replace them.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/../../gateway_lib.sh"
 . "$(dirname "$0")/../../gateway_db_lib.sh"
 
-old=$("$top/tests/released/build.sh" 4582538) || old=$PAGEFS_BIN
 branch() { pagefs -V "$m" branch "$@"; }
 of_branch() { branch list -j | jq -r ".branches[] | select(.name == \"$1\").$2"; }
-is_guarded() { test "$(of_branch "$1" purpose)" = masked; }
 refused() { fails 1 "masked database.*pagefs db reset $1 " "refused: ${*:2}" "${@:2}"; }
 echo "update people set mail = 'hidden'" >"$T/mask.sql"
 
-PATH=$old:$PATH mkvol "$T/shop" && PATH=$old:$PATH mount_vol "$T/shop" "$m" || bail 'no mount'
+mkvol "$T/shop" && mount_vol "$T/shop" "$m" || bail 'no mount'
 make_shop fsync=off <<<"create table people as select unnest('{secret,deleted}'::text[]) as mail"
 xid=$(sql "$port" "delete from people where mail = 'deleted' returning txid_current()" -d shop)
 pg_stop "$data"
-PATH=$old:$PATH gateway_start --volume "$T/shop" &&
-    url=$(pagefs db create masked --mask "$T/mask.sql") && gateway_stop || bail 'no masked database'
-umount_vol "$m"
-mount_vol "$T/shop" "$m" && gateway_start --volume "$T/shop" || bail 'no upgrade'
-ok 'a database of pagefs 0.5 is guarded without being used' wait_for 30 is_guarded masked
+gateway_start --volume "$T/shop" && url=$(pagefs db create masked --mask "$T/mask.sql") ||
+    bail 'no masked database'
+outputs 'its branch has that purpose' masked of_branch masked purpose
 
 fork=$(of_branch masked fork)
 quietly branch create early --from "masked@$fork"

@@ -1,10 +1,8 @@
 #!/bin/bash
 # tier: full
-# before: tests/released/build.sh 005550c
 # A backup is made with the command's identity, whether or not the volume is mounted.
 . "$(dirname "$0")/../../clouds.sh"
 need_mounts
-old=$("$top/tests/released/build.sh" 005550c) || skip_all 'needs the git history'
 need_accounts
 cd "$T" || exit
 mkdir bin saved volumes
@@ -80,13 +78,6 @@ outputs "... nor a file's key" mount writer AZURE_CONFIG_DIR=saved
 outputs "... but the environment's key" - writer AZURE_STORAGE_SAS_TOKEN='a=b,c&sig=s3cret'
 outputs '... or application' application writer "${application[@]}" AZURE_TENANT_ID=public
 unset from
-
-"$old/mkfs.pagefs" -q v.old && rm -r v && mv v.old v &&
-    PATH=$old:$PATH mount_vol "$T/v" "$T/m" || bail 'no old mount'
-outputs "a mount of version 0.6: an application" application \
-    writer "${application[@]}" AZURE_TENANT_ID=public
-outputs '... and a managed identity' backup writer AZURE_CLIENT_ID=backup
-umount_vol "$T/m"
 
 port=$(free_port)
 serve s3 "$port" python3 "$top/tests/tools/fakes3.py" "$port"

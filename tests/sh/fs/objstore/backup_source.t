@@ -1,17 +1,16 @@
 #!/bin/bash
 # tier: full
-# before: tests/released/build.sh 005550c
 # A backup of production isn't replaced from staging, where the source has the same URL.
+. "$(dirname "$0")/../../stored.sh"
 . "$(dirname "$0")/../../clouds.sh"
-need_namespace
-old=$("$top/tests/released/build.sh" 005550c) || skip_all 'needs the git history'
 need_two_places
 cd "$T" || exit
-mkdir volume prefix
+unpack_buckets
 
-url=az://data/shop backup=file://$T/volume
-at production mkfs.pagefs -q $url && quietly at production pagefs branch create -V $url used &&
-    at production "$old/pagefs" clone -q $url "$backup" || bail 'no backup'
+# These stored prefixes are served again, at the addresses that they had.
+for prefix in prefix same; do at production serve_prefix "s3://plain/$prefix" shop; done
+
+url=az://data/shop backup=file://$T/backups/volume
 at staging pagefs clone -q "$backup" $url || bail 'no staging'
 fails 1 'copy of its source' "a restored copy doesn't replace a backup by version 0.6" \
     at staging pagefs clone --keep 0 $url "$backup"
@@ -24,10 +23,8 @@ json .held 0 '... and production goes on' at production pagefs clone -j $url "$b
 ok 'a source that has moved needs --force' at staging pagefs clone --force $url "$backup"
 ok '... once' at staging pagefs clone $url "$backup"
 
-url=s3://plain/volumes backup=file://$T/prefix
-at production serve_prefix $url shop
+url=s3://plain/prefix backup=file://$T/backups/prefix
 at staging serve_prefix $url test
-at production "$old/pagefs" clone -q $url "$backup" || bail 'no backup of the prefix'
 fails 1 'has none of its volumes' "staging's prefix doesn't replace an old backup" \
     at staging pagefs clone --keep 0 $url "$backup"
 json '[.generation, .held]' '[2,0]' '... which continues' \
@@ -38,11 +35,8 @@ json '[.generations[].names[]] | unique' '["shop"]' '... and it has only product
     pagefs clone --generations -j "$backup"
 ok 'a prefix, too, may be forced' at staging pagefs clone --force $url "$backup"
 
-mkdir same
-url=s3://plain/same backup=file://$T/same
-at production serve_prefix $url shop
-at production "$old/pagefs" clone -q $url "$backup" && at staging pagefs clone -q "$backup" $url ||
-    bail 'no copy of the prefix'
+url=s3://plain/same backup=file://$T/backups/same
+at staging pagefs clone -q "$backup" $url || bail 'no copy of the prefix'
 fails 1 'copy of its source' "a copy of the same volumes doesn't replace an old backup" \
     at staging pagefs clone --keep 0 $url "$backup"
 json '[.generation, .held]' '[2,0]' '... which continues' \

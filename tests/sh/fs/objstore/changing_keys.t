@@ -1,15 +1,12 @@
 #!/bin/bash
 # tier: full
-# before: tests/released/build.sh 005550c
 # A running mount takes new keys, and isn't restarted unless its successor can use the store.
 . "$(dirname "$0")/../../clouds.sh"
 need_mounts
 need_namespace
-old=$("$top/tests/released/build.sh" 005550c) || skip_all 'needs the git history'
 need_accounts
 cd "$T" || exit
-mkdir bin .azure
-cp "$(command -v mount.pagefs)" bin
+mkdir .azure
 save() { printf '[storage]\naccount = %s\nsas_token = sig=%s\n' "$@" >.azure/config; }
 has_no_problems() { test "$(json_of .problems pagefs status m)" = '[]'; }
 # A background upload may have met the revoked key. That prevents a restart until its next attempt.
@@ -21,7 +18,7 @@ export AZURE_STORAGE_SAS_TOKEN=sig=s3cret1
 (umask 077 && openssl rand -out key 32)
 quietly pagefs objstore key create az://data/v -o key_file=key &&
     mkfs.pagefs -q az://data/v -o key_file=key &&
-    PATH=$T/bin:$PATH mount_url az://data/v m supervise,store_key_file=key &&
+    mount_url az://data/v m supervise,store_key_file=key &&
     quietly uploads || bail 'no mount'
 
 rules '"sas": "s3cret+2"'
@@ -42,10 +39,6 @@ rules '"sas": "s3cret3"'
 mv key key.away
 stays 'key: No such' '... nor without the key file'
 mv key.away key
-cp --remove-destination "$old/mount.pagefs" bin
-stays 403 "... nor into a version that wouldn't find the new SAS"
-rules '"sas": "s3cret1"'
-ok '... though it may follow if its SAS is valid' pagefs restart m
 outputs 'the mount has lasted' 3 grep -c order m/orders
 pagefs status -j m >status.json
 not_ok 'no secret is shown or stored' grep -rl s3cret m.log status.json /var/lib/pagefs

@@ -1,13 +1,11 @@
 #!/bin/bash
 # tier: full
-# before: tests/released/build.sh 005550c
 # The address of a store is changed between a crash and the next mount, which may be an upgrade.
+. "$(dirname "$0")/../../stored.sh"
 . "$(dirname "$0")/../../clouds.sh"
-need_mounts
-need_namespace
-old=$("$top/tests/released/build.sh" 005550c) || skip_all 'needs the git history'
 need_two_places
 cd "$T" || exit
+unpack_buckets
 export AWS_ACCESS_KEY_ID=good AWS_SECRET_ACCESS_KEY=s3cret AZURE_STORAGE_KEY=$account_key
 
 # crash URL [OPTIONS]: a new volume is left with unsent writes.
@@ -21,10 +19,11 @@ crash() {
 }
 remount() { mount_url "$url" m "$@" && cat m/name && pagefs umount m; }
 
-PATH=$old:$PATH crash s3://plain/a
+# Version 0.6 has crashed with these two.
+url=s3://plain/a
 host=localhost outputs 'localhost is 127.0.0.1' unsent at production remount
 
-PATH=$old:$PATH crash s3://plain/b "store_endpoint=http://127.0.0.1:$s3_port"
+url=s3://plain/b
 outputs 'another name in the options' unsent remount "store_endpoint=http://127.1:$s3_port"
 outputs '... which commands then use' unsent pagefs cat -V "$url" main:name
 outputs '... also without a crash' unsent remount "store_endpoint=http://127.0.1:$s3_port"
@@ -79,8 +78,7 @@ profile() {
     printf '%s\n' '[profile own]' "endpoint_url=http://$1:$s3_port" aws_access_key_id=good \
         aws_secret_access_key=s3cret >.aws/config
 }
-profile 127.0.0.1
-PATH=$old:$PATH crash s3://plain/e store_profile=own
+url=s3://plain/e # which 0.6 has mounted with store_profile=own, at 127.0.0.1
 profile 127.1
 outputs 'another name in a profile' unsent remount store_profile=own
 outputs "... which commands needn't repeat" unsent pagefs cat -V "$url" main:name

@@ -1,22 +1,20 @@
 #!/bin/bash
 # tier: full
-# before: tests/released/build.sh 005550c
 # One URL in two accounts, or at two endpoints: commands, mounts and local directories keep to the
 # one that is meant, also if version 0.6 has made them.
+. "$(dirname "$0")/../../stored.sh"
 . "$(dirname "$0")/../../clouds.sh"
-need_mounts
-need_namespace
-old=$("$top/tests/released/build.sh" 005550c) || skip_all 'needs the git history'
 need_two_places
 cd "$T" || exit
+unpack_buckets
 
 name_at() { at "$1" pagefs cat -V "${2-$url}" main:name; }
 
-# keeps_apart URL PATH: production is mounted by the programs in that PATH.
+# keeps_apart URL
 keeps_apart() {
     url=$1
     at production mkfs.pagefs -q "$url" && at staging mkfs.pagefs -q "$url" &&
-        PATH=$2 at production mount_url "$url" production journal_upload_interval=3600 &&
+        at production mount_url "$url" production journal_upload_interval=3600 &&
         quietly pagefs branch create -V production report || bail 'no production'
     production=$(readlink production/.pagefs/local)
     write_name production unsent
@@ -39,6 +37,11 @@ keeps_apart() {
     outputs '... a dead mount leads to its own directory' later name_at staging "$T/staging"
     kill9_daemon "$production"
     umount staging production
+    keeps_directory
+}
+
+# The directory $production has unsent writes, and isn't mounted.
+keeps_directory() {
     refuses 'environment lead to' "... production's directory isn't opened with staging's store" \
         name_at staging "$production"
     refuses 'environment lead to' '... nor checked' at staging pagefs check --objects "$production"
@@ -51,8 +54,20 @@ keeps_apart() {
         at staging mount_url "$url" staging "local=$production"
 }
 
-keeps_apart az://data/old "$old:$PATH"
-keeps_apart az://data/new "$PATH"
+# keeps_stored_apart URL: version 0.6 has left production's directory after a crash.
+keeps_stored_apart() {
+    url=$1 production=$(echo "/var/lib/pagefs/${1%%:*}"-*-old-*)
+    at staging mkfs.pagefs -q "$url" || bail 'no staging'
+    fails 1 report "$url: staging doesn't get the branches of an old directory" \
+        at staging pagefs branch delete -V "$url" report
+    ok '... and is mounted' at staging mount_url "$url" staging
+    ok "... without production's writes" test ! -e staging/name
+    quietly pagefs umount staging
+    keeps_directory
+}
+
+keeps_stored_apart az://data/old
+keeps_apart az://data/new
 at production mount_url azure://data/new/ production journal_upload_interval=3600
 outputs 'another spelling has the same directory' "$production" readlink production/.pagefs/local
 write_name production spelled
@@ -60,14 +75,12 @@ outputs '... and the same mount' spelled name_at production
 pagefs umount production
 
 url=az://data/read
-at production pagefs clone -q az://data/new $url && at staging pagefs clone -q az://data/new $url &&
-    quietly at production "$old/pagefs" branch list -V $url || bail 'no copies'
 read_dir=$(echo /var/lib/pagefs/az-data-read-*)
-outputs "an old directory that records no place isn't staging's" later name_at staging
+outputs "an old directory that records no place isn't staging's" copied name_at staging
 json .volume "$read_dir" "... but production's" at production pagefs status -j $url
 
-keeps_apart s3://plain/old "$old:$PATH"
-keeps_apart s3://plain/new "$PATH"
+keeps_stored_apart s3://plain/old
+keeps_apart s3://plain/new
 at production mount_url "$url" production journal_upload_interval=3600
 write_name production moved
 kill9_daemon "$production"

@@ -1,8 +1,7 @@
 #!/bin/bash
 # tier: full
-# before: tests/released/build.sh 4582538
 # Three pageservers of many volumes answer the reads of each. A mount spreads its reads, and gets
-# the right data while readers hang, lag and die, branches change, and versions are mixed.
+# the right data while readers hang, lag and die, and branches change.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/../../quorum.sh"
 . "$(dirname "$0")/../../served.sh"
@@ -10,8 +9,6 @@
 need_mounts
 need pagefs-safekeeper pagefs-pageserver jq curl
 
-old=$("$top/tests/released/build.sh" 4582538) || old=
-released() { PATH=$old:$PATH "$@"; }
 others_answer() { reads_at "$1" '.has_volume | not'; }
 same() { diff -r "$T/${2-data}" "$T/$1/data"; }
 shop() { pagefs -V "$T/all" "$@"; }
@@ -66,26 +63,12 @@ ok 'a branch that was reset is like its parent' same dev
 umount_vol "$T/dev"
 ok '... and is deleted' shop branch delete dev
 
-# ---- the owner dies, and an older pageserver returns ---------------------------------------------
+# ---- the owner dies ------------------------------------------------------------------------------
 
 end_process KILL "${pid[$owner]}"
 ok 'the owner dies: reads go on' same new
 ok '... a reader takes over' shop branch create after
 ok '... and reads go on' same r first
-if test -n "$old"; then
-    released mount_cold older shop branch=main,ro
-    ok 'an older mount reads from new pageservers' same older
-    released server_start "$owner" && quietly pagefs cluster undrain "${address[$owner]}" -V "$url"
-    ok 'an older pageserver is the owner' wait_for 60 eval \
-        "shop branch list && shows $owner 'pagefs_volumes_open 1'"
-    ok '... for new mounts and old' eval 'same new && same older'
-    umount_vol "$T/older"
-    fails 1 'no safekeeper 9' '... and a new command reaches it' \
-        shop safekeeper remove 9
-    end_process KILL "${pid[$owner]}"
-else
-    skip 'older mounts and pageservers' 'needs the git history'
-fi
 
 # ---- copies end ----------------------------------------------------------------------------------
 

@@ -1,14 +1,14 @@
 #!/bin/bash
 # tier: integration
-# before: tests/released/build.sh 005550c
-# A year in production, by the guides' commands and under systemd: install version 0.6,
+# before: tests/released/build.sh 26b27e9
+# A year in production, by the guides' commands and under systemd: install version 0.8,
 # import, upgrade pagefs, change a setting, upgrade Postgres, and go back, with reboots in between.
 # Each of three servers has a writer all the time.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/../../examples.sh"
 . "$(dirname "$0")/guide_machine.sh"
 need git dh curl
-release=005550c
+release=26b27e9
 released=$("$top/tests/released/build.sh" $release) || skip_all 'needs the git history'
 next=$(unpacked_postgres 17)
 next=${next%/usr/lib/*}
@@ -90,7 +90,7 @@ reboot_machine() {
     all_is_well 'after a reboot' "$@"
 }
 
-# ---- version 0.6 ---------------------------------------------------------------------------------
+# ---- version 0.8 ---------------------------------------------------------------------------------
 
 power_on
 for n in 1 2 3 4; do try docs/guides/install.md $n; done

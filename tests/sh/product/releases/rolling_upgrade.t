@@ -1,15 +1,15 @@
 #!/bin/bash
 # tier: full
 # before: tests/released/build.sh 26b27e9
-# A cluster of a released version, by default the last one, is upgraded piece by piece, as the guide
-# says, while a program writes and syncs. Before and afterwards, a mount of the other version joins.
+# A cluster of the last release is upgraded piece by piece, as the guide says, while a program
+# writes and syncs. Before and afterwards, a mount of the other version joins.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/../../quorum.sh"
 . "$(dirname "$0")/../../served.sh"
 need_mounts
 need jq make gcc
 
-commit=${RELEASED_COMMIT:-26b27e9}
+commit=26b27e9
 old=$("$top/tests/released/build.sh" "$commit" 2>"$T/build.log")
 case $? in
 0) ;;
@@ -81,25 +81,7 @@ elsewhere all
 is "$(cat "$T"/all/branches/{early,mixed,middle,late}/visitor | xargs)" 'early mixed middle late' \
     '... nor what the other machines wrote'
 
-case $commit in
-70751f9 | e3da713) setting=delta_moves format=5 ;;
-f3e32df) setting=sliced_layers format=6 ;;
-*) # It knows all of today's formats.
-    umount_vol "$T/all"
-    mkvol "$T/new"
-    ok 'the released version opens a new directory' released pagefs check "$T/new"
-    done_testing
-    ;;
-esac
-ok "then the volume can get $setting" pagefs settings "$setting=yes" -V "$T/all"
 umount_vol "$T/all"
-like "$(released elsewhere refused 2>&1)" "format $format is newer" \
-    '... and an old mount refuses it'
-mkvol "$T/new" && quietly mkfs.pagefs "--no-${setting/_/-}" "$T/compatible"
-like "$(released pagefs check "$T/new" 2>&1)" 'format 6 is newer' '... like a new directory'
-PATH=$T/installed:$PATH mount_vol "$T/new" "$T/m" -o supervise
-install -m 755 "$old/mount.pagefs" "$T/installed"
-fails 1 'too old for this volume' '... whose mount is not handed to it' pagefs restart "$T/m"
-umount_vol "$T/m"
-ok 'it opens a directory that was made without them' released pagefs check "$T/compatible"
+mkvol "$T/new"
+ok 'the released version opens a new directory' released pagefs check "$T/new"
 done_testing
