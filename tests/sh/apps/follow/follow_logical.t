@@ -1,5 +1,7 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
+# long: yes
 # Following and importing with an ordinary role, as on a managed service.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/../../follow.sh"

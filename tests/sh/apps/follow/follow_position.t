@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: full
+# postgres: each version
 # A logical follower has each of its source's commits exactly once, or refuses the time.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/../../follow.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # tier: integration
+# long: yes
 # before: tests/released/build.sh 26b27e9
 # A year in production, by the guides' commands and under systemd: install version 0.8,
 # import, upgrade pagefs, change a setting, upgrade Postgres, and go back, with reboots in between.
