@@ -70,7 +70,7 @@ static int open_state(struct pfs_follow *f, bool creates)
         return err;
     if (!creates && !pfs_exists(f->state.s, "settings") && !pfs_exists(f->state.s, TAKEN_OVER))
         return pfs_fail(PFS_ENOENT, "%s follows no server: begin with `pagefs follow SOURCE %s`",
-                        f->dir.s, f->dir.s);
+                        f->dir.s, pfs_shell_word(f->dir.s).s);
     if ((pfs_mkdir_durably(f->state.s, 0700) != 0 && errno != EEXIST) ||
         lstat(f->state.s, &st) != 0)
         return pfs_fail_errno(errno, "%s", f->state.s);
@@ -236,7 +236,7 @@ int pfs_follow_check_not_over(const struct pfs_follow *f)
         return 0;
     return pfs_fail(PFS_EPERM,
                     "%s has taken over from %s, and no longer follows it: see `pagefs cutover %s`",
-                    f->dir.s, f->settings.shown, f->dir.s);
+                    f->dir.s, f->settings.shown, pfs_shell_word(f->dir.s).s);
 }
 
 struct pfs_logical_scope pfs_follow_scope(const struct pfs_follow *f,

@@ -36,7 +36,8 @@ static int keep_old_cluster(const struct pfs_follow *f)
         pfs_temp_request(name.s, f->branch.s, PFS_FOR_KEPT, now_ns + PFS_RETENTION_NS_DEFAULT),
         NULL);
     if (!err)
-        pfs_notice("for a week, `pagefs pg log %s` lists the transactions so far", name.s);
+        pfs_notice("for a week, `pagefs pg log %s` lists the transactions so far",
+                   pfs_shell_word(name.s).s);
     return err == PFS_EEXIST ? 0 : err;
 }
 

@@ -121,7 +121,7 @@ static int take_order(struct pfs_follow *f, const struct pfs_follow_options *o)
         return pfs_fail(PFS_EBUSY,
                         "%s is already mounted, so its options can't change: first run "
                         "`pagefs follow --pause %s` and `pagefs umount %s`",
-                        f->dir.s, f->dir.s, f->dir.s);
+                        f->dir.s, pfs_shell_word(f->dir.s).s, pfs_shell_word(f->dir.s).s);
     return take_options(f, o);
 }
 
@@ -342,7 +342,7 @@ static void abandon_copy(struct pfs_follow *f, bool has_begun)
 
     pfs_wal_spool_stop(&f->spool);
     if ((may_have_slot && clean_source(f)) || (is_first && pfs_follow_remove(f)))
-        pfs_notice("run `pagefs unfollow %s`: %s", f->dir.s, pfs_err_message());
+        pfs_notice("run `pagefs unfollow %s`: %s", pfs_shell_word(f->dir.s).s, pfs_err_message());
     else if (is_first && f->has_mounted &&
              pfs_pg_run_tool(NULL, PFS_ARGS(PFS_SELF, "umount", f->dir.s)))
         pfs_notice("warning: %s stays mounted", f->dir.s);
@@ -418,17 +418,18 @@ static int check_promotion(const struct pfs_follow *f, const struct pfs_pg_optio
                         "only a streaming follower is promoted. A logical one takes over while its "
                         "source runs, with `pagefs cutover %s`. If the source is lost, continue "
                         "with what it has: pagefs unfollow --force %s; pagefs pg start %s --copy",
-                        f->dir.s, f->dir.s, f->branch.s);
+                        pfs_shell_word(f->dir.s).s, pfs_shell_word(f->dir.s).s,
+                        pfs_shell_word(f->branch.s).s);
     if (f->kind != PFS_FOLLOW_STREAMING)
         return pfs_fail(PFS_ENOTSUP,
                         "only a streaming follower is known to have all commits. To continue with "
                         "what it has: pagefs unfollow %s; pagefs pg start %s --copy",
-                        f->dir.s, f->branch.s);
+                        pfs_shell_word(f->dir.s).s, pfs_shell_word(f->branch.s).s);
     if (has_watched && !has_seen_primary)
         return pfs_fail(PFS_EAGAIN,
                         "the source is a standby, whose primary may have later commits: follow the "
                         "primary first, with `pagefs follow URL %s`",
-                        f->dir.s);
+                        pfs_shell_word(f->dir.s).s);
     if ((err = pfs_pg_collations_check(f->settings.collations)))
         return pfs_fail(err, "%s" PFS_PG_COLLATION_ADVICE, pfs_err_message());
     if ((err = check_libraries(f, &o->settings, c)) ||
@@ -491,7 +492,8 @@ int pfs_follow_promote(struct pfs_follow *f, const struct pfs_pg_options *o,
         (err = pfs_follow_pause(f)))
         return err;
     if ((err = check_complete(f, &c)))
-        return pfs_context(err, "it is paused, until `pagefs follow %s`", f->dir.s);
+        return pfs_context(err, "it is paused, until `pagefs follow %s`",
+                           pfs_shell_word(f->dir.s).s);
     /* A replica of its own branch is promoted by its next start. */
     if ((err = pfs_pg_mark_write(&c, PFS_PG_MARK_REPLICA, f->branch.s)) ||
         (err = pfs_follow_unmark(f)) || (err = pfs_follow_remove(f)))
@@ -505,6 +507,6 @@ int pfs_follow_promote(struct pfs_follow *f, const struct pfs_pg_options *o,
     return err ? pfs_context(
                      err,
                      "it has all commits; `pagefs pg start %s --original` completes the promotion",
-                     f->branch.s)
+                     pfs_shell_word(f->branch.s).s)
                : 0;
 }

@@ -356,7 +356,7 @@ static int list_databases(const struct pfs_follow *f, struct pfs_pg_session *sou
                ? pfs_fail(PFS_EINVAL,
                           "the source is a standby: name its primary, as in `pagefs follow "
                           "--verify URL %s`",
-                          f->dir.s)
+                          pfs_shell_word(f->dir.s).s)
                : err;
 }
 
@@ -389,7 +389,7 @@ int pfs_follower_verify(const struct pfs_follow *f, const char *url, uint64_t by
 
     if (!url && f->kind == PFS_FOLLOW_ARCHIVE)
         return pfs_fail(PFS_EINVAL, "name production, as in `pagefs follow --verify URL %s`",
-                        f->dir.s);
+                        pfs_shell_word(f->dir.s).s);
     if ((err = pfs_follow_cluster(f, &cluster)) ||
         (err = pfs_temp_branch_make(f->place.volume, NULL, NULL, &private)))
         return err < 0 ? err : pfs_canceled();

@@ -78,7 +78,8 @@ static int find_replica(struct promotion *pr)
                         pr->name);
     pfs_pg_server_inspect(pr->replica.data, &pr->standby);
     if (!pr->standby.ready)
-        return pfs_fail(PFS_ENOENT, "its standby doesn't run here: pagefs pg start %s", pr->name);
+        return pfs_fail(PFS_ENOENT, "its standby doesn't run here: pagefs pg start %s",
+                        pfs_shell_word(pr->name).s);
     if (strcmp(pr->name, pr->of.s) != 0 && !is_standby)
         return pfs_fail(PFS_EINVAL, "the server on %s was promoted by hand: make another replica",
                         pr->name);
@@ -387,7 +388,7 @@ static int take_over(struct promotion *pr)
     return pfs_fail(err,
                     "the primary has stopped, but the replica can't take over; `pagefs pg start "
                     "%s` restarts it without data loss: %s",
-                    pr->of.s, why.s);
+                    pfs_shell_word(pr->of.s).s, why.s);
 }
 
 /* Nothing fences a branch on this mount, so programs could write files there until the rename. */

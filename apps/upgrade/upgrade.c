@@ -164,7 +164,7 @@ static int check_shut_down(const struct pfs_pg_deployment *d)
     return pfs_fail(PFS_EBUSY,
                     "the cluster on %s wasn't shut down, but no server runs on it here: "
                     "run this where its server is, or start one with `pagefs pg start %s`",
-                    d->branch, d->branch);
+                    d->branch, pfs_shell_word(d->branch).s);
 }
 
 static int check(struct pfs_pg_upgrade *u)

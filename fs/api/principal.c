@@ -143,8 +143,8 @@ static int check_right(const struct pfs_user *u, unsigned right)
         return 0;
     return pfs_fail(
         PFS_EACCES,
-        "Permission denied: use sudo, or ask the volume's owner for `pagefs allow %s %s`", u->name,
-        pfs_granted_print(right).s);
+        "Permission denied: use sudo, or ask the volume's owner for `pagefs allow %s %s`",
+        pfs_shell_word(u->name).s, pfs_granted_print(right).s);
 }
 
 static int check_branch(struct pfs_node *node, const struct pfs_user *u, const char *name)

@@ -159,5 +159,5 @@ int pfs_clone_check_expiry(struct pfs_objstore *to, const struct pfs_root *root,
                     "%s: an expiry is under way, and may remove objects that this clone has found "
                     "there. Clone again when it has ended. If it was interrupted, complete it "
                     "first: pagefs clone --expire %s",
-                    to->url, to->url);
+                    to->url, pfs_shell_word(to->url).s);
 }

@@ -70,7 +70,7 @@ static int put_volume(struct pfs_volume *vol, struct pfs_objstore *to,
                     "%s has an object 'volume', but no 'root': a volume is being created there, or "
                     "its creation was interrupted, or it has lost its root. If the creation was "
                     "interrupted, remove that object; if the root was lost, run: pagefs recover %s",
-                    to->url, to->url);
+                    to->url, pfs_shell_word(to->url).s);
 }
 
 /* A backup that has lost its root may still have generations. The lost state had the next

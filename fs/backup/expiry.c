@@ -500,7 +500,7 @@ static int run_expiry(struct expiry_run *x)
         return pfs_fail(PFS_ECORRUPT,
                         "%s lacks %s: a clone needed it again while this expiry was removing it. "
                         "Back up again now, and check the result: pagefs backup verify %s",
-                        x->store->url, x->lost.s, x->store->url);
+                        x->store->url, x->lost.s, pfs_shell_word(x->store->url).s);
     /* After a clone, the next one has begun, or an expiry with other keys will do the rest. */
     if (x->how->ends_clone && (err == PFS_ECHANGED || pfs_json_bool(x->report, "denied")))
         return 0;

@@ -51,7 +51,7 @@ static int advise(const struct pfs_client *c, int err)
         return pfs_fail(err,
                         "%s; `pagefs cert show %s` says what the certificate is for, and `pagefs "
                         "cert volume` makes another",
-                        why.s, c->opt.cert);
+                        why.s, pfs_shell_word(c->opt.cert).s);
     return err;
 }
 

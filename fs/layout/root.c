@@ -385,7 +385,7 @@ int pfs_root_none(struct pfs_objstore *store, const char *hint)
         return pfs_fail(PFS_ENOENT,
                         "%s holds a volume that has lost its object 'root'; make a new one with: "
                         "pagefs recover %s",
-                        store->url, store->url);
+                        store->url, pfs_shell_word(store->url).s);
     return err ? err : pfs_fail(PFS_ENOENT, "%s holds no volume%s", store->url, hint);
 }
 

@@ -121,7 +121,7 @@ static int detach(struct pfs_remote *r, struct pfs_recover *how)
         return pfs_fail(PFS_ECORRUPT,
                         "%s is an incomplete copy of %s; `pagefs recover --copy %s` shows what it "
                         "lacks",
-                        r->store->url, r->root.binding.url, r->store->url);
+                        r->store->url, r->root.binding.url, pfs_shell_word(r->store->url).s);
     if (!err && out.done)
         pfs_log_warn("remote", "%s is a copy of %s, and has journals of its own from now on; %s",
                      r->store->url, r->root.binding.url,

@@ -24,7 +24,7 @@ int pfs_recover_ask_which(const struct pfs_objstore *store, const char *why)
         "%s. Say what it is, for this volume or for its whole prefix: `pagefs recover --copy %s` "
         "makes it a volume of its own, --move takes the place of the original and fences it, and "
         "--same-place says that it is the original, under another name",
-        why, store->url);
+        why, pfs_shell_word(store->url).s);
 }
 
 int pfs_recover_ask_behind(const struct pfs_objstore *store, uint64_t sequence, uint64_t newest)
@@ -34,7 +34,7 @@ int pfs_recover_ask_behind(const struct pfs_objstore *store, uint64_t sequence, 
                     "number %" PRIu64 ". If it is a copy, `pagefs recover --copy %s` makes it a "
                     "volume of its own. If it is the volume itself, and its bucket was rolled "
                     "back, use --move instead",
-                    store->url, sequence, newest, store->url);
+                    store->url, sequence, newest, pfs_shell_word(store->url).s);
 }
 
 /* --- the decision ----------------------------------------------------------------------------- */
@@ -141,7 +141,8 @@ static int decide_by_safekeepers(struct recovery *r)
                         "%s has the objects of the volume at %s, whose last commits can't be read "
                         "from its safekeepers (%s). Start them, or continue without them: run "
                         "`pagefs recover %s` with --copy, or with --move --safekeepers-lost",
-                        r->store->url, r->old.binding.url, state->missing, r->store->url);
+                        r->store->url, r->old.binding.url, state->missing,
+                        pfs_shell_word(r->store->url).s);
     if (in_doubt) {
         snprintf(r->out->no_quorum, sizeof(r->out->no_quorum), "%s", state->missing);
         return 0;

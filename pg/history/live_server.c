@@ -75,7 +75,7 @@ static int open_local(struct pfs_live_server *live)
             PFS_ENOENT,
             "no server runs on %s on this machine; start one with `pagefs pg start %s`, "
             "or give its URL with --on",
-            name, name);
+            name, pfs_shell_word(name).s);
     if ((err = pfs_pg_sql_open_local(&live->cluster, &live->server, &live->sql)))
         return pfs_context(err, "the server on %s", name);
     if (!pfs_pg_sql_is_superuser(live->sql))

@@ -31,7 +31,7 @@ int pfs_pg_place_open(const char *given, struct pfs_pg_place *p)
             PFS_ENOENT,
             "servers can only be reached on the machine that runs them, and this one "
             "hasn't mounted the volume: `pagefs cluster status -V %s` shows the machines",
-            p->volume);
+            pfs_shell_word(p->volume).s);
     if (!err)
         err = pfs_find_mount(p->volume, &p->mount);
     if (err == PFS_ENOENT && p->volume)

@@ -508,7 +508,8 @@ void cmd_status_print(const json_t *j)
     print_disk_cache(json_object_get(j, "disk_cache"));
     print_holders(json_object_get(j, "pageserver"));
     if (has(store, "disk_total") && !has(j, "pageservers")) /* then the disk here doesn't matter */
-        print_free_space(store, string(j, "volume"), has(j, "home") || has(j, "pageservers"));
+        print_free_space(store, pfs_shown(pfs_shell_word(pfs_json_string(j, "volume")).s),
+                         has(j, "home") || has(j, "pageservers"));
     for (size_t i = 0; i < json_array_size(branches); i++)
         print_branch(json_array_get(branches, i), fenced, replicated);
     print_cluster(j);

@@ -95,7 +95,7 @@ int cmd_dev_check_pageservers(const struct cmd_dev *dev, unsigned n)
         return pfs_fail(PFS_EEXIST,
                         "%s: pageservers learn of each other when they start; first run: pagefs "
                         "dev-cluster stop %s",
-                        dev->dir, dev->dir);
+                        dev->dir, pfs_shell_word(dev->dir).s);
     if (!dev->has_many && dev->n_pageservers == 1 && n > 1)
         return pfs_fail(PFS_EEXIST,
                         "%s: the volume of its pageserver is in a directory, which no other can "

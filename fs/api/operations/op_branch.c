@@ -278,7 +278,7 @@ static int check_own_past(struct pfs_volume *vol, const struct reset *r, const c
         err = pfs_fail(PFS_EINVAL,
                        "'%s' is not in the past of branch '%s'; to replace the branch's content "
                        "with it: pagefs branch reset %s --to %s",
-                       to, r->name, r->name, to);
+                       to, r->name, pfs_shell_word(r->name).s, pfs_shell_word(to).s);
     pfs_volume_catalog_put(vol, c);
     return err;
 }

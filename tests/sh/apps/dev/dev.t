@@ -40,6 +40,7 @@ kill9_daemon "$volume"
 outputs 'after a crash, a database has the same URL' "$login" dev url
 outputs '... and its commits' 4 at "$login" "$count"
 says $'feature/login\trunning' 'the list' dev list -H
+like "$out" $'\tchecked out' '... says what is checked out'
 ok 'all is stopped' dev stop
 not_ok '... and unmounted' me test -e "$volume/../mount/branches"
 outputs 'a newer dump' "$login" dev init - < <(sed 's/, (3)//' shop.dump)

@@ -83,7 +83,7 @@ is "$(grep '^  --[ca]' <<<"$err")" '  --counter public.pages.price or --absolute
   --counter public.pages.views or --absolute public.pages.views' '... for each unproven number'
 like "$err" "old '100', wrong '0', now '110'.    --counter writes '210', and --absolute '110'" \
     '... and shows what they would write'
-fails 1 'Add yours to: pagefs undo ' '... in the spelling that was typed' pagefs undo "$xid" -n
+fails 1 'Add yours to: pagefs undo ' '... in the documented spelling' pagefs pg undo "$xid" -n
 run undo --json
 is "$(jq -r '[.columns[] | "\(.column):\(.rule)"] | join(" ")' <<<"$out")" \
     'hidden:flag latest:rising price:unproven title:null views:unproven' '... as JSON does'

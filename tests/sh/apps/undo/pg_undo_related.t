@@ -52,7 +52,7 @@ worker=$(commit "update words set word = 'free' where owner = 110")
 tells 0 "since  public.words: 0 inserted, 1 updated, 0 deleted by $worker" \
     'printed SQL comes with the report' pagefs undo "$xid"
 last_lines=$(undo -n 2>&1 | tail -n2)
-like "$last_lines" "^$offer.*--with $worker.The rehearsal" \
+like "$last_lines" "^$offer.*--with $worker -V [^ ]*.The rehearsal" \
     '... which stands next to the last line'
 ok 'before the undo, the command has both transactions' undo --with "$worker"
 as_if_spared '... and restores both' 'select * from goods, words where id = owner order by id'

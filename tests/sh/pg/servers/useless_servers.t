@@ -58,6 +58,7 @@ reported 'the primary is away' PagefsReplicaFailing "replica in .*isn't streamin
 quietly pagefs pg start main -p "$first"
 reported 'a raised limit pauses the replay' PagefsReplicaFailing 'replica in .*paused'
 says 'main-replica .*ready, but its replay is paused' '... pg list' pagefs pg list
+says $'\tstale\t[a-z]+\t[0-9]+\tits replay is paused' '... also to scripts' pagefs pg list -H
 quietly pagefs pg stop main-replica && quietly pagefs pg start main-replica && recovers
 
 fill "$second" app

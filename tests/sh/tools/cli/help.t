@@ -100,19 +100,21 @@ outputs 'the commands and options that messages suggest exist, and get their vol
 
 # ---- options -------------------------------------------------------------------------------------
 
+# Each line ends with --help, so that nothing runs if its mistake is accepted.
 for line in 'pg stop main --isolated' 'export main dir --force' 'db delete shop --read-only' \
     'token list --rights all' 'dev-cluster stop dir --json' 'ha status dir --ignore unlogged'; do
     # shellcheck disable=SC2086 # several words
-    fails 2 "unrecognized option.*Try 'pagefs .* --help'" "a sibling's option: $line" pagefs $line
+    fails 2 "unrecognized option.*Try 'pagefs .* --help'" "a sibling's option: $line" \
+        pagefs $line --help
 done
-fails 2 'write --discard' 'an abbreviation' pagefs branch reset dev --disc
-fails 1 'write --handover' '... also in mount.pagefs' mount.pagefs a b --hand c
+fails 2 'write --discard' 'an abbreviation' pagefs branch reset dev --disc --help
+fails 1 'write --handover' '... also in mount.pagefs' mount.pagefs a b --hand c --help
 for program in safekeeper pageserver gateway csi; do
-    fails 2 'write --verbose' "... and in pagefs-$program" "pagefs-$program" --verb
+    fails 2 'write --verbose' "... and in pagefs-$program" "pagefs-$program" --verb --help
 done
 while IFS='=' read -r typed option; do
     # shellcheck disable=SC2086 # several words
-    fails 2 "if you mean${option}, write" "pagefs ${typed% }" pagefs $typed
+    fails 2 "if you mean${option}, write" "pagefs ${typed% }" pagefs $typed --help
 done <<'END'
 branch reset dev -d = --discard
 branch restore dev -t -1h -rd = --discard
