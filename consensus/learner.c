@@ -78,8 +78,7 @@ static bool may_lack_branch(const struct pfs_learner *l, const struct pfs_learne
 }
 
 /* Ask what the acceptor holds. Once the leader has had its time, also have it fetch what it lacks.
- * The WELCOME of an older acceptor has no history, but its refusal of a vote has: it is in term 1
- * at least, and has a configuration, so it can't grant this one. */
+ */
 static void survey(struct pfs_learner *l, const struct pfs_learner_peer *peer,
                    struct pfs_actions *out)
 {
@@ -88,11 +87,8 @@ static void survey(struct pfs_learner *l, const struct pfs_learner_peer *peer,
     m->end = PFS_SURVEY_END;
     if (may_lack_branch(l, peer))
         (void)send(l, PFS_MSG_HELLO, peer->node, out);
-    if (l->waited < LEADER_TICKS)
-        return;
-    m->begin = pfs_learner_awaited(l);
-    if (l->may_lead && !peer->surveyed && peer->adopted != 0 && !peer->in_term)
-        send(l, PFS_MSG_VOTE_REQUEST, peer->node, out)->term = 1;
+    if (l->waited >= LEADER_TICKS)
+        m->begin = pfs_learner_awaited(l);
 }
 
 static void read_from(struct pfs_learner *l, const struct pfs_learner_peer *peer,
@@ -193,7 +189,7 @@ static void on_state(struct pfs_learner *l, struct pfs_learner_peer *peer,
         take_config(l, m->config);
     peer->current = age >= 0 || m->to.id == l->id;
     peer->welcomed = true;
-    peer->surveyed |= vote && m->term == 0;
+    peer->surveyed |= vote;
     peer->in_term = vote ? pfs_terms_last(m->history) == m->config->term
                          : peer->in_term && peer->adopted == m->config->term;
     peer->term = vote ? m->own_term : m->term;
@@ -207,7 +203,7 @@ static void on_refused(struct pfs_learner *l, struct pfs_learner_peer *peer,
 {
     if (m->reason != PFS_REFUSED_TERM && m->reason != PFS_REFUSED_BEHIND)
         return;
-    if (m->term != peer->term) { /* otherwise it answers a survey */
+    if (m->term != peer->term) { /* otherwise a survey has reported that term already */
         peer->welcomed = false;
         if (pfs_peer_id_same(peer->node, l->source))
             l->source.id = 0;

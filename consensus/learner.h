@@ -10,11 +10,10 @@
  *   left behind long ago.
  * - READ names the acceptor's term. An acceptor that has moved to another term refuses, and the
  *   learner sends it HELLO again.
- * - It begins with a survey (survey.h), which never creates a branch. An older acceptor refuses
- *   that, and is then sent HELLO.
+ * - It begins with a survey (survey.h), which never creates a branch.
  *
  *     survey ──▶ VOTE: term, commit, flush ──▶ READ … DATA …
- *     survey ──▶ REFUSED ──▶ HELLO ──▶ WELCOME: term, commit, flush ──▶ READ … DATA …
+ *     READ ──▶ REFUSED ──▶ HELLO ──▶ WELCOME: term, commit, flush ──▶ READ … DATA …
  *
  * Acceptors hear of a commit with the leader's next message, and never if it dies first. So if the
  * *goal*, the LSN up to which the learner is to read, lies past their commit LSNs, the learner
@@ -42,7 +41,7 @@ struct pfs_learner_peer {
     /* The acceptor had no journal to send, or took too long. It isn't asked again before the next
      * tick. */
     bool failed;
-    bool surveyed; /* the acceptor supports surveys (survey.h) */
+    bool surveyed; /* it has answered a survey (survey.h) */
     bool in_term;  /* `flush` is known to be at or past the start of the term `adopted` */
     bool current;  /* the acceptor replied after the learner's `config` was created */
     pfs_term term;
@@ -62,8 +61,8 @@ struct pfs_learner {
     pfs_lsn goal; /* 0: not known yet */
     pfs_lsn gone;
     bool barrier;
-    /* Set by the caller if it has the right to lead: older acceptors are then asked for their
-     * history, with a request for a vote that they can only refuse. */
+    /* Set by the caller if it has the right to lead. A barrier may then have an acceptor create
+     * the branch, by a HELLO. */
     bool may_lead;
     pfs_lsn committed; /* everything below is committed; the result of a barrier */
     pfs_lsn bound;  /* barriers only: nothing above this LSN was committed when the barrier began */

@@ -44,15 +44,14 @@
  * record.
  *
  * A follower (f) is a node like a proposer. FOLLOW and JOURNAL are handled by the code that runs
- * acceptors (feed.h, subscription.h), not by the state machines, and need connections of
- * version 2. The types from PROBE on need version 3. BEAT and ECHO are about the connection, and
- * aren't handled by the state machines either.
+ * acceptors (feed.h, subscription.h), not by the state machines. BEAT and ECHO are about the
+ * connection, and aren't handled by the state machines either.
  *
  * LIVE is about the whole volume, is sent for branch 0, and isn't handled by the state machines.
  * Branch ids are never reused, so a LIVE message stays true however late it arrives and whoever
  * sent it. Its data: ids of 4 bytes, ascending. If it is sent for another branch, with `end` 0, it
- * says that this branch no longer exists; safekeepers of version 2 would ignore that. With `end`
- * PFS_LIVE_NOTHING and no data, the whole volume is gone; older safekeepers keep its branch 0.
+ * says that this branch no longer exists. With `end` PFS_LIVE_NOTHING and no data, the whole volume
+ * is gone.
  *
  *   field        meaning
  *   -----------  ---------------------------------------------------------------------------------
@@ -114,7 +113,7 @@ enum pfs_message_type {
 #define PFS_MSG_UNSURE  UINT32_C(16)
 #define PFS_MSG_ENDING  UINT32_C(32)
 
-/* On a connection of version 3, this bit of a proposer's id says that it leads only for a moment,
+/* From version 3 of the greeting on, this bit of a proposer's id says that it leads only for a moment,
  * without writing. */
 #define PFS_ID_HOLDER UINT64_C(1)
 

@@ -1,6 +1,5 @@
 /* A *survey* is the request with which a learner (learner.h) queries an acceptor's state. It is
- * encoded as a READ message (message.h) in term 0 that ends at PFS_SURVEY_END, so it needs no new
- * version of the protocol: an older acceptor refuses it, like any READ in term 0.
+ * encoded as a READ message (message.h) in term 0 that ends at PFS_SURVEY_END.
  *
  * The answer is a VOTE for term 0, which is never granted, and says what every VOTE says: term,
  * configuration, commit, flush, and the history up to flush.

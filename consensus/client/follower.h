@@ -9,8 +9,6 @@
  * returns it. The queues hold at most `window_bytes` per branch and `buffer_bytes` in total,
  * rounded up to whole records.
  *
- * Safekeepers that are too old to know FOLLOW refuse the connection; the log and the status then
- * name both versions.
  * Threads: any. The follower has a thread of its own, unless it uses trunks. */
 #ifndef PFS_CONSENSUS_CLIENT_FOLLOWER_H
 #define PFS_CONSENSUS_CLIENT_FOLLOWER_H

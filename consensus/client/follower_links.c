@@ -166,17 +166,17 @@ static void receive(void *ctx, struct pfs_link *link, const struct pfs_segment_i
 
 void follower_links_init(struct pfs_follower *f)
 {
-    f->links.config = (struct pfs_links_config){
-        .mod = "follower",
-        .poller = &f->poller,
-        .tls = f->config.tls,
-        .user = &f->user,
-        .own = {.role = PFS_ROLE_FOLLOWER, .want = PFS_WANT_TALK, .version = PFS_GREETING_FOLLOW},
-        .pause_max_ms = PFS_LINKS_PAUSE_MAX_MS,
-        .link_bytes = sizeof(struct pfs_link),
-        .changed = changed,
-        .receive = receive,
-        .ctx = f};
+    f->links.config =
+        (struct pfs_links_config){.mod = "follower",
+                                  .poller = &f->poller,
+                                  .tls = f->config.tls,
+                                  .user = &f->user,
+                                  .own = {.role = PFS_ROLE_FOLLOWER, .want = PFS_WANT_TALK},
+                                  .pause_max_ms = PFS_LINKS_PAUSE_MAX_MS,
+                                  .link_bytes = sizeof(struct pfs_link),
+                                  .changed = changed,
+                                  .receive = receive,
+                                  .ctx = f};
     memcpy(f->links.config.own.uuid, f->config.uuid, sizeof(f->config.uuid));
 }
 

@@ -26,8 +26,7 @@ static int check_gone(const char *address, struct pfs_tls *tls, const uint8_t uu
     if (!json_is_array(json_object_get(doc, "volumes")))
         err = pfs_fail(PFS_EIO, "its report makes no sense");
     else if (pfs_report_find_volume(doc, uuid))
-        err = pfs_fail(PFS_EAGAIN,
-                       "it still has journal data; if it runs an older version, upgrade it first");
+        err = pfs_fail(PFS_EAGAIN, "it still has journal data");
     json_decref(doc);
     return err;
 }

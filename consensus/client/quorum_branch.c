@@ -153,8 +153,6 @@ static void send_message(struct q_branch *b, const struct pfs_message *m)
 
     if (!link || (pfs_conn_queued(link->conn) >= QUEUE_LIMIT && m->type != PFS_MSG_HELLO))
         return;
-    if (!pfs_link_speaks(link, PFS_GREETING_PROBE) && !pfs_quorum_to_older(b, &with))
-        return;
     if (m->config) {
         config = *m->config;
         pfs_members_locate(&config.now, &b->q->config.members);

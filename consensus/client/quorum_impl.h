@@ -7,7 +7,6 @@
  *   quorum_acquire.c  becoming the writer of a branch
  *   quorum_hold.c     becoming its leader, without its files
  *   quorum_presence.c heartbeats of the connections; waiting for another writer to leave
- *   quorum_writer_poll.c  detects a writer from the reports of older safekeepers
  *   quorum_writer_name.c  takeovers that may fence only a writer with a given name
  *   quorum_local.c    a branch's files before it is open
  *   quorum_fetch.c    reading a branch that others write
@@ -85,16 +84,6 @@ struct q_writer {
     char address[PFS_ADDRESS_MAX];
 };
 
-/* The state of polling reports, which replaces PRESENCE for older safekeepers
- * (quorum_writer_poll.c). */
-struct q_poll {
-    bool wanted;           /* the thread that waits for the election is to poll */
-    uint64_t suspected_ms; /* since when the writer seems gone; 0: it doesn't */
-    uint32_t finding;
-    uint64_t silence_ms;
-    char writer[PFS_ADDRESS_MAX];
-};
-
 /* A safekeeper that has refused a branch's journal for lack of disk space. */
 struct q_full {
     struct pfs_peer_id node; /* id 0: this entry is unused */
@@ -117,7 +106,6 @@ struct q_branch {
     bool endless;        /* wait without a time limit for another writer to leave */
     bool logged_waiting; /* the wait has been logged */
     struct q_writer writer;
-    struct q_poll poll;
     uint64_t told_ms;  /* when the branch's last heartbeat was sent */
     pfs_lsn told_trim; /* the trim LSN in that heartbeat */
 
@@ -263,7 +251,6 @@ struct pfs_quorum {
     /* `waits`: a branch is waiting for the safekeepers; `stands`: a branch has been stalled for a
      * long time. */
     bool waits, stands;
-    uint64_t regained_ms; /* when the quorum last came back after a logged loss; 0: never */
 };
 
 /* --- quorum.c --------------------------------------------------------------------------------- */
@@ -358,19 +345,13 @@ bool pfs_quorum_pass_on(struct pfs_quorum *q);
 /* Add the branch to the quorum, and start its proposer. The caller holds mu. */
 int pfs_quorum_begin(struct pfs_quorum *q, struct q_branch *b) PFS_MUST_USE;
 
-/* --- quorum_hold.c, quorum_writer_poll.c ------------------------------------------------------ */
+/* --- quorum_hold.c ---------------------------------------------------------------------------- */
 
 /* Lead a branch without writing to it, and release it again. These implement
  * pfs_replication_ops.hold and `let_go`. */
 int pfs_quorum_hold(struct pfs_replication *all, const struct pfs_segment_id *id,
                     enum pfs_acquire_mode mode, pfs_lsn *end_out) PFS_MUST_USE;
 void pfs_quorum_let_go(struct pfs_replication *all, uint32_t branch);
-/* Check the safekeepers' reports for another writer; call this when b->poll.wanted is set. Called
- * with mu, which is released meanwhile. */
-void pfs_quorum_poll_writer(struct q_branch *b);
-/* Translate a message to an older safekeeper (false: don't send it), or one from it. */
-bool pfs_quorum_to_older(struct q_branch *b, struct pfs_message *m);
-void pfs_quorum_from_older(const struct q_branch *b, struct pfs_message *m);
 
 /* --- quorum_writer_name.c --------------------------------------------------------------------- */
 

@@ -126,11 +126,7 @@ static void receive(void *ctx, struct pfs_link *link, const struct pfs_segment_i
     if (m->type == PFS_MSG_ECHO || m->type == PFS_MSG_TRIMMING)
         return;
     if (b) {
-        struct pfs_message current = *m;
-
-        if (!pfs_link_speaks(link, PFS_GREETING_PROBE))
-            pfs_quorum_from_older(b, &current);
-        pfs_quorum_branch_receive(b, &current);
+        pfs_quorum_branch_receive(b, m);
         if (m->type == PFS_MSG_POSITION)
             pfs_quorum_see_first(b, m);
     }
@@ -139,18 +135,17 @@ static void receive(void *ctx, struct pfs_link *link, const struct pfs_segment_i
 
 void pfs_quorum_links_init(struct pfs_quorum *q)
 {
-    q->links.config = (struct pfs_links_config){
-        .mod = "quorum",
-        .poller = &q->poller,
-        .tls = q->config.tls,
-        .user = &q->user,
-        .own = {.role = PFS_ROLE_WRITER, .want = PFS_WANT_TALK, .version = PFS_GREETING_PROBE},
-        .any_version = true,
-        .pause_max_ms = PFS_LINKS_PAUSE_MAX_MS,
-        .link_bytes = sizeof(struct q_link),
-        .changed = changed,
-        .receive = receive,
-        .ctx = q};
+    q->links.config =
+        (struct pfs_links_config){.mod = "quorum",
+                                  .poller = &q->poller,
+                                  .tls = q->config.tls,
+                                  .user = &q->user,
+                                  .own = {.role = PFS_ROLE_WRITER, .want = PFS_WANT_TALK},
+                                  .pause_max_ms = PFS_LINKS_PAUSE_MAX_MS,
+                                  .link_bytes = sizeof(struct q_link),
+                                  .changed = changed,
+                                  .receive = receive,
+                                  .ctx = q};
     memcpy(q->links.config.own.uuid, q->config.uuid, sizeof(q->config.uuid));
     pfs_quorum_links_update(q);
 }

@@ -118,7 +118,7 @@ static void send_to(struct pfs_quorum *q, const struct q_branch *volume, struct 
         .type = PFS_MSG_LIVE, .from.id = volume->p.id, .to = link->node, .term = volume->p.term};
     struct pfs_segment_id whose = volume->id;
 
-    if (q_link_of(link)->live_sent && pfs_conn_greeting(link->conn)->version >= 3) {
+    if (q_link_of(link)->live_sent) {
         whose.branch = q->deleted;
     } else {
         m.end = q->live_end;

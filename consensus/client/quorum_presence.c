@@ -30,8 +30,7 @@ void pfs_quorum_beat(struct pfs_quorum *q)
     q->next_beat_ms = pfs_quorum_next_beat_ms(q);
     for (struct pfs_link *link = q->links.first; link; link = link->next) {
         m.to = link->node;
-        if (link->wanted && pfs_link_speaks(link, PFS_GREETING_PROBE) &&
-            pfs_conn_queued(link->conn) < PFS_CONN_QUEUE_MAX)
+        if (link->wanted && link->open && pfs_conn_queued(link->conn) < PFS_CONN_QUEUE_MAX)
             pfs_quorum_link_send(q, link, &whose, &m);
     }
 }
@@ -41,8 +40,7 @@ static bool knows_all(const struct q_branch *b, const struct pfs_peer *peer)
 {
     const struct pfs_link *link = pfs_links_to(&b->q->links, peer->node);
 
-    return !link || (pfs_link_speaks(link, PFS_GREETING_PROBE) && peer->adopted &&
-                     peer->flush == b->p.written && peer->commit >= b->p.commit &&
+    return !link || (peer->adopted && peer->flush == b->p.written && peer->commit >= b->p.commit &&
                      peer->generation == b->p.config.generation);
 }
 
@@ -149,11 +147,8 @@ bool pfs_quorum_give_up_if_written(struct q_branch *b)
 
 int pfs_quorum_await_turn(struct q_branch *b)
 {
-    if (b->poll.wanted)
-        pfs_quorum_poll_writer(b);
-    else
-        (void)pfs_cond_wait_until(&b->turned, &b->q->mu,
-                                  pfs_mono_ns() + (b->endless ? PFS_NS_PER_S : CANCEL_NS));
+    (void)pfs_cond_wait_until(&b->turned, &b->q->mu,
+                              pfs_mono_ns() + (b->endless ? PFS_NS_PER_S : CANCEL_NS));
     if (b->leads || b->err)
         return 0;
     if (!b->endless && !b->logged_waiting && b->started && b->p.if_free &&

@@ -72,8 +72,7 @@ static void send_news(struct pfs_quorum *q, struct pfs_link *link)
 void pfs_quorum_send_published(struct pfs_quorum *q)
 {
     for (struct pfs_link *link = q->links.first; link; link = link->next)
-        if (q_link_of(link)->published_sent < q->published_serial && link->wanted &&
-            pfs_link_speaks(link, PFS_GREETING_PROBE) &&
+        if (q_link_of(link)->published_sent < q->published_serial && link->wanted && link->open &&
             pfs_conn_queued(link->conn) < PFS_CONN_QUEUE_MAX)
             send_news(q, link);
 }
@@ -94,15 +93,10 @@ void pfs_quorum_list_untrimmed(struct pfs_quorum *q, char *text, size_t size)
     text[0] = '\0';
     pthread_mutex_lock(&q->mu);
     for (struct pfs_link *link = q->links.first; link && len < size; link = link->next) {
-        const char *why = !link->wanted || !link->open ? NULL
-                          : !pfs_link_speaks(link, PFS_GREETING_PROBE)
-                              ? "is too old to be told what is published"
-                          : q_link_of(link)->keeps_all ? "runs without --trim"
-                                                       : NULL;
-
-        if (why)
-            len += (size_t)snprintf(text + len, size - len, "%ssafekeeper %" PRIu64 " %s",
-                                    len ? "; " : "", link->node.id, why);
+        if (link->wanted && link->open && q_link_of(link)->keeps_all)
+            len += (size_t)snprintf(text + len, size - len,
+                                    "%ssafekeeper %" PRIu64 " runs without --trim", len ? "; " : "",
+                                    link->node.id);
     }
     pthread_mutex_unlock(&q->mu);
 }

@@ -124,13 +124,11 @@ static void check_quorum(struct pfs_quorum *q)
     char missing[1024];
 
     if (!lacking) {
-        if (q->missed_logged)
+        if (q->missed_logged) {
             pfs_log_info("quorum",
                          "a quorum of safekeepers is available again, after %" PRIu64 " s",
                          (q->now_ms - q->missed_ms + 500) / 1000);
-        if (q->missed_logged) {
             pfs_problem_clear(q->config.problems, PFS_PROBLEM_QUORUM, q);
-            q->regained_ms = q->now_ms;
         }
         q->missed_ms = 0;
         q->missed_logged = false;

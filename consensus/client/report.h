@@ -20,7 +20,7 @@
  * announced that it stopped writing. Random 64-bit IDs are hexadecimal strings.
  *
  * "impaired" has the volumes that refuse some appends, whichever volume was asked about:
- * { UUID: "quota" or "damage" }. Older versions omit it.
+ * { UUID: "quota" or "damage" }.
  *
  * Whoever may read all volumes also gets "missed_by", the uuid of a volume that expects this
  * safekeeper's former disk, if a pageserver has named one. */

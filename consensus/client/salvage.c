@@ -253,9 +253,7 @@ static int ask_for_vote(struct pfs_salvage *s, struct source *source, bool seal,
         *m = (struct pfs_message){.type = PFS_MSG_READ, .end = PFS_SURVEY_END};
     err = call(s, source, m);
     if (!err && (m->type != PFS_MSG_VOTE || (seal && m->own_term != PFS_TERM_MAX)))
-        err = pfs_fail(PFS_EIO,
-                       "safekeeper %s refused; if it runs an older version, upgrade it first",
-                       source->report->address);
+        err = pfs_fail(PFS_EIO, "safekeeper %s refused", source->report->address);
     return err;
 }
 

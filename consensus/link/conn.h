@@ -39,13 +39,13 @@ enum pfs_conn_role {
     PFS_ROLE_SAFEKEEPER = 2,
     PFS_ROLE_TOOL = 3,
     PFS_ROLE_PAGESERVER = 4, /* its greeting has the uuid of the volume that it serves */
-    PFS_ROLE_FOLLOWER = 5,   /* reads committed journal; only in version 2 of the protocol */
+    PFS_ROLE_FOLLOWER = 5,   /* reads committed journal */
 };
 enum pfs_conn_want {
     PFS_WANT_TALK = 1,
     PFS_WANT_REPORT = 2,
     PFS_WANT_CALLS = 3, /* requests to a pageserver */
-    /* A trunk, which multiplexes other connections (channel.h); only in version 4. */
+    /* A trunk, which multiplexes other connections (channel.h). */
     PFS_WANT_CHANNELS = 4,
 };
 
@@ -56,7 +56,7 @@ struct pfs_greeting {
     /* Zeros: all volumes that the certificate allows (a safekeeper talking to its peers), or the
      * only volume of a pageserver. */
     uint8_t uuid[16];
-    uint8_t version; /* of the protocol (conn_greeting.h); 0: the first one */
+    uint8_t version; /* of the protocol (conn_greeting.h); 0: the newest */
 };
 
 enum pfs_conn_state {

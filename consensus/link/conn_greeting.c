@@ -29,17 +29,17 @@ int pfs_greeting_decode(const unsigned char buf[PFS_GREETING_BYTES], struct pfs_
         return pfs_fail(PFS_ECORRUPT, buf[0] == 0x16 && buf[1] == 3
                                           ? "it speaks TLS, but no certificate is set up here"
                                           : "it didn't send a pagefs greeting");
-    if (buf[16] < PFS_GREETING_VERSION || buf[16] > PFS_GREETING_TRUNK)
+    if (buf[16] < PFS_GREETING_OLDEST || buf[16] > PFS_GREETING_VERSION)
         return pfs_fail(PFS_EVERSION,
                         "it speaks protocol version %u, and this program version %d: update the "
                         "older of the two",
-                        buf[16], PFS_GREETING_TRUNK);
+                        buf[16], PFS_GREETING_VERSION);
     if (pfs_get64(buf) != pfs_checksum(buf + 8, PFS_GREETING_BYTES - 8))
         return pfs_fail(PFS_ECORRUPT, "its greeting was damaged in transit");
     if (buf[17] < PFS_ROLE_WRITER || buf[17] > PFS_ROLE_FOLLOWER ||
         (buf[17] == PFS_ROLE_FOLLOWER && buf[16] < PFS_GREETING_FOLLOW) ||
         buf[18] < PFS_WANT_TALK ||
-        buf[18] > (buf[16] < PFS_GREETING_TRUNK ? PFS_WANT_CALLS : PFS_WANT_CHANNELS) ||
+        buf[18] > (buf[16] < PFS_GREETING_VERSION ? PFS_WANT_CALLS : PFS_WANT_CHANNELS) ||
         buf[19] >= PFS_CONN_REFUSAL_LIMIT || pfs_get32(buf + 20) || pfs_get64(buf + 56))
         return pfs_fail(PFS_ECORRUPT, "its greeting makes no sense");
     out->version = buf[16];

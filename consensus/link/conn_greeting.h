@@ -5,9 +5,9 @@
  *   off size  field
  *     0    8  checksum  XXH3-64 of bytes 8 to 63
  *     8    8  magic "pfsnet\n\0"
- *    16    1  version of the protocol: 1, or 2 with a follower: it adds the messages FOLLOW and
- *             JOURNAL, and is otherwise the same. 3 adds those from PROBE on; a writer offers it
- *             first, and connects again with 1 if it is refused. 4 is for trunks (channel.h)
+ *    16    1  version of the protocol. The connecting side sends 4, and the answer repeats the
+ *             version that it got. pagefs 0.8 accepts 4 in every role, but itself sends 3 as a
+ *             writer, 2 as a follower, and 1 for all else except trunks
  *    17    1  role, enum pfs_conn_role
  *    18    1  want, enum pfs_conn_want
  *    19    1  refused, enum pfs_conn_refusal
@@ -25,10 +25,10 @@
 #include "consensus/link/conn.h"
 
 #define PFS_GREETING_BYTES   64
-#define PFS_GREETING_VERSION 1
-#define PFS_GREETING_FOLLOW  2 /* used with followers */
-#define PFS_GREETING_PROBE   3 /* used with writers */
-#define PFS_GREETING_TRUNK   4 /* the newest version, used with trunks */
+#define PFS_GREETING_VERSION 4 /* what this program sends; the first with trunks (channel.h) */
+#define PFS_GREETING_PROBE   3 /* the first with the messages from PROBE on */
+#define PFS_GREETING_FOLLOW  2 /* the first with followers */
+#define PFS_GREETING_OLDEST  1 /* that is accepted */
 
 enum pfs_conn_refusal {
     PFS_CONN_WELCOME = 0,

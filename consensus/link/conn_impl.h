@@ -79,12 +79,6 @@ void pfs_conn_fail(struct pfs_conn *c, const char *fmt, ...) __attribute__((form
 /* Like pfs_conn_fail(), with the socket error `errnum` as the reason. */
 void pfs_conn_fail_errno(struct pfs_conn *c, int errnum);
 
-/* Whether the other side has greeted with an older version than we offered. */
-static inline bool pfs_conn_met_older(const struct pfs_conn *c)
-{
-    return c->greeting.version != 0 && c->greeting.version < c->own.version;
-}
-
 /* --- in: conn_in.c ---------------------------------------------------------------------------- */
 
 /* TCP is connected: continue with TLS or the greeting. */

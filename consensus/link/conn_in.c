@@ -214,13 +214,9 @@ static void take_answer(struct pfs_conn *c, enum pfs_conn_refusal refused)
 {
     if (c->own.want == PFS_WANT_CALLS)
         take_pageserver(c, refused);
-    else if (c->greeting.version < c->own.version)
-        pfs_conn_fail(c,
-                      "it speaks protocol version %u, but %s needs version %u: update that "
-                      "pagefs-safekeeper",
-                      c->greeting.version,
-                      c->own.role == PFS_ROLE_FOLLOWER ? "following journals" : "this",
-                      c->own.version);
+    else if (refused == PFS_CONN_NO_VERSION && c->greeting.version < PFS_GREETING_VERSION)
+        pfs_conn_fail(c, "it doesn't speak protocol version %d: update that pagefs-safekeeper",
+                      PFS_GREETING_VERSION);
     else if (c->greeting.role != PFS_ROLE_SAFEKEEPER)
         pfs_conn_fail(c, "the program at that address is not a safekeeper");
     else if (!c->rights.safekeeper)

@@ -146,21 +146,19 @@ static int open_channel(struct pfs_links *links, struct pfs_link *link)
 /* If the link has to wait for its trunk, dial_ms stays in the past. */
 static void dial(struct pfs_links *links, struct pfs_link *link, uint64_t now_ms)
 {
-    const int err = trunks_of(links) ? open_channel(links, link) : PFS_EVERSION;
-    struct pfs_greeting own = links->config.own;
+    if (trunks_of(links)) {
+        const int err = open_channel(links, link);
 
-    if (err == PFS_EAGAIN)
-        snprintf(link->why, sizeof(link->why), "%s", pfs_err_message());
-    else if (err && err != PFS_EVERSION)
-        retry_later(links, link, pfs_err_message(), now_ms);
-    if (err != PFS_EVERSION)
-        return;
-    if (link->older)
-        own.version = PFS_GREETING_VERSION;
-    if (pfs_dial_would_block(link->address))
+        if (err == PFS_EAGAIN)
+            snprintf(link->why, sizeof(link->why), "%s", pfs_err_message());
+        else if (err)
+            retry_later(links, link, pfs_err_message(), now_ms);
+    } else if (pfs_dial_would_block(link->address)) {
         link->dial_ms = now_ms + PFS_DIAL_POLL_MS;
-    else if (pfs_conn_connect(link->address, links->config.tls, &own, &link->conn))
+    } else if (pfs_conn_connect(link->address, links->config.tls, &links->config.own,
+                                &link->conn)) {
         retry_later(links, link, pfs_err_message(), now_ms);
+    }
 }
 
 static void hang_up(struct pfs_links *links, struct pfs_link *link, uint64_t now_ms)
@@ -170,11 +168,7 @@ static void hang_up(struct pfs_links *links, struct pfs_link *link, uint64_t now
 
     if (was_open && now_ms >= link->opened_ms + USEFUL_MS)
         link->retries = 0;
-    link->older = links->config.any_version && pfs_conn_met_older(link->conn);
-    if (!link->older)
-        retry_later(links, link, pfs_conn_why(link->conn), now_ms);
-    if (!link->older && link->wanted && link->trunk && !link->conn->channel)
-        pfs_trunks_offer_again(link->trunk);
+    retry_later(links, link, pfs_conn_why(link->conn), now_ms);
     pfs_conn_counted(link->conn, &in, &out);
     link->in_bytes += in;
     link->out_bytes += out;
@@ -274,11 +268,6 @@ uint64_t pfs_links_settle(struct pfs_links *links, uint64_t now_ms)
 }
 
 /* --- properties ------------------------------------------------------------------------------- */
-
-bool pfs_link_speaks(const struct pfs_link *link, unsigned version)
-{
-    return link->open && pfs_conn_greeting(link->conn)->version >= version;
-}
 
 bool pfs_link_is_channel(const struct pfs_link *link)
 {

@@ -48,8 +48,6 @@ struct pfs_link {
     struct pfs_trunk_link *trunk; /* from pfs_trunks_hold(); NULL: none */
     uint32_t watched;
     bool logged_missing;
-    /* The peer has just refused our protocol version, so the next connection offers version 1. */
-    bool older;
     unsigned retries;
     uint64_t dial_ms;   /* when to dial next */
     uint64_t opened_ms; /* when it became open */
@@ -62,7 +60,6 @@ struct pfs_links_config {
     struct pfs_tls *tls;          /* NULL: plain */
     struct pfs_trunks_user *user; /* if it has trunks, these replace the poller; may be NULL */
     struct pfs_greeting own;
-    bool any_version;      /* fall back to protocol version 1 if the peer refuses ours */
     unsigned pause_max_ms; /* at most PFS_LINKS_PAUSE_MAX_MS */
     size_t link_bytes;     /* size of the user's struct, which begins with a struct pfs_link */
     /* link->open has changed. */
@@ -111,8 +108,6 @@ void pfs_links_serve_all(struct pfs_links *links, uint64_t now_ms);
  * That is now_ms if there may have been callbacks, so that the user can act on them. */
 uint64_t pfs_links_settle(struct pfs_links *links, uint64_t now_ms);
 
-/* Whether the link is open, with at least this version of the protocol. */
-bool pfs_link_speaks(const struct pfs_link *link, unsigned version);
 /* Whether the link is open and uses a channel in a trunk. */
 bool pfs_link_is_channel(const struct pfs_link *link);
 /* "open", "connecting" or "closed". */

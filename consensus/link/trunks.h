@@ -5,8 +5,7 @@
  *
  * A trunk is dialled while some link (links.h) holds it, with pauses of up to a second, and kept
  * for as long as it stays open. The log says once that a safekeeper is missing, and when it is
- * back. If a safekeeper is too old for trunks, links make connections of their own, which this
- * thread drives, too. When such a connection closes, the safekeeper is offered a trunk again.
+ * back.
  *
  * A trunk gets no new channel once our certificates were reloaded, or the safekeeper's has expired.
  * It is *retired* then: a new one is dialled, and the old one stays until its last channel closes.
@@ -35,7 +34,7 @@ int pfs_trunks_create(struct pfs_tls *tls, struct pfs_trunks **out) PFS_MUST_USE
 /* All users must have left. trunks may be NULL. */
 void pfs_trunks_destroy(struct pfs_trunks *trunks);
 
-/* [ { "address", "state": "open", "connecting", "closed", "older" or "retired", "why",
+/* [ { "address", "state": "open", "connecting", "closed" or "retired", "why",
  * "channels" } ]; NULL: out of memory. */
 json_t *pfs_trunks_status(struct pfs_trunks *trunks);
 
@@ -98,13 +97,9 @@ struct pfs_trunk_link *pfs_trunks_hold(struct pfs_trunks *trunks, const char *ad
 void pfs_trunks_put(struct pfs_trunk_link *link);
 
 /* Open a channel that wakes the user. Errors: PFS_EAGAIN the trunk isn't open, the message says
- * why, and the user is woken when that changes; PFS_EVERSION the safekeeper is too old;
- * PFS_ENOMEM. */
+ * why, and the user is woken when that changes; PFS_ENOMEM. */
 int pfs_trunks_connect(struct pfs_trunk_link *link, struct pfs_trunks_user *user,
                        const struct pfs_greeting *own, struct pfs_conn **out) PFS_MUST_USE;
-/* Offer a trunk again to a safekeeper that was too old for trunks. Call this when a connection to
- * it has closed, since it may have been upgraded. */
-void pfs_trunks_offer_again(struct pfs_trunk_link *link);
 
 /* Open a channel for a thread that drives it itself, if there is an open trunk to the address.
  * NULL: there is none, or it can't take another channel. */

@@ -24,10 +24,9 @@ struct pfs_trunk_link {
     struct pfs_conn *conn;   /* NULL: none */
     struct pfs_trunk *trunk; /* NULL: conn isn't open */
     char why[256];           /* for which reason */
-    bool older;              /* the safekeeper knows no trunks, and isn't dialled */
     bool outdated;           /* its trunk has other certificates than a new one would get */
     bool retired;            /* it has taken such a trunk over, until the last channel ends */
-    bool logged_missing, logged_older;
+    bool logged_missing;
     uint32_t watched;
     unsigned retries;
     uint64_t dial_ms, opened_ms;
@@ -42,24 +41,17 @@ static void retry_later(struct pfs_trunk_link *link, const char *why, uint64_t n
     const uint64_t pause_ms = pfs_backoff(link->retries++, PAUSE_MS, PAUSE_MAX_MS);
 
     link->dial_ms = now_ms + pause_ms - pfs_random_below(pause_ms / 2 + 1);
-    if (link->older || strncmp(link->why, why, sizeof(link->why) - 1) != 0)
+    if (strncmp(link->why, why, sizeof(link->why) - 1) != 0)
         pfs_trunks_wake_users(link->trunks);
     snprintf(link->why, sizeof(link->why), "%s", why);
-    if (link->older && !link->logged_older)
-        pfs_log_info(
-            "trunk",
-            "safekeeper at %s is too old to share a connection, so each volume has its own",
-            link->address);
-    else if (!link->older && !link->logged_missing && link->holders)
+    if (!link->logged_missing && link->holders)
         pfs_log_warn("trunk", "safekeeper at %s: %s; retrying", link->address, link->why);
-    link->logged_older |= link->older;
-    link->logged_missing = !link->older;
+    link->logged_missing = true;
 }
 
 static void dial(struct pfs_trunk_link *link, uint64_t now_ms)
 {
-    static const struct pfs_greeting own = {
-        .role = PFS_ROLE_WRITER, .want = PFS_WANT_CHANNELS, .version = PFS_GREETING_TRUNK};
+    static const struct pfs_greeting own = {.role = PFS_ROLE_WRITER, .want = PFS_WANT_CHANNELS};
 
     if (pfs_dial_would_block(link->address))
         link->dial_ms = now_ms + PFS_DIAL_POLL_MS;
@@ -110,7 +102,6 @@ static void hang_up(struct pfs_trunk_link *link, uint64_t now_ms)
 {
     if (link->trunk && now_ms >= link->opened_ms + PAUSE_MAX_MS)
         link->retries = 0;
-    link->older = pfs_conn_met_older(link->conn);
     retry_later(link, pfs_conn_why(link->conn), now_ms);
     disconnect(link);
 }
@@ -145,9 +136,9 @@ static void take_greeting(struct pfs_trunk_link *link, uint64_t now_ms)
         pfs_conn_fail(link->conn, "out of memory");
         return;
     }
-    if (link->logged_missing || link->logged_older)
+    if (link->logged_missing)
         pfs_log_info("trunk", "safekeeper at %s is connected", link->address);
-    link->logged_missing = link->logged_older = false;
+    link->logged_missing = false;
     link->opened_ms = now_ms;
     link->beat_ms = pfs_next_beat_ms(now_ms, link->trunks->shared.beat_ms);
     link->why[0] = '\0';
@@ -170,10 +161,10 @@ static uint64_t settle(struct pfs_trunk_link *link, uint64_t now_ms)
 {
     uint64_t beat_ms;
 
-    if (!link->conn && !link->older && now_ms >= link->dial_ms)
+    if (!link->conn && now_ms >= link->dial_ms)
         dial(link, now_ms);
     if (!link->conn)
-        return link->older ? UINT64_MAX : link->dial_ms;
+        return link->dial_ms;
     if (now_ms >= pfs_conn_due_ms(link->conn))
         serve(link, now_ms);
     beat_ms = beat(link, now_ms);
@@ -304,19 +295,9 @@ int pfs_trunks_connect(struct pfs_trunk_link *link, struct pfs_trunks_user *user
         err = pfs_trunk_open(link->trunk, own,
                              (struct pfs_channel_watcher){pfs_trunks_wake_user, user}, out);
     else
-        err = pfs_fail(link->older ? PFS_EVERSION : PFS_EAGAIN, "%s", link->why);
+        err = pfs_fail(PFS_EAGAIN, "%s", link->why);
     pthread_mutex_unlock(&link->trunks->mu);
     return err;
-}
-
-void pfs_trunks_offer_again(struct pfs_trunk_link *link)
-{
-    pthread_mutex_lock(&link->trunks->mu);
-    if (link->older)
-        snprintf(link->why, sizeof(link->why), "the connection has ended");
-    link->older = false;
-    pfs_trunks_wake_thread(link->trunks);
-    pthread_mutex_unlock(&link->trunks->mu);
 }
 
 struct pfs_conn *pfs_trunks_try(struct pfs_trunks *all, const char *address,
@@ -339,7 +320,6 @@ static json_t *describe(const struct pfs_trunk_link *link)
 {
     const char *state = link->retired ? "retired"
                         : link->trunk ? "open"
-                        : link->older ? "older"
                         : link->conn  ? "connecting"
                                       : "closed";
 

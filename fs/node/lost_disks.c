@@ -71,8 +71,7 @@ static void tell(const char *address, struct pfs_tls *tls, const uint8_t uuid[16
                  uint64_t incarnation)
 {
     const uint64_t until_ms = pfs_mono_ms() + WAIT_MS;
-    struct pfs_greeting own = {
-        .role = PFS_ROLE_WRITER, .want = PFS_WANT_TALK, .version = PFS_GREETING_PROBE};
+    struct pfs_greeting own = {.role = PFS_ROLE_WRITER, .want = PFS_WANT_TALK};
     struct pfs_message m = {.type = PFS_MSG_PUBLISHED, .from.id = 1};
     struct pfs_segment_id whose = {.branch = 0};
     struct pfs_conn *conn;

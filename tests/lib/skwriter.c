@@ -246,6 +246,7 @@ void skwriter_start(struct skwriter *w, const struct pfs_members *members, uint6
 
     if (getrandom(&start.id, sizeof(start.id), 0) != sizeof(start.id))
         abort();
+    start.id &= ~PFS_ID_HOLDER;
     w->actions.n = 0;
     w->started = true;
     pfs_proposer_init(&w->core, &start, &w->actions);

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "consensus/survey.h"
 #include "tests/sim/quorum_world_impl.h"
 
 /* It goes on to somewhere: as far as is known, to what is committed, or to what is yet to come. */
@@ -94,21 +93,13 @@ static void check_result(struct world *w, unsigned node)
     l->passed |= l->late && l->core.barrier;
 }
 
-/* In some worlds, some acceptors are of a version that sees only a READ in a survey. */
-static void send_message(struct world *w, unsigned node, struct pfs_message m)
-{
-    if (pfs_is_survey(&m) && w->options.seed % 4 == 0 && m.to.id % 3 != 0)
-        m.begin = m.end = 0;
-    net_send(w, node, &m);
-}
-
 static void carry_out(struct world *w, unsigned node)
 {
     struct pfs_actions *actions = &w->nodes[node].actions;
 
     for (unsigned i = 0; i < actions->n && !w->result->failure[0]; i++)
         if (actions->at[i].kind == PFS_ACT_SEND)
-            send_message(w, node, actions->at[i].msg);
+            net_send(w, node, &actions->at[i].msg);
         else
             check_write(w, node, &actions->at[i]);
     actions->n = 0;

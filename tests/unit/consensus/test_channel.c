@@ -42,8 +42,7 @@ static bool accept_channel(void *ctx, struct pfs_conn *conn, struct pfs_channel_
 
 static void begin(struct pfs_tls *tls_a, struct pfs_tls *tls_b)
 {
-    const struct pfs_greeting own = {
-        .role = PFS_ROLE_WRITER, .want = PFS_WANT_CHANNELS, .version = PFS_GREETING_TRUNK};
+    const struct pfs_greeting own = {.role = PFS_ROLE_WRITER, .want = PFS_WANT_CHANNELS};
     const struct pfs_greeting keeper = pair_safekeeper();
     const struct pfs_trunk_config config = {.accept = accept_channel};
 
@@ -220,7 +219,6 @@ static void test_channel__each_has_its_own_check_of_rights(void **state)
     assert_why(open_as(other, PFS_CONN_CLOSED), "no access to volume " PAIR_OTHER_VOLUME);
     assert_why(open_as(pair_safekeeper(), PFS_CONN_CLOSED), "doesn't allow this request");
     nested.want = PFS_WANT_CHANNELS;
-    nested.version = PFS_GREETING_TRUNK;
     assert_why(open_as(nested, PFS_CONN_CLOSED), "it refuses");
     send_about(0, pair_other_volume, 0);
     until(w.far[0], PFS_CONN_CLOSED);

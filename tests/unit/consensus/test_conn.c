@@ -359,9 +359,8 @@ static void test_conn__wrong_greetings(void **state)
     refused(30, 1, false, "damaged");
     refused(0, 1, false, "damaged");
     refused(17, 0, true, "makes no sense");
-    refused(17, PFS_ROLE_FOLLOWER, true, "makes no sense"); /* in version 1 */
     refused(17, 6, true, "makes no sense");
-    refused(18, 4, true, "makes no sense");
+    refused(18, 5, true, "makes no sense");
     refused(19, 4, true, "makes no sense");
     refused(22, 1, true, "makes no sense");
     refused(63, 1, true, "makes no sense");
@@ -374,8 +373,7 @@ static void test_conn__wrong_version_is_answered(void **state)
 {
     unsigned char bytes[PFS_GREETING_BYTES];
     const struct pfs_greeting own = pair_writer(), other = pair_safekeeper();
-    const struct pfs_greeting follower = {
-        .role = PFS_ROLE_FOLLOWER, .want = PFS_WANT_TALK, .version = PFS_GREETING_FOLLOW};
+    struct pfs_greeting older = pair_safekeeper();
     struct conn_pair p;
 
     (void)state;
@@ -404,11 +402,12 @@ static void test_conn__wrong_version_is_answered(void **state)
     assert_why(p.a, "not a safekeeper");
     pair_end(&p);
 
-    pair_start_raw_b(&p, NULL, &follower); /* a safekeeper of before there were any */
-    pfs_greeting_encode(&other, PFS_CONN_NO_VERSION, bytes);
+    pair_start_raw_b(&p, NULL, &own);
+    older.version = PFS_GREETING_OLDEST;
+    pfs_greeting_encode(&older, PFS_CONN_NO_VERSION, bytes);
     put(&p, bytes, sizeof(bytes));
     pair_until(&p, PFS_CONN_CLOSED);
-    assert_why(p.a, "it speaks protocol version 1, but following journals needs version 2");
+    assert_why(p.a, "it doesn't speak protocol version 4: update that pagefs-safekeeper");
     pair_end(&p);
 }
 

@@ -14,13 +14,18 @@
 #define GOLDEN "conn_greeting_v1.bin"
 #define N      4
 
+/* With the versions that pagefs 0.8 sends. */
 static const struct pfs_greeting samples[N] = {
     {.role = PFS_ROLE_WRITER,
+     .version = PFS_GREETING_OLDEST,
      .want = PFS_WANT_TALK,
      .node = {UINT64_C(0x1122334455667788), 0},
      .uuid = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15}},
-    {.role = PFS_ROLE_SAFEKEEPER, .want = PFS_WANT_TALK, .node = {3, UINT64_C(0xfedcba9876543210)}},
-    {.role = PFS_ROLE_TOOL, .want = PFS_WANT_REPORT},
+    {.role = PFS_ROLE_SAFEKEEPER,
+     .want = PFS_WANT_TALK,
+     .node = {3, UINT64_C(0xfedcba9876543210)},
+     .version = PFS_GREETING_OLDEST},
+    {.role = PFS_ROLE_TOOL, .want = PFS_WANT_REPORT, .version = PFS_GREETING_OLDEST},
     {.role = PFS_ROLE_FOLLOWER, .want = PFS_WANT_TALK, .version = PFS_GREETING_FOLLOW},
 };
 static const enum pfs_conn_refusal refusals[N] = {PFS_CONN_WELCOME, PFS_CONN_NO_VOLUME,
@@ -64,8 +69,8 @@ static void test_greeting__no_flipped_bit_is_taken(void **state)
     for (size_t bit = 0; bit < sizeof(buf) * 8; bit++) {
         buf[bit / 8] ^= 1 << bit % 8;
         assert_int_equal(pfs_greeting_decode(buf, &g, &refused),
-                         buf[16] == 0 || buf[16] > PFS_GREETING_TRUNK ? PFS_EVERSION
-                                                                      : PFS_ECORRUPT);
+                         buf[16] == 0 || buf[16] > PFS_GREETING_VERSION ? PFS_EVERSION
+                                                                        : PFS_ECORRUPT);
         buf[bit / 8] ^= 1 << bit % 8;
     }
     assert_int_equal(pfs_greeting_decode(buf, &g, &refused), 0);

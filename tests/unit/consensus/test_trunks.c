@@ -28,7 +28,6 @@
 #include "tests/lib/skprocs.h"
 
 #define VOLUMES 8
-#define RELAYED 8
 
 struct volume {
     struct qworld world;
@@ -460,112 +459,6 @@ static void test_trunks__a_channel_has_the_rights_of_a_new_connection(void **sta
     pair_certs_end(&later);
 }
 
-/* --- an older safekeeper ---------------------------------------------------------------------- */
-
-/* Stands in front of the first safekeeper. While it is old, it refuses version 4 as those do. */
-static struct {
-    struct pollfd fds[2 + 2 * RELAYED]; /* the listener, nothing, and pairs of sockets */
-    unsigned n;
-    char target[PFS_ADDRESS_MAX];
-    atomic_bool updated, ending;
-    atomic_uint refused;
-} relay;
-
-static void relay_accept(void)
-{
-    const int fd = accept(relay.fds[0].fd, NULL, NULL);
-    const struct pfs_greeting own = {PFS_ROLE_SAFEKEEPER, PFS_WANT_TALK, .node = {1, 1}};
-    unsigned char greeting[PFS_GREETING_BYTES];
-    struct pfs_dial dial;
-    unsigned at = 2;
-
-    if (recv(fd, greeting, sizeof(greeting), MSG_WAITALL) != sizeof(greeting)) {
-        close(fd);
-        return;
-    }
-    if (greeting[16] > PFS_GREETING_PROBE && !relay.updated) {
-        relay.refused++;
-        pfs_greeting_encode(&own, PFS_CONN_NO_VERSION, greeting);
-        (void)send(fd, greeting, sizeof(greeting), MSG_NOSIGNAL);
-        close(fd);
-        return;
-    }
-    while (at < relay.n && relay.fds[at].fd >= 0)
-        at += 2;
-    if (at == 2 + 2 * RELAYED || pfs_dial_begin(relay.target, &dial)) {
-        close(fd);
-        return;
-    }
-    (void)poll(&(struct pollfd){dial.fd, POLLOUT, 0}, 1, -1);
-    (void)send(dial.fd, greeting, sizeof(greeting), MSG_NOSIGNAL);
-    relay.fds[at] = (struct pollfd){fd, POLLIN, 0};
-    relay.fds[at + 1] = (struct pollfd){dial.fd, POLLIN, 0};
-    relay.n += at == relay.n ? 2 : 0;
-}
-
-static void relay_cut(unsigned i)
-{
-    for (unsigned k = i & ~1U; k <= (i | 1); k++) {
-        if (relay.fds[k].fd >= 0)
-            close(relay.fds[k].fd);
-        relay.fds[k] = (struct pollfd){.fd = -1};
-    }
-}
-
-static void *relay_run(void *arg)
-{
-    char bytes[4096];
-
-    while (!relay.ending) {
-        if (poll(relay.fds, relay.n, 10) <= 0)
-            continue;
-        for (unsigned i = 2; i < relay.n; i++) {
-            const ssize_t n =
-                relay.fds[i].revents ? read(relay.fds[i].fd, bytes, sizeof(bytes)) : 0;
-
-            if (n > 0)
-                (void)send(relay.fds[i ^ 1].fd, bytes, (size_t)n, MSG_NOSIGNAL);
-            else if (relay.fds[i].revents)
-                relay_cut(i);
-        }
-        if (relay.fds[0].revents)
-            relay_accept();
-    }
-    for (unsigned i = 0; i < relay.n; i += 2)
-        relay_cut(i);
-    return arg;
-}
-
-static void test_trunks__an_older_safekeeper_until_it_is_updated(void **state)
-{
-    pthread_t thread;
-
-    (void)state;
-    relay.n = 2;
-    relay.fds[0].events = POLLIN;
-    relay.fds[1].fd = -1;
-    assert_int_equal(pfs_address_listen("127.0.0.1:0", &relay.fds[0].fd), 0);
-    memcpy(relay.target, members.at[0].address, PFS_ADDRESS_MAX);
-    members.n = 1;
-    pfs_address_print(relay.fds[0].fd, false, members.at[0].address, PFS_ADDRESS_MAX);
-    assert_int_equal(pthread_create(&thread, NULL, relay_run, NULL), 0);
-    write_and_follow(open_volume(0), 100);
-    write_and_follow(open_volume(1), 100);
-    until_trunks("older", 0);
-    assert_int_equal(relay.refused, 1);
-
-    relay.updated = true;
-    skproc_kill(&nodes, 1);
-    skproc_start(&nodes, 1);
-    until_trunks("open", 4);
-    for (unsigned i = 0; i < 2; i++) {
-        write_and_follow(&volumes[i], 100);
-        close_volume(&volumes[i]);
-    }
-    relay.ending = true;
-    pthread_join(thread, NULL);
-}
-
 #define TEST(name) cmocka_unit_test_setup_teardown(test_trunks__##name, setup, teardown)
 
 int main(void)
@@ -578,7 +471,6 @@ int main(void)
         TEST(a_full_or_damaged_volume_holds_up_no_other),
         TEST(a_read_that_hangs_holds_up_no_other),
         TEST(a_channel_has_the_rights_of_a_new_connection),
-        TEST(an_older_safekeeper_until_it_is_updated),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
