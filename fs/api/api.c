@@ -91,8 +91,7 @@ static int carry_out(struct pfs_node *node, const struct pfs_operation *op, cons
 static int name_user(struct pfs_node *node, const struct pfs_user *user,
                      const struct pfs_operation *op, json_t *request)
 {
-    if (!user->identity || op->place != PFS_AT_OWNER ||
-        !pfs_served_volume_checks_users(node->served))
+    if (!user->identity || op->place != PFS_AT_OWNER || !node->served)
         return 0;
     if (op->grant.user)
         json_object_del(request, op->grant.user);

@@ -185,8 +185,8 @@ int pfs_answerer_text(struct pfs_answerer *a, const char *text)
     return err ? err : add_text(&a->answer, text, len);
 }
 
-/* Add what a catalog of this generation lacks. Older mounts only understand a whole catalog. */
-static int add_catalog(struct pfs_answerer *a, uint64_t generation, bool as_changes)
+/* Add what a catalog of this generation lacks. */
+static int add_catalog(struct pfs_answerer *a, uint64_t generation)
 {
     struct pfs_volume *vol = a->config->volume;
     char *text = NULL;
@@ -194,7 +194,7 @@ static int add_catalog(struct pfs_answerer *a, uint64_t generation, bool as_chan
     int err = 0;
 
     if (pfs_volume_generation(vol) > generation)
-        err = pfs_volume_catalog_since(vol, as_changes ? generation : 0, &text, &len, NULL);
+        err = pfs_volume_catalog_since(vol, generation, &text, &len, NULL);
     if (!err && text)
         err = add_text(&a->answer, text, len);
     free(text);
@@ -215,7 +215,7 @@ static int add_volume(struct pfs_answerer *a)
     if (!err)
         err = add_text(&a->answer, text, len);
     free(text);
-    return err ? err : add_catalog(a, 0, false);
+    return err ? err : add_catalog(a, 0);
 }
 
 static uint64_t own_journals(const struct pfs_answerer *a)
@@ -273,7 +273,7 @@ static int carry_out(struct pfs_answerer *a, const struct pfs_call *call)
         return err;
     pfs_answer_more(&a->answer);
     a->watches = pfs_call_watches(call);
-    return add_catalog(a, call->lsn, call->count & PFS_REQUEST_CHANGES);
+    return add_catalog(a, call->lsn);
 }
 
 /* Damage stays a problem until a verification of the volume's objects finds none. Returns err. */

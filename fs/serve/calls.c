@@ -188,11 +188,12 @@ int pfs_served_state_read(struct pfs_answer *answer, struct pfs_served_state *ou
                                      .end_prev = pfs_get64(bytes + 8),
                                      .horizon = pfs_get64(bytes + 16),
                                      .next_ino = pfs_get64(bytes + 24)};
-    err = pfs_answer_next(answer, &v);
-    out->published = err ? 0 : v.lsn;
-    out->traits = err ? 0 : v.key.a;
-    out->backlog = err ? 0 : (uint32_t)v.key.b;
-    return err == PFS_ENOENT ? 0 : err;
+    if (pfs_answer_next(answer, &v))
+        return pfs_answer_fail_mismatch();
+    out->published = v.lsn;
+    out->traits = v.key.a;
+    out->backlog = (uint32_t)v.key.b;
+    return 0;
 }
 
 int pfs_call_read(struct pfs_caller *caller, uint32_t branch, const struct pfs_call *call,

@@ -33,14 +33,13 @@
  *
  * A REQUEST with PFS_REQUEST_WATCH is answered when the catalog is newer, when the message's branch
  * (0: none) has grown beyond lsn_from, or after from.a ms. The first one on a connection is
- * answered at once, and only such calls may follow there. A pageserver that supports such calls,
- * and the field "as" of requests (fs/api/principal.h), sets the bit "more" in its answers to all
- * REQUESTs.
+ * answered at once, and only such calls may follow there. The owner sets the bit "more" in its
+ * answers to all REQUESTs.
  *
  * A PAGES call with to.type PFS_PAGES_CHOSEN has a count of at most 64, and a bit for each page in
  * to.a and to.b. The answer has the pages selected by to.a, and for each page selected only by to.b
  * a version whose data is a digest: the length u32 of the data, and their sum (page_mac.h) with the
- * key lsn_from. Its answer has the bit "more". Older pageservers send all pages instead.
+ * key lsn_from. Its answer has the bit "more".
  *
  * A pageserver that stands by answers GET, PAGES, SCAN and ROUND if it can, and everything else
  * with PFS_EAGAIN: ask another pageserver. It names the owner if it can (pfs_fail_not_owner()).
@@ -92,15 +91,15 @@
 #define PFS_DIGEST_BYTES (4 + PFS_PAGE_MAC_BYTES)
 
 /* Bits of pfs_served_state.traits. */
-#define PFS_SERVED_DIGESTS   1 /* the pageserver knows PFS_PAGES_CHOSEN */
+#define PFS_SERVED_DIGESTS   1 /* always; without it, a mount of 0.8 has no disk cache */
 #define PFS_SERVED_ENCRYPTED 2 /* the volume is encrypted in object storage */
 #define PFS_SERVED_DAMAGED   4 /* it may be unable to read versions that it has sent before */
 
-/* Bits of a REQUEST's count, which older pageservers ignore. */
+/* Bits of a REQUEST's count. */
 /* The pageserver must first check with a quorum that it still owns the volume. */
 #define PFS_REQUEST_CONFIRMED 1
 #define PFS_REQUEST_WATCH     2 /* wait for a change; only without text and PFS_REQUEST_CONFIRMED */
-/* The answer may have the catalog's changes (catalog_change.h) instead of the whole catalog. */
+/* Always set. Without it, a pageserver of 0.8 sends the whole catalog instead of its changes. */
 #define PFS_REQUEST_CHANGES 4
 #define PFS_REQUEST_REPEATS 8  /* the request is idempotent, and may be sent again */
 #define PFS_REQUEST_READERS 16 /* report the zone and the readers; only without text */
@@ -125,7 +124,7 @@ struct pfs_call {
     uint32_t count;
     pfs_lsn lsn_from, lsn;
     struct pfs_key from, to;
-    /* The expected incarnation (pfs_call_journals()), or 0; older pageservers ignore it. */
+    /* The expected incarnation (pfs_call_journals()), or 0. */
     uint64_t journals;
     const char *text; /* for REQUEST and KEEP: borrowed, not NUL-terminated */
     size_t text_len;
@@ -221,7 +220,7 @@ int pfs_answer_fail_mismatch(void) PFS_MUST_USE;
 
 /* Encode a state as an answer, and decode it: a version with 8 bytes for each of the first four
  * fields, and an empty one whose LSN is `published`, and whose key has `traits` in a and `backlog`
- * in b. Older pageservers send only the first, or zeros in the key. */
+ * in b. */
 int pfs_served_state_add(struct pfs_buf *answer, const struct pfs_served_state *state) PFS_MUST_USE;
 int pfs_served_state_read(struct pfs_answer *answer, struct pfs_served_state *out) PFS_MUST_USE;
 

@@ -177,8 +177,7 @@ void pfs_disk_pages_review(struct pfs_disk_pages *disk, uint64_t traits)
 {
     if (!disk)
         return;
-    disk->base.in_use = (traits & PFS_SERVED_DIGESTS) &&
-                        (!(traits & PFS_SERVED_ENCRYPTED) || disk->config.even_encrypted);
+    disk->base.in_use = !(traits & PFS_SERVED_ENCRYPTED) || disk->config.even_encrypted;
     if (disk->base.in_use)
         add_job(disk, PFS_COPY_GIVE_WAY, &(struct run){0}, NULL, 0);
 }
@@ -193,8 +192,7 @@ const struct pfs_metric pfs_disk_pages_metrics[] = {
     {"used_bytes", PFS_GAUGE, PFS_UNIT_BYTES, "disk space that it takes, for all mounts",
      STAT(used_bytes)},
     {"size_bytes", PFS_GAUGE, PFS_UNIT_BYTES, "the most that it may take", STAT(size_bytes)},
-    {"in_use", PFS_GAUGE, PFS_UNIT_SWITCH,
-     "false: the pageserver is too old for it, or the volume is encrypted", STAT(in_use)},
+    {"in_use", PFS_GAUGE, PFS_UNIT_SWITCH, "false: the volume is encrypted", STAT(in_use)},
     {0},
 };
 

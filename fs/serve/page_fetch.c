@@ -114,8 +114,6 @@ static int ask(struct fetch *f, uint64_t data, uint64_t digests, void **memory)
     if (err)
         return err;
     *memory = reply.bytes.data;
-    if (!reply.answer.more) /* an older standby has answered */
-        data = pfs_low_bits(s->most);
     for (unsigned i = 0; i < s->most && !err; i++) {
         if ((data | digests) & bit(i))
             err = take(f, &reply.answer, i, data & bit(i));

@@ -167,7 +167,7 @@ static int choose_volume(struct pfs_pageservers *ps, const struct pfs_pageserver
         return pfs_fail(
             PFS_EINVAL,
             "'%s' is not a volume's UUID, and the pageserver at %s doesn't support names: it "
-            "serves only one volume, since it is older or runs without --volumes. Use pagefs://%s",
+            "serves only one volume, since it runs without --volumes. Use pagefs://%s",
             config->name, address, config->addresses);
     return ps->has_many && !config->or_all ? pfs_pageservers_need_name(config->addresses) : 0;
 }

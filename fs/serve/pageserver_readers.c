@@ -71,8 +71,7 @@ static void ask_zone(struct pfs_pageservers *ps, struct pfs_known_server *s)
     bool over;
 
     pfs_buf_init(&reply.bytes, PFS_MESSAGE_DATA_MAX);
-    if (pfs_pageservers_call_one(ps, s, &q, &over) == PFS_EAGAIN) /* it is older */
-        s->ask_zone_ms = UINT64_MAX;
+    (void)!pfs_pageservers_call_one(ps, s, &q, &over);
     s->not_before_ms = not_before_ms;
     pfs_buf_release(&reply.bytes);
 }

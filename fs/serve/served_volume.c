@@ -25,7 +25,7 @@
 #include "net/tls.h"
 
 #define WATCH_MS     10000 /* the owner shows that it lives after so long without news */
-#define POLL_NS      (2 * PFS_NS_PER_S) /* between questions to an owner too old to push changes */
+#define POLL_NS      (2 * PFS_NS_PER_S) /* between attempts to reach an owner */
 #define AGAIN_NS     (PFS_NS_PER_S / 4) /* pause before looking for the owner again */
 #define CHECK_NS     (2 * PFS_NS_PER_S) /* shortest time between two calls of `on_change` */
 #define FIRST_MS     10000     /* how long to wait for a pageserver that is just starting */
@@ -42,10 +42,9 @@ struct pfs_served_volume {
     struct pfs_workers *workers;
     struct pfs_task follower; /* updates the catalog */
     struct pfs_volume *volume;
-    atomic_bool unfollowed;   /* cancels that task */
-    atomic_bool owner_pushes; /* according to its last answer */
-    bool has_owner;           /* only for the task: its last call was answered */
-    bool is_deleted;          /* only for the task: DELETED_FILE was made */
+    atomic_bool unfollowed; /* cancels that task */
+    bool has_owner;         /* only for the task: its last call was answered */
+    bool is_deleted;        /* only for the task: DELETED_FILE was made */
 
     pthread_mutex_t on_change_mu;    /* held while the callback runs */
     pfs_served_change_fn *on_change; /* guarded by on_change_mu, like all below */
@@ -264,13 +263,11 @@ int pfs_served_volume_reach(struct pfs_served_volume *v, uint32_t branch, pfs_ls
 typedef int take_fn(void *ctx, const struct pfs_version *catalog);
 
 /* Read the answer to a REQUEST, and release it. If it has a catalog, `take` gets its text. */
-static int read_reply(struct pfs_served_volume *v, struct pfs_reply *reply, char **answer,
-                      take_fn *take, void *ctx)
+static int read_reply(struct pfs_reply *reply, char **answer, take_fn *take, void *ctx)
 {
     struct pfs_version said, catalog;
     int err = 0;
 
-    v->owner_pushes = reply->answer.more;
     if (pfs_answer_next(&reply->answer, &said))
         err = pfs_answer_fail_mismatch();
     else if (pfs_answer_next(&reply->answer, &catalog) == 0)
@@ -296,7 +293,7 @@ static int request(struct pfs_served_volume *v, uint64_t generation, unsigned ho
     struct pfs_reply reply;
     const int err = caller->call(caller, 0, &call, &reply);
 
-    return err ? err : read_reply(v, &reply, answer, take, ctx);
+    return err ? err : read_reply(&reply, answer, take, ctx);
 }
 
 static int give_to_volume(void *vol, const struct pfs_version *text)
@@ -331,11 +328,6 @@ int pfs_served_volume_ask(struct pfs_served_volume *v, struct pfs_catalog *catal
                           const char *text, char **answer)
 {
     return request(v, catalog->generation, 0, text, answer, give_to_catalog, catalog);
-}
-
-bool pfs_served_volume_checks_users(const struct pfs_served_volume *v)
-{
-    return v && v->owner_pushes; /* one bit stands for both */
 }
 
 const uint8_t *pfs_served_volume_uuid(const struct pfs_served_volume *v)
@@ -382,7 +374,7 @@ static int await_news(struct pfs_served_volume *v)
     }
     pthread_mutex_unlock(&v->on_change_mu);
     err = pfs_pageservers_watch(v->ps, branch, &call, &reply);
-    return err ? err : read_reply(v, &reply, NULL, give_to_volume, v->volume);
+    return err ? err : read_reply(&reply, NULL, give_to_volume, v->volume);
 }
 
 static void notify_if_due(struct pfs_served_volume *v, bool has_polled)
@@ -426,7 +418,7 @@ static int poll_owner(struct pfs_served_volume *v)
 static uint64_t follow(void *arg)
 {
     struct pfs_served_volume *v = arg;
-    const bool polls = !v->has_owner || !v->owner_pushes;
+    const bool polls = !v->has_owner;
     int err;
 
     pfs_cancel_by(&v->unfollowed);
@@ -442,7 +434,7 @@ static uint64_t follow(void *arg)
         return pfs_mono_ns() + AGAIN_NS;
     notify_if_due(v, polls);
     pfs_pageservers_find_nearby(v->ps);
-    return !err && v->owner_pushes ? 0 : pfs_mono_ns() + POLL_NS;
+    return err ? pfs_mono_ns() + POLL_NS : 0;
 }
 
 void pfs_served_volume_watch(struct pfs_served_volume *v, pfs_served_change_fn *on_change,

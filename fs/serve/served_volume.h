@@ -87,10 +87,6 @@ int pfs_served_volume_refresh(struct pfs_served_volume *v, struct pfs_volume *vo
 /* Like pfs_served_volume_refresh(), but the pageserver first confirms with a quorum that it is
  * still the owner, so a replaced owner can't return a stale catalog. v must not be NULL. */
 int pfs_served_volume_confirm(struct pfs_served_volume *v, struct pfs_volume *vol) PFS_MUST_USE;
-/* Whether the owner that answered last supports the request field "as", which names the user whose
- * grants it must check (fs/api/principal.h). v may be NULL. */
-bool pfs_served_volume_checks_users(const struct pfs_served_volume *v);
-
 /* Connect and send API requests without mounting the volume or creating a local directory. The
  * caller keeps its own catalog, initially zeroed, which pfs_served_volume_ask() updates. */
 int pfs_served_volume_connect(const struct pfs_served_volume_config *config,

@@ -94,9 +94,8 @@ static int ask(struct pfs_space_source *source, uint32_t branch,
     struct pfs_reply reply;
     int err = caller->call(caller, branch, &call, &reply);
 
-    /* An older pageserver doesn't know the call. If the branch is gone or mustn't be written, the
-     * journal fails with a better message. */
-    if (err == PFS_EINVAL || err == PFS_ENOENT || err == PFS_EACCES) {
+    /* If the branch is gone or mustn't be written, the journal fails with a better message. */
+    if (err == PFS_ENOENT || err == PFS_EACCES) {
         *out = (struct pfs_space){.until = PFS_LSN_MAX};
         return 0;
     }

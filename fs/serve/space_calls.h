@@ -8,8 +8,7 @@
  *   to.b, to.type       committed, leaves
  *
  * The answer is one version whose LSN is `until`. Its data are four u64: total_bytes, free_bytes,
- * available_bytes, and 1 if `full`. Older pageservers refuse the call; older mounts don't make it,
- * and write without a limit. */
+ * available_bytes, and 1 if `full`. */
 #ifndef PFS_SERVE_SPACE_CALLS_H
 #define PFS_SERVE_SPACE_CALLS_H
 

@@ -106,14 +106,6 @@ static int make_list(struct pfs_state_lease *l, struct pfs_buf *list, struct pfs
     return err;
 }
 
-static bool has_entry(const struct pfs_buf *list, const unsigned char *entry)
-{
-    for (size_t at = PFS_KEEP_NAME; at < list->len; at += PFS_KEEP_ENTRY)
-        if (memcmp(list->data + at, entry, PFS_KEEP_ENTRY) == 0)
-            return true;
-    return false;
-}
-
 /* --- renewing --------------------------------------------------------------------------------- */
 
 static void log_lost(const char *why, int len)
@@ -142,37 +134,6 @@ static int send_list(struct pfs_state_lease *l, const struct pfs_call *call)
     return 0;
 }
 
-/* An older pageserver keeps each state for a while after it was asked for. */
-static int ask_for_each(struct pfs_state_lease *l, const struct pfs_buf *list, bool all)
-{
-    int err = 0;
-
-    for (size_t at = PFS_KEEP_NAME; at < list->len && err != PFS_ECANCELED; at += PFS_KEEP_ENTRY) {
-        const unsigned char *entry = list->data + at;
-        const struct pfs_call call = {
-            .kind = PFS_CALL_STATE, .lsn = pfs_get64(entry + 4), .count = PFS_STATE_HERE};
-        struct pfs_reply reply;
-
-        if (!all && has_entry(&l->sent, entry))
-            continue;
-        err = l->caller->call(l->caller, pfs_get32(entry), &call, &reply);
-        if (!err)
-            pfs_buf_release(&reply.bytes);
-        else if (err == PFS_ERANGE)
-            log_lost(pfs_err_message(), (int)strlen(pfs_err_message()));
-    }
-    return err == PFS_ECANCELED ? err : 0;
-}
-
-static int send_either(struct pfs_state_lease *l, const struct pfs_buf *list,
-                       const struct pfs_call *call, bool due)
-{
-    int err = due || !l->unknown_to_them ? send_list(l, call) : PFS_EINVAL;
-
-    l->unknown_to_them = err == PFS_EINVAL;
-    return l->unknown_to_them ? ask_for_each(l, list, due) : err;
-}
-
 uint64_t pfs_state_lease_renew(struct pfs_state_lease *l)
 {
     const uint64_t now_ns = pfs_mono_ns();
@@ -184,7 +145,7 @@ uint64_t pfs_state_lease_renew(struct pfs_state_lease *l)
     pfs_buf_init(&list, LIST_MAX);
     err = make_list(l, &list, &call);
     if (!err && (due || list.len != l->sent.len || memcmp(list.data, l->sent.data, list.len) != 0))
-        err = send_either(l, &list, &call, due);
+        err = send_list(l, &call);
     if (err && err != PFS_ECANCELED)
         pfs_log_warn("mount", "can't tell the pageserver which states are read here: %s",
                      pfs_err_message());

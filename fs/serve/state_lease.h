@@ -31,11 +31,10 @@ struct pfs_state_lease {
     /* Used only by the thread that renews the lease. */
     struct pfs_volume *volume;
     struct pfs_task task;
-    struct pfs_buf sent;  /* the last list that the pageserver has acknowledged */
-    uint64_t sent_epoch;  /* its epoch; 0: none */
-    uint64_t renew_ns;    /* monotonic: when it is to be sent even if nothing has changed */
-    bool unknown_to_them; /* the pageserver is of a version without leases */
-    unsigned lost;        /* the number of states that the pageserver refused in its last answer */
+    struct pfs_buf sent; /* the last list that the pageserver has acknowledged */
+    uint64_t sent_epoch; /* its epoch; 0: none */
+    uint64_t renew_ns;   /* monotonic: when it is to be sent even if nothing has changed */
+    unsigned lost;       /* the number of states that the pageserver refused in its last answer */
 };
 
 /* Initialize the lease. Borrows `caller`. */

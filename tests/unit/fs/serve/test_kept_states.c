@@ -195,7 +195,6 @@ struct mount {
     struct pfs_volume *volume;
     struct pfs_pageserver_config config;
     struct pfs_answerer connection;
-    bool old_server; /* it knows no leases */
 };
 
 static void connect_mount(struct mount *m)
@@ -215,11 +214,7 @@ static int call_pageserver(struct pfs_caller *caller, uint32_t branch, const str
     unsigned char bytes[1024];
     int err;
 
-    if (m->old_server && call->kind == PFS_CALL_KEEP)
-        return pfs_fail(PFS_EINVAL, "unknown call");
     pfs_call_encode(call, bytes);
-    if (m->old_server && call->kind == PFS_CALL_STATE)
-        memset(bytes + 24, 0, 16); /* it ignores the lease */
     if (call->text_len)
         memcpy(bytes + PFS_CALL_BYTES, call->text, call->text_len);
     (void)pfs_answerer_call(&m->connection, branch, bytes, PFS_CALL_BYTES + call->text_len);
@@ -275,8 +270,9 @@ static pfs_lsn stay_mounted(struct mount *m)
     return horizon;
 }
 
-static void check_holds_only_what_it_reads(struct hist *x, bool old_server)
+static void test_kept_states__a_mount_holds_only_what_it_reads(void **state)
 {
+    struct hist *x = *state;
     struct pfs_store *view;
     struct mount m;
     pfs_lsn past, mounted;
@@ -286,23 +282,12 @@ static void check_holds_only_what_it_reads(struct hist *x, bool old_server)
     hist_write(x, 1, 5, 2);
     mounted = hist_head(x, 1);
     mount_begin(&m, x);
-    m.old_server = old_server;
     assert_int_equal(pfs_volume_at(m.volume, 1, past, &view), 0);
     assert_true(stay_mounted(&m) == past);
     hist_expect(view, 5, 1);
     pfs_volume_put(m.volume, view);
     assert_true(stay_mounted(&m) > mounted);
     mount_end(&m);
-}
-
-static void test_kept_states__a_mount_holds_only_what_it_reads(void **state)
-{
-    check_holds_only_what_it_reads(*state, false);
-}
-
-static void test_kept_states__also_with_an_older_pageserver(void **state)
-{
-    check_holds_only_what_it_reads(*state, true);
 }
 
 /* A mount begins to read a past state, in which block 5 is 1. */
@@ -506,8 +491,6 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_kept_states__a_mounted_snapshot_holds_nothing_else,
                                         setup, teardown),
-        cmocka_unit_test_setup_teardown(test_kept_states__also_with_an_older_pageserver, setup,
-                                        teardown),
         cmocka_unit_test_setup_teardown(test_kept_states__a_paused_mount_keeps_its_states, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_kept_states__a_lease_is_restored_or_expires, setup,

@@ -32,7 +32,6 @@ struct fixture {
     char dir[64];
     struct pfs_version pages[PAGES];
     unsigned char bytes[PAGES][PAGE];
-    bool is_old; /* the pageserver knows no digests */
     unsigned calls, sent, digests;
     uint64_t random;
 };
@@ -57,7 +56,7 @@ static int answer(struct pfs_caller *caller, uint32_t branch, const struct pfs_c
 {
     struct fixture *x = (struct fixture *)caller;
     struct pfs_page_mac mac = {.key = call->lsn_from};
-    const bool chosen = call->to.type == PFS_PAGES_CHOSEN && !x->is_old;
+    const bool chosen = call->to.type == PFS_PAGES_CHOSEN;
 
     assert_int_equal(branch, x->query.branch);
     x->calls++;
@@ -407,7 +406,6 @@ static void test_page_fetch__whatever_happens_pages_are_right(void **state)
             tear(x);
         if (below(x, 20) == 0)
             restart(x);
-        x->is_old = below(x, 10) == 0;
     }
 }
 
