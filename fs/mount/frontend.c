@@ -125,14 +125,13 @@ static uint64_t disk_available(void *volume_dir)
 }
 
 /* A new mount can do without scratch space. One that continues can't: servers rely on its files.
- * So there is none under an older supervisor, which would let an older program continue. */
+ */
 static int start_scratch(struct pfs_mount *m)
 {
     const struct pfs_mount_options *opt = m->node->opt;
-    const bool is_older = pfs_handover && !pfs_handover->knows_scratch;
     const struct pfs_scratch_config config = {
         .io = pfs_volume_dir_io(m->node->volume_dir),
-        .off = opt->no_scratch || is_older,
+        .off = opt->no_scratch,
         .resumes = pfs_handover && pfs_handover->has_scratch,
         .max_bytes = opt->scratch_bytes,
         .available = disk_available,
@@ -150,8 +149,6 @@ static int start_scratch(struct pfs_mount *m)
         return pfs_context(err, "temporary files are lost");
     if (err)
         pfs_log_warn("mount", "temporary files go to the journal: %s", pfs_err_message());
-    else if (is_older)
-        pfs_log_info("mount", "temporary files go to the journal until it is mounted again");
     return 0;
 }
 

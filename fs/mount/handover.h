@@ -31,13 +31,10 @@
 #include "fs/volume/branch/branches.h"
 
 #define PFS_HANDOVER_FORMAT 1
-/* The following format numbers have the same layout as PFS_HANDOVER_FORMAT. Each stands for a
- * feature; while the feature is in use, the next process must support its number instead.
- * PFS_HANDOVER_SCRATCH is required while `has_scratch` is set. */
-#define PFS_HANDOVER_SCRATCH 2
-#define PFS_HANDOVER_CATALOG 3 /* required while the catalog has version 4 or 5 */
-#define PFS_HANDOVER_SLICES  4 /* required while the catalog has version 6 */
-#define PFS_HANDOVER_NEWEST  5 /* required once had_direct is set */
+/* Before it starts the next process, a supervisor asks that program whether it supports this number
+ * (`--can-resume`). `pagefs restart` doesn't replace the supervisor, and those of 0.8 ask for any
+ * number from PFS_HANDOVER_FORMAT up to this one. All of them have the same layout. */
+#define PFS_HANDOVER_NEWEST  5
 #define PFS_HANDOVER_HANDLES ((1u << 22) - (1u << 14))
 #define PFS_HANDOVER_VIEWS   (PFS_VIEW_ID_MAX - PFS_VIEW_ID_MIN + 1)
 /* The size of a request buffer: the largest WRITE, followed by space for the rest of its pwrite
@@ -54,8 +51,7 @@ struct pfs_parked_note {
 struct pfs_request_slot {
     _Atomic uint64_t noted_unique; /* the request that `noted` is about */
     uint64_t noted; /* the `state` that pfs_request_was_done() saved at the first attempt */
-    /* The arrays of all slots together form one table of parked requests. Older versions leave
-     * zeros here. */
+    /* The arrays of all slots together form one table of parked requests. */
     struct pfs_parked_note parked[PFS_SLOT_NOTES];
     _Alignas(4096) char bytes[PFS_REQUEST_BYTES];
 };
@@ -92,21 +88,19 @@ struct pfs_handover {
     char program[PATH_MAX], cwd[PATH_MAX];
     char volume[PATH_MAX], mountpoint[PATH_MAX], source[PATH_MAX], device[32];
     atomic_bool has_scratch; /* there are scratch files (fs/tree/scratch.h) */
-    bool knows_scratch;      /* the supervisor's version checks has_scratch */
-    uint32_t pid_namespace;  /* in which the kernel numbers callers (successor.h); 0: unknown */
+    uint8_t unused1;
+    uint32_t pid_namespace; /* in which the kernel numbers callers (successor.h); 0: unknown */
     _Alignas(8) char init[256];
     uint64_t negotiated;
 
     /* In each table, the entries from this index on are unused. */
     _Atomic uint32_t n_requests, n_handles, n_views, n_journals;
-    _Atomic uint32_t current;    /* index of the valid entry of `known` */
-    atomic_bool has_new_catalog; /* see PFS_HANDOVER_CATALOG */
-    atomic_bool has_catalog_6;   /* see PFS_HANDOVER_SLICES */
-    atomic_bool had_direct;      /* the setting direct_io has applied to a file */
-    bool knows_direct;           /* the supervisor's version checks had_direct */
+    _Atomic uint32_t current; /* index of the valid entry of `known` */
+    uint8_t unused2[2];
+    atomic_bool had_direct; /* the setting direct_io has applied to a file */
+    uint8_t unused3;
     struct pfs_kept_handle handles[PFS_HANDOVER_HANDLES];
-    /* For each slot of `journals`, its branch id / PFS_BRANCH_SLOTS; older versions leave zeros
-     * here. */
+    /* For each slot of `journals`, its branch id / PFS_BRANCH_SLOTS. */
     _Atomic uint16_t laps[PFS_BRANCH_SLOTS];
     struct pfs_kept_view views[PFS_HANDOVER_VIEWS];
     struct pfs_kept_journal journals[PFS_BRANCH_SLOTS];

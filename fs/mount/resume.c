@@ -195,8 +195,6 @@ void pfs_resume_keep_catalog(struct pfs_volume *vol, const struct pfs_catalog *c
 
     if (!pfs_handover)
         return;
-    pfs_handover->has_new_catalog = true;
-    pfs_handover->has_catalog_6 = true;
     if (keep_change(vol, catalog, root))
         return;
     kept_chain = (struct pfs_catalog_chain){0};

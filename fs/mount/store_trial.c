@@ -19,7 +19,6 @@
 #define REQUESTS_NS (20 * PFS_NS_PER_S)
 #define PROGRAM_NS  (40 * PFS_NS_PER_S)
 #define OPTIONS_MAX ((size_t)1 << 20)
-#define EXIT_USAGE  1 /* the program is too old for --try-store */
 
 static int read_and_write(struct pfs_objstore *store)
 {
@@ -72,12 +71,6 @@ int pfs_store_trial_answer(const char *dir)
     return err;
 }
 
-static bool has_exited_with(const struct pfs_child *child, int code)
-{
-    return WIFEXITED(child->status) && WEXITSTATUS(child->status) == code;
-}
-
-/* Errors: PFS_EVERSION the program doesn't know the option. */
 static int run_program(const char *const *args, const char *cwd, int options_fd)
 {
     struct pfs_child child = {.args = args,
@@ -89,9 +82,7 @@ static int run_program(const char *const *args, const char *cwd, int options_fd)
                               .deadline_ns = pfs_mono_ns() + PROGRAM_NS};
     int err = pfs_child_run(&child);
 
-    if (!err && has_exited_with(&child, EXIT_USAGE))
-        err = pfs_fail(PFS_EVERSION, "%s can't try it", args[0]);
-    else if (!err && !has_exited_with(&child, 0))
+    if (!err && child.status != 0)
         err = pfs_fail(PFS_EIO, "%s",
                        *child.out_text ? pfs_textfile_trim(child.out_text) : "its trial has died");
     pfs_child_release(&child);
@@ -101,7 +92,6 @@ static int run_program(const char *const *args, const char *cwd, int options_fd)
 int pfs_store_trial_run(const char *program, const char *cwd, const struct pfs_mount_options *opt)
 {
     const char *options = opt->home_options ? opt->home_options : "";
-    const struct pfs_path self = pfs_path("/proc/%d/exe", (int)getpid());
     bool has_store;
     int fd, err = pfs_check_exists(opt->volume, "home", &has_store);
 
@@ -112,11 +102,6 @@ int pfs_store_trial_run(const char *program, const char *cwd, const struct pfs_m
         err = pfs_fail_errno(errno, "passing on its options");
     else
         err = run_program(PFS_ARGS(program, "--try-store", opt->volume), cwd, fd);
-    /* Stand in for an older program, without the keys of az, which it wouldn't find. */
-    if (err == PFS_EVERSION)
-        err = run_program(PFS_ARGS("/usr/bin/env", "AZURE_CONFIG_DIR=/dev/null", self.s,
-                                   "--try-store", opt->volume),
-                          cwd, fd);
     pfs_close_quietly(fd);
     if (!err)
         return 0;

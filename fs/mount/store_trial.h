@@ -13,8 +13,7 @@ int pfs_store_trial_run(const char *program, const char *cwd,
                         const struct pfs_mount_options *opt) PFS_MUST_USE;
 
 /* The child's side of pfs_store_trial_run(): `mount.pagefs --try-store DIR`. The options come on
- * standard input. The program prints an error on standard output, and then exits with a code above
- * 1. */
+ * standard input. The program prints an error on standard output, and then fails. */
 int pfs_store_trial_answer(const char *dir) PFS_MUST_USE;
 
 /* Test access to the store in this process: read the volume's root object, and write an object.

@@ -34,7 +34,7 @@
 
 #define VARIABLE     "PAGEFS_RESUME" /* the numbers of the descriptors that a later worker gets */
 #define READY        'R'
-#define RESUMED      'S' /* only with a handover directory: older supervisors don't know it */
+#define RESUMED      'S' /* only with a handover directory */
 #define ENDING       'E'
 #define EXIT_SYSTEM  2
 #define EXIT_RESTART 75
@@ -85,25 +85,12 @@ static void set_fd_flags(int flags)
 }
 
 /* Ask the program that is installed now. */
-static bool can_resume(int format)
+static bool can_continue(void)
 {
-    const struct pfs_path option = pfs_path("--can-resume=%d", format);
+    const struct pfs_path option = pfs_path("--can-resume=%d", PFS_HANDOVER_NEWEST);
     struct pfs_child child = {.args = PFS_ARGS(pfs_handover->program, option.s)};
 
     return pfs_child_run(&child) == 0 && child.status == 0;
-}
-
-/* A program that knows no scratch files would show them empty. One that refuses the catalog would
- * end the mount. */
-static bool can_continue(void)
-{
-    if (pfs_handover->had_direct)
-        return can_resume(PFS_HANDOVER_NEWEST);
-    if (pfs_handover->has_catalog_6)
-        return can_resume(PFS_HANDOVER_SLICES);
-    if (pfs_handover->has_new_catalog)
-        return can_resume(PFS_HANDOVER_CATALOG);
-    return can_resume(pfs_handover->has_scratch ? PFS_HANDOVER_SCRATCH : PFS_HANDOVER_FORMAT);
 }
 
 /* --- the supervisor --------------------------------------------------------------------------- */
@@ -300,7 +287,6 @@ static int sign_handover(bool to_syslog)
     struct pfs_handover *h = pfs_handover;
 
     h->supervisor = getpid();
-    h->knows_scratch = h->knows_direct = true;
     h->to_syslog = to_syslog;
     (void)!getcwd(h->cwd, sizeof(h->cwd));
     if (pfs_path_is_within(h->cwd, h->mountpoint)) /* chdir() would wait for us */
@@ -519,32 +505,6 @@ static void note_absent(void *ctx, enum pfs_problem_kind kind, unsigned count, u
             text);
 }
 
-static int refuse_program(void)
-{
-    const bool is_older = can_resume(PFS_HANDOVER_FORMAT);
-
-    if (is_older && pfs_handover->had_direct)
-        return pfs_fail(PFS_EINVAL,
-                        "%s is too old for a mount that has used direct_io, so nothing "
-                        "was changed: stop the servers, and mount again",
-                        pfs_handover->program);
-    if (is_older && (pfs_handover->has_new_catalog || pfs_handover->has_catalog_6))
-        return pfs_fail(
-            PFS_EINVAL, "%s is too old for this volume, so nothing was changed: install %s",
-            pfs_handover->program,
-            pfs_handover->has_catalog_6 ? "a version after 0.4" : "pagefs 0.4 or later");
-    if (is_older)
-        return pfs_fail(PFS_EINVAL,
-                        "%s is older, and would lose Postgres's temporary files, so nothing was "
-                        "changed: end the sessions that have temporary tables or large sorts, and "
-                        "try again; `pagefs status` counts the files",
-                        pfs_handover->program);
-    return pfs_fail(PFS_EINVAL,
-                    "%s can't continue a mount of this version, so nothing was changed: "
-                    "unmount it, and mount it again",
-                    pfs_handover->program);
-}
-
 int pfs_supervisor_check(const struct pfs_mount_options *opt, struct pfs_problems *problems)
 {
     int err = 0;
@@ -554,7 +514,10 @@ int pfs_supervisor_check(const struct pfs_mount_options *opt, struct pfs_problem
     if (pfs_handover->unfit)
         return pfs_fail(PFS_EINVAL, "its disk has failed: unmount it, and mount it again");
     if (!can_continue())
-        return refuse_program();
+        return pfs_fail(PFS_EINVAL,
+                        "%s can't continue a mount of this version, so nothing was changed: "
+                        "unmount it, and mount it again",
+                        pfs_handover->program);
     pfs_problems_each(problems, note_absent, &err);
     if (err)
         return err;

@@ -87,7 +87,7 @@ content=$(cksum <"$pg/$file")
 ok 'a restart' pagefs restart "$m"
 # shellcheck disable=SC2016 # for the script
 printf '#!/bin/sh\ntest "$1" = --can-resume=1\n' | install /dev/stdin "$T/bin/mount.pagefs"
-fails 1 'is older, and would lose' '... but not into an older program' pagefs restart "$m"
+fails 1 "can't continue" '... but not into a program that is too old' pagefs restart "$m"
 end_process KILL "$(of_status .pid)"
 is "$(cksum <"$pg/$file")" "$content" 'after a restart and a crash, a file can be opened once more'
 answers 1 'fetch last from c' '... the cursor goes on'
