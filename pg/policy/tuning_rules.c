@@ -186,20 +186,16 @@ static json_t *verdict(const char *state, const char *reason)
     return json_pack("{s:s, s:o}", "state", state, "reason", pfs_json_text(reason));
 }
 
-/* A value that somebody has set is changed only if it is unsafe, or is the 0 that earlier versions
- * of our manual advised. */
+/* A value that somebody has set is changed only if it is unsafe. */
 static json_t *judge(const struct row *r, const char *value, const char *source,
                      const struct pfs_pg_need *need)
 {
-    const bool was_advised = strcmp(r->name, "effective_io_concurrency") == 0 &&
-                             strcmp(value, "0") == 0 && strcmp(source, PFS_PG_COMMAND_LINE) != 0;
-
     if (r->kind == IMAGES && need->level != PFS_PG_NOT_NEEDED)
         return verdict(need->level == PFS_PG_NEEDED && is_good(r, value) ? "unsafe" : "kept",
                        need->why);
     if (is_good(r, value))
         return verdict("good", r->why);
-    if (*source && !was_advised)
+    if (*source)
         return verdict("kept", pfs_path("set by %s; %s would be faster", source, r->value).s);
     return verdict("slow", r->why);
 }
