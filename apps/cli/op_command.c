@@ -62,7 +62,8 @@ static int set(json_t *request, const struct pfs_field *field, const char *text)
     return err;
 }
 
-int cmd_op_set(const struct cmd_op *op, json_t *request, const char *name, const char *text)
+/* Set a field of a request from what a user has typed. Errors: PFS_EINVAL; PFS_ECANCELED. */
+static int cmd_op_set(const struct cmd_op *op, json_t *request, const char *name, const char *text)
 {
     const struct pfs_field field = field_of(op, name, PFS_FIELD_TEXT);
 
@@ -210,9 +211,6 @@ static int carry_out(void *ctx)
 
     if (!err)
         err = pfs_pg_capture_and_ask(a->volume, sent, &a->reply);
-    if (err == PFS_EINVAL && a->op->extra && pfs_err_reason(err) == PFS_REASON_UNKNOWN_FIELD &&
-        json_object_del(sent, a->op->extra) == 0)
-        err = pfs_pg_capture_and_ask(a->volume, sent, &a->reply);
     if (err == PFS_EINVAL && pfs_err_reason(err) == PFS_REASON_UNKNOWN_OPERATION)
         err = pfs_context(err, "the mount is too old for this; mount the volume again");
     json_decref(sent);
@@ -263,7 +261,10 @@ static int translate_points(const struct cmd_op *op, const char *volume, json_t 
     return err;
 }
 
-struct pfs_path cmd_op_sentence(const struct cmd_op *op, const json_t *request, const json_t *reply)
+/* Return op->says, with each {field} replaced by that field's value in the request, or else in the
+ * reply. */
+static struct pfs_path cmd_op_sentence(const struct cmd_op *op, const json_t *request,
+                                       const json_t *reply)
 {
     struct pfs_path line = {""};
     const char *rest = op->says, *brace;

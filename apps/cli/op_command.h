@@ -28,7 +28,7 @@ struct cmd_op {
     const char *obstacles;
     bool table; /* prints tables, so -H is available */
     /* The name of a boolean field that requests extra details; or NULL. It is set unless -H is
-     * given, and dropped if an older mount doesn't know it. */
+     * given. */
     const char *extra;
     /* The field that names the branch for points that consist only of a time; or NULL. */
     const char *points_of;
@@ -49,8 +49,8 @@ struct cmd_op {
     int (*for_all)(const struct cmd_op *op, char **argv, const char *cluster, json_t *request,
                    bool json);
     const char *doing; /* a progress message, shown on a terminal during a long request; or NULL */
-    /* The human-readable output: the line `says` (see cmd_op_sentence()), followed by the output of
-     * `print`. */
+    /* The human-readable output: the line `says`, in which each {field} stands for that field of
+     * the request or else the reply, followed by the output of `print`. */
     const char *says;
     void (*print)(const struct cmd_output *o);
 };
@@ -68,19 +68,10 @@ int cmd_op_run(const struct cmd *cmd, int argc, char **argv);
 /* Whether any of the command's request fields is a point in history. */
 bool cmd_op_has_points(const struct cmd_op *op);
 
-/* Set a field of a request from what a user has typed. Errors: PFS_EINVAL; PFS_ECANCELED. */
-int cmd_op_set(const struct cmd_op *op, json_t *request, const char *field,
-               const char *text) PFS_MUST_USE;
-
 /* Do all that the command does with a complete request, but print nothing on stdout. volume: from
  * pfs_find_volume(). Ownership: the caller releases *reply, also after an error. */
 int cmd_op_perform(const struct cmd_op *op, const char *volume, json_t *request,
                    json_t **reply) PFS_MUST_USE;
-
-/* Return op->says, with each {field} replaced by that field's value in the request, or else in the
- * reply. */
-struct pfs_path cmd_op_sentence(const struct cmd_op *op, const json_t *request,
-                                const json_t *reply);
 
 /* The `print` of commands that create something from a point: says if the point was rounded down to
  * the end of a record, and when the thing expires. */

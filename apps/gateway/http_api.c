@@ -377,23 +377,6 @@ void pfs_http_api_print_metrics(struct pfs_http_api *api, FILE *f)
 
 /* --- the server ------------------------------------------------------------------------------- */
 
-static enum MHD_Result respond_to_old_path(struct exchange *x, const char *method)
-{
-    const struct pfs_http_api_config *config = &x->api->config;
-    enum MHD_Result result = MHD_NO;
-    char *text = NULL;
-
-    if (!is_same_origin(x->c))
-        return respond(x->c, 403, plain, OTHER_SITE "\n", NULL, NULL);
-    if (find_token(x->api, x->c, &x->token))
-        return respond(x->c, 401, plain, pfs_path("%s\n", pfs_err_message()).s, NULL, NULL);
-    x->status = config->old_path(config->volume, x->c, method, x->route.name, &text);
-    if (text)
-        result = respond(x->c, x->status, plain, text, NULL, NULL);
-    free(text);
-    return result;
-}
-
 static enum MHD_Result on_request(void *ctx, struct MHD_Connection *c, const char *method,
                                   const char *path)
 {
@@ -402,8 +385,6 @@ static enum MHD_Result on_request(void *ctx, struct MHD_Connection *c, const cha
     int err = pfs_http_route_parse(path, &x.route);
     enum MHD_Result result;
 
-    if (!err && x.api->config.old_path && !x.route.is_api && strcmp(x.route.volume, "api") == 0)
-        return respond_to_old_path(&x, method);
     if (!err && gets && respond_public(&x, &result))
         return result;
     if (!err)

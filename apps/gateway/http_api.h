@@ -43,10 +43,6 @@ struct pfs_http_api_config {
 
     /* Or for one volume, with one token that has the rights of this process: */
     const char *volume, *secret;
-    /* A handler for the paths /api/NAME, for clients with the token `secret`; or NULL. It returns
-     * the HTTP status, and sets *text to the body, which the caller frees. */
-    unsigned (*old_path)(const char *volume, struct MHD_Connection *c, const char *method,
-                         const char *name, char **text);
 };
 
 struct pfs_http_api;

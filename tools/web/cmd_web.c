@@ -13,13 +13,10 @@
 #include "apps/cli/op_command.h"
 #include "apps/cli/target.h"
 #include "apps/dev/dev_checkout.h"
-#include "base/bytes.h"
 #include "base/cancel.h"
 #include "base/child.h"
-#include "base/clock.h"
 #include "base/json.h"
 #include "base/notice.h"
-#include "base/timetext.h"
 #include "fs/client/client.h"
 #include "net/address.h"
 #include "net/http_server.h"
@@ -349,143 +346,6 @@ static const struct pfs_operation operations[] = {
 };
 /* clang-format on */
 
-/* --- the paths below /api/, which earlier versions had instead of the API --------------------- */
-
-#define ARGUMENTS_MAX    3
-#define LARGE_ROWS       1000
-#define TRANSACTIONS_MAX 200
-
-/* Takes the reply. */
-static int print_json(int err, json_t *reply, FILE *out)
-{
-    if (!err)
-        json_dumpf(reply, out, JSON_COMPACT);
-    json_decref(reply);
-    return err;
-}
-
-static int print_answer(const char *volume, const char *op, FILE *out)
-{
-    json_t *reply;
-    const int err = pfs_client_ask_new(volume, json_pack("{s:s}", "op", op), &reply);
-
-    return print_json(err, reply, out);
-}
-
-static int print_tree(const char *volume, const char *const *values, FILE *out)
-{
-    (void)values;
-    return print_answer(volume, "tree", out);
-}
-
-static int print_cluster(const char *volume, const char *const *values, FILE *out)
-{
-    (void)values;
-    return print_answer(volume, "cluster.status", out);
-}
-
-static int print_status(const char *volume, const char *const *values, FILE *out)
-{
-    struct pfs_gateway_call call = {.volume.dir = pfs_path("%s", volume)};
-    json_t *answer = json_object();
-
-    (void)values;
-    return print_json(status(&call, NULL, answer), answer, out);
-}
-
-/* The latest large transactions and DDL of a branch, within so many hours. */
-static int print_transactions(const char *volume, const char *const *values, FILE *out)
-{
-    struct pfs_gateway_call call = {.volume.dir = pfs_path("%s", volume)};
-    json_t *request =
-        json_pack("{s:s, s:i, s:b}", "op", "pg.log", "min_rows", LARGE_ROWS, "or_ddl", true);
-    json_t *reply = NULL, *list, *answer;
-    uint64_t span_ns = 0;
-    int err = pfs_duration_parse(values[1], 3600 * PFS_NS_PER_S, &span_ns);
-    bool more;
-
-    pfs_json_set_text(request, "until", values[0]);
-    pfs_json_set_uint(request, "since_ns", pfs_wall_ns() - pfs_min64(span_ns, pfs_wall_ns()));
-    if (!err)
-        err = pfs_call_ask(&call, request, &reply);
-    list = json_object_get(reply, "transactions");
-    more = json_array_size(list) > TRANSACTIONS_MAX;
-    while (json_array_size(list) > TRANSACTIONS_MAX)
-        json_array_remove(list, 0);
-    answer = json_pack("{s:o, s:b}", "transactions", list ? json_incref(list) : json_array(),
-                       "more", more);
-    json_decref(request);
-    json_decref(reply);
-    return print_json(err, answer, out);
-}
-
-/* Take the values as the command would, and answer with its sentence. */
-static int print_change(const char *op, const char *const *fields, const char *volume,
-                        const char *const *values, FILE *out)
-{
-    json_t *request = json_pack("{s:s}", "op", op), *reply = NULL;
-    int err = 0;
-
-    pthread_mutex_lock(&time_zone_mu);
-    for (unsigned i = 0; fields[i] && !err; i++)
-        err = cmd_op_set(command_of(op), request, fields[i], values[i]);
-    if (!err && !(err = cmd_op_perform(command_of(op), volume, request, &reply)))
-        fprintf(out, "%s\n", cmd_op_sentence(command_of(op), request, reply).s);
-    pthread_mutex_unlock(&time_zone_mu);
-    json_decref(reply);
-    json_decref(request);
-    return err;
-}
-
-static int print_create(const char *volume, const char *const *values, FILE *out)
-{
-    return print_change("branch.create", PFS_ARGS("name", "from", "expires_ns"), volume, values,
-                        out);
-}
-
-static int print_delete(const char *volume, const char *const *values, FILE *out)
-{
-    return print_change("branch.delete", PFS_ARGS("name"), volume, values, out);
-}
-
-static const struct old_call {
-    const char *method, *name;
-    print_fn *print;
-    const char *arguments[ARGUMENTS_MAX + 1]; /* of the URL */
-} old_calls[] = {
-    {"GET", "tree", print_tree},
-    {"GET", "status", print_status},
-    {"GET", "cluster", print_cluster},
-    {"GET", "ls", print_files, {"path"}},
-    {"GET", "transactions", print_transactions, {"branch", "hours"}},
-    {"POST", "create", print_create, {"name", "point", "expires"}},
-    {"POST", "reset", print_reset, {"name", "point"}},
-    {"POST", "delete", print_delete, {"name"}},
-    {0},
-};
-
-static unsigned answer_old_path(const char *volume, struct MHD_Connection *c, const char *method,
-                                const char *name, char **text)
-{
-    const struct old_call *old = old_calls;
-    const char *values[ARGUMENTS_MAX] = {0};
-
-    while (old->name && (strcmp(name, old->name) != 0 || strcmp(method, old->method) != 0))
-        old++;
-    if (!old->name) {
-        *text = strdup("There is no such request.\n");
-        return MHD_HTTP_NOT_FOUND;
-    }
-    for (unsigned i = 0; old->arguments[i]; i++) {
-        values[i] = MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, old->arguments[i]);
-        if (!values[i]) {
-            *text = strdup(pfs_path("'%s' is missing\n", old->arguments[i]).s);
-            return MHD_HTTP_BAD_REQUEST;
-        }
-    }
-    return collect(old->print, volume, values, text) ? MHD_HTTP_CONFLICT : MHD_HTTP_OK;
-}
-
 /* --- the server ------------------------------------------------------------------------------- */
 
 static int make_token(struct web *w, const char *given)
@@ -507,8 +367,7 @@ static int serve(struct web *w)
                                                .files = web_files,
                                                .operations = operations,
                                                .volume = w->volume,
-                                               .secret = w->token.s,
-                                               .old_path = answer_old_path};
+                                               .secret = w->token.s};
     struct pfs_http_api *api;
     sigset_t ends;
     int signal, err;

@@ -26,7 +26,7 @@ tls=1603010200  # the header of a record
 for who in mount safekeeper; do
     ok "metrics of a $who" among $http "${at[$who]}" "${get[@]}" "http://${at[$who]}/metrics"
 done
-ok 'pagefs web' among $http "${at[web]}" "${get[@]}" "http://${at[web]}/api/tree" \
+ok 'pagefs web' among $http "${at[web]}" "${get[@]}" "http://${at[web]}/v1/tree" -XPOST \
     -H "Authorization: Bearer $PAGEFS_WEB_TOKEN"
 ok 'the control socket' among 7b "$v/control" pagefs branch create -V "$v" dev
 ok 'the socket for other users' among 7b "/run/pagefs/$(mountpoint -d "$T/m")" python3 -c '

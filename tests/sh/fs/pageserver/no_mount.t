@@ -80,12 +80,12 @@ prints 0 '--branch TEXT +only this branch' '... has help' pagefs sizes --help
 
 at=127.0.0.1:$(free_port)
 PAGEFS_WEB_TOKEN=0123456789abcdef spawn pagefs web --listen "$at"
-api() { curl -s --noproxy '*' -H 'Authorization: Bearer 0123456789abcdef' "${@:2}" "$at/api/$1"; }
+api() { curl -s --noproxy '*' -H 'Authorization: Bearer 0123456789abcdef' -d "${@:2}" "$at/v1/$1"; }
 wait_for 60 accepts "$at"
-prints 0 'Created branch web' 'the web page' api 'create?name=web&point=main&expires=1h' -XPOST
-prints 0 'file' '... lists files' api 'ls?path=web:/'
-said=$(api 'reset?name=none&point=main' -XPOST)
-like "$said" "^pagefs branch reset: .*'none'[^\\]*$" '... says why a reset fails'
+prints 0 '"name": ?"web"' 'the web page' api branch.create '{"name": "web", "from": "main"}'
+prints 0 'file' '... lists files' api ls '{"path": "web:/"}'
+said=$(api branch.reset '{"name": "none", "to": "main"}')
+like "$said" "pagefs branch reset: .*'none'" '... says why a reset fails'
 
 # It gets as far as the files, by a mount of its own.
 fails 1 'no .*(cluster|data directory)' 'export' pagefs export main "$T/exported"
@@ -107,8 +107,8 @@ PAGEFS_WEB_TOKEN=0123456789abcdef spawn pagefs web "$T/m" --listen "$at"
 wait_for 60 accepts "$at"
 kill -STOP "${sk_pid[@]}"
 echo waits >"$T/m/other"
-api 'delete?name=none' -XPOST -m 1
-prints 0 '"mounted":true' 'the page shows the status while a change waits' api status -m 60
+api branch.delete '{"name": "none"}' -m 1
+prints 0 '"mounted":true' 'the page shows the status while a change waits' api status {} -m 60
 spawn pagefs cat main:file
 reader=$!
 ok 'a command says what it waits for' \

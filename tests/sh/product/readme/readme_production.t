@@ -46,7 +46,7 @@ wait_for 60 grep http "$log"
 url=$(<"$log")
 says '<title>' 'the page is served' curl -sf --noproxy '*' "$url"
 says '"name":"dev"' '... and shows the branches' \
-    curl -sf --noproxy '*' -H "Authorization: Bearer ${url#*#}" 127.0.0.1:8080/api/tree
+    curl -sf --noproxy '*' -H "Authorization: Bearer ${url#*#}" -XPOST 127.0.0.1:8080/v1/tree
 
 ok 'production is restored in place' pagefs branch restore main --to "main@$before" --restart
 outputs '... and is as it was then' 500500 sql 5432 "$total"

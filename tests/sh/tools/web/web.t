@@ -31,28 +31,22 @@ is "$(get v1/tree -XPOST "${token[@]}" -H 'Origin: http://127.0.0.1:1')" 403 \
     '... or for another site'
 is "$(get v1/branch.reset "${token[@]}" -d '{"name": "--help", "to": "main"}')" 409 \
     'a name stays a name'
-
-# The paths of earlier versions.
-status() { get "api/$1" "${@:2}"; }
-create='create?name=x&point=main&expires=never'
-is "$(status tree)" 401 'nothing without the token'
-is "$(status "$create" -XPOST -H "Authorization: Bearer $(printf %032d 0)")" 401 '... or another'
-is "$(status "$create" -XPOST "${token[@]}" -H 'Origin: http://127.0.0.1:1')" 403 'another origin'
-is "$(status tree "${token[@]}" -H 'Sec-Fetch-Site: cross-site')" 403 'another site'
-is "$(status "$create" "${token[@]}")" 404 'GET changes nothing'
-is "$(status 'delete?name=--help' -XPOST "${token[@]}")" 409 'a name is no option'
-is "$(status delete -XPOST "${token[@]}")" 400 'a missing name'
-status 'ls?path=main:/../../../../../..' "${token[@]}" >/dev/null
+create=(v1/branch.create -d '{"name": "x", "from": "main"}')
+is "$(get "${create[@]}" -H "Authorization: Bearer $(printf %032d 0)")" 401 'another token'
+is "$(get "${create[@]}" "${token[@]}" -H 'Origin: http://127.0.0.1:1')" 403 'another origin'
+is "$(get "${create[@]}" "${token[@]}" -H 'Sec-Fetch-Site: cross-site')" 403 'another site'
+like "$(get "${create[@]}" "${token[@]}" -XGET)" '^40[45]$' 'GET changes nothing'
+is "$(get v1/branch.delete -XPOST "${token[@]}")" 400 'a missing name'
+get v1/ls "${token[@]}" -d '{"path": "main:/../../../../../.."}' >/dev/null
 not_ok 'no path leads out of a branch' grep proc "$T/body"
 is "$(ls "$B")" main '... and nothing was made'
-said() { echo "$(status "$@" "${token[@]}") $(<"$T/body")"; }
-like "$(said "$create" -XPOST)" '^200 Created branch x from main at' 'a branch is created'
-like "$(said 'ls?path=x:/base')" '^200 -rw.*<b>table' '... listed'
-like "$(said tree)" '^200 \{.*"name":"x"' '... shown'
-like "$(said 'transactions?branch=x&hours=1')" '^409 .*Postgres' '... searched for transactions'
-like "$(said 'reset?name=x&point=none' -XPOST)" '^409 pagefs branch reset: [^\]*$' \
+said() { echo "$(get "$@" "${token[@]}") $(<"$T/body")"; }
+like "$(said "${create[@]}")" '^200 ' 'a branch is created'
+like "$(said v1/ls -d '{"path": "x:/base"}')" '^200 .*-rw.*<b>table' '... listed'
+like "$(said v1/tree -XPOST)" '^200 \{.*"name":"x"' '... shown'
+like "$(said v1/branch.reset -d '{"name": "x", "to": "none"}')" '^409 .*pagefs branch reset: ' \
     "... not reset, in the command's words"
-is "$(said 'delete?name=x' -XPOST)" '200 Deleted branch x.' '... and deleted'
+like "$(said v1/branch.delete -d '{"name": "x"}')" '^200 ' '... and deleted'
 
 start_browser
 spawn bash -c "while sleep 0.2; do dd if=/dev/urandom of='$B/main/log' bs=8k conv=fsync \
