@@ -63,8 +63,7 @@ static int code_named(const char *name)
 int pfs_peer_error_take(const json_t *error)
 {
     const int err = code_named(pfs_json_string(error, "code"));
-    const char *text =
-        json_string_value(json_is_string(error) ? error : json_object_get(error, "text"));
+    const char *text = json_string_value(json_object_get(error, "text"));
 
     pfs_peer_error_take_text(err, text ? text : pfs_err_text(err));
     for (enum pfs_reason r = PFS_REASON_NONE; r < PFS_REASONS; r++)

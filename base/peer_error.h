@@ -1,9 +1,9 @@
 /* Encodes and decodes errors that are sent between processes.
  *
- * In JSON, an error carries a machine-readable reason (enum pfs_reason). Older releases and the
- * pageserver's binary protocol send no reason, so the receiver recognizes some errors by their
- * message text. The phrases below are therefore part of the protocols and must never change. Only
- * this module matches messages against them. */
+ * In JSON, an error carries a machine-readable reason (enum pfs_reason). The pageserver's binary
+ * protocol has no field for it, so the receiver recognizes some errors by their message text. The
+ * phrases below are therefore part of that protocol. Only this module matches messages against
+ * them. */
 #ifndef PFS_BASE_PEER_ERROR_H
 #define PFS_BASE_PEER_ERROR_H
 
@@ -21,8 +21,7 @@ int pfs_fail_not_owner(const char *owner);
 
 /* This thread's error as the object that pagefs(5) describes; NULL if there is no memory. */
 json_t *pfs_peer_error_json(int err);
-/* Set this thread's error from a JSON error object, and return its code. The oldest mounts send a
- * string instead of an object. */
+/* Set this thread's error from a JSON error object, and return its code. */
 int pfs_peer_error_take(const json_t *error);
 /* The same for an error that has arrived as a code and a message. */
 int pfs_peer_error_take_text(int err, const char *message);

@@ -5,8 +5,8 @@
 
 #include "base/clock.h"
 
-/* An older served mount keeps a thread for each question while it has no quorum, and would soon
- * have none left for `pagefs status`. */
+/* Each unanswered question may keep one of a mount's threads, which would soon have none left for
+ * `pagefs status`. */
 #define UNANSWERED_MAX 3
 
 static _Thread_local struct pfs_waiting *listener;

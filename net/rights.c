@@ -44,7 +44,6 @@ int pfs_rights_check(const struct pfs_rights *rights, enum pfs_right right,
                                      [PFS_MAY_WRITE] = "write",
                                      [PFS_MAY_MANAGE] = "manage",
                                      [PFS_MAY_OWN] = "be the owner of"};
-    const bool writes = right == PFS_MAY_WRITE; /* older servers don't know the narrower role */
     char uuid[PFS_UUID_TEXT], what[32] = "";
 
     if (pfs_rights_allow(rights, right, volume, branch))
@@ -54,9 +53,8 @@ int pfs_rights_check(const struct pfs_rights *rights, enum pfs_right right,
         snprintf(what, sizeof(what), "branch number %" PRIu32 " of ", branch);
     pfs_fail(PFS_EACCES,
              PFS_SAYS_NO_RIGHT " %s %svolume %s; `pagefs cert volume DIR "
-                               "NAME %s --role %s` makes one that does%s",
-             to[right], what, uuid, uuid, kinds[writes ? PFS_MAY_MANAGE : right].role,
-             writes ? ", and so does `--role compute`" : "");
+                               "NAME %s --role %s` makes one that does",
+             to[right], what, uuid, uuid, kinds[right].role);
     return pfs_because(right == PFS_MAY_MANAGE ? PFS_REASON_MAY_NOT_MANAGE : PFS_REASON_NONE, "",
                        PFS_EACCES);
 }

@@ -60,11 +60,6 @@ static int ask_records(struct csi_session *s, json_t *request, json_t **reply)
 {
     const int err = csi_ask(s, NULL, request, reply);
 
-    if (err == PFS_ENOTSUP && pfs_err_reason(err) == PFS_REASON_UNKNOWN_OPERATION)
-        return pfs_fail(err,
-                        "a pageserver of %s is too old to keep the records of pagefs-csi: upgrade "
-                        "all of them to this version",
-                        s->volumes);
     /* Callers take these for facts about the item, but here they are troubles of the store. */
     return err == PFS_ENOENT || err == PFS_EEXIST ? PFS_EIO : err;
 }

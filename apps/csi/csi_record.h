@@ -6,9 +6,9 @@
  *     …
  *     csi_session_release(&s);
  *
- * Errors of all functions: those of pfs_client_call(); PFS_ENOTSUP the pageserver is too old;
- * PFS_ECANCELED (base/cancel.h). After PFS_EIO, PFS_EUNKNOWN and PFS_ECANCELED a change may have
- * been made. Threads: one at a time for each session. */
+ * Errors of all functions: those of pfs_client_call(); PFS_ECANCELED (base/cancel.h). After
+ * PFS_EIO, PFS_EUNKNOWN and PFS_ECANCELED a change may have been made.
+ * Threads: one at a time for each session. */
 #ifndef PFS_APPS_CSI_CSI_RECORD_H
 #define PFS_APPS_CSI_CSI_RECORD_H
 

@@ -27,8 +27,6 @@ int pfs_ha_maintenance_check(const json_t *status)
 {
     const char *writer = pfs_json_string(status, "writer");
 
-    if (!json_object_get(status, "maintenance"))
-        return pfs_fail(PFS_EINVAL, "the agent still runs an older pagefs: restart it first");
     if (pfs_json_bool(status, "maintenance"))
         return pfs_fail(PFS_EINVAL, "another command has stopped the primary: wait for that");
     if (!pfs_ha_has_role(status, "primary"))

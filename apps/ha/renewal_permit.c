@@ -80,8 +80,7 @@ static int await_answer(const struct pfs_agent_view *v, const char *name,
 
     while (!err && !*answer.s) {
         if (pfs_mono_ns() > until_ns)
-            return pfs_fail(PFS_EAGAIN, "the primary's agent doesn't answer: if it is of an "
-                                        "earlier release, upgrade it");
+            return pfs_fail(PFS_EAGAIN, "the primary's agent doesn't answer");
         err = pfs_cancel_sleep(POLL_MS * PFS_NS_PER_S / 1000);
         if (!err)
             err = pfs_ha_permit_check(request);

@@ -23,8 +23,7 @@
 
 struct pfs_control;
 
-/* Whether this operation is sent as a single word instead of JSON. Older mounts understand only
- * that form of it. */
+/* Whether this operation is sent as a single word instead of JSON. A mount accepts both forms. */
 bool pfs_control_is_word(const char *op);
 
 /* Listen, and answer in separate threads. The caller holds the volume's write lock, so an existing

@@ -227,7 +227,7 @@ struct awaited {
     struct pfs_client *asker; /* another client, since the first is busy */
 };
 
-/* A pfs_waiting_ask_fn. Older mounts and pageservers refuse the question. */
+/* A pfs_waiting_ask_fn. */
 static bool ask_progress(void *ctx, char *what, size_t size)
 {
     struct awaited *a = ctx;

@@ -60,8 +60,8 @@ int pfs_client_ask(const char *volume, const json_t *request, json_t **reply) PF
  * build it. `reply` may be NULL. */
 int pfs_client_ask_new(const char *volume, json_t *request, json_t **reply) PFS_MUST_USE;
 
-/* Whether a request that has just failed might succeed without its optional fields: an older
- * version doesn't know one, or the caller may not send it. */
+/* Whether a request that has just failed might succeed without its optional fields: a mount
+ * of 0.8 doesn't know one, or the caller may not send it. */
 bool pfs_client_field_is_refused(int err);
 
 /* Open the volume in this process, to read its files. The client owns the node. Unless pageservers

@@ -79,8 +79,8 @@ static bool wait_for_writer(struct round *r, const struct pfs_branch_ref *ref,
                              "%" PRIu64 " s: let it go on, end it, or take the branch over",
                              name_of(ref).s, s->writer, s->heard_ms / 1000));
     else if (!s->feeds && !s->is_joint && !s->is_final)
-        wait_for(r, pfs_path("waiting for the writer of %s, at %s, to begin: if it is too old for "
-                             "that, or stalled, upgrade or unmount it",
+        wait_for(r, pfs_path("waiting for the writer of %s, at %s, to begin: if it is stalled, "
+                             "resume or unmount it",
                              name_of(ref).s, s->writer));
     else
         return false;

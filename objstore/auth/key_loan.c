@@ -25,7 +25,7 @@ struct key_loan {
 };
 
 /* What the other process gets besides the address. */
-enum loan_kind { LEND_KEYS, LEND_APPLICATION, LEND_NOTHING };
+enum loan_kind { LEND_KEYS, LEND_NOTHING };
 
 /* --- the options ------------------------------------------------------------------------------ */
 
@@ -98,8 +98,6 @@ static int call_with(const struct key_loan *loan, enum loan_kind kind)
     add_option(&text, "account", b->options.account);
     if (kind == LEND_KEYS)
         add_keys(&text, loan->cloud, &loan->keys);
-    if (kind == LEND_APPLICATION)
-        add_application(&text, &b->options);
     return call_and_wipe(&text, loan->work, loan->ctx);
 }
 
@@ -149,9 +147,6 @@ static int lend_keys(struct key_loan *loan)
 {
     int err = call_with(loan, LEND_KEYS);
 
-    /* Older versions refuse access_token= for Azure, and have to sign in themselves. */
-    if (err == PFS_EINVAL && loan->cloud == PFS_CLOUD_AZURE && loan->keys.kind == PFS_AUTH_BEARER)
-        return call_with(loan, LEND_APPLICATION);
     for (unsigned n = 0; n < RENEWALS_MAX && may_be_refusal(err) && take_newer_keys(loan); n++)
         err = call_with(loan, LEND_KEYS);
     return err;

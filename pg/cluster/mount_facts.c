@@ -53,9 +53,6 @@ int pfs_mount_facts_read(const json_t *status, struct pfs_mount_facts *out)
     if (!pfs_mountpoint_device(mountpoint, device, sizeof(device)) ||
         sscanf(device, "%u:%u", &dev_major, &dev_minor) != 2)
         return not_mounted(volume);
-    if (!json_object_get(status, "root_id"))
-        return pfs_fail(PFS_EVERSION, "the mount runs an older pagefs: run `pagefs restart %s`",
-                        pfs_shell_word(mountpoint).s);
     *out = (struct pfs_mount_facts){.mountpoint = pfs_path("%s", mountpoint),
                                     .device = makedev(dev_major, dev_minor),
                                     .root_id = pfs_json_uint(status, "root_id"),

@@ -22,8 +22,7 @@ struct pfs_mount_facts {
  * Errors: PFS_ENOENT it isn't mounted here; those of the control socket. */
 int pfs_mount_facts_ask(const char *given, json_t **status) PFS_MUST_USE;
 /* Fill *out from a mount's status.
- * Errors: PFS_ENOENT the status isn't that of a mount on this machine; PFS_EVERSION the mount is
- * too old. */
+ * Errors: PFS_ENOENT the status isn't that of a mount on this machine. */
 int pfs_mount_facts_read(const json_t *status, struct pfs_mount_facts *out) PFS_MUST_USE;
 
 /* The directory of a branch. */

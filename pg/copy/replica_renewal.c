@@ -61,7 +61,7 @@ static int create_child(const struct pfs_pg_place *p, const char *of, const char
         p->volume, json_pack("{s:s, s:s, s:s}", "op", "branch.create", "name", name, "from", of),
         NULL);
 
-    if (!err) /* refused by older versions, and to users with a grant; the replica still works */
+    if (!err) /* refused to users with a grant; the replica still works */
         (void)!pfs_client_ask_new(
             p->volume,
             json_pack("{s:s, s:s, s:b}", "op", "branch.set", "name", name, "standby", true), NULL);

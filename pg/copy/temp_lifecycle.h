@@ -26,9 +26,8 @@ struct pfs_temp_name pfs_temp_name(enum pfs_purpose purpose);
  * clock. */
 json_t *pfs_temp_request(const char *name, const char *from, enum pfs_purpose purpose,
                          uint64_t expires_ns);
-/* Send a request from pfs_temp_request(), as pfs_client_ask_new() does. If the volume is run by an
- * older version, or the caller may not give the request's purpose, the branch is created as an
- * ordinary user branch. */
+/* Send a request from pfs_temp_request(), as pfs_client_ask_new() does. If the caller may not give
+ * the request's purpose, the branch is created as an ordinary user branch. */
 int pfs_temp_send(const char *volume, json_t *request, json_t **reply) PFS_MUST_USE;
 
 /* Keep the branch for life_ns from now. Errors: those of branch.set. */

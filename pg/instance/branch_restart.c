@@ -39,7 +39,7 @@ static int note_server(void *ctx, const char *root, const char *relative,
 }
 
 /* Have the volume check the request. *state is the directory of the state that the branch would
- * get, or "" if it has none: its branch has no name, or the mount is of an older version. */
+ * get, or "" if that state's branch has no name. */
 static int check_request(const struct pfs_pg_place *p, const json_t *request,
                          struct pfs_path *state)
 {
@@ -59,7 +59,7 @@ static int check_request(const struct pfs_pg_place *p, const json_t *request,
         *strrchr(state->s, '/') = '-';
     }
     json_decref(reply);
-    return err == PFS_EINVAL && pfs_err_reason(err) == PFS_REASON_UNKNOWN_OPERATION ? 0 : err;
+    return err;
 }
 
 /* The server's settings, with paths that lead into `data` instead of its own data directory. */

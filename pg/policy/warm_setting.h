@@ -4,7 +4,7 @@
  * The catalog stores this setting for one cluster of a branch, so it stays with the branch's name
  * through a restore or a fail-over. A file in the data directory also stores it, as "LIMIT BRANCH".
  * The file applies only where the catalog has no value: for further clusters, for users who may not
- * change the catalog, and with older versions. */
+ * change the catalog, and in data that earlier releases have stored. */
 #ifndef PFS_PG_POLICY_WARM_SETTING_H
 #define PFS_PG_POLICY_WARM_SETTING_H
 

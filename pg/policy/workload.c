@@ -123,10 +123,8 @@ static int advise_direct_io(const struct pfs_pg_workload *w, const char *lack_of
     if (err)
         return err;
     a.value = pfs_json_bool(settings, a.name) ? "yes" : "no";
-    if (!json_object_get(settings, a.name))
-        a.obstacle = "an older pagefs runs the volume: mount it again, or upgrade its pageservers";
-    else if (w->is_direct &&
-             strcasecmp(pfs_pg_value(t->values, "dynamic_shared_memory_type", ""), "mmap") == 0)
+    if (w->is_direct &&
+        strcasecmp(pfs_pg_value(t->values, "dynamic_shared_memory_type", ""), "mmap") == 0)
         a.obstacle = "dynamic_shared_memory_type=mmap needs the kernel's cache";
     else if (w->is_direct)
         a.obstacle = lack_of_buffers;

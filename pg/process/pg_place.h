@@ -32,8 +32,8 @@ const char *pfs_pg_place_default(const struct pfs_pg_place *p);
 /* Check that the branch's quota allows writes. Errors: PFS_EDQUOT; PFS_ENOENT. */
 int pfs_pg_place_check_quota(const struct pfs_pg_place *p, const char *name) PFS_MUST_USE;
 
-/* Record a branch's purpose. Succeeds without recording it if the volume is run by an older
- * version, or the mount's certificate lacks the permission. */
+/* Record a branch's purpose. Succeeds without recording it if the mount's certificate lacks the
+ * permission. */
 int pfs_pg_place_set_purpose(const struct pfs_pg_place *p, const char *name,
                              enum pfs_purpose purpose) PFS_MUST_USE;
 

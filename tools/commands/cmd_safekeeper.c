@@ -154,7 +154,7 @@ static uint64_t show_progress(void *unused)
     return pfs_mono_ns() + PROGRESS_NS;
 }
 
-/* An older owner can't tell, and the change itself reports any other error. */
+/* The change itself reports any error. */
 static void warn_of_zones(const char *volume, const json_t *request)
 {
     json_t *ask = json_pack("{s:s, s:O*, s:O*}", "op", PLAN, "id", json_object_get(request, "id"),

@@ -91,7 +91,6 @@ void pfs_dev_run_write(int lock_fd, const struct pfs_dev_run *run)
     dprintf(lock_fd, "%d\n%s\n%s\n%s\n", (int)run->pid, run->name, run->superuser, run->data.s);
 }
 
-/* Release 0.7 wrote only the pid. */
 static struct pfs_dev_run parse_run(const char *text)
 {
     struct pfs_dev_run run = {.pid = atoi(text)};

@@ -71,16 +71,6 @@ struct pfs_path dev_address_lock(const char *worktree)
     return pfs_path("address-%s", worktree);
 }
 
-bool dev_address_is_of_0_6(const struct dev_project *p, const char *worktree)
-{
-    const struct pfs_path lock = dev_address_lock(worktree);
-    struct stat st;
-
-    if (dev_lock_holder(p->dir.s, lock.s) <= 0)
-        return false;
-    return stat(pfs_path("%s/%s.lock", p->dir.s, lock.s).s, &st) == 0 && st.st_size == 0;
-}
-
 /* --- all projects ----------------------------------------------------------------------------- */
 
 typedef int address_cb(void *ctx, const char *dir, const struct pfs_dev_address *address);
@@ -464,10 +454,6 @@ int dev_address_url(struct dev_project *p, struct dev_database *db)
         err = dev_image_write_passfile(address, &db->at);
     if (!err)
         err = dev_project_save(p);
-    if (!err && dev_address_is_of_0_6(p, p->worktree)) {
-        pfs_notice("restarting the address, which an older pagefs serves");
-        err = dev_address_stop(p, p->worktree);
-    }
     if (err)
         return err;
     db->url = dev_url(db, db->has_described_password ? db->password.s : password.s,

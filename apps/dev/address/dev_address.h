@@ -26,10 +26,6 @@ int dev_address_password(const struct pfs_dev_address *address, const char *role
 struct pfs_text_list dev_address_rivals(const struct pfs_dev_address *address) PFS_MUST_USE;
 /* The name of the lock that the process of a worktree's address holds. */
 struct pfs_path dev_address_lock(const char *worktree);
-/* Whether the address's process is from release 0.6, which left the lock's file empty. Such a
- * process supports neither pagefs.conf nor roles' own passwords, and can't move sessions between
- * servers. */
-bool dev_address_is_of_0_6(const struct dev_project *p, const char *worktree);
 
 /* Give this worktree an address, unless it has one, and apply the given values to it. listen: HOST,
  * PORT or HOST:PORT; or NULL. idle_ns may be 0. port: the configuration's entry for the port

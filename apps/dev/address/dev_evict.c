@@ -42,8 +42,7 @@ static void ask_address(const struct dev_project *p, const char *worktree, pid_t
 void dev_evict(const struct dev_project *p, pid_t server)
 {
     for (size_t i = 0; server && i < p->state.n_addresses; i++)
-        if (!dev_address_is_of_0_6(p, p->state.addresses[i].worktree))
-            ask_address(p, p->state.addresses[i].worktree, server);
+        ask_address(p, p->state.addresses[i].worktree, server);
 }
 
 static void on_signal(int number)

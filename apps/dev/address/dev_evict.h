@@ -3,8 +3,7 @@
  * server can report a session's state.
  *
  * The command creates a symbolic link with the server's pid, and sends SIGURG to the address's
- * process; a process of an older release ignores that signal. The process removes the link when it
- * is done. */
+ * process, which removes the link when it is done. */
 #ifndef PFS_APPS_DEV_ADDRESS_DEV_EVICT_H
 #define PFS_APPS_DEV_ADDRESS_DEV_EVICT_H
 

@@ -374,7 +374,8 @@ int dev_serve(void)
         err = pfs_switchboard_create(&config, &s.board);
     if (!err)
         err = dev_lock_take(s.project.dir.s, dev_address_lock(s.project.worktree).s, &lock_fd);
-    if (!err && ftruncate(lock_fd, 1) != 0) /* see dev_address_is_of_0_6() */
+    /* A command of 0.8 would take an empty file for that of an outdated process, and restart it. */
+    if (!err && ftruncate(lock_fd, 1) != 0)
         err = pfs_fail_errno(errno, "marking the address's lock");
     if (!err)
         serve(&s);

@@ -163,8 +163,7 @@ void pfs_db_guard(struct pfs_db *db, struct pfs_db_view *view)
     const char *purpose = pfs_json_string(view->answer, "purpose");
 
     db->is_guarded = strcmp(purpose, masked) == 0;
-    /* An older version doesn't tell the purpose, and can't record this one. */
-    if (db->is_guarded || !*purpose || !view->id)
+    if (db->is_guarded || !view->id)
         return;
     if (!pfs_db_is_masked(db)) {
         guard_unmasked(db, view);

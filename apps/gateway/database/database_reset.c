@@ -125,8 +125,8 @@ static int note_end(struct pfs_db *db, const struct pfs_db_record *next, uint64_
 
 /* --- the swap --------------------------------------------------------------------------------- */
 
-/* An old branch that has children is kept under a name that the volume chooses. A volume that is
- * run by an older version refuses "adopt"; the new branch is then a child of the temporary one. */
+/* An old branch that has children is kept under a name that the volume chooses. If the volume
+ * refuses "adopt", the new branch becomes a child of the temporary one. */
 static int try_replace(struct pfs_db *db, const struct pfs_db *temp, bool keeps,
                        struct pfs_db_view *view)
 {

@@ -276,8 +276,6 @@ static int ask(const char *volume, json_t *request, struct output *o)
         err = pfs_client_stream(client, request, &list, &reply);
     pfs_progress_clear(&o->progress);
     pfs_client_close(client);
-    if (pfs_err_reason(err) == PFS_REASON_UNKNOWN_OPERATION)
-        err = pfs_fail(PFS_ENOTSUP, "the mount is too old for this: mount the volume again");
     if (!err)
         err = begin_list(o, reply, NULL);
     if (!err)

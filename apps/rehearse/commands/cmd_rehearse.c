@@ -118,25 +118,16 @@ static int start_baseline(struct call *c)
     return err;
 }
 
-static int ask_for_traffic(const struct call *c, const char *volume, bool is_fresh, json_t **reply)
-{
-    json_t *request = json_pack("{s:s}", "op", "pg.traffic");
-
-    if (c->pg.pgdata)
-        pfs_json_set_text(request, "cluster", c->pg.pgdata);
-    if (is_fresh)
-        pfs_json_set_bool(request, "fresh", true);
-    return pfs_client_ask_new(volume, request, reply);
-}
-
-/* An older mount refuses a request for a fresh answer. */
 static json_t *find_traffic(const struct call *c, const char *volume)
 {
-    json_t *reply;
+    json_t *request, *reply;
 
     if (cmd_project_of(volume))
         return cmd_traffic_unknown("`pagefs dev` has none of its history");
-    if (ask_for_traffic(c, volume, true, &reply) && ask_for_traffic(c, volume, false, &reply))
+    request = json_pack("{s:s, s:b}", "op", "pg.traffic", "fresh", true);
+    if (c->pg.pgdata)
+        pfs_json_set_text(request, "cluster", c->pg.pgdata);
+    if (pfs_client_ask_new(volume, request, &reply))
         return cmd_traffic_unknown(pfs_err_message());
     return reply;
 }

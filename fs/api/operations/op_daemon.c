@@ -32,7 +32,7 @@ static int progress(struct pfs_node *node, const json_t *request, json_t *answer
     char what[sizeof(((struct pfs_waiting *)0)->what)];
 
     if (node->served && !pfs_problem_exists(node->problems, PFS_PROBLEM_PAGESERVER, NULL))
-        (void)!pfs_forward_ask(node->served, NULL, request, answer); /* an older one refuses it */
+        (void)!pfs_forward_ask(node->served, NULL, request, answer);
     else if (pfs_active_request_status(node, pfs_json_string(request, "of"), what, sizeof(what)))
         pfs_json_set_text(answer, "doing", what);
     pfs_problems_each(node->problems, add_problem, answer);

@@ -86,8 +86,7 @@ static void test_rights__errors_say_how_to_get_them(void **state)
     assert_string_equal(
         pfs_err_message(),
         "the certificate gives no right to write branch number 5 of volume " PAIR_VOLUME
-        "; `pagefs cert volume DIR NAME " PAIR_VOLUME
-        " --role writer` makes one that does, and so does `--role compute`");
+        "; `pagefs cert volume DIR NAME " PAIR_VOLUME " --role compute` makes one that does");
 }
 
 int main(void)

@@ -41,7 +41,7 @@ static unsigned seed, random_state;
 static json_t *records; /* by kind and key: {version, value} */
 static json_t *volumes; /* the live ones, by name; in each, by name: {parent, quota_bytes, from} */
 static json_int_t last_version;
-static bool has_faults, is_old;
+static bool has_faults;
 static bool is_replaced; /* the pageserver knows only main, and finds that out when it confirms */
 static unsigned refused_deletions, requests;
 static const char *refused_op;
@@ -245,8 +245,6 @@ int pfs_client_call(struct pfs_client *client, const json_t *request, unsigned t
         pass_turn();
         await_turn();
     }
-    if (is_old)
-        return pfs_because(PFS_REASON_UNKNOWN_OPERATION, op, pfs_fail(PFS_ENOTSUP, "too old"));
     if (fault == 0 || (refused_op && is(op, refused_op)))
         return pfs_fail(PFS_EIO, "the request is lost");
     answer = json_object();
@@ -471,15 +469,6 @@ static void test_csi_claim__any_name_gives_an_id_that_finds_it(void **state)
     }
 }
 
-static void test_csi_claim__says_that_a_pageserver_is_too_old(void **state)
-{
-    (void)state;
-    is_old = true;
-    assert_int_equal(create((struct csi_item_spec){.name = "a"}, &ids[0]), PFS_ENOTSUP);
-    is_old = false;
-    assert_non_null(strstr(pfs_err_message(), "too old to keep the records of pagefs-csi"));
-}
-
 static void test_csi_claim__a_replaced_pageserver_costs_no_clone(void **state)
 {
     struct csi_session s = {.volumes = "pagefs://model"};
@@ -561,8 +550,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(nothing_is_lost_or_left_in_any_order),   TEST(a_while_ago_counts_from_the_first_call),
         TEST(any_name_gives_an_id_that_finds_it),     TEST(a_replaced_pageserver_costs_no_clone),
-        TEST(a_chain_goes_without_refused_deletions), TEST(says_that_a_pageserver_is_too_old),
-        TEST(a_deletion_costs_the_same_among_many),
+        TEST(a_chain_goes_without_refused_deletions), TEST(a_deletion_costs_the_same_among_many),
     };
 
     pfs_log_set_level(PFS_LOG_ERROR);
