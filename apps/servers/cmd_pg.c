@@ -180,7 +180,7 @@ static int list_delegated(const char *volume, json_t *servers)
     return err;
 }
 
-/* A server's state in `pg list`. Scripts get a replica's lag and problem in columns of their own. */
+/* A server's state in `pg list`. Scripts get a replica's lag and problem in other columns. */
 static struct pfs_path state_of(const json_t *server, bool script)
 {
     const unsigned lag_s = (unsigned)(pfs_json_uint(server, "lag_ns") / PFS_NS_PER_S);

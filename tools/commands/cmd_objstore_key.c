@@ -37,8 +37,8 @@ static int open_store(const struct cmd *cmd, char **argv, struct order *o, bool 
 }
 
 /* Parse the command line. The first operand is the store; `second` describes another one, or is
- * NULL. own: at most two options besides -o and --json, or NULL. secret: the options must name a secret. Returns
- * an exit code, or -1 to continue; the caller then releases *out. */
+ * NULL. own: at most two options besides -o and --json, or NULL. secret: the options must name a
+ * secret. Returns an exit code, or -1 to continue; the caller then releases *out. */
 static int read_line(const struct cmd *cmd, int argc, char **argv, const struct pfs_option own[2],
                      const char *second, bool secret, struct order *out)
 {

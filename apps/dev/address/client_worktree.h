@@ -8,7 +8,8 @@
 #include "base/path.h"
 #include <sys/types.h>
 
-/* The name prefix of a run's lock file in the project's directory. The file has four lines: the fields of struct pfs_dev_run. */
+/* The name prefix of a run's lock file in the project's directory. The file has four lines: the
+ * fields of struct pfs_dev_run. */
 #define PFS_DEV_RUN_LOCK "run-"
 
 /* A `pagefs dev run`, and its copy. */

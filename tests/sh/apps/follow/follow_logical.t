@@ -42,7 +42,7 @@ prints 1 'differs: index public.brief_id_idx.*differs: public.orders' '... and f
     follow --verify
 ok '... which --resync repairs' follow --resync
 ok '... all of them' equals_source
-ok '... and an earlier mistake can still be undone' pagefs pg undo "$xid" --apply --on "$url"
+ok '... and an earlier mistake can still be undone' pagefs undo "$xid" --apply --on "$url"
 is "$(sql "$port" 'select sum(price) from item')" 55 '... on production'
 
 # By the time the follower looks, the restored source has written beyond the follower's position.
@@ -52,7 +52,7 @@ pg_stop "$prod" && prod=$T/plain/snapshot && pg_start "$prod" "$port" && archive
 fails 1 'gone back in time.*--resync' 'a source that has gone back in time is noticed' follow
 outputs '... and keeps no slot that nobody reads' '' traces
 ok '--resync with a URL makes a new cluster' follow --resync "$url"
-fails 1 'assigns new ones' '... with other XIDs' pagefs pg undo "$xid"
+fails 1 'assigns new ones' '... with other XIDs' pagefs undo "$xid"
 json '[.. | .warm? | booleans]' '[true]' '... and is still kept warm' pagefs pg list --json
 
 quietly pagefs follow --pause "$m" && quietly pagefs branch set main --purpose user &&

@@ -32,13 +32,13 @@ fails 1 'missed that time' '... and the time in between is refused' has_arrived 
 as_app 'update item set stock = 4' && catches_up
 fails 1 'missed that time: it lacks .* from 20' '... also by pg log' \
     pagefs pg log --since "$skipped" --until "$skipped"
-fails 1 'missed that time' '... and undo' pagefs pg undo --since "$skipped" --until "$skipped" -n
+fails 1 'missed that time' '... and undo' pagefs undo --since "$skipped" --until "$skipped" -n
 tells 4 'has missed.*has missed.*list is incomplete' '... and a list that includes it says so' \
     pagefs pg log --since "$began" -t item
 ok '... but not one of a later time' pagefs pg log --since "$(now && catches_up >/dev/null)"
 for since in "$began" "$skipped"; do
     fails 1 'missed' "... and no undo reaches into it" \
-        pagefs pg undo --since "$since" -t item --dry-run
+        pagefs undo --since "$since" -t item --dry-run
 done
 
 # ---- a stamped transaction that aborts -----------------------------------------------------------

@@ -36,7 +36,7 @@ refused masked branch set masked --purpose user
 like "$(ask '{"op":"branch.set","name":"masked","standby":true}')" 'db reset' '... nor as a standby'
 ok 'other branches are reset as ever' branch reset child --discard
 
-pagefs -V "$m" pg undo "$xid" >"$T/undo.sql" 2>"$T/notes" &&
+pagefs -V "$m" undo "$xid" >"$T/undo.sql" 2>"$T/notes" &&
     pagefs -V "$m" pg diff main "main@before-xid:$xid" -d shop -f sql >"$T/diff.sql" ||
     bail 'no SQL'
 like "$(<"$T/diff.sql")" 'database is masked.*deleted' 'SQL checks before it writes a row'
@@ -51,7 +51,7 @@ fails 1 'masked database' "original rows aren't recovered into it" recover main
 quietly pagefs -V "$m" snapshot create after-mask --of masked
 ok '... unlike masked ones' recover after-mask
 fails 1 'masked database' 'an undo from before the mask is refused' \
-    pagefs -V "$m" pg undo "$xid" -b masked --on "$url" --apply
+    pagefs -V "$m" undo "$xid" -b masked --on "$url" --apply
 for script in undo diff; do
     run feed "$url" -f "$T/$script.sql"
     like "$err" 'database is masked' "... and so is the SQL of pg $script"

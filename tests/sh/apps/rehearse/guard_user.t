@@ -39,5 +39,6 @@ if pg_since 15; then
         select string_agg(line, ' ') into said from output; raise '%', said; end \$\$"
 fi
 production_is_untouched
-fails 0 'ALTER TABLE' '--foreign-servers allows it' me pagefs rehearse --foreign-servers -- "${dblink[@]}"
+fails 0 'ALTER TABLE' '--foreign-servers allows it' \
+    me pagefs rehearse --foreign-servers -- "${dblink[@]}"
 done_testing

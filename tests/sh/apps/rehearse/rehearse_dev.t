@@ -28,7 +28,8 @@ fails 125 'real foreign server billing.*add --foreign-servers' 'a foreign server
 ok '... unless the user allows it' \
     quietly me pagefs rehearse --foreign-servers -- "$PGBIN/psql" -Xc select
 prints 0 "writes weren't tried" '... and even then, pagefs fires no trigger of its own accord' \
-    me pagefs rehearse --foreign-servers --strict --max-lock 1h -- "$PGBIN/psql" -Xv ON_ERROR_STOP=1 -c "
+    me pagefs rehearse --foreign-servers --strict --max-lock 1h -- \
+    "$PGBIN/psql" -Xv ON_ERROR_STOP=1 -c "
         set lock_timeout = 500;
         create function f() returns trigger language plpgsql as 'begin raise ''fired''; end';
         create trigger g before insert or update or delete on orders execute function f()"

@@ -112,7 +112,8 @@ fails 2 'mean:.  pagefs branch create ' 'a forgotten noun' pagefs create dev -f 
 fails 2 'run: pagefs branch create NAME' 'a forgotten verb' pagefs branch dev
 fails 2 "mean: pagefs branch restore main --to '1 hour ago'" 'a forgotten option' \
     pagefs branch restore main '1 hour ago'
-fails 2 'mean: pagefs branch restore main --to -5min' '... before -5min' pagefs branch restore main -5min
+fails 2 'mean: pagefs branch restore main --to -5min' '... before -5min' \
+    pagefs branch restore main -5min
 fails 2 'needs quotes' 'forgotten quotes' pagefs branch restore main --to 2026-12-22 21:06
 fails 1 'did you mean -5min' 'a forgotten minus' pagefs branch restore main --to 5min
 

@@ -63,7 +63,7 @@ quietly remount "store_endpoint=$azure/production" || bail 'no upload'
 mkdir "$T/lagging"
 fails 0 'lacks writes.*gone back in time' \
     'a reader of a lagging replica at another endpoint is told' \
-    pagefs backup create "$url" "file://$T/lagging" -f "endpoint=$azure/staging"
+    pagefs backup create "$url" "file://$T/lagging" --from-options "endpoint=$azure/staging"
 fails 32 'lacks writes.*gone back in time' '... and a writer is refused' \
     mount_url "$url" m "store_endpoint=$azure/staging,takeover"
 ok '... until it is called a copy' \

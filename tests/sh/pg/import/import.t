@@ -31,7 +31,8 @@ fails 2 'DATADIR|CONNINFO VOLUME' 'one operand' pagefs import "$old"
 fails 1 'not a data directory' 'no cluster' pagefs import "$T/wal" "$T/none"
 fails 1 'password authentication failed' 'a wrong password' \
     pagefs import "host=127.0.0.1 port=$port user=copier password=x" "$T/none"
-fails 1 'first mount the volume' 'no switch-over without a mount' pagefs import --switch-over "$old" "$T/none"
+fails 1 'first mount the volume' 'no switch-over without a mount' \
+    pagefs import --switch-over "$old" "$T/none"
 ok '... nothing was made' test ! -e "$T/none"
 
 # ---- copies --------------------------------------------------------------------------------------
@@ -104,7 +105,8 @@ follow() {
     local apart=(unshare -m sh -c 'mount -t tmpfs none "$0" && exec "$@"' "$T/m1")
     test $# = 0 || apart=()
     PGPASSWORD='a:b c' spawn "${apart[@]}" \
-        pagefs import --switch-over --ignore "$ignored" "postgres://copier@127.0.0.1:$port" "${1-$T/m2}"
+        pagefs import --switch-over --ignore "$ignored" \
+        "postgres://copier@127.0.0.1:$port" "${1-$T/m2}"
     importer=$! said=$T/spawn.$!.log
     wait_for 180 grep -Eq 'now stop the original|^pagefs import:' "$said"
     test "$ignored" = unlogged,slots || return 0

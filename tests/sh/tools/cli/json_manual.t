@@ -143,12 +143,13 @@ sealed=(-o "passphrase_file=$T/passphrase" "file://$T/sealed")
 documented 'objstore key list' objstore key create "${sealed[@]}"
 documented 'objstore key list' objstore key list "file://$T/sealed"
 documented 'objstore key list' objstore key add "${sealed[@]}" --new-passphrase-file "$T/other"
-documented 'objstore key list' objstore key remove "${sealed[@]}" "$(jq -r '.slots[1].slot' <<<"$out")"
+added=$(jq -r '.slots[1].slot' <<<"$out")
+documented 'objstore key list' objstore key remove "${sealed[@]}" "$added"
 
 # ---- on safekeepers ------------------------------------------------------------------------------
 
-documented 'cluster init' cluster init db1 db2 db3 --store s3://bucket/a --postgres shop -d "$T/plan"
-for command in 'cluster db1' 'safekeeper sk db2' 'pageserver ps * db2' 'volume mount *' 'init -f'; do
+documented 'cluster init' cluster init db1 db2 db3 -s s3://bucket/a -p shop -d "$T/plan"
+for command in 'cluster db1' 'safekeeper sk db2' 'pageserver ps * db2' 'volume m *' 'init -f'; do
     read -ra words <<<"$command"
     documented 'cert cluster' cert "${words[0]}" "$T/certs" "${words[@]:1}"
 done

@@ -38,7 +38,7 @@ outputs '... takes the later row back' 2 rows
 cd "$m" || exit
 quietly pagefs branch create 'dev; false'
 run pagefs undo "$xid" --branch 'dev; false' --apply
-ok 'a command in an error' paste_from "$err" '`(pagefs pg start[^`]*)`'
+ok 'a command in an error' paste_from "$err" '(pagefs pg start[^`]*)'
 adopt "$(head -n1 "$m/branches/dev; false/data/postmaster.pid")"
 ok '... starts the server' pagefs pg stop 'dev; false' -m immediate
 
@@ -46,7 +46,7 @@ touch "$m/branches/dev; false/later"
 run pagefs branch reset 'dev; false' full
 ok 'a corrected command line' paste_from "$err" "did you mean: ($to_line_end)"
 ok '... resets the branch' test ! -e "$m/branches/dev; false/later"
-outputs 'the other volume is untouched' main eval 'pagefs branch list -H -V "$other" | cut -f1'
+is "$(pagefs branch list -H -V "$other" | cut -f1)" main 'the other volume is untouched'
 
 cd / && pg_stop "$m/branches/main/data" && umount_vol "$m"
 done_testing
