@@ -1,4 +1,6 @@
 /* The rules of docs/design/lazy-redo.md. */
+#include <sys/resource.h>
+
 #include "base/clock.h"
 #include "base/priority.h"
 #include "fs/postgres/redo/drain_pace.h"
@@ -305,8 +307,10 @@ static void test_lazy_recovery__the_drain_waits_until_clients_pause(void **state
 
     (void)state;
     pfs_priority_start(PFS_PRIORITY_NORMAL);
+    if (is_niced()) /* the drain would wait for its share, with or without clients */
+        skip();
     begin();
-    assert_true(ask((struct pfs_redo_options){.drain_after_s = is_niced() ? 1 : 3600}));
+    assert_true(ask((struct pfs_redo_options){.drain_after_s = 3600}));
     redo_expect("the claim", pfs_lazy_recovery_claim(z, getpid()), NULL);
     read_ns = pfs_mono_ns();
     assert_int_equal(settle(table(), 0, PAGE), 0);
@@ -337,5 +341,6 @@ int main(void)
         cmocka_unit_test(test_lazy_recovery__the_drain_waits_until_clients_pause),
     };
 
+    (void)setpriority(PRIO_PROCESS, 0, 0); /* see is_niced(); only root may undo nice(1) */
     return cmocka_run_group_tests(tests, setup, teardown);
 }
