@@ -4,6 +4,7 @@
 #     encrypted/            a store whose key ring has a key file and a passphrase
 #     large/, large_store/  a catalog of over 256 entries, which is a chain of changes; since 0.3
 #     prefix/, safekeeper/  two volumes and a deleted one, after a pageserver's crash; since 0.3
+#     source/, backup/      a volume, and its backup with two generations; since 0.5
 #     kept/                 a branch whose merges have kept layers, in manifest 5; since 0.8
 #     pruned/               a deleted branch with a closed fork, in manifest 4; since 0.8
 #
@@ -77,6 +78,18 @@ if is_since 0.3; then
     end_process KILL "$pageserver"
     end_process TERM "$safekeeper"
     paths+=(large large_store prefix safekeeper)
+fi
+
+if is_since 0.5; then
+    mkdir backup
+    mkvol source && mount_vol "$T/source" "$T/m" && history 4000 || bail 'no volume to back up'
+    for generation in 1 2; do
+        overwrite $main/table "$generation" 400 1 &&
+            quietly pagefs clone "$T/source" "file://$T/backup" || bail 'no backup'
+        record "generation$generation" every_state m
+    done
+    umount_vol "$T/m"
+    paths+=(source backup)
 fi
 
 if is_since 0.8; then

@@ -1,8 +1,8 @@
 #!/bin/bash
 # tier: full
 # sanitizers: address
-# Encrypted stores, large catalogs, prefixes, kept layers and pruned forks open whole, as releases
-# have stored them (tests/released/make/formats.sh), and can be changed.
+# Encrypted stores, large catalogs, backups, prefixes, kept layers and pruned forks open whole, as
+# releases have stored them (tests/released/make/formats.sh), and can be changed.
 . "$(dirname "$0")/../../stored.sh"
 . "$(dirname "$0")/../../lib.sh"
 cd "$T" || exit
@@ -27,7 +27,7 @@ is_whole() {
 }
 
 for release in $(releases_with formats); do
-    rm -rf large large_store prefix kept pruned
+    rm -rf large large_store backup restored? prefix kept pruned
     unpack "$release" formats
 
     is_whole 'an encrypted store' encrypted mount_new "file://$T/encrypted" "store_key_file=$T/key"
@@ -42,6 +42,15 @@ for release in $(releases_with formats); do
     done
     test ! -e large_store ||
         is_whole 'a large catalog in a store' large_store mount_new "file://$T/large_store"
+
+    if test -e backup; then
+        mount_vol "$T/source" "$T/m" && echo later >m/branches/main/later && leave
+        ok "$release: a backup goes on" pagefs backup create source "file://$T/backup"
+        for n in 1 2; do
+            quietly pagefs backup restore "file://$T/backup" "restored$n" --generation $n
+            is_whole "its generation $n" "generation$n" mount_vol "$T/restored$n" "$T/m"
+        done
+    fi
 
     test -e prefix || continue
     start_stored_safekeeper
