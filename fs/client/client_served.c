@@ -104,8 +104,7 @@ static int check_place(const struct pfs_client *c, const struct pfs_operation *o
         return (err = pfs_served_url_parse(c->volume, &url))
                    ? err
                    : pfs_pageservers_need_name(url.addresses.s);
-    return pfs_fail(PFS_ENOTSUP,
-                    "%s serves only one volume: its pageserver is older, or runs without --volumes",
+    return pfs_fail(PFS_ENOTSUP, "%s serves only one volume: its pageserver runs without --volumes",
                     c->volume);
 }
 
@@ -154,10 +153,7 @@ int pfs_client_ask_served(struct pfs_client *c, const json_t *request, unsigned 
     err = strcmp(name, "cluster.status") == 0
               ? pfs_cluster_status_ask(c->served, NULL, request, *reply)
               : pfs_forward_ask(c->served, NULL, request, *reply);
-    /* Older pageservers ask for the right to manage before they look for the operation. */
-    if (op &&
-        ((err == PFS_EINVAL && pfs_err_reason(err) == PFS_REASON_UNKNOWN_OPERATION) ||
-         (err == PFS_EACCES && op->reads && pfs_err_reason(err) == PFS_REASON_MAY_NOT_MANAGE)))
+    if (op && err == PFS_EINVAL && pfs_err_reason(err) == PFS_REASON_UNKNOWN_OPERATION)
         return pfs_because(
             PFS_REASON_UNKNOWN_OPERATION, name,
             pfs_fail(PFS_ENOTSUP,

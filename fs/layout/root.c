@@ -147,20 +147,6 @@ static json_t *branch_to_json(const struct pfs_root_branch *b)
     return NULL;
 }
 
-/* A program that is unaware of generations would take their objects for garbage. So a backup that
- * may have some looks mounted to it: it can read it, but not write. Returns whether that failed. */
-static bool guard_generations(json_t *doc)
-{
-    json_t *writer = json_object_get(doc, "writer");
-
-    if (!json_is_true(json_object_get(writer, "clone")) || json_object_get(writer, "mount"))
-        return false;
-    json_object_del(writer, "clone");
-    return json_object_set(doc, "clone_owner", json_object_get(doc, "owner")) ||
-           json_object_set_new(doc, "owner", pfs_json_hex64(UINT64_MAX)) ||
-           json_object_set_new(writer, "mount", json_string("[a backup: upgrade pagefs to write]"));
-}
-
 int pfs_root_text(const struct pfs_root *root, char **text, size_t *len)
 {
     json_t *branches = json_array(), *doc;
@@ -174,8 +160,6 @@ int pfs_root_text(const struct pfs_root *root, char **text, size_t *len)
                     "refs", root->refs, "catalog", (json_int_t)root->catalog, "branches", branches);
     if (doc && root->writer)
         err |= json_object_set_new(doc, "writer", json_loads(root->writer, 0, NULL));
-    if (doc && root->generation > 1)
-        err |= guard_generations(doc);
     assert(root->vouched <= root->sequence);
     if (doc && root->vouched != root->sequence)
         err |= json_object_set_new(doc, "vouched", json_integer((json_int_t)root->vouched));

@@ -11,8 +11,8 @@
  *                                       is this root. The safekeepers are told this number
  *         generation                    incremented by each new writer, which fences the last
  *         owner                 hex     id of the writer's local directory; 0: there is no writer
- *         clone_owner           hex     the owner of a clone after the first. `owner` and `writer`
- *                                       then make it look mounted to older programs
+ *         clone_owner           hex     only up to 0.8: the owner of a clone after the first. It
+ *                                       overrides `owner` and `writer`
  *         writer, written_ns            the writer (host, pid, mount), and when it last said so;
  *                                       `leaving`: it was unmounted, and is uploading the rest
  *         writers                       who has written up to which root (root_writers.h): last

@@ -424,7 +424,7 @@ static void print_disk_cache(const json_t *c)
                pfs_bytes(pfs_json_uint(c, "size_bytes")).s, pfs_json_uint(c, "hits"),
                pfs_json_uint(c, "misses"));
     else if (c)
-        printf("disk cache unused: the pageserver is too old, or the volume is encrypted\n");
+        printf("disk cache unused: the volume is encrypted\n");
 }
 
 #define SCARCE 16 /* warn if less than this part of the disk is left for writes */

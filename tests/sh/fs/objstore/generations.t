@@ -66,8 +66,6 @@ listed .number '[5,6,7,8]' 'a jump of the clock expires nothing'
 touch -d '1 week ago' "$T"/backup/.generations/* && replaced 7 '30 hours ago' &&
     pagefs clone -q "$v" "$backup"
 listed .number '[5,7,8,9]' 'generations expire by age'
-json '[.owner, .writer.clone]' '["ffffffffffffffff",null]' 'to older programs it looks mounted' \
-    sed 1d "$T/backup/root"
 
 # ---- the backup is damaged, or written to --------------------------------------------------------
 

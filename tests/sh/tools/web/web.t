@@ -106,8 +106,6 @@ xid=$(sql 5432 'delete from "<b>orders"; select txid_current()')
 page see '#branches' '^main port 5432 default'
 pg_stop "$B/main/pg"
 page see '#branches' '^main default'
-like "$(said 'transactions?branch=main&hours=1')" \
-    '^200 \{"transactions":.*orders.*"more":false\}$' 'the earlier path lists transactions'
 page click main Log
 page see '#transactions' "^$xid .* 2,001 deleted in public.<b>orders.*CREATE TABLE public.<b>orders"
 page see '#transactions' "^$xid [^|]* pagefs undo --branch main $xid --apply"
