@@ -4,7 +4,7 @@
  * followed, and a filesystem that is mounted below `path` is left alone. After a failure the rest
  * is still removed, and the first error is returned. Nothing is synced.
  *
- * For another user's files, see pg/cluster/owner_removal.h. 
+ * For another user's files, see pg/cluster/owner.h.
  * Threads: any; also a child after fork(). */
 #ifndef PFS_BASE_REMOVE_TREE_H
 #define PFS_BASE_REMOVE_TREE_H

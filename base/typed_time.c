@@ -24,6 +24,8 @@
 static const char *const near_days[] = {"yesterday", "today", "tomorrow", NULL};
 static const char *const halves[] = {"am", "pm", NULL};
 
+enum name_kind { MONTH, WEEKDAY };
+
 /* What a text has said. Numbers are NONE if it hasn't. */
 struct parts {
     const char *text, *at; /* all of it, and what is left to read */
@@ -58,26 +60,16 @@ static int word_in(const char *const *list, const char *at)
 }
 
 /* The month or weekday at which `at` points, or NONE. Three or more of its letters will do. */
-static int name_at(const char *at, bool of_month)
+static int name_at(enum name_kind kind, const char *at)
 {
     const size_t len = strspn(at, LETTERS);
     struct tm tm = {0};
     char name[16];
 
-    if (len == 0 || at[len] == '/' || !strptime(at, of_month ? "%B" : "%A", &tm))
+    if (len == 0 || at[len] == '/' || !strptime(at, kind == MONTH ? "%B" : "%A", &tm))
         return NONE;
-    strftime(name, sizeof(name), of_month ? "%B" : "%A", &tm);
-    return strncasecmp(at, name, len) != 0 ? NONE : of_month ? tm.tm_mon : tm.tm_wday;
-}
-
-static int month_at(const char *at)
-{
-    return name_at(at, true);
-}
-
-static int weekday_at(const char *at)
-{
-    return name_at(at, false);
+    strftime(name, sizeof(name), kind == MONTH ? "%B" : "%A", &tm);
+    return strncasecmp(at, name, len) != 0 ? NONE : kind == MONTH ? tm.tm_mon : tm.tm_wday;
 }
 
 /* Whether the text begins with this shape, in which 9 stands for any digit. */
@@ -179,7 +171,7 @@ static int read_zone(struct parts *p)
 
 static int read_word(struct parts *p)
 {
-    const int month = month_at(p->at), weekday = weekday_at(p->at);
+    const int month = name_at(MONTH, p->at), weekday = name_at(WEEKDAY, p->at);
     const int near_day = word_in(near_days, p->at);
 
     if (month == NONE && weekday == NONE && near_day == NONE)
@@ -330,8 +322,8 @@ bool pfs_typed_time_is_meant(const char *text)
     return is_span(text, &span) || has_shape(at, "9999-99-99") || is_clock(at) ||
            (word_in(near_days, at) != NONE && strspn(at, LETTERS) == strcspn(at, " ")) ||
            (*second && strchr(" ,", at[strspn(at, LETTERS)]) &&
-            (weekday_at(at) != NONE || month_at(at) != NONE)) ||
-           (isdigit((unsigned char)*at) && month_at(second) != NONE);
+            (name_at(WEEKDAY, at) != NONE || name_at(MONTH, at) != NONE)) ||
+           (isdigit((unsigned char)*at) && name_at(MONTH, second) != NONE);
 }
 
 int pfs_typed_time_parse(const char *text, uint64_t now_ns, enum pfs_time_side side,

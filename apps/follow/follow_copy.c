@@ -15,7 +15,6 @@
 #include "fs/api/follower_report.h"
 #include "fs/volume/catalog/catalog.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/owner_removal.h"
 #include "pg/cluster/run_tool.h"
 #include "pg/copy/temp_lifecycle.h"
 #include "pg/logical/subscriber.h"

@@ -16,7 +16,6 @@
 #include "base/notice.h"
 #include "base/remove_tree.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/owner_removal.h"
 #include "pg/cluster/roles.h"
 #include "pg/instance/instance.h"
 #include "pg/policy/cluster_detach.h"

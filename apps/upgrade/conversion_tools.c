@@ -10,7 +10,6 @@
 #include "base/notice.h"
 #include "base/progress.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/owner_removal.h"
 #include "pg/cluster/run_tool.h"
 #include "pg/cluster/spec.h"
 

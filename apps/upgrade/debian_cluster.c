@@ -9,7 +9,6 @@
 #include "base/json_fields.h"
 #include "base/notice.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/owner_removal.h"
 #include "pg/cluster/run_tool.h"
 #include "pg/config/config_values.h"
 #include "pg/process/server.h"

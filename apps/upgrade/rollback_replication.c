@@ -10,7 +10,6 @@
 #include "base/json_fields.h"
 #include "base/notice.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/owner_removal.h"
 #include "pg/config/cluster_config.h"
 #include "pg/policy/cluster_detach.h"
 #include "pg/policy/subscriptions.h"

@@ -15,7 +15,6 @@
 #include "base/notice.h"
 #include "fs/client/client.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/owner_removal.h"
 #include "pg/config/cluster_config.h"
 #include "pg/copy/temp_lifecycle.h"
 #include "pg/process/role_of_data.h"

@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/epoch.h"
 #include "base/log.h"
+#include "base/proc_files.h"
 #include "fs/mount/caller.h"
 #include "fs/node/mountpoint.h"
 #include "fs/volume/branch/branch_names.h"
@@ -148,7 +149,7 @@ static int point_entry(struct pfs_mount *m, const char *name, pid_t thread,
                        struct fuse_entry_param *e)
 {
     static struct pfs_log_limit limit = {.lines_a_second = 20};
-    const pid_t process = pfs_relative_process(thread);
+    const pid_t process = pfs_proc_of_thread(thread);
     struct pfs_point point = {.forever = false};
     int err = 0;
 

@@ -13,6 +13,7 @@
 
 #include "base/child.h"
 #include "base/log.h"
+#include "base/proc_files.h"
 #include "base/start_dir.h"
 #include "base/textfile.h"
 #include "fs/layout/home.h"
@@ -79,21 +80,16 @@ bool pfs_mounts_parse(char *line, struct pfs_mount_entry *out)
 int pfs_mounts_walk(pfs_mounts_cb *cb, void *ctx)
 {
     static const char path[] = "/proc/thread-self/mountinfo";
+    struct pfs_proc_file table = pfs_proc_open(path, '\n');
     struct pfs_mount_entry entry;
-    char *line = NULL;
-    size_t cap = 0;
     int err = 0;
-    FILE *f = fopen(path, "re");
 
-    if (!f)
-        return pfs_fail_errno(errno, "%s", path);
-    while (!err && getline(&line, &cap, f) > 0)
+    for (char *line; !err && (line = pfs_proc_next(&table));)
         if (pfs_mounts_parse(line, &entry))
             err = cb(ctx, &entry);
-    if (!err && ferror(f))
+    if (!err && (!table.f || ferror(table.f)))
         err = pfs_fail_errno(errno, "%s", path);
-    free(line);
-    fclose(f);
+    pfs_proc_close(&table);
     return err;
 }
 

@@ -21,11 +21,6 @@ void pfs_relative_release(struct pfs_relative_names *r)
     pthread_mutex_destroy(&r->mu);
 }
 
-pid_t pfs_relative_process(pid_t thread)
-{
-    return thread ? pfs_proc_of_thread(thread) : 0;
-}
-
 /* When a process was started, in ticks since boot; 0: there is no such process. */
 static uint64_t start_of(pid_t process)
 {

@@ -40,9 +40,6 @@ struct pfs_volume;
 void pfs_relative_init(struct pfs_relative_names *r);
 void pfs_relative_release(struct pfs_relative_names *r);
 
-/* The process that a thread belongs to; 0 if it can't be determined (another pid namespace). */
-pid_t pfs_relative_process(pid_t thread);
-
 /* Look up the point that `name` was resolved to for this process. Returns false if none is
  * recorded. */
 bool pfs_relative_recall(struct pfs_relative_names *r, struct pfs_volume *vol, const char *name,

@@ -148,20 +148,12 @@ int pfs_key_secret_read_passphrase(const char *path, struct pfs_key_secret *secr
     return err;
 }
 
-static int nibble(unsigned char c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    c |= 0x20;
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 static int from_hex(const char *text, unsigned char *bytes)
 {
     size_t n = 0;
 
     for (; *text; text++) {
-        const int digit = nibble((unsigned char)*text);
+        const int digit = OPENSSL_hexchar2int((unsigned char)*text);
 
         if (strchr(": \t\n", *text))
             continue;

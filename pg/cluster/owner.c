@@ -19,6 +19,7 @@
 #include "base/child.h"
 #include "base/clock.h"
 #include "base/path.h"
+#include "base/remove_tree.h"
 #include "base/replace_file.h"
 #include "fs/node/mountpoint.h"
 #include "fs/postgres/markers.h"
@@ -398,4 +399,27 @@ int pfs_pg_remove_as_owner(const struct pfs_pg_cluster *c, const char *name)
         err = pfs_fail_errno(errno, "removing %s/%s", c->data, name);
     pfs_pg_owner_end();
     return err;
+}
+
+struct removal {
+    struct pfs_pg_cluster cluster; /* first, since the work is passed only this */
+    int (*remove)(const char *path);
+    const char *path;
+};
+
+static int run_removal(const struct pfs_pg_cluster *c)
+{
+    const struct removal *r = (const struct removal *)c;
+
+    return r->remove(r->path);
+}
+
+int pfs_pg_remove_tree_as_owner(const struct pfs_pg_cluster *c, const char *path)
+{
+    return pfs_pg_owner_run(&(struct removal){*c, pfs_remove_tree, path}.cluster, run_removal);
+}
+
+int pfs_pg_remove_contents_as_owner(const struct pfs_pg_cluster *c, const char *path)
+{
+    return pfs_pg_owner_run(&(struct removal){*c, pfs_remove_contents, path}.cluster, run_removal);
 }

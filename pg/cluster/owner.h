@@ -61,4 +61,8 @@ int pfs_pg_remove_as_owner(const struct pfs_pg_cluster *c, const char *name) PFS
 int pfs_pg_replace_durably_as_owner(const struct pfs_pg_cluster *c, const char *name,
                                     const char *text) PFS_MUST_USE;
 
+/* pfs_remove_tree() and pfs_remove_contents() (base/remove_tree.h), by pfs_pg_owner_run(). */
+int pfs_pg_remove_tree_as_owner(const struct pfs_pg_cluster *c, const char *path) PFS_MUST_USE;
+int pfs_pg_remove_contents_as_owner(const struct pfs_pg_cluster *c, const char *path) PFS_MUST_USE;
+
 #endif

@@ -16,7 +16,6 @@
 #include "base/beneath.h"
 #include "base/notice.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/owner_removal.h"
 #include "pg/import/dump.h"
 
 #define NAMED_MAX      8   /* files in a message */

@@ -15,7 +15,6 @@
 
 #include "fs/postgres/wal/pg_segments.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/owner_removal.h"
 #include "pg/cluster/run_tool.h"
 #include "pg/cluster/unlogged.h"
 #include "pg/import/import.h"

@@ -15,7 +15,6 @@
 #include "base/path.h"
 #include "pg/cluster/cluster.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/owner_removal.h"
 #include "pg/cluster/run_tool.h"
 #include "pg/policy/cluster_detach.h"
 

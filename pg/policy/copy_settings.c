@@ -203,12 +203,6 @@ int pfs_pg_job_settings_from_files(struct pfs_pg_settings *s, const struct pfs_p
 
 /* --- memory ----------------------------------------------------------------------------------- */
 
-/* The number after `label` in a file of /proc or /sys; UINT64_MAX if there is none. */
-static uint64_t number_in(const char *path, const char *label)
-{
-    return pfs_proc_number(path, label, 10, UINT64_MAX);
-}
-
 static uint64_t rest_of(uint64_t all, uint64_t used)
 {
     return all > used ? all - used : 0;
@@ -227,12 +221,13 @@ uint64_t pfs_pg_copy_buffers_kb(uint64_t configured_kb, uint64_t total_kb, uint6
 uint64_t pfs_pg_available_kb(void)
 {
     static const char info[] = "/proc/meminfo";
-    const uint64_t kb = number_in(info, "MemAvailable:");
+    const uint64_t kb = pfs_proc_number(info, "MemAvailable:", 10, UINT64_MAX);
 
-    if (number_in("/proc/sys/vm/overcommit_memory", "") != 2) /* which Postgres's manual advises */
+    /* Mode 2, which Postgres's manual advises, refuses more than the commit limit. */
+    if (pfs_proc_number("/proc/sys/vm/overcommit_memory", "", 10, 0) != 2)
         return kb;
-    return pfs_min64(kb,
-                     rest_of(number_in(info, "CommitLimit:"), number_in(info, "Committed_AS:")));
+    return pfs_min64(kb, rest_of(pfs_proc_number(info, "CommitLimit:", 10, UINT64_MAX),
+                                 pfs_proc_number(info, "Committed_AS:", 10, UINT64_MAX)));
 }
 
 int pfs_pg_copy_memory(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c)

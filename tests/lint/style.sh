@@ -102,8 +102,9 @@ grep -nE '"/proc/(%\w+|self)/(stat|cmdline|comm|environ|cgroup|maps|fd)"|/mounti
 grep -nE "%%%0?2(hh)?[xX]|== '%' && (isxdigit|.*sscanf)|curl_easy_(un)?escape" "${product[@]}" |
     grep -v '^base/percent_code\.c:' | fault 'only base/percent_code.c does percent-encoding'
 # The exceptions remove one directory, or only what a mirror has no reason to keep.
+removers='remove_tree|io_posix|dir_store|cluster_detach|transfer|file_mirror'
 grep -nE '"rm", "-|"-delete"|\b(FTW_DEPTH|AT_REMOVEDIR)\b|[^>.[:alnum:]_]remove\(' "${product[@]}" |
-    grep -vE '/(remove_tree|io_posix|dir_store|cluster_detach|transfer|file_mirror)\.c:.*AT_REMOVEDIR' |
+    grep -vE "/($removers)\.c:.*AT_REMOVEDIR" |
     fault 'only base/remove_tree.c removes a tree'
 grep -nE '\btm_(year|mon|mday) = [^=]|"Jan(uary|Feb)?|"%4d-%|setlocale\(LC_(ALL|TIME)' \
     "${product[@]}" | grep -v '^base/typed_time\.c:.*struct tm tm = ' |
