@@ -1,5 +1,6 @@
 /* Requests to a running mount or pageserver itself, and about the Postgres servers on a mount. */
 #include <errno.h>
+#include <string.h>
 
 #include "base/child.h"
 #include "base/path.h"
@@ -47,15 +48,14 @@ static int restart(struct pfs_node *node, const json_t *request, json_t *answer)
     return node->frontend->restart(node->frontend_ctx);
 }
 
-/* Run `pagefs pg VERB --copy [--json] [NAME]`. A server runs as the owner of its files, so the user
- * has no say in how it is started. */
+/* Run `pagefs pg VERB [--json] [NAME]`. A server runs as the owner of its files, so the user has no
+ * say in how it is started: it is always a copy. */
 static int run_pg(struct pfs_node *node, const char *verb, bool json, const char *name,
                   json_t *answer)
 {
     static const char *const env[] = {"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "PAGEFS_DELEGATED=1",
                                       NULL};
-    const char *args[10] = {"pagefs", "pg", verb,
-                            "--copy", "-V", pfs_volume_dir_path(node->volume_dir)};
+    const char *args[10] = {"pagefs", "pg", verb, "-V", pfs_volume_dir_path(node->volume_dir)};
     char program[PATH_MAX];
     struct pfs_child child = {.args = args,
                               .program = program,
@@ -63,9 +63,11 @@ static int run_pg(struct pfs_node *node, const char *verb, bool json, const char
                               .in = PFS_CHILD_NULL,
                               .out = PFS_CHILD_CAPTURE,
                               .err = PFS_CHILD_CAPTURE};
-    unsigned n = 6;
+    unsigned n = 5;
     int err;
 
+    if (strcmp(verb, "start") == 0)
+        args[n++] = "--copy";
     if (json)
         args[n++] = "--json";
     args[n++] = "--";

@@ -11,12 +11,13 @@ for n in 1 2 3; do
     news+=("$(q "begin; select txid_current(); savepoint s; call announce('bot$n'); commit")")
     [ "$n" != 2 ] || app "comment_on('bot2')" "open_issue(1, 'real')" "announce('real')"
 done
-err=$(script -qec "stty cols 80; pagefs undo ${bots[*]} --apply" /dev/null </dev/null |
+cols=$((80 + ${#PAGEFS_VOLUME} - 7)) # as if the volume in the advice were /srv/pg
+err=$(script -qec "stty cols $cols; pagefs undo ${bots[*]} --apply" /dev/null </dev/null |
     tr -d '\r')
 err=${err##*pagefs undo: }
 like "$err" "Left alone.*since  public.comments: 1 inserted.*No command is safe" \
     'a bot has opened issues, and one has got a comment'
-ok '... and the refusal fits a screen' test "$(fold -w80 <<<"$err" | wc -l)" -lt 24
+ok '... and the refusal fits a screen' test "$(fold -w"$cols" <<<"$err" | wc -l)" -lt 24
 says 'except has left 1 in place' '... the user may leave that one' \
     as_answered --except "${bots[1]}" --with "${news[0]},${news[2]}"
 leaves "$titles" 'bot2 real' '... that issue stays, and the others go with their notifications'
