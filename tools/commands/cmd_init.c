@@ -54,7 +54,7 @@ static int make(char **argv, const char *path, const struct pfs_new_volume *how,
 
     /* Read the new volume back and print it, which proves that it can be read. */
     if (pfs_volume_dir_create(path, how->page_size) ||
-        pfs_volume_dir_open(path, PFS_VOLUME_READ, 0, &volume_dir))
+        pfs_volume_dir_open(path, PFS_VOLUME_PEEK, 0, &volume_dir))
         return cmd_fail(argv, CMD_FAILED);
     if (pfs_volume_dir_catalog(volume_dir, &catalog)) {
         pfs_volume_dir_close(volume_dir);
