@@ -44,12 +44,12 @@ for release in $(releases_with formats); do
         is_whole 'a large catalog in a store' large_store mount_new "file://$T/large_store"
 
     if test -e backup; then
-        mount_vol "$T/source" "$T/m" && echo later >m/branches/main/later && leave
-        ok "$release: a backup goes on" pagefs backup create source "file://$T/backup"
         for n in 1 2; do
             quietly pagefs backup restore "file://$T/backup" "restored$n" --generation $n
-            is_whole "its generation $n" "generation$n" mount_vol "$T/restored$n" "$T/m"
+            is_whole "a backup's generation $n" "generation$n" mount_vol "$T/restored$n" "$T/m"
         done
+        mount_vol "$T/source" "$T/m" && echo later >m/branches/main/later && leave
+        ok '... and that backup goes on' pagefs backup create source "file://$T/backup"
     fi
 
     test -e prefix || continue
