@@ -113,8 +113,8 @@ enum pfs_message_type {
 #define PFS_MSG_UNSURE  UINT32_C(16)
 #define PFS_MSG_ENDING  UINT32_C(32)
 
-/* From version 3 of the greeting on, this bit of a proposer's id says that it leads only for a moment,
- * without writing. */
+/* From version 3 of the greeting on, this bit of a proposer's id says that it leads only for a
+ * moment, without writing. */
 #define PFS_ID_HOLDER UINT64_C(1)
 
 enum pfs_refusal {

@@ -47,7 +47,6 @@ static char *all_metrics(const struct pfs_metrics_source *source)
     return NULL;
 }
 
-/* This is a parameter and no path, so that a probe with it also works with earlier releases. */
 static bool asks_about_process(struct MHD_Connection *connection)
 {
     const char *of = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "of");

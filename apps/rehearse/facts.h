@@ -307,8 +307,7 @@ struct pfs_copy_traits {
 struct pfs_production_span {
     const char *unknown; /* why no history is available; or NULL */
     uint64_t span_ns, until_ns;
-    /* It is known which rows were written, and in which order. Older versions report only
-     * counts. */
+    /* It is known which rows were written, and in which order. */
     bool has_details;
 };
 

@@ -257,7 +257,7 @@ static int read_outcome(int fd)
 }
 
 /* The process has ended: report how, and return the exit code. fd: its answer, or -1. The directory
- * is checked, too, since an older process calls a failed upload a success. */
+ * is checked, too, since it alone tells whether data is unsent. */
 static int say_outcome(const struct server *s, char **argv, int fd)
 {
     char holder[sizeof(s->holder)];

@@ -121,7 +121,7 @@ static bool is_due(const struct pfs_db *db, uint64_t wall_ns)
         return true;
     if (is_unfinished(db) && ago_ns >= RUNNING_NS)
         return true;
-    /* An older version may have made it. Its volume may not be mounted or upgraded yet. */
+    /* An older version may have made it. Its volume may not be mounted yet. */
     if (pfs_db_is_masked(db) && !db->is_guarded && ago_ns >= GUARD_NS)
         return true;
     if (expired && (wall_ns - expires_ns < EXPIRED_NS ? ago_ns >= TICK_NS : ago_ns >= EXPIRED_NS))

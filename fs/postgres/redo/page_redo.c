@@ -233,8 +233,7 @@ int pfs_page_redo_run(struct pfs_page_redo *p, const struct pfs_lazy_file *f,
 {
     const uint64_t slots = pfs_lazy_file_pending(f, order->from, order->to);
     const bool has_rows = f->fork == PFS_FORK_MAIN && f->relation->is_heap;
-    const struct hinting how = {has_rows && p->program ? hints : NULL,
-                                order->to - order->from >= SCAN_BLOCKS};
+    const struct hinting how = {has_rows ? hints : NULL, order->to - order->from >= SCAN_BLOCKS};
     uint64_t useful, current, skipped;
     int err;
 

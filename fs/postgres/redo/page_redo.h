@@ -11,9 +11,7 @@ struct pfs_page_redo;
 
 /* Create a redo context; returns NULL if out of memory. Borrows the index x, and worker_fd, the
  * connection to the worker that replays records. `program` identifies the Postgres binary, as the
- * worker reports it. An older worker reports 0. Then no page version is shared and no hint bit is
- * set, because that release's `pg check-redo` expects exactly the bytes that Postgres would
- * write. */
+ * worker reports it. If it is 0, which means unknown, no page version is shared. */
 struct pfs_page_redo *pfs_page_redo_create(struct pfs_redo_index *x, int worker_fd,
                                            uint64_t program);
 /* Accepts NULL. */

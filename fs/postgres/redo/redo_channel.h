@@ -86,8 +86,8 @@ int pfs_redo_receive(int fd, struct pfs_buf *out) PFS_MUST_USE;
 
 /* Tell the worker the server's pid, and wait until the worker is ready. Unless `server` is 0, the
  * worker stops that process if the connection closes without PFS_REDO_GOODBYE. *program is set to
- * an id of the worker's Postgres program. Workers with the same id give the same results; older
- * workers report 0. */
+ * an id of the worker's Postgres program. Workers with the same id give the same results; 0 means
+ * that the worker can't tell. */
 int pfs_redo_introduce(int fd, pid_t server, uint64_t *program) PFS_MUST_USE;
 
 #endif

@@ -306,13 +306,12 @@ static void test_page_redo__only_intact_pages_of_tables_get_hints(void **state)
     static const struct {
         struct redo_record record;
         unsigned n_read;
-        bool is_current, is_damaged, is_hinted, is_for_older, is_full, is_background;
+        bool is_current, is_damaged, is_hinted, is_full, is_background;
     } pages[] = {{CHANGE(0), 16, .is_hinted = true},
                  {CHANGE(0), 16, .is_current = true, .is_hinted = true},
                  {CHANGE(0), 16, .is_background = true, .is_hinted = true},
                  {CHANGE(0), 16, .is_background = true, .is_current = true},
                  {CHANGE(0), 15},
-                 {CHANGE(0), 16, .is_for_older = true},
                  {CHANGE(0), 16, .is_current = true, .is_full = true},
                  {CHANGE(0), 16, .is_current = true, .is_damaged = true},
                  {{XLOG_BTREE_VACUUM, {{TABLE}}}, 16}};
@@ -330,11 +329,9 @@ static void test_page_redo__only_intact_pages_of_tables_get_hints(void **state)
         pfs_data_page_set_checksum(page, pages[i].is_damaged);
         redo_write(x, redo_path(MAIN, 0).s, page, sizeof(page), 0);
         memcpy(shown, page, sizeof(page));
-        program = !pages[i].is_for_older;
         is_background = pages[i].is_background;
         pfs_failpoint_set(pages[i].is_full ? "redo-store" : NULL, 1, PFS_EDQUOT);
         redo_expect("hints", run(x, MAIN, 0, pages[i].n_read, WORKER_ANSWERS), NULL);
-        program = 1;
         redo_read_page(x, MAIN, 0, page);
         if (!is_background)
             assert_memory_equal(page, shown, sizeof(page));
