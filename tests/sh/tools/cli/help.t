@@ -94,7 +94,8 @@ is "$(sort <<<"$lacking")" "$(printf '%s\n' "${without_json[@]}" | sort)" \
 
 # ---- suggested commands --------------------------------------------------------------------------
 
-mapfile -t sources < <(find "$top"/{apps,base,consensus,fs,net,objstore,pg,tools} -name '*.[ch]')
+mapfile -t sources < <(find "$top"/{apps,base,consensus,fs,migrate,net,objstore,pg,tools} \
+    -name '*.[ch]')
 outputs 'the commands and options that messages suggest exist, and get their volume' '' \
     python3 "$(dirname "$0")/printed_commands.py" "${sources[@]}"
 
