@@ -44,7 +44,7 @@ holds one --branch "$dev"
 ok 'a writer of one branch' elsewhere one branch=dev
 ok '... writes it' write "$m/file"
 fails 2 'Permission denied' '... sees no other' ls "$m/.pagefs/branches/main/"
-fails 1 "$(missing write writer)" '... makes none' pagefs branch create new -V "$m"
+fails 1 "$(missing write compute)" '... makes none' pagefs branch create new -V "$m"
 umount_vol "$m"
 fails 1 "$(missing read reader)" '... nor mounts another' elsewhere one branch=main
 
@@ -99,7 +99,7 @@ holds reads --role reader
 ok 'a reader' elsewhere one branch=main,ro
 is "$(wc -l <"$m/file")" 2 '... reads'
 umount_vol "$m"
-fails 1 "$(missing write writer)" '... must not write' elsewhere one branch=main
+fails 1 "$(missing write compute)" '... must not write' elsewhere one branch=main
 not_ok 'none has asked a safekeeper for more' grep 'no right' "$T"/sk?.log
 
 # ---- what safekeepers refuse to programs that don't check their own certificate ------------------
@@ -119,7 +119,7 @@ refused() {
 end_process TERM "$ps_pid"
 refused all 0 "$(missing 'be the owner of' owner)"
 refused one 99 "$(missing 'read branch number 99' reader)"
-refused reads 1 "$(missing 'write branch number 1' writer)"
+refused reads 1 "$(missing 'write branch number 1' compute)"
 outputs 'it was not even made' '' sk_lsn 1 99 write
 
 done_testing

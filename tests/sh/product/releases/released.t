@@ -45,11 +45,11 @@ outputs "the last release's commands, options and JSON fields are there" '' awk 
     "$T/removed" "$T/with_command"
 not_ok '... and those in removed.txt are not' grep -vxFf "$T/missing" "$T/removed"
 
-is "$(printf '%s\n' "$released"/*/ | wc -l)" "$(grep -c '^## [0-9]' "$top/CHANGELOG.md")" \
-    'each release of the changelog is here'
+is "$(printf '%s\n' "$released"/*/stored.tar.zst | wc -l)" \
+    "$(grep -c '^## [0-9]' "$top/CHANGELOG.md")" 'each release of the changelog is here'
 
-for kept in "$released"/*/; do
-    kept=${kept%/}
+for kept in "$released"/*/stored.tar.zst; do
+    kept=${kept%/*}
     n=version-${kept##*/} W=$T/${kept##*/}
     mkdir -p "$W/m"
     tar --zstd -xf "$kept/stored.tar.zst" -C "$W" || bail "$n can be unpacked"
