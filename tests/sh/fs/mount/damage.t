@@ -127,7 +127,7 @@ refused 'manifest: foreign' "$manifest belongs to another volume" 4 \
 refused 'manifest: of another branch' "$manifest belongs to branch 7" 4 \
     bash -c "sed -i 's/\"branch\": 1/\"branch\": 7/' $manifest && '$reseal' sealed $manifest"
 refused 'manifest: newer' "$manifest: .*newer than this program knows" 8 \
-    sed -i '1s/ 2 / 9 /' $manifest
+    sed -i '1s/ 5 / 9 /' $manifest
 
 # An older manifest with all of the journal since then is no damage.
 rm -rf "$copy"

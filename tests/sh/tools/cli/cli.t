@@ -254,7 +254,7 @@ newer() {
     fails 1 'newer than this program knows' "status: $name" pagefs status "$T/copy"
 }
 newer 'a volume of a newer format' sed -i '1s/ 2 / 99 /' volume
-newer 'a manifest of a newer format' sed -i '1s/ 2 / 99 /' branches/1/manifest
+newer 'a manifest of a newer format' sed -i '1s/ 5 / 99 /' branches/1/manifest
 
 fails 8 'cannot write' 'check with a full standard output' bash -c "pagefs check '$v' >/dev/full"
 
