@@ -83,7 +83,9 @@ static int make_copy(const struct pfs_pg_cluster *c, const struct pfs_pg_options
     struct pfs_pg_settings lines = {0};
     int err;
 
-    if (!(err = pfs_pg_job_settings(&lines, c, &o->settings, false)) &&
+    /* The file keeps it a copy even in the default branch of another volume. */
+    if (!(err = pfs_pg_role_file_set(c, true)) &&
+        !(err = pfs_pg_job_settings(&lines, c, &o->settings, false)) &&
         !(err = pfs_pg_disarm_slots(c)))
         err = pfs_pg_disarm(&(struct pfs_pg_disarm){
             .cluster = c, .lines = &lines, .server = server, .may_run_sql = true});

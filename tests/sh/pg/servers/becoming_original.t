@@ -25,6 +25,12 @@ outputs '... unless it is asked for' 100 \
 
 says 'it is a copy.*--original' 'an export says how to get the original' \
     pagefs export main "$T/copy"
+mkvol "$T/next" && mount_vol "$T/next" "$T/next-mount" -o branch=main || bail 'no second volume'
+pf export main "$T/next-mount/export"
+pg_start "$T/next-mount/export/data" "$second" || bail 'no server'
+like "$(sql "$second" 'show pagefs.role')" '^copy ' \
+    '... and stays a copy on the default branch of another volume'
+pg_stop "$T/next-mount/export/data" && umount_vol "$T/next-mount"
 pf export main "$T/last" --original
 pg_start "$T/last/data" "$second" archive_mode=off || bail 'no server'
 is "$(sql "$second" "$slots") $(sql "$second" "$enabled") $(invoices "$second")" 'feed t 100' \
