@@ -171,8 +171,8 @@ int pfs_bundle_get(struct pfs_objstore *store, uint64_t number, struct pfs_bundl
     *out = (struct pfs_bundle){0};
     if (err == PFS_ENOENT)
         return pfs_fail(
-            err, "%s has no earlier generation %" PRIu64 "; `pagefs backup list STORE` lists them",
-            store->url, number);
+            err, "%s has no earlier generation %" PRIu64 "; `pagefs backup list %s` lists them",
+            store->url, number, pfs_shell_word(store->url).s);
     if (!err && (err = decode(whole.members[0].data, whole.members[0].len, out))) {
         pfs_bundle_release(out);
         err = pfs_context(err, "%s/%s", store->url, name.s);

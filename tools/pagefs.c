@@ -189,7 +189,7 @@ int main(int argc, char **argv)
 
     pfs_process_begin();
     pfs_notices_to(stderr);
-    cmd_advice_enable();
+    cmd_advice_enable(argv);
     pfs_log_set_level(PFS_LOG_WARN);
     if (strcmp(name, mkfs) == 0)
         return call(&cmd_init, mkfs, argc, argv);

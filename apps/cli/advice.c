@@ -1,5 +1,6 @@
 #include "apps/cli/advice.h"
 
+#include <ctype.h>
 #include <fnmatch.h>
 #include <stdarg.h>
 #include <stdatomic.h>
@@ -17,6 +18,7 @@
 /* --- the volume ------------------------------------------------------------------------------- */
 
 static _Atomic(char *) first_volume;
+static char *const *arguments; /* of the program; or NULL */
 
 const char *cmd_volume_name(const char *typed, const char *found)
 {
@@ -67,6 +69,24 @@ static const struct form {
          "@(@(branch|snapshot|safekeeper|pg) " VERB "|undo|bisect|diff|cat|ls|export|unallow) ?*"},
 };
 
+/* The first len bytes of a command's words, with x for each byte that pfs_shell_word() has quoted.
+ * A name then can't be mistaken for an option. */
+static struct pfs_path without_quoted(const char *words, size_t len)
+{
+    struct pfs_path out = pfs_path("%.*s", (int)len, words);
+    bool is_quoted = false;
+
+    for (char *at = out.s; *at; at++) {
+        if (!is_quoted && at[0] == '\\' && at[1] == '\'')
+            at++;
+        else if (*at == '\'')
+            is_quoted = !is_quoted;
+        else if (is_quoted)
+            *at = 'x';
+    }
+    return out;
+}
+
 static const struct form *form_of(const char *words)
 {
     if (strstr(words, " -V ") || strstr(words, " --volume") || strstr(words, " --help"))
@@ -75,6 +95,38 @@ static const struct form *form_of(const char *words)
         if (fnmatch(f->pattern, words, FNM_EXTMATCH) == 0)
             return f->has_volume ? NULL : f;
     return NULL;
+}
+
+/* Whether `at` is in a name between single quotes. Those begin a word, unlike apostrophes. */
+static bool is_in_quotes(const char *text, const char *at)
+{
+    for (const char *open = text; (open = memchr(open, '\'', (size_t)(at - open))); open++) {
+        const char *close = open + 1;
+
+        if (open > text && !strchr(" (\n", open[-1]))
+            continue;
+        while ((close = strchr(close, '\'')) && isalnum((unsigned char)close[1]))
+            close++;
+        if (!close || close > at)
+            return close != NULL;
+        open = close;
+    }
+    return false;
+}
+
+/* Whether `at` is in a repetition of one of the program's arguments. */
+static bool is_in_argument(const char *text, const char *at)
+{
+    for (char *const *argument = arguments; argument && *argument; argument++) {
+        const size_t len = strlen(*argument);
+
+        if (!strstr(*argument, PROGRAM))
+            continue;
+        for (const char *found = text; (found = strstr(found, *argument)) && found <= at; found++)
+            if (at < found + len)
+                return true;
+    }
+    return false;
 }
 
 /* Whether a command without backticks may begin at `at`. */
@@ -100,6 +152,8 @@ static size_t command_length(const char *text, const char *at)
     const char *end = at;
 
     if (!has_backticks && !may_begin_bare(text, at))
+        return 0;
+    if (is_in_quotes(text, at) || is_in_argument(text, at)) /* it is the user's text */
         return 0;
     for (; *end && *end != '\n'; end++) {
         if (!is_quoted && (has_backticks ? *end == '`' : ends_bare(end)))
@@ -134,7 +188,7 @@ void cmd_advise_about(FILE *to, const char *volume, const char *text)
         const struct form *form = NULL;
 
         if (len > strlen(PROGRAM))
-            form = form_of(pfs_path("%.*s", (int)(at + len - words), words).s);
+            form = form_of(without_quoted(words, (size_t)(at + len - words)).s);
         if (!form)
             continue;
         at = form->is_before_operands ? words + strcspn(words, " ") : at + len;
@@ -163,8 +217,9 @@ static void print_notice(FILE *to, const char *text)
     cmd_advise(to, "%s\n", text);
 }
 
-void cmd_advice_enable(void)
+void cmd_advice_enable(char *const *argv)
 {
+    arguments = argv;
     pfs_find_volume_observe(note_volume);
     pfs_notices_print_with(print_notice);
 }

@@ -10,7 +10,10 @@
  *
  * So a message has to put a command between backticks; or else begin it at the start of a line or
  * after one of : ; ( and end it with the line, or with one of ; , . ( ) outside a word. Errors and
- * notices are printed this way by themselves; other output needs cmd_advise(). */
+ * notices are printed this way by themselves; other output needs cmd_advise().
+ *
+ * The user's text stays as it is: what repeats an argument of the program, and what is between
+ * single quotes. So a message has to quote the names that the user hasn't typed. */
 #ifndef PFS_APPS_CLI_ADVICE_H
 #define PFS_APPS_CLI_ADVICE_H
 
@@ -20,8 +23,9 @@
  * means the same everywhere, and otherwise `found`, the result of pfs_find_volume(). */
 const char *cmd_volume_name(const char *typed, const char *found);
 
-/* From now on, remember the first volume that this process finds, and name it in notices. */
-void cmd_advice_enable(void);
+/* From now on, remember the first volume that this process finds, and name it in notices.
+ * Ownership: borrows the program's argv for good. */
+void cmd_advice_enable(char *const *argv);
 /* The name of that volume, or NULL if none was found yet. Threads: any. */
 const char *cmd_advice_volume(void);
 

@@ -86,8 +86,9 @@ static int find_object(struct recovery_job *j, struct pfs_path *oid)
     if (!*j->database.s || pfs_pg_sql_rows(j->side.sql) == 0)
         return pfs_fail(
             PFS_ENOENT,
-            "there is no %s %s at %s; `pagefs pg log --kind drop` lists what was dropped",
-            r->table ? "table" : "schema", r->table ? r->table : r->schema, r->point);
+            "there is no %s %s at %s; `pagefs pg log %s --kind drop` lists what was dropped",
+            r->table ? "table" : "schema", r->table ? r->table : r->schema, r->point,
+            pfs_live_server_words(&j->live).s);
     if (pfs_pg_sql_rows(j->side.sql) > 1)
         return pfs_fail(PFS_EINVAL, "several schemas have such a table; write SCHEMA.TABLE");
     *oid = pfs_path("%s", pfs_pg_sql_value(j->side.sql, 0, 0));
@@ -174,9 +175,9 @@ static int prepare_database(struct recovery_job *j)
         return err;
     if (pfs_pg_sql_rows(j->side.sql) == 0)
         return pfs_fail(PFS_ENOENT,
-                        "there is no database %s at %s; `pagefs pg log --kind drop` lists "
+                        "there is no database %s at %s; `pagefs pg log %s --kind drop` lists "
                         "what was dropped",
-                        j->r->database, j->r->point);
+                        j->r->database, j->r->point, pfs_live_server_words(&j->live).s);
     j->database = pfs_path("%s", name);
     j->selection = pfs_path("--create");
     return pfs_pg_side_connect(&j->side, name, true);

@@ -114,6 +114,16 @@ static int stop_one(void *ctx, const char *root, const char *relative,
     return err;
 }
 
+/* A mount of 0.8 runs `pg stop` and `pg list` for its users with --copy as the first argument. */
+static void skip_copy_of_0_8(int *argc, char ***argv)
+{
+    if (!getenv("PAGEFS_DELEGATED") || *argc < 2 || strcmp((*argv)[1], "--copy") != 0)
+        return;
+    (*argv)[1] = (*argv)[0];
+    ++*argv;
+    --*argc;
+}
+
 static int run_stop(const struct cmd *cmd, int argc, char **argv)
 {
     static const struct {
@@ -124,8 +134,10 @@ static int run_stop(const struct cmd *cmd, int argc, char **argv)
     struct stopping s = {0};
     struct pfs_pg_place p = {0};
     struct pfs_path branch, root;
-    int code = cmd_pg_read_options(cmd, argc, argv, 1, &o), hold = -1, err;
+    int code, hold = -1, err;
 
+    skip_copy_of_0_8(&argc, &argv);
+    code = cmd_pg_read_options(cmd, argc, argv, 1, &o);
     if (code < 0)
         code = cmd_pg_delegate(&o, "pg.stop", argv);
     if (code >= 0)
@@ -234,8 +246,10 @@ static int run_list(const struct cmd *cmd, int argc, char **argv)
     struct pfs_pg_place p = {0};
     json_t *servers;
     char *volume;
-    int code = cmd_pg_read_options(cmd, argc, argv, 0, &o), err;
+    int code, err;
 
+    skip_copy_of_0_8(&argc, &argv);
+    code = cmd_pg_read_options(cmd, argc, argv, 0, &o);
     if (code >= 0)
         return code;
     servers = json_array();

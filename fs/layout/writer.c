@@ -187,11 +187,13 @@ static int in_use(const struct pfs_objstore *store, const struct pfs_root *root)
     char writer[512];
 
     pfs_writer_say(root, writer, sizeof(writer));
-    return pfs_fail(PFS_EBUSY,
-                    "%s is in use by %s. Unmount it there, and wait until that process has ended. "
-                    "If that machine is lost, run `pagefs takeover`; without safekeepers, the "
-                    "default branch then lacks what was written after %s",
-                    store->url, writer, pfs_writer_say_newest(root, root->default_branch).s);
+    return pfs_fail(
+        PFS_EBUSY,
+        "%s is in use by %s. Unmount it there, and wait until that process has ended. "
+        "If that machine is lost, run `pagefs takeover %s DIR`; without safekeepers, the "
+        "default branch then lacks what was written after %s",
+        store->url, writer, pfs_shell_word(store->url).s,
+        pfs_writer_say_newest(root, root->default_branch).s);
 }
 
 /* An interrupted clone blocks nobody. */

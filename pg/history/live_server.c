@@ -64,6 +64,13 @@ static int inspect(struct pfs_live_server *live)
     return 0;
 }
 
+struct pfs_path pfs_live_server_words(const struct pfs_live_server *live)
+{
+    const struct pfs_path branch = pfs_shell_word(live->branch.s);
+
+    return live->pgdata ? pfs_path("%s -D %s", branch.s, pfs_shell_word(live->pgdata).s) : branch;
+}
+
 static int open_local(struct pfs_live_server *live)
 {
     const char *name = live->branch.s;
@@ -75,7 +82,7 @@ static int open_local(struct pfs_live_server *live)
             PFS_ENOENT,
             "no server runs on %s on this machine; start one with `pagefs pg start %s`, "
             "or give its URL with --on",
-            name, pfs_shell_word(name).s);
+            name, pfs_live_server_words(live).s);
     if ((err = pfs_pg_sql_open_local(&live->cluster, &live->server, &live->sql)))
         return pfs_context(err, "the server on %s", name);
     if (!pfs_pg_sql_is_superuser(live->sql))

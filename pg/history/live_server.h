@@ -68,4 +68,7 @@ int pfs_live_server_flush(struct pfs_live_server *live) PFS_MUST_USE;
  * pg.transaction. */
 int pfs_live_server_check_probe(const struct pfs_live_server *live) PFS_MUST_USE;
 
+/* The words that choose its cluster in a command for the shell: BRANCH, or BRANCH -D PGDATA. */
+struct pfs_path pfs_live_server_words(const struct pfs_live_server *live);
+
 #endif

@@ -35,7 +35,8 @@ int pfs_pg_place_open(const char *given, struct pfs_pg_place *p)
     if (!err)
         err = pfs_find_mount(p->volume, &p->mount);
     if (err == PFS_ENOENT && p->volume)
-        pfs_context(err, "a server needs the volume to be mounted");
+        pfs_context(err, "a server needs the volume to be mounted, as by `mount -t pagefs %s DIR`",
+                    pfs_shell_word(p->volume).s);
     return err ? err : pfs_pg_place_refresh(p);
 }
 

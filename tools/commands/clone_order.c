@@ -12,6 +12,7 @@
 #include "base/human_text.h"
 #include "base/json.h"
 #include "base/progress.h"
+#include "base/start_dir.h"
 #include "fs/api/operation.h"
 #include "fs/backup/clone.h"
 #include "fs/backup/clone_lineage.h"
@@ -341,7 +342,7 @@ static int clone_volume(struct clone_order *o, const char *from, const char *to)
 {
     const bool in = !pfs_objstore_is_url(to);
     json_t *reply = json_object();
-    struct pfs_path source;
+    struct pfs_path source, made;
     int err = find_generation(o, from, in ? o->options : o->from_options, &source);
 
     if (!err)
@@ -363,16 +364,17 @@ static int clone_volume(struct clone_order *o, const char *from, const char *to)
     cmd_generations_tell_held(to, pfs_json_uint(reply, "held_complete"));
     if (o->json)
         return cmd_print_json(o->argv, reply, false);
+    made = in ? pfs_absolute(to) : pfs_path("%s", to);
     if (!o->quiet && o->purpose == CLONE_RESTORE && in)
-        print_next_steps(to, o->flags & PFS_CLONE_ORIGINAL);
+        print_next_steps(made.s, o->flags & PFS_CLONE_ORIGINAL);
     else if (!o->quiet && in)
         printf("It is the same volume: don't write to both. mount.pagefs %s DIR\n",
-               pfs_shown(pfs_shell_word(to).s));
+               pfs_shown(pfs_shell_word(made.s).s));
     if (!o->quiet && !(o->flags & (PFS_CLONE_MOVE | PFS_CLONE_ORIGINAL)) &&
         (o->purpose == CLONE_RESTORE ? !in : o->purpose == CLONE_ANY && in))
         printf("Its clusters are copies. If one replaces its original: pagefs pg start BRANCH "
                "--original -V %s\n",
-               pfs_shown(pfs_shell_word(to).s));
+               pfs_shown(pfs_shell_word(made.s).s));
     json_decref(reply);
     return CMD_OK;
 }

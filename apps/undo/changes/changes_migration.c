@@ -24,6 +24,7 @@ struct pfs_undo_migration {
     off_t put_bytes; /* of its file */
     struct pfs_pg_schema schemas[SCHEMAS];
     json_t *existing;
+    struct pfs_path branch; /* for a suggested command: a space and its name, or "" */
 };
 
 static bool is_same(const struct pfs_pg_object *a, const struct pfs_pg_object *b)
@@ -87,8 +88,8 @@ static int judge_today(struct pfs_undo_migration *m, const struct pfs_pg_object 
     if ((in[MIGRATED] && in[TODAY]) || !is_alike(in[EARLIER], in[TODAY]))
         return pfs_fail(PFS_ENOTSUP,
                         "%s has been changed again since; take that back first. To find its XID: "
-                        "pagefs pg log --kind create,alter,drop",
-                        pfs_pg_object_label(o).s);
+                        "pagefs pg log%s --kind create,alter,drop",
+                        pfs_pg_object_label(o).s, m->branch.s);
     json_object_set_new_nocheck(m->existing, pfs_pg_object_label(o).s, json_true());
     return 0;
 }
@@ -132,6 +133,8 @@ int pfs_undo_migration_begin(struct pfs_undo_job *job)
 
     if (!m)
         return pfs_fail(PFS_ENOMEM, "out of memory");
+    if (job->u->branch)
+        m->branch = pfs_path(" %s", pfs_shell_word(job->u->branch).s);
     pfs_progress_show(job->u->progress, "reversing the schema changes");
     if ((err = start_trial(job, m)) || (err = judge_all(m, judge_today)) ||
         (err = pfs_pg_script_schema(&m->engine, m->schemas, PFS_PG_BEFORE_ROWS)) ||

@@ -129,8 +129,10 @@ static int choose(const struct pfs_pg_undo *u, struct undo_choice *c)
     json_decref(request);
     return err || c->xids->n
                ? err
-               : pfs_fail(PFS_ENOENT,
-                          "no such transaction was committed then; see `pagefs pg log --summary`");
+               : pfs_fail(
+                     PFS_ENOENT,
+                     "no such transaction was committed then; see `pagefs pg log %s%s--summary`",
+                     u->branch ? pfs_shell_word(u->branch).s : "", u->branch ? " " : "");
 }
 
 /* Keep only the transactions that have made the condition true. */

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/path.h"
 #include "base/quote.h"
 #include "fs/volume/catalog/catalog_impl.h"
 
@@ -86,6 +87,7 @@ struct saying {
 
 static void say_name(struct saying *s, const char *name)
 {
+    const struct pfs_path word = pfs_shell_word(name);
     size_t len = strlen(s->names);
     unsigned d = distance(s->asked, name);
 
@@ -95,8 +97,8 @@ static void say_name(struct saying *s, const char *name)
         s->distance = d;
         s->nearest = name;
     }
-    if (s->n < NAMES_SHOWN && len + strlen(name) + 2 < sizeof(s->names))
-        snprintf(s->names + len, sizeof(s->names) - len, "%s%s", len ? ", " : "", name);
+    if (s->n < NAMES_SHOWN && len + strlen(word.s) + 2 < sizeof(s->names))
+        strcpy(stpcpy(s->names + len, len ? ", " : ""), word.s);
     else
         s->more = true;
     s->n++;

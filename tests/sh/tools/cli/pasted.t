@@ -16,7 +16,8 @@ rows() { sql "$port" 'select count(*) from orders'; }
 # paste_from TEXT REGEX: run the command that the expression's first group finds in the text.
 paste_from() {
     [[ $1 =~ $2 ]] || { diag "no such command in: $1" && return 1; }
-    (cd / && PAGEFS_VOLUME=$other quietly bash -c "${BASH_REMATCH[1]}")
+    (cd / && PAGEFS_VOLUME=$other bash -c "${BASH_REMATCH[1]}" >"$T/.pasted" 2>&1) ||
+        { diag "$(<"$T/.pasted")" && return 1; }
 }
 to_line_end=$'[^\n]*'
 cd "$m" || exit # the only thing that chooses the volume
@@ -41,6 +42,19 @@ run pagefs undo "$xid" --branch 'dev; false' --apply
 ok 'a command in an error' paste_from "$err" '(pagefs pg start[^`]*)'
 adopt "$(head -n1 "$m/branches/dev; false/data/postmaster.pid")"
 ok '... starts the server' pagefs pg stop 'dev; false' -m immediate
+
+side_port=$(free_port)
+quietly pagefs branch create side && quietly pagefs pg start side --port "$side_port"
+adopt "$(head -n1 "$m/branches/side/data/postmaster.pid")"
+sql "$side_port" 'create table gone ()' && sql "$side_port" 'drop table gone'
+run pagefs pg recover full --table nope --branch side
+paste_from "$err" '(pagefs pg log[^`]*)'
+like "$(<"$T/.pasted")" 'DROP TABLE' "a hint lists the transactions of the command's branch"
+PAGEFS_DELEGATED=1 ok "the arguments from a mount of 0.8" pagefs pg stop --copy -V "$v" -- side
+
+mkdir "$T/store" && quietly pagefs backup create "$other" "file://$T/store"
+like "$(cd "$T" && pagefs backup restore "file://$T/store" restored)" "mount.pagefs $T/restored " \
+    'a relative path is printed whole'
 
 touch "$m/branches/dev; false/later"
 run pagefs branch reset 'dev; false' full

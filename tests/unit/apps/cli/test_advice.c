@@ -32,6 +32,8 @@ static void test_advice__commands_get_the_volume(void **state)
         {"so: pagefs pg start a. Then", "so: pagefs pg start a -V /v. Then"},
         {"so: pagefs pg production --set, or", "so: pagefs pg production --set -V /v, or"},
         {"so: pagefs diff 'a; b`' 'it'\\''s, c'", "so: pagefs diff 'a; b`' 'it'\\''s, c' -V /v"},
+        {"`pagefs pg start 'a -V b'`", "`pagefs pg start 'a -V b' -V /v`"},
+        {"'a' isn't its users' one: pagefs gc", "'a' isn't its users' one: pagefs gc -V /v"},
         {"see `pagefs status`", "see `pagefs status -V /v`"},
         {"`pagefs psql main -c x`", "`pagefs psql -V /v main -c x`"},
     };
@@ -50,11 +52,16 @@ static void test_advice__other_text_stays(void **state)
         "`pagefs dev reset --from a`, `pagefs db stop a`, `pagefs pg renew --help`",
         "pagefs pg start: it failed; pagefs status: so did this",
         "this pagefs diff is no command, nor is `pagefs gc",
+        "there is a branch 'y`pagefs gc`' already",
+        "there is no branch 'it's; pagefs gc; x'; there is: main, 'a (pagefs status)'",
+        "there is no table q; pagefs gc --now at s",
         "so: pagefs ",
         "",
     };
+    static char typed[] = "q; pagefs gc --now", *const argv[] = {typed, NULL};
 
     (void)state;
+    cmd_advice_enable(argv);
     for (size_t i = 0; i < sizeof(texts) / sizeof(*texts); i++)
         check("/v", texts[i], texts[i]);
 }

@@ -145,7 +145,7 @@ static void test_catalog__says_what_there_is(void **state)
     assert_int_equal(pfs_catalog_get_snapshot(&c, "before_it", &snapshot), PFS_ENOENT);
     said("no snapshot 'before_it'; did you mean 'before it'?");
     assert_int_equal(pfs_catalog_no_name(&c, PFS_REF_ANY, "q"), PFS_ENOENT);
-    said("no branch or snapshot 'q'; there is: main, dev, before it, z");
+    said("no branch or snapshot 'q'; there is: main, dev, 'before it', z");
     pfs_catalog_remove_snapshot(&c, "before it");
     pfs_catalog_remove_snapshot(&c, "z");
     assert_int_equal(pfs_catalog_get_snapshot(&c, "z", &snapshot), PFS_ENOENT);
