@@ -62,7 +62,7 @@ static int set_cut(json_t *j, const struct pfs_cut *cut)
     return set_uint(j, "cut_ino", cut->ino) || set_uint(j, "cut_offset", cut->offset);
 }
 
-/* A standby has a field of its own, which older programs know. */
+/* A standby has a field of its own, instead of a "purpose". */
 static int set_purpose(json_t *j, const struct pfs_branch_ref *ref)
 {
     const bool is_standby = ref->purpose == PFS_FOR_STANDBY;

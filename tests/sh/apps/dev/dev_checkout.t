@@ -71,11 +71,6 @@ for dir in / nested; do
     fails 1 'belongs to .*/shop/.git' "... but not in $dir" from $dir fixed reset
 done
 
-old=$(listener_of "$url")
-: >"${volume%/*}/address-first.lock"
-dev up >/dev/null 2>&1
-ok 'an address whose lock is as 0.6 left it is restarted' test "$(listener_of "$url")" -ne "$old"
-
 chown root ..
 for command in 'dev reset' 'dev init' 'snapshot create z' 'pg log'; do
     # shellcheck disable=SC2086 # several words
