@@ -37,7 +37,7 @@ if has_lazy_redo; then # a map that has grown again is left to the server's own 
 fi
 quietly pagefs pg stop main-replica --mode immediate
 
-ok 'a restored server starts' serve main restore main --to emptied --restart
+ok 'a restored server starts' serve main branch restore main --to emptied --restart
 is "$(sql "$port" "select i, pg_relation_size('t', 'vm') from t")" '7|0' '... as it was'
 quietly pagefs pg stop main --mode immediate
 

@@ -9,7 +9,7 @@ need python3
 export PAGEFS_VOLUME=$T/v
 m=$T/m port=$(free_port) data=$T/m/branches/main/data
 unknown="doesn't know the formats of Postgres"
-status_warns() { [[ $(pagefs status) =~ LIMITED.*$unknown\ $1.*pg\ undo ]]; }
+status_warns() { [[ $(pagefs status) =~ LIMITED.*$unknown\ $1.*undo ]]; }
 
 # set_layout DATA NUMBER, with a new checksum.
 set_layout() {

@@ -34,7 +34,7 @@ ok 'the guide fits on a screen' test "$(wc -l <"$top/$guide")" -le 40
 step() { bash -eo pipefail -c "$(examples "$guide" "$1" | sed "s/12:00/$since/; s/7421/$xid/g")"; }
 says "$xid.*orders.*changed with transaction $xid:.*before: t.*after: +f.*$xid.*orders" \
     'pg log and bisect find the DELETE' step 1
-like "$out" "pg diff -d shop '?main@before-xid:$xid'? '?main@xid:$xid.*undo --branch main $xid" \
+like "$out" "pg diff -V .* -d shop main@before-xid:$xid main@xid:$xid.*undo -V .* main $xid" \
     '... and bisect says what to type'
 says 'orders.*item 2000' 'pg diff shows its rows' step 2
 says 'item 2000' 'undo prints them, and takes it back' step 3
