@@ -26,7 +26,7 @@ ssize_t pfs_proc_read(const char *path, char *text, size_t size);
 
 /* A file's records: its lines, or the strings of `cmdline` and `environ`. */
 struct pfs_proc_file {
-    FILE *f; /* NULL: it couldn't be opened; see errno */
+    FILE *f; /* NULL: the file couldn't be opened; see errno */
     char separator;
     char *record;
     size_t size;
@@ -46,7 +46,7 @@ uint64_t pfs_proc_number(const char *path, const char *label, int base, uint64_t
 
 /* The ids of all processes, or the descriptors of one. */
 struct pfs_proc_list {
-    DIR *dir; /* NULL: it couldn't be opened; see errno */
+    DIR *dir; /* NULL: the directory couldn't be opened; see errno */
 };
 struct pfs_proc_list pfs_proc_list_processes(void);
 struct pfs_proc_list pfs_proc_list_fds(pid_t pid);

@@ -30,9 +30,10 @@ enum name_kind { MONTH, WEEKDAY };
 struct parts {
     const char *text, *at; /* all of it, and what is left to read */
     time_t now;
-    int year, month, day;  /* months count from 0 */
-    int near_day, weekday; /* an index of near_days; days since Sunday */
-    int clock_s;           /* since midnight */
+    int year, month, day; /* months count from 0 */
+    int near_day;         /* for a word such as "yesterday": its index in near_days */
+    int weekday;          /* for a day's name: days since Sunday */
+    int clock_s;          /* since midnight */
     uint64_t fraction_ns;
     bool has_seconds, has_month_name, has_zone;
     struct pfs_path zone;

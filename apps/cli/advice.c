@@ -114,7 +114,7 @@ static bool is_in_quotes(const char *text, const char *at)
     return false;
 }
 
-/* Whether `at` is in a repetition of one of the program's arguments. */
+/* Whether `at` is in a part of the text that repeats one of the program's arguments. */
 static bool is_in_argument(const char *text, const char *at)
 {
     for (char *const *argument = arguments; argument && *argument; argument++) {

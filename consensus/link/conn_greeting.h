@@ -26,9 +26,9 @@
 
 #define PFS_GREETING_BYTES   64
 #define PFS_GREETING_VERSION 4 /* what this program sends; the first with trunks (channel.h) */
-#define PFS_GREETING_PROBE   3 /* the first with the messages from PROBE on */
-#define PFS_GREETING_FOLLOW  2 /* the first with followers */
-#define PFS_GREETING_OLDEST  1 /* that is accepted */
+#define PFS_GREETING_PROBE   3 /* the first version with PROBE and the later messages */
+#define PFS_GREETING_FOLLOW  2 /* the first version with the follower role */
+#define PFS_GREETING_OLDEST  1 /* the oldest version that is accepted */
 
 enum pfs_conn_refusal {
     PFS_CONN_WELCOME = 0,

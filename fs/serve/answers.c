@@ -185,7 +185,7 @@ int pfs_answerer_text(struct pfs_answerer *a, const char *text)
     return err ? err : add_text(&a->answer, text, len);
 }
 
-/* Add what a catalog of this generation lacks. */
+/* Add the catalog's changes since this generation to the answer, or else the whole catalog. */
 static int add_catalog(struct pfs_answerer *a, uint64_t generation)
 {
     struct pfs_volume *vol = a->config->volume;

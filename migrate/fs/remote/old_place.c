@@ -10,7 +10,7 @@ enum pfs_home_relation pfs_old_home_relate(const struct pfs_home *home,
 {
     struct pfs_store_place stored;
 
-    /* Older versions record only a hash, whenever they begin to write. */
+    /* Earlier releases recorded only a hash of the place, and only when they began to write. */
     if (!home->checked_ns)
         return PFS_HOME_UNKNOWN;
     if (pfs_store_place_has_hash(place, home->checked_place))

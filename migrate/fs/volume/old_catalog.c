@@ -44,7 +44,7 @@ int pfs_old_catalog_migrate(struct pfs_volume *vol)
     err = pfs_volume_finish(vol, &draft, PFS_FAILPOINT("migrate-catalog"));
     if (err && !vol->broken) {
         /* Users must be able to mount a volume on a full disk, to free space. */
-        pfs_log_warn("volume", "the catalog keeps its old format until the next change: %s",
+        pfs_log_warn("volume", "the catalog's migration is left to the next mount: %s",
                      pfs_err_message());
         return 0;
     }
