@@ -9,7 +9,8 @@
  *                 (catalog.h, keep_journal); or the layers that are older than the first lost one.
  *                 If there is a copy of the root, what it says counts.
  *                 Failing that, damaged blocks of layers are given up, which costs only their pages
- *     dependents  snapshots and branches that need something lost are removed from the catalog
+ *     dependents  snapshots and branches that need something lost are removed from the catalog.
+ *                 So are those of an earlier catalog whose states have been collected since
  *
  * A volume with safekeepers is *detached* from them if they can't take commits any more, if
  * recovering from its objects alone would lose data, or if it isn't at the place to which its

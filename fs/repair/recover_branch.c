@@ -367,14 +367,37 @@ static void report(const struct search *s)
                      pfs_rec_name(s->ref), pfs_lsn_print(s->seen).s, pfs_lsn_print(end).s);
 }
 
+/* A manifest may be newer than the catalog, and lack states that were deleted in between. One that
+ * a root has together with the catalog has all of that catalog's states. */
+static int note_kept(const struct search *s, const struct pfs_root_branch *old)
+{
+    const char *tag = *s->best.ref.manifest ? s->best.ref.manifest : s->best.origin.tag;
+    const bool is_with_catalog =
+        old && strcmp(old->manifest, tag) == 0 && strcmp(s->r->old.refs, s->r->next.refs) == 0;
+    struct pfs_manifest m;
+    int err;
+
+    if (!*tag || is_with_catalog)
+        return 0;
+    err = read_manifest(s, tag, &m);
+    if (err)
+        return err;
+    s->b->next_ino = m.next_ino;
+    err = pfs_retain_copy(&m.kept, &s->b->kept);
+    pfs_manifest_release(&m);
+    return err;
+}
+
 int pfs_rec_branch(struct recovery *r, const struct pfs_branch_ref *ref, bool *found)
 {
     struct search s = {.r = r, .ref = ref};
-    const struct pfs_root_branch *old;
+    const struct pfs_root_branch *old = pfs_root_find(&r->old, ref->id);
     int err = pfs_rec_get(r, ref->id, &s.b);
 
     if (!err)
         err = search_everywhere(&s);
+    if (!err && s.best.found)
+        err = note_kept(&s, old);
     r->out->lost_layers |= s.lacks_layer && (!is_all(&s) || s.best.lost_blocks);
     *found = !err && s.best.found;
     if (!*found) {
@@ -384,7 +407,6 @@ int pfs_rec_branch(struct recovery *r, const struct pfs_branch_ref *ref, bool *f
     report(&s);
     s.b->origin = s.best.origin;
     s.b->closed = s.best.closed;
-    old = pfs_root_find(&r->old, ref->id);
     r->other_layers |= !old || strcmp(old->manifest, s.best.ref.manifest) != 0;
     s.best.ref.newest_ns = 0; /* the branch may end elsewhere now */
     return pfs_root_add(&r->next, &s.best.ref);

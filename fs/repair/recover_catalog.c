@@ -90,13 +90,34 @@ const char *pfs_rec_name(const struct pfs_branch_ref *ref)
     return *ref->name ? ref->name : "(nameless)";
 }
 
-/* Whether the state that a branch shows at an LSN was recovered. */
-static bool is_there(const struct recovery *r, uint32_t branch, pfs_lsn lsn)
+/* Whether the recovered history of a branch reaches an LSN. */
+static bool reaches(const struct recovery *r, uint32_t branch, pfs_lsn lsn)
 {
     const uint32_t origin = pfs_catalog_origin(&r->catalog, branch, &lsn);
     const struct pfs_root_branch *ref = pfs_root_find(&r->next, origin);
 
     return ref && pfs_root_branch_end(ref) >= lsn;
+}
+
+/* Whether garbage collection may have removed a part of the state that a branch shows at an LSN. A
+ * closed fork (store_prune.h) is still whole for each child that was considered; `child` may be 0. */
+static bool is_collected(const struct recovery *r, uint32_t branch, pfs_lsn lsn, uint32_t child)
+{
+    const struct rec_branch *origin =
+        pfs_rec_find(r, pfs_catalog_origin(&r->catalog, branch, &lsn));
+
+    if (!origin || pfs_closed_forks_stamp(&origin->closed, child) > 0)
+        return false;
+    for (unsigned i = 0; i < origin->closed.n; i++)
+        if (origin->closed.at[i].lsn == lsn)
+            return true;
+    return pfs_above_ceiling(origin->kept.ceiling, PFS_KEY_PAGE, lsn) ||
+           !pfs_retain_needs(&origin->kept, lsn, lsn + 1);
+}
+
+static bool lacks_its_fork(const struct recovery *r, const struct pfs_branch_ref *ref)
+{
+    return is_collected(r, ref->parent, ref->fork, ref->id);
 }
 
 /* Whether a branch has dropped pages that its last state may show (store_prune.h). */
@@ -107,19 +128,17 @@ static bool is_pruned(const struct recovery *r, uint32_t id)
     return b && b->closed.n > 0;
 }
 
-/* Whether a branch begins at a state that was pruned without regard to it. */
-static bool lacks_its_fork(const struct recovery *r, const struct pfs_branch_ref *ref)
+/* The last state that a branch has kept since its deletion; 0: its manifest records none. */
+static pfs_lsn ceiling_of(const struct recovery *r, uint32_t id)
 {
-    pfs_lsn fork = ref->fork;
-    const struct rec_branch *parent =
-        pfs_rec_find(r, pfs_catalog_origin(&r->catalog, ref->parent, &fork));
+    const struct rec_branch *b = pfs_rec_find(r, id);
 
-    if (!parent || pfs_closed_forks_stamp(&parent->closed, ref->id) > 0)
-        return false;
-    for (unsigned i = 0; i < parent->closed.n; i++)
-        if (parent->closed.at[i].lsn == fork)
-            return true;
-    return false;
+    return b ? b->kept.ceiling : 0;
+}
+
+static bool lacks_its_head(const struct recovery *r, uint32_t id)
+{
+    return is_pruned(r, id) || ceiling_of(r, id);
 }
 
 /* Parents come before their children. An older catalog may have branches that were deleted since,
@@ -131,7 +150,7 @@ static int recover_branches(struct recovery *r)
 
     for (unsigned i = 0; i < c->n_branches && !err;) {
         const struct pfs_branch_ref *ref = &c->branches[i];
-        bool found = !ref->parent || is_there(r, ref->parent, ref->fork);
+        bool found = !ref->parent || reaches(r, ref->parent, ref->fork);
 
         if (found && lacks_its_fork(r, ref))
             found = !*ref->name && pfs_catalog_reach(c, ref->id) == 0;
@@ -147,7 +166,7 @@ static int recover_branches(struct recovery *r)
                              "the beginning of its journal isn't there",
                              pfs_rec_name(ref));
         }
-        if (found && *ref->name && is_pruned(r, ref->id)) {
+        if (found && *ref->name && lacks_its_head(r, ref->id)) {
             pfs_rec_lost(r, "branch %s is lost: it was deleted, and its pages were freed",
                          ref->name);
             pfs_catalog_edit_branch(c, ref->id)->name[0] = '\0';
@@ -168,7 +187,8 @@ static void drop_snapshots(struct recovery *r)
     for (unsigned i = c->n_snapshots; i-- > 0;) {
         const struct pfs_snapshot_ref *s = &c->snapshots[i];
 
-        if (is_there(r, s->branch, s->lsn) && !is_pruned(r, s->branch))
+        if (reaches(r, s->branch, s->lsn) && !is_collected(r, s->branch, s->lsn, 0) &&
+            !lacks_its_head(r, s->branch))
             continue;
         pfs_rec_lost(r, "snapshot %s is lost, because the state at LSN %s is lost", s->name,
                      pfs_lsn_print(s->lsn).s);
@@ -176,31 +196,92 @@ static void drop_snapshots(struct recovery *r)
     }
 }
 
-/* If a branch is lost, the one from which it was created gets its name, unless that has one. */
-static void fall_back(struct recovery *r, const struct pfs_catalog *before,
-                      const struct pfs_branch_ref *was)
+/* Let the lost branch `was` begin again at a state of a deleted branch. `child` was made from that
+ * one, or is `was` itself. */
+static int begin_again(struct recovery *r, const struct pfs_branch_ref *was,
+                       const struct pfs_branch_ref *child, uint32_t parent_id, pfs_lsn lsn,
+                       uint32_t *id_out)
 {
-    const struct pfs_branch_ref *old = was;
-    struct pfs_branch_ref *now;
+    const struct pfs_segment_id segments = {.size = r->how->segment_bytes};
+    const struct rec_branch *parent = pfs_rec_find(r, parent_id);
+    struct pfs_branch_ref ref = {
+        .created_ns = pfs_wall_ns(),
+        .parent = parent_id,
+        .fork = lsn,
+        .cut = lsn == child->fork ? child->cut : (struct pfs_cut){0},
+        .start = pfs_round_up(lsn, pfs_segment_size(&segments)),
+        .first_ino = pfs_max64(child->first_ino, parent ? parent->next_ino : 0),
+        .succeeds = true,
+        .line = was->line ? was->line : was->id,
+        .role = was->role,
+        .protect = was->protect,
+        .retention_ns = was->retention_ns,
+        .retention_bytes = was->retention_bytes,
+        .capacity_bytes = was->capacity_bytes,
+    };
+    const int err = pfs_catalog_take_id(&r->catalog, &ref.id);
 
-    while (old && (!(now = pfs_catalog_edit_branch(&r->catalog, old->id)) ||
-                   is_pruned(r, old->id) || lacks_its_fork(r, now)))
-        old = pfs_catalog_branch(before, old->parent);
-    if (!old || old == was)
-        return;
-    if (was->id == before->default_branch)
-        r->catalog.default_branch = now->id;
-    if (!*now->name)
-        strcpy(now->name, was->name);
+    if (err)
+        return err;
+    strcpy(ref.name, was->name);
+    *id_out = ref.id;
+    r->other_catalog = true;
+    pfs_rec_lost(r, "branch %s goes back to its state at LSN %s", ref.name, pfs_lsn_print(lsn).s);
+    return pfs_catalog_add_branch(&r->catalog, &ref);
 }
 
-/* For the default branch, and those that a restore or promotion has put in another's place. */
-static void keep_names(struct recovery *r, const struct pfs_catalog *before)
+/* Find the nearest ancestor, or the branch itself, that can stand in for the lost branch `was`:
+ *
+ *     the ancestor                        what takes the lost branch's place
+ *     has a name                          it does, but keeps its name
+ *     is deleted, and has the fork        a new branch of that state; its later ones may be gone
+ *     is deleted, and ends before that    it does, with the lost branch's name
+ *
+ * *id_out stays as it is if there is none. */
+static int find_substitute(struct recovery *r, const struct pfs_catalog *before,
+                           const struct pfs_branch_ref *was, uint32_t *id_out)
 {
-    fall_back(r, before, pfs_catalog_branch(before, before->default_branch));
-    for (unsigned i = 0; i < before->n_branches; i++)
-        if (before->branches[i].succeeds)
-            fall_back(r, before, &before->branches[i]);
+    const struct pfs_branch_ref *child = was;
+
+    for (const struct pfs_branch_ref *old = was; old;
+         child = old, old = pfs_catalog_branch(before, old->parent)) {
+        const struct pfs_branch_ref *now = pfs_catalog_branch(&r->catalog, old->id);
+        const pfs_lsn ceiling = ceiling_of(r, old->id);
+        const pfs_lsn lsn =
+            pfs_min64(old == was ? PFS_LSN_MAX : child->fork, ceiling ? ceiling : PFS_LSN_MAX);
+
+        if (!now || lacks_its_fork(r, now))
+            continue;
+        if (!*now->name && reaches(r, old->id, lsn)) {
+            if (is_collected(r, old->id, lsn, 0))
+                continue;
+            return begin_again(r, was, child, old->id, lsn, id_out);
+        }
+        if (is_pruned(r, old->id))
+            continue;
+        if (!*now->name)
+            strcpy(pfs_catalog_edit_branch(&r->catalog, old->id)->name, was->name);
+        *id_out = old->id;
+        break;
+    }
+    return 0;
+}
+
+/* For the default branch, and those that a restore or promotion has put in another's place. The
+ * default branch has the first choice. */
+static int keep_names(struct recovery *r, const struct pfs_catalog *before)
+{
+    struct pfs_catalog *c = &r->catalog;
+    int err = find_substitute(r, before, pfs_catalog_branch(before, before->default_branch),
+                              &c->default_branch);
+
+    for (unsigned i = 0; i < before->n_branches && !err; i++) {
+        const struct pfs_branch_ref *was = &before->branches[i];
+
+        if (was->succeeds && *was->name && !pfs_catalog_find_branch(c, was->name))
+            err = find_substitute(r, before, was, &(uint32_t){0});
+    }
+    return err;
 }
 
 /* If the default branch is lost and no ancestor could replace it, the oldest other branch does. */
@@ -250,7 +331,9 @@ int pfs_rec_prune(struct recovery *r)
     err = recover_branches(r);
     if (!err) {
         drop_snapshots(r);
-        keep_names(r, &before);
+        err = keep_names(r, &before);
+    }
+    if (!err) {
         keep_default(r);
         drop_nameless(r);
         if (r->catalog.n_branches == 0)

@@ -75,6 +75,9 @@ struct rec_branch {
     unsigned n_pieces;
     struct rec_origin origin;       /* from the chosen struct rec_way */
     struct pfs_closed_forks closed; /* likewise */
+    /* From its manifest, unless the old root has that together with the catalog; else zeros. */
+    struct pfs_retain kept;
+    uint64_t next_ino;
 };
 
 struct recovery {

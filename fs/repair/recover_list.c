@@ -164,6 +164,7 @@ void pfs_rec_release_list(struct recovery *r)
         free(r->branches[i].manifests);
         free(r->branches[i].layers);
         free(r->branches[i].pieces);
+        pfs_retain_release(&r->branches[i].kept);
     }
     free(r->branches);
     free(r->refs);

@@ -140,6 +140,7 @@ void pfs_manifest_release(struct pfs_manifest *m)
         pfs_manifest_run_release(m->merge);
     free(m->merge);
     m->merge = NULL;
+    pfs_retain_release(&m->kept);
 }
 
 bool pfs_manifest_has_given_up(const struct pfs_manifest *m, uint64_t checksum)

@@ -21,6 +21,10 @@
  *     closed                array of the children whose forks are closed; omitted if it is empty:
  *         child, stamp      number  the child's manifest must have at least this stamp
  *         lsn               hex     of the fork
+ *     kept                  object, optional, only in object storage: the states that the layers
+ *                           still have (retain.h), since a recovery may use an earlier catalog:
+ *         horizon, ceiling  hex
+ *         pins              array of hex: those below that horizon
  *     runs                  array, oldest first, covering (start, flushed] without a gap, or from
  *                           an earlier LSN on if there are copies (store_inherit.c):
  *         from, to          hex     LSNs
@@ -51,6 +55,7 @@
 #include "base/err.h"
 #include "base/io.h"
 #include "fs/store/layer/layer.h"
+#include "fs/store/merge/retain.h"
 #include "wal/lsn.h"
 
 #define PFS_MANIFEST_VERSION 5
@@ -130,6 +135,7 @@ struct pfs_manifest {
     struct pfs_garbage_sample sample;
     uint64_t stamp;
     struct pfs_closed_forks closed;
+    struct pfs_retain kept; /* all zeros: not recorded. pfs_manifest_write() leaves it out */
 };
 
 /* Read or write DIR/manifest; a written one is durable on return. Errors: PFS_ENOENT, PFS_ECORRUPT,

@@ -148,6 +148,18 @@ static void put_closed(struct writer *w, const struct pfs_closed_forks *closed)
     end_nested(w, "]");
 }
 
+static void put_kept(struct writer *w, const struct pfs_retain *kept)
+{
+    begin_nested(w, "kept", "{");
+    put_hex(w, "ceiling", kept->ceiling);
+    put_hex(w, "horizon", kept->horizon);
+    begin_nested(w, "pins", "[");
+    for (size_t i = 0; i < kept->n_pins && kept->pins[i] < kept->horizon; i++)
+        put_hex(w, NULL, kept->pins[i]);
+    end_nested(w, "]");
+    end_nested(w, "}");
+}
+
 static void put_manifest(struct writer *w, const struct pfs_manifest *m)
 {
     begin_nested(w, NULL, "{");
@@ -166,6 +178,8 @@ static void put_manifest(struct writer *w, const struct pfs_manifest *m)
         end_nested(w, "]");
     }
     put_hex(w, "horizon", m->horizon);
+    if (m->kept.horizon)
+        put_kept(w, &m->kept);
     if (m->merge)
         put_run(w, "merge", m->merge);
     put_number(w, "next_ino", m->next_ino);
@@ -202,12 +216,14 @@ static int to_text(const char *name, const struct pfs_manifest *m, char **text_o
 
 int pfs_manifest_write(struct pfs_io *io, const char *dir, const struct pfs_manifest *m)
 {
+    struct pfs_manifest local = *m;
     char name[256], *text;
     size_t len;
     int err;
 
+    local.kept = (struct pfs_retain){0}; /* the next merge would make it untrue */
     snprintf(name, sizeof(name), "%s/manifest", dir);
-    err = to_text(name, m, &text, &len);
+    err = to_text(name, &local, &text, &len);
     if (err)
         return err;
     err = pfs_io_replace_file(io, dir, name, text, len);
@@ -402,6 +418,25 @@ static int closed_from_json(struct pfs_closed_forks *closed, const json_t *all)
     return 0;
 }
 
+static int kept_from_json(struct pfs_retain *kept, const json_t *doc)
+{
+    const json_t *pins = json_object_get(doc, "pins");
+    int err;
+
+    if (!doc)
+        return 0;
+    if ((err = pfs_json_get_hex64(doc, "ceiling", &kept->ceiling)) ||
+        (err = pfs_json_get_hex64(doc, "horizon", &kept->horizon)))
+        return err;
+    for (size_t i = 0; i < json_array_size(pins) && !err; i++) {
+        const char *hex = json_string_value(json_array_get(pins, i));
+
+        err = hex ? pfs_retain_pin(kept, strtoull(hex, NULL, 16))
+                  : pfs_fail(PFS_ECORRUPT, "'pins' isn't a list of LSNs");
+    }
+    return err;
+}
+
 static int from_json(struct pfs_manifest *m, const json_t *doc)
 {
     const json_t *runs = json_object_get(doc, "runs"), *merge = json_object_get(doc, "merge");
@@ -415,7 +450,8 @@ static int from_json(struct pfs_manifest *m, const json_t *doc)
     if (!json_is_array(runs))
         return pfs_fail(PFS_ECORRUPT, "'runs' is missing");
     if ((json_object_get(doc, "stamp") && (err = pfs_json_get_uint(doc, "stamp", &m->stamp))) ||
-        (err = closed_from_json(&m->closed, json_object_get(doc, "closed"))))
+        (err = closed_from_json(&m->closed, json_object_get(doc, "closed"))) ||
+        (err = kept_from_json(&m->kept, json_object_get(doc, "kept"))))
         return err;
     given_up_from_json(m, json_object_get(doc, "given_up"));
     sample_from_json(m, json_object_get(doc, "sample"));

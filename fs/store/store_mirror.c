@@ -23,7 +23,7 @@ static int copy_run(const struct pfs_manifest_run *from, struct pfs_manifest *to
 static int copy_manifest(const struct pfs_store *s, struct pfs_manifest *out)
 {
     const struct pfs_manifest *m = &s->manifest;
-    int err = 0;
+    int err;
 
     *out = *m;
     out->durable = m->flushed;
@@ -33,6 +33,7 @@ static int copy_manifest(const struct pfs_store *s, struct pfs_manifest *out)
     out->n_runs = 0;
     out->runs = NULL;
     out->merge = NULL;
+    err = pfs_retain_copy(&s->retain, &out->kept);
     for (unsigned i = 0; i < m->n_runs && !err; i++)
         err = copy_run(&m->runs[i], out);
     if (err)

@@ -297,6 +297,175 @@ static void test_remote_prune__recovery_keeps_another_child(void **state)
     end(&f);
 }
 
+/* --- recovery with an earlier catalog ---------------------------------------------------------- */
+
+/* A volume without history, whose main has written one file. */
+static struct hist begin_plain(struct fixture *f)
+{
+    *f = (struct fixture){.top = "/tmp/pagefs-prune.XXXXXX"};
+    assert_non_null(mkdtemp(f->top));
+    f->store = make_store(f, "store");
+    machine_make_volume(f->store, false);
+    start(f, &f->a, "a", f->store);
+    must(pfs_volume_set_retention(f->a.volume, 0, 0));
+    files_change(f->a.volume, "main", &f->now, FILES_WRITE, 0, 0, N / 2);
+    return (struct hist){.volume = f->a.volume};
+}
+
+static void settle_all(struct fixture *f)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(f->a.volume);
+
+    for (unsigned i = 0; i < c->n_branches; i++)
+        if (c->branches[i].made)
+            must(settle(&f->a, c->branches[i].id));
+    pfs_volume_catalog_put(f->a.volume, c);
+}
+
+static void save_catalog(struct fixture *f)
+{
+    settle_all(f);
+    assert_int_equal(system(pfs_path("cd %s && mkdir saved && cp store/refs-* saved", f->top).s),
+                     0);
+}
+
+/* Collect, lose the roots and the catalogs since save_catalog(), and open what is recovered. */
+static void recover_with_saved_catalog(struct fixture *f)
+{
+    const struct pfs_recover how = {
+        .segment_bytes = MACHINE_SEGMENT, .takeover = true, .accept_loss = true};
+    struct pfs_recovered recovered;
+
+    must(pfs_volume_gc(f->a.volume, false, NULL, NULL));
+    settle_all(f);
+    machine_crash(&f->a);
+    assert_int_equal(
+        system(pfs_path("cd %s && rm store/root* store/refs-* && cp saved/* store", f->top).s), 0);
+    must(pfs_recover_store(f->store, &how, &recovered));
+    start(f, &f->b, "b", f->store);
+}
+
+static void expect_lost(struct fixture *f, const char *name)
+{
+    struct pfs_point point;
+
+    assert_int_equal(pfs_point_resolve(f->b.volume, name, &point), PFS_ENOENT);
+}
+
+static void end_recovered(struct fixture *f)
+{
+    machine_leave(&f->b);
+    pfs_objstore_close(f->b.store);
+    end(f);
+}
+
+static void test_remote_prune__recovery_drops_states_that_were_collected(void **state)
+{
+    struct fixture f;
+    struct hist x = begin_plain(&f);
+
+    (void)state;
+    must(hist_snapshot(&x, "deleted", "main"));
+    files_change(x.volume, "main", &f.now, FILES_WRITE, 0, 0, N / 2);
+    must(hist_create(&x, "child", "main"));
+    must(hist_create(&x, "grandchild", "child"));
+    files_change(x.volume, "main", &f.now, FILES_WRITE, 0, 0, N / 2);
+    must(hist_snapshot(&x, "kept", "main"));
+    f.earlier = f.now;
+    files_change(x.volume, "main", &f.now, FILES_WRITE, 0, 0, N / 2);
+    save_catalog(&f);
+    must(pfs_snapshot_delete(x.volume, "deleted"));
+    must(pfs_branch_delete(x.volume, "grandchild"));
+    must(pfs_branch_delete(x.volume, "child"));
+    recover_with_saved_catalog(&f);
+    expect_lost(&f, "deleted");
+    expect_lost(&f, "child");
+    expect_lost(&f, "grandchild");
+    files_expect(f.b.volume, "kept", &f.earlier);
+    files_expect(f.b.volume, "main", &f.now);
+    end_recovered(&f);
+}
+
+static void test_remote_prune__recovery_drops_what_rests_on_a_pruned_branch(void **state)
+{
+    struct fixture f;
+    struct hist x = begin_plain(&f);
+    struct branch_files side;
+
+    (void)state;
+    must(hist_snapshot(&x, "good", "main"));
+    f.at_fork = f.now;
+    files_change(x.volume, "main", &f.now, FILES_WRITE, 1, 0, 1);
+    must(hist_create(&x, "side", "main"));
+    side = f.now;
+    files_change(x.volume, "side", &side, FILES_WRITE, 2, 0, 1);
+    must(hist_reset(&x, "main", "good", "abandoned"));
+    f.now = f.at_fork;
+    must(hist_snapshot(&x, "at-fork", "main"));
+    files_change(x.volume, "main", &f.now, FILES_WRITE, 0, 0, N / 2);
+    save_catalog(&f);
+    must(pfs_snapshot_delete(x.volume, "good"));
+    must(pfs_snapshot_delete(x.volume, "at-fork"));
+    must(pfs_branch_delete(x.volume, "side"));
+    must(pfs_branch_delete(x.volume, "abandoned"));
+    recover_with_saved_catalog(&f);
+    expect_lost(&f, "side");
+    expect_lost(&f, "abandoned");
+    expect_lost(&f, "good");
+    expect_lost(&f, "at-fork");
+    files_expect(f.b.volume, "main", &f.now);
+    end_recovered(&f);
+}
+
+/* The catalog doesn't know the restored main. The replaced one has lost its later states. */
+static void test_remote_prune__recovery_goes_back_to_the_last_kept_state(void **state)
+{
+    struct fixture f;
+    struct hist x = begin_plain(&f);
+
+    (void)state;
+    must(hist_snapshot(&x, "good", "main"));
+    f.at_fork = f.now;
+    files_change(x.volume, "main", &f.now, FILES_WRITE, 0, 0, N / 2);
+    files_change(x.volume, "main", &f.now, FILES_WRITE, 1, 0, 1);
+    save_catalog(&f);
+    must(hist_reset(&x, "main", "good", "abandoned"));
+    must(pfs_snapshot_delete(x.volume, "good"));
+    must(pfs_branch_delete(x.volume, "abandoned"));
+    recover_with_saved_catalog(&f);
+    expect_lost(&f, "good");
+    files_expect(f.b.volume, "main", &f.at_fork);
+    files_change(f.b.volume, "main", &f.at_fork, FILES_WRITE, 2, 0, 1);
+    files_expect(f.b.volume, "main", &f.at_fork);
+    end_recovered(&f);
+}
+
+/* What the deleted branch wrote after the fork may be collected in part, so it isn't shown. */
+static void test_remote_prune__a_lost_successor_begins_again_at_its_fork(void **state)
+{
+    const struct pfs_recover how = {
+        .segment_bytes = MACHINE_SEGMENT, .takeover = true, .accept_loss = true};
+    struct pfs_recovered recovered;
+    struct fixture f;
+    struct hist x = begin_plain(&f);
+
+    (void)state;
+    snprintf(f.earlier_point, sizeof(f.earlier_point), "main@%s",
+             pfs_lsn_print(hist_head(&x, 1)).s);
+    f.at_fork = f.now;
+    files_change(x.volume, "main", &f.now, FILES_WRITE, 0, 0, N / 2);
+    must(hist_reset(&x, "main", f.earlier_point, NULL));
+    f.now = f.at_fork;
+    files_change(x.volume, "main", &f.now, FILES_WRITE, 1, 0, 1);
+    settle_all(&f);
+    machine_crash(&f.a);
+    assert_int_equal(system(pfs_path("rm -r %s/store/branches/2", f.top).s), 0);
+    must(pfs_recover_store(f.store, &how, &recovered));
+    start(&f, &f.b, "b", f.store);
+    files_expect(f.b.volume, "main", &f.at_fork);
+    end_recovered(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -305,6 +474,10 @@ int main(void)
         cmocka_unit_test(test_remote_prune__recovery_takes_no_older_child),
         cmocka_unit_test(test_remote_prune__recovery_gives_no_name_to_a_pruned_branch),
         cmocka_unit_test(test_remote_prune__recovery_keeps_another_child),
+        cmocka_unit_test(test_remote_prune__recovery_drops_states_that_were_collected),
+        cmocka_unit_test(test_remote_prune__recovery_drops_what_rests_on_a_pruned_branch),
+        cmocka_unit_test(test_remote_prune__recovery_goes_back_to_the_last_kept_state),
+        cmocka_unit_test(test_remote_prune__a_lost_successor_begins_again_at_its_fork),
     };
 
     pfs_log_set_level((enum pfs_log_level) - 1);
