@@ -61,6 +61,13 @@ struct checking {
 
 /* --- output ----------------------------------------------------------------------------------- */
 
+/* The current branch's name; that of a deleted one is its number, as in the paths of its files. */
+static struct pfs_path branch_label(const struct checking *k)
+{
+    return *k->branch->name ? pfs_path("%s", k->branch->name)
+                            : pfs_path("number %" PRIu32 " (deleted)", k->branch->id);
+}
+
 /* file may be NULL. If it is, or if the text begins with it, only the text is printed. */
 static void add_fault(struct checking *k, const char *file, uint64_t offset, const char *text)
 {
@@ -79,6 +86,8 @@ static void add_fault(struct checking *k, const char *file, uint64_t offset, con
         return;
     }
     pfs_progress_clear(&k->progress);
+    if (k->branch && strncmp(text, "branch ", strlen("branch ")) != 0)
+        printf("branch %s: ", branch_label(k).s);
     if (file && strncmp(text, file, strlen(file)) != 0)
         printf("%s: offset %" PRIu64 ": ", pfs_shown(file), offset);
     printf("%s\n", pfs_shown(text));
@@ -116,7 +125,7 @@ static void on_unreadable(void *ctx, const char *path, size_t len)
         json_array_append_new(k->unreadable, json_pack("{s:s, s:o}", "branch", k->branch->name,
                                                        "path", pfs_json_text(text.s)));
     else
-        fprintf(stderr, "unreadable: %s:%s\n", k->branch->name, pfs_shown(text.s));
+        fprintf(stderr, "unreadable: %s:%s\n", branch_label(k).s, pfs_shown(text.s));
 }
 
 /* Add the table or index that a file belongs to, and the numbers of the blocks in it. The catalogs
@@ -143,12 +152,12 @@ static void name_relation(struct checking *k, const char *path, json_t *lost)
     pfs_json_set_uint(lost, "last_block", base + (end - 1) / PG_BLOCK_BYTES);
 }
 
-static void print_lost(const json_t *lost)
+static void print_lost(const struct checking *k, const json_t *lost)
 {
     static const char *const parts[] = {"index", "toast", "table", "database", NULL};
 
     fprintf(stderr, "lost: %s:%s: %" PRIu64 " bytes at offset %" PRIu64,
-            pfs_json_string(lost, "branch"), pfs_shown(pfs_json_string(lost, "path")),
+            branch_label(k).s, pfs_shown(pfs_json_string(lost, "path")),
             pfs_json_uint(lost, "bytes"), pfs_json_uint(lost, "offset"));
     if (json_object_get(lost, "table"))
         fprintf(stderr, ": blocks %" PRIu64 " to %" PRIu64, pfs_json_uint(lost, "first_block"),
@@ -171,7 +180,7 @@ static void on_lost(void *ctx, const char *path, size_t len, uint64_t offset, ui
     name_relation(k, text.s, lost);
     pfs_progress_clear(&k->progress);
     if (!k->json)
-        print_lost(lost);
+        print_lost(k, lost);
     else if (json_array_size(k->lost) < JSON_FAULTS_MAX)
         json_array_append(k->lost, lost);
     json_decref(lost);
@@ -231,7 +240,7 @@ static void check_store(struct checking *k, struct pfs_store *store, uint64_t na
 {
     const struct pfs_tree_check_cb cb = {on_tree_fault, on_tree_progress, k, on_unreadable,
                                          on_lost};
-    struct pfs_tree_check_stats tree;
+    struct pfs_tree_check_stats tree = {0};
     struct pfs_store_stats stats;
     int err;
 
@@ -243,7 +252,10 @@ static void check_store(struct checking *k, struct pfs_store *store, uint64_t na
     err = k->served ? 0 : pfs_store_verify(store, on_damage, k);
     if (err && err != PFS_ECORRUPT) /* damage was already reported */
         add_error(k, err);
-    err = pfs_tree_check(store, name_seed, &cb, &tree);
+    /* A deleted branch may keep none of its states. Its children then read from its parent. */
+    err = *k->branch->name || pfs_store_last_kept(store) > k->branch->start
+              ? pfs_tree_check(store, name_seed, &cb, &tree)
+              : 0;
     if (err && err != PFS_ECORRUPT)
         add_error(k, err);
     pfs_progress_clear(&k->progress);

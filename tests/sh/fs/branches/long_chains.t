@@ -69,4 +69,20 @@ ok '... and searches no more stores' searched 8
 umount_vol "$T/m"
 ok 'nothing is damaged' pagefs check "$T/b"
 
+# A deleted branch that is only a link in the chain has no state to check: once it has copied its
+# ancestors, its merges drop even the versions at its beginning.
+export PAGEFS_VOLUME=$T/links
+mkvol "$T/links" && mount_vol "$T/links" "$T/m" && quietly pagefs retention --time 0 || bail 'no mount'
+discard() { quietly pagefs branch restore main --to "$1" --discard; }
+renew() { rm -f "$main/renewed" && touch "$main/renewed"; }
+renew
+for i in {1..7}; do
+    head -c 300K /dev/urandom >"$main/large$i" && discard main || bail 'no restore'
+done
+renew && discard main || bail 'no restore'
+begin=$(pagefs branch list --json | jq -re '.branches[] | select(.name == "main").fork')
+wait_for 60 searched 8 && renew && quietly pagefs gc && discard "main@$begin" || bail 'no link'
+umount_vol "$T/m"
+says ': clean' 'a deleted branch without states is no damage' pagefs check "$T/links"
+
 done_testing

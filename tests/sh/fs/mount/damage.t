@@ -299,6 +299,6 @@ like "$(pages "$m/first")" 'right=[1-9][0-9]* lost=[1-9][0-9]* wrong=0' \
 umount_vol "$m"
 run pagefs check "$copy"
 is "$code" 4 '... and check finds it'
-like "$out" "$layer: .*offset [0-9]+" '... and says where'
+like "$out" "^branch main: $layer: .*offset [0-9]+" '... and says where'
 
 done_testing
