@@ -39,7 +39,33 @@ int dev_branch_get(const struct dev_project *p, const char *branch, struct pfs_d
     return found ? 0 : pfs_fail(PFS_ENOENT, "there is no branch %s", branch);
 }
 
-const struct pfs_dev_branch *dev_branch_begun(const struct dev_project *p, const char *branch)
+/* --- baselines -------------------------------------------------------------------------------- */
+
+/* A database's baseline is usually its fork, which its parent keeps. But after a reset to its own
+ * past, or an upgrade, that parent is an earlier state of the database, which is deleted and
+ * pruned. Then the database's branch has a snapshot of the baseline. */
+static struct pfs_path baseline_snapshot(uint64_t branch_id)
+{
+    return pfs_path("baseline~%" PRIu64, branch_id);
+}
+
+static bool has_baseline_snapshot(const struct dev_project *p, uint64_t branch_id)
+{
+    for (size_t i = 0; i < p->catalog.n_snapshots; i++)
+        if (strcmp(p->catalog.snapshots[i].name, baseline_snapshot(branch_id).s) == 0)
+            return true;
+    return false;
+}
+
+static int drop_baseline_snapshot(struct dev_project *p, uint64_t branch_id)
+{
+    return has_baseline_snapshot(p, branch_id)
+               ? dev_volume_delete_snapshot(p, baseline_snapshot(branch_id).s)
+               : 0;
+}
+
+/* The branch that an existing database was given when it was last created, reset or upgraded. */
+static const struct pfs_dev_branch *begun_branch(const struct dev_project *p, const char *branch)
 {
     const struct pfs_dev_record *record = dev_record_named(p, branch);
     const struct pfs_dev_branch *begun =
@@ -48,9 +74,46 @@ const struct pfs_dev_branch *dev_branch_begun(const struct dev_project *p, const
     return begun ? begun : pfs_dev_branch_named(&p->catalog, branch);
 }
 
+int dev_baseline_point(const struct dev_project *p, const char *branch, struct pfs_path *point)
+{
+    const uint64_t id = pfs_dev_branch_named(&p->catalog, branch)->id;
+    const struct pfs_dev_branch *begun = begun_branch(p, branch);
+    const struct pfs_path name = pfs_dev_name_of(branch);
+    int err;
+
+    *point = has_baseline_snapshot(p, id)
+                 ? baseline_snapshot(id)
+                 : pfs_path("%s@%s", *begun->parent ? begun->parent : branch, begun->fork);
+    err = dev_volume_resolve(p, point->s);
+    if (err != PFS_ERANGE)
+        return err;
+    return pfs_fail(err,
+                    "the state that %s was reset to is no longer kept. To compare with its present "
+                    "data from now on: pagefs dev reset --from %s %s",
+                    name.s, pfs_shell_word(name.s).s, pfs_shell_word(name.s).s);
+}
+
+/* The branch has just replaced `old_id`. Give it a snapshot of its baseline if it needs one. */
+static int pass_baseline(struct dev_project *p, const char *branch, uint64_t old_id, bool keeps_it)
+{
+    const struct pfs_dev_branch *now = pfs_dev_branch_named(&p->catalog, branch);
+    const struct pfs_dev_branch *parent = pfs_dev_branch_by_id(&p->catalog, now->parent_id);
+    const struct pfs_path name = baseline_snapshot(now->id);
+    struct pfs_path lsn;
+    int err = 0;
+
+    if (keeps_it && has_baseline_snapshot(p, old_id)) {
+        err = dev_volume_lsn(p, baseline_snapshot(old_id).s, &lsn);
+        if (!err)
+            err = dev_volume_snapshot(p, name.s, pfs_path("%s@%s", branch, lsn.s).s);
+    } else if (!keeps_it && pfs_dev_is_database(now) && parent && parent->line_id == now->line_id) {
+        err = dev_volume_snapshot(p, name.s, branch);
+    }
+    return err ? err : drop_baseline_snapshot(p, old_id);
+}
+
 /* --- points ----------------------------------------------------------------------------------- */
 
-/* The branch's own history may have been dropped, but its parent keeps the state at the fork. */
 struct pfs_path dev_fork_point(const struct pfs_dev_branch *b)
 {
     return pfs_path("%s@%s", *b->parent ? b->parent : b->name, b->fork);
@@ -172,7 +235,8 @@ static uint64_t kept_span_ns(const struct dev_project *p)
 
 /* The old branch ended when the new one began. The catalog forgets that time when the new one is
  * deleted in its turn, and pfs_dev_branch_at() needs it then. */
-static int record_reset(const struct dev_project *p, const char *branch, uint64_t old_id)
+static int record_reset(const struct dev_project *p, const char *branch, uint64_t old_id,
+                        uint64_t begun_id)
 {
     const struct pfs_dev_branch *now = pfs_dev_branch_named(&p->catalog, branch);
     struct pfs_dev_record *record = dev_record_of(p, now);
@@ -180,15 +244,16 @@ static int record_reset(const struct dev_project *p, const char *branch, uint64_
     if (!record) /* as when the import is upgraded */
         return 0;
     *record->origin = '\0';
-    record->begun_id = 0;
+    record->begun_id = begun_id;
     return pfs_dev_record_add_reset(record, (struct pfs_dev_reset){old_id, now->created_ns});
 }
 
 static int replace(struct dev_project *p, const char *branch, const char *from, bool adopts,
-                   struct pfs_path *kept)
+                   bool keeps_baseline, struct pfs_path *kept)
 {
     struct pfs_dev_branch old;
     int err = dev_branch_get(p, branch, &old);
+    const uint64_t begun_id = !err && keeps_baseline ? begun_branch(p, branch)->id : 0;
 
     if (!err) /* before the server stops, so that a wrong point changes nothing */
         err = dev_check_origin(p, from);
@@ -198,19 +263,21 @@ static int replace(struct dev_project *p, const char *branch, const char *from, 
         err = dev_volume_reset(p, branch, from, adopts, kept);
     if (!err)
         err = dev_volume_expire(p, kept->s, pfs_wall_ns() + kept_span_ns(p));
-    return err ? err : record_reset(p, branch, old.id);
+    if (!err)
+        err = record_reset(p, branch, old.id, begun_id);
+    return err ? err : pass_baseline(p, branch, old.id, keeps_baseline);
 }
 
 int dev_branch_replace(struct dev_project *p, const char *branch, const char *from,
                        struct pfs_path *kept)
 {
-    return replace(p, branch, from, false, kept);
+    return replace(p, branch, from, false, false, kept);
 }
 
 int dev_branch_adopt(struct dev_project *p, const char *branch, const char *newer,
-                     struct pfs_path *kept)
+                     bool keeps_baseline, struct pfs_path *kept)
 {
-    return replace(p, branch, newer, true, kept);
+    return replace(p, branch, newer, true, keeps_baseline, kept);
 }
 
 /* --- renaming and removing -------------------------------------------------------------------- */
@@ -253,7 +320,8 @@ int dev_branch_drop_snapshots(struct dev_project *p, const char *branch)
     const struct pfs_dev_branch *of = pfs_dev_branch_named(&all, branch);
 
     for (size_t i = 0; !err && of && i < all.n_snapshots; i++)
-        if (all.snapshots[i].branch_id == of->id)
+        if (all.snapshots[i].branch_id == of->id &&
+            strcmp(all.snapshots[i].name, baseline_snapshot(of->id).s) != 0)
             err = dev_volume_delete_snapshot(p, all.snapshots[i].name);
     pfs_dev_catalog_release(&all);
     return err;
@@ -279,6 +347,8 @@ static int retire(struct dev_project *p, const char *branch)
 
 int dev_branch_remove(struct dev_project *p, const char *branch)
 {
+    const struct pfs_dev_branch *found = pfs_dev_branch_named(&p->catalog, branch);
+    const uint64_t id = found ? found->id : 0;
     bool is_needed;
     int err;
 
@@ -286,6 +356,8 @@ int dev_branch_remove(struct dev_project *p, const char *branch)
     err = dev_server_stop(p, branch);
     if (!err)
         err = dev_branch_drop_snapshots(p, branch);
+    if (!err)
+        err = drop_baseline_snapshot(p, id);
     if (!err)
         err = dev_volume_is_needed(p, branch, &is_needed);
     if (err)

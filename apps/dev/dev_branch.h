@@ -13,11 +13,14 @@ bool dev_branch_exists(const struct dev_project *p, const char *branch);
 /* Copy a branch's entry out of the catalog. Errors: PFS_ENOENT; *out is zeroed. */
 int dev_branch_get(const struct dev_project *p, const char *branch,
                    struct pfs_dev_branch *out) PFS_MUST_USE;
-/* The branch that an existing database was given when it was last created, reset or upgraded. */
-const struct pfs_dev_branch *dev_branch_begun(const struct dev_project *p, const char *branch);
 
-/* The point in history at which a branch was forked, as BRANCH@LSN. */
+/* The point in history at which a branch was forked, as BRANCH@LSN. If its parent has been deleted,
+ * that state may be gone. */
 struct pfs_path dev_fork_point(const struct pfs_dev_branch *b);
+/* Find the *baseline* of an existing database: its state when it was last created, reset or
+ * upgraded. Errors: PFS_ERANGE it is no longer kept. */
+int dev_baseline_point(const struct dev_project *p, const char *branch,
+                       struct pfs_path *point) PFS_MUST_USE;
 /* Whether `dev init` has ever completed an import of the project's initial data. */
 bool dev_has_import(const struct dev_project *p);
 /* Check that a point in history exists, and that an import was complete by then. Errors:
@@ -33,7 +36,8 @@ int dev_point_across_resets(const struct dev_project *p, struct pfs_path *point)
 
 /* Create a database at a point, with a port of its own. */
 int dev_branch_create(struct dev_project *p, const char *branch, const char *from) PFS_MUST_USE;
-/* Delete a branch's snapshots; each undo leaves one. The branch's server may be running. */
+/* Delete a branch's snapshots, except that of its baseline; each undo leaves one. The branch's server
+ * may be running. */
 int dev_branch_drop_snapshots(struct dev_project *p, const char *branch) PFS_MUST_USE;
 
 /* --- these stop the branch's server first ----------------------------------------------------- */
@@ -43,9 +47,9 @@ int dev_branch_drop_snapshots(struct dev_project *p, const char *branch) PFS_MUS
 int dev_branch_replace(struct dev_project *p, const char *branch, const char *from,
                        struct pfs_path *kept) PFS_MUST_USE;
 /* Like dev_branch_replace(), but the existing branch `newer` takes the branch's place. That avoids
- * a recovery and a new timeline. */
+ * a recovery and a new timeline. With `keeps_baseline`, this is no reset to the user. */
 int dev_branch_adopt(struct dev_project *p, const char *branch, const char *newer,
-                     struct pfs_path *kept) PFS_MUST_USE;
+                     bool keeps_baseline, struct pfs_path *kept) PFS_MUST_USE;
 /* Rename a branch. If another branch has the name `to`, that branch is renamed as by
  * dev_branch_set_aside(). */
 int dev_branch_rename(struct dev_project *p, const char *branch, const char *to) PFS_MUST_USE;

@@ -109,7 +109,7 @@ static int replace_by_upgrade(const struct upgrade *u, const char *branch, bool 
     if (!err)
         err = upgrade_work(u, &metadata);
     if (!err)
-        err = dev_branch_adopt(p, branch, WORK, &kept);
+        err = dev_branch_adopt(p, branch, WORK, false, &kept);
     if (!err && is_import) /* it has no work of the user to keep */
         err = dev_branch_remove(p, kept.s);
     pfs_dev_metadata_release(&metadata);

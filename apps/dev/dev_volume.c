@@ -70,11 +70,28 @@ int dev_volume_read_catalog(struct dev_project *p)
 
 /* --- branches --------------------------------------------------------------------------------- */
 
+struct resolve_reply {
+    char lsn[24];
+};
+
+static const struct pfs_json_field resolve_fields[] = {
+    PFS_JSON_FIELD(struct resolve_reply, lsn),
+    {0},
+};
+
+int dev_volume_lsn(const struct dev_project *p, const char *point, struct pfs_path *lsn)
+{
+    struct resolve_reply reply = {""};
+    json_t *request = json_pack("{s:s, s:o}", "op", "resolve", "point", pfs_json_text(point));
+    const int err = ask(p, request, resolve_fields, &reply);
+
+    *lsn = pfs_path("%s", reply.lsn);
+    return err;
+}
+
 int dev_volume_resolve(const struct dev_project *p, const char *point)
 {
-    json_t *request = json_pack("{s:s, s:o}", "op", "resolve", "point", pfs_json_text(point));
-
-    return ask(p, request, NULL, NULL);
+    return dev_volume_lsn(p, point, &(struct pfs_path){""});
 }
 
 int dev_volume_is_needed(const struct dev_project *p, const char *branch, bool *is_needed)

@@ -15,6 +15,9 @@ int dev_volume_read_catalog(struct dev_project *p) PFS_MUST_USE;
 
 /* Check that a point in history exists. */
 int dev_volume_resolve(const struct dev_project *p, const char *point) PFS_MUST_USE;
+/* The same, and get its LSN as text. */
+int dev_volume_lsn(const struct dev_project *p, const char *point,
+                   struct pfs_path *lsn) PFS_MUST_USE;
 /* Whether other branches depend on this one, so that it can't be deleted. */
 int dev_volume_is_needed(const struct dev_project *p, const char *branch,
                          bool *is_needed) PFS_MUST_USE;

@@ -156,9 +156,9 @@ static void print_lost(const struct checking *k, const json_t *lost)
 {
     static const char *const parts[] = {"index", "toast", "table", "database", NULL};
 
-    fprintf(stderr, "lost: %s:%s: %" PRIu64 " bytes at offset %" PRIu64,
-            branch_label(k).s, pfs_shown(pfs_json_string(lost, "path")),
-            pfs_json_uint(lost, "bytes"), pfs_json_uint(lost, "offset"));
+    fprintf(stderr, "lost: %s:%s: %" PRIu64 " bytes at offset %" PRIu64, branch_label(k).s,
+            pfs_shown(pfs_json_string(lost, "path")), pfs_json_uint(lost, "bytes"),
+            pfs_json_uint(lost, "offset"));
     if (json_object_get(lost, "table"))
         fprintf(stderr, ": blocks %" PRIu64 " to %" PRIu64, pfs_json_uint(lost, "first_block"),
                 pfs_json_uint(lost, "last_block"));

@@ -191,6 +191,7 @@ static int diff(struct dev_call *c)
 {
     struct dev_project *p = &c->project;
     struct pfs_dev_branch branch;
+    struct pfs_path begin;
     int err = dev_target_find(p, c->name, &c->target);
 
     if (!err && c->name)
@@ -199,10 +200,10 @@ static int diff(struct dev_call *c)
         err = dev_call_start(c);
     if (!err)
         err = dev_branch_get(p, c->db.branch.s, &branch);
+    if (!err)
+        err = dev_baseline_point(p, branch.name, &begin);
     if (err)
         return err;
-    const struct pfs_path begin = dev_fork_point(dev_branch_begun(p, branch.name));
-
     (void)dev_project_close(p, 0); /* clients needn't wait */
     pfs_cancel_on_signals();
     err = compare(p->volume.s, PFS_ARGS(begin.s, c->db.branch.s), &c->db, &c->schema_diff);

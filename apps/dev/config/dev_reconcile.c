@@ -162,19 +162,6 @@ static int fill_draft(const struct conforming *c)
     return err ? err : dev_server_stop(c->project, DRAFT);
 }
 
-/* To the user this is no reset, so `dev diff` keeps its baseline. */
-static int adopt_draft(struct dev_project *p, const char *branch)
-{
-    const uint64_t begun_id = dev_branch_begun(p, branch)->id;
-    struct pfs_path kept;
-    const int err = dev_branch_adopt(p, branch, DRAFT, &kept);
-    struct pfs_dev_record *record = dev_record_named(p, branch);
-
-    if (!err && record)
-        record->begun_id = begun_id;
-    return err;
-}
-
 /* A script may also create roles and change other databases. So the whole cluster is branched, and
  * that draft takes its place in one step. The server is stopped meanwhile, or commits would be
  * lost. */
@@ -188,7 +175,7 @@ static int load_on_draft(const struct conforming *c)
     if (!err)
         err = fill_draft(c);
     if (!err)
-        err = adopt_draft(p, c->db->branch.s);
+        err = dev_branch_adopt(p, c->db->branch.s, DRAFT, true, &(struct pfs_path){""});
     const struct pfs_error why = pfs_err_save();
 
     if (err)

@@ -55,7 +55,8 @@ static int dump(const struct pfs_db_login *l, const char *database, void *ctx)
     return err;
 }
 
-/* The branch's own history may have been trimmed, but its parent keeps the state at the fork. */
+/* The branch's own history may have been trimmed, but a parent with a name keeps the state at the
+ * fork. After a reset to the database's own past, that state lasts only as long as its history. */
 int pfs_db_diff(struct pfs_db *db, const struct pfs_db_caller *caller,
                 const struct pfs_db_view *view, const char *database, char **text)
 {
@@ -66,10 +67,14 @@ int pfs_db_diff(struct pfs_db *db, const struct pfs_db_caller *caller,
     const struct pfs_path begin =
         pfs_path("%s@%s", *parent && !is_root ? parent : db->branch, fork);
     struct pfs_pg_schema old = {0}, now = {0};
-    int err;
+    int err = pfs_db_inspect(caller, db, begin.s, database, dump, &old);
 
-    if (!(err = pfs_db_inspect(caller, db, begin.s, database, dump, &old)) &&
-        !(err = pfs_db_inspect(caller, db, db->branch, database, dump, &now)))
+    if (err == PFS_ERANGE)
+        err = pfs_fail(err,
+                       "the state that the database was reset to is no longer kept. To compare "
+                       "with a later one, run this beside the volume: pagefs pg diff %s@TIME %s",
+                       db->branch, db->branch);
+    if (!err && !(err = pfs_db_inspect(caller, db, db->branch, database, dump, &now)))
         err = pfs_pg_schema_diff(&old, &now, text);
     pfs_pg_schema_release(&old);
     pfs_pg_schema_release(&now);

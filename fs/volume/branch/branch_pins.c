@@ -71,6 +71,11 @@ static int out_of_range(struct pfs_branch_entry *entry, pfs_lsn lsn)
     if (lsn > head)
         return pfs_fail(PFS_ERANGE, "LSN %s is not written yet: the head is %s%s",
                         pfs_lsn_print(lsn).s, pfs_lsn_print(head).s, time_at(entry->store, head).s);
+    if (!pfs_store_is_complete(entry->store, lsn))
+        return pfs_fail(PFS_ERANGE,
+                        "LSN %s is no longer kept: it was in a branch that has been replaced and "
+                        "deleted. `pagefs branch list` shows from where each branch can be read",
+                        pfs_lsn_print(lsn).s);
     return pfs_fail(PFS_ERANGE,
                     "LSN %s is no longer kept: history can be read from LSN %s%s to %s%s, and at "
                     "older snapshots",
@@ -147,7 +152,8 @@ int pfs_pin_check_whole(struct pfs_volume *vol, const struct pfs_pin *pin)
     ceiling = pin->entry->rule.ceiling;
     pthread_mutex_unlock(&vol->mu);
     if ((ceiling && pin->lsn > ceiling) || !pfs_store_is_complete(pin->entry->store, pin->lsn))
-        return pfs_fail(PFS_ENOENT, "the branch was deleted in the meantime");
+        return pfs_fail(PFS_ENOENT, "the branch to begin from has been deleted, and its last state "
+                                    "is no longer kept: name another point");
     return 0;
 }
 

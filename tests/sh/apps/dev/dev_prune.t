@@ -66,6 +66,23 @@ outputs '... but no snapshot' '' names snapshot
 quietly dev prune --history
 not_ok '... and no failed load' me test -d "$load"
 
+# After a reset to its own past, a database's first state is in a branch that gets deleted.
+main=$(dev reset 2>/dev/null) && first=$(at "$main" 'select current_database()')
+at "$main" 'create table events as select md5(n::text) from generate_series(1, 30000) n'
+main=$(dev reset --from main 2>/dev/null) && at "$main" 'drop table events' &&
+    quietly dev prune --history || bail 'no reset'
+says '-CREATE TABLE public.events' '--history keeps the state that dev diff compares with' dev diff
+echo 'CREATE TABLE notes ();' >notes.sql
+printf '%s\n' '[database notes]' 'dump = notes.sql' >pagefs.conf
+quietly dev up && quietly dev prune --history || bail 'no load'
+says '-CREATE TABLE public.events' '... also after a load' dev diff --database "$first"
+quietly volume snapshot delete "$(names snapshot)" && quietly dev prune --history
+fails 1 'no longer kept.*pagefs dev reset --from main' '... and without it, dev diff refuses' \
+    dev diff
+rm pagefs.conf
+quietly dev reset --from main && quietly dev reset
+outputs '... and the next reset gives it up' '' names snapshot
+
 latin1=$T/home/$'caf\xe9'
 quietly dev up && git worktree add -q --detach "$latin1"
 in_latin1() { (cd "$latin1" && at "$(dev url)" "$1"); }

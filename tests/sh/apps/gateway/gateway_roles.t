@@ -131,5 +131,12 @@ outputs "the database's own role has the owner's settings, but not its limits" '
         select current_setting('timezone'), current_setting('statement_timeout')"
 outputs 'db rotate' web at "$(pagefs db rotate pr --role web)" 'select user'
 fails 2 'password authentication failed' '... voids the URLs of all roles' at "$app" ''
+
+own=$(pagefs db url pr)
+at "$own" 'create table events as select md5(n::text) from generate_series(1, 30000) n'
+quietly pagefs db reset pr --to pr && at "$own" 'drop table events' &&
+    quietly pagefs retention -V "$m" --time 0 && quietly pagefs gc -V "$m" || bail 'no reset'
+fails 1 'was reset to is no longer kept.*pagefs pg diff' 'db diff refuses a collected state' \
+    pagefs db diff pr
 ok 'the gateway ends' gateway_stop
 done_testing

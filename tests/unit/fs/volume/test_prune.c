@@ -269,8 +269,10 @@ static void expect_closed(struct fixture *f)
     struct pfs_store *view;
 
     assert_int_equal(hist_create(&f->x, "late", fork_point(f)), PFS_ERANGE);
+    hist_said("it was in a branch that has been replaced and deleted");
     hist_said("is no longer kept");
     assert_int_equal(pfs_branch_create(f->x.volume, "late", &last, NULL), PFS_ENOENT);
+    hist_said("name another point");
     assert_int_equal(pfs_volume_at(f->x.volume, OLD, PFS_LSN_MAX, &view), 0);
     assert_int_equal(pfs_store_read_page(view, 2, 0, PFS_LSN_MAX, NULL, &version), PFS_ESTALE);
     pfs_volume_put(f->x.volume, view);
