@@ -220,6 +220,7 @@ int pfs_due_work_do(struct pfs_node *node, uint64_t generation, struct pfs_remin
     bool changed = r->due_ns == 0; /* nobody knows what its last owner has done */
     int err = 0;
 
+    changed |= r->due_ns < pfs_volume_resumed_ns(node->volume); /* its history isn't as old yet */
     if (retention_due_ns(node->volume, r) <= now_ns) {
         err = apply_retention(node, &changed);
         next.collected_ns = now_ns;
@@ -238,6 +239,8 @@ int pfs_due_work_do(struct pfs_node *node, uint64_t generation, struct pfs_remin
         next.changed_ns = now_ns;
     next.due_ns = pfs_min64(next.due_ns, sweep_due_ns(node, &next));
     next.due_ns = pfs_min64(next.due_ns, retention_due_ns(node->volume, &next));
+    if (next.due_ns != UINT64_MAX)
+        next.due_ns = pfs_min64(next.due_ns, now_ns + pfs_volume_clock_due_in(node->volume));
     *r = next;
     return 0;
 }

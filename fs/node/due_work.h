@@ -8,6 +8,7 @@
  *   expiry, scheduled snapshots      at their times
  *   removing garbage in the store    an hour after a change; hourly while changes go on
  *   retention                        a window after a change; once a window while changes go on
+ *   recording that time has passed   daily, while other work is ahead (volume_clock.c)
  *
  * Threads: any; base/cancel.h cancels the waits. */
 #ifndef PFS_NODE_DUE_WORK_H

@@ -90,11 +90,13 @@ int pfs_volume_edit(struct pfs_volume *vol, struct pfs_catalog *draft)
                        pfs_volume_dir_path(vol->config.volume_dir));
     else
         err = pfs_volume_draft(vol, draft);
-    if (err)
+    if (err) {
         pthread_mutex_unlock(&vol->edit_mu);
-    else
-        draft->generation++;
-    return err;
+        return err;
+    }
+    pfs_volume_clock_stamp(vol, draft);
+    draft->generation++;
+    return 0;
 }
 
 int pfs_volume_abort(struct pfs_volume *vol, struct pfs_catalog *draft, int err)
@@ -208,7 +210,6 @@ static void init(struct pfs_volume *vol, const struct pfs_volume_config *config)
     vol->role = &pfs_role_ops[config->role];
     vol->io = pfs_volume_dir_io(config->volume_dir);
     vol->index.max = pfs_max64(INDEX_BYTES, 4 * config->memtable_bytes);
-    pfs_volume_clock_start(vol);
     pthread_mutex_init(&vol->change_mu, NULL);
     pthread_mutex_init(&vol->clock_mu, NULL);
     pthread_mutex_init(&vol->edit_mu, NULL);
@@ -235,15 +236,20 @@ int pfs_volume_open(const struct pfs_volume_config *config, struct pfs_volume **
         err = pfs_volume_dir_catalog(config->volume_dir, &catalog);
     if (!err) {
         err = vol->role->manages ? pfs_volume_open_log(vol, &catalog) : 0;
-        if (err)
+        if (err) {
             pfs_catalog_release(&catalog);
-        else
+        } else {
+            pfs_volume_clock_start(vol, &catalog);
             err = pfs_volume_show(vol, &catalog);
+        }
     }
     if (!err && vol->role->manages)
         err = pfs_volume_clean_dirs(vol);
     if (!err && vol->role->manages)
         err = pfs_old_catalog_migrate(vol);
+    /* A full disk must not keep the volume closed. Nothing expires until a later try succeeds. */
+    if (!err && vol->shown->catalog.clock.open_ns)
+        (void)!pfs_volume_clock_record(vol);
     if (!err && vol->log)
         pfs_volume_tell_live(vol);
     if (!err && config->trees)

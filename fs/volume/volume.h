@@ -329,6 +329,11 @@ int pfs_volume_do_timed_maintenance(struct pfs_volume *vol, uint64_t *due_ns) PF
 /* The time used for all expiry. It is never later than the wall clock, and is earlier if the clock
  * has jumped ahead (volume_clock.c). */
 uint64_t pfs_volume_now(const struct pfs_volume *vol);
+/* How long from now the volume must be open again, so that the time until then counts in full for
+ * retention and expiry. Less than a day. */
+uint64_t pfs_volume_clock_due_in(struct pfs_volume *vol);
+/* The end of the last time that didn't count, because the volume was closed; 0: there is none. */
+uint64_t pfs_volume_resumed_ns(struct pfs_volume *vol);
 
 /* --- retention ------------------------------------------------------------------------------ */
 

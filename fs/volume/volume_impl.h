@@ -127,8 +127,11 @@ struct pfs_volume {
     struct pfs_trees trees;
 
     /* The wall clock and the boot clock when the volume was opened (volume_clock.c). */
-    uint64_t opened_wall_ns, opened_boot_ns;
-    pthread_mutex_t clock_mu; /* held while checking whether the clock was set */
+    _Atomic uint64_t opened_wall_ns;
+    uint64_t opened_boot_ns;
+    uint64_t opened_generation;    /* of the catalog at that time */
+    _Atomic uint64_t last_open_ns; /* when the volume was last known to be open before that */
+    pthread_mutex_t clock_mu;      /* held while checking whether the clock was set */
     /* Guarded by clock_mu: by how much the clock is behind since it was set back; 0: it isn't. */
     uint64_t set_back_ns;
     uint64_t set_wall_ns; /* guarded by clock_mu: the wall-clock time just after it was set back */
@@ -253,11 +256,20 @@ int pfs_volume_prune_estimate(struct pfs_volume *vol, uint32_t id, bool roughly,
 uint64_t pfs_volume_prune_open(struct pfs_volume *vol);
 int pfs_volume_pruning_start(struct pfs_volume *vol) PFS_MUST_USE;
 
-/* Start the clock for retention and expiry (volume_clock.c). */
-void pfs_volume_clock_start(struct pfs_volume *vol);
-/* If the clock was corrected since the last check, postpone the expiry of what was created while it
- * was behind. Takes edit_mu. */
+/* Start the clock for retention and expiry (volume_clock.c), with the volume's first catalog before
+ * that is in use. A reader's gets the expiry times that a writer would give it. */
+void pfs_volume_clock_start(struct pfs_volume *vol, struct pfs_catalog *catalog);
+/* Record in a new draft that the volume is open now, and move its expiry times by any pause that
+ * this adds or takes back. The caller holds edit_mu. */
+void pfs_volume_clock_stamp(struct pfs_volume *vol, struct pfs_catalog *draft);
+/* Change the catalog if its record of the clock is out of date. Takes edit_mu. Errors: those of the
+ * change, but only if expiry times had to move. */
+int pfs_volume_clock_record(struct pfs_volume *vol) PFS_MUST_USE;
+/* The same. Also, if the clock was corrected since the last check, postpone the expiry of what was
+ * created while it was behind. */
 int pfs_volume_clock_follow(struct pfs_volume *vol) PFS_MUST_USE;
+/* The time that is span_ns before pfs_volume_now(), not counting pauses; at least 0. Takes mu. */
+uint64_t pfs_volume_time_before(struct pfs_volume *vol, uint64_t span_ns);
 /* Log a message if the wall clock has jumped. */
 void pfs_volume_clock_watch(struct pfs_volume *vol);
 

@@ -49,7 +49,7 @@ void pfs_volume_expire(struct pfs_volume *vol, bool dry_run, pfs_expired_cb *cb,
     uint64_t now;
 
     if (vol->role->writes && pfs_volume_clock_follow(vol)) {
-        pfs_log_warn("volume", "the clock was set, but expiry times can't be postponed: %s",
+        pfs_log_warn("volume", "nothing expires, because expiry times can't be moved: %s",
                      pfs_err_message());
         return;
     }
@@ -258,6 +258,7 @@ static uint64_t run(void *arg)
         next_ns = 0;
     next_ns = pfs_min64(next_ns, archive(vol));
     next_ns = pfs_min64(next_ns, pfs_volume_watch_lost(vol));
+    next_ns = pfs_min64(next_ns, pfs_mono_ns() + pfs_volume_clock_due_in(vol));
     return pfs_max64(next_ns, pfs_mono_ns() + TICK_NS);
 }
 

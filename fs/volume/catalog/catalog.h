@@ -37,6 +37,7 @@
 #define PFS_SNAPSHOTS_MAX        65536
 #define PFS_HOLD_NAME_MAX        63
 #define PFS_HOLDS_MAX            16
+#define PFS_PAUSES_MAX           16
 #define PFS_RETENTION_NS_DEFAULT (UINT64_C(7) * 86400 * 1000000000)
 
 /* The options that the user has given to `pagefs pg keep-warm`. When the branch's name passes to
@@ -112,6 +113,15 @@ struct pfs_snapshot_ref {
     char holds[PFS_HOLDS_MAX][PFS_HOLD_NAME_MAX + 1];
 };
 
+/* When the volume was in use, by the wall clock (fs/volume/retention/volume_clock.c). */
+struct pfs_clock_record {
+    uint64_t open_ns; /* it was open at this time; 0: not recorded */
+    unsigned n_pauses;
+    struct pfs_pause { /* a time that doesn't count for retention and expiry */
+        uint64_t from_ns, to_ns;
+    } pauses[PFS_PAUSES_MAX]; /* the latest ones, oldest first */
+};
+
 /* Unused elements at both ends of an array. */
 struct pfs_catalog_slack {
     unsigned before, after;
@@ -131,6 +141,7 @@ struct pfs_catalog {
      * safekeepers. */
     uint32_t incarnation;
     struct pfs_grants grants;
+    struct pfs_clock_record clock;
     /* An old release has made the volume, and no owner has migrated it (migrate/fs/volume). */
     bool needs_migration;
 

@@ -11,7 +11,8 @@
  *                   "holds": ["audit"]}]}
  *
  * and the other settings that aren't 0 (volume_settings.h), and any "grants" (grants.h). A branch
- * or snapshot with a cut (fs/tree/cut.h) has "cut_ino" and "cut_offset".
+ * or snapshot with a cut (fs/tree/cut.h) has "cut_ino" and "cut_offset". The record of the clock is
+ * "open_ns" and "pauses": [{"from_ns": ..., "to_ns": ...}].
  *
  * In a replicated volume, each branch whose journal is on the safekeepers has "replicated": true,
  * and there is also an "incarnation", and:
@@ -163,6 +164,20 @@ static json_t *safekeepers_to_json(const struct pfs_members *members)
     return whole(list, failed);
 }
 
+static int set_clock(json_t *doc, const struct pfs_clock_record *clock)
+{
+    json_t *list = clock->n_pauses ? json_array() : NULL;
+    bool failed = set_uint(doc, "open_ns", clock->open_ns);
+
+    for (const struct pfs_pause *p = clock->pauses; p < clock->pauses + clock->n_pauses; p++) {
+        json_t *j = json_object();
+
+        j = whole(j, set_uint(j, "from_ns", p->from_ns) || set_uint(j, "to_ns", p->to_ns));
+        failed |= json_array_append_new(list, j) != 0;
+    }
+    return clock->n_pauses ? json_object_set_new(doc, "pauses", whole(list, failed)) : failed;
+}
+
 static bool add_entries(const struct pfs_catalog *c, const struct pfs_catalog_keys *keys,
                         json_t *branches, json_t *snapshots)
 {
@@ -203,7 +218,7 @@ json_t *pfs_catalog_to_json(const struct pfs_catalog *c, const struct pfs_catalo
                   set_uint(doc, "next_id", c->next_id) ||
                   set_uint(doc, "default_branch", c->default_branch) || set_settings(doc, c) ||
                   set_bool(doc, "delta_moves", true) || set_bool(doc, "sliced_layers", true) ||
-                  set_bool(doc, "needs_migration", c->needs_migration);
+                  set_bool(doc, "needs_migration", c->needs_migration) || set_clock(doc, &c->clock);
 
     if (c->grants.n && !failed)
         failed = json_object_set_new(doc, "grants", pfs_grants_json(&c->grants));
@@ -420,6 +435,26 @@ static int safekeepers_from_json(const json_t *doc, const char *key, struct pfs_
     return err;
 }
 
+static int clock_from_json(const json_t *doc, struct pfs_clock_record *clock)
+{
+    const json_t *list = NULL;
+    uint64_t last_ns = 0;
+    int err = get_uint(doc, "open_ns", INT64_MAX, &clock->open_ns);
+
+    if (!err && json_object_get(doc, "pauses"))
+        err = get_list(doc, "pauses", PFS_PAUSES_MAX, &list);
+    for (size_t i = 0; !err && i < json_array_size(list); i++) {
+        struct pfs_pause *p = &clock->pauses[clock->n_pauses++];
+
+        if (!(err = get_uint(json_array_get(list, i), "from_ns", INT64_MAX, &p->from_ns)))
+            err = get_uint(json_array_get(list, i), "to_ns", INT64_MAX, &p->to_ns);
+        if (!err && (p->from_ns < last_ns || p->to_ns <= p->from_ns))
+            err = pfs_fail(PFS_ECORRUPT, "'pauses' is out of order");
+        last_ns = p->to_ns;
+    }
+    return err;
+}
+
 static int settings_from_json(const json_t *doc, struct pfs_catalog *c)
 {
     int err = 0;
@@ -455,7 +490,7 @@ int pfs_catalog_from_json(const json_t *doc, struct pfs_catalog *c)
     if (!(err = get_uint(doc, "generation", INT64_MAX - 1, &c->generation)) &&
         !(err = get_uint32(doc, "next_id", &c->next_id)) &&
         !(err = get_uint32(doc, "default_branch", &c->default_branch)) &&
-        !(err = settings_from_json(doc, c)) &&
+        !(err = settings_from_json(doc, c)) && !(err = clock_from_json(doc, &c->clock)) &&
         !(err = pfs_grants_from_json(json_object_get(doc, "grants"), &c->grants)) &&
         !(err = pfs_catalog_journals_from_json(doc, c)))
         err = lists_from_json(doc, c);

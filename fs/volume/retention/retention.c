@@ -83,7 +83,7 @@ static int window_begin(struct pfs_volume *vol, const struct pfs_catalog *c,
                         const struct pfs_branch_ref *of, struct pfs_store *store, pfs_lsn limit,
                         pfs_lsn *out)
 {
-    uint64_t ns, bytes, now = pfs_volume_now(vol);
+    uint64_t ns, bytes;
     pfs_lsn by_time = limit, by_bytes = 0, head;
     int err;
 
@@ -95,7 +95,7 @@ static int window_begin(struct pfs_volume *vol, const struct pfs_catalog *c,
     if (ns == 0 && bytes) { /* only the size counts, not the age */
         by_time = 0;
     } else if (ns) {
-        err = pfs_marks_lsn_to_keep(store, now > ns ? now - ns : 0, &by_time);
+        err = pfs_marks_lsn_to_keep(store, pfs_volume_time_before(vol, ns), &by_time);
         if (err == PFS_ENOENT) /* everything is younger */
             by_time = 0;
         else if (err)
@@ -413,7 +413,7 @@ static uint64_t movable_at(struct pfs_volume *vol, struct pfs_store *store, cons
 {
     const pfs_lsn horizon = pfs_store_horizon(store);
     struct pfs_time_mark next;
-    uint64_t now, age, ns = SLEEP_MAX_NS;
+    uint64_t ns = SLEEP_MAX_NS;
     int err;
 
     if (horizon < want->horizon) /* readers elsewhere hold it back */
@@ -422,9 +422,9 @@ static uint64_t movable_at(struct pfs_volume *vol, struct pfs_store *store, cons
         return PFS_NEVER;
     err = pfs_marks_corrected_after(store, horizon, &next);
     if (!err) {
-        now = pfs_volume_now(vol);
-        age = now - pfs_min64(now, next.time_ns);
-        ns = pfs_min64(ns, want->window_ns - pfs_min64(want->window_ns, age));
+        const uint64_t begin_ns = pfs_volume_time_before(vol, want->window_ns);
+
+        ns = pfs_min64(ns, next.time_ns - pfs_min64(next.time_ns, begin_ns));
     }
     return err && err != PFS_ENOENT ? 0 : pfs_mono_ns() + ns;
 }

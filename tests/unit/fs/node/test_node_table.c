@@ -278,6 +278,28 @@ static void test_node_table__a_branch_expires_in_a_closed_volume_after_a_restart
     assert_int_equal(create_branch(x, 0, "dev"), 0);
 }
 
+/* Of a longer time in which a volume is closed, only a day would count. */
+static void test_node_table__a_volume_with_work_ahead_is_opened_daily(void **state)
+{
+    const uint64_t day_ns = 86400 * PFS_NS_PER_S, now_ns = pfs_wall_ns();
+    struct fixture *x = *state;
+    struct pfs_objstore *store = pfs_registry_store(pfs_node_table_registry(x->table));
+    struct pfs_reminder r;
+
+    assert_int_equal(change(x, 0,
+                            json_pack("{s:s, s:s, s:I}", "op", "branch.create", "name", "dev",
+                                      "expires_ns", (json_int_t)(now_ns + 30 * day_ns))),
+                     0);
+    AWAIT(all_closed(x));
+    assert_int_equal(pfs_reminder_take(store, x->volumes[0].uuid, &r), 0);
+    r.due_ns = now_ns;
+    r.changed_ns -= 20 * day_ns; /* its garbage and history have been dealt with */
+    assert_int_equal(pfs_reminder_leave(store, &r), 0);
+    start(x, 3600 * PFS_NS_PER_S);
+    AWAIT(only_reminder(x).due_ns > now_ns && all_closed(x));
+    assert_in_range(only_reminder(x).due_ns, now_ns + day_ns / 2, now_ns + day_ns);
+}
+
 static void test_node_table__what_was_open_at_the_end_is_checked_after_it(void **state)
 {
     struct fixture *x = *state;
@@ -378,6 +400,7 @@ int main(void)
         WITH_TABLE(test_node_table__a_branch_expires_in_a_closed_volume_after_a_restart),
         WITH_TABLE(test_node_table__what_was_open_at_the_end_is_checked_after_it),
         WITH_TABLE(test_node_table__a_deleted_volume_is_closed_and_stays_so),
+        WITH_TABLE(test_node_table__a_volume_with_work_ahead_is_opened_daily),
         WITH_TABLE(test_node_table__a_replaced_owner_cannot_remove_the_last_reminder),
         cmocka_unit_test(test_node_table__tidying_follows_changes_and_then_ends),
         cmocka_unit_test(test_node_table__only_a_longer_journal_changes_the_digest),
