@@ -259,66 +259,15 @@ int pfs_clone_state_compare(const struct pfs_clone_state *state,
 
 /* --- as a generation -------------------------------------------------------------------------- */
 
-static json_t *about_state(const struct pfs_clone_state *state)
-{
-    json_t *names = json_array();
-
-    for (unsigned i = 0; i < state->catalog.n_branches; i++)
-        if (*state->catalog.branches[i].name)
-            json_array_append_new(names, pfs_json_text(state->catalog.branches[i].name));
-    return json_pack("{s:I, s:I, s:s, s:o, s:b, s:O*}", "number", (json_int_t)state->number,
-                     "time_ns", (json_int_t)state->time_ns, "source", state->source.s, "names",
-                     names, "incomplete", pfs_json_bool(state->note, "incomplete"), "outside",
-                     json_object_get(state->note, "outside"));
-}
-
-static int add_root(struct pfs_bundle *bundle, const struct pfs_clone_state *state)
-{
-    struct pfs_root root = *state->root;
-    char *text;
-    size_t len;
-    int err;
-
-    root.generation = state->number;
-    root.writer_id = 0;
-    err = pfs_root_text(&root, &text, &len);
-    if (err)
-        return err;
-    err = pfs_bundle_add(bundle, PFS_OBJECT_ROOT, text, len);
-    free(text);
-    return err;
-}
-
-/* A part may also be missing because another clone has replaced the state, and has stored it. */
-static int add_part(struct pfs_bundle *bundle, struct pfs_objstore *store, const char *name,
-                    bool *is_whole)
-{
-    const int err = pfs_bundle_add_object(bundle, store, name);
-
-    *is_whole &= !err;
-    return pfs_unless_lost(err);
-}
-
 int pfs_clone_state_keep(struct pfs_objstore *store, const struct pfs_clone_state *state,
                          const struct pfs_object_list *objects)
 {
-    const struct pfs_root *root = state->root;
-    const char *const tags[] = {root->refs, root->base};
-    char name[PFS_OBJ_NAME_SIZE];
     struct pfs_bundle bundle = {0};
     struct pfs_obj_info info;
-    json_t *about = about_state(state);
-    bool is_whole = true;
-    int err = add_root(&bundle, state);
+    json_t *about = pfs_clone_state_about(state);
+    bool is_whole;
+    int err = pfs_clone_state_bundle(store, state, &bundle, &is_whole);
 
-    for (unsigned i = 0; i < 2 && *tags[i] && !err; i++) {
-        pfs_object_refs(name, tags[i]);
-        err = add_part(&bundle, store, name, &is_whole);
-    }
-    for (unsigned i = 0; i < root->n_branches && !err; i++) {
-        pfs_object_manifest(name, root->branches[i].id, root->branches[i].manifest);
-        err = add_part(&bundle, store, name, &is_whole);
-    }
     if (!err)
         err = pfs_manifest_cache_add_etags(&bundle, objects);
     if (!err)
@@ -345,7 +294,7 @@ int pfs_clone_describe(struct pfs_objstore *store, json_t **out)
         return err == PFS_ENOENT ? pfs_root_none(store, "") : err;
     err = pfs_clone_state_read(store, &root, &state);
     if (!err) {
-        *out = about_state(&state);
+        *out = pfs_clone_state_about(&state);
         pfs_json_set_bool(*out, "written", !pfs_writer_is_clone(&root));
     }
     pfs_clone_state_release(&state);

@@ -28,6 +28,9 @@
  *     be read. Programs that are unaware of generations are kept from writing (root.h).
  *  4. expiry_rule.h says when a generation expires, and expiry.h how it is removed.
  *
+ * The store of a volume in use gets a held generation when it has gone back in time, before that
+ * state is replaced (fs/publish/publish_resend.c).
+ *
  * Errors of all functions: those of the store. Threads: any; they can be canceled. */
 #ifndef PFS_LAYOUT_GENERATIONS_H
 #define PFS_LAYOUT_GENERATIONS_H

@@ -131,6 +131,7 @@ struct pfs_publisher {
      * but only the objects of `intact` are known to exist. */
     atomic_bool resends;
     struct pfs_root intact;
+    bool has_held_intact; /* the store's older state, if it has one, is saved as a generation */
     /* The next root must say that its writer was unmounted, and is uploading the rest. */
     bool leaving;
     /* The root refers to an older catalog, because not all data that the new catalog needs is

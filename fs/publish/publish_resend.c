@@ -6,15 +6,20 @@
  * machine's disk.
  *
  * No root is stored, and nothing is removed from the store, until one root can show everything
- * that was published before. So if this fails or is interrupted, both states remain. */
+ * that was published before. So if this fails or is interrupted, both states remain. The
+ * store may have been restored on purpose, so its state also stays afterwards, as a held
+ * generation (generations.h). */
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/bytes.h"
+#include "base/daemon.h"
 #include "base/human_text.h"
 #include "base/log.h"
 #include "base/path.h"
 #include "base/problems.h"
+#include "fs/layout/clone_state.h"
 #include "fs/layout/new_objects.h"
 #include "fs/publish/publish_impl.h"
 
@@ -30,6 +35,7 @@ void pfs_pub_begin_resend(struct pfs_publisher *p, struct pfs_root *intact)
     pfs_root_release(&p->intact);
     p->intact = *intact;
     p->resends = true;
+    p->has_held_intact = false;
     for (struct pub_branch *b = pfs_pub_branches(p); b; b = b->next) {
         const struct pfs_root_branch *shown = pfs_root_find(&p->intact, b->id);
 
@@ -108,10 +114,45 @@ static int resend_branch(struct pfs_publisher *p, uint32_t id)
     return pfs_volume_unless_deleted(p->config.volume, id, err);
 }
 
+static void tell_held(const struct pfs_publisher *p, const struct pfs_root *root, uint64_t number)
+{
+    const struct pfs_path url = pfs_shell_word(p->config.store->url);
+    const struct pfs_path text =
+        pfs_path("%s has gone back to %.19sZ, and gets this machine's newer data again. Its own "
+                 "state is held as generation %" PRIu64 ". To go back to that, see ROLLBACKS in "
+                 "pagefs(7). To free its space: pagefs clone --remove-generation %" PRIu64 " %s",
+                 url.s, pfs_time(root->written_ns).s, number, number, url.s);
+
+    pfs_log_info("remote", "%s", text.s);
+    pfs_daemon_tell("%s", text.s);
+}
+
+/* There is nothing to hold if the store has our last root, and has only lost some objects. */
+static int hold_older_state(struct pfs_publisher *p)
+{
+    const struct pfs_obj_call call = pfs_pub_call(p);
+    char etag[PFS_OBJ_ETAG_MAX];
+    struct pfs_root stored;
+    uint64_t number;
+    int err = pfs_root_get(p->config.store, &call, &stored, etag);
+
+    if (err)
+        return err;
+    if (pfs_root_compare(&stored, &p->root) == PFS_ROOT_BEHIND) {
+        p->needs_nothing_older = false;
+        err = pfs_clone_state_hold(p->config.store, &stored, &number);
+        if (!err)
+            tell_held(p, &stored, number);
+    }
+    pfs_root_release(&stored);
+    p->has_held_intact = !err;
+    return err;
+}
+
 int pfs_pub_resend_layers(struct pfs_publisher *p)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(p->config.volume);
-    int err = 0;
+    int err = p->has_held_intact ? 0 : hold_older_state(p);
 
     p->base[0] = '\0'; /* the next root gets a whole catalog, and a copy of its own */
     p->copied = 0;

@@ -30,6 +30,7 @@ pg_init "$m/data" -N -k --wal-segsize=1 && pg_start "$m/data" "$port" && bench -
 
 # ---- under a running mount -----------------------------------------------------------------------
 
+night=$(sql "$port" "$digest")
 bench -nt 100 && sql "$port" 'vacuum full' && quietly pagefs sync "$m" && restore store night
 bench -nt 10
 ok 'a sync succeeds after the store has gone back' pagefs sync "$m"
@@ -48,7 +49,19 @@ tells 0 "gone back in time.*still in $T/a" '... and so does recover' \
     pagefs recover --local "$T/a" "$s"
 ok 'the next mount succeeds' on a "$m" -o "$options"
 outputs '... once the store has every commit again' "$today" rows_in "$s"
-ok '... and it ends well' pagefs umount "$m"
+json '[.generations[] | select(.held) | .number]' '[1000000]' "... and holds the store's own state" \
+    pagefs backup list --json "$s"
+ok '... as it tells the user' grep -q '^mount.pagefs: .*held as generation 1000000' "$T/a.log"
+quietly pagefs gc -V "$m"
+ok '... which can be restored after a collection' \
+    pagefs backup restore --generation 1000000 "$s" "$T/held"
+outputs '... with its commits' "$night" pagefs psql -V "$T/held" main -XAtc "$digest"
+s=$s/.generations/1000000 on reader "$T/old" -o ro,branch=main
+ok '... or mounted' cmp "$T/old/data/PG_VERSION" "$m/data/PG_VERSION"
+quietly pagefs umount "$T/old"
+ok '... and removed' pagefs clone --remove-generation 1000000 "$s"
+outputs '... which leaves the volume whole' "$today" rows_in "$s"
+ok '... and the mount ends well' pagefs umount "$m"
 
 # ---- another machine has continued from the older state ------------------------------------------
 

@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "base/log.h"
+#include "fs/layout/generations.h"
 #include "fs/remote/remote_impl.h"
 #include "fs/repair/recover.h"
 #include "tests/lib/faultstore.h"
@@ -233,6 +234,40 @@ static void test_rollback__the_next_mount_uploads_again(void **state)
     machine_leave(&f->b);
     assert_int_equal(start(f, &f->a), 0);
     hist_check(hist_of(&f->a), MAIN, KEYS, 3);
+}
+
+/* The store may have been restored on purpose. */
+static void test_rollback__the_older_state_outlasts_garbage_collection(void **state)
+{
+    struct fixture *f = *state;
+    struct pfs_remote_branches *branches = pfs_remote_branches(f->a.remote);
+    struct pfs_objstore *live = f->store;
+    struct pfs_generations all;
+    uint64_t removed;
+
+    write_layer(&f->a, MAIN, 7);
+    assert_int_equal(send_all(&f->a), 0);
+    take_snapshot(f);
+    write_more(&f->a);
+    assert_int_equal(pfs_volume_set_retention(f->a.volume, 0, 0), 0);
+    assert_int_equal(pfs_volume_gc(f->a.volume, false, NULL, NULL), 0);
+    assert_int_equal(send_all(&f->a), 0);
+    assert_int_equal(branches->collect(branches, true, &removed), 0);
+    roll_back(f);
+    assert_int_equal(pfs_remote_sync(f->a.remote, 0), 0);
+    assert_int_equal(branches->collect(branches, true, &removed), 0);
+    expect_more_in_store(f);
+
+    assert_int_equal(pfs_generations_list(live, &all), 0);
+    assert_true(all.n == 1 && all.at[0].held);
+    assert_int_equal(
+        pfs_objstore_open(pfs_path("%s/%s", live->url, pfs_bundle_name(all.at[0].number).s).s, NULL,
+                          &f->store),
+        0);
+    expect_in_store(f, "main", 7);
+    pfs_objstore_close(f->store);
+    f->store = live;
+    free(all.at);
 }
 
 /* Until it is complete, the store keeps its older state. */
@@ -493,6 +528,7 @@ int main(void)
         TEST(at_each_request_of_an_upload),
         TEST(a_stored_root_that_lacks_an_object_is_mended_after_a_crash),
         TEST(the_next_mount_uploads_again),
+        TEST(the_older_state_outlasts_garbage_collection),
         TEST(an_interrupted_upload_is_repeated),
         TEST(a_mount_without_the_store_uploads_again_later),
         TEST(data_that_is_nowhere_stops_the_upload),
