@@ -36,8 +36,8 @@ int dev_point_across_resets(const struct dev_project *p, struct pfs_path *point)
 
 /* Create a database at a point, with a port of its own. */
 int dev_branch_create(struct dev_project *p, const char *branch, const char *from) PFS_MUST_USE;
-/* Delete a branch's snapshots, except that of its baseline; each undo leaves one. The branch's server
- * may be running. */
+/* Delete a branch's snapshots, except that of its baseline; each undo leaves one. The branch's
+ * server may be running. */
 int dev_branch_drop_snapshots(struct dev_project *p, const char *branch) PFS_MUST_USE;
 
 /* --- these stop the branch's server first ----------------------------------------------------- */

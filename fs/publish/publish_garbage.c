@@ -122,7 +122,8 @@ static int remove_batch(struct batch *b)
     return err;
 }
 
-/* Only publish_resend.c adds a generation while the root is ours, so a store without any is asked only once. */
+/* Only publish_resend.c adds a generation while the root is ours, so a store without any is
+ * asked only once. */
 static int check_generations(struct batch *b, const char *name, bool *may_go)
 {
     struct pfs_publisher *p = b->p;

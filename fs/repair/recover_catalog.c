@@ -100,7 +100,7 @@ static bool reaches(const struct recovery *r, uint32_t branch, pfs_lsn lsn)
 }
 
 /* Whether garbage collection may have removed a part of the state that a branch shows at an LSN. A
- * closed fork (store_prune.h) is still whole for each child that was considered; `child` may be 0. */
+ * closed fork (store_prune.h) is still whole for each child that it records; `child` may be 0. */
 static bool is_collected(const struct recovery *r, uint32_t branch, pfs_lsn lsn, uint32_t child)
 {
     const struct rec_branch *origin =

@@ -23,6 +23,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/human_text.h"
 #include "base/log.h"
 #include "base/timetext.h"
 #include "fs/store/marks/clock_steps.h"
@@ -59,11 +60,6 @@ uint64_t pfs_volume_now(const struct pfs_volume *vol)
     return wall < most ? wall : most;
 }
 
-static struct pfs_time_str in_seconds(int64_t ns)
-{
-    return pfs_duration_print((uint64_t)ns / PFS_NS_PER_S * PFS_NS_PER_S);
-}
-
 void pfs_volume_clock_watch(struct pfs_volume *vol)
 {
     const uint64_t wall = pfs_wall_ns(), most = bound(vol);
@@ -74,7 +70,7 @@ void pfs_volume_clock_watch(struct pfs_volume *vol)
                      "the clock jumped ahead by %s while the volume was open: history and expiry "
                      "follow the time that really passed; if the clock is now correct, unmount the "
                      "volume and mount it again",
-                     in_seconds((int64_t)(wall - most)).s);
+                     pfs_duration_print((wall - most) / PFS_NS_PER_S * PFS_NS_PER_S).s);
     vol->leapt = leapt;
 }
 
@@ -234,7 +230,7 @@ void pfs_volume_clock_stamp(struct pfs_volume *vol, struct pfs_catalog *draft)
         pfs_log_info("volume",
                      "the volume was last known to be open at %s. Only a day of the time since "
                      "counts, so history, branches and snapshots expire %s later",
-                     pfs_time_print(r.last_open_ns).s, in_seconds(r.shift_ns).s);
+                     pfs_time(r.last_open_ns).s, pfs_rough_span((uint64_t)r.shift_ns).s);
     if (r.shift_ns >= 0)
         return;
     /* If the clock returns to where it was, that must count as a leap. */
@@ -242,7 +238,7 @@ void pfs_volume_clock_stamp(struct pfs_volume *vol, struct pfs_catalog *draft)
     pfs_log_info("volume",
                  "the clock was set back, so the volume wasn't closed for as long as it seemed: "
                  "branches and snapshots expire %s earlier again",
-                 in_seconds(-r.shift_ns).s);
+                 pfs_rough_span((uint64_t)-r.shift_ns).s);
 }
 
 int pfs_volume_clock_record(struct pfs_volume *vol)

@@ -72,7 +72,8 @@ ok 'nothing is damaged' pagefs check "$T/b"
 # A deleted branch that is only a link in the chain has no state to check: once it has copied its
 # ancestors, its merges drop even the versions at its beginning.
 export PAGEFS_VOLUME=$T/links
-mkvol "$T/links" && mount_vol "$T/links" "$T/m" && quietly pagefs retention --time 0 || bail 'no mount'
+mkvol "$T/links" && mount_vol "$T/links" "$T/m" && quietly pagefs retention --time 0 ||
+    bail 'no mount'
 discard() { quietly pagefs branch restore main --to "$1" --discard; }
 renew() { rm -f "$main/renewed" && touch "$main/renewed"; }
 renew

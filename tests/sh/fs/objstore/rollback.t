@@ -49,7 +49,7 @@ tells 0 "gone back in time.*still in $T/a" '... and so does recover' \
     pagefs recover --local "$T/a" "$s"
 ok 'the next mount succeeds' on a "$m" -o "$options"
 outputs '... once the store has every commit again' "$today" rows_in "$s"
-json '[.generations[] | select(.held) | .number]' '[1000000]' "... and holds the store's own state" \
+json '[.generations[] | select(.held) | .number]' '[1000000]' '... and holds the older state' \
     pagefs backup list --json "$s"
 ok '... as it tells the user' grep -q '^mount.pagefs: .*held as generation 1000000' "$T/a.log"
 quietly pagefs gc -V "$m"

@@ -297,7 +297,7 @@ static void test_remote_prune__recovery_keeps_another_child(void **state)
     end(&f);
 }
 
-/* --- recovery with an earlier catalog ---------------------------------------------------------- */
+/* --- recovery with an earlier catalog --------------------------------------------------------- */
 
 /* A volume without history, whose main has written one file. */
 static struct hist begin_plain(struct fixture *f)
