@@ -11,6 +11,7 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/json.h"
+#include "fs/layout/garbage_list.h"
 #include "fs/layout/hot_layers.h"
 #include "fs/store/sealed.h"
 #include "fs/volume/catalog/catalog.h"
@@ -141,7 +142,7 @@ static json_t *branch_to_json(const struct pfs_root_branch *b)
                           "flushed", pfs_lsn_print(b->flushed).s, "journal", pieces_to_json(b));
 
     if (!set_if_known(j, "generation", b->generation) &&
-        !set_if_known(j, "newest_ns", b->newest_ns))
+        !set_if_known(j, "newest_ns", b->newest_ns) && !set_if_known(j, "layers", b->n_layers))
         return j;
     json_decref(j);
     return NULL;
@@ -242,6 +243,7 @@ static int get_branch(const json_t *j, struct pfs_root_branch *b)
     if (err)
         return err;
     b->id = (uint32_t)id;
+    b->n_layers = pfs_json_uint(j, "layers");
     b->pieces = calloc(n + 1, sizeof(*b->pieces));
     if (!b->pieces)
         return pfs_fail(PFS_ENOMEM, "out of memory");
@@ -345,6 +347,7 @@ int pfs_root_get(struct pfs_objstore *store, const struct pfs_obj_call *call, st
     err = pfs_obj_get(store, call, PFS_OBJECT_ROOT, 0, UINT64_MAX, &text, &info);
     if (!err) {
         err = pfs_root_parse(PFS_OBJECT_ROOT, text.data, text.len, out);
+        out->modified_ns = info.modified_ns;
         memcpy(etag, info.etag, PFS_OBJ_ETAG_MAX);
         if (err)
             err = pfs_context(err, "%s", store->url);
@@ -456,7 +459,8 @@ void pfs_object_parse(const char *name, struct pfs_object_id *out)
         strncmp(name, PFS_BUNDLE_DIR, strlen(PFS_BUNDLE_DIR)) == 0 ||
         strcmp(name, PFS_OBJECT_ROOT) == 0 || strcmp(name, PFS_OBJECT_VOLUME) == 0 ||
         strcmp(name, PFS_OBJECT_HOT) == 0 || strcmp(name, PFS_OBJECT_VERIFIED) == 0 ||
-        strcmp(name, PFS_OBJECT_SEALING) == 0 || strcmp(name, "keyring") == 0) {
+        strcmp(name, PFS_OBJECT_SEALING) == 0 || strcmp(name, PFS_OBJECT_GARBAGE) == 0 ||
+        strcmp(name, "keyring") == 0) {
         out->kind = PFS_OBJECT_FIXED;
         return;
     }

@@ -28,7 +28,8 @@
  *         branches              array:  id, manifest (a tag), flushed (LSN), journal (array of
  *                                       [from, to, checksum]), generation (of the writer that last
  *                                       uploaded journal), newest_ns (when the newest data was
- *                                       written). The last two are omitted if they aren't known
+ *                                       written), layers (how many the manifest lists). The last
+ *                                       three are omitted if they aren't known
  *     root-TAG                          a copy of the root without journal (publish_copy.c)
  *     refs-TAG                          the whole catalog; or, for a large one, the line
  *                                       "pagefs-refs 3 after BASE" and one change since refs-BASE
@@ -38,6 +39,7 @@
  *                                       diverged
  *     branches/ID/journal/FROM-TO-SUM   a piece of its journal (journal_piece.h), from `flushed` on
  *     hot                               the list of the most-read layers (hot_layers.h)
+ *     garbage                           since when objects have been unreferenced (garbage_list.h)
  *     verified                          when all objects were last found intact (scrub.h)
  *     sealing                           a recovery has begun to seal journals (recover_detach.c)
  *     readers/ID-SEQUENCE               leases of readers (lease.h)
@@ -83,6 +85,7 @@ struct pfs_root_branch {
     pfs_lsn flushed;     /* its layers cover everything below */
     uint64_t generation; /* of the writer that last uploaded journal; 0: not known */
     uint64_t newest_ns;  /* wall clock: when its newest data was written; 0: not known */
+    uint64_t n_layers;   /* in its manifest; 0: none, or not known */
     unsigned n_pieces;
     /* Heap. Ascending and without gaps; the first begins at or below `flushed`. */
     struct pfs_piece_ref *pieces;
@@ -94,6 +97,8 @@ struct pfs_root {
     uint64_t writer_id;
     char *writer; /* heap: JSON; NULL: not given */
     uint64_t written_ns;
+    /* Not stored: the date of the object that pfs_root_get() has read (objstore.h); else 0. */
+    uint64_t modified_ns;
     struct pfs_root_writers writers;
     char refs[PFS_TAG_MAX];
     char base[PFS_TAG_MAX]; /* "": refs is a whole catalog */

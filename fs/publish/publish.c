@@ -254,6 +254,7 @@ int pfs_publisher_create(const struct pfs_publisher_config *config, struct pfs_p
     p->stats.generation = p->root.generation;
     p->stats.sequence = p->first_sequence = p->root.sequence;
     p->stats.catalog = p->root.catalog;
+    p->inherited_ns = p->root.modified_ns;
     if (!err && config->intact && (err = pfs_root_copy(config->intact, &intact)) == 0)
         pfs_pub_begin_resend(p, &intact);
     p->config.root = p->config.intact = NULL;
@@ -263,16 +264,6 @@ int pfs_publisher_create(const struct pfs_publisher_config *config, struct pfs_p
     else
         *out = p;
     return err;
-}
-
-static void free_garbage(struct pub_garbage *g)
-{
-    while (g) {
-        struct pub_garbage *next = g->next;
-
-        free(g);
-        g = next;
-    }
 }
 
 void pfs_publisher_destroy(struct pfs_publisher *p)
@@ -292,8 +283,7 @@ void pfs_publisher_destroy(struct pfs_publisher *p)
     if (p->is_overdue)
         pfs_problem_clear(pfs_volume_problems(p->config.volume), PFS_PROBLEM_UPLOAD, p);
     pfs_pub_end_resend(p);
-    free_garbage(p->garbage);
-    free_garbage(p->dropped);
+    pfs_pub_forget_objects(p);
     pfs_root_release(&p->root);
     pthread_mutex_destroy(&p->round_mu);
     pthread_mutex_destroy(&p->first_mu);

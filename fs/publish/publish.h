@@ -7,7 +7,7 @@
  *     journal    every few seconds: uploads what is durable and new, as pieces
  *     root       then replaced by compare-and-swap, and refers to all of these
  *     garbage    objects to which only earlier roots refer: removed after a while, because others
- *                may still be reading them
+ *                may still be reading them. Each writer lists the store for what others have left
  *
  * A root refers to the catalog at one moment, to all the journal that this catalog needs, and to
  * layers of an earlier moment. So everything in the catalog can be read. A publisher that finds
@@ -98,7 +98,8 @@ int pfs_publish_branch(struct pfs_publisher *p, uint32_t branch) PFS_MUST_USE;
  * `layers`, and no other upload is running. */
 bool pfs_publisher_sent(struct pfs_publisher *p, uint32_t branch, const char *manifest,
                         uint64_t layers);
-/* Remove unreferenced objects older than garbage_ns, or with `now`, of any age. */
+/* List the store, and remove what has been garbage for garbage_ns; with `now`, all garbage, whatever
+ * leases there are. `removed` may be NULL. */
 int pfs_publish_collect(struct pfs_publisher *p, bool now, uint64_t *removed) PFS_MUST_USE;
 
 struct pfs_publisher_stats {
@@ -111,8 +112,9 @@ struct pfs_publisher_stats {
     uint64_t bytes, bytes_sent;   /* of these layers */
     uint64_t journal_sent;        /* compressed bytes of pieces */
     uint64_t lost_blocks;         /* blocks that the uploaded layers lack (layer_damage.h) */
-    uint64_t garbage;             /* number of objects to be removed */
-    unsigned branches;            /* number of branches in the root */
+    uint64_t stored_bytes;        /* of all objects; too low until the store was listed */
+    uint64_t garbage, garbage_bytes; /* the objects among them that are to be removed */
+    unsigned branches;               /* number of branches in the root */
     bool fenced;
     /* With fenced: the new writer has continued from an older root, or with other journals
      * (binding.h). So this machine may have the only copy of some commits, even with

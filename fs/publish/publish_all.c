@@ -235,15 +235,18 @@ bool pfs_publisher_sent(struct pfs_publisher *p, uint32_t branch, const char *ma
 
 int pfs_publish_collect(struct pfs_publisher *p, bool now, uint64_t *removed)
 {
-    int err = send_busy(p); /* unreferenced objects won't be referenced later */
+    int err = publish_all(p, false); /* then the root's manifests are the newest */
 
+    if (removed)
+        *removed = 0;
+    if (!err) /* what a round has dropped becomes garbage in the next one */
+        err = pfs_pub_send_rest(p, PUB_ALL, false);
+    if (!err)
+        err = pfs_pub_sweep(p, true);
     if (err)
         return err;
     pthread_mutex_lock(&p->round_mu);
-    err = send_all(p, 0, false);
-    /* While still holding the lock: pieces joined by a failed round are still referenced. */
-    if (!err)
-        err = pfs_pub_sweep(p, now ? 0 : p->config.garbage_ns, !now, removed);
+    err = pfs_pub_clean(p, now ? 0 : p->config.garbage_ns, !now, removed);
     pthread_mutex_unlock(&p->round_mu);
     return err;
 }

@@ -43,10 +43,9 @@ int pfs_pub_fenced(struct pfs_publisher *p, const struct pfs_root *now)
 }
 
 /* A new root was stored: update everything that depends on it. Takes over *next. */
-static int adopt(struct pfs_publisher *p, struct pfs_root *next)
+static void adopt(struct pfs_publisher *p, struct pfs_root *next)
 {
     struct pfs_root old = p->root;
-    int err = 0;
 
     assert(next->generation == old.generation && strcmp(next->uuid, old.uuid) == 0);
     p->root = *next;
@@ -56,18 +55,17 @@ static int adopt(struct pfs_publisher *p, struct pfs_root *next)
         b->end = pfs_root_branch_end(&next->branches[i]);
         pfs_pub_drop_pieces(p, b, next->branches[i].flushed);
     }
-    for (unsigned i = 0; i < old.n_branches && !err; i++) {
+    for (unsigned i = 0; i < old.n_branches; i++) {
         char prefix[64];
 
         snprintf(prefix, sizeof(prefix), "branches/%u/", (unsigned)old.branches[i].id);
         if (!pfs_root_find(next, old.branches[i].id)) /* the branch was deleted */
-            err = pfs_pub_drop_all(p, prefix);
+            pfs_pub_drop_all(p, prefix);
     }
     pfs_pub_drop_refs(p, &old);
     pfs_root_release(&old);
     if (p->config.replaced)
         p->config.replaced(p->config.replaced_ctx, &p->root);
-    return err;
 }
 
 int pfs_pub_confirm_root(struct pfs_publisher *p, struct pfs_root *next, const char *etag)
@@ -88,7 +86,8 @@ int pfs_pub_confirm_root(struct pfs_publisher *p, struct pfs_root *next, const c
         if (p->resends)
             pfs_log_info("remote", "%s has everything again", p->config.store->url);
         pfs_pub_end_resend(p);
-        return adopt(p, next);
+        adopt(p, next);
+        return 0;
     }
     p->root = *next;
     if (p->resends)

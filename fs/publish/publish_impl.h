@@ -5,7 +5,7 @@
  *
  *     publish.c          branches, creation and destruction
  *     publish_stats.c    statistics, and the age of what isn't uploaded
- *     publish_thread.c   the two background tasks: one uploads layers, one runs rounds
+ *     publish_thread.c   the background tasks: for layers, for rounds and for sweeps
  *     publish_all.c      publishing until everything is uploaded: once, a branch, a sync
  *     publish_stop.c     the end
  *     publish_layers.c   layers and manifests
@@ -19,7 +19,8 @@
  *     publish_resend.c   uploading again what the store has lost
  *     publish_copy.c     a copy of the root, in case it is lost
  *     publish_heat.c     which layers are read most: to keep locally, and to prefetch elsewhere
- *     publish_garbage.c  unreferenced objects
+ *     publish_garbage.c  the table of objects, and the removal of unreferenced ones
+ *     publish_sweep.c    listing the store, to find what others have left
  *
  * Two tasks may work at the same time: one uploads a branch's layers, holding the branch's
  * layers_mu; the other runs rounds (journal, catalog, root), holding round_mu. mu guards what they
@@ -29,7 +30,9 @@
 #define PFS_PUBLISH_PUBLISH_IMPL_H
 
 #include <pthread.h>
+#include <sys/queue.h>
 
+#include "fs/layout/garbage_list.h"
 #include "fs/publish/publish.h"
 #include "fs/volume/catalog/catalog_file.h"
 
@@ -97,12 +100,18 @@ struct pub_branch {
     _Atomic uint64_t lag; /* bytes of journal that weren't uploaded at the last check */
 };
 
-/* An object to be removed. */
-struct pub_garbage {
-    struct pub_garbage *next;
-    uint64_t since_ns; /* monotonic */
-    uint64_t sequence; /* of the first root that doesn't refer to it */
-    char name[PFS_OBJ_NAME_SIZE];
+enum pub_object_state { PUB_LIVE, PUB_DROPPED, PUB_GARBAGE };
+
+/* An object in the store (publish_garbage.c). Guarded by mu. */
+struct pub_object {
+    const char *name;
+    uint64_t size_bytes; /* 0: not known before the next sweep */
+    enum pub_object_state state;
+    LIST_ENTRY(pub_object) link; /* in the queue, unless it is live */
+    uint64_t drop_number; /* if it is dropped: the publisher's counter `drops` at that time */
+    /* For garbage; changed only while also holding round_mu: */
+    uint64_t since_ns; /* monotonic; wraps around if it was before the machine started */
+    uint64_t sequence; /* no root from this one on refers to it */
 };
 
 #define PUB_BUCKETS 256
@@ -116,7 +125,7 @@ enum pub_work { PUB_JOURNAL, PUB_LAYERS, PUB_WORKS };
 
 /* When the less urgent parts of a round were last done; monotonic. */
 struct pub_maintenance {
-    uint64_t heat_ns, hot_ns, sweep_ns, owner_ns;
+    uint64_t heat_ns, hot_ns, owner_ns;
 };
 
 struct pfs_publisher {
@@ -124,7 +133,7 @@ struct pfs_publisher {
     uint64_t writer_id; /* this process's id as a writer */
 
     pthread_mutex_t round_mu;
-    struct pfs_root root; /* the current root; guarded by round_mu, like all fields up to garbage */
+    struct pfs_root root; /* the current root; guarded by round_mu, like the following fields */
     char etag[PFS_OBJ_ETAG_MAX];
     bool unsure; /* an attempt to replace the root may have taken effect */
     /* The store has gone back in time (publish_resend.c). `etag` is that of the root in the store,
@@ -152,8 +161,9 @@ struct pfs_publisher {
     /* Tag of the root's copy, and a hash of its contents; "": none was uploaded yet. */
     char copy[PFS_TAG_MAX];
     uint64_t copied;
-    struct pub_garbage *garbage; /* objects to which the root no longer refers */
-    uint64_t first_sequence;     /* of the root with which this process began */
+    uint64_t first_sequence; /* of the root with which this process began */
+    /* Wall clock: when the previous writer stored its last root; 0: not known. */
+    uint64_t inherited_ns;
 
     /* Guarded by round_mu, too (publish_slice.c): */
     uint64_t bytes_per_s; /* upload speed for journal, measured on the last long pieces */
@@ -167,7 +177,14 @@ struct pfs_publisher {
     pthread_mutex_t mu;
     struct pub_branch *branches; /* the list is guarded by mu; entries stay until the end */
     struct pub_branch *by_id[PUB_BUCKETS]; /* guarded by mu */
-    struct pub_garbage *dropped; /* guarded by mu: objects to which no future root will refer */
+    /* Guarded by mu: the objects in the store as a tree for tsearch(), those that aren't live, and
+     * how many were dropped so far. */
+    void *objects;
+    LIST_HEAD(, pub_object) queue;
+    uint64_t drops;
+    /* A root of this process may have named objects that are neither needed nor in the queue. */
+    atomic_bool has_missed_drops;
+    atomic_bool is_swept; /* a sweep has judged all objects */
     /* Guarded by mu, like `errors`, which has each task's problem. */
     struct pfs_publisher_stats stats;
     char errors[PUB_WORKS][256];
@@ -179,7 +196,8 @@ struct pfs_publisher {
     atomic_bool is_overdue; /* the problem of an overdue upload was raised and logged */
 
     struct pfs_task *tasks[PUB_WORKS]; /* while `runs` is set */
-    int last_errors[PUB_WORKS];        /* each element is used only by its task */
+    struct pfs_task sweeper;
+    int last_errors[PUB_WORKS]; /* each element is used only by its task */
     /* Only for the task that runs rounds: after a failure, it pauses this long, until retry_ns. */
     uint64_t pause_ns, retry_ns;
     struct pub_maintenance done;
@@ -218,6 +236,8 @@ void pfs_pub_show_progress(uint64_t began_ns, uint64_t left_bytes);
 
 /* --- publish_thread.c --- */
 
+/* Sweep, unless that was done already, and remove the garbage that is due. Best effort. */
+void pfs_pub_collect_due(struct pfs_publisher *p);
 /* Cancel what the background tasks are doing, and stop them. */
 void pfs_pub_stop_tasks(struct pfs_publisher *p);
 
@@ -277,7 +297,7 @@ int pfs_pub_send_journal(struct pfs_publisher *p, struct pub_branch *b,
                          uint64_t until_ns) PFS_MUST_USE;
 /* Build the branch's entry for a root, with the manifest `tag`, whose layers end at `flushed`.
  * Ownership: *out has its own copy of the pieces. */
-int pfs_pub_state(const struct pfs_publisher *p, const struct pub_branch *b, const char *tag,
+int pfs_pub_state(struct pfs_publisher *p, const struct pub_branch *b, const char *tag,
                   pfs_lsn flushed, struct pfs_root_branch *out) PFS_MUST_USE;
 /* A root now refers to a manifest that covers everything up to `flushed`: earlier pieces are no
  * longer needed. */
@@ -386,22 +406,45 @@ int pfs_pub_put_heat(struct pfs_publisher *p) PFS_MUST_USE;
 /* Check that the root is still the one that we know. The caller holds round_mu. Errors:
  * PFS_ECHANGED. */
 int pfs_pub_check_writer(struct pfs_publisher *p) PFS_MUST_USE;
-/* Record that no future root will refer to this object. */
+/* Check that p->root is the store's root as far as we know, and has all its objects. Sends no
+ * request. The caller holds round_mu. Errors: PFS_EBUSY. */
+int pfs_pub_check_certain(const struct pfs_publisher *p) PFS_MUST_USE;
+/* Upload an object unless it exists, and record it. Errors: those of pfs_obj_put(). */
+int pfs_pub_put(struct pfs_publisher *p, const char *name, const void *data,
+                size_t len) PFS_MUST_USE;
+/* Record that a sweep has found an object: as garbage, or as needed if `since` is NULL. An object
+ * that is in the queue already keeps its state. Returns whether it has become garbage. The caller
+ * holds round_mu. */
+bool pfs_pub_note_listed(struct pfs_publisher *p, const char *name, uint64_t size_bytes,
+                         const struct pfs_garbage_entry *since);
+/* Record that no future root will refer to this object, or to any known one with this prefix. */
 void pfs_pub_drop(struct pfs_publisher *p, const char *name);
-/* Take the list of dropped objects before storing a new root, and put it back afterwards. If the
- * root was stored (`replaced`), these objects become garbage. */
-struct pub_garbage *pfs_pub_take_dropped(struct pfs_publisher *p);
-void pfs_pub_put_dropped(struct pfs_publisher *p, struct pub_garbage *list, bool replaced);
-/* Drop all existing objects whose names begin with prefix. */
-int pfs_pub_drop_all(struct pfs_publisher *p, const char *prefix) PFS_MUST_USE;
-/* Remove what has been garbage for this long, if the root is still ours. The caller holds
- * round_mu. */
-int pfs_pub_clean(struct pfs_publisher *p, uint64_t for_ns) PFS_MUST_USE;
-/* List all objects, and remove unreferenced ones older than for_ns by the store's clock (0: of any
- * age), except those that pfs_pub_clean() will remove. With `readers`, does nothing while a reader
- * has a lease on an older root; if for_ns isn't 0, only roots from before this process count.
- * Without `readers`, leases are ignored. The caller holds round_mu. */
-int pfs_pub_sweep(struct pfs_publisher *p, uint64_t for_ns, bool readers,
+void pfs_pub_drop_all(struct pfs_publisher *p, const char *prefix);
+/* Count the drops before drafting a root. Once the store has that root or an equal one,
+ * pfs_pub_confirm_drops() makes garbage of their objects. The caller holds round_mu. */
+uint64_t pfs_pub_drops(struct pfs_publisher *p);
+void pfs_pub_confirm_drops(struct pfs_publisher *p, uint64_t drops);
+/* Call cb, with mu held, for each object that is garbage. */
+typedef void pub_garbage_cb(void *ctx, struct pub_object *o, uint64_t age_ns);
+void pfs_pub_visit_garbage(struct pfs_publisher *p, pub_garbage_cb *cb, void *ctx);
+/* Monotonic: when the oldest garbage is due; or PFS_NEVER. */
+uint64_t pfs_pub_next_removal_ns(struct pfs_publisher *p);
+/* Remove what has been garbage for this long, if the root is still ours, and add the number of
+ * these objects to *removed, which may be NULL. The caller holds round_mu. */
+int pfs_pub_clean(struct pfs_publisher *p, uint64_t for_ns, bool heeds_leases,
                   uint64_t *removed) PFS_MUST_USE;
+/* Free the table of objects. */
+void pfs_pub_forget_objects(struct pfs_publisher *p);
+/* Whether a branch of the catalog has layers in the store, or may get some. */
+bool pfs_pub_is_made(struct pfs_publisher *p, uint32_t id);
+/* Whether the root refers to this piece, or will. The caller holds round_mu. */
+bool pfs_pub_lists_piece(const struct pub_branch *b, const struct pfs_piece_ref *piece);
+
+/* --- publish_sweep.c --- */
+
+/* List all objects, and queue the unreferenced ones. Unless it `waits`, it skips the layers of a
+ * branch that is being uploaded; p->is_swept tells whether any sweep was complete. The caller holds
+ * no lock. Errors: PFS_EBUSY; those of the store. */
+int pfs_pub_sweep(struct pfs_publisher *p, bool waits) PFS_MUST_USE;
 
 #endif

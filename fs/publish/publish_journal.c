@@ -294,7 +294,6 @@ static int put_over(struct pfs_publisher *p, const struct next *next, const char
 
 static int send(struct pfs_publisher *p, struct pub_branch *b, struct next *next)
 {
-    const struct pfs_obj_call call = pfs_pub_call(p);
     char name[PFS_OBJ_NAME_SIZE];
     struct pfs_buf object;
     int err;
@@ -303,8 +302,7 @@ static int send(struct pfs_publisher *p, struct pub_branch *b, struct next *next
     err = pfs_piece_encode(&next->whose, &next->piece, next->raw.data, &object);
     pfs_object_piece(name, b->id, &next->piece);
     if (!err)
-        err = pfs_obj_put(p->config.store, &call, name, object.data, object.len, PFS_OBJ_IF_ABSENT,
-                          NULL, NULL);
+        err = pfs_pub_put(p, name, object.data, object.len);
     if (err == PFS_EEXIST)
         err = put_over(p, next, name, &object);
     if (!err) {
@@ -381,7 +379,20 @@ int pfs_pub_send_journal(struct pfs_publisher *p, struct pub_branch *b, uint64_t
 
 /* --- uploaded pieces -------------------------------------------------------------------------- */
 
-int pfs_pub_state(const struct pfs_publisher *p, const struct pub_branch *b, const char *tag,
+/* The number of layers in the manifest `tag`; 0: not known. */
+static uint64_t count_layers(struct pfs_publisher *p, const struct pub_branch *b,
+                             const struct pfs_root_branch *shown, const char *tag)
+{
+    uint64_t n = shown && strcmp(shown->manifest, tag) == 0 ? shown->n_layers : 0;
+
+    pthread_mutex_lock(&p->mu);
+    if (n == 0 && strcmp(b->sent.tag, tag) == 0)
+        n = b->sent.layers.n;
+    pthread_mutex_unlock(&p->mu);
+    return n;
+}
+
+int pfs_pub_state(struct pfs_publisher *p, const struct pub_branch *b, const char *tag,
                   pfs_lsn flushed, struct pfs_root_branch *out)
 {
     const struct pfs_root_branch *shown = pfs_root_find(&p->root, b->id);
@@ -404,6 +415,7 @@ int pfs_pub_state(const struct pfs_publisher *p, const struct pub_branch *b, con
     }
     if (p->config.hold == PFS_HOLD_CLONE) /* a backup's generation has a time of its own */
         return 0;
+    out->n_layers = count_layers(p, b, shown, tag);
     if (b->dated <= pfs_root_branch_end(out))
         out->newest_ns = b->dated_ns;
     else if (shown)

@@ -267,7 +267,6 @@ static int add_tasks(struct work *w, struct part *part)
 static int send_layer(struct work *w, const struct task *t)
 {
     const struct pfs_manifest_layer *l = t->layer;
-    const struct pfs_obj_call call = pfs_pub_call(w->p);
     const bool large = l->info.size_bytes > LARGE_BYTES;
     char name[256];
     struct pfs_layer_loss loss = {0};
@@ -284,8 +283,7 @@ static int send_layer(struct work *w, const struct task *t)
     if (!err && loss.fresh + loss.known > 0)
         err = pfs_generations_mark_incomplete(w->p->config.store, name, true);
     if (!err)
-        err = pfs_obj_put(w->p->config.store, &call, name, file.data, file.len, PFS_OBJ_IF_ABSENT,
-                          NULL, NULL);
+        err = pfs_pub_put(w->p, name, file.data, file.len);
     pfs_buf_release(&file);
     if (large)
         pthread_mutex_unlock(&w->large_mu);
@@ -346,7 +344,6 @@ static int send_all(struct work *w)
 
 static int put_manifest(struct pfs_publisher *p, const struct pfs_manifest *m, const char *tag)
 {
-    const struct pfs_obj_call call = pfs_pub_call(p);
     char name[PFS_OBJ_NAME_SIZE], *text;
     size_t len;
     int err = pfs_manifest_text(m, &text, &len);
@@ -354,7 +351,7 @@ static int put_manifest(struct pfs_publisher *p, const struct pfs_manifest *m, c
     if (err)
         return err;
     pfs_object_manifest(name, m->branch_id, tag);
-    err = pfs_obj_put(p->config.store, &call, name, text, len, PFS_OBJ_IF_ABSENT, NULL, NULL);
+    err = pfs_pub_put(p, name, text, len);
     free(text);
     return err;
 }

@@ -54,11 +54,10 @@ static int encode(struct pfs_publisher *p, const struct pfs_catalog *c, char **t
 
 static int put(struct pfs_publisher *p, const char *tag, const char *text, size_t len)
 {
-    const struct pfs_obj_call call = pfs_pub_call(p);
     char name[PFS_OBJ_NAME_SIZE];
 
     pfs_object_refs(name, tag);
-    return pfs_obj_put(p->config.store, &call, name, text, len, PFS_OBJ_IF_ABSENT, NULL, NULL);
+    return pfs_pub_put(p, name, text, len);
 }
 
 static int put_change(struct pfs_publisher *p, const char *tag, const char *text, size_t len)

@@ -300,20 +300,24 @@ static int make_round(struct pfs_publisher *p, uint32_t whole, bool leave, struc
 
 static int try_round(struct pfs_publisher *p, uint32_t whole, bool leave)
 {
-    struct pub_garbage *dropped;
     struct outcome outcome = {0};
+    uint64_t drops;
     int err = check_root(p);
 
     if (!err && p->resends) {
         whole = PUB_ALL;
+        p->has_missed_drops = true; /* it forgets what it had uploaded */
         err = pfs_pub_resend_layers(p);
     }
-    dropped = pfs_pub_take_dropped(p);
+    drops = pfs_pub_drops(p);
     if (!err)
         do
             err = make_round(p, whole, leave, &outcome);
         while (err == BEGIN_ANEW);
-    pfs_pub_put_dropped(p, dropped, outcome.replaced && !outcome.old_names);
+    /* A round without news counts, too: an idle volume stores no root after the one that has
+     * dropped a deleted branch's objects. */
+    if ((outcome.replaced || !err) && !outcome.old_names)
+        pfs_pub_confirm_drops(p, drops);
     return err;
 }
 

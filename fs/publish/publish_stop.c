@@ -10,7 +10,7 @@
 #include "fs/publish/publish_impl.h"
 
 #define LAYERS_NS  (30 * PFS_NS_PER_S) /* for layers, which only save the next mount a replay */
-#define HINT_NS    (5 * PFS_NS_PER_S)  /* for the list of hot layers */
+#define HINT_NS    (5 * PFS_NS_PER_S)  /* for garbage, and for the list of hot layers */
 #define WATCH_NS   (PFS_NS_PER_S / 2)
 #define LOG_NS     (5 * PFS_NS_PER_S)
 #define LONG_BYTES (UINT64_C(8) << 20)
@@ -126,6 +126,8 @@ static int send_rest_and_leave(struct pfs_publisher *p)
 
     if (err)
         return err;
+    if (!p->hands_over) /* or else the next writer is waiting */
+        try_for(p, HINT_NS, pfs_pub_collect_due);
     /* Layers have the same data once more. On a slow link, they would only double the wait. */
     if (pfs_mono_ns() - began_ns < LAYERS_NS / 2)
         try_for(p, LAYERS_NS, shorten_journals);

@@ -1,6 +1,6 @@
-/* Runs the publisher in the background, from start to stop. Its two tasks run once an interval
- * while the volume changes, and until the store has everything. After that, they run only for
- * periodic maintenance. */
+/* Runs the publisher in the background, from start to stop. The tasks for rounds and for layers run
+ * once an interval while the volume changes, and until the store has everything. After that, they
+ * run only for periodic maintenance. A third task sweeps, so that no upload waits for a listing. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -11,10 +11,11 @@
 #include "fs/publish/publish_impl.h"
 
 #define PAUSE_NS_MAX (10 * PFS_NS_PER_S)
-/* Between removals of what failed attempts have left. */
-#define SWEEP_NS (6 * 3600 * PFS_NS_PER_S)
-#define HEAT_NS  (10 * PFS_NS_PER_S)  /* between updates of the heat of layers */
-#define HOT_NS   (300 * PFS_NS_PER_S) /* between uploads of the list of hot layers */
+/* Between searches for what failed attempts have left. */
+#define SWEEP_NS      (6 * 3600 * PFS_NS_PER_S)
+#define SWEEP_RETRIES 10 /* of an incomplete sweep, within the time for which garbage stays */
+#define HEAT_NS       (10 * PFS_NS_PER_S)  /* between updates of the heat of layers */
+#define HOT_NS        (300 * PFS_NS_PER_S) /* between uploads of the list of hot layers */
 /* After this time, an idle writer checks whether it was fenced. */
 #define OWNER_NS (60 * PFS_NS_PER_S)
 
@@ -49,7 +50,7 @@ static int tidy(struct pfs_publisher *p)
 {
     struct pub_maintenance *done = &p->done;
     const uint64_t now = pfs_mono_ns();
-    int err = pfs_pub_clean(p, p->config.garbage_ns);
+    int err = pfs_pub_clean(p, p->config.garbage_ns, true, NULL);
 
     if (!err && now - done->owner_ns >= OWNER_NS) {
         err = pfs_pub_check_writer(p);
@@ -65,23 +66,17 @@ static int tidy(struct pfs_publisher *p)
         err = pfs_pub_put_heat(p);
         done->hot_ns = now;
     }
-    if (!err && now - done->sweep_ns >= SWEEP_NS) {
-        err = pfs_pub_sweep(p, pfs_max64(p->config.garbage_ns, SWEEP_NS), true, NULL);
-        done->sweep_ns = now;
-    }
     return err;
 }
 
 /* When tidy() next has something to do. The caller holds round_mu. */
-static uint64_t next_maintenance(const struct pfs_publisher *p, uint64_t round_began_ns)
+static uint64_t next_maintenance(struct pfs_publisher *p, uint64_t round_began_ns)
 {
     uint64_t ns = p->done.owner_ns + OWNER_NS;
 
     if (p->done.heat_ns < round_began_ns) /* local layers may have to be evicted for new ones */
         ns = pfs_min64(ns, p->done.heat_ns + HEAT_NS);
-    for (const struct pub_garbage *g = p->garbage; g; g = g->next)
-        ns = pfs_min64(ns, g->since_ns + p->config.garbage_ns);
-    return ns;
+    return pfs_min64(ns, pfs_pub_next_removal_ns(p));
 }
 
 /* Whether the last round has left something for the next one. The caller holds round_mu. */
@@ -168,9 +163,37 @@ static uint64_t send_layers(void *arg)
     return err ? pfs_mono_ns() + p->config.interval_ns : PFS_NEVER;
 }
 
+void pfs_pub_collect_due(struct pfs_publisher *p)
+{
+    int err = p->is_swept ? 0 : pfs_pub_sweep(p, false);
+
+    pthread_mutex_lock(&p->round_mu);
+    if (!err)
+        err = pfs_pub_clean(p, p->config.garbage_ns, true, NULL);
+    pthread_mutex_unlock(&p->round_mu);
+    if (err)
+        pfs_log_debug("remote", "garbage stays for now: %s", pfs_err_message());
+}
+
+/* The first run is at the start, since the process may end before its first round. Rounds report a
+ * store that fails. */
+static uint64_t sweep(void *arg)
+{
+    struct pfs_publisher *p = arg;
+
+    if (is_fenced(p))
+        return PFS_NEVER;
+    if (p->is_swept && pfs_pub_sweep(p, false))
+        pfs_log_debug("remote", "the store can't be listed: %s", pfs_err_message());
+    pfs_pub_collect_due(p);
+    pfs_task_nudge(p->tasks[PUB_JOURNAL]); /* it removes the rest when that is due */
+    return pfs_mono_ns() + (p->is_swept ? SWEEP_NS : p->config.garbage_ns / SWEEP_RETRIES);
+}
+
 void pfs_pub_stop_tasks(struct pfs_publisher *p)
 {
     p->canceled = true; /* running uploads may take long */
+    pfs_task_stop(&p->sweeper);
     for (unsigned i = 0; i < PUB_WORKS && p->tasks[i]; i++)
         pfs_task_stop(p->tasks[i]);
     p->runs = false;
@@ -181,9 +204,10 @@ int pfs_publisher_start(struct pfs_publisher *p)
 {
     struct pfs_volume *vol = p->config.volume;
     const uint64_t ns = p->config.interval_ns;
+    const struct pfs_task_config sweeper = {pfs_volume_workers(vol), PFS_LANE_PUBLISH, sweep, p, 0};
     int err;
 
-    p->done.hot_ns = p->done.sweep_ns = p->done.owner_ns = pfs_mono_ns();
+    p->done.hot_ns = p->done.owner_ns = pfs_mono_ns();
     p->pause_ns = ns;
     pthread_mutex_lock(&p->round_mu); /* a round needs both tasks */
     err = pfs_mirror_watch(vol, PFS_WATCH_JOURNAL, send_round, p, ns, &p->tasks[PUB_JOURNAL]);
@@ -193,6 +217,8 @@ int pfs_publisher_start(struct pfs_publisher *p)
     pthread_mutex_unlock(&p->round_mu);
     if (!err && !p->settled) /* the last mount has left something, which is old already */
         pfs_task_wake(p->tasks[PUB_JOURNAL]);
+    if (!err)
+        err = pfs_task_start(&p->sweeper, &sweeper, 0);
     if (err)
         pfs_pub_stop_tasks(p);
     return err;

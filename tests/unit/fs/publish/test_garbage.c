@@ -14,6 +14,7 @@
 
 #include "base/checksum.h"
 #include "base/clock.h"
+#include "base/failpoint.h"
 #include "base/log.h"
 #include "fs/layout/generations.h"
 #include "fs/layout/lease.h"
@@ -47,32 +48,39 @@ static void write_layer(uint64_t value, bool merges)
     pfs_volume_put(x.volume, store);
 }
 
+static void start_writer(void)
+{
+    static struct pfs_path cache;
+    const struct pfs_remote_config how = {.url = m.store->url,
+                                          .store = m.store,
+                                          .cache_dir = cache.s,
+                                          .cache_bytes = 1 << 20,
+                                          .interval_ns = UINT64_MAX};
+
+    cache = pfs_path("%s/cache", top);
+    assert_int_equal(machine_start(&m, &how), 0);
+    x.volume = m.volume;
+    p = m.remote->publisher;
+}
+
 /* A volume with one layer and some journal in its store, and no garbage. */
 static int setup(void **state)
 {
-    struct pfs_remote_config how = {.cache_bytes = 1 << 20, .interval_ns = UINT64_MAX};
-    static struct pfs_path store, cache;
+    static struct pfs_path store;
 
     (void)state;
     strcpy(top, "/tmp/pagefs-garbage.XXXXXX");
     assert_non_null(mkdtemp(top));
     store = pfs_path("%s/store", top);
-    cache = pfs_path("%s/cache", top);
     snprintf(m.dir, sizeof(m.dir), "%s/machine", top);
     assert_int_equal(mkdir(store.s, 0700), 0);
     assert_int_equal(pfs_objstore_open(store.s, NULL, &m.store), 0);
     machine_make_volume(m.store, false);
-    how.url = m.store->url;
-    how.store = m.store;
-    how.cache_dir = cache.s;
-    assert_int_equal(machine_start(&m, &how), 0);
-    x.volume = m.volume;
-    p = m.remote->publisher;
+    start_writer();
     write_layer(1, false);
     hist_write(&x, MAIN, 5, 2);
     publish();
-    publish();
-    return pfs_pub_clean(p, 0);
+    return pfs_publish_collect(p, true, NULL);
 }
 
 static int teardown(void **state)
@@ -117,18 +125,10 @@ static void remove_object(struct pfs_path name)
     assert_int_equal(pfs_obj_remove(m.store, NULL, &(const char *){name.s}, 1), 0);
 }
 
-static struct pfs_path make_old(struct pfs_path name)
-{
-    const struct utimbuf long_ago = {.modtime = 1000000000};
-
-    assert_int_equal(utime(pfs_path("%s/store/%s", top, name.s).s, &long_ago), 0);
-    return name;
-}
-
 static struct pfs_path make_garbage(struct pfs_path name)
 {
     pfs_pub_drop(p, name.s);
-    pfs_pub_put_dropped(p, pfs_pub_take_dropped(p), true);
+    pfs_pub_confirm_drops(p, pfs_pub_drops(p));
     return name;
 }
 
@@ -148,16 +148,30 @@ static struct pfs_path last_object(const char *prefix)
     return name;
 }
 
+static int count_name(void *n, const char *name, const struct pfs_obj_info *info)
+{
+    (void)name, (void)info;
+    ++*(unsigned *)n;
+    return 0;
+}
+
+static unsigned count_objects(const char *prefix)
+{
+    unsigned n = 0;
+
+    assert_int_equal(pfs_obj_list(m.store, NULL, prefix, "", count_name, &n), 0);
+    return n;
+}
+
 static void clean(uint64_t for_ns)
 {
-    assert_int_equal(pfs_pub_clean(p, for_ns), 0);
+    assert_int_equal(pfs_pub_clean(p, for_ns, true, NULL), 0);
 }
 
 static void sweep(uint64_t for_ns)
 {
-    uint64_t removed;
-
-    assert_int_equal(pfs_pub_sweep(p, for_ns, true, &removed), 0);
+    assert_int_equal(pfs_pub_sweep(p, true), 0);
+    clean(for_ns);
 }
 
 /* --- what the writer has dropped -------------------------------------------------------------- */
@@ -165,13 +179,14 @@ static void sweep(uint64_t for_ns)
 static void test_garbage__waits_for_a_root_without_it(void **state)
 {
     const struct pfs_path name = put_stray(MAIN);
+    const uint64_t drops_before = pfs_pub_drops(p);
 
     (void)state;
     pfs_pub_drop(p, name.s);
-    pfs_pub_put_dropped(p, pfs_pub_take_dropped(p), false);
-    clean(0);
+    pfs_pub_confirm_drops(p, drops_before);
+    sweep(0);
     assert_true(exists(name));
-    pfs_pub_put_dropped(p, pfs_pub_take_dropped(p), true);
+    pfs_pub_confirm_drops(p, pfs_pub_drops(p));
     clean(0);
     assert_false(exists(name));
 }
@@ -182,7 +197,7 @@ static void test_garbage__waits_for_its_time(void **state)
     const struct pfs_path old = make_garbage(put_stray(MAIN));
 
     (void)state;
-    p->garbage->since_ns -= HOUR_NS;
+    LIST_FIRST(&p->queue)->since_ns -= HOUR_NS;
     clean(HOUR_NS);
     assert_true(exists(young));
     assert_false(exists(old));
@@ -202,7 +217,6 @@ static void test_garbage__waits_for_readers_of_earlier_roots(void **state)
     remove_object(earlier);
     clean(0);
     assert_false(exists(dropped));
-    sweep(0);
     assert_false(exists(stray));
 }
 
@@ -262,7 +276,7 @@ static void test_garbage__stays_if_the_root_is_anothers(void **state)
 
     (void)state;
     p->etag[1] ^= 1;
-    err = pfs_pub_clean(p, 0);
+    err = pfs_pub_clean(p, 0, true, NULL);
     p->etag[1] ^= 1;
     assert_int_equal(err, PFS_ECHANGED);
     assert_true(exists(name));
@@ -324,49 +338,215 @@ static void test_garbage__is_no_journal_that_is_to_be_kept(void **state)
     pfs_object_piece(beyond.s, MAIN, &(struct pfs_piece_ref){PFS_LSN_FIRST, flushed + 8, 1});
     (void)put(in_layers);
     (void)put(beyond);
-    p->keeps = true;
+    assert_int_equal(pfs_volume_set(m.volume, "keep_journal", 1), 0);
     sweep(0);
     assert_true(exists(in_layers));
     assert_false(exists(beyond));
 }
 
-static void test_garbage__is_swept_only_when_it_is_old(void **state)
-{
-    const struct pfs_path young = put_stray(MAIN), old = make_old(put_stray(MAIN));
-    const struct pfs_path just_dropped = make_garbage(make_old(put_stray(MAIN)));
-
-    (void)state;
-    sweep(HOUR_NS);
-    assert_true(exists(young));
-    assert_true(exists(just_dropped));
-    assert_false(exists(old));
-}
-
 static void test_garbage__of_a_busy_branch_is_left_to_the_next_sweep(void **state)
 {
-    const struct pfs_path name = put_stray(MAIN);
+    const struct pfs_path name = put_stray(MAIN), layer = last_object("branches/1/layers/");
     struct pub_branch *b = pfs_pub_branch(p, MAIN);
 
     (void)state;
     pthread_mutex_lock(&b->layers_mu);
-    const int err = pfs_pub_sweep(p, 0, true, NULL);
+    const int err = pfs_pub_sweep(p, false);
 
     pthread_mutex_unlock(&b->layers_mu);
     assert_int_equal(err, 0);
+    clean(0);
     assert_true(exists(name));
-    assert_int_equal(pfs_pub_sweep(p, 0, true, NULL), 0);
+    sweep(0);
     assert_false(exists(name));
+    assert_true(exists(layer));
+}
+
+/* An interrupted upload has left a layer, which the next manifest will list. */
+static void test_garbage__is_no_layer_that_is_still_here(void **state)
+{
+    const struct pfs_path stray = put(pfs_path("branches/1/layers/%016x-%016x.delta", 999, 1));
+    struct pfs_path uploaded;
+
+    (void)state;
+    write_layer(3, false);
+    pfs_failpoint_set("publish-layers-put", 1, PFS_EIO);
+    assert_int_not_equal(pfs_pub_send_one(p, MAIN), 0);
+    uploaded = last_object("branches/1/layers/");
+    assert_string_not_equal(uploaded.s, stray.s);
+    sweep(0);
+    assert_true(exists(uploaded));
+    assert_false(exists(stray));
+}
+
+/* --- from one writer to the next -------------------------------------------------------------- */
+
+static int set_back(void *ctx, const char *name, const struct pfs_obj_info *info)
+{
+    const struct utimbuf earlier = {.modtime = (time_t)(info->modified_ns / PFS_NS_PER_S) -
+                                               60 * *(const time_t *)ctx};
+
+    return utime(pfs_path("%s/store/%s", top, name).s, &earlier);
+}
+
+static void let_minutes_pass(time_t minutes)
+{
+    assert_int_equal(pfs_obj_list(m.store, NULL, "", "", set_back, &minutes), 0);
+}
+
+/* Merge an old layer away, and return its name. */
+static struct pfs_path replace_layer(void)
+{
+    const struct pfs_path layer = last_object("branches/1/layers/");
+
+    let_minutes_pass(60);
+    write_layer(3, true);
+    publish();
+    return layer;
+}
+
+static void remount_after(time_t minutes)
+{
+    machine_leave(&m);
+    let_minutes_pass(minutes);
+    start_writer();
+}
+
+static void test_garbage__is_removed_by_the_next_writer(void **state)
+{
+    const struct pfs_path layer = replace_layer();
+
+    (void)state;
+    machine_crash(&m);
+    let_minutes_pass(11);
+    start_writer();
+    remount_after(0);
+    assert_false(exists(layer));
+}
+
+/* No two writers are ten minutes apart, and each stores a root. */
+static void test_garbage__keeps_its_age_through_short_mounts(void **state)
+{
+    const struct pfs_path layer = replace_layer();
+
+    (void)state;
+    for (unsigned minutes = 3; minutes <= 12; minutes += 3) {
+        remount_after(3);
+        pfs_pub_collect_due(p);
+        assert_int_equal(exists(layer), minutes < 10);
+    }
+}
+
+static void test_garbage__of_an_earlier_writer_waits_for_readers(void **state)
+{
+    const struct pfs_path lease = put_lease(1, p->root.sequence), layer = replace_layer();
+
+    (void)state;
+    remount_after(11);
+    (void)put(lease);
+    pfs_pub_collect_due(p);
+    assert_true(exists(layer));
+}
+
+static void test_garbage__is_no_older_than_its_object(void **state)
+{
+    struct pfs_path late;
+
+    (void)state;
+    remount_after(11);
+    late = put_stray(MAIN);
+    pfs_pub_collect_due(p);
+    assert_true(exists(late));
+}
+
+/* The first root of this writer still named the branch. */
+static void test_garbage__of_a_branch_deleted_before_the_sweep_is_new(void **state)
+{
+    struct pfs_path manifest;
+
+    (void)state;
+    assert_int_equal(hist_create(&x, "new", "main"), 0);
+    hist_write(&x, hist_id(&x, "new"), 5, 3);
+    publish();
+    manifest = last_object("branches/2/manifest-");
+    remount_after(11);
+    assert_int_equal(pfs_branch_delete(m.volume, "new"), 0);
+    publish();
+    pfs_pub_collect_due(p);
+    assert_true(exists(manifest));
+}
+
+/* A piece from an interrupted round may be uploaded again, whatever its age. */
+static void test_garbage__beyond_the_journals_end_is_always_new(void **state)
+{
+    const pfs_lsn end = pfs_root_branch_end(pfs_root_find(&p->root, MAIN));
+    struct pfs_path piece;
+
+    (void)state;
+    pfs_object_piece(piece.s, MAIN, &(struct pfs_piece_ref){end, end + 8, 1});
+    (void)put(piece);
+    remount_after(11);
+    pfs_pub_collect_due(p);
+    assert_true(exists(piece));
+    assert_int_equal(pfs_pub_put(p, piece.s, "", 0), 0);
+    clean(0);
+    assert_true(exists(piece));
+}
+
+static void test_garbage__is_found_without_reading_each_manifest(void **state)
+{
+    struct pfs_obj_stats before, after;
+
+    (void)state;
+    machine_leave(&m);
+    snprintf(m.dir, sizeof(m.dir), "%s/another", top); /* it has no layer locally */
+    let_minutes_pass(11);
+    start_writer();
+    pfs_obj_stats(m.store, &before);
+    assert_int_equal(pfs_pub_sweep(p, false), 0);
+    pfs_obj_stats(m.store, &after);
+    assert_int_equal(after.gets - before.gets, 1); /* the list of garbage */
+    assert_int_equal(after.puts - before.puts, 0);
+    assert_int_equal(p->stats.garbage, count_objects("root-") - 1); /* all but the claim's copy */
+}
+
+static int add_size(void *sum, const char *name, const struct pfs_obj_info *info)
+{
+    struct pfs_object_id id;
+
+    pfs_object_parse(name, &id);
+    *(uint64_t *)sum += id.kind == PFS_OBJECT_FIXED ? 0 : info->size_bytes;
+    return 0;
+}
+
+static uint64_t listed_bytes(void)
+{
+    uint64_t sum = 0;
+
+    assert_int_equal(pfs_obj_list(m.store, NULL, "", "", add_size, &sum), 0);
+    return sum;
+}
+
+static void test_garbage__is_counted_in_bytes(void **state)
+{
+    struct pfs_publisher_stats before, after;
+
+    (void)state;
+    (void)replace_layer();
+    publish();
+    pfs_publisher_stats(p, &before);
+    assert_int_equal(before.stored_bytes, listed_bytes());
+    assert_int_not_equal(before.garbage_bytes, 0);
+    assert_int_equal(pfs_publish_collect(p, true, NULL), 0);
+    pfs_publisher_stats(p, &after);
+    assert_int_equal(after.garbage_bytes, 0);
+    assert_int_equal(after.stored_bytes, listed_bytes());
+    assert_int_equal(after.stored_bytes, before.stored_bytes - before.garbage_bytes);
 }
 
 /* Write the same 20 MiB of pages anew, and move to a machine that has none of the layers. */
 static void write_cold_pages(unsigned round)
 {
-    const struct pfs_path cache = pfs_path("%s/cache", top);
-    const struct pfs_remote_config how = {.url = m.store->url,
-                                          .store = m.store,
-                                          .cache_dir = cache.s,
-                                          .cache_bytes = 1 << 20,
-                                          .interval_ns = UINT64_MAX};
     uint64_t page[1024];
     struct pfs_entry entry = {.kind = PFS_KIND_VALUE, .len = sizeof(page), .data = page};
     struct pfs_store *store;
@@ -384,7 +564,7 @@ static void write_cold_pages(unsigned round)
     assert_int_equal(pfs_volume_gc_survey(m.volume, NULL, NULL), 0);
     machine_leave(&m);
     snprintf(m.dir, sizeof(m.dir), "%s/machine%u", top, round);
-    assert_int_equal(machine_start(&m, &how), 0);
+    start_writer();
 }
 
 static void note_reclaimed(void *ctx, const struct pfs_gc_branch *of)
@@ -425,8 +605,16 @@ int main(void)
         TEST(test_garbage__is_nothing_that_is_named_or_strange),
         TEST(test_garbage__is_nothing_of_a_branch_that_the_next_root_names),
         TEST(test_garbage__is_no_journal_that_is_to_be_kept),
-        TEST(test_garbage__is_swept_only_when_it_is_old),
         TEST(test_garbage__of_a_busy_branch_is_left_to_the_next_sweep),
+        TEST(test_garbage__is_no_layer_that_is_still_here),
+        TEST(test_garbage__is_removed_by_the_next_writer),
+        TEST(test_garbage__keeps_its_age_through_short_mounts),
+        TEST(test_garbage__of_an_earlier_writer_waits_for_readers),
+        TEST(test_garbage__is_no_older_than_its_object),
+        TEST(test_garbage__of_a_branch_deleted_before_the_sweep_is_new),
+        TEST(test_garbage__beyond_the_journals_end_is_always_new),
+        TEST(test_garbage__is_found_without_reading_each_manifest),
+        TEST(test_garbage__is_counted_in_bytes),
         TEST(test_garbage__is_surveyed_without_fetching_cold_layers),
     };
 

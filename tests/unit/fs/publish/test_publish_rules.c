@@ -42,7 +42,7 @@ static void test_publish_rules__pieces_continue_the_layers_up_to_a_gap(void **st
         {25, 30, 1}, {40, 50, 1}, /* they have closed the gap */
         {50, 50, 0},
     };
-    static const struct pfs_publisher publisher;
+    static struct pfs_publisher publisher;
     struct pfs_piece_ref pieces[] = {{10, 20, 0}, {20, 30, 0}, {40, 50, 0}};
     const struct pub_branch branch = {.id = 1, .pieces = pieces, .n_pieces = 3};
 

@@ -474,6 +474,7 @@ static void test_remote_mounts__a_reader_that_lags_prevents_no_sweep(void **stat
     assert_int_equal(pfs_obj_put(f->store, NULL, name, "", 0, PFS_OBJ_ALWAYS, NULL, NULL), 0);
     assert_int_equal(age(f->top, name, NULL), 0);
     assert_int_equal(pfs_obj_list(f->store, NULL, "branches/1/", "", age, f->top), 0);
+    f->a.remote->publisher->inherited_ns = 1; /* the crash was long ago */
     remote_branches = pfs_remote_branches(f->a.remote);
     assert_int_equal(remote_branches->collect(remote_branches, false, &removed), 0);
     assert_int_equal(pfs_obj_head(f->store, NULL, name, &info), PFS_ENOENT);
