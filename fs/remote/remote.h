@@ -210,6 +210,7 @@ int pfs_remote_copy_root(struct pfs_remote *r, struct pfs_root *out) PFS_MUST_US
 struct pfs_remote_stats {
     const char *url; /* borrowed */
     struct pfs_publisher_stats published;
+    struct pfs_obj_stats requests;
     struct pfs_obj_io_stats fetched;  /* layers fetched from the store, */
     struct pfs_obj_cache_stats cache; /* and from the disk cache */
     bool offline; /* the store hasn't answered yet; `published` has only the error */

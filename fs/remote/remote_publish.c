@@ -256,6 +256,7 @@ bool pfs_remote_stats(struct pfs_remote *r, struct pfs_remote_stats *out)
         /* What the store has isn't known, except that it has nothing since the mount began. */
         out->published.lag_s = (pfs_mono_ns() - r->opened_ns) / PFS_NS_PER_S;
     }
+    pfs_obj_stats(r->store, &out->requests);
     pfs_obj_io_stats(r->remote_branches.io, &out->fetched);
     if (r->cache)
         pfs_obj_cache_stats(r->cache, &out->cache);

@@ -384,6 +384,15 @@ static void print_home(const json_t *j)
                pfs_bytes(pfs_json_uint(h, "lag_bytes")).s,
                pfs_bytes(pfs_json_uint(h, "layer_bytes_sent")).s,
                pfs_bytes(pfs_json_uint(h, "journal_bytes_sent")).s);
+    if (pfs_json_uint(h, "stored_bytes"))
+        printf("  it holds %s, of which %s is garbage that will be removed\n",
+               pfs_bytes(pfs_json_uint(h, "stored_bytes")).s,
+               pfs_bytes(pfs_json_uint(h, "garbage_bytes")).s);
+    printf("  requests: %" PRIu64 " PUT, %" PRIu64 " GET, %" PRIu64 " HEAD, %" PRIu64
+           " LIST, %" PRIu64 " DELETE\n",
+           pfs_json_uint(h, "put_requests"), pfs_json_uint(h, "get_requests"),
+           pfs_json_uint(h, "head_requests"), pfs_json_uint(h, "list_requests"),
+           pfs_json_uint(h, "delete_requests"));
     printf("  fetched %s in %" PRIu64 " requests; the cache holds %s of %s\n",
            pfs_bytes(pfs_json_uint(h, "fetched_bytes")).s, pfs_json_uint(h, "fetches"),
            pfs_bytes(pfs_json_uint(h, "cache_bytes")).s,
