@@ -376,6 +376,19 @@ void pfs_obj_cache_drop(struct pfs_obj_cache *cache, const struct pfs_obj_key *k
         cache->stuck = true;
 }
 
+void pfs_obj_cache_discard(struct pfs_obj_cache *cache, const struct pfs_obj_key *key)
+{
+    struct pfs_cache_set set;
+    uint64_t at;
+    const struct pfs_cache_entry *e = find_in_set(cache, key, &set, &at);
+
+    if (e && may_write(cache) &&
+        write_at(cache, &(struct pfs_cache_entry){0}, sizeof(*e),
+                 at + (uint64_t)((const char *)e - (char *)&set)))
+        (void)!fallocate(cache->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
+                         (off_t)slot_at(at, &set, e), PFS_OBJ_CHUNK);
+}
+
 void pfs_obj_cache_stats(struct pfs_obj_cache *cache, struct pfs_obj_cache_stats *out)
 {
     struct stat st;

@@ -73,8 +73,10 @@ uint32_t pfs_obj_cache_parts(struct pfs_obj_cache *cache, const struct pfs_obj_k
 /* Empty the cache if the disk is nearly full: other files have used up half of the space that
  * pfs_obj_cache_put_parts() leaves free. */
 void pfs_obj_cache_clear_if_disk_full(struct pfs_obj_cache *cache);
-/* Remove a chunk. */
+/* Remove a chunk whose bytes may be wrong. */
 void pfs_obj_cache_drop(struct pfs_obj_cache *cache, const struct pfs_obj_key *key);
+/* Remove a chunk that is no longer wanted, and free its disk space. Best effort. */
+void pfs_obj_cache_discard(struct pfs_obj_cache *cache, const struct pfs_obj_key *key);
 void pfs_obj_cache_stats(struct pfs_obj_cache *cache, struct pfs_obj_cache_stats *out);
 
 #endif

@@ -56,6 +56,9 @@ struct pfs_obj_memory {
 void pfs_obj_io_share(struct pfs_io *io, struct pfs_workers *workers,
                       struct pfs_obj_memory *memory);
 
+/* Remove an object's chunks from the disk cache, and free their space. Threads: any. */
+void pfs_obj_io_uncache(struct pfs_io *io, const char *name, uint64_t size_bytes);
+
 /* Makes running and future requests fail with
  * PFS_ECANCELED; what is in memory or cached can still be read. Threads: any. */
 void pfs_obj_io_cancel(struct pfs_io *io);

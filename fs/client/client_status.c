@@ -21,7 +21,7 @@ static int add_branch(struct pfs_volume *volume, const struct pfs_branch_ref *re
     pfs_json_set_uint(j, "id", ref->id);
     pfs_json_set_uint(j, "created_s", ref->created_ns / 1000000000);
     json_array_append_new(list, j);
-    if (!ref->made) /* the branch has no data of its own yet */
+    if (!ref->made || pfs_branch_archive_record(volume, ref)) /* it has no data here */
         return 0;
     err = pfs_volume_branch(volume, ref->id, &store);
     if (err)

@@ -67,6 +67,16 @@ static void reply_xattr(fuse_req_t req, const char *op, int err, size_t size, co
         fuse_reply_buf(req, data, len);
 }
 
+/* `ls -l branches` asks for xattrs, which mustn't fetch an archived branch. */
+static bool is_archived_without_xattrs(fuse_req_t req, fuse_ino_t nodeid)
+{
+    struct pfs_mount *m = pfs_mount_of(req);
+    uint32_t branch;
+
+    return pfs_fuse_node_is_closed_root(m, nodeid, &branch) &&
+           pfs_branch_archived_root(m->node->volume, branch, &(struct pfs_attr){0});
+}
+
 void pfs_op_getxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, size_t size)
 {
     struct pfs_fuse_node node;
@@ -74,7 +84,13 @@ void pfs_op_getxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, size_t
     void *value = pfs_wire_scratch(&capacity);
     int err;
 
-    if (refuse_xattr(req) || !pfs_fuse_node_preview(req, nodeid, ENODATA, &node))
+    if (refuse_xattr(req))
+        return;
+    if (is_archived_without_xattrs(req, nodeid) && !pfs_info_xattr_is(name)) {
+        fuse_reply_err(req, ENODATA);
+        return;
+    }
+    if (!pfs_fuse_node_preview(req, nodeid, ENODATA, &node))
         return;
     if (size > capacity)
         size = capacity;
@@ -116,7 +132,8 @@ void pfs_op_listxattr(fuse_req_t req, fuse_ino_t nodeid, size_t size)
 
     if (refuse_xattr(req))
         return;
-    if (pfs_fuse_node_is_synthetic(pfs_mount_of(req), nodeid)) {
+    if (pfs_fuse_node_is_synthetic(pfs_mount_of(req), nodeid) ||
+        is_archived_without_xattrs(req, nodeid)) {
         reply_xattr(req, "listxattr", 0, size, list, 0);
         return;
     }

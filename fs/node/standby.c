@@ -248,6 +248,7 @@ static void refresh(struct pfs_standby *s)
 {
     if (pfs_remote_refresh(s->copy->remote, s->copy->volume, want, s) && !s->stop)
         pfs_log_debug("pageserver", "%s", pfs_err_message());
+    (void)pfs_volume_end_visits(s->copy->volume, false);
     /* What the safekeepers have dropped is in the store, where a new copy finds it. A copy is
      * fenced by the catalog of a recovery, which has begun other journals. */
     if (pfs_remote_is_old(s->copy->remote) || pfs_ingest_is_cut_off(s->copy->ingest) ||

@@ -356,10 +356,12 @@ static int put_manifest(struct pfs_publisher *p, const struct pfs_manifest *m, c
     return err;
 }
 
-/* Drop the layers that only the previous manifest refers to. */
+/* Drop the layers that only the previous manifest refers to. Nobody will look for them in the disk
+ * cache any more, so they leave that, too. */
 static void drop_old(struct pfs_publisher *p, struct pub_branch *b, const struct pub_manifest *old,
                      const struct pub_manifest *new)
 {
+    struct pfs_remote_branches *home = pfs_volume_remote_branches(p->config.volume);
     char name[256];
 
     if (old->tag[0]) {
@@ -374,6 +376,8 @@ static void drop_old(struct pfs_publisher *p, struct pub_branch *b, const struct
             continue;
         pfs_manifest_object_name(name, b->id, &as);
         pfs_pub_drop(p, name);
+        if (home && p->config.hold == PFS_HOLD_HOME)
+            home->uncache(home, name, l->size_bytes);
     }
 }
 

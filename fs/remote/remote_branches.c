@@ -283,6 +283,12 @@ static int collect(struct pfs_remote_branches *remote_branches, bool now, uint64
     return err;
 }
 
+static void uncache(struct pfs_remote_branches *remote_branches, const char *name,
+                    uint64_t size_bytes)
+{
+    pfs_obj_io_uncache(remote_branches->io, name, size_bytes);
+}
+
 static int warm(struct pfs_remote_branches *remote_branches, struct pfs_warmed *out)
 {
     struct pfs_remote *r = pfs_remote_of(remote_branches);
@@ -290,7 +296,8 @@ static int warm(struct pfs_remote_branches *remote_branches, struct pfs_warmed *
 
     pthread_mutex_lock(&r->warm_mu);
     if (!r->warmer)
-        err = pfs_warmer_create(r->store, r->remote_branches.io, r->cache_bytes / 2, &r->warmer);
+        err = pfs_warmer_create(r->volume, r->store, r->remote_branches.io, r->cache_bytes / 2,
+                                &r->warmer);
     if (!err)
         err = pfs_warmer_step(r->warmer, out);
     /* The next request starts from the beginning. */
@@ -343,5 +350,6 @@ void pfs_remote_init_branches(struct pfs_remote *r)
     r->remote_branches.goes_on = goes_on;
     r->remote_branches.settle = settle;
     r->remote_branches.collect = collect;
+    r->remote_branches.uncache = uncache;
     r->remote_branches.warm = warm;
 }

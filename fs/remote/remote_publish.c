@@ -219,6 +219,8 @@ int pfs_remote_stop(struct pfs_remote *r)
         err = pfs_publisher_stop(r->publisher, r->hands_over);
     else
         err = pfs_fail(r->fenced ? PFS_EFENCED : PFS_EIO, "%s", r->unreached);
+    if (!err)
+        (void)pfs_volume_end_visits(r->volume, true);
     /* Only merges and warming still read, and must not wait for a store that hangs. */
     if (r->remote_branches.io)
         pfs_obj_io_cancel(r->remote_branches.io);

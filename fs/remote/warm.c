@@ -21,11 +21,12 @@ struct pfs_warmer {
     unsigned char buf[READ_BYTES];
 };
 
-int pfs_warmer_create(struct pfs_objstore *store, struct pfs_io *objects, uint64_t max_bytes,
-                      struct pfs_warmer **out)
+int pfs_warmer_create(struct pfs_volume *vol, struct pfs_objstore *store, struct pfs_io *objects,
+                      uint64_t max_bytes, struct pfs_warmer **out)
 {
     const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
     struct pfs_warmer *w = calloc(1, sizeof(*w));
+    unsigned n = 0;
     int err = w ? pfs_hot_get(store, &call, &w->hot) : pfs_fail(PFS_ENOMEM, "out of memory");
 
     if (err) {
@@ -34,11 +35,16 @@ int pfs_warmer_create(struct pfs_objstore *store, struct pfs_io *objects, uint64
     }
     w->objects = objects;
     for (unsigned i = 0; i < w->hot.n; i++) {
-        if (w->so_far.all_bytes + w->hot.at[i].size_bytes > max_bytes)
-            w->hot.n = i;
-        else
-            w->so_far.all_bytes += w->hot.at[i].size_bytes;
+        const struct pfs_hot_layer *l = &w->hot.at[i];
+
+        if (vol && pfs_branch_is_archived(vol, l->branch))
+            continue;
+        if (w->so_far.all_bytes + l->size_bytes > max_bytes)
+            break;
+        w->so_far.all_bytes += l->size_bytes;
+        w->hot.at[n++] = *l;
     }
+    w->hot.n = n;
     *out = w;
     return 0;
 }

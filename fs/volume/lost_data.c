@@ -56,9 +56,16 @@ static int examine(struct pfs_volume *vol, const struct pfs_catalog *c,
     pfs_lsn lsn = state->lsn;
     const uint32_t id = pfs_catalog_origin(c, state->branch, &lsn);
     struct pfs_mirrored unused = {0};
+    const struct pfs_archive_record *record =
+        pfs_branch_archive_record(vol, pfs_catalog_branch(c, id));
     struct pfs_store *store;
-    int err = pfs_mirror_borrow(vol, id, opens ? &unused : NULL, &store);
+    int err;
 
+    if (record && !record->has_lost) {
+        *lost = false;
+        return 0;
+    }
+    err = pfs_mirror_borrow(vol, id, opens ? &unused : NULL, &store);
     if (!store)
         return pfs_volume_unless_deleted(vol, id, err);
     err = pfs_tree_has_lost_pages(store, lsn, lost);

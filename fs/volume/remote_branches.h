@@ -40,6 +40,9 @@ struct pfs_remote_branches {
     /* Upload everything written to a branch, including layers. Errors: PFS_EROFS this process isn't
      * a writer; PFS_EFENCED; those of the store. Threads: any, without locks. */
     int (*settle)(struct pfs_remote_branches *remote_branches, uint32_t branch);
+    /* Remove what the disk cache has of a layer's object. Threads: any. */
+    void (*uncache)(struct pfs_remote_branches *remote_branches, const char *name,
+                    uint64_t size_bytes);
     /* Check that no other writer has taken the volume over since it was opened here. Call this only
      * before anything is uploaded. Errors: PFS_EFENCED; those of the store. */
     int (*check_ours)(struct pfs_remote_branches *remote_branches);

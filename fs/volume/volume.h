@@ -13,6 +13,7 @@
 
 #include "base/err.h"
 #include "fs/store/store.h"
+#include "fs/tree/sizes.h"
 #include "fs/volume/branch/branches.h"
 #include "fs/volume/catalog/catalog.h"
 #include "fs/volume/history.h"
@@ -273,11 +274,32 @@ int pfs_branch_succeed(struct pfs_volume *vol, uint32_t old, uint32_t successor,
 /* Mark all branches as rewound, because their last writes are lost. */
 int pfs_branches_rewound(struct pfs_volume *vol) PFS_MUST_USE;
 
-/* Remove a branch from this disk. It is in object storage, and is fetched again on demand. Errors
- * also: PFS_ENOTSUP the volume is in a local directory. */
+/* Remove a branch from this disk, and mark it as archived until its files are next used. It is in
+ * object storage, and is fetched on demand (volume_archive.c). Errors also: PFS_ENOTSUP the volume
+ * is in a local directory. */
 int pfs_branch_archive(struct pfs_volume *vol, const char *name) PFS_MUST_USE;
-/* Fetch what is needed to open the branch now. */
+/* Fetch what is needed to open the branch now. It is no longer archived. */
 int pfs_branch_unarchive(struct pfs_volume *vol, const char *name) PFS_MUST_USE;
+/* Whether a branch is archived. Takes only mu, and does no I/O. */
+bool pfs_branch_is_archived(struct pfs_volume *vol, uint32_t id);
+/* What the catalog knows of an archived branch; NULL if it isn't archived, or ref is NULL. */
+const struct pfs_archive_record *pfs_branch_archive_record(const struct pfs_volume *vol,
+                                                           const struct pfs_branch_ref *ref);
+/* Get the attributes of an archived branch's root directory, which has no xattrs. False: the branch
+ * isn't archived, or has to be opened for that. */
+bool pfs_branch_archived_root(struct pfs_volume *vol, uint32_t id, struct pfs_attr *out);
+/* Opening the store of an archived branch is a *visit*: the branch stays archived, and leaves the
+ * disk a few seconds after its last use. This ends a visit at once: it uploads what has changed,
+ * updates the record, and removes the branch here. Does nothing for other branches. The caller
+ * holds no locks. Errors: PFS_EBUSY it is in use, and will leave later; those of uploading. */
+int pfs_branch_end_visit(struct pfs_volume *vol, uint32_t id) PFS_MUST_USE;
+/* End the visits that are over, as far as that needs no upload. If the volume `is_closing`, no
+ * pause is awaited, and the catalog isn't changed. Returns the time of the next call. */
+uint64_t pfs_volume_end_visits(struct pfs_volume *vol, bool is_closing);
+
+/* Measure a branch at its head. This opens it, even if it is archived. */
+int pfs_branch_sizes(struct pfs_volume *vol, const struct pfs_branch_ref *ref,
+                     struct pfs_sizes *out) PFS_MUST_USE;
 
 enum pfs_branch_set {
     PFS_BRANCH_SET_PROTECT = 1,

@@ -284,3 +284,13 @@ void pfs_volume_catalogs_release(struct pfs_volume *vol)
         destroy(vol->past.spares[--vol->past.n_spares]);
     free(vol->past.keys.at);
 }
+
+struct pfs_branch_ref pfs_volume_copy_ref(struct pfs_volume *vol, uint32_t id)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(vol);
+    const struct pfs_branch_ref *found = pfs_catalog_branch(c, id);
+    const struct pfs_branch_ref ref = found ? *found : (struct pfs_branch_ref){0};
+
+    pfs_volume_catalog_put(vol, c);
+    return ref;
+}

@@ -89,6 +89,8 @@ int pfs_volume_take_catalog(struct pfs_volume *vol, const void *text, size_t len
     pthread_mutex_unlock(&vol->edit_mu);
     if (newer && !err)
         tell_changes(vol, old);
+    if (newer && vol->role->served) /* a branch may have been archived */
+        pfs_task_wake(&vol->trees.closer);
     pfs_volume_catalog_put(vol, old);
     return err ? pfs_context(err, "the volume's current catalog") : 0;
 }

@@ -170,6 +170,9 @@ struct pfs_volume {
     bool is_freeing; /* writers were waiting at a quota at that check */
 };
 
+/* A copy of a branch's entry in the catalog; zeros for a view or a deleted branch. Takes mu. */
+struct pfs_branch_ref pfs_volume_copy_ref(struct pfs_volume *vol, uint32_t id);
+
 /* --- the current catalog (volume_catalog.c); the caller holds edit_mu or is the only user ----- */
 
 /* Get a catalog that equals the current one and may be altered. Errors: PFS_ENOMEM. */
@@ -278,6 +281,18 @@ void pfs_volume_archive_idle(struct pfs_volume *vol, uint64_t for_ns);
 /* Like pfs_volume_archive_idle(), but for branches that weren't used since the volume was opened.
  * Their files show how long they have been unused. */
 void pfs_volume_archive_old(struct pfs_volume *vol, uint64_t for_ns);
+/* pfs_branch_is_archived() for a caller that holds mu (archived_branch.c). */
+bool pfs_entry_is_archived(const struct pfs_volume *vol, uint32_t id);
+/* Describe a branch as it is now, which opens it; put a record, or zeros, into the catalog. */
+int pfs_archive_record_make(struct pfs_volume *vol, const struct pfs_branch_ref *ref,
+                            struct pfs_archive_record *r) PFS_MUST_USE;
+int pfs_archive_record_store(struct pfs_volume *vol, uint32_t id,
+                             const struct pfs_archive_record *r) PFS_MUST_USE;
+/* A user has opened the branch, so it is no longer archived. The caller has a reference to it. */
+void pfs_branch_note_use(struct pfs_volume *vol, uint32_t id);
+/* Find the archived branches that an earlier process has left on the disk, so that
+ * pfs_volume_end_visits() removes them. */
+void pfs_volume_resume_visits(struct pfs_volume *vol);
 
 /* Measure the branches, and mark those that are over a quota (quotas.c). */
 int pfs_quota_watch(struct pfs_volume *vol) PFS_MUST_USE;

@@ -248,6 +248,7 @@ static uint64_t run(void *arg)
     if (!vol->moved_ns) {
         (void)pfs_reserve_make(pfs_volume_dir_reserve(vol->config.volume_dir), vol->io);
         vol->moved_ns = vol->checked_ns = pfs_mono_ns();
+        pfs_volume_resume_visits(vol);
     }
     next_ns = next_by_clock(vol); /* first, since the hour may end meanwhile */
     pfs_volume_expire(vol, false, NULL, NULL);
@@ -257,6 +258,7 @@ static uint64_t run(void *arg)
     if (shorten_chains(vol) || vol->schedule_err || vol->quota_err || vol->is_freeing)
         next_ns = 0;
     next_ns = pfs_min64(next_ns, archive(vol));
+    next_ns = pfs_min64(next_ns, pfs_volume_end_visits(vol, false));
     next_ns = pfs_min64(next_ns, pfs_volume_watch_lost(vol));
     next_ns = pfs_min64(next_ns, pfs_mono_ns() + pfs_volume_clock_due_in(vol));
     return pfs_max64(next_ns, pfs_mono_ns() + TICK_NS);

@@ -50,6 +50,8 @@ static void add_notes(struct cmd_table *t, const json_t *branch, const char *own
         add_word(&notes, "protected");
     if (pfs_json_bool(branch, "open"))
         add_word(&notes, "open");
+    if (pfs_json_bool(branch, "archived"))
+        add_word(&notes, "archived");
     if (*pfs_json_string(branch, owner))
         add_word(&notes, "of %s", pfs_json_string(branch, owner));
     if (pfs_json_uint(branch, "capacity_bytes"))
@@ -196,8 +198,8 @@ static const struct cmd archive = {
     .summary = "remove a branch from this disk (volumes in object storage)",
     .usage = "NAME",
     .help = "Upload what isn't in object storage yet, and remove the branch from this disk.\n"
-            "Otherwise the branch is unchanged: when it is opened again, its data is fetched\n"
-            "on demand. Archiving is refused while the branch is in use.\n",
+            "It stays archived until its files are used again, which are then fetched on\n"
+            "demand. Archiving is refused while the branch is in use.\n",
     CMD_OP("branch.archive", .operands = {"name"},
            .says = "Archived branch {name}: it is now only in object storage."),
 };

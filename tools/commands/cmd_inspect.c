@@ -238,7 +238,10 @@ static void add_branch_row(struct drawing *d, const char *prefix, const json_t *
     const char *name = pfs_json_string(branch, "name"), *fork = pfs_json_string(branch, "fork");
     const json_t *sizes = find_by_id(d->sizes, branch);
 
-    cmd_table_text(&d->t, pfs_path("%s%s", d->script ? "" : prefix, *name ? name : "(deleted)").s);
+    cmd_table_text(&d->t,
+                   pfs_path("%s%s%s", d->script ? "" : prefix, *name ? name : "(deleted)",
+                            !d->script && pfs_json_bool(branch, "archived") ? " (archived)" : "")
+                       .s);
     if (d->script)
         cmd_table_text(&d->t, "branch");
     cmd_table_text(&d->t, strcmp(fork, "0/0") == 0 ? "" : fork);

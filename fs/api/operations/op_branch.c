@@ -39,20 +39,24 @@ static json_t *snapshots_of(const struct pfs_catalog *c, uint32_t id)
     return list;
 }
 
-/* A branch that was never opened has only its fork; any other is opened to read its positions. */
+/* A branch that was never opened has only its fork, and an archived one has its record. Any other
+ * is opened to read its positions. */
 static int set_positions(struct pfs_volume *vol, const struct pfs_branch_ref *ref, json_t *j)
 {
-    struct pfs_store *store = pfs_volume_peek(vol, ref->id);
+    const struct pfs_archive_record *record = pfs_branch_archive_record(vol, ref);
+    const pfs_lsn closed_head = record ? record->head : ref->fork;
+    struct pfs_store *store = record ? NULL : pfs_volume_peek(vol, ref->id);
     pfs_lsn horizon;
     int err = 0;
 
     pfs_json_set_bool(j, "open", store != NULL);
-    if (!store && ref->made)
+    pfs_json_set_bool(j, "archived", record != NULL);
+    if (!store && !record && ref->made)
         err = pfs_volume_branch(vol, ref->id, &store);
     if (err)
         return err;
-    pfs_json_set_lsn(j, "head", store ? pfs_store_head(store) : ref->fork);
-    pfs_json_set_lsn(j, "durable", store ? pfs_store_durable(store) : ref->fork);
+    pfs_json_set_lsn(j, "head", store ? pfs_store_head(store) : closed_head);
+    pfs_json_set_lsn(j, "durable", store ? pfs_store_durable(store) : closed_head);
     if (store)
         pfs_volume_put(vol, store);
     err = pfs_volume_horizon(vol, ref->id, &horizon);

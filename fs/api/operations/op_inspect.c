@@ -207,50 +207,42 @@ static int diff(struct pfs_node *node, const json_t *request, json_t *answer,
 
 /* --- sizes ------------------------------------------------------------------------------------ */
 
-/* A restore of the branch waits for this, as for a request. */
-static int own_stats(struct pfs_volume *vol, uint32_t branch, struct pfs_store_stats *out)
+/* The record of a branch that is archived, or else of the archived one that has written its head;
+ * or NULL. */
+static const struct pfs_archive_record *archive_of(struct pfs_volume *vol,
+                                                   const struct pfs_catalog *c, uint32_t id)
 {
-    struct pfs_store *store;
-    int err;
+    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, id);
+    pfs_lsn lsn = ref ? ref->fork : 0;
 
-    pfs_epoch_begin();
-    err = pfs_volume_branch(vol, branch, &store);
-    if (!err) {
-        pfs_store_stats(store, out);
-        pfs_volume_put(vol, store);
-    }
-    pfs_epoch_end();
-    return err;
+    if (ref && !ref->made && !pfs_branch_archive_record(vol, ref))
+        ref = pfs_catalog_branch(c, pfs_catalog_origin(c, ref->parent, &lsn));
+    return pfs_branch_archive_record(vol, ref);
 }
 
-static int sizes_at_head(struct pfs_volume *vol, const struct pfs_branch_ref *ref,
-                         struct pfs_sizes *out)
+/* A branch that was never opened has nothing of its own. If its parent is archived, it gets the
+ * size of the parent's files, since only fetching the parent would tell the size at the fork. */
+static struct pfs_sizes recorded_sizes(const struct pfs_branch_ref *ref,
+                                       const struct pfs_archive_record *record)
 {
-    struct pfs_store_stats own;
-    struct pfs_store *view;
-    int err = pfs_volume_at(vol, ref->id, PFS_LSN_MAX, &view);
-
-    if (err)
-        return err;
-    if (ref->made)
-        err = own_stats(vol, ref->id, &own);
-    else
-        pfs_store_stats(view, &own);
-    if (!err)
-        err = pfs_tree_sizes(view, &own, out);
-    pfs_volume_put(vol, view);
-    return err;
+    return (struct pfs_sizes){.files = record->files,
+                              .logical_bytes = record->logical_bytes,
+                              .unique_bytes = ref->made ? record->unique_bytes : 0,
+                              .history_bytes = ref->made ? record->history_bytes : 0};
 }
 
 static int add_sizes(struct pfs_volume *vol, const struct pfs_catalog *c,
                      const struct pfs_branch_ref *ref, json_t *list)
 {
+    const struct pfs_archive_record *record = archive_of(vol, c, ref->id);
     struct pfs_sizes sizes;
     json_t *j;
     int err = pfs_canceled();
 
-    if (!err)
-        err = sizes_at_head(vol, ref, &sizes);
+    if (record)
+        sizes = recorded_sizes(ref, record);
+    else if (!err)
+        err = pfs_branch_sizes(vol, ref, &sizes);
     if (err)
         return err;
     j = json_object();
@@ -296,13 +288,13 @@ static int sizes(struct pfs_node *node, const json_t *request, json_t *answer)
 /* --- tree ------------------------------------------------------------------------------------- */
 
 /* Add the time of a state, if it is known. */
-static void set_time(struct pfs_volume *vol, json_t *j, const char *key, uint32_t branch,
-                     pfs_lsn lsn)
+static void set_time(struct pfs_volume *vol, const struct pfs_catalog *c, json_t *j,
+                     const char *key, uint32_t branch, pfs_lsn lsn)
 {
     struct pfs_time_mark mark;
     struct pfs_store *view;
 
-    if (pfs_volume_at(vol, branch, PFS_LSN_MAX, &view))
+    if (archive_of(vol, c, branch) || pfs_volume_at(vol, branch, PFS_LSN_MAX, &view))
         return;
     if (pfs_marks_corrected_at_lsn(view, lsn, &mark) == 0)
         pfs_json_set_uint(j, key, mark.time_ns);
@@ -319,14 +311,14 @@ static void set_times(struct pfs_volume *vol, json_t *answer)
             pfs_catalog_branch(c, (uint32_t)json_integer_value(json_object_get(j, "id")));
 
         if (ref && ref->parent)
-            set_time(vol, j, "fork_ns", ref->id, ref->fork);
+            set_time(vol, c, j, "fork_ns", ref->id, ref->fork);
     }
     for (size_t i = 0; (j = json_array_get(json_object_get(answer, "snapshots"), i)); i++) {
         const char *name = json_string_value(json_object_get(j, "name"));
         const struct pfs_snapshot_ref *ref = name ? pfs_catalog_find_snapshot(c, name) : NULL;
 
         if (ref)
-            set_time(vol, j, "time_ns", ref->branch, ref->lsn);
+            set_time(vol, c, j, "time_ns", ref->branch, ref->lsn);
     }
     pfs_volume_catalog_put(vol, c);
 }

@@ -106,8 +106,9 @@ int pfs_branches_tree_to_change(struct pfs_volume *vol, uint32_t id, struct pfs_
 
 /* --- releasing -------------------------------------------------------------------------------- */
 
-static int nothing(struct pfs_volume *vol, uint32_t id)
+static int nothing(struct pfs_volume *vol, uint32_t id, void *ctx)
 {
+    (void)ctx;
     (void)vol, (void)id;
     return 0;
 }
@@ -164,7 +165,7 @@ int pfs_branch_release(struct pfs_volume *vol, const char *name, const char *oth
     if (!err)
         err = pfs_branch_change_shut(vol, &change, goes);
     for (unsigned i = 0; i < change.n_taken && !err; i++)
-        err = pfs_entry_run_exclusive(vol, change.taken[i].id, nothing);
+        err = pfs_entry_run_exclusive(vol, change.taken[i].id, nothing, NULL);
     if (!err)
         err = call(ctx);
     if (!err)

@@ -44,6 +44,7 @@ struct pfs_branch_entry {
     /* Short references (mirror.h), which never make another operation fail with EBUSY. */
     unsigned borrows;
     bool alone;       /* pfs_entry_run_exclusive() is running */
+    bool has_dir;     /* its store was opened, and the branch wasn't removed from this disk since */
     bool catching_up; /* pfs_entry_catch_up() is running */
     /* A hash of the branch's name and purpose when it was first opened
      * (pfs_mirror_first_label()). */
@@ -201,13 +202,16 @@ struct pfs_branch_entry *pfs_entry_of(const struct pfs_volume *vol, const struct
 int pfs_entries_close_idle(struct pfs_volume *vol, bool sync);
 /* Close the stores that only read, and have had no reference for this long. */
 void pfs_entries_close_readers(struct pfs_volume *vol, uint64_t idle_ns);
+/* Close the unused stores that have `lets_go` set. */
+void pfs_entries_close_released(struct pfs_volume *vol);
 /* Mark a shut branch for deletion: no new references are given out. Doesn't wait. Marked children
  * don't count as users. Errors: PFS_EBUSY it is in use. The caller holds edit_mu. */
 int pfs_entry_mark_deleted(struct pfs_volume *vol, uint32_t id) PFS_MUST_USE;
 /* Close the store if it is open, then run `call`, while nobody else can open the store. Errors:
  * PFS_EBUSY it has references; those of call. */
 int pfs_entry_run_exclusive(struct pfs_volume *vol, uint32_t id,
-                            int (*call)(struct pfs_volume *vol, uint32_t id)) PFS_MUST_USE;
+                            int (*call)(struct pfs_volume *vol, uint32_t id, void *ctx),
+                            void *ctx) PFS_MUST_USE;
 /* A marked branch was deleted: close its store without a sync, and forget it. */
 void pfs_entry_free_deleted(struct pfs_volume *vol, uint32_t id);
 

@@ -29,6 +29,7 @@ void pfs_entry_settle(struct pfs_volume *vol, struct pfs_branch_entry *entry,
 {
     pthread_mutex_lock(&vol->mu);
     entry->state = state;
+    entry->has_dir |= state == PFS_ENTRY_OPEN;
     if (state == PFS_ENTRY_OPEN && vol->fenced) /* maybe fenced while it was being opened */
         pfs_store_fence(entry->store, "another mount writes to the volume now");
     pthread_cond_broadcast(&vol->settled);
@@ -314,6 +315,11 @@ void pfs_entries_close_readers(struct pfs_volume *vol, uint64_t idle_ns)
             pfs_store_role(e->store) == PFS_STORE_READER)
             e->lets_go = true;
     pthread_mutex_unlock(&vol->mu);
+    pfs_entries_close_released(vol);
+}
+
+void pfs_entries_close_released(struct pfs_volume *vol)
+{
     (void)close_idle(vol, IDLE_MAX, true); /* a failure is logged */
 }
 
@@ -359,7 +365,7 @@ int pfs_entry_mark_deleted(struct pfs_volume *vol, uint32_t id)
 }
 
 int pfs_entry_run_exclusive(struct pfs_volume *vol, uint32_t id,
-                            int (*call)(struct pfs_volume *vol, uint32_t id))
+                            int (*call)(struct pfs_volume *vol, uint32_t id, void *ctx), void *ctx)
 {
     struct pfs_branch_entry *entry;
     bool open;
@@ -386,7 +392,7 @@ int pfs_entry_run_exclusive(struct pfs_volume *vol, uint32_t id,
         return err;
     err = open ? close_store(vol, entry, true) : 0;
     if (!err)
-        err = call(vol, id);
+        err = call(vol, id, ctx);
     pthread_mutex_lock(&vol->mu);
     entry->state = PFS_ENTRY_CLOSED;
     entry->alone = false;

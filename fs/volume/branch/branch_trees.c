@@ -114,6 +114,7 @@ static int open_store(struct pfs_volume *vol, struct pfs_branch_entry *entry,
     err = pfs_entry_get(vol, entry->id, &own);
     if (err)
         return err;
+    pfs_branch_note_use(vol, entry->id);
     if (!vol->role->served || entry->held)
         err = pfs_entry_lead(vol, own, PFS_ACQUIRE_IF_FREE);
     *store = own->store;
@@ -123,17 +124,6 @@ static int open_store(struct pfs_volume *vol, struct pfs_branch_entry *entry,
         err = open_to_read(vol, entry, store);
     pfs_entry_put(vol, own);
     return err;
-}
-
-/* A view has no entry in the catalog, and gets zeros. */
-static struct pfs_branch_ref ref_of(struct pfs_volume *vol, uint32_t id)
-{
-    const struct pfs_catalog *c = pfs_volume_catalog(vol);
-    const struct pfs_branch_ref *found = pfs_catalog_branch(c, id);
-    const struct pfs_branch_ref ref = found ? *found : (struct pfs_branch_ref){0};
-
-    pfs_volume_catalog_put(vol, c);
-    return ref;
 }
 
 static void put_store(struct pfs_volume *vol, struct pfs_branch_entry *entry)
@@ -160,7 +150,7 @@ static int open_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry, str
         .ctx = vol,
     };
     /* First: if the mark is gone by now, the store has the preparation. */
-    const struct pfs_branch_ref ref = ref_of(vol, entry->id);
+    const struct pfs_branch_ref ref = pfs_volume_copy_ref(vol, entry->id);
     int err = open_store(vol, entry, &config.store);
     const bool reads = !vol->role->writes || entry->pin;
 
@@ -400,6 +390,8 @@ int pfs_branches_root_attr(struct pfs_volume *vol, uint32_t id, struct pfs_attr 
 
     if (tree)
         return pfs_tree_getattr(tree, PFS_ROOT_INO, attr);
+    if (pfs_branch_archived_root(vol, id, attr))
+        return 0;
     err = preview_store(vol, id, &store);
     if (err)
         return err;

@@ -190,7 +190,8 @@ static uint64_t run(void *arg)
         next_ns = make_round(vol);
     next_ns = pfs_max64(next_ns, vol->trees.round_ended_ns + round_ns(vol));
     pthread_mutex_unlock(&vol->mu);
-    return next_ns;
+    /* A served mount has no other task that could remove its journal of an archived branch. */
+    return vol->role->served ? pfs_min64(next_ns, pfs_volume_end_visits(vol, false)) : next_ns;
 }
 
 int pfs_idle_trees_start(struct pfs_volume *vol)

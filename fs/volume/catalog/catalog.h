@@ -25,6 +25,7 @@
 #include "base/io.h"
 #include "consensus/members.h"
 #include "fs/tree/cut.h"
+#include "fs/volume/catalog/archive_record.h"
 #include "fs/volume/catalog/branch_role.h"
 #include "fs/volume/catalog/purpose.h"
 #include "fs/volume/grants.h"
@@ -100,6 +101,7 @@ struct pfs_branch_ref {
     bool quota_waits;     /* with over_quota: space is being freed, and writes are only delayed */
     /* Limit on the size of its live files (fs/tree/capacity.h); 0: no limit. */
     uint64_t capacity_bytes;
+    struct pfs_archive_record archived; /* see pfs_branch_archive_record() */
 };
 
 struct pfs_snapshot_ref {

@@ -11,8 +11,9 @@
  *                   "holds": ["audit"]}]}
  *
  * and the other settings that aren't 0 (volume_settings.h), and any "grants" (grants.h). A branch
- * or snapshot with a cut (fs/tree/cut.h) has "cut_ino" and "cut_offset". The record of the clock is
- * "open_ns" and "pauses": [{"from_ns": ..., "to_ns": ...}].
+ * or snapshot with a cut (fs/tree/cut.h) has "cut_ino" and "cut_offset", and an archived branch has
+ * "archived" (archive_record.h). The record of the clock is "open_ns" and
+ * "pauses": [{"from_ns": ..., "to_ns": ...}].
  *
  * In a replicated volume, each branch whose journal is on the safekeepers has "replicated": true,
  * and there is also an "incarnation", and:
@@ -108,7 +109,8 @@ static json_t *branch_to_json(const struct pfs_branch_ref *ref)
                set_bool(j, "over_quota", ref->over_quota) ||
                set_bool(j, "quota_trims", ref->quota_trims) || set_purpose(j, ref) ||
                set_bool(j, "quota_waits", ref->quota_waits) ||
-               set_uint(j, "capacity_bytes", ref->capacity_bytes) || set_cut(j, &ref->cut));
+               set_uint(j, "capacity_bytes", ref->capacity_bytes) || set_cut(j, &ref->cut) ||
+               pfs_archive_record_to_json(&ref->archived, j));
 }
 
 static json_t *holds_to_json(const struct pfs_snapshot_ref *ref)
@@ -359,6 +361,7 @@ static int branch_from_json(const json_t *doc, struct pfs_branch_ref *ref)
         (err = get_uint(doc, "capacity_bytes", INT64_MAX, &ref->capacity_bytes)) ||
         (err = get_uint32(doc, "timeline", &ref->timeline)))
         return err;
+    pfs_archive_record_from_json(doc, &ref->archived);
     return get_cut(doc, &ref->cut);
 }
 

@@ -509,7 +509,9 @@ int pfs_volume_horizon(struct pfs_volume *vol, uint32_t id, pfs_lsn *out)
     while (!err && ref) {
         pfs_lsn horizon = ref->fork;
 
-        if (ref->made) {
+        if (ref->made && pfs_branch_archive_record(vol, ref)) {
+            horizon = ref->archived.horizon;
+        } else if (ref->made) {
             err = pfs_entry_acquire(vol, ref->id, &entry);
             if (err)
                 break;

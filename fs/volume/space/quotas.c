@@ -56,11 +56,18 @@ static uint64_t quota_of(const struct pfs_catalog *c, const struct pfs_branch_re
 }
 
 /* A closed branch doesn't grow, so it is opened only if its size isn't known. */
-static void measure(struct pfs_volume *vol, uint32_t id, struct pfs_measured_branch *size)
+static void measure(struct pfs_volume *vol, const struct pfs_branch_ref *ref,
+                    struct pfs_measured_branch *size)
 {
+    const uint32_t id = ref->id;
     struct pfs_store_stats stats;
     struct pfs_store *store;
 
+    if (pfs_branch_archive_record(vol, ref)) {
+        size->head = ref->archived.head;
+        size->bytes = pfs_max64(1, ref->archived.unique_bytes);
+        return;
+    }
     pfs_epoch_begin(); /* changes to the branch wait for this, as for a request */
     store = pfs_volume_peek(vol, id);
     if (store || (size->bytes == 0 && pfs_volume_branch(vol, id, &store) == 0)) {
@@ -317,7 +324,7 @@ int pfs_quota_watch(struct pfs_volume *vol)
             size->bytes = 0;
         size->id = ref->id;
         if (ref->made && is_limited)
-            measure(vol, ref->id, size);
+            measure(vol, ref, size);
     }
     err = reclaim(vol, c);
     if (!err)

@@ -195,7 +195,7 @@ function branchRow(b, line, size, largest) {
   const name = b.name ?? '(deleted)', fixed = !b.name || b.protect || isDatabase(b.name) ||
     (b.default && !may('protected'));
   const notes = [b.default && (project.name ? 'the import' : 'default'), b.id === project.id && 'checked out',
-    b.protect && 'protected', isDatabase(b.name) && 'database',
+    b.protect && 'protected', b.archived && 'archived', isDatabase(b.name) && 'database',
     b.owner && `of ${b.owner}`, b.over_quota && 'over quota',
     b.expires_ns && `expires ${new Date(b.expires_ns / 1e6).toLocaleDateString()}`];
   const own = cell('number size', bytes(size?.unique_bytes ?? 0));
@@ -222,7 +222,7 @@ function drawTree() {
   $('#branches').replaceChildren(...shown.map((b, i) =>
     branchRow(b, lifeline(b, i - (row.get(b.parent_id) ?? i), x), sizes.get(b.id), largest)));
   $('#snapshots').replaceChildren(...tree.snapshots.filter(wanted).map((s) => html('tr', {},
-    cell('s1', s.name), labeled('of', cell('', readable(s.branch ?? ''))), cell('', date(s.time_ns)),
+    cell('s1', s.name), labeled('of', cell('', readable(s.branch ?? ''))), cell('', date(s.time_ns ?? s.created_ns)),
     labeled('expires', cell('', date(s.expires_ns) || 'never')),
     cell('actions', uses(s.name), button('Branch', () => change('create', '', s.name), !may('create'))))));
 }

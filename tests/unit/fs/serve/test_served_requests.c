@@ -335,7 +335,7 @@ static void test_served_requests__only_an_unused_branch_is_released(void **state
     assert_false(is_open(x, 1));
 }
 
-static int check_busy(struct pfs_volume *vol, uint32_t id)
+static int check_busy(struct pfs_volume *vol, uint32_t id, void *ctx __attribute__((unused)))
 {
     bool is_busy;
 
@@ -353,7 +353,7 @@ static void test_served_requests__a_closed_branch_stays_busy_during_the_call(voi
     assert_int_equal(pfs_volume_branch(x->copy, 1, &store), 0);
     pfs_volume_put(x->copy, store);
     assert_true(is_open(x, 1));
-    assert_int_equal(pfs_entry_run_exclusive(x->copy, 1, check_busy), 0);
+    assert_int_equal(pfs_entry_run_exclusive(x->copy, 1, check_busy, NULL), 0);
     assert_false(is_open(x, 1));
 }
 
