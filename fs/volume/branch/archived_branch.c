@@ -114,6 +114,10 @@ int pfs_archive_record_make(struct pfs_volume *vol, const struct pfs_branch_ref 
         return err;
     *r = (struct pfs_archive_record){.layers_version = NO_LAYERS, .head = ref->fork};
     if (ref->made) {
+        struct pfs_store_stats stats;
+
+        pfs_store_stats(store, &stats);
+        r->unique_bytes = pfs_store_own_bytes(&stats);
         r->layers_version = pfs_store_layers_version(store);
         r->head = pfs_store_head(store);
         r->horizon = pfs_store_horizon(store);
@@ -123,10 +127,10 @@ int pfs_archive_record_make(struct pfs_volume *vol, const struct pfs_branch_ref 
     err = pfs_branch_sizes(vol, ref, &sizes);
     r->files = sizes.files;
     r->logical_bytes = sizes.logical_bytes;
-    r->unique_bytes = sizes.unique_bytes;
     r->history_bytes = sizes.history_bytes;
     pfs_epoch_begin();
     describe_root(vol, ref->id, r);
     pfs_epoch_end();
-    return err == PFS_ECORRUPT ? 0 : err; /* damaged inodes only leave the sizes too low */
+    return err == PFS_ECORRUPT ? 0
+                               : err; /* damaged inodes only leave the size of the files unknown */
 }
