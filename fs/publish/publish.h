@@ -98,8 +98,8 @@ int pfs_publish_branch(struct pfs_publisher *p, uint32_t branch) PFS_MUST_USE;
  * `layers`, and no other upload is running. */
 bool pfs_publisher_sent(struct pfs_publisher *p, uint32_t branch, const char *manifest,
                         uint64_t layers);
-/* List the store, and remove what has been garbage for garbage_ns; with `now`, all garbage, whatever
- * leases there are. `removed` may be NULL. */
+/* List the store, and remove what has been garbage for garbage_ns; with `now`, all garbage,
+ * whatever leases there are. `removed` may be NULL. */
 int pfs_publish_collect(struct pfs_publisher *p, bool now, uint64_t *removed) PFS_MUST_USE;
 
 struct pfs_publisher_stats {

@@ -12,8 +12,9 @@
 
 struct pfs_warmer;
 
-/* Prepare to prefetch at most `max_bytes`, and nothing of the archived branches of vol, which may be NULL. `objects` reads the store's objects through the
- * machine's disk cache (objio.h), which fills that cache. `store` and `objects` are borrowed. */
+/* Prepare to prefetch at most `max_bytes`, and nothing of the archived branches of vol, which may
+ * be NULL. `objects` reads the store's objects through the machine's disk cache (objio.h), which
+ * fills that cache. `store` and `objects` are borrowed. */
 int pfs_warmer_create(struct pfs_volume *vol, struct pfs_objstore *store, struct pfs_io *objects,
                       uint64_t max_bytes, struct pfs_warmer **out) PFS_MUST_USE;
 void pfs_warmer_destroy(struct pfs_warmer *w); /* w may be NULL */

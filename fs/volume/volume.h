@@ -338,6 +338,13 @@ int pfs_snapshot_delete(struct pfs_volume *vol, const char *name) PFS_MUST_USE;
 int pfs_snapshot_hold(struct pfs_volume *vol, const char *name, const char *tag) PFS_MUST_USE;
 int pfs_snapshot_unhold(struct pfs_volume *vol, const char *name, const char *tag) PFS_MUST_USE;
 
+/* Estimate for each of c's snapshots what deleting only that one would let garbage collection free.
+ * bytes_out has one element for each. It is PFS_SIZE_UNKNOWN if the branch is archived, or can't be
+ * read within ten seconds. Errors: PFS_ENOMEM, PFS_ECANCELED. */
+#define PFS_SIZE_UNKNOWN UINT64_MAX
+int pfs_snapshot_sizes(struct pfs_volume *vol, const struct pfs_catalog *c,
+                       uint64_t *bytes_out) PFS_MUST_USE;
+
 /* Delete expired branches and snapshots, unless they are needed; with `background`, a volume does
  * this automatically. A dry run only reports them. cb may be NULL. */
 typedef void pfs_expired_cb(void *ctx, const char *name);

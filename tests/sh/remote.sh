@@ -59,5 +59,6 @@ named() {
 
 # objects STORE: the names of those that are there, but for hints and copies of the root.
 objects() {
-    (cd "$1" && find . -type f ! -path './.*' ! -path ./hot ! -path ./garbage ! -path './root-*' -printf '%P\n')
+    (cd "$1" && find . -type f ! -path './.*' ! -path ./hot ! -path ./garbage ! -path './root-*' \
+        -printf '%P\n')
 }

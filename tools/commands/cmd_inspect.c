@@ -264,8 +264,9 @@ static void add_snapshot_row(struct drawing *d, const char *prefix, const char *
     cmd_table_text(&d->t, "");
     cmd_table_when_of(&d->t, snapshot, "created_ns");
     cmd_table_when_of(&d->t, snapshot, "expires_ns");
-    for (int i = 0; i < 3; i++)
-        cmd_table_text(&d->t, "");
+    cmd_table_text(&d->t, "");
+    cmd_table_bytes_of(&d->t, snapshot, "unique_bytes");
+    cmd_table_text(&d->t, "");
 }
 
 /* Compares ids, because a branch that was deleted while others depend on it has no name. */
@@ -352,8 +353,9 @@ static const struct cmd tree = {
     .summary = "show the branches as a tree, with LSNs, ages and sizes",
     .usage = "[OPTION...]",
     .help = "Draw the branches below their parents, and the snapshots of each. SIZE is that\n"
-            "of its files, UNIQUE what deleting the branch would free, HISTORY what older\n"
-            "versions take.\n",
+            "of its files. UNIQUE is what deleting the branch or snapshot would free, and\n"
+            "HISTORY roughly how much of that is older versions. These two count stored,\n"
+            "compressed bytes, unlike pagefs pg du.\n",
     CMD_OP("tree", .table = true, .print = print_tree),
 };
 

@@ -22,6 +22,7 @@ static void print_list(const struct cmd_output *o)
                                                 {"MADE", cmd_table_when_of, "created_ns"},
                                                 {"EXPIRES", cmd_table_when_of, "expires_ns"},
                                                 {"HOLDS", add_holds, "holds"},
+                                                {">UNIQUE", cmd_table_bytes_of, "unique_bytes"},
                                                 {0}};
 
     cmd_table_list(json_object_get(o->reply, "snapshots"), columns, o->script);
@@ -29,9 +30,10 @@ static void print_list(const struct cmd_output *o)
 
 static const struct cmd list = {
     .name = "snapshot list",
-    .summary = "list snapshots, their states and holds",
+    .summary = "list snapshots, their states, holds and sizes",
     .usage = "[OPTION...]",
-    .help = "List the snapshots of a volume.\n",
+    .help = "List the snapshots of a volume. UNIQUE estimates what deleting that snapshot alone\n"
+            "would free now. It is 0 while the retention keeps the same state anyway.\n",
     CMD_OP("snapshot.list", .table = true, .print = print_list),
 };
 

@@ -69,6 +69,8 @@ static void print_total(const json_t *reply)
            pfs_bytes(pfs_json_uint(total, "size_bytes")).s,
            pfs_bytes(pfs_json_uint(total, "history_bytes")).s, pfs_json_uint(total, "writes"),
            since_ns ? " since " : "", since_ns ? pfs_time(since_ns).s : "");
+    printf("These are uncompressed, and leave out what only snapshots and other branches keep.\n"
+           "pagefs tree shows what is stored.\n");
 }
 
 static void print_du(const struct cmd_output *o)

@@ -1,4 +1,6 @@
 /* Requests about snapshots; pagefs(5) describes their fields and answers. */
+#include <stdlib.h>
+
 #include "fs/api/operation.h"
 
 static json_t *holds_json(const struct pfs_snapshot_ref *ref)
@@ -23,18 +25,24 @@ static void set_snapshot(json_t *j, const struct pfs_catalog *c, const struct pf
 static int list(struct pfs_node *node, const json_t *request, json_t *answer)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(node->volume);
+    uint64_t *sizes = calloc(c->n_snapshots + 1, sizeof(*sizes));
     json_t *snapshots = json_array();
+    const int err =
+        sizes ? pfs_snapshot_sizes(node->volume, c, sizes) : pfs_fail(PFS_ENOMEM, "out of memory");
 
     (void)request;
-    for (unsigned i = 0; i < c->n_snapshots; i++) {
+    for (unsigned i = 0; i < c->n_snapshots && !err; i++) {
         json_t *j = json_object();
 
         set_snapshot(j, c, &c->snapshots[i]);
+        if (sizes[i] != PFS_SIZE_UNKNOWN)
+            pfs_json_set_uint(j, "unique_bytes", sizes[i]);
         json_array_append_new(snapshots, j);
     }
     json_object_set_new(answer, "snapshots", snapshots);
     pfs_volume_catalog_put(node->volume, c);
-    return 0;
+    free(sizes);
+    return err;
 }
 
 /* Add the snapshot's current state to the answer. */

@@ -224,6 +224,7 @@ function drawTree() {
   $('#snapshots').replaceChildren(...tree.snapshots.filter(wanted).map((s) => html('tr', {},
     cell('s1', s.name), labeled('of', cell('', readable(s.branch ?? ''))), cell('', date(s.time_ns ?? s.created_ns)),
     labeled('expires', cell('', date(s.expires_ns) || 'never')),
+    labeled('own', cell('number', s.unique_bytes === undefined ? '' : bytes(s.unique_bytes))),
     cell('actions', uses(s.name), button('Branch', () => change('create', '', s.name), !may('create'))))));
 }
 

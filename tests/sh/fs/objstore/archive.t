@@ -1,4 +1,5 @@
 #!/bin/bash
+# tier: full
 # An archived branch is listed as such, leaves nothing on the disk, and stays so until its files are
 # used.
 . "$(dirname "$0")/../../lib.sh"
@@ -8,10 +9,11 @@ need jq setfattr
 export PAGEFS_VOLUME=$T/m
 machine() {
     mount.pagefs "file://$T/store" "$T/m" \
-        -o "noatime,local=$T/$1,cache_dir=$T/$1.cache,journal_upload_interval=1s${2-}" || bail 'no mount'
+        -o "noatime,local=$T/$1,cache_dir=$T/$1.cache,journal_upload_interval=1s${2-}" ||
+        bail 'no mount'
     daemon_of[$T/m]=$(daemon_pid "$T/$1") && adopt "${daemon_of[$T/m]}"
 }
-archived() { pagefs branch list -j | jq -r '[.branches[] | select(.archived) | .name] | join(" ")'; }
+archived() { pagefs branch list -j | jq -r '[.branches[] | select(.archived).name] | join(" ")'; }
 facts() {
     pagefs tree -j | jq -c '(.branches[1] | {head, horizon}), (.sizes[1] | {files, logical_bytes})'
     stat -c '%a %u %g %h %y' "$T/m/branches/cold"

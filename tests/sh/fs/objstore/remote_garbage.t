@@ -36,15 +36,18 @@ PAGEFS_TEST_GARBAGE_SECONDS=600 machine two
 ok "its sibling's stay" cmp "$T/data" "$T/m/branches/kept/file"
 home() { pagefs status -j "$T/m" | jq ".home.$1"; }
 counts_each_object() {
-    test "$(home stored_bytes)" = "$(cd "$T/store" && find branches refs-* root-* -type f -exec cat {} + | wc -c)"
+    test "$(home stored_bytes)" = \
+        "$(find "$T/store"/{branches,refs-*,root-*} -type f -exec cat {} + | wc -c)"
 }
 for _ in {1..6}; do cp "$T/data" "$T/m/branches/main" && quietly pagefs gc -V "$T/m"; done
 ok 'garbage is counted while it waits' test "$(home garbage_objects)" -ge 10
 ok "... and is part of the bucket's size" wait_for 60 counts_each_object
-says 'it holds [0-9.]+ MiB, of which [1-9][0-9.]* MiB is garbage' 'status shows both' pagefs status "$T/m"
+says 'it holds [0-9.]+ MiB, of which [1-9][0-9.]* MiB is garbage' 'status shows both' \
+    pagefs status "$T/m"
 quietly pagefs gc --now -V "$T/m"
-ok '... but not once it is removed' test "$(home garbage_bytes)" -lt 100000 # another root may have followed
-says 'requests: [1-9][0-9]* PUT, [1-9][0-9]* GET, [1-9][0-9]* HEAD, [1-9][0-9]* LIST, [1-9][0-9]* DELETE' \
+# Another root may have followed.
+ok '... but not once it is removed' test "$(home garbage_bytes)" -lt 100000
+says 'requests: ([1-9][0-9]* (PUT|GET|HEAD|LIST), ){4}[1-9][0-9]* DELETE' \
     'status counts requests by kind' pagefs status "$T/m"
 umount_vol "$T/m"
 done_testing

@@ -19,7 +19,8 @@ sk_extra=(--trim)
 several_up a b && several_start a && wait_for 60 serves a 0 && several_start b &&
     wait_for 60 stands_by b 0 && elsewhere m || bail 'no cluster'
 head -c 40M /dev/urandom >"$T/data"
-mkdir "$T/m/branches/cold" && dd if="$T/data" of="$T/m/branches/cold/data" bs=1M conv=fsync status=none
+mkdir "$T/m/branches/cold"
+dd if="$T/data" of="$T/m/branches/cold/data" bs=1M conv=fsync status=none
 ok 'the standby has a copy of a branch' wait_for 60 copies "$T/b"*
 ok 'it is archived' wait_for 60 pagefs branch archive cold
 ok '... and leaves both pageservers and the mount' wait_for 60 has_left

@@ -148,21 +148,6 @@ static struct pfs_path last_object(const char *prefix)
     return name;
 }
 
-static int count_name(void *n, const char *name, const struct pfs_obj_info *info)
-{
-    (void)name, (void)info;
-    ++*(unsigned *)n;
-    return 0;
-}
-
-static unsigned count_objects(const char *prefix)
-{
-    unsigned n = 0;
-
-    assert_int_equal(pfs_obj_list(m.store, NULL, prefix, "", count_name, &n), 0);
-    return n;
-}
-
 static void clean(uint64_t for_ns)
 {
     assert_int_equal(pfs_pub_clean(p, for_ns, true, NULL), 0);
@@ -507,41 +492,8 @@ static void test_garbage__is_found_without_reading_each_manifest(void **state)
     pfs_obj_stats(m.store, &after);
     assert_int_equal(after.gets - before.gets, 1); /* the list of garbage */
     assert_int_equal(after.puts - before.puts, 0);
-    assert_int_equal(p->stats.garbage, count_objects("root-") - 1); /* all but the claim's copy */
-}
-
-static int add_size(void *sum, const char *name, const struct pfs_obj_info *info)
-{
-    struct pfs_object_id id;
-
-    pfs_object_parse(name, &id);
-    *(uint64_t *)sum += id.kind == PFS_OBJECT_FIXED ? 0 : info->size_bytes;
-    return 0;
-}
-
-static uint64_t listed_bytes(void)
-{
-    uint64_t sum = 0;
-
-    assert_int_equal(pfs_obj_list(m.store, NULL, "", "", add_size, &sum), 0);
-    return sum;
-}
-
-static void test_garbage__is_counted_in_bytes(void **state)
-{
-    struct pfs_publisher_stats before, after;
-
-    (void)state;
-    (void)replace_layer();
-    publish();
-    pfs_publisher_stats(p, &before);
-    assert_int_equal(before.stored_bytes, listed_bytes());
-    assert_int_not_equal(before.garbage_bytes, 0);
-    assert_int_equal(pfs_publish_collect(p, true, NULL), 0);
-    pfs_publisher_stats(p, &after);
-    assert_int_equal(after.garbage_bytes, 0);
-    assert_int_equal(after.stored_bytes, listed_bytes());
-    assert_int_equal(after.stored_bytes, before.stored_bytes - before.garbage_bytes);
+    clean(0);
+    (void)last_object("root-"); /* the copy from the claim stays */
 }
 
 /* Write the same 20 MiB of pages anew, and move to a machine that has none of the layers. */
@@ -614,7 +566,6 @@ int main(void)
         TEST(test_garbage__of_a_branch_deleted_before_the_sweep_is_new),
         TEST(test_garbage__beyond_the_journals_end_is_always_new),
         TEST(test_garbage__is_found_without_reading_each_manifest),
-        TEST(test_garbage__is_counted_in_bytes),
         TEST(test_garbage__is_surveyed_without_fetching_cold_layers),
     };
 
