@@ -7,6 +7,8 @@
  *     anything else: a backup, gc, a child, a    a *visit*: it is fetched, but stays archived, and
  *     reader of its snapshots or history         leaves the disk again when it is unused
  *
+ * A pageserver can't tell which state a mount will read, so there only a writer counts as a user.
+ *
  * Its journal is flushed first, so a visit fetches only a manifest, and the blocks that it reads.
  * The record never decides where data is: a directory is removed only if object storage has all
  * that it holds, and fetched whenever it is missing (remote_branches.h). */

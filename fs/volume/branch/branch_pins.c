@@ -230,7 +230,8 @@ int pfs_volume_head(struct pfs_volume *vol, uint32_t id, bool all, struct pfs_st
 
     if (err)
         return err;
-    pfs_branch_note_use(vol, id);
+    if (!all) /* a writer asks; a mount that reads any state of the branch asks for all */
+        pfs_branch_note_use(vol, id);
     if (all || !vol->role->follows)
         err = pfs_entry_catch_up(vol, entry, PFS_TO_READ);
     if (!err) {

@@ -21,6 +21,7 @@ several_up a b && several_start a && wait_for 60 serves a 0 && several_start b &
 head -c 40M /dev/urandom >"$T/data"
 mkdir "$T/m/branches/cold"
 dd if="$T/data" of="$T/m/branches/cold/data" bs=1M conv=fsync status=none
+quietly pagefs snapshot create old --of cold
 ok 'the standby has a copy of a branch' wait_for 60 copies "$T/b"*
 ok 'it is archived' wait_for 60 pagefs branch archive cold
 ok '... and leaves both pageservers and the mount' wait_for 60 has_left
@@ -35,7 +36,9 @@ end_process KILL "${pid[a]}"
 ok 'the standby takes over' wait_for 60 serves b 0
 ok '... where it is still archived' is_archived
 ok 'the mount reads it' cmp "$T/data" "$T/m/branches/cold/data"
+ok '... and its snapshot' cmp "$T/data" "$T/m/snapshots/old/data"
+ok '... which leaves it archived' is_archived
+ok 'it is written' dd if="$T/data" of="$T/m/branches/cold/more" count=1 conv=fsync status=none
 ok '... which ends that' eval '! is_archived'
-ok '... and writes it' dd if="$T/data" of="$T/m/branches/cold/more" count=1 conv=fsync status=none
 umount_vol "$T/m"
 done_testing
