@@ -309,7 +309,8 @@ static void add_if_due(void *ctx, struct pub_object *o, uint64_t age_ns)
         due->at[due->n++] = o;
 }
 
-/* No generation is added while the root is ours, so a store without any is asked only once. */
+/* Only publish_resend.c adds a generation while the root is ours, so a store without any is
+ * asked only once. */
 static int load_generations(struct pfs_publisher *p, struct pfs_generation_needs *needs)
 {
     const int err = p->needs_nothing_older ? 0 : pfs_generation_needs_load(p->config.store, needs);

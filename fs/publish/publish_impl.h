@@ -180,7 +180,7 @@ struct pfs_publisher {
     /* Guarded by mu: the objects in the store as a tree for tsearch(), those that aren't live, and
      * how many were dropped so far. */
     void *objects;
-    LIST_HEAD(, pub_object) queue;
+    LIST_HEAD(pub_queue, pub_object) queue;
     uint64_t drops;
     /* A root of this process may have named objects that are neither needed nor in the queue. */
     atomic_bool has_missed_drops;
