@@ -16,7 +16,7 @@ const struct pfs_problem_help pfs_problem_help[PFS_PROBLEM_LIMIT] = {
          "Writes fail. Look at the disk (dmesg), then mount again or restart the pageserver."},
     [PFS_PROBLEM_FLUSH] =
         {"flush",
-         "Writes will stop. If the disk is full, make room: pagefs retention -t 1h; pagefs gc"},
+         "Writes will stop. If the disk is full, make room. See what takes it: pagefs tree"},
     [PFS_PROBLEM_MERGE] =
         {"merge",
          "Reads get slower. If the disk is full, make room; otherwise run `pagefs check`."},
@@ -44,12 +44,13 @@ const struct pfs_problem_help pfs_problem_help[PFS_PROBLEM_LIMIT] = {
     [PFS_PROBLEM_UNSEEN] =
         {"unseen",
          "Leave full_page_writes on, or mount as root in the host's pid namespace (hostPID)."},
-    [PFS_PROBLEM_SPACE] = {"space", "Writes fail, or wait for uploads. Remove files, or keep less: "
-                                    "pagefs retention -t 1h; pagefs gc"},
+    [PFS_PROBLEM_SPACE] = {"space",
+                           "Writes fail, or wait for uploads. Remove files, snapshots or "
+                           "branches, or shorten a retention that you have set. See: pagefs tree"},
     [PFS_PROBLEM_COPIES] =
         {"copies", "Stop no other safekeeper. Start or replace this one: pagefs safekeeper list"},
-    [PFS_PROBLEM_HISTORY] = {"history", "Writes go on. Give it more room or less time: pagefs "
-                                        "branch set NAME --bytes SIZE, or --time SPAN"},
+    [PFS_PROBLEM_HISTORY] = {"history", "Give it a larger disk, quota or --bytes, or ask for less: "
+                                        "pagefs retention -t SPAN; pagefs settings keep_strict=no"},
     [PFS_PROBLEM_UPLOAD] =
         {"upload", "Losing this machine would lose that. Write less, or look at the store's link."},
     [PFS_PROBLEM_PRODUCTION] = {"production", "See Postgres' log. If it has moved or ended on "

@@ -80,6 +80,7 @@ struct pfs_dev_address {
 /* How much history the volume keeps. */
 struct pfs_dev_retention {
     uint64_t keep_ns, keep_bytes;
+    bool keep_strict; /* the user has set it */
 };
 
 /* A zeroed state is that of a new project. */

@@ -9,7 +9,7 @@
  *                          sleeper           its on-demand server: worktree, branch, pid
  *     addresses.WORKTREE   secret, host, insecure, idle_ns, port, described_port, dir, git_dir
  *                          roles.NAME        true
- *     retention            keep_ns, keep_bytes; only while history is off
+ *     retention            keep_ns, keep_bytes, keep_strict; only while history is off
  *
  * "addresses" stays when it is empty, since its presence encodes `goes_by_identity`. Each key is
  * spelt once, for both reading and writing: in a table, where it is the member's name, or in a
@@ -77,6 +77,7 @@ static const struct pfs_json_field address_fields[] = {
 static const struct pfs_json_field retention_fields[] = {
     PFS_JSON_FIELD(struct pfs_dev_retention, keep_ns),
     PFS_JSON_FIELD(struct pfs_dev_retention, keep_bytes),
+    PFS_JSON_FIELD(struct pfs_dev_retention, keep_strict),
     {0},
 };
 

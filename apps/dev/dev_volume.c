@@ -237,6 +237,7 @@ int dev_volume_schema_changes(const struct dev_project *p, const char *branch, c
 static const struct pfs_json_field retention_fields[] = {
     PFS_JSON_FIELD(struct pfs_dev_retention, keep_ns),
     PFS_JSON_FIELD(struct pfs_dev_retention, keep_bytes),
+    PFS_JSON_FIELD(struct pfs_dev_retention, keep_strict),
     {0},
 };
 

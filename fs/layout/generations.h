@@ -29,7 +29,8 @@
  *  4. expiry_rule.h says when a generation expires, and expiry.h how it is removed.
  *
  * The store of a volume in use gets a held generation when it has gone back in time, before that
- * state is replaced (fs/publish/publish_resend.c).
+ * state is replaced (fs/publish/publish_resend.c). Its `about` has the field `state`, a hash in
+ * hex, by which a repeated attempt recognizes the generation.
  *
  * Errors of all functions: those of the store. Threads: any; they can be canceled. */
 #ifndef PFS_LAYOUT_GENERATIONS_H

@@ -11,25 +11,26 @@
 #include "fs/mount/fuse_node.h"
 #include "fs/mount/fuse_wire.h"
 #include "fs/store/space/reserve.h"
-#include "fs/volume/space/upload_space.h"
+#include "fs/volume/space/reclaim.h"
 #include "fs/volume/volume_dir.h"
 
-#define NAP_NS  (PFS_NS_PER_S / 20)
-#define WAKE_NS (PFS_NS_PER_S / 2) /* between two wake-ups of the publisher, by all requests */
+#define NAP_NS   (PFS_NS_PER_S / 20)
+#define GRACE_NS (5 * PFS_NS_PER_S) /* before waiting for local work counts as a problem */
 
 struct space_wait {
     struct pfs_mount *mount; /* NULL: the request was never deferred */
-    bool is_deferred;        /* by the last attempt */
-    bool is_final;           /* a failed write asks a second time, when it answers */
-    bool is_for_copy;        /* it counts in n_for_copies */
+    uint32_t branch;
+    uint64_t ticket;  /* for pfs_reclaim_may_help() */
+    bool is_deferred; /* by the last attempt */
+    bool is_final;    /* a failed write asks a second time, when it answers */
+    bool is_for_copy; /* it counts in n_for_copies */
     /* Before the last attempt: */
     bool was_scarce; /* the disk was nearly full, */
-    bool could_free; /* and uploads could free some of it */
+    bool could_free; /* and some of it could be freed */
 };
 
 static _Thread_local struct space_wait *current;
 static atomic_uint n_for_copies;
-static _Atomic uint64_t woken_ns;
 
 static bool is_scarce(const struct pfs_mount *m)
 {
@@ -57,7 +58,8 @@ static bool admit(struct space_wait *w, struct pfs_mount *m)
     const uint32_t branch = pfs_st_ino_branch(header->nodeid);
 
     w->mount = m;
-    if (pfs_branch_headroom(m->node->volume, branch ? branch : m->root) == 0)
+    w->branch = branch ? branch : m->root;
+    if (pfs_branch_headroom(m->node->volume, w->branch) == 0)
         return true;
     w->is_for_copy = take_thread_for_copy(m->node->opt->threads / 2);
     return w->is_for_copy;
@@ -75,7 +77,7 @@ bool pfs_request_defer(fuse_req_t req, int err)
     struct pfs_mount *m = pfs_mount_of(req);
     struct space_wait *w = current;
 
-    if (err != PFS_ENOSPC || !w || w->is_final || !(m->node->remote || m->node->served))
+    if (err != PFS_ENOSPC || !w || w->is_final)
         return false;
     if (m->node->ending || fuse_session_exited(m->se) || pfs_caller_is_killed())
         return false;
@@ -87,18 +89,16 @@ bool pfs_request_defer(fuse_req_t req, int err)
 static void await_next_attempt(struct space_wait *w)
 {
     struct pfs_node *node = w->mount->node;
+    const bool uploads = node->remote || node->served;
 
     pfs_blocking();
     w->was_scarce = is_scarce(w->mount);
-    w->could_free = w->was_scarce && pfs_uploads_can_free_space(node->volume);
+    w->could_free = w->was_scarce && pfs_reclaim_may_help(node->volume, w->branch, &w->ticket);
     if (!w->could_free)
         return;
-    pfs_problem_set(node->problems, PFS_PROBLEM_SPACE, w, 0,
-                    "the disk is full, so writers wait until uploads have freed space");
-    if (pfs_mono_ns() >= woken_ns + WAKE_NS) {
-        woken_ns = pfs_mono_ns();
-        pfs_uploads_wake(node->volume);
-    }
+    pfs_problem_set(node->problems, PFS_PROBLEM_SPACE, w, uploads ? 0 : GRACE_NS,
+                    "the disk is full, so writers wait until %s",
+                    uploads ? "uploads have freed space" : "old history is removed");
     (void)nanosleep(&(struct timespec){.tv_nsec = NAP_NS}, NULL);
 }
 

@@ -1,7 +1,7 @@
 /* Requests that wait for disk space.
  *
- * If a volume is stored in object storage or on a pageserver, uploads free space on this machine's
- * disk. So a request that gets ENOSPC isn't answered while an upload can still free space. It has
+ * A request that gets ENOSPC isn't answered while the volume can still free space on this machine's
+ * disk, by removing old history or by uploading (fs/volume/space/reclaim.h). The request has
  * changed nothing, and its thread handles it again from its start. Between two attempts, the
  * request holds no lock of pagefs and is in no epoch (base/epoch.h). So files can be read and
  * removed, branches can be deleted and restored, and a supervised mount can be restarted.

@@ -94,6 +94,8 @@ int pfs_publish_catalog(struct pfs_publisher *p) PFS_MUST_USE;
 /* Publish the current state of one branch, including layers. Errors: PFS_EFENCED, those of the
  * volume and the store. */
 int pfs_publish_branch(struct pfs_publisher *p, uint32_t branch) PFS_MUST_USE;
+/* Remove the layers that the root refers to from the local disk, in all open branches. */
+void pfs_publish_evict_all(struct pfs_publisher *p);
 /* Whether the branch's last uploaded manifest has the tag `manifest` and the layer version
  * `layers`, and no other upload is running. */
 bool pfs_publisher_sent(struct pfs_publisher *p, uint32_t branch, const char *manifest,

@@ -121,7 +121,7 @@ static bool may_have_gone_back(struct pfs_publisher *p)
     return p->resends || pfs_pub_check_writer(p) != 0;
 }
 
-void pfs_pub_take_heat(struct pfs_publisher *p)
+static void take_heat(struct pfs_publisher *p, bool evicts_all)
 {
     struct layer_scan scan = {0};
     struct pfs_store *store;
@@ -143,8 +143,9 @@ void pfs_pub_take_heat(struct pfs_publisher *p)
         pthread_mutex_unlock(&p->mu);
         pfs_mirror_borrow_end(p->config.volume, store);
     }
-    limit = limit_bytes(p, &scan);
-    if (p->config.local_bytes && scan.n > 0 && scan.bytes > limit && !may_have_gone_back(p)) {
+    limit = evicts_all ? 0 : limit_bytes(p, &scan);
+    if ((evicts_all || p->config.local_bytes) && scan.n > 0 && scan.bytes > limit &&
+        !may_have_gone_back(p)) {
         qsort(scan.at, scan.n, sizeof(*scan.at), cmp_heat);
         for (size_t i = 0; i < scan.n && scan.bytes > limit; i++) {
             evict(p, &scan.at[i]);
@@ -152,6 +153,18 @@ void pfs_pub_take_heat(struct pfs_publisher *p)
         }
     }
     free(scan.at);
+}
+
+void pfs_pub_take_heat(struct pfs_publisher *p)
+{
+    take_heat(p, false);
+}
+
+void pfs_publish_evict_all(struct pfs_publisher *p)
+{
+    pthread_mutex_lock(&p->round_mu);
+    take_heat(p, true);
+    pthread_mutex_unlock(&p->round_mu);
 }
 
 int pfs_pub_put_heat(struct pfs_publisher *p)

@@ -246,6 +246,18 @@ static int settle(struct pfs_remote_branches *remote_branches, uint32_t branch)
     return err;
 }
 
+static int make_room(struct pfs_remote_branches *remote_branches, uint32_t branch)
+{
+    struct pfs_remote *r = pfs_remote_of(remote_branches);
+    const int err = settle(remote_branches, branch);
+
+    pthread_rwlock_rdlock(&r->publisher_lock);
+    if (!err && r->publisher)
+        pfs_publish_evict_all(r->publisher);
+    pthread_rwlock_unlock(&r->publisher_lock);
+    return err;
+}
+
 int pfs_remote_sync(struct pfs_remote *r, uint32_t branch)
 {
     int err = pfs_remote_reach(r);
@@ -349,6 +361,7 @@ void pfs_remote_init_branches(struct pfs_remote *r)
     r->remote_branches.needs = needs;
     r->remote_branches.goes_on = goes_on;
     r->remote_branches.settle = settle;
+    r->remote_branches.make_room = make_room;
     r->remote_branches.collect = collect;
     r->remote_branches.uncache = uncache;
     r->remote_branches.warm = warm;

@@ -108,6 +108,9 @@ struct pfs_store_config {
     /* Returns how many bytes of free disk space the branch must leave to other branches
      * (reserve.h). May be NULL. */
     uint64_t (*headroom)(void *ctx, uint32_t branch_id);
+    /* Called when a write doesn't fit on the disk, to have space freed in the background, or the
+     * problem reported. NULL: the store reports it. */
+    void (*lacks_space)(void *ctx, uint32_t branch_id);
     /* Returns the LSN up to which a backup has the branch's layers. Those layers aren't merged just
      * to speed up reads. The call may wait for object storage, and can be canceled. NULL: there are
      * no backups. */
@@ -304,7 +307,8 @@ bool pfs_store_has_moved_on(const struct pfs_store *store, pfs_lsn lsn);
 
 enum pfs_compact_mode {
     PFS_COMPACT_NORMAL, /* merge only if that is due */
-    /* Flush, then merge everything into one run: exactly what must be kept remains. */
+    /* Flush, then merge everything into one run: exactly what must be kept remains. Damaged blocks
+     * are given up. */
     PFS_COMPACT_FULL,
 };
 /* Reports the bytes read so far (of layers, raw), and the total. */
@@ -339,8 +343,8 @@ int pfs_store_evict_layer(struct pfs_store *store, uint64_t number) PFS_MUST_USE
  * space.
  * Errors: PFS_ENOSPC; those of the pageserver. Threads: any. */
 int pfs_store_check_granted(struct pfs_store *store, uint64_t bytes) PFS_MUST_USE;
-/* Call this when disk space is low: removes replaced layers, and flushes if that frees space. The
- * store must have `config.reserve`, and must not be a reader. Threads: any. */
+/* Call this when disk space is low: removes spare segments and replaced layers, and flushes if that
+ * frees space. The store must have `config.reserve`, and must not be a reader. Threads: any. */
 void pfs_store_free_space(struct pfs_store *store);
 /* Delete the files that the journal keeps for reuse. Returns whether there were any. */
 bool pfs_store_drop_spares(struct pfs_store *store);
@@ -358,6 +362,11 @@ void pfs_store_shorten_chain(struct pfs_store *store, unsigned max);
 int pfs_store_gc_estimate(struct pfs_store *store, const struct pfs_retain *retain,
                           bool suspects_damage, pfs_compact_progress *cb, void *ctx,
                           uint64_t *bytes_out) PFS_MUST_USE;
+/* Like pfs_store_gc_estimate(), but from this many samples. `retain` NULL: use the store's rule.
+ * With PFS_GC_SAMPLES, the standard error is at most 1.6 % of the layers. */
+#define PFS_GC_SAMPLES 1024
+int pfs_store_gc_sample(struct pfs_store *store, const struct pfs_retain *retain, unsigned samples,
+                        uint64_t *bytes_out) PFS_MUST_USE;
 
 #define PFS_TOUCHED_MAX 5
 

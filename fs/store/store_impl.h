@@ -25,6 +25,7 @@
 #include "fs/store/marks/marks.h"
 #include "fs/store/merge/low_priority.h"
 #include "fs/store/merge/retain.h"
+#include "fs/store/merge/store_reclaim.h"
 #include "fs/store/source_set.h"
 #include "fs/store/space/reserve.h"
 #include "fs/store/store.h"
@@ -47,16 +48,6 @@ struct pfs_commit {
     uint32_t len;             /* the length of the record in the journal */
     size_t index_bytes;       /* the memory that the record's entries need in the memtable */
     bool is_done;             /* guarded by queue.mu: a leader has committed the record */
-};
-
-/* The progress of a garbage collection (store_gc_rewrite.c). */
-struct pfs_collection {
-    pfs_lsn to;           /* the end of the current run; PFS_LSN_MAX at first, 0 when it is done */
-    struct pfs_key after; /* if `any`: the last key of that run's last processed layer */
-    bool any, more;       /* more: that run has further layers */
-    bool lacked;          /* there was no disk space to rewrite some layer */
-    bool spares_cold;     /* download a layer only if a sample of it shows garbage */
-    const struct pfs_retain *rule; /* borrowed; NULL: the store's */
 };
 
 struct pfs_store {
@@ -140,6 +131,8 @@ struct pfs_store {
     struct pfs_retain retain; /* guarded by manifest_mu; horizon 0: keep everything */
     _Atomic pfs_lsn horizon;  /* a copy of manifest.horizon */
     _Atomic pfs_lsn ceiling;  /* reads above it are refused (retain.h); 0: none */
+    /* The heads at which pfs_store_shed_journal() was last requested, and done. */
+    _Atomic pfs_lsn sheds_at, shrunk_at;
     /* Layers in remote storage cover the journal up to here (pfs_store_note_published()). */
     _Atomic pfs_lsn elsewhere;
 
@@ -157,30 +150,13 @@ struct pfs_store {
     struct {
         _Atomic pfs_lsn to; /* end LSN of the runs that couldn't be merged; 0: there are none */
         _Atomic pfs_lsn from;
-        _Atomic uint64_t found_ns, tried_ns;
+        _Atomic uint64_t tried_ns;
         atomic_bool stops_read_merges;
     } damage;
     _Atomic uint64_t replaced_layers;
     _Atomic uint64_t merge_done, merge_total;
-    _Atomic uint64_t collected;  /* hash of the rule with which the compactor last collected */
-    _Atomic uint64_t collect_ns; /* monotonic: the next automatic collection isn't before this */
-    /* For pfs_store_reclaim(): the horizon at its last call, and flags for the two steps that it
-     * requests, a flush and then a full merge. */
-    _Atomic pfs_lsn reclaimed;
-    atomic_bool is_reclaiming, flush_wanted, merge_all_wanted;
-    atomic_bool reclaim_merges; /* history has expired, so the full merge is needed */
-    atomic_uint space_waiters;  /* writers that wait for compact_mu, or run a collection */
-    struct {                    /* background collection (store_gc_trigger.c) */
-        struct pfs_collection collection; /* used only by the compactor, like the next two */
-        /* Size of the layers at the last check for garbage; 0: that check started no collection. */
-        uint64_t began_bytes;
-        /* If the layers grow beyond this size, writers are outpacing the collection. */
-        uint64_t urgent_bytes;
-        _Atomic uint64_t sampled;   /* identifies the rule and the layers at the last sample */
-        _Atomic uint64_t sample_ns; /* monotonic: earliest time for the next sample */
-        /* Writers outpace the collection, or the layers are mostly garbage. */
-        atomic_bool is_urgent;
-    } garbage;
+    atomic_uint turn_waiters;       /* threads in pfs_store_await_turn() */
+    atomic_uint urgent_collections; /* they run at normal priority, as do the merges before them */
 
     /* The closed forks (store_prune.h), zero-terminated. They include those in the manifest. */
     _Atomic pfs_lsn closed_forks[PFS_CLOSED_FORKS_MAX];
@@ -246,9 +222,9 @@ struct pfs_store {
 };
 
 /* pfs_store_refuse_write() reports, as a problem with this thread's error message, that a write of
- * `bytes` has failed for lack of space. It returns PFS_ENOSPC. The upkeep task calls
- * pfs_store_recheck_space(), which clears the problem once there is space again, and returns
- * when to check next. */
+ * `bytes` has failed for lack of space, or has the volume free space. It returns PFS_ENOSPC. The
+ * upkeep task calls pfs_store_recheck_space(), which clears the problem once there is space again,
+ * and returns when to check next. */
 int pfs_store_refuse_write(struct pfs_store *store, uint32_t bytes);
 uint64_t pfs_store_recheck_space(struct pfs_store *store);
 
@@ -484,26 +460,18 @@ void pfs_store_changed(struct pfs_store *store);
 int pfs_store_drop_unnamed(struct pfs_store *store, const struct pfs_manifest_run *run,
                            uint64_t fresh, int err);
 
-/* Collect history layer by layer, in place (store_gc_rewrite.c). Errors: PFS_ENOSPC some of it
- * remains, because there was too little space. The caller holds compact_mu. */
-int pfs_store_collect(struct pfs_store *store) PFS_MUST_USE;
+/* Collect history layer by layer, in place (store_gc_rewrite.c). Merges that are due run between
+ * two pieces. Errors: those of pfs_store_remove_garbage(), except that damaged layers are
+ * skipped. */
+int pfs_store_collect(struct pfs_store *store, struct pfs_collection *progress) PFS_MUST_USE;
 /* Do the next step of a collection. There must be no unfinished merge. The caller holds
  * compact_mu. */
 int pfs_store_collect_piece(struct pfs_store *store, struct pfs_collection *progress) PFS_MUST_USE;
-
-/* Garbage collection while the disk isn't short of space (store_gc_trigger.c).
- * pfs_store_garbage_due_ns() returns when the compactor should next check for garbage.
- * pfs_store_garbage_step() runs that check, or one step of a collection, and returns when to call
- * it again. */
-uint64_t pfs_store_garbage_due_ns(struct pfs_store *store);
-uint64_t pfs_store_garbage_step(struct pfs_store *store);
-
-/* Whether the compactor should collect, because the disk is nearly full and there is something to
- * collect. */
-bool pfs_store_collect_wanted(struct pfs_store *store);
-/* Schedule the compactor for its next check for garbage, or for a collection because the disk is
- * nearly full, whichever is due first. */
-void pfs_store_collect_kick(struct pfs_store *store);
+/* Take compact_mu before the compactor's next merge. `stop` may be NULL.
+ * Errors: PFS_ECANCELED; PFS_EBUSY *stop was set. */
+int pfs_store_await_turn(struct pfs_store *store, const atomic_bool *stop) PFS_MUST_USE;
+/* Release compact_mu, after deleting the replaced layers that have no readers. */
+void pfs_store_end_turn(struct pfs_store *store);
 
 /* Start and stop the compactor, the task that merges (store_compactor.c). pfs_store_compact_kick()
  * wakes it if a merge is due. */
@@ -513,11 +481,12 @@ void pfs_store_compact_stop(struct pfs_store *store);
 /* Merge once, if that is due (*more_out: another merge may be due), and delete replaced layers that
  * have no readers. */
 int pfs_store_compact_one(struct pfs_store *store, bool *more_out) PFS_MUST_USE;
-/* pfs_store_compact_layers() merges all layers, without a flush. pfs_store_compact_due() returns
- * whether a merge is due or unfinished. pfs_store_reap() deletes replaced layers that have no
- * readers. */
-int pfs_store_compact_layers(struct pfs_store *store, pfs_compact_progress *cb,
-                             void *ctx) PFS_MUST_USE;
+/* Merge all layers, without a flush. If a layer has damage that can't be given up, the layers on
+ * either side are merged, and *is_merged stays false. Errors: those of pfs_store_compact(). */
+int pfs_store_merge_all(struct pfs_store *store, const struct pfs_reclaim_order *order,
+                        bool *is_merged) PFS_MUST_USE;
+/* pfs_store_compact_due() returns whether a merge is due or unfinished. pfs_store_reap() deletes
+ * replaced layers that have no readers. */
 bool pfs_store_compact_due(struct pfs_store *store);
 void pfs_store_reap(struct pfs_store *store);
 /* Verify the layers that the running merge has created so far; cb may be NULL. The caller holds

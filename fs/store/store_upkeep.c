@@ -16,6 +16,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/problems.h"
+#include "fs/store/merge/store_prune.h"
 #include "fs/store/store_impl.h"
 
 #define TICK_NS        PFS_NS_PER_S
@@ -54,15 +55,15 @@ static void prepare_segments(struct pfs_store *s)
             return; /* the writer that needs the segment will report the reason */
 }
 
-/* Freeze the active memtable if that was requested, if it is old, or if it is too large now that
+/* Freeze the active memtable if it is old, if its journal is to go, or if it is too large now that
  * there is less disk space. Returns the time at which it becomes old. */
-static uint64_t freeze_if_due(struct pfs_store *s, bool is_wanted)
+static uint64_t freeze_if_due(struct pfs_store *s)
 {
     uint64_t old_ns = PFS_NEVER;
     int err = 0;
 
     pthread_mutex_lock(&s->commit_mu);
-    if (s->n_frozen == 0 && (is_wanted || pfs_store_memtable_full(s) ||
+    if (s->n_frozen == 0 && (pfs_store_memtable_full(s) || s->sheds_at == s->head ||
                              pfs_mono_ns() - s->active_since_ns >= FLUSH_EVERY_NS))
         err = pfs_store_freeze(s);
     if (pfs_memtable_count(s->active->mt) > 0)
@@ -102,6 +103,7 @@ static bool trim(struct pfs_store *s)
 
     if (err)
         pfs_log_warn("store", "cannot trim the journal: %s", pfs_err_message());
+    (void)pfs_store_shrink_journal(s);
     return pfs_store_stream_trim(s) && !err && s->n_retired == 0;
 }
 
@@ -153,23 +155,16 @@ static void share_memory(struct pfs_store *s)
 static uint64_t upkeep(void *arg)
 {
     struct pfs_store *s = arg;
-    const bool reclaims = s->n_frozen == 0 && atomic_exchange(&s->flush_wanted, false);
     uint64_t next_ns;
     bool more;
 
     prepare_segments(s);
-    next_ns = freeze_if_due(s, reclaims);
+    next_ns = freeze_if_due(s);
     more = s->n_frozen > 0 && flush(s);
-    if (reclaims) {
-        s->merge_all_wanted = true;
-        pfs_task_hurry(&s->compactor);
-        pfs_task_wake(&s->compactor);
-    }
     if (!s->upkeep_error || s->n_frozen == 0)
         pfs_problem_clear(s->io->problems, PFS_PROBLEM_FLUSH, s);
     share_memory(s);
-    pfs_store_collect_kick(s);
-    if (!trim(s) || s->n_frozen > 0 || s->flush_wanted)
+    if (!trim(s) || s->n_frozen > 0)
         next_ns = 0;
     next_ns = pfs_min64(next_ns, rest_if_due(s));
     next_ns = pfs_min64(next_ns, sync_if_due(s));

@@ -40,6 +40,8 @@ struct pfs_remote_branches {
     /* Upload everything written to a branch, including layers. Errors: PFS_EROFS this process isn't
      * a writer; PFS_EFENCED; those of the store. Threads: any, without locks. */
     int (*settle)(struct pfs_remote_branches *remote_branches, uint32_t branch);
+    /* Like settle(), and then remove all layers that the store has from this disk. */
+    int (*make_room)(struct pfs_remote_branches *remote_branches, uint32_t branch);
     /* Remove what the disk cache has of a layer's object. Threads: any. */
     void (*uncache)(struct pfs_remote_branches *remote_branches, const char *name,
                     uint64_t size_bytes);

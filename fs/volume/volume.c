@@ -255,11 +255,11 @@ int pfs_volume_open(const struct pfs_volume_config *config, struct pfs_volume **
     if (!err && config->trees)
         err = pfs_trees_init(vol);
     if (!err && config->background && vol->role->manages)
-        err = pfs_volume_pruning_start(vol);
+        err = pfs_reclaim_start(vol);
     if (!err && config->background && vol->role->manages)
         err = pfs_volume_maintenance_start(vol);
     if (err) {
-        pfs_task_stop(&vol->pruning.task);
+        pfs_reclaim_stop(vol);
         pfs_idle_trees_stop(vol);
         destroy(vol);
         return err;
@@ -281,7 +281,7 @@ static void free_all(struct pfs_volume *vol)
 void pfs_volume_stop(struct pfs_volume *vol)
 {
     pfs_volume_maintenance_stop(vol);
-    pfs_task_stop(&vol->pruning.task);
+    pfs_reclaim_stop(vol);
     pfs_idle_trees_stop(vol);
     pfs_volume_set_hooks(vol, NULL);
 }

@@ -324,7 +324,7 @@ int pfs_volume_grant(struct pfs_volume *vol, const char *who, unsigned give,
 /* Change the settings selected by `what` to those in *in. */
 int pfs_branch_set(struct pfs_volume *vol, const char *name, unsigned what,
                    const struct pfs_branch_ref *in) PFS_MUST_USE;
-/* Set the volume's retention. */
+/* Set the volume's retention, which makes it strict (volume_settings.h). */
 int pfs_volume_set_retention(struct pfs_volume *vol, uint64_t retention_ns,
                              uint64_t retention_bytes) PFS_MUST_USE;
 /* Change a setting of the volume by its name (volume_settings.h). Errors also: PFS_EINVAL. */
@@ -402,8 +402,11 @@ int pfs_volume_horizon(struct pfs_volume *vol, uint32_t id, pfs_lsn *out) PFS_MU
 
 /* Move the horizons according to the retention, delete what has expired, and collect garbage:
  * rewrite layers until only what is needed remains. A dry run changes nothing, and reports what
- * would be done. */
+ * would be done. After an error in one branch, the others are still collected. Errors:
+ * PFS_ECORRUPT a damaged block has versions that are still needed, so its layer stays as it is. */
 int pfs_volume_gc(struct pfs_volume *vol, bool dry_run, pfs_gc_cb *cb, void *ctx) PFS_MUST_USE;
+/* Like pfs_volume_gc(), but give up the pages in such blocks. That needs the user's consent. */
+int pfs_volume_gc_with_loss(struct pfs_volume *vol, pfs_gc_cb *cb, void *ctx) PFS_MUST_USE;
 /* Like a dry run of pfs_volume_gc(), but for routine use: it avoids fetching cold data from object
  * storage. A large branch there reports nothing to reclaim if its saved sample shows less than 10 %
  * garbage.

@@ -273,6 +273,7 @@ int pfs_volume_show(struct pfs_volume *vol, struct pfs_catalog *catalog)
     if (old)
         pfs_volume_catalog_put(vol, &old->catalog);
     pfs_volume_nudge(vol);
+    pfs_task_nudge(&vol->trees.closer); /* the view of a deleted snapshot may be open */
     return 0;
 }
 

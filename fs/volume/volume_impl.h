@@ -30,6 +30,7 @@
 #include "fs/store/memtable.h"
 #include "fs/volume/branch/branch_entry.h"
 #include "fs/volume/catalog/catalog_file.h"
+#include "fs/volume/space/reclaim.h"
 #include "fs/volume/volume.h"
 #include "fs/volume/volume_log.h"
 #include "fs/volume/volume_roles.h"
@@ -153,9 +154,17 @@ struct pfs_volume {
     struct {                /* volume_prune.c */
         pthread_mutex_t mu; /* held while one branch is pruned */
         atomic_bool stop;   /* a thread is waiting for pruning to release a reference */
-        struct pfs_task task;
-        uint64_t pause_ns, due_ns; /* only for that task: the pause after a round, and its end */
     } pruning;
+
+    struct { /* reclaim.c */
+        struct pfs_task task;
+        struct pfs_need needs[PFS_NEED_BRANCH_QUOTA]; /* guarded by mu, like the next two */
+        enum pfs_urgency running;                     /* of the current attempt */
+        bool is_stopped;
+        atomic_bool stop;      /* written under mu: cancels the current attempt */
+        uint64_t postponed_ns; /* only for the task: when routine work is due again; 0: it isn't */
+        int errors[PFS_EFFORT_ALL]; /* likewise: of the last round with each effort */
+    } reclaim;
 
     struct pfs_task watchers[PFS_WATCHERS]; /* tasks that are woken by changes (mirror.h) */
     struct pfs_task maintenance;            /* the background task (volume_maintenance.c) */
@@ -168,6 +177,7 @@ struct pfs_volume {
     int quota_err, schedule_err;
     bool has_quotas; /* there were quotas at the task's last check */
     bool is_freeing; /* writers were waiting at a quota at that check */
+    bool is_filling; /* the disk or a quota was nearly full at that check */
 };
 
 /* A copy of a branch's entry in the catalog; zeros for a view or a deleted branch. Takes mu. */
@@ -239,25 +249,9 @@ bool pfs_rule_keeps(const struct pfs_branch_entry *entry, pfs_lsn lsn);
 /* Whether the deleted branch `id` must be retained up to its head, because a rewound branch still
  * has to read from that head which timelines Postgres has used. */
 bool pfs_rule_keeps_head(const struct pfs_catalog *c, uint32_t id);
-/* The horizon that a branch's retention settings call for now, even if readers hold the actual
- * horizon back; 0: not known. */
-pfs_lsn pfs_rule_wanted_horizon(struct pfs_volume *vol, const struct pfs_catalog *c,
-                                struct pfs_branch_entry *entry);
 /* Advance the horizons of open branches. Returns the monotonic time before which none of them can
  * move again, unless the volume changes. */
 uint64_t pfs_volume_move_horizons(struct pfs_volume *vol);
-
-/* Remove the pages of a deleted branch that its descendants can't read (volume_prune.c). This opens
- * the descendants, but doesn't move their horizons. The caller holds no locks. Errors: PFS_EBUSY
- * the descendants keep changing; those of collecting and uploading. */
-int pfs_volume_prune(struct pfs_volume *vol, uint32_t id, uint64_t *freed_bytes) PFS_MUST_USE;
-/* Estimate what garbage collection and pruning would free together; 0 if nothing can be pruned. */
-int pfs_volume_prune_estimate(struct pfs_volume *vol, uint32_t id, bool roughly,
-                              uint64_t *bytes_out) PFS_MUST_USE;
-/* Prune the open branches where that is worth it. Returns the monotonic time at which to try again
- * if nothing changes. A task does this whenever horizons have moved. */
-uint64_t pfs_volume_prune_open(struct pfs_volume *vol);
-int pfs_volume_pruning_start(struct pfs_volume *vol) PFS_MUST_USE;
 
 /* Start the clock for retention and expiry (volume_clock.c), with the volume's first catalog before
  * that is in use. A reader's gets the expiry times that a writer would give it. */
@@ -300,14 +294,8 @@ int pfs_quota_watch(struct pfs_volume *vol) PFS_MUST_USE;
  * branch), if that is less. */
 struct pfs_space;
 void pfs_quota_limit_space(struct pfs_volume *vol, uint32_t id, struct pfs_space *space);
-
-/* Free the history that a branch needn't keep, if the branch is near its own quota
- * (quota_reclaim.c). `excess_bytes`: by how much the branch exceeds any quota. Sets
- * entry->freeing.is_on. Only for the background task. */
-void pfs_quota_reclaim(struct pfs_volume *vol, const struct pfs_catalog *c,
-                       struct pfs_branch_entry *entry, uint64_t quota, uint64_t excess_bytes);
-/* Whether `size` is above 75 % of `quota` (0: there is no quota). */
-bool pfs_quota_is_near(uint64_t quota, uint64_t size);
+/* Measure an open branch again, after space was freed in it. */
+void pfs_quota_note_size(struct pfs_volume *vol, const struct pfs_branch_entry *entry);
 
 /* The limits on a writer (write_limits.c). pfs_limits_class() returns a branch's quota class. The
  * other three implement a store's callbacks may_grow(), which fails with PFS_EDQUOT, and

@@ -10,6 +10,7 @@
 #include "base/problems.h"
 #include "fs/store/space/reserve.h"
 #include "fs/volume/branch/branch_impl.h"
+#include "fs/volume/space/shortage.h"
 #include "fs/volume/volume_impl.h"
 
 #define TICK_NS      PFS_NS_PER_S
@@ -18,7 +19,7 @@
 #define CLOCK_NS     (60 * PFS_NS_PER_S) /* the clock may be set while a time of day is awaited */
 #define HOUR_NS      (3600 * PFS_NS_PER_S)
 #define STORES_MAX   8                  /* a read shouldn't have to search more of them */
-#define SCARCE_NS    (5 * PFS_NS_PER_S) /* while the disk is nearly full */
+#define FILLING_NS   (2 * PFS_NS_PER_S) /* while the disk or a quota is nearly full */
 #define ARCHIVE_PART 16 /* a branch is archived at most 1/16 later than it could be */
 
 /* --- expiry ----------------------------------------------------------------------------------- */
@@ -210,8 +211,8 @@ static uint64_t archive(struct pfs_volume *vol)
 
 static uint64_t move_horizons(struct pfs_volume *vol)
 {
-    const uint64_t every_ns =
-        pfs_volume_dir_reserve(vol->config.volume_dir)->scarce ? SCARCE_NS : HORIZON_NS;
+    const bool disk_is_filling = pfs_disk_is_filling(vol);
+    const uint64_t every_ns = disk_is_filling || vol->is_filling ? FILLING_NS : HORIZON_NS;
 
     if (vol->maintenance.nudged)
         vol->movable_ns = 0;
@@ -222,8 +223,10 @@ static uint64_t move_horizons(struct pfs_volume *vol)
         vol->moved_ns = pfs_mono_ns();
         pfs_volume_clock_watch(vol);
         vol->movable_ns = pfs_min64(pfs_volume_move_horizons(vol), complete ? PFS_NEVER : 0);
-        pfs_task_wake(&vol->pruning.task);
+        pfs_reclaim_soon(vol, PFS_NEED_ROUTINE, 0);
     }
+    if (disk_is_filling)
+        pfs_reclaim_soon(vol, PFS_NEED_DISK, 0);
     return pfs_max64(vol->movable_ns, vol->moved_ns + every_ns);
 }
 

@@ -174,6 +174,8 @@ static void configure(struct pfs_volume *vol, const struct pfs_catalog *c,
     config->index = vol->config.index ? vol->config.index : &vol->index;
     config->may_grow = pfs_limits_may_grow;
     config->headroom = pfs_limits_headroom;
+    if (vol->reclaim.task.started && !vol->config.remote_branches)
+        config->lacks_space = pfs_reclaim_for_store;
     config->backed_up = backed_up;
     config->changed = pfs_volume_nudge;
     config->ctx = vol;

@@ -45,6 +45,8 @@ int pfs_volume_set(struct pfs_volume *vol, const char *name, uint64_t value)
     if (err)
         return err;
     pfs_metric_set(setting, &draft, value);
+    if (strcmp(setting->name, "keep_ns") == 0 || strcmp(setting->name, "keep_bytes") == 0)
+        draft.retention_is_strict = true;
     return pfs_volume_finish(vol, &draft, 0);
 }
 

@@ -14,8 +14,9 @@
  *
  * History is kept while it is younger than `retention_ns` and, if `retention_bytes` isn't 0, while
  * its journal is smaller than `retention_bytes`. If only `retention_ns` is 0, there is no age
- * limit. If both are 0, only the head is kept. `keep_journal` keeps a second copy of history, from
- * which the volume can be recovered. */
+ * limit. If both are 0, only the head is kept. Unless the retention is *strict*, the oldest history
+ * is given up when space is short (fs/volume/space/history_trim.h). `keep_journal` keeps a second
+ * copy of history, from which the volume can be recovered. */
 #define PFS_VOLUME_SETTINGS(SETTING)                                                               \
     SETTING(uint64_t, retention_ns, "keep_ns", PFS_UNIT_NS, "how long history is kept")            \
     SETTING(uint64_t, retention_bytes, "keep_bytes", PFS_UNIT_BYTES,                               \
@@ -36,7 +37,9 @@
     SETTING(bool, direct_io, "direct_io", PFS_UNIT_SWITCH,                                         \
             "the default branch's files bypass the kernel's cache; see pg tune")                   \
     SETTING(bool, light_compression, "light_compression", PFS_UNIT_SWITCH,                         \
-            "compress new layers less, so that cold scans are faster")
+            "compress new layers less, so that cold scans are faster")                             \
+    SETTING(bool, retention_is_strict, "keep_strict", PFS_UNIT_SWITCH,                             \
+            "keep the whole retention even if writes fail; turned on by setting a retention")
 
 extern const struct pfs_metric pfs_volume_settings[]; /* the last one has no name */
 

@@ -142,7 +142,8 @@ void objects_check_kept(struct pfs_objstore *store, const struct pfs_catalog *no
         snprintf(prefix, sizeof(prefix), "branches/%u/journal/", (unsigned)c.branches[i].id);
         if (!pfs_catalog_branch(now, c.branches[i].id))
             continue;
-        if (b)
+        /* A listing misses pieces that a publisher joins meanwhile. */
+        for (unsigned k = 0; b && end < pfs_root_branch_end(b) && k < 3; k++)
             must(pfs_obj_list(store, NULL, prefix, "", cover, &end));
         if (b && end < pfs_root_branch_end(b))
             fail_msg("branch %u: its journal is kept up to %s, not to %s", (unsigned)b->id,

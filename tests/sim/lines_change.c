@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "fs/volume/space/reclaim_round.h"
 #include "tests/sim/lines.h"
 
 /* --- choosing --------------------------------------------------------------------------------- */
@@ -326,12 +327,28 @@ static bool prune(struct lines *l)
     return ok;
 }
 
+/* Do what a writer on a full disk has done: rounds that give up all but the newest history. */
+static bool reclaim(struct lines *l)
+{
+    const struct pfs_short_window window = {.ns = rng_below(&l->rng, 3) * UINT64_C(1000000000),
+                                            .of_production = true};
+    struct pfs_round round = {.vol = l->volume, .opens = true, .flushes = true, .shorter = &window};
+    bool ok;
+
+    lines_trace(l, "reclaim what is older than %" PRIu64 " s", window.ns / 1000000000);
+    ok = went_well(l, "keep", pfs_volume_set(l->volume, "keep_strict", 0));
+    for (round.effort = PFS_EFFORT_QUICK; ok && round.effort < PFS_EFFORT_ALL; round.effort++)
+        ok = went_well(l, "reclaim", pfs_round_run(&round));
+    lines_learn(l);
+    return ok;
+}
+
 bool lines_change(struct lines *l)
 {
     static bool (*const changes[])(struct lines *) = {
-        create,        create,        drop,    reset,   rename_one, take_snapshot,
-        take_snapshot, drop_snapshot, flush,   flush,   compact,    collect,
-        shorten,       restore,       restore, restore, prune,      prune,
+        create,        create,  drop,  reset,   rename_one, take_snapshot, take_snapshot,
+        drop_snapshot, flush,   flush, compact, collect,    shorten,       restore,
+        restore,       restore, prune, prune,   reclaim,
     };
 
     l->result->ops++;

@@ -40,6 +40,8 @@ static void print_retention(const struct cmd_output *o)
         json_object_get(o->request, "keep_bytes") != NULL,
         *name ? "as much history as the volume"
               : "only the history that snapshots and branches need");
+    if (json_is_false(json_object_get(o->reply, "keep_strict")))
+        puts("If space runs short, the oldest history goes earlier.");
     if (!*name && pfs_json_bool(o->reply, "keep_journal"))
         puts("The whole journal is kept in object storage, and in clones there.");
 }
@@ -50,7 +52,8 @@ static const struct cmd retention = {
     .usage = "[--time SPAN] [--bytes SIZE] [--branch NAME] [--keep-journal | --drop-journal]",
     .help = "Show or change how much history is kept: every state within the last SPAN can be\n"
             "read, as long as that takes no more than SIZE. What snapshots and branches need\n"
-            "is always kept. A new volume keeps 7 days.\n",
+            "is always kept. A new volume keeps 7 days, or less if space runs short. A\n"
+            "retention that you set is strict: writes fail before any of it is given up.\n",
     CMD_OP(
         "keep",
         .options =
@@ -193,6 +196,16 @@ static void print_gc(const struct cmd_output *o)
                (int)pfs_json_uint(o->reply, "objects"));
 }
 
+/* A pageserver of the last release doesn't know the field, so it is sent only if it is needed. */
+static int pass_consent(json_t *request)
+{
+    const char *given = pfs_json_string(request, ".ignore");
+
+    if (*given)
+        pfs_json_set_text(request, "ignore", given);
+    return 0;
+}
+
 static int renew_replicas(const char *volume, const json_t *request)
 {
     if (pfs_json_bool(request, "dry_run") || pfs_client_is_delegated(volume, NULL))
@@ -203,19 +216,22 @@ static int renew_replicas(const char *volume, const json_t *request)
 static const struct cmd gc = {
     .name = "gc",
     .summary = "free the space of history that is no longer kept",
-    .usage = "[--dry-run] [--now]",
+    .usage = "[--dry-run] [--now] [--ignore damage]",
     .help = "Delete what has expired, and reclaim the space of all versions that no branch,\n"
             "no snapshot, no reader and no retention can reach. A mount does this regularly;\n"
             "this command does it at once, and prints for each branch since when its history\n"
             "can be read before and after, and what holds it back. First it renews the\n"
-            "replicas on this machine that are due (see `pagefs pg renew --help`).\n",
+            "replicas on this machine that are due (see `pagefs pg renew --help`).\n"
+            "A damaged block whose pages are still needed stays, so that a backup can repair\n"
+            "it, and the command fails. With --ignore damage, those pages are given up.\n",
     CMD_OP("gc",
            .options = {{"dry-run", 'n', NULL, "only estimate the result", .field = "dry_run"},
                        {"now", 0, NULL,
                         "for a volume in object storage: also remove objects at once that other "
                         "readers of the volume may still need (default: after 10 minutes)",
                         .field = "now", .refused_letter = 'N'}},
-           .table = true, .check = renew_replicas, .print = print_gc),
+           .obstacles = "damage", .table = true, .complete = pass_consent, .check = renew_replicas,
+           .print = print_gc),
 };
 
 const struct cmd *const cmd_retention[] = {&retention, &settings, &gc, NULL};

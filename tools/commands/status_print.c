@@ -455,14 +455,11 @@ static void print_free_space(const json_t *store, const char *volume, bool is_up
                is_uploaded ? ", or wait while uploads can free space" : "");
     printf(
         "; the rest is reserved for operations that free space\n"
-        "  Remove files, branches or snapshots, or other data on this disk. The space of removed "
-        "files\n"
-        "  is freed when no history needs them. To show how long history is kept, to keep only an\n"
-        "  hour of it, and to free the rest now:\n"
-        "    pagefs retention -V %s\n"
-        "    pagefs retention -t 1h -V %s\n"
-        "    pagefs gc -V %s\n",
-        volume, volume, volume);
+        "  Remove files, branches or snapshots, or other data on this disk. A retention that you\n"
+        "  have set also keeps the space of removed files. To show what takes the space:\n"
+        "    pagefs tree -V %s\n"
+        "    pagefs retention -V %s\n",
+        volume, volume);
 }
 
 void cmd_status_print_problems(FILE *f, const json_t *j)

@@ -1,5 +1,6 @@
 /* Requests about points, settings, grants, and how much history is kept. pagefs(5) describes their
  * fields and answers. */
+#include "base/consent.h"
 #include "base/epoch.h"
 #include "fs/api/operation.h"
 #include "fs/store/marks/marks.h"
@@ -21,14 +22,22 @@ static int read_keep(struct pfs_volume *vol, const char *name, struct pfs_branch
     return err;
 }
 
-static int keep_journal(struct pfs_volume *vol, const json_t *request, json_t *answer)
+static int set_switch(struct pfs_volume *vol, const json_t *request, const char *name)
+{
+    return pfs_arg_given(request, name) ? pfs_volume_set(vol, name, pfs_json_bool(request, name))
+                                        : 0;
+}
+
+/* The parts of the retention that only the volume has. */
+static int keep_switches(struct pfs_volume *vol, const json_t *request, json_t *answer)
 {
     const struct pfs_catalog *c;
-    int err = 0;
+    int err = set_switch(vol, request, "keep_journal");
 
-    if (pfs_arg_given(request, "keep_journal"))
-        err = pfs_volume_set(vol, "keep_journal", pfs_json_bool(request, "keep_journal"));
+    if (!err)
+        err = set_switch(vol, request, "keep_strict");
     c = pfs_volume_catalog(vol);
+    pfs_json_set_bool(answer, "keep_strict", c->retention_is_strict);
     pfs_json_set_bool(answer, "keep_journal", c->keep_journal);
     pfs_volume_catalog_put(vol, c);
     return err;
@@ -48,7 +57,7 @@ static int keep(struct pfs_node *node, const json_t *request, json_t *answer)
                    : pfs_volume_set_retention(vol, in.retention_ns, in.retention_bytes);
     pfs_json_set_uint(answer, "keep_ns", in.retention_ns);
     pfs_json_set_uint(answer, "keep_bytes", in.retention_bytes);
-    return err || name ? err : keep_journal(vol, request, answer);
+    return err || name ? err : keep_switches(vol, request, answer);
 }
 
 static int settings(struct pfs_node *node, const json_t *request, json_t *answer)
@@ -195,26 +204,40 @@ static int add_lost(struct pfs_volume *vol, json_t *answer)
     return err;
 }
 
+/* The objects that nothing refers to go even if some branch couldn't be collected. */
+static int remove_objects(struct pfs_volume *vol, const json_t *request, json_t *answer, int gc_err)
+{
+    struct pfs_remote_branches *remote_branches = pfs_volume_remote_branches(vol);
+    const struct pfs_error why = pfs_err_save();
+    uint64_t removed = 0;
+    int err;
+
+    if (!remote_branches || (gc_err && gc_err != PFS_ECORRUPT && gc_err != PFS_ENOSPC))
+        return gc_err;
+    err = remote_branches->collect(remote_branches, pfs_json_bool(request, "now"), &removed);
+    pfs_json_set_uint(answer, "objects", removed);
+    return gc_err ? pfs_err_restore(gc_err, &why) : err;
+}
+
 static int gc(struct pfs_node *node, const json_t *request, json_t *answer)
 {
     struct pfs_volume *vol = node->volume;
     json_t *branches = json_array(), *expired = json_array();
-    struct pfs_remote_branches *remote_branches = pfs_volume_remote_branches(vol);
-    uint64_t removed = 0;
+    struct pfs_consent consent = {.names = "damage"};
     const bool dry_run = pfs_json_bool(request, "dry_run");
-    int err;
+    int err = pfs_consent_give(&consent, pfs_arg_text(request, "ignore"));
 
     json_object_set_new(answer, "branches", branches);
     json_object_set_new(answer, "expired", expired);
+    if (err)
+        return err;
     pfs_volume_expire(vol, dry_run, add_name, expired);
-    err = pfs_volume_gc(vol, dry_run, add_gc_branch, branches);
+    err = !dry_run && pfs_consent_has(&consent, "damage")
+              ? pfs_volume_gc_with_loss(vol, add_gc_branch, branches)
+              : pfs_volume_gc(vol, dry_run, add_gc_branch, branches);
     if (!err)
         err = add_lost(vol, answer);
-    if (err || dry_run || !remote_branches)
-        return err;
-    err = remote_branches->collect(remote_branches, pfs_json_bool(request, "now"), &removed);
-    pfs_json_set_uint(answer, "objects", removed);
-    return err;
+    return dry_run ? err : remove_objects(vol, request, answer, err);
 }
 
 /* Fetch more of what is read most, for a moment. The caller repeats this until all is done. */
@@ -240,16 +263,16 @@ const struct pfs_operation pfs_retention_operations[] = {
     {"resolve", resolve, .reads = true, .fields = {{"point", PFS_FIELD_POINT}},
      .role = PFS_MAY_READ, .grant = {PFS_GRANT_LIST, "point"},
      .token = {PFS_TOKEN_LIST, "find the branch and the LSN of a point in history"}},
-    {"keep", keep, .changes_with = "keep_ns keep_bytes keep_journal",
+    {"keep", keep, .changes_with = "keep_ns keep_bytes keep_journal keep_strict",
      .fields = {{"branch"}, {"keep_ns", PFS_FIELD_SPAN}, {"keep_bytes", PFS_FIELD_BYTES},
-                {"keep_journal", PFS_FIELD_BOOL}},
+                {"keep_journal", PFS_FIELD_BOOL}, {"keep_strict", PFS_FIELD_BOOL}},
      .role = PFS_MAY_MANAGE},
     {"settings", settings, .changes_with = "name", .fields = {{"name"}, {"value", PFS_FIELD_ANY}},
      .role = PFS_MAY_MANAGE, .grant = {PFS_GRANT_LIST}},
     {"allow", allow, .changes_with = "who",
      .fields = {{"who", PFS_FIELD_TEXT, "a user or @group"}, {"give"}, {"take"}},
      .role = PFS_MAY_MANAGE, .grant = {PFS_GRANT_LIST}},
-    {"gc", gc, .fields = {{"dry_run", PFS_FIELD_BOOL}, {"now", PFS_FIELD_BOOL}},
+    {"gc", gc, .fields = {{"dry_run", PFS_FIELD_BOOL}, {"now", PFS_FIELD_BOOL}, {"ignore"}},
      .role = PFS_MAY_MANAGE},
     {"warm", warm, .role = PFS_MAY_MANAGE, .compute = {{""}}},
     {0},

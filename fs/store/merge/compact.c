@@ -20,6 +20,26 @@ static unsigned tier(uint64_t bytes)
     return t;
 }
 
+/* Find the smallest PFS_COMPACT_RATIO neighbours among the runs [first, end), if they fit. */
+static bool pick_smallest(const uint64_t *bytes, unsigned first, unsigned end, uint64_t max_bytes,
+                          unsigned *first_out)
+{
+    bool found = false;
+
+    for (unsigned i = first; i + PFS_COMPACT_RATIO <= end; i++) {
+        uint64_t sum = 0;
+
+        for (unsigned k = 0; k < PFS_COMPACT_RATIO; k++)
+            sum += bytes[i + k];
+        if (sum <= max_bytes) {
+            max_bytes = sum;
+            *first_out = i;
+            found = true;
+        }
+    }
+    return found;
+}
+
 bool pfs_compact_pick(const uint64_t *bytes, unsigned n, uint64_t max_bytes, unsigned *first_out,
                       unsigned *count_out)
 {
@@ -36,6 +56,11 @@ bool pfs_compact_pick(const uint64_t *bytes, unsigned n, uint64_t max_bytes, uns
         if (i - first >= PFS_COMPACT_RATIO && sum <= max_bytes) {
             *first_out = first;
             *count_out = i - first;
+            return true;
+        }
+        /* Otherwise a group that once didn't fit would grow for ever on a nearly full disk. */
+        if (pick_smallest(bytes, first, i, max_bytes, first_out)) {
+            *count_out = PFS_COMPACT_RATIO;
             return true;
         }
     }

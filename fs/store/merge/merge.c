@@ -27,15 +27,20 @@ struct merge {
 
 /* --- output ----------------------------------------------------------------------------------- */
 
+int pfs_merge_refuse_loss(const char *where)
+{
+    return pfs_fail(PFS_ECORRUPT,
+                    "%s: a damaged block has versions that are still needed. Repair it from a "
+                    "backup (see DAMAGE in pagefs(7)), or give them up with "
+                    "`pagefs gc --ignore damage`",
+                    where);
+}
+
 static int sink(struct merge *m, const struct pfs_version *v)
 {
     if (m->damaged && v->kind == PFS_KIND_LOST) {
         if (m->config->sink && !m->config->accepts_loss)
-            return pfs_fail(
-                PFS_ECORRUPT,
-                "%s: a damaged block has versions that are still needed. Repair it from a "
-                "backup (see DAMAGE in pagefs(7)), or give them up with `pagefs gc`",
-                pfs_layer_name(m->damaged));
+            return pfs_merge_refuse_loss(pfs_layer_name(m->damaged));
         m->stats->has_lost = true;
         if (m->config->sink && m->config->gives_up)
             m->config->gives_up(m->config->ctx, m->damaged);

@@ -60,6 +60,9 @@ struct pfs_merge_stats {
     struct pfs_run_span stuck;
 };
 
+/* Fail with PFS_ECORRUPT, because going on would lose versions in a damaged block of `where`. */
+int pfs_merge_refuse_loss(const char *where);
+
 /* Run the merge. Errors: those of reading the runs (PFS_ECORRUPT with file and offset), and of the
  * callbacks. */
 int pfs_merge(const struct pfs_merge_config *config, struct pfs_merge_stats *stats) PFS_MUST_USE;

@@ -40,9 +40,11 @@ static size_t find(const struct pfs_retain *retain, pfs_lsn lsn)
     return low;
 }
 
-bool pfs_retain_frees(const struct pfs_retain *old, const struct pfs_retain *now)
+bool pfs_retain_has_pin(const struct pfs_retain *retain, pfs_lsn lsn)
 {
-    return find(now, old->horizon) < find(old, old->horizon);
+    const size_t at = find(retain, lsn);
+
+    return at < retain->n_pins && retain->pins[at] == lsn;
 }
 
 int pfs_retain_pin(struct pfs_retain *retain, pfs_lsn lsn)

@@ -36,9 +36,7 @@ void pfs_retain_release(struct pfs_retain *retain);
 
 /* Add a pin in order, unless it exists. Errors: PFS_ENOMEM. */
 int pfs_retain_pin(struct pfs_retain *retain, pfs_lsn lsn) PFS_MUST_USE;
-
-/* Whether the rule `now` keeps fewer of the states below the horizon of `old` than `old` does. */
-bool pfs_retain_frees(const struct pfs_retain *old, const struct pfs_retain *now);
+bool pfs_retain_has_pin(const struct pfs_retain *retain, pfs_lsn lsn);
 
 /* Whether `retain` keeps every state that `other` keeps. */
 bool pfs_retain_includes(const struct pfs_retain *retain, const struct pfs_retain *other);

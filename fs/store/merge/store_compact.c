@@ -2,7 +2,6 @@
 #include "base/bytes.h"
 #include "base/cancel.h"
 #include "base/log.h"
-#include "base/path.h"
 #include "fs/store/merge/compact.h"
 #include "fs/store/merge/read_debt.h"
 #include "fs/store/merge/store_merge.h"
@@ -270,28 +269,6 @@ static int compact_all(struct pfs_store *s, const struct merge_order *order)
     return err;
 }
 
-/* There isn't enough disk space for a merge, so collect layer by layer, which needs less. After
- * that the merge may fit, but all garbage is gone already. */
-static int collect(struct pfs_store *s, const struct merge_order *order)
-{
-    int err = pfs_store_collect(s);
-
-    if (err)
-        return err;
-    err = compact_all(s, order);
-    return err == PFS_ENOSPC ? 0 : err;
-}
-
-/* Damage has stopped a merge, and stays the result. The other layers can still be collected. */
-static int collect_beside_damage(struct pfs_store *s)
-{
-    const struct pfs_path why = pfs_path("%s", pfs_err_message());
-
-    if (pfs_store_collect(s))
-        pfs_log_debug("store", "%s: %s", s->dir, pfs_err_message());
-    return pfs_fail(PFS_ECORRUPT, "%s", why.s);
-}
-
 /* Merge the runs that lie within a span, if there are any. */
 static int merge_span(struct pfs_store *s, struct pfs_run_span span,
                       const struct merge_order *order)
@@ -335,44 +312,28 @@ static int merge_around(struct pfs_store *s, struct pfs_run_span span,
     return err;
 }
 
-static int free_expired(struct pfs_store *s, const struct merge_order *order)
-{
-    int err;
-
-    pthread_mutex_lock(&s->compact_mu);
-    if (s->damage.to && !order->gives_up) /* another failure would begin its day anew */
-        err = pfs_fail(PFS_ECORRUPT, "a damaged layer needs to be repaired first");
-    else
-        err = compact_all(s, order);
-    if (err == PFS_ECORRUPT && order->stuck_out && order->stuck_out->to) {
-        err = merge_around(s, (struct pfs_run_span){0, PFS_LSN_MAX}, order);
-        if (!err)
-            err = pfs_store_collect(s);
-    }
-    if (err == PFS_ECORRUPT)
-        err = collect_beside_damage(s);
-    /* If layers are also in object storage, they leave this disk in another way. */
-    if (err == PFS_ENOSPC && !s->config.remote_io)
-        err = collect(s, order);
-    pfs_store_reap(s);
-    pthread_mutex_unlock(&s->compact_mu);
-    if (s->replaced_layers > 0)
-        pfs_task_nudge(&s->compactor);
-    return err;
-}
-
-int pfs_store_compact_layers(struct pfs_store *s, pfs_compact_progress *cb, void *ctx)
+int pfs_store_merge_all(struct pfs_store *s, const struct pfs_reclaim_order *how, bool *is_merged)
 {
     struct pfs_run_span stuck = {0};
-    const struct merge_order order = {
-        .exact = true, .gives_up = true, .progress = cb, .ctx = ctx, .stuck_out = &stuck};
+    const struct merge_order order = {.exact = true,
+                                      .gives_up = how->accepts_loss,
+                                      .progress = how->progress,
+                                      .ctx = how->ctx,
+                                      .stuck_out = &stuck};
+    int err;
 
-    return free_expired(s, &order);
-}
-
-int pfs_store_reclaim_layers(struct pfs_store *s)
-{
-    return free_expired(s, &(struct merge_order){.exact = true});
+    *is_merged = false;
+    s->urgent_collections++;
+    err = pfs_store_await_turn(s, NULL);
+    if (!err) {
+        err = compact_all(s, &order);
+        *is_merged = !err;
+        if (err == PFS_ECORRUPT && stuck.to)
+            err = merge_around(s, (struct pfs_run_span){0, PFS_LSN_MAX}, &order);
+        pfs_store_end_turn(s);
+    }
+    s->urgent_collections--;
+    return err;
 }
 
 int pfs_store_compact(struct pfs_store *s, enum pfs_compact_mode mode, pfs_compact_progress *cb,
@@ -384,13 +345,16 @@ int pfs_store_compact(struct pfs_store *s, enum pfs_compact_mode mode, pfs_compa
     if (s->role == PFS_STORE_READER)
         return pfs_fail(PFS_EROFS, "the volume is open read-only");
     if (mode == PFS_COMPACT_FULL) {
+        const struct pfs_reclaim_order all = {
+            .effort = PFS_EFFORT_ALL, .accepts_loss = true, .progress = cb, .ctx = ctx};
+
         err = pfs_store_flush(s);
         if (err == PFS_ENOSPC) { /* collecting existing layers may free enough space */
-            err = pfs_store_compact_layers(s, cb, ctx);
+            err = pfs_store_remove_garbage(s, &all, &(struct pfs_garbage){0});
             if (!err)
                 err = pfs_store_flush(s);
         }
-        return err ? err : pfs_store_compact_layers(s, cb, ctx);
+        return err ? err : pfs_store_remove_garbage(s, &all, &(struct pfs_garbage){0});
     }
     while (more && !err)
         err = pfs_store_compact_one(s, &more);

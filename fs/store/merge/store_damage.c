@@ -2,10 +2,10 @@
  * lost pages that they leave.
  *
  * A repair can use more kinds of copies while the damaged layer exists than after a merge has
- * replaced it (layer_repair.h). So for a day, background merges report the problem and merge only
- * newer runs, trying again every six hours. Then they replace the block by lost versions,
- * placeholders that fail when they are read (layer_damage.h). A manual garbage collection does that
- * at once. */
+ * replaced it (layer_repair.h). So background merges report the problem and merge only newer runs.
+ * They try again every six hours, since the block may have been repaired, or its versions may have
+ * expired. Only with the user's consent is the block replaced by lost versions, placeholders that
+ * fail when they are read (layer_damage.h). */
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -13,8 +13,7 @@
 #include "fs/store/merge/store_merge.h"
 #include "fs/store/store_lost.h"
 
-#define RETRY_NS    (6 * 3600 * PFS_NS_PER_S)
-#define PATIENCE_NS (4 * RETRY_NS)
+#define RETRY_NS (6 * 3600 * PFS_NS_PER_S)
 
 void pfs_store_note_damage(struct pfs_store *s, const struct pfs_merge_job *j)
 {
@@ -26,8 +25,6 @@ void pfs_store_note_damage(struct pfs_store *s, const struct pfs_merge_job *j)
         return;
     }
     s->damage.tried_ns = pfs_mono_ns();
-    if (runs.to > s->damage.to) /* damage in newer runs gets a whole day, too */
-        s->damage.found_ns = s->damage.tried_ns;
     s->damage.from = s->damage.to ? pfs_min64(s->damage.from, runs.from) : runs.from;
     s->damage.to = pfs_max64(s->damage.to, runs.to);
     pfs_problem_set(s->io->problems, PFS_PROBLEM_MERGE, &s->damage, 0,
@@ -73,13 +70,6 @@ bool pfs_store_damage_retry_due(struct pfs_store *s, const struct pfs_source_set
         }
     }
     return *count > 0 && bytes <= pfs_store_merge_space(s);
-}
-
-bool pfs_store_accepts_loss(const struct pfs_store *s, const struct pfs_merge_job *j)
-{
-    const bool has_failed = s->damage.to && j->from >= s->damage.from && j->to <= s->damage.to;
-
-    return has_failed && pfs_mono_ns() - s->damage.found_ns >= PATIENCE_NS;
 }
 
 /* --- lost pages ------------------------------------------------------------------------------- */

@@ -10,21 +10,28 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/bytes.h"
+#include "base/cancel.h"
+#include "base/clock.h"
 #include "base/log.h"
 #include "fs/store/merge/store_merge.h"
+#include "fs/store/merge/store_prune.h"
 
-#define PIECE_LAYERS_MAX 16 /* merges wait for the end of a piece */
+#define PIECE_LAYERS_MAX 16                   /* merges wait for the end of a piece */
+#define YIELD_NS         (PFS_NS_PER_S / 100) /* for the compactor to take the lock */
 
 /* The collection of one run. */
 struct collection {
     /* Must be first, because callbacks get a pointer to it. Contains this run and all newer
      * ones. */
     struct pfs_merge_job job;
+    struct pfs_collection *progress;
     struct pfs_layer_writer *writer;
     struct pfs_manifest_run next; /* the run that replaces the old one */
     uint64_t fresh;               /* layers from this number on are new */
     uint64_t piece_bytes;         /* raw size of the layers that are replaced together */
     bool changed;
+    bool awaits_uploads; /* the piece has ended before a layer that needs their space */
 };
 
 static int write_version(void *ctx, const struct pfs_version *v)
@@ -68,14 +75,18 @@ static int write_layer(struct collection *x, const struct pfs_manifest_layer *ol
 }
 
 /* Check that there is disk space for what stays of a layer, plus an eighth in case the estimate is
- * low. */
-static int check_space(struct pfs_store *s, const struct pfs_manifest_layer *old,
+ * low. If uploads can free space, they come before taking what writers need. */
+static int check_space(struct collection *x, const struct pfs_manifest_layer *old,
                        const struct pfs_merge_stats *stats)
 {
     const double part = (double)stats->bytes_out / (double)stats->bytes_in;
     const uint64_t needs = (uint64_t)((double)old->info.size_bytes * part * 9 / 8);
+    struct pfs_store *s = x->job.s;
     uint64_t have, total;
 
+    if (s->config.remote_io && !x->progress->has_waited && needs > pfs_store_merge_space(s))
+        return PFS_EAGAIN;
+    x->progress->has_waited = false;
     if (s->io->ops->space(s->io, &have, &total) || have >= needs ||
         pfs_reserve_release(s->config.reserve, s->io, needs))
         return 0;
@@ -90,6 +101,8 @@ static int collect_layer(struct collection *x, const struct pfs_manifest_layer *
     struct pfs_merge_config config = pfs_merge_job_config(&x->job);
     struct pfs_merge_stats stats = {0};
     struct pfs_manifest_layer new = *old;
+    const unsigned worth_part =
+        x->progress->worth_part ? x->progress->worth_part : PFS_REWRITE_WORTH;
     int err = pfs_merge_collect(&config, &old->first, &old->last, &stats);
 
     if (err)
@@ -97,10 +110,10 @@ static int collect_layer(struct collection *x, const struct pfs_manifest_layer *
     assert(stats.bytes_out <= stats.bytes_in);
     /* A small delta keeps a whole page in an older run, which is collected next. */
     if (stats.bytes_in - stats.bytes_out + stats.dead_chains * config.page_size <=
-        stats.bytes_in / PFS_REWRITE_WORTH)
+        stats.bytes_in / worth_part)
         return pfs_manifest_run_add(&x->next, old);
     if (stats.bytes_out > 0) {
-        err = check_space(x->job.s, old, &stats);
+        err = check_space(x, old, &stats);
         if (!err)
             err = write_layer(x, old, &new);
         if (!err)
@@ -110,14 +123,16 @@ static int collect_layer(struct collection *x, const struct pfs_manifest_layer *
     return err;
 }
 
-/* Whether layer i of the run is only in object storage, and doesn't seem worth downloading. After
- * an error, collect_layer() meets it again and reports it. */
-static bool stays_cold(struct collection *x, unsigned i)
+/* Whether a sample shows that layer i of the run isn't worth reading. After an error,
+ * collect_layer() meets it again and reports it. */
+static bool is_spared(struct collection *x, unsigned i)
 {
     const struct pfs_run_layer *l = &x->job.runs[x->job.n_runs - 1]->layers[i];
 
-    return !pfs_layer_is_local(l->layer) &&
-           pfs_merge_job_layer_seems_live(&x->job, x->job.n_runs - 1, l);
+    if (x->progress->samples == PFS_SAMPLE_NONE ||
+        (x->progress->samples == PFS_SAMPLE_COLD && pfs_layer_is_local(l->layer)))
+        return false;
+    return pfs_merge_job_layer_seems_live(&x->job, x->job.n_runs - 1, l);
 }
 
 static struct pfs_manifest_run *run_of(struct pfs_manifest *m, pfs_lsn to)
@@ -154,6 +169,9 @@ static int install(struct collection *x)
     if (err) {
         *at = old;
     } else {
+        const uint64_t old_bytes = x->job.runs[x->job.n_runs - 1]->size_bytes;
+
+        x->progress->freed_bytes += old_bytes - pfs_min64(old_bytes, run->size_bytes);
         x->next = old; /* to be released by the caller */
         if (x->job.retain.descendants)
             pfs_prunings++;
@@ -183,11 +201,14 @@ static int collect_layers(struct collection *x, const struct pfs_manifest_run *o
             continue;
         }
         done_bytes += l->info.raw_bytes;
-        if (p->spares_cold && stays_cold(x, i))
+        if (is_spared(x, i))
             err = pfs_manifest_run_add(&x->next, l);
         else
             err = collect_layer(x, l);
-        if (err == PFS_ENOSPC) {
+        if (err == PFS_EAGAIN) {
+            p->more = p->has_waited = x->awaits_uploads = true;
+            err = pfs_manifest_run_add(&x->next, l);
+        } else if (err == PFS_ENOSPC) {
             p->more = x->changed;
             p->lacked |= !x->changed;
             err = pfs_manifest_run_add(&x->next, l);
@@ -209,7 +230,7 @@ static int collect_part(struct pfs_store *s, pfs_lsn to, struct pfs_collection *
 {
     struct pfs_source_set *sources = pfs_store_sources(s);
     struct pfs_manifest_run old;
-    struct collection x = {0};
+    struct collection x = {.progress = p};
     unsigned at = 0;
     int err;
 
@@ -238,6 +259,8 @@ static int collect_part(struct pfs_store *s, pfs_lsn to, struct pfs_collection *
     pfs_manifest_run_release(&x.next);
     pfs_merge_job_release(&x.job);
     pfs_store_reap(s);
+    if (!err && x.awaits_uploads)
+        return pfs_fail(PFS_EAGAIN, "%s: layers must be uploaded to make room", s->dir);
     return err;
 }
 
@@ -264,15 +287,40 @@ int pfs_store_collect_piece(struct pfs_store *s, struct pfs_collection *p)
     return find_run(s, p) ? collect_part(s, p->to, p) : 0;
 }
 
-int pfs_store_collect(struct pfs_store *s)
+/* Wait for the running merge, and process one piece. An unfinished merge has stopped for lack of
+ * space, or has failed, so its layers are discarded. */
+static int collect_in_turn(struct pfs_store *s, struct pfs_collection *p)
 {
-    struct pfs_collection p = {.to = PFS_LSN_MAX};
-    int err = pfs_merge_discard(s);
+    const struct pfs_descendants *descendants = p->rule ? p->rule->descendants : NULL;
+    int err = pfs_store_await_turn(s, descendants ? descendants->stop : NULL);
 
-    (void)pfs_store_drop_spares(s);
-    while (!err && p.to)
-        err = pfs_store_collect_piece(s, &p);
-    if (!err && p.lacked)
+    if (err)
+        return err;
+    pfs_layer_ignore_reads(true);
+    err = pfs_merge_discard(s);
+    if (!err)
+        err = pfs_store_collect_piece(s, p);
+    pfs_layer_ignore_reads(false);
+    pfs_store_end_turn(s);
+    return err;
+}
+
+int pfs_store_collect(struct pfs_store *s, struct pfs_collection *p)
+{
+    int err = 0;
+
+    for (unsigned i = 0; p->rule && i < p->rule->descendants->n; i++)
+        assert(!pfs_store_is_complete(s, p->rule->descendants->at[i].fork));
+    while (!err && p->to) {
+        const bool is_urgent = pfs_store_layer_total(s) >= p->urgent_bytes;
+
+        s->urgent_collections += is_urgent;
+        err = collect_in_turn(s, p);
+        s->urgent_collections -= is_urgent;
+        if (!err && p->to && s->compactor.started && pfs_store_compact_due(s))
+            err = pfs_cancel_sleep(YIELD_NS);
+    }
+    if (!err && p->lacked)
         err = pfs_fail(PFS_ENOSPC, "%s: there is no room to collect all of its history", s->dir);
     return err;
 }

@@ -297,7 +297,7 @@ struct pfs_merge_config pfs_merge_job_config(struct pfs_merge_job *j)
                                          j->from == j->s->config.start && !j->s->config.parent,
                                      .stop = &j->s->compact_stop,
                                      .extents = {pfs_merge_job_extent, j},
-                                     .accepts_loss = j->gives_up || pfs_store_accepts_loss(j->s, j),
+                                     .accepts_loss = j->gives_up,
                                      .gives_up = pfs_merge_job_gives_up,
                                      .hidden = j->retain.descendants ? pfs_merge_job_unread
                                                : j->live             ? pfs_merge_job_hidden
@@ -317,11 +317,7 @@ int pfs_merge_job_expect(struct pfs_merge_job *j, uint64_t *bytes_out)
     j->stats.stuck = stats.stuck;
     *bytes_out = j->bytes;
     if (!err && stats.has_lost && !config.accepts_loss)
-        return pfs_fail(
-            PFS_ECORRUPT,
-            "%s: a damaged block has versions that are still needed, and `pagefs gc` "
-            "would give them up. Repair it from a backup first (see DAMAGE in pagefs(7))",
-            j->s->dir);
+        return pfs_merge_refuse_loss(j->s->dir);
     if (!err && stats.bytes_out < stats.bytes_in)
         *bytes_out =
             (uint64_t)((double)*bytes_out * (double)stats.bytes_out / (double)stats.bytes_in);
@@ -344,7 +340,7 @@ static int check_space(struct pfs_merge_job *j, uint64_t kept_bytes)
     if (available >= need || made + available >= need)
         return 0;
     if (j->exact && available >= need / EXPECT_PART) {
-        err = pfs_merge_job_expect(j, &expected);
+        err = pfs_merge_job_estimate(j, &expected);
         if (err)
             return err;
         need = pfs_min64(need, expected + expected / 10);

@@ -10,7 +10,7 @@
 struct pfs_merge_job {
     struct pfs_store *s;
     bool exact;    /* everything must be merged with the current rule */
-    bool gives_up; /* record damaged blocks as lost, without waiting for a repair */
+    bool gives_up; /* record damaged blocks as lost; only with the user's consent */
     struct pfs_source_set *sources; /* only the inputs, without memtables or journal */
     struct pfs_run *const *runs;    /* of the source set, newest first */
     unsigned n_runs;                /* 0: copy what ancestors wrote (store_inherit.c) */
@@ -60,15 +60,13 @@ int pfs_merge_job_begin(struct pfs_merge_job *j, struct pfs_store *s, pfs_lsn fr
                         pfs_lsn to) PFS_MUST_USE;
 void pfs_merge_job_release(struct pfs_merge_job *j);
 
-/* Estimate the size of the layers that the merge would create, by reading everything. */
+/* Estimate the size of the layers that the merge would create. pfs_merge_job_expect() reads
+ * everything, and pfs_merge_job_estimate() only samples of a large job (store_estimate.c). */
 int pfs_merge_job_expect(struct pfs_merge_job *j, uint64_t *bytes_out) PFS_MUST_USE;
+int pfs_merge_job_estimate(struct pfs_merge_job *j, uint64_t *bytes_out) PFS_MUST_USE;
 
 /* Merge, and make the result visible to readers. The caller holds compact_mu. */
 int pfs_merge_job_carry_out(struct pfs_merge_job *j) PFS_MUST_USE;
-
-/* Like pfs_store_compact_layers(), for a merge that no user has requested. So a damaged block is
- * left for a repair instead of being recorded as lost. */
-int pfs_store_reclaim_layers(struct pfs_store *s) PFS_MUST_USE;
 
 /* Run the small merges that are due among the runs that are newer than those of a running merge.
  * The caller is that merge (store_compact.c). */
@@ -137,8 +135,6 @@ void pfs_merge_job_gives_up(void *ctx, const struct pfs_layer *layer);
  * source set. Threads: any. */
 bool pfs_store_damage_retry_due(struct pfs_store *s, const struct pfs_source_set *sources,
                                 unsigned *first, unsigned *count);
-/* Whether background merges have waited long enough for a repair of a job's runs. Threads: any. */
-bool pfs_store_accepts_loss(const struct pfs_store *s, const struct pfs_merge_job *j);
 
 /* Check that the descendants' layers haven't changed since they were stamped (store_prune.h).
  * Errors: PFS_EBUSY. */

@@ -3,26 +3,17 @@
 #include <assert.h>
 
 #include "base/bytes.h"
-#include "base/cancel.h"
 #include "base/checksum.h"
-#include "base/clock.h"
 #include "base/failpoint.h"
 #include "fs/store/merge/liveness.h"
 #include "fs/store/merge/store_merge.h"
-
-#define LOCK_POLL_NS (PFS_NS_PER_S / 100)
 
 _Atomic uint64_t pfs_prunings;
 
 /* --- closed forks ----------------------------------------------------------------------------- */
 
-static int too_many_forks(const struct pfs_store *s)
-{
-    return pfs_fail(PFS_ENOSPC, "%s: more than %d branches were made from this deleted branch",
-                    s->dir, PFS_CLOSED_FORKS_MAX);
-}
-
-int pfs_store_close_fork(struct pfs_store *s, pfs_lsn fork)
+/* Nobody can ask for a state that the rule doesn't keep, so its place is free again. */
+int pfs_store_close_fork(struct pfs_store *s, pfs_lsn fork, const struct pfs_retain *rule)
 {
     for (unsigned i = 0; i < PFS_CLOSED_FORKS_MAX; i++) {
         if (s->closed_forks[i] == 0)
@@ -30,7 +21,16 @@ int pfs_store_close_fork(struct pfs_store *s, pfs_lsn fork)
         if (s->closed_forks[i] == fork)
             return 0;
     }
-    return too_many_forks(s);
+    for (unsigned i = 0; i < PFS_CLOSED_FORKS_MAX && rule; i++) {
+        const pfs_lsn lsn = s->closed_forks[i];
+
+        if (!pfs_retain_has_pin(rule, lsn)) {
+            s->closed_forks[i] = fork;
+            return 0;
+        }
+    }
+    return pfs_fail(PFS_ENOSPC, "%s: more than %d branches were made from this deleted branch",
+                    s->dir, PFS_CLOSED_FORKS_MAX);
 }
 
 bool pfs_store_has_closed_forks(const struct pfs_store *s)
@@ -66,21 +66,14 @@ int pfs_store_record_forks(struct pfs_store *s, const struct pfs_closed_forks *f
 
     pfs_merge_lock_manifest(s);
     before = *closed;
-    for (const struct pfs_closed_fork *f = forks->at; f < forks->at + forks->n && !err; f++) {
-        unsigned i = 0;
+    for (const struct pfs_closed_fork *f = forks->at; f < forks->at + forks->n; f++) {
+        const bool is_new = pfs_closed_forks_stamp(&before, f->child) != f->stamp;
 
-        assert(!pfs_store_is_complete(s, f->lsn));
-        while (i < closed->n && closed->at[i].child != f->child)
-            i++;
-        if (i == PFS_CLOSED_FORKS_MAX) {
-            err = too_many_forks(s);
-        } else if (i == closed->n || closed->at[i].stamp != f->stamp) {
-            closed->n += i == closed->n;
-            closed->at[i] = *f;
-            has_changed = true;
-        }
+        assert(!is_new || !pfs_store_is_complete(s, f->lsn));
+        has_changed |= is_new;
     }
-    if (!err && has_changed) {
+    *closed = *forks;
+    if (has_changed) {
         s->stamped_layout = 0; /* its parent must not accept an earlier manifest either */
         err = pfs_merge_write_manifest(s);
         pfs_store_changed(s);
@@ -109,7 +102,7 @@ int pfs_store_load_forks(struct pfs_store *s)
                         "may need; restore both from the same backup",
                         s->dir, parent->dir);
     for (unsigned i = 0; i < closed->n && !err; i++)
-        err = pfs_store_close_fork(s, closed->at[i].lsn);
+        err = pfs_store_close_fork(s, closed->at[i].lsn, NULL);
     return err;
 }
 
@@ -307,48 +300,76 @@ int pfs_merge_job_unread(void *ctx, const struct pfs_version *v, pfs_lsn to, boo
 
 /* --- freeing space ---------------------------------------------------------------------------- */
 
-int pfs_store_prune(struct pfs_store *s, const struct pfs_retain *rule, bool spares_cold)
+/* After an error, the layer is assumed to have some. */
+static bool layer_has_pages(const struct pfs_run_layer *l)
 {
-    struct pfs_collection p = {.to = PFS_LSN_MAX, .spares_cold = spares_cold, .rule = rule};
-    int err = 0;
+    const struct pfs_key first_page = pfs_key(PFS_KEY_PAGE, 0, 0);
+    struct pfs_layer_cursor cur;
+    bool has_pages;
 
-    for (unsigned i = 0; i < rule->descendants->n; i++)
-        assert(!pfs_store_is_complete(s, rule->descendants->at[i].fork));
-    /* A merge may have the lock for long, and deletions of the descendants wait for this call. */
-    while (pthread_mutex_trylock(&s->compact_mu) != 0) {
-        err = *rule->descendants->stop ? stopped() : pfs_cancel_sleep(LOCK_POLL_NS);
-        if (err)
-            return err;
-    }
+    if (l->first.type >= PFS_KEY_PAGE || l->last.type <= PFS_KEY_PAGE)
+        return l->first.type == PFS_KEY_PAGE || l->last.type == PFS_KEY_PAGE;
+    pfs_layer_cursor_init(&cur, l->layer);
+    has_pages = pfs_layer_cursor_seek(&cur, &first_page, PFS_LSN_MAX) != 0 ||
+                (cur.valid && cur.at.key.type == PFS_KEY_PAGE);
+    pfs_layer_cursor_release(&cur);
+    return has_pages;
+}
+
+bool pfs_store_has_pages(struct pfs_store *s)
+{
+    bool has_pages = s->flushed < s->head;
+    struct pfs_source_set *sources = pfs_store_sources(s);
+
     pfs_layer_ignore_reads(true);
-    if (s->manifest.merge)
-        err = pfs_fail(PFS_EBUSY, "%s: a merge is unfinished", s->dir);
-    while (!err && p.to)
-        err = pfs_store_collect_piece(s, &p);
-    pthread_mutex_unlock(&s->compact_mu);
+    for (unsigned r = 0; r < sources->n_runs && !has_pages; r++)
+        for (unsigned i = 0; i < sources->runs[r]->n && !has_pages; i++)
+            has_pages = layer_has_pages(&sources->runs[r]->layers[i]);
     pfs_layer_ignore_reads(false);
-    if (s->replaced_layers > 0)
-        pfs_task_nudge(&s->compactor);
-    if (!err && p.lacked)
-        err = pfs_fail(PFS_ENOSPC, "%s: there is no room to collect all of its history", s->dir);
-    return err;
+    pfs_source_set_put(sources);
+    return has_pages;
+}
+
+bool pfs_store_shrink_journal(struct pfs_store *s)
+{
+    bool is_unflushed, is_due;
+
+    if (s->sheds_at != s->head || s->shrunk_at == s->head || pfs_journal_poisoned(s->journal))
+        return false;
+    (void)pfs_store_drop_spares(s);
+    pthread_mutex_lock(&s->flush_mu);
+    pthread_mutex_lock(&s->commit_mu);
+    is_unflushed = s->n_frozen > 0 || pfs_memtable_count(s->active->mt) > 0;
+    /* An upload that is behind may read the whole segment. */
+    is_due = !is_unflushed && pfs_store_journal_needed_from(s) == s->flushed;
+    if (is_due) {
+        pfs_journal_shrink(s->journal, s->flushed);
+        s->shrunk_at = s->head;
+    }
+    pthread_mutex_unlock(&s->commit_mu);
+    pthread_mutex_unlock(&s->flush_mu);
+    return is_unflushed || is_due;
 }
 
 /* Safekeepers may still ask for the journal of a replicated branch, so that stays. */
+void pfs_store_shed_journal_soon(struct pfs_store *s, uint64_t least_bytes)
+{
+    const pfs_lsn since = pfs_max64(s->shrunk_at, s->config.start), head = s->head;
+
+    if (s->role != PFS_STORE_WRITER || s->config.replicated || head < since + least_bytes)
+        return;
+    if (atomic_exchange(&s->sheds_at, head) != head)
+        pfs_task_wake(&s->upkeep);
+}
+
 int pfs_store_shed_journal(struct pfs_store *s)
 {
     const int err = pfs_store_flush(s);
-    pfs_lsn keep;
 
     assert(s->ceiling);
-    if (err || s->config.replicated)
+    if (err)
         return err;
-    (void)pfs_store_drop_spares(s);
-    pthread_mutex_lock(&s->flush_mu);
-    keep = pfs_store_journal_needed_from(s);
-    pthread_mutex_lock(&s->commit_mu);
-    pfs_journal_shrink(s->journal, keep);
-    pthread_mutex_unlock(&s->commit_mu);
-    pthread_mutex_unlock(&s->flush_mu);
+    pfs_store_shed_journal_soon(s, 0);
+    (void)pfs_store_shrink_journal(s);
     return 0;
 }

@@ -28,7 +28,8 @@
  * 2. No pruned layer is installed if the descendants' layers have changed since they were stamped.
  * 3. A read that has begun before a pruned layer was installed is repeated.
  *
- * fs/volume/retention/volume_prune.c finds the descendants, and uploads them in the right order.
+ * fs/volume/retention/volume_prune.c finds the descendants, uploads them in the right order, and
+ * then has the pages removed (store_reclaim.h).
  * Threads: any, but only one at a time prunes or stamps the stores of a volume. */
 #ifndef PFS_FS_STORE_MERGE_STORE_PRUNE_H
 #define PFS_FS_STORE_MERGE_STORE_PRUNE_H
@@ -66,8 +67,11 @@ void pfs_descendants_release(struct pfs_descendants *descendants);
 
 /* --- closed forks ----------------------------------------------------------------------------- */
 
-/* Close a fork in memory. Never waits for the disk. Errors: PFS_ENOSPC there are too many. */
-int pfs_store_close_fork(struct pfs_store *store, pfs_lsn fork) PFS_MUST_USE;
+/* Close a fork in memory. It may replace a closed fork at which `rule`, the store's current rule,
+ * has no pin; `rule` may be NULL. Never waits for the disk. Errors: PFS_ENOSPC there are too
+ * many. */
+int pfs_store_close_fork(struct pfs_store *store, pfs_lsn fork,
+                         const struct pfs_retain *rule) PFS_MUST_USE;
 bool pfs_store_has_closed_forks(const struct pfs_store *store);
 /* False if the state at lsn is a closed fork, of this store or of the ancestor that wrote it. */
 bool pfs_store_is_complete(const struct pfs_store *store, pfs_lsn lsn);
@@ -75,9 +79,9 @@ bool pfs_store_is_complete(const struct pfs_store *store, pfs_lsn lsn);
 /* The closed forks that the manifest records, one per child and at most PFS_CLOSED_FORKS_MAX. */
 struct pfs_closed_forks pfs_store_recorded_forks(struct pfs_store *store);
 /* Record in the manifest that the history of these children has moved past their forks, with each
- * child's stamp. All children at a fork are recorded in one step, so any other child at that fork
- * was deleted. Durable on return.
- * Errors: PFS_ENOSPC; those of writing the manifest. */
+ * child's stamp. `forks` replaces the earlier list. All children at a fork are recorded in one
+ * step, so any other child at that fork was deleted. Durable on return.
+ * Errors: those of writing the manifest. */
 int pfs_store_record_forks(struct pfs_store *store,
                            const struct pfs_closed_forks *forks) PFS_MUST_USE;
 
@@ -92,15 +96,17 @@ int pfs_store_stamp(struct pfs_store *store, pfs_lsn oldest, uint64_t *stamp_out
 
 /* --- freeing space ---------------------------------------------------------------------------- */
 
-/* Collect a deleted branch's layers by a rule that has descendants. With `spares_cold`, a layer is
- * downloaded only if a sample of it shows garbage. Errors: PFS_EBUSY it was stopped, a merge is
- * unfinished, or a descendant's layers have changed; PFS_ENOSPC some garbage remains; those of
- * reading and writing. No error loses data. */
-int pfs_store_prune(struct pfs_store *store, const struct pfs_retain *rule,
-                    bool spares_cold) PFS_MUST_USE;
+/* Whether the store itself may have pages, so that there can be something to prune. */
+bool pfs_store_has_pages(struct pfs_store *store);
 
-/* Flush a deleted branch, and free the disk space of its journal, except for the part that
- * pfs_store_hold_journal() still retains. */
+/* Flush a deleted branch, and free the disk space of its journal: now, or as soon as
+ * pfs_store_hold_journal() no longer retains it. */
 int pfs_store_shed_journal(struct pfs_store *store) PFS_MUST_USE;
+/* Have the upkeep do that for any branch that has written `least_bytes` since the last time. The
+ * next write cancels the request. */
+void pfs_store_shed_journal_soon(struct pfs_store *store, uint64_t least_bytes);
+/* Free that space if nothing needs the journal any more. Returns true if this call has done so, or
+ * if the flush is still to come. */
+bool pfs_store_shrink_journal(struct pfs_store *store);
 
 #endif

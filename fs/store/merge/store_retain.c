@@ -7,6 +7,7 @@ int pfs_store_set_retain(struct pfs_store *s, const struct pfs_retain *retain)
     struct pfs_manifest *m = &s->manifest;
     struct pfs_retain copy;
     pfs_lsn before;
+    bool has_changed;
     int err;
 
     if (s->config.server) /* the pageserver collects history */
@@ -38,15 +39,13 @@ int pfs_store_set_retain(struct pfs_store *s, const struct pfs_retain *retain)
         pfs_retain_release(&copy);
         return err;
     }
-    if (pfs_retain_frees(&s->retain, &copy))
-        s->reclaimed = 0;
+    has_changed = pfs_retain_hash(&s->retain) != pfs_retain_hash(&copy);
     pfs_retain_release(&s->retain);
     s->retain = copy;
     s->horizon = m->horizon;
     pthread_mutex_unlock(&s->manifest_mu);
-    if (retain->ceiling) /* no flush will come to do this */
+    if (retain->ceiling && has_changed) /* no flush will come to do this */
         pfs_store_compact_kick(s);
-    pfs_store_collect_kick(s);
     return 0;
 }
 

@@ -5,7 +5,7 @@
 #include "base/blocking.h"
 #include "base/bytes.h"
 #include "base/log.h"
-#include "fs/store/merge/store_reclaim.h"
+#include "fs/store/merge/store_prune.h"
 #include "fs/store/space/reserve.h"
 #include "fs/store/store_impl.h"
 
@@ -142,9 +142,6 @@ int pfs_store_check_space(struct pfs_store *s, enum pfs_op op)
     if (!(headroom && s->refused_bytes) && pfs_reserve_claim(s->config.reserve) &&
         reclaim_space(s, headroom))
         return 0;
-    /* A collection reads all layers, so only the first write that doesn't fit waits for one. */
-    if (!s->refused_bytes && pfs_store_collect_for_writer(s) && reclaim_space(s, headroom))
-        return 0;
     (void)pfs_fail(PFS_ENOSPC, "%s: the disk is full; what is left is reserved for %s", s->dir,
                    headroom ? "the default branch and protected ones"
                             : "removing files and collecting history");
@@ -180,11 +177,13 @@ bool pfs_store_uploads_can_free(struct pfs_store *s)
         return true;
     if (!s->config.remote_io)
         return false;
-    return s->config.reserve->claimed || has_local_layers(s) || s->replaced_layers > 0;
+    return s->config.reserve->claimed || has_local_layers(s) || s->replaced_layers > 0 ||
+           pfs_store_shrink_journal(s);
 }
 
 void pfs_store_free_space(struct pfs_store *s)
 {
+    (void)pfs_store_drop_spares(s);
     (void)drop_replaced(s);
     pfs_mutex_lock(&s->space_mu);
     if (flush_helps(s) ? pfs_store_flush(s) : pfs_store_trim(s))

@@ -15,6 +15,7 @@
 #define RENEW_NS    (15 * PFS_NS_PER_S)
 #define RECHECK_NS  (2 * PFS_NS_PER_S) /* while writes are refused */
 #define NAP_NS      20000000           /* pause while the pageserver applies what was written */
+#define STATE_NAPS  25                 /* after so many, the store moves to the newest state */
 #define LONG_NAPS   250                /* after so many pauses the wait is reported */
 
 static struct pfs_space_source *source_of(const struct pfs_store *s)
@@ -106,6 +107,10 @@ int pfs_store_await_grant(struct pfs_store *s, enum pfs_op op, uint32_t bytes)
             err = pfs_journal_sync(s->journal, s->head);
             (void)nanosleep(&(struct timespec){.tv_nsec = NAP_NS}, NULL);
         }
+        if (n % STATE_NAPS == STATE_NAPS - 1) { /* our state keeps the pageserver's history */
+            s->asked_ns = 0;
+            pfs_task_wake(&s->renewal);
+        }
         if (n == LONG_NAPS)
             report_waiting(s);
         if (!err)
@@ -171,8 +176,11 @@ uint64_t pfs_store_renew_grant(struct pfs_store *s)
 
 int pfs_store_refuse_write(struct pfs_store *s, uint32_t bytes)
 {
-    pfs_problem_set(s->io->problems, PFS_PROBLEM_SPACE, s, 0, "branch %u can't be written: %s",
-                    s->config.branch_id, pfs_err_message());
+    if (s->config.lacks_space)
+        s->config.lacks_space(s->config.ctx, s->config.branch_id);
+    else
+        pfs_problem_set(s->io->problems, PFS_PROBLEM_SPACE, s, 0, "branch %u can't be written: %s",
+                        s->config.branch_id, pfs_err_message());
     s->refused_bytes = bytes ? bytes : 1;
     pfs_task_nudge(&s->upkeep);
     return PFS_ENOSPC;

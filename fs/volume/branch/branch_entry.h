@@ -12,9 +12,11 @@
 #define PFS_FS_VOLUME_BRANCH_BRANCH_ENTRY_H
 
 #include "fs/store/merge/retain.h"
+#include "fs/store/merge/store_reclaim.h"
 #include "fs/tree/tree.h"
 #include "fs/volume/branch/branches.h"
 #include "fs/volume/mirror.h"
+#include "fs/volume/space/reclaim.h"
 
 #define PFS_ENTRY_BUCKETS 1024
 
@@ -56,19 +58,19 @@ struct pfs_branch_entry {
     /* This process opened the branch as its writer and found the journal empty. So no earlier
      * process can have pinned a state of the branch for a reader, except its initial state. */
     bool began_here;
-    /* Pruning holds one of the short references for a long time, but can be told to release it
-     * (volume_prune.c). */
-    bool is_held_for_pruning;
-    /* Guarded by pruning.mu: the version of the last pruning plan (volume_prune.c) that would have
-     * freed too little. */
-    uint64_t sampled_version;
-    /* Progress in freeing space while the branch's writers wait at a quota. Used only by the
-     * background task (quota_reclaim.c). */
+    /* Pruning and the reclaiming task hold short references for a long time, but can be told to
+     * release them (volume_prune.c, reclaim_round.c). */
+    bool is_held_for_pruning, is_held_for_reclaim;
+    /* Only for that task: the store's garbage by effort, without and with pruning. */
+    struct pfs_garbage garbage[PFS_EFFORT_ALL][2];
+    /* For each effort: the volume's state when the deleted branch was last pruned. */
+    _Atomic uint64_t pruned_state[PFS_EFFORT_ALL + 1];
+    struct pfs_need quota_need;
+    /* Only for the background task: the branch's writers wait at a quota (quotas.c). */
     struct {
         bool is_on;
-        enum { PFS_FREEING_BEGUN, PFS_FREEING_MERGES, PFS_FREEING_MERGED } step;
-        uint64_t since_ns;
-        pfs_lsn head, goal; /* the branch's head at since_ns, and the horizon to be reached */
+        uint64_t ticket; /* of the attempt to free space; 0: that has ended */
+        pfs_lsn head;    /* when the attempt was asked for */
     } freeing;
     uint64_t idle_ns; /* monotonic: when its last user left */
     /* The following fields apply to a served branch; see pfs_entry_only_reads(). */
@@ -94,6 +96,7 @@ struct pfs_branch_entry {
     bool held;              /* the tree must stay open */
     const char *mounted_on; /* NULL, or where it is mounted as the root, so it can't be deleted */
     uint64_t lookups;       /* for a view: the kernel's lookup count of its root */
+    bool of_snapshot;       /* the view showed a snapshot when its tree was opened */
     bool for_root;          /* the view is for use as the mount's root; see pfs_branches_view() */
 
     /* The name by which users reached the branch (branch_names.h); "": not known. */
@@ -286,5 +289,10 @@ void pfs_rewound_show(struct pfs_volume *vol, uint32_t id, struct pfs_tree *tree
 int pfs_idle_trees_start(struct pfs_volume *vol) PFS_MUST_USE;
 void pfs_idle_trees_stop(struct pfs_volume *vol);
 bool pfs_idle_trees_close_one(struct pfs_volume *vol);
+/* Whether a snapshot has the state that a view shows. The caller holds mu. */
+bool pfs_view_is_snapshot(const struct pfs_volume *vol, const struct pfs_branch_entry *view);
+/* Close the unused views of deleted snapshots now, since they keep their states. With `all`, also
+ * close the other views that stay unused for a second. The caller holds no lock. */
+void pfs_idle_views_close(struct pfs_volume *vol, bool all);
 
 #endif

@@ -49,6 +49,8 @@ static void wait_for_borrow(struct pfs_volume *vol, const struct pfs_branch_entr
 {
     if (entry->is_held_for_pruning)
         vol->pruning.stop = true;
+    if (entry->is_held_for_reclaim)
+        vol->reclaim.stop = true;
     pthread_cond_wait(&vol->settled, &vol->mu);
 }
 

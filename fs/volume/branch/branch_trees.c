@@ -188,6 +188,7 @@ static int open_entry(struct pfs_volume *vol, struct pfs_branch_entry *entry)
     entry->tree = err ? NULL : tree;
     entry->tree_state = err ? PFS_ENTRY_CLOSED : PFS_ENTRY_OPEN;
     entry->lost_reported = false;
+    entry->of_snapshot = pfs_entry_is_view(entry) && pfs_view_is_snapshot(vol, entry);
     vol->trees.n_open += !err;
     if (!err && entry->state == PFS_ENTRY_OPEN)
         entry->read_from = pfs_store_head(entry->store);

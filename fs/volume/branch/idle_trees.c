@@ -2,6 +2,7 @@
  * many trees are open. The task sleeps when no tree is waiting to be closed, and is woken by any
  * event that may change this. */
 #include "base/bytes.h"
+#include "base/cancel.h"
 #include "base/clock.h"
 #include "base/epoch.h"
 #include "fs/volume/volume_impl.h"
@@ -12,10 +13,27 @@
 #define NUDGE_NS         (PFS_NS_PER_S / 2)
 #define SERVED_IDLE_NS   PFS_NS_PER_S
 #define READER_IDLE_NS   (5 * PFS_NS_PER_S)
+#define PAUSE_NS         PFS_NS_PER_S /* a reader of many files doesn't pause so long */
+#define POLL_NS          (PFS_NS_PER_S / 100)
 
 static bool is_crowded(const struct pfs_volume *vol)
 {
     return vol->trees.n_open > PFS_OPEN_USUAL;
+}
+
+bool pfs_view_is_snapshot(const struct pfs_volume *vol, const struct pfs_branch_entry *view)
+{
+    const struct pfs_catalog *c = &vol->shown->catalog;
+
+    for (const struct pfs_snapshot_ref *s = c->snapshots; s < c->snapshots + c->n_snapshots; s++)
+        if (s->branch == view->branch && s->lsn == view->lsn)
+            return true;
+    return false;
+}
+
+static bool is_of_deleted_snapshot(const struct pfs_volume *vol, const struct pfs_branch_entry *e)
+{
+    return e->of_snapshot && !pfs_view_is_snapshot(vol, e);
 }
 
 static uint64_t idle_ns(const struct pfs_volume *vol, const struct pfs_branch_entry *entry)
@@ -23,6 +41,8 @@ static uint64_t idle_ns(const struct pfs_volume *vol, const struct pfs_branch_en
     const struct pfs_branch_entry *branch = pfs_entry_find(vol, entry->branch);
 
     if (branch && pfs_entry_is_lost(vol, branch)) /* views of it keep the store open */
+        return 0;
+    if (is_of_deleted_snapshot(vol, entry))
         return 0;
     if (pfs_entry_only_reads(vol, entry) || (entry->pin && !pfs_entry_is_view(entry)))
         return SERVED_IDLE_NS;
@@ -121,6 +141,52 @@ bool pfs_idle_trees_close_one(struct pfs_volume *vol)
     pfs_entry_close_tree(vol, entry);
     entry->waiting--;
     return true;
+}
+
+/* Whether pfs_idle_views_close() is for this entry. The caller holds mu. */
+static bool is_unwanted(const struct pfs_volume *vol, const struct pfs_branch_entry *e, bool all)
+{
+    return pfs_entry_is_view(e) && e->tree_state == PFS_ENTRY_OPEN && !e->held &&
+           pfs_tree_handles(e->tree) == 0 &&
+           (is_of_deleted_snapshot(vol, e) || (all && !e->of_snapshot));
+}
+
+/* Close those that are hidden and unused. Returns whether others are still hidden. The caller holds
+ * mu, which is released meanwhile. */
+static bool close_hidden_views(struct pfs_volume *vol, bool all)
+{
+    bool any_left = false;
+
+    for (struct pfs_branch_entry *e = NULL; (e = pfs_entry_next(vol, e)) != NULL;) {
+        if (e->shown || !is_unwanted(vol, e, all))
+            continue;
+        if (!pfs_entry_tree_is_free(e) ||
+            (!e->of_snapshot && pfs_mono_ns() - e->hidden_ns < PAUSE_NS)) {
+            any_left = true;
+            continue;
+        }
+        e->waiting++; /* keeps the entry in the table */
+        pfs_entry_close_tree(vol, e);
+        e->waiting--;
+    }
+    return any_left;
+}
+
+/* A request shows a hidden view again, and so keeps it open. */
+void pfs_idle_views_close(struct pfs_volume *vol, bool all)
+{
+    const uint64_t until_ns = pfs_mono_ns() + 2 * PAUSE_NS;
+
+    pthread_mutex_lock(&vol->mu);
+    for (struct pfs_branch_entry *e = NULL; (e = pfs_entry_next(vol, e)) != NULL;)
+        if (e->shown && is_unwanted(vol, e, all))
+            pfs_entry_hide_tree(vol, e);
+    while (close_hidden_views(vol, all) && pfs_mono_ns() < until_ns && !pfs_is_canceled()) {
+        pthread_mutex_unlock(&vol->mu);
+        (void)!pfs_cancel_sleep(POLL_NS);
+        pthread_mutex_lock(&vol->mu);
+    }
+    pthread_mutex_unlock(&vol->mu);
 }
 
 /* When a round may have something to do with an entry; 0: the next one. The caller holds mu. */

@@ -25,6 +25,8 @@
 #include "fs/store/delta.h"
 #include "fs/store/version_sample.h"
 #include "fs/tree/ivalue.h"
+#include "fs/volume/retention/retention.h"
+#include "fs/volume/space/shortage.h"
 #include "fs/volume/volume_impl.h"
 
 #define PATIENCE_NS (10 * PFS_NS_PER_S) /* the sizes that take longer stay unknown */
@@ -192,15 +194,28 @@ static int on_sample(void *ctx, const struct pfs_key *key, pfs_lsn lsn, uint64_t
 
 /* --- branches --------------------------------------------------------------------------------- */
 
+/* Whether history would be given up to make use of the space that a snapshot leaves. */
+static bool is_space_short(struct pfs_volume *vol, uint32_t id)
+{
+    return vol->reclaim.task.started &&
+           (pfs_disk_is_filling(vol) || pfs_quota_shortage(vol, 0).bytes > 0 ||
+            pfs_quota_shortage(vol, id).bytes > 0);
+}
+
 static int open_branch(const struct snapshot_survey *s, uint32_t id, struct pfs_branch_entry **out,
                        pfs_lsn *horizon)
 {
+    static const struct pfs_short_window floor = {.of_production = true};
+    const struct pfs_short_window *shorter = is_space_short(s->vol, id) ? &floor : NULL;
+    struct pfs_wanted_horizon want;
     const int err = pfs_entry_acquire(s->vol, id, out);
 
-    if (!err) /* as `pagefs gc` would move it */
-        *horizon = pfs_max64(pfs_rule_wanted_horizon(s->vol, s->c, *out),
-                             pfs_store_horizon((*out)->store));
-    return err;
+    if (err)
+        return err;
+    *horizon = pfs_store_horizon((*out)->store);
+    if (pfs_horizon_find(s->vol, s->c, *out, shorter, &want) == 0) /* as it would be moved */
+        *horizon = pfs_max64(*horizon, want.horizon);
+    return 0;
 }
 
 /* Open the child at a fork, if all that it keeps is later than the fork. */

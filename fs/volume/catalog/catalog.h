@@ -136,6 +136,8 @@ struct pfs_catalog {
     uint32_t default_branch; /* used by mkdir branches/x and by a bare @-5min: main */
 #define PFS_SETTING_FIELD(type, field, name, unit, help) type field;
     PFS_VOLUME_SETTINGS(PFS_SETTING_FIELD)
+    /* Wall clock, to within an hour: when history was last given up for space; 0: never. */
+    uint64_t trimmed_ns;
     struct pfs_members safekeepers; /* of a replicated volume; otherwise n is 0 */
     /* While the branches move to other safekeepers: the new set. Otherwise n is 0. */
     struct pfs_members next_safekeepers;

@@ -10,8 +10,9 @@
  *    "snapshots": [{"name": "before", "branch": 1, "lsn": "0/1200000", "created_ns": ...,
  *                   "holds": ["audit"]}]}
  *
- * and the other settings that aren't 0 (volume_settings.h), and any "grants" (grants.h). A branch
- * or snapshot with a cut (fs/tree/cut.h) has "cut_ino" and "cut_offset", and an archived branch has
+ * and the other settings that aren't 0 (volume_settings.h), and any "trimmed_ns" and "grants"
+ * (grants.h). Without "keep_strict", every retention but the default one is strict. A branch or
+ * snapshot with a cut (fs/tree/cut.h) has "cut_ino" and "cut_offset", and an archived branch has
  * "archived" (archive_record.h). The record of the clock is "open_ns" and
  * "pauses": [{"from_ns": ..., "to_ns": ...}].
  *
@@ -133,6 +134,11 @@ static json_t *snapshot_to_json(const struct pfs_snapshot_ref *ref)
                         (ref->n_holds && json_object_set_new(j, "holds", holds_to_json(ref))));
 }
 
+static bool has_default_retention(const struct pfs_catalog *c)
+{
+    return c->retention_ns == PFS_RETENTION_NS_DEFAULT && c->retention_bytes == 0;
+}
+
 static int set_settings(json_t *doc, const struct pfs_catalog *c)
 {
     int failed = 0;
@@ -143,7 +149,10 @@ static int set_settings(json_t *doc, const struct pfs_catalog *c)
         failed = m->unit == PFS_UNIT_SWITCH ? set_bool(doc, m->name, value)
                                             : set_uint(doc, m->name, value);
     }
-    return failed;
+    json_object_del(doc, "keep_strict");
+    if (!failed && c->retention_is_strict == has_default_retention(c))
+        failed = json_object_set_new(doc, "keep_strict", json_boolean(c->retention_is_strict));
+    return failed || set_uint(doc, "trimmed_ns", c->trimmed_ns);
 }
 
 static json_t *safekeeper_to_json(const struct pfs_member *m)
@@ -472,7 +481,9 @@ static int settings_from_json(const json_t *doc, struct pfs_catalog *c)
             err = get_uint(doc, m->name, INT64_MAX, &value);
         pfs_metric_set(m, c, on ? 1 : value);
     }
-    return err;
+    if (!json_object_get(doc, "keep_strict"))
+        c->retention_is_strict = !has_default_retention(c);
+    return err ? err : get_uint(doc, "trimmed_ns", INT64_MAX, &c->trimmed_ns);
 }
 
 int pfs_catalog_journals_from_json(const json_t *doc, struct pfs_catalog *c)

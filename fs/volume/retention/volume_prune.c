@@ -1,5 +1,4 @@
-/* Prunes deleted branches (fs/store/merge/store_prune.h), in the background and for `pagefs gc`:
- * removes the pages that no descendant can read. That header defines closed forks and stamps.
+/* store_prune.h defines closed forks and stamps.
  *
  * 1. Plan: find the forks that nobody can ask for, and the descendants that read through them.
  * 2. Estimate what would be freed. If that is too little, nothing is changed.
@@ -14,37 +13,17 @@
  * Stores are held by short references (mirror.h), parents before children, and never while waiting
  * for an upload. A deletion that is blocked by one of these references stops the pruning, which
  * begins again later. */
+#include "fs/volume/retention/volume_prune.h"
+
 #include <assert.h>
 #include <stdlib.h>
 
 #include "base/array.h"
 #include "base/bytes.h"
-#include "base/cancel.h"
-#include "base/checksum.h"
-#include "base/clock.h"
-#include "base/log.h"
-#include "fs/store/merge/low_priority.h"
 #include "fs/store/merge/store_prune.h"
-#include "fs/store/merge/store_sample.h"
-#include "fs/store/space/reserve.h"
 #include "fs/volume/volume_impl.h"
 
-#define WORTH_PERCENT  33 /* in the background, as for expired history */
-#define SCARCE_PERCENT 7  /* while the disk is nearly full */
-#define LEAST_BYTES    (UINT64_C(64) << 10)
-#define UPLOAD_TRIES   4
-#define GC_TRIES       3
-#define RETRY_NS       (60 * PFS_NS_PER_S)
-
-/* The pause after a round in the background is the sum of these. */
-#define PAUSE_PART        20 /* times as long as its plans and samples took */
-#define PAUSE_NS_PER_BYTE 10 /* of the sampled layers: 10 s for each GB */
-
-enum purpose {
-    FOR_BACKGROUND, /* opens no branch, so a closed one keeps all that it might read */
-    FOR_GC,
-    FOR_DRY_RUN /* as if horizons had moved and memtables were flushed */
-};
+#define UPLOAD_TRIES 4
 
 /* A descendant of the branch that is pruned. */
 struct step {
@@ -55,14 +34,23 @@ struct step {
     uint64_t stamp, layout;
 };
 
+/* A branch's place in the tree of forks, in which its parent is the branch that wrote the state at
+ * its fork. Branches are named by their index in the catalog; index 0 is nobody's child. */
+struct node {
+    unsigned first_child, next_sibling; /* 0: there is none */
+    pfs_lsn fork;                       /* in that parent */
+    unsigned step;                      /* its index among the steps, if it is in the plan */
+};
+
 struct plan {
     struct pfs_volume *vol;
     const struct pfs_catalog *catalog;
-    enum purpose purpose;
+    const struct pfs_pruning *how;
     uint32_t id;            /* the branch that is pruned, */
     struct pfs_retain rule; /* and what it keeps */
     struct step *steps;     /* children before their parents */
     unsigned n_steps;
+    struct node *nodes; /* one for each branch of the catalog */
 };
 
 /* --- holding stores --------------------------------------------------------------------------- */
@@ -72,9 +60,12 @@ static int hold(const struct plan *plan, uint32_t id, struct pfs_branch_entry **
 {
     static const struct pfs_mirrored nothing = {0};
     struct pfs_volume *vol = plan->vol;
-    const int err =
-        pfs_entry_borrow(vol, id, plan->purpose == FOR_BACKGROUND ? NULL : &nothing, out);
+    int err;
 
+    *out = NULL;
+    if (!plan->how->visits && pfs_branch_is_archived(vol, id))
+        return 0;
+    err = pfs_entry_borrow(vol, id, plan->how->opens ? &nothing : NULL, out);
     if (*out) {
         pthread_mutex_lock(&vol->mu);
         (*out)->is_held_for_pruning = true;
@@ -103,7 +94,52 @@ static void let_go(struct pfs_volume *vol, struct pfs_branch_entry *entry)
     pfs_entry_borrow_end(vol, entry);
 }
 
+/* --- the tree of forks ------------------------------------------------------------------------ */
+
+static struct node *node_of(const struct plan *plan, uint32_t id)
+{
+    const struct pfs_branch_ref *ref = pfs_catalog_branch(plan->catalog, id);
+
+    return ref ? &plan->nodes[ref - plan->catalog->branches] : NULL;
+}
+
+/* Searching the catalog for each descendant's children would take quadratic time. */
+static int link_nodes(struct plan *plan)
+{
+    const struct pfs_catalog *c = plan->catalog;
+
+    plan->nodes = calloc(c->n_branches, sizeof(*plan->nodes));
+    if (!plan->nodes)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    for (unsigned i = c->n_branches; i-- > 1 && c->branches[i].id > plan->id;) {
+        struct node *node = &plan->nodes[i], *parent;
+
+        node->fork = c->branches[i].fork;
+        parent = node_of(plan, pfs_catalog_origin(c, c->branches[i].parent, &node->fork));
+        if (parent) {
+            node->next_sibling = parent->first_child;
+            parent->first_child = i;
+        }
+    }
+    return 0;
+}
+
+/* NULL: the branch isn't in the plan. */
+static const struct step *step_of(const struct plan *plan, uint32_t id)
+{
+    const struct node *node = node_of(plan, id);
+
+    return node && node->step < plan->n_steps && plan->steps[node->step].id == id
+               ? &plan->steps[node->step]
+               : NULL;
+}
+
 /* --- planning --------------------------------------------------------------------------------- */
+
+static bool is_dry_run(const struct plan *plan)
+{
+    return !plan->how->remove;
+}
 
 /* Whether a rule keeps nothing but its pins: the branch is deleted, and no window reaches it. */
 static bool keeps_only_pins(const struct pfs_retain *rule)
@@ -131,8 +167,11 @@ static bool is_in_use(const struct plan *plan, const struct pfs_branch_entry *en
     if (!pfs_store_is_complete(entry->store, lsn)) /* a pin there reads no pages */
         return false;
     for (const struct pfs_pin *pin = plan->vol->pins; pin; pin = pin->next)
-        if (is_state(c, pin->entry->id, pin->lsn, entry->id, lsn))
+        if (is_state(c, pin->entry->id, pin->lsn, entry->id, lsn)) {
+            if (plan->how->is_read)
+                *plan->how->is_read = true;
             return true;
+        }
     for (unsigned i = 0; i < c->n_snapshots; i++)
         if (is_state(c, c->snapshots[i].branch, c->snapshots[i].lsn, entry->id, lsn))
             return true;
@@ -142,23 +181,31 @@ static bool is_in_use(const struct plan *plan, const struct pfs_branch_entry *en
     return false;
 }
 
-/* Get the rule of an open branch. Unless it is for a dry run, its horizon is durable. */
+static int wanted_rule(const struct plan *plan, struct pfs_branch_entry *entry,
+                       struct pfs_retain *out)
+{
+    struct pfs_wanted_horizon want;
+    const int err = pfs_horizon_find(plan->vol, plan->catalog, entry, plan->how->shorter, &want);
+
+    return pfs_rule_make(plan->vol, entry, err ? 0 : want.horizon, out);
+}
+
+/* Get the rule of an open branch. Unless it is for a dry run, its horizon is durable. The rule that
+ * was applied last will do, since only the states that it keeps can have been pinned since. */
 static int rule_of(const struct plan *plan, struct pfs_branch_entry *entry, struct pfs_retain *out)
 {
     struct pfs_volume *vol = plan->vol;
     const pfs_lsn horizon = pfs_store_horizon(entry->store);
     int err;
 
-    if (plan->purpose == FOR_DRY_RUN)
-        return pfs_rule_make(vol, entry, pfs_rule_wanted_horizon(vol, plan->catalog, entry), out);
-    err = pfs_rule_apply(vol, entry, horizon);
-    if (err)
-        return err;
     pthread_mutex_lock(&vol->mu);
     err = pfs_retain_copy(&entry->rule, out);
     pthread_mutex_unlock(&vol->mu);
     out->horizon = horizon;
-    return err;
+    if (err || !is_dry_run(plan) || (keeps_only_pins(out) && out->n_pins <= 1))
+        return err;
+    pfs_retain_release(out);
+    return wanted_rule(plan, entry, out);
 }
 
 /* Whether a closed branch can't be read: it is deleted, and nothing refers to its own states. Its
@@ -176,7 +223,6 @@ static int plan_fork(struct plan *plan, struct pfs_branch_entry *entry, pfs_lsn 
 static int find_oldest(struct plan *plan, struct pfs_branch_entry *entry, pfs_lsn first_fork,
                        pfs_lsn *out)
 {
-    struct pfs_store_stats stats;
     struct pfs_retain rule;
     int err = rule_of(plan, entry, &rule);
 
@@ -195,11 +241,10 @@ static int find_oldest(struct plan *plan, struct pfs_branch_entry *entry, pfs_ls
     }
     pfs_retain_release(&rule);
     /* A copy of the manifest has no journal, so its horizon is at most the end of its layers. */
-    pfs_store_stats(entry->store, &stats);
     if (*out == PFS_LSN_MAX)
         *out = 0;
-    else if (plan->purpose != FOR_DRY_RUN)
-        *out = pfs_min64(*out, stats.flushed);
+    else if (!is_dry_run(plan))
+        *out = pfs_min64(*out, pfs_store_flushed(entry->store));
     return err;
 }
 
@@ -217,20 +262,54 @@ static int plan_child(struct plan *plan, const struct pfs_branch_ref *ref, struc
     step.layout = pfs_store_layout(entry->store, step.oldest);
     let_go(plan->vol, entry);
     *has_left = !err && (step.oldest == 0 || step.oldest > ref->start);
-    if (*has_left && !(err = pfs_array_grow(&plan->steps, plan->n_steps, 1, sizeof(step))))
+    if (*has_left && !(err = pfs_array_grow(&plan->steps, plan->n_steps, 1, sizeof(step)))) {
+        node_of(plan, ref->id)->step = plan->n_steps;
         plan->steps[plan->n_steps++] = step;
+    }
     return err;
 }
 
-/* Whether a branch's manifest has room for all of its children in the plan. */
+/* Add a child to the closed forks that a manifest records, or update its stamp. If all places are
+ * taken, the child gets that of a deleted child. Returns false if there is none. */
+static bool record_child(const struct pfs_catalog *c, const struct step *child,
+                         struct pfs_closed_forks *forks)
+{
+    unsigned i = 0;
+
+    while (i < forks->n && forks->at[i].child != child->id)
+        i++;
+    if (i == PFS_CLOSED_FORKS_MAX)
+        for (i = 0; i < forks->n && pfs_catalog_branch(c, forks->at[i].child);)
+            i++;
+    if (i == PFS_CLOSED_FORKS_MAX)
+        return false;
+    forks->n += i == forks->n;
+    forks->at[i] = (struct pfs_closed_fork){child->id, child->fork, child->stamp};
+    return true;
+}
+
+/* Get the closed forks of a branch's manifest, with its children in the plan.
+ * Returns false if they don't fit. */
+static bool record_children(const struct plan *plan, struct pfs_branch_entry *entry,
+                            struct pfs_closed_forks *out)
+{
+    bool fits = true;
+
+    *out = pfs_store_recorded_forks(entry->store);
+    for (unsigned i = node_of(plan, entry->id)->first_child; i && fits;
+         i = plan->nodes[i].next_sibling) {
+        const struct step *child = step_of(plan, plan->catalog->branches[i].id);
+
+        fits = !child || record_child(plan->catalog, child, out);
+    }
+    return fits;
+}
+
 static bool can_record_children(const struct plan *plan, struct pfs_branch_entry *entry)
 {
-    const struct pfs_closed_forks recorded = pfs_store_recorded_forks(entry->store);
-    unsigned n = recorded.n;
+    struct pfs_closed_forks forks;
 
-    for (const struct step *s = plan->steps; s < plan->steps + plan->n_steps; s++)
-        n += s->parent == entry->id && pfs_closed_forks_stamp(&recorded, s->id) == 0;
-    return n <= PFS_CLOSED_FORKS_MAX;
+    return record_children(plan, entry, &forks);
 }
 
 /* Add the descendants at a pin of a deleted branch to the plan, if the pin can be closed. */
@@ -244,12 +323,13 @@ static int plan_fork(struct plan *plan, struct pfs_branch_entry *entry, pfs_lsn 
     pthread_mutex_lock(&plan->vol->mu);
     *is_closed = !is_in_use(plan, entry, fork);
     pthread_mutex_unlock(&plan->vol->mu);
-    for (unsigned i = 0; i < c->n_branches && *is_closed && !err; i++) {
+    for (unsigned i = node_of(plan, entry->id)->first_child; i && *is_closed && !err;
+         i = plan->nodes[i].next_sibling) {
         const struct pfs_branch_ref *ref = &c->branches[i];
         const struct step step = {
             .id = ref->id, .parent = entry->id, .fork = fork, .first_fork = first_fork};
 
-        if (is_forked_at(c, ref, entry->id, fork))
+        if (plan->nodes[i].fork == fork)
             err = plan_child(plan, ref, step, is_closed);
     }
     *is_closed &= plan->n_steps > n_before && can_record_children(plan, entry);
@@ -269,10 +349,13 @@ static int make_plan(struct plan *plan)
     if (!entry)
         return err;
     err = rule_of(plan, entry, &plan->rule);
-    if (!err && keeps_only_pins(rule)) {
-        err = plan->purpose == FOR_DRY_RUN ? 0 : pfs_store_shed_journal(entry->store);
+    if (!err && rule->ceiling) {
+        err = is_dry_run(plan) ? 0 : pfs_store_shed_journal(entry->store);
         if (err == PFS_ENOSPC) /* pruning frees space for the flush */
             err = 0;
+    }
+    if (!err && keeps_only_pins(rule) && plan->how->may_gain(plan->how->ctx, entry)) {
+        err = link_nodes(plan);
         for (size_t i = 0; i < rule->n_pins && rule->pins[i] <= rule->ceiling && !err; i++)
             err = plan_fork(plan, entry, rule->pins[i], rule->pins[i], &is_closed);
     }
@@ -307,19 +390,19 @@ static int upload(const struct plan *plan, uint32_t id)
 /* Close the forks of the planned children of a branch, which have their stamps. */
 static int close_forks(const struct plan *plan, struct pfs_branch_entry *entry)
 {
-    struct pfs_closed_forks forks = {0};
+    struct pfs_closed_forks forks;
+    const bool fits = record_children(plan, entry, &forks);
     int err = 0;
 
+    assert(fits); /* plan_fork() has checked that */
     for (const struct step *s = plan->steps; s < plan->steps + plan->n_steps && !err; s++) {
         if (s->parent != entry->id)
             continue;
         pthread_mutex_lock(&plan->vol->mu);
         err = is_in_use(plan, entry, s->fork)
                   ? pfs_fail(PFS_EBUSY, "the state at LSN %s is in use", pfs_lsn_print(s->fork).s)
-                  : pfs_store_close_fork(entry->store, s->fork);
+                  : pfs_store_close_fork(entry->store, s->fork, &entry->rule);
         pthread_mutex_unlock(&plan->vol->mu);
-        assert(forks.n < PFS_CLOSED_FORKS_MAX); /* can_record_children() */
-        forks.at[forks.n++] = (struct pfs_closed_fork){s->id, s->fork, s->stamp};
     }
     return err || forks.n == 0 ? err : pfs_store_record_forks(entry->store, &forks);
 }
@@ -350,16 +433,6 @@ static int commit(struct plan *plan)
 
 /* --- using a plan ----------------------------------------------------------------------------- */
 
-typedef int plan_work(struct plan *plan, struct pfs_branch_entry *entry, void *ctx);
-
-static bool is_planned(const struct plan *plan, uint32_t id)
-{
-    for (unsigned i = 0; i < plan->n_steps; i++)
-        if (plan->steps[i].id == id)
-            return true;
-    return false;
-}
-
 /* Whether a branch of the plan now has a child outside of it, which may have copies. */
 static bool has_other_children(const struct plan *plan)
 {
@@ -370,16 +443,16 @@ static bool has_other_children(const struct plan *plan)
         const struct pfs_branch_ref *ref = &c->branches[i];
         pfs_lsn fork = ref->fork;
 
-        found = ref->made && ref->id > plan->id && !is_planned(plan, ref->id) &&
-                is_planned(plan, pfs_catalog_origin(c, ref->parent, &fork)) &&
-                !has_no_states(c, ref);
+        found = ref->made && ref->id > plan->id && !step_of(plan, ref->id) &&
+                step_of(plan, pfs_catalog_origin(c, ref->parent, &fork)) && !has_no_states(c, ref);
     }
     pfs_volume_catalog_put(plan->vol, c);
     return found;
 }
 
-/* Hold the stores of a plan, and call `work` while the plan's rule has them as its descendants. */
-static int with_descendants(struct plan *plan, plan_work *work, void *ctx)
+/* Hold the stores of a plan, and make them the descendants of its rule. Then estimate the garbage,
+ * or remove it if `is_worth` is NULL. */
+static int with_descendants(struct plan *plan, bool *is_worth)
 {
     struct pfs_descendants descendants = {.at = calloc(plan->n_steps, sizeof(*descendants.at)),
                                           .stop = &plan->vol->pruning.stop};
@@ -403,9 +476,8 @@ static int with_descendants(struct plan *plan, plan_work *work, void *ctx)
     if (!err) {
         descendants.ignores_copies |= has_other_children(plan);
         plan->rule.descendants = &descendants;
-        pfs_low_priority_resume();
-        err = work(plan, entry, ctx);
-        pfs_low_priority_pause();
+        err = is_worth ? plan->how->estimate(plan->how->ctx, entry, &plan->rule, is_worth)
+                       : plan->how->remove(plan->how->ctx, entry, &plan->rule);
         plan->rule.descendants = NULL;
     }
     pfs_descendants_release(&descendants);
@@ -418,33 +490,15 @@ static int with_descendants(struct plan *plan, plan_work *work, void *ctx)
     return err;
 }
 
-static int collect(struct plan *plan, struct pfs_branch_entry *entry, void *ctx)
+int pfs_volume_prune(struct pfs_volume *vol, uint32_t id, const struct pfs_pruning *how)
 {
-    uint64_t *freed_bytes = ctx;
-    struct pfs_store_stats before, after;
+    struct plan plan = {.vol = vol, .how = how, .id = id};
+    bool is_worth = false;
     int err;
 
-    pfs_store_stats(entry->store, &before);
-    err = pfs_store_prune(entry->store, &plan->rule, plan->purpose == FOR_BACKGROUND);
-    pfs_store_stats(entry->store, &after);
-    *freed_bytes += before.layer_bytes - pfs_min64(before.layer_bytes, after.layer_bytes);
-    return err;
-}
-
-/* Sets *bytes_out to what is worth freeing, or to 0. */
-typedef plan_work plan_estimate;
-
-/* Prune a deleted branch if `estimate` finds that worth it, and add the freed bytes to *bytes. A
- * dry run sets *bytes to the estimate. The caller has paused its low priority, if it has one. */
-static int prune(struct pfs_volume *vol, uint32_t id, enum purpose purpose, plan_estimate *estimate,
-                 uint64_t *bytes)
-{
-    struct plan plan = {.vol = vol, .purpose = purpose, .id = id};
-    uint64_t worth_bytes = 0;
-    int err;
-
-    /* A new pageserver doesn't know yet which states the mounts read. */
-    if (pfs_volume_awaits_readers(vol) || vol->role->served)
+    /* A new pageserver doesn't know yet which states the mounts read, and a broken catalog on disk
+     * may name other states than the one in memory. */
+    if (pfs_volume_awaits_readers(vol) || vol->role->served || vol->broken)
         return 0;
     pthread_mutex_lock(&vol->pruning.mu);
     vol->pruning.stop = false;
@@ -452,137 +506,15 @@ static int prune(struct pfs_volume *vol, uint32_t id, enum purpose purpose, plan
     /* A branch can be rebuilt from a kept journal, and then needs its ancestors as they were. */
     err = plan.catalog->keep_journal ? 0 : make_plan(&plan);
     if (!err && plan.n_steps > 0)
-        err = with_descendants(&plan, estimate, purpose == FOR_DRY_RUN ? bytes : &worth_bytes);
-    if (!err && worth_bytes > 0)
+        err = with_descendants(&plan, &is_worth);
+    if (!err && is_worth)
         err = commit(&plan);
-    if (!err && worth_bytes > 0)
-        err = with_descendants(&plan, collect, bytes);
+    if (!err && is_worth)
+        err = with_descendants(&plan, NULL);
     pfs_volume_catalog_put(vol, plan.catalog);
     pthread_mutex_unlock(&vol->pruning.mu);
     pfs_retain_release(&plan.rule);
     free(plan.steps);
+    free(plan.nodes);
     return pfs_volume_unless_deleted(vol, id, err);
-}
-
-/* --- on request ------------------------------------------------------------------------------- */
-
-static int estimate_closely(struct plan *plan, struct pfs_branch_entry *entry, void *ctx)
-{
-    return pfs_store_gc_estimate(entry->store, &plan->rule, false, NULL, NULL, ctx);
-}
-
-/* A survey downloads as little as it can. */
-static int estimate_roughly(struct plan *plan, struct pfs_branch_entry *entry, void *ctx)
-{
-    uint64_t *bytes_out = ctx;
-    struct pfs_store_stats stats;
-    unsigned percent;
-    const int err = pfs_store_sample_garbage(entry->store, &plan->rule, 0, &percent);
-
-    pfs_store_stats(entry->store, &stats);
-    *bytes_out = stats.layer_bytes * percent / 100;
-    return err;
-}
-
-int pfs_volume_prune(struct pfs_volume *vol, uint32_t id, uint64_t *freed_bytes)
-{
-    int err = PFS_EBUSY;
-
-    *freed_bytes = 0;
-    for (unsigned i = 0; i < GC_TRIES && err == PFS_EBUSY; i++)
-        err = prune(vol, id, FOR_GC, estimate_closely, freed_bytes);
-    return err;
-}
-
-int pfs_volume_prune_estimate(struct pfs_volume *vol, uint32_t id, bool roughly,
-                              uint64_t *bytes_out)
-{
-    *bytes_out = 0;
-    return prune(vol, id, FOR_DRY_RUN, roughly ? estimate_roughly : estimate_closely, bytes_out);
-}
-
-/* --- in the background ------------------------------------------------------------------------ */
-
-/* A number that changes whenever a sample may have another result. */
-static uint64_t plan_version(const struct plan *plan, struct pfs_store *store, unsigned percent)
-{
-    uint64_t version = pfs_store_layout(store, 0) + percent;
-
-    version = pfs_hash(&plan->rule.descendants->ignores_copies, sizeof(bool), version);
-    version = pfs_hash(plan->rule.pins, plan->rule.n_pins * sizeof(pfs_lsn), version);
-    for (unsigned i = 0; i < plan->n_steps; i++)
-        version = pfs_hash(&plan->steps[i].layout, sizeof(uint64_t), version);
-    return version;
-}
-
-static int estimate_if_changed(struct plan *plan, struct pfs_branch_entry *entry, void *ctx)
-{
-    struct pfs_volume *vol = plan->vol;
-    const unsigned worth_percent =
-        pfs_volume_dir_reserve(vol->config.volume_dir)->scarce ? SCARCE_PERCENT : WORTH_PERCENT;
-    const uint64_t version = plan_version(plan, entry->store, worth_percent);
-    uint64_t *bytes_out = ctx;
-    struct pfs_store_stats stats;
-    int err;
-
-    pfs_store_stats(entry->store, &stats);
-    if (version == entry->sampled_version || stats.layer_bytes < LEAST_BYTES)
-        return 0;
-    err = estimate_roughly(plan, entry, bytes_out);
-    vol->pruning.pause_ns += PAUSE_NS_PER_BYTE * stats.layer_bytes;
-    if (*bytes_out < stats.layer_bytes * worth_percent / 100)
-        *bytes_out = 0;
-    if (!err && *bytes_out == 0)
-        entry->sampled_version = version;
-    return err;
-}
-
-uint64_t pfs_volume_prune_open(struct pfs_volume *vol)
-{
-    const struct pfs_catalog *c = pfs_volume_catalog(vol);
-    bool must_retry = false;
-
-    vol->pruning.pause_ns = 0;
-    for (unsigned i = c->n_branches; i-- > 0 && !pfs_canceled();) {
-        const uint64_t began_ns = pfs_mono_ns();
-        uint64_t freed_bytes = 0;
-        int err;
-
-        if (*c->branches[i].name || !c->branches[i].made)
-            continue;
-        err = prune(vol, c->branches[i].id, FOR_BACKGROUND, estimate_if_changed, &freed_bytes);
-        if (err)
-            pfs_log(err == PFS_EBUSY || err == PFS_ECANCELED ? PFS_LOG_DEBUG : PFS_LOG_WARN,
-                    "volume", "the unread pages of deleted branch %u can't be removed yet: %s",
-                    c->branches[i].id, pfs_err_message());
-        else if (freed_bytes == 0)
-            vol->pruning.pause_ns += PAUSE_PART * (pfs_mono_ns() - began_ns);
-        must_retry |= err || pfs_volume_awaits_readers(vol);
-    }
-    pfs_volume_catalog_put(vol, c);
-    vol->pruning.due_ns = pfs_mono_ns() + vol->pruning.pause_ns;
-    return must_retry ? vol->pruning.due_ns + RETRY_NS : PFS_NEVER;
-}
-
-static uint64_t run(void *arg)
-{
-    struct pfs_volume *vol = arg;
-    uint64_t next_ns;
-
-    if (pfs_mono_ns() < vol->pruning.due_ns)
-        return vol->pruning.due_ns;
-    pfs_cancel_by(&vol->pruning.task.stopping);
-    pfs_low_priority_begin();
-    pfs_low_priority_pause(); /* it takes the volume's locks */
-    next_ns = pfs_volume_prune_open(vol);
-    pfs_low_priority_resume();
-    pfs_cancel_by(NULL);
-    return next_ns;
-}
-
-int pfs_volume_pruning_start(struct pfs_volume *vol)
-{
-    const struct pfs_task_config config = {vol->config.workers, PFS_LANE_MERGE, run, vol, RETRY_NS};
-
-    return pfs_task_start(&vol->pruning.task, &config, PFS_NEVER);
 }

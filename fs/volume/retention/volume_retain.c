@@ -192,17 +192,7 @@ int pfs_rule_apply(struct pfs_volume *vol, struct pfs_branch_entry *entry, pfs_l
 
 bool pfs_rule_keeps(const struct pfs_branch_entry *entry, pfs_lsn lsn)
 {
-    size_t lo = 0, hi = entry->rule.n_pins;
-
-    while (lo < hi) {
-        size_t mid = lo + (hi - lo) / 2;
-
-        if (entry->rule.pins[mid] < lsn)
-            lo = mid + 1;
-        else
-            hi = mid;
-    }
-    if (lsn == entry->rule.ceiling || (lo < entry->rule.n_pins && entry->rule.pins[lo] == lsn))
+    if (lsn == entry->rule.ceiling || pfs_retain_has_pin(&entry->rule, lsn))
         return true;
     /* A pruned branch has only its pins, even if a copy of its manifest has a lower horizon. */
     return lsn >= entry->rule.horizon && (!pfs_store_has_closed_forks(entry->store) ||

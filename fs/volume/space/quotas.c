@@ -5,7 +5,11 @@
  * The limits of the whole volume apply to other users as soon as all branches together reach them.
  * They apply to the volume's owner only when the owner's branches alone reach them; otherwise a
  * user could use up the space that a standby needs. Production, its standbys and repairs may each
- * use the full quota (purpose.h). */
+ * use the full quota (purpose.h).
+ *
+ * Invariant: writes begin to fail at a quota only after an attempt to free space (reclaim.h), and
+ * only if the data written before that attempt still exceeds the quota. Until then writes are
+ * delayed. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,6 +19,7 @@
 #include "base/log.h"
 #include "fs/store/space/disk_space.h"
 #include "fs/volume/branch/branch_impl.h"
+#include "fs/volume/space/shortage.h"
 #include "fs/volume/volume_impl.h"
 
 int pfs_quota_check_count(const struct pfs_catalog *draft, const struct pfs_branch_ref *added)
@@ -55,12 +60,25 @@ static uint64_t quota_of(const struct pfs_catalog *c, const struct pfs_branch_re
     return ref->quota_bytes || is_exempt ? ref->quota_bytes : c->branch_quota_bytes;
 }
 
+static void measure_store(struct pfs_store *store, struct pfs_measured_branch *size)
+{
+    size->head = pfs_store_head(store);
+    size->bytes = pfs_max64(1, pfs_store_size(store));
+}
+
+void pfs_quota_note_size(struct pfs_volume *vol, const struct pfs_branch_entry *entry)
+{
+    struct pfs_measured_branch *size = vol->sizes ? &vol->sizes[pfs_branch_slot(entry->id)] : NULL;
+
+    if (size && size->id == entry->id && size->bytes > 0)
+        measure_store(entry->store, size);
+}
+
 /* A closed branch doesn't grow, so it is opened only if its size isn't known. */
 static void measure(struct pfs_volume *vol, const struct pfs_branch_ref *ref,
                     struct pfs_measured_branch *size)
 {
     const uint32_t id = ref->id;
-    struct pfs_store_stats stats;
     struct pfs_store *store;
 
     if (pfs_branch_archive_record(vol, ref)) {
@@ -71,9 +89,7 @@ static void measure(struct pfs_volume *vol, const struct pfs_branch_ref *ref,
     pfs_epoch_begin(); /* changes to the branch wait for this, as for a request */
     store = pfs_volume_peek(vol, id);
     if (store || (size->bytes == 0 && pfs_volume_branch(vol, id, &store) == 0)) {
-        pfs_store_stats(store, &stats);
-        size->head = stats.head;
-        size->bytes = pfs_max64(1, pfs_store_own_bytes(&stats));
+        measure_store(store, size);
         pfs_volume_put(vol, store);
     }
     pfs_epoch_end();
@@ -174,6 +190,39 @@ static uint64_t excess_of(const struct usage *u, const struct pfs_branch_ref *re
                      quota ? beyond(quota, size_of(u, ref)) : 0);
 }
 
+/* The volume's quota limits the copies if any of their classes has reached it. */
+static uint64_t sum_for_copies(const struct usage *u)
+{
+    uint64_t sum = 0;
+
+    for (const struct pfs_branch_ref *ref = u->c->branches; ref < u->c->branches + u->c->n_branches;
+         ref++)
+        if (*ref->name)
+            sum = pfs_max64(sum, sum_for(u, ref));
+    return sum;
+}
+
+struct pfs_shortage pfs_quota_shortage(struct pfs_volume *vol, uint32_t branch)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(vol);
+    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, branch);
+    const uint64_t quota = ref ? quota_of(c, ref) : branch ? 0 : c->quota_bytes;
+    struct pfs_shortage shortage = {.room_bytes = quota};
+    struct usage u;
+
+    if (quota && usage_init(&u, vol, c) == 0) {
+        const uint64_t used = ref ? size_of(&u, ref) : sum_for_copies(&u);
+
+        shortage.bytes = pfs_shortage_bytes(quota, used);
+        shortage.production_bytes =
+            pfs_shortage_bytes(quota, ref ? used : u.of_class[PFS_CLASS_PRODUCTION]);
+        shortage.is_full = used > quota;
+        free(u.roles);
+    }
+    pfs_volume_catalog_put(vol, c);
+    return shortage;
+}
+
 static void limit_space(struct pfs_space *space, uint64_t quota, uint64_t used)
 {
     const uint64_t left = quota - pfs_min64(quota, used);
@@ -267,35 +316,66 @@ int pfs_quota_mark_new(struct pfs_volume *vol, struct pfs_catalog *draft, uint32
     return err;
 }
 
-/* Free space in the open branches that are near or over a quota. Errors: PFS_ENOMEM. */
-static int reclaim(struct pfs_volume *vol, const struct pfs_catalog *c)
+static bool is_near(uint64_t quota, uint64_t size)
 {
-    bool has_moved = false;
+    return quota && size > quota - quota / 4;
+}
+
+/* Whether the writers of a branch that exceeds a quota should wait for space instead of failing. An
+ * attempt that has just ended may have freed space, so it is judged by the next measurement. */
+static bool await_space(struct pfs_volume *vol, const struct usage *u,
+                        const struct pfs_branch_ref *ref, struct pfs_branch_entry *entry)
+{
+    const enum pfs_need_kind kind = beyond(quota_of(u->c, ref), size_of(u, ref))
+                                        ? PFS_NEED_BRANCH_QUOTA
+                                        : PFS_NEED_VOLUME_QUOTA;
+    const pfs_lsn head = pfs_store_head(entry->store);
+
+    if (entry->freeing.is_on && !entry->freeing.ticket &&
+        excess_of(u, ref) > head - entry->freeing.head)
+        return false;
+    if (!entry->freeing.is_on || !entry->freeing.ticket) {
+        entry->freeing.ticket = 0;
+        entry->freeing.head = head;
+    }
+    if (!pfs_reclaim_is_under_way(vol, kind, ref->id, &entry->freeing.ticket))
+        entry->freeing.ticket = 0;
+    return true;
+}
+
+/* Have space freed for the branches that are near or over a quota. Errors: PFS_ENOMEM. */
+static int ask_for_space(struct pfs_volume *vol, const struct pfs_catalog *c)
+{
     struct usage u;
     const int err = usage_init(&u, vol, c);
 
-    vol->is_freeing = false;
-    for (unsigned i = 0; i < c->n_branches && !err; i++) {
-        const struct pfs_branch_ref *ref = &c->branches[i];
-        const uint64_t quota = quota_of(c, ref), excess = excess_of(&u, ref);
-        const bool is_near = pfs_quota_is_near(quota, measured(&u, ref)->bytes);
+    if (err)
+        return err;
+    vol->is_filling = is_near(c->quota_bytes, sum_for_copies(&u));
+    if (vol->is_filling)
+        pfs_reclaim_soon(vol, PFS_NEED_VOLUME_QUOTA, 0);
+    for (const struct pfs_branch_ref *ref = c->branches; ref < c->branches + c->n_branches; ref++) {
+        const uint64_t quota = *ref->name ? quota_of(c, ref) : 0, excess = excess_of(&u, ref);
         struct pfs_branch_entry *entry;
 
-        if (!*ref->name || !(is_near || excess || ref->over_quota))
+        if (quota && is_near(quota, size_of(&u, ref))) {
+            vol->is_filling = true;
+            pfs_reclaim_soon(vol, PFS_NEED_BRANCH_QUOTA, ref->id);
+        }
+        if (!excess && !ref->over_quota)
             continue;
-        if (is_near && !has_moved)
-            (void)pfs_volume_move_horizons(vol);
-        has_moved |= is_near;
         pfs_epoch_begin();
         if ((entry = pfs_entry_peek(vol, ref->id))) {
-            pfs_quota_reclaim(vol, c, entry, quota, excess);
+            const bool is_refused = ref->over_quota && !ref->quota_waits;
+
+            entry->freeing.is_on = excess && !is_refused && await_space(vol, &u, ref, entry);
             vol->is_freeing |= entry->freeing.is_on;
             pfs_entry_put(vol, entry);
         }
         pfs_epoch_end();
     }
     free(u.roles);
-    return err;
+    return 0;
 }
 
 int pfs_quota_watch(struct pfs_volume *vol)
@@ -308,6 +388,7 @@ int pfs_quota_watch(struct pfs_volume *vol)
     unsigned wrong = 0;
     int err;
 
+    vol->is_freeing = vol->is_filling = false;
     vol->has_quotas =
         c->quota_bytes || c->branch_quota_bytes || counts.with_quota || counts.over_quota;
     if (!vol->has_quotas && !were_set) { /* after the last quota, the sizes are forgotten once */
@@ -326,7 +407,7 @@ int pfs_quota_watch(struct pfs_volume *vol)
         if (ref->made && is_limited)
             measure(vol, ref, size);
     }
-    err = reclaim(vol, c);
+    err = ask_for_space(vol, c);
     if (!err)
         err = mark(vol, c, NULL, &wrong);
     pfs_volume_catalog_put(vol, c);

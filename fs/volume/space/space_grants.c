@@ -9,7 +9,6 @@
 #include "base/json.h"
 #include "base/log.h"
 #include "base/path.h"
-#include "fs/store/merge/store_reclaim.h"
 #include "fs/store/sealed.h"
 #include "fs/store/space/reserve.h"
 #include "fs/volume/space/space_ledger.h"
@@ -307,6 +306,8 @@ static int grant(struct pfs_space_grants *g, uint32_t branch,
     }
     if (out->until > pfs_max64(request->head, request->holds))
         g->is_full = false;
+    if (out->until > request->head + request->needs_bytes)
+        p->reclaim_ticket = 0;
     return 0;
 }
 
@@ -340,15 +341,28 @@ static void free_space(struct pfs_space_grants *g, uint32_t branch)
         (void)pfs_reserve_claim(g->reserve);
 }
 
-/* A collection reads all layers, so only the first record that doesn't fit waits for one. */
-static void collect(struct pfs_space_grants *g, uint32_t branch)
+/* Whether the writer of a record that doesn't fit should wait while space is reclaimed. The caller
+ * holds mu. */
+static bool awaits_reclaim(struct pfs_space_grants *g, uint32_t branch)
 {
-    struct pfs_store *store;
+    struct pfs_promise *p;
 
-    if (g->is_full || pfs_mirror_borrow(g->vol, branch, NULL, &store) || !store)
-        return;
-    (void)pfs_store_collect_for_writer(store);
-    pfs_mirror_borrow_end(g->vol, store);
+    return pfs_space_ledger_get(&g->ledger, branch, 0, &p) == 0 &&
+           pfs_reclaim_may_help(g->vol, branch, &p->reclaim_ticket);
+}
+
+uint64_t pfs_space_grants_unpromised(struct pfs_volume *vol, uint64_t volume_bytes)
+{
+    struct pfs_reserve *reserve = pfs_volume_dir_reserve(vol->config.volume_dir);
+    const uint64_t available = pfs_reserve_available(reserve, vol->io);
+    struct pfs_space_ledger all = {0};
+    uint64_t left;
+
+    pthread_mutex_lock(&reserve->promised.mu);
+    all.elsewhere = pfs_disk_accounts_others(&reserve->promised, "");
+    pthread_mutex_unlock(&reserve->promised.mu);
+    left = has_limit(vol) ? pfs_space_ledger_left(&all, 0, available) : available;
+    return left - pfs_min64(left, reserve->parent ? volume_bytes / LEAVE_PART : 0);
 }
 
 static void get_sizes(struct pfs_space_grants *g, uint32_t branch, struct pfs_space *out)
@@ -393,16 +407,16 @@ int pfs_space_grants_ask(struct pfs_space_grants *g, uint32_t branch,
         err = grant(g, branch, request, thorough, out);
         if (!err && is_freeing)
             out->full = false;
-        if (!err && was_full && out->full)
+        if (!err && was_full && out->full) {
             g->is_full = true;
+            out->full = !awaits_reclaim(g, branch);
+        }
         pthread_mutex_unlock(&g->mu);
         if (err || request->head + request->needs_bytes <= out->until ||
             (thorough && (was_full || !out->full)))
             return err;
         apply_backlog(g, branch);
         free_space(g, branch);
-        if (out->full)
-            collect(g, branch);
         settle_neighbours(g);
     }
 }

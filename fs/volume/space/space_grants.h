@@ -34,10 +34,13 @@ int pfs_space_grants_create(struct pfs_volume *vol, struct pfs_space_grants **ou
 void pfs_space_grants_destroy(struct pfs_space_grants *g); /* g may be NULL */
 
 /* Answer a writer's request for disk space. If the record that the writer is waiting to append
- * doesn't fit, the branch is flushed first.
+ * doesn't fit, the branch is flushed first, and then the writer waits while space is reclaimed.
  * Errors: PFS_ENOENT there is no such branch; PFS_EINVAL, PFS_ENOMEM. */
 int pfs_space_grants_ask(struct pfs_space_grants *g, uint32_t branch,
                          const struct pfs_space_request *request,
                          struct pfs_space *out) PFS_MUST_USE;
+
+/* The disk's free space that an open volume of this size could still give to writers. */
+uint64_t pfs_space_grants_unpromised(struct pfs_volume *vol, uint64_t volume_bytes);
 
 #endif

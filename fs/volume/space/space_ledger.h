@@ -18,6 +18,7 @@ struct pfs_promise {
     pfs_lsn saved;     /* `until` as the owner would find it after a restart */
     pfs_lsn since;     /* with `number`: identifies the newest request (struct pfs_space_request) */
     uint64_t number;
+    uint64_t reclaim_ticket; /* while its writer waits for space to be freed (reclaim.h); or 0 */
 };
 
 /* All zeros at first. The caller frees `at`. */

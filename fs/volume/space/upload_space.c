@@ -2,11 +2,15 @@
 
 #include <stdlib.h>
 
+#include "base/clock.h"
 #include "base/path.h"
+#include "fs/store/merge/store_prune.h"
 #include "fs/volume/volume_impl.h"
 
-#define FOUND    1 /* ends a listing */
-#define OPEN_MAX 4 /* branches by one call */
+#define FOUND      1                   /* ends a listing */
+#define OPEN_MAX   4                   /* branches by one call */
+#define WAKE_NS    (PFS_NS_PER_S / 2)  /* between two wake-ups of the publisher, by all writers */
+#define SHED_BYTES (UINT64_C(1) << 20) /* less journal of a copy isn't worth a flush */
 
 static int find_any(void *ctx, const char *name)
 {
@@ -43,30 +47,54 @@ static bool closed_can_free(struct pfs_volume *vol, uint32_t id)
     return backlog.from < backlog.to || has_layer_files(vol, id);
 }
 
-static int find_freeable(void *volume, const char *dir)
+struct waiting_writer {
+    struct pfs_volume *vol;
+    uint32_t branch;
+};
+
+/* Each branch keeps up to a segment of journal here until it is flushed, which takes long if it
+ * isn't written. Production keeps that space, and a kept journal may have to be uploaded again. */
+static void shed_journal(const struct waiting_writer *w, uint32_t id, struct pfs_store *store)
 {
+    const struct pfs_catalog *c = pfs_volume_catalog(w->vol);
+    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, id);
+
+    if (ref && id != w->branch && !c->keep_journal &&
+        (!*ref->name || pfs_limits_class(c, ref) == PFS_CLASS_COPY))
+        pfs_store_shed_journal_soon(store, *ref->name ? SHED_BYTES : 0);
+    pfs_volume_catalog_put(w->vol, c);
+}
+
+static int find_freeable(void *ctx, const char *dir)
+{
+    const struct waiting_writer *w = ctx;
     struct pfs_store *store;
-    const uint32_t id = borrow_store(volume, dir, &store);
+    const uint32_t id = borrow_store(w->vol, dir, &store);
     bool can_free;
 
     if (!id)
         return 0;
     if (!store)
-        return closed_can_free(volume, id) ? FOUND : 0;
+        return closed_can_free(w->vol, id) ? FOUND : 0;
+    shed_journal(w, id, store);
     can_free = pfs_store_uploads_can_free(store);
-    pfs_mirror_borrow_end(volume, store);
+    pfs_mirror_borrow_end(w->vol, store);
     return can_free ? FOUND : 0;
 }
 
-bool pfs_uploads_can_free_space(struct pfs_volume *vol)
+bool pfs_uploads_free_space(struct pfs_volume *vol, uint32_t branch)
 {
-    return !vol->fenced && vol->io->ops->list(vol->io, "branches", find_freeable, vol) == FOUND;
-}
+    static _Atomic uint64_t woken_ns;
+    struct waiting_writer writer = {vol, branch};
 
-void pfs_uploads_wake(struct pfs_volume *vol)
-{
-    pfs_task_wake(&vol->watchers[PFS_WATCH_LAYERS]);
-    pfs_task_wake(&vol->watchers[PFS_WATCH_JOURNAL]);
+    if (vol->fenced || vol->io->ops->list(vol->io, "branches", find_freeable, &writer) != FOUND)
+        return false;
+    if (pfs_mono_ns() >= woken_ns + WAKE_NS) {
+        woken_ns = pfs_mono_ns();
+        pfs_task_wake(&vol->watchers[PFS_WATCH_LAYERS]);
+        pfs_task_wake(&vol->watchers[PFS_WATCH_JOURNAL]);
+    }
+    return true;
 }
 
 struct opening {

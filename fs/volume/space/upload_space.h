@@ -7,11 +7,9 @@
 #include "fs/volume/volume.h"
 
 /* Whether any branch has local journal or layers that can be removed from a nearly full disk once
- * they are uploaded, however long the upload takes. */
-bool pfs_uploads_can_free_space(struct pfs_volume *vol);
-
-/* Start the next upload (fs/publish) now, instead of after its interval. */
-void pfs_uploads_wake(struct pfs_volume *vol);
+ * they are uploaded, however long the upload takes. If so, the next upload (fs/publish) starts now,
+ * instead of after its interval. `branch` is the one whose writer waits. */
+bool pfs_uploads_free_space(struct pfs_volume *vol, uint32_t branch);
 
 /* Open a few closed branches that have layers here, since only the layers of open branches are
  * evicted. */

@@ -102,7 +102,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.instance }} has less than a tenth of its disk left: keep less history, and run pagefs gc'
+          summary: '{{ $labels.instance }} has less than a tenth of its disk left: enlarge it, or see what takes it with pagefs tree'
       - alert: PagefsCrashed
         expr: increase(pagefs_supervisor_crashes_total[1h]) > 0
         labels: {severity: warning}

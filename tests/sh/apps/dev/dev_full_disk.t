@@ -1,6 +1,7 @@
 #!/bin/bash
 # tier: full
-# When history has filled the disk, commands and the address name the command that frees it.
+# When a strict retention has filled the disk, commands and the address name the command that frees
+# it.
 . "$(dirname "$0")/../../dev_lib.sh"
 developer
 mkdir "$T/home/.local" && mount -t tmpfs -o "size=300m,uid=$(id -u nobody)" t "$T/home/.local" ||
@@ -18,6 +19,9 @@ quietly dev stop main
 outputs 'the server writes no WAL by itself' minimal at "$url" 'show wal_level'
 git switch -qc other && at "$url" '' && git switch -q main
 
+retention() { me pagefs retention -V "$(project_dir)/volume" "$@"; }
+says 'oldest history goes earlier' "a project's own bound on history isn't strict" retention
+quietly retention --time 7d
 junk=$(project_dir)/mount/branches/other/junk
 for _ in {1..50}; do
     me sh -c "head -c 20M /dev/urandom >'$junk' && sync '$junk'" 2>/dev/null || break
@@ -35,6 +39,6 @@ ok 'that command' dev prune --history
 git switch -q main
 outputs '... makes room, and keeps the present data' 4 at "$url" "$count"
 ok '... so that a reset works' dev reset
-says '7d of history' '... and history is kept again' \
-    me pagefs retention -V "$(project_dir)/volume"
+json '[.keep_ns / 864e11, .keep_strict] | tostring' '[7,true]' '... and history is kept again' \
+    retention --json
 done_testing

@@ -60,14 +60,11 @@ quietly control '{"op":"branch.set","name":"trim","quota_bytes":1048576,"quota_t
 ok 'a quota that trims history still limits files' wait_for 60 refuses "$B/trim"
 quietly pagefs snapshot create before-rm --of trim
 rm "$B/trim/data"
-has_no_history() {
-    pagefs branch list -j | jq -e '.branches[] | select(.name == "trim") | .horizon == .head'
-}
-ok '... gives up its history' wait_for 60 has_no_history
-ok '... but no snapshot' refuses "$B/trim"
+ok '... gives up no snapshot' refuses "$B/trim"
 quietly pagefs snapshot delete before-rm
 ok '... and has room when that is deleted' wait_for 60 writes "$B/trim"
 rmdir "$B/trim"
+quietly pagefs retention --branch dev --time 1d
 ok 'over a quota, files can be removed' rm "$B/dev/data"
 ok 'the default branch has no such quota' writes "$B/main"
 crash_and_mount "$V" "$M"

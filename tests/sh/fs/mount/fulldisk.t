@@ -114,7 +114,7 @@ fill_volume() {
 mkvol "$v" || bail 'no volume'
 mount_vol "$v" "$m" -o "branch=main,log=$T/daemon.log" || bail 'no mount'
 ok 'files fill the disk' fill_volume
-like "$(pagefs status "$v")" 'FULL.*pagefs gc' '... which the status says, and what helps'
+like "$(pagefs status "$v")" 'FULL.*pagefs tree' '... which the status says, and what helps'
 ok '... they can be cut and removed' bash -c "truncate -s 1M '$m/f3' && rm '$m/f1'"
 ok '... history let go of' pagefs retention -t 0 -V "$v"
 ok '... and collected, though there is no room for what stays' pagefs gc -V "$v"

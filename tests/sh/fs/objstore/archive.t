@@ -60,7 +60,9 @@ machine three
 mkdir "$T/backup"
 ok 'a backup is made' pagefs backup create "$T/m" "file://$T/backup"
 ok '... after which it leaves the disk again' wait_for 60 has_left three
-ok 'gc runs' pagefs gc
+layers=$(ls "$T/store/branches/2/layers")
+ok 'gc runs' pagefs gc --now
+is "$(ls "$T/store/branches/2/layers")" "$layers" '... and writes no layers that have no garbage'
 quietly pagefs diff old main
 kill9_daemon "$T/three" && umount_vol "$T/m"
 machine three

@@ -34,7 +34,7 @@ for place in header:20 index:$((size - 600)) filter:$((size - 150)) footer:$((si
     says 'repaired.*clean' '... it is rebuilt' pagefs check --repair "$copy"
     flip "$(layer_of "$T/store")" "$at"
     says 'whole again' '... also in a store' pagefs recover --verify "$store"
-    flip "$(layer_of "$copy")" "$at" && quietly pagefs gc -V "$copy"
+    flip "$(layer_of "$copy")" "$at" && quietly pagefs gc --ignore damage -V "$copy"
     ok '... and by a merge' is_whole "$copy"
 done
 
@@ -57,8 +57,11 @@ says 'repaired.*clean' 'a backup with other damage repairs it' \
     pagefs check --repair --from "$store" "$T/restored"
 ok '... to the byte' is_whole "$T/restored"
 
-fails 1 'would give them up' 'a dry run warns of the loss' pagefs gc --dry-run -V "$copy"
-ok 'a merge goes on' pagefs gc -V "$copy"
+fails 1 'still needed' 'a dry run warns of the loss' pagefs gc --dry-run -V "$copy"
+before=$(layer_of "$copy")
+fails 1 'gc --ignore damage' 'gc gives up nothing without consent' pagefs gc -V "$copy"
+ok '... so the layer stays' test -e "$before"
+ok 'with consent, a merge goes on' pagefs gc --ignore damage -V "$copy"
 loses_a_block "$copy" '... and loses no more'
 mount_vol "$copy" "$m" -o branch=main || bail 'no mount'
 fails 2 'Input/output error' '... the pages give EIO' cmp "$T/big" "$m/big"
@@ -69,7 +72,7 @@ says ': clean' '... and all is well' pagefs check "$copy"
 # The last block has time marks, too, by which history expires.
 damaged "$v" "$copy" $((size - 3000)) && mount_vol "$copy" "$m" -o branch=main || bail 'no mount'
 ok 'without its time marks, a volume is written to' rm "$m/big" "$m/orders"
-ok '... and merged' pagefs gc -V "$copy"
+ok '... and merged' pagefs gc --ignore damage -V "$copy"
 has_expired() {
     touch "$m" && pagefs gc -V "$copy" && test -z "$(find "$copy" -name '*.delta' -size +99k)"
 }

@@ -57,7 +57,8 @@ ok '... with all updates' is_right "$v"
 anew "$v" && mkvol "$v" && attach && quietly pagefs retention --time 0 -V "$m" && fill && gc &&
     back_up "$v" && layer=$(layer_of "$v") && update monday && umount_vol "$m" &&
     flip "$layer" 1000000 && attach || bail 'no volume'
-tells 0 'branch main have lost pages' 'gc says that pages are lost' pagefs gc -V "$m"
+tells 0 'branch main have lost pages' 'gc says that pages are lost' \
+    pagefs gc --ignore damage -V "$m"
 umount_vol "$m" && attach || bail 'no mount'
 ok '... and so does status, also after a restart' wait_for 30 says_lost main
 is "$(health)" 503 '... and health'
@@ -115,6 +116,9 @@ on() { # as a new machine
 }
 new_store() { anew "$T/store" && mkdir "$T/store" && quietly pagefs init "$store"; }
 recover() { pagefs recover --from "$backup" "$@" "$store"; }
+give_up_damage() {
+    quietly pagefs gc --now --ignore damage -V "$m" && wait_for 30 says_lost main
+}
 
 new_store && on && fill && gc && update monday && back_up "$m" && gc && umount_vol "$m" &&
     on && rm "$(layer_of "$T/store")" || bail 'no volume'
@@ -122,7 +126,7 @@ says 'put back: 1.*whole again' 'a merged layer comes back while the volume is i
 ok '... with all updates' cmp "$T/table" "$m/table"
 
 back_up "$m" && update tuesday && umount_vol "$m" && flip "$(layer_of "$T/store")" 1000000 && on &&
-    gc && wait_for 30 says_lost main || bail 'no lost pages'
+    give_up_damage || bail 'no lost pages'
 tells 4 'LOST: pages of files in branch main' 'a recovery that leaves pages lost says so' \
     pagefs recover "$store"
 fails 1 'close the volume and repeat' 'lost pages need a new root' recover
@@ -131,8 +135,8 @@ says 'new root' '... which a closed volume gets' recover
 ok '... with all updates' is_right "$store"
 says ': clean' '... and is consistent' pagefs check "$store"
 
-flip "$(layer_of "$T/store")" 1000000 && on && touch "$m/other" && gc &&
-    wait_for 30 says_lost main || bail 'no lost pages'
+flip "$(layer_of "$T/store")" 1000000 && on && touch "$m/other" && give_up_damage ||
+    bail 'no lost pages'
 dd if="$T/first" of="$m/table" bs=8k conv=notrunc,fsync status=none && umount_vol "$m"
 says 'nothing is wrong' 'pages that only history lacks are no loss' pagefs recover "$store"
 anew "$T/none" && back_up "$store" || bail 'no backup'
@@ -145,8 +149,8 @@ tells 1 "backup can't repair them" 'a backup that was tried is not suggested' re
 certificates && sk_make 1 "127.0.0.1:$(free_port)" && sk_start 1 --reserve 64M || bail 'no keeper'
 export PAGEFS_CA=$certs/ca.pem PAGEFS_CERT=$certs/writer.pem PAGEFS_KEY=$certs/writer.key
 new_store && on ",$(sk_option)" && fill && gc && update monday && gc && umount_vol "$m" &&
-    flip "$(layer_of "$T/store")" 1000000 && on ",$(sk_option)" && touch "$m/other" && gc &&
-    wait_for 30 says_lost main && umount_vol "$m" || bail 'no lost pages'
+    flip "$(layer_of "$T/store")" 1000000 && on ",$(sk_option)" && touch "$m/other" &&
+    give_up_damage && umount_vol "$m" || bail 'no lost pages'
 json '[.put_back, .recovered, .detached]' '[1,true,false]' 'a safekeeper has the lost pages' \
     pagefs recover -j "$store"
 on ",$(sk_option)" || bail 'no mount'

@@ -15,7 +15,8 @@ attach && cmp "$T/want" "$T/m/file" && umount_vol "$T/m" || bail 'no disk cache'
 end_process TERM "$ps_pid"
 flip "$(find "$v/branches/1/layers" -type f -size +400k)" 150000
 ps_start && attach && touch "$T/m/other" && umount_vol "$T/m" &&
-    pagefs cat -V "pagefs://$ps_address" main:other && quietly pagefs gc -V "$v" || bail 'no merge'
+    pagefs cat -V "pagefs://$ps_address" main:other &&
+    quietly pagefs gc --ignore damage -V "$v" || bail 'no merge'
 tells 4 "can't be read: .*lost with a damaged block" 'a check says why pages are unreadable' \
     pagefs check "pagefs://$ps_address"
 attach || bail 'no mount'

@@ -179,7 +179,7 @@ for way in alone mounted; do
     says '^Deleted' 'snapshot delete' pagefs snapshot delete "s2-$way"
     fails 1 "no snapshot 's2-$way'" '... twice' pagefs snapshot delete "s2-$way"
 
-    says '^The volume keeps 7d of history\.$' 'retention' pagefs retention
+    says '^The volume keeps 7d of history\.' 'retention' pagefs retention
     says '^The volume keeps 3d of history, but no more than 10 GiB' '... is changed' \
         pagefs retention --time 3d --bytes 10G
     says 'keep_time +3d .*keep_bytes +10 GiB .*keep_journal +no ' 'settings' pagefs settings

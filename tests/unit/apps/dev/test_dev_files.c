@@ -21,7 +21,7 @@ static const char state_0_6[] =
     "'4':{'visit':'17 main abc','git_dir':'/shop/.git'},'5':{'run':true},'6':{'tie':0},'7':{}},"
     "'addresses':{'first':{'secret':'0123456789abcdef0123456789abcdef','host':'::1','idle_ns':9,"
     "'port':15500,'dir':'/shop','git_dir':'/shop/.git','roles':{'web':true,'the app':true}}},"
-    "'retention':{'keep_ns':8,'keep_bytes':0}}";
+    "'retention':{'keep_ns':8,'keep_bytes':0,'keep_strict':true}}";
 
 static const char choices_0_6[] =
     "{'options':{'bindir':'/pg','database':'shop','role':'web','locale':'C',"

@@ -230,8 +230,11 @@ static bool stops_a_merge(struct pfs_space_grants *grants, struct pfs_reserve *r
 
     pfs_reserve_merge_begins(r);
     assert_int_equal(pthread_create(&thread, NULL, merge_until_stopped, r), 0);
-    request.number++;
-    assert_int_equal(pfs_space_grants_ask(grants, 1, &request, &space), 0);
+    for (unsigned i = 0; i == 0 || (full && !space.full && i < 60000); i++) {
+        usleep(1000); /* the disk isn't called full before an attempt to reclaim space */
+        request.number++;
+        assert_int_equal(pfs_space_grants_ask(grants, 1, &request, &space), 0);
+    }
     assert_int_equal(space.full, full);
     stopped = !pfs_reserve_claim(r);
     pthread_join(thread, NULL);

@@ -21,6 +21,7 @@
 #include "tests/lib/branch_files.h"
 #include "tests/lib/faultstore.h"
 #include "tests/lib/history_fixture.h"
+#include "tests/lib/reclaiming.h"
 #include "tests/lib/remote_machine.h"
 
 #define MIDDLE 2
@@ -195,7 +196,6 @@ static void test_remote_prune__a_later_backup(void **state)
     struct pfs_clone_stats stats;
     struct pfs_objstore *backup;
     struct fixture f;
-    uint64_t freed_bytes;
 
     (void)state;
     begin(&f);
@@ -203,7 +203,7 @@ static void test_remote_prune__a_later_backup(void **state)
     must(pfs_clone_out(f.a.volume, backup, &(struct pfs_clone_how){.flags = PFS_CLONE_MOVE},
                        &stats));
     (void)pfs_volume_move_horizons(f.a.volume);
-    must(pfs_volume_prune(f.a.volume, 1, &freed_bytes));
+    must(prune_fully(f.a.volume, 1));
     must(pfs_clone_out(f.a.volume, backup, &(struct pfs_clone_how){.flags = PFS_CLONE_MOVE},
                        &stats));
     must(settle(&f.a, 1));

@@ -18,6 +18,7 @@
 #include "fs/tree/ivalue.h"
 #include "fs/tree/lost_pages.h"
 #include "tests/lib/memio.h"
+#include "tests/lib/reclaiming.h"
 #include "tests/lib/repair_world.h"
 
 /* Time marks and file times change the lengths of records, so each call takes the same time. */
@@ -68,7 +69,7 @@ static void tidy(struct world *w)
     if (rng_one_in(rng, 3))
         world_keep(w, pfs_max64(w->horizon, w->states[rng_below(rng, w->n_states)].lsn));
     if (rng_one_in(rng, 3))
-        assert_int_equal(pfs_store_collect(w->p->store), 0);
+        assert_int_equal(collect_in_place(w->p->store), 0);
     if (rng_one_in(rng, 4))
         past_merge_all(w->p);
     else

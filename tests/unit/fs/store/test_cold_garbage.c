@@ -15,6 +15,7 @@
 #include "fs/tree/tree_liveness.h"
 #include "tests/lib/memio.h"
 #include "tests/lib/object_io.h"
+#include "tests/lib/reclaiming.h"
 
 #define PAGE_BYTES 8192
 #define MIB        (UINT64_C(1) << 20)
@@ -26,6 +27,7 @@ enum { TABLE = 2, ARCHIVE, INGEST }; /* inodes; the first two are large and cold
 struct fixture {
     struct pfs_store_config config;
     struct pfs_store *store;
+    struct pfs_garbage garbage;
     struct pfs_io *objects;
     pfs_lsn snapshot, ceiling; /* or 0 */
     uint64_t first_check_bytes, appended;
@@ -106,14 +108,18 @@ static void expire(struct fixture *f)
     assert_int_equal(pfs_store_set_retain(f->store, &rule), 0);
 }
 
-/* Let all history expire, and do the compactor's work. Returns the bytes downloaded. */
+/* Let all history expire, and do the routine work. Returns the bytes downloaded. */
 static uint64_t expire_and_compact(struct fixture *f)
 {
+    const struct pfs_reclaim_order routine = {.effort = PFS_EFFORT_ROUTINE};
+    bool is_worth;
+
     (void)memio_take_reads(f->objects);
     expire(f);
-    f->store->garbage.sample_ns = 0;
-    while (pfs_store_garbage_step(f->store) == 0)
-        continue;
+    f->garbage.due_ns = 0;
+    assert_int_equal(pfs_store_find_garbage(f->store, &routine, &f->garbage, &is_worth), 0);
+    if (is_worth)
+        assert_int_equal(pfs_store_remove_garbage(f->store, &routine, &f->garbage), 0);
     return memio_take_reads(f->objects).bytes;
 }
 
@@ -289,7 +295,7 @@ static void test_cold_garbage__pages_under_deltas(void **state)
     delete_file(f, ARCHIVE);
     assert_int_equal(pfs_store_flush(f->store), 0);
     expire(f);
-    assert_int_equal(pfs_store_collect(f->store), 0);
+    assert_int_equal(collect_in_place(f->store), 0);
     (void)expire_and_compact(f);
     go_cold(f);
     assert_int_equal(expire_and_compact(f), 0);

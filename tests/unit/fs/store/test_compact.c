@@ -29,6 +29,18 @@ static void expect_nothing(const uint64_t *bytes, unsigned n)
     assert_false(pfs_compact_pick(bytes, n, NONE, &f, &c));
 }
 
+static void test_compact__the_smallest_part_of_a_group_that_does_not_fit(void **state)
+{
+    static const uint64_t runs[] = {100, 100, 70, 80, 70, 80, 100};
+    unsigned first, count;
+
+    (void)state;
+    assert_true(pfs_compact_pick(runs, 7, 400, &first, &count));
+    assert_int_equal(first, 2);
+    assert_int_equal(count, 4);
+    assert_false(pfs_compact_pick(runs, 7, 299, &first, &count));
+}
+
 static void test_compact__four_of_a_size(void **state)
 {
     static const uint64_t few[] = {70, 80, 90}, four[] = {70, 80, 90, 100};
@@ -102,6 +114,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_compact__four_of_a_size),
+        cmocka_unit_test(test_compact__the_smallest_part_of_a_group_that_does_not_fit),
         cmocka_unit_test(test_compact__small_behind_large),
         cmocka_unit_test(test_compact__no_more_than_fits),
         cmocka_unit_test(test_compact__few_runs_little_writing),

@@ -13,6 +13,7 @@
 #include "fs/store/merge/compact.h"
 #include "fs/store/merge/store_merge.h"
 #include "tests/lib/memio.h"
+#include "tests/lib/reclaiming.h"
 #include "tests/sim/rng.h"
 
 #define PAGE        512
@@ -281,7 +282,7 @@ static void test_kept_layers__one_that_is_collected_gets_the_lsns_of_its_run(voi
     assert_int_equal(
         pfs_store_set_retain(w->store, &(struct pfs_retain){.horizon = pfs_store_head(w->store)}),
         0);
-    assert_int_equal(pfs_store_collect(w->store), 0);
+    assert_int_equal(collect_in_place(w->store), 0);
     run = w->store->runs[1];
     assert_int_equal(pfs_layer_info(pfs_run_find(run, &key))->lsn_to, run->to);
     end(w, w->n - 1);
@@ -297,7 +298,7 @@ static void test_kept_layers__damage_that_was_found_is_not_kept_and_forgotten(vo
     load(w, 4);
     pfs_manifest_layer_name(name, "b", layer_of(w, LOG, 10));
     memio_bytes(w->io, name, &len)[100] ^= 1;
-    assert_int_equal(pfs_store_reclaim_layers(w->store), PFS_ECORRUPT);
+    assert_int_equal(merge_without_loss(w->store), PFS_ECORRUPT);
     w->store->damage.tried_ns -= UINT64_C(7) * 3600 * 1000000000; /* the retry is due */
     assert_int_equal(merge(w), PFS_ECORRUPT);
     memio_bytes(w->io, name, &len)[100] ^= 1;

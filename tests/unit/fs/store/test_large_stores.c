@@ -15,6 +15,7 @@
 #include "fs/store/store_impl.h"
 #include "tests/lib/layer_model.h"
 #include "tests/lib/memio.h"
+#include "tests/lib/reclaiming.h"
 #include "tests/lib/tree_calls.h"
 
 #define PAGE 8192
@@ -135,7 +136,7 @@ static void test_large_stores__and_in_a_collection(void **state)
     assert_int_equal(
         pfs_store_set_retain(store, &(struct pfs_retain){.horizon = pfs_store_head(store)}), 0);
     before = memio_written(c->x->io);
-    assert_int_equal(pfs_store_collect(store), 0);
+    assert_int_equal(collect_in_place(store), 0);
     assert_in_range(stats_of(store).layers, 384, 410);
     assert_in_range(memio_written(c->x->io) - before, 1, 128 / 3 * 150000);
 }

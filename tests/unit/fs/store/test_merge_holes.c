@@ -13,6 +13,7 @@
 #include "fs/tree/ivalue.h"
 #include "fs/tree/tree_liveness.h"
 #include "tests/lib/history_fixture.h"
+#include "tests/lib/reclaiming.h"
 
 #define PAGE_BYTES 8192
 
@@ -58,9 +59,7 @@ static void test_merge_holes__stay_in_the_window_and_under_a_delta(void **state)
     (void)commit(store, 2, hole);
     assert_int_equal(pfs_store_set_retain(store, &rule), 0);
     assert_int_equal(pfs_store_flush(store), 0);
-    pthread_mutex_lock(&store->compact_mu);
-    assert_int_equal(pfs_store_collect(store), 0); /* unlike a merge, it keeps deltas as they are */
-    pthread_mutex_unlock(&store->compact_mu);
+    assert_int_equal(collect_in_place(store), 0); /* unlike a merge, it keeps deltas as they are */
     for (unsigned block = 0; block < 3; block++)
         has[block] = has_hole(store, block, block == 0 ? base : PFS_LSN_MAX);
     pfs_volume_put(x->volume, store);

@@ -16,6 +16,7 @@
 #include "fs/store/store_impl.h"
 #include "tests/lib/layer_model.h"
 #include "tests/lib/memio.h"
+#include "tests/lib/reclaiming.h"
 #include "tests/lib/tree_calls.h"
 
 #define PAGE  8192
@@ -138,9 +139,7 @@ static void merge(void)
 static void collect(const struct pfs_retain *retain)
 {
     assert_int_equal(pfs_store_set_retain(f.store, retain), 0);
-    pthread_mutex_lock(&f.store->compact_mu);
-    assert_int_equal(pfs_store_collect(f.store), 0);
-    pthread_mutex_unlock(&f.store->compact_mu);
+    assert_int_equal(collect_in_place(f.store), 0);
 }
 
 static void each_page_takes_one_block(void)

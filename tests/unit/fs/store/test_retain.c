@@ -86,19 +86,6 @@ static void test_retain__is_what_its_definition_says(void **state)
     }
 }
 
-static void test_retain__frees_when_a_pin_below_the_horizon_goes(void **state)
-{
-    pfs_lsn pins[] = {50, 100};
-    const struct pfs_retain both = {.horizon = 100, .pins = pins, .n_pins = 2};
-    const struct pfs_retain lower = {.horizon = 100, .pins = pins, .n_pins = 1};
-    const struct pfs_retain upper = {.horizon = 100, .pins = pins + 1, .n_pins = 1};
-
-    (void)state;
-    assert_false(pfs_retain_frees(&both, &both));
-    assert_false(pfs_retain_frees(&both, &lower));
-    assert_true(pfs_retain_frees(&both, &upper));
-}
-
 static void test_retain__a_ceiling_keeps_itself_and_marks(void **state)
 {
     (void)state;
@@ -114,7 +101,6 @@ int main(void)
         cmocka_unit_test(test_retain__pins_stand_in_order_and_once),
         cmocka_unit_test(test_retain__edges),
         cmocka_unit_test(test_retain__is_what_its_definition_says),
-        cmocka_unit_test(test_retain__frees_when_a_pin_below_the_horizon_goes),
         cmocka_unit_test(test_retain__a_ceiling_keeps_itself_and_marks),
     };
 

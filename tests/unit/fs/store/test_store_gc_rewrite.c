@@ -10,6 +10,7 @@
 #include "fs/store/merge/store_merge.h"
 #include "fs/store/merge/store_sample.h"
 #include "tests/lib/memio.h"
+#include "tests/lib/reclaiming.h"
 #include "tests/lib/sparse.h"
 #include "tests/lib/store_model.h"
 #include "tests/sim/simdisk.h"
@@ -62,9 +63,7 @@ static int collect(struct history *h)
 {
     int err;
 
-    pthread_mutex_lock(&h->store->compact_mu);
-    err = pfs_store_collect(h->store);
-    pthread_mutex_unlock(&h->store->compact_mu);
+    err = collect_in_place(h->store);
     return err;
 }
 
@@ -254,7 +253,7 @@ static void test_store_gc_rewrite__small_merge_fails(void **state)
         struct beside b = {*state, &r, .rounds = 2, .fail_at = nth};
 
         commits_and_flush(b.h, 300);
-        (void)!pfs_store_compact_layers(b.h->store, write_beside, &b);
+        (void)!merge_with_loss(b.h->store, write_beside, &b);
         assert_true(memio_failed(b.h->io));
         memio_fail_at(b.h->io, 0, 0, false);
         check(b.h, &r);

@@ -15,6 +15,7 @@
 #include "fs/store/merge/store_merge.h"
 #include "tests/lib/memio.h"
 #include "tests/lib/page_history.h"
+#include "tests/lib/reclaiming.h"
 
 static bool is_short(void)
 {
@@ -48,7 +49,7 @@ static bool run_seed(uint64_t seed)
         if (i > 0 || rng_one_in(&p->rng, 2))
             past_keep_only(p, p->pinned.lsn);
         if (rng_one_in(&p->rng, 2))
-            assert_int_equal(pfs_store_collect(p->store), 0);
+            assert_int_equal(collect_in_place(p->store), 0);
         past_merge_all(p);
         if (past_unreadable(p, &p->now) & ~lost_now || past_unreadable(p, &p->pinned) & ~lost_then)
             fail_msg("seed %u: a merge has spread the damage", (unsigned)seed);
@@ -97,10 +98,9 @@ static int merge_due(struct past *p)
 static void let_hours_pass(struct past *p, uint64_t hours)
 {
     p->store->damage.tried_ns -= hours * 3600 * PFS_NS_PER_S;
-    p->store->damage.found_ns -= hours * 3600 * PFS_NS_PER_S;
 }
 
-static void test_lost_pages__background_merges_wait_a_day_for_a_repair(void **state)
+static void test_lost_pages__background_merges_wait_for_a_repair(void **state)
 {
     (void)state;
     for (int repaired = 0; repaired < 2; repaired++) {
@@ -116,50 +116,27 @@ static void test_lost_pages__background_merges_wait_a_day_for_a_repair(void **st
         assert_int_equal(merge_due(p), PFS_ECORRUPT);
         *flipped ^= (unsigned char)repaired;
         let_hours_pass(p, 18);
-        assert_int_equal(merge_due(p), 0);
-        assert_int_equal(p->store->n_runs, 2);
-        assert_int_equal(p->store->damage.to, 0);
-        assert_int_equal(__builtin_popcountll(past_unreadable(p, &p->pinned)), repaired ? 0 : 4);
+        assert_int_equal(merge_due(p), repaired ? 0 : PFS_ECORRUPT);
+        assert_int_equal(p->store->n_runs, repaired ? 2 : 5);
+        assert_int_equal(p->store->damage.to == 0, repaired);
+        *flipped ^= (unsigned char)!repaired; /* a repair still works */
+        assert_int_equal(past_unreadable(p, &p->pinned), 0);
         past_end(p);
     }
 }
 
-static void test_lost_pages__later_damage_gets_a_day_of_its_own(void **state)
-{
-    unsigned char *older, *newer;
-    struct past *p = begin_damaged(&older);
-
-    (void)state;
-    assert_int_equal(merge_due(p), PFS_ECORRUPT);
-    p->store->damage.found_ns -= 24 * 3600 * PFS_NS_PER_S; /* as if its retries had failed */
-    for (unsigned i = 0; i < 4; i++)
-        past_overwrite_all(p);
-    newer = past_damage(p, 0, 1);
-    assert_int_equal(merge_due(p), PFS_ECORRUPT);
-    let_hours_pass(p, 6);
-    assert_int_equal(merge_due(p), PFS_ECORRUPT);
-    *newer ^= 1;
-    let_hours_pass(p, 18);
-    assert_int_equal(merge_due(p), 0);
-    assert_int_equal(past_unreadable(p, &p->now), 0);
-    past_end(p);
-}
-
-static void test_lost_pages__merges_near_a_quota_wait_for_a_repair(void **state)
+static void test_lost_pages__are_given_up_only_with_consent(void **state)
 {
     unsigned char *flipped;
     struct past *p = begin_damaged(&flipped);
-    uint64_t found_ns;
 
     (void)state;
     past_keep_only(p, 0);
-    assert_int_equal(pfs_store_reclaim_layers(p->store), PFS_ECORRUPT);
+    assert_int_equal(merge_without_loss(p->store), PFS_ECORRUPT);
     assert_true(p->store->runs[3]->size_bytes < PAGE); /* the rest is freed anyway */
-    found_ns = p->store->damage.found_ns;
     past_write(p, 0, 0, PAGE);
     assert_int_equal(pfs_store_flush(p->store), 0);
-    assert_int_equal(pfs_store_reclaim_layers(p->store), PFS_ECORRUPT);
-    assert_int_equal(p->store->damage.found_ns, found_ns);
+    assert_int_equal(merge_without_loss(p->store), PFS_ECORRUPT);
     *flipped ^= 1;
     assert_int_equal(past_unreadable(p, &p->now), 0);
     past_end(p);
@@ -294,7 +271,7 @@ static void test_lost_pages__an_error_that_passes_marks_nothing(void **state)
         struct past *p = past_begin(1);
 
         memio_fail_at(p->c->x->io, i / 2, i % 2 ? PFS_EIO : PFS_ECORRUPT, false);
-        (void)!pfs_store_compact_layers(p->store, NULL, NULL);
+        (void)!merge_with_loss(p->store, NULL, NULL);
         assert_true(memio_failed(p->c->x->io));
         past_merge_all(p);
         assert_int_equal(past_unreadable(p, &p->now), 0);
@@ -322,9 +299,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_lost_pages__are_never_wrong_and_never_spread),
-        cmocka_unit_test(test_lost_pages__background_merges_wait_a_day_for_a_repair),
-        cmocka_unit_test(test_lost_pages__later_damage_gets_a_day_of_its_own),
-        cmocka_unit_test(test_lost_pages__merges_near_a_quota_wait_for_a_repair),
+        cmocka_unit_test(test_lost_pages__background_merges_wait_for_a_repair),
+        cmocka_unit_test(test_lost_pages__are_given_up_only_with_consent),
         cmocka_unit_test(test_lost_pages__stay_lost_after_a_second_damage),
         cmocka_unit_test(test_lost_pages__at_the_end_of_a_file_in_two_layers_stop_no_merge),
         cmocka_unit_test(test_lost_pages__merges_go_around_damaged_inodes),

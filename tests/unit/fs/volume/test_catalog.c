@@ -77,6 +77,7 @@ static void make(struct pfs_catalog *c)
     c->next_id = 7;
     c->generation = 9;
     c->retention_bytes = 1000;
+    c->retention_is_strict = true;
 }
 
 static void same(const struct pfs_catalog *x, const struct pfs_catalog *y)
@@ -86,6 +87,7 @@ static void same(const struct pfs_catalog *x, const struct pfs_catalog *y)
     assert_int_equal(x->default_branch, y->default_branch);
     assert_int_equal(x->retention_ns, y->retention_ns);
     assert_int_equal(x->retention_bytes, y->retention_bytes);
+    assert_int_equal(x->retention_is_strict, y->retention_is_strict);
     assert_memory_equal(&x->safekeepers, &y->safekeepers, sizeof(x->safekeepers));
     assert_int_equal(x->n_branches, y->n_branches);
     assert_int_equal(x->n_snapshots, y->n_snapshots);

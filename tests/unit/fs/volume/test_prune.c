@@ -20,6 +20,7 @@
 #include "fs/volume/volume_impl.h"
 #include "tests/lib/branch_files.h"
 #include "tests/lib/history_fixture.h"
+#include "tests/lib/reclaiming.h"
 
 #define OLD        1 /* the first main */
 #define N          FILE_PAGES
@@ -294,7 +295,7 @@ static void prune_only(struct fixture *f)
 {
     flush_main(f);
     (void)pfs_volume_move_horizons(f->x.volume);
-    assert_true(pfs_volume_prune_open(f->x.volume) == PFS_NEVER);
+    assert_int_equal(reclaim_routinely(f->x.volume), 0);
 }
 
 static void expect_clean(struct fixture *f, uint32_t id)
@@ -427,9 +428,11 @@ static void test_prune__not_with_layers_that_have_no_stamp(void **state)
     uint64_t stamp;
 
     assert_int_equal(pfs_store_stamp(store, main.oldest, &stamp, &main.layout), 0);
-    assert_int_equal(pfs_store_close_fork(pruned, fork), 0);
+    assert_int_equal(pfs_store_close_fork(pruned, fork, NULL), 0);
     assert_int_equal(pfs_store_compact(store, PFS_COMPACT_NORMAL, NULL, NULL), 0);
-    assert_int_equal(pfs_store_prune(pruned, &rule, false), PFS_EBUSY);
+    assert_int_equal(
+        pfs_store_collect(pruned, &(struct pfs_collection){.to = PFS_LSN_MAX, .rule = &rule}),
+        PFS_EBUSY);
     pfs_descendants_release(&descendants);
     assert_int_equal(files_stored_pages(f->x.volume, middle), N);
     pfs_volume_put(f->x.volume, pruned);
@@ -516,10 +519,9 @@ static void test_prune__no_repair_from_a_copy_that_was_pruned_further(void **sta
 
 static int prune_both(struct fixture *f)
 {
-    uint64_t freed_bytes;
-    const int err = pfs_volume_prune(f->x.volume, OLD + 1, &freed_bytes);
+    const int err = prune_fully(f->x.volume, OLD + 1);
 
-    return err ? err : pfs_volume_prune(f->x.volume, OLD, &freed_bytes);
+    return err ? err : prune_fully(f->x.volume, OLD);
 }
 
 /* Each call of the disk fails in turn: once, or for good, as if the process had ended there. */

@@ -14,6 +14,7 @@
 #include "fs/volume/volume_impl.h"
 #include "tests/lib/branch_files.h"
 #include "tests/lib/history_fixture.h"
+#include "tests/lib/reclaiming.h"
 
 #define ROUNDS 30
 
@@ -27,7 +28,7 @@ static void *keep_pruning(void *arg)
     struct pruner *p = arg;
 
     while (!p->stop) {
-        (void)pfs_volume_prune_open(p->vol);
+        (void)reclaim_routinely(p->vol);
         sched_yield();
     }
     return NULL;
@@ -78,7 +79,7 @@ static void test_prune_threads__beside_restores_and_deletions(void **state)
     }
     pruner.stop = true;
     pthread_join(thread, NULL);
-    (void)pfs_volume_prune_open(x.volume);
+    (void)reclaim_routinely(x.volume);
     files_expect(x.volume, "main", &files);
     assert_true(files_stored_pages(x.volume, 0) < ROUNDS * FILE_PAGES / 3);
     hist_close(&x);

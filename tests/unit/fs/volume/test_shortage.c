@@ -1,0 +1,52 @@
+/* When space is short, and how much history is given up for that. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "fs/volume/space/history_trim.h"
+#include "fs/volume/space/shortage.h"
+
+static void test_shortage__begins_at_the_mark_and_ends_at_twice_that(void **state)
+{
+    static const struct {
+        uint64_t room, used, bytes;
+    } cases[] = {
+        {1000, 0, 0}, {1000, 900, 0}, {1000, 901, 101}, {1000, 1100, 300}, {0, 0, 0},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++)
+        assert_int_equal(pfs_shortage_bytes(cases[i].room, cases[i].used), cases[i].bytes);
+}
+
+static void test_shortage__history_goes_in_large_steps_down_to_the_floor(void **state)
+{
+    static const struct {
+        uint64_t lacking, history, floor, layers, given_up;
+    } cases[] = {
+        {200, 600, 10, 800, 200}, /* what is lacking */
+        {5, 600, 10, 800, 100},   /* an eighth of the layers */
+        {5, 60, 10, 800, 30},     /* but only half of the history */
+        {200, 60, 10, 800, 50},   /* never the floor */
+        {200, 10, 10, 800, 0},    {200, 5, 10, 800, 0},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++)
+        assert_int_equal(pfs_history_trim_bytes(cases[i].lacking, cases[i].history, cases[i].floor,
+                                                cases[i].layers),
+                         cases[i].given_up);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_shortage__begins_at_the_mark_and_ends_at_twice_that),
+        cmocka_unit_test(test_shortage__history_goes_in_large_steps_down_to_the_floor),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
