@@ -116,21 +116,40 @@ static bool has_all(struct pfs_remote_branches *remote_branches, uint32_t id,
     return yes && pfs_remote_remember_journal(r) == 0;
 }
 
-/* Whether the local journal consists of whole records that follow each other. Then a difference
- * means that it has diverged, and not that it is damaged, which its readers will report. A record
- * begins at `from`. */
-static bool is_journal(struct pfs_store *store, pfs_lsn from)
+/* Where the records begin in the bytes of `all`. Journal that is in layers may have been replaced
+ * by a hole, which is followed by the end of a record. Nothing from `limit` on is skipped. */
+static pfs_lsn skip_hole(const struct pfs_piece_ref *all, const unsigned char *bytes, pfs_lsn limit)
+{
+    static const unsigned char zeros[PFS_RECORD_HEADER];
+    struct pfs_record rec;
+    pfs_lsn at = all->from;
+
+    if (all->to - at < sizeof(zeros) || memcmp(bytes, zeros, sizeof(zeros)) != 0)
+        return at;
+    while (at < limit && at + PFS_RECORD_HEADER <= all->to &&
+           pfs_record_decode_header(bytes + (at - all->from), at, &rec))
+        at += sizeof(uint64_t);
+    return at;
+}
+
+/* Whether the local journal consists of whole records that follow each other, at least from `piece`
+ * on. Then a difference means that it has diverged, and not that it is damaged, which its readers
+ * will report. A record or a hole begins at `from`. */
+static bool is_journal(struct pfs_store *store, pfs_lsn from, const struct pfs_piece_ref *piece)
 {
     const struct pfs_segment_id *whose = pfs_store_segments(store);
     const pfs_lsn end = pfs_segment_start(whose, from) + pfs_segment_size(whose);
-    const struct pfs_piece_ref all = {.from = from, .to = pfs_min64(pfs_store_head(store), end)};
+    struct pfs_piece_ref all = {.from = from, .to = pfs_min64(pfs_store_head(store), end)};
     struct pfs_buf raw;
     bool yes;
 
     pfs_buf_init(&raw, PFS_SEGMENT_SIZE);
     yes = pfs_buf_reserve(&raw, (size_t)(all.to - all.from)) == 0 &&
-          pfs_store_read_journal(store, all.from, all.to, raw.data) == 0 &&
-          pfs_piece_is_valid(whose, &all, raw.data);
+          pfs_store_read_journal(store, all.from, all.to, raw.data) == 0;
+    if (yes) {
+        all.from = skip_hole(&all, raw.data, piece->from);
+        yes = pfs_piece_is_valid(whose, &all, raw.data + (all.from - from));
+    }
     pfs_buf_release(&raw);
     return yes;
 }
@@ -197,7 +216,7 @@ int pfs_remote_goes_on(struct pfs_remote *r, const struct pfs_root_branch *there
         return 0;
     err = has_piece(r, there->id, last, store, yes);
     if (!err && !*yes)
-        *yes = !is_journal(store, pfs_max64(first, pfs_segment_start(whose, last->from)));
+        *yes = !is_journal(store, pfs_max64(first, pfs_segment_start(whose, last->from)), last);
     return err;
 }
 

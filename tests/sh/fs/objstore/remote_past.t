@@ -49,8 +49,11 @@ EOF
 ok 'one whose disk has lost the end of the journal' on a "$T/m"
 is "$(cat "$main"/fourth)" 4 '... which was sent'
 
+head -c 64K /dev/urandom >"$main/flushed" && quietly pagefs gc -V "$T/m"
 umount_vol "$T/m"
 rm -rf "$T/backup" && cp -a "$T/a" "$T/backup"
+# On a full disk, journal that is in layers is replaced by a hole.
+fallocate -p -o 4K -l 32K "$T/backup/branches/1/journal/0000000001000000.seg"
 on a "$T/m" || bail 'no mount'
 echo 5 >"$main/sent" && sync "$main/sent"
 wait_for 60 sent "$T/a"
@@ -71,9 +74,11 @@ is "$(cat "$main/sent")" 5 '... with what had been sent'
 umount_vol "$T/m"
 mv "$T/store/root" "$T/root" && ln -s root "$T/store/root"
 on a "$T/m" -o offline,memtable=1,flush_journal=4 || bail 'no mount'
+flushed() { grep -a -o '"flushed": *"[^"]*"' "$T/a/branches/1/manifest"; }
+flushed_before=$(flushed)
 head -c 10000000 /dev/urandom >"$T/much"
 cp "$T/much" "$main/much" && sync "$main/much"
-layers() { grep -q size_bytes "$T/a/branches/1/manifest"; }
+layers() { test "$(flushed)" != "$flushed_before"; }
 ok 'without the store layers are made here' wait_for 60 layers
 kill9_daemon "$T/a"
 umount_vol "$T/m"
