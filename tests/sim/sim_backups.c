@@ -6,7 +6,7 @@
  * 2. A generation is held, or a clone refused, only after a rollback.
  * 3. Each generation shows its state, except for pages that the source couldn't read.
  * 4. The last generation without incomplete layers stays.
- * 5. Only a collection by hand makes damage permanent; a closed volume's upkeep doesn't.
+ * 5. Only a collection with consent makes damage permanent; a closed volume's upkeep doesn't.
  * 6. The state of a clone that has succeeded can be read, without restoring anything.
  * 7. No generation goes before its time, or while it is being read.
  * 8. An expiry does what its dry run has said, also in a full store, and in a copy of the store.
@@ -194,7 +194,7 @@ static void damage(struct backup_world *w)
 static void collect(struct backup_world *w)
 {
     w->now.lost = unreadable(w->source.volume, w->ino, &w->now);
-    must(pfs_volume_gc(w->source.volume, false, NULL, NULL));
+    must(pfs_volume_gc_with_loss(w->source.volume, NULL, NULL));
 }
 
 static void upkeep(struct backup_world *w)
