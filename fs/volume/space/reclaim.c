@@ -382,7 +382,8 @@ int pfs_reclaim_start(struct pfs_volume *vol)
 void pfs_reclaim_stop(struct pfs_volume *vol)
 {
     pthread_mutex_lock(&vol->mu);
-    vol->reclaim.is_stopped = vol->reclaim.stop = true;
+    vol->reclaim.is_stopped = true;
+    vol->reclaim.stop = true;
     pthread_mutex_unlock(&vol->mu);
     pfs_task_stop(&vol->reclaim.task);
     pfs_problem_clear(vol->io->problems, PFS_PROBLEM_SPACE, &vol->reclaim.needs[PFS_NEED_DISK]);
