@@ -109,7 +109,7 @@ mount_vol "$T/small" "$T/s" -o branch=main,flush_journal=1
 mount -t tmpfs -o size=4k tmpfs "$T/small/branches/1/layers"
 head -c 1200K /dev/urandom >"$T/s/file"
 ok 'a flush without space' wait_for 60 problems "$T/s" flush
-says 'PROBLEM .*No space left.*pagefs gc' '... with what to do' pagefs status "$T/s"
+says 'PROBLEM .*No space left.*pagefs tree' '... with what to do' pagefs status "$T/s"
 mount -o remount,size=64m "$T/small/branches/1/layers"
 ok '... until there is some' wait_for 60 problems "$T/s" ''
 umount_vol "$T/s"
