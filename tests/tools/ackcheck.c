@@ -248,7 +248,8 @@ static bool goes_on(struct worker *w, const struct note *op, bool was_done)
     if (error == ENOSPC) {
         struct timespec nap = {0, 20 * 1000 * 1000};
 
-        w->refused++;
+        if (w->refused++ == 0)
+            fprintf(stderr, "thread %u has met a full disk\n", (unsigned)w->thread);
         nanosleep(&nap, NULL);
         return true;
     }

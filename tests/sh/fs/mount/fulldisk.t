@@ -67,6 +67,9 @@ is "$(daemon_pid "$v")" "$id" '... and the daemon lives'
 ok '... and answers' alive "$id"
 is "$(sha256sum <"$m/numbers")" "$(seq 1 300000 | sha256sum)" '... and can be read'
 ok '... and asked' pagefs status "$v"
+# The writer waits while space is freed, and its small writes may fit where the probe doesn't.
+writer_is_refused() { refuses && grep -q 'has met a full disk' "$T/writer.log"; }
+ok '... and refuses the other writer, too' wait_for 120 writer_is_refused
 free_disk
 ok 'space is back: it goes on' wait_for 30 accepts
 rm -f "$m"/probe* "$m/numbers"
