@@ -15,7 +15,7 @@
 
 /* The pause after a routine estimate is the sum of these. */
 #define PAUSE_NS          (5 * PFS_NS_PER_S)
-#define PAUSE_PART        20 /* times as long as it took */
+#define PAUSE_PART        20 /* times the duration of the estimate */
 #define PAUSE_NS_PER_BYTE 10 /* of layers: 10 s for each GB */
 
 /* The table of store_reclaim.h. */

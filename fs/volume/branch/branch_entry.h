@@ -61,7 +61,7 @@ struct pfs_branch_entry {
     /* Pruning and the reclaiming task hold short references for a long time, but can be told to
      * release them (volume_prune.c, reclaim_round.c). */
     bool is_held_for_pruning, is_held_for_reclaim;
-    /* Only for that task: the store's garbage by effort, without and with pruning. */
+    /* Only the reclaim task uses this: the garbage by effort, without and with pruning. */
     struct pfs_garbage garbage[PFS_EFFORT_ALL][2];
     /* For each effort: the volume's state when the deleted branch was last pruned. */
     _Atomic uint64_t pruned_state[PFS_EFFORT_ALL + 1];

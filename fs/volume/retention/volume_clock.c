@@ -110,7 +110,7 @@ static uint64_t take_pauses_back(struct pfs_clock_record *clock, uint64_t now_ns
 struct reading {
     struct pfs_clock_record clock;
     uint64_t now_ns;
-    uint64_t last_open_ns; /* before this reading */
+    uint64_t last_open_ns; /* when the volume was last known to be open */
     int64_t shift_ns;      /* by how much expiry times move */
 };
 
