@@ -330,12 +330,14 @@ static bool prune(struct lines *l)
 /* Do what a writer on a full disk has done: rounds that give up all but the newest history. */
 static bool reclaim(struct lines *l)
 {
-    const struct pfs_short_window window = {.ns = rng_below(&l->rng, 3) * UINT64_C(1000000000),
-                                            .of_production = true};
+    const uint64_t age_s = rng_below(&l->rng, 3);
+    const struct pfs_short_window window = {
+        .begin_ns = age_s ? pfs_volume_time_before(l->volume, age_s * UINT64_C(1000000000)) : 0,
+        .of_production = true};
     struct pfs_round round = {.vol = l->volume, .opens = true, .flushes = true, .shorter = &window};
     bool ok;
 
-    lines_trace(l, "reclaim what is older than %" PRIu64 " s", window.ns / 1000000000);
+    lines_trace(l, "reclaim what is older than %" PRIu64 " s", age_s);
     ok = went_well(l, "keep", pfs_volume_set(l->volume, "keep_strict", 0));
     for (round.effort = PFS_EFFORT_QUICK; ok && round.effort < PFS_EFFORT_ALL; round.effort++)
         ok = went_well(l, "reclaim", pfs_round_run(&round));

@@ -96,13 +96,14 @@ static pfs_lsn head_of(struct pfs_volume *vol, const struct pfs_branch_ref *ref)
     return head;
 }
 
-/* Find where the last `ns` begin in a store that is seen up to `limit`. */
-static int span_begin(const struct search *s, uint64_t ns, pfs_lsn limit, pfs_lsn *out)
+/* Find where the history since a time begins in a store that is seen up to `limit`. The time 0
+ * stands for no history. */
+static int history_begin(const struct search *s, uint64_t time_ns, pfs_lsn limit, pfs_lsn *out)
 {
     int err;
 
     *out = limit;
-    err = ns ? pfs_marks_lsn_to_keep(s->store, pfs_volume_time_before(s->vol, ns), out) : 0;
+    err = time_ns ? pfs_marks_lsn_to_keep(s->store, time_ns, out) : 0;
     if (err == PFS_ENOENT) /* everything is younger */
         *out = 0;
     return err == PFS_ENOENT ? 0 : err;
@@ -123,9 +124,10 @@ static int window_begin(const struct search *s, const struct pfs_branch_ref *of,
         by_bytes = head > bytes ? head - bytes : 0;
     }
     if (ns || !bytes) /* otherwise only the size counts, not the age */
-        err = span_begin(s, ns, limit, &by_time);
+        err = history_begin(s, ns ? pfs_max64(pfs_volume_time_before(s->vol, ns), 1) : 0, limit,
+                            &by_time);
     if (!err && pfs_short_window_applies(s->shorter, s->c, of))
-        err = span_begin(s, s->shorter->ns, limit, &by_space);
+        err = history_begin(s, s->shorter->begin_ns, limit, &by_space);
     *out = pfs_max64(pfs_max64(by_time, by_bytes), by_space);
     return err;
 }

@@ -6,9 +6,11 @@
 #include "fs/volume/branch/branch_entry.h"
 
 /* A window that replaces longer ones because space is short. It never applies to a *strict*
- * retention, which is one that the user has set. */
+ * retention, which is one that the user has set, except at the quota of a branch with
+ * `quota_trims`. Its beginning is a moment, not a span, so that slow work gives up no more history
+ * than fast work. */
 struct pfs_short_window {
-    uint64_t ns;        /* 0: keep no history */
+    uint64_t begin_ns;  /* a time of the volume; 0: keep no history */
     uint32_t at_quota;  /* it applies only to this branch, whose own quota is short; 0: to all */
     bool of_production; /* it also applies to production */
 };

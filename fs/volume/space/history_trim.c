@@ -11,8 +11,9 @@
 #define FLOOR_PART  64
 #define STEP_PART   8                   /* of the layers */
 #define SHORTEST_NS (PFS_NS_PER_S / 20) /* below the distance of time marks */
-#define PER_OCTAVE  16                  /* windows to choose from, between one and its double */
-#define N_WINDOWS   (32 * PER_OCTAVE)
+#define N_OCTAVES   32                  /* from there to years */
+#define AGE_PART    16                  /* an age is found to this part of itself, or better */
+#define SLACK_PART  4                   /* of the floor: an estimate is no more precise */
 #define RECORD_NS   (3600 * PFS_NS_PER_S)
 
 /* Old versions lie all over the layers, so freeing any of them rewrites most layers. Larger steps
@@ -56,11 +57,58 @@ static bool applies_to_any(struct pfs_volume *vol, const struct pfs_short_window
     return applies;
 }
 
-/* The windows to choose from, from none to years. The scale is logarithmic, since the last second
- * may have as much history as the week before it. */
-static uint64_t window_ns(unsigned i)
+/* Halfway between two ages, in octaves while they are far apart. */
+static uint64_t middle_of(uint64_t low_ns, uint64_t high_ns)
 {
-    return i ? SHORTEST_NS / PER_OCTAVE * (PER_OCTAVE + i % PER_OCTAVE) << i / PER_OCTAVE : 0;
+    const uint64_t least_ns = pfs_max64(low_ns, SHORTEST_NS / 2);
+    const int octaves = __builtin_clzll(least_ns) - __builtin_clzll(high_ns);
+
+    return octaves > 1 ? least_ns << octaves / 2 : low_ns + (high_ns - low_ns) / 2;
+}
+
+/* The scale is logarithmic, since the last second may have as much history as the week before it.
+ * A burst of writes may lie anywhere, so a span that is short in time can still be long in bytes. */
+uint64_t pfs_history_trim_age(uint64_t (*bytes_older_than)(void *ctx, uint64_t age_ns), void *ctx,
+                              uint64_t trim_bytes, uint64_t slack_bytes)
+{
+    uint64_t enough_ns = 0, enough_bytes = UINT64_MAX, too_long_ns = SHORTEST_NS << N_OCTAVES;
+
+    while (too_long_ns - enough_ns > SHORTEST_NS &&
+           (too_long_ns - enough_ns > enough_ns / AGE_PART ||
+            enough_bytes > trim_bytes + slack_bytes)) {
+        const uint64_t middle_ns = middle_of(enough_ns, too_long_ns);
+        const uint64_t bytes = bytes_older_than(ctx, middle_ns);
+
+        if (bytes >= trim_bytes) {
+            enough_ns = middle_ns;
+            enough_bytes = bytes;
+        } else {
+            too_long_ns = middle_ns;
+        }
+    }
+    return enough_ns;
+}
+
+struct estimate {
+    struct pfs_round *last;
+    struct pfs_short_window *window;
+    uint64_t now_ns;        /* ages count from one moment, however long the estimates take */
+    uint64_t garbage_bytes; /* with the whole retention */
+};
+
+static void set_age(const struct estimate *e, uint64_t age_ns)
+{
+    e->window->begin_ns = age_ns ? e->now_ns - pfs_min64(age_ns, e->now_ns - 1) : 0;
+}
+
+static uint64_t estimate_older_than(void *ctx, uint64_t age_ns)
+{
+    const struct estimate *e = ctx;
+    uint64_t bytes;
+
+    set_age(e, age_ns);
+    bytes = garbage_with(e->last, e->window);
+    return bytes - pfs_min64(bytes, e->garbage_bytes);
 }
 
 bool pfs_history_trim_choose(struct pfs_round *last, const struct pfs_shortage *shortage,
@@ -69,29 +117,19 @@ bool pfs_history_trim_choose(struct pfs_round *last, const struct pfs_shortage *
     const uint64_t floor_bytes = shortage->room_bytes / FLOOR_PART;
     const uint64_t short_bytes =
         window->of_production ? shortage->production_bytes : shortage->bytes;
-    unsigned enough = 0, too_long = N_WINDOWS;
-    uint64_t garbage_bytes, history_bytes, trim_bytes;
+    struct estimate e = {last, window, pfs_volume_now(last->vol), 0};
+    uint64_t history_bytes, trim_bytes;
 
     if (short_bytes == 0 || !applies_to_any(last->vol, window))
         return false;
-    window->ns = 0;
-    garbage_bytes = garbage_with(last, NULL);
-    history_bytes = garbage_with(last, window);
-    history_bytes -= pfs_min64(history_bytes, garbage_bytes);
+    e.garbage_bytes = garbage_with(last, NULL);
+    history_bytes = estimate_older_than(&e, 0);
     trim_bytes = pfs_history_trim_bytes(short_bytes, history_bytes, floor_bytes, last->layer_bytes);
     /* While writers can go on, a small gain isn't worth rewriting the layers. */
     if (trim_bytes == 0 || (trim_bytes < floor_bytes && !shortage->is_full))
         return false;
-    while (enough + 1 < too_long) {
-        const unsigned middle = (enough + too_long) / 2;
-
-        window->ns = window_ns(middle);
-        if (garbage_with(last, window) >= garbage_bytes + trim_bytes)
-            enough = middle;
-        else
-            too_long = middle;
-    }
-    window->ns = window_ns(enough);
+    set_age(&e,
+            pfs_history_trim_age(estimate_older_than, &e, trim_bytes, floor_bytes / SLACK_PART));
     return !pfs_is_canceled(); /* an estimate that was interrupted is too low */
 }
 
@@ -100,6 +138,7 @@ void pfs_history_trim_report(struct pfs_volume *vol, const struct pfs_short_wind
     const uint64_t now = pfs_volume_now(vol);
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
     const struct pfs_branch_ref *ref = pfs_catalog_branch(c, window->at_quota);
+    const uint64_t age_ns = window->begin_ns ? now - pfs_min64(window->begin_ns, now) : 0;
     const bool is_recorded = c->trimmed_ns + RECORD_NS > now;
     struct pfs_catalog draft;
     int err;
@@ -108,7 +147,7 @@ void pfs_history_trim_report(struct pfs_volume *vol, const struct pfs_short_wind
                  ref                     ? pfs_path("branch %s", ref->name).s
                  : window->of_production ? "the branches"
                                          : "the copies",
-                 pfs_duration_print(window->ns - window->ns % PFS_NS_PER_S).s);
+                 pfs_duration_print(age_ns - age_ns % PFS_NS_PER_S).s);
     pfs_volume_catalog_put(vol, c);
     if (is_recorded)
         return;

@@ -61,7 +61,7 @@ static void give_up_history(struct pfs_attempt *a, bool of_production)
         pfs_history_trim_report(a->round.vol, &window);
         a->round.shorter = &window;
         make_round(a, PFS_EFFORT_QUICK);
-        a->round.shorter = NULL; /* or the horizons would go on moving with the time */
+        a->round.shorter = NULL;
         if (is_short(a))
             make_round(a, PFS_EFFORT_THOROUGH);
     } while (a->round.freed_bytes > freed_bytes);

@@ -41,11 +41,45 @@ static void test_shortage__history_goes_in_large_steps_down_to_the_floor(void **
                          cases[i].given_up);
 }
 
+/* 1000 bytes of history, written evenly in `length_ms` that ended `age_ms` ago. */
+struct burst {
+    uint64_t age_ms, length_ms;
+    unsigned estimates;
+};
+
+static uint64_t bytes_older_than(void *ctx, uint64_t age_ns)
+{
+    struct burst *b = ctx;
+    const uint64_t oldest_ms = b->age_ms + b->length_ms, age_ms = age_ns / 1000000;
+
+    b->estimates++;
+    if (age_ms >= oldest_ms)
+        return 0;
+    return age_ms <= b->age_ms ? 1000 : (oldest_ms - age_ms) * 1000 / b->length_ms;
+}
+
+static void test_shortage__a_burst_of_any_age_is_given_up_only_in_part(void **state)
+{
+    struct burst cases[] = {
+        {0, 10000, 0},         {57000, 10000, 0}, {3600000, 10000, 0},
+        {600000000, 10000, 0}, {0, 600000000, 0},
+    };
+
+    (void)state;
+    for (struct burst *b = cases; b < cases + sizeof(cases) / sizeof(cases[0]); b++) {
+        const uint64_t age_ns = pfs_history_trim_age(bytes_older_than, b, 200, 20);
+
+        assert_in_range(b->estimates, 1, b->age_ms ? 32 : 12);
+        assert_in_range(bytes_older_than(b, age_ns), 200, 220);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_shortage__begins_at_the_mark_and_ends_at_twice_that),
         cmocka_unit_test(test_shortage__history_goes_in_large_steps_down_to_the_floor),
+        cmocka_unit_test(test_shortage__a_burst_of_any_age_is_given_up_only_in_part),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
