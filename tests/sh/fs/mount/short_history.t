@@ -3,7 +3,7 @@
 # When space is short, the default retention gives up its oldest history, and says so. Snapshots,
 # the floor and a retention that the user has set stay, and a copy takes none of production's
 # history.
-# sanitizers: yes
+# sanitizers: address
 . "$(dirname "$0")/../../lib.sh"
 need_mounts
 need jq

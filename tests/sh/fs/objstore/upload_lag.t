@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# sanitizers: yes
+# sanitizers: address
 # How many seconds the bucket lacks: production is uploaded first, the lag is reported, and
 # max_upload_lag bounds it. The judge is always a machine that has only the bucket.
 . "$(dirname "$0")/../../lib.sh"
