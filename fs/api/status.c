@@ -145,8 +145,7 @@ static void add_tree(void *ctx, uint32_t id, uint32_t branch, pfs_lsn lsn, struc
         pfs_json_set_lsn(j, "lsn", lsn);
     } else {
         pfs_json_set_bool(j, "default", branch == l->catalog->default_branch);
-        pfs_json_set_text(j, "role",
-                          pfs_catalog_role(l->catalog, branch).is_original ? "original" : "copy");
+        pfs_json_set_text(j, "role", pfs_catalog_role_word(l->catalog, branch));
         json_object_set_new(j, "store", pfs_store_stats_json(pfs_tree_store(tree)));
     }
     json_object_set_new(j, "tree", tree_json(tree));

@@ -68,7 +68,8 @@ static int find_root(struct pfs_mount *m, uint32_t *id)
             err =
                 pfs_fail(PFS_EINVAL, "'%s' is a branch, not a snapshot; use branch=%s", text, text);
         if (!err)
-            err = pfs_branches_view(m->node->volume, &point, true, id, &generation);
+            err = pfs_branches_view(m->node->volume, &point,
+                                    (struct pfs_view_name){.kind = PFS_VIEW_ROOT}, id, &generation);
         free(text);
     } else if (!err) {
         c = pfs_volume_catalog(vol);

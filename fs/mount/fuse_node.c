@@ -40,7 +40,7 @@ int pfs_fuse_node_find(struct pfs_mount *m, uint64_t nodeid, struct pfs_fuse_nod
     int err;
 
     if (is_cut_off(m, nodeid))
-        return pfs_fail(PFS_ENOENT, "no node %llu", (unsigned long long)nodeid);
+        return pfs_fail(PFS_ESTALE, "no node %llu", (unsigned long long)nodeid);
     if (nodeid == FUSE_ROOT_ID && root)
         nodeid = pfs_tree_st_ino(root, PFS_ROOT_INO);
     out->branch = pfs_st_ino_branch(nodeid);
@@ -48,12 +48,14 @@ int pfs_fuse_node_find(struct pfs_mount *m, uint64_t nodeid, struct pfs_fuse_nod
     out->tree = out->preview = NULL;
     if (out->branch) {
         err = pfs_branches_tree(m->node->volume, out->branch, &out->tree);
+        if (err == PFS_ENOENT)
+            err = PFS_ESTALE;
         /* While this request waited, another branch may have become the root. */
         return asked == FUSE_ROOT_ID && root != m->root ? pfs_fuse_node_find(m, asked, out) : err;
     }
     if (nodeid < PFS_SYNTHETIC_ROOT || nodeid > PFS_SYNTHETIC_LOCAL ||
         (!root && (nodeid == PFS_SYNTHETIC_HIDDEN || nodeid == PFS_SYNTHETIC_SELF)))
-        return pfs_fail(PFS_ENOENT, "no node %llu", (unsigned long long)nodeid);
+        return pfs_fail(PFS_ESTALE, "no node %llu", (unsigned long long)nodeid);
     return 0;
 }
 
@@ -71,9 +73,7 @@ bool pfs_fuse_node_in_tree(fuse_req_t req, uint64_t nodeid, int errno_of_synthet
 {
     int err = pfs_fuse_node_find(pfs_mount_of(req), nodeid, out);
 
-    if (err == PFS_ENOENT)
-        fuse_reply_err(req, ESTALE);
-    else if (err)
+    if (err)
         pfs_reply_result(req, "open of a branch", err);
     else if (!out->tree)
         fuse_reply_err(req, errno_of_synthetic);
@@ -139,11 +139,19 @@ bool pfs_fuse_dir_to_change(fuse_req_t req, uint64_t nodeid, struct pfs_fuse_nod
     return false;
 }
 
+uint32_t pfs_fuse_node_root_of(const struct pfs_mount *m, uint64_t nodeid)
+{
+    const uint32_t id = pfs_st_ino_branch(nodeid);
+
+    if (nodeid == FUSE_ROOT_ID)
+        return m->root;
+    return nodeid == pfs_tree_st_ino(id, PFS_ROOT_INO) && !is_cut_off(m, nodeid) ? id : 0;
+}
+
 bool pfs_fuse_node_is_closed_root(struct pfs_mount *m, uint64_t nodeid, uint32_t *branch)
 {
-    *branch = pfs_st_ino_branch(nodeid);
-    return *branch && nodeid == pfs_tree_st_ino(*branch, PFS_ROOT_INO) && !is_cut_off(m, nodeid) &&
-           !pfs_branches_shown(m->node->volume, *branch);
+    *branch = pfs_fuse_node_root_of(m, nodeid);
+    return *branch && nodeid != FUSE_ROOT_ID && !pfs_branches_shown(m->node->volume, *branch);
 }
 
 bool pfs_fuse_node_preview(fuse_req_t req, uint64_t nodeid, int errno_of_synthetic,
@@ -248,6 +256,32 @@ void pfs_reply_attr(fuse_req_t req, uint32_t branch, const struct pfs_attr *attr
 
 /* --- attributes ------------------------------------------------------------------------------ */
 
+uint64_t pfs_fuse_root_made_ns(const struct pfs_mount *m, uint32_t id)
+{
+    const struct pfs_view_name name = pfs_branches_view_name(m->node->volume, id);
+    const struct pfs_catalog *c = pfs_volume_catalog(m->node->volume);
+    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, id);
+    const uint64_t branch_ns = ref && ref->parent ? ref->created_ns : 0;
+
+    pfs_volume_catalog_put(m->node->volume, c);
+    if (id == m->root)
+        return 0;
+    return name.kind == PFS_VIEW_SNAPSHOT ? name.key : branch_ns;
+}
+
+/* The directory of a branch or snapshot is as new as that, whatever times it has inherited. Later
+ * changes of a branch's directory count, since programs cache a listing until its mtime changes. */
+static void show_root_times(const struct pfs_mount *m, uint32_t id, const struct pfs_attr *attr,
+                            struct stat *st)
+{
+    const uint64_t made_ns = pfs_fuse_root_made_ns(m, id);
+
+    if (made_ns && (pfs_id_is_view(id) || attr->mtime_ns < made_ns))
+        st->st_mtim = pfs_timespec_of_ns(made_ns);
+    if (made_ns && (pfs_id_is_view(id) || attr->ctime_ns < made_ns))
+        st->st_ctim = pfs_timespec_of_ns(made_ns);
+}
+
 void pfs_attr_to_stat(const struct pfs_mount *m, uint32_t branch, const struct pfs_attr *attr,
                       struct stat *st)
 {
@@ -268,6 +302,8 @@ void pfs_attr_to_stat(const struct pfs_mount *m, uint32_t branch, const struct p
     st->st_atim = pfs_timespec_of_ns(attr->atime_ns);
     st->st_mtim = pfs_timespec_of_ns(attr->mtime_ns);
     st->st_ctim = pfs_timespec_of_ns(attr->ctime_ns);
+    if (attr->ino == PFS_ROOT_INO)
+        show_root_times(m, branch, attr, st);
 }
 
 void pfs_attr_to_entry(const struct pfs_mount *m, uint32_t branch, const struct pfs_attr *attr,

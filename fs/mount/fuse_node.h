@@ -10,6 +10,7 @@
  *   5                        .pagefs/branches/NAME of the branch that is the root: a symlink to the
  *                            root, since a directory can't be in two places
  *   6                        local, in the root or in .pagefs/: a symlink to the volume's directory
+ *   from 1 << 16             stand-ins for snapshots that are being removed (snapshot_rmdir.h)
  *   see fs/tree/st_ino.h     an inode of a branch or view (branches.h). This is also its st_ino,
  *                            even for the root of the mounted branch, whose nodeid is 1 */
 #ifndef PFS_MOUNT_FUSE_NODE_H
@@ -36,8 +37,9 @@ struct pfs_fuse_node {
     struct pfs_tree *preview;
 };
 
-/* Resolve a node ID. Errors: PFS_ENOENT the ID was never assigned, or its branch or view is gone;
- * those of opening a branch, since an NFS client may ask for nodes from before the last mount. */
+/* Resolve a node ID. Errors: PFS_ESTALE the ID was never assigned, or its branch or view is gone
+ * (ENOENT would tell programs that a file was deleted, or that a listing is complete); those of
+ * opening a branch, since an NFS client may ask for nodes from before the last mount. */
 int pfs_fuse_node_find(struct pfs_mount *m, uint64_t nodeid,
                        struct pfs_fuse_node *out) PFS_MUST_USE;
 
@@ -83,6 +85,9 @@ static inline bool pfs_fuse_node_is_synthetic(const struct pfs_mount *m, uint64_
 {
     return pfs_st_ino_branch(nodeid) == 0 && (nodeid != FUSE_ROOT_ID || m->root == 0);
 }
+
+/* The branch or view whose root directory this is, without opening it; 0: it is another node. */
+uint32_t pfs_fuse_node_root_of(const struct pfs_mount *m, uint64_t nodeid);
 
 /* Is this the root directory of a branch or view that isn't open? Sets *branch. */
 bool pfs_fuse_node_is_closed_root(struct pfs_mount *m, uint64_t nodeid, uint32_t *branch);
@@ -136,6 +141,9 @@ static inline bool pfs_fuse_node_is_shared(const struct pfs_mount *m, uint32_t b
 /* How long the kernel may cache the branch's dentries, including negative ones. */
 double pfs_names_timeout_s(const struct pfs_mount *m, uint32_t branch);
 
+/* When the fork or snapshot with this number was made. 0: it is neither, or it is the mount's root;
+ * its root directory then shows the times that are stored. */
+uint64_t pfs_fuse_root_made_ns(const struct pfs_mount *m, uint32_t id);
 /* Attributes in the kernel's format, including st_ino. */
 void pfs_attr_to_stat(const struct pfs_mount *m, uint32_t branch, const struct pfs_attr *attr,
                       struct stat *st);

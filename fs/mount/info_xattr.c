@@ -15,6 +15,16 @@ bool pfs_info_xattr_is(const char *name)
     return strncmp(name, PFS_INFO_XATTR_PREFIX, strlen(PFS_INFO_XATTR_PREFIX)) == 0;
 }
 
+int pfs_info_xattr_copy(const struct pfs_buf *text, void *buf, size_t size, size_t *len_out)
+{
+    *len_out = text->len;
+    if (size > 0 && text->len > size)
+        return PFS_ERANGE;
+    if (size > 0 && text->len > 0)
+        memcpy(buf, text->data, text->len);
+    return 0;
+}
+
 /* A node's branch, and the position in its history. */
 struct where {
     struct pfs_tree *tree;
@@ -143,11 +153,8 @@ int pfs_info_xattr_get(struct pfs_mount *m, const struct pfs_fuse_node *node, co
     err = find_where(m, node, &w);
     if (!err)
         err = attributes[i].tell(m, &w, node->ino, &text);
-    *len_out = text.len;
-    if (!err && size > 0 && text.len > size)
-        err = PFS_ERANGE;
-    else if (!err && size > 0)
-        memcpy(buf, text.data, text.len);
+    if (!err)
+        err = pfs_info_xattr_copy(&text, buf, size, len_out);
     pfs_buf_release(&text);
     return err;
 }

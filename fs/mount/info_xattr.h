@@ -8,7 +8,9 @@
  *   user.pagefs.history  lines of an LSN and a time: when the file's inode last changed, newest
  *                        first, as far as known; at most PFS_INFO_XATTR_VERSIONS
  *   user.pagefs.size     only for the root directory of a branch or view: bytes that its files
- *                        take, as du(1) would add them up. Reading it scans all inodes. */
+ *                        take, as du(1) would add them up. Reading it scans all inodes.
+ *
+ * root_xattr.h has more for such a root directory. */
 #ifndef PFS_MOUNT_INFO_XATTR_H
 #define PFS_MOUNT_INFO_XATTR_H
 
@@ -26,5 +28,8 @@ bool pfs_info_xattr_is(const char *name);
  * such attribute; PFS_ERANGE. */
 int pfs_info_xattr_get(struct pfs_mount *m, const struct pfs_fuse_node *node, const char *name,
                        void *buf, size_t size, size_t *len_out) PFS_MUST_USE;
+/* Return a text as an attribute's value, in the same way. */
+int pfs_info_xattr_copy(const struct pfs_buf *text, void *buf, size_t size,
+                        size_t *len_out) PFS_MUST_USE;
 
 #endif

@@ -11,6 +11,7 @@
 #include "fs/mount/handles.h"
 #include "fs/mount/mount_trees.h"
 #include "fs/mount/notify.h"
+#include "fs/mount/snapshot_rmdir.h"
 #include "fs/node/node.h"
 #include "fs/volume/relative_names.h"
 
@@ -21,6 +22,7 @@ struct pfs_mount {
     struct fuse_session *se;
     struct pfs_notifier notifier;
     struct pfs_relative_names relative;
+    struct pfs_snapshot_rmdirs rmdirs;
     struct pfs_unmount_result outcome; /* tells waiting umount processes how the mount ended */
     _Atomic uint32_t root; /* the branch or view that is the mount's root; 0: a synthetic root */
     uid_t owner_uid; /* of the volume; the owner may create and delete branches and snapshots */

@@ -28,7 +28,7 @@ int pfs_newest_state_find(struct pfs_mount *m, uint32_t *id)
     if (err)
         return err;
     err = pfs_branches_view(m->node->volume, &(struct pfs_point){.branch = branch, .lsn = end},
-                            true, id, &generation);
+                            (struct pfs_view_name){.kind = PFS_VIEW_ROOT}, id, &generation);
     pfs_volume_put(m->node->volume, store);
     return err;
 }

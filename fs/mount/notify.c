@@ -186,7 +186,8 @@ static void tell_snapshot(void *ctx, const struct pfs_snapshot_ref *was,
                           const struct pfs_snapshot_ref *is)
 {
     (void)ctx;
-    if (was && (!is || is->branch != was->branch || is->lsn != was->lsn))
+    if (was && (!is || is->created_ns != was->created_ns || is->branch != was->branch ||
+                is->lsn != was->lsn))
         forget_name(PFS_SYNTHETIC_SNAPSHOTS, was->name);
 }
 

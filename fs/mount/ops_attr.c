@@ -31,17 +31,26 @@ static void reply_stat(fuse_req_t req, const struct stat *st, struct timespec ma
     fuse_reply_buf(req, (const char *)&out, sizeof(out));
 }
 
+static struct timespec birth_of(const struct pfs_mount *m, uint32_t branch,
+                                const struct pfs_attr *attr)
+{
+    const uint64_t made_ns = attr->ino == PFS_ROOT_INO ? pfs_fuse_root_made_ns(m, branch) : 0;
+
+    return pfs_timespec_of_ns(made_ns ? made_ns : attr->btime_ns);
+}
+
 static void reply_closed_root(fuse_req_t req, struct pfs_mount *m, uint32_t branch)
 {
     struct fuse_entry_param e;
-    int err = pfs_synthetic_root_entry(m, branch, &e);
+    struct pfs_attr attr;
+    const int err = pfs_branches_root_attr(m->node->volume, branch, &attr);
 
-    if (err == PFS_ENOENT || err == PFS_ERANGE)
-        fuse_reply_err(req, ESTALE);
-    else if (err)
-        pfs_reply_result(req, "getattr", err);
-    else
-        reply_stat(req, &e.attr, e.attr.st_mtim, e.attr_timeout);
+    if (err) {
+        pfs_reply_result(req, "getattr", err == PFS_ENOENT || err == PFS_ERANGE ? PFS_ESTALE : err);
+        return;
+    }
+    pfs_synthetic_root_to_entry(m, branch, &attr, &e);
+    reply_stat(req, &e.attr, birth_of(m, branch, &attr), e.attr_timeout);
 }
 
 /* GETATTR and STATX. */
@@ -65,10 +74,6 @@ void pfs_op_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi
         reply_stat(req, &st, st.st_mtim, PFS_CACHE_FOREVER_S);
         return;
     }
-    if (err == PFS_ENOENT) {
-        fuse_reply_err(req, ESTALE);
-        return;
-    }
     if (!err)
         err = pfs_fuse_node_tell(m, &node, node.ino);
     if (!err)
@@ -80,7 +85,7 @@ void pfs_op_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi
     if (open)
         pfs_known_size_keep(open, m, attr.size);
     pfs_attr_to_stat(m, node.branch, &attr, &st);
-    reply_stat(req, &st, pfs_timespec_of_ns(attr.btime_ns),
+    reply_stat(req, &st, birth_of(m, node.branch, &attr),
                pfs_attr_timeout_s(m, node.branch, &attr));
 }
 

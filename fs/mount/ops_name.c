@@ -87,7 +87,7 @@ void pfs_op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     int err = pfs_fuse_node_find(m, parent, &dir);
 
     if (err)
-        fuse_reply_err(req, err == PFS_ENOENT ? ESTALE : pfs_err_errno(err));
+        fuse_reply_err(req, pfs_err_errno(err));
     else if (!dir.tree)
         reply_view(req, (enum pfs_synthetic)dir.ino, name);
     else if (dir.ino == PFS_ROOT_INO && name[0] == '.' && reply_root(req, m, &dir, name))
@@ -157,11 +157,9 @@ void pfs_op_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mo
 static void make_view(fuse_req_t req, enum pfs_synthetic dir, const char *name)
 {
     struct fuse_entry_param e;
-    int err = pfs_synthetic_mkdir(pfs_mount_of(req), dir, name, &e);
+    int err = pfs_synthetic_mkdir(req, dir, name, &e);
 
-    if (err == PFS_EEXIST && pfs_request_is_repeated())
-        reply_view(req, dir, name);
-    else if (err)
+    if (err)
         pfs_reply_result(req, "mkdir", err);
     else
         fuse_reply_entry(req, &e);
@@ -265,7 +263,7 @@ void pfs_op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
     struct pfs_fuse_node dir;
 
     if (pfs_fuse_node_find(m, parent, &dir) == 0 && !dir.tree)
-        reply_removed(req, "rmdir", pfs_synthetic_rmdir(m, (enum pfs_synthetic)dir.ino, name));
+        reply_removed(req, "rmdir", pfs_synthetic_rmdir(req, (enum pfs_synthetic)dir.ino, name));
     else if (!pfs_fuse_dir_to_change(req, parent, &dir))
         return;
     else if (is_hidden(m, &dir, name))

@@ -11,6 +11,7 @@
 #include "fs/mount/ops.h"
 #include "fs/mount/past_access.h"
 #include "fs/mount/request_slot.h"
+#include "fs/mount/root_xattr.h"
 
 /* With noxattr, each kind of request comes only once: the kernel takes ENOSYS for "never ask
  * again". What matters is getxattr(security.capability), which the kernel otherwise sends before a
@@ -86,14 +87,19 @@ void pfs_op_getxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, size_t
 
     if (refuse_xattr(req))
         return;
+    if (size > capacity)
+        size = capacity;
+    if (pfs_root_xattr_is(name)) {
+        err = pfs_root_xattr_get(pfs_mount_of(req), nodeid, name, value, size, &len);
+        reply_xattr(req, "getxattr", err, size, value, len);
+        return;
+    }
     if (is_archived_without_xattrs(req, nodeid) && !pfs_info_xattr_is(name)) {
         fuse_reply_err(req, ENODATA);
         return;
     }
     if (!pfs_fuse_node_preview(req, nodeid, ENODATA, &node))
         return;
-    if (size > capacity)
-        size = capacity;
     if (pfs_info_xattr_is(name))
         err = pfs_info_xattr_get(pfs_mount_of(req), &node, name, value, size, &len);
     else if (strncmp(name, "user.", strlen("user.")) != 0 ||

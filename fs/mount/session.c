@@ -302,6 +302,7 @@ static int run(struct pfs_mount *m, pfs_mount_ready_cb *ready, void *ctx)
     replicated = node->safekeepers != NULL;
     pfs_unmount_result_init(&m->outcome);
     pfs_relative_init(&m->relative);
+    pthread_mutex_init(&m->rmdirs.mu, NULL);
     err = pfs_prometheus_start(node, &metrics);
     if (!err && metrics && !node->opt->readonly) /* other mounts notice at their next write */
         err = pfs_disk_watch_start(&watch);
@@ -312,6 +313,7 @@ static int run(struct pfs_mount *m, pfs_mount_ready_cb *ready, void *ctx)
     snprintf(why, sizeof(why), "%s", pfs_err_message());
     (void)pfs_disk_watch_stop(&watch, 0); /* closing the node tells whether anything is lost */
     pfs_metrics_http_stop(metrics);
+    pthread_mutex_destroy(&m->rmdirs.mu);
     pfs_relative_release(&m->relative);
     close_err = pfs_node_become(node, PFS_NODE_CLOSED);
     pfs_unmount_result_send(&m->outcome, close_err);

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "base/proc_files.h"
 #include "fs/mount/caller.h"
+#include "fs/mount/snapshot_rmdir.h"
 #include "fs/node/mountpoint.h"
 #include "fs/volume/branch/branch_names.h"
 
@@ -82,17 +83,22 @@ static bool is_made(struct pfs_mount *m, uint32_t id)
     return made;
 }
 
-int pfs_synthetic_root_entry(struct pfs_mount *m, uint32_t id, struct fuse_entry_param *e)
+void pfs_synthetic_root_to_entry(struct pfs_mount *m, uint32_t id, const struct pfs_attr *attr,
+                                 struct fuse_entry_param *e)
 {
-    struct pfs_attr attr;
-    int err = pfs_branches_root_attr(m->node->volume, id, &attr);
-
-    if (err)
-        return err;
-    pfs_attr_to_entry(m, id, &attr, e);
+    pfs_attr_to_entry(m, id, attr, e);
     if (!pfs_id_is_view(id) && !is_made(m, id))
         e->attr_timeout = NEW_ROOT_S;
-    return 0;
+}
+
+static int root_entry(struct pfs_mount *m, uint32_t id, struct fuse_entry_param *e)
+{
+    struct pfs_attr attr;
+    const int err = pfs_branches_root_attr(m->node->volume, id, &attr);
+
+    if (!err)
+        pfs_synthetic_root_to_entry(m, id, &attr, e);
+    return err;
 }
 
 enum pfs_synthetic pfs_synthetic_above(uint32_t id)
@@ -114,21 +120,21 @@ static int branch_entry(struct pfs_mount *m, const struct pfs_catalog *c, const 
         pfs_synthetic_entry(m, PFS_SYNTHETIC_SELF, e);
         return 0;
     }
-    err = pfs_synthetic_root_entry(m, ref->id, e);
+    err = root_entry(m, ref->id, e);
     if (!err)
         pfs_branch_note_lookup(m->node->volume, ref->id, name, (uint32_t)thread);
     return err;
 }
 
-static int state_entry(struct pfs_mount *m, const struct pfs_point *point, double timeout_s,
-                       struct fuse_entry_param *e)
+static int state_entry(struct pfs_mount *m, const struct pfs_point *point,
+                       struct pfs_view_name name, double timeout_s, struct fuse_entry_param *e)
 {
     uint32_t id, generation;
-    int err = pfs_branches_view(m->node->volume, point, false, &id, &generation);
+    int err = pfs_branches_view(m->node->volume, point, name, &id, &generation);
 
     if (err)
         return err;
-    err = pfs_synthetic_root_entry(m, id, e);
+    err = root_entry(m, id, e);
     if (err) {
         pfs_branches_forget(m->node->volume, id, 1);
         return err;
@@ -163,7 +169,7 @@ static int point_entry(struct pfs_mount *m, const char *name, pid_t thread,
             pfs_relative_remember(&m->relative, name, process, &point);
     }
     if (!err)
-        err = state_entry(m, &point, point.forever ? POINT_S : 0, e);
+        err = state_entry(m, &point, pfs_view_name_of_point(name), point.forever ? POINT_S : 0, e);
     if (err != PFS_ENOENT && err != PFS_EINVAL && err != PFS_ERANGE && err != PFS_ENAMETOOLONG)
         return err;
     if (pfs_log_limit_pass(&limit))
@@ -175,15 +181,17 @@ static int snapshot_entry(struct pfs_mount *m, const struct pfs_catalog *c, cons
                           pid_t thread, struct fuse_entry_param *e)
 {
     const struct pfs_snapshot_ref *ref;
+    struct pfs_point point;
 
     if (strchr(name, '@'))
         return point_entry(m, name, thread, e);
     ref = pfs_catalog_find_snapshot(c, name);
     if (!ref)
         return PFS_ENOENT;
-    return state_entry(m,
-                       &(struct pfs_point){.branch = ref->branch, .lsn = ref->lsn, .cut = ref->cut},
-                       PFS_CACHE_FOREVER_S, e);
+    if (pfs_snapshot_rmdir_stand_in(m, ref, thread, e))
+        return 0;
+    point = pfs_point_of_snapshot(ref);
+    return state_entry(m, &point, pfs_view_name_of_snapshot(ref), PFS_CACHE_FOREVER_S, e);
 }
 
 /* The parent of a synthetic directory. */
@@ -216,7 +224,7 @@ static int fixed_entry(struct pfs_mount *m, enum pfs_synthetic dir, const char *
     else
         return PFS_ENOENT;
     if (found == PFS_SYNTHETIC_ROOT && m->root)
-        return pfs_synthetic_root_entry(m, m->root, e);
+        return root_entry(m, m->root, e);
     pfs_synthetic_entry(m, found, e);
     return 0;
 }

@@ -36,9 +36,9 @@ void pfs_synthetic_stat(struct pfs_mount *m, enum pfs_synthetic dir, struct stat
 void pfs_synthetic_entry(struct pfs_mount *m, enum pfs_synthetic dir, struct fuse_entry_param *e);
 /* The target of a synthetic symlink. */
 const char *pfs_synthetic_link(const struct pfs_mount *m, enum pfs_synthetic link);
-/* The entry for the root directory of a branch or view. */
-int pfs_synthetic_root_entry(struct pfs_mount *m, uint32_t id,
-                             struct fuse_entry_param *e) PFS_MUST_USE;
+/* The entry for the root directory of a branch or view, which has these attributes. */
+void pfs_synthetic_root_to_entry(struct pfs_mount *m, uint32_t id, const struct pfs_attr *attr,
+                                 struct fuse_entry_param *e);
 /* The parent directory of a branch's or view's root directory. */
 enum pfs_synthetic pfs_synthetic_above(uint32_t id);
 
@@ -48,13 +48,15 @@ enum pfs_synthetic pfs_synthetic_above(uint32_t id);
 size_t pfs_synthetic_readdir(fuse_req_t req, enum pfs_synthetic dir, struct pfs_open_handle *open,
                              bool plus, off_t off, char *buf, size_t size);
 
-/* synthetic_change.c. Create a branch from the default branch's head, or a snapshot of it. Errors:
- * those of pfs_branch_create() and pfs_snapshot_create(); PFS_EPERM in another directory. */
-int pfs_synthetic_mkdir(struct pfs_mount *m, enum pfs_synthetic dir, const char *name,
+/* synthetic_change.c. Create a branch or a snapshot. `text` is NAME for one of the default branch's
+ * head, or NAME@POINT. Errors: those of pfs_branch_create() and pfs_snapshot_create(); PFS_ENOENT
+ * there is no such point; PFS_EPERM in another directory, or the caller wants an empty one. */
+int pfs_synthetic_mkdir(fuse_req_t req, enum pfs_synthetic dir, const char *text,
                         struct fuse_entry_param *e) PFS_MUST_USE;
-/* Delete a branch or snapshot. Errors: PFS_EBUSY in use or held; PFS_ENOTEMPTY other branches
- * depend on it; PFS_EPERM protected, or a state that isn't a snapshot; PFS_ENOENT. */
-int pfs_synthetic_rmdir(struct pfs_mount *m, enum pfs_synthetic dir, const char *name) PFS_MUST_USE;
+/* Delete an empty branch, or a snapshot. Errors: PFS_ENOTEMPTY the branch has files, children or
+ * snapshots; PFS_EBUSY in use or held; PFS_EPERM protected, or a state that isn't a snapshot;
+ * PFS_ENOENT; PFS_ESTALE the kernel is to repeat the call (snapshot_rmdir.h). */
+int pfs_synthetic_rmdir(fuse_req_t req, enum pfs_synthetic dir, const char *name) PFS_MUST_USE;
 /* Rename a branch or snapshot. flags as in renameat2(2). Errors: PFS_EEXIST, PFS_EINVAL, PFS_EPERM,
  * PFS_ENOENT. */
 int pfs_synthetic_rename(struct pfs_mount *m, enum pfs_synthetic dir, const char *name,

@@ -96,6 +96,7 @@ int pfs_handle_open(struct pfs_tree *tree, struct pfs_inode *inode, int flags,
         free(handle);
         return err;
     }
+    tree->n_opens++;
     if (tree->n_handles++ == 0 && tree->config.on_use)
         pfs_task_nudge(tree->config.on_use);
     *out = handle;

@@ -295,6 +295,17 @@ void pfs_inode_drop_all(struct pfs_tree *tree)
     (void)pfs_icache_each(&tree->icache, drop_one, tree);
 }
 
+/* The size that a conventional directory would need. */
+static uint64_t dir_bytes(uint64_t names)
+{
+    return (names + 2) * 32;
+}
+
+bool pfs_dir_is_empty(const struct pfs_attr *attr)
+{
+    return attr->size == dir_bytes(0);
+}
+
 static void attr_of_value(uint64_t ino, const struct pfs_ivalue *v, uint32_t page_size,
                           struct pfs_attr *attr)
 {
@@ -311,7 +322,7 @@ static void attr_of_value(uint64_t ino, const struct pfs_ivalue *v, uint32_t pag
                               .ctime_ns = v->ctime_ns,
                               .btime_ns = v->btime_ns};
     if (S_ISDIR(v->mode)) {
-        attr->size = (v->size + 2) * 32; /* the size that a conventional directory would need */
+        attr->size = dir_bytes(v->size);
         attr->blocks = (attr->size + 511) / 512;
     } else if (S_ISLNK(v->mode)) {
         attr->blocks = 0;

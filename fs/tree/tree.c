@@ -53,7 +53,7 @@ static int hold_root(struct pfs_tree *tree)
     struct pfs_inode *root;
     int err = pfs_inode_get(tree, PFS_ROOT_INO, &root);
 
-    if (err == PFS_ENOENT && tree->provisional) {
+    if (err == PFS_ENOENT && (tree->provisional || pfs_id_is_view(tree->config.branch_id))) {
         struct pfs_ivalue v = new_root();
 
         tree->lacked_root = true;
@@ -210,6 +210,11 @@ struct pfs_store *pfs_tree_store(struct pfs_tree *tree)
 uint64_t pfs_tree_handles(const struct pfs_tree *tree)
 {
     return tree->n_handles;
+}
+
+struct pfs_tree_use pfs_tree_use(const struct pfs_tree *tree)
+{
+    return (struct pfs_tree_use){tree->n_handles, tree->n_opens};
 }
 
 void pfs_tree_stats(struct pfs_tree *tree, struct pfs_tree_stats *out)

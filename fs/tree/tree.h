@@ -119,9 +119,16 @@ void pfs_tree_close(struct pfs_tree *tree);
 /* The attributes of a store's root directory, without opening a tree. Errors: PFS_ENOENT the branch
  * is empty; those of the store. */
 int pfs_tree_root_attr(struct pfs_store *store, struct pfs_attr *attr) PFS_MUST_USE;
+/* Whether the directory with these attributes has no names besides "." and "..". */
+bool pfs_dir_is_empty(const struct pfs_attr *attr);
 
 /* The number of open files and directories. */
 uint64_t pfs_tree_handles(const struct pfs_tree *tree);
+/* That number, and how many were opened in all. */
+struct pfs_tree_use {
+    uint64_t open, opened;
+};
+struct pfs_tree_use pfs_tree_use(const struct pfs_tree *tree);
 
 /* The store that the tree was opened on. */
 struct pfs_store *pfs_tree_store(struct pfs_tree *tree);

@@ -19,6 +19,15 @@
     "(main@pg:0/3000148), a transaction (main@xid:7421, main@before-xid:7421) or a restore "       \
     "point (main@restore-point:NAME)"
 
+struct pfs_point pfs_point_of_snapshot(const struct pfs_snapshot_ref *snapshot)
+{
+    return (struct pfs_point){.branch = snapshot->branch,
+                              .lsn = snapshot->lsn,
+                              .exact = true,
+                              .forever = true,
+                              .cut = snapshot->cut};
+}
+
 static int resolve_name(const struct pfs_catalog *c, const char *name, struct pfs_point *out)
 {
     const struct pfs_branch_ref *branch = pfs_catalog_find_branch(c, name);
@@ -29,11 +38,7 @@ static int resolve_name(const struct pfs_catalog *c, const char *name, struct pf
     if (branch)
         *out = (struct pfs_point){.branch = branch->id, .lsn = PFS_LSN_MAX, .exact = true};
     else if (snapshot)
-        *out = (struct pfs_point){.branch = snapshot->branch,
-                                  .lsn = snapshot->lsn,
-                                  .exact = true,
-                                  .forever = true,
-                                  .cut = snapshot->cut};
+        *out = pfs_point_of_snapshot(snapshot);
     else
         return pfs_catalog_no_name(c, PFS_REF_ANY, name);
     return 0;

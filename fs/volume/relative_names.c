@@ -92,7 +92,7 @@ bool pfs_relative_recall(struct pfs_relative_names *r, struct pfs_volume *vol, c
     if (n) {
         *out = n->point;
         fresh = now < n->used_ns + PFS_RELATIVE_S * PFS_NS_PER_S || is_argument(n) ||
-                pfs_branches_in_use(vol, out);
+                pfs_branches_use(vol, out, pfs_view_name_of_point(name)).open > 0;
         n->used_ns = fresh ? now : 0;
     }
     pthread_mutex_unlock(&r->mu);

@@ -191,6 +191,7 @@ struct pfs_point {
  * PFS_ENOENT no such branch or snapshot (the message lists the existing ones); PFS_EINVAL malformed
  * (the message lists the valid forms); PFS_ERANGE (with the readable range of LSNs and times). */
 int pfs_point_resolve(struct pfs_volume *vol, const char *text, struct pfs_point *out) PFS_MUST_USE;
+struct pfs_point pfs_point_of_snapshot(const struct pfs_snapshot_ref *snapshot);
 /* Set the cut in the configuration of a tree for this point: the point's own cut, or else the cut
  * at which its branch or an ancestor was forked. */
 void pfs_volume_set_cut(struct pfs_volume *vol, const struct pfs_point *point,
@@ -231,6 +232,10 @@ int pfs_branch_create(struct pfs_volume *vol, const char *name, const struct pfs
                       const struct pfs_branch_options *options) PFS_MUST_USE;
 int pfs_branch_rename(struct pfs_volume *vol, const char *name, const char *to) PFS_MUST_USE;
 int pfs_branch_delete(struct pfs_volume *vol, const char *name) PFS_MUST_USE;
+/* Like pfs_branch_delete(), but a branch with files is refused. That error, PFS_ENOTEMPTY with its
+ * message, comes from pfs_branch_has_files(). */
+int pfs_branch_delete_empty(struct pfs_volume *vol, const char *name) PFS_MUST_USE;
+int pfs_branch_has_files(const char *name) PFS_MUST_USE;
 /* Whether children or snapshots keep a branch from being deleted. */
 bool pfs_branch_is_needed(const struct pfs_catalog *c, const struct pfs_branch_ref *ref);
 /* Reset `name` to the state at `to`: a new branch forked there gets the name. The old branch is
@@ -340,10 +345,11 @@ int pfs_snapshot_unhold(struct pfs_volume *vol, const char *name, const char *ta
 
 /* Estimate for each of c's snapshots what deleting only that one would let garbage collection free.
  * bytes_out has one element for each. It is PFS_SIZE_UNKNOWN if the branch is archived, or can't be
- * read within ten seconds. Errors: PFS_ENOMEM, PFS_ECANCELED. */
+ * read within ten seconds. Unless `only` is NULL, it is the one snapshot that is measured. Errors:
+ * PFS_ENOMEM, PFS_ECANCELED. */
 #define PFS_SIZE_UNKNOWN UINT64_MAX
 int pfs_snapshot_sizes(struct pfs_volume *vol, const struct pfs_catalog *c,
-                       uint64_t *bytes_out) PFS_MUST_USE;
+                       const struct pfs_snapshot_ref *only, uint64_t *bytes_out) PFS_MUST_USE;
 
 /* Delete expired branches and snapshots, unless they are needed; with `background`, a volume does
  * this automatically. A dry run only reports them. cb may be NULL. */

@@ -69,8 +69,8 @@ struct pfs_trees {
     _Atomic(struct pfs_tree_chunk *) chunks[(PFS_VIEW_ID_MAX + 1) / PFS_CHUNK_IDS];
     struct pfs_recent_pages *recent; /* shared by all trees */
     uint32_t next_view;              /* guarded by mu, like all fields below */
-    /* The view that was last passed to pfs_branches_restore_view(). */
-    struct pfs_known_view restored;
+    /* The entries that were last passed to pfs_branches_restore_view(), the latest first. */
+    struct pfs_known_view restored[2];
     uint32_t generation; /* incremented when all numbers of views have been used */
     unsigned n_open;
     bool news; /* files are open in a branch that another machine has taken over */
@@ -177,7 +177,7 @@ struct pfs_volume {
     int quota_err, schedule_err;
     bool has_quotas; /* there were quotas at the task's last check */
     bool is_freeing; /* writers were waiting at a quota at that check */
-    bool is_filling; /* the disk or a quota was nearly full at that check */
+    bool is_filling; /* a quota was nearly full at that check */
 };
 
 /* A copy of a branch's entry in the catalog; zeros for a view or a deleted branch. Takes mu. */

@@ -186,7 +186,7 @@ static int check_snapshot(struct pfs_node *node, unsigned number)
                      bucket_snapshot_name(number, bucket->saved.snapshots[number]).s);
     if (stage == SNAPSHOT_ABSENT)
         return 0;
-    err = pfs_branches_view(node->volume, &point, false, &id, &generation);
+    err = pfs_branches_view(node->volume, &point, (struct pfs_view_name){0}, &id, &generation);
     if (err)
         return err;
     err = bucket_file_read(node, id, &state);

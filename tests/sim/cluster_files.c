@@ -164,7 +164,7 @@ int files_read_point(struct pfs_node *node, const char *text, bool whole, struct
     int err = pfs_point_resolve(node->volume, text, &point);
 
     if (!err)
-        err = pfs_branches_view(node->volume, &point, false, &id, &generation);
+        err = pfs_branches_view(node->volume, &point, (struct pfs_view_name){0}, &id, &generation);
     if (err)
         return err;
     err = files_read(node, id, whole, out);

@@ -32,8 +32,9 @@ static int find_newest_state(struct pfs_volume *vol)
 
     if (err)
         return err;
-    err = pfs_branches_view(vol, &(struct pfs_point){.branch = mount.branch, .lsn = end}, true,
-                            &mount.root, &generation);
+    err =
+        pfs_branches_view(vol, &(struct pfs_point){.branch = mount.branch, .lsn = end},
+                          (struct pfs_view_name){.kind = PFS_VIEW_ROOT}, &mount.root, &generation);
     pfs_volume_put(vol, store);
     return err ? err : pfs_served_volume_keep(mount.node->served, mount.branch, end);
 }

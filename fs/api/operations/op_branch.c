@@ -64,11 +64,6 @@ static int set_positions(struct pfs_volume *vol, const struct pfs_branch_ref *re
     return err;
 }
 
-static const char *role_word(const struct pfs_catalog *c, const struct pfs_branch_ref *ref)
-{
-    return pfs_catalog_role(c, ref->id).is_original ? "original" : "copy";
-}
-
 static int branch_json(struct pfs_volume *vol, const struct pfs_catalog *c,
                        const struct pfs_branch_ref *ref, json_t **out)
 {
@@ -95,7 +90,7 @@ static int branch_json(struct pfs_volume *vol, const struct pfs_catalog *c,
     pfs_json_set_bool(j, "default", ref->id == c->default_branch);
     pfs_json_set_bool(j, "standby", ref->purpose == PFS_FOR_STANDBY);
     pfs_json_set_text(j, "purpose", pfs_purpose_rules(ref->purpose)->name);
-    pfs_json_set_text(j, "role", role_word(c, ref));
+    pfs_json_set_text(j, "role", pfs_catalog_role_word(c, ref->id));
     pfs_json_set_bool(j, "named_copy", ref->role == PFS_NAMED_COPY);
     pfs_json_set_bool(j, "listed", pfs_purpose_of(ref)->is_listed);
     pfs_json_set_uint(j, "line_id", ref->line ? ref->line : ref->id);
@@ -188,7 +183,7 @@ static int describe(struct pfs_volume *vol, const char *name, json_t *answer)
         pfs_json_set_uint(answer, "id", ref->id);
         pfs_json_set_branch(answer, "parent", c, ref->parent);
         pfs_json_set_lsn(answer, "fork", ref->fork);
-        pfs_json_set_text(answer, "role", role_word(c, ref));
+        pfs_json_set_text(answer, "role", pfs_catalog_role_word(c, ref->id));
     }
     pfs_volume_catalog_put(vol, c);
     return err;
@@ -452,8 +447,11 @@ static int rename_branch(struct pfs_node *node, const json_t *request, json_t *a
 
 static int delete_branch(struct pfs_node *node, const json_t *request, json_t *answer)
 {
+    const char *name = pfs_arg_text(request, "name");
+
     (void)answer;
-    return pfs_branch_delete(node->volume, pfs_arg_text(request, "name"));
+    return pfs_json_bool(request, "if_empty") ? pfs_branch_delete_empty(node->volume, name)
+                                              : pfs_branch_delete(node->volume, name);
 }
 
 static int archive(struct pfs_node *node, const json_t *request, json_t *answer)
@@ -501,10 +499,11 @@ const struct pfs_operation pfs_branch_operations[] = {
     {"branch.rename", rename_branch,
      .fields = {NAME, {"to", PFS_FIELD_TEXT, "its new name", .required = true}},
      .role = PFS_MAY_MANAGE, .compute = {{"name to", PFS_ALTERS, "to"}}},
-    {"branch.delete", delete_branch, .takes = PFS_TAKES_AND_DELETES, .fields = {NAME},
-     .role = PFS_MAY_MANAGE, .compute = {{"name", PFS_ALTERS}},
+    {"branch.delete", delete_branch, .takes = PFS_TAKES_AND_DELETES,
+     .fields = {NAME, {"if_empty", PFS_FIELD_BOOL}},
+     .role = PFS_MAY_MANAGE, .compute = {{"name if_empty", PFS_ALTERS}},
      .grant = {PFS_GRANT_DELETE, "name"},
-     .token = {PFS_TOKEN_DELETE, "delete a branch", .branch = "name"}},
+     .token = {PFS_TOKEN_DELETE, "delete a branch", "name", .branch = "name"}},
     {"branch.reset", reset, .takes = PFS_TAKES_BRANCH,
      .fields = {NAME, {"to", PFS_FIELD_POINT}, {"keep_as"}, {"discard", PFS_FIELD_BOOL}, {"user"},
                 {"adopt", PFS_FIELD_BOOL}},

@@ -27,11 +27,16 @@ static int list(struct pfs_node *node, const json_t *request, json_t *answer)
     const struct pfs_catalog *c = pfs_volume_catalog(node->volume);
     uint64_t *sizes = calloc(c->n_snapshots + 1, sizeof(*sizes));
     json_t *snapshots = json_array();
-    const int err =
-        sizes ? pfs_snapshot_sizes(node->volume, c, sizes) : pfs_fail(PFS_ENOMEM, "out of memory");
+    const char *name = pfs_arg_text(request, "name");
+    const struct pfs_snapshot_ref *only = NULL;
+    int err = name ? pfs_catalog_get_snapshot(c, name, &only) : 0;
 
-    (void)request;
+    if (!err)
+        err = sizes ? pfs_snapshot_sizes(node->volume, c, only, sizes)
+                    : pfs_fail(PFS_ENOMEM, "out of memory");
     for (unsigned i = 0; i < c->n_snapshots && !err; i++) {
+        if (only && only != &c->snapshots[i])
+            continue;
         json_t *j = json_object();
 
         set_snapshot(j, c, &c->snapshots[i]);
@@ -106,8 +111,8 @@ static int unhold(struct pfs_node *node, const json_t *request, json_t *answer)
 #define TAG  {"tag", PFS_FIELD_TEXT, "the hold's tag", .required = true}
 
 const struct pfs_operation pfs_snapshot_operations[] = {
-    {"snapshot.list", list, .reads = true, .role = PFS_ANY_ROLE, .grant = {PFS_GRANT_LIST},
-     .token = {PFS_TOKEN_LIST, "list snapshots"}},
+    {"snapshot.list", list, .reads = true, .fields = {{"name"}}, .role = PFS_ANY_ROLE,
+     .grant = {PFS_GRANT_LIST}, .token = {PFS_TOKEN_LIST, "list snapshots", ""}},
     {"snapshot.create", create,
      .fields = {NAME, {"of", PFS_FIELD_POINT}, {"expires_ns", PFS_FIELD_EXPIRY}},
      .role = PFS_MAY_MANAGE},

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/path.h"
 #include "fs/volume/branch/branch_change.h"
 #include "fs/volume/branch/branch_impl.h"
 
@@ -139,8 +140,31 @@ static int check_deletable(const struct pfs_catalog *c, const char *name, uint64
     return pfs_branch_check_needed(c, ref->id, name);
 }
 
+int pfs_branch_has_files(const char *name)
+{
+    return pfs_fail(PFS_ENOTEMPTY,
+                    "branch '%s' has files; to delete it with them: pagefs branch delete %s", name,
+                    pfs_shell_word(name).s);
+}
+
+/* The branch is shut, so nobody can write it between this check and its deletion. */
+static int check_empty(struct pfs_volume *vol, uint32_t id, const char *name)
+{
+    struct pfs_attr root;
+    struct pfs_pin *pin;
+    int err = pfs_view_open(vol, id, PFS_LSN_MAX, &pin);
+
+    if (err)
+        return err;
+    err = pfs_tree_root_attr(pin->view, &root);
+    pfs_view_close(vol, pin);
+    if (err)
+        return err == PFS_ENOENT ? 0 : err; /* it was never written */
+    return pfs_dir_is_empty(&root) ? 0 : pfs_branch_has_files(name);
+}
+
 static int delete_in(struct pfs_volume *vol, struct pfs_branch_change *change, const char *name,
-                     uint64_t now_ns)
+                     uint64_t now_ns, bool if_empty)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
     struct pfs_catalog draft;
@@ -152,6 +176,8 @@ static int delete_in(struct pfs_volume *vol, struct pfs_branch_change *change, c
     pfs_volume_catalog_put(vol, c);
     if (!err)
         err = pfs_branch_change_shut(vol, change, true);
+    if (!err && if_empty)
+        err = check_empty(vol, id, name);
     if (err)
         return err;
     pfs_branch_change_revoke(vol, change);
@@ -164,13 +190,13 @@ static int delete_in(struct pfs_volume *vol, struct pfs_branch_change *change, c
     return pfs_branch_change_commit(vol, change, &draft, err);
 }
 
-static int delete_branch(struct pfs_volume *vol, const char *name, uint64_t now_ns)
+static int delete_branch(struct pfs_volume *vol, const char *name, uint64_t now_ns, bool if_empty)
 {
     struct pfs_branch_change change;
     int err;
 
     pfs_branch_change_begin(vol, &change);
-    err = pfs_branch_change_end(vol, &change, delete_in(vol, &change, name, now_ns));
+    err = pfs_branch_change_end(vol, &change, delete_in(vol, &change, name, now_ns, if_empty));
     if (!err)
         pfs_volume_changed(vol);
     return err;
@@ -178,10 +204,15 @@ static int delete_branch(struct pfs_volume *vol, const char *name, uint64_t now_
 
 int pfs_branch_delete(struct pfs_volume *vol, const char *name)
 {
-    return delete_branch(vol, name, 0);
+    return delete_branch(vol, name, 0, false);
+}
+
+int pfs_branch_delete_empty(struct pfs_volume *vol, const char *name)
+{
+    return delete_branch(vol, name, 0, true);
 }
 
 int pfs_branch_expire(struct pfs_volume *vol, const char *name)
 {
-    return delete_branch(vol, name, pfs_volume_now(vol));
+    return delete_branch(vol, name, pfs_volume_now(vol), false);
 }

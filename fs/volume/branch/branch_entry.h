@@ -31,7 +31,8 @@ struct pfs_branch_entry {
     uint32_t id, generation;
     uint32_t branch;    /* a view's branch; for a branch, equal to `id` */
     pfs_lsn lsn;        /* a view's LSN; for a branch, PFS_LSN_MAX */
-    struct pfs_cut cut; /* only for a view */
+    struct pfs_cut cut; /* only for a view, like `name` */
+    struct pfs_view_name name;
     unsigned waiting; /* number of threads waiting for this entry; it must not be freed meanwhile */
 
     /* The store of a branch. */
@@ -97,7 +98,6 @@ struct pfs_branch_entry {
     const char *mounted_on; /* NULL, or where it is mounted as the root, so it can't be deleted */
     uint64_t lookups;       /* for a view: the kernel's lookup count of its root */
     bool of_snapshot;       /* the view showed a snapshot when its tree was opened */
-    bool for_root;          /* the view is for use as the mount's root; see pfs_branches_view() */
 
     /* The name by which users reached the branch (branch_names.h); "": not known. */
     char reached_as[PFS_REF_NAME_MAX + 1];
@@ -133,9 +133,9 @@ static inline bool pfs_entry_is_view(const struct pfs_branch_entry *entry)
 
 /* Find the entry of a branch. NULL: the branch has no entry yet. */
 struct pfs_branch_entry *pfs_entry_find(const struct pfs_volume *vol, uint32_t id);
-/* Find the entry of the view of a point. NULL: the view has no number. */
+/* Find the entry of the view of a point by this name. NULL: the view has no number. */
 struct pfs_branch_entry *pfs_entry_find_view(struct pfs_volume *vol, const struct pfs_point *point,
-                                             bool for_root);
+                                             struct pfs_view_name name);
 /* Add an entry to the table. NULL: out of memory. */
 struct pfs_branch_entry *pfs_entry_add(struct pfs_volume *vol, uint32_t id, uint32_t branch,
                                        pfs_lsn lsn);
@@ -291,8 +291,8 @@ void pfs_idle_trees_stop(struct pfs_volume *vol);
 bool pfs_idle_trees_close_one(struct pfs_volume *vol);
 /* Whether a snapshot has the state that a view shows. The caller holds mu. */
 bool pfs_view_is_snapshot(const struct pfs_volume *vol, const struct pfs_branch_entry *view);
-/* Close the unused views of deleted snapshots now, since they keep their states. With `all`, also
- * close the other views that stay unused for a second. The caller holds no lock. */
+/* Close the views of deleted snapshots that no program is in, since they keep their states. With
+ * `all`, also close the other views that stay unused for a second. The caller holds no lock. */
 void pfs_idle_views_close(struct pfs_volume *vol, bool all);
 
 #endif

@@ -23,13 +23,13 @@ struct pfs_branch_entry *pfs_entry_find(const struct pfs_volume *vol, uint32_t i
 }
 
 struct pfs_branch_entry *pfs_entry_find_view(struct pfs_volume *vol, const struct pfs_point *point,
-                                             bool for_root)
+                                             struct pfs_view_name name)
 {
     struct pfs_branch_entry *entry = *bucket_of_state(vol, point->branch, point->lsn);
 
     while (entry && (entry->branch != point->branch || entry->lsn != point->lsn ||
                      entry->cut.ino != point->cut.ino || entry->cut.offset != point->cut.offset ||
-                     entry->for_root != for_root))
+                     entry->name.kind != name.kind || entry->name.key != name.key))
         entry = entry->next_by_state;
     return entry;
 }

@@ -399,8 +399,8 @@ int pfs_branches_root_attr(struct pfs_volume *vol, uint32_t id, struct pfs_attr 
     err = pfs_tree_root_attr(store, attr);
     pfs_volume_put(vol, store);
     /* A branch that was never written gets its root directory with its tree, if only a provisional
-     * one. */
-    if (err == PFS_ENOENT && !pfs_id_is_view(id)) {
+     * one. So does a view of it. */
+    if (err == PFS_ENOENT) {
         err = pfs_branches_tree(vol, id, &tree);
         if (!err)
             err = pfs_tree_getattr(tree, PFS_ROOT_INO, attr);
@@ -455,7 +455,8 @@ void pfs_branches_hold(struct pfs_volume *vol, uint32_t id, const char *mounted_
     if (find(vol, id, &entry) == 0) {
         entry->held = true;
         entry->mounted_on = mounted_on;
-        entry->for_root = mounted_on && pfs_entry_is_view(entry); /* also one that was restored */
+        if (mounted_on && pfs_entry_is_view(entry)) /* the earlier process may not have said so */
+            entry->name = (struct pfs_view_name){.kind = PFS_VIEW_ROOT};
     }
     pthread_mutex_unlock(&vol->mu);
 }

@@ -31,8 +31,20 @@
 struct pfs_point;
 struct pfs_volume;
 
-/* A view's number, state and kernel lookup count, as saved for the mount's next process. A view
- * with a cut takes two of these entries (view_numbers.c). */
+/* The name by which a view is reached. Each name of a state has its own view, and so its own inode
+ * numbers: the kernel can't have a directory in two places, and marks a removed one as dead. */
+struct pfs_view_name {
+    enum pfs_view_kind {
+        PFS_VIEW_UNNAMED,
+        PFS_VIEW_ROOT,     /* the mount's root */
+        PFS_VIEW_SNAPSHOT, /* `key` is the time of its creation, which a renaming keeps */
+        PFS_VIEW_POINT,    /* `key` is a hash of the point's text */
+    } kind;
+    uint64_t key;
+};
+
+/* A view's number, state and kernel lookup count, as saved for the mount's next process. A view's
+ * name and cut take further entries of this type (view_numbers.c). */
 struct pfs_known_view {
     uint32_t id, generation, branch;
     pfs_lsn lsn;
@@ -113,18 +125,22 @@ void pfs_volume_lost(struct pfs_volume *vol);
 
 /* Get the number of the view of a point, which must not be a branch's head. Increments the kernel's
  * lookup count of the view's root; pfs_branches_forget() decrements it. *generation distinguishes
- * the uses of a number, for file handles. `for_root`: the view will be the mount's root, and gets a
- * different number than the same state in snapshots/, since a directory can't be in two places.
- * Errors: PFS_ENOMEM; PFS_ENOSPC all numbers are in use. */
-int pfs_branches_view(struct pfs_volume *vol, const struct pfs_point *point, bool for_root,
-                      uint32_t *id_out, uint32_t *generation) PFS_MUST_USE;
+ * the uses of a number, for file handles. Errors: PFS_ENOMEM; PFS_ENOSPC all numbers are in use. */
+int pfs_branches_view(struct pfs_volume *vol, const struct pfs_point *point,
+                      struct pfs_view_name name, uint32_t *id_out,
+                      uint32_t *generation) PFS_MUST_USE;
 void pfs_branches_forget(struct pfs_volume *vol, uint32_t id, uint64_t count);
 /* Give a view the number that it had in an earlier process. Call this for all numbers that were
  * ever used, in order, before any view is used. Errors: PFS_ENOMEM. */
 int pfs_branches_restore_view(struct pfs_volume *vol,
                               const struct pfs_known_view *view) PFS_MUST_USE;
-/* Whether files of this view are open. */
-bool pfs_branches_in_use(struct pfs_volume *vol, const struct pfs_point *point);
+/* The open files and directories of a view; none if it has no number. */
+struct pfs_tree_use pfs_branches_use(struct pfs_volume *vol, const struct pfs_point *point,
+                                     struct pfs_view_name name);
+/* The name of the view with this number. A branch, or an unused number, is PFS_VIEW_UNNAMED. */
+struct pfs_view_name pfs_branches_view_name(struct pfs_volume *vol, uint32_t id);
+struct pfs_view_name pfs_view_name_of_snapshot(const struct pfs_snapshot_ref *snapshot);
+struct pfs_view_name pfs_view_name_of_point(const char *text);
 /* Get the branch and the LSN that the number `id` stands for. *lsn is PFS_LSN_MAX if `id` is a
  * branch, not a view. Returns false if the number is unused. */
 bool pfs_branches_state(struct pfs_volume *vol, uint32_t id, uint32_t *branch, pfs_lsn *lsn);

@@ -31,9 +31,13 @@ bool pfs_view_is_snapshot(const struct pfs_volume *vol, const struct pfs_branch_
     return false;
 }
 
+/* The kernel forgets a deleted snapshot's directory once no program is in it. Until then the view
+ * is kept like any past state, so that such a program can finish. */
 static bool is_of_deleted_snapshot(const struct pfs_volume *vol, const struct pfs_branch_entry *e)
 {
-    return e->of_snapshot && !pfs_view_is_snapshot(vol, e);
+    const bool is_entered = e->name.kind == PFS_VIEW_SNAPSHOT && e->lookups > 0;
+
+    return e->of_snapshot && !is_entered && !pfs_view_is_snapshot(vol, e);
 }
 
 static uint64_t idle_ns(const struct pfs_volume *vol, const struct pfs_branch_entry *entry)
@@ -148,7 +152,7 @@ static bool is_unwanted(const struct pfs_volume *vol, const struct pfs_branch_en
 {
     return pfs_entry_is_view(e) && e->tree_state == PFS_ENTRY_OPEN && !e->held &&
            pfs_tree_handles(e->tree) == 0 &&
-           (is_of_deleted_snapshot(vol, e) || (all && !e->of_snapshot));
+           (is_of_deleted_snapshot(vol, e) || (all && !pfs_view_is_snapshot(vol, e)));
 }
 
 /* Close those that are hidden and unused. Returns whether others are still hidden. The caller holds
@@ -161,7 +165,7 @@ static bool close_hidden_views(struct pfs_volume *vol, bool all)
         if (e->shown || !is_unwanted(vol, e, all))
             continue;
         if (!pfs_entry_tree_is_free(e) ||
-            (!e->of_snapshot && pfs_mono_ns() - e->hidden_ns < PAUSE_NS)) {
+            (!is_of_deleted_snapshot(vol, e) && pfs_mono_ns() - e->hidden_ns < PAUSE_NS)) {
             any_left = true;
             continue;
         }

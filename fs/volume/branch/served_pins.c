@@ -8,7 +8,7 @@ static void mark_old_roots(struct pfs_volume *vol)
 {
     for (const struct pfs_branch_entry *e = NULL; (e = pfs_entry_next(vol, e)) != NULL;)
         if (e->tree_state == PFS_ENTRY_OPEN && e->pin)
-            e->pin->old_root = e->for_root && !e->held;
+            e->pin->old_root = e->name.kind == PFS_VIEW_ROOT && !e->held;
 }
 
 int pfs_volume_each_pin(struct pfs_volume *vol, pfs_pinned_cb *cb, void *ctx)

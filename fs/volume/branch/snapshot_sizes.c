@@ -46,6 +46,7 @@ struct kept_state {
 struct snapshot_survey {
     struct pfs_volume *vol;
     const struct pfs_catalog *c;
+    const struct pfs_snapshot_ref *only; /* NULL: all are measured */
     uint64_t until_ns;
     struct kept_state *all, *all_end; /* by branch and LSN */
     /* The branch that is being sampled: */
@@ -54,6 +55,11 @@ struct snapshot_survey {
     pfs_lsn horizon;
     pfs_lsn ceiling; /* it keeps nothing after this; PFS_LSN_MAX unless it is deleted */
 };
+
+static bool is_measured(const struct snapshot_survey *s, const struct kept_state *k)
+{
+    return k->snapshot && (!s->only || k->snapshot == s->only);
+}
 
 /* --- pages ------------------------------------------------------------------------------------ */
 
@@ -160,7 +166,7 @@ static int charge(const struct snapshot_survey *s, const struct pfs_key *key, pf
     for (; own < s->end && own->lsn < lsn; own++)
         before = own->lsn;
     err = skip_replaced(s, key, x, &own);
-    if (err || own == s->end || !own->snapshot || own->lsn >= s->horizon)
+    if (err || own == s->end || !is_measured(s, own) || own->lsn >= s->horizon)
         return err;
     err = find_freed_part(s, key, x, own, before, &part);
     own->freed_bytes += (uint64_t)(part * (double)bytes);
@@ -247,7 +253,7 @@ static int sample_branch(struct snapshot_survey *s, const struct pfs_branch_ref 
     s->store = entry->store;
     s->ceiling = *ref->name ? PFS_LSN_MAX : s->end[-1].lsn;
     for (struct kept_state *k = s->first; k < s->end; k++) {
-        if (k->snapshot && k->lsn < s->horizon)
+        if (is_measured(s, k) && k->lsn < s->horizon)
             up_to = k->lsn;
         if (!*ref->name)
             open_child(s, k);
@@ -267,7 +273,7 @@ static void survey_branch(struct snapshot_survey *s, uint64_t *bytes_out)
     bool has_snapshots = false;
 
     for (const struct kept_state *k = s->first; k < s->end; k++)
-        has_snapshots |= k->snapshot != NULL;
+        has_snapshots |= is_measured(s, k);
     if (!has_snapshots || !ref || pfs_branch_archive_record(s->vol, ref) ||
         pfs_mono_ns() > s->until_ns)
         return;
@@ -277,7 +283,7 @@ static void survey_branch(struct snapshot_survey *s, uint64_t *bytes_out)
         return;
     }
     for (const struct kept_state *k = s->first; k < s->end; k++)
-        if (k->snapshot)
+        if (is_measured(s, k))
             bytes_out[k->snapshot - s->c->snapshots] = k->freed_bytes;
 }
 
@@ -299,9 +305,11 @@ static struct kept_state *add_state(struct snapshot_survey *s, uint32_t branch, 
     return k;
 }
 
-int pfs_snapshot_sizes(struct pfs_volume *vol, const struct pfs_catalog *c, uint64_t *bytes_out)
+int pfs_snapshot_sizes(struct pfs_volume *vol, const struct pfs_catalog *c,
+                       const struct pfs_snapshot_ref *only, uint64_t *bytes_out)
 {
-    struct snapshot_survey s = {.vol = vol, .c = c, .until_ns = pfs_mono_ns() + PATIENCE_NS};
+    struct snapshot_survey s = {
+        .vol = vol, .c = c, .only = only, .until_ns = pfs_mono_ns() + PATIENCE_NS};
 
     for (unsigned i = 0; i < c->n_snapshots; i++)
         bytes_out[i] = PFS_SIZE_UNKNOWN;

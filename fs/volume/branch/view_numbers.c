@@ -1,56 +1,116 @@
 /* Assigns numbers to views, the read-only past states of branches (branches.h). A number stands for
  * the same view as long as anybody knows it.
  *
- * struct pfs_known_view, which is saved for the next process, has no field for a cut, and its
- * layout can't change. So a view with a cut also takes the preceding number, for an extra entry
- * that the kernel never sees. In that entry, `lsn` holds the cut's inode, and `branch` holds the
- * cut's offset with the flag IS_CUT. */
+ * struct pfs_known_view, which is saved for the next process, has no fields for a name or a cut,
+ * and its layout can't change. So a view also takes the preceding numbers, for extra entries that
+ * the kernel never sees:
+ *
+ *     entry                `branch`                   `lsn`
+ *     -------------------  -------------------------  ---------------
+ *     the name, if any     IS_NAME, the name's kind   the name's key
+ *     the cut, if any      IS_CUT, the cut's offset   the cut's inode
+ *     the view             its branch                 its LSN */
+#include <string.h>
+
 #include "base/blocking.h"
+#include "base/checksum.h"
 #include "fs/volume/volume_impl.h"
 
-#define IS_CUT (PFS_CUT_OFFSET_MAX + 1u)
+#define IS_CUT     (PFS_CUT_OFFSET_MAX + 1u)
+#define IS_NAME    (IS_CUT / 2)
+#define EXTRAS_MAX 2
+
+_Static_assert(IS_NAME > PFS_BRANCH_ID_MAX, "an extra entry must differ from a view's");
+
+struct pfs_view_name pfs_view_name_of_snapshot(const struct pfs_snapshot_ref *snapshot)
+{
+    return (struct pfs_view_name){PFS_VIEW_SNAPSHOT, snapshot->created_ns};
+}
+
+struct pfs_view_name pfs_view_name_of_point(const char *text)
+{
+    return (struct pfs_view_name){PFS_VIEW_POINT, pfs_hash(text, strlen(text), 0)};
+}
+
+static unsigned count_extras(struct pfs_view_name name, const struct pfs_cut *cut)
+{
+    return (name.kind != PFS_VIEW_UNNAMED ? 1u : 0) + (cut->ino ? 1u : 0);
+}
 
 static bool is_free(const struct pfs_volume *vol, uint32_t id)
 {
-    const struct pfs_branch_entry *next = pfs_entry_find(vol, id + 1);
+    for (unsigned ahead = 0; ahead <= EXTRAS_MAX; ahead++) {
+        const struct pfs_branch_entry *e = pfs_entry_find(vol, id + ahead);
 
-    return !pfs_entry_find(vol, id) && !(next && next->cut.ino);
+        if (e && count_extras(e->name, &e->cut) >= ahead)
+            return false;
+    }
+    return true;
 }
 
-/* Find the next free number. The caller holds mu. */
-static int new_id(struct pfs_volume *vol, uint32_t *id)
+/* Take the next `count` free numbers in a row, and return the last. The caller holds mu. */
+static int take_numbers(struct pfs_volume *vol, unsigned count, uint32_t *id, uint32_t *generation)
 {
     struct pfs_trees *t = &vol->trees;
+    unsigned in_a_row = 0;
 
-    for (uint32_t tries = 0; tries <= PFS_VIEW_ID_MAX - PFS_VIEW_ID_MIN; tries++) {
-        *id = PFS_VIEW_ID_MIN + t->next_view;
+    for (uint32_t tries = 0; tries <= PFS_VIEW_ID_MAX - PFS_VIEW_ID_MIN + count; tries++) {
+        *id = PFS_VIEW_ID_MIN + t->next_view++;
+        *generation = t->generation;
+        in_a_row = is_free(vol, *id) ? in_a_row + 1 : 0;
+        const bool is_complete = in_a_row == count;
+
         if (*id == PFS_VIEW_ID_MAX) {
-            t->next_view = 0;
+            t->next_view = in_a_row = 0;
             t->generation++;
-        } else {
-            t->next_view++;
         }
-        if (is_free(vol, *id))
+        if (is_complete)
             return 0;
     }
     return pfs_fail(PFS_ENOSPC, "all view numbers are in use");
 }
 
-/* The same for a view with a cut, which is kept under the number before. */
-static int new_id_for_cut(struct pfs_volume *vol, const struct pfs_cut *cut, uint32_t *id)
+static void save_extras(const struct pfs_volume *vol, const struct pfs_branch_entry *view)
 {
-    struct pfs_known_view kept = {.branch = IS_CUT | (uint32_t)cut->offset, .lsn = cut->ino};
-    int err = new_id(vol, id);
+    void (*const save)(const struct pfs_known_view *) = vol->config.trees->view_known;
+    uint32_t id = view->id;
 
-    for (uint32_t tries = 0; !err && *id != kept.id + 1; tries++) {
-        kept.id = *id;
-        kept.generation = vol->trees.generation - (*id == PFS_VIEW_ID_MAX);
-        err = tries < PFS_VIEW_ID_MAX ? new_id(vol, id)
-                                      : pfs_fail(PFS_ENOSPC, "all view numbers are in use");
+    if (save && view->cut.ino)
+        save(&(struct pfs_known_view){--id, view->generation, IS_CUT | (uint32_t)view->cut.offset,
+                                      view->cut.ino, 0});
+    if (save && view->name.kind != PFS_VIEW_UNNAMED)
+        save(&(struct pfs_known_view){--id, view->generation, IS_NAME | view->name.kind,
+                                      view->name.key, 0});
+}
+
+/* `before` has the two preceding entries, the nearer one first. */
+static void restore_extras(const struct pfs_known_view *before, struct pfs_branch_entry *view)
+{
+    if (before->generation == view->generation && before->branch & IS_CUT) {
+        view->cut = (struct pfs_cut){before->lsn, before->branch & ~IS_CUT};
+        before++;
     }
-    if (!err && vol->config.trees->view_known)
-        vol->config.trees->view_known(&kept);
-    return err;
+    if (before->generation == view->generation && (before->branch & (IS_CUT | IS_NAME)) == IS_NAME)
+        view->name = (struct pfs_view_name){before->branch & ~IS_NAME, before->lsn};
+}
+
+/* The caller holds mu. */
+static int add_view(struct pfs_volume *vol, const struct pfs_point *point,
+                    struct pfs_view_name name, struct pfs_branch_entry **out)
+{
+    uint32_t id, generation;
+    const int err = take_numbers(vol, 1 + count_extras(name, &point->cut), &id, &generation);
+
+    if (err)
+        return err;
+    *out = pfs_entry_add(vol, id, point->branch, point->lsn);
+    if (!*out)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    (*out)->generation = generation;
+    (*out)->cut = point->cut;
+    (*out)->name = name;
+    save_extras(vol, *out);
+    return 0;
 }
 
 static void set_lookups(struct pfs_volume *vol, struct pfs_branch_entry *entry, uint64_t lookups)
@@ -68,27 +128,16 @@ static void set_lookups(struct pfs_volume *vol, struct pfs_branch_entry *entry, 
         vol->config.trees->view_known(&view);
 }
 
-int pfs_branches_view(struct pfs_volume *vol, const struct pfs_point *point, bool for_root,
-                      uint32_t *id_out, uint32_t *generation)
+int pfs_branches_view(struct pfs_volume *vol, const struct pfs_point *point,
+                      struct pfs_view_name name, uint32_t *id_out, uint32_t *generation)
 {
     struct pfs_branch_entry *entry;
-    uint32_t id;
-    int err = 0;
+    int err;
 
     pfs_mutex_lock(&vol->mu);
-    entry = pfs_entry_find_view(vol, point, for_root);
-    if (!entry) {
-        err = point->cut.ino ? new_id_for_cut(vol, &point->cut, &id) : new_id(vol, &id);
-        entry = err ? NULL : pfs_entry_add(vol, id, point->branch, point->lsn);
-        if (entry) {
-            entry->generation = vol->trees.generation - (id == PFS_VIEW_ID_MAX);
-            entry->cut = point->cut;
-        } else if (!err) {
-            err = pfs_fail(PFS_ENOMEM, "out of memory");
-        }
-    }
-    if (!err) {
-        entry->for_root = for_root;
+    entry = pfs_entry_find_view(vol, point, name);
+    err = entry ? 0 : add_view(vol, point, name, &entry);
+    if (entry) {
         set_lookups(vol, entry, entry->lookups + 1);
         *id_out = entry->id;
         *generation = entry->generation;
@@ -110,7 +159,7 @@ void pfs_branches_forget(struct pfs_volume *vol, uint32_t id, uint64_t count)
 
 int pfs_branches_restore_view(struct pfs_volume *vol, const struct pfs_known_view *view)
 {
-    struct pfs_known_view *before = &vol->trees.restored;
+    struct pfs_known_view *before = vol->trees.restored;
     struct pfs_branch_entry *entry = NULL;
 
     pfs_mutex_lock(&vol->mu);
@@ -124,28 +173,39 @@ int pfs_branches_restore_view(struct pfs_volume *vol, const struct pfs_known_vie
     if (entry) {
         entry->generation = view->generation;
         entry->lookups = view->lookups;
-        if (before->branch & IS_CUT && before->generation == view->generation)
-            entry->cut = (struct pfs_cut){before->lsn, before->branch & ~IS_CUT};
+        restore_extras(before, entry);
     }
-    *before = *view;
+    before[1] = before[0];
+    before[0] = *view;
     pthread_mutex_unlock(&vol->mu);
     return entry || !view->lookups ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
 }
 
-static bool has_open_files(const struct pfs_branch_entry *entry)
+struct pfs_tree_use pfs_branches_use(struct pfs_volume *vol, const struct pfs_point *point,
+                                     struct pfs_view_name name)
 {
-    return entry && entry->tree_state == PFS_ENTRY_OPEN && pfs_tree_handles(entry->tree) > 0;
-}
-
-bool pfs_branches_in_use(struct pfs_volume *vol, const struct pfs_point *point)
-{
-    bool in_use;
+    const struct pfs_branch_entry *entry;
+    struct pfs_tree_use use = {0};
 
     pfs_mutex_lock(&vol->mu);
-    in_use = has_open_files(pfs_entry_find_view(vol, point, false)) ||
-             has_open_files(pfs_entry_find_view(vol, point, true));
+    entry = pfs_entry_find_view(vol, point, name);
+    if (entry && entry->tree_state == PFS_ENTRY_OPEN)
+        use = pfs_tree_use(entry->tree);
     pthread_mutex_unlock(&vol->mu);
-    return in_use;
+    return use;
+}
+
+struct pfs_view_name pfs_branches_view_name(struct pfs_volume *vol, uint32_t id)
+{
+    const struct pfs_branch_entry *entry;
+    struct pfs_view_name name = {0};
+
+    pfs_mutex_lock(&vol->mu);
+    entry = pfs_entry_find(vol, id);
+    if (entry)
+        name = entry->name;
+    pthread_mutex_unlock(&vol->mu);
+    return name;
 }
 
 bool pfs_branches_state(struct pfs_volume *vol, uint32_t id, uint32_t *branch, pfs_lsn *lsn)

@@ -41,6 +41,11 @@ struct pfs_branch_role pfs_catalog_role(const struct pfs_catalog *c, uint32_t id
 
 /* A reset may bring the state of any branch, including that of the real original. So beside the
  * default branch, a name keeps its original only while it stays in its own history. */
+const char *pfs_catalog_role_word(const struct pfs_catalog *c, uint32_t id)
+{
+    return pfs_catalog_role(c, id).is_original ? "original" : "copy";
+}
+
 enum pfs_named_role pfs_role_with_name(const struct pfs_catalog *c,
                                        const struct pfs_branch_ref *giver,
                                        const struct pfs_branch_ref *taker)

@@ -67,7 +67,7 @@ static uint64_t middle_of(uint64_t low_ns, uint64_t high_ns)
 }
 
 /* The scale is logarithmic, since the last second may have as much history as the week before it.
- * A burst of writes may lie anywhere, so a span that is short in time can still be long in bytes. */
+ * A burst of writes may lie anywhere, so the search also goes on until the bytes are right. */
 uint64_t pfs_history_trim_age(uint64_t (*bytes_older_than)(void *ctx, uint64_t age_ns), void *ctx,
                               uint64_t trim_bytes, uint64_t slack_bytes)
 {

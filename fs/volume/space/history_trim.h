@@ -20,9 +20,10 @@ uint64_t pfs_history_trim_bytes(uint64_t short_bytes, uint64_t history_bytes, ui
 uint64_t pfs_history_trim_age(uint64_t (*bytes_older_than)(void *ctx, uint64_t age_ns), void *ctx,
                               uint64_t trim_bytes, uint64_t slack_bytes);
 
-/* Set window->begin_ns for the longest window that relieves the shortage, or else reaches the floor. The
- * other fields say which branches are concerned. `last` is the round that has just removed their
- * garbage; its `awaits_readers` may be set. Returns false if no history can be given up. */
+/* Set window->begin_ns for the longest window that relieves the shortage, or else reaches the
+ * floor. The other fields say which branches are concerned. `last` is the round that has just
+ * removed their garbage; its `awaits_readers` may be set. Returns false if no history can be given
+ * up. */
 bool pfs_history_trim_choose(struct pfs_round *last, const struct pfs_shortage *shortage,
                              struct pfs_short_window *window);
 

@@ -35,8 +35,8 @@ listed() { find "$B" -mindepth 1 -maxdepth 1 -printf '%f\n' | sort | tr '\n' ' '
 # trees_equal A B: names, kinds, sizes, times and contents.
 trees_equal() {
     diff -r --no-dereference "$1" "$2" &&
-        diff <(cd "$1" && find . -printf '%p %y %m %s %n %T@\n' | sort) \
-            <(cd "$2" && find . -printf '%p %y %m %s %n %T@\n' | sort)
+        diff <(cd "$1" && find . -mindepth 1 -printf '%p %y %m %s %n %T@\n' | sort) \
+            <(cd "$2" && find . -mindepth 1 -printf '%p %y %m %s %n %T@\n' | sort)
 }
 
 # ---- making them ---------------------------------------------------------------------------------
@@ -74,7 +74,7 @@ refused 'a rename from one into another' EXDEV '' rename "$B/main/random" "$B/de
 ok 'a branch of a branch' control '{"op":"branch.create","name":"dev-2","from":"dev"}'
 ok 'it has what its parent has' trees_equal "$B/dev" "$B/dev-2"
 like "$(cat "$B/dev-2/dir/file")" dev '... which is not what the default branch has'
-refused 'the parent can not go' ENOTEMPTY "rmdir branches/dev: .*dev-2" rmdir "$B/dev"
+refused 'a branch with files' ENOTEMPTY 'rmdir branches/dev: .*has files' rmdir "$B/dev"
 echo deep >"$B/dev-2/deep"
 parent=dev-2
 for i in 3 4 5 6; do
@@ -100,39 +100,44 @@ refused 'out of branches/' EPERM '' rename "$B/dev" "$M/snapshots/dev"
 refused 'a file into branches/' EPERM '' rename "$B/main/random" "$B/random"
 refused 'a blank at the end' EINVAL 'blank' mkdir "$B/dev "
 refused 'a dot in front' EINVAL 'mkdir branches/.dev' mkdir "$B/.dev"
-refused 'an @ in it' EINVAL 'mkdir branches/dev@1' mkdir "$B/dev@1"
+refused 'no point after an @' EINVAL 'mkdir branches/new@1' mkdir "$B/new@1"
 refused 'a newline in it' EINVAL '' mkdir "$B/"$'a\nb'
 refused '300 bytes' ENAMETOOLONG '' mkdir "$B/$(printf '%0300d' 0)"
 ok '255 bytes are not too many' mkdir "$B/$(printf '%0255d' 0)"
 ok 'blanks and other alphabets inside' mkdir "$B/ein Übel"
-ok '... are deleted like any' rmdir "$B/$(printf '%0255d' 0)" "$B/ein Übel"
+ok '... are deleted like any' rm -r "$B/$(printf '%0255d' 0)" "$B/ein Übel"
 refused 'a file in branches/' EPERM '' mknod "$B/file"
 refused 'a directory beside branches/' EPERM '' mkdir "$M/other"
 
 # ---- deleting ------------------------------------------------------------------------------------
 
-refused 'the default branch' EPERM 'rmdir branches/main: .*default' rmdir "$B/main"
+empty() { find "$1" -mindepth 1 -delete; }
 refused 'one that is not there' ENOENT '' rmdir "$B/nope"
 mkdir "$B/busy"
 exec {open}<"$B/busy/random"
+empty "$B/busy"
 refused 'while a file is open' EBUSY 'rmdir branches/busy: .*1 of its files are open' \
     rmdir "$B/busy"
 exec {open}<&-
-(
-    cd "$B/busy/dir" || exit
-    rmdir "$B/busy"
-    ls
-) >"$T/out" 2>&1
-like "$(cat "$T/out")" 'No such file|Stale' 'who stands in a branch that is deleted is told so'
-not_ok 'it is deleted, with all that was in it' test -e "$B/busy"
+ok 'an empty branch is deleted' rmdir "$B/busy"
 ok 'its name can be given again' mkdir "$B/busy"
 is "$(cat "$B/busy/dir/file")" main 'and means the new one'
+(
+    cd "$B/busy/dir" || exit
+    control '{"op":"branch.delete","name":"busy"}'
+    ls
+) >"$T/out" 2>&1
+like "$(cat "$T/out")" 'Stale' 'who stands in a branch that is deleted is told so'
+not_ok 'it is deleted, with all that was in it' test -e "$B/busy"
+mkdir "$B/busy" && empty "$B/busy"
 control '{"op":"branch.set","name":"busy","protect":true}' >"$T/answer"
 refused 'one that is protected' EPERM 'rmdir branches/busy: .*protected' rmdir "$B/busy"
 control '{"op":"branch.set","name":"busy","protect":false}' >"$T/answer"
 ok 'no longer protected it goes' rmdir "$B/busy"
+empty "$B/dev"
+refused 'a parent' ENOTEMPTY "rmdir branches/dev: .*dev-2" rmdir "$B/dev"
 for name in renamed-2 dev-5 dev-4 dev-3 dev-2 dev; do
-    rmdir "$B/$name" || fail "rmdir $name"
+    rm -r "$B/$name" || fail "rm -r $name"
 done
 is "$(listed)" 'main ' 'all are deleted, the youngest first'
 is "$(find "$V/branches" -mindepth 1 -maxdepth 1 -printf '%f ')" '1 ' 'and nothing is left of them'

@@ -51,7 +51,7 @@ is "$(cat "$M/.pagefs/snapshots/@$time_first/dir/file")" 1 'states of the past a
 run rmdir "$M/.pagefs/branches/main"
 like "$err" 'Not a directory' 'the branch that is mounted can not be deleted'
 mkdir "$M/.pagefs/branches/gone"
-ok 'others can' rmdir "$M/.pagefs/branches/gone"
+ok 'others can' rm -r "$M/.pagefs/branches/gone"
 
 # ---- what extended attributes tell ---------------------------------------------------------------
 
@@ -170,7 +170,7 @@ diag "ls -l of them: $((($(date +%s%N) - began_ns) / 1000000)) ms"
 is "$(control status | jq '[.branches[].name | select(test("^b[0-9]"))] | length')" 0 \
     'ls -l opens none of them'
 is "$(cat "$M/branches/b777/new")" new 'each is there'
-delete_all() { (cd "$M/branches" && rmdir "${many[@]}"); }
+delete_all() { (cd "$M/branches" && rm -r "${many[@]}"); }
 ok 'all are deleted' delete_all
 ok 'it is unmounted' umount_vol "$M"
 ok 'the volume is clean' pagefs check "$V"

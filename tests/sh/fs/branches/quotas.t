@@ -42,11 +42,12 @@ hoard() { dd if=/dev/urandom of="$B/$1/$1" bs=600K count=1 conv=fsync status=non
 hoard hoard
 at=$(json_of '.branches[] | select(.name == "hoard").head' pagefs branch list)
 touch "$B/hoard/later" && quietly pagefs branch restore hoard --to hoard --discard
-quietly pagefs branch create side --from "hoard@${at//\"}" && hoard side && rmdir "$B/hoard"
+quietly pagefs branch create side --from "hoard@${at//\"}" && hoard side &&
+    quietly pagefs branch delete hoard
 ok 'a deleted state counts for the branch that keeps it' wait_for 60 refuses "$B/side"
 quietly pagefs branch restore side --to side --discard
 ok '... and a restore gives no time to write' refuses "$B/side"
-rmdir "$B/side"
+quietly pagefs branch delete side
 mkdir "$B/busy" && quietly pagefs retention --branch busy --bytes 256K
 for _ in {1..12}; do
     dd if=/dev/urandom of="$B/busy/hot" bs=128K count=1 conv=fsync,notrunc 2>/dev/null || break
@@ -54,7 +55,7 @@ done
 has_shrunk() { (($(json_of '.branches[0].history_bytes' pagefs sizes --branch busy) < 700000)); }
 ok 'near a quota, what has left the retention goes' wait_for 60 has_shrunk
 ok '... so overwriting fills none for good' wait_for 60 writes "$B/busy"
-rmdir "$B/busy"
+quietly pagefs branch delete busy
 mkdir "$B/trim" && quietly pagefs branch set trim --quota 9M && fill "$B/trim"
 quietly control '{"op":"branch.set","name":"trim","quota_bytes":1048576,"quota_trims":true}'
 ok 'a quota that trims history still limits files' wait_for 60 refuses "$B/trim"
@@ -63,7 +64,7 @@ rm "$B/trim/data"
 ok '... gives up no snapshot' refuses "$B/trim"
 quietly pagefs snapshot delete before-rm
 ok '... and has room when that is deleted' wait_for 60 writes "$B/trim"
-rmdir "$B/trim"
+quietly pagefs branch delete trim
 quietly pagefs retention --branch dev --time 1d
 ok 'over a quota, files can be removed' rm "$B/dev/data"
 ok 'the default branch has no such quota' writes "$B/main"
@@ -86,7 +87,7 @@ quietly pagefs branch rename dev "weekly-$(date -ud '+1 week' +%G-W%V)"
 quietly pagefs settings weekly=1
 problem() { pagefs status | grep 'PROBLEM.*scheduled snapshots'; }
 ok 'a snapshot that cannot be made is a problem' wait_for 60 problem
-rmdir "$B"/weekly-*
+rm -r "$B"/weekly-*
 for setting in hourly=3 daily=2 weekly=1; do quietly pagefs settings $setting; done
 scheduled() { compgen -G "$M/snapshots/weekly-????-W??"; }
 # The weekly one may be made before the others are asked for.

@@ -93,8 +93,7 @@ ok '... all of it' cmp "$S/main@$at_first/random" "$T/random"
 is "$(cat "$S/main@$time_first/dir/file")" 1 'by time'
 is "$(cat "$S/@$time_first/dir/file")" 1 '... of the default branch, if no name is given'
 pause
-is "$(stat -c %i "$S/main@$at_first")" "$(stat -c %i "$S/first")" \
-    'the same state is the same directory'
+not_ok 'each name of a state is its own directory' test "$S/main@$at_first" -ef "$S/first"
 like "$(ls "$S/main@-0s")" random 'by how long ago'
 is "$(listed)" 'first second ' 'what is looked up is not listed'
 inodes=$(stat -c %i "$S"/*/random "$B/main/random" | sort)
@@ -135,7 +134,7 @@ run rmdir "$B/main"
 like "$err" 'not permitted|not empty' 'a branch with snapshots stays'
 mkdir "$B/other"
 control '{"op":"snapshot.create","name":"of-other","of":"other"}' >"$T/answer"
-run rmdir "$B/other"
+run rm -r "$B/other"
 like "$err" 'not empty' '... also one that is not the default'
 control '{"op":"snapshot.hold","name":"of-other","tag":"backup"}' >"$T/answer"
 run rmdir "$S/of-other"
@@ -145,7 +144,8 @@ ok 'no longer held it goes' rmdir "$S/of-other"
 ok '... and then the branch' rmdir "$B/other"
 
 exec {open}<"$S/third/random"
-ok 'a snapshot goes while a file of it is open' rmdir "$S/third"
+ok 'a command deletes a snapshot while a file of it is open' \
+    control '{"op":"snapshot.delete","name":"third"}'
 ok '... which can be read to its end' cmp "$B/main/random" - <&$open
 exec {open}<&-
 ls -l "$S/first/" >/dev/null

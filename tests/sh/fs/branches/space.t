@@ -41,7 +41,7 @@ ok 'a writer outruns the merges' wait_for 120 has_waited
 ok '... and gets no error' test ! -e "$T/failed"
 ok '... until there is room' wait_for 120 grep 'writable again' "$V.log"
 not_ok '... nor would another writer' grep 'writes fail' "$V.log"
-rmdir "$B/busy"
+quietly pagefs branch delete busy
 
 is_short() { pagefs status | grep 'PROBLEM.*disk has room for only .* of history'; }
 ok 'history that is cut short is a problem' wait_for 120 is_short

@@ -53,6 +53,9 @@ once removexattr "os.removexattr('a', 'user.x')"
 once tmpfile "os.write(os.open('.', os.O_TMPFILE | os.O_RDWR), b'x')"
 once mkdir "os.mkdir('../dev')"
 once rename "os.rename('../dev', '../test')"
+once mkdir "os.mkdir('../../snapshots/s@test')"
+once rmdir "os.rmdir('../../snapshots/s')"
+up && find "$main/../test" -mindepth 1 -delete && down
 once rmdir "os.rmdir('../test')"
 up && look
 is "$(cd "$main" && echo * "$(readlink c) $(<s)")" 'a c s a a+' 'each has happened once'

@@ -21,7 +21,9 @@ facts() {
 has_left() { test ! -e "$T/$1/branches/2" && test "$(du -sk "$T/$1.cache" | cut -f1)" -lt 2048; }
 list_all() {
     pagefs branch list && pagefs tree && pagefs snapshot list && pagefs pg list && pagefs sizes &&
-        pagefs status && ls -l "$T/m/branches"
+        pagefs status && ls -l "$T/m/branches" &&
+        getfattr -n user.pagefs.own_size "$T/m/branches"/* &&
+        getfattr -n user.pagefs.role "$T/m/branches"/*
 }
 
 mkdir "$T/store" "$T/m" && quietly mkfs.pagefs "file://$T/store"

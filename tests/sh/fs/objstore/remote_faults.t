@@ -43,7 +43,7 @@ n=0
 load() {
     n=$((n + 1))
     rm -f "$m/branches/main/$((n - 3))"
-    test "$n" -le 3 || rmdir "$m/branches/b$((n - 3))"
+    test "$n" -le 3 || rm -r "$m/branches/b$((n - 3))"
     content "$n" >"$m/branches/main/$n" && mkdir "$m/branches/b$n" &&
         right "$n" "$m/branches/b$n" && echo "$n" >"$m/branches/b$n/own" &&
         sync "$m/branches/main/$n" "$m/branches/b$n/own"

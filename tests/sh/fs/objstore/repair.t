@@ -85,7 +85,7 @@ ok '... and backups are whole again' back_up "$v"
 
 v=$T/lost
 cp -a "$v" "$T/kept"
-attach && wait_for 30 says_lost kid && rmdir "$m/.pagefs/branches/kid" || bail 'no problem'
+attach && wait_for 30 says_lost kid && quietly pagefs branch delete -V "$m" kid || bail 'no problem'
 ok 'the problem also ends with the last branch that shows the pages' wait_for 30 is_healthy
 umount_vol "$m"
 
@@ -99,7 +99,7 @@ is "$(health)" 503 '... and are a problem'
 quietly pagefs branch create look --from monday -V "$m" && touch "$m/.pagefs/branches/look/new" &&
     umount_vol "$m" || bail 'no branch'
 fails 4 'lost: look:/table' '... a branch of it lets a check name them' pagefs check "$v"
-attach && rmdir "$m/.pagefs/branches/look" && gc && ! is_healthy || bail 'no problem'
+attach && quietly pagefs branch delete -V "$m" look && gc && ! is_healthy || bail 'no problem'
 quietly pagefs snapshot delete monday -V "$m"
 ok '... until it is deleted' wait_for 30 is_healthy
 umount_vol "$m"

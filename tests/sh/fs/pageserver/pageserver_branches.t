@@ -39,7 +39,7 @@ is "$(<"$T/a/.pagefs/snapshots/before/f")" dev 'is there for all'
 ok 'and deleted by another machine' on a pagefs snapshot delete before
 like "$(on a pagefs branch list)" 'test +main' 'branches are listed'
 ok 'a branch is renamed' on a pagefs branch rename test trial
-ok 'and deleted' rmdir "$T/a/.pagefs/branches/trial"
+ok 'and deleted' rm -r "$T/a/.pagefs/branches/trial"
 ok 'for all' test ! -e "$T/b/.pagefs/branches/trial"
 
 # ---- names are current ---------------------------------------------------------------------------
@@ -60,7 +60,7 @@ is "$(cd "$there/branches" && echo moves/[gh] retired/[ghs]*)" 'moves/g retired/
     '... each its own'
 write_behind_mv() (cd "$there/branches/moves" && mv "$PWD" "$there/branches/moved" && write g on)
 ok 'a working directory follows mv' write_behind_mv
-ok 'a machine deletes what it has just written' rmdir "$there/branches/"{moved,retired}
+ok 'a machine deletes what it has just written' rm -r "$there/branches/"{moved,retired}
 on a pagefs branch create unheard >"$T/.out"
 ok '... and what it has not heard of' on b pagefs branch delete unheard
 
@@ -73,7 +73,7 @@ if ((EUID == 0)); then
         on a pagefs branch list --json
     quietly on a pagefs unallow @nogroup
     fails 1 'Permission denied' 'one that was revoked is refused at once' ann branch delete hers
-    rmdir "$here/branches/hers"
+    rm -r "$here/branches/hers"
 fi
 
 # ---- who does what -------------------------------------------------------------------------------

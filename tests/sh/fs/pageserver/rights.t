@@ -32,7 +32,7 @@ ok 'a writer' elsewhere one branch=main
 ok '... writes' write "$m/file"
 ok '... makes a branch' mkdir "$m/.pagefs/branches/new"
 ok '... writes it' write "$m/.pagefs/branches/new/file"
-ok '... deletes it' rmdir "$m/.pagefs/branches/new"
+ok '... deletes it' rm -r "$m/.pagefs/branches/new"
 fails 1 "$(missing 'be the owner of' owner)" '... may not change the safekeepers' \
     pagefs safekeeper remove 1 -V "$m"
 ok '... manages the volume' pagefs branch create golden --protect -V "$m"
@@ -83,7 +83,7 @@ fails 1 'for scheduled snapshots' "... no schedule's name" \
     pagefs -V "$m" branch rename newer daily-2999-01-01
 quietly pagefs settings -V "$v" max_branches=1
 fails 1 'may have 1 branches' '... no branch too many' pagefs -V "$m" branch reset newer
-ok '... deletes its branch' rmdir "$m/.pagefs/branches/newer"
+ok '... deletes its branch' rm -r "$m/.pagefs/branches/newer"
 python3 -c '
 import socket, sys
 s = socket.socket(socket.AF_UNIX)

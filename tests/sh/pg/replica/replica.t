@@ -7,7 +7,7 @@
 . "$(dirname "$0")/../../quorum.sh"
 . "$(dirname "$0")/../../served.sh"
 need_postgres
-need pagefs-safekeeper pagefs-pageserver jq
+need pagefs-safekeeper pagefs-pageserver jq getfattr
 
 first=$(free_port) second=$(free_port) third=$(free_port)
 # pg COMMAND…: on the mount $m; a server that it starts ends with the test.
@@ -122,12 +122,12 @@ ok "a replica doesn't stop at its primary's old recovery target" wait_for 60 row
 install -do postgres "$m/late" && sql "$second" "create tablespace late location '$m/late'"
 ok '... but at a new tablespace' wait_for 60 ended "${started[-1]}"
 outputs "... which is the primary's" '' find "$m/.pagefs/branches/brief/data" -lname "$m/late"
-rmdir "$m/.pagefs/branches/brief"
+quietly pagefs branch delete -V "$m" brief
 
 sql "$second" 'checkpoint; select pg_switch_wal()' >"$T/.out"
 quietly pg replica main -p "$third"
 PAGEFS_FAILPOINT=ha-sealed run pg promote main-replica
-quietly pg stop main-replica && rmdir "$m/.pagefs/branches/main-replica"
+quietly pg stop main-replica && quietly pagefs branch delete -V "$m" main-replica
 says 'as the primary' 'if the replica is deleted instead, the old one goes on' \
     pg start main -p "$first"
 quietly pg stop main
@@ -154,6 +154,11 @@ quietly pg stop dev
 V=$T/local
 succeed() { control "{\"op\": \"branch.succeed\", \"id\": $1, \"heir\": $2}"; }
 id_of() { json_of ".branches[] | select(.name == \"$1\").id" pagefs branch list -V "$m"; }
+read -ra ends <<<"$(getfattr --absolute-names --only-values -n user.pagefs.span "$m" | xargs)"
+ok 'after failovers, the ends of each span of history can be entered' \
+    ls "${ends[@]/#/$m/.pagefs/snapshots/main@}"
+ok '... and the first is before the branch was made' \
+    test "${ends[0]}" '<' "$(getfattr --absolute-names --only-values -n user.pagefs.created "$m")"
 before=$(names)
 json .heir_gone false 'moving the name can be repeated' succeed 1 "$(id_of main)"
 json .error.code ESTALE '... not to a second heir' succeed 1 "$(id_of main-replica-2)"

@@ -15,7 +15,7 @@ fails 1 "main isn't a replica" 'a primary is not renewed' pagefs pg renew main
 fails 2 'such as 30m' 'a time without a unit' pagefs pg replica main --renew-after 5
 mkdir "$B/copy"
 fails 1 'only replicas' 'the option for a copy' pagefs pg start copy --renew-after 1h
-rmdir "$B/copy"
+quietly pagefs branch delete copy
 
 # ---- what a fresh one would lack -----------------------------------------------------------------
 

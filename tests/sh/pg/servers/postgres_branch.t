@@ -43,14 +43,14 @@ is "$(sql "$dev" "select count(*) from t where who = 'dev'")" 5000 'both are wri
 is "$(sql "$main" "select count(*) from t where who = 'dev'")" 0 '... and each is by itself'
 is "$(sql "$main" "select count(*) from t where id <= 100")" 0 '... the other way as well'
 run rmdir "$B/dev"
-like "$err" 'busy' 'a branch with a running server is not deleted'
-like "$(cat "$T/log")" 'rmdir branches/dev: .*of its files are open' '... the log says why'
+like "$err" 'not empty' 'a branch with a running server is not deleted'
+like "$(cat "$T/log")" 'rmdir branches/dev: .*has files' '... the log says why'
 
 before=$(sql "$main" 'select pg_current_wal_lsn()')
 ok 'a branch after a checkpoint' pagefs -V "$V" branch create quick --checkpoint
 redo=$("$PGBIN/pg_controldata" "$B/quick/pg" | awk '/REDO location/ { print $NF }')
 is "$(sql "$main" "select '$redo'::pg_lsn >= '$before'")" t '... has nothing older to recover'
-rmdir "$B/quick"
+rm -r "$B/quick"
 
 # ---- the past ------------------------------------------------------------------------------------
 
@@ -76,7 +76,7 @@ is "$(sql "$dev" "select count(*) from t where who = 'dev'")" 5000 'the second s
 for server in main dev lost; do
     ok "the server on $server is stopped" pg_stop "$B/$server/pg"
 done
-ok 'branches without servers are deleted' rmdir "$B/lost" "$B/dev"
+ok 'branches without servers are deleted' rm -r "$B/lost" "$B/dev"
 ok 'it is unmounted' umount_vol "$M"
 ok 'the volume is clean' pagefs check "$V"
 done_testing

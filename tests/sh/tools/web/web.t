@@ -96,7 +96,7 @@ page holds '[name=point]' 'pr/<i>12'
 page type '[name=name]' child
 page press '#go'
 page see '#done' 'Created branch child from pr/<i>12 '
-ok 'a slash is stored as %2F' rmdir "$B/child" "$B/pr%2F<i>12"
+ok 'a slash is stored as %2F' rm -r "$B/child" "$B/pr%2F<i>12"
 
 page see '#log' 'Transactions in main'
 pg_init "$B/main/pg" -N && pg_start "$B/main/pg" 5432 autovacuum=off || bail 'no server'

@@ -183,7 +183,7 @@ static struct pfs_tree *new_view(struct pfs_volume *vol, unsigned n, uint32_t *i
     assert_int_equal(
         pfs_branches_view(
             vol, &(struct pfs_point){.branch = 1, .lsn = pfs_store_head(pfs_tree_store(main))},
-            false, id, &generation),
+            (struct pfs_view_name){0}, id, &generation),
         0);
     assert_int_equal(pfs_branches_tree(vol, *id, &view), 0);
     return view;
