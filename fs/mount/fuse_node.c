@@ -82,6 +82,7 @@ bool pfs_fuse_node_in_tree(fuse_req_t req, uint64_t nodeid, int errno_of_synthet
 
 int pfs_fuse_node_acquire(struct pfs_mount *m, struct pfs_fuse_node *node)
 {
+    static struct pfs_log_limit limit = {.lines_a_second = 1};
     struct pfs_attr attr;
     int err;
 
@@ -89,6 +90,8 @@ int pfs_fuse_node_acquire(struct pfs_mount *m, struct pfs_fuse_node *node)
         return 0;
     pfs_branch_note_writer(m->node->volume, node->branch, pfs_wire_request()->pid);
     err = pfs_branches_tree_to_change(m->node->volume, node->branch, &node->tree);
+    if (err == PFS_EROFS && pfs_log_limit_pass(&limit))
+        pfs_log_info("mount", "a change was refused: %s", pfs_err_message());
     if (!err) /* files that are open may have another content now */
         pfs_notifier_wait_for(&m->notifier, PFS_NS_PER_S);
     if (!err) /* if the inode is gone, its name may lead to another */

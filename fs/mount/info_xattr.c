@@ -61,12 +61,26 @@ static int tell_branch(struct pfs_mount *m, const struct where *w, uint64_t ino,
     return pfs_buf_add(text, w->branch, strlen(w->branch));
 }
 
+/* No LSN can express a state with a cut. */
+static int tell_snapshot(struct pfs_mount *m, uint32_t view, struct pfs_buf *text)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(m->node->volume);
+    const struct pfs_snapshot_ref *ref = pfs_branches_snapshot(m->node->volume, c, view);
+    const int err = ref ? pfs_buf_add(text, ref->name, strlen(ref->name)) : PFS_ENODATA;
+
+    pfs_volume_catalog_put(m->node->volume, c);
+    return err;
+}
+
 static int tell_point(struct pfs_mount *m, const struct where *w, uint64_t ino,
                       struct pfs_buf *text)
 {
     const struct pfs_lsn_str lsn = pfs_lsn_print(w->lsn);
-    int err = tell_branch(m, w, ino, text);
+    int err;
 
+    if (pfs_branches_has_cut(m->node->volume, pfs_tree_id(w->tree)))
+        return tell_snapshot(m, pfs_tree_id(w->tree), text);
+    err = tell_branch(m, w, ino, text);
     if (!err)
         err = pfs_buf_add(text, "@", 1);
     return err ? err : pfs_buf_add(text, lsn.s, strlen(lsn.s));

@@ -3,7 +3,8 @@
  *
  *   user.pagefs.branch   main: the file's branch
  *   user.pagefs.point    main@0/16B3748: the state that the file belongs to, in the form that
- *                        commands accept; in a branch itself, the newest state
+ *                        commands accept; in a branch itself, the newest state. A state with a cut
+ *                        has its snapshot's name, or no such attribute
  *   user.pagefs.lsn      0/16B3748: end of the last record that changed the file
  *   user.pagefs.history  lines of an LSN and a time: when the file's inode last changed, newest
  *                        first, as far as known; at most PFS_INFO_XATTR_VERSIONS

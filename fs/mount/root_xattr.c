@@ -24,12 +24,8 @@ struct subject {
 /* False: the number is that of another past state, or of something that was deleted. */
 static bool find_subject(struct subject *s, uint32_t id)
 {
-    const struct pfs_view_name name = pfs_branches_view_name(s->m->node->volume, id);
-
     s->branch = pfs_catalog_branch(s->c, id);
-    for (unsigned i = 0; name.kind == PFS_VIEW_SNAPSHOT && i < s->c->n_snapshots; i++)
-        if (pfs_view_name_of_snapshot(&s->c->snapshots[i]).key == name.key)
-            s->snapshot = &s->c->snapshots[i];
+    s->snapshot = pfs_branches_snapshot(s->m->node->volume, s->c, id);
     return s->snapshot || (s->branch && *s->branch->name);
 }
 
@@ -51,16 +47,23 @@ static int get_parent(const struct subject *s, struct pfs_path *out)
     return 0;
 }
 
-/* If the parent was deleted, the state is still in the past of the branch itself. */
+/* PARENT@LSN, if that is the state. It isn't if the state has a cut, which no LSN can express, or
+ * if the parent was deleted. The subject's own name then leads there. */
 static int get_fork(const struct subject *s, struct pfs_path *out)
 {
-    struct pfs_lsn_str lsn = pfs_lsn_print(s->branch ? s->branch->fork : s->snapshot->lsn);
+    const struct pfs_branch_ref *branch = s->branch;
+    struct pfs_lsn_str lsn = pfs_lsn_print(branch ? branch->fork : s->snapshot->lsn);
+    const bool has_cut = (branch ? branch->cut.ino : s->snapshot->cut.ino) != 0;
     struct pfs_path parent;
     const int err = get_parent(s, &parent);
 
     lsn.s[strcspn(lsn.s, "/")] = '-';
-    if (s->snapshot || s->branch->parent)
-        *out = pfs_path("%s@%s", *parent.s || !s->branch ? parent.s : s->branch->name, lsn.s);
+    if (*parent.s && !has_cut)
+        *out = pfs_path("%s@%s", parent.s, lsn.s);
+    else if (!branch)
+        *out = pfs_path("%s", s->snapshot->name);
+    else if (branch->parent)
+        *out = pfs_path("%s@%s", branch->name, lsn.s);
     return err;
 }
 

@@ -8,29 +8,47 @@
 #include "fs/mount/caller.h"
 #include "fs/mount/synthetic.h"
 
-#define FIRST_STAND_IN  (UINT64_C(1) << 16) /* a node ID (fuse_node.h) */
-#define RELEASE_NS      (2 * PFS_NS_PER_S)  /* close() returns before the mount hears of it */
-#define RELEASE_POLL_NS (5 * 1000 * 1000)
+#define FIRST_STAND_IN (UINT64_C(1) << 16) /* a node ID (fuse_node.h) */
+#define RELEASE_NS     (2 * PFS_NS_PER_S)  /* close() returns before the mount hears of it */
+#define PAUSE_NS       PFS_NS_PER_S        /* between two files of a reader */
+#define POLL_NS        (5 * 1000 * 1000)
 
-/* A reader that opens another file during the wait counts, even if it has none open at the end. */
+/* A reader that goes by paths has nothing open between two files. So if a file was just opened,
+ * wait to see whether another follows. */
 static int check_unused(struct pfs_volume *vol, const struct pfs_snapshot_ref *snapshot)
 {
     const struct pfs_point point = pfs_point_of_snapshot(snapshot);
     const struct pfs_view_name name = pfs_view_name_of_snapshot(snapshot);
     const struct pfs_tree_use first = pfs_branches_use(vol, &point, name);
-    const uint64_t until_ns = pfs_mono_ns() + RELEASE_NS;
+    const uint64_t released_ns = pfs_mono_ns() + RELEASE_NS;
+    const uint64_t paused_ns = first.opened_ns ? first.opened_ns + PAUSE_NS : 0;
     struct pfs_tree_use use = first;
 
     pfs_epoch_pause();
-    while (use.open > 0 && use.opened == first.opened && pfs_mono_ns() < until_ns) {
+    while (use.opened_ns == first.opened_ns &&
+           pfs_mono_ns() < (use.open > 0 ? released_ns : paused_ns)) {
         pfs_blocking();
-        nanosleep(&(struct timespec){.tv_nsec = RELEASE_POLL_NS}, NULL);
+        nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
         use = pfs_branches_use(vol, &point, name);
     }
     pfs_epoch_resume();
-    if (use.open > 0 || use.opened > first.opened)
-        return pfs_fail(PFS_EBUSY, "a program has files of snapshot '%s' open", snapshot->name);
+    if (use.open > 0 || use.opened_ns > first.opened_ns)
+        return pfs_fail(PFS_EBUSY, "a program is reading snapshot '%s'", snapshot->name);
     return 0;
+}
+
+/* Only an open tree keeps its state without the snapshot, and a program that has just entered the
+ * directory hasn't opened it. If that fails, the snapshot can be deleted all the same. */
+static void keep_state(struct pfs_volume *vol, const struct pfs_snapshot_ref *snapshot)
+{
+    const struct pfs_point point = pfs_point_of_snapshot(snapshot);
+    struct pfs_tree *tree;
+    uint32_t id, generation;
+
+    if (pfs_branches_view(vol, &point, pfs_view_name_of_snapshot(snapshot), &id, &generation))
+        return;
+    (void)!pfs_branches_tree(vol, id, &tree);
+    pfs_branches_forget(vol, id, 1);
 }
 
 /* The caller holds mu. */
@@ -77,6 +95,7 @@ static int prepare(fuse_req_t req, const struct pfs_snapshot_ref *snapshot)
      * possible for an NFS server, which doesn't repeat a call, or for a caller without a pid. */
     if (err || is_second || snapshot->n_holds || pfs_caller_is(req, "nfsd"))
         return err;
+    keep_state(m->node->volume, snapshot);
     begin_call(&m->rmdirs, thread, snapshot->created_ns);
     return PFS_ESTALE;
 }

@@ -1,7 +1,7 @@
 /* Keeps rmdir(2) of a snapshot from misleading the snapshot's readers.
  *
- * While a file or directory of the snapshot is open, rmdir fails. But a program can also be in the
- * snapshot without the mount's knowledge: by its working directory, as rsync is, or by a bind
+ * While a program is reading the snapshot, rmdir fails. But a program can also be in the snapshot
+ * without the mount's knowledge: by its working directory, as a stalled rsync is, or by a bind
  * mount. The kernel marks a removed directory as dead, and then lists it as empty without asking.
  * So the kernel must never remove the directory that readers have:
  *
@@ -37,7 +37,7 @@ struct pfs_snapshot_rmdirs {
 };
 
 /* Handle a RMDIR up to the deletion. Returns 0 if the caller should now ask for that. Errors:
- * PFS_EBUSY files are open; PFS_ESTALE this was the first of the two requests. */
+ * PFS_EBUSY it is being read; PFS_ESTALE this was the first of the two requests. */
 int pfs_snapshot_rmdir_prepare(fuse_req_t req, const char *name) PFS_MUST_USE;
 
 /* If this thread is removing the snapshot, fill in the stand-in and return true. */

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "base/blocking.h"
+#include "base/clock.h"
 #include "base/log.h"
 #include "base/workers.h"
 #include "fs/tree/truncate.h"
@@ -96,7 +97,7 @@ int pfs_handle_open(struct pfs_tree *tree, struct pfs_inode *inode, int flags,
         free(handle);
         return err;
     }
-    tree->n_opens++;
+    tree->opened_ns = pfs_mono_ns();
     if (tree->n_handles++ == 0 && tree->config.on_use)
         pfs_task_nudge(tree->config.on_use);
     *out = handle;

@@ -76,7 +76,8 @@ struct pfs_tree {
      * example because it left the cache. An inode that is loaded starts with at least this
      * `last_lsn`. */
     _Atomic pfs_lsn unnoted;
-    _Atomic uint64_t n_inodes, n_handles, n_opens;
+    _Atomic uint64_t n_inodes, n_handles;
+    _Atomic uint64_t opened_ns; /* see struct pfs_tree_use */
     struct pfs_charges charges;
     struct pfs_icache icache;
 };

@@ -214,7 +214,7 @@ uint64_t pfs_tree_handles(const struct pfs_tree *tree)
 
 struct pfs_tree_use pfs_tree_use(const struct pfs_tree *tree)
 {
-    return (struct pfs_tree_use){tree->n_handles, tree->n_opens};
+    return (struct pfs_tree_use){tree->n_handles, tree->opened_ns};
 }
 
 void pfs_tree_stats(struct pfs_tree *tree, struct pfs_tree_stats *out)

@@ -124,9 +124,9 @@ bool pfs_dir_is_empty(const struct pfs_attr *attr);
 
 /* The number of open files and directories. */
 uint64_t pfs_tree_handles(const struct pfs_tree *tree);
-/* That number, and how many were opened in all. */
+/* That number, and when the last one was opened (monotonic; 0: never). */
 struct pfs_tree_use {
-    uint64_t open, opened;
+    uint64_t open, opened_ns;
 };
 struct pfs_tree_use pfs_tree_use(const struct pfs_tree *tree);
 

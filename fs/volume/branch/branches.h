@@ -42,6 +42,8 @@ struct pfs_view_name {
     } kind;
     uint64_t key;
 };
+struct pfs_view_name pfs_view_name_of_snapshot(const struct pfs_snapshot_ref *snapshot);
+struct pfs_view_name pfs_view_name_of_point(const char *text);
 
 /* A view's number, state and kernel lookup count, as saved for the mount's next process. A view's
  * name and cut take further entries of this type (view_numbers.c). */
@@ -139,8 +141,11 @@ struct pfs_tree_use pfs_branches_use(struct pfs_volume *vol, const struct pfs_po
                                      struct pfs_view_name name);
 /* The name of the view with this number. A branch, or an unused number, is PFS_VIEW_UNNAMED. */
 struct pfs_view_name pfs_branches_view_name(struct pfs_volume *vol, uint32_t id);
-struct pfs_view_name pfs_view_name_of_snapshot(const struct pfs_snapshot_ref *snapshot);
-struct pfs_view_name pfs_view_name_of_point(const char *text);
+/* The snapshot of `c` that the view was reached as, or NULL. */
+const struct pfs_snapshot_ref *pfs_branches_snapshot(struct pfs_volume *vol,
+                                                     const struct pfs_catalog *c, uint32_t id);
+/* Whether the view has a cut of its own, so that its branch and LSN alone mean another state. */
+bool pfs_branches_has_cut(struct pfs_volume *vol, uint32_t id);
 /* Get the branch and the LSN that the number `id` stands for. *lsn is PFS_LSN_MAX if `id` is a
  * branch, not a view. Returns false if the number is unused. */
 bool pfs_branches_state(struct pfs_volume *vol, uint32_t id, uint32_t *branch, pfs_lsn *lsn);

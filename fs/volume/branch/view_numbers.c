@@ -208,6 +208,29 @@ struct pfs_view_name pfs_branches_view_name(struct pfs_volume *vol, uint32_t id)
     return name;
 }
 
+const struct pfs_snapshot_ref *pfs_branches_snapshot(struct pfs_volume *vol,
+                                                     const struct pfs_catalog *c, uint32_t id)
+{
+    const struct pfs_view_name name = pfs_branches_view_name(vol, id);
+
+    for (unsigned i = 0; name.kind == PFS_VIEW_SNAPSHOT && i < c->n_snapshots; i++)
+        if (pfs_view_name_of_snapshot(&c->snapshots[i]).key == name.key)
+            return &c->snapshots[i];
+    return NULL;
+}
+
+bool pfs_branches_has_cut(struct pfs_volume *vol, uint32_t id)
+{
+    const struct pfs_branch_entry *entry;
+    bool has_cut;
+
+    pfs_mutex_lock(&vol->mu);
+    entry = pfs_entry_find(vol, id);
+    has_cut = entry && entry->cut.ino;
+    pthread_mutex_unlock(&vol->mu);
+    return has_cut;
+}
+
 bool pfs_branches_state(struct pfs_volume *vol, uint32_t id, uint32_t *branch, pfs_lsn *lsn)
 {
     const struct pfs_branch_entry *entry;

@@ -20,15 +20,16 @@ in_log() { like "$(tail -n5 "$m.log")" "$1" '... and the log says why'; }
 # enter DIR: a program that has only its working directory there. `inside` has it run a command.
 enter() {
     coproc reader { cd "$1" && echo && while read -r line; do eval "$line" 2>&1 | xargs; done; }
-    adopt "$!"
+    entered=$!
+    adopt "$entered"
     read -r _ <&"${reader[0]}"
 }
 inside() { echo "$1" >&"${reader[1]}" && read -r line <&"${reader[0]}" && echo "$line"; }
-leave() { end_process TERM "$!"; }
+leave() { end_process TERM "$entered"; }
 
 own_directories() {
     mkdir "$S"/{saturday,sunday}
-    local point
+    local point walker
     point=$S/$(attribute fork "$S/sunday")
     outputs 'three names of one state have three inodes' 3 \
         bash -c "stat -c %i '$S/saturday' '$S/sunday' '$point' | sort -u | wc -l"
@@ -40,15 +41,19 @@ own_directories() {
     ok 'one is removed while the other is open' rmdir "$S/saturday"
     outputs '... which keeps its files' data ls "$S/sunday"
     fails 1 busy 'a snapshot with an open file stays' rmdir "$S/sunday"
-    in_log "has files of snapshot 'sunday' open"
+    in_log "is reading snapshot 'sunday'"
     exec {open}<&-
+    spawn bash -c "while : <'$S/sunday/data/orders'; do : >'$T/has-read' && sleep 0.2; done"
+    walker=$!
+    wait_for 60 test -e "$T/has-read"
+    fails 1 busy '... and so does one that is read file by file' rmdir "$S/sunday"
+    end_process KILL "$walker" && rm "$T/has-read"
 
     quietly pagefs restart
     inside 'ls .. >/dev/null; ls -d ../sunday >/dev/null; env pwd -P' >"$T/said"
     is "$(<"$T/said")" "$S/sunday" 'after a restart of the mount, it is the same directory'
     outputs '... and is still known as that snapshot' snapshot attribute role "$S/sunday"
 
-    inside ls >/dev/null
     ok 'a snapshot is removed while a program has only entered it' rmdir "$S/sunday"
     is_missing '... so its name is gone' "$S/sunday"
     echo 2 >"$B/main/data/orders" && pause && quietly pagefs retention --time 0 && quietly pagefs gc
@@ -159,6 +164,13 @@ describing() {
         "$S/v@$(date -ud "$last + 0.01 seconds" +%FT%T.%NZ)"
 }
 
+# The restart has given the mount another process.
+unmount() {
+    local id
+    id=$(json_of .pid pagefs status "$m") && adopt "$id"
+    umount "$m" && wait_for 60 ended "$id" || bail 'the mount stays'
+}
+
 try_all() {
     B=$m/branches S=$m/snapshots
     export PAGEFS_VOLUME=$m
@@ -177,14 +189,14 @@ try_all() {
 m=$T/local
 mkvol "$T/directory" && mount_vol "$T/directory" "$m" -o "supervise,log=$m.log" || bail 'no mount'
 try_all local
-umount "$m"
+unmount
 
 m=$T/served
 served_plain_up && elsewhere served supervise || bail 'no served mount'
 try_all served
 
 # A mount may not see yet what another machine has written, so the pageserver checks, too.
-mkdir "$B/shared" && find "$B/shared" -mindepth 1 -delete && umount "$m"
+mkdir "$B/shared" && find "$B/shared" -mindepth 1 -delete && unmount
 elsewhere other branch=shared && echo late >"$T/other/file" && umount_vol "$T/other"
 V=$v
 says ENOTEMPTY 'the pageserver refuses a branch that another machine has filled' \

@@ -28,6 +28,21 @@ step() {
 orders() { sql "$1" 'select count(*), sum(total) from orders'; }
 names() { (cd "$m" && echo branches/* snapshots/*); }
 
+# The state before a transaction ends within a write, so no LSN of main names it.
+exact_fork() {
+    local xid attribute
+    xid=$(sql "$port" 'delete from orders; select txid_current()')
+    mkdir "$m/snapshots/exact@before-xid:$xid" "$m/branches/before@before-xid:$xid"
+    for attribute in fork:snapshots/exact point:snapshots/exact fork:branches/before; do
+        mkdir "$m/branches/again@$(getfattr --absolute-names --only-values \
+            -n "user.pagefs.${attribute%:*}" "$m/${attribute#*:}")"
+        ok "... $attribute names a state before a transaction" \
+            diff -r "$m/branches"/{before,again}/data/pg_wal
+        rm -r "$m/branches/again"
+    done
+    rm -r "$m/branches/before" && rmdir "$m/snapshots/exact"
+}
+
 follow_guide() {
     local kind=$1
     ok "$kind: initdb, load and snapshot" step 1 || bail 'no database'
@@ -45,6 +60,8 @@ follow_guide() {
 
     says $'tuesday\n.*monday\n.*parent +main\nfork +main@0-.*role +copy\nown_size +[0-9]+\nspan ' \
         '... ls and getfattr describe them' step 4
+
+    exact_fork
 
     touch "$T/between" && mkdir "$m/snapshots/wednesday"
     ok '... find expires no new snapshot' step 5 '/rm -r\|pg_ctl/d'
