@@ -332,7 +332,7 @@ static bool reclaim(struct lines *l)
 {
     const uint64_t age_s = rng_below(&l->rng, 3);
     const struct pfs_short_window window = {
-        .begin_ns = age_s ? pfs_volume_time_before(l->volume, age_s * UINT64_C(1000000000)) : 0,
+        .begin_ns = age_s ? pfs_volume_now(l->volume) - age_s * UINT64_C(1000000000) : 0,
         .of_production = true};
     struct pfs_round round = {.vol = l->volume, .opens = true, .flushes = true, .shorter = &window};
     bool ok;

@@ -137,7 +137,7 @@ ok 'no longer protected it goes' rmdir "$B/busy"
 empty "$B/dev"
 refused 'a parent' ENOTEMPTY "rmdir branches/dev: .*dev-2" rmdir "$B/dev"
 for name in renamed-2 dev-5 dev-4 dev-3 dev-2 dev; do
-    rm -r "$B/$name" || fail "rm -r $name"
+    rm -r "${B:?}/$name" || fail "rm -r $name"
 done
 is "$(listed)" 'main ' 'all are deleted, the youngest first'
 is "$(find "$V/branches" -mindepth 1 -maxdepth 1 -printf '%f ')" '1 ' 'and nothing is left of them'
