@@ -348,6 +348,9 @@ int pfs_store_check_granted(struct pfs_store *store, uint64_t bytes) PFS_MUST_US
 void pfs_store_free_space(struct pfs_store *store);
 /* Delete the files that the journal keeps for reuse. Returns whether there were any. */
 bool pfs_store_drop_spares(struct pfs_store *store);
+/* Remove layers that were still being read when a merge replaced them. Returns whether there were
+ * any. A running merge does this itself. */
+bool pfs_store_drop_replaced(struct pfs_store *store);
 
 /* How many stores a read may have to search: the branch's own, and those of ancestors. */
 unsigned pfs_store_chain(struct pfs_store *store);

@@ -89,14 +89,14 @@ int pfs_merge_discard(struct pfs_store *s)
 
 void pfs_store_reap(struct pfs_store *s)
 {
+    uint64_t layers_left = 0;
     unsigned left = 0;
 
-    s->replaced_layers = 0;
     for (unsigned i = 0; i < s->n_replaced; i++) {
         struct pfs_run *run = s->replaced[i];
 
         if (run->refs > 1) { /* still in a source set; new ones don't contain it */
-            s->replaced_layers += run->n;
+            layers_left += run->n;
             s->replaced[left++] = run;
             continue;
         }
@@ -118,6 +118,7 @@ void pfs_store_reap(struct pfs_store *s)
         pfs_run_put(run);
     }
     s->n_replaced = left;
+    s->replaced_layers = layers_left; /* only now, since 0 says that their space is free */
 }
 
 void pfs_merge_swap_in(struct pfs_store *s, struct pfs_run *run, unsigned first, unsigned count)

@@ -75,9 +75,7 @@ static bool flush_helps(const struct pfs_store *s)
                                                     pfs_segment_start(&s->segment_id, s->head);
 }
 
-/* Remove layers that were still being read when a merge replaced them. Returns whether there were
- * any. A running merge does this itself. */
-static bool drop_replaced(struct pfs_store *s)
+bool pfs_store_drop_replaced(struct pfs_store *s)
 {
     if (s->replaced_layers == 0 || pthread_mutex_trylock(&s->compact_mu))
         return false;
@@ -95,7 +93,7 @@ static bool reclaim_space(struct pfs_store *s, uint64_t headroom)
 
     pfs_mutex_lock(&s->space_mu);
     found = has_space(s, headroom) || (pfs_store_drop_spares(s) && has_space(s, headroom)) ||
-            (drop_replaced(s) && has_space(s, headroom));
+            (pfs_store_drop_replaced(s) && has_space(s, headroom));
     while (!found && !err && flush_helps(s)) {
         pfs_blocking();
         err = pfs_store_flush(s);
@@ -184,7 +182,7 @@ bool pfs_store_uploads_can_free(struct pfs_store *s)
 void pfs_store_free_space(struct pfs_store *s)
 {
     (void)pfs_store_drop_spares(s);
-    (void)drop_replaced(s);
+    (void)pfs_store_drop_replaced(s);
     pfs_mutex_lock(&s->space_mu);
     if (flush_helps(s) ? pfs_store_flush(s) : pfs_store_trim(s))
         pfs_log_debug("store", "%s: %s", s->dir, pfs_err_message());

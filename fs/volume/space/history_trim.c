@@ -136,9 +136,13 @@ bool pfs_history_trim_choose(struct pfs_round *last, const struct pfs_shortage *
 void pfs_history_trim_report(struct pfs_volume *vol, const struct pfs_short_window *window)
 {
     const uint64_t now = pfs_volume_now(vol);
+    const uint64_t age_ns = window->begin_ns ? now - pfs_min64(window->begin_ns, now) : 0;
+
+    /* Any window was enough, because garbage has appeared during the search. Nothing is lost. */
+    if (age_ns > SHORTEST_NS << (N_OCTAVES - 1))
+        return;
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
     const struct pfs_branch_ref *ref = pfs_catalog_branch(c, window->at_quota);
-    const uint64_t age_ns = window->begin_ns ? now - pfs_min64(window->begin_ns, now) : 0;
     const bool is_recorded = c->trimmed_ns + RECORD_NS > now;
     struct pfs_catalog draft;
     int err;

@@ -23,7 +23,9 @@
 #define PRUNED_BYTES   (UINT64_C(64) << 10) /* the routine prunes no smaller branch */
 #define ROUND_SAMPLES  256                  /* a writer may wait for a dozen such rounds */
 #define LEAST_SAMPLES  16
-#define PRUNE_TRIES    3 /* descendants may be merged meanwhile */
+#define PRUNE_TRIES    3                  /* descendants may be merged meanwhile */
+#define READ_NS        (5 * PFS_NS_PER_S) /* an estimate reads the layers for less than this */
+#define POLL_NS        (PFS_NS_PER_S / 100)
 #define RETRY_NS       (60 * PFS_NS_PER_S)
 
 /* A round's work on one branch. */
@@ -142,6 +144,21 @@ static int find_garbage(void *ctx, struct pfs_branch_entry *entry, const struct 
     return err;
 }
 
+/* A replaced layer takes its space until its last reader is done. On a full disk that is often an
+ * estimate of the volume's task, and the user of `gc` expects the space at once. A volume in a
+ * bucket doesn't wait: an upload reads layers for long, and their objects are removed later. */
+static int await_readers(struct pfs_store *store)
+{
+    const uint64_t until_ns = pfs_mono_ns() + READ_NS;
+    int err = 0;
+
+    while (!err && pfs_store_has_old_layers(store) && pfs_mono_ns() < until_ns) {
+        err = pfs_cancel_sleep(POLL_NS);
+        (void)pfs_store_drop_replaced(store);
+    }
+    return err;
+}
+
 static int remove_garbage(void *ctx, struct pfs_branch_entry *entry,
                           const struct pfs_retain *pruning)
 {
@@ -155,6 +172,8 @@ static int remove_garbage(void *ctx, struct pfs_branch_entry *entry,
     err = pfs_store_remove_garbage(entry->store, &order, garbage_of(v, entry, pruning));
     pfs_low_priority_pause();
     pfs_low_priority_lift(false);
+    if (!err && v->round->effort == PFS_EFFORT_ALL && !v->round->vol->config.remote_branches)
+        err = await_readers(entry->store);
     v->needs_uploads = err == PFS_EAGAIN && garbage_of(v, entry, pruning)->collection.has_waited;
     before += pfs_store_flushed(entry->store) - flushed; /* at most that much was added */
     freed_bytes = before - pfs_min64(before, pfs_store_layer_total(entry->store));
