@@ -237,8 +237,9 @@ static int flush_if_space(struct pfs_store *s)
     err = flush_oldest(s);
     if (err == PFS_ENOSPC && pfs_store_drop_spares(s)) /* spares are made again later */
         err = flush_oldest(s);
-    if (err == PFS_ENOSPC && s->config.reserve &&
-        pfs_reserve_release(s->config.reserve, s->io, needs))
+    /* Another thread may use part of the released space first, so one release may not be enough. */
+    while (err == PFS_ENOSPC && s->config.reserve &&
+           pfs_reserve_release(s->config.reserve, s->io, needs))
         err = flush_oldest(s);
     s->starved_bytes = 0;
     if (err == PFS_ENOSPC && s->io->ops->space(s->io, &have, &total) == 0)
