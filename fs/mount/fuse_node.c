@@ -261,19 +261,23 @@ void pfs_reply_attr(fuse_req_t req, uint32_t branch, const struct pfs_attr *attr
 
 uint64_t pfs_fuse_root_made_ns(const struct pfs_mount *m, uint32_t id)
 {
-    const struct pfs_view_name name = pfs_branches_view_name(m->node->volume, id);
-    const struct pfs_catalog *c = pfs_volume_catalog(m->node->volume);
-    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, id);
-    const uint64_t branch_ns = ref && ref->parent ? ref->created_ns : 0;
-
-    pfs_volume_catalog_put(m->node->volume, c);
     if (id == m->root)
         return 0;
-    return name.kind == PFS_VIEW_SNAPSHOT ? name.key : branch_ns;
+    if (pfs_id_is_view(id)) {
+        const struct pfs_view_name name = pfs_branches_view_name(m->node->volume, id);
+
+        return name.kind == PFS_VIEW_SNAPSHOT ? name.key : 0;
+    }
+    const struct pfs_catalog *c = pfs_volume_catalog(m->node->volume);
+    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, id);
+    const uint64_t made_ns = ref && ref->parent ? ref->created_ns : 0;
+
+    pfs_volume_catalog_put(m->node->volume, c);
+    return made_ns;
 }
 
-/* The directory of a branch or snapshot is as new as that, whatever times it has inherited. Later
- * changes of a branch's directory count, since programs cache a listing until its mtime changes. */
+/* The directory of a branch or snapshot shows the time of its creation instead of inherited times.
+ * Later changes in a branch's directory count, since programs cache a listing by its mtime. */
 static void show_root_times(const struct pfs_mount *m, uint32_t id, const struct pfs_attr *attr,
                             struct stat *st)
 {

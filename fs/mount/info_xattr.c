@@ -61,7 +61,8 @@ static int tell_branch(struct pfs_mount *m, const struct where *w, uint64_t ino,
     return pfs_buf_add(text, w->branch, strlen(w->branch));
 }
 
-/* No LSN can express a state with a cut. */
+/* The point of a view that ends within a write (fs/tree/cut.h). BRANCH@LSN would include the whole
+ * write, so only the name of the view's snapshot can stand for it. */
 static int tell_snapshot(struct pfs_mount *m, uint32_t view, struct pfs_buf *text)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(m->node->volume);

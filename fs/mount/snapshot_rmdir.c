@@ -69,7 +69,7 @@ static void begin_call(struct pfs_snapshot_rmdirs *all, pid_t thread, uint64_t c
     pthread_mutex_unlock(&all->mu);
 }
 
-/* End the thread's call, if it has one. Returns whether that was for this snapshot. */
+/* Forget the rmdir that the thread has begun, if any. Returns whether it was for this snapshot. */
 static bool end_call(struct pfs_snapshot_rmdirs *all, pid_t thread, uint64_t created_ns)
 {
     struct pfs_snapshot_rmdir *call;

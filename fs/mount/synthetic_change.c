@@ -55,8 +55,10 @@ static int request_with_text(struct pfs_mount *m, enum pfs_synthetic dir, const 
     return request(m, dir, verb, name, field, value);
 }
 
-/* Whether this machine sees files in a branch. NULL is the default branch. */
-static bool has_files(struct pfs_volume *vol, const char *name)
+/* What this machine sees in a branch's root directory. NULL is the default branch. */
+enum contents { CONTENTS_UNKNOWN, CONTENTS_EMPTY, CONTENTS_FILES };
+
+static enum contents contents_of(struct pfs_volume *vol, const char *name)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
     const struct pfs_branch_ref *ref =
@@ -65,7 +67,9 @@ static bool has_files(struct pfs_volume *vol, const char *name)
     struct pfs_attr root;
 
     pfs_volume_catalog_put(vol, c);
-    return id && pfs_branches_root_attr(vol, id, &root) == 0 && !pfs_dir_is_empty(&root);
+    if (!id || pfs_branches_root_attr(vol, id, &root))
+        return CONTENTS_UNKNOWN;
+    return pfs_dir_is_empty(&root) ? CONTENTS_EMPTY : CONTENTS_FILES;
 }
 
 /* --- mkdir ----------------------------------------------------------------------------------- */
@@ -127,8 +131,12 @@ int pfs_synthetic_mkdir(fuse_req_t req, enum pfs_synthetic dir, const char *text
 
     if (err)
         return err;
-    if (at || dir == PFS_SYNTHETIC_SNAPSHOTS || has_files(m->node->volume, NULL))
-        err = refuse_copier(req);
+    err = refuse_copier(req);
+    if (err && !at && dir == PFS_SYNTHETIC_BRANCHES) { /* an empty branch does get an exact copy */
+        const struct pfs_error why = pfs_err_save();
+
+        err = contents_of(m->node->volume, NULL) == CONTENTS_EMPTY ? 0 : pfs_err_restore(err, &why);
+    }
     if (!err)
         err = create(m, dir, name.s, at ? point_after(m->node->volume, at) : NULL);
     if (!err)
@@ -164,9 +172,10 @@ static int why_not(struct pfs_volume *vol, const char *name)
 static int remove_branch(struct pfs_mount *m, const char *name)
 {
     struct pfs_volume *vol = m->node->volume;
-    const int err = has_files(vol, name) ? pfs_branch_has_files(name)
-                                         : request(m, PFS_SYNTHETIC_BRANCHES, "delete", name,
-                                                   "if_empty", json_true());
+    const int err =
+        contents_of(vol, name) == CONTENTS_FILES
+            ? pfs_branch_fail_not_empty(name)
+            : request(m, PFS_SYNTHETIC_BRANCHES, "delete", name, "if_empty", json_true());
 
     log_refusal(PFS_SYNTHETIC_BRANCHES, "rmdir", name, err);
     return err == PFS_EBUSY ? why_not(vol, name) : err;

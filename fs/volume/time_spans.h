@@ -11,7 +11,7 @@
 struct pfs_time_spans {
     unsigned n;
     struct pfs_time_span {
-        uint64_t first_ns, last_ns; /* wall clock; both belong to the span */
+        uint64_t first_ns, last_ns; /* wall clock; both ends are included */
     } at[PFS_TIME_SPANS_MAX];       /* the latest ones, the newest first */
 };
 

@@ -233,9 +233,9 @@ int pfs_branch_create(struct pfs_volume *vol, const char *name, const struct pfs
 int pfs_branch_rename(struct pfs_volume *vol, const char *name, const char *to) PFS_MUST_USE;
 int pfs_branch_delete(struct pfs_volume *vol, const char *name) PFS_MUST_USE;
 /* Like pfs_branch_delete(), but a branch with files is refused. That error, PFS_ENOTEMPTY with its
- * message, comes from pfs_branch_has_files(). */
+ * message, comes from pfs_branch_fail_not_empty(). */
 int pfs_branch_delete_empty(struct pfs_volume *vol, const char *name) PFS_MUST_USE;
-int pfs_branch_has_files(const char *name) PFS_MUST_USE;
+int pfs_branch_fail_not_empty(const char *name) PFS_MUST_USE;
 /* Whether children or snapshots keep a branch from being deleted. */
 bool pfs_branch_is_needed(const struct pfs_catalog *c, const struct pfs_branch_ref *ref);
 /* Reset `name` to the state at `to`: a new branch forked there gets the name. The old branch is

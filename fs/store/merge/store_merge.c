@@ -118,7 +118,8 @@ void pfs_store_reap(struct pfs_store *s)
         pfs_run_put(run);
     }
     s->n_replaced = left;
-    s->replaced_layers = layers_left; /* only now, since 0 says that their space is free */
+    /* Set after the unlinking: other threads take 0 to mean that the files are gone. */
+    s->replaced_layers = layers_left;
 }
 
 void pfs_merge_swap_in(struct pfs_store *s, struct pfs_run *run, unsigned first, unsigned count)

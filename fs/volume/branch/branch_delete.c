@@ -140,7 +140,7 @@ static int check_deletable(const struct pfs_catalog *c, const char *name, uint64
     return pfs_branch_check_needed(c, ref->id, name);
 }
 
-int pfs_branch_has_files(const char *name)
+int pfs_branch_fail_not_empty(const char *name)
 {
     return pfs_fail(PFS_ENOTEMPTY,
                     "branch '%s' has files; to delete it with them: pagefs branch delete %s", name,
@@ -160,7 +160,7 @@ static int check_empty(struct pfs_volume *vol, uint32_t id, const char *name)
     pfs_view_close(vol, pin);
     if (err)
         return err == PFS_ENOENT ? 0 : err; /* it was never written */
-    return pfs_dir_is_empty(&root) ? 0 : pfs_branch_has_files(name);
+    return pfs_dir_is_empty(&root) ? 0 : pfs_branch_fail_not_empty(name);
 }
 
 static int delete_in(struct pfs_volume *vol, struct pfs_branch_change *change, const char *name,

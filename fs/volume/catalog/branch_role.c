@@ -39,13 +39,13 @@ struct pfs_branch_role pfs_catalog_role(const struct pfs_catalog *c, uint32_t id
         .own_ino = ref->first_ino, .own_since_ns = ref->created_ns, .own_lsn = ref->fork};
 }
 
-/* A reset may bring the state of any branch, including that of the real original. So beside the
- * default branch, a name keeps its original only while it stays in its own history. */
 const char *pfs_catalog_role_word(const struct pfs_catalog *c, uint32_t id)
 {
     return pfs_catalog_role(c, id).is_original ? "original" : "copy";
 }
 
+/* A reset may bring the state of any branch, including that of the real original. So beside the
+ * default branch, a name keeps its original only while it stays in its own history. */
 enum pfs_named_role pfs_role_with_name(const struct pfs_catalog *c,
                                        const struct pfs_branch_ref *giver,
                                        const struct pfs_branch_ref *taker)

@@ -33,7 +33,7 @@ struct pfs_branch_role {
 
 /* The role of the branch `id`. A standby has the role of its primary. */
 struct pfs_branch_role pfs_catalog_role(const struct pfs_catalog *c, uint32_t id);
-/* That role for users: "original" or "copy". */
+/* The word that users see for the role of the branch `id`: "original" or "copy". */
 const char *pfs_catalog_role_word(const struct pfs_catalog *c, uint32_t id);
 
 /* What the catalog records for `taker` after it has taken over the name of `giver`. */

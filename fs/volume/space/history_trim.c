@@ -138,7 +138,8 @@ void pfs_history_trim_report(struct pfs_volume *vol, const struct pfs_short_wind
     const uint64_t now = pfs_volume_now(vol);
     const uint64_t age_ns = window->begin_ns ? now - pfs_min64(window->begin_ns, now) : 0;
 
-    /* Any window was enough, because garbage has appeared during the search. Nothing is lost. */
+    /* The search ends at years if other garbage has appeared meanwhile, as after a change of the
+     * retention. Such a window gives up no history, so there is nothing to report. */
     if (age_ns > SHORTEST_NS << (N_OCTAVES - 1))
         return;
     const struct pfs_catalog *c = pfs_volume_catalog(vol);

@@ -190,6 +190,11 @@ m=$T/local
 mkvol "$T/directory" && mount_vol "$T/directory" "$m" -o "supervise,log=$m.log" || bail 'no mount'
 try_all local
 unmount
+mount_vol "$T/directory" "$m" -o branch=v || bail 'no mount'
+outputs 'a mounted branch describes itself' main attribute parent "$m"
+umount_vol "$m" && mount_vol "$T/directory" "$m" -o branch=v,isolate || bail 'no mount'
+fails 1 'No such attribute' '... unless it is isolated' attribute parent "$m"
+umount_vol "$m"
 
 m=$T/served
 served_plain_up && elsewhere served supervise || bail 'no served mount'
