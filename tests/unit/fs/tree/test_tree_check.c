@@ -295,7 +295,7 @@ static void test_tree_check__damaged_page(void **state)
     unsigned char *at = memmem(segment, len, "xxxxxxxxxxxxxxxx", 16);
 
     assert_non_null(at);
-    *at ^= 1;
+    at[100] ^= 1; /* the first 'x' may be the last byte of a checksum before the page */
     fixture_finds(x, 1, "inode 2 page 0 at LSN");
     assert_non_null(strstr(x->said, "checksum mismatch"));
 }
