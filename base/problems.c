@@ -52,7 +52,8 @@ const struct pfs_problem_help pfs_problem_help[PFS_PROBLEM_LIMIT] = {
     [PFS_PROBLEM_HISTORY] = {"history", "Give it a larger disk, quota or --bytes, or ask for less: "
                                         "pagefs retention -t SPAN; pagefs settings keep_strict=no"},
     [PFS_PROBLEM_UPLOAD] =
-        {"upload", "Losing this machine would lose that. Write less, or look at the store's link."},
+        {"upload",
+         "Only this machine has that data. Check the store, its keys and the link to it."},
     [PFS_PROBLEM_PRODUCTION] = {"production", "See Postgres' log. If it has moved or ended on "
                                               "purpose: pagefs pg production --set, or --retire"},
     [PFS_PROBLEM_RESTART] =

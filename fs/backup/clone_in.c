@@ -15,6 +15,7 @@
 #include "fs/backup/clone.h"
 #include "fs/backup/clone_lineage.h"
 #include "fs/layout/fetch.h"
+#include "fs/layout/journal_tail.h"
 #include "fs/layout/lease.h"
 #include "fs/store/layer/block_cache.h"
 #include "fs/store/layer/layer_damage.h"
@@ -264,6 +265,8 @@ int pfs_clone_in(struct pfs_objstore *from, const char *path, unsigned flags,
     err = pfs_volume_dir_begin(path, &in.io, &lock_fd);
     if (!err) {
         err = pfs_lease_take(from, &in.root, etag, NULL, &lease);
+        if (!err)
+            err = pfs_tails_follow(from, NULL, &in.root);
         if (!err)
             err = pfs_clone_lacks_data(from, &in.root, &stats->is_incomplete, stats->outside);
         if (!err)

@@ -77,7 +77,10 @@ static enum object_fate fate_of_data(const struct backup_sweep *w, const char *n
 
     /* With keep_journal, pieces that are already in layers stay as a second copy of history. */
     if (id->kind == PFS_OBJECT_PIECE && w->seen->keeps_journal && branch &&
-        id->piece.to <= branch->flushed)
+        pfs_piece_is_kept(&id->piece, branch))
+        return FATE_STAYS;
+    /* Only a mount knows which pieces of a tail are garbage, and a closer never is. */
+    if (id->piece.tail && !json_object_get(w->run->named, name))
         return FATE_STAYS;
     /* An expired generation named it, so it isn't new data of a running clone. */
     if (json_object_get(w->run->named, name))

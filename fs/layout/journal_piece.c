@@ -45,6 +45,22 @@ bool pfs_piece_is_valid(const struct pfs_segment_id *whose, const struct pfs_pie
     return right;
 }
 
+pfs_lsn pfs_piece_find_end(const struct pfs_piece_ref *piece, const void *bytes, pfs_lsn from,
+                           pfs_lsn enough, uint64_t *time_ns)
+{
+    struct pfs_record rec;
+
+    for (pfs_lsn at = from; at + PFS_RECORD_HEADER <= piece->to; at += rec.len) {
+        if (pfs_record_decode_header((const unsigned char *)bytes + (at - piece->from), at, &rec))
+            break;
+        if (rec.op != PFS_OP_PAD)
+            *time_ns = rec.time_ns;
+        if (at + rec.len >= enough && at + rec.len + PFS_RECORD_HEADER <= piece->to)
+            return at + rec.len;
+    }
+    return piece->to;
+}
+
 int pfs_piece_encode(const struct pfs_segment_id *whose, struct pfs_piece_ref *piece,
                      const void *bytes, struct pfs_buf *out)
 {
@@ -71,6 +87,19 @@ int pfs_piece_encode(const struct pfs_segment_id *whose, struct pfs_piece_ref *p
     pfs_put64(head + 48, piece->checksum);
     pfs_put64(head + 56, packed);
     out->len += PFS_PIECE_HEADER + packed;
+    return 0;
+}
+
+int pfs_piece_read_header(const char *name, const void *data, size_t len,
+                          struct pfs_piece_ref *piece)
+{
+    const unsigned char *head = data;
+    const pfs_lsn to = len < PFS_PIECE_HEADER ? 0 : pfs_get64(head + 40);
+
+    if (to <= piece->from || to - piece->from > PFS_SEGMENT_SIZE)
+        return pfs_fail(PFS_ECORRUPT, "%s: not a piece of a journal", name);
+    piece->to = to;
+    piece->checksum = pfs_get64(head + 48);
     return 0;
 }
 

@@ -33,6 +33,17 @@ int pfs_piece_encode(const struct pfs_segment_id *whose, struct pfs_piece_ref *p
 bool pfs_piece_is_valid(const struct pfs_segment_id *whose, const struct pfs_piece_ref *piece,
                         const void *bytes);
 
+/* The end of the first record from `from` on that reaches `enough`; or the piece's end, if no other
+ * record follows. Sets *time_ns to the time of the last record up to there, if there is one.
+ * `bytes` is the piece's journal, and may be damaged. */
+pfs_lsn pfs_piece_find_end(const struct pfs_piece_ref *piece, const void *bytes, pfs_lsn from,
+                           pfs_lsn enough, uint64_t *time_ns);
+
+/* Set piece->to and piece->checksum from the header of the object that begins at piece->from. Only
+ * pfs_piece_decode() verifies them. Errors: PFS_ECORRUPT. */
+int pfs_piece_read_header(const char *name, const void *data, size_t len,
+                          struct pfs_piece_ref *piece) PFS_MUST_USE;
+
 /* Decode a piece, and append piece->to - piece->from bytes to out. `name` is for messages. Errors:
  * PFS_ECORRUPT the object is damaged, or isn't the expected piece; PFS_EVERSION. */
 int pfs_piece_decode(const char *name, const struct pfs_segment_id *whose,

@@ -18,12 +18,25 @@
 #include "migrate/fs/layout/old_backup.h"
 #include "objstore/bundle.h"
 
-#define MAGIC   "pagefs-root"
-#define VERSION 2
+#define MAGIC                 "pagefs-root"
+#define VERSION               3
+#define VERSION_WITHOUT_TAILS 2
 
 pfs_lsn pfs_root_branch_end(const struct pfs_root_branch *b)
 {
     return b->n_pieces ? b->pieces[b->n_pieces - 1].to : b->flushed;
+}
+
+bool pfs_piece_is_same(const struct pfs_piece_ref *a, const struct pfs_piece_ref *b)
+{
+    return a->from == b->from && a->tail == b->tail &&
+           (a->tail || (a->to == b->to && a->checksum == b->checksum));
+}
+
+/* The journal in a tail's pieces is kept in the longer pieces that have replaced them. */
+bool pfs_piece_is_kept(const struct pfs_piece_ref *piece, const struct pfs_root_branch *branch)
+{
+    return !piece->tail && piece->to <= branch->flushed;
 }
 
 bool pfs_root_has_refs(const struct pfs_root *root, const char *tag)
@@ -40,7 +53,7 @@ uint64_t pfs_root_hash_without_journal(const struct pfs_root *root)
         const struct pfs_root_branch *b = &root->branches[i];
 
         hash = pfs_hash(b->manifest, strlen(b->manifest), hash ^ b->id);
-        hash = pfs_hash(&b->generation, sizeof(b->generation), hash);
+        hash = pfs_hash(&b->generation, sizeof(b->generation), hash ^ b->tail);
     }
     return hash;
 }
@@ -113,17 +126,25 @@ int pfs_root_copy(const struct pfs_root *from, struct pfs_root *to)
 
 /* --- encoding --------------------------------------------------------------------------------- */
 
-/* Both functions return NULL if out of memory, so that nothing incomplete is stored. */
+/* These functions return NULL if out of memory, so that nothing incomplete is stored. */
+static json_t *piece_to_json(const struct pfs_piece_ref *piece)
+{
+    json_t *j = json_pack("[s, s, o]", pfs_lsn_print(piece->from).s, pfs_lsn_print(piece->to).s,
+                          pfs_json_hex64(piece->checksum));
+
+    if (!piece->tail || json_array_append_new(j, pfs_json_hex64(piece->tail)) == 0)
+        return j;
+    json_decref(j);
+    return NULL;
+}
+
 static json_t *pieces_to_json(const struct pfs_root_branch *b)
 {
     json_t *pieces = json_array();
     bool failed = false;
 
     for (unsigned i = 0; i < b->n_pieces; i++)
-        failed |=
-            json_array_append_new(pieces, json_pack("[s, s, o]", pfs_lsn_print(b->pieces[i].from).s,
-                                                    pfs_lsn_print(b->pieces[i].to).s,
-                                                    pfs_json_hex64(b->pieces[i].checksum))) != 0;
+        failed |= json_array_append_new(pieces, piece_to_json(&b->pieces[i])) != 0;
     if (!failed)
         return pieces;
     json_decref(pieces);
@@ -142,10 +163,26 @@ static json_t *branch_to_json(const struct pfs_root_branch *b)
                           "flushed", pfs_lsn_print(b->flushed).s, "journal", pieces_to_json(b));
 
     if (!set_if_known(j, "generation", b->generation) &&
-        !set_if_known(j, "newest_ns", b->newest_ns) && !set_if_known(j, "layers", b->n_layers))
+        !set_if_known(j, "newest_ns", b->newest_ns) && !set_if_known(j, "layers", b->n_layers) &&
+        !(b->tail && json_object_set_new(j, "tail", pfs_json_hex64(b->tail))))
         return j;
     json_decref(j);
     return NULL;
+}
+
+/* A program that doesn't know tails would lose their commits, so it must refuse the root. */
+static unsigned version_of(const struct pfs_root *root)
+{
+    bool has_tail = false;
+
+    for (unsigned i = 0; i < root->n_branches; i++) {
+        const struct pfs_root_branch *b = &root->branches[i];
+
+        has_tail |= b->tail != 0;
+        for (unsigned k = 0; k < b->n_pieces; k++)
+            has_tail |= b->pieces[k].tail != 0;
+    }
+    return has_tail ? VERSION : VERSION_WITHOUT_TAILS;
 }
 
 int pfs_root_text(const struct pfs_root *root, char **text, size_t *len)
@@ -166,6 +203,8 @@ int pfs_root_text(const struct pfs_root *root, char **text, size_t *len)
         err |= json_object_set_new(doc, "vouched", json_integer((json_int_t)root->vouched));
     if (doc)
         err |= set_if_known(doc, "default", root->default_branch);
+    if (doc && root->has_all_commits)
+        err |= json_object_set_new(doc, "all_commits", json_true());
     if (doc && *root->base)
         err |= json_object_set_new(doc, "base", json_string(root->base));
     if (doc && root->writers.last_id)
@@ -175,7 +214,7 @@ int pfs_root_text(const struct pfs_root *root, char **text, size_t *len)
     if (!doc || err)
         err = pfs_fail(PFS_ENOMEM, "out of memory");
     else
-        err = pfs_sealed_text(PFS_OBJECT_ROOT, MAGIC, VERSION, doc, text, len);
+        err = pfs_sealed_text(PFS_OBJECT_ROOT, MAGIC, version_of(root), doc, text, len);
     json_decref(doc);
     return err;
 }
@@ -206,18 +245,27 @@ static int get_lsn(const json_t *value, pfs_lsn *out)
                : wrong("an LSN");
 }
 
+static int get_hex(const json_t *value, uint64_t *out)
+{
+    const char *text = json_string_value(value);
+
+    if (!text || strlen(text) != 16 || strspn(text, "0123456789abcdef") != 16)
+        return wrong("journal");
+    *out = strtoull(text, NULL, 16);
+    return 0;
+}
+
 static int get_piece(const json_t *j, pfs_lsn end, struct pfs_piece_ref *out)
 {
-    const char *sum = json_string_value(json_array_get(j, 2));
     int err = get_lsn(json_array_get(j, 0), &out->from);
 
     if (!err)
         err = get_lsn(json_array_get(j, 1), &out->to);
-    if (!err &&
-        (!sum || strlen(sum) != 16 || strspn(sum, "0123456789abcdef") != 16 ||
-         sscanf(sum, "%" SCNx64, &out->checksum) != 1 || out->from > end || out->to <= out->from))
-        err = wrong("journal");
-    return err;
+    if (!err)
+        err = get_hex(json_array_get(j, 2), &out->checksum);
+    if (!err && json_array_get(j, 3))
+        err = get_hex(json_array_get(j, 3), &out->tail);
+    return !err && (out->from > end || out->to <= out->from) ? wrong("journal") : err;
 }
 
 static int get_branch(const json_t *j, struct pfs_root_branch *b)
@@ -240,6 +288,8 @@ static int get_branch(const json_t *j, struct pfs_root_branch *b)
         err = pfs_json_get_uint(j, "generation", &b->generation);
     if (!err && json_object_get(j, "newest_ns"))
         err = pfs_json_get_uint(j, "newest_ns", &b->newest_ns);
+    if (!err && json_object_get(j, "tail"))
+        err = pfs_json_get_hex64(j, "tail", &b->tail);
     if (err)
         return err;
     b->id = (uint32_t)id;
@@ -308,6 +358,7 @@ static int get_fields(const json_t *doc, struct pfs_root *root)
     if (!err)
         err = pfs_json_get_uint(doc, "catalog", &root->catalog);
     root->default_branch = (uint32_t)pfs_json_uint(doc, "default");
+    root->has_all_commits = json_is_true(json_object_get(doc, "all_commits"));
     if (!err)
         err = pfs_binding_from_json(json_object_get(doc, "place"), &root->binding);
     if (!err)
@@ -444,9 +495,13 @@ void pfs_object_manifest(char name[PFS_OBJ_NAME_SIZE], uint32_t branch, const ch
 
 void pfs_object_piece(char name[PFS_OBJ_NAME_SIZE], uint32_t branch, const struct pfs_piece_ref *p)
 {
-    snprintf(name, PFS_OBJ_NAME_SIZE,
-             "branches/%" PRIu32 "/journal/%016" PRIx64 "-%016" PRIx64 "-%016" PRIx64, branch,
-             p->from, p->to, p->checksum);
+    if (p->tail)
+        snprintf(name, PFS_OBJ_NAME_SIZE, "branches/%" PRIu32 "/journal/%016" PRIx64 "-%016" PRIx64,
+                 branch, p->tail, p->from);
+    else
+        snprintf(name, PFS_OBJ_NAME_SIZE,
+                 "branches/%" PRIu32 "/journal/%016" PRIx64 "-%016" PRIx64 "-%016" PRIx64, branch,
+                 p->from, p->to, p->checksum);
 }
 
 void pfs_object_parse(const char *name, struct pfs_object_id *out)
@@ -484,6 +539,11 @@ void pfs_object_parse(const char *name, struct pfs_object_id *out)
     } else if (sscanf(rest, "journal/%16" SCNx64 "-%16" SCNx64 "-%16" SCNx64, &out->piece.from,
                       &out->piece.to, &out->piece.checksum) == 3) {
         out->kind = PFS_OBJECT_PIECE;
+        pfs_object_piece(again, out->branch, &out->piece);
+    } else if (sscanf(rest, "journal/%16" SCNx64 "-%16" SCNx64, &out->piece.tail,
+                      &out->piece.from) == 2) {
+        out->kind = PFS_OBJECT_PIECE;
+        out->piece.to = 0;
         pfs_object_piece(again, out->branch, &out->piece);
     }
     if (out->kind == PFS_OBJECT_OTHER || strcmp(name, again) != 0)

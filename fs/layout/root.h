@@ -18,6 +18,8 @@
  *         writers                       who has written up to which root (root_writers.h): last
  *                                       (hex), and earlier, an array of id (hex), sequence and ns.
  *                                       Older programs omit it
+ *         all_commits                   true: fsync on production has waited for this store, so a
+ *                                       takeover loses none of its commits. Else omitted
  *         refs                          tag of the catalog
  *         base                          if that is a change: tag of the whole catalog before it.
  *                                       Version 1 had none
@@ -26,10 +28,12 @@
  *         place                         where its journals belong (binding.h): url, endpoint, ids
  *                                       (hex), born_us, incarnation, sealed. Older programs omit it
  *         branches              array:  id, manifest (a tag), flushed (LSN), journal (array of
- *                                       [from, to, checksum]), generation (of the writer that last
- *                                       uploaded journal), newest_ns (when the newest data was
- *                                       written), layers (how many the manifest lists). The last
- *                                       three are omitted if they aren't known
+ *                                       [from, to, checksum] or [from, to, checksum, tail]),
+ *                                       generation (of the writer that last uploaded journal),
+ *                                       newest_ns (when the newest data was written), layers (how
+ *                                       many the manifest lists), tail (hex; journal_tail.h). The
+ *                                       last four may be omitted. A root that mentions a tail has
+ *                                       version 3, any other version 2
  *     root-TAG                          a copy of the root without journal (publish_copy.c)
  *     refs-TAG                          the whole catalog; or, for a large one, the line
  *                                       "pagefs-refs 3 after BASE" and one change since refs-BASE
@@ -38,6 +42,7 @@
  *                                       layers apart of volumes that were made from one and have
  *                                       diverged
  *     branches/ID/journal/FROM-TO-SUM   a piece of its journal (journal_piece.h), from `flushed` on
+ *     branches/ID/journal/TAIL-FROM     a piece that was stored in a tail, or the tail's closer
  *     hot                               the list of the most-read layers (hot_layers.h)
  *     garbage                           since when objects have been unreferenced (garbage_list.h)
  *     verified                          when all objects were last found intact (scrub.h)
@@ -77,6 +82,7 @@
 struct pfs_piece_ref {
     pfs_lsn from, to; /* boundaries of records or segments, in the same segment */
     uint64_t checksum;
+    uint64_t tail; /* the id of the tail in which it was stored (journal_tail.h); or 0 */
 };
 
 struct pfs_root_branch {
@@ -89,6 +95,9 @@ struct pfs_root_branch {
     unsigned n_pieces;
     /* Heap. Ascending and without gaps; the first begins at or below `flushed`. */
     struct pfs_piece_ref *pieces;
+    uint64_t tail; /* the id of the tail that continues the pieces; 0: there is none */
+    /* Not stored: how far pfs_tails_follow() has found the tail to reach; else 0. */
+    pfs_lsn tail_end;
 };
 
 struct pfs_root {
@@ -97,6 +106,7 @@ struct pfs_root {
     uint64_t writer_id;
     char *writer; /* heap: JSON; NULL: not given */
     uint64_t written_ns;
+    bool has_all_commits;
     /* Not stored: the date of the object that pfs_root_get() has read (objstore.h); else 0. */
     uint64_t modified_ns;
     struct pfs_root_writers writers;
@@ -111,6 +121,10 @@ struct pfs_root {
 
 /* The LSN up to which the root's layers and journal pieces cover the branch. */
 pfs_lsn pfs_root_branch_end(const struct pfs_root_branch *branch);
+/* Whether two pieces of a branch have the same object. */
+bool pfs_piece_is_same(const struct pfs_piece_ref *a, const struct pfs_piece_ref *b);
+/* Whether the setting `keep_journal` keeps a piece that the branch doesn't list. */
+bool pfs_piece_is_kept(const struct pfs_piece_ref *piece, const struct pfs_root_branch *branch);
 /* Whether the object refs-TAG is part of the root's catalog. */
 bool pfs_root_has_refs(const struct pfs_root *root, const char *tag);
 /* A hash of a root's contents that ignores its sequence, its times and its pieces of journal. */
@@ -174,7 +188,7 @@ struct pfs_object_id {
     uint32_t branch;
     char tag[PFS_TAG_MAX];      /* COPY, REFS, MANIFEST */
     uint64_t number, checksum;  /* LAYER */
-    struct pfs_piece_ref piece; /* PIECE */
+    struct pfs_piece_ref piece; /* PIECE; the name of one in a tail has only `from` and `tail` */
 };
 /* Parse an object's name. */
 void pfs_object_parse(const char *name, struct pfs_object_id *out);

@@ -14,6 +14,7 @@
 #include "base/human_text.h"
 #include "base/json.h"
 #include "base/log.h"
+#include "fs/layout/journal_tail.h"
 #include "fs/volume/mirror.h"
 
 int pfs_writer_id_make(uint64_t *out)
@@ -187,13 +188,15 @@ static int in_use(const struct pfs_objstore *store, const struct pfs_root *root)
     char writer[512];
 
     pfs_writer_say(root, writer, sizeof(writer));
-    return pfs_fail(
-        PFS_EBUSY,
-        "%s is in use by %s. Unmount it there, and wait until that process has ended. "
-        "If that machine is lost, run `pagefs takeover %s DIR`; without safekeepers, the "
-        "default branch then lacks what was written after %s",
-        store->url, writer, pfs_shell_word(store->url).s,
-        pfs_writer_say_newest(root, root->default_branch).s);
+    return pfs_fail(PFS_EBUSY,
+                    "%s is in use by %s. Unmount it there, and wait until that process has ended. "
+                    "If that machine is lost, run `pagefs takeover %s DIR`%s%s",
+                    store->url, writer, pfs_shell_word(store->url).s,
+                    root->has_all_commits ? ""
+                                          : "; without safekeepers, the default branch then lacks "
+                                            "what was written after ",
+                    root->has_all_commits ? ""
+                                          : pfs_writer_say_newest(root, root->default_branch).s);
 }
 
 /* An interrupted clone blocks nobody. */
@@ -237,6 +240,7 @@ int pfs_root_resume(const struct pfs_writer *self, struct pfs_root *root)
     free(root->writer);
     root->writer = writer;
     root->writer_id = self->writer_id;
+    root->has_all_commits = self->has_all_commits;
     return 0;
 }
 
@@ -268,5 +272,8 @@ int pfs_root_claim(struct pfs_objstore *store, const struct pfs_obj_call *call,
     err = pfs_root_put(store, call, root, etag);
     if (err == PFS_EUNKNOWN)
         err = check_root_stored(store, call, root, replaced, etag);
+    /* The stored root still names the tails, which lead a reader to the same pieces. */
+    if (!err)
+        err = pfs_tails_close(store, call, root);
     return err ? err : pfs_root_put_copy(store, call, root, copy);
 }

@@ -15,6 +15,8 @@ struct pfs_writer {
     const char *writer; /* describes us, as JSON */
     bool takeover;      /* fence the current writer */
     bool vouches;       /* the safekeepers know of no later root, so set `vouched` (root.h) */
+    /* No commit on production was or will be acknowledged that the store doesn't have. */
+    bool has_all_commits;
 };
 
 /* Create a unique id for a writer. Errors: PFS_EINTERNAL. */
@@ -65,7 +67,7 @@ int pfs_root_check_free(const struct pfs_objstore *store, const struct pfs_root 
  * PFS_ENOMEM. */
 int pfs_root_resume(const struct pfs_writer *self, struct pfs_root *root) PFS_MUST_USE;
 
-/* Claim the root for this process. The caller passes *root and `etag` as read from the store; both
+/* Claim the root for this process, and close its tails (journal_tail.h). The caller passes *root and `etag` as read from the store; both
  * are updated. If there is no root yet (etag ""), nothing is written; *root becomes the first one,
  * to be stored later. Errors: PFS_EEXIST it belongs to another volume; PFS_EBUSY there is another
  * writer, described in the message; PFS_ECHANGED another process was faster; those of a put. */

@@ -189,6 +189,38 @@ static int parse_verify(struct pfs_mount_options *opt, const char *value)
     return parse_span("verify_every", value, &opt->verify_ns);
 }
 
+static int parse_upload_lag(struct pfs_mount_options *opt, const char *value)
+{
+    static const struct row row = {
+        .name = "max_upload_lag", .unit_ns = PFS_NS_PER_S, .max = UPLOAD_MAX_S};
+
+    opt->max_upload_lag_s = 0;
+    opt->never_waits = strcmp(value, "never") == 0;
+    return opt->never_waits ? 0 : parse_duration(&row, value, &opt->max_upload_lag_s);
+}
+
+static int parse_ignore(struct pfs_mount_options *opt, const char *value)
+{
+    opt->accepts_loss = strcmp(value, "loss") == 0;
+    if (!opt->accepts_loss)
+        return pfs_fail(PFS_EINVAL, "option ignore=%s: only ignore=loss is known", value);
+    return 0;
+}
+
+static void print_upload_lag(const struct pfs_mount_options *opt, struct pfs_text_builder *text)
+{
+    if (opt->never_waits)
+        pfs_text_builder_add(text, ",max_upload_lag=never");
+    else if (opt->max_upload_lag_s)
+        pfs_text_builder_printf(text, ",max_upload_lag=%u", opt->max_upload_lag_s);
+}
+
+static void print_ignore(const struct pfs_mount_options *opt, struct pfs_text_builder *text)
+{
+    if (opt->accepts_loss)
+        pfs_text_builder_add(text, ",ignore=loss");
+}
+
 static void print_pool(const struct pfs_mount_options *opt, struct pfs_text_builder *text)
 {
     if (opt->served)
@@ -263,6 +295,7 @@ static const struct row rows[] = {
     {"insecure", FLAG, AT(insecure), .opposite = "noinsecure"},
     {"takeover", FLAG, AT(takeover), .opposite = "notakeover"},
     {"writer", TEXT, AT(writer)},
+    {"ignore", OWN, .parse = parse_ignore, .print = print_ignore},
     {"takeover_from", TEXT, AT(takeover_from)},
     {"isolate", FLAG, AT(isolate), .opposite = "noisolate"},
     {"refuse_unseen", FLAG, AT(refuse_unseen), .opposite = "norefuse_unseen"},
@@ -277,7 +310,7 @@ static const struct row rows[] = {
     {"cache_dir", TEXT, AT(cache_dir)},
     {"cache_size", SIZE, AT(cache_bytes)},
     {"journal_upload_interval", DURATION, AT(upload_interval_s), SECONDS(UPLOAD_MAX_S)},
-    {"max_upload_lag", DURATION, AT(max_upload_lag_s), SECONDS(UPLOAD_MAX_S)},
+    {"max_upload_lag", OWN, .parse = parse_upload_lag, .print = print_upload_lag},
     {"_netdev", FLAG, AT(netdev), .quiet = true},
     {"archive_after", OWN, .parse = parse_archive, .print = print_archive},
     {"verify_every", OWN, .parse = parse_verify, .print = print_verify},

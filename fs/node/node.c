@@ -77,7 +77,7 @@ void pfs_node_ending(struct pfs_node *node)
     pthread_mutex_lock(&node->mu);
     was_ending = atomic_exchange(&node->ending, true);
     if (!was_ending && node->ready && node->volume) /* requests may be waiting for an upload */
-        pfs_mirror_limit_age(node->volume, 0);
+        pfs_mirror_end_waits(node->volume, PFS_ENDING_MS);
     pthread_cond_broadcast(&node->event);
     pthread_mutex_unlock(&node->mu);
     if (!was_ending)

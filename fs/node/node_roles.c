@@ -72,6 +72,8 @@ int pfs_node_open_home(struct pfs_node *node)
         .listen = opt->listen,
         .interval_ns = opt->upload_interval_s * PFS_NS_PER_S,
         .max_lag_ns = opt->max_upload_lag_s * PFS_NS_PER_S,
+        .commits_wait = !opt->max_upload_lag_s && !opt->never_waits && !opt->offline,
+        .accepts_loss = opt->accepts_loss,
         .readonly = opt->readonly || node->role == PFS_NODE_READER,
         .takeover = opt->takeover,
         .resumes = opt->resumes,
@@ -516,7 +518,7 @@ static int close_volume(struct pfs_node *node)
     char why[1024];
     int err, close_err;
 
-    pfs_mirror_limit_age(node->volume, 0);
+    pfs_mirror_end_waits(node->volume, PFS_ENDING_MS);
     pfs_volume_stop(node->volume);
     pfs_scrubber_stop(&node->scrubber);
     node->frontend->detach(node->frontend_ctx);

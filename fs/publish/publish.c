@@ -38,6 +38,7 @@ struct pub_branch *pfs_pub_branch(struct pfs_publisher *p, uint32_t id)
     if (!b && (b = calloc(1, sizeof(*b))) != NULL) {
         b->id = id;
         pthread_mutex_init(&b->layers_mu, NULL);
+        pfs_pub_tail_init(&b->tail);
         b->next = p->branches;
         p->branches = b;
         b->next_in_bucket = p->by_id[id % PUB_BUCKETS];
@@ -275,6 +276,9 @@ void pfs_publisher_destroy(struct pfs_publisher *p)
         if (b->damage[0]) /* its problem must not outlive its address */
             pfs_pub_forget_damage(p, b);
         pthread_mutex_destroy(&b->layers_mu);
+        if (b->tail.is_reported)
+            pfs_problem_clear(pfs_volume_problems(p->config.volume), PFS_PROBLEM_UPLOAD, &b->tail);
+        pfs_pub_tail_release(&b->tail);
         free(b->sent.layers.at);
         free(b->others.at);
         free(b->pieces);

@@ -5,6 +5,7 @@
  *
  *     layers     whenever a branch's layers change: uploads missing ones, then a manifest
  *     journal    every few seconds: uploads what is durable and new, as pieces
+ *     commits    an fsync on production uploads its journal at once, without a new root
  *     root       then replaced by compare-and-swap, and refers to all of these
  *     garbage    objects to which only earlier roots refer: removed after a while, because others
  *                may still be reading them. Each writer lists the store for what others have left
@@ -52,6 +53,7 @@ struct pfs_publisher_config {
     uint64_t interval_ns; /* time between two roots; 0: 5 s */
     /* production's writers wait while data older than this isn't uploaded; 0: never. */
     uint64_t max_lag_ns;
+    bool commits_wait;   /* each fsync calls pfs_publish_commit() */
     uint64_t garbage_ns; /* how long unreferenced objects are kept */
     /* Maximum of uploaded layers to keep on this machine; 0: no limit. */
     uint64_t local_bytes;
@@ -80,6 +82,12 @@ int pfs_publisher_start(struct pfs_publisher *p) PFS_MUST_USE;
  * the root, which stops the upload. Returns 0 if everything was published. Errors: PFS_EFENCED;
  * those of the store. */
 int pfs_publisher_stop(struct pfs_publisher *p, bool hands_over) PFS_MUST_USE;
+
+/* If the branch is production, and the volume has no safekeepers: return once a new writer would
+ * find the branch's journal up to `lsn`, which must be durable here. That normally takes one
+ * request. Waits while the store is away. The publisher must have been started. Errors:
+ * PFS_EFENCED; PFS_ECANCELED the volume is being closed (pfs_mirror_end_waits()); PFS_ENOMEM. */
+int pfs_publish_commit(struct pfs_publisher *p, struct pfs_store *store, pfs_lsn lsn) PFS_MUST_USE;
 
 /* Wait until a root covers everything that was written to a branch (0: all branches, and the
  * catalog). Waits and fails like pfs_publisher_stop(). */

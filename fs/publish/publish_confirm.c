@@ -53,6 +53,7 @@ static void adopt(struct pfs_publisher *p, struct pfs_root *next)
         struct pub_branch *b = pfs_pub_branch(p, next->branches[i].id);
 
         b->end = pfs_root_branch_end(&next->branches[i]);
+        pfs_pub_tail_adopt(p, b, &next->branches[i]);
         pfs_pub_drop_pieces(p, b, next->branches[i].flushed);
     }
     for (unsigned i = 0; i < old.n_branches; i++) {

@@ -89,7 +89,7 @@ static int keep_branches(struct pfs_publisher *p, bool as_planned, struct pfs_ro
 
     for (unsigned i = 0; i < p->root.n_branches && !err; i++) {
         const struct pfs_root_branch *shown = &p->root.branches[i];
-        const struct pub_branch *b = pfs_pub_branch(p, shown->id);
+        struct pub_branch *b = pfs_pub_branch(p, shown->id);
         struct pfs_root_branch state;
 
         if (!b)
@@ -106,14 +106,16 @@ static int keep_branches(struct pfs_publisher *p, bool as_planned, struct pfs_ro
 
 static bool same_branch(const struct pfs_root_branch *a, const struct pfs_root_branch *b)
 {
-    return a->id == b->id && strcmp(a->manifest, b->manifest) == 0 && a->n_pieces == b->n_pieces &&
+    return a->id == b->id && strcmp(a->manifest, b->manifest) == 0 && a->tail == b->tail &&
+           a->n_pieces == b->n_pieces &&
            (a->n_pieces == 0 ||
             memcmp(a->pieces, b->pieces, a->n_pieces * sizeof(*a->pieces)) == 0);
 }
 
 static bool same_root(const struct pfs_root *a, const struct pfs_root *b)
 {
-    bool same = a->n_branches == b->n_branches && strcmp(a->refs, b->refs) == 0;
+    bool same = a->n_branches == b->n_branches && strcmp(a->refs, b->refs) == 0 &&
+                a->has_all_commits == b->has_all_commits;
 
     for (unsigned i = 0; i < a->n_branches && same; i++)
         same = same_branch(&a->branches[i], &b->branches[i]);
@@ -189,7 +191,7 @@ static int add_partial_branch(struct pfs_publisher *p, const struct pfs_branch_r
                               struct pfs_root *next, bool *is_ready)
 {
     const struct pfs_root_branch *shown = pfs_root_find(&p->root, ref->id);
-    const struct pub_branch *b = pfs_pub_branch(p, ref->id);
+    struct pub_branch *b = pfs_pub_branch(p, ref->id);
     struct pfs_root_branch state;
     int err;
 

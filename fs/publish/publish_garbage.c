@@ -277,8 +277,7 @@ static bool is_sent(struct pfs_publisher *p, const struct pfs_object_id *id)
 bool pfs_pub_lists_piece(const struct pub_branch *b, const struct pfs_piece_ref *piece)
 {
     for (unsigned i = 0; b && i < b->n_pieces; i++)
-        if (b->pieces[i].from == piece->from && b->pieces[i].to == piece->to &&
-            b->pieces[i].checksum == piece->checksum)
+        if (pfs_piece_is_same(&b->pieces[i], piece))
             return true;
     return false;
 }

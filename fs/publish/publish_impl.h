@@ -10,7 +10,10 @@
  *     publish_stop.c     the end
  *     publish_layers.c   layers and manifests
  *     publish_slice.c    whose journal is uploaded first, and how much between two roots
- *     publish_journal.c  pieces of journal
+ *     publish_journal.c  which pieces of journal a round uploads, and which it combines
+ *     publish_piece.c    reading and storing one piece
+ *     publish_tail.c     the pieces that no root lists yet
+ *     publish_commit.c   an fsync that waits for the store
  *     publish_refs.c     the catalog
  *     publish_production.c  a catalog with only production's changes, while copies lag
  *     publish_draft.c    what the next root says
@@ -24,8 +27,8 @@
  *
  * Two tasks may work at the same time: one uploads a branch's layers, holding the branch's
  * layers_mu; the other runs rounds (journal, catalog, root), holding round_mu. mu guards what they
- * share. Lock order: round_mu, first_mu, layers_mu (by id), mu; mu is never held during a
- * request. */
+ * share. Commits take neither of the first two. Lock order: round_mu, first_mu, layers_mu (by id),
+ * then either mu or a tail's mu; these two are never held during a request. */
 #ifndef PFS_PUBLISH_PUBLISH_IMPL_H
 #define PFS_PUBLISH_PUBLISH_IMPL_H
 
@@ -63,6 +66,40 @@ struct pub_manifest {
     uint64_t text_sum;
 };
 
+/* A piece with its journal. */
+struct pub_piece {
+    struct pfs_segment_id whose;
+    struct pfs_piece_ref ref;
+    uint64_t time_ns; /* of its last record; 0: not known */
+    struct pfs_buf raw;
+};
+
+/* A branch's tail (publish_tail.c). */
+struct pub_tail {
+    uint64_t offered;      /* guarded by round_mu: the id that the last draft would open; or 0 */
+    atomic_bool is_wanted; /* a commit has had to wait for a root */
+
+    pthread_mutex_t mu; /* guards the rest */
+    pthread_cond_t changed;
+    enum { PUB_TAIL_NONE, PUB_TAIL_OPEN, PUB_TAIL_SENDING, PUB_TAIL_BROKEN } state;
+    uint64_t id;    /* 0 in the state NONE; changed only while also holding round_mu */
+    bool is_ending; /* a round waits for the running request, so commits begin no other */
+    pfs_lsn end;    /* of the stored pieces; 0 in the state NONE */
+    /* The end of the next piece, if an attempt to store it may have taken effect; else 0. */
+    pfs_lsn unsure_end;
+    uint64_t time_ns;             /* of the last stored record */
+    struct pfs_piece_ref *pieces; /* heap: those that no round has taken yet */
+    unsigned n_pieces;
+    uint64_t n_stored, n_listed; /* pieces so far, and how many of them the root has passed */
+
+    /* For commits (publish_commit.c): */
+    unsigned n_waiting;
+    uint64_t waits_since_ns; /* monotonic: since then, none of them has returned; or 0 */
+    uint64_t retry_ns;       /* monotonic */
+    bool is_reported;        /* that wait is in the list of problems */
+    char error[256];         /* of their last attempt; "": none */
+};
+
 struct pub_branch {
     struct pub_branch *next, *next_in_bucket;
     uint32_t id;
@@ -92,6 +129,8 @@ struct pub_branch {
     _Atomic uint64_t label;
     pfs_lsn dated;     /* the newest uploaded data ends here, */
     uint64_t dated_ns; /* and was written then */
+
+    struct pub_tail tail;
 
     /* guarded by mu: why it can't be uploaded (pfs_pub_tolerate_damage()), or "" */
     char damage[256];
@@ -165,10 +204,11 @@ struct pfs_publisher {
     /* Wall clock: when the previous writer stored its last root; 0: not known. */
     uint64_t inherited_ns;
 
+    _Atomic uint64_t bytes_per_s; /* upload speed for journal, measured on the last long pieces */
+    _Atomic uint64_t root_ns;     /* how long it took to store the last root */
+    _Atomic uint64_t stored_ns;   /* monotonic: when the store last accepted a piece or a root */
+
     /* Guarded by round_mu, too (publish_slice.c): */
-    uint64_t bytes_per_s; /* upload speed for journal, measured on the last long pieces */
-    uint64_t root_ns;     /* how long it took to store the last root */
-    uint64_t stored_ns;   /* monotonic: when the store last accepted a piece or a root */
     uint64_t turns;
     bool has_more; /* the last slice ended before all durable journal was uploaded */
 
@@ -297,11 +337,53 @@ int pfs_pub_send_journal(struct pfs_publisher *p, struct pub_branch *b,
                          uint64_t until_ns) PFS_MUST_USE;
 /* Build the branch's entry for a root, with the manifest `tag`, whose layers end at `flushed`.
  * Ownership: *out has its own copy of the pieces. */
-int pfs_pub_state(struct pfs_publisher *p, const struct pub_branch *b, const char *tag,
-                  pfs_lsn flushed, struct pfs_root_branch *out) PFS_MUST_USE;
+int pfs_pub_state(struct pfs_publisher *p, struct pub_branch *b, const char *tag, pfs_lsn flushed,
+                  struct pfs_root_branch *out) PFS_MUST_USE;
 /* A root now refers to a manifest that covers everything up to `flushed`: earlier pieces are no
  * longer needed. */
 void pfs_pub_drop_pieces(struct pfs_publisher *p, struct pub_branch *b, pfs_lsn flushed);
+
+/* --- publish_piece.c; any thread --- */
+
+/* The LSN that a piece which begins at `from` must not pass. */
+pfs_lsn pfs_pub_piece_limit(const struct pfs_store *store, pfs_lsn from);
+/* Read the journal of piece->ref into piece->raw, and set piece->whose. */
+int pfs_pub_read_piece(struct pfs_store *store, struct pub_piece *piece) PFS_MUST_USE;
+/* Store a piece, and set its checksum. Errors: PFS_ECORRUPT it belongs to a tail, and another
+ * object has its name; those of the store. */
+int pfs_pub_put_piece(struct pfs_publisher *p, struct pub_piece *piece) PFS_MUST_USE;
+
+/* --- publish_tail.c --- */
+
+void pfs_pub_tail_init(struct pub_tail *t);
+void pfs_pub_tail_release(struct pub_tail *t);
+/* Whether a piece may be appended now. The caller holds t->mu. */
+bool pfs_pub_tail_has_room(const struct pub_tail *t);
+/* Append one piece of durable journal, or else break the tail. The caller holds the tail's mu,
+ * which is released meanwhile. Errors: those of the store. */
+int pfs_pub_tail_append(struct pfs_publisher *p, struct pub_branch *b) PFS_MUST_USE;
+
+/* The rest need round_mu. */
+
+/* Move the tail's new pieces to b->pieces. End the tail if the next root can't continue it. */
+int pfs_pub_tail_take(struct pfs_publisher *p, struct pub_branch *b) PFS_MUST_USE;
+/* Like pfs_pub_tail_take(), but first append a piece if there is no new one. */
+int pfs_pub_tail_advance(struct pfs_publisher *p, struct pub_branch *b) PFS_MUST_USE;
+/* Like pfs_pub_tail_take(), but end the tail in any case. */
+int pfs_pub_tail_end(struct pfs_publisher *p, struct pub_branch *b) PFS_MUST_USE;
+/* Set the tail of the branch's entry in a draft: the open one, or an offer if a commit wants one.
+ * Errors: PFS_EBUSY the draft is useless. */
+int pfs_pub_tail_draft(struct pfs_publisher *p, struct pub_branch *b,
+                       struct pfs_root_branch *entry) PFS_MUST_USE;
+/* A root with this entry has become current. */
+void pfs_pub_tail_adopt(struct pfs_publisher *p, struct pub_branch *b,
+                        const struct pfs_root_branch *entry);
+
+/* --- publish_commit.c --- */
+
+/* Record each branch's `label` as the first root has it, so that commits needn't wait for the whole
+ * catalog. If that fails, they do. The caller holds round_mu. */
+void pfs_pub_learn_names(struct pfs_publisher *p);
 
 /* --- publish_refs.c --- */
 

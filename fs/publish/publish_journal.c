@@ -2,6 +2,9 @@
  * replaces the previous piece, unless the previous piece is longer. So there are few pieces,
  * however slowly a branch is written, and each byte is uploaded only a few times.
  *
+ * If the branch has a tail (publish_tail.c), its new pieces come from there. Long ones stay as they
+ * are. Short ones, which commits have made, are combined in the same way afterwards.
+ *
  * Journal is kept locally until a root object covers it (mirror.h). The uploaded journal can still
  * have a gap, because nothing retains journal between two runs of a backup, and a disk may damage
  * it. The root then covers the branch up to the gap, until the layers that fill it are uploaded.
@@ -16,21 +19,13 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/clock.h"
-#include "base/failpoint.h"
 #include "base/log.h"
 #include "fs/layout/journal_piece.h"
 #include "fs/publish/publish_impl.h"
 #include "fs/store/marks/marks.h"
 
-#define JOIN_BYTES (UINT64_C(4) << 20) /* longer pieces aren't joined */
-
-static int add_piece(struct pub_branch *b, const struct pfs_piece_ref *piece)
-{
-    if (pfs_array_grow(&b->pieces, b->n_pieces, 1, sizeof(*b->pieces)))
-        return PFS_ENOMEM;
-    b->pieces[b->n_pieces++] = *piece;
-    return 0;
-}
+#define JOIN_BYTES  (UINT64_C(4) << 20)   /* longer pieces aren't joined */
+#define SHORT_BYTES (UINT64_C(256) << 10) /* shorter pieces of a tail are combined */
 
 static void drop_piece(struct pfs_publisher *p, uint32_t id, const struct pfs_piece_ref *piece)
 {
@@ -61,93 +56,87 @@ void pfs_pub_drop_pieces(struct pfs_publisher *p, struct pub_branch *b, pfs_lsn 
  * referring to older ones. */
 static pfs_lsn sent_to(const struct pfs_publisher *p, const struct pub_branch *b)
 {
-    return p->keeps || p->behind ? b->journal : pfs_max64(b->flushed, b->journal);
+    return p->keeps || p->behind || b->tail.id ? b->journal : pfs_max64(b->flushed, b->journal);
 }
 
-/* The next piece to upload, with its bytes in raw; piece->to is 0 if there is none. */
+/* The next piece to upload; piece.ref.to is 0 if there is none. */
 struct next {
-    struct pfs_segment_id whose;
-    struct pfs_piece_ref piece;
-    unsigned joins;   /* number of earlier pieces that it replaces */
-    bool damaged;     /* it can't be uploaded */
-    pfs_lsn target;   /* upload everything up to here; set the first time */
-    bool is_late;     /* there is no time for a piece */
-    bool has_more;    /* but there is one */
-    uint64_t time_ns; /* of its last record */
+    struct pub_piece piece;
+    unsigned at;    /* the number of the branch's pieces before it */
+    unsigned joins; /* how many of the last of these it replaces */
+    bool damaged;   /* it can't be uploaded */
+    pfs_lsn target; /* upload everything up to here; set the first time */
+    bool is_late;   /* there is no time for a piece */
+    bool has_more;  /* but there is one */
     uint64_t lag;
-    struct pfs_buf raw;
 };
 
-/* Join earlier pieces with this one: those that aren't longer than what follows them; or, if pieces
- * are kept, all of a full segment. */
-static void join(const struct pub_branch *b, bool full, uint64_t max_bytes, struct next *next)
+/* Whether a piece of a tail is to be replaced. Kept pieces need a name that says where they end. */
+static bool is_temporary(const struct pfs_publisher *p, const struct pfs_piece_ref *piece)
 {
-    struct pfs_piece_ref *piece = &next->piece;
+    return piece->tail && (p->keeps || piece->to - piece->from < SHORT_BYTES);
+}
 
-    while (next->joins < b->n_pieces) {
-        const struct pfs_piece_ref *last = &b->pieces[b->n_pieces - 1 - next->joins];
+/* Join earlier pieces with this one: temporary ones, and those that aren't longer than what follows
+ * them; or, if pieces are kept, all of a full segment. */
+static void join(const struct pfs_publisher *p, const struct pub_branch *b,
+                 const struct pfs_store *store, struct next *next)
+{
+    struct pfs_piece_ref *piece = &next->piece.ref;
+    const pfs_lsn segment_end = pfs_pub_piece_limit(store, piece->from);
+    const uint64_t max_bytes = pfs_min64(JOIN_BYTES, pfs_pub_piece_bytes(p));
+    const bool full = p->keeps && piece->to == segment_end;
 
-        if (last->to != piece->from || pfs_segment_start(&next->whose, last->from) !=
-                                           pfs_segment_start(&next->whose, piece->from))
+    while (next->joins < next->at) {
+        const struct pfs_piece_ref *last = &b->pieces[next->at - 1 - next->joins];
+        const bool is_short =
+            is_temporary(p, last) || last->to - last->from <= piece->to - piece->from;
+
+        if (last->to != piece->from || pfs_pub_piece_limit(store, last->from) != segment_end)
             return;
-        if (!full && (last->to - last->from > piece->to - piece->from ||
-                      piece->to - last->from > pfs_min64(JOIN_BYTES, max_bytes)))
+        if (!full && (!is_short || piece->to - last->from > max_bytes))
             return;
         piece->from = last->from;
         next->joins++;
     }
 }
 
+/* Whether the journal that was read contains this piece. */
+static bool has_bytes_of(const struct pub_piece *piece, const struct pfs_piece_ref *old)
+{
+    return pfs_checksum(piece->raw.data + (old->from - piece->ref.from),
+                        (size_t)(old->to - old->from)) == old->checksum;
+}
+
 /* Joined pieces were read again from the local journal, which may lack them if the branch has left
  * this disk and come back. Only identical ones are uploaded again. */
 static void leave_out(const struct pub_branch *b, struct next *next)
 {
-    struct pfs_piece_ref *piece = &next->piece;
+    struct pub_piece *piece = &next->piece;
     unsigned n = 0;
-    pfs_lsn from = next->joins ? b->pieces[b->n_pieces - 1].to : piece->from;
+    pfs_lsn from = next->joins ? b->pieces[next->at - 1].to : piece->ref.from;
 
-    for (; n < next->joins; n++) {
-        const struct pfs_piece_ref *old = &b->pieces[b->n_pieces - 1 - n];
-
-        if (pfs_checksum(next->raw.data + (old->from - piece->from),
-                         (size_t)(old->to - old->from)) != old->checksum)
-            break;
-        from = old->from;
-    }
+    for (; n < next->joins && has_bytes_of(piece, &b->pieces[next->at - 1 - n]); n++)
+        from = b->pieces[next->at - 1 - n].from;
     next->joins = n;
-    memmove(next->raw.data, next->raw.data + (from - piece->from), (size_t)(piece->to - from));
-    piece->from = from;
+    memmove(piece->raw.data, piece->raw.data + (from - piece->ref.from),
+            (size_t)(piece->ref.to - from));
+    piece->ref.from = from;
 }
 
 /* Damaged journal isn't uploaded: layers contain it already, or will get it from memory. */
 static int pass_over(const struct pub_branch *b, struct pfs_store *store, struct next *next)
 {
+    const struct pfs_piece_ref *ref = &next->piece.ref;
     struct pfs_store_stats stats;
 
     next->damaged = true;
     pfs_log_warn(
         "remote",
         "branch %u: the journal here is damaged between LSN %s and %s; layers are uploaded instead",
-        (unsigned)b->id, pfs_lsn_print(next->piece.from).s, pfs_lsn_print(next->piece.to).s);
+        (unsigned)b->id, pfs_lsn_print(ref->from).s, pfs_lsn_print(ref->to).s);
     pfs_store_stats(store, &stats);
-    return stats.flushed < next->piece.to ? pfs_store_flush(store) : 0;
-}
-
-/* End the piece with the record that reaches `enough`, and find its time. `from` is the start of a
- * record. Damage is left for the check that follows. */
-static void end_at_record(struct next *next, pfs_lsn from, pfs_lsn enough)
-{
-    struct pfs_piece_ref *piece = &next->piece;
-    struct pfs_record rec;
-
-    for (pfs_lsn at = from; at + PFS_RECORD_HEADER <= piece->to; at += rec.len) {
-        if (pfs_record_decode_header(next->raw.data + (at - piece->from), at, &rec))
-            return;
-        if (rec.op != PFS_OP_PAD)
-            next->time_ns = rec.time_ns;
-        if (at + rec.len >= enough && at + rec.len + PFS_RECORD_HEADER <= piece->to)
-            piece->to = at + rec.len;
-    }
+    return stats.flushed < ref->to ? pfs_store_flush(store) : 0;
 }
 
 /* Layers have overtaken the journal, so they have the newest data. */
@@ -167,28 +156,27 @@ static int read_next(struct pfs_publisher *p, struct pub_branch *b, struct pfs_s
     /* Journal that the root doesn't show yet would have to be uploaded again after a crash. */
     const pfs_lsn first = pfs_store_hold_journal(store, p->config.hold, pfs_min64(from, b->end));
     const uint64_t max_bytes = pfs_pub_piece_bytes(p);
-    pfs_lsn segment_end;
+    struct pub_piece *piece = &next->piece;
     int err;
 
     from = pfs_max64(from, first);
     next->lag = pfs_store_head(store) - pfs_min64(from, pfs_store_head(store));
     b->reach = pfs_max64(b->reach, pfs_max64(from, b->needed));
     next->has_more = from < next->target;
-    if (!next->has_more || next->is_late)
+    if (!next->has_more || next->is_late || b->tail.id)
         return 0;
-    segment_end = pfs_segment_start(&next->whose, from) + pfs_segment_size(&next->whose);
-    next->piece = (struct pfs_piece_ref){.from = from, .to = pfs_min64(next->target, segment_end)};
-    if (next->piece.to - from <= max_bytes)
-        join(b, p->keeps && next->piece.to == segment_end, max_bytes, next);
-    next->raw.len = 0;
-    err = pfs_buf_reserve(&next->raw, next->piece.to - next->piece.from);
-    if (!err)
-        err = pfs_store_read_journal(store, next->piece.from, next->piece.to, next->raw.data);
+    piece->ref = (struct pfs_piece_ref){
+        .from = from, .to = pfs_min64(next->target, pfs_pub_piece_limit(store, from))};
+    next->at = b->n_pieces;
+    if (piece->ref.to - from <= max_bytes)
+        join(p, b, store, next);
+    err = pfs_pub_read_piece(store, piece);
     if (err)
         return err;
     leave_out(b, next);
-    end_at_record(next, from, from + max_bytes);
-    return pfs_piece_is_valid(&next->whose, &next->piece, next->raw.data)
+    piece->ref.to =
+        pfs_piece_find_end(&piece->ref, piece->raw.data, from, from + max_bytes, &piece->time_ns);
+    return pfs_piece_is_valid(&piece->whose, &piece->ref, piece->raw.data)
                ? 0
                : pass_over(b, store, next);
 }
@@ -204,18 +192,17 @@ static int check_pieces(struct pfs_publisher *p, struct pub_branch *b, struct pf
 
     for (bool same = true; n < b->n_pieces && same && !err; n += same) {
         const struct pfs_piece_ref *piece = &b->pieces[n];
-        const size_t len = (size_t)(piece->to - piece->from);
 
         if (piece->to <= b->flushed)
             continue;
-        same = piece->from >= pfs_segment_start(&next->whose, first) && piece->to <= next->target;
-        next->raw.len = 0;
+        same = piece->from >= pfs_segment_start(pfs_store_segments(store), first) &&
+               piece->to <= next->target;
+        next->piece.ref = *piece;
         if (same)
-            err = pfs_buf_reserve(&next->raw, len);
-        if (same && !err)
-            err = pfs_store_read_journal(store, piece->from, piece->to, next->raw.data);
-        same = same && !err && pfs_checksum(next->raw.data, len) == piece->checksum;
+            err = pfs_pub_read_piece(store, &next->piece);
+        same = same && !err && has_bytes_of(&next->piece, piece);
     }
+    next->piece.ref.to = 0;
     b->n_pieces = n;
     b->journal = pfs_max64(b->flushed, n ? b->pieces[n - 1].to : 0);
     b->checked = !err;
@@ -248,13 +235,12 @@ static int find_next_piece(struct pfs_publisher *p, struct pub_branch *b, struct
     struct pfs_store *store;
     int err = pfs_pub_borrow(p, b, &have, &store);
 
-    next->piece.to = 0;
+    next->piece.ref.to = 0;
     next->joins = 0;
     next->damaged = next->has_more = false;
     next->lag = 0;
     if (err || !store)
         return err;
-    next->whose = *pfs_store_segments(store);
     if (next->target == 0)
         err = set_target(p, b, store, next);
     if (!err && p->config.hold == PFS_HOLD_CLONE && !b->checked) {
@@ -269,71 +255,84 @@ static int find_next_piece(struct pfs_publisher *p, struct pub_branch *b, struct
 
 /* --- uploading -------------------------------------------------------------------------------- */
 
-/* An object with this name and other bytes exists. It was left by an interrupted attempt and
- * compressed by another version of zstd, so its journal is the same. If it isn't, the object is
- * damaged, and is replaced. */
-static int put_over(struct pfs_publisher *p, const struct next *next, const char *name,
-                    const struct pfs_buf *object)
-{
-    const struct pfs_obj_call call = pfs_pub_call(p);
-    struct pfs_buf there, raw;
-    int err;
-
-    pfs_buf_init(&there, PFS_PIECE_MAX);
-    pfs_buf_init(&raw, PFS_SEGMENT_SIZE);
-    err = pfs_obj_get(p->config.store, &call, name, 0, UINT64_MAX, &there, NULL);
-    if (!err)
-        err = pfs_piece_decode(name, &next->whose, &next->piece, there.data, there.len, &raw);
-    if (err == PFS_ECORRUPT)
-        err = pfs_obj_put(p->config.store, &call, name, object->data, object->len, PFS_OBJ_ALWAYS,
-                          NULL, NULL);
-    pfs_buf_release(&there);
-    pfs_buf_release(&raw);
-    return err;
-}
-
-static int send(struct pfs_publisher *p, struct pub_branch *b, struct next *next)
-{
-    char name[PFS_OBJ_NAME_SIZE];
-    struct pfs_buf object;
-    int err;
-
-    pfs_buf_init(&object, PFS_PIECE_MAX);
-    err = pfs_piece_encode(&next->whose, &next->piece, next->raw.data, &object);
-    pfs_object_piece(name, b->id, &next->piece);
-    if (!err)
-        err = pfs_pub_put(p, name, object.data, object.len);
-    if (err == PFS_EEXIST)
-        err = put_over(p, next, name, &object);
-    if (!err) {
-        pthread_mutex_lock(&p->mu);
-        p->stats.journal_sent += object.len;
-        pthread_mutex_unlock(&p->mu);
-        err = PFS_FAILPOINT("publish-piece-put");
-    }
-    pfs_buf_release(&object);
-    return err;
-}
-
+/* Upload the piece, and put it into the branch's list, in place of those that it has joined. */
 static int send_piece(struct pfs_publisher *p, struct pub_branch *b, struct next *next)
 {
-    const uint64_t began_ns = pfs_mono_ns();
-    int err = send(p, b, next);
+    const unsigned first = next->at - next->joins;
+    int err = pfs_array_grow(&b->pieces, b->n_pieces, 1, sizeof(*b->pieces));
 
-    if (err) {
-        pfs_pub_init_speed(p); /* a shorter piece may get through */
+    if (!err)
+        err = pfs_pub_put_piece(p, &next->piece);
+    if (err)
         return err;
+    for (unsigned i = first; i < next->at; i++)
+        drop_piece(p, b->id, &b->pieces[i]);
+    memmove(b->pieces + first + 1, b->pieces + next->at,
+            (b->n_pieces - next->at) * sizeof(*b->pieces));
+    b->pieces[first] = next->piece.ref;
+    b->n_pieces = b->n_pieces - next->joins + 1;
+    return 0;
+}
+
+/* Upload the piece that find_next_piece() has found, or have the tail bring one. */
+static int send_next(struct pfs_publisher *p, struct pub_branch *b, struct next *next)
+{
+    int err = 0;
+
+    if (!next->damaged) {
+        err = b->tail.id ? pfs_pub_tail_advance(p, b) : send_piece(p, b, next);
+        b->turn = err ? b->turn : ++p->turns;
     }
-    p->stored_ns = pfs_mono_ns();
-    pfs_pub_note_speed(p, next->piece.to - next->piece.from, p->stored_ns - began_ns);
-    b->turn = ++p->turns;
-    if (next->time_ns) {
-        b->dated = next->piece.to;
-        b->dated_ns = next->time_ns;
+    if (err || next->piece.ref.to == 0)
+        return err;
+    if (!next->damaged && next->piece.time_ns) {
+        b->dated = next->piece.ref.to;
+        b->dated_ns = next->piece.time_ns;
     }
-    for (; next->joins > 0; next->joins--)
-        drop_piece(p, b->id, &b->pieces[--b->n_pieces]);
-    return add_piece(b, &next->piece);
+    b->journal = next->piece.ref.to;
+    b->generation = p->root.generation;
+    return 0;
+}
+
+/* Read a replacement for the temporary piece b->pieces[i] and those that it joins. Returns false if
+ * that isn't worth it, or if the local journal lacks the piece. */
+static bool read_combined(struct pfs_publisher *p, const struct pub_branch *b, unsigned i,
+                          struct next *next)
+{
+    const struct pfs_piece_ref *last = &b->pieces[i];
+    struct pfs_store *store;
+    bool is_read;
+
+    if (pfs_mirror_borrow(p->config.volume, b->id, NULL, &store) || !store)
+        return false;
+    next->piece.ref = (struct pfs_piece_ref){.from = last->from, .to = last->to};
+    next->at = i;
+    next->joins = 0;
+    join(p, b, store, next);
+    is_read = (next->joins > 0 || p->keeps) &&
+              next->piece.ref.from >= pfs_store_journal_first(store) &&
+              pfs_pub_read_piece(store, &next->piece) == 0 && has_bytes_of(&next->piece, last);
+    pfs_mirror_borrow_end(p->config.volume, store);
+    if (!is_read)
+        return false;
+    leave_out(b, next);
+    next->at++;
+    next->joins++;
+    return next->joins > 1 || p->keeps;
+}
+
+/* Replace the temporary pieces by few longer ones, so that roots stay short. */
+static int combine(struct pfs_publisher *p, struct pub_branch *b, struct next *next)
+{
+    int err = 0;
+
+    for (unsigned i = b->n_pieces; i-- > 0 && !err;) {
+        if (!is_temporary(p, &b->pieces[i]) || !read_combined(p, b, i, next))
+            continue;
+        err = send_piece(p, b, next);
+        i = next->at - next->joins;
+    }
+    return err;
 }
 
 /* Plan with the first manifest of a new branch. */
@@ -358,22 +357,22 @@ int pfs_pub_send_journal(struct pfs_publisher *p, struct pub_branch *b, uint64_t
         b->needed = 0;
         return err;
     }
-    pfs_buf_init(&next.raw, PFS_SEGMENT_SIZE);
-    while ((err = find_next_piece(p, b, &next)) == 0 && next.piece.to != 0) {
-        err = next.damaged ? 0 : send_piece(p, b, &next);
+    pfs_buf_init(&next.piece.raw, PFS_SEGMENT_SIZE);
+    while ((err = find_next_piece(p, b, &next)) == 0 && next.has_more && !next.is_late) {
+        err = send_next(p, b, &next);
         if (err)
             break;
-        b->journal = next.piece.to;
-        b->generation = p->root.generation;
         next.is_late = pfs_mono_ns() >= until_ns;
     }
+    if (!err && p->config.hold == PFS_HOLD_HOME)
+        err = combine(p, b, &next);
     if (!next.has_more || pfs_max64(b->flushed, b->journal) >= b->needed)
         b->needed = 0;
     p->has_more |= next.has_more;
     b->reach = pfs_max64(b->reach, sent_to(p, b));
     if (!err)
         b->lag = next.lag;
-    pfs_buf_release(&next.raw);
+    pfs_buf_release(&next.piece.raw);
     return err;
 }
 
@@ -392,10 +391,11 @@ static uint64_t count_layers(struct pfs_publisher *p, const struct pub_branch *b
     return n;
 }
 
-int pfs_pub_state(struct pfs_publisher *p, const struct pub_branch *b, const char *tag,
-                  pfs_lsn flushed, struct pfs_root_branch *out)
+int pfs_pub_state(struct pfs_publisher *p, struct pub_branch *b, const char *tag, pfs_lsn flushed,
+                  struct pfs_root_branch *out)
 {
     const struct pfs_root_branch *shown = pfs_root_find(&p->root, b->id);
+    int err;
 
     *out = (struct pfs_root_branch){.id = b->id,
                                     .flushed = flushed,
@@ -420,5 +420,8 @@ int pfs_pub_state(struct pfs_publisher *p, const struct pub_branch *b, const cha
         out->newest_ns = b->dated_ns;
     else if (shown)
         out->newest_ns = shown->newest_ns;
-    return 0;
+    err = pfs_pub_tail_draft(p, b, out);
+    if (err)
+        free(out->pieces);
+    return err;
 }

@@ -104,8 +104,10 @@ static bool is_lost(struct pfs_publisher *p, const struct pub_branch *b)
 static int resend_branch(struct pfs_publisher *p, uint32_t id)
 {
     struct pub_branch *b = pfs_pub_branch(p, id);
-    int err = b ? check_uploads(p, b) : pfs_fail(PFS_ENOMEM, "out of memory");
+    int err = b ? pfs_pub_tail_end(p, b) : pfs_fail(PFS_ENOMEM, "out of memory");
 
+    if (!err)
+        err = check_uploads(p, b);
     if (err || !is_lost(p, b))
         return err;
     err = pfs_pub_send_layers(p, &id, 1);

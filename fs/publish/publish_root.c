@@ -262,6 +262,19 @@ static void plan_manifests(struct pfs_publisher *p)
     pthread_mutex_unlock(&p->mu);
 }
 
+/* After this, no tail is behind the planned manifest. */
+static int take_tails(struct pfs_publisher *p, const struct pfs_catalog *c)
+{
+    int err = 0;
+
+    for (struct pub_branch *b = pfs_pub_branches(p); b && !err; b = b->next)
+        if (b->tail.id && !pfs_mirror_is_production(p->config.volume, c, b->id))
+            err = pfs_pub_tail_end(p, b);
+        else
+            err = pfs_pub_tail_take(p, b);
+    return err;
+}
+
 /* The result of a round. */
 struct outcome {
     bool replaced;  /* a new root was stored, */
@@ -276,7 +289,12 @@ static int make_round(struct pfs_publisher *p, uint32_t whole, bool leave, struc
 
     plan_manifests(p);
     c = pfs_volume_catalog(p->config.volume);
-    err = send_parts(p, c, whole, &next, &out->old_names);
+    err = take_tails(p, c);
+    if (!err)
+        err = send_parts(p, c, whole, &next, &out->old_names);
+    /* An earlier mount may have acknowledged commits that the store has only now. */
+    if (!err && p->config.commits_wait && !p->has_more && all_whole(p, &next))
+        next.has_all_commits = true;
     leave =
         leave && !err && p->etag[0] /* the first root must have an owner */ && all_whole(p, &next);
     if (leave)

@@ -16,6 +16,7 @@
 #include "fs/publish/publish_impl.h"
 
 #define GRACE_NS (25 * PFS_NS_PER_S) /* a lag of one interval and this much more is a problem */
+#define STALL_NS (5 * PFS_NS_PER_S)  /* so is a commit that waits for this long */
 
 /* After a crash, only opening a branch tells what it has. With safekeepers that could wait for a
  * quorum, and nothing is at risk. */
@@ -102,6 +103,37 @@ static void report_lag(struct pfs_publisher *p, const struct pfs_catalog *c, con
                      lag->branch);
 }
 
+/* Raise or clear the problem that a branch's commits wait. `why`: the error of rounds, or "". */
+static void report_stall(struct pfs_publisher *p, const struct pfs_catalog *c, struct pub_branch *b,
+                         const char *why)
+{
+    struct pfs_problems *problems = pfs_volume_problems(p->config.volume);
+    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, b->id);
+    struct pub_tail *t = &b->tail;
+    uint64_t ns;
+
+    pthread_mutex_lock(&t->mu);
+    ns = t->waits_since_ns ? pfs_mono_ns() - t->waits_since_ns : 0;
+    why = *t->error ? t->error : why;
+    if (ref && ns >= STALL_NS)
+        pfs_problem_set(problems, PFS_PROBLEM_UPLOAD, t, 0,
+                        "commits of branch %s have been waiting for object storage for %llu s%s%s",
+                        ref->name, (unsigned long long)(ns / PFS_NS_PER_S), *why ? ": " : "", why);
+    else if (t->is_reported)
+        pfs_problem_clear(problems, PFS_PROBLEM_UPLOAD, t);
+    t->is_reported = ref && ns >= STALL_NS;
+    pthread_mutex_unlock(&t->mu);
+}
+
+static void report_stalls(struct pfs_publisher *p, const char *why)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(p->config.volume);
+
+    for (struct pub_branch *b = pfs_pub_branches(p); b; b = b->next)
+        report_stall(p, c, b, why);
+    pfs_volume_catalog_put(p->config.volume, c);
+}
+
 /* The bytes of the catalog's changes that the current root doesn't show. */
 static uint64_t lag_of_catalog(struct pfs_publisher *p, const struct pfs_catalog *c)
 {
@@ -145,6 +177,8 @@ void pfs_publisher_stats(struct pfs_publisher *p, struct pfs_publisher_stats *ou
             out->bytes += b->sent.layers.at[i].size_bytes;
     }
     pthread_mutex_unlock(&p->mu);
+    if (p->config.commits_wait)
+        report_stalls(p, out->error);
 }
 
 pfs_lsn pfs_publisher_end(struct pfs_publisher *p, uint32_t branch)

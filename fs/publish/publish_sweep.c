@@ -19,6 +19,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/path.h"
+#include "fs/layout/journal_tail.h"
 #include "fs/publish/publish_impl.h"
 
 struct listed {
@@ -53,7 +54,8 @@ static int add_listed(void *ctx, const char *name, const struct pfs_obj_info *in
     struct sweep *s = ctx;
 
     pfs_object_parse(name, &one.id);
-    if (one.id.kind == PFS_OBJECT_OTHER || one.id.kind == PFS_OBJECT_FIXED)
+    if (one.id.kind == PFS_OBJECT_OTHER || one.id.kind == PFS_OBJECT_FIXED ||
+        pfs_tail_is_closer(&one.id, info->size_bytes))
         return 0;
     if (pfs_array_grow(&s->at, s->n, 1, sizeof(one)) || (one.name = strdup(name)) == NULL)
         return pfs_fail(PFS_ENOMEM, "out of memory");
@@ -88,6 +90,11 @@ static bool may_be_local(struct pfs_publisher *p, const struct pfs_object_id *id
     return err != PFS_ENOENT;
 }
 
+static bool is_in_tail(const struct pfs_root_branch *ref, const struct pfs_piece_ref *piece)
+{
+    return piece->tail && piece->tail == ref->tail && piece->from >= pfs_root_branch_end(ref);
+}
+
 /* Whether the current root refers to the object, or a later one may. */
 static bool is_needed(struct pfs_publisher *p, const struct swept_branch *of,
                       const struct pfs_object_id *id)
@@ -99,8 +106,8 @@ static bool is_needed(struct pfs_publisher *p, const struct swept_branch *of,
     if (!of->ref) /* the branch was deleted, or just created */
         return of->is_made;
     if (id->kind == PFS_OBJECT_PIECE)
-        return (of->keeps_journal && id->piece.to <= of->ref->flushed) ||
-               pfs_pub_lists_piece(of->b, &id->piece);
+        return (of->keeps_journal && pfs_piece_is_kept(&id->piece, of->ref)) ||
+               pfs_pub_lists_piece(of->b, &id->piece) || is_in_tail(of->ref, &id->piece);
     if (id->kind == PFS_OBJECT_MANIFEST)
         return !of->knows_manifest || strcmp(id->tag, of->ref->manifest) == 0;
     return !of->knows_layers || pfs_pub_find_layer(&of->b->sent.layers, id->number, id->checksum) ||

@@ -210,6 +210,8 @@ int pfs_publisher_start(struct pfs_publisher *p)
     p->done.hot_ns = p->done.owner_ns = pfs_mono_ns();
     p->pause_ns = ns;
     pthread_mutex_lock(&p->round_mu); /* a round needs both tasks */
+    if (p->config.commits_wait)
+        pfs_pub_learn_names(p);
     err = pfs_mirror_watch(vol, PFS_WATCH_JOURNAL, send_round, p, ns, &p->tasks[PUB_JOURNAL]);
     p->runs = !err;
     if (!err)

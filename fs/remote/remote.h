@@ -60,6 +60,8 @@ struct pfs_remote_config {
     uint64_t interval_ns;  /* between uploads of journal; 0: 5 s; UINT64_MAX: only on request */
     /* Writers of production branches wait while data older than this isn't uploaded; 0: never. */
     uint64_t max_lag_ns;
+    bool commits_wait; /* fsync on production waits for the store; not with `offline` */
+    bool accepts_loss; /* with takeover: even if the store may lack acknowledged commits */
     struct pfs_workers *workers;      /* borrowed: for background work; NULL: the default pool */
     struct pfs_remote_shared *shared; /* borrowed; NULL: nothing is shared */
     bool readonly;
@@ -110,7 +112,8 @@ struct pfs_members pfs_remote_former_members(const struct pfs_remote *r);
 uint32_t pfs_remote_incarnation(struct pfs_remote *r);
 
 /* Open the volume, like pfs_volume_dir_open_held(). Errors: its errors, and PFS_EBUSY another mount
- * writes to the volume, and takeover wasn't requested; PFS_EFENCED with config.standby, another
+ * writes to the volume, and takeover wasn't requested; PFS_EPERM a takeover may lose
+ * commits, and that wasn't accepted; PFS_EFENCED with config.standby, another
  * process has taken the volume over first; PFS_ESTALE the store has gone back in time, and the user
  * must choose a state. */
 int pfs_remote_volume(struct pfs_remote *r, unsigned wait_ms, int lock_fd,
@@ -119,6 +122,9 @@ int pfs_remote_volume(struct pfs_remote *r, unsigned wait_ms, int lock_fd,
 /* Whether a mount on another machine, or with another local directory, writes to the volume. If so,
  * describes it. */
 bool pfs_remote_elsewhere(const struct pfs_remote *r, char *out, size_t size);
+
+/* Whether pfs_remote_volume() has taken over from another writer with all commits of production. */
+bool pfs_remote_took_all_commits(const struct pfs_remote *r);
 
 /* When the newest data that the store has of a branch was written; 0: not known. Threads: any. */
 uint64_t pfs_remote_newest_ns(struct pfs_remote *r, uint32_t branch);

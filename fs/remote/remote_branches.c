@@ -252,6 +252,17 @@ static int no_writer(const struct pfs_remote *r)
     return pfs_fail(PFS_EROFS, "%s is open read-only", r->store->url);
 }
 
+static int commit(struct pfs_remote_branches *remote_branches, struct pfs_store *store, pfs_lsn lsn)
+{
+    struct pfs_remote *r = pfs_remote_of(remote_branches);
+    int err;
+
+    pthread_rwlock_rdlock(&r->publisher_lock);
+    err = r->publisher ? pfs_publish_commit(r->publisher, store, lsn) : no_writer(r);
+    pthread_rwlock_unlock(&r->publisher_lock);
+    return err;
+}
+
 static int settle(struct pfs_remote_branches *remote_branches, uint32_t branch)
 {
     struct pfs_remote *r = pfs_remote_of(remote_branches);
@@ -379,6 +390,7 @@ void pfs_remote_init_branches(struct pfs_remote *r)
     r->remote_branches.has_all = has_all;
     r->remote_branches.needs = needs;
     r->remote_branches.goes_on = goes_on;
+    r->remote_branches.commit = r->config.commits_wait ? commit : NULL;
     r->remote_branches.settle = settle;
     r->remote_branches.make_room = make_room;
     r->remote_branches.collect = collect;

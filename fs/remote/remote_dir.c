@@ -12,6 +12,7 @@
 #include "base/path.h"
 #include "base/waiting.h"
 #include "fs/layout/fetch.h"
+#include "fs/layout/journal_tail.h"
 #include "fs/layout/writer.h"
 #include "fs/remote/remote_impl.h"
 #include "fs/volume/scratch_dir.h"
@@ -99,6 +100,9 @@ int pfs_remote_prepare_dir(struct pfs_remote *r)
         err = make_own_dir(r);
     if (!err && r->own_dir)
         err = pfs_lease_take(r->store, &r->root, r->etag, r->config.workers, &r->lease);
+    if (!err && r->own_dir)
+        err = pfs_tails_follow(r->store, &(struct pfs_obj_call){.cancel = pfs_cancel_flag()},
+                               &r->root);
     if (!err && !is_volume(r->dir))
         err = make_volume(r);
     return err;
@@ -177,9 +181,51 @@ static bool is_same_leaver(const struct pfs_root *root, uint64_t generation)
     return root->generation == generation && pfs_writer_is_leaving(root);
 }
 
+/* A takeover that may lose acknowledged commits needs consent. `follows`: also look for gaps in the
+ * tails, which takes long enough for a busy writer to replace the root. */
+static int check_loss(struct pfs_remote *r, const struct pfs_obj_call *call, bool follows)
+{
+    const struct pfs_root_branch *damaged;
+    struct pfs_members safekeepers;
+    char writer[512];
+    uint8_t uuid[16];
+    int err;
+
+    r->took_all_commits = false;
+    if (!r->config.takeover || !pfs_remote_elsewhere(r, writer, sizeof(writer)))
+        return 0;
+    err = pfs_remote_members(r, uuid, &safekeepers);
+    if (err || safekeepers.n > 0 || pfs_writer_replicates(&r->root))
+        return err;
+    err = follows ? pfs_tails_follow(r->store, call, &r->root) : 0;
+    damaged = pfs_tails_find_gap(&r->root);
+    r->took_all_commits = r->root.has_all_commits && !damaged;
+    if (err || r->took_all_commits || r->config.accepts_loss)
+        return err;
+    if (damaged)
+        return pfs_fail(
+            PFS_EPERM,
+            "%s has lost or damaged commits that %s made after %s. Nothing was changed. "
+            "Mount the volume on that machine, which has them. If it is lost, accept "
+            "the loss with `pagefs takeover --ignore loss`",
+            r->store->url, writer, pfs_writer_say_newest(&r->root, damaged->id).s);
+    return pfs_fail(
+        PFS_EPERM,
+        "%s may lack commits, because %s didn't wait for their upload (max_upload_lag). "
+        "The newest data of the default branch is from %s. Nothing was changed. Unmount "
+        "the volume on that machine, or mount it there again. If it is lost, accept the "
+        "loss with `pagefs takeover --ignore loss`",
+        r->store->url, writer, pfs_writer_say_newest(&r->root, r->root.default_branch).s);
+}
+
+bool pfs_remote_took_all_commits(const struct pfs_remote *r)
+{
+    return r->took_all_commits;
+}
+
 /* Try to replace the root that was read. *ours: the directory has the volume's newest state. */
 static int try_to_take_root(struct pfs_remote *r, const struct pfs_obj_call *call,
-                            const struct pfs_writer *self, bool *ours)
+                            struct pfs_writer *self, bool *ours)
 {
     enum pfs_store_state state = PFS_STORE_CURRENT;
     struct pfs_root last;
@@ -190,6 +236,9 @@ static int try_to_take_root(struct pfs_remote *r, const struct pfs_obj_call *cal
         r->past |= pfs_remote_is_past(r, newest);
         *ours = pfs_remote_wrote_last(&r->home, newest) && !r->past && state != PFS_STORE_RECOVERED;
         r->home.settled &= state == PFS_STORE_CURRENT;
+        /* Otherwise the publisher says so, once it has uploaded what the last mount has left. */
+        self->has_all_commits =
+            r->config.commits_wait && (!*ours || r->home.settled || newest->has_all_commits);
     }
     if (!err && !*ours) {
         state = PFS_STORE_CURRENT; /* the directory is set aside, so nothing is uploaded from it */
@@ -204,7 +253,7 @@ static int try_to_take_root(struct pfs_remote *r, const struct pfs_obj_call *cal
 }
 
 /* Replace the root. The previous writer may replace it, too, until it is fenced. */
-static int take_root(struct pfs_remote *r, const struct pfs_writer *self, bool *ours)
+static int take_root(struct pfs_remote *r, struct pfs_writer *self, bool *ours)
 {
     const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
     const uint64_t generation = r->root.generation;
@@ -215,7 +264,9 @@ static int take_root(struct pfs_remote *r, const struct pfs_writer *self, bool *
     while (!err) {
         const uint64_t sequence = r->root.sequence;
 
-        err = try_to_take_root(r, &call, self, ours);
+        err = check_loss(r, &call, changed == 0);
+        if (!err)
+            err = try_to_take_root(r, &call, self, ours);
         if (err == PFS_ECHANGED ? ++changed == OWN_TRIES
                                 : err != PFS_EBUSY || !wait_for_writer(r, began_ns))
             break;

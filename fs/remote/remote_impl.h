@@ -40,7 +40,8 @@ struct pfs_remote {
     uint64_t catalog; /* for writers: generation of the directory's catalog when it was opened */
     bool past;        /* the directory was older than what was uploaded from it */
     bool has_moved;   /* the store's address differs from the address recorded in the directory */
-    bool went_back;   /* for readers: the store lacks what was uploaded from the directory */
+    bool took_all_commits; /* from the writer that it has fenced */
+    bool went_back;        /* for readers: the store lacks what was uploaded from the directory */
     /* For a writer whose store has lost data: the last root whose objects all exist; else zeros. */
     struct pfs_root intact;
     /* A leaf lock, held while the file `last_root` is written. It guards the hash and the sequence

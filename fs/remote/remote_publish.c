@@ -79,6 +79,7 @@ int pfs_remote_publish(struct pfs_remote *r)
                                                 .settled = r->home.settled,
                                                 .interval_ns = r->config.interval_ns,
                                                 .max_lag_ns = r->config.max_lag_ns,
+                                                .commits_wait = r->config.commits_wait,
                                                 .garbage_ns = pfs_remote_garbage_ns(),
                                                 .local_bytes = r->cache_bytes,
                                                 .threads = r->config.interval_ns == UINT64_MAX,

@@ -16,6 +16,7 @@
 #include "fs/layout/clone_state.h"
 #include "fs/layout/fetch.h"
 #include "fs/layout/generations.h"
+#include "fs/layout/journal_tail.h"
 #include "fs/layout/writer.h"
 #include "fs/repair/object_check_impl.h"
 #include "fs/store/layer/block_cache.h"
@@ -101,6 +102,18 @@ static int add_layers(struct examine *x, const struct pfs_manifest *m)
     return err;
 }
 
+/* The piece at which a tail breaks off is missing or damaged. Its end isn't known. */
+static int add_gap(struct examine *x, const struct pfs_root_branch *b)
+{
+    const pfs_lsn end = pfs_root_branch_end(b);
+    struct named one = {.branch = b->id,
+                        .piece = {.from = end, .to = b->tail_end, .tail = b->tail},
+                        .is_marked = true};
+
+    pfs_object_piece(one.name, b->id, &one.piece);
+    return b->tail_end > end ? add(x, &one) : 0;
+}
+
 static int add_branch(struct examine *x, const struct pfs_root_branch *b)
 {
     struct named manifest = {.branch = b->id};
@@ -115,7 +128,7 @@ static int add_branch(struct examine *x, const struct pfs_root_branch *b)
         pfs_object_piece(one.name, b->id, &b->pieces[i]);
         err = add(x, &one);
     }
-    if (err)
+    if (err || (err = add_gap(x, b)))
         return err;
     err = pfs_fetch_manifest(x->store, &x->call, b, &m);
     if (err == PFS_ECORRUPT)
@@ -297,7 +310,8 @@ static bool is_kept(const struct examine *x, const struct pfs_object_id *id)
 {
     const struct pfs_root_branch *b = pfs_root_find(&x->root, id->branch);
 
-    return x->keeps_journal && b && id->kind == PFS_OBJECT_PIECE && id->piece.to <= b->flushed;
+    return x->keeps_journal && b && id->kind == PFS_OBJECT_PIECE &&
+           pfs_piece_is_kept(&id->piece, b);
 }
 
 static int note(struct examine *x, const char *name, const struct pfs_obj_info *info)
@@ -315,6 +329,8 @@ static int note(struct examine *x, const char *name, const struct pfs_obj_info *
         return 0;
     }
     pfs_object_parse(name, &id);
+    if (pfs_tail_is_closer(&id, info->size_bytes))
+        return 0;
     if (is_kept(x, &id)) {
         one.there = one.is_spare = true;
         one.is_cold = is_cold;
@@ -529,6 +545,8 @@ static int once(struct examine *x)
     pfs_root_release(&x->root);
     err = x->how->root ? pfs_root_copy(x->how->root, &x->root)
                        : pfs_root_get(x->store, &x->call, &x->root, x->etag);
+    if (!err && !x->how->root)
+        err = pfs_tails_follow(x->store, &x->call, &x->root);
     if (!err)
         err = pfs_uuid_parse(x->root.uuid, x->uuid);
     if (!err)

@@ -12,6 +12,7 @@
 #include "base/failpoint.h"
 #include "base/timetext.h"
 #include "fs/layout/fetch.h"
+#include "fs/layout/journal_tail.h"
 #include "fs/layout/writer.h"
 #include "fs/repair/recover_impl.h"
 #include "fs/store/layer/block_cache.h"
@@ -55,7 +56,7 @@ static int read_root(struct recovery *r)
         return 0;
     }
     if (err != PFS_ECORRUPT)
-        return err;
+        return err ? err : pfs_tails_follow(r->store, NULL, &r->old);
     err = pfs_obj_head(r->store, NULL, PFS_OBJECT_ROOT, &info);
     if (!err)
         memcpy(r->etag, info.etag, sizeof(r->etag));
@@ -255,6 +256,7 @@ static int leave_to_owner(struct recovery *r)
     if (!r->out->goes_on)
         return 0;
     r->next.writer_id = r->old.writer_id;
+    r->next.has_all_commits = r->old.has_all_commits;
     r->next.writer = r->old.writer ? strdup(r->old.writer) : NULL;
     return r->next.writer || !r->old.writer ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
 }
@@ -302,7 +304,7 @@ static int plan(struct recovery *r)
 {
     int err = pfs_rec_read_volume(r);
 
-    if (err)
+    if (err || (err = pfs_rec_read_tails(r)))
         return err;
     begin_next(r);
     err = pfs_rec_catalog(r);
@@ -323,6 +325,40 @@ static int plan(struct recovery *r)
     return err ? err : leave_to_owner(r);
 }
 
+/* Close a tail of the old root after its last piece, so that its writer acknowledges nothing that
+ * the new root lacks (journal_tail.h). */
+static int close_tail(const struct recovery *r, const struct pfs_root_branch *old)
+{
+    const struct pfs_root_branch *next = pfs_root_find(&r->next, old->id);
+    const struct rec_branch *b = pfs_rec_find(r, old->id);
+    pfs_lsn end = old->tail_end;
+    int err;
+
+    if (r->copied) { /* the tail has gone on since that copy, and may have no objects left */
+        end = next ? pfs_root_branch_end(next) : pfs_root_branch_end(old);
+        for (unsigned i = 0; b && i < b->n_pieces; i++)
+            if (b->pieces[i].ref.tail == old->tail)
+                end = pfs_max64(end, b->pieces[i].ref.to);
+    }
+    err = pfs_tail_put_closer(r->store, NULL, old, end);
+    if (err != PFS_EEXIST)
+        return err;
+    return pfs_fail(PFS_EBUSY,
+                    "%s: a mount is still committing to the volume. Unmount it or end its "
+                    "process, and repeat this",
+                    r->store->url);
+}
+
+static int close_tails(const struct recovery *r)
+{
+    int err = 0;
+
+    for (unsigned i = 0; i < r->old.n_branches && !err; i++)
+        if (r->old.branches[i].tail)
+            err = close_tail(r, &r->old.branches[i]);
+    return err;
+}
+
 static int make_root(struct recovery *r)
 {
     int err = plan(r);
@@ -336,6 +372,8 @@ static int make_root(struct recovery *r)
     if (r->out->detached)
         detach(r);
     err = pfs_obj_check_conditions(r->store, NULL);
+    if (!err)
+        err = close_tails(r);
     if (!err)
         err = pfs_rec_put_manifests(r);
     if (!err && r->other_catalog)

@@ -261,11 +261,11 @@ static void know(struct search *s, const struct pfs_root_branch *old)
 {
     const struct pfs_root *root = &s->r->old;
 
-    s->seen = pfs_root_branch_end(old);
+    s->seen = pfs_max64(pfs_root_branch_end(old), old->tail_end);
     s->line.known_end = old->flushed;
     if (old->n_pieces)
         s->line.piece = old->pieces[old->n_pieces - 1];
-    if (!s->r->copied || old->generation != root->generation)
+    if (!s->r->copied || (old->generation != root->generation && !old->tail))
         s->line.limit = s->seen;
 }
 

@@ -147,6 +147,8 @@ int pfs_rec_repair(struct recovery *r, const struct pfs_object_check_result *fou
 
 /* List all objects, referenced or not. */
 int pfs_rec_list(struct recovery *r) PFS_MUST_USE;
+/* Find out where the listed pieces of tails (journal_tail.h) end, which their names don't say. */
+int pfs_rec_read_tails(struct recovery *r) PFS_MUST_USE;
 /* Free the list. */
 void pfs_rec_release_list(struct recovery *r);
 /* Find the listed objects of a branch; NULL if it has none. */

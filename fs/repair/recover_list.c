@@ -5,7 +5,9 @@
 
 #include "base/array.h"
 #include "base/bytes.h"
+#include "base/parallel.h"
 #include "fs/layout/journal_piece.h"
+#include "fs/layout/journal_tail.h"
 #include "fs/repair/recover_impl.h"
 
 static int add_tagged(struct recovery *r, struct rec_tagged **list, unsigned *n, const char *tag,
@@ -73,6 +75,8 @@ static bool is_strange(const struct recovery *r, const struct pfs_object_id *id,
         return true;
     if (id->kind == PFS_OBJECT_LAYER)
         return id->number >> 63;
+    if (id->kind == PFS_OBJECT_PIECE && piece->tail)
+        return size > PFS_PIECE_MAX || piece->from >> 63;
     if (id->kind == PFS_OBJECT_PIECE)
         return size > PFS_PIECE_MAX || piece->from >= piece->to ||
                pfs_segment_start(&whose, piece->from) != pfs_segment_start(&whose, piece->to - 1);
@@ -87,7 +91,7 @@ static int note(void *ctx, const char *name, const struct pfs_obj_info *info)
     uint64_t reader, sequence;
 
     pfs_object_parse(name, &id);
-    if (is_strange(r, &id, info->size_bytes))
+    if (is_strange(r, &id, info->size_bytes) || pfs_tail_is_closer(&id, info->size_bytes))
         return 0;
     if (id.kind == PFS_OBJECT_REFS)
         return add_tagged(r, &r->refs, &r->n_refs, id.tag, info);
@@ -98,6 +102,57 @@ static int note(void *ctx, const char *name, const struct pfs_obj_info *info)
     if (sscanf(name, "readers/%" SCNx64 "-%" SCNx64, &reader, &sequence) == 2) /* see lease.h */
         r->sequence = pfs_max64(r->sequence, sequence);
     return 0;
+}
+
+/* --- pieces of tails -------------------------------------------------------------------------- */
+
+struct tail_reading {
+    const struct recovery *r;
+    struct rec_branch *b;
+    struct pfs_segment_id whose;
+};
+
+/* A piece that can't be read stays in the list as a damaged one, which shows a loss. */
+static int find_piece_end(void *ctx, unsigned i)
+{
+    const struct tail_reading *x = ctx;
+    struct pfs_piece_ref *ref = &x->b->pieces[i].ref;
+    int err;
+
+    if (!ref->tail)
+        return 0;
+    err = pfs_tail_read_piece(x->r->store, NULL, &x->whose, ref, &(uint64_t){0});
+    if (err)
+        ref->to = ref->from + 1;
+    return err == PFS_ENOENT || err == PFS_ECORRUPT || err == PFS_EFENCED ? 0 : err;
+}
+
+static int cmp_piece(const void *a, const void *b)
+{
+    const struct pfs_piece_ref *x = &((const struct rec_piece *)a)->ref;
+    const struct pfs_piece_ref *y = &((const struct rec_piece *)b)->ref;
+
+    if (x->from != y->from)
+        return x->from > y->from ? 1 : -1;
+    if (x->to != y->to)
+        return x->to > y->to ? 1 : -1;
+    return (x->checksum > y->checksum) - (x->checksum < y->checksum);
+}
+
+int pfs_rec_read_tails(struct recovery *r)
+{
+    struct tail_reading x = {.r = r};
+    int err = 0;
+
+    memcpy(x.whose.uuid, r->volume.uuid, sizeof(x.whose.uuid));
+    for (x.b = r->branches; x.b < r->branches + r->n_branches && !err; x.b++) {
+        if (x.b->n_pieces == 0)
+            continue;
+        x.whose.branch = x.b->id;
+        err = pfs_parallel(PFS_PARALLEL_MAX, x.b->n_pieces, find_piece_end, &x);
+        qsort(x.b->pieces, x.b->n_pieces, sizeof(*x.b->pieces), cmp_piece);
+    }
+    return err;
 }
 
 /* --- sorting ---------------------------------------------------------------------------------- */

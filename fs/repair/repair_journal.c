@@ -11,6 +11,7 @@
 #include "base/uuid.h"
 #include "consensus/client/salvage.h"
 #include "fs/layout/journal_piece.h"
+#include "fs/layout/journal_tail.h"
 
 struct piece_list {
     struct pfs_objstore *store;
@@ -111,6 +112,19 @@ static int append(const struct extension *x, pfs_lsn begin, int err)
     return err == PFS_ENOENT || err == PFS_ECORRUPT ? 0 : err;
 }
 
+/* The name of a piece in a tail doesn't say where it ends. So read the last one of each tail that
+ * begins at or before x->from. */
+static int find_end_in_tail(const struct extension *x, const struct piece_list *list, size_t i)
+{
+    struct pfs_piece_ref *p = &list->at[i];
+    const bool is_last = i + 1 == list->n || p[1].tail != p->tail || p[1].from > x->from;
+    int err = 0;
+
+    if (p->tail && !p->to && p->from <= x->from && is_last)
+        err = pfs_tail_read_piece(list->store, NULL, &x->j->id, p, &(uint64_t){0});
+    return err == PFS_ENOENT || err == PFS_ECORRUPT || err == PFS_EFENCED ? 0 : err;
+}
+
 static int from_pieces(const struct extension *x, const struct piece_list *list)
 {
     struct pfs_repair_journal *j = x->j;
@@ -119,7 +133,8 @@ static int from_pieces(const struct extension *x, const struct piece_list *list)
     for (size_t i = 0; i < list->n && !err && !has_grown(x); i++) {
         const struct pfs_piece_ref *p = &list->at[i];
 
-        if (p->from <= x->from && x->from < p->to)
+        err = find_end_in_tail(x, list, i);
+        if (!err && p->from <= x->from && x->from < p->to)
             err = append(x, p->from, pfs_piece_fetch(list->store, NULL, &j->id, p, &j->bytes));
     }
     return err;

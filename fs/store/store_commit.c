@@ -359,3 +359,16 @@ int pfs_store_sync(struct pfs_store *s, pfs_lsn lsn)
     s->sync_wait_ns += pfs_mono_ns() - began_ns;
     return err;
 }
+
+int pfs_store_fsync(struct pfs_store *s, pfs_lsn lsn)
+{
+    uint64_t began_ns;
+    int err = pfs_store_sync(s, lsn);
+
+    if (err || s->role != PFS_STORE_WRITER || !s->config.await_upload)
+        return err;
+    began_ns = pfs_mono_ns();
+    err = s->config.await_upload(s->config.ctx, s, pfs_store_clamp(s, lsn));
+    s->sync_wait_ns += pfs_mono_ns() - began_ns;
+    return err;
+}

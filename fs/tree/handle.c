@@ -177,5 +177,5 @@ int pfs_file_sync(struct pfs_tree *tree, struct pfs_handle *handle, bool data_on
         err = pfs_inode_write_times(tree, inode);
     lsn = inode->last_lsn;
     pthread_mutex_unlock(&inode->mu);
-    return err ? err : pfs_store_sync(tree->store, lsn);
+    return err ? err : pfs_store_fsync(tree->store, lsn);
 }

@@ -83,6 +83,27 @@ void pfs_mirror_limit_bytes(struct pfs_volume *vol, uint64_t bytes)
     vol->backlog_max_bytes = bytes;
 }
 
+int pfs_mirror_await_upload(void *volume, struct pfs_store *store, pfs_lsn lsn)
+{
+    struct pfs_remote_branches *home = ((struct pfs_volume *)volume)->config.remote_branches;
+
+    return home->commit ? home->commit(home, store, lsn) : 0;
+}
+
+void pfs_mirror_end_waits(struct pfs_volume *vol, unsigned ms)
+{
+    uint64_t never = 0;
+
+    vol->backlog_max_ns = 0;
+    atomic_compare_exchange_strong(&vol->waits_end_ns, &never,
+                                   pfs_mono_ns() + ms * (PFS_NS_PER_S / 1000));
+}
+
+bool pfs_mirror_ends_waits(const struct pfs_volume *vol)
+{
+    return vol->waits_end_ns && pfs_mono_ns() >= vol->waits_end_ns;
+}
+
 int pfs_mirror_opened(struct pfs_volume *vol, uint32_t **ids, unsigned *n)
 {
     unsigned capacity = 1;

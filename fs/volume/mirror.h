@@ -44,9 +44,18 @@ uint64_t pfs_mirror_first_label(struct pfs_volume *vol, uint32_t id);
 bool pfs_mirror_is_production(struct pfs_volume *vol, const struct pfs_catalog *c, uint32_t id);
 
 /* Make the writers of a production branch wait while its backlog (the data that isn't uploaded yet)
- * is older than `ns` or larger than `bytes`. An age of 0 lifts both limits. Threads: any. */
+ * is older than `ns` or larger than `bytes`. With an age of 0 there is no limit. Threads: any. */
 void pfs_mirror_limit_age(struct pfs_volume *vol, uint64_t ns);
 void pfs_mirror_limit_bytes(struct pfs_volume *vol, uint64_t bytes);
+
+/* A store's callback await_upload(). */
+int pfs_mirror_await_upload(void *volume, struct pfs_store *store, pfs_lsn lsn) PFS_MUST_USE;
+
+/* The volume is about to be closed: lift the limits on backlogs, and make commits fail that still
+ * wait for object storage after `ms`. pfs_mirror_ends_waits() tells whether that time has come.
+ * Threads: any. */
+void pfs_mirror_end_waits(struct pfs_volume *vol, unsigned ms);
+bool pfs_mirror_ends_waits(const struct pfs_volume *vol);
 
 /* The ids of branches that were opened in this process; others haven't changed. The caller frees
  * *ids. */

@@ -37,6 +37,10 @@ struct pfs_remote_branches {
      * store. Threads: any. */
     int (*goes_on)(struct pfs_remote_branches *remote_branches, uint32_t branch,
                    struct pfs_store *store, bool *yes);
+    /* Wait for the store as pfs_publish_commit() does. NULL: commits don't wait for the store.
+     * Threads: any, without locks. */
+    int (*commit)(struct pfs_remote_branches *remote_branches, struct pfs_store *store,
+                  pfs_lsn lsn);
     /* Upload everything written to a branch, including layers. Errors: PFS_EROFS this process isn't
      * a writer; PFS_EFENCED; those of the store. Threads: any, without locks. */
     int (*settle)(struct pfs_remote_branches *remote_branches, uint32_t branch);

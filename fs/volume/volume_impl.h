@@ -141,6 +141,7 @@ struct pfs_volume {
 
     /* Limits on the age and size of data that isn't uploaded (pfs_mirror_limit_age()). */
     _Atomic uint64_t backlog_max_ns, backlog_max_bytes;
+    _Atomic uint64_t waits_end_ns; /* monotonic, or 0: see pfs_mirror_end_waits() */
 
     atomic_bool fenced;  /* another process has become the volume's writer (pfs_mirror_fence()) */
     atomic_bool streams; /* all committed journal is streamed to this volume (volume_follow.h) */

@@ -182,6 +182,7 @@ static void configure(struct pfs_volume *vol, const struct pfs_catalog *c,
     config->workers = vol->config.workers;
     config->reaches = pfs_catalog_reach(c, ref->id);
     if (vol->config.remote_branches) {
+        config->await_upload = pfs_mirror_await_upload;
         config->remote_io = vol->config.remote_branches->io;
         config->uploaded = vol->config.remote_branches->has(vol->config.remote_branches, ref->id);
         if (vol->role->writes) /* others upload the journal */

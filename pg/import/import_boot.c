@@ -113,7 +113,8 @@ static bool is_mounted_at_boot(const char *dir, const char *unit)
 /* Those of the mount's options that aren't defaults. `takeover` is meant for one mount only. */
 static struct pfs_path lasting_options(const char *all)
 {
-    static const char dropped[] = ",rw,relatime,cache=kernel,threads=64,takeover,supervise,";
+    static const char dropped[] =
+        ",rw,relatime,cache=kernel,threads=64,takeover,ignore=loss,supervise,";
     struct pfs_path kept = {""};
 
     _Static_assert(PFS_MOUNT_THREADS_DEFAULT == 64, "see above");

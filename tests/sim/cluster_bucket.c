@@ -69,6 +69,7 @@ static void set_up(void)
         choose_speed(i);
     }
     bucket->has_rollbacks = strcmp(world->name, "rollback") == 0;
+    bucket->allows_lag = os_one_in(2);
     if (bucket->has_rollbacks) /* the second machine comes only in the end */
         end_of_mounts = FIRST_MOUNT + 1;
 }

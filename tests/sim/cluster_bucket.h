@@ -12,7 +12,8 @@
  * a machine with an empty disk. A failure begins with the name of the rule:
  *
  *   saved     the bucket has all writes, branches, snapshots and names that were covered by a
- *             successful sync or close, or by a status with lag_bytes 0
+ *             successful sync or close, by a status with lag_bytes 0, or by an fsync on main
+ *             without max_upload_lag. That holds even if the mount had been fenced
  *   patience  a close or a sync fails only after a takeover, an outage or a lost reply
  *   unsent    once a machine is back, each write that it acknowledged is in its branch, or in an
  *             unsent-* branch
@@ -81,6 +82,7 @@ struct bucket_world {
     unsigned n_branches, n_names, n_snapshots;
     struct contents saved;
     uint32_t segment_bytes;
+    bool allows_lag;         /* some mounts have max_upload_lag, so takeovers give their consent */
     bool has_rollbacks;      /* the scenario is "rollback" */
     bool rolls_back_at_trap; /* instead of a crash */
     uint64_t rolled_back_ns; /* since when the store may lack what was saved; 0: it doesn't */
@@ -114,6 +116,8 @@ struct pfs_path bucket_snapshot_name(unsigned number, enum snapshot_stage stage)
 /* A mount has reported this as saved. If any of it is new, returns only after an audit.
  * asked_ns: when the mount was asked to look at the store; 0: it wasn't. */
 void bucket_note_saved(const struct contents *covered, const char *how, uint64_t asked_ns);
+/* The same for a commit, which only a later audit may check. */
+void bucket_note_commit(unsigned branch, uint32_t state);
 /* Read all branches, and check the rule "unsent" for a machine's writes (0: for all machines). */
 int bucket_check_unsent(struct pfs_node *node, unsigned machine);
 

@@ -37,7 +37,8 @@ static bool includes(const struct branch_contents *all, const struct branch_cont
     return all->exists && all->name >= part->name && model_contains(all->state, part->state);
 }
 
-void bucket_note_saved(const struct contents *covered, const char *how, uint64_t asked_ns)
+/* Returns whether any of it is new. */
+static bool add_saved(const struct contents *covered, const char *how)
 {
     bool is_new = false;
 
@@ -60,6 +61,24 @@ void bucket_note_saved(const struct contents *covered, const char *how, uint64_t
             bucket->saved.snapshots[i] = covered->snapshots[i];
             is_new = true;
         }
+    return is_new;
+}
+
+void bucket_note_commit(unsigned branch, uint32_t state)
+{
+    struct contents covered = {0};
+
+    covered.branches[branch] = (struct branch_contents){.exists = true, .state = state};
+    if (os_one_in(4))
+        bucket_note_saved(&covered, "a commit", 0);
+    else
+        (void)add_saved(&covered, "a commit");
+}
+
+void bucket_note_saved(const struct contents *covered, const char *how, uint64_t asked_ns)
+{
+    const bool is_new = add_saved(covered, how);
+
     if (bucket->rolled_back_ns && asked_ns <= bucket->rolled_back_ns)
         return; /* the mount can't know yet that the store has gone back */
     if (!is_new && !bucket->rolled_back_ns)

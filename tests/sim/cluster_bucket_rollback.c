@@ -70,7 +70,7 @@ void bucket_mount_and_leave(void)
 {
     struct pfs_node *node;
 
-    if (bucket_open("takeover", PFS_NODE_EMBEDDED, &node) || pfs_node_close(node))
+    if (bucket_open("takeover,ignore=loss", PFS_NODE_EMBEDDED, &node) || pfs_node_close(node))
         os_fail("error: another machine can't use the older state: %s", pfs_err_message());
 }
 
@@ -78,7 +78,7 @@ void bucket_expect_refusal(void)
 {
     struct pfs_node *node;
 
-    if (bucket_open("takeover", PFS_NODE_EMBEDDED, &node) != PFS_ESTALE)
+    if (bucket_open("takeover,ignore=loss", PFS_NODE_EMBEDDED, &node) != PFS_ESTALE)
         model_broken("unsent: a mount doesn't refuse a store that has diverged from its disk");
 }
 

@@ -14,6 +14,7 @@ static struct {
     struct pfs_node *node;
     struct bucket_host *host;
     struct contents written; /* including what no fsync has covered */
+    bool commits_wait;       /* it has no max_upload_lag */
     bool is_closing;         /* the key of os_wake() */
 } mount;
 
@@ -140,6 +141,8 @@ static int change_file(const struct pfs_branch_ref *ref, enum file_change change
         err = bucket_file_sync(&f);
         if (!err)
             mount.host->acked.branches[branch].state = f.state;
+        if (!err && mount.commits_wait && strcmp(ref->name, "main") == 0)
+            bucket_note_commit(branch, f.state);
     }
     bucket_file_close(&f);
     return err;
@@ -148,6 +151,22 @@ static int change_file(const struct pfs_branch_ref *ref, enum file_change change
 static int commit(const struct pfs_branch_ref *ref)
 {
     return change_file(ref, WRITE_LITTLE, 1 + os_below(3));
+}
+
+/* Production's commits follow each other, so a takeover meets a tail that grows. */
+static int commit_often(const struct pfs_branch_ref *unused)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(mount.node->volume);
+    const struct pfs_branch_ref ref = *pfs_catalog_find_branch(c, "main");
+    int err = 0;
+
+    (void)unused;
+    pfs_volume_catalog_put(mount.node->volume, c);
+    for (uint64_t left = os_span(4, 24); left > 0 && !err; left--) {
+        err = change_file(&ref, WRITE_LITTLE, 1);
+        os_sleep(os_span(MS, 500 * MS));
+    }
+    return err;
 }
 
 /* Up to 5 MiB, which take several slices on a slow link. */
@@ -260,8 +279,9 @@ static int change_things(void)
         commit,         load,
         merge,          create_branch,
         rename_branch,  fill_and_rename,
-        restore_branch, create_or_rename_snapshot};
-    static const unsigned weights[] = {16, 3, 1, 2, 2, 1, 2, 2};
+        restore_branch, create_or_rename_snapshot,
+        commit_often};
+    static const unsigned weights[] = {16, 3, 1, 2, 2, 1, 2, 2, 4};
 
     for (uint64_t left = os_span(2, 32); left > 0 && !world->calm; left--) {
         struct pfs_branch_ref ref;
@@ -445,12 +465,17 @@ static int unmount(void)
 void bucket_run_mount(void)
 {
     const uint64_t since_ns = os->now_ns;
-    const struct pfs_path options =
-        pfs_path("%s,journal_upload_interval=%us%s", this_host()->takeover ? "takeover" : "rw",
-                 (unsigned)os_span(1, 8), os_one_in(6) ? ",max_upload_lag=10s" : "");
+    const char *takeover =
+        bucket->allows_lag || bucket->has_rollbacks ? "takeover,ignore=loss" : "takeover";
+    const char *lag = os_one_in(3) ? "10s" : "never";
+    const bool waits = !bucket->allows_lag || os_one_in(2);
+    const struct pfs_path options = pfs_path("%s,journal_upload_interval=%us,max_upload_lag=%s",
+                                             this_host()->takeover ? takeover : "rw",
+                                             (unsigned)os_span(1, 8), waits ? "0" : lag);
     int err = bucket_open(options.s, PFS_NODE_EMBEDDED, &mount.node);
 
     mount.host = &bucket->hosts[os_self->machine];
+    mount.commits_wait = waits;
     if (err) {
         mount.node = NULL;
         if (err == PFS_EBUSY && !this_host()->takeover)

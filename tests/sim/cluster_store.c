@@ -1,6 +1,10 @@
 /* The object store: a directory, at the end of a network. A request takes time on its way there and
  * back, and is carried out in one step. If the way back is cut, the caller doesn't learn that.
- * A machine's puts share the bandwidth of its link. */
+ * A machine's puts share the bandwidth of its link. The put of a piece of journal may be carried
+ * out again, or only, much later. */
+#include <stdlib.h>
+#include <string.h>
+
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "objstore/objstore_impl.h"
@@ -80,20 +84,55 @@ static int come_back(const struct pfs_obj_call *call, int result, int lost)
     return err ? pfs_fail(err == PFS_EIO ? lost : err, "the store's answer hasn't come") : result;
 }
 
+/* A put of this process that is still on its way. */
+static struct {
+    char name[PFS_OBJ_NAME_MAX + 1];
+    void *data; /* NULL: there is none */
+    size_t len;
+} late;
+
+static bool delay_put(const char *name, const void *data, size_t len, enum pfs_obj_if cond)
+{
+    if (late.data || cond != PFS_OBJ_IF_ABSENT || !strstr(name, "/journal/") || !os_one_in(2))
+        return false;
+    os_say("FAULT a put of %s will arrive late", name);
+    strcpy(late.name, name);
+    late.data = memcpy(malloc(len + 1), data, len);
+    late.len = len;
+    return true;
+}
+
+static void deliver_late_put(struct pfs_objstore *store, const struct pfs_obj_call *call)
+{
+    if (!late.data || !os_one_in(8))
+        return;
+    os_say("the late put of %s arrives", late.name);
+    (void)!dir_ops->put(store, call, late.name, late.data, late.len, PFS_OBJ_IF_ABSENT, NULL,
+                        &(struct pfs_obj_info){0});
+    free(late.data);
+    late.data = NULL;
+}
+
 static int put(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *name,
                const void *data, size_t len, enum pfs_obj_if cond, const char *etag,
                struct pfs_obj_info *info)
 {
     struct os_machine *m = &os->machines[os_self->machine];
+    bool loses_reply, is_late;
     int err = upload(call, len);
 
     if (!err)
         err = arrive(call);
     if (err)
         return err;
-    err =
-        come_back(call, dir_ops->put(store, call, name, data, len, cond, etag, info), PFS_EUNKNOWN);
-    if (m->loses_reply_in && --m->loses_reply_in == 0) {
+    deliver_late_put(store, call);
+    loses_reply = m->loses_reply_in && --m->loses_reply_in == 0;
+    /* A late put without a reply hasn't taken effect yet; one with a reply is a duplicate. */
+    is_late = (loses_reply || os_one_in(8)) && delay_put(name, data, len, cond);
+    if (!is_late || !loses_reply)
+        err = dir_ops->put(store, call, name, data, len, cond, etag, info);
+    err = come_back(call, err, PFS_EUNKNOWN);
+    if (loses_reply) {
         os_say("FAULT the reply to the put of %s is lost", name);
         m->lost_reply_ns = os->now_ns;
         return pfs_fail(PFS_EUNKNOWN, "the store's answer was lost");

@@ -15,11 +15,13 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 {
     const char *lists[ARGS_MAX + 1] = {0};
     const char *args[2 * ARGS_MAX + 8] = {"mount.pagefs", "-o", "takeover"};
+    struct pfs_consent consent = {.names = "loss"};
     bool foreground = false, verbose = false;
     const struct pfs_option options[] = {
         {"options", 'o', "OPTIONS",
          "as for mount.pagefs: safekeepers=, branch=, ca=, cert=, key=, ...", .texts = lists,
          .max = ARGS_MAX},
+        CMD_IGNORE(&consent),
         {"foreground", 'f', NULL, "stay in the foreground", .flag = &foreground},
         {"verbose", 'v', NULL, "print what is done", .flag = &verbose},
         {0},
@@ -35,6 +37,8 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         args[n++] = "-o";
         args[n++] = lists[i];
     }
+    if (pfs_consent_has(&consent, "loss"))
+        args[2] = "takeover,ignore=loss";
     if (foreground)
         args[n++] = "-f";
     if (verbose)
@@ -49,12 +53,12 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 const struct cmd cmd_takeover = {
     .name = "takeover",
     .summary = "mount a volume here, and fence any other writer",
-    .usage = "[-o OPTIONS] VOLUME DIR",
+    .usage = "[-o OPTIONS] [--ignore loss] VOLUME DIR",
     .help = "Mount VOLUME on DIR as mount.pagefs(8) does, even if another mount is writing to\n"
             "it: that mount is fenced, and can write nothing from now on. VOLUME has\n"
-            "safekeepers, is in object storage, or both. With safekeepers, nothing that the\n"
-            "other mount has synced is lost. Without them, its writes of the last seconds may\n"
-            "be missing. VOLUME may be an empty directory, or be missing, if -o\n"
+            "safekeepers, is in object storage, or both. No commit of production is lost,\n"
+            "unless the other mount has max_upload_lag and no safekeepers; then the command\n"
+            "needs --ignore loss. VOLUME may be an empty directory, or be missing, if -o\n"
             "safekeepers=HOST:PORT+... names the safekeepers that have the volume.\n",
     .exit_codes = "those of mount.pagefs(8): 0 mounted, 1 wrong usage, 2 the system, 32 it failed",
     .run = run,

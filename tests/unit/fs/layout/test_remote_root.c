@@ -31,7 +31,7 @@ static void add_branch(struct pfs_root *root, uint32_t id, pfs_lsn flushed, unsi
     b.pieces = calloc(n_pieces + 1, sizeof(*b.pieces));
     assert_non_null(b.pieces);
     for (unsigned i = 0; i < n_pieces; i++, at += 1000)
-        b.pieces[i] = (struct pfs_piece_ref){at, at + 1000, UINT64_MAX - i};
+        b.pieces[i] = (struct pfs_piece_ref){at, at + 1000, UINT64_MAX - i, 0};
     assert_int_equal(pfs_root_add(root, &b), 0);
 }
 
@@ -295,7 +295,7 @@ static void test_remote_root__damaged_or_newer(void **state)
 
 static void test_remote_root__names_and_back(void **state)
 {
-    const struct pfs_piece_ref piece = {0x1000000, 0x1000abc, UINT64_MAX};
+    const struct pfs_piece_ref piece = {0x1000000, 0x1000abc, UINT64_MAX, 0};
     const struct pfs_manifest_layer layer = {.number = 255, .info.checksum = 1};
     char name[256], tag[PFS_TAG_MAX], other[PFS_TAG_MAX];
     struct pfs_object_id id;

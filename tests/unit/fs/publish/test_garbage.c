@@ -319,8 +319,8 @@ static void test_garbage__is_no_journal_that_is_to_be_kept(void **state)
     struct pfs_path in_layers, beyond;
 
     (void)state;
-    pfs_object_piece(in_layers.s, MAIN, &(struct pfs_piece_ref){PFS_LSN_FIRST, flushed, 1});
-    pfs_object_piece(beyond.s, MAIN, &(struct pfs_piece_ref){PFS_LSN_FIRST, flushed + 8, 1});
+    pfs_object_piece(in_layers.s, MAIN, &(struct pfs_piece_ref){PFS_LSN_FIRST, flushed, 1, 0});
+    pfs_object_piece(beyond.s, MAIN, &(struct pfs_piece_ref){PFS_LSN_FIRST, flushed + 8, 1, 0});
     (void)put(in_layers);
     (void)put(beyond);
     assert_int_equal(pfs_volume_set(m.volume, "keep_journal", 1), 0);
@@ -468,7 +468,7 @@ static void test_garbage__beyond_the_journals_end_is_always_new(void **state)
     struct pfs_path piece;
 
     (void)state;
-    pfs_object_piece(piece.s, MAIN, &(struct pfs_piece_ref){end, end + 8, 1});
+    pfs_object_piece(piece.s, MAIN, &(struct pfs_piece_ref){end, end + 8, 1, 0});
     (void)put(piece);
     remount_after(11);
     pfs_pub_collect_due(p);

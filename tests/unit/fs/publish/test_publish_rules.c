@@ -43,8 +43,8 @@ static void test_publish_rules__pieces_continue_the_layers_up_to_a_gap(void **st
         {50, 50, 0},
     };
     static struct pfs_publisher publisher;
-    struct pfs_piece_ref pieces[] = {{10, 20, 0}, {20, 30, 0}, {40, 50, 0}};
-    const struct pub_branch branch = {.id = 1, .pieces = pieces, .n_pieces = 3};
+    struct pfs_piece_ref pieces[] = {{10, 20, 0, 0}, {20, 30, 0, 0}, {40, 50, 0, 0}};
+    struct pub_branch branch = {.id = 1, .pieces = pieces, .n_pieces = 3};
 
     (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
