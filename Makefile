@@ -49,7 +49,7 @@ KUBERNETES_PACKAGES := podman mmdebstrap iproute2 nftables openssl curl jq postg
     python3-psycopg python3-grpcio python3-protobuf protobuf-compiler
 PLATFORM_PACKAGES := qemu-system-x86 qemu-system-arm cpio kmod e2fsprogs openssl perl python3
 BENCH_PACKAGES := $(QUICKSTART_PACKAGES) python3 fio jq curl zstd linux-perf python3-psycopg \
-    iproute2 systemd pgbouncer sysbench \
+    iproute2 systemd pgbouncer sysbench s3backer \
     e2fsprogs xfsprogs btrfs-progs ceph-common ceph-mon ceph-osd radosgw
 
 # ---- where things go: one directory for each compiler and sanitizer ----------------------------

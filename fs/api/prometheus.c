@@ -344,7 +344,7 @@ static char *text_of_node(void *node)
 static const char *why_node_is_unfit(void *ctx)
 {
     struct pfs_node *node = ctx;
-    static _Thread_local char lag[96];
+    static _Thread_local char lag[128];
     unsigned counts[PFS_PROBLEM_LIMIT] = {0};
     struct pfs_remote_stats home;
     const bool has_home = pfs_remote_stats(node->remote, &home); /* it may begin a problem */
@@ -355,6 +355,13 @@ static const char *why_node_is_unfit(void *ctx)
     if (counts[PFS_PROBLEM_UNSEEN])
         return "there are problems: the mount can't see the programs that write, so it can't keep "
                "their pages whole. Mount as root in the host's pid namespace (hostPID)\n";
+    if (has_home && home.published.stall_s) {
+        snprintf(lag, sizeof(lag),
+                 "there are problems: commits have been waiting for object storage for %llu s; see "
+                 "pagefs status\n",
+                 (unsigned long long)home.published.stall_s);
+        return lag;
+    }
     if (has_home && counts[PFS_PROBLEM_UPLOAD]) {
         snprintf(lag, sizeof(lag),
                  "there are problems: object storage lacks the last %llu s; see pagefs status\n",

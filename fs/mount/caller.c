@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/cancel.h"
 #include "base/path.h"
 #include "base/proc_files.h"
 #include "fs/mount/fuse_wire.h"
@@ -120,4 +121,15 @@ bool pfs_caller_is_in(uint32_t gid)
 bool pfs_caller_is_killed(void)
 {
     return pfs_proc_number(callers("status").s, "SigPnd:", 16, 0) >> (SIGKILL - 1) & 1;
+}
+
+static bool is_killed(void *unused)
+{
+    (void)unused;
+    return pfs_caller_is_killed();
+}
+
+void pfs_caller_may_cancel(bool on)
+{
+    pfs_cancel_if(on ? is_killed : NULL, NULL);
 }

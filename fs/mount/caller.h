@@ -38,5 +38,7 @@ bool pfs_caller_is_in(uint32_t gid);
 /* Does the sender of this thread's current request have a fatal signal pending? It can't exit until
  * the request is answered. False if that can't be determined. */
 bool pfs_caller_is_killed(void);
+/* While this is on, such a signal cancels this thread's waits (base/cancel.h). */
+void pfs_caller_may_cancel(bool on);
 
 #endif

@@ -97,7 +97,8 @@ static int open_root(struct pfs_mount *m)
         err = pfs_resume_numbers(m, &id);
     else if (!err)
         err = pfs_newest_state_is_shown(m) ? pfs_newest_state_find(m, &id) : find_root(m, &id);
-    if (!err && m->node->writes_lost && pfs_branches_rewound(m->node->volume))
+    if (!err && m->node->writes_lost &&
+        pfs_branches_rewound(m->node->volume, pfs_remote_took_all_commits(m->node->remote)))
         pfs_log_warn(
             "mount",
             "the last seconds of writes are lost, but Postgres can't begin a new timeline: %s",

@@ -41,6 +41,7 @@ void pfs_op_read(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t off,
                  struct fuse_file_info *fi);
 void pfs_op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t size, off_t off,
                   struct fuse_file_info *fi);
+/* Also for directories. */
 void pfs_op_fsync(fuse_req_t req, fuse_ino_t nodeid, int data_only, struct fuse_file_info *fi);
 void pfs_op_fallocate(fuse_req_t req, fuse_ino_t nodeid, int mode, off_t off, off_t len,
                       struct fuse_file_info *fi);
@@ -57,6 +58,5 @@ void pfs_op_readdir(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t off,
                     struct fuse_file_info *fi);
 void pfs_op_readdirplus(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t off,
                         struct fuse_file_info *fi);
-void pfs_op_fsyncdir(fuse_req_t req, fuse_ino_t nodeid, int data_only, struct fuse_file_info *fi);
 
 #endif

@@ -58,17 +58,6 @@ void pfs_op_releasedir(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info 
     fuse_reply_err(req, 0);
 }
 
-void pfs_op_fsyncdir(fuse_req_t req, fuse_ino_t nodeid, int data_only, struct fuse_file_info *fi)
-{
-    struct pfs_open_handle *open = pfs_handles_get(req, fi->fh);
-
-    (void)nodeid;
-    if (!open)
-        return;
-    pfs_reply_result(req, "fsyncdir",
-                     open->tree ? pfs_file_sync(open->tree, open->handle, data_only != 0) : 0);
-}
-
 /* --- reading --------------------------------------------------------------------------------- */
 
 struct filling {

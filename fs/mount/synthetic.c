@@ -144,12 +144,6 @@ static int state_entry(struct pfs_mount *m, const struct pfs_point *point,
     return 0;
 }
 
-static bool is_killed(void *ctx)
-{
-    (void)ctx;
-    return pfs_caller_is_killed();
-}
-
 /* Look up a name with an '@'. No errno can tell what is wrong with it, so that is logged. */
 static int point_entry(struct pfs_mount *m, const char *name, pid_t thread,
                        struct fuse_entry_param *e)
@@ -160,9 +154,9 @@ static int point_entry(struct pfs_mount *m, const char *name, pid_t thread,
     int err = 0;
 
     if (!pfs_relative_recall(&m->relative, m->node->volume, name, process, &point)) {
-        pfs_cancel_if(is_killed, NULL);
+        pfs_caller_may_cancel(true);
         err = pfs_point_resolve(m->node->volume, name, &point);
-        pfs_cancel_if(NULL, NULL);
+        pfs_caller_may_cancel(false);
         if (!err && point.lsn == PFS_LSN_MAX)
             err = pfs_fail(PFS_ENOENT, "that is a branch, not a past state: see branches/");
         if (!err && !point.forever)

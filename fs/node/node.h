@@ -140,7 +140,7 @@ struct pfs_node {
         uint64_t valid_until_ns;
     } traffic;
     uint32_t page_size;
-    /* The volume was taken over from another machine, whose last writes are missing. */
+    /* The volume was taken over from another machine, whose last writes may be missing. */
     bool writes_lost;
     /* It is read after a crash, and the safekeepers that may have later commits are away. */
     bool may_lack_commits;

@@ -24,8 +24,7 @@ static struct pfs_path describe_loss(const struct pfs_node *node)
         ref = pfs_catalog_find_branch(&c, node->opt->branch);
     else
         ref = pfs_catalog_branch(&c, c.default_branch);
-    if (ref && pfs_remote_took_all_commits(node->remote) &&
-        (ref->id == c.default_branch || ref->protect))
+    if (ref && pfs_remote_took_all_commits(node->remote) && pfs_catalog_is_production(&c, ref))
         text = pfs_path(". Production has all its commits; copies may lack their last writes");
     else if (ref && pfs_remote_newest_ns(node->remote, ref->id))
         text = pfs_path(". The newest data of branch %s is from %s; anything it wrote since then "

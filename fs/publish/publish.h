@@ -86,7 +86,7 @@ int pfs_publisher_stop(struct pfs_publisher *p, bool hands_over) PFS_MUST_USE;
 /* If the branch is production, and the volume has no safekeepers: return once a new writer would
  * find the branch's journal up to `lsn`, which must be durable here. That normally takes one
  * request. Waits while the store is away. The publisher must have been started. Errors:
- * PFS_EFENCED; PFS_ECANCELED the volume is being closed (pfs_mirror_end_waits()); PFS_ENOMEM. */
+ * PFS_EFENCED; PFS_ECANCELED the caller was canceled, or the volume is being closed (pfs_mirror_end_waits()); PFS_ENOMEM. */
 int pfs_publish_commit(struct pfs_publisher *p, struct pfs_store *store, pfs_lsn lsn) PFS_MUST_USE;
 
 /* Wait until a root covers everything that was written to a branch (0: all branches, and the
@@ -114,15 +114,16 @@ int pfs_publish_collect(struct pfs_publisher *p, bool now, uint64_t *removed) PF
 
 struct pfs_publisher_stats {
     uint64_t generation, sequence;
-    uint64_t catalog;             /* generation of the catalog to which the root refers */
-    uint64_t published_s;         /* wall clock time of the last root; 0: none yet */
-    uint64_t lag_bytes;           /* written, but not yet visible in the store */
-    uint64_t lag_s;               /* age of the oldest such write of production; 0: there is none */
-    uint64_t layers, layers_sent; /* referenced by the root; uploaded by us */
-    uint64_t bytes, bytes_sent;   /* of these layers */
-    uint64_t journal_sent;        /* compressed bytes of pieces */
-    uint64_t lost_blocks;         /* blocks that the uploaded layers lack (layer_damage.h) */
-    uint64_t stored_bytes;        /* of all objects; too low until the store was listed */
+    uint64_t catalog;     /* generation of the catalog to which the root refers */
+    uint64_t published_s; /* wall clock time of the last root; 0: none yet */
+    uint64_t lag_bytes;   /* written, but not yet visible in the store */
+    uint64_t lag_s;       /* age of the oldest such write of production; 0: there is none */
+    uint64_t stall_s;     /* how long commits have been waiting, if that is a problem; else 0 */
+    uint64_t layers, layers_sent;    /* referenced by the root; uploaded by us */
+    uint64_t bytes, bytes_sent;      /* of these layers */
+    uint64_t journal_sent;           /* compressed bytes of pieces */
+    uint64_t lost_blocks;            /* blocks that the uploaded layers lack (layer_damage.h) */
+    uint64_t stored_bytes;           /* of all objects; too low until the store was listed */
     uint64_t garbage, garbage_bytes; /* the objects among them that are to be removed */
     unsigned branches;               /* number of branches in the root */
     bool fenced;

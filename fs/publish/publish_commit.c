@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/blocking.h"
+#include "base/cancel.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "fs/layout/fetch.h"
@@ -71,7 +72,8 @@ static void make_progress(struct pfs_publisher *p, const struct awaited_commit *
         (void)pfs_cond_wait_until(&t->changed, &t->mu, pfs_mono_ns() + NAP_NS);
 }
 
-static int check_hope(const struct pfs_publisher *p)
+/* Whether to go on waiting. Asking for cancellation is too slow for every commit. */
+static int check_wait(const struct pfs_publisher *p, uint64_t began_ns)
 {
     const char *url = p->config.store->url;
 
@@ -79,18 +81,20 @@ static int check_hope(const struct pfs_publisher *p)
         return pfs_fail(PFS_EFENCED, "%s: another mount writes to the volume now", url);
     if (pfs_mirror_ends_waits(p->config.volume))
         return pfs_fail(PFS_ECANCELED, "the mount is ending, and %s doesn't have the commit", url);
-    return 0;
+    return pfs_mono_ns() - began_ns >= PAUSE_NS ? pfs_canceled() : 0;
 }
 
 /* The caller holds the tail's mu. */
 static int await_commit(struct pfs_publisher *p, struct awaited_commit *c)
 {
     struct pub_tail *t = &c->b->tail;
+    const uint64_t began_ns = pfs_mono_ns();
     int err = 0;
 
     if (t->n_waiting++ == 0)
-        t->waits_since_ns = pfs_mono_ns();
-    while (c->label && !(c->b->label == c->label && is_stored(c)) && (err = check_hope(p)) == 0) {
+        t->waits_since_ns = began_ns;
+    while (c->label && !(c->b->label == c->label && is_stored(c)) &&
+           (err = check_wait(p, began_ns)) == 0) {
         pfs_blocking();
         make_progress(p, c);
         pthread_mutex_unlock(&t->mu);

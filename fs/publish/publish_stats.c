@@ -103,34 +103,37 @@ static void report_lag(struct pfs_publisher *p, const struct pfs_catalog *c, con
                      lag->branch);
 }
 
-/* Raise or clear the problem that a branch's commits wait. `why`: the error of rounds, or "". */
+/* Raise or clear the problem that a branch's commits wait, and add it to the statistics. */
 static void report_stall(struct pfs_publisher *p, const struct pfs_catalog *c, struct pub_branch *b,
-                         const char *why)
+                         struct pfs_publisher_stats *stats)
 {
     struct pfs_problems *problems = pfs_volume_problems(p->config.volume);
     const struct pfs_branch_ref *ref = pfs_catalog_branch(c, b->id);
     struct pub_tail *t = &b->tail;
-    uint64_t ns;
+    const char *why;
+    uint64_t s = 0;
 
     pthread_mutex_lock(&t->mu);
-    ns = t->waits_since_ns ? pfs_mono_ns() - t->waits_since_ns : 0;
-    why = *t->error ? t->error : why;
-    if (ref && ns >= STALL_NS)
+    if (ref && t->waits_since_ns && pfs_mono_ns() - t->waits_since_ns >= STALL_NS)
+        s = (pfs_mono_ns() - t->waits_since_ns) / PFS_NS_PER_S;
+    why = *t->error ? t->error : stats->error;
+    if (s)
         pfs_problem_set(problems, PFS_PROBLEM_UPLOAD, t, 0,
                         "commits of branch %s have been waiting for object storage for %llu s%s%s",
-                        ref->name, (unsigned long long)(ns / PFS_NS_PER_S), *why ? ": " : "", why);
+                        ref->name, (unsigned long long)s, *why ? ": " : "", why);
     else if (t->is_reported)
         pfs_problem_clear(problems, PFS_PROBLEM_UPLOAD, t);
-    t->is_reported = ref && ns >= STALL_NS;
+    t->is_reported = s != 0;
     pthread_mutex_unlock(&t->mu);
+    stats->stall_s = pfs_max64(stats->stall_s, s);
 }
 
-static void report_stalls(struct pfs_publisher *p, const char *why)
+static void report_stalls(struct pfs_publisher *p, struct pfs_publisher_stats *stats)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(p->config.volume);
 
     for (struct pub_branch *b = pfs_pub_branches(p); b; b = b->next)
-        report_stall(p, c, b, why);
+        report_stall(p, c, b, stats);
     pfs_volume_catalog_put(p->config.volume, c);
 }
 
@@ -178,7 +181,7 @@ void pfs_publisher_stats(struct pfs_publisher *p, struct pfs_publisher_stats *ou
     }
     pthread_mutex_unlock(&p->mu);
     if (p->config.commits_wait)
-        report_stalls(p, out->error);
+        report_stalls(p, out);
 }
 
 pfs_lsn pfs_publisher_end(struct pfs_publisher *p, uint32_t branch)

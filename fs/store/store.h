@@ -115,8 +115,7 @@ struct pfs_store_config {
      * to speed up reads. The call may wait for object storage, and can be canceled. NULL: there are
      * no backups. */
     pfs_lsn (*backed_up)(void *ctx, uint32_t branch_id);
-    /* Called by pfs_store_fsync() once `lsn` is durable, to wait for object storage. May be
-     * NULL. */
+    /* Implements pfs_store_await_upload(). May be NULL. */
     int (*await_upload)(void *ctx, struct pfs_store *store, pfs_lsn lsn);
     /* Called after each commit, and when the layers have changed, perhaps under the store's locks.
      * It must be as cheap as pfs_task_nudge(). May be NULL. */
@@ -205,9 +204,9 @@ void pfs_store_note_pg_lsn(struct pfs_store *store, uint64_t pg_lsn);
 /* Return when everything below lsn is durable. One fdatasync serves all waiting threads. Errors:
  * PFS_EIO, permanent: everything written since the last successful sync may be lost. */
 int pfs_store_sync(struct pfs_store *store, pfs_lsn lsn) PFS_MUST_USE;
-/* The sync that an application asks for: pfs_store_sync(), and then config.await_upload(), with the
- * errors of both. */
-int pfs_store_fsync(struct pfs_store *store, pfs_lsn lsn) PFS_MUST_USE;
+/* For a sync that an application has asked for, after pfs_store_sync(): wait for object storage, if
+ * the branch's commits do. Errors: those of config.await_upload(). */
+int pfs_store_await_upload(struct pfs_store *store, pfs_lsn lsn) PFS_MUST_USE;
 
 pfs_lsn pfs_store_head(const struct pfs_store *store);    /* end of the last commit */
 pfs_lsn pfs_store_durable(const struct pfs_store *store); /* everything below is on disk; <= head */

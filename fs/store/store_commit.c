@@ -360,13 +360,13 @@ int pfs_store_sync(struct pfs_store *s, pfs_lsn lsn)
     return err;
 }
 
-int pfs_store_fsync(struct pfs_store *s, pfs_lsn lsn)
+int pfs_store_await_upload(struct pfs_store *s, pfs_lsn lsn)
 {
     uint64_t began_ns;
-    int err = pfs_store_sync(s, lsn);
+    int err;
 
-    if (err || s->role != PFS_STORE_WRITER || !s->config.await_upload)
-        return err;
+    if (s->role != PFS_STORE_WRITER || !s->config.await_upload)
+        return 0;
     began_ns = pfs_mono_ns();
     err = s->config.await_upload(s->config.ctx, s, pfs_store_clamp(s, lsn));
     s->sync_wait_ns += pfs_mono_ns() - began_ns;

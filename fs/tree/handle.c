@@ -169,13 +169,17 @@ void pfs_tree_release(struct pfs_tree *tree, struct pfs_handle *handle)
 int pfs_file_sync(struct pfs_tree *tree, struct pfs_handle *handle, bool data_only)
 {
     struct pfs_inode *inode = handle->inode;
-    pfs_lsn lsn;
+    pfs_lsn lsn, before_times;
     int err = 0;
 
     pfs_mutex_lock(&inode->mu);
+    before_times = inode->last_lsn;
     if (!data_only)
         err = pfs_inode_write_times(tree, inode);
     lsn = inode->last_lsn;
     pthread_mutex_unlock(&inode->mu);
-    return err ? err : pfs_store_fsync(tree->store, lsn);
+    if (!err)
+        err = pfs_store_sync(tree->store, lsn);
+    /* Times alone aren't worth a request: a checkpoint would make one for each file. */
+    return err ? err : pfs_store_await_upload(tree->store, before_times);
 }

@@ -467,7 +467,9 @@ static int write_file(struct pfs_tree *tree, struct pfs_handle *handle, const vo
     lsn = handle->inode->last_lsn;
     pthread_mutex_unlock(&handle->inode->mu);
     if (!err && how & PFS_WRITE_SYNC)
-        err = pfs_store_fsync(tree->store, lsn);
+        err = pfs_store_sync(tree->store, lsn);
+    if (!err && how & PFS_WRITE_SYNC)
+        err = pfs_store_await_upload(tree->store, lsn);
     return err;
 }
 

@@ -5,6 +5,7 @@
 
 #include "base/checksum.h"
 #include "base/clock.h"
+#include "base/epoch.h"
 #include "fs/volume/volume_impl.h"
 
 int pfs_mirror_borrow(struct pfs_volume *vol, uint32_t id, const struct pfs_mirrored *have,
@@ -49,7 +50,7 @@ struct pfs_backlog pfs_mirror_backlog(struct pfs_volume *vol, uint32_t id, pfs_l
 
 uint64_t pfs_mirror_label(const struct pfs_branch_ref *ref)
 {
-    return pfs_hash(ref->name, strlen(ref->name), ref->purpose) | 1;
+    return pfs_hash(ref->name, strlen(ref->name), (uint64_t)ref->purpose << 1 | ref->protect) | 1;
 }
 
 uint64_t pfs_mirror_first_label(struct pfs_volume *vol, uint32_t id)
@@ -86,8 +87,15 @@ void pfs_mirror_limit_bytes(struct pfs_volume *vol, uint64_t bytes)
 int pfs_mirror_await_upload(void *volume, struct pfs_store *store, pfs_lsn lsn)
 {
     struct pfs_remote_branches *home = ((struct pfs_volume *)volume)->config.remote_branches;
+    int err;
 
-    return home->commit ? home->commit(home, store, lsn) : 0;
+    if (!home->commit)
+        return 0;
+    /* Branches can be deleted meanwhile, however long this takes: the open file keeps its own. */
+    pfs_epoch_pause();
+    err = home->commit(home, store, lsn);
+    pfs_epoch_resume();
+    return err;
 }
 
 void pfs_mirror_end_waits(struct pfs_volume *vol, unsigned ms)

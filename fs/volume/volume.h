@@ -276,8 +276,8 @@ int pfs_branch_succeed(struct pfs_volume *vol, uint32_t old, uint32_t successor,
 /* If a branch's name now stands for an older state than before, the branch is marked as `rewound`
  * until its tree is first opened (branches.h). Then its Postgres clusters are prepared for that,
  * durably (fs/postgres/timeline.h). */
-/* Mark all branches as rewound, because their last writes are lost. */
-int pfs_branches_rewound(struct pfs_volume *vol) PFS_MUST_USE;
+/* Mark all branches, or all but production, as rewound, because their last writes are lost. */
+int pfs_branches_rewound(struct pfs_volume *vol, bool spares_production) PFS_MUST_USE;
 
 /* Remove a branch from this disk, and mark it as archived until its files are next used. It is in
  * object storage, and is fetched on demand (volume_archive.c). Errors also: PFS_ENOTSUP the volume

@@ -43,6 +43,7 @@ hang_seconds=${BENCH_HANG:-1800}
 . "$here/mistakes.sh"
 . "$here/pageserver.sh"
 . "$here/remote.sh"
+. "$here/bucket_commits.sh"
 . "$here/volumes.sh"
 . "$here/readers.sh"
 . "$here/many_branches.sh"
@@ -54,7 +55,7 @@ short=(tpcb-1 tpcb-8 select latency spill temp copy index dump cold throttled
 long=(history sustained sustained-copies sustained-slow transactions transactions-slow
     sysbench half-load serial sustained-served copies db-create test-suite
     gateway-selects follow follow-logical mistakes undo ha pageserver-takeover pageserver-mount
-    pageserver-reads remote)
+    pageserver-reads bucket-commits remote)
 on_request=(tuning-io-method light-space db-many branches-many volumes-idle volumes-readers
     volumes-misses alternating append load load-model)
 

@@ -220,6 +220,24 @@ FIGURES = [
         ("first-query", "From mounting on an empty machine to the first query", "s"),
     ),
     table(
+        "a commit in the bucket", {"store": "pagefs", "put": "a plain PUT"}, [("store", "put")],
+        ("bucket-commit-30", "30 ms: a transaction of one client, with {bucket-puts-30} PUT requests", "ms"),
+        ("bucket-commit-5", "5 ms: the same", "ms"),
+        ("bucket-many-30", "30 ms: 64 clients, beside 64 commits in the time of two PUTs", "tps"),
+        ("bucket-many-5", "5 ms: the same", "tps"),
+    ),
+    table(
+        "beside s3backer", {"store": "pagefs", "s3backer": "s3backer"}, [("store", "s3backer")],
+        ("bucket-one-30", "30 ms: one client", "tps"),
+        ("bucket-one-5", "5 ms: one client", "tps"),
+    ),
+    table(
+        "what waiting costs, at 30 ms", {"store": "bucket", "lagging": "never", "pagefs": "local"},
+        [("store", "lagging"), ("store", "pagefs")],
+        ("bucket-copy", "COPY of 1 GB, until it is uploaded", "rows/s"),
+        ("bucket-unsynced", "8 clients with `synchronous_commit=off`", "tps"),
+    ),
+    table(
         "failover", WITH_EXT4, [],
         ("ha-warm", "From killing the primary's host to a commit on the standby", "s"),
         ("ha-warm-detected", "From detecting that failure to the commit", "s"),

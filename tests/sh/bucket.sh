@@ -10,6 +10,8 @@ bucket_up() {
     export AWS_EC2_METADATA_DISABLED=true HOME=$T AWS_ENDPOINT_URL=http://127.0.0.1:$((port + 1))
     export AWS_ACCESS_KEY_ID=good AWS_SECRET_ACCESS_KEY=secret
     spawn python3 "$top/tests/tools/fakes3.py" "$port"
+    # shellcheck disable=SC2034 # for the tests: a line for each request
+    store_log=$T/spawn.$!.log
     spawn python3 "$top/tests/tools/faultproxy.py" $((port + 1)) "127.0.0.1:$port" "$T/harm"
     wait_for 60 curl -s -o "$T/answer" "$AWS_ENDPOINT_URL/" || bail 'no stand-in for S3'
 }

@@ -18,10 +18,9 @@ lives_in() {
     local server
     s=$1
     says 'on any machine' 'a volume is made' mkfs.pagefs "$s"
-    on a "$T/a.m" -o branch=main && pg_init "$T/a.m" -N --data-checksums && start_in "$T/a.m" &&
+    on a "$T/a.m" -o branch=main,journal_upload_interval=1h && pg_init "$T/a.m" -N --data-checksums && start_in "$T/a.m" &&
         sql "$port" 'create table orders (n int primary key)' && add_orders 1 1000 ||
         bail 'no database'
-    ok '... and has a Postgres, whose commits are sent' wait_for 60 sent "$T/a"
     server=$(head -n1 "$T/a.m/postmaster.pid")
     kill9_daemon "$T/a"
     pg_kill9 "$server"

@@ -43,7 +43,7 @@ lsn16() { printf '%08x%08x' "$((16#${1%/*}))" "$((16#${1#*/}))"; }
 
 # named STORE: the names of all objects that its root names, and of those that are always there.
 named() {
-    local root id manifest from to sum
+    local root id manifest from to sum tail
     root=$(sealed "$1/root") || return
     printf '%s\n' root volume "refs-$(jq -r .refs <<<"$root")"
     while read -r id manifest; do
@@ -52,13 +52,17 @@ named() {
             jq -r --arg id "$id" '.runs[].layers[] |
                 "branches/\($id)/layers/\(.number)-\(.checksum).delta"'
     done < <(jq -r '.branches[] | "\(.id) \(.manifest)"' <<<"$root")
-    while read -r id from to sum; do
-        printf 'branches/%s/journal/%s-%s-%s\n' "$id" "$(lsn16 "$from")" "$(lsn16 "$to")" "$sum"
+    while read -r id from to sum tail; do
+        if test -n "$tail"; then
+            echo "branches/$id/journal/$tail-$(lsn16 "$from")"
+        else
+            echo "branches/$id/journal/$(lsn16 "$from")-$(lsn16 "$to")-$sum"
+        fi
     done < <(jq -r '.branches[] | .id as $id | .journal[] | "\($id) \(join(" "))"' <<<"$root")
 }
 
-# objects STORE: the names of those that are there, but for hints and copies of the root.
+# objects STORE: the names of those that are there, but for hints, closers and copies of the root.
 objects() {
     (cd "$1" && find . -type f ! -path './.*' ! -path ./hot ! -path ./garbage ! -path './root-*' \
-        -printf '%P\n')
+        ! \( -path '*/journal/*' -empty \) -printf '%P\n')
 }

@@ -9,14 +9,14 @@
 #include "fs/volume/branch/branch_impl.h"
 #include "fs/volume/volume_impl.h"
 
-int pfs_branches_rewound(struct pfs_volume *vol)
+int pfs_branches_rewound(struct pfs_volume *vol, bool spares_production)
 {
     struct pfs_catalog draft;
     int err = pfs_volume_edit(vol, &draft);
 
     if (err)
         return err;
-    pfs_catalog_rewind_all(&draft);
+    pfs_catalog_rewind(&draft, spares_production);
     return pfs_volume_commit(vol, &draft);
 }
 

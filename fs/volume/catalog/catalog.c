@@ -65,9 +65,21 @@ void pfs_catalog_drop_safekeepers(struct pfs_catalog *c)
         c->branches[i].replicated = false;
 }
 
+bool pfs_catalog_is_production(const struct pfs_catalog *c, const struct pfs_branch_ref *ref)
+{
+    return ref->id == c->default_branch || ref->protect;
+}
+
 void pfs_catalog_rewind_all(struct pfs_catalog *c)
 {
+    pfs_catalog_rewind(c, false);
+}
+
+void pfs_catalog_rewind(struct pfs_catalog *c, bool spares_production)
+{
     for (unsigned i = 0; i < c->n_branches; i++) {
+        if (spares_production && pfs_catalog_is_production(c, &c->branches[i]))
+            continue;
         if (*c->branches[i].name && !c->branches[i].rewound) {
             struct pfs_branch_ref *ref = pfs_catalog_edit_branch(c, c->branches[i].id);
 

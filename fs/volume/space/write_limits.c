@@ -20,11 +20,6 @@ struct limits {
     enum pfs_quota_class quota_class;
 };
 
-static bool is_production(const struct pfs_catalog *c, const struct pfs_branch_ref *ref)
-{
-    return ref->id == c->default_branch || ref->protect;
-}
-
 /* The branch that a standby replicates; NULL: it is no standby. */
 static const struct pfs_branch_ref *primary_of(const struct pfs_catalog *c,
                                                const struct pfs_branch_ref *ref)
@@ -39,9 +34,9 @@ enum pfs_quota_class pfs_limits_class(const struct pfs_catalog *c, const struct 
     const enum pfs_quota_class wanted = pfs_purpose_of(ref)->quota_class;
     const struct pfs_branch_ref *primary = primary_of(c, ref);
 
-    if (is_production(c, ref))
+    if (pfs_catalog_is_production(c, ref))
         return PFS_CLASS_PRODUCTION;
-    if (wanted == PFS_CLASS_STANDBY && !(primary && is_production(c, primary)))
+    if (wanted == PFS_CLASS_STANDBY && !(primary && pfs_catalog_is_production(c, primary)))
         return PFS_CLASS_COPY;
     return wanted;
 }

@@ -8,11 +8,13 @@ cd "$T" || exit
 unpack_buckets
 export AWS_ACCESS_KEY_ID=good AWS_SECRET_ACCESS_KEY=s3cret AZURE_STORAGE_KEY=$account_key
 
+lagging=journal_upload_interval=3600,max_upload_lag=never
+
 # crash URL [OPTIONS]: a new volume is left with unsent writes.
 crash() {
     url=$1
     at production mkfs.pagefs -q "$url" &&
-        at production mount_url "$url" m "journal_upload_interval=3600${2+,$2}" || bail 'no mount'
+        at production mount_url "$url" m "$lagging${2+,$2}" || bail 'no mount'
     write_name m unsent
     kill9_daemon "$(readlink m/.pagefs/local)"
     umount m
@@ -51,7 +53,7 @@ crash az://data/d "store_endpoint=$azure/production"
 copy_to_staging
 for time in first second; do
     fails 0 'has unsent writes' "a copy of the objects is mounted for the $time time" \
-        mount_url "$url" m "store_endpoint=$azure/staging,takeover"
+        mount_url "$url" m "store_endpoint=$azure/staging,takeover,ignore=loss"
     ok "... without the original's writes" test ! -e m/name
     pagefs umount m
 done
@@ -65,9 +67,9 @@ fails 0 'lacks writes.*gone back in time' \
     'a reader of a lagging replica at another endpoint is told' \
     pagefs backup create "$url" "file://$T/lagging" --from-options "endpoint=$azure/staging"
 fails 32 'lacks writes.*gone back in time' '... and a writer is refused' \
-    mount_url "$url" m "store_endpoint=$azure/staging,takeover"
+    mount_url "$url" m "store_endpoint=$azure/staging,takeover,ignore=loss"
 ok '... until it is called a copy' \
-    mount_url "$url" m "store_endpoint=$azure/staging,takeover,local=${err##*local=}"
+    mount_url "$url" m "store_endpoint=$azure/staging,takeover,ignore=loss,local=${err##*local=}"
 pagefs umount m
 ok '... which is remembered' mount_url "$url" m "store_endpoint=$azure/staging"
 pagefs umount m

@@ -125,6 +125,7 @@ umount_vol "$m"
 
 on_copy gap
 rm -r root* branches/*/manifest-* branches/*/layers
+find branches -regex '.*/journal/[^-]*-[^-]*' -delete # the pieces of tails are a second copy
 # Where pieces meet that no other covers.
 mapfile -t seams < <(cd branches/1/journal && printf '%s\n' * |
     awk -F- '$1 "" == end { print $1 } $2 "" > end { end = $2 "" }')

@@ -44,10 +44,10 @@ prints 1 'in use' 'in use: nobody takes it by accident' on c "$T/n" -o branch=ma
 like "$(tail -n1 "$T/c.log")" 'in use.*takeover' '... and that is said'
 mkdir "$T/m/.pagefs/branches/late" && echo late >"$T/m/.pagefs/branches/late/late"
 ok 'a new branch is sent, too' wait_for 60 sent "$T/b"
-echo 'not sent, maybe' >"$T/m/last" && sync "$T/m/last"
+echo 'in no root yet' >"$T/m/last" && sync "$T/m/last"
 lose b "$T/m"
 ok 'taken over' on c "$T/m" -o branch=main,takeover
-like "$(<"$T/c.log")" "taken over from the mount on $T/m of .* \([0-9]+ s ago\); anything it" \
+like "$(<"$T/c.log")" "taken over from the mount on $T/m of .*copies may lack their last writes" \
     '... and said from whom, and what is lost'
 is "$(sha256sum <"$T/m/more")" "$(seq 1 300000 | sha256sum)" '... with all that was sent'
 is "$(cat "$T/m/.pagefs/branches/late/late")" late \

@@ -88,6 +88,9 @@ rm "$T/harm"
 
 # ---- it doesn't want us --------------------------------------------------------------------------
 
+umount_vol "$m"
+on a "$m" ,store_timeout=12s,max_upload_lag=never || bail 'no mount'
+
 admin() { radosgw-admin -c "$ceph/conf" -n client.admin "$@" >>"$ceph/log" 2>&1; }
 fails 1 "has no bucket 'nothing'" 'a bucket that is not there' mkfs.pagefs s3://nothing/there
 fails 1 'SignatureDoesNotMatch' 'wrong keys' env AWS_SECRET_ACCESS_KEY=x mkfs.pagefs "$s-2"
@@ -160,7 +163,7 @@ prints 1 'in use' '... and nobody else may write' on b "$T/b.mnt"
 ok '... but see it' cold "$n"
 umount_vol "$m"
 
-ok 'mounted' on a "$m"
+ok 'mounted' on a "$m" ,max_upload_lag=never
 kill -STOP "$proxy"
 ok 'it hangs: written' load
 umount_vol "$m"

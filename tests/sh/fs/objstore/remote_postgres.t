@@ -1,8 +1,8 @@
 #!/bin/bash
 # tier: integration
 # Postgres on a volume whose home is S3, whose machine is lost in the middle of its work: another
-# one takes over with all but the last seconds, and with safekeepers with all that was acknowledged.
-# Machines are directories here, of which nothing is left.
+# one takes over with all but the last seconds if it has max_upload_lag, and with safekeepers with
+# all that was acknowledged. Machines are directories here, of which nothing is left.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/../../radosgw.sh"
 . "$(dirname "$0")/../../bank.sh"
@@ -52,12 +52,12 @@ lose() {
     rm -rf "${T:?}/$1" "$T/$1.cache"
 }
 
-# takes_over MACHINE DIR: that one, and Postgres there.
+# takes_over MACHINE DIR [,OPTION…]: that one, and Postgres there.
 takes_over() {
     local began=$EPOCHREALTIME mounted
     port=$(free_port)
-    AWS_ENDPOINT_URL_S3=$s3_endpoint_2 ok 'another machine takes over' on "$1" "$2" ,takeover ||
-        bail 'it is lost'
+    AWS_ENDPOINT_URL_S3=$s3_endpoint_2 ok 'another machine takes over' \
+        on "$1" "$2" ",takeover${3-}" || bail 'it is lost'
     mounted=$(since "$began")
     rm -f "$2/postmaster.pid" # of a process that may live: it is the same machine
     ok '... Postgres recovers' pg_start "$2" "$port" "${settings[@]}" || bail 'it is lost'
@@ -74,7 +74,7 @@ timeline() { sql "$port" 'select timeline_id from pg_control_checkpoint()'; }
 
 port=$(free_port)
 ok 'a volume in S3' mkfs.pagefs "$s"
-on a "$T/a.m" || bail 'no mount'
+on a "$T/a.m" ,max_upload_lag=never || bail 'no mount'
 ok '... holds a bank' make_bank "$T/a.m" || bail 'no bank'
 move_money 2000
 for_seconds() { test "$(sql "$port" "select max(at) - min(at) > '$1 s' from moved")" = t; }
@@ -93,7 +93,7 @@ keeps_up() {
 ok '... whose moves are sent within seconds' wait_for 60 keeps_up
 lost=$EPOCHREALTIME
 lose a "$T/a.m"
-takes_over b "$T/b.m"
+takes_over b "$T/b.m" ,ignore=loss
 newest=$(sql "$port" "select round(1000 * ($lost - extract(epoch from max(at)))) from moved")
 diag "$(acked) moves were acknowledged, $(sql "$port" 'select count(*) from moved') are there," \
     "the newest of $newest ms before the loss"

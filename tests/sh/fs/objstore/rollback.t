@@ -31,7 +31,10 @@ pg_init "$m/data" -N -k --wal-segsize=1 && pg_start "$m/data" "$port" && bench -
 # ---- under a running mount -----------------------------------------------------------------------
 
 night=$(sql "$port" "$digest")
-bench -nt 100 && sql "$port" 'vacuum full' && quietly pagefs sync "$m" && restore store night
+bench -nt 100 && sql "$port" 'vacuum full' && quietly pagefs sync "$m"
+kill -STOP "${daemon_of[$m]}" # a commit of Postgres would meet a half-restored directory
+restore store night
+kill -CONT "${daemon_of[$m]}"
 bench -nt 10
 ok 'a sync succeeds after the store has gone back' pagefs sync "$m"
 outputs '... and the store has every commit' "$(sql "$port" "$digest")" rows_in "$s"

@@ -9,7 +9,7 @@ need_mounts
 need python3 jq curl
 choose_seed
 m=$T/m b=$T/m/branches
-unhurried=journal_upload_interval=1h
+unhurried=journal_upload_interval=1h,max_upload_lag=never
 
 # change NUMBER DIR…: the same random writes, truncations and renames in each.
 change() {
@@ -39,7 +39,7 @@ delete_unsent() {
     for name in $(unsent "$m"); do pagefs branch delete -V "$m" "$name" || return; done
 }
 # Machine b takes over, and writes.
-take_over() { on b "$m" -o takeover && change "$1" "$b/main" "$T/want/theirs"; }
+take_over() { on b "$m" -o takeover,ignore=loss && change "$1" "$b/main" "$T/want/theirs"; }
 
 # ---- both have written, and have given the same id to different branches -------------------------
 
@@ -156,7 +156,7 @@ exec {lock}<"$T/second/.lock" && flock "$lock" # nothing more is uploaded
 head -c 2M /dev/urandom >"$b/$long/unsent"
 crash d
 exec {lock}<&-
-on e "$m" -o takeover || bail 'no takeover'
+on e "$m" -o takeover,ignore=loss || bail 'no takeover'
 says 'branch unsent-2-20' 'an id replaces a name that is too long' \
     pagefs branch rescue -V "$m" "$T/d"
 printf '%s\n' "$T"/d/branches/2/journal/*.seg | tail -n+2 | xargs rm

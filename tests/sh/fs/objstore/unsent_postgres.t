@@ -14,11 +14,11 @@ digest="select count(*), (select md5(string_agg(abalance::text, ',' order by aid
     from pgbench_accounts) from pgbench_history"
 
 quietly mkfs.pagefs "$s"
-on a "$m" -o branch=main,journal_upload_interval=1h || bail 'no mount'
+on a "$m" -o branch=main,journal_upload_interval=1h,max_upload_lag=never || bail 'no mount'
 pg_init "$m/data" -N -k && pg_start "$m/data" "$port" || bail 'no server'
 bench -i && bench -nt 100
 quietly pagefs sync "$m"
-on b "$T/b.m" -o branch=main,takeover || bail 'no takeover'
+on b "$T/b.m" -o branch=main,takeover,ignore=loss || bail 'no takeover'
 bench -nt 200 && sql "$port" 'vacuum full' && sql "$port" checkpoint && bench -nt 200
 acknowledged=$(sql "$port" "$digest")
 pg_kill9 "$(head -n1 "$m/data/postmaster.pid")"

@@ -95,7 +95,7 @@ lose a "$m"
 
 new_volume age
 metrics=127.0.0.1:$(free_port)
-on a "$m" -o "branch=main,store_max_send=1M,metrics=$metrics" || bail 'no mount'
+on a "$m" -o "branch=main,store_max_send=1M,max_upload_lag=never,metrics=$metrics" || bail 'no mount'
 commit "$m/orders" 0
 quietly pagefs sync "$m"
 ok 'at rest, nothing lags' home '.lag_seconds == 0'
@@ -117,7 +117,7 @@ is_data_time() {
 prints 1 'in use' 'the next machine is refused' on b "$m"
 ok '... and told how old the data is' is_data_time
 : >"$T/b.log"
-ok 'it takes over' on b "$m" -o takeover
+ok 'it takes over' on b "$m" -o takeover,ignore=loss
 ok '... and is told again' is_data_time
 umount_vol "$m"
 

@@ -68,7 +68,7 @@ ok '... and the volume unmounted' pagefs umount "$m"
 
 # ---- a copy leaves room to production ------------------------------------------------------------
 
-fresh copies idle=1
+fresh copies idle=1,max_upload_lag=never
 commit "$m/orders" 1
 quietly pagefs snapshot create -V "$m" good
 mkdir "$copy"
@@ -84,7 +84,7 @@ ok '... and goes on with the store' wait "$writer"
 ok '... with its data' cmp "$copy/table" "$T/data"
 umount_vol "$m"
 
-fresh threads threads=4
+fresh threads threads=4,max_upload_lag=never
 mkdir "$copy"
 quietly pagefs sync "$m"
 store_goes_away
