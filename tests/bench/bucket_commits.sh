@@ -38,7 +38,9 @@ start_settled() {
     warm $port
     settle
 }
-simple_updates() { seconds=$bucket_seconds scale=$bucket_scale run_pgbench -N -c "$1" -j "${2-1}"; }
+simple_updates() { # CLIENTS [THREADS]
+    seconds=$bucket_seconds scale=$bucket_scale run_pgbench -N -r -c "$1" -j "${2-1}"
+}
 store_count() { pagefs status -j "$T/remote" | jq ".home.$1"; }
 
 # plain_put_ms BYTES
@@ -56,7 +58,7 @@ measure_commits() {
     puts=$(store_count put_requests) bytes=$(store_count journal_bytes_sent)
     simple_updates 1
     puts=$(($(store_count put_requests) - puts)) bytes=$(($(store_count journal_bytes_sent) - bytes))
-    system=store result "bucket-commit-$1" "$(calc "1000 / $tps")"
+    system=store result "bucket-commit-$1" "$(awk '/END;/ { print $1 }' "$T/pgbench.log")"
     system=store result "bucket-one-$1" "$tps"
     system=pagefs result "bucket-puts-$1" "$(calc "$puts / $transactions")"
     put_ms=$(plain_put_ms $((bytes / puts)))
@@ -73,9 +75,9 @@ s3backer_up() {
     mkdir -p "$T/blocks" "$T/s3backer"
     spawn s3backer -f --baseURL="$AWS_ENDPOINT_URL_S3/" --accessId=good --accessKey=secret \
         --size=2g --blockSize=64k --listBlocks --minWriteDelay=0 --md5CacheSize=0 --md5CacheTime=0 \
-        --blockCacheSize=16384 --blockCacheWriteDelay=0 "$@" plain/blocks "$T/blocks"
+        --blockCacheSize=16384 --blockCacheWriteDelay=0 --prefix=blocks/ "$@" plain "$T/blocks"
     s3backer_pid=$!
-    wait_for 120 test -e "$T/blocks/file" || die "no s3backer: $(tail -n2 "$T/spawn.$!.log")"
+    wait_for 30 test -e "$T/blocks/file" || die "no s3backer: $(tail -n2 "$T/spawn.$!.log")"
 }
 s3backer_down() {
     umount "$T/s3backer" && wait_for 60 umount "$T/blocks" 2>/dev/null &&

@@ -221,7 +221,7 @@ FIGURES = [
     ),
     table(
         "a commit in the bucket", {"store": "pagefs", "put": "a plain PUT"}, [("store", "put")],
-        ("bucket-commit-30", "30 ms: a transaction of one client, with {bucket-puts-30} PUT requests", "ms"),
+        ("bucket-commit-30", "30 ms: a commit of one client, with {bucket-puts-30} PUT requests", "ms"),
         ("bucket-commit-5", "5 ms: the same", "ms"),
         ("bucket-many-30", "30 ms: 64 clients, beside 64 commits in the time of two PUTs", "tps"),
         ("bucket-many-5", "5 ms: the same", "tps"),

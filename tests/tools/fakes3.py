@@ -129,6 +129,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
             WARM.add(name)
         self.answer(200, ETag=f'"{md5.hexdigest()}"')
 
+    def object_delete(self, name, _):
+        if self.bucket == "undeleting":
+            raise Refusal(403, "AccessDenied")
+        OBJECTS.pop(name, None)
+        self.answer(204)
+
     def storage_class(self, name):
         is_cold = self.bucket == "tiered" and name.endswith(".delta") and name not in WARM
         return "GLACIER" if is_cold else "STANDARD"
@@ -154,7 +160,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
     object_head = object_get
 
     def list(self, query):
-        after = query.get("continuation-token") or query.get("start-after", "")
+        after = query.get("continuation-token") or query.get("start-after") or query.get("marker", "")
         found = sorted(n for n in OBJECTS if n.startswith(query.get("prefix", "")) and n > after)
         page = found[: int(query.get("max-keys", 1000))]
         more = len(found) > len(page)

@@ -57,6 +57,7 @@ static void same_branch(const struct pfs_root_branch *a, const struct pfs_root_b
     assert_int_equal(a->id, b->id);
     assert_string_equal(a->manifest, b->manifest);
     assert_int_equal(a->flushed, b->flushed);
+    assert_int_equal(a->tail, b->tail);
     assert_int_equal(a->n_pieces, b->n_pieces);
     assert_memory_equal(a->pieces, b->pieces, a->n_pieces * sizeof(*a->pieces));
 }
@@ -71,6 +72,7 @@ static void same(const struct pfs_root *a, const struct pfs_root *b)
     assert_int_equal(a->written_ns, b->written_ns);
     assert_string_equal(a->refs, b->refs);
     assert_int_equal(a->catalog, b->catalog);
+    assert_int_equal(a->has_all_commits, b->has_all_commits);
     assert_int_equal(a->writer == NULL, b->writer == NULL);
     if (a->writer)
         assert_string_equal(a->writer, b->writer);
@@ -128,6 +130,27 @@ static void test_remote_root__without_memory(void **state)
     (void)state;
     make(&root);
     jsonfail_each(text_of, &root);
+    pfs_root_release(&root);
+}
+
+/* Programs that don't know tails must refuse such a root, so it has a version of its own. */
+static void test_remote_root__golden_with_tails(void **state)
+{
+    char golden[4096], *text;
+    struct pfs_root root;
+    size_t len;
+
+    (void)state;
+    make(&root);
+    root.has_all_commits = true;
+    root.branches[2].pieces[2].tail = root.branches[0].tail = UINT64_C(0x9f00000000000001);
+    reads_the_same(&root);
+    assert_int_equal(pfs_root_text(&root, &text, &len), 0);
+    if (getenv("WRITE_GOLDEN"))
+        assert_int_equal(golden_write("remote_root_v3", text, len), 0);
+    assert_int_equal(golden_read("remote_root_v3", golden, sizeof(golden)), len);
+    assert_memory_equal(golden, text, len);
+    free(text);
     pfs_root_release(&root);
 }
 
@@ -286,7 +309,7 @@ static void test_remote_root__damaged_or_newer(void **state)
         assert_int_equal(pfs_root_parse("root", text, i, &out), PFS_ECORRUPT);
     }
     newer = strstr(text, " 2 ");
-    newer[1] = '3';
+    newer[1] = '4';
     assert_int_equal(pfs_root_parse("root", text, len, &out), PFS_EVERSION);
     free(text);
 }
@@ -351,7 +374,7 @@ static void test_remote_root__other_names(void **state)
         "branches/1/layers/00000000000000FF-0000000000000001.delta",
         "branches/1/layers/ff-1.delta",
         "branches/1/layers/00000000000000ff-0000000000000001.delta.bak",
-        "branches/1/journal/0000000001000000-0000000001000abc",
+        "branches/1/journal/0000000000000000-0000000001000abc", /* no tail has the id 0 */
         "branches/1/journal/0000000001000000-0000000001000abc-00000000000000001",
         "x/branches/1/manifest-0",
     };
@@ -374,6 +397,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_remote_root__reads_what_it_wrote),
         cmocka_unit_test(test_remote_root__golden),
+        cmocka_unit_test(test_remote_root__golden_with_tails),
         cmocka_unit_test(test_remote_root__without_memory),
         cmocka_unit_test(test_remote_root__each_field_is_checked),
         cmocka_unit_test(test_remote_root__journal_has_an_order_and_no_gap),
