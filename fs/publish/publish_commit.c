@@ -5,7 +5,6 @@
  * object instead if the branch has no tail, or if the store doesn't know the branch by its current
  * name: after a takeover, the commit must be found under the name that its writer used. */
 #include <stdio.h>
-#include <string.h>
 
 #include "base/blocking.h"
 #include "base/cancel.h"
@@ -34,9 +33,15 @@ static uint64_t production_label(struct pfs_publisher *p, uint32_t id)
     return label;
 }
 
-static bool is_stored(const struct awaited_commit *c)
+/* A store that has gone back may have lost some of the tail. */
+static bool is_stored(const struct pfs_publisher *p, const struct awaited_commit *c)
 {
-    return c->b->end >= c->lsn || c->b->tail.end >= c->lsn;
+    return c->b->end >= c->lsn || (c->b->tail.end >= c->lsn && !p->resends);
+}
+
+static bool is_done(const struct pfs_publisher *p, const struct awaited_commit *c)
+{
+    return !c->label || (c->b->label == c->label && is_stored(p, c));
 }
 
 /* Log when commits begin to wait, and when they go on. */
@@ -57,12 +62,13 @@ static void note_result(struct pfs_publisher *p, struct pub_branch *b, int err)
 static void make_progress(struct pfs_publisher *p, const struct awaited_commit *c)
 {
     struct pub_tail *t = &c->b->tail;
-    const bool may_append = !is_stored(c) && pfs_pub_tail_has_room(t) && !t->is_ending;
+    const bool may_append =
+        !is_stored(p, c) && pfs_pub_tail_has_room(t) && !t->is_ending && !p->resends;
     const bool needs_root =
         c->b->label != c->label || (t->state != PUB_TAIL_SENDING && !may_append);
 
     if (needs_root) {
-        t->is_wanted = true;
+        t->is_wanted = p->is_root_wanted = true;
         if (p->runs)
             pfs_task_wake(p->tasks[PUB_JOURNAL]);
     }
@@ -93,14 +99,15 @@ static int await_commit(struct pfs_publisher *p, struct awaited_commit *c)
 
     if (t->n_waiting++ == 0)
         t->waits_since_ns = began_ns;
-    while (c->label && !(c->b->label == c->label && is_stored(c)) &&
-           (err = check_wait(p, began_ns)) == 0) {
+    while (!is_done(p, c) && (err = check_wait(p, began_ns)) == 0) {
         pfs_blocking();
         make_progress(p, c);
         pthread_mutex_unlock(&t->mu);
         c->label = production_label(p, c->b->id);
         pthread_mutex_lock(&t->mu);
     }
+    if (!err && *t->error && !t->unsure_end) /* a round has stored the piece */
+        note_result(p, c->b, 0);
     t->n_waiting--;
     t->waits_since_ns = t->n_waiting ? pfs_mono_ns() : 0;
     return err;

@@ -240,6 +240,9 @@ struct pfs_publisher {
     int last_errors[PUB_WORKS]; /* each element is used only by its task */
     /* Only for the task that runs rounds: after a failure, it pauses this long, until retry_ns. */
     uint64_t pause_ns, retry_ns;
+    /* A commit waits for a root, so the pause ends at urgent_retry_ns already. */
+    atomic_bool is_root_wanted;
+    uint64_t urgent_retry_ns;
     struct pub_maintenance done;
     atomic_bool runs;
     atomic_bool canceled; /* cancels running uploads of layers */

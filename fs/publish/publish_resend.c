@@ -20,6 +20,7 @@
 #include "base/path.h"
 #include "base/problems.h"
 #include "fs/layout/clone_state.h"
+#include "fs/layout/journal_tail.h"
 #include "fs/layout/new_objects.h"
 #include "fs/publish/publish_impl.h"
 
@@ -142,7 +143,11 @@ static int hold_older_state(struct pfs_publisher *p)
         return err;
     if (pfs_root_compare(&stored, &p->root) == PFS_ROOT_BEHIND) {
         p->needs_nothing_older = false;
-        err = pfs_clone_state_hold(p->config.store, &stored, &number);
+        err = pfs_tails_follow(p->config.store, &call, &stored);
+        for (unsigned i = 0; i < stored.n_branches; i++) /* a held state must not grow */
+            stored.branches[i].tail = 0;
+        if (!err)
+            err = pfs_clone_state_hold(p->config.store, &stored, &number);
         if (!err)
             tell_held(p, &stored, number);
     }

@@ -14,7 +14,6 @@
  * Invariant: each root reaches all that a commit was told is stored. It either names the tail and
  * ends where the pieces that weren't taken begin, or the tail has ended and all were taken. */
 #include <assert.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -195,12 +194,8 @@ int pfs_pub_tail_advance(struct pfs_publisher *p, struct pub_branch *b)
     pthread_mutex_lock(&t->mu);
     if (t->state == PUB_TAIL_SENDING && t->n_pieces == 0)
         pthread_cond_wait(&t->changed, &t->mu);
-    if (t->n_pieces == 0 && t->state == PUB_TAIL_SENDING && *t->error)
-        err = pfs_fail(PFS_EIO, "%s", t->error);
-    else if (t->n_pieces == 0 && pfs_pub_tail_has_room(t))
-        err = pfs_pub_tail_append(p, b);
-    else if (t->n_pieces == 0 && t->state != PUB_TAIL_SENDING)
-        err = end_tail(p, b);
+    if (t->state != PUB_TAIL_SENDING && t->n_pieces == 0)
+        err = pfs_pub_tail_has_room(t) ? pfs_pub_tail_append(p, b) : end_tail(p, b);
     pthread_mutex_unlock(&t->mu);
     return err ? err : pfs_pub_tail_take(p, b);
 }

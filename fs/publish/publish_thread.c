@@ -10,7 +10,8 @@
 #include "base/problems.h"
 #include "fs/publish/publish_impl.h"
 
-#define PAUSE_NS_MAX (10 * PFS_NS_PER_S)
+#define PAUSE_NS_MAX    (10 * PFS_NS_PER_S)
+#define URGENT_PAUSE_NS (2 * PFS_NS_PER_S) /* after a failure, while a commit waits for a root */
 /* Between searches for what failed attempts have left. */
 #define SWEEP_NS      (6 * 3600 * PFS_NS_PER_S)
 #define SWEEP_RETRIES 10 /* of an incomplete sweep, within the time for which garbage stays */
@@ -109,6 +110,8 @@ static uint64_t send_round(void *arg)
 
     if (is_fenced(p))
         return PFS_NEVER;
+    if (atomic_exchange(&p->is_root_wanted, false))
+        p->retry_ns = p->urgent_retry_ns;
     if (began_ns < p->retry_ns)
         return p->retry_ns;
     pthread_mutex_lock(&p->round_mu);
@@ -130,6 +133,8 @@ static uint64_t send_round(void *arg)
         err ? pfs_min64(2 * p->pause_ns, pfs_max64(PAUSE_NS_MAX, interval_ns)) : interval_ns;
     /* A writer that used each turn to replace the root could never be taken over from. */
     p->retry_ns = err ? pfs_mono_ns() + p->pause_ns : began_ns + 2 * p->config.store->pace_ns;
+    p->urgent_retry_ns =
+        err ? pfs_min64(p->retry_ns, pfs_mono_ns() + URGENT_PAUSE_NS) : p->retry_ns;
     return err || hurries ? p->retry_ns : pfs_max64(next_ns, began_ns + interval_ns);
 }
 

@@ -98,6 +98,16 @@ store_returns
 outputs '... and the bucket has all others' "$(seq 0 11 && seq 2 11 && seq 2 11 && seq 2 11)" \
     in_bucket main/orders
 
+in_dir first
+mount_as a || bail 'no mount'
+mv "$store/root" "$T/root"
+spawn commit "$m/orders" 1
+writer=$!
+ok 'a first commit waits for a round, which fails' wait_for 60 grep "can't be uploaded" "$T/a.log"
+mv "$T/root" "$store/root"
+ok "... but not for the next round's time" wait_for 60 ended "$writer"
+lose a "$m"
+
 # ---- names ---------------------------------------------------------------------------------------
 
 # survives WHAT LINES: what main has now is also there on the next machine.
@@ -162,7 +172,7 @@ umount_vol "$T/b.m"
 
 take_over() {
     pagefs takeover "$@" -o "branch=main,local=$T/b,cache_dir=$T/cache,log=$T/b.log" "$s" "$m" &&
-        adopt "$(daemon_pid "$T/b")"
+        daemon_of[$m]=$(daemon_pid "$T/b") && adopt "${daemon_of[$m]}"
 }
 for option in max_upload_lag=1h max_upload_lag=never offline; do
     in_dir "${option#*=}"
@@ -215,9 +225,14 @@ fails 1 'Read-only' '... and the old writer acknowledges no other' commit "$m/or
 lose a "$m"
 
 in_dir back
-mount_as a && commit_lines 1 3 && cp -a "$store" "$T/earlier" && commit_lines 4 6 || bail 'no mount'
+mount_as a && commit_lines 1 3 && cp -a "$store" "$T/earlier" && commit_lines 4 6 &&
+    quietly pagefs sync "$m" || bail 'no mount'
 find "$store" -type f -delete && cp -aT "$T/earlier" "$store"
 commit_lines 7 9 && quietly pagefs sync "$m" && commit "$m/orders" 10
 survives 'a store that has gone back gets the commits again' "$(seq 10)"
+quietly pagefs gc --now -V "$m"
+quietly pagefs backup restore --generation 1000000 "$s" "$T/held"
+outputs '... and its own state is held, with the commits of its tail' "$(seq 3)" \
+    pagefs cat -V "$T/held" main:orders
 lose a "$m"
 done_testing

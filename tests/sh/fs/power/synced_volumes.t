@@ -43,14 +43,15 @@ durable '... and their files before their manifests' 'copy/branches/1/(layers|jo
 forget_trace
 mkdir "$T/cache"
 quietly "${traced[@]}" mount.pagefs "$s" "$m" -o "branch=main,local=$T/a/b,cache_dir=$T/cache" \
-    -o "cache_size=64,log=$T/log,journal_upload_interval=1h" || bail 'no mount'
+    -o "cache_size=64,log=$T/log,journal_upload_interval=1h,max_upload_lag=never" || bail 'no mount'
 # shellcheck disable=SC2004 # lib.sh has it, by names
 daemon_of[$m]=$(daemon_pid "$T/a/b")
 adopt "${daemon_of[$m]}"
 echo third >"$m/new" && sync "$m/new"
 durable "a mount's own directory for a volume in a store" 'a(/b(/branches(/1(/journal)?)?)?)?'
 kill9_daemon "$T/a/b" && umount_vol "$m"
-quietly mount.pagefs "$s" "$m" -o "takeover,local=$T/next,cache_dir=$T/cache,cache_size=64"
+quietly mount.pagefs "$s" "$m" -o takeover,ignore=loss \
+    -o "local=$T/next,cache_dir=$T/cache,cache_size=64"
 quietly pagefs umount "$m"
 anew pagefs sync "$T/a/b"
 durable '... and what it sets aside after a takeover' 'a/b/unsent(/[^/]*)?' \
