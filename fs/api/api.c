@@ -66,6 +66,7 @@ static int forward(struct pfs_node *node, const struct pfs_operation *op, const 
 static int carry_out(struct pfs_node *node, const struct pfs_operation *op, const json_t *request,
                      const struct pfs_api_list *list, json_t *answer)
 {
+    uint64_t mark;
     int err;
 
     if (op && op->place == PFS_AT_PREFIX)
@@ -83,7 +84,9 @@ static int carry_out(struct pfs_node *node, const struct pfs_operation *op, cons
     /* The catalog says which branches were written at all. */
     if (op->place == PFS_AT_READER && (err = pfs_served_volume_refresh(node->served, node->volume)))
         return err;
-    return run_in_scope(node, op, request, list, answer);
+    mark = pfs_request_changes(request) ? pfs_remote_mark_production(node->remote) : 0;
+    err = run_in_scope(node, op, request, list, answer);
+    return err || !mark ? err : pfs_remote_await_production(node->remote, mark);
 }
 
 /* The checks here have used a copy of the catalog, and keep no other machine from giving a name to

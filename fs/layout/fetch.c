@@ -151,6 +151,11 @@ int pfs_fetch_branch(struct pfs_objstore *store, const struct pfs_obj_call *call
     memcpy(whose.uuid, m.uuid, sizeof(whose.uuid));
     snprintf(dir, sizeof(dir), "branches/%" PRIu32, branch->id);
     snprintf(journal, sizeof(journal), "%s/journal", dir);
+    if (branch->tail && branch->tail_end > pfs_root_branch_end(branch))
+        return pfs_fail(PFS_ECORRUPT,
+                        "%s has lost or damaged commits of branch number %" PRIu32 " after LSN %s. "
+                        "If their machine is lost, `pagefs recover` tells what is left",
+                        store->url, branch->id, pfs_lsn_print(pfs_root_branch_end(branch)).s);
     err = make_dirs(io, dir, with_layers);
     if (!err)
         err = pfs_pieces_fetch(store, call, &whose, branch, io, journal);

@@ -33,7 +33,7 @@ int pfs_fetch_manifest(struct pfs_objstore *store, const struct pfs_obj_call *ca
 /* Create the directory branches/ID below io: the journal, then the manifest. Layers aren't fetched.
  * If `with_layers` is set, existing layer files are kept; otherwise everything in the directory is
  * removed first. Durable on return, except for the directory's entry in branches/. `segment_bytes`:
- * the journal's segment size; 0 except in tests. */
+ * the journal's segment size; 0 except in tests. Errors: also PFS_ECORRUPT its tail has a gap. */
 int pfs_fetch_branch(struct pfs_objstore *store, const struct pfs_obj_call *call,
                      const struct pfs_root_branch *branch, const struct pfs_manifest *manifest,
                      bool with_layers, uint32_t segment_bytes, struct pfs_io *io) PFS_MUST_USE;

@@ -21,6 +21,7 @@
 #include "fs/mount/request_slot.h"
 #include "fs/mount/space_wait.h"
 #include "fs/mount/uring.h"
+#include "fs/node/mount_options.h"
 
 #define IDLE_MAX    16 /* idle threads kept for the next burst */
 #define BUSY_STREAK 32 /* after so many requests without waiting, another reader is woken */
@@ -40,6 +41,7 @@ struct loop {
     pthread_cond_t gone; /* a thread has ended */
     unsigned threads;    /* guarded by mu, like all fields below */
     unsigned idle;
+    unsigned exempt;  /* threads that don't count towards max_threads */
     unsigned readers; /* threads that hold a turn */
     unsigned turns;   /* how many threads may hold one */
     bool armed;       /* the next request wakes an idle thread */
@@ -51,6 +53,7 @@ struct loop {
 struct worker {
     struct loop *loop;
     bool has_turn;
+    bool is_exempt;
     size_t left_len;   /* of a request in its buffer that an earlier process left unanswered */
     unsigned streak;   /* requests read in a row without waiting */
     unsigned spin_won; /* moving average of the spins that found a request, of 256 */
@@ -80,6 +83,13 @@ static void arm(struct loop *l, bool on)
     l->armed = on;
 }
 
+/* Called with mu. */
+static bool may_add_thread(const struct loop *l)
+{
+    return !l->stop && l->threads - l->exempt < l->max_threads &&
+           l->threads < PFS_MOUNT_THREADS_MAX;
+}
+
 /* Let an idle thread take the free turn when a request comes, or a new one now. Until then, the
  * next thread that finishes its request can: so one client's fsync wakes no other thread. Called
  * with mu. */
@@ -87,7 +97,7 @@ static void want_reader(struct loop *l)
 {
     if (l->idle > 0)
         arm(l, true);
-    else if (l->threads < l->max_threads && !l->stop && !start_thread(l) && l->threads == 0)
+    else if (may_add_thread(l) && !start_thread(l) && l->threads == 0)
         l->error = pfs_fail(PFS_ENOMEM, "cannot start a thread");
 }
 
@@ -102,6 +112,20 @@ static void hand_on(void *arg)
     l->readers--;
     want_reader(l);
     pthread_mutex_unlock(&l->mu);
+}
+
+void pfs_loop_exempt(bool on)
+{
+    struct worker *w = self;
+
+    if (!w || w->is_exempt == on)
+        return;
+    w->is_exempt = on;
+    pthread_mutex_lock(&w->loop->mu);
+    w->loop->exempt += on ? 1 : -1U;
+    if (on && w->loop->readers < w->loop->turns)
+        want_reader(w->loop);
+    pthread_mutex_unlock(&w->loop->mu);
 }
 
 /* Wait for a turn. Returns false if the thread is to end. */

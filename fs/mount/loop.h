@@ -23,6 +23,10 @@ struct fuse_session;
 int pfs_loop_run(struct fuse_session *se, unsigned max_threads, unsigned spin_us,
                  bool awake) PFS_MUST_USE;
 
+/* While this is on, the calling thread doesn't count towards max_threads, since it may wait for a
+ * long time. Does nothing for the threads of io_uring. */
+void pfs_loop_exempt(bool on);
+
 /* read(2) of the session's descriptor for the loop's threads; a plain read(2) for others. */
 ssize_t pfs_loop_read(int fd, void *buf, size_t size);
 

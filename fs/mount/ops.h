@@ -2,6 +2,8 @@
 #ifndef PFS_MOUNT_OPS_H
 #define PFS_MOUNT_OPS_H
 
+#include <stdbool.h>
+
 #include "fs/mount/fuse_api.h"
 
 /* The table for fuse_session_new(). */
@@ -41,6 +43,9 @@ void pfs_op_read(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t off,
                  struct fuse_file_info *fi);
 void pfs_op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t size, off_t off,
                   struct fuse_file_info *fi);
+/* Call this before and after a step that may wait for object storage, as a sync does. The wait then
+ * leaves enough threads to other requests, and ends if the caller is killed. */
+void pfs_op_may_await_store(fuse_req_t req, bool on);
 /* Also for directories. */
 void pfs_op_fsync(fuse_req_t req, fuse_ino_t nodeid, int data_only, struct fuse_file_info *fi);
 void pfs_op_fallocate(fuse_req_t req, fuse_ino_t nodeid, int mode, off_t off, off_t len,

@@ -9,7 +9,6 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
-#include "fs/mount/caller.h"
 #include "fs/mount/fuse_node.h"
 #include "fs/mount/fuse_wire.h"
 #include "fs/mount/ops.h"
@@ -217,10 +216,10 @@ void pfs_op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t si
     if (!w.open) /* it was answered */
         return;
     err = pfs_handle_is_lost(pfs_mount_of(req), w.open) ? PFS_ESTALE : place(&w);
-    pfs_caller_may_cancel(w.how & PFS_WRITE_SYNC); /* it may wait for object storage */
+    pfs_op_may_await_store(req, w.how & PFS_WRITE_SYNC);
     if (!err)
         err = store(&w);
-    pfs_caller_may_cancel(false);
+    pfs_op_may_await_store(req, false);
     if (!err)
         answer_written(&w);
     else if (pfs_request_is_parked() || pfs_request_defer(req, err))

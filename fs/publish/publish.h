@@ -89,6 +89,11 @@ int pfs_publisher_stop(struct pfs_publisher *p, bool hands_over) PFS_MUST_USE;
  * PFS_EFENCED; PFS_ECANCELED the caller was canceled, or the volume is being closed (pfs_mirror_end_waits()); PFS_ENOMEM. */
 int pfs_publish_commit(struct pfs_publisher *p, struct pfs_store *store, pfs_lsn lsn) PFS_MUST_USE;
 
+/* A hash of which branches are production, and under which names; 0 with safekeepers. */
+uint64_t pfs_publisher_production(struct pfs_publisher *p);
+/* Wait like pfs_publish_commit() until the store knows all of them by these names. */
+int pfs_publish_production(struct pfs_publisher *p) PFS_MUST_USE;
+
 /* Wait until a root covers everything that was written to a branch (0: all branches, and the
  * catalog). Waits and fails like pfs_publisher_stop(). */
 int pfs_publish_sync(struct pfs_publisher *p, uint32_t branch) PFS_MUST_USE;

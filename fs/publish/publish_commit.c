@@ -8,6 +8,7 @@
 
 #include "base/blocking.h"
 #include "base/cancel.h"
+#include "base/checksum.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "fs/layout/fetch.h"
@@ -113,11 +114,10 @@ static int await_commit(struct pfs_publisher *p, struct awaited_commit *c)
     return err;
 }
 
-int pfs_publish_commit(struct pfs_publisher *p, struct pfs_store *store, pfs_lsn lsn)
+/* *stored receives the end of the branch's tail, if it is production. */
+static int await_branch(struct pfs_publisher *p, uint32_t id, pfs_lsn lsn, pfs_lsn *stored)
 {
-    const uint32_t id = pfs_store_segments(store)->branch;
     struct awaited_commit c = {.lsn = lsn, .label = production_label(p, id)};
-    pfs_lsn stored;
     int err;
 
     if (!c.label)
@@ -127,9 +127,41 @@ int pfs_publish_commit(struct pfs_publisher *p, struct pfs_store *store, pfs_lsn
         return pfs_fail(PFS_ENOMEM, "out of memory");
     pthread_mutex_lock(&c.b->tail.mu);
     err = await_commit(p, &c);
-    stored = c.b->tail.end;
+    *stored = c.b->tail.end;
     pthread_mutex_unlock(&c.b->tail.mu);
+    return err;
+}
+
+int pfs_publish_commit(struct pfs_publisher *p, struct pfs_store *store, pfs_lsn lsn)
+{
+    pfs_lsn stored = 0;
+    const int err = await_branch(p, pfs_store_segments(store)->branch, lsn, &stored);
+
     pfs_store_note_uploaded(store, stored);
+    return err;
+}
+
+uint64_t pfs_publisher_production(struct pfs_publisher *p)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(p->config.volume);
+    const unsigned n = c->safekeepers.n > 0 ? 0 : c->n_branches;
+    uint64_t hash = 0;
+
+    for (const struct pfs_branch_ref *ref = c->branches; ref < c->branches + n; ref++)
+        if (pfs_mirror_is_production(p->config.volume, c, ref->id))
+            hash = pfs_hash(&ref->id, sizeof(ref->id), hash ^ pfs_mirror_label(ref));
+    pfs_volume_catalog_put(p->config.volume, c);
+    return hash;
+}
+
+int pfs_publish_production(struct pfs_publisher *p)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(p->config.volume);
+    int err = 0;
+
+    for (unsigned i = 0; i < c->n_branches && !err; i++)
+        err = await_branch(p, c->branches[i].id, 0, &(pfs_lsn){0});
+    pfs_volume_catalog_put(p->config.volume, c);
     return err;
 }
 

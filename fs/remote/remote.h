@@ -231,6 +231,13 @@ void pfs_remote_backlogs(struct pfs_remote *r, pfs_backlog_cb *cb, void *ctx);
  * of pfs_publish_sync(). r must not be NULL. Threads: any. */
 int pfs_remote_sync(struct pfs_remote *r, uint32_t branch) PFS_MUST_USE;
 
+/* A restore, promotion, renaming or protection of production is a commit, too. Take a mark before a
+ * request, and pass it to pfs_remote_await_production() afterwards. That waits for the store if
+ * commits do, and production has changed since the mark. r may be NULL. Errors: those of
+ * pfs_publish_commit(). Threads: any. */
+uint64_t pfs_remote_mark_production(struct pfs_remote *r);
+int pfs_remote_await_production(struct pfs_remote *r, uint64_t mark) PFS_MUST_USE;
+
 /* Return when the store has the current catalog. Errors: PFS_EFENCED, those of the store. Threads:
  * any. */
 int pfs_remote_publish_catalog(struct pfs_remote *r) PFS_MUST_USE;

@@ -300,6 +300,30 @@ int pfs_remote_sync(struct pfs_remote *r, uint32_t branch)
     return err;
 }
 
+uint64_t pfs_remote_mark_production(struct pfs_remote *r)
+{
+    uint64_t mark;
+
+    if (!r || !r->config.commits_wait)
+        return 0;
+    pthread_rwlock_rdlock(&r->publisher_lock);
+    mark = r->publisher ? pfs_publisher_production(r->publisher) : 0;
+    pthread_rwlock_unlock(&r->publisher_lock);
+    return mark;
+}
+
+int pfs_remote_await_production(struct pfs_remote *r, uint64_t mark)
+{
+    int err;
+
+    if (!mark || mark == pfs_remote_mark_production(r))
+        return 0;
+    pthread_rwlock_rdlock(&r->publisher_lock);
+    err = r->publisher ? pfs_publish_production(r->publisher) : no_writer(r);
+    pthread_rwlock_unlock(&r->publisher_lock);
+    return err ? pfs_context(err, "that is done on this machine, but not in %s", r->store->url) : 0;
+}
+
 int pfs_remote_publish_catalog(struct pfs_remote *r)
 {
     int err;

@@ -377,6 +377,7 @@ static void take_kept(struct examine *x)
 static int report_leaked(struct examine *x)
 {
     struct pfs_generation_needs needs = {0};
+    struct pfs_object_id id;
     int err = 0;
 
     if (pfs_bundle_view_base(x->store) != x->store || x->how->purpose == PFS_CHECK_TO_HEAL)
@@ -387,7 +388,9 @@ static int report_leaked(struct examine *x)
             continue;
         x->out->leaked++;
         x->out->leaked_bytes += x->named[i].size_bytes;
-        report(x, PFS_OBJECT_LEAKED, x->named[i].name, "nothing refers to it");
+        pfs_object_parse(x->named[i].name, &id);
+        if (!id.piece.tail) /* each commit leaves one, until it is removed as garbage */
+            report(x, PFS_OBJECT_LEAKED, x->named[i].name, "nothing refers to it");
     }
     pfs_generation_needs_release(&needs);
     return err;

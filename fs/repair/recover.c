@@ -141,7 +141,8 @@ static int check_and_put_back(struct recovery *r)
         err = pfs_rec_repair(r, &found);
     if (!err && r->out->put_back > by_name)
         err = check_objects(r, false, &found);
-    r->intact = !err && !r->copied && found.missing + found.damaged == 0;
+    r->intact =
+        !err && !r->copied && found.missing + found.damaged == 0 && !pfs_tails_find_gap(&r->old);
     return err;
 }
 

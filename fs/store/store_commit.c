@@ -365,7 +365,7 @@ int pfs_store_await_upload(struct pfs_store *s, pfs_lsn lsn)
     uint64_t began_ns;
     int err;
 
-    if (s->role != PFS_STORE_WRITER || !s->config.await_upload)
+    if (s->role != PFS_STORE_WRITER || s->replica || !s->config.await_upload)
         return 0;
     began_ns = pfs_mono_ns();
     err = s->config.await_upload(s->config.ctx, s, pfs_store_clamp(s, lsn));

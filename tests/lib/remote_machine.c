@@ -54,6 +54,7 @@ int machine_start(struct machine *m, const struct pfs_remote_config *how)
     int err;
 
     config.dir = m->dir;
+    config.accepts_loss = !config.commits_wait;
     err = pfs_remote_open(&config, &m->remote);
     if (err)
         return err;

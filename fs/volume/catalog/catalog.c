@@ -78,7 +78,8 @@ void pfs_catalog_rewind_all(struct pfs_catalog *c)
 void pfs_catalog_rewind(struct pfs_catalog *c, bool spares_production)
 {
     for (unsigned i = 0; i < c->n_branches; i++) {
-        if (spares_production && pfs_catalog_is_production(c, &c->branches[i]))
+        if (spares_production && pfs_catalog_is_production(c, &c->branches[i]) &&
+            c->branches[i].purpose != PFS_FOR_FOLLOWER)
             continue;
         if (*c->branches[i].name && !c->branches[i].rewound) {
             struct pfs_branch_ref *ref = pfs_catalog_edit_branch(c, c->branches[i].id);

@@ -168,7 +168,7 @@ void pfs_catalog_drop_safekeepers(struct pfs_catalog *c);
 /* Mark all branches that have a name as rewound. Afterwards none of them has the purpose
  * PFS_FOR_FOLLOWER. */
 void pfs_catalog_rewind_all(struct pfs_catalog *c);
-/* The same, but with `spares_production` only for the other branches. */
+/* The same, but with `spares_production` only for the other branches, and for followers. */
 void pfs_catalog_rewind(struct pfs_catalog *c, bool spares_production);
 /* Whether a branch is the default one, or protected. */
 bool pfs_catalog_is_production(const struct pfs_catalog *c, const struct pfs_branch_ref *ref);

@@ -62,7 +62,7 @@ lose b "$m"
 
 new_volume away
 metrics=127.0.0.1:$(free_port)
-mount_as a "metrics=$metrics" || bail 'no mount'
+mount_as a "metrics=$metrics,threads=1" || bail 'no mount'
 mkdir "$branches/copy" && commit "$m/orders" 0 && commit "$m/prices" 7
 store_goes_away
 spawn commit "$m/orders" 1
@@ -126,6 +126,11 @@ outputs '... and the snapshot of unpublished commits is there' "$(seq 3)" \
 commit "$m/orders" 5 && mkdir "$branches/next" && commit "$branches/next/orders" 6
 quietly pagefs branch promote -V "$m" next && commit "$m/orders" 7
 survives '... after a promotion, too' "$(seq 7)"
+quietly pagefs branch restore -V "$m" main --to three
+survives 'a restore needs no commit after it' "$(seq 3)"
+mkdir "$branches/last" && commit_lines 4 7 "$branches/last"
+quietly pagefs branch promote -V "$m" last
+survives '... nor does a promotion' "$(seq 7)"
 mkdir "$branches/shop" && quietly pagefs branch protect -V "$m" shop
 commit_lines 8 9 "$branches/shop"
 quietly pagefs branch unprotect -V "$m" shop && mv "$branches/shop" "$branches/store" &&
@@ -208,11 +213,14 @@ rm "$(tail_objects | sed -n 4p)"
 prints 4 'missing' 'a check reports a piece that a tail has lost' pagefs check --objects "$s"
 fails 1 'lost or damaged commits.*--ignore loss' '... a takeover needs consent' take_over
 prints 4 'LOST: branch main' '... and so does a recovery' pagefs recover --takeover "$s"
+mkdir "$T/backup"
+tells 1 'lost or damaged commits' '... a backup fails' pagefs backup create "$s" "file://$T/backup"
 cp -aT "$T/whole" "$store"
 printf x | dd of="$(tail_objects | tail -n1)" bs=1 seek=70 conv=notrunc status=none
-fails 1 'lost or damaged commits' '... also if the last piece is damaged' take_over
+fails 1 'lost or damaged commits' 'a takeover needs consent if the last piece is damaged' take_over
+prints 4 'LOST: branch main' '... which a recovery finds, too' pagefs recover --takeover "$s"
 quietly take_over --ignore loss
-outputs '... and has the commits before it' "$(seq 8)" cat "$m/orders"
+outputs '... with consent, the commits before it are there' "$(seq 8)" cat "$m/orders"
 umount_vol "$m"
 
 in_dir rootless
