@@ -171,27 +171,51 @@ static bool is_store_current(struct pfs_publisher *p)
     return yes;
 }
 
+/* Have the background store a root that shows the branch up to `lsn`. Returns false if the caller
+ * must run rounds itself. */
+static bool await_root(struct pfs_publisher *p, const struct pub_branch *b, pfs_lsn lsn)
+{
+    const uint64_t began_ns = pfs_mono_ns();
+    struct pfs_publisher_stats stats;
+
+    if (b->end < lsn)
+        pfs_task_wake(p->tasks[PUB_JOURNAL]);
+    for (pfs_lsn end; (end = b->end) < lsn;) {
+        pfs_pub_show_progress(began_ns, lsn - end);
+        pfs_publisher_stats(p, &stats);
+        if (*stats.error || stats.fenced || !stats.lag_bytes || pfs_cancel_sleep(POLL_NS))
+            return false;
+    }
+    return true;
+}
+
+/* Only a root that lists a tail's pieces shows that the store still has them. */
+static bool await_tails(struct pfs_publisher *p)
+{
+    bool are_listed = true;
+
+    for (struct pub_branch *b = pfs_pub_branches(p); b && are_listed; b = b->next) {
+        pfs_lsn end;
+
+        pthread_mutex_lock(&b->tail.mu);
+        end = b->tail.end;
+        pthread_mutex_unlock(&b->tail.mu);
+        are_listed = await_root(p, b, end);
+    }
+    return are_listed;
+}
+
 /* A round may wait long for a copy that its catalog needs, but its interim roots show this branch.
  * Returns false if the caller must run rounds itself, which also report any error. */
 static bool await_background(struct pfs_publisher *p, uint32_t id)
 {
     const struct pub_branch *b = pfs_pub_branch(p, id);
     const pfs_lsn head = b && p->runs ? sync_known_branch(p, b) : 0;
-    const uint64_t began_ns = pfs_mono_ns();
-    struct pfs_publisher_stats stats;
+    const bool is_shown = head && b->end >= head;
 
-    if (!head)
+    if (!head || !await_root(p, b, head) || !await_tails(p))
         return false;
-    if (b->end >= head) /* no new root will show whether the store has gone back */
-        return is_store_current(p);
-    pfs_task_wake(p->tasks[PUB_JOURNAL]);
-    for (pfs_lsn end; (end = b->end) < head;) {
-        pfs_pub_show_progress(began_ns, head - end);
-        pfs_publisher_stats(p, &stats);
-        if (*stats.error || stats.fenced || !stats.lag_bytes || pfs_cancel_sleep(POLL_NS))
-            return false;
-    }
-    return true;
+    return !is_shown || is_store_current(p); /* no new root has shown whether it has gone back */
 }
 
 /* A branch that was never opened has only what it inherits, which the catalog needs anyway. */

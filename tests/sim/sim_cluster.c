@@ -36,18 +36,19 @@ struct run {
 /* Every run that has ever failed. Add a new one here, as its "replay with" line names it. A change
  * of the product changes the schedule, so a fault also needs a trial or a unit test. */
 static const struct run once_failed[] = {
-    {10, "names"},    /* a standby opened a branch on a parent that hadn't reached the fork */
-    {1, "fork"},      /* the same, as a trial */
-    {1, "rolling"},   /* a safekeeper waited for journal that its peers had trimmed */
-    {1034, "owners"}, /* a replaced owner answered a lookup with its last names */
-    {2035, "owners"}, /* the answer to a promotion described another branch */
-    {2152, "names"},  /* each barrier was given up before it turned to an election */
-    {70840, "all"},   /* a promotion that had waited for a reset answered for another branch */
-    {12, "bucket"},   /* a rescue took the gap after a spare segment for damage */
-    {54, "bucket"},   /* after a second takeover, rescued writes were in a branch that expires */
-    {6, "bucket"},    /* a new branch had its final name in the bucket before its data */
-    {2, "bucket"},    /* a rescue took a fetched branch without a segment for damaged */
-    {13, "bucket"},   /* after a crash, the status showed no lag for unopened branches */
+    {10, "names"},     /* a standby opened a branch on a parent that hadn't reached the fork */
+    {1, "fork"},       /* the same, as a trial */
+    {1, "rolling"},    /* a safekeeper waited for journal that its peers had trimmed */
+    {1034, "owners"},  /* a replaced owner answered a lookup with its last names */
+    {2035, "owners"},  /* the answer to a promotion described another branch */
+    {2152, "names"},   /* each barrier was given up before it turned to an election */
+    {70840, "all"},    /* a promotion that had waited for a reset answered for another branch */
+    {12, "bucket"},    /* a rescue took the gap after a spare segment for damage */
+    {54, "bucket"},    /* after a second takeover, rescued writes were in a branch that expires */
+    {6, "bucket"},     /* a new branch had its final name in the bucket before its data */
+    {2, "bucket"},     /* a rescue took a fetched branch without a segment for damaged */
+    {13, "bucket"},    /* after a crash, the status showed no lag for unopened branches */
+    {194, "rollback"}, /* a sync didn't notice that another branch's tail had lost pieces */
 };
 #define ONCE_FAILED (sizeof(once_failed) / sizeof(once_failed[0]))
 

@@ -232,6 +232,14 @@ outputs '... with each commit' "$(seq 19)" pagefs cat -V "$s" main:orders
 fails 1 'Read-only' '... and the old writer acknowledges no other' commit "$m/orders" old
 lose a "$m"
 
+in_dir unnoticed
+mount_as a && mkdir "$branches/copy" && commit "$branches/copy/file" 1 && commit "$m/orders" 1 &&
+    quietly pagefs sync "$m" && commit_lines 2 4 || bail 'no mount'
+rm "$(tail_objects | tail -n2 | head -n1)"
+quietly pagefs sync "$m" -b copy
+outputs "a sync of any branch mends a tail" "$(seq 4)" in_bucket main/orders
+lose a "$m"
+
 in_dir back
 mount_as a && commit_lines 1 3 && cp -a "$store" "$T/earlier" && commit_lines 4 6 &&
     quietly pagefs sync "$m" || bail 'no mount'
