@@ -98,6 +98,8 @@ static int await_commit(struct pfs_publisher *p, struct awaited_commit *c)
     const uint64_t began_ns = pfs_mono_ns();
     int err = 0;
 
+    if (is_done(p, c))
+        return 0;
     if (t->n_waiting++ == 0)
         t->waits_since_ns = began_ns;
     while (!is_done(p, c) && (err = check_wait(p, began_ns)) == 0) {
@@ -109,8 +111,10 @@ static int await_commit(struct pfs_publisher *p, struct awaited_commit *c)
     }
     if (!err && *t->error && !t->unsure_end) /* a round has stored the piece */
         note_result(p, c->b, 0);
-    t->n_waiting--;
-    t->waits_since_ns = t->n_waiting ? pfs_mono_ns() : 0;
+    if (--t->n_waiting == 0)
+        t->waits_since_ns = 0;
+    else if (!err)
+        t->waits_since_ns = pfs_mono_ns();
     return err;
 }
 

@@ -94,7 +94,7 @@ struct pub_tail {
 
     /* For commits (publish_commit.c): */
     unsigned n_waiting;
-    uint64_t waits_since_ns; /* monotonic: since then, none of them has returned; or 0 */
+    uint64_t waits_since_ns; /* monotonic: since then, none of them has succeeded; or 0 */
     uint64_t retry_ns;       /* monotonic */
     bool is_reported;        /* that wait is in the list of problems */
     char error[256];         /* of their last attempt; "": none */

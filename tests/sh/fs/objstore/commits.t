@@ -67,7 +67,10 @@ mkdir "$branches/copy" && commit "$m/orders" 0 && commit "$m/prices" 7
 store_goes_away
 spawn commit "$m/orders" 1
 writer=$!
-says_why() { pagefs status "$m" | grep -E 'PROBLEM.*commits of branch main have been waiting'; }
+says_why() {
+    sync -d "$m/prices" # it has nothing new, so it succeeds, which mustn't hide the problem
+    pagefs status "$m" | grep -E 'PROBLEM.*commits of branch main have been waiting'
+}
 ok 'without the store, status says that commits wait' wait_for 60 says_why
 ok '... which they do' alive "$writer"
 says 'commits have been waiting.*503$' '... health, too' curl -sw '%{http_code}' "$metrics/health"
