@@ -67,10 +67,11 @@ int pfs_root_check_free(const struct pfs_objstore *store, const struct pfs_root 
  * PFS_ENOMEM. */
 int pfs_root_resume(const struct pfs_writer *self, struct pfs_root *root) PFS_MUST_USE;
 
-/* Claim the root for this process, and close its tails (journal_tail.h). The caller passes *root and `etag` as read from the store; both
- * are updated. If there is no root yet (etag ""), nothing is written; *root becomes the first one,
- * to be stored later. Errors: PFS_EEXIST it belongs to another volume; PFS_EBUSY there is another
- * writer, described in the message; PFS_ECHANGED another process was faster; those of a put. */
+/* Claim the root for this process, and close its tails (journal_tail.h). The caller passes *root
+ * and `etag` as read from the store; both are updated. If there is no root yet (etag ""), nothing
+ * is written; *root becomes the first one, to be stored later. Errors: PFS_EEXIST it belongs to
+ * another volume; PFS_EBUSY there is another writer, described in the message; PFS_ECHANGED another
+ * process was faster; those of a put. */
 int pfs_root_claim(struct pfs_objstore *store, const struct pfs_obj_call *call,
                    const struct pfs_writer *self, struct pfs_root *root,
                    char etag[PFS_OBJ_ETAG_MAX]) PFS_MUST_USE;

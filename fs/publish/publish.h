@@ -86,7 +86,8 @@ int pfs_publisher_stop(struct pfs_publisher *p, bool hands_over) PFS_MUST_USE;
 /* If the branch is production, and the volume has no safekeepers: return once a new writer would
  * find the branch's journal up to `lsn`, which must be durable here. That normally takes one
  * request. Waits while the store is away. The publisher must have been started. Errors:
- * PFS_EFENCED; PFS_ECANCELED the caller was canceled, or the volume is being closed (pfs_mirror_end_waits()); PFS_ENOMEM. */
+ * PFS_EFENCED; PFS_ECANCELED the caller was canceled, or the volume is being closed
+ * (pfs_mirror_end_waits()); PFS_ENOMEM. */
 int pfs_publish_commit(struct pfs_publisher *p, struct pfs_store *store, pfs_lsn lsn) PFS_MUST_USE;
 
 /* A hash of which branches are production, and under which names; 0 with safekeepers. */

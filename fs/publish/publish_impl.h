@@ -358,6 +358,7 @@ int pfs_pub_put_piece(struct pfs_publisher *p, struct pub_piece *piece) PFS_MUST
 
 /* --- publish_tail.c --- */
 
+/* Initialize a zeroed tail, and free what it holds. */
 void pfs_pub_tail_init(struct pub_tail *t);
 void pfs_pub_tail_release(struct pub_tail *t);
 /* Whether a piece may be appended now. The caller holds t->mu. */

@@ -112,10 +112,9 @@ struct pfs_members pfs_remote_former_members(const struct pfs_remote *r);
 uint32_t pfs_remote_incarnation(struct pfs_remote *r);
 
 /* Open the volume, like pfs_volume_dir_open_held(). Errors: its errors, and PFS_EBUSY another mount
- * writes to the volume, and takeover wasn't requested; PFS_EPERM a takeover may lose
- * commits, and that wasn't accepted; PFS_EFENCED with config.standby, another
- * process has taken the volume over first; PFS_ESTALE the store has gone back in time, and the user
- * must choose a state. */
+ * writes to the volume, and takeover wasn't requested; PFS_EPERM a takeover may lose commits, and
+ * that wasn't accepted; PFS_EFENCED with config.standby, another process has taken the volume over
+ * first; PFS_ESTALE the store has gone back in time, and the user must choose a state. */
 int pfs_remote_volume(struct pfs_remote *r, unsigned wait_ms, int lock_fd,
                       struct pfs_volume_dir **out) PFS_MUST_USE;
 

@@ -33,9 +33,9 @@ void pfs_mirror_borrow_end(struct pfs_volume *vol, struct pfs_store *store);
  * uploaded up to `uploaded`. Empty for a branch that this process hasn't opened. */
 struct pfs_backlog pfs_mirror_backlog(struct pfs_volume *vol, uint32_t id, pfs_lsn uploaded);
 
-/* A label is a hash of a branch's name, purpose and protection; never 0. pfs_mirror_first_label() returns the
- * label that the branch had when it was first opened, before anything was written to it; or 0 if
- * another process opened it first. */
+/* A label is a hash of a branch's name, purpose and protection; never 0. pfs_mirror_first_label()
+ * returns the label that the branch had when it was first opened, before anything was written to
+ * it; or 0 if another process opened it first. */
 uint64_t pfs_mirror_label(const struct pfs_branch_ref *ref);
 uint64_t pfs_mirror_first_label(struct pfs_volume *vol, uint32_t id);
 

@@ -57,7 +57,8 @@ measure_commits() {
     bucket_volume "commits$1"
     puts=$(store_count put_requests) bytes=$(store_count journal_bytes_sent)
     simple_updates 1
-    puts=$(($(store_count put_requests) - puts)) bytes=$(($(store_count journal_bytes_sent) - bytes))
+    puts=$(($(store_count put_requests) - puts))
+    bytes=$(($(store_count journal_bytes_sent) - bytes))
     system=store result "bucket-commit-$1" "$(awk '/END;/ { print $1 }' "$T/pgbench.log")"
     system=store result "bucket-one-$1" "$tps"
     system=pagefs result "bucket-puts-$1" "$(calc "$puts / $transactions")"

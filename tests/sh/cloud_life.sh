@@ -18,7 +18,8 @@ lives_in() {
     local server
     s=$1
     says 'on any machine' 'a volume is made' mkfs.pagefs "$s"
-    on a "$T/a.m" -o branch=main,journal_upload_interval=1h && pg_init "$T/a.m" -N --data-checksums && start_in "$T/a.m" &&
+    on a "$T/a.m" -o branch=main,journal_upload_interval=1h &&
+        pg_init "$T/a.m" -N --data-checksums && start_in "$T/a.m" &&
         sql "$port" 'create table orders (n int primary key)' && add_orders 1 1000 ||
         bail 'no database'
     server=$(head -n1 "$T/a.m/postmaster.pid")

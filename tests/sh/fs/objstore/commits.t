@@ -19,7 +19,7 @@ in_dir() { # NAME [KEY OPTION]: a new volume in a directory, whose objects the t
     test -z "${2-}" || quietly pagefs objstore key create "$s" -o "$2"
     quietly mkfs.pagefs ${2:+-o "$2"} "$s" || bail 'no volume'
 }
-tail_objects() { find "$store/branches" -regex '.*/journal/[0-9a-f]*-[0-9a-f]*' "$@" | sort; }
+tail_objects() { find "$store/branches" -regex '.*/journal/[0-9a-f]*-[0-9a-f]*' | sort; }
 
 # ---- one request ---------------------------------------------------------------------------------
 
@@ -36,7 +36,7 @@ python3 - "$m/orders" <<'END'
 import os, sys
 os.write(os.open(sys.argv[1], os.O_WRONLY | os.O_APPEND | os.O_DSYNC), b"21\n")
 END
-outputs 'a reader of the bucket has each commit, also by O_DSYNC' "$(seq 0 21)" in_bucket main/orders
+outputs 'a reader has each commit, also by O_DSYNC' "$(seq 0 21)" in_bucket main/orders
 noise "$m/table" 40
 sum=$(cksum <"$m/table")
 lose a "$m"

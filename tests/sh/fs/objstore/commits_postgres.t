@@ -15,8 +15,8 @@ m=$T/m
 port=$(free_port)
 RANDOM=${SEED:-1}
 start() {
-    on a "$m" -o "branch=main,memtable=2,flush_journal=16,journal_upload_interval=$((1 + RANDOM % 5))$1" &&
-        rm -f "$m/postmaster.pid"
+    on a "$m" -o "branch=main,memtable=2,flush_journal=16$1" \
+        -o "journal_upload_interval=$((1 + RANDOM % 5))" && rm -f "$m/postmaster.pid"
 }
 
 # Each client numbers its moves, so the server must have its first N if N were acknowledged.

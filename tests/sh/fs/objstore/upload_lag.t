@@ -95,7 +95,8 @@ lose a "$m"
 
 new_volume age
 metrics=127.0.0.1:$(free_port)
-on a "$m" -o "branch=main,store_max_send=1M,max_upload_lag=never,metrics=$metrics" || bail 'no mount'
+on a "$m" -o "branch=main,store_max_send=1M,max_upload_lag=never,metrics=$metrics" ||
+    bail 'no mount'
 commit "$m/orders" 0
 quietly pagefs sync "$m"
 ok 'at rest, nothing lags' home '.lag_seconds == 0'
