@@ -34,10 +34,28 @@ static struct pfs_path describe_loss(const struct pfs_node *node)
     return text;
 }
 
+/* A follower's agent and settings were on the other machine. */
+static void tell_of_followers(const struct pfs_node *node)
+{
+    struct pfs_catalog c;
+
+    if (pfs_volume_dir_catalog(node->volume_dir, &c))
+        return;
+    for (const struct pfs_branch_ref *ref = c.branches; ref < c.branches + c.n_branches; ref++)
+        if (ref->purpose == PFS_FOR_FOLLOWER && *ref->name)
+            tell(node, PFS_LOG_WARN,
+                 pfs_path("branch %s no longer follows its source. Its replication slot stays "
+                          "there: drop it with pg_drop_replication_slot()",
+                          ref->name));
+    pfs_catalog_release(&c);
+}
+
 void pfs_takeover_report(const struct pfs_node *node, const char *who)
 {
     tell(node, PFS_LOG_INFO,
          pfs_path("taken over from %s%s", who, node->writes_lost ? describe_loss(node).s : ""));
+    if (node->writes_lost)
+        tell_of_followers(node);
 }
 
 static void tell_of_branch(void *node, const char *name)
