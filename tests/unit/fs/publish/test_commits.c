@@ -73,7 +73,6 @@ static int setup(void **state)
 static int teardown(void **state)
 {
     (void)state;
-    faultstore_on_request(m.store, NULL, NULL);
     pfs_volume_put(x.volume, main_store);
     machine_leave(&m);
     pfs_objstore_close(m.store);
@@ -107,11 +106,15 @@ static struct seen read_bucket(bool closes)
     return seen;
 }
 
-static void write_during_put(void *ctx, const char *what, const char *name)
+static int append_piece(void)
 {
-    (void)ctx, (void)what;
-    if (strstr(name, "/journal/"))
-        write_locally();
+    struct pub_branch *b = pfs_pub_branch(p, MAIN);
+    int err;
+
+    pthread_mutex_lock(&b->tail.mu);
+    err = pfs_pub_tail_append(p, b);
+    pthread_mutex_unlock(&b->tail.mu);
+    return err;
 }
 
 /* A longer piece could take the place of one that a new writer has listed and removed. */
@@ -122,12 +125,11 @@ static void test_commits__repeat_the_same_piece(void **state)
         const pfs_lsn lsn = write_locally();
 
         faultstore_at(m.store, 1, "/journal/", fault);
-        faultstore_on_request(m.store, write_during_put, NULL);
-        assert_int_equal(pfs_store_await_upload(main_store, lsn), 0);
-        faultstore_on_request(m.store, NULL, NULL);
-        assert_true(faultstore_met(m.store));
-        assert_true(pfs_store_durable(main_store) > lsn);
+        assert_int_equal(append_piece(), PFS_EUNKNOWN);
+        write_locally();
+        assert_int_equal(append_piece(), 0);
         faultstore_settle(m.store);
+        assert_int_equal(pfs_pub_branch(p, MAIN)->tail.end, lsn);
         assert_int_equal(read_bucket(false).end, lsn);
     }
 }
@@ -174,8 +176,7 @@ static void test_commits__go_on_after_layers_have_overtaken_the_tail(void **stat
 /* Rounds are held up, so nothing shortens the tail. */
 static void test_commits__wait_for_a_root_at_the_limit(void **state)
 {
-    struct pub_branch *b = pfs_pub_branch(p, MAIN);
-    struct pub_tail *tail = &b->tail;
+    const struct pub_tail *tail = &pfs_pub_branch(p, MAIN)->tail;
     struct seen seen;
     pfs_lsn lsn;
 
@@ -183,10 +184,8 @@ static void test_commits__wait_for_a_root_at_the_limit(void **state)
     pthread_mutex_lock(&p->round_mu);
     for (unsigned i = 0; i < PFS_TAIL_MAX; i++) {
         write_locally();
-        pthread_mutex_lock(&tail->mu);
-        assert_int_equal(pfs_pub_tail_append(p, b), 0);
+        assert_int_equal(append_piece(), 0);
         assert_int_equal(pfs_pub_tail_has_room(tail), i + 1 < PFS_TAIL_MAX);
-        pthread_mutex_unlock(&tail->mu);
     }
     assert_int_equal(read_bucket(false).n_in_tail, PFS_TAIL_MAX);
     pthread_mutex_unlock(&p->round_mu);
