@@ -67,6 +67,8 @@ mkdir "$branches/copy" && commit "$m/orders" 0 && commit "$m/prices" 7
 store_goes_away
 spawn commit "$m/orders" 1
 writer=$!
+sleep 1 # until it waits
+ok 'a commit that waits leaves a thread to others' timeout -s KILL 30 ls "$m" || bail 'it hangs'
 says_why() {
     sync -d "$m/prices" # it has nothing new, so it succeeds, which mustn't hide the problem
     pagefs status "$m" | grep -E 'PROBLEM.*commits of branch main have been waiting'

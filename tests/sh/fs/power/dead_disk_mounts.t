@@ -39,14 +39,14 @@ ok '... and the process ends' wait_for 60 ended "$daemon"
 for name in early late cached; do
     mkdir "$T/store/$name" && mkvol "$store/$name" || bail 'no volume'
 done
-mount_bucket early local/dir journal_upload_interval=1h
+mount_bucket early local/dir journal_upload_interval=1h,max_upload_lag=never
 commit "$m/orders" paid
 fail_disk local
 fails 16 'not all that was written is saved.*keep the disk' \
     "umount fails if a commit isn't uploaded" pagefs umount "$m"
 ok '... and the process ends' wait_for 60 ended "$daemon"
 
-mount_bucket late late/dir journal_upload_interval=1h
+mount_bucket late late/dir journal_upload_interval=1h,max_upload_lag=never
 commit "$m/orders" paid
 mkdir "$T/bound" && mount --bind "$m" "$T/bound" || bail 'no bind mount'
 fail_disk late
