@@ -34,7 +34,8 @@ static struct pfs_path describe_loss(const struct pfs_node *node)
     return text;
 }
 
-/* A follower's agent and settings were on the other machine. */
+/* Warn that `pagefs follow` no longer updates its branches. Its process and its settings stay on
+ * the machine that has lost the volume, so this machine can't resume it or drop its slot. */
 static void tell_of_followers(const struct pfs_node *node)
 {
     struct pfs_catalog c;
@@ -44,8 +45,9 @@ static void tell_of_followers(const struct pfs_node *node)
     for (const struct pfs_branch_ref *ref = c.branches; ref < c.branches + c.n_branches; ref++)
         if (ref->purpose == PFS_FOR_FOLLOWER && *ref->name)
             tell(node, PFS_LOG_WARN,
-                 pfs_path("branch %s no longer follows its source. Its replication slot stays "
-                          "there: drop it with pg_drop_replication_slot()",
+                 pfs_path("branch %s no longer follows its source. If it had a permanent "
+                          "replication slot there, that keeps WAL until you drop it; the names "
+                          "of such slots begin with pagefs_follow_",
                           ref->name));
     pfs_catalog_release(&c);
 }

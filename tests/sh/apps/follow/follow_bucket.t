@@ -5,7 +5,7 @@
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/../../follow.sh"
 . "$(dirname "$0")/../../remote.sh"
-production ''
+production 'max_slot_wal_keep_size = 1GB' # so that the follower gets a permanent slot
 quietly mkfs.pagefs "$s"
 on a "$m" -o branch=main,journal_upload_interval=1h || bail 'no mount'
 ok 'a follower begins on a volume in a bucket' \
@@ -24,5 +24,7 @@ umount_vol "$m"
 rm -rf "$T/a" "$m.follow"
 ok 'another machine takes over' on b "$m" -o branch=main,takeover
 says 'main no longer follows' '... and says that the follower has ended' cat "$T/b.log"
+outputs '... whose slot has the name that the message gives' 1 sql "$port" \
+    "select count(*) from pg_replication_slots where starts_with(slot_name, 'pagefs_follow_')"
 outputs '... with all that was confirmed' "$(sql "$port" "$digest")" at main "$digest"
 done_testing
