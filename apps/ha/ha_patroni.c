@@ -24,15 +24,19 @@
 
 static int ask_about_writer(struct pfs_ha *ha, struct pfs_writer_liveness *out)
 {
-    const uint8_t *uuid = pfs_served_volume_uuid(ha->pageservers);
     const struct pfs_report_wait wait = pfs_ha_report_wait(ha);
     struct pfs_reports reports;
+    uint8_t journals[16];
     uint32_t named;
     int err = pfs_ha_refresh(ha, &named);
 
-    if (err || (err = pfs_reports_await(&ha->catalog.safekeepers, ha->tls, uuid, &wait, &reports)))
+    if (err)
         return err;
-    pfs_writer_judge(&reports, uuid, named, ha->timeout_ms, out);
+    pfs_served_volume_journals(ha->pageservers, &ha->catalog, journals);
+    err = pfs_reports_await(&ha->catalog.safekeepers, ha->tls, journals, &wait, &reports);
+    if (err)
+        return err;
+    pfs_writer_judge(&reports, journals, named, ha->timeout_ms, out);
     pfs_reports_release(&reports);
     return out->state == PFS_WRITER_UNKNOWN
                ? pfs_fail(PFS_EAGAIN, "no quorum of safekeepers answers")

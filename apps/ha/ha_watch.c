@@ -107,8 +107,7 @@ static bool poll_meanwhile(void *ctx)
 static bool follow_members(struct pfs_ha_watch *w, const struct pfs_reports *reports)
 {
     const uint32_t named = w->named;
-    const uint8_t *uuid = pfs_served_volume_uuid(w->ha->pageservers);
-    struct pfs_config config = pfs_reports_config(reports, uuid, named);
+    struct pfs_config config = pfs_reports_config(reports, w->journals, named);
 
     if (named != w->config_of)
         w->config_term = w->generation = 0;
@@ -153,12 +152,12 @@ static void keep_connections(struct pfs_ha_watch *w, const struct pfs_reports *r
 }
 
 /* Called with mu, for each new set of reports. */
-static void note_missed(struct pfs_ha_watch *w, const uint8_t *uuid)
+static void note_missed(struct pfs_ha_watch *w)
 {
     const uint32_t named = w->named;
     struct pfs_writer_liveness news;
 
-    pfs_writer_judge(&w->reports, uuid, named, w->ha->timeout_ms, &news);
+    pfs_writer_judge(&w->reports, w->journals, named, w->ha->timeout_ms, &news);
     if (w->missed.branch != named || w->missed.term != news.term)
         w->missed.since_ms = w->asked_ms;
     w->missed.branch = news.state == PFS_WRITER_MISSED ? named : 0;
@@ -167,7 +166,6 @@ static void note_missed(struct pfs_ha_watch *w, const uint8_t *uuid)
 
 static void ask(struct pfs_ha_watch *w)
 {
-    const uint8_t *uuid = pfs_served_volume_uuid(w->ha->pageservers);
     const uint64_t now_ms = pfs_mono_ms();
     const uint32_t mounted = w->ha->own.branch;
     const pid_t mount = w->ha->own.pid;
@@ -175,21 +173,24 @@ static void ask(struct pfs_ha_watch *w)
     struct pfs_members members;
     struct pfs_reports reports;
     struct pfs_writer_liveness news;
+    uint8_t journals[16];
 
     wait.meanwhile = poll_meanwhile;
     wait.ctx = w;
     pthread_mutex_lock(&w->mu);
     members = w->members;
+    memcpy(journals, w->journals, sizeof(journals));
     pthread_mutex_unlock(&w->mu);
     if (!pfs_members_identical(&members, &w->asked))
         hang_up(w);
     w->asked = members;
     wait.trunks = w->trunks;
-    if (pfs_reports_await(&members, w->ha->tls, uuid, &wait, &reports))
+    if (pfs_reports_await(&members, w->ha->tls, journals, &wait, &reports))
         return;
-    pfs_writer_judge(&reports, uuid, mounted, w->ha->timeout_ms, &news);
+    pfs_writer_judge(&reports, journals, mounted, w->ha->timeout_ms, &news);
     pthread_mutex_lock(&w->mu);
-    if (follow_members(w, &reports)) { /* former members miss every writer */
+    /* Former journals and former members miss every writer. */
+    if (memcmp(journals, w->journals, sizeof(journals)) != 0 || follow_members(w, &reports)) {
         pthread_mutex_unlock(&w->mu);
         pfs_reports_release(&reports);
         return;
@@ -197,7 +198,7 @@ static void ask(struct pfs_ha_watch *w)
     pfs_reports_release(&w->reports);
     w->reports = reports;
     w->asked_ms = now_ms;
-    note_missed(w, uuid);
+    note_missed(w);
     pthread_mutex_unlock(&w->mu);
     if (!mounted || mount != w->mount)
         w->term = 0;
@@ -228,18 +229,35 @@ static void *watch(void *arg)
     return NULL;
 }
 
+/* Take the safekeepers and the journals' id from the agent's catalog. A recovery changes that id,
+ * and what was reported about the former journals then says nothing. Called with mu. */
+static void follow_catalog(struct pfs_ha_watch *w)
+{
+    const struct pfs_catalog *catalog = &w->ha->catalog;
+    uint8_t journals[16];
+    bool are_other_journals;
+
+    pfs_served_volume_journals(w->ha->pageservers, catalog, journals);
+    are_other_journals = memcmp(journals, w->journals, sizeof(journals)) != 0;
+    if (are_other_journals) {
+        memcpy(w->journals, journals, sizeof(journals));
+        pfs_reports_release(&w->reports);
+        w->missed.branch = 0;
+    }
+    if (are_other_journals || !pfs_members_identical(&w->listed, &catalog->safekeepers)) {
+        w->members = w->listed = catalog->safekeepers;
+        w->config_of = 0;
+    }
+}
+
 uint64_t pfs_ha_watch_writer(struct pfs_ha_watch *w, uint32_t branch,
                              struct pfs_writer_liveness *out)
 {
     uint64_t asked_ms;
 
     pthread_mutex_lock(&w->mu);
-    if (!pfs_members_identical(&w->listed, &w->ha->catalog.safekeepers)) {
-        w->members = w->listed = w->ha->catalog.safekeepers;
-        w->config_of = 0;
-    }
-    pfs_writer_judge(&w->reports, pfs_served_volume_uuid(w->ha->pageservers), branch,
-                     w->ha->timeout_ms, out);
+    follow_catalog(w);
+    pfs_writer_judge(&w->reports, w->journals, branch, w->ha->timeout_ms, out);
     asked_ms = w->asked_ms;
     pthread_mutex_unlock(&w->mu);
     return asked_ms;
@@ -315,7 +333,7 @@ int pfs_ha_watch_start(struct pfs_ha_watch *w, struct pfs_ha *ha)
     int err;
 
     w->ha = ha;
-    w->members = w->listed = ha->catalog.safekeepers;
+    follow_catalog(w);
     if (ha->health && (err = pfs_metrics_http_start(ha->health, &source, &w->http)))
         return pfs_context(err, "--health");
     pthread_mutex_init(&w->mu, NULL);

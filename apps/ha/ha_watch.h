@@ -54,6 +54,7 @@ struct pfs_ha_watch {
     pthread_t thread;
     atomic_bool ends;
     pthread_mutex_t mu;        /* guards the rest */
+    uint8_t journals[16];      /* the id of the journals that the agent's catalog names */
     struct pfs_members listed; /* the safekeepers in the agent's catalog */
     /* The safekeepers to ask: `listed`, or the members of a configuration that was reported. */
     struct pfs_members members;

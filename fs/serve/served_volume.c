@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "base/problems.h"
 #include "base/replace_file.h"
+#include "base/uuid.h"
 #include "base/workers.h"
 #include "consensus/message.h"
 #include "fs/serve/served_layers.h"
@@ -330,9 +331,10 @@ int pfs_served_volume_ask(struct pfs_served_volume *v, struct pfs_catalog *catal
     return request(v, catalog->generation, 0, text, answer, give_to_catalog, catalog);
 }
 
-const uint8_t *pfs_served_volume_uuid(const struct pfs_served_volume *v)
+void pfs_served_volume_journals(const struct pfs_served_volume *v,
+                                const struct pfs_catalog *catalog, uint8_t out[16])
 {
-    return pfs_pageservers_uuid(v->ps);
+    pfs_uuid_of_journals(pfs_pageservers_uuid(v->ps), catalog->incarnation, out);
 }
 
 bool pfs_served_volume_is_all(const struct pfs_served_volume *v)

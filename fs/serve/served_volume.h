@@ -93,7 +93,10 @@ int pfs_served_volume_connect(const struct pfs_served_volume_config *config,
                               struct pfs_served_volume **out) PFS_MUST_USE;
 int pfs_served_volume_ask(struct pfs_served_volume *v, struct pfs_catalog *catalog,
                           const char *text, char **answer) PFS_MUST_USE;
-const uint8_t *pfs_served_volume_uuid(const struct pfs_served_volume *v);
+/* The id under which the safekeepers keep the journals that this catalog names. It differs from the
+ * volume's uuid after a recovery, a restore or a move (base/uuid.h). */
+void pfs_served_volume_journals(const struct pfs_served_volume *v,
+                                const struct pfs_catalog *catalog, uint8_t out[16]);
 bool pfs_served_volume_is_all(const struct pfs_served_volume *v); /* see or_all */
 bool pfs_served_volume_is_one_of_many(const struct pfs_served_volume *v);
 

@@ -15,6 +15,21 @@
 
 /* --- what one pageserver sees ----------------------------------------------------------------- */
 
+/* Ask about the journals of one node's volume, or of all volumes if `node` is NULL. */
+static int ask_safekeepers(struct pfs_node_table *t, const struct pfs_members *members,
+                           struct pfs_node *node, struct pfs_reports *out)
+{
+    uint8_t journals[16] = {0};
+
+    if (node) {
+        const struct pfs_catalog *c = pfs_volume_catalog(node->volume);
+
+        pfs_uuid_of_journals(pfs_volume_dir_info(node->volume_dir)->uuid, c->incarnation, journals);
+        pfs_volume_catalog_put(node->volume, c);
+    }
+    return pfs_reports_ask(members, pfs_node_table_tls(t), journals, 2000, out);
+}
+
 /* Its own problems may name any volume, so only a request about all of them gets those. */
 static int own_view(struct pfs_node_table *t, const struct pfs_rights *rights,
                     const json_t *request, json_t *answer)
@@ -32,7 +47,6 @@ static int own_view(struct pfs_node_table *t, const struct pfs_rights *rights,
     (void)rights;
     pfs_prefix_safekeepers(t, &members);
     json_array_foreach(json_object_get(status, "volumes"), i, volume) {
-        static const uint8_t all[16];
         const char *text = pfs_json_string(volume, "uuid");
 
         if (err ||
@@ -41,15 +55,16 @@ static int own_view(struct pfs_node_table *t, const struct pfs_rights *rights,
             (only && !json_object_get(only, text)) || (err = pfs_uuid_parse(text, uuid)))
             continue;
         json_object_set(volumes, text, volume);
+        if (!pfs_node_table_peek(t, uuid, &node))
+            continue;
         if (reports.n < members.n)
-            err = pfs_reports_ask(&members, pfs_node_table_tls(t),
-                                  json_object_size(only) == 1 ? uuid : all, 2000, &reports);
-        if (!err && pfs_node_table_peek(t, uuid, &node)) {
+            err = ask_safekeepers(t, &members, json_object_size(only) == 1 ? node : NULL, &reports);
+        if (!err) {
             pfs_cluster_status_sum(node, &reports, volume);
             pfs_zone_loss_ask(volume, node, asked);
             json_object_set_new(volume, "problems", pfs_problems_json(node->problems));
-            pfs_node_table_put(t, node);
         }
+        pfs_node_table_put(t, node);
     }
     pfs_reports_release(&reports);
     json_decref(asked);
