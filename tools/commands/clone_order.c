@@ -4,8 +4,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "apps/cli/cmd.h"
 #include "base/clock.h"
@@ -17,198 +15,27 @@
 #include "fs/backup/clone.h"
 #include "fs/backup/clone_lineage.h"
 #include "fs/backup/prefix_backup.h"
-#include "fs/client/client.h"
-#include "fs/client/local_dir.h"
 #include "fs/client/locate.h"
 #include "fs/client/mount_launch.h"
 #include "fs/layout/home.h"
 #include "fs/registry/registry.h"
-#include "objstore/auth/key_loan.h"
-#include "objstore/option_files.h"
 #include "objstore/store_options.h"
 #include "tools/commands/check_objects.h"
 #include "tools/commands/clone_expire.h"
 #include "tools/commands/clone_generations.h"
 #include "tools/commands/clone_list.h"
-#include "tools/commands/clone_options.h"
 
 /* --- cloning a volume ------------------------------------------------------------------------- */
-
-struct mount_clone {
-    const struct clone_order *order;
-    const char *volume, *to;
-    json_t **reply;
-};
-
-static int send_request(void *ctx, const char *options)
-{
-    const struct mount_clone *c = ctx;
-    const struct clone_order *o = c->order;
-    json_t *request = json_pack("{s:s, s:s, s:s*}", "op", "clone", "to", c->to, "options",
-                                *options ? options : NULL);
-
-    if (o->flags & PFS_CLONE_FORCE)
-        pfs_json_set_bool(request, "force", true);
-    if (o->flags & PFS_CLONE_MOVE)
-        pfs_json_set_bool(request, "move", true);
-    if (*o->consent.given)
-        pfs_json_set_text(request, "ignore", o->consent.given);
-    if (o->keep.is_given)
-        pfs_json_set_uint(request, "keep_ns", o->keep.keep_ns);
-    return pfs_client_ask_new(c->volume, request, c->reply);
-}
-
-static void wipe_options(char *options)
-{
-    if (options)
-        explicit_bzero(options, strlen(options));
-    free(options);
-}
-
-/* A variable may have named a file. */
-static int send_with_full_paths(void *ctx, const char *options)
-{
-    char *all;
-    int err = pfs_obj_options_absolute(options, &all);
-
-    if (!err)
-        err = send_request(ctx, all);
-    wipe_options(all);
-    return err;
-}
-
-/* Keys from this user's files and logins stay on this machine, and with this user or root. The
- * mount of a served volume would pass them on to its pageserver. */
-static bool may_get_found_keys(const char *volume)
-{
-    struct pfs_path url;
-    struct stat st;
-
-    if (pfs_served_is_url(volume) || pfs_served_dir_url(volume, url.s, sizeof(url.s)))
-        return false;
-    return stat(volume, &st) == 0 && (st.st_uid == 0 || st.st_uid == geteuid());
-}
-
-static int ask_mount(const struct clone_order *o, const char *volume, const char *to,
-                     json_t **reply)
-{
-    const struct pfs_path path = cmd_clone_full_path(to);
-    struct mount_clone clone = {o, volume, path.s, reply};
-    char *all;
-    int err = pfs_obj_options_absolute(o->options ? o->options : "", &all);
-
-    if (!err && (!*path.s || pfs_path_check(path.s)))
-        err = pfs_fail(PFS_EINVAL, "%s: the path is too long, or this directory is gone", to);
-    if (!err && may_get_found_keys(volume))
-        err = pfs_key_loan(to, all, send_request, &clone);
-    else if (!err)
-        err = pfs_key_loan_explicit(to, all, send_with_full_paths, &clone);
-    wipe_options(all);
-    return err;
-}
-
-/* from: the directory of a volume that isn't mounted, or a store, which has its own options. */
-static int clone_here(void *order, const char *from, const char *to,
-                      const struct pfs_keep_rule *keep, struct pfs_clone_stats *stats)
-{
-    struct clone_order *o = order;
-    struct pfs_objstore *store;
-    struct pfs_node *node;
-    char *dir = NULL;
-    int err = pfs_objstore_open(to, o->options, &store), close_err;
-
-    if (err)
-        return err;
-    err = pfs_objstore_is_url(from) ? pfs_find_local_dir(from, o->from_options, NULL, &dir) : 0;
-    if (!err)
-        err = pfs_node_open_dir(dir ? dir : from, dir ? from : NULL, dir ? o->from_options : NULL,
-                                false, &node);
-    free(dir);
-    if (!err) {
-        const struct pfs_clone_how how = {.flags = o->flags,
-                                          .keep = *keep,
-                                          .consent = &o->consent,
-                                          .progress = pfs_progress_bytes,
-                                          .ctx = &o->progress};
-
-        err = pfs_volume_back_up(node, store, how, stats);
-        pfs_progress_clear(&o->progress);
-        close_err = pfs_node_close(node);
-        err = close_err ? close_err : err;
-    }
-    pfs_objstore_close(store);
-    return err;
-}
-
-/* Find the local directory of the volume in this store, if a mount on this machine writes to it:
- * nobody else can open it then. *out is NULL if there is none, or if the options ask for its
- * past. */
-static int written_here(const char *url, const char *options, char **out)
-{
-    struct pfs_local_dir found;
-    struct pfs_obj_options parsed;
-    char *full = NULL, holder[512];
-    bool mounted = false;
-    int err = pfs_obj_options_parse(options, &parsed);
-    const bool is_past = parsed.as_of_ns != 0;
-
-    *out = NULL;
-    pfs_obj_options_release(&parsed);
-    if (!err)
-        err = pfs_home_full_url(url, &full);
-    if (!err)
-        err = pfs_local_dir_find(full, options, true, &found);
-    free(full);
-    if (err || is_past || !*found.mountpoint.s)
-        return err;
-    /* If that is unknown, a clone of the objects alone might silently lack the last commits. */
-    err = pfs_client_mounted(found.dir.s, holder, sizeof(holder), &mounted);
-    if (err || !mounted)
-        return err == PFS_ENOENT || err == PFS_EACCES ? 0 : err;
-    *out = strdup(found.dir.s);
-    return *out ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
-}
-
-static int clone_unmounted(struct clone_order *o, const char *from, const char *to, json_t *reply)
-{
-    struct pfs_keep_rule keep = o->keep;
-    struct pfs_clone_stats stats;
-    int err;
-
-    keep.report = json_object();
-    err = clone_here(o, from, to, &keep, &stats);
-    json_object_set_new(reply, "expiry", keep.report);
-    if (!err)
-        pfs_json_set_clone(reply, &stats);
-    return err;
-}
 
 static int clone_out(struct clone_order *o, const char *from, const char *to, json_t **reply)
 {
     const uint64_t began_ns = pfs_wall_ns();
-    char *volume = NULL, *store = NULL, holder[512];
-    bool mounted = true;
-    int err;
+    char *volume, *store = NULL;
+    const int err = cmd_send_volume(&o->send, from, to, &volume, reply);
 
-    if (pfs_objstore_is_url(from)) {
-        err = written_here(from, o->from_options, &volume);
-        if (!err && !volume)
-            return clone_unmounted(o, from, to, *reply);
-    } else {
-        err = pfs_find_volume(from, &volume);
-        if (!err)
-            err = pfs_client_mounted(volume, holder, sizeof(holder), &mounted);
-    }
-    if (!err && (mounted || pfs_served_is_url(volume))) {
-        json_decref(*reply);
-        *reply = NULL;
-        err = ask_mount(o, volume, to, reply);
-    } else if (!err) {
-        err = clone_unmounted(o, volume, to, *reply);
-    }
-    if (!err && !pfs_served_is_url(volume) &&
+    if (!err && volume && !pfs_served_is_url(volume) &&
         (pfs_home_full_url(to, &store) ||
-         cmd_clone_note(volume, store, o->options, began_ns, *reply)))
+         cmd_clone_note(volume, store, o->send.options, began_ns, *reply)))
         fprintf(stderr, "it is complete, but `pagefs backup list -V %s` won't show it: %s\n",
                 pfs_shown(pfs_shell_word(volume).s), pfs_err_message());
     free(store);
@@ -222,12 +49,12 @@ static int clone_in(struct clone_order *o, const char *from, const char *to, jso
 {
     struct pfs_clone_stats stats;
     struct pfs_objstore *store;
-    int err = pfs_objstore_open(from, o->options, &store);
+    int err = pfs_objstore_open(from, o->send.options, &store);
 
     if (err)
         return err;
-    err = pfs_clone_in(store, to, o->flags, pfs_progress_bytes, &o->progress, &stats);
-    pfs_progress_clear(&o->progress);
+    err = pfs_clone_in(store, to, o->send.flags, pfs_progress_bytes, &o->send.progress, &stats);
+    pfs_progress_clear(&o->send.progress);
     if (!err)
         pfs_json_set_clone(reply, &stats);
     pfs_objstore_close(store);
@@ -343,7 +170,7 @@ static int clone_volume(struct clone_order *o, const char *from, const char *to)
     const bool in = !pfs_objstore_is_url(to);
     json_t *reply = json_object();
     struct pfs_path source, made;
-    int err = find_generation(o, from, in ? o->options : o->from_options, &source);
+    int err = find_generation(o, from, in ? o->send.options : o->send.from_options, &source);
 
     if (!err)
         err = in ? clone_in(o, source.s, to, reply) : clone_out(o, source.s, to, &reply);
@@ -366,11 +193,11 @@ static int clone_volume(struct clone_order *o, const char *from, const char *to)
         return cmd_print_json(o->argv, reply, false);
     made = in ? pfs_absolute(to) : pfs_path("%s", to);
     if (!o->quiet && o->purpose == CLONE_RESTORE && in)
-        print_next_steps(made.s, o->flags & PFS_CLONE_ORIGINAL);
+        print_next_steps(made.s, o->send.flags & PFS_CLONE_ORIGINAL);
     else if (!o->quiet && in)
         printf("It is the same volume: don't write to both. mount.pagefs %s DIR\n",
                pfs_shown(pfs_shell_word(made.s).s));
-    if (!o->quiet && !(o->flags & (PFS_CLONE_MOVE | PFS_CLONE_ORIGINAL)) &&
+    if (!o->quiet && !(o->send.flags & (PFS_CLONE_MOVE | PFS_CLONE_ORIGINAL)) &&
         (o->purpose == CLONE_RESTORE ? !in : o->purpose == CLONE_ANY && in))
         printf("Its clusters are copies. If one replaces its original: pagefs pg start BRANCH "
                "--original -V %s\n",
@@ -410,23 +237,31 @@ static void on_retired(void *order, const char *name, const char *place)
                 pfs_shown(place));
 }
 
+static int send_one(void *order, const char *from, const char *to, const struct pfs_keep_rule *keep,
+                    struct pfs_clone_stats *stats)
+{
+    struct clone_order *o = order;
+
+    return cmd_send_unmounted(&o->send, from, to, keep, stats);
+}
+
 static int clone_prefix(struct clone_order *o, const char *from, const char *to)
 {
     struct pfs_prefix_backup how = {.generation = o->generation,
-                                    .force = o->flags & PFS_CLONE_FORCE,
-                                    .keep = o->keep,
-                                    .clone = clone_here,
+                                    .force = o->send.flags & PFS_CLONE_FORCE,
+                                    .keep = o->send.keep,
+                                    .clone = send_one,
                                     .done = on_volume,
                                     .retired = on_retired,
                                     .ctx = o};
     struct pfs_prefix_backed_up done = {0};
     json_t *doc = json_pack("{s:[], s:{}}", "volumes", "expiry");
-    int code, err = pfs_registry_open(from, o->from_options, NULL, &how.from);
+    int code, err = pfs_registry_open(from, o->send.from_options, NULL, &how.from);
 
     o->results = json_object_get(doc, "volumes");
     how.keep.report = json_object_get(doc, "expiry");
     if (!err)
-        err = pfs_registry_open(to, o->options, NULL, &how.to);
+        err = pfs_registry_open(to, o->send.options, NULL, &how.to);
     if (!err)
         err = pfs_prefix_back_up(&how, &done);
     code = err ? cmd_fail(o->argv, CMD_FAILED) : done.failed ? CMD_FAILED : CMD_OK;
@@ -452,14 +287,14 @@ int cmd_clone_copy(const struct cmd *cmd, struct clone_order *o, const char *fro
                                "one of the two must be a store: s3://BUCKET/PREFIX (or az://, "
                                "gs://), or file://DIRECTORY. To copy a branch: pagefs branch "
                                "create NAME --from BRANCH");
-    if (o->from_options && !(from_store && to_store))
+    if (o->send.from_options && !(from_store && to_store))
         return cmd_usage_error(cmd, o->argv, "--from-options is for clones from store to store");
     if (o->generation && !from_store)
         return cmd_usage_error(cmd, o->argv, "--generation is for clones from a store");
-    if (o->keep.is_given && !to_store)
+    if (o->send.keep.is_given && !to_store)
         return cmd_usage_error(cmd, o->argv, "--keep is for clones to a store");
-    pfs_progress_start(&o->progress, !o->json && !o->quiet);
-    if (from_store && to_store && pfs_registry_is_at(from, o->from_options))
+    pfs_progress_start(&o->send.progress, !o->json && !o->quiet);
+    if (from_store && to_store && pfs_registry_is_at(from, o->send.from_options))
         code = clone_prefix(o, from, to);
     else
         code = clone_volume(o, from, to);
@@ -470,7 +305,7 @@ static int verify_volume(void *order, const char *url, json_t **doc)
 {
     const struct clone_order *o = order;
 
-    return cmd_verify_backup(o->argv, url, o->options, doc);
+    return cmd_verify_backup(o->argv, url, o->send.options, doc);
 }
 
 int cmd_clone_verify(const struct cmd *cmd, struct clone_order *o, const char *url)
@@ -478,12 +313,12 @@ int cmd_clone_verify(const struct cmd *cmd, struct clone_order *o, const char *u
     struct pfs_path source;
     int code;
 
-    if (o->generation && pfs_registry_is_at(url, o->options))
+    if (o->generation && pfs_registry_is_at(url, o->send.options))
         return cmd_usage_error(cmd, o->argv,
                                "--verify --generation takes one volume of the prefix");
-    if (find_generation(o, url, o->options, &source))
+    if (find_generation(o, url, o->send.options, &source))
         return cmd_fail(o->argv, CMD_FAILED);
-    code = cmd_check_each(o->argv, source.s, o->options, o->json, verify_volume, o);
+    code = cmd_check_each(o->argv, source.s, o->send.options, o->json, verify_volume, o);
     return code ? CMD_FAILED : CMD_OK;
 }
 

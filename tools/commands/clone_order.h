@@ -3,29 +3,24 @@
 #define PFS_TOOLS_COMMANDS_CLONE_ORDER_H
 
 #include "apps/cli/cmd.h"
-#include "base/progress.h"
-#include "fs/api/volume_backup.h"
+#include "tools/commands/volume_send.h"
 
 enum clone_purpose { CLONE_ANY, CLONE_BACKUP, CLONE_RESTORE }; /* by the command's name */
 
 struct clone_order {
     enum clone_purpose purpose;
     char **argv;
-    const char *options, *from_options;
-    unsigned flags;
-    struct pfs_keep_rule keep;
-    struct pfs_consent consent;
+    struct cmd_send send;
     uint64_t generation; /* of the source; 0: its current state */
     bool json, quiet;
-    struct pfs_progress progress;
     json_t *results; /* of a prefix's volumes */
     bool has_lost;
 };
 
 #define CLONE_ORDER(args, its_purpose)                                                             \
     {                                                                                              \
-        .argv = (args), .purpose = (its_purpose), .keep.keep_ns = UINT64_MAX,                      \
-        .consent.names = PFS_BACKUP_OBSTACLES                                                      \
+        .argv = (args), .purpose = (its_purpose), .send.keep.keep_ns = UINT64_MAX,                 \
+        .send.consent.names = PFS_BACKUP_OBSTACLES                                                 \
     }
 
 #define CLONE_EXIT_CODES "0 done; 1 it failed; 2 wrong usage; 4 done, but the backup lacks data"

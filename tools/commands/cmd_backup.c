@@ -47,13 +47,13 @@ static int run_create(const struct cmd *cmd, int argc, char **argv)
         CMD_VOLUME(&volume),
         {"from", 0, "SOURCE", "the same as the first of two operands", .text = &from},
         {"keep", 0, "SPAN", "from now on, keep the generations in STORE this long, such as 30d",
-         .span = &o.keep.keep_ns},
+         .span = &o.send.keep.keep_ns},
         {"options", 'o', "OPTIONS", "options of STORE: endpoint=URL, region=, profile=, ...",
-         .text = &o.options},
+         .text = &o.send.options},
         {"from-options", 0, "OPTIONS", "those of SOURCE, if that is a store, too",
-         .text = &o.from_options, .refused_letter = 'f'},
+         .text = &o.send.from_options, .refused_letter = 'f'},
         FORCE(&force, "replace any copy of this volume in STORE, or the volume itself"),
-        CMD_IGNORE(&o.consent),
+        CMD_IGNORE(&o.send.consent),
         CMD_JSON(&o.json),
         QUIET(&o),
         {0}};
@@ -66,8 +66,8 @@ static int run_create(const struct cmd *cmd, int argc, char **argv)
         return cmd_usage_error(cmd, argv, "the source is named twice");
     if (argc - optind == 2)
         from = argv[optind];
-    o.flags = force ? PFS_CLONE_FORCE : 0;
-    o.keep.is_given = o.keep.keep_ns != UINT64_MAX;
+    o.send.flags = force ? PFS_CLONE_FORCE : 0;
+    o.send.keep.is_given = o.send.keep.keep_ns != UINT64_MAX;
     return from ? cmd_clone_copy(cmd, &o, from, argv[argc - 1])
                 : create_from_default(cmd, &o, volume, argv[argc - 1]);
 }
@@ -96,7 +96,7 @@ static int run_verify(const struct cmd *cmd, int argc, char **argv)
     struct clone_order o = {.argv = argv};
     const struct pfs_option options[] = {
         GENERATION(&o, "only this generation"),
-        {"options", 'o', "OPTIONS", "options of STORE", .text = &o.options},
+        {"options", 'o', "OPTIONS", "options of STORE", .text = &o.send.options},
         CMD_JSON(&o.json),
         {0}};
     int code = cmd_options_and_operands(cmd, argc, argv, options, 1, 1,
@@ -114,15 +114,15 @@ static int run_restore(const struct cmd *cmd, int argc, char **argv)
     const struct pfs_option options[] = {
         GENERATION(&o, "restore this generation, instead of the newest state"),
         {"options", 'o', "OPTIONS", "options of STORE; if DESTINATION is a store, of that",
-         .text = &o.options},
+         .text = &o.send.options},
         {"from-options", 'f', "OPTIONS", "those of STORE, if DESTINATION is a store, too",
-         .text = &o.from_options},
+         .text = &o.send.from_options},
         FORCE(&force,
               "replace the volume, or a copy of it, if DESTINATION is a store that has one"),
         {"original", 0, NULL,
          "the original is lost, and this replaces it: it archives and runs jobs",
          .flag = &original},
-        CMD_IGNORE(&o.consent),
+        CMD_IGNORE(&o.send.consent),
         CMD_JSON(&o.json),
         QUIET(&o),
         {0}};
@@ -130,7 +130,7 @@ static int run_restore(const struct cmd *cmd, int argc, char **argv)
 
     if (code < 0)
         code = check_store(cmd, argv, argv[optind]);
-    o.flags = (force ? PFS_CLONE_FORCE : 0) | (original ? PFS_CLONE_ORIGINAL : 0);
+    o.send.flags = (force ? PFS_CLONE_FORCE : 0) | (original ? PFS_CLONE_ORIGINAL : 0);
     return code >= 0 ? code : cmd_clone_copy(cmd, &o, argv[optind], argv[optind + 1]);
 }
 

@@ -10,13 +10,14 @@
 
 static int expire(const struct clone_order *o, const char *url, bool dry_run, uint64_t only)
 {
-    const struct pfs_keep_rule keep = {o->keep.is_given && !only, .keep_ns = o->keep.keep_ns};
+    const struct pfs_keep_rule keep = {o->send.keep.is_given && !only,
+                                       .keep_ns = o->send.keep.keep_ns};
     const struct cmd_expire_order order = {.argv = o->argv,
                                            .url = url,
-                                           .options = o->options,
+                                           .options = o->send.options,
                                            .how = {.keep = keep,
                                                    .dry_run = dry_run,
-                                                   .force = o->flags & PFS_CLONE_FORCE,
+                                                   .force = o->send.flags & PFS_CLONE_FORCE,
                                                    .only = only},
                                            .json = o->json,
                                            .quiet = o->quiet};
@@ -33,10 +34,10 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     const struct pfs_option table[] = {
         {"options", 'o', "OPTIONS",
          "options of the store: endpoint=URL, region=, profile=, ... as for objstore check",
-         .text = &o.options},
+         .text = &o.send.options},
         {"from-options", 'f', "OPTIONS", "options of the first of two stores",
-         .text = &o.from_options},
-        CMD_IGNORE(&o.consent),
+         .text = &o.send.from_options},
+        CMD_IGNORE(&o.send.consent),
         CMD_JSON(&o.json),
         {"quiet", 'q', NULL, "print only errors, no progress", .flag = &o.quiet},
         {"list", 'l', NULL, "only show where VOLUME was cloned to from here, and how long ago",
@@ -52,7 +53,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         {"verify", 0, NULL, "only read all generations in STORE, and check that they are intact",
          .flag = &verifies},
         {"keep", 0, "SPAN", "from now on, keep the generations in STORE this long, such as 30d",
-         .span = &o.keep.keep_ns},
+         .span = &o.send.keep.keep_ns},
         {"expire", 0, NULL, "only remove the expired generations from STORE, and free their space",
          .flag = &expires},
         {"dry-run", 'n', NULL,
@@ -68,8 +69,8 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 
     if (code >= 0)
         return code;
-    o.flags = (force ? PFS_CLONE_FORCE : 0) | (move ? PFS_CLONE_MOVE : 0);
-    o.keep.is_given = o.keep.keep_ns != UINT64_MAX;
+    o.send.flags = (force ? PFS_CLONE_FORCE : 0) | (move ? PFS_CLONE_MOVE : 0);
+    o.send.keep.is_given = o.send.keep.keep_ns != UINT64_MAX;
     if (dry_run && !expires && !removed)
         return cmd_usage_error(cmd, argv, "--dry-run is for --expire and --remove-generation");
     if (lists)
@@ -84,7 +85,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     if (verifies)
         return cmd_clone_verify(cmd, &o, argv[optind]);
     if (generations)
-        return cmd_generations_list(argv, argv[optind], o.options, o.json);
+        return cmd_generations_list(argv, argv[optind], o.send.options, o.json);
     if (removed || expires)
         return expire(&o, argv[optind], dry_run, removed);
     if (argc - optind == 1 && (!strcmp(argv[optind], "list") || !strcmp(argv[optind], "ls")))
