@@ -65,6 +65,8 @@ const struct pfs_problem_help pfs_problem_help[PFS_PROBLEM_LIMIT] = {
          "After a restore of its primary, make a new one: pagefs pg replica BRANCH"},
     [PFS_PROBLEM_OUTSIDE] =
         {"outside", "No backup, bucket or safekeeper has that data. Move it onto the volume."},
+    [PFS_PROBLEM_UNPROTECTED] =
+        {"unprotected", "Move the volume into a bucket: pagefs move VOLUME s3://BUCKET/PREFIX"},
 };
 
 struct problem {

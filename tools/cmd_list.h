@@ -18,6 +18,7 @@
     ONE(check)                                                                                     \
     ONE(sync)                                                                                      \
     ONE(umount)                                                                                    \
+    ONE(move)                                                                                      \
     ONE(restart)                                                                                   \
     ONE(watch)                                                                                     \
     ONE(journal_dump)                                                                              \

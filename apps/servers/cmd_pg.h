@@ -3,6 +3,7 @@
 #define PFS_APPS_SERVERS_CMD_PG_H
 
 #include "apps/cli/server_options.h"
+#include "pg/instance/branch_restart.h"
 
 #define CMD_IMPORT_INCOMPLETE 4 /* the exit code of an import that has continued after failures */
 
@@ -18,6 +19,9 @@ int cmd_pg_delegate(const struct cmd_pg_options *o, const char *op, char **argv)
  * its clusters, and what to do about standbys and subscribers. is_own_past: the new state has no
  * WAL that a copy wrote. */
 void cmd_pg_print_timelines(const json_t *reply, bool is_own_past);
+
+/* Tells on standard error which servers are stopped and started. */
+extern const struct pfs_pg_restart_report cmd_pg_restart_report;
 
 /* For --restart: stop the branch's servers, call `work`, and start them again
  * (pfs_pg_restart_around()). The report goes to standard error. */

@@ -359,12 +359,13 @@ static void tell_failure(void)
     cmd_advise(stderr, "pagefs pg start: %s\n", pfs_err_message());
 }
 
+const struct pfs_pg_restart_report cmd_pg_restart_report = {tell_outage, tell_restart,
+                                                            tell_failure};
+
 int cmd_pg_restart_around(const char *volume, const json_t *request, int (*work)(void *ctx),
                           void *ctx)
 {
-    static const struct pfs_pg_restart_report report = {tell_outage, tell_restart, tell_failure};
-
-    return pfs_pg_restart_around(volume, request, work, ctx, &report);
+    return pfs_pg_restart_around(volume, request, work, ctx, &cmd_pg_restart_report);
 }
 
 /* --- on-request ------------------------------------------------------------------------------- */

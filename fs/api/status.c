@@ -267,7 +267,7 @@ json_t *pfs_status_of_process(struct pfs_problems *list)
 json_t *pfs_status_json(struct pfs_node *node)
 {
     json_t *j = json_object();
-    char host[256] = "", options[1024];
+    char host[256] = "", options[4096];
     struct pfs_remote_stats home;
     const bool has_home = pfs_remote_stats(node->remote, &home); /* it may begin a problem */
 

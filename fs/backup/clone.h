@@ -46,8 +46,10 @@ enum pfs_clone_flags {
     PFS_CLONE_COPY = 0,
     PFS_CLONE_FORCE =
         1, /* replace any copy of the volume that isn't mounted, or the volume itself */
-    PFS_CLONE_MOVE = 2, /* the original won't be used any more, so the timeline stays */
-    PFS_CLONE_NEW = 4,  /* the source was created only for this clone: the result is a new volume */
+    /* A round of a move: the timeline stays, and the copy is marked as arriving, so that nobody can
+     * write to it yet (fs/volume/move_mark.h). */
+    PFS_CLONE_MOVE = 2,
+    PFS_CLONE_NEW = 4, /* the source was created only for this clone: the result is a new volume */
     PFS_CLONE_ORIGINAL = 8, /* the result replaces the original (catalog/branch_role.h) */
 };
 
@@ -85,5 +87,13 @@ int pfs_clone_out(struct pfs_volume *vol, struct pfs_objstore *to, const struct 
 int pfs_clone_in(struct pfs_objstore *from, const char *path, unsigned flags,
                  pfs_clone_progress *progress, void *ctx,
                  struct pfs_clone_stats *stats) PFS_MUST_USE;
+
+/* A round of a move into a directory: like pfs_clone_in() with PFS_CLONE_MOVE. The directory may
+ * also hold an earlier round, or the volume as it was when it was moved away from there. source:
+ * the name for the mark. `verified` is a JSON object, empty at first, in which the rounds note the
+ * layers that needn't be read again. */
+int pfs_clone_move_in(struct pfs_objstore *from, const char *source, const char *path,
+                      json_t *verified, pfs_clone_progress *progress, void *ctx,
+                      struct pfs_clone_stats *stats) PFS_MUST_USE;
 
 #endif

@@ -1,4 +1,5 @@
 /* Creates a volume in a directory from a clone in object storage. */
+#include <assert.h>
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -19,6 +20,8 @@
 #include "fs/layout/lease.h"
 #include "fs/store/layer/block_cache.h"
 #include "fs/store/layer/layer_damage.h"
+#include "fs/store/sealed.h"
+#include "fs/volume/move_mark.h"
 #include "fs/volume/volume_dir.h"
 #include "objstore/objio.h"
 
@@ -35,7 +38,9 @@ struct layer {
 struct in {
     struct pfs_objstore *from;
     struct pfs_io *io;
+    const char *path;
     unsigned flags;
+    const char *source; /* with PFS_CLONE_MOVE: the name of `from` for the mark */
     struct pfs_block_cache *cache;
     struct pfs_root root;
     struct pfs_manifest *manifests; /* one per branch of the root */
@@ -46,7 +51,8 @@ struct in {
     pfs_clone_progress *progress; /* may be NULL */
     void *ctx;
     pthread_mutex_t mu;
-    uint64_t done_bytes;           /* guarded by mu */
+    uint64_t done_bytes; /* guarded by mu */
+    json_t *verified;    /* guarded by mu: the checksums of intact layers, by file name; or NULL */
     struct pfs_clone_stats *stats; /* guarded by mu */
 };
 
@@ -107,23 +113,38 @@ static int copy_layer(struct in *in, const struct layer *l, const char *name, co
     return err == PFS_ECORRUPT ? salvage_layer(in, l, name, lost) : err;
 }
 
+static bool was_verified(struct in *in, const char *name, const struct layer *l)
+{
+    uint64_t checksum;
+    bool is_noted;
+
+    pthread_mutex_lock(&in->mu);
+    is_noted =
+        json_object_get(in->verified, name) && !pfs_json_get_hex64(in->verified, name, &checksum);
+    pthread_mutex_unlock(&in->mu);
+    return is_noted && checksum == l->is->info.checksum && pfs_exists(in->path, name);
+}
+
 static int fetch_layer(void *ctx, unsigned i)
 {
     struct in *in = ctx;
     const struct layer *l = &in->layers[i];
     char dir[32], name[256];
-    unsigned lost;
+    unsigned lost = 0;
     bool there;
     int err = 0;
 
     snprintf(dir, sizeof(dir), "branches/%" PRIu32, l->branch);
     pfs_manifest_layer_name(name, dir, l->is->number);
-    there = check_layer(in, name, l, &lost) == 0 && !lost; /* fetched by an earlier attempt */
+    /* An earlier attempt may have fetched it. */
+    there = was_verified(in, name, l) || (check_layer(in, name, l, &lost) == 0 && !lost);
     if (!there)
         err = copy_layer(in, l, name, dir, &lost);
     if (err)
         return err;
     pthread_mutex_lock(&in->mu);
+    if (!lost)
+        json_object_set_new(in->verified, name, pfs_json_hex64(l->is->info.checksum));
     in->stats->lost_blocks += lost;
     in->done_bytes += l->is->info.size_bytes;
     if (!there) {
@@ -162,6 +183,48 @@ static int begin_branch(struct in *in, uint32_t id)
     return err ? err : pfs_fetch_make_dir(in->io, pfs_path("branches/%u/layers", id).s);
 }
 
+struct pruning {
+    struct pfs_io *io;
+    const json_t *needed; /* its keys are paths */
+    struct pfs_path dir;
+};
+
+static int prune_entry(void *ctx, const char *name)
+{
+    const struct pruning *p = ctx;
+    struct pruning below = {p->io, p->needed, pfs_path("%s/%s", p->dir.s, name)};
+    const json_t *is_dir = json_object_get(p->needed, below.dir.s);
+
+    if (!is_dir)
+        return pfs_io_remove_tree(p->io, below.dir.s);
+    return json_is_true(is_dir) ? p->io->ops->list(p->io, below.dir.s, prune_entry, &below) : 0;
+}
+
+/* Remove what an earlier attempt has left below branches/, except for the layers that are needed. */
+static int prune(struct in *in)
+{
+    json_t *needed = json_object();
+    struct pruning all = {in->io, needed, {"branches"}};
+    int failed = 0, err;
+
+    for (unsigned i = 0; i < in->root.n_branches; i++) {
+        const struct pfs_path dir = pfs_path("branches/%" PRIu32, in->root.branches[i].id);
+
+        failed |= json_object_set_new(needed, dir.s, json_true());
+        failed |= json_object_set_new(needed, pfs_path("%s/layers", dir.s).s, json_true());
+    }
+    for (const struct layer *l = in->layers; l < in->layers + in->n_layers; l++) {
+        char name[256];
+
+        pfs_manifest_layer_name(name, pfs_path("branches/%" PRIu32, l->branch).s, l->is->number);
+        failed |= json_object_set_new(needed, name, json_false());
+    }
+    err = failed ? pfs_fail(PFS_ENOMEM, "out of memory")
+                 : in->io->ops->list(in->io, all.dir.s, prune_entry, &all);
+    json_decref(needed);
+    return err;
+}
+
 static int make_branches(struct in *in)
 {
     const struct pfs_root *root = &in->root;
@@ -175,6 +238,8 @@ static int make_branches(struct in *in)
         if (!err)
             err = list_layers(in, &in->manifests[i]);
     }
+    if (!err)
+        err = prune(in);
     if (!err)
         err = pfs_parallel(THREADS, in->n_layers, fetch_layer, in);
     if (!err)
@@ -247,11 +312,61 @@ static int missing(struct in *in)
                      in->from->url);
 }
 
-int pfs_clone_in(struct pfs_objstore *from, const char *path, unsigned flags,
-                 pfs_clone_progress *progress, void *ctx, struct pfs_clone_stats *stats)
+/* Whether the directory's volume file is that of the root's volume. */
+static bool has_same_volume(const struct in *in)
+{
+    struct pfs_volume_dir *dir;
+    bool is_same;
+
+    if (pfs_volume_dir_open(in->path, PFS_VOLUME_PEEK, 0, &dir))
+        return false;
+    is_same = strcmp(pfs_volume_dir_info(dir)->uuid_text, in->root.uuid) == 0;
+    pfs_volume_dir_close(dir);
+    return is_same;
+}
+
+/* Mark the locked directory as arriving. It is no volume until this round has completed it, so its
+ * volume file is removed. */
+static int begin_arrival(struct in *in, bool is_empty)
+{
+    const struct pfs_move_mark arriving = pfs_move_mark_make(PFS_MOVE_ARRIVING, in->source);
+    struct pfs_move_mark mark;
+    int err = pfs_move_mark_read(in->io, &mark);
+
+    if (err)
+        return err;
+    if (!is_empty && !pfs_move_mark_is(&mark, PFS_MOVE_ARRIVING, in->source) &&
+        !(mark.state == PFS_MOVE_RETIRED && has_same_volume(in)))
+        return pfs_fail(PFS_EEXIST, "%s belongs to another move; choose an empty or new directory",
+                        in->path);
+    err = pfs_move_mark_write(in->io, &arriving);
+    if (!err)
+        err = in->io->ops->unlink(in->io, "volume");
+    return err && err != PFS_ENOENT ? err : in->io->ops->sync_dir(in->io, ".");
+}
+
+static int open_destination(struct in *in, int *lock_fd)
+{
+    const bool moves = in->flags & PFS_CLONE_MOVE;
+    const bool has_mark = moves && pfs_exists(in->path, PFS_MOVE_MARK_FILE);
+    int err = has_mark ? pfs_volume_dir_lock(in->path, &in->io, lock_fd)
+                       : pfs_volume_dir_begin(in->path, &in->io, lock_fd);
+
+    if (err || !moves)
+        return err;
+    err = begin_arrival(in, !has_mark);
+    if (err) {
+        close(*lock_fd);
+        in->io->ops->destroy(in->io);
+    }
+    return err;
+}
+
+static int fetch_all(struct in in)
 {
     char etag[PFS_OBJ_ETAG_MAX], why[1024];
-    struct in in = {.from = from, .flags = flags, .progress = progress, .ctx = ctx, .stats = stats};
+    struct pfs_objstore *from = in.from;
+    struct pfs_clone_stats *stats = in.stats;
     struct pfs_lease *lease = NULL;
     int lock_fd, err = pfs_objstore_check_plain(from, NULL);
 
@@ -262,7 +377,7 @@ int pfs_clone_in(struct pfs_objstore *from, const char *path, unsigned flags,
     if (err)
         return err == PFS_ENOENT ? pfs_root_none(from, "") : err;
     pthread_mutex_init(&in.mu, NULL);
-    err = pfs_volume_dir_begin(path, &in.io, &lock_fd);
+    err = open_destination(&in, &lock_fd);
     if (!err) {
         err = pfs_lease_take(from, &in.root, etag, NULL, &lease);
         if (!err)
@@ -285,4 +400,30 @@ int pfs_clone_in(struct pfs_objstore *from, const char *path, unsigned flags,
     stats->branches = in.root.n_branches;
     pfs_root_release(&in.root);
     return err;
+}
+
+int pfs_clone_in(struct pfs_objstore *from, const char *path, unsigned flags,
+                 pfs_clone_progress *progress, void *ctx, struct pfs_clone_stats *stats)
+{
+    assert(!(flags & PFS_CLONE_MOVE));
+    return fetch_all((struct in){.from = from,
+                                 .path = path,
+                                 .flags = flags,
+                                 .progress = progress,
+                                 .ctx = ctx,
+                                 .stats = stats});
+}
+
+int pfs_clone_move_in(struct pfs_objstore *from, const char *source, const char *path,
+                      json_t *verified, pfs_clone_progress *progress, void *ctx,
+                      struct pfs_clone_stats *stats)
+{
+    return fetch_all((struct in){.from = from,
+                                 .path = path,
+                                 .flags = PFS_CLONE_MOVE,
+                                 .source = source,
+                                 .verified = verified,
+                                 .progress = progress,
+                                 .ctx = ctx,
+                                 .stats = stats});
 }

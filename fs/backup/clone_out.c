@@ -13,6 +13,7 @@
 #include "fs/backup/clone_receipt.h"
 #include "fs/backup/manifest_cache.h"
 #include "fs/layout/home.h"
+#include "fs/layout/root_move.h"
 #include "fs/layout/writer.h"
 #include "fs/publish/publish.h"
 #include "fs/remote/remote.h"
@@ -32,6 +33,11 @@ struct clone_run {
     bool descends;                  /* from that state */
     bool resumes;                   /* an interrupted clone */
 };
+
+static bool is_move(const struct clone_run *x)
+{
+    return x->how->flags & PFS_CLONE_MOVE;
+}
 
 /* --- existing objects ------------------------------------------------------------------------- */
 
@@ -122,7 +128,7 @@ static int find_root(struct clone_run *x, struct pfs_volume *vol, struct pfs_obj
         err = check_no_foreign(x);
     if (!err && !*x->etag)
         err = skip_used_numbers(x);
-    if (!err)
+    if (!err && !is_move(x))
         err = check_not_gone(x);
     return err || *x->etag ? err : put_volume(vol, x->to, &call);
 }
@@ -183,7 +189,7 @@ static int check_replaceable(const struct pfs_objstore *to, const struct pfs_clo
         return PFS_EEXIST;
     if (is_other && source->is_backup && lineage != PFS_LINEAGE_DESCENDS)
         return pfs_fail(PFS_EEXIST,
-                        "%s wasn't replaced: it is a clone of %s, not of %s. Are the operands "
+                        "%s wasn't replaced: it is a backup of %s, not of %s. Are the operands "
                         "swapped? To replace it, add --force",
                         to->url, state->source.s, source->name.s);
     if (!is_other && lineage == PFS_LINEAGE_BEHIND)
@@ -227,9 +233,31 @@ static int keep_earlier(struct clone_run *x)
     return err || x->descends ? err : hold_earlier(x);
 }
 
+/* A move replaces its own earlier copy, or the place that the volume was moved away from. That
+ * state is of no further use, so it doesn't become a generation. */
+static int continue_move(struct clone_run *x)
+{
+    const struct pfs_move_mark mark = pfs_root_move_mark(&x->root);
+    enum pfs_lineage lineage = PFS_LINEAGE_UNKNOWN;
+    int err;
+
+    if (mark.state == PFS_MOVE_RETIRED)
+        return 0;
+    if (!pfs_move_mark_is(&mark, PFS_MOVE_ARRIVING, x->source.name.s))
+        return pfs_fail(PFS_EEXIST,
+                        "%s holds a backup or another copy of this volume, which stays as it is: "
+                        "choose an empty place",
+                        x->to->url);
+    err = pfs_clone_state_read(x->to, &x->root, &x->earlier);
+    if (!err)
+        err = pfs_clone_state_compare(&x->earlier, &x->source, &lineage);
+    x->descends = lineage == PFS_LINEAGE_DESCENDS;
+    return err;
+}
+
 /* A clone records where its source's journals are, for `recover --move`. The clone of a clone
  * passes that on. */
-static int describe_clone(struct pfs_volume *vol, const char *source, char **out)
+static int describe_clone(struct pfs_volume *vol, const char *source, bool moves, char **out)
 {
     struct pfs_remote *remote = pfs_remote_of(pfs_volume_remote_branches(vol));
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
@@ -247,7 +275,7 @@ static int describe_clone(struct pfs_volume *vol, const char *source, char **out
         pfs_root_release(&root);
     }
     if (!err)
-        err = pfs_writer_clone_text(source, inherits ? &inherited : c, out);
+        err = pfs_writer_clone_text(source, inherits ? &inherited : c, moves, out);
     pfs_volume_catalog_put(vol, c);
     return err;
 }
@@ -256,16 +284,17 @@ static int claim(struct clone_run *x)
 {
     const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
     struct pfs_volume *vol = x->source.volume;
-    struct pfs_writer who = {.uuid = pfs_volume_dir_info(pfs_volume_get_dir(vol))->uuid_text};
+    struct pfs_writer who = {.uuid = pfs_volume_dir_info(pfs_volume_get_dir(vol))->uuid_text,
+                             .moves = is_move(x)};
     char *writer;
     int err = pfs_writer_id_make(&who.writer_id);
 
     /* Another volume and a mounted one are refused by the claim, also with force. */
     if (!err && *x->etag && strcmp(x->root.uuid, who.uuid) == 0 &&
         pfs_root_check_free(x->to, &x->root, &who) == 0)
-        err = keep_earlier(x);
+        err = who.moves ? continue_move(x) : keep_earlier(x);
     if (!err)
-        err = describe_clone(vol, x->source.name.s, &writer);
+        err = describe_clone(vol, x->source.name.s, who.moves, &writer);
     if (err)
         return err;
     who.writer = writer;
@@ -372,7 +401,7 @@ static int expire(struct clone_run *x, const struct pfs_root *root)
                                    .now_ns = pfs_volume_now(x->source.volume)};
     const int err = pfs_expire(x->to, &how);
 
-    return err ? pfs_context(err, "the clone is valid, but its expiry has failed") : 0;
+    return err ? pfs_context(err, "the backup is valid, but its expiry has failed") : 0;
 }
 
 static void take_stats(struct pfs_publisher *p, struct pfs_clone_stats *stats)
@@ -444,8 +473,8 @@ int pfs_clone_out(struct pfs_volume *vol, struct pfs_objstore *to, const struct 
         err = find_root(&x, vol, to);
     if (!err && *x.etag && is_put_out(vol))
         err = pfs_fail(PFS_EFENCED,
-                       "%s already holds a clone, which may be newer: another mount writes to the "
-                       "volume now. Clone from that mount, or clone to another location",
+                       "%s already holds a backup, which may be newer: another mount writes to the "
+                       "volume now. Back up from that mount, or to another location",
                        to->url);
     if (!err)
         err = check_lost_pages(&x);

@@ -14,13 +14,15 @@
 #include "base/path.h"
 #include "base/proc_files.h"
 #include "base/proc_stat.h"
+#include "fs/node/mountpoint.h"
 #include "fs/tree/tree.h"
 
 #define PATIENCE_MS 2000 /* as long as the mount would wait */
 #define POLL_MS     100
 
 struct search {
-    const char *name;
+    const char *name; /* NULL: all branches */
+    const char *dir;
     struct statx root;
     uint64_t other; /* the number of a branch or state that is known to be another one */
 };
@@ -40,7 +42,7 @@ static bool is_of_branch(struct search *s, unsigned major, unsigned minor, uint6
 
     if (major != s->root.stx_dev_major || minor != s->root.stx_dev_minor || number == s->other)
         return false;
-    if (number == pfs_st_ino_branch(s->root.stx_ino))
+    if (!s->name || number == pfs_st_ino_branch(s->root.stx_ino))
         return true;
     if (getxattr(path, "user.pagefs.branch", name, sizeof(name) - 1) < 0)
         return false;
@@ -85,6 +87,50 @@ static bool find_mapping(struct search *s, int pid, struct pfs_path *file)
     return found;
 }
 
+static bool find_working_directory(struct search *s, int pid, struct pfs_path *file)
+{
+    const struct pfs_path link = pfs_path("/proc/%d/cwd", pid);
+    struct statx st;
+
+    return stat_cached(link.s, &st) &&
+           is_of_branch(s, st.stx_dev_major, st.stx_dev_minor, st.stx_ino, link.s) &&
+           readlink(link.s, file->s, sizeof(file->s) - 1) > 0;
+}
+
+/* A further mount of the filesystem keeps it alive, unless an unmount here is passed on to it. */
+static bool find_other_mount(struct search *s, int pid, struct pfs_path *file)
+{
+    const struct pfs_path device = pfs_path("%u:%u", s->root.stx_dev_major, s->root.stx_dev_minor);
+    struct pfs_proc_file mounts;
+    struct stat ours, theirs;
+    bool is_ours, found = false;
+
+    if (stat("/proc/self/ns/mnt", &ours) || stat(pfs_proc_path(pid, "ns/mnt").s, &theirs))
+        return false;
+    is_ours = ours.st_ino == theirs.st_ino;
+    if (is_ours && pid != getpid())
+        return false;
+    mounts = pfs_proc_open(pfs_proc_path(pid, "mountinfo").s, '\n');
+    for (const char *line; !found && (line = pfs_proc_next(&mounts));) {
+        struct pfs_path copy = pfs_path("%s", line);
+        struct pfs_mount_entry entry;
+
+        found = pfs_mounts_parse(copy.s, &entry) && strcmp(entry.device, device.s) == 0 &&
+                (is_ours ? strcmp(entry.dir, s->dir) != 0 : !entry.slave);
+        if (found)
+            *file = pfs_path("another mount of it on %s", entry.dir);
+    }
+    pfs_proc_close(&mounts);
+    return found;
+}
+
+static bool find_use(struct search *s, int pid, struct pfs_path *file)
+{
+    if (find_descriptor(s, pid, file) || find_mapping(s, pid, file))
+        return true;
+    return !s->name && (find_working_directory(s, pid, file) || find_other_mount(s, pid, file));
+}
+
 /* A process that has ended meanwhile is no obstacle either. */
 static bool is_allowed(int pid, const pid_t *allowed, unsigned n)
 {
@@ -109,13 +155,13 @@ static int check_once(struct search *s, const pid_t *allowed, unsigned n)
         struct pfs_path file = {""};
         struct pfs_proc_stat process;
 
-        if (!(find_descriptor(s, pid, &file) || find_mapping(s, pid, &file)) ||
-            is_allowed(pid, allowed, n))
+        if (!find_use(s, pid, &file) || is_allowed(pid, allowed, n))
             continue;
         pfs_proc_stat_read(pid, &process); /* if it has just ended, it has no name */
         file = pfs_path("%s", pfs_shown(file.s));
-        err = pfs_fail(PFS_EBUSY, "branch '%s' is in use: process %d (%s) has %s open", s->name,
-                       pid, pfs_shown(process.name), file.s);
+        err = pfs_fail(PFS_EBUSY, "%s is in use: process %d (%s) has %s open",
+                       s->name ? pfs_path("branch '%s'", s->name).s : s->dir, pid,
+                       pfs_shown(process.name), file.s);
     }
     pfs_proc_list_close(&processes);
     return err;
@@ -124,7 +170,7 @@ static int check_once(struct search *s, const pid_t *allowed, unsigned n)
 int pfs_check_open_files(const char *root, const char *name, const pid_t *allowed, unsigned n)
 {
     const uint64_t until_ms = pfs_mono_ms() + PATIENCE_MS;
-    struct search s = {.name = name};
+    struct search s = {.name = name, .dir = root};
     int err;
 
     if (!stat_cached(root, &s.root))

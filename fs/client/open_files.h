@@ -10,6 +10,7 @@
 
 /* Check that the branch `name`, whose root directory is `root`, and its past states are used only
  * by the n processes in `allowed` and their descendants. Others get a moment to close their files.
+ * If `name` is NULL, `root` is a mount point, and the check is for all that prevents an unmount.
  * Errors: PFS_EBUSY; the message names a process and a file. */
 int pfs_check_open_files(const char *root, const char *name, const pid_t *allowed,
                          unsigned n) PFS_MUST_USE;

@@ -14,7 +14,8 @@
  *         clone_owner           hex     only up to 0.8: the owner of a clone after the first. It
  *                                       overrides `owner` and `writer`
  *         writer, written_ns            the writer (host, pid, mount), and when it last said so;
- *                                       `leaving`: it was unmounted, and is uploading the rest
+ *                                       `leaving`: it was unmounted, and is uploading the rest;
+ *                                       also the mark of a move (root_move.h)
  *         writers                       who has written up to which root (root_writers.h): last
  *                                       (hex), and earlier, an array of id (hex), sequence and ns.
  *                                       Older programs omit it

@@ -15,6 +15,7 @@
 #include "base/json.h"
 #include "base/log.h"
 #include "fs/layout/journal_tail.h"
+#include "fs/layout/root_move.h"
 #include "fs/volume/mirror.h"
 
 int pfs_writer_id_make(uint64_t *out)
@@ -55,7 +56,8 @@ int pfs_writer_text(const char *mount, const char *listen, bool replicates, char
     return dump(doc, out);
 }
 
-int pfs_writer_clone_text(const char *source, const struct pfs_catalog *journals, char **out)
+int pfs_writer_clone_text(const char *source, const struct pfs_catalog *journals, bool moves,
+                          char **out)
 {
     json_t *doc = describe_process();
     const int err = pfs_catalog_journals_to_json(journals, doc);
@@ -66,6 +68,17 @@ int pfs_writer_clone_text(const char *source, const struct pfs_catalog *journals
     }
     pfs_json_set_bool(doc, "clone", true);
     pfs_json_set_text(doc, "source", source);
+    if (moves)
+        pfs_move_mark_to_json(&(struct pfs_move_mark){PFS_MOVE_ARRIVING, pfs_path("%s", source)},
+                              doc);
+    return dump(doc, out);
+}
+
+int pfs_writer_mover_text(const struct pfs_move_mark *mark, char **out)
+{
+    json_t *doc = describe_process();
+
+    pfs_move_mark_to_json(mark, doc);
     return dump(doc, out);
 }
 
@@ -203,6 +216,10 @@ static int in_use(const struct pfs_objstore *store, const struct pfs_root *root)
 int pfs_root_check_free(const struct pfs_objstore *store, const struct pfs_root *root,
                         const struct pfs_writer *self)
 {
+    const struct pfs_move_mark mark = pfs_root_move_mark(root);
+
+    if (mark.state != PFS_MOVE_NONE && !self->moves)
+        return pfs_move_mark_check(&mark, store->url);
     return root->writer_id && root->writer_id != self->writer_id && !self->takeover &&
                    !pfs_writer_is_clone(root)
                ? in_use(store, root)

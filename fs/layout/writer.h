@@ -7,6 +7,7 @@
 
 #include "base/path.h"
 #include "fs/layout/root.h"
+#include "fs/volume/move_mark.h"
 #include "fs/volume/volume.h"
 
 struct pfs_writer {
@@ -14,6 +15,7 @@ struct pfs_writer {
     uint64_t writer_id; /* our id, never 0 */
     const char *writer; /* describes us, as JSON */
     bool takeover;      /* fence the current writer */
+    bool moves;         /* a move, which has checked the mark in the root (root_move.h) */
     bool vouches;       /* the safekeepers know of no later root, so set `vouched` (root.h) */
     /* No commit on production was or will be acknowledged that the store doesn't have. */
     bool has_all_commits;
@@ -31,10 +33,12 @@ int pfs_writer_text(const char *mount, const char *listen, bool replicates,
 bool pfs_writer_replicates(const struct pfs_root *root);
 
 /* Describe this process as a *clone*: a run that backs up the volume at `source`. The catalog
- * `journals` supplies the source's safekeepers and incarnation. The caller frees *out. */
+ * `journals` supplies the source's safekeepers and incarnation. `moves`: the root is marked as arriving. The caller frees *out. */
 struct pfs_catalog;
-int pfs_writer_clone_text(const char *source, const struct pfs_catalog *journals,
+int pfs_writer_clone_text(const char *source, const struct pfs_catalog *journals, bool moves,
                           char **out) PFS_MUST_USE;
+/* Describe this process as one that only changes the mark of a move. The caller frees *out. */
+int pfs_writer_mover_text(const struct pfs_move_mark *mark, char **out) PFS_MUST_USE;
 /* Whether the root was last written by a clone, so that nobody has opened the volume for writing
  * since. pfs_writer_source() returns the clone's source, or "" if none is recorded. */
 bool pfs_writer_is_clone(const struct pfs_root *root);
@@ -58,7 +62,7 @@ void pfs_writer_say(const struct pfs_root *root, char *out, size_t size);
 struct pfs_path pfs_writer_say_newest(const struct pfs_root *root, uint32_t branch);
 
 /* Check whether this process may become the writer. Errors: PFS_EBUSY there is another writer; the
- * message describes it. */
+ * message describes it; PFS_ESTALE the mark of a move forbids it. */
 int pfs_root_check_free(const struct pfs_objstore *store, const struct pfs_root *root,
                         const struct pfs_writer *self) PFS_MUST_USE;
 

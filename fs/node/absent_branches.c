@@ -40,15 +40,15 @@ static int any_absent(const char *path, bool *out)
     return err;
 }
 
-/* Open all absent branches, which fetches them. */
-static int open_absent(struct pfs_volume *vol, struct pfs_volume_dir *volume_dir)
+/* Open the absent branches, or all replicated ones, which fetches what they lack. */
+static int open_branches(struct pfs_volume *vol, struct pfs_volume_dir *volume_dir, bool all)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
     struct pfs_store *store;
     int err = 0;
 
     for (unsigned i = 0; i < c->n_branches && !err; i++) {
-        if (!is_absent(volume_dir, &c->branches[i]))
+        if (all ? !c->branches[i].replicated : !is_absent(volume_dir, &c->branches[i]))
             continue;
         err = pfs_volume_branch(vol, c->branches[i].id, &store);
         if (!err)
@@ -58,22 +58,33 @@ static int open_absent(struct pfs_volume *vol, struct pfs_volume_dir *volume_dir
     return err;
 }
 
+static int fetch_with(const struct pfs_mount_options *opt, bool all)
+{
+    const struct pfs_node_config config = {.opt = opt, .use = PFS_NODE_FETCH};
+    struct pfs_node *node = NULL;
+    int close_err, err = pfs_node_open(&config, PFS_NODE_EMBEDDED, &node);
+
+    if (!err)
+        err = open_branches(node->volume, node->volume_dir, all);
+    close_err = pfs_node_close(node);
+    return close_err ? close_err : err;
+}
+
 static int fetch(const char *path)
 {
     struct pfs_mount_options opt;
-    const struct pfs_node_config config = {.opt = &opt, .use = PFS_NODE_FETCH};
-    struct pfs_node *node = NULL;
-    int err, close_err;
+    int err;
 
     pfs_mount_options_init(&opt);
     opt.volume = realpath(path, NULL);
-    err = opt.volume ? pfs_node_open(&config, PFS_NODE_EMBEDDED, &node)
-                     : pfs_fail(PFS_ENOMEM, "out of memory");
-    if (!err)
-        err = open_absent(node->volume, node->volume_dir);
-    close_err = pfs_node_close(node);
+    err = opt.volume ? fetch_with(&opt, false) : pfs_fail(PFS_ENOMEM, "out of memory");
     pfs_mount_options_release(&opt);
-    return close_err ? close_err : err;
+    return err;
+}
+
+int pfs_all_branches_fetch(const struct pfs_mount_options *opt)
+{
+    return fetch_with(opt, true);
 }
 
 int pfs_absent_branches_fetch(const char *path)

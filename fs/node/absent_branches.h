@@ -6,11 +6,14 @@
 #define PFS_NODE_ABSENT_BRANCHES_H
 
 #include "base/err.h"
+#include "fs/node/mount_options.h"
 
 /* Fetch the missing branches of the volume at path, if any. For this, the process becomes the
  * volume's writer for a moment, as a mount would, but not while another writer is active. Errors:
  * PFS_EBUSY another process writes, or too few safekeepers answer; those of opening a volume and
  * its branches. */
 int pfs_absent_branches_fetch(const char *path) PFS_MUST_USE;
+/* Like pfs_absent_branches_fetch(), but bring every branch of opt->volume up to its last commit. */
+int pfs_all_branches_fetch(const struct pfs_mount_options *opt) PFS_MUST_USE;
 
 #endif

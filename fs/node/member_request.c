@@ -49,7 +49,8 @@ static int edit(struct pfs_members *members, const uint64_t *id, const struct pf
     if (members->n == 0)
         return pfs_fail(
             PFS_EINVAL,
-            "it is the last safekeeper of the volume; replace it instead of removing it");
+            "it is the last safekeeper of the volume. To go on without any, unmount the volume, "
+            "and mount it with -o safekeepers=none; to leave a cluster, use `pagefs move`");
     return 0;
 }
 

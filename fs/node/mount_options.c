@@ -201,10 +201,21 @@ static int parse_upload_lag(struct pfs_mount_options *opt, const char *value)
 
 static int parse_ignore(struct pfs_mount_options *opt, const char *value)
 {
-    opt->accepts_loss = strcmp(value, "loss") == 0;
-    if (!opt->accepts_loss)
-        return pfs_fail(PFS_EINVAL, "option ignore=%s: only ignore=loss is known", value);
+    if (strcmp(value, "loss") == 0)
+        opt->accepts_loss = true;
+    else if (strcmp(value, "moved") == 0)
+        opt->ignores_move = true;
+    else
+        return pfs_fail(PFS_EINVAL, "option ignore=%s: must be loss or moved", value);
     return 0;
+}
+
+static void print_allow(const struct pfs_mount_options *opt, struct pfs_text_builder *text)
+{
+    if (opt->allow != PFS_ALLOW_DEFAULT)
+        pfs_text_builder_add(text, opt->allow == PFS_ALLOW_OTHER  ? ",allow_other"
+                                   : opt->allow == PFS_ALLOW_ROOT ? ",allow_root"
+                                                                  : ",noallow_other");
 }
 
 static void print_upload_lag(const struct pfs_mount_options *opt, struct pfs_text_builder *text)
@@ -262,7 +273,7 @@ static const struct row rows[] = {
     {"strictatime", CHOICE, AT(atime), "nostrictatime", PFS_ATIME_STRICT,
      .otherwise = PFS_ATIME_RELATIME},
     {"allow_other", CHOICE, AT(allow), "noallow_other", PFS_ALLOW_OTHER,
-     .otherwise = PFS_ALLOW_OWNER},
+     .otherwise = PFS_ALLOW_OWNER, .print = print_allow},
     {"allow_root", CHOICE, AT(allow), "noallow_root", PFS_ALLOW_ROOT, .otherwise = PFS_ALLOW_OWNER},
     {"cache", OWN, .parse = parse_cache},
     {"threads", OWN, .parse = parse_threads},

@@ -60,9 +60,11 @@ struct pfs_mount_options {
     unsigned upload_interval_s; /* how often journal is uploaded; 0: default */
     /* Writers wait while older data isn't uploaded. 0: fsync waits for its own data instead, */
     unsigned max_upload_lag_s;
-    bool never_waits;  /* unless max_upload_lag is `never` */
-    bool accepts_loss; /* ignore=loss: a takeover may lose commits */
-    bool netdev;       /* wait indefinitely for an unavailable store or pageservers */
+    bool never_waits;        /* unless max_upload_lag is `never` */
+    bool accepts_loss;       /* ignore=loss: a takeover may lose commits */
+    bool ignores_move;       /* ignore=moved: write to the source of a move */
+    bool leaves_safekeepers; /* safekeepers=none, which leaves the field `safekeepers` NULL */
+    bool netdev;             /* wait indefinitely for an unavailable store or pageservers */
     /* Archive a branch after it was unused for so long: it stays in object storage only; 0:
      * never. */
     uint64_t archive_ns;

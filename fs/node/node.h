@@ -140,8 +140,9 @@ struct pfs_node {
         uint64_t valid_until_ns;
     } traffic;
     uint32_t page_size;
-    /* The volume was taken over from another machine, whose last writes may be missing. */
-    bool writes_lost;
+    /* The volume was taken over from another machine, whose last writes may be missing, or it was
+     * revived: it had been moved away, and lacks what was written at its new place. */
+    bool writes_lost, was_revived;
     /* It is read after a crash, and the safekeepers that may have later commits are away. */
     bool may_lack_commits;
 

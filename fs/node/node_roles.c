@@ -10,9 +10,11 @@
 #include "consensus/client/follower.h"
 #include "fs/backup/clone_receipt.h"
 #include "fs/node/absent_branches.h"
+#include "fs/node/directory_protection.h"
 #include "fs/node/member_change.h"
 #include "fs/node/mountpoint.h"
 #include "fs/node/node_impl.h"
+#include "fs/node/one_time_options.h"
 #include "fs/node/peers.h"
 #include "fs/node/safekeepers.h"
 #include "fs/node/shared_resources.h"
@@ -74,6 +76,7 @@ int pfs_node_open_home(struct pfs_node *node)
         .max_lag_ns = opt->max_upload_lag_s * PFS_NS_PER_S,
         .commits_wait = !opt->max_upload_lag_s && !opt->never_waits && !opt->offline,
         .accepts_loss = opt->accepts_loss,
+        .revived = opt->ignores_move && !opt->resumes ? &node->was_revived : NULL,
         .readonly = opt->readonly || node->role == PFS_NODE_READER,
         .takeover = opt->takeover,
         .resumes = opt->resumes,
@@ -81,9 +84,15 @@ int pfs_node_open_home(struct pfs_node *node)
         .replicates = node->config.prefix_store && opt->safekeepers,
         .offline = opt->offline,
         .cold = opt->cold};
-    const int err = open_remote(node, config);
+    bool has_changed = false;
+    int err = open_remote(node, config);
 
-    return err || config.readonly ? err : pfs_safekeepers_check_place(node);
+    if (err || config.readonly)
+        return err;
+    err = pfs_safekeepers_check_place(node);
+    if (!err && node->remote)
+        err = pfs_one_time_options_in_store(node, &has_changed);
+    return err || !has_changed ? err : open_remote(node, config);
 }
 
 static int open_home_in_turn(struct pfs_node *node)
@@ -147,15 +156,24 @@ static int open_dir(struct pfs_node *node, enum pfs_volume_mode mode)
 /* Don't stop the current writer for a node that can't write itself. */
 static int probe_safekeepers(struct pfs_node *node)
 {
+    const char *source = pfs_mount_options_source(node->opt);
+    struct pfs_error why;
     struct pfs_members members;
     uint8_t uuid[16];
     int err = pfs_remote_members(node->remote, uuid, &members);
 
     if (!err && members.n > 0)
         err = pfs_safekeepers_probe(node, uuid, &members);
-    return err ? pfs_context(err, "%s can't be taken over: its safekeepers",
-                             pfs_mount_options_source(node->opt))
-               : 0;
+    if (!err)
+        return 0;
+    if (err != PFS_EBUSY)
+        return pfs_context(err, "%s can't be taken over: its safekeepers", source);
+    why = pfs_err_save();
+    return pfs_fail(err,
+                    "%s can't be taken over: its safekeepers: %s. Start them. If they are lost for "
+                    "good, go on with what the store has, and then repeat this: pagefs recover "
+                    "--takeover --safekeepers-lost --ignore loss %s",
+                    source, why.message, pfs_shell_word(source).s);
 }
 
 static int open_to_write(struct pfs_node *node)
@@ -165,13 +183,15 @@ static int open_to_write(struct pfs_node *node)
         node->opt->takeover && pfs_remote_elsewhere(node->remote, other, sizeof(other));
     int err = takes_over ? probe_safekeepers(node) : 0;
 
+    if (!err && !node->remote && is_service(node))
+        err = pfs_one_time_options_in_dir(node);
     if (!err)
         err = pfs_safekeepers_find(node);
     if (!err)
         err = open_dir(node, PFS_VOLUME_WRITE);
     if (!err && node->config.use != PFS_NODE_COMMAND)
         err = pfs_safekeepers_start(node);
-    node->writes_lost = takes_over && !node->safekeepers;
+    node->writes_lost = (takes_over && !node->safekeepers) || node->was_revived;
     if (!err && takes_over)
         pfs_takeover_report(node, other);
     return err;
@@ -400,6 +420,7 @@ static int start_managing(struct pfs_node *node)
     if (err)
         return err;
     pfs_takeover_rescue(node);
+    pfs_directory_protect(node);
     pfs_mirror_limit_age(node->volume, node->opt->max_upload_lag_s * PFS_NS_PER_S);
     err = pfs_scrubber_start(node);
     return err ? err : start_pageserver(node);

@@ -1,4 +1,5 @@
 /* Checks that the given mount options can be combined. */
+#include <stdlib.h>
 #include <string.h>
 
 #include "fs/node/mount_options.h"
@@ -52,6 +53,11 @@ static int check(struct pfs_mount_options *opt, bool mounts)
         err = check_zone(opt);
     if (err)
         return err;
+    if (opt->safekeepers && strcmp(opt->safekeepers, "none") == 0) {
+        free(opt->safekeepers);
+        opt->safekeepers = NULL;
+        opt->leaves_safekeepers = true;
+    }
     if (!!opt->snapshot + !!opt->lsn + !!opt->time > 1)
         return pfs_fail(PFS_EINVAL, "options snapshot, lsn and time each name a state: only one of "
                                     "them can be given");
@@ -74,6 +80,10 @@ static int check(struct pfs_mount_options *opt, bool mounts)
         return pfs_fail(PFS_EINVAL, "option writer=%s: the name can't contain '+'", opt->writer);
     if (opt->isolate && !opt->branch && !opt->snapshot && !opt->lsn && !opt->time)
         return pfs_fail(PFS_EINVAL, "option isolate: say what to mount, with branch= or snapshot=");
+    if ((opt->leaves_safekeepers || opt->ignores_move) && (!mounts || opt->offline))
+        return pfs_fail(
+            PFS_EINVAL,
+            "options safekeepers=none and ignore=moved: only for mounts, and not with offline");
     if (opt->standby && mounts)
         return pfs_fail(PFS_EINVAL, "option standby: only for pagefs-pageserver");
     if (opt->pageservers && mounts)

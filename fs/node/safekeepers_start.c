@@ -14,11 +14,11 @@
 #include "consensus/client/safekeeper_reports.h"
 #include "consensus/link/trunks.h"
 #include "fs/layout/dir_place.h"
+#include "fs/node/directory_protection.h"
 #include "fs/node/known_safekeepers.h"
 #include "fs/node/member_search.h"
 #include "fs/node/safekeepers_impl.h"
 #include "fs/node/standby.h"
-#include "fs/store/manifest.h"
 
 #define LEARN_MS             10000
 #define MOUNTING_PATIENCE_MS 3000 /* the last mount may still be ending */
@@ -195,26 +195,6 @@ static uint64_t read_term(struct pfs_volume_dir *volume_dir)
         term = 0;
     free(text);
     return term;
-}
-
-/* Journal that the safekeepers never receive can't be fetched from them on another machine. */
-static void warn_if_partial(struct pfs_volume_dir *volume_dir, const struct pfs_catalog *c)
-{
-    for (unsigned i = 0; i < c->n_branches; i++) {
-        struct pfs_manifest m;
-        char dir[64];
-
-        snprintf(dir, sizeof(dir), "branches/%u", (unsigned)c->branches[i].id);
-        if (!c->branches[i].made || pfs_manifest_read(pfs_volume_dir_io(volume_dir), dir, &m))
-            continue;
-        if (m.flushed != m.start)
-            pfs_log_warn(
-                "mount",
-                "branch %s: the safekeepers only get its journal from LSN %s on. What was written "
-                "before is only on this disk, so no other machine can take the branch over",
-                *c->branches[i].name ? c->branches[i].name : dir, pfs_lsn_print(m.flushed).s);
-        pfs_manifest_release(&m);
-    }
 }
 
 /* Update the members' addresses from the option; or, if all members that this directory knows were
@@ -411,8 +391,7 @@ static void recall(struct pfs_safekeepers *sk)
 }
 
 /* Give the volume its safekeepers. All must answer whose nodes aren't known. */
-static int learn(struct pfs_safekeepers *sk, struct pfs_volume_dir *volume_dir,
-                 const struct pfs_catalog *c)
+static int learn(struct pfs_safekeepers *sk)
 {
     int err = pfs_quorum_learn(sk->quorum, LEARN_MS, &sk->members);
 
@@ -420,8 +399,6 @@ static int learn(struct pfs_safekeepers *sk, struct pfs_volume_dir *volume_dir,
         return pfs_context(
             err, "to become replicated, a volume needs an answer from all of its safekeepers");
     sk->first = true;
-    if (!sk->opt->home) /* which has the layers */
-        warn_if_partial(volume_dir, c);
     pfs_log_info("mount", "volume %s is replicated to %u safekeepers from now on", sk->opt->volume,
                  sk->members.n);
     return 0;
@@ -442,6 +419,9 @@ static int start(struct pfs_safekeepers *sk, struct pfs_volume_dir *volume_dir,
     else /* a volume that was moved mustn't silently do without */
         sk->members = pfs_remote_former_members(sk->node->remote);
     err = replicated ? pfs_dir_place_check(volume_dir) : 0;
+    /* A pageserver needs them in any case, and they protect the commits of its mounts. */
+    if (!replicated && !sk->node->remote && sk->node->role == PFS_NODE_EMBEDDED)
+        err = pfs_directory_check_protectable(volume_dir, c);
     if (!err)
         err = load_tls(sk);
     if (!err && replicated)
@@ -453,7 +433,7 @@ static int start(struct pfs_safekeepers *sk, struct pfs_volume_dir *volume_dir,
     if (!err)
         err = open_quorum(sk);
     if (!err && !replicated)
-        err = learn(sk, volume_dir, c);
+        err = learn(sk);
     if (!err && sk->opt->takeover && needs_check(sk->node))
         err = check_current(sk, &sk->members);
     if (!err)

@@ -83,9 +83,15 @@ bool pfs_registry_is_at(const char *url, const char *options);
 /* The object store at PREFIX/.registry, borrowed. Other modules may store objects in subdirectories
  * of it. */
 struct pfs_objstore *pfs_registry_store(struct pfs_registry *r);
+/* The prefix's URL or directory, borrowed. */
+const char *pfs_registry_prefix(const struct pfs_registry *r);
 /* Where a volume is: its directory, or its URL if the prefix is one. */
 struct pfs_path pfs_registry_place(const struct pfs_registry *r,
                                    const struct pfs_registry_entry *entry);
+
+/* Find out whether a volume was purged at the entry's place, which then is never used again. */
+int pfs_registry_has_tombstone(const struct pfs_registry *r, const struct pfs_registry_entry *entry,
+                               bool *out) PFS_MUST_USE;
 
 /* Prepare a volume's place to receive a backup: create its directory and its key ring, if it needs
  * them. */

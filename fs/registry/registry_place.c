@@ -13,6 +13,7 @@
 
 #include "base/cancel.h"
 #include "fs/layout/fetch.h"
+#include "fs/layout/root_move.h"
 #include "objstore/crypt/keyring_store.h"
 
 #define TOMBSTONE      "purged"
@@ -48,6 +49,11 @@ void pfs_place_describe(struct pfs_registry_entry *e, const struct pfs_volume_in
     e->state = PFS_REGISTRY_LIVE;
     e->page_size = info->page_size;
     e->created_ns = info->created_ns;
+}
+
+const char *pfs_registry_prefix(const struct pfs_registry *r)
+{
+    return r->prefix;
 }
 
 struct pfs_path pfs_registry_place(const struct pfs_registry *r, const struct pfs_registry_entry *e)
@@ -216,12 +222,26 @@ int pfs_place_info(struct pfs_objstore *store, struct pfs_volume_info *info)
     return err;
 }
 
+/* A root that can't be read is reported when the volume is opened. */
+static int find_arriving(struct pfs_objstore *store, bool *is_arriving)
+{
+    const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
+    char etag[PFS_OBJ_ETAG_MAX];
+    struct pfs_root root;
+    const int err = pfs_root_get(store, &call, &root, etag);
+
+    *is_arriving = !err && pfs_root_move_mark(&root).state == PFS_MOVE_ARRIVING;
+    if (!err)
+        pfs_root_release(&root);
+    return err == PFS_EIO || err == PFS_ECANCELED ? err : 0;
+}
+
 int pfs_place_inspect(const struct pfs_registry *r, const struct pfs_registry_entry *entry,
                       enum pfs_place_content *out, struct pfs_volume_info *info)
 {
     const struct pfs_path place = pfs_registry_place(r, entry);
     struct pfs_objstore *store;
-    bool is_purged = false, is_complete = false;
+    bool is_purged = false, is_complete = false, is_arriving = false;
     int used, err = open_plain(r, place.s, &store);
 
     *out = PFS_HOLDS_NOTHING;
@@ -237,7 +257,22 @@ int pfs_place_inspect(const struct pfs_registry *r, const struct pfs_registry_en
     if (err || !is_complete || (err = pfs_place_open(r, place.s, false, &store)))
         return err;
     err = pfs_place_info(store, info);
+    if (!err && r->is_store)
+        err = find_arriving(store, &is_arriving);
+    if (is_arriving) /* it becomes a volume of this prefix when its move is finished */
+        *out = PFS_HOLDS_OTHER;
     pfs_objstore_close(store);
+    return err;
+}
+
+int pfs_registry_has_tombstone(const struct pfs_registry *r, const struct pfs_registry_entry *entry,
+                               bool *out)
+{
+    struct pfs_volume_info info;
+    enum pfs_place_content content;
+    const int err = pfs_place_inspect(r, entry, &content, &info);
+
+    *out = content == PFS_HOLDS_TOMBSTONE;
     return err;
 }
 

@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "fs/layout/fetch.h"
+#include "fs/layout/root_move.h"
 #include "objstore/crypt/crypt.h"
 #include "objstore/objio.h"
 
@@ -68,6 +69,16 @@ static int ask_for_root(struct pfs_remote *r)
     return err == PFS_ENOENT ? holds_none(r) : pfs_fail(err, "%s", why);
 }
 
+static int check_move_mark(struct pfs_remote *r)
+{
+    const struct pfs_move_mark mark = pfs_root_move_mark(&r->root);
+
+    if (mark.state != PFS_MOVE_RETIRED || !r->config.revived)
+        return pfs_move_mark_check(&mark, r->store->url);
+    *r->config.revived = true;
+    return pfs_root_put_move_mark(r->store, &r->root, r->etag, &(struct pfs_move_mark){0});
+}
+
 /* Open the store with the options stored in the directory and those given now, which take
  * precedence. */
 static int open_store(struct pfs_remote *r)
@@ -87,7 +98,9 @@ static int open_store(struct pfs_remote *r)
                         "%s: with as_of= it is read-only: mount it with ro, or clone it "
                         "to another location",
                         r->home.url);
-    return err ? err : ask_for_root(r);
+    if (!err)
+        err = ask_for_root(r);
+    return err || r->config.readonly ? err : check_move_mark(r);
 }
 
 struct pfs_path pfs_remote_cache_place(const char *dir, uint64_t *bytes)

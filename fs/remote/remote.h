@@ -62,6 +62,8 @@ struct pfs_remote_config {
     uint64_t max_lag_ns;
     bool commits_wait; /* fsync on production waits for the store; not with `offline` */
     bool accepts_loss; /* with takeover: even if the store may lack acknowledged commits */
+    /* Unless NULL, the source of a move loses its mark (root_move.h), and *revived is then set. */
+    bool *revived;
     struct pfs_workers *workers;      /* borrowed: for background work; NULL: the default pool */
     struct pfs_remote_shared *shared; /* borrowed; NULL: nothing is shared */
     bool readonly;

@@ -220,7 +220,7 @@ static int check_loss(struct pfs_remote *r, const struct pfs_obj_call *call, boo
 
 bool pfs_remote_took_all_commits(const struct pfs_remote *r)
 {
-    return r->took_all_commits;
+    return r && r->took_all_commits;
 }
 
 /* Try to replace the root that was read. *ours: the directory has the volume's newest state. */

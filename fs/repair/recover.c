@@ -13,6 +13,7 @@
 #include "base/timetext.h"
 #include "fs/layout/fetch.h"
 #include "fs/layout/journal_tail.h"
+#include "fs/layout/root_move.h"
 #include "fs/layout/writer.h"
 #include "fs/repair/recover_impl.h"
 #include "fs/store/layer/block_cache.h"
@@ -372,7 +373,9 @@ static int make_root(struct recovery *r)
     assign_role(r);
     if (r->out->detached)
         detach(r);
-    err = pfs_obj_check_conditions(r->store, NULL);
+    err = r->how->mark ? pfs_root_set_move_mark(&r->next, r->how->mark) : 0;
+    if (!err)
+        err = pfs_obj_check_conditions(r->store, NULL);
     if (!err)
         err = close_tails(r);
     if (!err)

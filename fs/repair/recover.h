@@ -28,6 +28,7 @@
 #include "base/err.h"
 #include "base/io.h"
 #include "consensus/members.h"
+#include "fs/volume/move_mark.h"
 #include "net/tls.h"
 #include "objstore/objstore.h"
 #include "wal/lsn.h"
@@ -69,6 +70,11 @@ struct pfs_recover {
     /* Where else a repair, or a volume that leaves its safekeepers, may find layers and journal:
      * the local directories of its pageservers and mounts, up to a NULL. Borrowed, or NULL. */
     const char *const *disks;
+
+    /* Detach the volume even if its safekeepers work. Without `takeover`, no branch may have a
+     * writer. The new root gets `mark`, unless that is NULL. */
+    bool leaves;
+    const struct pfs_move_mark *mark;
 
     bool read_all; /* read and verify layers, instead of only checking their sizes */
     bool takeover; /* recover even if another mount writes to the volume */

@@ -147,9 +147,12 @@ static int decide_by_safekeepers(struct recovery *r)
         snprintf(r->out->no_quorum, sizeof(r->out->no_quorum), "%s", state->missing);
         return 0;
     }
+    if (r->how->leaves && !r->how->takeover && *state->writer)
+        return pfs_fail(PFS_EBUSY, "%s is in use at %s; unmount it there, and stop its pageservers",
+                        r->store->url, state->writer);
     err = find_gap(r, &gap);
-    r->out->detached =
-        r->foreign || !state->quorum || !state->exists || state->sealed || state->damaged || gap;
+    r->out->detached = r->how->leaves || r->foreign || !state->quorum || !state->exists ||
+                       state->sealed || state->damaged || gap;
     r->seals = r->out->detached && r->how->as != PFS_RECOVER_UNUSED;
     return err || !r->seals ? err : rehearse(r);
 }

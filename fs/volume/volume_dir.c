@@ -24,6 +24,7 @@
 #include "fs/store/space/reserve.h"
 #include "fs/volume/catalog/catalog_file.h"
 #include "fs/volume/catalog/catalog_impl.h"
+#include "fs/volume/move_mark.h"
 #include "wal/segment.h"
 
 #define MAGIC          "pagefs-volume"
@@ -320,12 +321,22 @@ void pfs_volume_dir_raise_file_limit(void)
     (void)setrlimit(RLIMIT_NOFILE, &limit);
 }
 
+static int check_not_moved(struct pfs_volume_dir *v)
+{
+    struct pfs_move_mark mark;
+    const int err = pfs_move_mark_read(v->io, &mark);
+
+    return err ? err : pfs_move_mark_check(&mark, v->path);
+}
+
 static int open_volume(struct pfs_volume_dir *v, unsigned wait_ms)
 {
     int err = read_volume_file(v);
 
     if (!err && v->own_io && v->mode != PFS_VOLUME_PEEK && v->lock_fd < 0)
         err = take_lock(v, wait_ms);
+    if (!err && v->own_io && v->mode == PFS_VOLUME_WRITE)
+        err = check_not_moved(v);
     if (!err && v->mode == PFS_VOLUME_WRITE) /* mkfs may have been killed before its last sync */
         err = v->io->ops->sync_dir(v->io, ".");
     if (!err && v->mode == PFS_VOLUME_WRITE)

@@ -6,6 +6,7 @@
  *   VOLUME/lock                    locked by the mount; "pid=…\nhost=…\nmount=…\n",
  *                                  when it has been unmounted also "leaving=yes\n"
  *   VOLUME/verified                progress of its verification (fs/repair/scrub.h)
+ *   VOLUME/move                    it is being moved here, or was moved away (move_mark.h)
  *   VOLUME/control                 socket of the running mount
  *   VOLUME/branches/ID/manifest    what layers and journal the branch consists of
  *   VOLUME/branches/ID/journal/    segments
@@ -62,6 +63,10 @@ int pfs_volume_dir_parse(const char *name, const void *text, size_t len,
  * PFS_EBUSY another process uses it. */
 int pfs_volume_dir_begin(const char *path, struct pfs_io **io_out, int *lock_fd) PFS_MUST_USE;
 
+/* Lock an existing directory as a mount would, whatever it holds. Ownership and errors: as for
+ * pfs_volume_dir_begin(). */
+int pfs_volume_dir_lock(const char *path, struct pfs_io **io_out, int *lock_fd) PFS_MUST_USE;
+
 /* Recreate the files of a replicated volume from the volume's own journal (volume_log.h) on the
  * safekeepers. The directory must be empty, or contain what an earlier attempt left. Afterwards the
  * volume is opened like any other. `replication` gives access to this volume's safekeepers
@@ -84,7 +89,8 @@ enum pfs_volume_mode {
 /* Open a volume's directory. A volume of format version 1, which listed its branches in the volume
  * file, gets a catalog when it is first opened for writing; until then pfs_volume_dir_catalog()
  * creates one from that list. Errors: PFS_ENOENT no such directory, or no volume in it; PFS_EBUSY
- * locked (the message names the holder's pid and host); PFS_ECORRUPT, PFS_EVERSION, PFS_EROFS.
+ * locked (the message names the holder's pid and host); PFS_ECORRUPT, PFS_EVERSION, PFS_EROFS;
+ * PFS_ESTALE the mark of a move forbids writing.
  * wait_ms: how long to wait for a lock holder that was unmounted, but is still saving data. */
 int pfs_volume_dir_open(const char *path, enum pfs_volume_mode mode, unsigned wait_ms,
                         struct pfs_volume_dir **out) PFS_MUST_USE;

@@ -56,6 +56,7 @@ static int refuse_entry(void *ctx, const char *name)
                                        "tls",
                                        "control",
                                        "reserve",
+                                       "move.new",
                                        "home",
                                        "home.new",
                                        "last_root",
@@ -85,23 +86,32 @@ static int lock(struct pfs_io *io, const char *path, int *fd)
     return pfs_fail(PFS_EBUSY, "%s is in use by another process", path);
 }
 
+int pfs_volume_dir_lock(const char *path, struct pfs_io **io, int *lock_fd)
+{
+    int err = pfs_io_posix_create(path, io);
+
+    if (err)
+        return err;
+    err = lock(*io, path, lock_fd);
+    if (err)
+        (*io)->ops->destroy(*io);
+    return err;
+}
+
 int pfs_volume_dir_begin(const char *path, struct pfs_io **io, int *lock_fd)
 {
     int err;
 
     if (pfs_mkdir_durably(path, 0700) < 0 && errno != EEXIST)
         return pfs_fail_errno(errno, "cannot create directory %s", path);
-    err = pfs_io_posix_create(path, io);
+    err = pfs_volume_dir_lock(path, io, lock_fd);
     if (err)
         return err;
-    err = lock(*io, path, lock_fd);
-    if (!err) {
-        err = (*io)->ops->list(*io, ".", refuse_entry, (void *)(uintptr_t)path);
-        if (err)
-            close(*lock_fd);
-    }
-    if (err)
+    err = (*io)->ops->list(*io, ".", refuse_entry, (void *)(uintptr_t)path);
+    if (err) {
+        close(*lock_fd);
         (*io)->ops->destroy(*io);
+    }
     return err;
 }
 

@@ -153,5 +153,9 @@ void pfs_pg_import_advise_boot(const struct pfs_pg_import *im, const char *volum
 struct pfs_path pfs_pg_import_service(pid_t server);
 /* A path as `systemd-escape --path` prints it. */
 struct pfs_path pfs_systemd_escape(const char *path);
+/* Whether /etc/fstab or a unit mounts a volume on this directory at boot. */
+bool pfs_is_mounted_at_boot(const char *dir);
+/* The line of /etc/fstab for the mount of `source` on `dir`, which has this status. */
+struct pfs_path pfs_fstab_line(const char *source, const char *dir, const json_t *status);
 
 #endif

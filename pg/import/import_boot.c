@@ -95,10 +95,10 @@ struct pfs_path pfs_systemd_escape(const char *dir)
     return name;
 }
 
-static bool is_mounted_at_boot(const char *dir, const char *unit)
+bool pfs_is_mounted_at_boot(const char *dir)
 {
     FILE *f = setmntent("/etc/fstab", "re");
-    bool found = pfs_exists(UNITS, pfs_path("%s.mount", unit).s);
+    bool found = pfs_exists(UNITS, pfs_path("%s.mount", pfs_systemd_escape(dir).s).s);
     const struct mntent *entry;
     char real[PATH_MAX];
 
@@ -126,13 +126,13 @@ static struct pfs_path lasting_options(const char *all)
     return kept;
 }
 
-static struct pfs_path options_for_boot(const struct mount *m, const json_t *status)
+static struct pfs_path options_for_boot(const char *source, const json_t *status)
 {
     const char *log = pfs_json_string(status, "log"), *dir = pfs_json_string(status, "volume");
     const bool is_served = json_object_get(status, "pageservers") != NULL;
     struct pfs_path all = lasting_options(pfs_json_string(status, "options"));
 
-    if (*m->source.s != '/' && !is_served)
+    if (*source != '/' && !is_served)
         all = pfs_path("%slocal=%s,", all.s, dir);
     if (*log == '/' && strcmp(log, "/var/log/pagefs.log") != 0) /* the default without syslog */
         all = pfs_path("%slog=%s,", all.s, log);
@@ -154,6 +154,12 @@ static bool has_relative_path(const char *options)
     return false;
 }
 
+struct pfs_path pfs_fstab_line(const char *source, const char *dir, const json_t *status)
+{
+    return pfs_path("%s %s pagefs %s 0 0", in_fstab(source).s, in_fstab(dir).s,
+                    in_fstab(options_for_boot(source, status).s).s);
+}
+
 static void tell_mount(FILE *f, const struct mount *m, const char *volume)
 {
     json_t *status = NULL;
@@ -163,9 +169,8 @@ static void tell_mount(FILE *f, const struct mount *m, const char *volume)
         fprintf(f, "    # add the mount on %s to /etc/fstab\n", pfs_shown(m->dir.s));
         return;
     }
-    options = options_for_boot(m, status);
-    line = pfs_path("%s %s pagefs %s 0 0", in_fstab(m->source.s).s, in_fstab(m->dir.s).s,
-                    in_fstab(options.s).s);
+    options = options_for_boot(m->source.s, status);
+    line = pfs_fstab_line(m->source.s, m->dir.s, status);
     json_decref(status);
     if (has_relative_path(options.s))
         fprintf(f, "    # first make the relative paths in the next line absolute\n");
@@ -215,7 +220,7 @@ void pfs_pg_import_advise_boot(const struct pfs_pg_import *im, const char *volum
     unit = pfs_systemd_escape(m.dir.s);
     service = *debian.s ? pfs_path("postgresql@%s-%s", im->from.version, debian.s)
                         : pfs_path("pagefs-postgres@%s", unit.s);
-    is_mounted = is_mounted_at_boot(m.dir.s, unit.s);
+    is_mounted = pfs_is_mounted_at_boot(m.dir.s);
     is_started = pfs_exists(UNITS, pfs_path("%s.mount.wants/%s.service", unit.s, service.s).s);
     if (!is_mounted || !is_started)
         fprintf(f, "the cluster will not come back after a reboot until you run:\n");

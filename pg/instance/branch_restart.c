@@ -1,7 +1,9 @@
 #include "pg/instance/branch_restart.h"
 
+#include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/json.h"
 #include "fs/client/client.h"
 #include "fs/client/locate.h"
@@ -228,12 +230,12 @@ static bool start_again(const struct around *a, unsigned i)
 
     if (!err)
         err = pfs_pg_branch_start_again(&p, a->branch, a->pgdata[i].s, was, &started);
-    if (err)
-        a->report->failed();
-    else
+    if (!err)
         a->report->started(&started);
+    else if (err != PFS_EEXIST) /* systemd may start a server as soon as its mount appears */
+        a->report->failed();
     pfs_pg_place_close(&p);
-    return !err;
+    return !err || err == PFS_EEXIST;
 }
 
 /* err: of the work, which has changed nothing if it has failed. */
@@ -248,6 +250,12 @@ static int start_all(const struct around *a, int err)
     if (err)
         return pfs_fail(err, "%s%s", why.s, started ? "" : "; and its server didn't restart");
     return started ? 0 : pfs_fail(PFS_EIO, "the branch was changed, but its server didn't restart");
+}
+
+static void release_around(struct around *a)
+{
+    for (unsigned i = 0; i < a->n; i++)
+        pfs_pg_settings_release(&a->servers[i].settings);
 }
 
 int pfs_pg_restart_around(const char *volume, const json_t *request, int (*work)(void *ctx),
@@ -273,7 +281,121 @@ int pfs_pg_restart_around(const char *volume, const json_t *request, int (*work)
         err = stop_all(&a);
         err = start_all(&a, err ? err : work(ctx));
     }
-    for (unsigned i = 0; i < a.n; i++)
-        pfs_pg_settings_release(&a.servers[i].settings);
+    release_around(&a);
     return err;
+}
+
+/* --- all branches ----------------------------------------------------------------------------- */
+
+struct pfs_pg_pause {
+    struct pfs_pg_place place; /* has the names of the branches */
+    struct around *branches;   /* those that have servers; the default one is first */
+    unsigned n;
+};
+
+static int note_branch(struct pfs_pg_pause *pause, const char *name,
+                       const struct pfs_pg_restart_report *report)
+{
+    const bool is_default = strcmp(name, pfs_pg_place_default(&pause->place)) == 0;
+    struct around *a;
+    int err = pfs_array_grow(&pause->branches, pause->n, 1, sizeof(*a));
+
+    if (err)
+        return err;
+    a = &pause->branches[pause->n];
+    *a = (struct around){.branch = name, .report = report};
+    err = pfs_pg_place_root(&pause->place, name, &a->root);
+    if (!err)
+        err = pfs_pg_servers_each(a->root.s, NULL, note_server, a);
+    pause->n += a->n > 0;
+    for (unsigned i = 0; i < a->n && !err; i++) {
+        if (!pfs_pg_spec_is_restarted(&a->servers[i].spec))
+            return pfs_fail(PFS_EBUSY, "another program manages the server on branch %s", name);
+        pfs_pg_unit_find(&a->servers[i], is_default);
+        err = check_state(a->root.s, a->pgdata[i].s, &a->servers[i]);
+    }
+    return err;
+}
+
+static int note_branches(struct pfs_pg_pause *pause, const struct pfs_pg_restart_report *report)
+{
+    const json_t *all = json_object_get(pause->place.list, "branches"), *branch;
+    const char *first = pfs_pg_place_default(&pause->place);
+    int err = 0;
+
+    for (unsigned pass = 0; pass < 2; pass++)
+        for (size_t i = 0; !err && (branch = json_array_get(all, i)); i++) {
+            const char *name = pfs_json_string(branch, "name");
+            const bool is_due = (strcmp(name, first) == 0) == (pass == 0);
+
+            if (*name && is_due && pfs_json_bool(branch, "open"))
+                err = note_branch(pause, name, report);
+        }
+    return err;
+}
+
+static int check_unmountable(const struct pfs_pg_pause *pause, const char *mountpoint, pid_t mount)
+{
+    pid_t *pids = calloc((size_t)pause->n * SERVERS_MAX + 1, sizeof(*pids));
+    unsigned n = 0;
+    int err;
+
+    if (!pids)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    pids[n++] = mount;
+    for (const struct around *a = pause->branches; a < pause->branches + pause->n; a++)
+        for (unsigned i = 0; i < a->n; i++)
+            pids[n++] = a->servers[i].pid;
+    err = pfs_check_open_files(mountpoint, NULL, pids, n);
+    free(pids);
+    return err;
+}
+
+int pfs_pg_pause_prepare(const char *mountpoint, pid_t mount,
+                         const struct pfs_pg_restart_report *report, struct pfs_pg_pause **out)
+{
+    struct pfs_pg_pause *pause = calloc(1, sizeof(*pause));
+    int err = pause ? pfs_pg_place_open(mountpoint, &pause->place)
+                    : pfs_fail(PFS_ENOMEM, "out of memory");
+
+    if (!err)
+        err = note_branches(pause, report);
+    if (!err)
+        err = check_unmountable(pause, mountpoint, mount);
+    if (err)
+        pfs_pg_pause_destroy(pause);
+    *out = err ? NULL : pause;
+    return err;
+}
+
+/* Replicas stop before their primary, and start after it. */
+int pfs_pg_pause_begin(struct pfs_pg_pause *pause)
+{
+    int err = 0;
+
+    for (unsigned i = pause->n; i-- > 0 && !err;)
+        err = stop_all(&pause->branches[i]);
+    return err;
+}
+
+bool pfs_pg_pause_end(struct pfs_pg_pause *pause, const char *mountpoint)
+{
+    bool started = true;
+
+    for (struct around *a = pause->branches; a < pause->branches + pause->n; a++) {
+        a->volume = mountpoint;
+        started &= start_all(a, 0) == 0;
+    }
+    return started;
+}
+
+void pfs_pg_pause_destroy(struct pfs_pg_pause *pause)
+{
+    if (!pause)
+        return;
+    for (unsigned i = 0; i < pause->n; i++)
+        release_around(&pause->branches[i]);
+    free(pause->branches);
+    pfs_pg_place_close(&pause->place);
+    free(pause);
 }

@@ -43,7 +43,7 @@ static int send_request(void *ctx, const char *options)
     if (o->flags & PFS_CLONE_FORCE)
         pfs_json_set_bool(request, "force", true);
     if (o->flags & PFS_CLONE_MOVE)
-        pfs_json_set_bool(request, "move", true);
+        pfs_json_set_bool(request, "arriving", true);
     if (*o->consent.given)
         pfs_json_set_text(request, "ignore", o->consent.given);
     if (o->keep.is_given)

@@ -137,6 +137,8 @@ static int list(struct pfs_node_table *t, const struct pfs_rights *rights, const
         }
     free(all);
     json_object_set_new(answer, "volumes", volumes);
+    if (pfs_prefix_allows(rights, PFS_MAY_READ))
+        pfs_json_set_text(answer, "prefix", pfs_registry_prefix(r));
     return 0;
 }
 
