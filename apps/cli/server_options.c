@@ -77,6 +77,7 @@ int cmd_pg_read_options(const struct cmd *cmd, int argc, char **argv, unsigned o
          .flag = &o->logical},
         {"replace", 'R', NULL, "replace an earlier logical import; its history and branches stay",
          .flag = &o->replace},
+        {"update", 0, NULL, "bring an earlier export in DIR up to date", .flag = &o->update},
         CMD_URL_DATABASE(&o->database),
         CMD_URL_ROLE(&o->role),
         {"superuser", 'S', NULL, "make that role a superuser", .flag = &o->superuser},

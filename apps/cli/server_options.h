@@ -12,7 +12,7 @@ struct cmd_pg_options {
     const char *volume, *mode, *name, *listen, *idle, *locale, *database, *role;
     struct pfs_path excluded_schemas, excluded_extensions; /* separated by commas */
     struct pfs_consent consent;                            /* the command sets its names */
-    bool json, script, switch_over, logical, replace, force, keep_going, insecure;
+    bool json, script, switch_over, logical, replace, update, force, keep_going, insecure;
 
     /* For replicas. */
     const char *renew_after;

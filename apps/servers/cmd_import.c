@@ -180,16 +180,17 @@ const struct cmd cmd_import = {
 /* --- export ----------------------------------------------------------------------------------- */
 
 struct exporting {
-    const struct pfs_pg_options *options;
+    const struct cmd_pg_options *options;
     struct pfs_pg_cluster cluster; /* the result */
 };
 
 static int export_to(void *ctx, const struct pfs_temp_branch *branch, const char *target)
 {
     struct exporting *job = ctx;
-    const int err = pfs_redo_check_past(branch->volume, branch->branch, branch->root, job->options);
+    const struct cmd_pg_options *o = job->options;
+    const int err = pfs_redo_check_past(branch->volume, branch->branch, branch->root, &o->pg);
 
-    return err ? err : pfs_pg_export(branch, job->options, target, &job->cluster);
+    return err ? err : pfs_pg_export(branch, &o->pg, target, o->update, &job->cluster);
 }
 
 static int print_exported(char **argv, const struct cmd_pg_options *o,
@@ -215,7 +216,7 @@ static int print_exported(char **argv, const struct cmd_pg_options *o,
 static int run_export(const struct cmd *cmd, int argc, char **argv)
 {
     struct cmd_pg_options o = {0};
-    struct exporting job = {.options = &o.pg};
+    struct exporting job = {.options = &o};
     char *volume = NULL;
     int code = cmd_pg_read_options(cmd, argc, argv, 2, &o);
 
@@ -239,11 +240,12 @@ const struct cmd cmd_export = {
     .help = "Copy the Postgres cluster of a branch, a snapshot or a past state to DIR/data,\n"
             "and its tablespaces to DIR/tablespaces. Its server may keep running; the copy\n"
             "then recovers when it is first started. After an interruption, run the same\n"
-            "command again to resume.\n"
+            "command again to resume. With --update, an earlier export on which no server has\n"
+            "run gets only what has changed since.\n"
             "\n"
             "The export is a copy, unless you give --original. Then it has the original's\n"
             "replication slots and subscriptions if the original was shut down in that state.\n",
-    .shared_options = "volume pgdata pg-bindir copy original foreign-servers json",
+    .shared_options = "volume pgdata pg-bindir copy original foreign-servers update json",
     .takes_url = true,
     .run = run_export,
 };

@@ -18,6 +18,7 @@
 #include "fs/layout/fetch.h"
 #include "fs/layout/journal_tail.h"
 #include "fs/layout/lease.h"
+#include "fs/registry/no_volume.h"
 #include "fs/store/layer/block_cache.h"
 #include "fs/store/layer/layer_damage.h"
 #include "fs/store/sealed.h"
@@ -375,7 +376,7 @@ static int fetch_all(struct in in)
         return err;
     err = pfs_root_get(from, NULL, &in.root, etag);
     if (err)
-        return err == PFS_ENOENT ? pfs_root_none(from, "") : err;
+        return err == PFS_ENOENT ? pfs_no_volume_explain(from, NULL, "") : err;
     pthread_mutex_init(&in.mu, NULL);
     err = open_destination(&in, &lock_fd);
     if (!err) {

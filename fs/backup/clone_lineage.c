@@ -11,6 +11,7 @@
 #include "fs/layout/fetch.h"
 #include "fs/layout/generations.h"
 #include "fs/layout/writer.h"
+#include "fs/registry/no_volume.h"
 #include "fs/store/marks/marks.h"
 #include "fs/store/sealed.h"
 #include "fs/volume/mirror.h"
@@ -291,7 +292,7 @@ int pfs_clone_describe(struct pfs_objstore *store, json_t **out)
     if (!err)
         err = pfs_root_get(store, NULL, &root, etag);
     if (err)
-        return err == PFS_ENOENT ? pfs_root_none(store, "") : err;
+        return err == PFS_ENOENT ? pfs_no_volume_explain(store, NULL, "") : err;
     err = pfs_clone_state_read(store, &root, &state);
     if (!err) {
         *out = pfs_clone_state_about(&state);

@@ -33,6 +33,7 @@
 #include "fs/layout/fetch.h"
 #include "fs/layout/lease.h"
 #include "fs/layout/writer.h"
+#include "fs/registry/no_volume.h"
 
 /* The notes in .generations; see generations.h. */
 #define RULE   "rule"
@@ -483,7 +484,7 @@ static int run_expiry(struct expiry_run *x)
     int err = pfs_expiry_survey(x);
 
     if (!err && !x->how->is_prefix && !*x->seen.etag && x->seen.all.n == 0)
-        return pfs_root_none(x->store, "");
+        return pfs_no_volume_explain(x->store, NULL, "");
     /* At this point, a stamp without a bundle can only be that of another expiry. */
     x->resumes = x->seen.all.is_being_removed;
     /* Protect the generations that are being read under a lease for the current state. */

@@ -407,26 +407,6 @@ int pfs_root_get(struct pfs_objstore *store, const struct pfs_obj_call *call, st
     return err;
 }
 
-static int note_any(void *ctx, const char *name, const struct pfs_obj_info *info)
-{
-    (void)ctx;
-    (void)name;
-    (void)info;
-    return PFS_EEXIST;
-}
-
-int pfs_root_none(struct pfs_objstore *store, const char *hint)
-{
-    int err = pfs_obj_list(store, NULL, "branches/", "", note_any, NULL);
-
-    if (err == PFS_EEXIST)
-        return pfs_fail(PFS_ENOENT,
-                        "%s holds a volume that has lost its object 'root'; make a new one with: "
-                        "pagefs recover %s",
-                        store->url, pfs_shell_word(store->url).s);
-    return err ? err : pfs_fail(PFS_ENOENT, "%s holds no volume%s", store->url, hint);
-}
-
 int pfs_root_put(struct pfs_objstore *store, const struct pfs_obj_call *call,
                  const struct pfs_root *root, char etag[PFS_OBJ_ETAG_MAX])
 {

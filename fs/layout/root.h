@@ -145,10 +145,6 @@ int pfs_root_copy(const struct pfs_root *from, struct pfs_root *to) PFS_MUST_USE
  * of the store. */
 int pfs_root_get(struct pfs_objstore *store, const struct pfs_obj_call *call, struct pfs_root *out,
                  char etag[PFS_OBJ_ETAG_MAX]) PFS_MUST_USE;
-/* Call this if pfs_root_get() has found no root. Fails with PFS_ENOENT and a message about what was
- * found instead: nothing, followed by `hint`; a volume that has lost its root; or no bucket. May
- * also return errors of the store. */
-int pfs_root_none(struct pfs_objstore *store, const char *hint) PFS_MUST_USE;
 /* Replace the stored root if it still has `etag` ("": if there is no root yet), and set `etag` to
  * that of the new root. Errors: PFS_ECHANGED another process has replaced the root; PFS_EUNKNOWN it
  * isn't known whether the old or the new root is stored. */

@@ -156,24 +156,16 @@ static int open_dir(struct pfs_node *node, enum pfs_volume_mode mode)
 /* Don't stop the current writer for a node that can't write itself. */
 static int probe_safekeepers(struct pfs_node *node)
 {
-    const char *source = pfs_mount_options_source(node->opt);
-    struct pfs_error why;
     struct pfs_members members;
     uint8_t uuid[16];
     int err = pfs_remote_members(node->remote, uuid, &members);
 
     if (!err && members.n > 0)
         err = pfs_safekeepers_probe(node, uuid, &members);
-    if (!err)
-        return 0;
-    if (err != PFS_EBUSY)
-        return pfs_context(err, "%s can't be taken over: its safekeepers", source);
-    why = pfs_err_save();
-    return pfs_fail(err,
-                    "%s can't be taken over: its safekeepers: %s. Start them. If they are lost for "
-                    "good, go on with what the store has, and then repeat this: pagefs recover "
-                    "--takeover --safekeepers-lost --ignore loss %s",
-                    source, why.message, pfs_shell_word(source).s);
+    return err ? pfs_context(pfs_safekeepers_advise(node, err),
+                             "%s can't be taken over: its safekeepers",
+                             pfs_mount_options_source(node->opt))
+               : 0;
 }
 
 static int open_to_write(struct pfs_node *node)

@@ -47,17 +47,22 @@ static uint64_t run(void *arg)
     if (strcmp(missing, w->missing) != 0)
         w->tell("waiting for a quorum of the safekeepers; missing: %s",
                 *missing ? missing : "none, still asking them");
+    if (*missing && *w->advice.s) {
+        w->tell("%s", w->advice.s);
+        *w->advice.s = '\0';
+    }
     strcpy(w->missing, missing);
     return pfs_min64(w->limit_ns, pfs_mono_ns() + POLL_NS);
 }
 
 int pfs_quorum_wait_start(struct pfs_quorum_wait *w, struct pfs_quorum *quorum, pfs_tell_fn *tell,
-                          unsigned limit_ms)
+                          const char *advice, unsigned limit_ms)
 {
     const struct pfs_task_config config = {.lane = PFS_LANE_VOLUME, .run = run, .arg = w};
     const uint64_t now_ns = pfs_mono_ns();
 
     *w = (struct pfs_quorum_wait){.quorum = quorum, .tell = tell, .missing = "?"};
+    w->advice = pfs_path("%s", advice);
     w->limit_ns = limit_ms ? now_ns + (uint64_t)limit_ms * 1000000 : PFS_NEVER;
     return pfs_task_start(&w->task, &config, pfs_min64(w->limit_ns, now_ns + TELL_AFTER_NS));
 }

@@ -5,6 +5,7 @@
 
 #include <stdint.h>
 
+#include "base/path.h"
 #include "consensus/client/quorum.h"
 #include "fs/node/wait_notice.h"
 
@@ -13,13 +14,14 @@ struct pfs_quorum_wait {
     pfs_tell_fn *tell; /* prints messages for the user; may be NULL */
     uint64_t limit_ns; /* monotonic */
     struct pfs_task task;
-    char missing[1024]; /* the members that the user was last told about */
+    char missing[1024];     /* the members that the user was last told about */
+    struct pfs_path advice; /* "" once it was told */
 };
 
-/* Start monitoring. limit_ms: cancel the wait after this time; 0: no limit. Errors: those of
+/* Start monitoring. advice: told once if members are missing; or "". limit_ms: cancel the wait after this time; 0: no limit. Errors: those of
  * starting a thread. */
 int pfs_quorum_wait_start(struct pfs_quorum_wait *w, struct pfs_quorum *quorum, pfs_tell_fn *tell,
-                          unsigned limit_ms) PFS_MUST_USE;
+                          const char *advice, unsigned limit_ms) PFS_MUST_USE;
 /* Stop monitoring. Does nothing if `w` wasn't started. */
 void pfs_quorum_wait_stop(struct pfs_quorum_wait *w);
 

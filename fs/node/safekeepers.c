@@ -96,7 +96,7 @@ void pfs_safekeepers_ending(struct pfs_safekeepers *sk)
         return;
     pfs_quorum_wait_stop(&sk->wait);
     pfs_quorum_leaving(sk->quorum);
-    if (pfs_quorum_wait_start(&sk->wait, sk->quorum, NULL, PFS_ENDING_MS))
+    if (pfs_quorum_wait_start(&sk->wait, sk->quorum, NULL, "", PFS_ENDING_MS))
         pfs_log_warn("mount", "%s", pfs_err_message());
 }
 

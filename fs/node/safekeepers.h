@@ -35,6 +35,10 @@ struct pfs_safekeepers;
 
 #define PFS_ENDING_MS 10000
 
+/* Call this when a mount of a store can't reach its safekeepers: adds to the error's message how to
+ * go on without them. Returns err. */
+int pfs_safekeepers_advise(const struct pfs_node *node, int err) PFS_MUST_USE;
+
 /* Check that the journals belong to this location of the volume (pfs_remote_check_place()), and
  * that the volume's root object isn't older than the safekeepers report
  * (pfs_remote_check_current()). Call this first. node->remote may be NULL. Errors: those of both

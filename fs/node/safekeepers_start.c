@@ -14,11 +14,13 @@
 #include "consensus/client/safekeeper_reports.h"
 #include "consensus/link/trunks.h"
 #include "fs/layout/dir_place.h"
+#include "fs/layout/home.h"
 #include "fs/node/directory_protection.h"
 #include "fs/node/known_safekeepers.h"
 #include "fs/node/member_search.h"
 #include "fs/node/safekeepers_impl.h"
 #include "fs/node/standby.h"
+#include "fs/registry/no_volume.h"
 
 #define LEARN_MS             10000
 #define MOUNTING_PATIENCE_MS 3000 /* the last mount may still be ending */
@@ -85,15 +87,40 @@ static int connect_quorum(struct pfs_safekeepers *sk)
     return err;
 }
 
+/* For a mount of a store whose safekeepers are away: how to go on without them. Otherwise "". */
+static struct pfs_path way_on(const struct pfs_node *node)
+{
+    const struct pfs_mount_options *opt = node->opt;
+    struct pfs_path text = {""};
+    char *options;
+
+    if (node->role != PFS_NODE_EMBEDDED || !opt->home)
+        return text;
+    options = pfs_home_plain_options(opt->home_options);
+    text = pfs_path("If the safekeepers are lost for good, go on with what the store has:%s",
+                    pfs_no_volume_commands(opt->home, options, true).s);
+    free(options);
+    return text;
+}
+
+int pfs_safekeepers_advise(const struct pfs_node *node, int err)
+{
+    const struct pfs_error why = pfs_err_save();
+    const struct pfs_path advice = way_on(node);
+
+    return err == PFS_ECANCELED || !*advice.s ? err
+                                              : pfs_fail(err, "%.300s. %s", why.message, advice.s);
+}
+
 /* From now on, the user is told whom the quorum waits for. */
-static int open_quorum(struct pfs_safekeepers *sk)
+static int open_quorum(struct pfs_safekeepers *sk, const char *advice)
 {
     int err = connect_quorum(sk);
 
     if (err)
         return err;
     pfs_quorum_set_patience(sk->quorum, MOUNTING_PATIENCE_MS);
-    return pfs_quorum_wait_start(&sk->wait, sk->quorum, sk->node->config.tell, 0);
+    return pfs_quorum_wait_start(&sk->wait, sk->quorum, sk->node->config.tell, advice, 0);
 }
 
 /* A mount that is resumed was checked before. One that is offline has written the last root that it
@@ -173,7 +200,7 @@ int pfs_safekeepers_find(struct pfs_node *node)
     if (!err)
         err = choose(sk);
     if (!err)
-        err = open_quorum(sk);
+        err = open_quorum(sk, "");
     if (err)
         return err;
     spare_owner(sk, 0);
@@ -422,8 +449,8 @@ static int start(struct pfs_safekeepers *sk, struct pfs_volume_dir *volume_dir,
     /* A pageserver needs them in any case, and they protect the commits of its mounts. */
     if (!replicated && !sk->node->remote && sk->node->role == PFS_NODE_EMBEDDED)
         err = pfs_directory_check_protectable(volume_dir, c);
-    if (!err)
-        err = load_tls(sk);
+    if (!err && (err = load_tls(sk)) && replicated)
+        err = pfs_safekeepers_advise(sk->node, err);
     if (!err && replicated)
         err = locate(sk);
     else if (!err)
@@ -431,7 +458,7 @@ static int start(struct pfs_safekeepers *sk, struct pfs_volume_dir *volume_dir,
     if (!err && sk->node->config.use == PFS_NODE_FETCH) /* a mount would wait; a command fails */
         err = pfs_reports_quorum(&sk->members, sk->tls, sk->trunks, sk->uuid);
     if (!err)
-        err = open_quorum(sk);
+        err = open_quorum(sk, replicated ? way_on(sk->node).s : "");
     if (!err && !replicated)
         err = learn(sk);
     if (!err && sk->opt->takeover && needs_check(sk->node))

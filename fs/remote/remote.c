@@ -16,6 +16,7 @@
 #include "base/log.h"
 #include "fs/layout/fetch.h"
 #include "fs/layout/root_move.h"
+#include "fs/registry/no_volume.h"
 #include "objstore/crypt/crypt.h"
 #include "objstore/objio.h"
 
@@ -36,14 +37,15 @@ static int holds_none(struct pfs_remote *r)
     int err;
 
     if (r->home.generation)
-        return pfs_root_none(r->store, pfs_path(". What this machine had of it is in %s; see "
-                                                "ROLLBACKS in pagefs(7)",
-                                                r->dir)
-                                           .s);
+        return pfs_no_volume_explain(r->store, options,
+                                     pfs_path(". What this machine had of it is in %s; see "
+                                              "ROLLBACKS in pagefs(7)",
+                                              r->dir)
+                                         .s);
     if (asprintf(&hint, "; make one with: mkfs.pagefs %s%s%s%s", options ? "-o " : "",
                  options ? options : "", options ? " " : "", r->home.url) < 0)
         return pfs_fail(PFS_ENOMEM, "out of memory");
-    err = pfs_root_none(r->store, hint);
+    err = pfs_no_volume_explain(r->store, options, hint);
     free(hint);
     return err;
 }
@@ -95,8 +97,8 @@ static int open_store(struct pfs_remote *r)
     /* A writer's directory would remember the option, and could lose newer data to that root. */
     if (!err && r->store->is_past && !r->config.readonly)
         return pfs_fail(PFS_EROFS,
-                        "%s: with as_of= it is read-only: mount it with ro, or clone it "
-                        "to another location",
+                        "%s: with as_of= it is read-only: mount it with ro, or copy it "
+                        "with `pagefs backup restore`",
                         r->home.url);
     if (!err)
         err = ask_for_root(r);

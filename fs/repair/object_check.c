@@ -18,6 +18,7 @@
 #include "fs/layout/generations.h"
 #include "fs/layout/journal_tail.h"
 #include "fs/layout/writer.h"
+#include "fs/registry/no_volume.h"
 #include "fs/repair/object_check_impl.h"
 #include "fs/store/layer/block_cache.h"
 #include "fs/store/layer/layer.h"
@@ -595,5 +596,5 @@ int pfs_check_objects(struct pfs_objstore *store, const struct pfs_object_check 
     pfs_root_release(&x.root);
     pfs_object_list_release(&x.listed);
     free(x.named);
-    return err == PFS_ENOENT ? pfs_root_none(store, "") : err;
+    return err == PFS_ENOENT ? pfs_no_volume_explain(store, NULL, "") : err;
 }

@@ -15,6 +15,7 @@
 #include "fs/layout/journal_tail.h"
 #include "fs/layout/root_move.h"
 #include "fs/layout/writer.h"
+#include "fs/registry/no_volume.h"
 #include "fs/repair/recover_impl.h"
 #include "fs/store/layer/block_cache.h"
 #include "objstore/conditions.h"
@@ -96,7 +97,7 @@ static int check_backup(const struct recovery *r)
     int err = pfs_root_get(r->how->backup, NULL, &root, etag);
 
     if (err)
-        return err == PFS_ENOENT ? pfs_root_none(r->how->backup, "") : err;
+        return err == PFS_ENOENT ? pfs_no_volume_explain(r->how->backup, NULL, "") : err;
     if (strcmp(root.uuid, r->old.uuid) != 0)
         err = pfs_fail(PFS_EINVAL, "%s is a backup of another volume", r->how->backup->url);
     pfs_root_release(&root);
@@ -177,7 +178,7 @@ int pfs_rec_read_volume(struct recovery *r)
                ? pfs_fail(
                      err,
                      "%s: the object `volume` is %s, and without it nothing can be read. Put back "
-                     "a copy: each clone has one, and so does each machine that has mounted the "
+                     "a copy: each backup has one, and so does each machine that has mounted the "
                      "volume, as the file `volume` in its directory (/var/lib/pagefs/...)",
                      r->store->url, err == PFS_ENOENT ? "missing" : "damaged")
                : err;
@@ -426,7 +427,7 @@ static int recover(struct recovery *r)
         return err;
     err = pfs_rec_list(r);
     if (!err && r->n_refs == 0 && r->n_branches == 0)
-        err = pfs_fail(PFS_ENOENT, "%s holds no volume", r->store->url);
+        err = pfs_no_volume_explain(r->store, NULL, "");
     if (!err && !r->old.generation)
         err = examine_without_root(r);
     return err ? err : make_root(r);

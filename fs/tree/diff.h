@@ -38,6 +38,9 @@ struct pfs_diff_file {
     bool again;                /* another name of a file that was already reported */
     struct pfs_diff_run *runs; /* the ranges of pages that were written */
     size_t n_runs;
+    /* Below this offset, the two files differ only in `runs`. A truncation lowers it, and it is 0
+     * unless both states have the same file. */
+    uint64_t cut_offset;
 };
 
 const char *pfs_diff_kind_name(enum pfs_diff_kind kind); /* "added" */

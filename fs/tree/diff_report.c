@@ -107,6 +107,8 @@ static int add_line(struct report *r, const struct diff_node *node, enum pfs_dif
                                .again = again,
                                .runs = r->d->runs + node->first_run,
                                .n_runs = s[1]->there ? node->n_runs : 0}};
+    one->f.cut_offset =
+        pfs_min64(pfs_min64(one->f.size_a, one->f.size_b), pfs_min64(s[0]->cut, s[1]->cut));
     if (node->ino == PFS_ROOT_INO) {
         one->path = strdup(".");
         if (!one->path)

@@ -10,6 +10,7 @@
 #include "pg/cluster/owner.h"
 #include "pg/copy/temp_copy.h"
 #include "pg/import/config_carry.h"
+#include "pg/import/export_update.h"
 #include "pg/import/transfer.h"
 #include "pg/instance/disarm.h"
 #include "pg/policy/cluster_detach.h"
@@ -18,11 +19,31 @@
 #include "pg/process/pg_place.h"
 #include "pg/process/role_of_data.h"
 
-static int copy_out(const struct pfs_pg_cluster *c, const char *target, struct pfs_pg_cluster *out)
+/* Begin the transfer, and take up an earlier export if the user wants that. */
+static int begin(const struct pfs_temp_branch *branch, const struct pfs_pg_cluster *c,
+                 const char *target, bool updates, struct pfs_pg_transfer *t)
+{
+    json_t *record;
+    int err = pfs_pg_export_read_record(c, target, &record);
+
+    *t = (struct pfs_pg_transfer){.target_fd = -1, .work_fd = -1};
+    if (!err && record && !updates)
+        err = pfs_fail(PFS_EEXIST, "the target already has a cluster from an earlier export: add "
+                                   "--update to bring that up to date, or choose an empty one");
+    if (!err)
+        err = pfs_pg_transfer_begin(c, target, record ? PFS_TRANSFER_UPDATES : PFS_TRANSFER_NEW, t);
+    if (!err && record)
+        err = pfs_pg_export_patch(branch, record, t);
+    json_decref(record);
+    return err ? err : pfs_pg_transfer_drop_stale(t);
+}
+
+static int copy_out(const struct pfs_temp_branch *branch, const struct pfs_pg_cluster *c,
+                    const char *target, bool updates, struct pfs_pg_cluster *out)
 {
     struct pfs_pg_transfer t;
     bool recovers;
-    int err = pfs_pg_transfer_begin(c, target, false, &t);
+    int err = begin(branch, c, target, updates, &t);
 
     if (!err)
         err = pfs_pg_transfer_files(&t);
@@ -38,6 +59,8 @@ static int copy_out(const struct pfs_pg_cluster *c, const char *target, struct p
         err = pfs_pg_append_as_owner(&t.to, "postgresql.auto.conf", "restore_command = 'false'\n");
     if (!err)
         err = pfs_pg_transfer_finish(&t);
+    if (!err)
+        err = pfs_pg_export_write_record(branch, &t);
     *out = t.to;
     pfs_pg_transfer_release(&t);
     return err;
@@ -111,7 +134,7 @@ static int give_role(const struct pfs_temp_branch *branch, const struct pfs_pg_c
 
 /* A branch that is open doesn't expire, however long this takes. */
 int pfs_pg_export(const struct pfs_temp_branch *branch, const struct pfs_pg_options *o,
-                  const char *target, struct pfs_pg_cluster *out)
+                  const char *target, bool updates, struct pfs_pg_cluster *out)
 {
     const int fd = open(branch->root, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     struct pfs_pg_cluster c;
@@ -121,7 +144,7 @@ int pfs_pg_export(const struct pfs_temp_branch *branch, const struct pfs_pg_opti
         return pfs_fail_errno(errno, "%s", branch->root);
     if (!(err = pfs_pg_temp_find(branch, o, &c)) && !(err = pfs_pg_cluster_detach(&c)) &&
         !(err = give_role(branch, &c, o)))
-        err = copy_out(&c, target, out);
+        err = copy_out(branch, &c, target, updates, out);
     close(fd);
     return err;
 }

@@ -6,8 +6,9 @@
 #include "pg/process/server.h"
 
 /* Copy the cluster to an ordinary directory, as in transfer.h. *out is the cluster there. Its
- * subscriptions are disconnected if the options say "copy", and reconnected if "original". */
+ * subscriptions are disconnected if the options say "copy", and reconnected if "original".
+ * updates: an earlier export in `target` is brought up to date (export_update.h). */
 int pfs_pg_export(const struct pfs_temp_branch *branch, const struct pfs_pg_options *o,
-                  const char *target, struct pfs_pg_cluster *out) PFS_MUST_USE;
+                  const char *target, bool updates, struct pfs_pg_cluster *out) PFS_MUST_USE;
 
 #endif

@@ -474,7 +474,8 @@ static int write_marks(const struct pfs_pg_import *im)
 
 int pfs_pg_import_copy(struct pfs_pg_import *im, const char *root)
 {
-    int err = pfs_pg_transfer_begin(&im->from, root, im->replaces, &im->transfer);
+    int err = pfs_pg_transfer_begin(
+        &im->from, root, im->replaces ? PFS_TRANSFER_REPLACES : PFS_TRANSFER_NEW, &im->transfer);
 
     if (!err && !(err = check_replaceable(im, root)) && !im->restore)
         err = pfs_pg_import_try_config(im);

@@ -99,9 +99,10 @@ static int open_work(struct pfs_pg_transfer *t)
     return err;
 }
 
-int pfs_pg_transfer_begin(const struct pfs_pg_cluster *from, const char *target, bool replaces,
-                          struct pfs_pg_transfer *t)
+int pfs_pg_transfer_begin(const struct pfs_pg_cluster *from, const char *target,
+                          enum pfs_pg_transfer_mode mode, struct pfs_pg_transfer *t)
 {
+    const bool replaces = mode == PFS_TRANSFER_REPLACES, updates = mode == PFS_TRANSFER_UPDATES;
     struct stat st;
     bool is_cluster, has_data, has_tablespaces;
     int err;
@@ -122,7 +123,7 @@ int pfs_pg_transfer_begin(const struct pfs_pg_cluster *from, const char *target,
         (err = pfs_check_exists(target, "data", &has_data)) ||
         (err = pfs_check_exists(target, "tablespaces", &has_tablespaces)))
         return err;
-    if (is_cluster || (!replaces && (has_data || (has_tablespaces && !t->resumes))))
+    if (is_cluster || (mode == PFS_TRANSFER_NEW && (has_data || (has_tablespaces && !t->resumes))))
         return pfs_fail(PFS_EEXIST, "the target already has a cluster, or a directory data or "
                                     "tablespaces: choose an empty one");
     if (t->resumes && !S_ISDIR(st.st_mode))
@@ -134,6 +135,9 @@ int pfs_pg_transfer_begin(const struct pfs_pg_cluster *from, const char *target,
         return pfs_fail(PFS_EBUSY, "another command is copying a cluster to %s", target);
     if (t->resumes)
         pfs_notice("going on from where an earlier attempt stopped");
+    t->resumes |= updates;
+    if (updates && (err = move(t, t->target_fd, t->work_fd, "data")))
+        return err;
     /* It may have been interrupted at its very end. */
     return replaces ? 0 : move(t, t->target_fd, t->work_fd, "tablespaces");
 }
@@ -152,14 +156,17 @@ void pfs_pg_transfer_release(struct pfs_pg_transfer *t)
 static int copy_dir(const struct pfs_pg_transfer *t, const char *from, const char *to,
                     const char *only)
 {
+    const bool trusts_times = t->is_patched && strcmp(from, "pg_wal") != 0;
+
     pfs_notice("copying %s", to);
     return pfs_pg_run_tool(
         t->from,
         PFS_ARGS("rsync", "-rlpt", "--copy-unsafe-links", "--mkpath", "--delete", "--inplace",
                  "--no-inc-recursive", "--human-readable",
-                 t->patches   ? "--no-whole-file"
-                 : t->resumes ? "--checksum"
-                              : "--whole-file",
+                 t->patches     ? "--no-whole-file"
+                 : trusts_times ? "--modify-window=-1"
+                 : t->resumes   ? "--checksum"
+                                : "--whole-file",
                  t->patches ? "-IB8192" : "-B8192", t->progress ? "--info=progress2" : "--quiet",
                  "--exclude=/pg_wal", "--exclude=/pg_tblspc/*", "--exclude=/postmaster.pid",
                  "--exclude=/postmaster.opts", "--exclude=/lost+found",
@@ -186,6 +193,45 @@ static int copy_tablespace(const struct pfs_pg_transfer *t, const char *oid)
 {
     return copy_dir(t, pfs_path("pg_tblspc/%s", oid).s, pfs_path("tablespaces/%s", oid).s,
                     pfs_path("PG_%s_*", t->from->version).s);
+}
+
+static int drop_if_stale(const struct pfs_pg_transfer *t, const char *oid)
+{
+    bool is_used;
+    int err = pfs_check_exists(t->from->data, pfs_path("pg_tblspc/%s", oid).s, &is_used);
+
+    if (err || is_used || (err = pfs_pg_remove_as_owner(&t->to, pfs_path("pg_tblspc/%s", oid).s)))
+        return err;
+    return pfs_pg_remove_tree_as_owner(t->from, pfs_path("%s/tablespaces/%s", t->work.s, oid).s);
+}
+
+int pfs_pg_transfer_drop_stale(const struct pfs_pg_transfer *t)
+{
+    return each_name(t, t->target.s, WORK "/tablespaces", drop_if_stale);
+}
+
+/* The transfer is the first member, so that each_name() passes the rest on. */
+struct part_walk {
+    struct pfs_pg_transfer transfer;
+    pfs_pg_transfer_part_cb *cb;
+    void *ctx;
+};
+
+static int visit_tablespace(const struct pfs_pg_transfer *t, const char *oid)
+{
+    const struct part_walk *walk = (const struct part_walk *)t;
+
+    return walk->cb(walk->ctx, pfs_path("%s/pg_tblspc/%s", t->from->data, oid).s,
+                    pfs_path("%s/tablespaces/%s", t->work.s, oid).s);
+}
+
+int pfs_pg_transfer_each_part(const struct pfs_pg_transfer *t, pfs_pg_transfer_part_cb *cb,
+                              void *ctx)
+{
+    const struct part_walk walk = {*t, cb, ctx};
+    const int err = cb(ctx, t->from->data, t->to.data);
+
+    return err ? err : each_name(&walk.transfer, t->from->data, "pg_tblspc", visit_tablespace);
 }
 
 int pfs_pg_transfer_clear(const struct pfs_pg_transfer *t)

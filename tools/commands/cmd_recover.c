@@ -14,6 +14,7 @@
 #include "fs/layout/binding.h"
 #include "fs/node/node.h"
 #include "fs/node/tls_files.h"
+#include "fs/registry/no_volume.h"
 #include "fs/registry/registry.h"
 #include "fs/remote/home_place.h"
 #include "fs/remote/remote.h"
@@ -29,7 +30,7 @@ struct order {
     struct pfs_mount_options tls; /* only its ca, cert, key and safekeepers are set */
     const char *options, *from, *from_options;
     const char *dir; /* the first of how.disks, if that is the directory of a volume in a store */
-    bool json, same_place;
+    bool json, same_place, is_prefix;
 };
 
 struct report {
@@ -254,6 +255,15 @@ static int report_lost_pages(const char *url, const char *dir, const struct pfs_
     return err ? err : close_err;
 }
 
+static void print_next_commands(const char *url, const char *options)
+{
+    char *plain = pfs_home_plain_options(options);
+
+    printf("Start its pageservers or, to run its Postgres here:%s\n",
+           pfs_no_volume_commands(url, plain, false).s);
+    free(plain);
+}
+
 /* Returns the exit code. *doc is set if there is JSON to print. */
 static int recover_volume(char **argv, const struct order *o, const char *url, json_t **doc)
 {
@@ -283,6 +293,9 @@ static int recover_volume(char **argv, const struct order *o, const char *url, j
                     pfs_shown(pfs_shell_word(url).s), pfs_shown(pfs_err_message()));
         code =
             err ? cmd_fail(argv, CMD_FAILED) : answer(argv, store->url, &how, &out, &report, doc);
+        if (!err && out.done && out.detached && !o->json && !o->is_prefix &&
+            how.as == PFS_RECOVER_IN_PLACE)
+            print_next_commands(store->url, o->options);
         pfs_objstore_close(store);
     } else {
         code = cmd_fail(argv, err == PFS_EINVAL ? CMD_USAGE : CMD_FAILED);
@@ -448,8 +461,8 @@ static int run(const struct cmd *cmd, int argc, char **argv)
             return cmd_fail(argv, CMD_FAILED);
         }
     o.dir = disks[0] && pfs_exists(disks[0], "home") ? disks[0] : NULL;
-    code = pfs_registry_is_at(url, o.options) ? recover_prefix(argv, &o, url, &doc)
-                                              : recover_volume(argv, &o, url, &doc);
+    o.is_prefix = pfs_registry_is_at(url, o.options);
+    code = o.is_prefix ? recover_prefix(argv, &o, url, &doc) : recover_volume(argv, &o, url, &doc);
     return doc && cmd_print_json(argv, doc, false) ? CMD_FAILED : code;
 }
 

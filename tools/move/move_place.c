@@ -12,6 +12,7 @@
 #include "fs/client/locate.h"
 #include "fs/layout/home.h"
 #include "fs/layout/root_move.h"
+#include "fs/registry/no_volume.h"
 
 /* --- marks ------------------------------------------------------------------------------------ */
 
@@ -296,7 +297,7 @@ int move_place_open_source(const char *given, const char *options, struct move_p
     if (err || (err = open_store(p)) || (err = move_place_read(p)))
         return err;
     if (!*p->uuid)
-        return p->store ? pfs_root_none(p->store, "")
+        return p->store ? pfs_no_volume_explain(p->store, NULL, "")
                         : pfs_fail(PFS_ENOENT, "%s holds no volume on this machine", p->name.s);
     if ((err = pfs_uuid_parse(p->uuid, uuid)) || (err = open_registry(p, &last)) || !p->registry)
         return err;

@@ -113,19 +113,26 @@ static int on_file(void *ctx, const struct pfs_diff_file *f)
     pfs_json_set_uint(j, "size_a", f->size_a);
     pfs_json_set_uint(j, "size_b", f->size_b);
     pfs_json_set_uint(j, "pages_changed", f->pages);
-    if (d->want_pages)
+    if (d->want_pages) {
         json_object_set_new(j, "pages", runs_json(f));
+        pfs_json_set_uint(j, "cut_offset", f->cut_offset);
+    }
     return d->files->add(d->files->ctx, j);
 }
 
 static void set_place(struct pfs_volume *vol, json_t *answer, const char *key,
-                      const struct pfs_point *point, const struct pfs_store *view)
+                      const struct pfs_point *point, struct pfs_store *view, bool want_pages)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
     json_t *j = json_object();
+    struct pfs_time_mark mark;
 
     pfs_json_set_branch(j, "branch", c, point->branch);
     pfs_json_set_lsn(j, "lsn", pfs_store_head(view));
+    if (want_pages && pfs_marks_at_lsn(view, pfs_store_head(view), &mark) == 0)
+        pfs_json_set_uint(j, "mark_ns", mark.time_ns);
+    if (want_pages)
+        pfs_json_set_uint(answer, "page_size", pfs_store_page_size(view));
     json_object_set_new(answer, key, j);
     pfs_volume_catalog_put(vol, c);
 }
@@ -190,7 +197,7 @@ static int diff(struct pfs_node *node, const json_t *request, json_t *answer,
             err = pfs_volume_at(vol, points[i].branch, points[i].lsn, &views[i]);
         if (err)
             break;
-        set_place(vol, answer, keys[i], &points[i], views[i]);
+        set_place(vol, answer, keys[i], &points[i], views[i], d.want_pages);
         if (pfs_json_bool(request, "tables"))
             err = open_clusters(vol, &points[i], views[i], json_object_get(answer, keys[i]),
                                 &d.clusters[i]);

@@ -23,7 +23,10 @@ wait_for 60 pagefs volume list "pagefs://$at" || bail 'no pageserver'
 volumes() { pagefs volume list -j "pagefs://$at" | jq -r '[.volumes[].name] | join(" ")'; }
 timeline() { sql "$port" 'select timeline_id from pg_control_checkpoint()'; }
 end_servers() { for b in side main; do pagefs pg stop -V "$m" "$b"; done &>/dev/null; }
-at_end+=("pkill -KILL -f '^$PGBIN/postgres -D $T/'")
+check() { # the servers and the mount that a move has started end with the test
+    adopt $(head -qn1 "$m"/{,.pagefs/branches/side/}data/postmaster.pid 2>/dev/null)
+    ledger_check "$1"
+}
 
 mkvol "$v" && mount_vol "$v" "$m" -o branch=main && pg_init "$m/data" -N --wal-segsize=1 &&
     pg_start "$m/data" "$port" wal_level=logical work_mem=5MB && ledger_open "$port" &&
@@ -44,15 +47,16 @@ fails 1 'another volume taken' 'a name that the cluster has is refused' \
 fails 2 "$prefix/NAME" '... and so is no name' pagefs move "$m" "$prefix"
 says "mounted on $m" 'a directory moves into a cluster' pagefs move "$m" "pagefs://$at/shop"
 outputs '... from which it is mounted' "pagefs://$at/shop" findmnt -no SOURCE "$m"
-ledger_check '... into the cluster'
+check '... into the cluster'
 ok '... the server has its settings, slots, unlogged rows and timeline' is_as_before
 outputs "... a copy's server runs again, too" 1 sql "$other" 'select 1'
-json '.volumes[] | select(.name == "shop").writers | length > 0' true \
-    '... and the status of this one volume finds its writer' \
-    pagefs cluster status -j -V "pagefs://$at" --volumes shop
+quietly pagefs cert volume "$certs" shop "pagefs://$at/shop"
+json '.volumes[0].writers | length > 0' true '... a certificate for this volume sees its writer' \
+    env "PAGEFS_CERT=$certs/shop.pem" "PAGEFS_KEY=$certs/shop.key" \
+    pagefs cluster status -j -V "pagefs://$at"
 
 says 'volume delete --purge' 'it leaves the cluster for a bucket' pagefs move "$m" "file://$T/bucket"
-ledger_check '... out of the cluster'
+check '... out of the cluster'
 ok '... as it was' is_as_before
 outputs '... and the cluster no longer lists it' taken volumes
 quietly pagefs volume undelete "pagefs://$at/shop"
@@ -62,9 +66,9 @@ fails 32 'was moved to' "... or serves it, even if it is undeleted" \
 quietly pagefs volume delete "pagefs://$at/shop"
 
 says "mounted on $m" 'it returns to its place in the cluster' pagefs move "$m" "pagefs://$at/shop"
-ledger_check '... back in the cluster'
+check '... back in the cluster'
 says "mounted on $m" 'it leaves the cluster for its first directory' pagefs move "$m" "$v"
-ledger_check '... in the directory'
+check '... in the directory'
 ok '... as it was' is_as_before
 
 # ---- failover agents -----------------------------------------------------------------------------
@@ -72,18 +76,21 @@ ok '... as it was' is_as_before
 quietly pagefs volume delete --purge "pagefs://$at/$(pagefs status -j "$m" | jq -r .uuid)"
 quietly pagefs pg stop -V "$m" side
 mkdir "$T/host"
-agent() {
-    while sleep 0.2; do
+keep_agent() { # as its unit does
+    until test -e "$T/stop"; do
         pagefs ha run --cold --node db1 --timeout 2s --set "port=$port" --set wal_level=logical \
-            -o "$certificate,local=$T/host.state" "pagefs://$at/shop" "$T/host"
-        test ! -e "$T/stop" || return
+            -o "$certificate,local=$T/host.state" "pagefs://$at/shop" "$T/host" &
+        echo $! >"$T/agent.pid"
+        wait
+        sleep 0.2
     done
 }
-spawn agent
+spawn keep_agent
 says 'failover agents' 'it moves to a name that was purged, for which an agent waits' \
     pagefs move "$m" "$prefix/shop"
-not_ok '... nothing is mounted in its old place' mountpoint -q "$m"
-ledger_check '... under the agent'
+not_ok '... nothing is mounted in its old place' findmnt "$m"
+check '... under the agent'
+agent=$(<"$T/agent.pid") && adopt "$agent"
 primary=$(head -n1 "$T/host/data/postmaster.pid")
 # An agent that can't find its journals stops the server after two timeouts.
 sleep 6
@@ -94,12 +101,12 @@ spawn pagefs move "pagefs://$at/shop" "file://$T/bucket2"
 mover=$!
 ok 'a move out of the cluster waits for the agent' \
     wait_for 60 grep 'The copy has caught up' "$T/spawn.$mover.log"
-ledger_check '... meanwhile'
-touch "$T/stop" && pkill -TERM -f "^pagefs ha run .* $T/host$"
+check '... meanwhile'
+touch "$T/stop" && end_process TERM "$agent"
 ok '... and finishes when that has stopped' wait "$mover" || diag "$(<"$T/spawn.$mover.log")"
 quietly mount.pagefs "file://$T/bucket2" "$m" -o branch=main &&
     pg_start "$m/data" "$port" wal_level=logical
-ledger_check '... in the bucket'
+check '... in the bucket'
 outputs '... on its first timeline' 1 timeline
 ledger_close
 end_servers

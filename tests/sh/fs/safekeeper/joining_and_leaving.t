@@ -94,7 +94,7 @@ start_all 1 2 3
 quietly mkfs.pagefs "$s" && on a "$m" -o "$(sk_option),journal_upload_interval=3600" &&
     commit main one && quietly pagefs safekeeper remove 3 -V "$m" &&
     quietly pagefs safekeeper remove 2 -V "$m" || bail 'no volume in a bucket'
-fails 2 'last safekeeper.*-o safekeepers=none' 'removing the last one names the way' \
+fails 1 'last safekeeper.*-o safekeepers=none' 'removing the last one names the way' \
     pagefs safekeeper remove 1 -V "$m"
 mkdir "$T/m2"
 fails 32 'in use' "... which doesn't fence a mount" \
