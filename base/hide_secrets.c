@@ -7,7 +7,8 @@
 
 /* Besides passwords, names that end in one of these: of ODBC, Azure, Amazon and Google. */
 static const char *const secret_names[] = {
-    "pwd", "sig", "signature", "accountkey", "access_key", "storage_key", "token",
+    "pwd",           "sig",        "signature",   "accountkey", "account_key",
+    "client_secret", "access_key", "storage_key", "token",
 };
 
 static bool ends_in(const char *text, size_t len, const char *end)

@@ -24,9 +24,10 @@ static struct pfs_obj_info info_of(const struct pfs_bundle_member *m)
 
 static int refuse(const struct pfs_objstore *store)
 {
-    return pfs_fail(PFS_EACCES,
-                    "%s is an earlier generation, which is read-only: clone it to another location",
-                    store->url);
+    return pfs_fail(
+        PFS_EACCES,
+        "%s is an earlier generation, which is read-only: restore it to another location",
+        store->url);
 }
 
 static int view_put(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *name,

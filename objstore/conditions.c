@@ -38,7 +38,7 @@ static int refuse(const struct pfs_objstore *store, const char *what)
     return pfs_fail(PFS_ENOTSUP,
                     "%s: the store %s, so two writers of a volume could overwrite each other's "
                     "data, and no volume can be written there. One that it holds can be mounted "
-                    "with option ro, and cloned to another store",
+                    "with option ro, and backed up to another store",
                     store->url, what);
 }
 

@@ -67,7 +67,6 @@
     GROUP(token)                                                                                   \
     SECTION("Backups and object storage", "objstore")                                              \
     GROUP(backup)                                                                                  \
-    ONE(clone)                                                                                     \
     ONE(warm)                                                                                      \
     ONE(recover)                                                                                   \
     GROUP(objstore)                                                                                \

@@ -25,6 +25,7 @@
 #include "tools/cmd_list.h"
 #include "tools/command_index.h"
 #include "tools/help.h"
+#include "tools/removed_clone.h"
 
 /* Whether standard output is a pipe or socket whose other end was closed. */
 static bool reader_is_gone(void)
@@ -106,6 +107,8 @@ static int call_named(int argc, char **argv, bool help)
     const struct cmd *cmd = cmd_find(argc, argv, &words);
 
     help |= argc > 1 && strcmp(argv[1], "--help") == 0;
+    if (strcmp(argv[0], "clone") == 0)
+        return cmd_explain_clone(help ? 1 : argc, argv);
     if (!cmd) {
         help |= argc > 2 && strcmp(argv[2], "--help") == 0;
         if (help_print_topic(argc, argv, help))

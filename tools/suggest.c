@@ -29,7 +29,7 @@ static const struct guess {
     {"pg restore", {"import", "pg recover", "branch restore"}, WAYS_BACK},
     {"pg restart", {"pg stop", "pg start"}, NULL},
     {"backup @(check|test)", {"backup verify"}, NULL},
-    {"backup @(expire|prune|delete|rm|remove)", {"clone"}, "See its option --expire."},
+    {"backup @(prune|delete|rm|remove)", {"backup expire"}, NULL},
     {"backup *://*", {"backup create", "backup list"}, NULL},
     {"?(pg |dev )dump?( *)", {"export", "backup create"}, "pg_dump works as with any server."},
     {"@(fork|copy) *", {"branch create"}, NULL},
@@ -112,7 +112,8 @@ static bool is_mistyped(const char *typed, const char *word)
         return false;
     if (distance(typed, word) <= 1)
         return true;
-    if (fits("@(delete|remove|reset|restore|prune|revoke|promote|cutover|takeover|unfollow)", word))
+    if (fits("@(delete|remove|reset|restore|prune|expire|revoke|promote|cutover|takeover|unfollow)",
+             word))
         return false;
     return (strlen(typed) >= 3 && strncmp(typed, word, strlen(typed)) == 0) ||
            (strlen(word) >= 6 && distance(typed, word) == 2);

@@ -114,10 +114,11 @@ int pfs_clone_heal(const struct pfs_clone_source *source, struct pfs_objstore *t
     stats->lost_earlier = found.unusable_earlier;
     if (err || found.unusable == 0)
         return err;
-    return pfs_fail(PFS_ECORRUPT,
-                    "%s has lost objects of an earlier clone, which couldn't be sent again (%s): "
-                    "try again, or clone to an empty location",
-                    to->url, h.first_lost.s);
+    return pfs_fail(
+        PFS_ECORRUPT,
+        "%s has lost objects of an earlier generation, which couldn't be sent again (%s): "
+        "try again, or back up to an empty location",
+        to->url, h.first_lost.s);
 }
 
 /* --- an expiry that is under way -------------------------------------------------------------- */
@@ -156,8 +157,8 @@ int pfs_clone_check_expiry(struct pfs_objstore *to, const struct pfs_root *root,
     if (err || !r.is_found)
         return err;
     return pfs_fail(PFS_EAGAIN,
-                    "%s: an expiry is under way, and may remove objects that this clone has found "
-                    "there. Clone again when it has ended. If it was interrupted, complete it "
-                    "first: pagefs clone --expire %s",
+                    "%s: an expiry is under way, and may remove objects that this backup has found "
+                    "there. Back up again when it has ended. If it was interrupted, complete it "
+                    "first: pagefs backup expire %s",
                     to->url, pfs_shell_word(to->url).s);
 }

@@ -131,8 +131,8 @@ int pfs_clone_check_endpoint(const char *backup, const json_t *note, const char 
         return 0;
     return pfs_fail(
         PFS_EEXIST,
-        "%s wasn't replaced: it is a clone of %s at %s, not at %s. Correct the endpoint "
-        "or the account, or clone to another location. If the source has moved, add --force once",
+        "%s wasn't replaced: it is a backup of %s at %s, not at %s. Correct the endpoint "
+        "or the account, or back up to another location. If the source has moved, add --force once",
         backup, source, noted, endpoint);
 }
 
@@ -155,7 +155,7 @@ int pfs_clone_check_unrecorded_endpoint(const char *backup, const json_t *note,
         return 0;
     return pfs_fail(PFS_EEXIST,
                     "%s wasn't replaced: %s at %s is a restored or recovered copy of its source. "
-                    "Correct the endpoint or the account, or clone to another location. If that "
+                    "Correct the endpoint or the account, or back up to another location. If that "
                     "copy has replaced the source, add --force once",
                     backup, source->name.s, source->endpoint.s);
 }

@@ -498,7 +498,7 @@ static int run_expiry(struct expiry_run *x)
     /* A loss is reported only now, so that no stamp is left to hold up the next clone (rule 5). */
     if (*x->lost.s)
         return pfs_fail(PFS_ECORRUPT,
-                        "%s lacks %s: a clone needed it again while this expiry was removing it. "
+                        "%s lacks %s: a backup needed it again while this expiry was removing it. "
                         "Back up again now, and check the result: pagefs backup verify %s",
                         x->store->url, x->lost.s, pfs_shell_word(x->store->url).s);
     /* After a clone, the next one has begun, or an expiry with other keys will do the rest. */

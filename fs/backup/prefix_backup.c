@@ -346,7 +346,7 @@ static int edit_list(void *ctx, struct pfs_volume_list *draft)
             e->state == PFS_REGISTRY_LIVE && rival && rival->state <= PFS_REGISTRY_LIVE;
 
         if (name_is_taken || (!e->is_later && pfs_volume_list_at(draft, e->name)))
-            return pfs_fail(PFS_EEXIST, "%s has another volume named %s: clone to another prefix",
+            return pfs_fail(PFS_EEXIST, "%s has another volume named %s: choose another prefix",
                             x->how->to->prefix, e->name);
         pfs_volume_list_insert(draft, e);
     }
@@ -402,7 +402,7 @@ static int check_source(const struct prefix_run *x)
         return 0;
     return pfs_fail(PFS_EEXIST,
                     "%s wasn't replaced: %s at %s has none of its volumes. Correct the endpoint or "
-                    "the account, or clone to another location. To replace it, add --force",
+                    "the account, or back up to another location. To replace it, add --force",
                     to, from, x->endpoint.s);
 }
 

@@ -38,7 +38,7 @@ int pfs_pub_fenced(struct pfs_publisher *p, const struct pfs_root *now)
                                         now);
     pfs_writer_say(now, writer, sizeof(writer));
     return pfs_fail(PFS_EFENCED,
-                    "%s: this clone isn't valid, because another was made there meanwhile by %s",
+                    "%s: this backup isn't valid, because another was made there meanwhile by %s",
                     p->config.store->url, writer);
 }
 
@@ -114,7 +114,7 @@ static int went_back(struct pfs_publisher *p, struct pfs_root *now, const char *
 {
     if (p->config.hold == PFS_HOLD_CLONE) {
         pfs_root_release(now);
-        return pfs_fail(PFS_ESTALE, "%s has gone back in time during the clone; clone again",
+        return pfs_fail(PFS_ESTALE, "%s has gone back in time during the backup; back up again",
                         p->config.store->url);
     }
     p->unsure = false;

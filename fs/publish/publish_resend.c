@@ -123,7 +123,7 @@ static void tell_held(const struct pfs_publisher *p, const struct pfs_root *root
     const struct pfs_path text =
         pfs_path("%s has gone back to %.19sZ, and gets this machine's newer data again. Its own "
                  "state is held as generation %" PRIu64 ". To go back to that, see ROLLBACKS in "
-                 "pagefs(7). To free its space: pagefs clone --remove-generation %" PRIu64 " %s",
+                 "pagefs(7). To free its space: pagefs backup expire --generation %" PRIu64 " %s",
                  url.s, pfs_time(root->written_ns).s, number, number, url.s);
 
     pfs_log_info("remote", "%s", text.s);

@@ -22,12 +22,11 @@ static int add(struct pfs_volume_list *draft, const struct pfs_registry_entry *e
     const struct pfs_registry_entry *twin = pfs_volume_list_by_uuid(draft, entry->uuid);
 
     if (twin)
-        return pfs_fail(
-            PFS_EEXIST,
-            "%s is a clone of the volume %s: it has the same uuid, so only one of them "
-            "can be served below this prefix; mount the clone by its own URL, or put it "
-            "below another prefix",
-            entry->name, twin->name);
+        return pfs_fail(PFS_EEXIST,
+                        "%s is a copy of the volume %s: it has the same uuid, so only one of them "
+                        "can be served below this prefix; mount the copy by its own URL, or put it "
+                        "below another prefix",
+                        entry->name, twin->name);
     if (draft->n >= PFS_REGISTRY_MAX)
         return pfs_fail(PFS_ENOSPC,
                         "a prefix can't have more than %d volumes, including deleted ones",

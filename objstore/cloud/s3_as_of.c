@@ -182,7 +182,7 @@ static int past_list(struct pfs_objstore *store, const struct pfs_obj_call *call
 
 static int refuse(void)
 {
-    return pfs_fail(PFS_EACCES, "with as_of= a store is read-only: clone it to another location");
+    return pfs_fail(PFS_EACCES, "with as_of= a store is read-only: restore it to another location");
 }
 
 static int past_put(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *name,

@@ -171,7 +171,7 @@ case_volumes-misses() {
     pageserver_mib=$readers_mib fill_with_random "$T/filling/random"
     mkdir "${url#file://}"
     quietly pagefs gc -V "$T/filling" && umount_system filling &&
-        quietly pagefs clone --move "$T/volumes/source" "$url" || die 'no clone'
+        quietly pagefs move "$T/volumes/source" "$url" || die 'no move'
     rm -rf "$T/volumes/source"
     readers_start 1 "cache_size=$((readers_mib / 8))M"
     volumes_mount wide "pagefs://$readers_hosts" || die 'no mount'

@@ -38,13 +38,13 @@ try_mount() { on "$1" "$T/$1.m" -o branch=main >&2; }
 
 # is_backed_up_to URL: by the mount, while Postgres runs.
 is_backed_up_to() {
-    ok 'a backup' pagefs clone "$s" "$1"
+    ok 'a backup' pagefs backup create "$s" "$1"
     add_orders 1001 2000
-    ok '... and another' pagefs clone "$T/b" "$1"
-    json '[.expired[].number]' '[1]' 'the first expires' pagefs clone --expire -j --keep 0 "$1"
-    ok '... and the rest is intact' pagefs clone --verify "$1"
+    ok '... and another' pagefs backup create "$T/b" "$1"
+    json '[.expired[].number]' '[1]' 'the first expires' pagefs backup expire -j --keep 0 "$1"
+    ok '... and the rest is intact' pagefs backup verify "$1"
     pg_stop "$T/b.m" || bail "Postgres doesn't stop"
-    ok 'a restore' pagefs clone "$1" "$T/restored"
+    ok 'a restore' pagefs backup restore "$1" "$T/restored"
     mount_vol "$T/restored" "$T/restored.m" -o branch=main && start_in "$T/restored.m" ||
         bail 'no restored database'
     outputs '... has all orders' '2000|2001000' total

@@ -164,5 +164,5 @@ conforms() {
         mkfs.pagefs "$url/ignoring"
     fails 1 'versioning was off' 'the bucket has no versions' pagefs objstore history "$url"
     fails 1 'versioning was off' '... nor is its present taken for its past' \
-        pagefs clone "$url" "$T/past" -o as_of=2020-01-01
+        pagefs backup restore "$url" "$T/past" -o as_of=2020-01-01
 }

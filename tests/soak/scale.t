@@ -157,11 +157,11 @@ for kind in ${SCALE_MOUNTS:-local served}; do
     phase 'updates 1' "$pages" update "$main" $mib 1
     phase copy pagefs branch create -V "$D/m" copy
     phase "copy's updates" "$pages" update "$copy" $mib 2
-    phase 'backup 1' pagefs clone "$original" "$backup"
+    phase 'backup 1' pagefs backup create "$original" "$backup"
     phase 'updates 2' "$pages" update "$main" $mib 2
     phase 'updates 3' "$pages" update "$main" $mib 3
     phase "copy's reads" "$pages" sample "$copy" $mib 2 $samples
-    phase 'backup 2' pagefs clone "$original" "$backup"
+    phase 'backup 2' pagefs backup create "$original" "$backup"
     phase "copy's deletion" pagefs branch delete -V "$D/m" copy
 
     # The last quarter of the files becomes garbage, along with all history.
@@ -177,8 +177,8 @@ for kind in ${SCALE_MOUNTS:-local served}; do
     diag "$(tail -n4 "$T/out")"
     phase gc pagefs gc -V "$D/m" --now
     diag "$(tail -n6 "$T/out")"
-    phase 'backup 3' pagefs clone "$original" "$backup"
-    phase "backup's expiry" pagefs clone --expire --keep 1s "$backup"
+    phase 'backup 3' pagefs backup create "$original" "$backup"
+    phase "backup's expiry" pagefs backup expire --keep 1s "$backup"
     phase 'check of all' "$pages" check "$main" $left 3
 
     mkdir "$D/b"

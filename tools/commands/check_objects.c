@@ -152,7 +152,7 @@ static void advise_on_backup(const char *url, const struct pfs_object_check_resu
                 pfs_shown(url), x->cold_from, x->cold_to);
     if (x->unusable_earlier)
         fputs("An earlier generation stays damaged if the source no longer has those objects. Let "
-              "it expire, or remove it with --remove-generation.\n",
+              "it expire, or remove it with `pagefs backup expire --generation N STORE`.\n",
               stderr);
     if (x->is_unmarked)
         fputs("The damage couldn't be recorded there. Remove the damaged objects and back up "

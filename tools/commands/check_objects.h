@@ -13,7 +13,7 @@
 int cmd_check_objects(char **argv, const char *volume, const char *options, bool repair,
                       json_t **doc);
 
-/* Like cmd_check_objects(), for `clone --verify`: also checks all of the backup's generations (its
+/* Like cmd_check_objects(), for `backup verify`: also checks all of the backup's generations (its
  * saved earlier states), and prints advice on standard error. */
 int cmd_verify_backup(char **argv, const char *url, const char *options, json_t **doc);
 

@@ -1,17 +1,22 @@
-/* pagefs backup: the uses of `pagefs clone` that are backups, each under its own name. Unlike
- * clone, they don't guess the direction from their operands. */
+/* pagefs backup: reads the command lines of create, list, verify, restore and expire. */
 #include <stdlib.h>
 
 #include "fs/client/locate.h"
 #include "objstore/store_options.h"
-#include "tools/commands/clone_generations.h"
-#include "tools/commands/clone_order.h"
+#include "tools/commands/backup_expire.h"
+#include "tools/commands/backup_generations.h"
+#include "tools/commands/backup_order.h"
+#include "tools/commands/backup_places.h"
 
 #define STORES "STORE is s3://BUCKET/PREFIX, az://..., gs://... or file://DIRECTORY.\n"
 
 #define FORCE(to, help) CMD_ROW("force", 0, NULL, (help), .flag = (to))
 #define GENERATION(o, help)                                                                        \
     CMD_ROW("generation", 0, "N", (help), .number = &(o)->generation, .min = 1, .max = INT64_MAX)
+#define KEEP(rule)                                                                                 \
+    CMD_ROW("keep", 0, "SPAN",                                                                     \
+            "from now on, keep the generations in STORE this long, such as 30d",                   \
+            .span = &(rule)->keep_ns)
 #define QUIET(o) CMD_ROW("quiet", 'q', NULL, "print only errors, no progress", .flag = &(o)->quiet)
 
 /* Returns -1 if `word` is a store, or else the exit code. */
@@ -25,7 +30,7 @@ static int check_store(const struct cmd *cmd, char **argv, const char *word)
                            word);
 }
 
-static int create_from_default(const struct cmd *cmd, struct clone_order *o, const char *given,
+static int create_from_default(const struct cmd *cmd, struct backup_order *o, const char *given,
                                const char *to)
 {
     char *volume;
@@ -33,21 +38,20 @@ static int create_from_default(const struct cmd *cmd, struct clone_order *o, con
 
     if (err)
         return cmd_no_volume(cmd, o->argv, err);
-    code = cmd_clone_copy(cmd, o, volume, to);
+    code = cmd_backup_copy(cmd, o, volume, to);
     free(volume);
     return code;
 }
 
 static int run_create(const struct cmd *cmd, int argc, char **argv)
 {
-    struct clone_order o = CLONE_ORDER(argv, CLONE_BACKUP);
+    struct backup_order o = BACKUP_ORDER(argv);
     const char *volume = NULL, *from = NULL;
     bool force = false;
     const struct pfs_option options[] = {
         CMD_VOLUME(&volume),
         {"from", 0, "SOURCE", "the same as the first of two operands", .text = &from},
-        {"keep", 0, "SPAN", "from now on, keep the generations in STORE this long, such as 30d",
-         .span = &o.send.keep.keep_ns},
+        KEEP(&o.send.keep),
         {"options", 'o', "OPTIONS", "options of STORE: endpoint=URL, region=, profile=, ...",
          .text = &o.send.options},
         {"from-options", 0, "OPTIONS", "those of SOURCE, if that is a store, too",
@@ -68,8 +72,19 @@ static int run_create(const struct cmd *cmd, int argc, char **argv)
         from = argv[optind];
     o.send.flags = force ? PFS_CLONE_FORCE : 0;
     o.send.keep.is_given = o.send.keep.keep_ns != UINT64_MAX;
-    return from ? cmd_clone_copy(cmd, &o, from, argv[argc - 1])
+    return from ? cmd_backup_copy(cmd, &o, from, argv[argc - 1])
                 : create_from_default(cmd, &o, volume, argv[argc - 1]);
+}
+
+static int list_places(const struct cmd *cmd, int argc, char **argv, const char *given, bool json)
+{
+    const char *volume;
+    const int code = cmd_volume(cmd, argc, argv, given, &volume);
+
+    if (code >= 0)
+        return code;
+    return pfs_check_local(volume) ? cmd_fail(argv, CMD_FAILED)
+                                   : cmd_backup_places_print(argv, volume, json);
 }
 
 static int run_list(const struct cmd *cmd, int argc, char **argv)
@@ -86,14 +101,14 @@ static int run_list(const struct cmd *cmd, int argc, char **argv)
     if (code >= 0)
         return code;
     if (optind == argc)
-        return cmd_clone_list_places(cmd, argc, argv, volume, CLONE_BACKUP, json);
+        return list_places(cmd, argc, argv, volume, json);
     code = check_store(cmd, argv, argv[optind]);
     return code >= 0 ? code : cmd_generations_list(argv, argv[optind], store_options, json);
 }
 
 static int run_verify(const struct cmd *cmd, int argc, char **argv)
 {
-    struct clone_order o = {.argv = argv};
+    struct backup_order o = {.argv = argv};
     const struct pfs_option options[] = {
         GENERATION(&o, "only this generation"),
         {"options", 'o', "OPTIONS", "options of STORE", .text = &o.send.options},
@@ -104,12 +119,12 @@ static int run_verify(const struct cmd *cmd, int argc, char **argv)
 
     if (code < 0)
         code = check_store(cmd, argv, argv[optind]);
-    return code >= 0 ? code : cmd_clone_verify(cmd, &o, argv[optind]);
+    return code >= 0 ? code : cmd_backup_verify(cmd, &o, argv[optind]);
 }
 
 static int run_restore(const struct cmd *cmd, int argc, char **argv)
 {
-    struct clone_order o = CLONE_ORDER(argv, CLONE_RESTORE);
+    struct backup_order o = BACKUP_ORDER(argv);
     bool force = false, original = false;
     const struct pfs_option options[] = {
         GENERATION(&o, "restore this generation, instead of the newest state"),
@@ -130,8 +145,35 @@ static int run_restore(const struct cmd *cmd, int argc, char **argv)
 
     if (code < 0)
         code = check_store(cmd, argv, argv[optind]);
+    o.is_restore = true;
     o.send.flags = (force ? PFS_CLONE_FORCE : 0) | (original ? PFS_CLONE_ORIGINAL : 0);
-    return code >= 0 ? code : cmd_clone_copy(cmd, &o, argv[optind], argv[optind + 1]);
+    return code >= 0 ? code : cmd_backup_copy(cmd, &o, argv[optind], argv[optind + 1]);
+}
+
+static int run_expire(const struct cmd *cmd, int argc, char **argv)
+{
+    struct cmd_expire_order o = {.argv = argv, .how.keep.keep_ns = UINT64_MAX};
+    const struct pfs_option options[] = {
+        KEEP(&o.how.keep),
+        {"generation", 0, "N", "remove only this generation, even if it is held or not expired",
+         .number = &o.how.only, .min = 1, .max = INT64_MAX},
+        {"dry-run", 'n', NULL, "only show what would be removed", .flag = &o.how.dry_run},
+        FORCE(&o.how.force, "no backup is running: also remove what an unfinished one has sent. "
+                            "With --generation, remove it even if it is being read"),
+        {"options", 'o', "OPTIONS", "options of STORE", .text = &o.options},
+        CMD_JSON(&o.json),
+        {"quiet", 'q', NULL, "print only errors", .flag = &o.quiet},
+        {0}};
+    int code = cmd_options_and_operands(cmd, argc, argv, options, 1, 1,
+                                        "which backup? `pagefs backup list` shows them");
+
+    if (code >= 0 || (code = check_store(cmd, argv, argv[optind])) >= 0)
+        return code;
+    o.url = argv[optind];
+    o.how.keep.is_given = o.how.keep.keep_ns != UINT64_MAX;
+    if (o.how.keep.is_given && o.how.only)
+        return cmd_usage_error(cmd, argv, "give either --keep or --generation");
+    return cmd_backup_expire(&o);
 }
 
 static const struct cmd create = {
@@ -141,7 +183,7 @@ static const struct cmd create = {
     .help = "Copy a volume, which may be in use, to STORE. The next backup to the same place\n"
             "sends only what is new, and keeps the earlier state as a generation. SOURCE is a\n"
             "volume, or the prefix of pageservers with all its volumes.\n" STORES,
-    .exit_codes = CLONE_EXIT_CODES,
+    .exit_codes = BACKUP_EXIT_CODES,
     .asks_store = true,
     .takes_url = true,
     .run = run_create,
@@ -175,10 +217,21 @@ static const struct cmd restore = {
     .help = "Make a volume from the backup in STORE. DESTINATION is an empty or new directory,\n"
             "or an empty place in a store. Its Postgres clusters are copies, which leave\n"
             "production alone, unless you give --original.\n" STORES,
-    .exit_codes = CLONE_EXIT_CODES,
+    .exit_codes = BACKUP_EXIT_CODES,
     .from = CMD_FIRST_OPERAND,
     .asks_store = true,
     .run = run_restore,
 };
 
-const struct cmd *const cmd_backup[] = {&create, &list, &verify, &restore, NULL};
+static const struct cmd expire = {
+    .name = "backup expire",
+    .summary = "remove old generations of a backup",
+    .usage = "STORE [--keep SPAN | --generation N] [--dry-run] [OPTION...]",
+    .help = "Remove the expired generations from STORE, and free their space. Each backup\n"
+            "ends with this step, if its keys may delete. By default, a generation lasts\n"
+            "seven days or the volume's retention, whichever is longer.\n" STORES,
+    .asks_store = true,
+    .run = run_expire,
+};
+
+const struct cmd *const cmd_backup[] = {&create, &list, &verify, &restore, &expire, NULL};

@@ -206,7 +206,7 @@ static int recover_store(const struct order *o, struct pfs_objstore *store, cons
     if (out->whole && how->as == PFS_RECOVER_MOVED)
         fprintf(stderr,
                 "Nothing was taken over or fenced: %s is a volume of its own already. If it is a "
-                "clone that was opened too early, clone the backup again.\n",
+                "restored backup that was opened too early, restore it again.\n",
                 pfs_shown(store->url));
     if (out->lost_layers && !out->done)
         fprintf(stderr,
@@ -390,13 +390,13 @@ static int run(const struct cmd *cmd, int argc, char **argv)
          "machine if it has come back: the volume then continues there with everything that was "
          "written",
          .flag = &o.how.takeover},
-        {"from", 0, "BACKUP", "first put back lost objects that this clone or copy still has",
+        {"from", 0, "BACKUP", "first put back lost objects that this backup or copy still has",
          .text = &o.from},
         {"from-options", 0, "OPTIONS", "options of that store", .text = &o.from_options},
         {"copy", 0, NULL, "STORE is a copy: make it independent, and leave the original alone",
          .flag = &copy},
         {"move", 0, NULL,
-         "STORE is a copy or a clone that replaces the original, which is fenced for good; or the "
+         "STORE is a copy or a backup that replaces the original, which is fenced for good; or the "
          "original, after a rollback of its bucket",
          .flag = &move},
         {"same-place", 0, NULL, "STORE is the original, under a new name or endpoint",

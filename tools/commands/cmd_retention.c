@@ -43,7 +43,7 @@ static void print_retention(const struct cmd_output *o)
     if (json_is_false(json_object_get(o->reply, "keep_strict")))
         puts("If space runs short, the oldest history goes earlier.");
     if (!*name && pfs_json_bool(o->reply, "keep_journal"))
-        puts("The whole journal is kept in object storage, and in clones there.");
+        puts("The whole journal is kept in object storage, and in backups.");
 }
 
 static const struct cmd retention = {

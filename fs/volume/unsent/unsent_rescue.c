@@ -278,7 +278,7 @@ static int make_branch(struct pfs_volume *vol, struct old_branch *b, const struc
     int err;
 
     if (vol->role->follows)
-        return pfs_fail(PFS_ENOTSUP, "a pageserver writes no branches. Clone the volume into a "
+        return pfs_fail(PFS_ENOTSUP, "a pageserver writes no branches. Restore a backup into a "
                                      "directory, and rescue the writes there");
     err = pfs_branch_delete(vol, partial.s);
     if (!err || err == PFS_ENOENT)

@@ -25,6 +25,7 @@ static void test_hide_secrets__table(void **state)
         {"https://a.example/c?sv=1&sig=abc%3D: no", "https://a.example/c?sv=1&sig=***: no"},
         {"'?X-Amz-Signature=12ab' is", "'?X-Amz-Signature=***' is"},
         {"AccountName=a;AccountKey=abc==;x=y", "AccountName=a;AccountKey=***"},
+        {"account_key=abc== client_secret=abc", "account_key=*** client_secret=***"},
         {"host=db password=a&b;c port=1", "host=db password=*** port=1"},
         {"password='it\\'s mine' port=1", "password=*** port=1"},
         {"password='cut off\\", "password=***"},

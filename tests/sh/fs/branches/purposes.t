@@ -49,9 +49,9 @@ fails 1 "isn't a purpose" 'an unknown purpose' pagefs branch set db --purpose fu
 
 umount_vol "$M"
 fails 1 'set follower1 --purpose user' 'a purpose is stored' pagefs branch rename follower1 free
-mkdir "$T/store" && quietly pagefs clone "$V" "file://$T/store" &&
-    quietly pagefs clone "file://$T/store" "$T/clone"
-ok "... but a follower's clone is none" pagefs branch rename -V "$T/clone" follower1 free
+mkdir "$T/store" && quietly pagefs backup create "$V" "file://$T/store" &&
+    quietly pagefs backup restore "file://$T/store" "$T/restored"
+ok "... but a restored follower is none" pagefs branch rename -V "$T/restored" follower1 free
 quietly pagefs branch set follower1 --purpose user
 ok '... and it can be overridden' pagefs branch rename follower1 free
 done_testing

@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# Quotas, here and on other machines; scheduled snapshots; the list of clones.
+# Quotas, here and on other machines; scheduled snapshots; the list of backups.
 # sanitizers: yes
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/../../quorum.sh"
@@ -98,29 +98,30 @@ json '[.snapshots[] | .name[:5] + "\((.expires_ns - .created_ns) / 36e11 | round
     daily48hourl3weekl168 '... and expire after so many periods' pagefs snapshot list --json
 ok '... of the default branch' cmp "$B/main/data" "$(scheduled | head -n1)/data"
 
-# ---- clones --------------------------------------------------------------------------------------
+# ---- backups -------------------------------------------------------------------------------------
 
-says 'no clone' 'no clones yet' pagefs clone --list
+says 'no backup' 'no backups yet' pagefs backup list
 mkdir "$T/a" "$T/b"
-quietly pagefs clone "$V" "file://$T/a"
+quietly pagefs backup create "$V" "file://$T/a"
 quietly pagefs gc --now
 umount_vol "$M"
-quietly pagefs clone "$V" "file://$T/b"
+quietly pagefs backup create "$V" "file://$T/b"
 before=$(date +%s%N)
-quietly pagefs clone "$V" "file://$T/a/"
+quietly pagefs backup create "$V" "file://$T/a/"
 json "[.clones[] | .store[-1:] + \"\\(.time_ns > $before)\"] | add" bfalseatrue \
-    'each is listed once, with its time' pagefs clone --list --json
-says '0 missing, 0 damaged' 'a clone is verified' pagefs clone --verify "file://$T/a"
+    'each is listed once, with its time' pagefs backup list --json
+says '0 missing, 0 damaged' 'a backup is verified' pagefs backup verify "file://$T/a"
 # The first store may also have layers of its earlier generation.
 object=$T/a/$(find "$T/b" -path '*/layers/*' -type f -size +1000k -printf '%P\n' | sort | sed -n 1p)
 flip "$object" 500000
 tells 1 '1 damaged.*Back up again' '... and a flipped bit found' \
-    pagefs clone --verify "file://$T/a"
-rm "$object" && quietly pagefs clone "$V" "file://$T/a"
-says '0 missing, 0 damaged' '... a lost layer is sent again' pagefs clone --verify "file://$T/a"
-mkdir "$T/c" && quietly pagefs clone "file://$T/b" "file://$T/c" && rm "$T/c/${object#"$T/a/"}"
-quietly pagefs clone "file://$T/b" "file://$T/c"
-says '0 missing, 0 damaged' '... also from another clone' pagefs clone --verify "file://$T/c"
+    pagefs backup verify "file://$T/a"
+rm "$object" && quietly pagefs backup create "$V" "file://$T/a"
+says '0 missing, 0 damaged' '... a lost layer is sent again' pagefs backup verify "file://$T/a"
+mkdir "$T/c" && quietly pagefs backup create "file://$T/b" "file://$T/c" &&
+    rm "$T/c/${object#"$T/a/"}"
+quietly pagefs backup create "file://$T/b" "file://$T/c"
+says '0 missing, 0 damaged' '... also from another backup' pagefs backup verify "file://$T/c"
 
 # ---- served --------------------------------------------------------------------------------------
 

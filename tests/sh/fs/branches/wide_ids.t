@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# A volume goes on after its 262,143rd branch, when ids begin to share slots: here, in a clone,
+# A volume goes on after its 262,143rd branch, when ids begin to share slots: here, in a backup,
 # and served.
 # sanitizers: yes
 . "$(dirname "$0")/../../lib.sh"
@@ -38,8 +38,8 @@ age_volume "$v" 365250000 && quietly pagefs branch create -V "$v" century --from
 mount_vol "$v" "$M" -o branch=century && put "$M/h" century && umount_vol "$M"
 ok 'after a century, it is consistent' pagefs check "$v"
 mkdir "$T/store"
-ok '... and is cloned to a store' pagefs clone "$v" "file://$T/store"
-ok '... and back' pagefs clone "file://$T/store" "$T/back"
+ok '... and is backed up to a store' pagefs backup create "$v" "file://$T/store"
+ok '... and back' pagefs backup restore "file://$T/store" "$T/back"
 outputs '... with its files' century pagefs cat -V "$T/back" century:h
 
 # ---- served --------------------------------------------------------------------------------------

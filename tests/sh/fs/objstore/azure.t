@@ -47,7 +47,7 @@ mount.pagefs az://plain/v remote -o "local=$T/a,cache_dir=$T/cache" \
 not_ok "... nor does a mount store a key" grep -l s3cret a/{home,lock} /proc/self/mountinfo
 pagefs umount remote
 AZURE_STORAGE_KEY=$account_key ok "the secondary region is read with the account's key" \
-    pagefs clone -o account=account-secondary az://plain/v "$T/from-secondary"
+    pagefs backup restore -o account=account-secondary az://plain/v "$T/from-secondary"
 
 mkvol "$T/v" && mount_vol "$T/v" "$T/m" -o branch=main || bail 'no mount'
 export AZURE_STORAGE_SAS_TOKEN="?$sas"
@@ -62,17 +62,17 @@ conforms az://plain AZURE_STORAGE_SERVICE_ENDPOINT
 # ---- the archive tier ----------------------------------------------------------------------------
 
 head -c 1M /dev/urandom >m/file && quietly pagefs gc -V "$T/v"
-ok "a mount clones with the command's keys" pagefs clone "$T/v" az://plain/backup
+ok "a mount backs up with the command's keys" pagefs backup create "$T/v" az://plain/backup
 layer=$(curl -sf "$AZURE_STORAGE_SERVICE_ENDPOINT/plain?restype=container&comp=list&$sas" |
     grep -o 'backup/branches/1/layers/[^<]*' | head -n1)
 azure_put "plain/$layer" comp=tier -H 'x-ms-access-tier: Archive' || bail "can't archive '$layer'"
 tells 1 'cold.*rehydrate' 'a layer in the archive fails a verification' \
-    pagefs clone --verify az://plain/backup
-tells 1 "${layer#backup/}.*rehydrate" '... and a clone, which names it' \
-    pagefs clone "$T/v" az://plain/backup
+    pagefs backup verify az://plain/backup
+tells 1 "${layer#backup/}.*rehydrate" '... and a backup, which names it' \
+    pagefs backup create "$T/v" az://plain/backup
 azure_put "plain/$layer" comp=tier -H 'x-ms-access-tier: Hot' || bail "'$layer' is gone"
-ok '... is whole once it is rehydrated' pagefs clone --verify az://plain/backup
-ok '... and then a clone works' pagefs clone "$T/v" az://plain/backup
+ok '... is whole once it is rehydrated' pagefs backup verify az://plain/backup
+ok '... and then a backup works' pagefs backup create "$T/v" az://plain/backup
 
 # The test has its own network, so the emulator's usual port is free.
 serve usual 10000 "${NODE-node}" "$azurite/main.js" --blobHost 127.0.0.1 --disableTelemetry \

@@ -22,7 +22,7 @@ machine='"identities": ["mount", "backup"], "sas": "s3cret"'
 # writer VARIABLE=VALUE…: make a new backup, and print who has written it.
 writer() {
     local name=data/$SRANDOM
-    env "$@" pagefs clone -q "${from-$T/v}" "az://$name" &&
+    env "$@" pagefs backup create -q "${from-$T/v}" "az://$name" &&
         sed -n "s,^PUT /company/$name/.* 201 ,,p" azure.log | sort -u
 }
 
@@ -50,7 +50,7 @@ rules "$machine"', "denied": "developer"'
 fails 0 'trying those of the mount' '... also if those that it came across are refused' \
     writer SIGNED_IN=yes
 fails 1 403 "... but not in place of a token in the command's options" \
-    pagefs clone -q v az://data/given -o access_token=t0ken.developer.4070908800
+    pagefs backup create -q v az://data/given -o access_token=t0ken.developer.4070908800
 unlike "$err" 'trying those' "... and it doesn't claim to try others"
 
 rules "$machine"', "lifetime": 3, "hold": "/refs-"'
@@ -87,7 +87,8 @@ mkdir .aws
 printf '%s\n' '[default]' aws_access_key_id=a aws_secret_access_key=s3cret \
     aws_session_token=expired >.aws/credentials
 fails 0 'trying those of the mount' "an expired session in a file doesn't stop a backup" \
-    pagefs clone v s3://plain/a
+    pagefs backup create v s3://plain/a
 AWS_ACCESS_KEY_ID=good AWS_SECRET_ACCESS_KEY=s3cret \
-    ok "a pageserver gets the environment's keys for S3" pagefs clone "$cluster/shop" s3://plain/b
+    ok "a pageserver gets the environment's keys for S3" \
+    pagefs backup create "$cluster/shop" s3://plain/b
 done_testing

@@ -11,7 +11,7 @@ put() { # TEXT: a state with a layer of its own, and no history
     mount_vol "$v" "$m" -o branch=main && head -c 1M /dev/urandom >"$m/noise" &&
         echo "$1" >"$m/day" && quietly pagefs gc -V "$v" && umount_vol "$m"
 }
-numbers() { pagefs clone --generations -j "$1" | jq -c "[.generations[] | ${2-.} | .number]"; }
+numbers() { pagefs backup list -j "$1" | jq -c "[.generations[] | ${2-.} | .number]"; }
 day_in() { pagefs cat -V "$1" main:day; }
 
 mkdir "$T"/{backup,second} && mount -t tmpfs -o size=4500k tmpfs "$T/backup" && mkvol "$v" &&
@@ -21,52 +21,56 @@ mkdir "$T"/{backup,second} && mount -t tmpfs -o size=4500k tmpfs "$T/backup" && 
 # ---- a full disk ---------------------------------------------------------------------------------
 
 for day in monday tuesday wednesday thursday; do
-    put $day && pagefs clone -q --keep 30d "$v" "$backup" || bail 'no backup'
-    test $day != monday || pagefs clone -q "$backup" "file://$T/second" || bail 'no second backup'
+    put $day && pagefs backup create -q --keep 30d "$v" "$backup" || bail 'no backup'
+    test $day != monday || pagefs backup create -q "$backup" "file://$T/second" ||
+        bail 'no second backup'
     test $day != monday || quietly pagefs branch delete dev -V "$v"
 done
 put friday || bail 'no commit'
-fails 1 'No space.*clone --expire' 'a full disk' pagefs clone "$v" "$backup"
+fails 1 'No space.*backup expire' 'a full disk' pagefs backup create "$v" "$backup"
 mount.pagefs "$backup/.generations/2" "$m" -o "ro,branch=main,local=$T/ro,cache_dir=$T/cache" &&
     daemon_of[$m]=$(daemon_pid "$T"/ro.*) && adopt "${daemon_of[$m]}" || bail 'no reader'
 cat /dev/zero >"$T/backup/filler" 2>"$T/.said"
 says 'generation 1 would be removed \(1 MiB\).*generation 2 stays: it is being read' 'a dry run' \
-    pagefs clone --expire --dry-run --keep 0 "$backup"
+    pagefs backup expire --dry-run --keep 0 "$backup"
 outputs '... changes nothing' '[1,2,3,4]' numbers "$backup"
-fails 2 'is for --expire' '... and is no clone' pagefs clone --dry-run "$v" "$backup"
+fails 2 'dry-run' '... which a backup refuses' pagefs backup create --dry-run "$v" "$backup"
 json '[.expired[].number]' '[1,3]' 'expiry needs no room' \
-    pagefs clone --expire -j --keep 0 "$backup"
-fails 1 'being read.*--force' 'nor is a reader removed' pagefs clone --remove-generation 2 "$backup"
+    pagefs backup expire -j --keep 0 "$backup"
+fails 1 'being read.*--force' 'nor is a reader removed' \
+    pagefs backup expire --generation 2 "$backup"
 outputs '... which reads on' tuesday cat "$m/day"
 umount_vol "$m" && rm "$T/backup/filler"
-tells 0 'generation 2 is removed.*generation 4 is removed' 'a clone says what it removes' \
-    pagefs clone "$v" "$backup"
+tells 0 'generation 2 is removed.*generation 4 is removed' 'a backup says what it removes' \
+    pagefs backup create "$v" "$backup"
 outputs 'nothing stays of a deleted branch' 1 ls "$T/backup/branches"
 
 # ---- a backup of a backup ------------------------------------------------------------------------
 
-cp -a "$T/backup" "$T/before" && put saturday && pagefs clone -q "$v" "$backup" || bail 'no backup'
+cp -a "$T/backup" "$T/before" && put saturday && pagefs backup create -q "$v" "$backup" ||
+    bail 'no backup'
 json '[.held, .expiry.expired[].number]' '[0,1]' 'a backup of a backup expires' \
-    pagefs clone -j --keep 0 "$backup" "file://$T/second"
+    pagefs backup create -j --keep 0 "$backup" "file://$T/second"
 find "$T/backup" -mindepth 1 -delete && cp -a "$T/before/." "$T/backup" && put sunday &&
-    quietly pagefs clone --ignore gone "$v" "$backup" || bail 'no rollback'
-json .held 2 '... unless its source may have gone back' pagefs clone -j "$backup" "file://$T/second"
+    quietly pagefs backup create --ignore gone "$v" "$backup" || bail 'no rollback'
+json .held 2 '... unless its source may have gone back' \
+    pagefs backup create -j "$backup" "file://$T/second"
 umount "$T/backup"
 
 # ---- a backup whose generations have no stamps ---------------------------------------------------
 
-# Version 0.5 wrote it with a retention of 90 days: four clones a day apart, then 62 an hour apart.
+# Version 0.5 wrote it with a retention of 90 days: four backups a day apart, then 62 an hour apart.
 # Unpacking gives all objects the same date.
 mkdir "$T/old" && tar -xzmf "$top/tests/unit/golden/backup_without_stamps.tar.gz" -C "$T/old" ||
     bail 'no archive'
 old=file://$T/old/backup && all=$(numbers "$old")
 json '[.expired[].number]' '[1]' 'an old generation is as old as the state after it' \
-    pagefs clone --expire --dry-run -j --keep 6d "$old"
+    pagefs backup expire --dry-run -j --keep 6d "$old"
 json '[.generations, .damaged + .missing]' '[53,0]' 'all are verified' \
-    pagefs clone --verify -j "$old"
-pagefs clone -q "$old" "$T/restored" || bail 'no restore'
-for _ in 1 2; do pagefs clone -q "$T/restored" "$old" || bail 'no clone'; done
-outputs 'new clones keep them all' "${all%]},67,68]" numbers "$old"
+    pagefs backup verify -j "$old"
+pagefs backup restore -q "$old" "$T/restored" || bail 'no restore'
+for _ in 1 2; do pagefs backup create -q "$T/restored" "$old" || bail 'no backup'; done
+outputs 'new backups keep them all' "${all%]},67,68]" numbers "$old"
 outputs '... with their data' 1 pagefs cat -V "$old/.generations/1" main:orders
 outputs '... and stamp them' 55 sh -c "ls '$T'/old/backup/.generations/*.time-* | wc -l"
 
@@ -80,26 +84,27 @@ unset "${!AWS_@}"
 export AWS_EC2_METADATA_DISABLED=true HOME=$T AWS_ENDPOINT_URL=http://127.0.0.1:$port
 export AWS_ACCESS_KEY_ID=good AWS_SECRET_ACCESS_KEY=secret
 
-pagefs clone -q "$v" s3://undeleting/b && put monday || bail 'no backup'
-tells 0 "can't delete.*--expire" 'keys need not delete' pagefs clone "$v" s3://undeleting/b
-fails 1 AccessDenied '... except for an expiry' pagefs clone --expire s3://undeleting/b
+pagefs backup create -q "$v" s3://undeleting/b && put monday || bail 'no backup'
+tells 0 "can't delete.*backup expire" 'keys need not delete' \
+    pagefs backup create "$v" s3://undeleting/b
+fails 1 AccessDenied '... except for an expiry' pagefs backup expire s3://undeleting/b
 says 'generation 1 is removed' '... which others can run' \
-    pagefs clone --expire --keep 0 s3://plain/b
+    pagefs backup expire --keep 0 s3://plain/b
 
-put tuesday && pagefs clone -q --keep 30d "$v" s3://plain/b || bail 'no backup'
+put tuesday && pagefs backup create -q --keep 30d "$v" s3://plain/b || bail 'no backup'
 outputs 'generations in cold storage are listed' '[2,3]' numbers s3://tiered/b 'select(.cold)'
-tells 1 'cold: .*Glacier' '... and fail a verification' pagefs clone --verify s3://tiered/b
+tells 1 'cold: .*Glacier' '... and fail a verification' pagefs backup verify s3://tiered/b
 cp -a "$v" "$T/damaged" && flip "$(find "$T/damaged/branches/1/layers" -size +900k)" 500000
 says 'repaired.*clean' '... but no repair that the journal can make' \
     pagefs check --repair --from s3://tiered/b "$T/damaged"
-json .resent 1 'a clone sends a cold layer again' pagefs clone -j "$v" s3://tiered/b
+json .resent 1 'a backup sends a cold layer again' pagefs backup create -j "$v" s3://tiered/b
 outputs '... so that it can be read' tuesday day_in s3://tiered/b
-tells 0 "generations 2 to 2 weren't verified" 'others are named' pagefs clone --verify s3://tiered/b
+tells 0 "generations 2 to 2 weren't verified" 'others are named' pagefs backup verify s3://tiered/b
 
-requests() { # of a clone, after two that have let it settle
+requests() { # of a backup, after two that have let it settle
     local before
-    pagefs clone -q "$v" s3://plain/b && pagefs clone -q "$v" s3://plain/b &&
-        before=$(wc -l <"$T/requests") && pagefs clone -q "$v" s3://plain/b &&
+    pagefs backup create -q "$v" s3://plain/b && pagefs backup create -q "$v" s3://plain/b &&
+        before=$(wc -l <"$T/requests") && pagefs backup create -q "$v" s3://plain/b &&
         echo $(($(wc -l <"$T/requests") - before))
 }
 few=$(requests) && mount_vol "$v" "$m" || bail 'no backup'
@@ -110,6 +115,6 @@ by_hand() { curl -fs -H 'Authorization: AWS4-HMAC-SHA256 Credential=good/0/us-ea
 manifest=$(by_hand "$AWS_ENDPOINT_URL/plain?prefix=b/branches/1/man" | grep -o 'b/branches/1/[^<]*')
 by_hand "$AWS_ENDPOINT_URL/plain/$manifest" | tr a b >"$T/manifest" &&
     by_hand -X PUT --data-binary "@$T/manifest" "$AWS_ENDPOINT_URL/plain/$manifest" &&
-    pagefs clone -q "$v" s3://plain/b || bail 'no damage'
+    pagefs backup create -q "$v" s3://plain/b || bail 'no damage'
 outputs '... but a manifest that was overwritten is noticed' tuesday day_in s3://plain/b
 done_testing

@@ -39,7 +39,7 @@ for volume in "$T/v" "file://$T/store"; do
     mkvol "$volume" && start "$volume" "$more" || bail "no mount: $(<"$T/log")"
     head -c 8M /dev/urandom >"$m/table"
     quietly pagefs gc -V "$m" && quietly pagefs umount "$m" && wait_for 60 ended "$daemon" &&
-        quietly pagefs clone "$volume" "file://$dir.backup" || bail 'no backup'
+        quietly pagefs backup create "$volume" "file://$dir.backup" || bail 'no backup'
     base=$(echo "$dir"/branches/1/layers/*.delta)
     start "$volume" "$more" && update || bail 'no second mount'
     ok "$volume: a merge for reads spares what the backup has" wait_for 30 read_until is_spared

@@ -17,7 +17,7 @@ survives() {
     times=()
     for night in 0 1 2; do
         head -c 300k /dev/urandom | tee "night$night" >m/table
-        quietly pagefs gc -V m && quietly pagefs clone --keep 0 m "$url" || bail 'no backup'
+        quietly pagefs gc -V m && quietly pagefs backup create --keep 0 m "$url" || bail 'no backup'
         times+=("$(now)")
     done
     sleep 1 # on Google, an object that is back within a second counts as replaced
@@ -25,13 +25,13 @@ survives() {
         curl -sf "${@:4}" -X PUT -d ransom "$3$path" || bail "can't overwrite $path"
         [[ $path == */root ]] || curl -sf "${@:4}" -X DELETE "$3$path"
     done < <(awk '$1 == "PUT" { print $2 }' "$2" | sort -u)
-    tells 1 root "$url: the backup is destroyed" pagefs clone --verify "$url"
+    tells 1 root "$url: the backup is destroyed" pagefs backup verify "$url"
     json '.periods[0] | .created > 5 and .replaced > 5' true '... which its history shows' \
         pagefs objstore history -j "$url"
     for night in 0 2; do
         ok "... as of night $night it is intact" \
-            pagefs clone --verify -o "as_of=${times[night]}" "$url"
-        rm -rf restored && quietly pagefs clone -o "as_of=${times[night]}" "$url" restored
+            pagefs backup verify -o "as_of=${times[night]}" "$url"
+        rm -rf restored && quietly pagefs backup restore -o "as_of=${times[night]}" "$url" restored
         ok '... and is restored' cmp "night$night" <(pagefs cat -V restored main:table)
     done
 }
@@ -40,12 +40,12 @@ survives az://vault/b azure.log "$azure"
 survives gs://versioned/b google.log "$google" -H "Authorization: Bearer $token"
 json '.periods[0].deleted > 5' true "Google's history has the deletions" \
     pagefs objstore history -j gs://versioned/b
-ok "generations needn't be times" pagefs clone --verify -o "as_of=${times[0]}" gs://numbered/b
+ok "generations needn't be times" pagefs backup verify -o "as_of=${times[0]}" gs://numbered/b
 refuses 'when they were written' '... unless nothing else tells the time' \
-    pagefs clone --verify -o "as_of=${times[0]}" gs://numbered-changed/b
+    pagefs backup verify -o "as_of=${times[0]}" gs://numbered-changed/b
 
 rules '"immutable": true'
 refuses 'needs a version-level policy' "a container's policy is explained" \
-    pagefs clone m az://vault/c
-refuses 'needs versioning' "... and so is Google's" pagefs clone m gs://retained/c
+    pagefs backup create m az://vault/c
+refuses 'needs versioning' "... and so is Google's" pagefs backup create m gs://retained/c
 done_testing

@@ -12,14 +12,15 @@ head -c 1000000 /dev/urandom >"$T/big"
 mkdir "$T/backup" && mkvol "$v" && mount_vol "$v" "$m" -o branch=main && cp "$T/big" "$m" &&
     echo old >"$m/orders" && quietly pagefs gc -V "$v" && echo new >>"$m/orders" &&
     quietly pagefs branch create dev -V "$v" && umount_vol "$m" &&
-    pagefs clone -q "$v" "$backup" || bail 'no volume'
+    pagefs backup create -q "$v" "$backup" || bail 'no volume'
 
 layer_of() { find "$1/branches/1/layers" -type f; }
 damaged() { rm -rf "$2" && cp -a "$1" "$2" && flip "$(layer_of "$2")" "$3"; } # FROM TO OFFSET
 is_whole() { quietly pagefs check "$1" && pagefs cat -V "$1" dev:big | cmp - "$T/big"; }
 loses_a_block() { json '[.lost[] | .path, .bytes]' '["/big",32768]' "$2" pagefs check -j "$1"; }
-clone_anew() {
-    rm -rf "$T/store" && mkdir "$T/store" && pagefs clone --ignore gone "$1" "$store" "${@:2}"
+back_up_anew() {
+    rm -rf "$T/store" && mkdir "$T/store" &&
+        pagefs backup create --ignore gone "$1" "$store" "${@:2}"
 }
 
 size=$(stat -c %s "$(layer_of "$v")")
@@ -29,7 +30,7 @@ for place in header:20 index:$((size - 600)) filter:$((size - 150)) footer:$((si
     ok "$region: all can be read" cmp "$T/big" "$m/big"
     umount_vol "$m"
     prints 4 "$region at offset" '... check finds it' pagefs check "$copy"
-    quietly clone_anew "$copy"
+    quietly back_up_anew "$copy"
     ok '... a backup is intact' cmp "$(layer_of "$v")" "$(layer_of "$T/store")"
     says 'repaired.*clean' '... it is rebuilt' pagefs check --repair "$copy"
     flip "$(layer_of "$T/store")" "$at"
@@ -42,14 +43,14 @@ done
 
 damaged "$v" "$copy" 500000
 loses_a_block "$copy" 'check names the pages of a damaged block'
-tells 4 'is cloned.*damaged blocks \(1\)' 'a backup goes on' clone_anew "$copy"
-says 'incomplete' '... and knows what it lacks' pagefs clone --verify "$store"
-tells 4 'damaged blocks \(1\)' '... so does a restore' pagefs clone "$store" "$T/restored"
+tells 4 'Backed up.*damaged blocks \(1\)' 'a backup goes on' back_up_anew "$copy"
+says 'incomplete' '... and knows what it lacks' pagefs backup verify "$store"
+tells 4 'damaged blocks \(1\)' '... so does a restore' pagefs backup restore "$store" "$T/restored"
 loses_a_block "$T/restored" '... which has all else'
-tells 4 'damaged blocks \(1\)' '... and each later backup' pagefs clone "$copy" "$store"
+tells 4 'damaged blocks \(1\)' '... and each later backup' pagefs backup create "$copy" "$store"
 for source in "$v" "$backup"; do
-    clone_anew "$copy" -q 2>"$T/.said"
-    ok 'a source that has the block again' pagefs clone --force "$source" "$store"
+    back_up_anew "$copy" -q 2>"$T/.said"
+    ok 'a source that has the block again' pagefs backup create --force "$source" "$store"
     ok '... completes the layer' cmp "$(layer_of "$v")" "$(layer_of "$T/store")"
 done
 damaged "$T/backup" "$T/store" 200000
@@ -94,10 +95,11 @@ ok '... to the byte' is_whole "$store"
 
 head -c 32 /dev/urandom >"$T/key" && chmod 600 "$T/key" && mkdir "$T/secret"
 quietly pagefs objstore key create "file://$T/secret" -o "key_file=$T/key" &&
-    pagefs clone -q "$v" "file://$T/secret" -o "key_file=$T/key" || bail 'no encrypted backup'
+    pagefs backup create -q "$v" "file://$T/secret" -o "key_file=$T/key" ||
+    bail 'no encrypted backup'
 flip "$(layer_of "$T/secret")" 500000
 tells 4 'damaged blocks \([23]\)' 'an encrypted store loses the blocks in 64 KiB' \
-    pagefs clone "file://$T/secret" "$T/decrypted" -o "key_file=$T/key"
+    pagefs backup restore "file://$T/secret" "$T/decrypted" -o "key_file=$T/key"
 
 # ---- a block of inodes, or of names --------------------------------------------------------------
 
@@ -116,10 +118,10 @@ quietly pagefs gc -V "$v" && echo new >>"$m/orders" && umount_vol "$m" || bail '
 size=$(stat -c %s "$(layer_of "$v")")
 for place in inodes:600000 names:$((size - 70000)); do
     damaged "$v" "$copy" "${place#*:}"
-    tells 4 'damaged blocks \(1\)' "${place%:*}: a backup goes on" clone_anew "$copy"
-    quietly clone_anew "$v" && flip "$(layer_of "$T/store")" "${place#*:}"
+    tells 4 'damaged blocks \(1\)' "${place%:*}: a backup goes on" back_up_anew "$copy"
+    quietly back_up_anew "$v" && flip "$(layer_of "$T/store")" "${place#*:}"
     prints 4 'new root' '... and a recovery' pagefs recover --verify --accept-loss "$store"
-    rm -r "$copy" && pagefs clone -q "$store" "$copy" 2>"$T/.said"
+    rm -r "$copy" && pagefs backup restore -q "$store" "$copy" 2>"$T/.said"
     mount_vol "$copy" "$m" -o branch=main && echo newer >>"$m/orders" || bail 'no mount'
     outputs '... with the later commits' $'old\nnew\nnewer' cat "$m/orders"
     fails 1 'Input/output error' '... what is lost gives EIO' find "$m/dir" -size +1M
@@ -127,7 +129,7 @@ for place in inodes:600000 names:$((size - 70000)); do
     ok '... merges go around it' pagefs gc -V "$copy"
     like "$(pagefs status -j "$copy")" "can't be merged" '... which is reported'
     says delta '... other branches are merged' ls "$copy/branches/2/layers"
-    umount_vol "$m" && quietly clone_anew "$v"
+    umount_vol "$m" && quietly back_up_anew "$v"
     says 'repaired.*clean' '... until a repair' pagefs check --repair --from "$store" "$copy"
 done
 

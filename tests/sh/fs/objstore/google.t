@@ -67,8 +67,8 @@ GOOGLE_APPLICATION_CREDENTIALS=$(<account.json) refuses 'name of a file' 'a key 
 # ---- other processes -----------------------------------------------------------------------------
 
 mkvol "$T/v" && mount_vol "$T/v" "$T/m" || bail 'no mount'
-GOOGLE_APPLICATION_CREDENTIALS=account.json ok "a mount clones with the command's credentials" \
-    pagefs clone "$T/v" gs://plain/backup
+GOOGLE_APPLICATION_CREDENTIALS=account.json ok "a mount backs up with the command's credentials" \
+    pagefs backup create "$T/v" gs://plain/backup
 says 'no keys for the store.*GOOGLE_APPLICATION_CREDENTIALS' 'cluster init asks for keys' \
     pagefs cluster init a b c --store gs://plain/volumes
 ok '... and keeps the endpoint' grep -q "^STORAGE_EMULATOR_HOST='$google'" pagefs-cluster/store.env

@@ -68,10 +68,10 @@ outputs '... then it is written to without an election in the original' "$before
 ok '... which goes on' put v two
 off v
 
-copy v closed && mkdir "$T/clone" && quietly pagefs clone "file://$T/v" "file://$T/clone" &&
-    quietly pagefs clone "file://$T/v" "$T/directory" || bail 'no copies'
+copy v closed && mkdir "$T/clone" && quietly pagefs backup create "file://$T/v" "file://$T/clone" &&
+    quietly pagefs backup restore "file://$T/v" "$T/directory" || bail 'no copies'
 outputs 'a clone has gone back in time' 1 rewound clone
-quietly pagefs clone --move "file://$T/v" "file://$T/clone"
+quietly pagefs move "file://$T/v" "file://$T/clone"
 outputs '... unless it is a move' 0 rewound clone
 before=$(terms)
 for name in closed clone; do

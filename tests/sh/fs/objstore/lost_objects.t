@@ -37,7 +37,8 @@ lose_layers() { cp -a "$T/v" "$T/$1" && layers "$1" | sed -n "$2" | xargs rm; } 
 
 for i in 1 2 3; do head -c 1200000 /dev/urandom >"$T/$i"; done
 quietly pagefs init "file://$T/v" && quietly pagefs init "file://$T/other" && on v && fill v &&
-    umount_vol "$m" && quietly pagefs clone "file://$T/v" "file://$T/backup" || bail 'no volume'
+    umount_vol "$m" && quietly pagefs backup create "file://$T/v" "file://$T/backup" ||
+    bail 'no volume'
 
 # ---- put back ------------------------------------------------------------------------------------
 
@@ -46,7 +47,7 @@ says 'put back: 1.*whole again' 'a layer comes back from this machine' recover v
 
 lose_layers a 1,2p
 fails 1 'of another volume' 'the wrong backup is refused' recover a --from "file://$T/other"
-json '[.put_back, .whole]' '[2,true]' 'layers come back from a clone' \
+json '[.put_back, .whole]' '[2,true]' 'layers come back from a backup' \
     recover a -j --from "file://$T/backup"
 flip "$(layers a | sed -n 2p)" 500000
 says 'whole again' '... also a damaged one' recover a --verify --from "file://$T/backup"
@@ -95,9 +96,9 @@ ok '... and all files are there' has 1 2 3
 
 # ---- all objects ---------------------------------------------------------------------------------
 
-mkdir "$T"/{nightly,restored} && quietly pagefs clone "$m" "file://$T/nightly" &&
+mkdir "$T"/{nightly,restored} && quietly pagefs backup create "$m" "file://$T/nightly" &&
     cp "$T/1" "$T/4" && cp "$T/4" "$m/dir" && sync "$m/dir/4" &&
-    quietly pagefs clone "file://$T/nightly" "file://$T/restored" || bail 'no backup'
+    quietly pagefs backup restore "file://$T/nightly" "file://$T/restored" || bail 'no backup'
 says 'nothing is wrong' 'a restored backup is a volume of its own' recover restored --copy
 ok '... and its source goes on' dd if="$T/1" of="$m/later" conv=fsync
 kill9_daemon "$state" && umount_vol "$m" && rm -r "$T/safe"
@@ -114,7 +115,7 @@ commit() { dd if=/dev/urandom of="$b/$1/file" bs=1M count="$2" conv=fsync status
 first_of_kid() { sk_report 1 | jq -c '[.volumes[].branches[] | select(.branch == 2).first]'; }
 is_trimmed() { test "$(first_of_kid)" != "$first"; }
 sk_stop 1 && sk_start 1 --reserve 64M --trim && on restored && mkdir "$b/kid" "$T/old" &&
-    cp "$T/1" "$b/kid/kept" && commit kid 1 && quietly pagefs clone "$m" "file://$T/old" &&
+    cp "$T/1" "$b/kid/kept" && commit kid 1 && quietly pagefs backup create "$m" "file://$T/old" &&
     first=$(first_of_kid) && commit kid 50 && wait_for 120 is_trimmed &&
     quietly pagefs branch restore kid --to kid --discard -V "$m" && commit kid 1 || bail 'no gap'
 prints 4 'kid is lost.*new root' 'a branch was restored since' recover old --move --ignore loss

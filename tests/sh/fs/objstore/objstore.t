@@ -99,13 +99,14 @@ not_sealed() {
     done
 }
 mkvol "$T/volume"
-mkdir "$T/clone"
-ok 'a store for a clone' pagefs objstore key create "$T/clone" -o "key_file=$T/key"
-ok '... which is encrypted' pagefs clone "$T/volume" "file://$T/clone" -o "key_file=$T/key"
-outputs '... all of it' '' not_sealed "$T/clone"
-tells 1 'is encrypted' '... not made without the key' pagefs clone "$T/volume" "file://$T/clone"
-tells 1 'is encrypted' '... nor read' pagefs clone "file://$T/clone" "$T/volume-again"
-ok '... but with it' pagefs clone "file://$T/clone" "$T/volume-again" -o "key_file=$T/key"
+mkdir "$T/backup"
+ok 'a store for a backup' pagefs objstore key create "$T/backup" -o "key_file=$T/key"
+ok '... which is encrypted' pagefs backup create "$T/volume" "file://$T/backup" -o "key_file=$T/key"
+outputs '... all of it' '' not_sealed "$T/backup"
+tells 1 'is encrypted' '... not made without the key' \
+    pagefs backup create "$T/volume" "file://$T/backup"
+tells 1 'is encrypted' '... nor read' pagefs backup restore "file://$T/backup" "$T/volume-again"
+ok '... but with it' pagefs backup restore "file://$T/backup" "$T/volume-again" -o "key_file=$T/key"
 ok '... and is the volume' pagefs check "$T/volume-again"
 
 outputs 'all files in the directory are encrypted' '' not_sealed "$T/encrypted"

@@ -50,7 +50,7 @@ is "$(tries)" "$before" 'a store is tried out once a day by each machine'
 mkvol "$T/volume"
 while read -r kind why; do
     tells 1 "$why" "$kind: no volume is made" mkfs.pagefs -q "s3://$kind/new"
-    tells 1 "$why" '... nor cloned to it' pagefs clone "$T/volume" "s3://$kind/new"
+    tells 1 "$why" '... nor backed up to it' pagefs backup create "$T/volume" "s3://$kind/new"
     tells 32 "$why" '... nor mounted for writing' on "$kind" "s3://$kind/plain"
     tells 1 "$why" '... pagefs objstore check' pagefs objstore check -q "s3://$kind/x"
     not_ok '... and nothing is put there' grep -P "^(?!.*pagefs-check).*PUT /$kind/" "$T/requests"
@@ -62,7 +62,7 @@ END
 ok 'what such a store holds can be read' on reader s3://ignoring/plain ro
 is "$(<"$T/mnt/file")" plain '... as it is'
 umount_vol "$T/mnt"
-ok '... and cloned' pagefs clone s3://ignoring/plain "$T/copy"
+ok '... and restored' pagefs backup restore s3://ignoring/plain "$T/copy"
 
 (umask 077 && head -c 32 /dev/urandom >"$T/key")
 pagefs objstore key create s3://ahead/x -o "key_file=$T/key" || bail 'no key ring'
@@ -76,9 +76,9 @@ for kind in elsewhere moved; do
 done
 
 mount_vol "$T/volume" "$T/mnt" || bail 'no mount'
-tells 1 'no access key id' 'a mounted volume is not cloned with keys of two' \
-    pagefs clone "$T/volume" s3://plain/two -o secret_access_key=secret
-ok '... but with those of one' pagefs clone "$T/volume" s3://plain/two
+tells 1 'no access key id' 'a mounted volume is not backed up with keys of two' \
+    pagefs backup create "$T/volume" s3://plain/two -o secret_access_key=secret
+ok '... but with those of one' pagefs backup create "$T/volume" s3://plain/two
 umount_vol "$T/mnt"
 
 done_testing

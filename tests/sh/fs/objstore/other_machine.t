@@ -12,7 +12,8 @@ export AWS_ENDPOINT_URL=http://127.0.0.1:${ports_of[staging]}
 url=s3://plain/shop given=endpoint=http://127.0.0.1:$s3_port,key_file=$T/key
 (umask 077 && openssl rand -out key 32)
 mkvol "$T/v" && mount_vol "$T/v" "$T/m" -o branch=main && write_name m shop && umount_vol "$T/m" &&
-    quietly pagefs objstore key create $url -o "$given" && pagefs clone -q v $url -o "$given" ||
+    quietly pagefs objstore key create $url -o "$given" &&
+    pagefs backup create -q v $url -o "$given" ||
     bail 'no volume'
 
 says 'clean: 2 inodes' "check takes a store's options" pagefs check $url -o "$given"

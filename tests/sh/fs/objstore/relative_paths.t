@@ -72,11 +72,11 @@ runs_again() { wait_for 60 has_run $(($(wc -l <runs) + 1)); }
 expire=runs_again
 AWS_CONFIG_FILE=config renews "AWS_CONFIG_FILE, and a profile's credential_process" s3://plain/v
 
-# A clone opens its store anew, and the command's own search fails in another directory.
+# A backup opens its store anew, and the command's own search fails in another directory.
 echo good >token
 mkvol "$T/plain" && AWS_WEB_IDENTITY_TOKEN_FILE=token AWS_ROLE_ARN=arn:a:role/r \
     mount_vol "$T/plain" "$m" || bail 'no mount'
-ok AWS_WEB_IDENTITY_TOKEN_FILE env -C / pagefs clone -q "$m" s3://plain/backup
+ok AWS_WEB_IDENTITY_TOKEN_FILE env -C / pagefs backup create -q "$m" s3://plain/backup
 umount_vol "$m"
 
 # ---- a served mount ------------------------------------------------------------------------------

@@ -100,8 +100,8 @@ ok 'which layers are read is known' test -s "$T/store/hot"
 ok '... and they are fetched where nothing is' on e "$T/m"
 is "$(json_of '.bytes > 1000000' pagefs warm "$T/e")" true '... by a command, too'
 umount_vol "$T/m"
-mkdir "$T/clone"
-for command in "check --objects $T/c" "clone $s file://$T/clone" "warm $T/c"; do
+mkdir "$T/backup"
+for command in "check --objects $T/c" "backup create $s file://$T/backup" "warm $T/c"; do
     # shellcheck disable=SC2086 # words
     like "$(on_terminal pagefs $command)" $'^\r[0-9].* of [0-9].*\r\e\\[K[^\r]+\r?$' \
         "${command%% *} shows a terminal how far it is, and takes that away"
@@ -187,7 +187,7 @@ id=$(daemon_pid "$(readlink "$T/m/local")")
 daemon_of[$T/m]=$id
 adopt "$id"
 echo newest >"$T/m/branches/main/newest"
-ok 'who writes to a volume clones it from its home' pagefs clone "$s" "file://$T/copy"
+ok 'who writes to a volume backs it up from its home' pagefs backup create "$s" "file://$T/copy"
 is "$(pagefs -V "file://$T/copy" cat main:newest)" newest '... with what was written last'
 like "$(pagefs status "$T/f")" "mounted +elsewhere: the mount on $T/m of .* writes to it" \
     'another machine says who writes'
@@ -197,16 +197,16 @@ umount /var/lib
 
 on f "$T/n" || bail 'no mount'
 echo newer >"$T/n/branches/main/newer"
-ok 'the same from a directory that was named' pagefs clone "$s" "file://$T/copy"
+ok 'the same from a directory that was named' pagefs backup create "$s" "file://$T/copy"
 is "$(pagefs -V "file://$T/copy" cat main:newer)" newer '... with what was written last'
 
-# ---- clones of who was put out, or has lost his past ---------------------------------------------
+# ---- backups of who was put out, or has lost his past --------------------------------------------
 
 ok 'another takes over' on g "$T/m" -o takeover
 echo newest >"$T/m/branches/main/newer"
-ok '... and clones' pagefs clone "$T/g" "file://$T/copy"
-run pagefs clone "$T/f" "file://$T/copy"
-is "$code" 1 'who was put out replaces no clone'
+ok '... and backs up' pagefs backup create "$T/g" "file://$T/copy"
+run pagefs backup create "$T/f" "file://$T/copy"
+is "$code" 1 'who was put out replaces no backup'
 like "$err" 'may be newer' '... and is told why'
 is "$(pagefs -V "file://$T/copy" cat main:newer)" newest '... which stays as it is'
 umount_vol "$T/n"
@@ -221,14 +221,14 @@ before=$(unsent)
 ok 'a snapshot' pagefs snapshot create -V "$T/h" one
 ok '... is to be sent, too' test "$(unsent)" -gt "$before"
 seq 1 2000 >"$T/m/branches/main/lost" && sync "$T/m/branches/main/lost"
-ok 'cloned with what the home has not' pagefs clone "$T/h" "file://$T/copy2"
+ok 'backed up with what the home has not' pagefs backup create "$T/h" "file://$T/copy2"
 lose h "$T/m"
 on i "$T/m" -o takeover || bail 'no mount'
 seq 1 2000000 >"$T/m/branches/main/new"
 umount_vol "$T/m"
 on i "$T/m" || bail 'no mount'
 ls "$T/m/branches/main" >/dev/null
-ok 'the next clone there is of what counts' pagefs clone "$T/i" "file://$T/copy2"
+ok 'the next backup there is of what counts' pagefs backup create "$T/i" "file://$T/copy2"
 umount_vol "$T/m"
 not_ok '... and finds no damage where there is none' grep 'journal here is damaged' "$T/i.log"
 

@@ -155,16 +155,16 @@ EOF
 on a "$T/m" || bail 'no mount'
 ok '... it counts, however it was packed' wait_for 60 sent "$T/a"
 
-# ---- clones that were used -----------------------------------------------------------------------
+# ---- backups that were used ----------------------------------------------------------------------
 
 mkdir "$T/copy"
-ok 'a clone' pagefs clone "$T/a" "file://$T/copy"
+ok 'a backup' pagefs backup create "$T/a" "file://$T/copy"
 s=file://$T/copy on c "$T/n" || bail 'no mount'
 mkdir "$T/n/branches/drill" && echo drill >"$T/n/branches/drill/drill"
 umount_vol "$T/n"
 touch "$main"/more-{1..9}
 mkdir "$T/m/branches/release" && echo release >"$T/m/branches/release/release"
-ok '... that was used is cloned to again' pagefs clone --force "$T/a" "file://$T/copy"
+ok '... that was used is backed up to again' pagefs backup create --force "$T/a" "file://$T/copy"
 s=file://$T/copy on d "$T/n" || bail 'no mount'
 is "$(ls "$T/n/branches" && cat "$T/n/branches/release/release")" "$(ls "$T/m/branches")
 release" '... and is the original again'

@@ -24,7 +24,7 @@ update() {
 }
 fill() { cp "$T/first" "$T/table" && cp "$T/table" "$m" && sync "$m/table"; }
 anew() { rm -rf "$T/backup" "$1" && mkdir "$T/backup"; }
-back_up() { pagefs clone -q --ignore gone "$1" "$backup"; }
+back_up() { pagefs backup create -q --ignore gone "$1" "$backup"; }
 is_right() { pagefs cat -V "$1" "${2:-main}:table" | cmp - "$T/table"; }
 repair() { pagefs check --repair --from "$backup" "$v"; }
 attach() { mount_vol "$v" "$m" -o "branch=main,cache=direct,metrics=$metrics${1-}"; }
@@ -64,14 +64,16 @@ ok '... and so does status, also after a restart' wait_for 30 says_lost main
 is "$(health)" 503 '... and health'
 for day in 1 2 3; do
     echo "$day" >"$m/other" && gc
-    tells 4 'branch main have lost pages' "... and backup $day" pagefs clone --keep 0 "$v" "$backup"
+    tells 4 'branch main have lost pages' "... and backup $day" \
+        pagefs backup create --keep 0 "$v" "$backup"
 done
-tells 1 'had lost pages' '... and verifying it' pagefs clone --verify "$backup"
-tells 1 'had lost pages' '... or its generation' pagefs clone --verify --generation 3 "$backup"
-ok '... but not the one from before' pagefs clone --verify --generation 1 "$backup"
-tells 4 'had lost pages' '... and restoring it' pagefs clone "$backup" "$T/restored"
+tells 1 'had lost pages' '... and verifying it' pagefs backup verify "$backup"
+tells 1 'had lost pages' '... or its generation' pagefs backup verify --generation 3 "$backup"
+ok '... but not the one from before' pagefs backup verify --generation 1 "$backup"
+tells 4 'had lost pages' '... and restoring it' pagefs backup restore "$backup" "$T/restored"
 mkdir "$T/second"
-tells 4 'have lost pages' '... and a backup of the backup' pagefs clone "$backup" "file://$T/second"
+tells 4 'have lost pages' '... and a backup of the backup' \
+    pagefs backup create "$backup" "file://$T/second"
 mkdir "$m/.pagefs/branches/kid" && cp -a "$T/table" "$T/monday" && update tuesday
 ok 'a branch keeps the problem when its parent is overwritten' wait_for 30 says_lost kid
 umount_vol "$m" && cp -a "$v" "$T/lost"
@@ -94,7 +96,7 @@ mkdir "$T/third" && attach && quietly pagefs snapshot create monday --of kid -V 
     cp "$T/first" "$m/.pagefs/branches/kid/table" || bail 'no snapshot'
 tells 0 'snapshot monday have lost' 'pages that only a snapshot lacks' pagefs gc --dry-run -V "$m"
 tells 4 'snapshot monday have lost' '... make a backup incomplete' \
-    pagefs clone "$v" "file://$T/third"
+    pagefs backup create "$v" "file://$T/third"
 is "$(health)" 503 '... and are a problem'
 quietly pagefs branch create look --from monday -V "$m" && touch "$m/.pagefs/branches/look/new" &&
     umount_vol "$m" || bail 'no branch'

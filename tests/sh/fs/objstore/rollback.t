@@ -19,7 +19,7 @@ restore() { find "$T/$1" -mindepth 1 -delete && cp -al "$T/$2/." "$T/$1"; }     
 mount_as() { mount.pagefs "$s" "$m" -o "$options,local=$T/$1,cache_dir=$T/cache${2-}"; }
 # The rows that a machine with an empty disk finds in a store.
 rows_in() {
-    rm -rf "$T/restored" && quietly pagefs clone "$1" "$T/restored" &&
+    rm -rf "$T/restored" && quietly pagefs backup restore "$1" "$T/restored" &&
         pagefs psql -V "$T/restored" main -XAtc "$digest"
 }
 
@@ -62,7 +62,7 @@ outputs '... with its commits' "$night" pagefs psql -V "$T/held" main -XAtc "$di
 s=$s/.generations/1000000 on reader "$T/old" -o ro,branch=main
 ok '... or mounted' cmp "$T/old/data/PG_VERSION" "$m/data/PG_VERSION"
 quietly pagefs umount "$T/old"
-ok '... and removed' pagefs clone --remove-generation 1000000 "$s"
+ok '... and removed' pagefs backup expire --generation 1000000 "$s"
 outputs '... which leaves the volume whole' "$today" rows_in "$s"
 ok '... and the mount ends well' pagefs umount "$m"
 
@@ -80,13 +80,14 @@ fails 1 'gone back to before its journal.*saved as a volume of its own' \
     '... in which layers are not rescued as a branch' pagefs branch rescue -V "$m" "$T/a.kept"
 quietly pagefs umount "$m"
 mkdir "$T/saved"
-ok 'the kept directory is saved as a volume of its own' pagefs clone "$T/a.kept" "file://$T/saved"
+ok 'the kept directory is saved as a volume of its own' \
+    pagefs backup create "$T/a.kept" "file://$T/saved"
 outputs '... with every commit' "$today" rows_in "file://$T/saved"
-ok '... or replaces the state in the store' pagefs clone --force "$T/a.kept" "$s"
+ok '... or replaces the state in the store' pagefs backup create --force "$T/a.kept" "$s"
 outputs '... which then has every commit' "$today" rows_in "$s"
-run pagefs clone --generations --json "$s"
+run pagefs backup list --json "$s"
 held=$(jq -r '.generations[] | select(.held) | .number' <<<"$out")
-quietly pagefs clone --generation "$held" "$s" "$T/other"
+quietly pagefs backup restore --generation "$held" "$s" "$T/other"
 outputs "... and holds the other machine's state as a generation" theirs \
     pagefs cat -V "$T/other" main:note
 ok '... and can be mounted' on a "$m" -o "$options"
@@ -94,13 +95,13 @@ ok '... and can be mounted' on a "$m" -o "$options"
 # ---- a backup ------------------------------------------------------------------------------------
 
 mkdir "$T/backup"
-back_up() { echo "$1" >"$m/note" && pagefs clone "${@:2}" "$m" "file://$T/backup"; }
+back_up() { echo "$1" >"$m/note" && pagefs backup create "${@:2}" "$m" "file://$T/backup"; }
 quietly back_up monday && snapshot backup monday || bail 'no backup'
 json .went_back false 'a backup that continues the last one' back_up tuesday --json
 restore backup monday
 fails 1 'no longer has generation 2' 'a backup that has gone back is refused' back_up wednesday
 json .went_back true '... unless that is accepted' back_up wednesday --json --ignore gone
-quietly pagefs clone "file://$T/backup" "$T/wednesday"
+quietly pagefs backup restore "file://$T/backup" "$T/wednesday"
 outputs '... and is whole again' wednesday pagefs cat -V "$T/wednesday" main:note
 
 # ---- a store that has lost the whole volume ------------------------------------------------------
@@ -112,6 +113,7 @@ s=file://$T/new && mkdir "$T/new" "$T/rescued" && quietly mkfs.pagefs "$s" &&
 find "$T/new" -mindepth 1 -delete
 fails 1 'root' 'a sync fails if the store has gone back to before the volume' pagefs sync "$m"
 fails 16 "They stay in $T/c" '... and so does umount' pagefs umount "$m"
-quietly pagefs clone "$T/c" "file://$T/rescued" && quietly pagefs clone "file://$T/rescued" "$T/c2"
-outputs '... and the directory can be cloned' 'only here' pagefs cat -V "$T/c2" main:note
+quietly pagefs backup create "$T/c" "file://$T/rescued" &&
+    quietly pagefs backup restore "file://$T/rescued" "$T/c2"
+outputs '... and the directory can be backed up' 'only here' pagefs cat -V "$T/c2" main:note
 done_testing

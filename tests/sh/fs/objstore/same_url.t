@@ -26,9 +26,9 @@ keeps_apart() {
     fails 32 'not mounted' '... nor unmounted' at staging pagefs umount "$url"
     ok '... which is mounted beside it' at staging mount_url "$url" staging
     write_name staging staging
-    rm -rf copy && mkdir copy && at staging pagefs clone -q "$url" "file://$T/copy"
-    rm -rf restored && pagefs clone -q "file://$T/copy" restored
-    outputs '... and cloned' staging pagefs cat -V restored main:name
+    rm -rf copy && mkdir copy && at staging pagefs backup create -q "$url" "file://$T/copy"
+    rm -rf restored && pagefs backup restore -q "file://$T/copy" restored
+    outputs '... and backed up' staging pagefs cat -V restored main:name
     refuses 'several endpoints or accounts' '... so that settings are needed' pagefs status "$url"
 
     staging=$(readlink staging/.pagefs/local)

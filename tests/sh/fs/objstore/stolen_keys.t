@@ -67,12 +67,12 @@ for night in 1 2 3; do
     echo "night $night" >"$T/files/note"
     cp "$T"/files/{$night,note} "$m" && cp -r "$T/files" "$T/night$night" || bail 'no files'
     quietly pagefs gc -V "$m" # each night has other layers, and leaves garbage
-    ok "backup $night" writing backup pagefs clone -o "$key" "$v" "$vault"
+    ok "backup $night" writing backup pagefs backup create -o "$key" "$v" "$vault"
     after[night]=$(now)
 done
 umount_vol "$m"
-expire() { writing "$1" pagefs clone --expire --keep 0 -o "$key" "$vault"; }
-generations() { as backup pagefs clone --generations -j -o "$key" "$vault"; }
+expire() { writing "$1" pagefs backup expire --keep 0 -o "$key" "$vault"; }
+generations() { as backup pagefs backup list -j -o "$key" "$vault"; }
 fails 1 AccessDenied "the backup's keys can't expire anything" expire backup
 json '[.generations[].number]' '[1,2,3]' '... so all generations are there' generations
 ok 'those for expiry can' expire expiry
@@ -81,14 +81,15 @@ pagefs dev-cluster start "$T/cluster" -n 1 --volumes shop,blog >"$T/cluster.log"
     bail 'no cluster'
 quietly pagefs dev-cluster stop "$T/cluster"
 ok 'a prefix is backed up' \
-    writing backup pagefs clone "file://$T/cluster/volumes" s3://vault/backup
+    writing backup pagefs backup create "file://$T/cluster/volumes" s3://vault/backup
 copy_in() { # DIRECTORY: as another tool would
     local name
     while read -r name; do
         as backup send PUT "vault/copy/$name" "$1/$name" || return
     done < <(find "$1" -type f -printf '%P\n')
 }
-mkdir "$T/staged" && quietly pagefs clone "$v" "file://$T/staged" || bail 'no backup in a directory'
+mkdir "$T/staged" && quietly pagefs backup create "$v" "file://$T/staged" ||
+    bail 'no backup in a directory'
 ok 'a backup from elsewhere is copied in' copy_in "$T/staged"
 good=$(now)
 
@@ -103,7 +104,7 @@ ok 'everything is overwritten' as backup all_objects PUT 'pay up'
 overwritten=$(now)
 ok '... and deleted' as expiry all_objects DELETE
 deleted=$(now)
-fails 1 'key ring' 'the backup is gone' as backup pagefs clone -o "$key" "$vault" "$T/gone"
+fails 1 'key ring' 'the backup is gone' as backup pagefs backup restore -o "$key" "$vault" "$T/gone"
 ok 'a name that XML forbids is put' as backup s3 PUT vault/single/a%01%20b
 ok '... and more versions than a page of the list has' as backup s3 PUT 'vault/single/root#[1-1000]'
 
@@ -122,13 +123,13 @@ says 'DELETED.*Z  .*Z( +[1-9][0-9]*){3}' 'history shows the changes' \
 json '[.periods[].replaced] | add > 1000' true '... of all pages' \
     pagefs objstore history -j "$vault"
 says '0 missing, 0 damaged' 'the earlier backup is intact' \
-    pagefs clone --verify -o "$key,as_of=$good" "$vault"
-ok '... and restored' pagefs clone -o "$key,as_of=$good" "$vault" "$T/restored"
+    pagefs backup verify -o "$key,as_of=$good" "$vault"
+ok '... and restored' pagefs backup restore -o "$key,as_of=$good" "$vault" "$T/restored"
 ok '... with all files' has_night 3 "$T/restored"
 ok '... as is a generation that has expired since' \
-    pagefs clone --generation 1 -o "$key,as_of=${after[3]}" "$vault" "$T/first"
+    pagefs backup restore --generation 1 -o "$key,as_of=${after[3]}" "$vault" "$T/first"
 ok '... with those of its night' has_night 1 "$T/first"
-ok 'the copy is restored' pagefs clone -o "as_of=$good" s3://vault/copy "$T/copied"
+ok 'the copy is restored' pagefs backup restore -o "as_of=$good" s3://vault/copy "$T/copied"
 ok '... with all files' has_night 3 "$T/copied"
 in_place=",store_$key,local=$T/local,cache_dir=$T/cache,store_as_of"
 mkdir -p "$T/s3:/vault" && cd "$T" || bail 'no directory for the log'
@@ -136,7 +137,7 @@ ok 'an earlier night is mounted in place' has_night 2 "$vault" "$in_place=${afte
 tells 32 'read-only' '... but not for writing' mount.pagefs "$vault" "$m" -o "rw$in_place=$good"
 not_ok '... which leaves no directory that remembers the time' test -e "$T/local/home"
 
-# A clone stores a copy of its root after its layers, and before the root itself.
+# A backup stores a copy of its root after its layers, and before the root itself.
 mapfile -t roots < <(s3 GET 'vault?prefix=single%2Froot-&versions=' | elements LastModified | sort)
 for time in "${roots[@]}"; do
     [[ $time > ${after[2]} && $time < ${after[3]} ]] && middle=$time
@@ -154,13 +155,13 @@ json '[.volumes[] | .name, .clean]' '["blog",true,"shop",true]' '... with its vo
 
 # ---- refusals ------------------------------------------------------------------------------------
 
-look() { pagefs clone --verify -o "$key,as_of=$1" "${2-$vault}"; }
+look() { pagefs backup verify -o "$key,as_of=$1" "${2-$vault}"; }
 fails 1 'keyring' 'a time after the attack shows its work' look "$overwritten"
 fails 1 'no objects then' '... and delete markers hide what was before' look "$deleted"
 fails 1 'no objects then; its oldest version is of' 'a time before the first backup' look "$before"
 fails 1 'in the future' 'a time that has not come' look 2200-01-01
 fails 1 'needs a bucket with versioning' 'a directory' look "$good" "file://$T/to"
-fails 1 'read-only' 'a clone to the past' pagefs clone -o "$key,as_of=$good" "$v" "$vault"
+fails 1 'read-only' 'a backup to the past' pagefs backup create -o "$key,as_of=$good" "$v" "$vault"
 AWS_ACCESS_KEY_ID=$owner AWS_SECRET_ACCESS_KEY=$owners_secret
 quietly s3 PUT "$s3_bucket/plain/root" text
 fails 1 'versioning was off' 'a bucket without versions' look "$(now)" "s3://$s3_bucket/plain"

@@ -23,7 +23,7 @@ layer_in() { compgen -G "$1/layers/*.delta" | head -n1 | grep .; }
 mkdir "$T/backup"
 mkvol "$v" && mount_vol "$v" "$m" && quietly pagefs branch create side -V "$m" &&
     fill "$m/branches/side/file" && quietly pagefs gc -V "$m" &&
-    quietly pagefs clone "$v" "file://$T/backup" && umount_vol "$m" || bail 'no volume'
+    quietly pagefs backup create "$v" "file://$T/backup" && umount_vol "$m" || bail 'no volume'
 mount_vol "$v" "$m" -o "branch=main,$watched" || bail 'no mount'
 ok 'a directory is verified' wait_for 60 test -s "$v/verified"
 ok '... and a metric says how long ago' wait_for 60 exports '^pagefs_verified_age_seconds [0-9]$'

@@ -48,16 +48,17 @@ quietly pagefs branch restore main --to main --discard -V "$PAGEFS_VOLUME/shop" 
 says ': clean' 'a served volume that was restored is checked' pagefs check "$PAGEFS_VOLUME/shop"
 json '[.volumes[].clean]' '[true,true,true]' 'a prefix, too' pagefs check -j "file://$bucket/backup"
 json '[.volumes[].damaged]' '[0,0,0]' '... and its objects' \
-    pagefs clone --verify -j "file://$bucket/backup"
+    pagefs backup verify -j "file://$bucket/backup"
 says '1 .*blog, idle, shop.*3 .*current.*  idle, shop' 'generations are listed' guide backups 2
 ok '... and outlast a backup of one volume' \
-    pagefs clone --keep 0 "file://$bucket/volumes/idle" "file://$bucket/backup/idle"
+    pagefs backup create --keep 0 "file://$bucket/volumes/idle" "file://$bucket/backup/idle"
 says 'Restored .*blog,' 'an earlier one is restored' guide backups 3
 outputs '... with its list' 'blog live idle live shop deleted shop live' states earlier
 outputs '... a volume that was purged since' post stored earlier/blog
 outputs '... and the data of its time' real stored "earlier/$shop"
 cp "$bucket/volumes/.registry/volumes" "$T/list"
-fails 1 'swapped' 'swapped operands' pagefs clone "file://$bucket/backup" "file://$bucket/volumes"
+fails 1 'swapped' 'swapped operands' \
+    pagefs backup create "file://$bucket/backup" "file://$bucket/volumes"
 ok '... leave the list alone' cmp "$T/list" "$bucket/volumes/.registry/volumes"
 
 # ---- a volume that has stayed closed since an upgrade --------------------------------------------
@@ -93,7 +94,7 @@ umount_vol "$T/m"
 
 volume create blog && put blog anew && end_process TERM "$server" || bail 'no volume'
 json '[.generation, .held]' '[4,0]' 'backups continue in the same place' \
-    pagefs clone -j "file://$bucket/restored" "file://$bucket/backup"
+    pagefs backup create -j "file://$bucket/restored" "file://$bucket/backup"
 outputs '... beside a purged namesake' post stored backup/blog
 
 # ---- a damaged block -----------------------------------------------------------------------------
@@ -123,7 +124,7 @@ umount_vol "$T/m" && end_process TERM "$server"
 
 cp -a "$bucket/restored" "$bucket/moved"
 serve restored && put idle loud && end_process TERM "$server" &&
-    pagefs clone -q "file://$bucket/restored" "file://$bucket/backup" || bail 'no backup'
+    pagefs backup create -q "file://$bucket/restored" "file://$bucket/backup" || bail 'no backup'
 serve restored 3600 && attach idle && commit last && end_process KILL "$server" ||
     bail 'no commit'
 end_process KILL "$(served_pid m)" && umount_vol "$T/m" && sk_kill 1 && rm -r "${sk_dir[1]}/data"
@@ -133,34 +134,34 @@ outputs '... with the last commit' last stored restored/idle
 
 rm -r "$bucket/restored" && mv "$bucket/moved" "$bucket/restored"
 fails 1 'volume idle: .*is newer than' 'a prefix that was rolled back' \
-    pagefs clone "file://$bucket/restored" "file://$bucket/backup"
+    pagefs backup create "file://$bucket/restored" "file://$bucket/backup"
 outputs '... does not replace its backup' loud stored backup/idle
 json .held 5 '... unless it is forced' \
-    pagefs clone -j --force --keep 0 "file://$bucket/restored" "file://$bucket/backup"
-ok 'a held generation is removed' pagefs clone --remove-generation 5 "file://$bucket/backup"
+    pagefs backup create -j --force --keep 0 "file://$bucket/restored" "file://$bucket/backup"
+ok 'a held generation is removed' pagefs backup expire --generation 5 "file://$bucket/backup"
 json '[.generations[].number]' '[6]' '... and the others have expired' \
-    pagefs clone --generations -j "file://$bucket/backup"
-quietly pagefs clone "file://$bucket/restored" "file://$bucket/backup"
+    pagefs backup list -j "file://$bucket/backup"
+quietly pagefs backup create "file://$bucket/restored" "file://$bucket/backup"
 json '[.generations[].number]' '[6,7]' 'the one that was just replaced stays' \
-    pagefs clone --generations -j "file://$bucket/backup"
+    pagefs backup list -j "file://$bucket/backup"
 
 # ---- expiry, for each volume by itself -----------------------------------------------------------
 
 backup=file://$bucket/backup && mkdir "$bucket/second"
-for _ in 1 2 3; do pagefs clone -q --keep 30d "file://$bucket/restored" "$backup"; done
-pagefs clone -q --keep 0 "$backup" "file://$bucket/second" || bail 'no second backup'
+for _ in 1 2 3; do pagefs backup create -q --keep 30d "file://$bucket/restored" "$backup"; done
+pagefs backup create -q --keep 0 "$backup" "file://$bucket/second" || bail 'no second backup'
 json '[.expired[].number, (.volumes[-1].expired | length)]' '[6,7,8,3]' \
     'a dry run knows what the prefix will no longer need' \
-    pagefs clone --expire --dry-run -j --keep 0 "$backup"
+    pagefs backup expire --dry-run -j --keep 0 "$backup"
 ok 'an expiry by the rule' guide backups 4
 flip "$bucket/backup/idle/root" 60
 json '[.expiry.expired[].number, (.volumes[] | select(.failed).name)]' '[6,7,8,9,"idle"]' \
     'a volume that fails holds up no other' \
-    pagefs clone -j --keep 0 "file://$bucket/restored" "$backup"
+    pagefs backup create -j --keep 0 "file://$bucket/restored" "$backup"
 says 'volume blog: generation [0-9]+ is removed' '... nor in an expiry' guide backups 5
 flip "$bucket/backup/idle/root" 60
 serve restored && volume delete --purge blog && end_process TERM "$server" &&
-    pagefs clone -q "file://$bucket/restored" "$backup" || bail 'no purge'
+    pagefs backup create -q "file://$bucket/restored" "$backup" || bail 'no purge'
 json .held 0 'the backup of a backup follows a purge' \
-    pagefs clone -j "$backup" "file://$bucket/second"
+    pagefs backup create -j "$backup" "file://$bucket/second"
 done_testing

@@ -24,7 +24,7 @@ upload() { pagefs sync -V "$PAGEFS_VOLUME/$1"; }
 put() { head -c "$2" /dev/urandom | tee "$T/want.$1" >"$T/$1/file" && sync "$T/$1/file"; }
 live() { pagefs volume list -j | jq -r '[.volumes[] | select(.state == "live").name] | join(" ")'; }
 is_in_store() { # VOLUME STORE
-    rm -rf "$T/restored" && pagefs clone "$2" "$T/restored" &&
+    rm -rf "$T/restored" && pagefs backup restore "$2" "$T/restored" &&
         pagefs cat -V "$T/restored" main:file | cmp - "$T/want.$1"
 }
 # Directories stay, as the prefixes of a real bucket do.
@@ -46,8 +46,8 @@ ok 'a sync succeeds after the bucket has gone back' upload shop
 ok '... and the bucket has everything again' is_in_store shop "file://$bucket/shop"
 outputs 'volumes that were created or brought back since are still live' 'archive new shop' live
 fails 1 'root' 'the sync of a volume that the bucket has lost altogether fails' upload new
-mkdir "$T/saved" && quietly pagefs clone "$PAGEFS_VOLUME/new" "file://$T/saved"
-ok '... but that volume can be cloned' is_in_store new "file://$T/saved"
+mkdir "$T/saved" && quietly pagefs backup create "$PAGEFS_VOLUME/new" "file://$T/saved"
+ok '... but that volume can be backed up' is_in_store new "file://$T/saved"
 
 # ---- the pageserver is killed before it has noticed ----------------------------------------------
 

@@ -67,7 +67,7 @@ quietly note_at main && end_process TERM "${pid[main]}" && serve main volumes &&
 
 says 'Backed up .*v29,' 'a backup of the prefix' guide backups 1
 fails 1 'operands swapped' '... replaces no volume' \
-    pagefs clone "file://$bucket/backup" "file://$bucket/volumes"
+    pagefs backup restore "file://$bucket/backup" "file://$bucket/volumes"
 rm "$bucket/volumes/v5/volume"
 says 'v5: it is whole again' '... and has an object that is lost' guide disasters 8
 hang "${pid[main]}" "$bucket/volumes/bank"

@@ -31,9 +31,9 @@ not_ok '... and logs no error' grep level=error "$T/a.log"
 
 commit "$T/m/orders" paid
 ok 'a served mount can wait for the bucket, too' pagefs sync "$T/m"
-ok '... from which a clone' pagefs clone "$store" "$T/clone"
-outputs '... has the commit' paid pagefs cat -V "$T/clone" main:orders
-is "$(pagefs cat -V "$T/clone" main:table | cksum)" "$sum" '... and the table'
+ok '... from which a restore' pagefs backup restore "$store" "$T/restored"
+outputs '... has the commit' paid pagefs cat -V "$T/restored" main:orders
+is "$(pagefs cat -V "$T/restored" main:table | cksum)" "$sum" '... and the table'
 umount_vol "$T/m"
 
 echo '503 1 PUT' >"$T/harm"

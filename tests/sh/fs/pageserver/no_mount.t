@@ -35,7 +35,7 @@ pagefs cert volume "$certs" reader '*' --role reader >"$T/.out"
 prints 0 'main' 'a reader lists' as reader branch list -V "$owner"
 prints 0 '^old$' '... and reads' as reader cat main:file -V "$owner"
 fails 1 'role writer' '... but changes nothing' as reader snapshot create mine -V "$owner"
-fails 1 'role owner' '... nor clones' as reader clone "$owner" "file://$T/stolen"
+fails 1 'role owner' '... nor backs up' as reader backup create "$owner" "file://$T/stolen"
 mounted=pagefs://$ps_address
 prints 0 'main' 'a mount answers for its address' pagefs branch list -V "$mounted"
 fails 1 'role writer' '... unless a certificate is named' as reader snapshot create x -V "$mounted"
@@ -46,7 +46,7 @@ export PAGEFS_CA=$certs/ca.pem PAGEFS_CERT=$certs/writer.pem PAGEFS_KEY=$certs/w
 export PAGEFS_VOLUME=$standby
 prints 0 'Created snapshot first of main' 'a standby names the owner' pagefs snapshot create first
 write new
-mkdir "$T/clone"
+mkdir "$T/backup"
 while IFS='|' read -r line expected; do
     read -ra words <<<"$line"
     prints 0 "$expected" "$line" pagefs "${words[@]}"
@@ -72,7 +72,7 @@ status|served by +process ${pid[a]}
 top|serves .* calls/s
 warm|on the pageserver
 check|clean: 2 inodes
-clone $standby file://$T/clone|is cloned
+backup create $standby file://$T/backup|Backed up
 sizes --branch main|LOGICAL.*main
 END
 is "$(pagefs sizes --json | jq -c '[.branches[].name]')" '["main"]' 'a command made of its row'
@@ -91,7 +91,7 @@ like "$said" "pagefs branch reset: .*'none'" '... says why a reset fails'
 fails 1 'no .*(cluster|data directory)' 'export' pagefs export main "$T/exported"
 is "$(pagefs branch list -H | cut -f1 | xargs)" 'main web' '... leaves no branch'
 
-for line in restart 'journal dump' 'clone --list'; do
+for line in restart 'journal dump' 'backup list'; do
     read -ra words <<<"$line"
     fails 1 'mount -t pagefs pagefs://' "$line is about this machine" pagefs "${words[@]}"
 done

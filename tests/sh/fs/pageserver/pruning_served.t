@@ -50,8 +50,8 @@ umount_vol "$T/m"
 end_process TERM "${pid[b]}"
 
 mkdir "$T/backup"
-ok 'a backup is made' quietly pagefs clone "$store" "file://$T/backup"
-ok '... and restored' quietly pagefs clone "file://$T/backup" "$T/restored"
+ok 'a backup is made' quietly pagefs backup create "$store" "file://$T/backup"
+ok '... and restored' quietly pagefs backup restore "file://$T/backup" "$T/restored"
 ok '... without damage' quietly pagefs check "$T/restored"
 is "$(pagefs cat -V "$T/restored" main:cut main:kept | md5sum)" "$sums" '... and has the same files'
 done_testing

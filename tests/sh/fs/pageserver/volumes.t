@@ -112,8 +112,8 @@ for command in 'create new' 'create shop' 'delete blog' 'delete shop' 'undelete 
     # shellcheck disable=SC2086 # two words
     fails 1 'role owner for all volumes' "it may not $command" as blog pagefs volume $command
 done
-fails 1 'role owner for all volumes' '... nor look below the prefix by a clone' \
-    as blog pagefs clone "$hosts/blog" "file://$prefix/shop"
+fails 1 'role owner for all volumes' '... nor look below the prefix by a backup' \
+    as blog pagefs backup create "$hosts/blog" "file://$prefix/shop"
 
 # ---- deleting ------------------------------------------------------------------------------------
 

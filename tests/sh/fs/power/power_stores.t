@@ -21,9 +21,9 @@ has() { # VOLUME DAY NAME
 }
 
 mkvol "$v" && mount_vol "$v" "$m" -o branch=main || bail 'no mount'
-for day in monday tuesday; do work "$v" "$day" && quietly pagefs clone "$v" "$backup"; done
+for day in monday tuesday; do work "$v" "$day" && quietly pagefs backup create "$v" "$backup"; done
 umount_vol "$m"
-quietly pagefs clone "$backup" "$disk/restored"
+quietly pagefs backup restore "$backup" "$disk/restored"
 quietly mkfs.pagefs "$s" && on machine "$m" -o branch=main && work "$T/machine" wednesday &&
     wait_for 60 sent "$T/machine" || bail 'no volume in a store'
 

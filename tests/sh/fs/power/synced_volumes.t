@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: quick
-# Volumes, stores, clones and certificates are durable when their commands end, and whatever says
+# Volumes, stores, backups and certificates are durable when their commands end, and whatever says
 # that something is complete comes after it.
 . "$(dirname "$0")/../../lib.sh"
 need_mounts
@@ -24,18 +24,19 @@ umount_vol "$m"
 durable 'a mount syncs what a killed mkfs has left' v/volume --before 'write v/branches/.*'
 durable '... and a killed mount' v/branches/1/manifest --before 'create v/branches/1/layers/.*'
 
-anew pagefs clone "$T/v" "$s"
-durable 'a clone in a store' 'store/[^.].*'
+anew pagefs backup create "$T/v" "$s"
+durable 'a backup in a store' 'store/[^.].*'
 durable '... has its objects before its root' 'store/branches.*' --before 'rename store/root'
-quietly pagefs branch create dev -V "$T/v" && quietly pagefs clone "$T/v" "$s"
+quietly pagefs branch create dev -V "$T/v" && quietly pagefs backup create "$T/v" "$s"
 mount_vol "$T/v" "$m" -o branch=main && echo more >"$m/more" && umount_vol "$m" || bail 'no change'
-forget_trace && left_unsynced store/branches/1 && quietly "${traced[@]}" pagefs clone "$T/v" "$s"
-durable "a killed clone's directory" store/branches/1
-anew pagefs clone --remove-generation 1 "$s"
+forget_trace && left_unsynced store/branches/1 &&
+    quietly "${traced[@]}" pagefs backup create "$T/v" "$s"
+durable "a killed backup's directory" store/branches/1
+anew pagefs backup expire --generation 1 "$s"
 durable 'the removal of an object' 'store/.generations/1'
 
-anew pagefs clone "$s" "$T/copy"
-durable 'a volume from a clone' 'copy(/(?!lock).*)?'
+anew pagefs backup restore "$s" "$T/copy"
+durable 'a volume from a backup' 'copy(/(?!lock).*)?'
 durable '... has its branches before it is one' 'copy/branches/.*' --before 'rename copy/volume'
 durable '... and their files before their manifests' 'copy/branches/1/(layers|journal).*' \
     --before 'rename copy/branches/1/manifest'

@@ -326,7 +326,7 @@ as_him() { setpriv --reuid=65534 --regid=65534 --clear-groups "$T/pagefs-for-all
 install -d -o 65534 -g 65534 "$T/his" "$T/his/store"
 ok '... has a volume of his own' as_him init -q "$T/his/v"
 ok '... which root changes' pagefs branch create by-root -V "$T/his/v"
-ok '... and clones' pagefs clone -q "$T/his/v" "file://$T/his/store"
+ok '... and backs up' pagefs backup create -q "$T/his/v" "file://$T/his/store"
 outputs '... all of it stays his' '' find "$T/his" ! -user 65534 -o ! -group 65534
 ok '... and he goes on with it' as_him branch create by-him -f by-root -V "$T/his/v"
 mount_vol "$v" "$m" -o ro || bail 'no read-only mount'

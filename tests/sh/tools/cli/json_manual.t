@@ -47,7 +47,7 @@ mapfile -t commands < <(pagefs help --all | sed -nE 's/^  ([a-z][a-z -]*[a-z])  
         ! pagefs $command --help </dev/null | grep -- --json >/dev/null || echo "$command"
     done)
 
-# ---- a volume with a server, a past and a clone --------------------------------------------------
+# ---- a volume with a server, a past and a backup -------------------------------------------------
 
 v=$T/volume m=$T/m
 export PAGEFS_VOLUME=$v
@@ -103,11 +103,12 @@ documented settings settings keep_ns=5d
 documented allow allow nobody
 documented allow unallow nobody start
 mkdir "$T/store"
-documented clone clone "$v" "file://$T/store"
-documented clone backup create "file://$T/store"
-documented clone backup list
-documented clone backup list "file://$T/store"
-documented 'clone+check --objects' backup verify "file://$T/store"
+documented 'clone+backup expire' backup create "file://$T/store"
+documented 'backup list' backup list
+documented 'backup list' backup list "file://$T/store"
+documented 'check --objects' backup verify "file://$T/store"
+documented 'clone+backup expire' backup create "$v" "file://$T/store"
+documented 'backup expire' backup expire --keep 0 --dry-run "file://$T/store"
 documented clone backup restore "file://$T/store" "$T/restored"
 pg_stop "$main/data" || bail 'the server does not end'
 documented branch.reset+branch.create branch reset other --to main --keep-as kept
@@ -125,7 +126,7 @@ store=file://$T/store
 documented 'objstore check' objstore check "$store"
 documented recover recover --dry-run "$store"
 export PAGEFS_VOLUME=$T/local
-ok 'the clone is mounted' mount.pagefs "$store" "$m" -o "local=$PAGEFS_VOLUME,takeover"
+ok 'the backup is mounted' mount.pagefs "$store" "$m" -o "local=$PAGEFS_VOLUME,takeover"
 documented Status status
 documented warm warm
 documented sync sync

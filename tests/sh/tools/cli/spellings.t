@@ -20,7 +20,6 @@ ok 'a backup of the default volume' pagefs backup create "$store"
 echo second >"$note"
 ok '... and of a named one' env -u PAGEFS_VOLUME pagefs backup create "$v" "$store" --keep 30d
 says "GENERATION.*$T/store" 'its place is listed' pagefs backup list
-says ' CLONE ' '... and clone keeps its heading' pagefs clone --list "$v"
 json '.generations | length' 2 'so are its generations' pagefs backup list "$store" --json
 ok 'it is verified' pagefs backup verify "$store"
 outputs 'a restore' second restored newest "$store"

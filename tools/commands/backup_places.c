@@ -1,4 +1,4 @@
-#include "tools/commands/clone_list.h"
+#include "tools/commands/backup_places.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -62,8 +62,8 @@ static bool has_url_twice(const json_t *list)
     return false;
 }
 
-int cmd_clone_note(const char *volume, const char *store, const char *options, uint64_t began_ns,
-                   const json_t *reply)
+int cmd_backup_places_note(const char *volume, const char *store, const char *options,
+                           uint64_t began_ns, const json_t *reply)
 {
     struct pfs_volume_dir *v;
     json_t *doc, *list, *endpoint;
@@ -86,15 +86,14 @@ int cmd_clone_note(const char *volume, const char *store, const char *options, u
     return err;
 }
 
-int cmd_clone_list(char **argv, const char *volume, bool as_backups, bool json)
+int cmd_backup_places_print(char **argv, const char *volume, bool json)
 {
-    struct cmd_column columns[] = {
-        {"STORE", cmd_table_text_of, "store"},
-        {"STATE OF", cmd_table_when_of, "time_ns"},
-        {as_backups ? ">GENERATION" : ">CLONE", cmd_table_number_of, "sequence"},
-        {">BRANCHES", cmd_table_number_of, "branches"},
-        {0}, /* for the endpoint */
-        {0}};
+    struct cmd_column columns[] = {{"STORE", cmd_table_text_of, "store"},
+                                   {"STATE OF", cmd_table_when_of, "time_ns"},
+                                   {">GENERATION", cmd_table_number_of, "sequence"},
+                                   {">BRANCHES", cmd_table_number_of, "branches"},
+                                   {0}, /* for the endpoint */
+                                   {0}};
     struct pfs_volume_dir *v;
     json_t *doc;
 
@@ -107,7 +106,7 @@ int cmd_clone_list(char **argv, const char *volume, bool as_backups, bool json)
         columns[4] = (struct cmd_column){"ENDPOINT", cmd_table_text_of, "endpoint"};
     cmd_table_list(json_object_get(doc, "clones"), columns, false);
     if (json_array_size(json_object_get(doc, "clones")) == 0)
-        printf("no %s is known on this machine\n", as_backups ? "backup" : "clone");
+        puts("no backup is known on this machine");
     json_decref(doc);
     return CMD_OK;
 }

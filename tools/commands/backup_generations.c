@@ -1,4 +1,4 @@
-#include "tools/commands/clone_generations.h"
+#include "tools/commands/backup_generations.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -29,7 +29,7 @@ static int describe_prefix(const char *url, const char *options, json_t *list)
     return err;
 }
 
-/* An interrupted clone has stored the current state as a generation already. */
+/* An interrupted backup has stored the current state as a generation already. */
 static int add_current(struct pfs_objstore *store, json_t *list)
 {
     json_t *current;
@@ -113,7 +113,7 @@ int cmd_generations_list(char **argv, const char *url, const char *options, bool
     if (!code && json)
         code = cmd_print_json(argv, json_pack("{s:O}", "generations", list), false);
     else if (!code && !last_of(list))
-        puts("it has no generations; the next clone to it makes the first");
+        puts("it has no generations; the next backup to it makes the first");
     else if (!code)
         cmd_table_list(list, columns, false);
     json_decref(list);
@@ -125,6 +125,6 @@ void cmd_generations_tell_held(const char *url, uint64_t number)
     if (number)
         fprintf(stderr,
                 "Generation %" PRIu64 " may have data that the source lacks, so it is held until "
-                "you remove it: pagefs clone --remove-generation %" PRIu64 " %s\n",
+                "you remove it: pagefs backup expire --generation %" PRIu64 " %s\n",
                 number, number, pfs_shell_word(url).s);
 }

@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# On a clone, the child of a branch that nobody has used yet leaves the original's timeline, too.
+# After a restore, the child of a branch that nobody has used leaves the original's timeline, too.
 . "$(dirname "$0")/../../lib.sh"
 need_postgres
 
@@ -22,8 +22,9 @@ is "$timeline" 1 'a copy on the original volume keeps its timeline'
 umount_vol "$m"
 
 mkdir "$T/backup"
-quietly pagefs clone "$T/v" "file://$T/backup" && quietly pagefs clone "file://$T/backup" "$T/w" ||
-    bail 'no clone'
+quietly pagefs backup create "$T/v" "file://$T/backup" &&
+    quietly pagefs backup restore "file://$T/backup" "$T/w" ||
+    bail 'no backup'
 export PAGEFS_VOLUME=$T/w
 branch early dev
 mount_vol "$T/w" "$m" || bail 'no mount'
@@ -31,7 +32,7 @@ branch child dev
 branch grandchild child
 for name in early grandchild child dev; do
     timeline_of $name
-    is "$timeline" 2 "on the clone, $name begins a new one"
+    is "$timeline" 2 "after the restore, $name begins a new one"
 done
 branch late dev
 timeline_of late

@@ -1,4 +1,4 @@
-#include "tools/commands/clone_order.h"
+#include "tools/commands/backup_order.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -15,19 +15,18 @@
 #include "fs/backup/clone.h"
 #include "fs/backup/clone_lineage.h"
 #include "fs/backup/prefix_backup.h"
-#include "fs/client/locate.h"
 #include "fs/client/mount_launch.h"
 #include "fs/layout/home.h"
 #include "fs/registry/registry.h"
 #include "objstore/store_options.h"
+#include "tools/commands/backup_expire.h"
+#include "tools/commands/backup_generations.h"
+#include "tools/commands/backup_places.h"
 #include "tools/commands/check_objects.h"
-#include "tools/commands/clone_expire.h"
-#include "tools/commands/clone_generations.h"
-#include "tools/commands/clone_list.h"
 
-/* --- cloning a volume ------------------------------------------------------------------------- */
+/* --- copying ----------------------------------------------------------------------------------- */
 
-static int clone_out(struct clone_order *o, const char *from, const char *to, json_t **reply)
+static int copy_to_store(struct backup_order *o, const char *from, const char *to, json_t **reply)
 {
     const uint64_t began_ns = pfs_wall_ns();
     char *volume, *store = NULL;
@@ -35,7 +34,7 @@ static int clone_out(struct clone_order *o, const char *from, const char *to, js
 
     if (!err && volume && !pfs_served_is_url(volume) &&
         (pfs_home_full_url(to, &store) ||
-         cmd_clone_note(volume, store, o->send.options, began_ns, *reply)))
+         cmd_backup_places_note(volume, store, o->send.options, began_ns, *reply)))
         fprintf(stderr, "it is complete, but `pagefs backup list -V %s` won't show it: %s\n",
                 pfs_shown(pfs_shell_word(volume).s), pfs_err_message());
     free(store);
@@ -43,9 +42,8 @@ static int clone_out(struct clone_order *o, const char *from, const char *to, js
     return err;
 }
 
-/* --- cloning back ----------------------------------------------------------------------------- */
-
-static int clone_in(struct clone_order *o, const char *from, const char *to, json_t *reply)
+static int copy_to_directory(struct backup_order *o, const char *from, const char *to,
+                             json_t *reply)
 {
     struct pfs_clone_stats stats;
     struct pfs_objstore *store;
@@ -63,28 +61,15 @@ static int clone_in(struct clone_order *o, const char *from, const char *to, jso
 
 /* --- the results ------------------------------------------------------------------------------ */
 
-static void print_result(const char *from, const json_t *reply, bool in)
-{
-    const uint64_t copied =
-        pfs_json_uint(reply, "bytes_copied") + pfs_json_uint(reply, "journal_copied");
-
-    printf("%s %s: %s %s, with journal; it has %s of layers, %" PRIu64
-           " branches, and is clone %" PRIu64 "\n",
-           pfs_shown(from), in ? "is a volume again" : "is cloned", pfs_bytes(copied).s,
-           in ? "fetched" : "sent", pfs_bytes(pfs_json_uint(reply, "bytes")).s,
-           pfs_json_uint(reply, "branches"), pfs_json_uint(reply, "sequence"));
-}
-
-/* `pagefs backup` has its own words for it, since the text of `pagefs clone` must not change. */
-static void print_backup_result(enum clone_purpose purpose, const char *from, const json_t *reply)
+static void print_result(bool is_restore, const char *from, const json_t *reply)
 {
     const uint64_t copied =
         pfs_json_uint(reply, "bytes_copied") + pfs_json_uint(reply, "journal_copied");
     const uint64_t branches = pfs_json_uint(reply, "branches");
 
-    printf("%s %s, with %" PRIu64 " branch%s", purpose == CLONE_RESTORE ? "Restored" : "Backed up",
+    printf("%s %s, with %" PRIu64 " branch%s", is_restore ? "Restored" : "Backed up",
            pfs_shown(from), branches, branches == 1 ? "" : "es");
-    if (purpose == CLONE_BACKUP)
+    if (!is_restore)
         printf(", as generation %" PRIu64 "; %s sent", pfs_json_uint(reply, "sequence"),
                pfs_bytes(copied).s);
     puts(".");
@@ -105,7 +90,7 @@ static void print_next_steps(const char *volume, bool is_original)
                          "starter, first run `pagefs branch set -V DIR BRANCH --original`.\n");
 }
 
-static void tell_result(struct clone_order *o, const char *from, const json_t *reply, bool in)
+static void tell_result(struct backup_order *o, const char *from, const json_t *reply, bool in)
 {
     const char *snapshot = pfs_json_string(reply, "lost_snapshot");
     const char *outside = pfs_json_string(reply, "outside"),
@@ -114,14 +99,12 @@ static void tell_result(struct clone_order *o, const char *from, const json_t *r
     const uint64_t resent = pfs_json_uint(reply, "resent");
     const uint64_t lost_earlier = pfs_json_uint(reply, "lost_earlier");
 
-    if (!o->json && !o->quiet && o->purpose == CLONE_ANY)
-        print_result(from, reply, in);
-    else if (!o->json && !o->quiet)
-        print_backup_result(o->purpose, from, reply);
+    if (!o->json && !o->quiet)
+        print_result(o->is_restore, from, reply);
     if (lost)
         fprintf(stderr,
                 "%s has damaged blocks (%" PRIu64
-                "), which its clone lacks, too; `pagefs check %s` names their files\n",
+                "), which its copy lacks, too; `pagefs check %s` names their files\n",
                 pfs_shown(from), lost, pfs_shown(pfs_shell_word(from).s));
     else if (pfs_json_bool(reply, "incomplete") && in)
         fprintf(stderr,
@@ -130,7 +113,7 @@ static void tell_result(struct clone_order *o, const char *from, const json_t *r
                 pfs_shown(from));
     else if (pfs_json_bool(reply, "incomplete"))
         fprintf(stderr,
-                "%s: files of %s %s have lost pages, which its clone lacks, too. If there "
+                "%s: files of %s %s have lost pages, which its copy lacks, too. If there "
                 "is a complete generation, the last one is kept: see DAMAGE in pagefs(7)\n",
                 pfs_shown(from), *snapshot ? "snapshot" : "branch",
                 *snapshot ? snapshot : pfs_json_string(reply, "lost_branch"));
@@ -153,19 +136,19 @@ static void tell_result(struct clone_order *o, const char *from, const json_t *r
     o->has_lost |= lost > 0 || pfs_json_bool(reply, "incomplete") || *outside || *stale;
 }
 
-static void tell_expiry(const struct clone_order *o, const char *what, const json_t *report)
+static void tell_expiry(const struct backup_order *o, const char *what, const json_t *report)
 {
-    cmd_clone_tell_expiry(pfs_path("%s", pfs_shown(what)).s, report, o->json || o->quiet);
+    cmd_backup_tell_expiry(pfs_path("%s", pfs_shown(what)).s, report, o->json || o->quiet);
 }
 
-static int find_generation(const struct clone_order *o, const char *from, const char *options,
+static int find_generation(const struct backup_order *o, const char *from, const char *options,
                            struct pfs_path *out)
 {
     *out = pfs_path("%s", from);
     return o->generation ? pfs_clone_generation_url(from, options, o->generation, out) : 0;
 }
 
-static int clone_volume(struct clone_order *o, const char *from, const char *to)
+static int copy_volume(struct backup_order *o, const char *from, const char *to)
 {
     const bool in = !pfs_objstore_is_url(to);
     json_t *reply = json_object();
@@ -173,15 +156,15 @@ static int clone_volume(struct clone_order *o, const char *from, const char *to)
     int err = find_generation(o, from, in ? o->send.options : o->send.from_options, &source);
 
     if (!err)
-        err = in ? clone_in(o, source.s, to, reply) : clone_out(o, source.s, to, &reply);
+        err =
+            in ? copy_to_directory(o, source.s, to, reply) : copy_to_store(o, source.s, to, &reply);
     if (err) {
         const int code = cmd_fail(o->argv, err == PFS_EINVAL ? CMD_USAGE : CMD_FAILED);
 
         if (err == PFS_ENOSPC && !in)
-            fprintf(
-                stderr,
-                "If the backup is full, free space with: pagefs clone --expire --keep SPAN %s\n",
-                pfs_shell_word(to).s);
+            fprintf(stderr,
+                    "If the backup is full, free space with: pagefs backup expire --keep SPAN %s\n",
+                    pfs_shell_word(to).s);
         json_decref(reply);
         return code;
     }
@@ -192,13 +175,9 @@ static int clone_volume(struct clone_order *o, const char *from, const char *to)
     if (o->json)
         return cmd_print_json(o->argv, reply, false);
     made = in ? pfs_absolute(to) : pfs_path("%s", to);
-    if (!o->quiet && o->purpose == CLONE_RESTORE && in)
+    if (!o->quiet && in)
         print_next_steps(made.s, o->send.flags & PFS_CLONE_ORIGINAL);
-    else if (!o->quiet && in)
-        printf("It is the same volume: don't write to both. mount.pagefs %s DIR\n",
-               pfs_shown(pfs_shell_word(made.s).s));
-    if (!o->quiet && !(o->send.flags & (PFS_CLONE_MOVE | PFS_CLONE_ORIGINAL)) &&
-        (o->purpose == CLONE_RESTORE ? !in : o->purpose == CLONE_ANY && in))
+    else if (!o->quiet && o->is_restore && !(o->send.flags & PFS_CLONE_ORIGINAL))
         printf("Its clusters are copies. If one replaces its original: pagefs pg start BRANCH "
                "--original -V %s\n",
                pfs_shown(pfs_shell_word(made.s).s));
@@ -209,7 +188,7 @@ static int clone_volume(struct clone_order *o, const char *from, const char *to)
 static void on_volume(void *order, const char *name, const char *from,
                       const struct pfs_clone_stats *stats, json_t *report)
 {
-    struct clone_order *o = order;
+    struct backup_order *o = order;
     json_t *reply = json_object();
 
     if (stats) {
@@ -219,8 +198,9 @@ static void on_volume(void *order, const char *name, const char *from,
         (void)cmd_fail(o->argv, pfs_context(PFS_EIO, "volume %s", name));
     }
     if (stats && stats->held)
-        fprintf(stderr, "volume %s may not descend from its clone %" PRIu64 ", which is held\n",
-                name, stats->held);
+        fprintf(stderr,
+                "volume %s may not descend from its generation %" PRIu64 ", which is held\n", name,
+                stats->held);
     tell_expiry(o, pfs_path("volume %s", name).s, report);
     json_object_set(reply, "expiry", report);
     pfs_json_set_text(reply, "name", name);
@@ -230,7 +210,7 @@ static void on_volume(void *order, const char *name, const char *from,
 
 static void on_retired(void *order, const char *name, const char *place)
 {
-    const struct clone_order *o = order;
+    const struct backup_order *o = order;
 
     if (!o->quiet)
         fprintf(stderr, "volume %s is gone from the source; its last backup stays in %s\n", name,
@@ -240,12 +220,12 @@ static void on_retired(void *order, const char *name, const char *place)
 static int send_one(void *order, const char *from, const char *to, const struct pfs_keep_rule *keep,
                     struct pfs_clone_stats *stats)
 {
-    struct clone_order *o = order;
+    struct backup_order *o = order;
 
     return cmd_send_unmounted(&o->send, from, to, keep, stats);
 }
 
-static int clone_prefix(struct clone_order *o, const char *from, const char *to)
+static int copy_prefix(struct backup_order *o, const char *from, const char *to)
 {
     struct pfs_prefix_backup how = {.generation = o->generation,
                                     .force = o->send.flags & PFS_CLONE_FORCE,
@@ -277,59 +257,37 @@ static int clone_prefix(struct clone_order *o, const char *from, const char *to)
     return code;
 }
 
-int cmd_clone_copy(const struct cmd *cmd, struct clone_order *o, const char *from, const char *to)
+int cmd_backup_copy(const struct cmd *cmd, struct backup_order *o, const char *from, const char *to)
 {
     const bool from_store = pfs_objstore_is_url(from), to_store = pfs_objstore_is_url(to);
     int code;
 
-    if (!from_store && !to_store)
-        return cmd_usage_error(cmd, o->argv,
-                               "one of the two must be a store: s3://BUCKET/PREFIX (or az://, "
-                               "gs://), or file://DIRECTORY. To copy a branch: pagefs branch "
-                               "create NAME --from BRANCH");
     if (o->send.from_options && !(from_store && to_store))
-        return cmd_usage_error(cmd, o->argv, "--from-options is for clones from store to store");
-    if (o->generation && !from_store)
-        return cmd_usage_error(cmd, o->argv, "--generation is for clones from a store");
-    if (o->send.keep.is_given && !to_store)
-        return cmd_usage_error(cmd, o->argv, "--keep is for clones to a store");
+        return cmd_usage_error(cmd, o->argv, "--from-options is for copies from store to store");
     pfs_progress_start(&o->send.progress, !o->json && !o->quiet);
     if (from_store && to_store && pfs_registry_is_at(from, o->send.from_options))
-        code = clone_prefix(o, from, to);
+        code = copy_prefix(o, from, to);
     else
-        code = clone_volume(o, from, to);
+        code = copy_volume(o, from, to);
     return code == CMD_OK && o->has_lost ? CMD_INCOMPLETE : code;
 }
 
 static int verify_volume(void *order, const char *url, json_t **doc)
 {
-    const struct clone_order *o = order;
+    const struct backup_order *o = order;
 
     return cmd_verify_backup(o->argv, url, o->send.options, doc);
 }
 
-int cmd_clone_verify(const struct cmd *cmd, struct clone_order *o, const char *url)
+int cmd_backup_verify(const struct cmd *cmd, struct backup_order *o, const char *url)
 {
     struct pfs_path source;
     int code;
 
     if (o->generation && pfs_registry_is_at(url, o->send.options))
-        return cmd_usage_error(cmd, o->argv,
-                               "--verify --generation takes one volume of the prefix");
+        return cmd_usage_error(cmd, o->argv, "--generation takes one volume of the prefix");
     if (find_generation(o, url, o->send.options, &source))
         return cmd_fail(o->argv, CMD_FAILED);
     code = cmd_check_each(o->argv, source.s, o->send.options, o->json, verify_volume, o);
     return code ? CMD_FAILED : CMD_OK;
-}
-
-int cmd_clone_list_places(const struct cmd *cmd, int argc, char **argv, const char *option,
-                          enum clone_purpose purpose, bool json)
-{
-    const char *volume;
-    const int code = cmd_volume(cmd, argc, argv, option, &volume);
-
-    if (code >= 0)
-        return code;
-    return pfs_check_local(volume) ? cmd_fail(argv, CMD_FAILED)
-                                   : cmd_clone_list(argv, volume, purpose == CLONE_BACKUP, json);
 }

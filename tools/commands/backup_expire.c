@@ -1,4 +1,4 @@
-#include "tools/commands/clone_expire.h"
+#include "tools/commands/backup_expire.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -36,7 +36,7 @@ static void print_notices(const char *what, const json_t *report)
         fprintf(stderr, "%s: %s\n", what, json_string_value(notice));
 }
 
-void cmd_clone_tell_expiry(const char *what, const json_t *report, bool quiet)
+void cmd_backup_tell_expiry(const char *what, const json_t *report, bool quiet)
 {
     print_notices(what, report);
     if (quiet)
@@ -46,30 +46,27 @@ void cmd_clone_tell_expiry(const char *what, const json_t *report, bool quiet)
     print_generations(stderr, what, json_object_get(report, "kept"), "stays");
     if (pfs_json_bool(report, "denied"))
         fprintf(stderr,
-                "%s: these keys can't delete, so nothing expires until you run `pagefs clone "
-                "--expire` with others\n",
+                "%s: these keys can't delete, so nothing expires until you run `pagefs backup "
+                "expire` with others\n",
                 what);
 }
 
-/* --remove-generation prints nothing on standard output. */
 static void print_report(const struct cmd_expire_order *o, const char *what, const json_t *report)
 {
     const uint64_t unfinished_bytes = pfs_json_uint(report, "unfinished_bytes");
-    FILE *to = o->how.only ? stderr : stdout;
 
     print_notices(what, report);
     if (o->json || o->quiet || json_object_size(report) == 0)
         return;
-    print_generations(to, what, json_object_get(report, "expired"),
+    print_generations(stdout, what, json_object_get(report, "expired"),
                       o->how.dry_run ? "would be removed" : "is removed");
-    print_generations(to, what, json_object_get(report, "kept"), "stays");
-    fprintf(to, "%s: %s %s in all\n", what, pfs_bytes(pfs_json_uint(report, "bytes")).s,
-            o->how.dry_run ? "would be freed" : "freed");
+    print_generations(stdout, what, json_object_get(report, "kept"), "stays");
+    printf("%s: %s %s in all\n", what, pfs_bytes(pfs_json_uint(report, "bytes")).s,
+           o->how.dry_run ? "would be freed" : "freed");
     if (unfinished_bytes)
-        fprintf(to,
-                "%s: %s stay for a reader, or for an unfinished clone. If no clone is running, "
-                "--expire --force removes what that has left\n",
-                what, pfs_bytes(unfinished_bytes).s);
+        printf("%s: %s stay for a reader, or for an unfinished backup. If no backup is running, "
+               "`pagefs backup expire --force` removes what that has left\n",
+               what, pfs_bytes(unfinished_bytes).s);
 }
 
 /* --- the command ------------------------------------------------------------------------------ */
@@ -119,7 +116,7 @@ static int expire_one_volume(const struct cmd_expire_order *o, const struct pfs_
     return err;
 }
 
-int cmd_clone_expire(const struct cmd_expire_order *o)
+int cmd_backup_expire(const struct cmd_expire_order *o)
 {
     struct expire_command c = {.order = o};
     struct pfs_expiry how = o->how;
@@ -130,7 +127,7 @@ int cmd_clone_expire(const struct cmd_expire_order *o)
 
     if (!err || json_array_size(json_object_get(report, "expired")) > 0)
         print_report(o, pfs_path("%s", pfs_shown(o->url)).s, report);
-    if (!err && o->json && !how.only && cmd_print_json(o->argv, json_incref(report), false))
+    if (!err && o->json && cmd_print_json(o->argv, json_incref(report), false))
         code = CMD_FAILED;
     json_decref(report);
     return code;

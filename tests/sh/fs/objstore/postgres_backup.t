@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: integration
-# A clone is made while Postgres writes: made a volume again, it has each transaction that had been
+# A backup is made while Postgres writes: made a volume again, it has each transaction that had been
 # committed when the command began, nothing in parts, and Postgres goes on.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/../../radosgw.sh"
@@ -28,17 +28,17 @@ before=0
 for n in 1 2 3; do
     wait_for 60 more_than "$before" || bail 'pgbench does not run'
     before=$(committed)
-    ok "clone $n, while Postgres writes" pagefs clone -q "$v" "s3://$s3_bucket/clone"
+    ok "backup $n, while Postgres writes" pagefs backup create -q "$v" "s3://$s3_bucket/backup"
     after=$(committed)
-    ok '... which is made a volume' pagefs clone -q "s3://$s3_bucket/clone" "$T/r$n"
+    ok '... which is made a volume' pagefs backup restore -q "s3://$s3_bucket/backup" "$T/r$n"
     ok '... that is whole' pagefs check "$T/r$n"
-    mount_vol "$T/r$n" "$T/rm" -o branch=main || bail 'no mount of the clone'
+    mount_vol "$T/r$n" "$T/rm" -o branch=main || bail 'no mount of the backup'
     rm -f "$T/rm/pg/postmaster.pid" # the other server's
     other=$(free_port)
     ok '... on which Postgres starts' pg_start "$T/rm/pg" "$other"
     ok '... and recovers, on a new timeline' wait_for 120 sql "$other" 'select 1'
     count=$(sql "$other" 'select count(*) from pgbench_history')
-    diag "$before committed before, $after after, $count in the clone"
+    diag "$before committed before, $after after, $count after the restore"
     ok '... with all that had been committed' test "$count" -ge "$before"
     ok '... and nothing of later' test "$count" -le "$after"
     is "$(tpcb_adds_up "$other")" t '... and nothing in parts'
