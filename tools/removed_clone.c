@@ -1,6 +1,5 @@
 #include "tools/removed_clone.h"
 
-#include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -20,50 +19,66 @@ static const char replacements[] =
     "  pagefs move SOURCE DESTINATION         for --move\n"
     "  pagefs branch create NAME              make a writable copy, like a clone in ZFS\n";
 
-/* The options that `clone` had. Those without a letter have a capital as their key. */
-static const struct option options[] = {{"options", required_argument, NULL, 'o'},
-                                        {"from-options", required_argument, NULL, 'f'},
-                                        {"json", no_argument, NULL, 'j'},
-                                        {"quiet", no_argument, NULL, 'q'},
-                                        {"dry-run", no_argument, NULL, 'n'},
-                                        {"force", no_argument, NULL, 'F'},
-                                        {"ignore", required_argument, NULL, 'I'},
-                                        {"keep", required_argument, NULL, 'K'},
-                                        {"generation", required_argument, NULL, 'N'},
-                                        {"ca", required_argument, NULL, 'A'},
-                                        {"cert", required_argument, NULL, 'C'},
-                                        {"key", required_argument, NULL, 'Y'},
-                                        {"list", no_argument, NULL, 'l'},
-                                        {"verify", no_argument, NULL, 'V'},
-                                        {"generations", no_argument, NULL, 'G'},
-                                        {"expire", no_argument, NULL, 'E'},
-                                        {"remove-generation", required_argument, NULL, 'R'},
-                                        {"move", no_argument, NULL, 'M'},
-                                        {0}};
-
 #define TYPED_MAX 32
 
-struct command_line {
+static struct command_line {
     char keys[TYPED_MAX + 1]; /* of the options, in the order in which they were typed */
     const char *values[TYPED_MAX];
     char **operands;
     int n_operands;
+} typed;
+
+static int note_option(void *key, const char *value)
+{
+    const size_t n = strlen(typed.keys);
+
+    if (n == TYPED_MAX)
+        return pfs_fail(PFS_EINVAL, "too many options");
+    typed.keys[n] = *(char *)key;
+    typed.values[n] = value;
+    return 0;
+}
+
+/* The options that `clone` had. An option's key is its letter, or a capital if it has none. */
+#define OPTION(name, key, value)                                                                   \
+    CMD_ROW(name, (key) >= 'a' ? (key) : 0, value, .bare = (value) == NULL, .take = note_option,   \
+            .ctx = (char[]){key})
+
+static const struct pfs_option options[] = {
+    OPTION("options", 'o', "OPTIONS"),
+    OPTION("from-options", 'f', "OPTIONS"),
+    OPTION("json", 'j', NULL),
+    OPTION("quiet", 'q', NULL),
+    OPTION("dry-run", 'n', NULL),
+    OPTION("force", 'F', NULL),
+    OPTION("ignore", 'I', "NAME"),
+    OPTION("keep", 'K', "SPAN"),
+    OPTION("generation", 'N', "N"),
+    OPTION("ca", 'A', "FILE"),
+    OPTION("cert", 'C', "FILE"),
+    OPTION("key", 'Y', "FILE"),
+    OPTION("list", 'l', NULL),
+    OPTION("verify", 'V', NULL),
+    OPTION("generations", 'G', NULL),
+    OPTION("expire", 'E', NULL),
+    OPTION("remove-generation", 'R', "N"),
+    OPTION("move", 'M', NULL),
+    {0},
 };
 
 /* Returns false for --help, and for an option that `clone` didn't have. */
-static bool parse(int argc, char **argv, struct command_line *line)
+static bool parse(int argc, char **argv)
 {
-    int key;
+    const struct pfs_usage usage = {
+        .program = "pagefs", .title = "pagefs", .synopsis = "", .help = "", .code = CMD_USAGE};
 
-    opterr = 0;
-    for (int n = 0; (key = getopt_long(argc, argv, "o:f:jqnl", options, NULL)) != -1; n++) {
-        if (key == '?' || n == TYPED_MAX)
+    for (int i = 1; i < argc; i++)
+        if (strcmp(argv[i], "--help") == 0 || strcmp(argv[i], "-h") == 0)
             return false;
-        line->keys[n] = (char)key;
-        line->values[n] = optarg;
-    }
-    line->operands = argv + optind;
-    line->n_operands = argc - optind;
+    if (pfs_options_parse(&usage, options, argc, argv) >= 0)
+        return false;
+    typed.operands = argv + optind;
+    typed.n_operands = argc - optind;
     return true;
 }
 
@@ -92,15 +107,15 @@ static void print_command(const struct command_line *line, const char *intro, co
 {
     fprintf(stderr, "%s:\n  pagefs %s", intro, name);
     for (int i = 0; line->keys[i]; i++) {
-        const struct option *o = options;
+        const struct pfs_option *o = options;
 
         if (!strchr(accepted, line->keys[i]))
             continue;
-        while (o->val != line->keys[i])
+        while (*(char *)o->ctx != line->keys[i])
             o++;
-        fprintf(stderr, " --%s", o->val == 'R' ? "generation" : o->name);
-        if (o->has_arg)
-            print_word(line->values[i], o->val == 'o' || o->val == 'f');
+        fprintf(stderr, " --%s", line->keys[i] == 'R' ? "generation" : o->name);
+        if (o->value)
+            print_word(line->values[i], line->keys[i] == 'o' || line->keys[i] == 'f');
     }
     for (int i = 0; i < line->n_operands; i++) {
         const char *word = line->operands[i];
@@ -163,10 +178,8 @@ static bool print_replacement(struct command_line *line)
 
 int cmd_explain_clone(int argc, char **argv)
 {
-    struct command_line line = {0};
-
     fputs("pagefs: the command 'clone' was removed, so nothing was done.\n", stderr);
-    if (!parse(argc, argv, &line) || !print_replacement(&line))
+    if (!parse(argc, argv) || !print_replacement(&typed))
         fputs(replacements, stderr);
     return CMD_USAGE;
 }

@@ -24,7 +24,7 @@
 #include "tools/commands/backup_places.h"
 #include "tools/commands/check_objects.h"
 
-/* --- copying ----------------------------------------------------------------------------------- */
+/* --- copying --------------------------------------------------------------------------------- */
 
 static int copy_to_store(struct backup_order *o, const char *from, const char *to, json_t **reply)
 {

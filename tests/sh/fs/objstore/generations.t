@@ -45,7 +45,7 @@ json .leaked 0 'their objects are no garbage' pagefs backup verify -j "$backup"
 roll_back
 fails 1 'is newer than.*--force' 'an older state is refused' pagefs backup create "$v" "$backup"
 quietly pagefs branch delete dev -V "$v" && put other 900000 || bail 'no mount'
-tells 0 'Generation 2 .*held.*backup expire --generation 2' 'a longer one that has diverged is taken' \
+tells 0 'Generation 2 .*held.*expire --generation 2' 'a longer one that has diverged is taken' \
     pagefs backup create -q "$v" "$backup"
 mount_vol "$v" "$m" && pagefs backup create -q --keep 0 "$m" "$backup" && umount_vol "$m" ||
     bail 'no backup'
