@@ -11,13 +11,13 @@
 
 static const char replacements[] =
     "These commands replace it:\n"
-    "  pagefs backup create VOLUME STORE      back up a volume\n"
-    "  pagefs backup restore STORE DIRECTORY  make a volume from a backup\n"
-    "  pagefs backup list [STORE]             for --list and --generations\n"
-    "  pagefs backup verify STORE             for --verify\n"
-    "  pagefs backup expire STORE             for --expire and --remove-generation\n"
-    "  pagefs move SOURCE DESTINATION         for --move\n"
-    "  pagefs branch create NAME              make a writable copy, like a clone in ZFS\n";
+    "  to back up a volume            pagefs backup create VOLUME STORE\n"
+    "  to restore a backup            pagefs backup restore STORE DIRECTORY\n"
+    "  --list, --generations          pagefs backup list [STORE]\n"
+    "  --verify                       pagefs backup verify STORE\n"
+    "  --expire, --remove-generation  pagefs backup expire STORE\n"
+    "  --move                         pagefs move SOURCE DESTINATION\n"
+    "  for a clone as in ZFS          pagefs branch create NAME\n";
 
 #define TYPED_MAX 32
 

@@ -106,7 +106,7 @@ mkdir "$T/store"
 documented 'clone+backup expire' backup create "file://$T/store"
 documented 'backup list' backup list
 documented 'backup list' backup list "file://$T/store"
-documented 'check --objects' backup verify "file://$T/store"
+documented 'backup verify+check --objects' backup verify "file://$T/store"
 documented 'clone+backup expire' backup create "$v" "file://$T/store"
 documented 'backup expire' backup expire --keep 0 --dry-run "file://$T/store"
 documented clone backup restore "file://$T/store" "$T/restored"

@@ -75,7 +75,7 @@ outputs '... removes the others' '[4]' numbers
 for line in clone 'clone --help' 'help clone' 'clone main test' 'clone --verify' 'clone --what' \
     'clone --dry-run v s3://b/p' "clone$(printf ' -q%.0s' {1..40}) v s3://b/p"; do
     read -ra words <<<"$line"
-    fails 2 'backup create.*backup expire.*pagefs move.*branch create.*ZFS' \
+    fails 2 'backup create.*backup expire.*pagefs move.*ZFS.*branch create' \
         "${line:0:30} lists the replacements" pagefs "${words[@]}"
 done
 run pagefs help --all
