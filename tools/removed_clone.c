@@ -138,7 +138,7 @@ static bool print_copy(const struct command_line *line)
     const bool may_back_up = to_store && !has(line, 'N');
 
     if (has(line, 'M') && !has(line, 'N')) {
-        print_command(line, INSTEAD, "move", "ofjq");
+        print_command(line, INSTEAD, "move", "ofjqACY");
         return true;
     }
     if (may_back_up)

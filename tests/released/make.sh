@@ -5,7 +5,7 @@
 #
 #   stored.tar.zst   directory/  a volume in a directory: three branches, three snapshots, layers
 #                                and journal
-#                    objects/    its clone in file://
+#                    objects/    its backup in file://
 #                    quorum/     a volume whose journal is on three safekeepers, and these
 #                    served/     a served volume in file://, on the same safekeepers; its
 #                                pageserver was killed, and has lost its disk
@@ -89,7 +89,7 @@ mkdir "$W/m" "$W/q" "$W/objects" "$W/served"
 mkfs.pagefs -q "$W/directory"
 mount.pagefs "$W/directory" "$W/m" -o memtable=1,flush_journal=1
 history "$W/directory"
-pagefs clone -q "$W/directory" "file://$W/objects" >/dev/null
+pagefs backup create -q "$W/directory" "file://$W/objects" >/dev/null
 umount "$W/m"
 wait_for_volume "$W/directory"
 

@@ -12,6 +12,7 @@
 #include "fs/client/client.h"
 #include "fs/client/mount_launch.h"
 #include "fs/node/mountpoint.h"
+#include "tools/move/move_config.h"
 
 void move_mount_release(struct move_mount *m)
 {
@@ -161,7 +162,8 @@ const char *move_mount_operand(const struct move_place *place)
     return *place->served.s ? place->served.s : place->name.s;
 }
 
-int move_mount_start(struct move_mount *m, const struct move_place *place, const char *options)
+int move_mount_start(struct move_mount *m, const struct move_place *place, const char *options,
+                     const json_t *configs)
 {
     const char *const args[] = {"-o", options, NULL};
     struct pfs_child child = {.out = STDERR_FILENO};
@@ -173,6 +175,7 @@ int move_mount_start(struct move_mount *m, const struct move_place *place, const
     if (err)
         return err;
     m->is_unmounted = false;
+    move_config_remove(configs);
     return pfs_pg_pause_end(m->pause, m->dir.s) ? 0
                                                 : pfs_fail(PFS_EIO, "a server didn't start again");
 }

@@ -15,6 +15,7 @@
 #include "fs/layout/clone_state.h"
 #include "fs/layout/writer.h"
 #include "objstore/crypt/crypt.h"
+#include "tools/move/move_config.h"
 
 /* A round that copies less than this is short enough for the pause. */
 #define SMALL_BYTES (UINT64_C(8) << 20)
@@ -243,7 +244,7 @@ static int go_back(struct move *m, int err)
     if (!back && m->mount.status &&
         !(back = move_mount_options(&m->mount, &m->from, true, &m->source.safekeepers, NULL,
                                     &options)))
-        back = move_mount_start(&m->mount, &m->from, options.s);
+        back = move_mount_start(&m->mount, &m->from, options.s, m->configs);
     if (back)
         return pfs_fail(err, "%s. The source isn't in service either: %s. Repeat the move",
                         why.message, pfs_path("%s", pfs_err_message()).s);
@@ -282,13 +283,16 @@ static int pause_and_finish(struct move *m)
     if (err)
         return err;
     pfs_pg_outage_begin();
+    if (m->mount.status && !replaces_mount(m) &&
+        (err = move_config_carry(m->mount.dir.s, m->configs)))
+        return go_back(m, err);
     began_ns = pfs_mono_ns();
     if ((err = stop_and_retire(m)) || (err = copy_rest(m)))
         return go_back(m, err);
     if ((err = open_destination(m)) || (err = move_place_enlist(&m->to)))
         return err;
     if (replaces_mount(m)) {
-        err = move_mount_start(&m->mount, &m->to, options.s);
+        err = move_mount_start(&m->mount, &m->to, options.s, NULL);
         m->is_mounted = !m->mount.is_unmounted;
     }
     m->pause_ns = pfs_mono_ns() - began_ns;
@@ -343,6 +347,7 @@ int move_run(struct move *m)
 
     m->source.place = &m->from;
     m->verified = json_object();
+    m->configs = json_array();
     if (is_same_place(&m->from, &m->to)) {
         err = pfs_move_mark_check(&m->from.mark, m->from.name.s);
         m->is_moved = m->was_moved = !err;
@@ -360,6 +365,7 @@ int move_run(struct move *m)
 void move_release(struct move *m)
 {
     json_decref(m->verified);
+    json_decref(m->configs);
     move_mount_release(&m->mount);
     move_source_release(&m->source);
     move_place_release(&m->from);

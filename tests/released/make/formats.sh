@@ -85,7 +85,7 @@ if is_since 0.5; then
     mkvol source && mount_vol "$T/source" "$T/m" && history 4000 || bail 'no volume to back up'
     for generation in 1 2; do
         overwrite $main/table "$generation" 400 1 &&
-            quietly pagefs clone "$T/source" "file://$T/backup" || bail 'no backup'
+            quietly pagefs backup create "$T/source" "file://$T/backup" || bail 'no backup'
         record "generation$generation" every_state m
     done
     umount_vol "$T/m"

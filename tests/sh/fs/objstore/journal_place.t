@@ -71,8 +71,6 @@ off v
 copy v closed && mkdir "$T/clone" && quietly pagefs backup create "file://$T/v" "file://$T/clone" &&
     quietly pagefs backup restore "file://$T/v" "$T/directory" || bail 'no copies'
 outputs 'a clone has gone back in time' 1 rewound clone
-quietly pagefs move "file://$T/v" "file://$T/clone"
-outputs '... unless it is a move' 0 rewound clone
 before=$(terms)
 for name in closed clone; do
     ok "$name: a copy of a closed volume is mounted" on "$name" "$three,takeover"

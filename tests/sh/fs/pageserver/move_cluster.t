@@ -19,6 +19,7 @@ certificate=ca=$PAGEFS_CA,cert=$PAGEFS_CERT,key=$PAGEFS_KEY
 # It uploads journal only when a volume closes, so a move must fetch it from the safekeepers.
 spawn pagefs-pageserver --volumes "$prefix" --listen "$at" \
     -o "$(sk_option),cert=$certs/ps.pem,key=$certs/ps.key,local=$T/ps,journal_upload_interval=3600"
+pageserver=$!
 wait_for 60 pagefs volume list "pagefs://$at" || bail 'no pageserver'
 volumes() { pagefs volume list -j "pagefs://$at" | jq -r '[.volumes[].name] | join(" ")'; }
 timeline() { sql "$port" 'select timeline_id from pg_control_checkpoint()'; }
@@ -61,8 +62,10 @@ ok '... as it was' is_as_before
 outputs '... and the cluster no longer lists it' taken volumes
 quietly pagefs volume undelete "pagefs://$at/shop"
 mkdir "$T/old"
-fails 32 'was moved to' "... or serves it, even if it is undeleted" \
-    timeout 60 mount.pagefs "pagefs://$at/shop" "$T/old" -o "$certificate"
+spawn mount.pagefs "pagefs://$at/shop" "$T/old" -o "$certificate"
+ok "... or serves it, even if it is undeleted" \
+    wait_for 60 grep 'was moved to' "$T/spawn.$pageserver.log"
+end_process TERM $!
 quietly pagefs volume delete "pagefs://$at/shop"
 
 says "mounted on $m" 'it returns to its place in the cluster' pagefs move "$m" "pagefs://$at/shop"

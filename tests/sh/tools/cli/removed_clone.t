@@ -55,6 +55,8 @@ outputs '... without their secrets' \
 
 outputs 'a move' 'pagefs move --quiet --from-options region=a --options region=b s3://a s3://b' \
     replacement --move -q -f region=a -o region=b s3://a s3://b
+mkdir moved && mkvol "$T/moving" || bail 'no volume'
+ok '... which works' instead --move "$T/moving" "file://$T/moved"
 
 # ---- the other modes -----------------------------------------------------------------------------
 

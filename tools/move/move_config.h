@@ -1,0 +1,17 @@
+/* Debian keeps a cluster's configuration in /etc/postgresql, where the hosts of a pagefs cluster
+ * can't find it. So before a volume is handed to their failover agents, the configuration is copied
+ * into the data directory. */
+#ifndef PFS_TOOLS_MOVE_MOVE_CONFIG_H
+#define PFS_TOOLS_MOVE_MOVE_CONFIG_H
+
+#include <jansson.h>
+
+#include "base/err.h"
+
+/* Do that for the clusters on the default branch of this mount. The files that are
+ * created are appended to the array `created`, also before an error. */
+int move_config_carry(const char *mountpoint, json_t *created) PFS_MUST_USE;
+/* Remove those files again, so that they don't hide later changes in /etc/postgresql. */
+void move_config_remove(const json_t *created);
+
+#endif
