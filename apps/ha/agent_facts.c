@@ -68,10 +68,13 @@ static unsigned standbys_ahead(struct pfs_agent *a)
     return n;
 }
 
-/* For how long the writer must be missed. A safekeeper that has just started has seen nobody. */
+/* For how long the writer must be missed. A safekeeper that has just started has seen nobody.
+ * But it knows its terms, so a journal without one, as after a move, has never had a writer. */
 static uint64_t grace_ms(struct pfs_agent *a)
 {
-    return (a->writer.state == PFS_WRITER_UNSEEN ? a->ha->timeout_ms : RECONNECT_MS) +
+    const bool may_reconnect = a->writer.state == PFS_WRITER_UNSEEN && a->writer.term > 0;
+
+    return (may_reconnect ? a->ha->timeout_ms : RECONNECT_MS) +
            standbys_ahead(a) * a->ha->timeout_ms / 3;
 }
 

@@ -16,6 +16,7 @@
 #include "fs/layout/root_move.h"
 #include "fs/layout/writer.h"
 #include "fs/publish/publish.h"
+#include "fs/registry/no_volume.h"
 #include "fs/remote/remote.h"
 #include "fs/volume/lost_data.h"
 #include "fs/volume/volume_follow.h"
@@ -47,6 +48,9 @@ static int check_no_foreign(const struct clone_run *x)
 
     for (size_t i = 0; i < x->objects.n; i++) {
         pfs_object_parse(x->objects.at[i].name, &id);
+        if (strncmp(x->objects.at[i].name, ".registry/", strlen(".registry/")) == 0 &&
+            pfs_no_volume_explain(x->to, NULL, ", but a cluster's records: choose another prefix"))
+            return PFS_ENOTEMPTY;
         if (id.kind == PFS_OBJECT_OTHER)
             return pfs_fail(PFS_ENOTEMPTY, "%s holds something else ('%s'): choose another prefix",
                             x->to->url, x->objects.at[i].name);

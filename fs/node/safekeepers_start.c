@@ -97,7 +97,7 @@ static struct pfs_path way_on(const struct pfs_node *node)
     if (node->role != PFS_NODE_EMBEDDED || !opt->home)
         return text;
     options = pfs_home_plain_options(opt->home_options);
-    text = pfs_path("If the safekeepers are lost for good, go on with what the store has:%s",
+    text = pfs_path("If the safekeepers are lost for good, go on with what the store has: %s",
                     pfs_no_volume_commands(opt->home, options, true).s);
     free(options);
     return text;

@@ -29,11 +29,11 @@ struct pfs_path pfs_no_volume_commands(const char *url, const char *options, boo
     }
     if (recovers)
         recover =
-            pfs_path("\n    pagefs recover --takeover --safekeepers-lost --ignore loss %s%s%s",
-                     word.s, *options ? " -o " : "", *options ? pfs_shell_word(options).s : "");
-    all = pfs_path("%s\n    mount --mkdir -t pagefs %s %s -o %s\n    pagefs pg start -V %s main",
-                   recover.s, word.s, dir.s, pfs_shell_word(mount_options.s).s, dir.s);
-    return strlen(all.s) <= COMMANDS_MAX ? all : pfs_path(" see `pagefs recover --help`");
+            pfs_path("pagefs recover --takeover --safekeepers-lost --ignore loss %s%s%s; ", word.s,
+                     *options ? " -o " : "", *options ? pfs_shell_word(options).s : "");
+    all = pfs_path("%smount --mkdir -t pagefs %s %s -o %s && pagefs pg start -V %s main", recover.s,
+                   word.s, dir.s, pfs_shell_word(mount_options.s).s, dir.s);
+    return strlen(all.s) <= COMMANDS_MAX ? all : pfs_path("see `pagefs recover --help`");
 }
 
 /* --- what is there ---------------------------------------------------------------------------- */
@@ -130,16 +130,16 @@ static int explain_prefix(struct pfs_objstore *store, const char *options)
         return pfs_fail(PFS_ENOENT, "%s is the prefix of a cluster, which lists no volume",
                         store->url);
     if (pfs_obj_list(store, NULL, ".registry/.generations/", "", note_any, NULL) == PFS_EEXIST)
-        return pfs_fail(
-            PFS_ENOENT,
-            "%s is the backup of a cluster, with the volumes %.200s. To bring one back:\n"
-            "    pagefs backup restore --original %s DESTINATION",
-            store->url, found.names.s, pfs_shell_word(url_of(store, found.first.s).s).s);
+        return pfs_fail(PFS_ENOENT,
+                        "%s is the backup of a cluster, with the volumes %.200s. To bring one "
+                        "back: pagefs backup restore --original %s DESTINATION",
+                        store->url, found.names.s,
+                        pfs_shell_word(url_of(store, found.first.s).s).s);
     return pfs_fail(
         PFS_ENOENT,
         "%s is the prefix of a cluster, with the volumes %.200s. While its pageservers run, "
         "use pagefs://HOST/NAME. If its machines are lost for good, these commands start "
-        "the first volume's Postgres here:%s",
+        "the first volume's Postgres here: %s",
         store->url, found.names.s,
         pfs_no_volume_commands(url_of(store, found.first.s).s, options, true).s);
 }
@@ -163,7 +163,7 @@ int pfs_no_volume_explain(struct pfs_objstore *store, const char *options, const
     if (found.n == 0)
         return pfs_fail(PFS_ENOENT, "%s holds no volume%s", store->url, hint);
     return pfs_fail(PFS_ENOENT,
-                    "%s holds no volume itself, but there are some below it: %.200s. To see one:\n"
-                    "    pagefs status %s",
+                    "%s holds no volume itself, but there are some below it: %.200s. To see one: "
+                    "pagefs status %s",
                     store->url, found.names.s, pfs_shell_word(url_of(store, found.first.s).s).s);
 }

@@ -13,7 +13,7 @@
 int pfs_no_volume_explain(struct pfs_objstore *store, const char *options,
                           const char *hint) PFS_MUST_USE;
 
-/* Indented lines with the commands that start Postgres from the volume at `url` on this machine.
+/* One line for a shell, with the commands that start Postgres from the volume at `url` on this machine.
  * `recovers`: the first one gives up the volume's safekeepers. */
 struct pfs_path pfs_no_volume_commands(const char *url, const char *options, bool recovers);
 

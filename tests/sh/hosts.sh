@@ -11,15 +11,22 @@ declare -A agent
 hosts=() standbys=() primary=
 wal_segment_mib=1 client_pause=0.05
 untouched='' # yes: the cluster lets no other host in
+moved=''     # yes: the volume is moved to a store, so its journals have another id than its uuid
 timeout=20s  # so that a busy machine causes no fail-over
 connect_s=60 # until `ask any` tries the next host; a test with silent hosts needs less
+
+make_volume() {
+    test -n "$moved" || { mkvol "$v"; return; }
+    ps_home=file://$T/home
+    mkdir "$T/home" && mkvol "$T/unmoved" && quietly pagefs move "$T/unmoved" "$ps_home"
+}
 
 hosts_up() {
     local i host
     hosts=("$@")
     need pagefs-safekeeper pagefs-pageserver jq
     networks_up core "$@" || skip_all 'needs network namespaces'
-    certificates && mkvol "$v" || return
+    certificates && make_volume || return
     certificate=ca=$certs/ca.pem,cert=$certs/writer.pem,key=$certs/writer.key
     ps_address=${net_of[core]}:5455
     pagefs cert pageserver "$certs" ps '*' "$ps_address" >"$T/.out" || return

@@ -16,6 +16,7 @@
 
 v=$T/volume
 certificate=nofail # options of mounts elsewhere
+ps_home=''  # a store that has the volume; $v is then the pageserver's local directory
 ps_extra=() # options that the pageserver gets
 
 served_up() {
@@ -49,8 +50,8 @@ accepts() { (: <"/dev/tcp/${1/://}"); }
 ps_start() {
     local before
     before=$(grep -c 'is served at' "$v.log" 2>/dev/null)
-    "${mount_in[@]}" pagefs-pageserver "$v" --listen "$ps_address" "${ps_extra[@]}" \
-        -o "$ps_options" </dev/null >>"$v.log" 2>&1 &
+    "${mount_in[@]}" pagefs-pageserver "${ps_home:-$v}" --listen "$ps_address" "${ps_extra[@]}" \
+        -o "$ps_options${ps_home:+,local=$v}" </dev/null >>"$v.log" 2>&1 &
     ps_pid=$!
     adopt "$!"
     wait_for 60 ps_serves "${before:-0}" || { diag "$(tail -n5 "$v.log")" && return 1; }

@@ -259,7 +259,7 @@ static void print_next_commands(const char *url, const char *options)
 {
     char *plain = pfs_home_plain_options(options);
 
-    printf("Start its pageservers or, to run its Postgres here:%s\n",
+    printf("Start its pageservers or, to run its Postgres here:\n    %s\n",
            pfs_no_volume_commands(url, plain, false).s);
     free(plain);
 }

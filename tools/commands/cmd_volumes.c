@@ -7,6 +7,8 @@
 #include "apps/cli/table.h"
 #include "base/clock.h"
 #include "base/human_text.h"
+#include "fs/client/client.h"
+#include "objstore/objstore.h"
 
 #define WHERE_HELP                                                                                 \
     "Name the pageservers by -V pagefs://HOSTS, or give the volume as pagefs://HOSTS/NAME.\n"
@@ -36,6 +38,10 @@ static int take_url(json_t *request)
 {
     const char *url = pfs_arg_text(request, ".volume");
 
+    /* What a store holds says more. */
+    if (url && pfs_objstore_is_url(url) &&
+        pfs_client_ask_new(url, json_pack("{s:s}", "op", "branch.names"), NULL) == PFS_ENOENT)
+        return PFS_ENOENT;
     return url && !pfs_served_is_url(url)
                ? pfs_fail(PFS_EINVAL, "'%s' isn't the URL of pageservers, pagefs://HOSTS", url)
                : 0;

@@ -9,6 +9,7 @@
 need_postgres
 need patroni patronictl etcd sudo setpriv
 
+moved=yes
 hosts_up a b || bail 'no cluster'
 spawn "${mount_in[@]}" etcd --data-dir "$T/etcd" --unsafe-no-fsync \
     --{listen,advertise}-client-urls="http://${net_of[core]}:2379"

@@ -42,6 +42,20 @@ attach() {
 put() { echo "$2" >"$T/$1/note" && sync "$T/$1/note"; }
 note_at() { pagefs cat -V "pagefs://${address[$1]}/bank" main:note; }
 timeline() { sql "$port" 'select timeline_id from pg_control_checkpoint()'; }
+# The cluster's guide runs Postgres under a failover agent, which must find the volume's new journals.
+start_agent() {
+    mkdir -p "$T/host"
+    spawn pagefs ha run "pagefs://${address[main]}/bank" "$T/host" --cold --timeout 20s \
+        --set "port=$port" -o "ca=$PAGEFS_CA,cert=$PAGEFS_CERT,key=$PAGEFS_KEY,local=$T/host.state"
+    agent=$!
+}
+commits() { timeout 5 "$PGBIN/psql" -p "$port" -Xqc 'select txid_current()'; }
+agent_commits() { # NAME
+    start_agent
+    ok "$1" wait_for 120 commits
+    end_process TERM "$agent"
+    not_ok '... without ever pausing its server' grep 'pausing' "$T/spawn.$agent.log"
+}
 
 serve main volumes || bail 'no pageserver'
 for name in bank v{2..29}; do quietly pagefs volume create "$name" || bail 'no volume'; done
@@ -129,6 +143,7 @@ ok '... beside its sealed journals' wait_for 60 has_both
 says 'All its data is removed' '... until it is purged' pagefs volume delete --purge v29
 outputs '... with both' 0 incarnations
 pg_stop "$T/b/data" && umount_vol "$T/b"
+agent_commits '... and clients commit under a failover agent'
 
 # ---- the bucket moves, and is lost ---------------------------------------------------------------
 
@@ -167,9 +182,13 @@ end_process KILL "$(served_pid e)" && umount_vol "$T/e"
 
 # ---- under a pageserver that runs ----------------------------------------------------------------
 
+start_agent
+ok 'the restored volume has a primary under a failover agent' wait_for 120 commits
 lose_disk 1 && lose_disk 2 && lose_disk 3 || bail 'no safekeepers'
 prints 4 'it has a new root' 'a volume is recovered while it is open' \
     pagefs recover --takeover --accept-loss "file://$bucket/restored/bank"
+ok '... its agent goes on in the new journals' wait_for 180 commits || diag "$(<"$T/spawn.$agent.log")"
+end_process TERM "$agent"
 attach f main || bail 'no mount right after it'
 ok '... and the pageserver notices' \
     wait_for 50 grep -qE 'bank was recovered|bank.*taken over by' "$T/spawn.${pid[main]}.log"

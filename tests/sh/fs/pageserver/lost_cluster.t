@@ -18,12 +18,17 @@ for i in 1 2 3; do
 done
 certificate=ca=$certs/ca.pem,cert=$certs/writer.pem,key=$certs/writer.key
 client() { pagefs "$@" --ca "$certs/ca.pem" --cert "$certs/writer.pem" --key "$certs/writer.key"; }
-spawn pagefs-pageserver --volumes "$prefix" --listen "$at" \
-    -o "$(sk_option),cert=$certs/ps.pem,key=$certs/ps.key,local=$T/ps"
-pageserver=$!
-wait_for 60 client volume list "pagefs://$at" || bail 'no pageserver'
+serve() {
+    spawn pagefs-pageserver --volumes "$prefix" --listen "$at" \
+        -o "$(sk_option),cert=$certs/ps.pem,key=$certs/ps.key,local=$T/ps"
+    pageserver=$!
+    wait_for 60 client volume list "pagefs://$at" || bail 'no pageserver'
+}
+serve
 for name in old shop web; do quietly client volume create "pagefs://$at/$name"; done
 quietly client volume delete "pagefs://$at/old"
+# The volume web has safekeepers, but is closed when the cluster is lost.
+quietly client status "pagefs://$at/web" && end_process TERM "$pageserver" && serve
 
 export PGHOST=/var/run/postgresql
 hide /var/run/postgresql 1777
@@ -32,8 +37,8 @@ spawn pagefs ha run "pagefs://$at/shop" "$T/host" --cold --initdb --set "port=$p
     --set listen_addresses= -o "$certificate,local=$T/host.state"
 agent=$!
 ask() { as_postgres "$PGBIN/psql" -p "$1" -XAtqc "$2"; }
-wait_for 120 ask "$port" 'create table orders as select 42' && quietly pagefs sync "$T/host" &&
-    quietly client status "pagefs://$at/web" || bail 'no orders'
+wait_for 120 ask "$port" 'create table orders as select 42' && quietly pagefs sync "$T/host" ||
+    bail 'no orders'
 postmaster=$(head -n1 "$T/host/data/postmaster.pid")
 end_process KILL "$agent" "$pageserver" "${sk_pid[@]}" && wait_for 60 gone "$postmaster"
 umount -l "$T/host" && rm -r "$certs" "$T/ps"
@@ -45,17 +50,20 @@ says_no_mkfs
 commands=" shop, web\..*pagefs recover .* $prefix/shop.*mount .*pagefs pg start"
 for command in 'branch list -V' 'pg start main -V' 'cluster status -V' 'volume list' 'status'; do
     # shellcheck disable=SC2086 # several words
-    fails 1 "$commands" "the prefix names its volumes, and the way on: $command" \
-        pagefs $command "$prefix"
+    run pagefs $command "$prefix"
+    like "$code $err" "^[12] .*$commands" "the prefix names its volumes, and the way on: $command"
 done
-steps=$(sed -n 's/^    //p' <<<"$err")
+steps=${err##*here: }
 fails 32 "$commands" '... mount' mount.pagefs "$prefix" "$T/m"
 fails 32 "$commands" '... takeover' pagefs takeover "$prefix" "$T/m"
 fails 1 "$commands" '... mkfs' mkfs.pagefs "$prefix"
 fails 32 "refused.*lost for good.*pagefs recover .* $prefix/shop" 'a takeover of a volume says it too' \
     pagefs takeover "$prefix/shop" "$T/m"
+spawn mount.pagefs "$prefix/web" "$T/m" -o "local=$T/web" -f
+ok '... and so does a mount that waits' wait_for 60 grep 'pagefs recover' "$T/spawn.$!.log"
+end_process TERM $!
 
-is "$(wc -l <<<"$steps")" 3 'it takes three commands'
+like "$steps" '^pagefs recover [^;&]*; mount [^;&]* && pagefs pg start [^;&]*$' 'it takes three commands'
 run bash -c "$steps"
 like "$out" 'new root.*mount --mkdir' '... of which the first repeats the others'
 is "$code" 0 '... and the last succeeds' || diag "$out$err"

@@ -75,7 +75,7 @@ ledger_check '... cluster'
 spawn keep_agent db2 $((port + 1))
 ok '... a second host becomes a standby' wait_for 120 role_is db2 'standby, streaming'
 adopt "$(<"$T/db1.pid")" "$(<"$T/db2.pid")"
-ok '... and takes over' pagefs ha switch-over "$T/srv/db1"
+ok '... and takes over' nsenter -m -t "$(<"$T/db1.pid")" pagefs ha switch-over "$T/srv/db1"
 ledger_check '... after a switch-over'
 is "$(ledger_ask 'show work_mem')" 5MB '... with the settings from /etc/postgresql'
 ok '... and the Debian cluster can be dropped' pg_dropcluster "$PGMAJOR" main
