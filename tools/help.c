@@ -54,7 +54,7 @@ static const struct {
     {"Share databases through a gateway",
      {"db create", "db list", "db reset", "db delete", "db run"}},
     {"Look after a volume",
-     {"status", "tree", "web", "check", "settings", "retention", "gc", "restart"}},
+     {"status", "tree", "web", "check", "settings", "retention", "gc", "move", "restart"}},
 };
 
 static const struct {

@@ -298,7 +298,7 @@ static bool has_problems(struct pfs_problems *list)
     counts[PFS_PROBLEM_PRODUCTION] = 0;
     counts[PFS_PROBLEM_RESTART] = 0;
     counts[PFS_PROBLEM_REPLICA] = 0;
-    counts[PFS_PROBLEM_OUTSIDE] = 0;
+    counts[PFS_PROBLEM_OUTSIDE] = counts[PFS_PROBLEM_UNPROTECTED] = 0;
     return memcmp(counts, none, sizeof(none)) != 0;
 }
 

@@ -133,7 +133,7 @@ _pagefs() {
                 _pagefs_offer_files -f
                 return
                 ;;
-            init | status | check | umount | recover | takeover | journal* | \
+            init | status | check | umount | recover | takeover | move | journal* | \
                 dev-cluster* | top | restart | watch | import | follow | unfollow | cutover | \
                 'ha '* | 'backup '*)
                 _pagefs_offer_files -d

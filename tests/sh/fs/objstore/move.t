@@ -97,6 +97,8 @@ umount "$T/old"
 ok '... and then finishes' wait "$mover"
 outputs '... at the destination' s3://plain/busy mount_of
 ok '... with what was written while it waited' is_whole
+json '[.held, .bytes_copied < 12e6]' '[0,true]' 'its backups continue from the new place' \
+    pagefs backup create -j "$m" s3://plain/backup
 
 # ---- interruptions -------------------------------------------------------------------------------
 
