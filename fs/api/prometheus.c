@@ -387,6 +387,8 @@ static const char *why_node_is_unhealthy(void *ctx)
     if (pfs_problem_counts(node->problems, PFS_PROBLEM_OUTSIDE))
         return "there are problems: a part of a database is outside the volume; see pagefs "
                "status\n";
+    if (pfs_problem_counts(node->problems, PFS_PROBLEM_UNPROTECTED))
+        return "there are problems: the safekeepers don't protect the volume; see pagefs status\n";
     return NULL;
 }
 

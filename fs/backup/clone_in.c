@@ -201,7 +201,8 @@ static int prune_entry(void *ctx, const char *name)
     return json_is_true(is_dir) ? p->io->ops->list(p->io, below.dir.s, prune_entry, &below) : 0;
 }
 
-/* Remove what an earlier attempt has left below branches/, except for the layers that are needed. */
+/* Remove what an earlier attempt has left below branches/, except for the layers that are
+ * needed. */
 static int prune(struct in *in)
 {
     json_t *needed = json_object();

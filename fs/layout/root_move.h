@@ -7,6 +7,7 @@
 #include "fs/layout/root.h"
 #include "fs/volume/move_mark.h"
 
+/* The mark that a root has. */
 struct pfs_move_mark pfs_root_move_mark(const struct pfs_root *root);
 
 /* Describe this process as the root's writer, with this mark. Nothing is stored.

@@ -33,7 +33,8 @@ int pfs_writer_text(const char *mount, const char *listen, bool replicates,
 bool pfs_writer_replicates(const struct pfs_root *root);
 
 /* Describe this process as a *clone*: a run that backs up the volume at `source`. The catalog
- * `journals` supplies the source's safekeepers and incarnation. `moves`: the root is marked as arriving. The caller frees *out. */
+ * `journals` supplies the source's safekeepers and incarnation. `moves`: the root is marked as
+ * arriving. The caller frees *out. */
 struct pfs_catalog;
 int pfs_writer_clone_text(const char *source, const struct pfs_catalog *journals, bool moves,
                           char **out) PFS_MUST_USE;

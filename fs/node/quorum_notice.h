@@ -18,8 +18,8 @@ struct pfs_quorum_wait {
     struct pfs_path advice; /* "" once it was told */
 };
 
-/* Start monitoring. advice: told once if members are missing; or "". limit_ms: cancel the wait after this time; 0: no limit. Errors: those of
- * starting a thread. */
+/* Start monitoring. advice: told once if members are missing; or "". limit_ms: cancel the wait
+ * after this time; 0: no limit. Errors: those of starting a thread. */
 int pfs_quorum_wait_start(struct pfs_quorum_wait *w, struct pfs_quorum *quorum, pfs_tell_fn *tell,
                           const char *advice, unsigned limit_ms) PFS_MUST_USE;
 /* Stop monitoring. Does nothing if `w` wasn't started. */

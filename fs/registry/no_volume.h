@@ -7,14 +7,14 @@
 #include "objstore/objstore.h"
 
 /* Call this if pfs_root_get() has found no root. Fails with PFS_ENOENT, and a message about what is
- * there instead: a volume that has lost its root, a cluster's volumes, volumes or clusters one level
- * down, or nothing, followed by `hint`. options: those of the store that the printed commands need,
- * without secrets; or NULL. May also return errors of the store. */
+ * there instead: a volume that has lost its root, a cluster's volumes, volumes or clusters one
+ * level down, or nothing, followed by `hint`. options: those of the store that the printed commands
+ * need, without secrets; or NULL. May also return errors of the store. */
 int pfs_no_volume_explain(struct pfs_objstore *store, const char *options,
                           const char *hint) PFS_MUST_USE;
 
-/* One line for a shell, with the commands that start Postgres from the volume at `url` on this machine.
- * `recovers`: the first one gives up the volume's safekeepers. */
+/* One line for a shell, with the commands that start Postgres from the volume at `url` on this
+ * machine. `recovers`: the first one gives up the volume's safekeepers. */
 struct pfs_path pfs_no_volume_commands(const char *url, const char *options, bool recovers);
 
 #endif

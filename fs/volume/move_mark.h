@@ -8,8 +8,8 @@
  *     copy the rest           retired    arriving
  *     open the destination    retired    no mark
  *
- * Each step is one atomic change, so at no time can both places be written to. The last copy is made
- * from a source that can't change, so the destination has every commit.
+ * Each step is one atomic change, so at no time can both places be written to. The last copy is
+ * made from a source that can't change, so the destination has every commit.
  *
  * A mark is the JSON field "moved_to" or "moving_from", whose value names the other place. In a
  * directory it is in the file VOLUME/move (fs/store/sealed.h), and in a store it is in the
@@ -32,6 +32,7 @@ struct pfs_move_mark {
     struct pfs_path other; /* the source of an arriving place, the destination of a retired one */
 };
 
+/* A mark with this state that names the place `other`. */
 struct pfs_move_mark pfs_move_mark_make(enum pfs_move_state state, const char *other);
 /* Whether a mark has this state, and names this place. */
 bool pfs_move_mark_is(const struct pfs_move_mark *mark, enum pfs_move_state state,

@@ -25,7 +25,8 @@ int pfs_pg_export_read_record(const struct pfs_pg_cluster *c, const char *target
                               json_t **record) PFS_MUST_USE;
 
 /* Call this when a transfer has taken the earlier export up. Removes the record, rewrites the pages
- * that have changed, and removes other changed files. If that is possible, it sets t->is_patched. */
+ * that have changed, and removes other changed files. If that is possible, it sets
+ * t->is_patched. */
 int pfs_pg_export_patch(const struct pfs_temp_branch *branch, const json_t *record,
                         struct pfs_pg_transfer *t) PFS_MUST_USE;
 

@@ -28,7 +28,8 @@ int move_mount_stop(struct move_mount *m) PFS_MUST_USE;
 int move_mount_options(const struct move_mount *m, const struct move_place *place, bool is_source,
                        const struct pfs_members *safekeepers, const char *more,
                        struct pfs_path *out) PFS_MUST_USE;
-/* Mount `place` unless the source is still mounted, and start the servers again. configs: the files of move_config_carry() to remove before that; or NULL. */
+/* Mount `place` unless the source is still mounted, and start the servers again. configs: the files
+ * of move_config_carry() to remove before that; or NULL. */
 int move_mount_start(struct move_mount *m, const struct move_place *place, const char *options,
                      const json_t *configs) PFS_MUST_USE;
 

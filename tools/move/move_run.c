@@ -188,7 +188,8 @@ static int await_ready(struct move *m)
             return err;
         if (pfs_mono_ns() < round_ns)
             continue;
-        /* A round may fail because the mount that makes it is just ending. The last round counts. */
+        /* A round may fail because the mount that makes it is just ending. The last round
+         * counts. */
         (void)!catch_up(m, false);
         round_ns = pfs_mono_ns() + ROUND_NS;
     }
@@ -301,7 +302,8 @@ static int pause_and_finish(struct move *m)
 
 /* --- the whole move --------------------------------------------------------------------------- */
 
-/* An earlier run has retired the source. Other runs may be at work, too, so this never goes back. */
+/* An earlier run has retired the source. Other runs may be at work, too, so this never goes
+ * back. */
 static int resume(struct move *m)
 {
     int err = 0;

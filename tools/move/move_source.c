@@ -36,8 +36,8 @@ static int read_catalog(const struct move_place *p, struct pfs_catalog *out)
     return err;
 }
 
-/* Use the certificate of the environment, of the volume's mount, or of this machine's cluster. It is
- * kept, because a served mount's directory is gone after the unmount. */
+/* Use the certificate of the environment, of the volume's mount, or of this machine's cluster. It
+ * is kept, because a served mount's directory is gone after the unmount. */
 static int load_certificate(struct move_source *s, const json_t *own_status)
 {
     struct pfs_mount_options *kept = &s->files;

@@ -23,8 +23,8 @@ void move_source_release(struct move_source *s);
 int move_source_check_free(struct move_source *s, const json_t *own_status) PFS_MUST_USE;
 
 /* Retire a source that was just found free. It leaves its safekeepers, so that it has all commits
- * itself, and is marked as moved to `destination`. Errors: PFS_EBUSY, PFS_ECHANGED a writer has come
- * since. */
+ * itself, and is marked as moved to `destination`. Errors: PFS_EBUSY, PFS_ECHANGED a writer has
+ * come since. */
 int move_source_retire(struct move_source *s, const char *destination) PFS_MUST_USE;
 
 #endif

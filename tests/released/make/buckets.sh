@@ -31,7 +31,8 @@ rm -r .aws
 crash az://data/old
 crash s3://plain/old
 mkvol v && mount_vol "$T/v" "$T/m" -o branch=main && write_name m copied && umount_vol "$T/m" &&
-    at production pagefs backup create -q v az://data/read && at staging pagefs backup create -q v az://data/read ||
+    at production pagefs backup create -q v az://data/read &&
+        at staging pagefs backup create -q v az://data/read ||
     bail 'no copies'
 quietly at production pagefs branch list -V az://data/read || bail 'no directory of a reader'
 
@@ -39,7 +40,8 @@ quietly at production pagefs branch list -V az://data/read || bail 'no directory
 mkdir backups backups/{volume,prefix,same}
 at production mkfs.pagefs -q az://data/shop &&
     quietly at production pagefs branch create -V az://data/shop used &&
-    at production pagefs backup create -q az://data/shop "file://$T/backups/volume" || bail 'no backup'
+    at production pagefs backup create -q az://data/shop "file://$T/backups/volume" ||
+        bail 'no backup'
 for prefix in prefix same; do
     at production serve_prefix "s3://plain/$prefix" shop
     at production pagefs backup create -q "s3://plain/$prefix" "file://$T/backups/$prefix" ||

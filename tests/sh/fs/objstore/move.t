@@ -33,8 +33,8 @@ outputs '... which is mounted in its place' "$s" mount_of
 ok '... with the same files' is_whole
 ok '... and its branches and snapshots' has_history
 ok '... copied before the pause' result '.bytes_copied > 25e6 and .pause_bytes < 1e6'
-json '.options | [test("noatime"), test("noallow_other")]' '[true,true]' '... and the same options' \
-    pagefs status -j "$m"
+json '.options | [test("noatime"), test("noallow_other")]' '[true,true]' \
+    '... and the same options' pagefs status -j "$m"
 json '.branches[0].role' original '... as the original' pagefs branch list -j -V "$m"
 says 'already' 'a repetition has nothing to do' pagefs move "$m" "$s"
 says 'already' '... by the old name either' pagefs move "$v" "$s"

@@ -42,7 +42,7 @@ attach() {
 put() { echo "$2" >"$T/$1/note" && sync "$T/$1/note"; }
 note_at() { pagefs cat -V "pagefs://${address[$1]}/bank" main:note; }
 timeline() { sql "$port" 'select timeline_id from pg_control_checkpoint()'; }
-# The cluster's guide runs Postgres under a failover agent, which must find the volume's new journals.
+# The cluster's guide runs Postgres under a failover agent, which must find the new journals.
 start_agent() {
     mkdir -p "$T/host"
     spawn pagefs ha run "pagefs://${address[main]}/bank" "$T/host" --cold --timeout 20s \
@@ -187,7 +187,8 @@ ok 'the restored volume has a primary under a failover agent' wait_for 120 commi
 lose_disk 1 && lose_disk 2 && lose_disk 3 || bail 'no safekeepers'
 prints 4 'it has a new root' 'a volume is recovered while it is open' \
     pagefs recover --takeover --accept-loss "file://$bucket/restored/bank"
-ok '... its agent goes on in the new journals' wait_for 180 commits || diag "$(<"$T/spawn.$agent.log")"
+ok '... its agent goes on in the new journals' wait_for 180 commits ||
+    diag "$(<"$T/spawn.$agent.log")"
 end_process TERM "$agent"
 attach f main || bail 'no mount right after it'
 ok '... and the pageserver notices' \

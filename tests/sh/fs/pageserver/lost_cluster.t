@@ -57,13 +57,14 @@ steps=${err##*here: }
 fails 32 "$commands" '... mount' mount.pagefs "$prefix" "$T/m"
 fails 32 "$commands" '... takeover' pagefs takeover "$prefix" "$T/m"
 fails 1 "$commands" '... mkfs' mkfs.pagefs "$prefix"
-fails 32 "refused.*lost for good.*pagefs recover .* $prefix/shop" 'a takeover of a volume says it too' \
-    pagefs takeover "$prefix/shop" "$T/m"
+fails 32 "refused.*lost for good.*pagefs recover .* $prefix/shop" \
+    'a takeover of a volume says it too' pagefs takeover "$prefix/shop" "$T/m"
 spawn mount.pagefs "$prefix/web" "$T/m" -o "local=$T/web" -f
 ok '... and so does a mount that waits' wait_for 60 grep 'pagefs recover' "$T/spawn.$!.log"
 end_process TERM $!
 
-like "$steps" '^pagefs recover [^;&]*; mount [^;&]* && pagefs pg start [^;&]*$' 'it takes three commands'
+like "$steps" '^pagefs recover [^;&]*; mount [^;&]* && pagefs pg start [^;&]*$' \
+    'it takes three commands'
 run bash -c "$steps"
 like "$out" 'new root.*mount --mkdir' '... of which the first repeats the others'
 is "$code" 0 '... and the last succeeds' || diag "$out$err"

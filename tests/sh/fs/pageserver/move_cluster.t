@@ -56,7 +56,8 @@ json '.volumes[0].writers | length > 0' true '... a certificate for this volume 
     env "PAGEFS_CERT=$certs/shop.pem" "PAGEFS_KEY=$certs/shop.key" \
     pagefs cluster status -j -V "pagefs://$at"
 
-says 'volume delete --purge' 'it leaves the cluster for a bucket' pagefs move "$m" "file://$T/bucket"
+says 'volume delete --purge' 'it leaves the cluster for a bucket' \
+    pagefs move "$m" "file://$T/bucket"
 check '... out of the cluster'
 ok '... as it was' is_as_before
 outputs '... and the cluster no longer lists it' taken volumes

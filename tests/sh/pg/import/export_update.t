@@ -35,22 +35,25 @@ ok 'the first export may have --update' pagefs export main "$out_dir" --update
 fails 1 'earlier export: add --update' 'the next one needs it' pagefs export main "$out_dir"
 mark
 q "update big set repeat = 'y' where n in (1, 59999); update far set n = -n where n < 50;
-    drop table dropped, doomed; create table added as table far; delete from shrinks where n > 10" &&
+    drop table dropped, doomed; create table added as table far;
+    delete from shrinks where n > 10" &&
     q 'drop tablespace gone' && q 'vacuum shrinks' && q 'vacuum full far' &&
     q 'insert into shrinks table added limit 100; checkpoint'
 pg_stop "$m/data"
-# Not all growth is written: Postgres 16 extends a table by fallocate(), after a truncation too.
-file=$m/data/base/1/1259_spare
 ok 'an update after many kinds of change' pagefs export main "$out_dir" --update --original
 ok "... doesn't copy the pages of a table that haven't changed" has_mark
 mark
 ok '... and has the files of a new export' is_as_new main --original
 
+# Not all growth is written: Postgres 16 extends a table by fallocate(), after a truncation too.
+file=$m/data/base/1/1259_spare
 head -c 1M /dev/urandom >"$file" && chown postgres "$file" &&
-    quietly pagefs snapshot create before && quietly pagefs export main "$out_dir" --update --original
+    quietly pagefs snapshot create before &&
+    quietly pagefs export main "$out_dir" --update --original
 truncate -s 20000 "$file" && truncate -s 1M "$file"
 quietly pagefs export main "$out_dir" --update --original
-ok 'a file that was cut off and extended gets its zeros' cmp "$file" "$out_dir/data/base/1/1259_spare"
+ok 'a file that was cut off and extended gets its zeros' \
+    cmp "$file" "$out_dir/data/base/1/1259_spare"
 quietly pagefs export before "$out_dir" --update --original
 ok '... and an update can go back in time' is_as_new before --original
 rm "$file"

@@ -92,10 +92,10 @@ check '... directory again' "$T/srv/small/data"
 ok 'back to a plain Postgres' guide 5
 check '... plain again' "$T/srv/plain/data"
 ledger_close && end_process KILL "$loader" $(pgrep -P "$loader")
-outputs "... and pgbench's sums agree" t env PGHOST=127.0.0.1 bash -c "$(declare -f tpcb_adds_up sql)
-    PGBIN=$PGBIN tpcb_adds_up $port"
+export PGHOST=127.0.0.1
+outputs "... and pgbench's sums agree" t tpcb_adds_up "$port"
 ledger_ask 'create extension amcheck'
 ok '... and its tables and indexes are intact' \
-    "$PGBIN/pg_amcheck" -h 127.0.0.1 -p "$port" --heapallindexed postgres
+    "$PGBIN/pg_amcheck" -p "$port" --heapallindexed postgres
 pg_stop "$T/srv/plain/data"
 done_testing
