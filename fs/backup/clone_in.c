@@ -344,7 +344,7 @@ static int begin_arrival(struct in *in, bool is_empty)
     err = pfs_move_mark_write(in->io, &arriving);
     if (!err)
         err = in->io->ops->unlink(in->io, "volume");
-    return err && err != PFS_ENOENT ? err : in->io->ops->sync_dir(in->io, ".");
+    return err == PFS_ENOENT ? 0 : err;
 }
 
 static int open_destination(struct in *in, int *lock_fd)

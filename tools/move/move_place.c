@@ -7,6 +7,7 @@
 
 #include "base/durable.h"
 #include "base/json.h"
+#include "base/start_dir.h"
 #include "fs/client/client.h"
 #include "fs/client/local_dir.h"
 #include "fs/client/locate.h"
@@ -186,7 +187,7 @@ static int set_name(struct move_place *p, const char *given)
     const int err = pfs_objstore_is_url(given) ? pfs_home_full_url(given, &full) : 0;
 
     if (!err)
-        p->name = pfs_home_real_name(full ? full : given);
+        p->name = pfs_home_real_name(full ? full : pfs_absolute(given).s);
     free(full);
     return err;
 }
@@ -343,9 +344,17 @@ static int find_destination(const char *given, struct move_place *p)
                         "%s is the prefix of a cluster; give the volume a name there: "
                         "%s/NAME",
                         given, given);
-    if (!pfs_objstore_is_url(given) && pfs_mkdir_durably(given, 0700) != 0 && errno != EEXIST)
-        return pfs_fail_errno(errno, "cannot create directory %s", given);
     return set_name(p, given);
+}
+
+/* Only a directory that exists has a name without links. */
+static int make_dir(struct move_place *p)
+{
+    if (pfs_objstore_is_url(p->name.s))
+        return 0;
+    if (pfs_mkdir_durably(p->name.s, 0700) != 0 && errno != EEXIST)
+        return pfs_fail_errno(errno, "cannot create directory %s", p->name.s);
+    return set_name(p, pfs_path("%s", p->name.s).s);
 }
 
 int move_place_open_destination(const char *given, const char *options, const char *uuid,
@@ -360,9 +369,8 @@ int move_place_open_destination(const char *given, const char *options, const ch
         err = open_registry(p, &last);
     if (!err && p->registry)
         err = choose_entry(p, last, uuid);
-    if (!err && !pfs_objstore_is_url(p->name.s) && pfs_mkdir_durably(p->name.s, 0700) != 0 &&
-        errno != EEXIST)
-        err = pfs_fail_errno(errno, "cannot create directory %s", p->name.s);
+    if (!err)
+        err = make_dir(p);
     if (!err)
         err = open_store(p);
     return err ? err : move_place_read(p);

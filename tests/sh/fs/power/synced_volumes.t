@@ -41,6 +41,12 @@ durable '... has its branches before it is one' 'copy/branches/.*' --before 'ren
 durable '... and their files before their manifests' 'copy/branches/1/(layers|journal).*' \
     --before 'rename copy/branches/1/manifest'
 
+mkdir "$T/moved"
+anew pagefs move "$T/copy" "file://$T/moved"
+durable "a move retires its source" copy/move
+anew pagefs move "file://$T/moved" "$T/back"
+durable '... and opens a directory' 'back(/(?!lock).*)?'
+
 forget_trace
 mkdir "$T/cache"
 quietly "${traced[@]}" mount.pagefs "$s" "$m" -o "branch=main,local=$T/a/b,cache_dir=$T/cache" \
