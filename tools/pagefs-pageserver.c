@@ -119,7 +119,8 @@ static int parse(struct pfs_mount_options *opt, const char **volume,
         {NULL, 'o', "OPTION,...",
          "options of mount.pagefs(8), "
          "mainly:\nsafekeepers=HOST:PORT+...\npageservers=HOST:PORT+...: all that share "
-         "--volumes\nreaders=N: so many of them answer a volume's reads\nzone=NAME: the zone that "
+         "--volumes\nreaders=N: so many of them answer a volume's reads (default: one in each "
+         "zone, at least 2)\nzone=NAME: the zone that "
          "this machine is in\nca=FILE, cert=FILE, key=FILE: use TLS; insecure: no TLS\n"
          "takeover: fence another mount or pageserver\n"
          "standby: only answer reads until the owner is gone",

@@ -39,7 +39,7 @@ struct pfs_mount_options {
      * safekeepers. */
     char *safekeepers;
     char *pageservers;     /* all pageservers of a prefix, in the same form (node_table.h) */
-    unsigned readers;      /* how many pageservers answer a volume's reads; 0: one per zone */
+    unsigned readers;      /* how many pageservers answer a volume's reads; 0: the default */
     char *zone;            /* of this machine (net/zones.h); NULL: none */
     char *ca, *cert, *key; /* PEM files for TLS: all or none */
     char *volume_uuid;     /* selects one of the safekeepers' volumes; NULL: their only one */

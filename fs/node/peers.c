@@ -43,7 +43,6 @@ struct pfs_peers {
     pthread_mutex_t mu;
     atomic_uint live, drained; /* a bit for each; written under mu */
     atomic_uint unfit;         /* the same; each bit has one writer */
-    atomic_uint keep_copies;   /* the same: those that are willing to be readers */
     uint64_t sequence;         /* guarded by mu: of the drained list */
 };
 
@@ -107,11 +106,6 @@ bool pfs_peers_have_settled(struct pfs_peers *p)
 
 /* --- who lives -------------------------------------------------------------------------------- */
 
-static bool keeps_copies(const struct pfs_peers *p)
-{
-    return p->keep_copies >> p->self & 1;
-}
-
 void pfs_peers_pong(struct pfs_peers *p, json_t *answer)
 {
     uint64_t sequence;
@@ -124,8 +118,6 @@ void pfs_peers_pong(struct pfs_peers *p, json_t *answer)
     pfs_json_set_bool(answer, "unfit", !pfs_peers_is_fit(p));
     if (*p->peers[p->self].zone)
         pfs_json_set_text(answer, "zone", p->peers[p->self].zone);
-    if (keeps_copies(p))
-        pfs_json_set_bool(answer, "copies", true);
 }
 
 static void set_unfit(struct pfs_peers *p, unsigned index, bool unfit)
@@ -218,11 +210,8 @@ static bool note(struct peer *peer, const json_t *pong)
     pthread_mutex_lock(&p->mu);
     changed = !pong != !(p->live & bit);
     p->live = pong ? p->live | bit : p->live & ~bit;
-    if (pong) {
+    if (pong)
         snprintf(peer->zone, sizeof(peer->zone), "%s", pfs_json_string(pong, "zone"));
-        p->keep_copies =
-            pfs_json_bool(pong, "copies") ? p->keep_copies | bit : p->keep_copies & ~bit;
-    }
     peer->sequence = pfs_json_uint(pong, "sequence");
     peer->leaving = pfs_json_uint(pong, "leaving");
     snprintf(peer->why, sizeof(peer->why), "%s", pong ? "" : pfs_err_message());
@@ -318,8 +307,6 @@ int pfs_peers_create(const struct pfs_peers_config *config, struct pfs_peers **o
     err = p->end.fd < 0 ? pfs_fail_errno(errno, "eventfd") : find_self(p, config);
     p->live = (unsigned)pfs_low_bits(p->placement.n);
     snprintf(p->peers[p->self].zone, PFS_ZONE_MAX, "%s", config->zone ? config->zone : "");
-    if (p->placement.n > 1 && (config->zone || config->readers))
-        p->keep_copies = 1u << p->self;
     if (!err)
         err = pfs_peers_refresh(p);
     if (err)
@@ -419,7 +406,7 @@ static unsigned choose_readers(struct pfs_peers *p, const uint8_t uuid[16], unsi
 
     pthread_mutex_lock(&p->mu);
     choice.owner = choose_owner(p, uuid);
-    choice.candidates = p->live & p->keep_copies & ~p->drained & ~p->unfit;
+    choice.candidates = p->live & ~p->drained & ~p->unfit;
     for (unsigned i = 0; i < p->placement.n; i++)
         choice.zones[i] = p->peers[i].zone;
     n = pfs_placement_readers(&p->placement, &choice, uuid, out);
@@ -439,12 +426,12 @@ static unsigned set_of_readers(struct pfs_peers *p, const uint8_t uuid[16])
 
 bool pfs_peers_is_reader(struct pfs_peers *p, const uint8_t uuid[16])
 {
-    return keeps_copies(p) && set_of_readers(p, uuid) >> p->self & 1;
+    return pfs_peers_are_several(p) && set_of_readers(p, uuid) >> p->self & 1;
 }
 
 json_t *pfs_peers_readers(struct pfs_peers *p, const uint8_t uuid[16])
 {
-    json_t *list = keeps_copies(p) ? json_array() : NULL;
+    json_t *list = pfs_peers_are_several(p) ? json_array() : NULL;
     unsigned readers[PFS_PAGESERVERS_MAX];
     const unsigned n = list ? choose_readers(p, uuid, readers) : 0;
 
@@ -466,7 +453,7 @@ static json_t *describe(const struct pfs_peers *p, unsigned index)
 
 json_t *pfs_peers_for_mounts(struct pfs_peers *p, const uint8_t uuid[16])
 {
-    json_t *list = keeps_copies(p) ? json_array() : NULL;
+    json_t *list = pfs_peers_are_several(p) ? json_array() : NULL;
     const unsigned readers = list ? set_of_readers(p, uuid) : 0;
 
     pthread_mutex_lock(&p->mu);

@@ -1,8 +1,7 @@
 /* One pageserver's view of all pageservers of its prefix: which are alive, which are drained (told
  * to hand their volumes over), and which report that they are unfit to open volumes. Placement
- * (placement.h) depends on nothing else. The choice of readers also depends on their zones, and on
- * which of them keep read-only copies of volumes. An unfit pageserver is skipped while there is
- * another that isn't drained.
+ * (placement.h) depends on nothing else. The choice of readers also depends on their zones. An
+ * unfit pageserver is skipped while there is another that isn't drained.
  *
  * For each peer, a thread keeps a connection and sends pageserver.ping twice a second. A peer
  * counts as unavailable if its connection closes or it is silent for three seconds. This may be
@@ -56,11 +55,11 @@ const char *pfs_peers_other(const struct pfs_peers *p, const uint8_t uuid[16]);
 /* Whether this pageserver should answer a volume's reads, even while it doesn't have the volume
  * open. */
 bool pfs_peers_is_reader(struct pfs_peers *p, const uint8_t uuid[16]);
-/* The addresses of a volume's readers, as in pfs_placement_readers(). NULL: this pageserver has
- * neither a zone nor the option readers, or is the only one. */
+/* The addresses of a volume's readers, as in pfs_placement_readers(). NULL: this pageserver is
+ * the only one. */
 json_t *pfs_peers_readers(struct pfs_peers *p, const uint8_t uuid[16]);
 /* The list of pageservers that is sent to a volume's mounts: each one's address and zone, and
- * whether it is a reader (the field "pageservers" in fs/serve/calls.h). NULL in the same cases as
+ * whether it is a reader (the field "pageservers" in fs/serve/calls.h). NULL in the same case as
  * pfs_peers_readers(). */
 json_t *pfs_peers_for_mounts(struct pfs_peers *p, const uint8_t uuid[16]);
 

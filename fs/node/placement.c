@@ -8,6 +8,8 @@
 #include "net/address.h"
 #include "net/zones.h"
 
+#define READERS_LEAST 2 /* by default, so that reads continue when one pageserver goes silent */
+
 static int add(struct pfs_placement *p, const char *address)
 {
     char host[PFS_HOST_MAX], port[8];
@@ -86,6 +88,6 @@ unsigned pfs_placement_readers(const struct pfs_placement *p, const struct pfs_r
     for (unsigned left = c->candidates & ~(1u << c->owner); left; left &= ~(1u << out[n++]))
         out[n] = pfs_placement_choose(p, left, 0, uuid);
     n_zones = pfs_zones_alternate(c->zones, out, n);
-    wanted = c->wanted ? c->wanted : n_zones;
-    return wanted == 0 ? 1 : wanted < n ? wanted : n;
+    wanted = c->wanted ? c->wanted : n_zones > READERS_LEAST ? n_zones : READERS_LEAST;
+    return wanted < n ? wanted : n;
 }

@@ -36,7 +36,7 @@ unsigned pfs_placement_choose(const struct pfs_placement *p, unsigned live, unsi
 struct pfs_reader_choice {
     unsigned owner;
     unsigned candidates; /* bit i stands for the pageserver with index i */
-    unsigned wanted; /* number of readers, including the owner; 0: one for each of their zones */
+    unsigned wanted;     /* number of readers, including the owner; 0: one per zone, at least two */
     const char *zones[PFS_PAGESERVERS_MAX];
 };
 
