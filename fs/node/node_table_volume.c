@@ -11,6 +11,7 @@
 #include "base/bytes.h"
 #include "base/cancel.h"
 #include "base/clock.h"
+#include "base/failpoint.h"
 #include "base/log.h"
 #include "base/log_volume.h"
 #include "base/thread.h"
@@ -140,10 +141,11 @@ static int check_uuid(const struct session *s)
 
 static int open_volume(struct session *s)
 {
-    int err;
+    int err = PFS_FAILPOINT("volume-opens");
 
     pfs_cancel_by(&s->entry->stop);
-    err = find_place(s);
+    if (!err)
+        err = find_place(s);
     pfs_cancel_by(NULL); /* a node has its own ways to stop, which save what was written */
     if (!err)
         err = make_node(s);

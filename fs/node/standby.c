@@ -24,6 +24,7 @@
 
 struct list { /* of branches; if there are more, they wait until they are asked for again */
     uint32_t ids[LIST_MAX];
+    pfs_lsn lsns[LIST_MAX]; /* the latest state of each that was asked for; 0: none */
     unsigned n;
 };
 
@@ -47,15 +48,20 @@ struct pfs_standby {
 
 /* --- branches --------------------------------------------------------------------------------- */
 
-static void add(struct pfs_standby *s, struct list *list, uint32_t branch)
+static void add(struct pfs_standby *s, struct list *list, uint32_t branch, pfs_lsn lsn)
 {
     unsigned i = 0;
 
     pthread_mutex_lock(&s->mu);
     while (i < list->n && list->ids[i] != branch)
         i++;
-    if (i == list->n && i < LIST_MAX)
-        list->ids[list->n++] = branch;
+    if (i < list->n) {
+        list->lsns[i] = pfs_max64(list->lsns[i], lsn);
+    } else if (i < LIST_MAX) {
+        list->ids[i] = branch;
+        list->lsns[i] = lsn;
+        list->n++;
+    }
     pthread_mutex_unlock(&s->mu);
 }
 
@@ -70,14 +76,17 @@ static struct list take(struct pfs_standby *s, struct list *from)
     return taken;
 }
 
-/* Have a branch opened: one that was asked for, or written. Whatever is written is also here, so
- * that reads go on if the other pageserver ends. */
-static void want(void *ctx, uint32_t branch)
+/* Have the task open a branch, and bring it up to lsn. */
+static void want(struct pfs_standby *s, uint32_t branch, pfs_lsn lsn)
 {
-    struct pfs_standby *s = ctx;
-
-    add(s, &s->wanted, branch);
+    add(s, &s->wanted, branch, lsn);
     pfs_task_nudge(&s->task);
+}
+
+/* Whatever is written is also here, so that reads go on if the other pageserver ends. */
+static void want_written(void *standby, uint32_t branch)
+{
+    want(standby, branch, 0);
 }
 
 static bool has(void *ctx, uint32_t branch, pfs_lsn lsn)
@@ -86,7 +95,7 @@ static bool has(void *ctx, uint32_t branch, pfs_lsn lsn)
 
     if (pfs_volume_has(s->copy->volume, branch, lsn))
         return true;
-    want(s, branch);
+    want(s, branch, lsn);
     return false;
 }
 
@@ -123,13 +132,51 @@ static int open_branch(struct pfs_volume *vol, uint32_t branch)
     return err;
 }
 
+/* Whether a mount has asked for a branch that was created, or first opened, after the copy's
+ * catalog was written. Ids aren't reused, so a missing branch with a lower id was deleted. */
+static bool lacks_catalog(struct pfs_volume *vol, const struct list *wanted)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(vol);
+    bool lacks = false;
+
+    for (unsigned i = 0; i < wanted->n && !lacks; i++) {
+        const struct pfs_branch_ref *ref = pfs_catalog_branch(c, wanted->ids[i]);
+
+        lacks = wanted->lsns[i] && (ref ? !ref->replicated : wanted->ids[i] >= c->next_id);
+    }
+    pfs_volume_catalog_put(vol, c);
+    return lacks;
+}
+
+/* The store has only what the owner has published, and a silent owner publishes nothing. The
+ * safekeepers have every change. The root is read first, since the safekeepers may have dropped
+ * the journal of a branch that is in the store. */
+static void fetch_catalog(struct pfs_standby *s)
+{
+    struct pfs_volume *vol = s->copy->volume;
+    int err = pfs_remote_refresh(s->copy->remote, vol, want_written, s);
+
+    if (!err)
+        err = pfs_volume_fetch_catalog(vol);
+    if (err && !s->stop)
+        pfs_log_debug("pageserver", "the newest catalog isn't here yet: %s", pfs_err_message());
+}
+
 static void open_wanted(struct pfs_standby *s)
 {
+    struct pfs_volume *vol = s->copy->volume;
     const struct list wanted = take(s, &s->wanted);
 
-    for (unsigned i = 0; i < wanted.n && !s->stop; i++)
-        if (open_branch(s->copy->volume, wanted.ids[i]) == 0)
-            add(s, &s->used, wanted.ids[i]);
+    if (lacks_catalog(vol, &wanted))
+        fetch_catalog(s);
+    for (unsigned i = 0; i < wanted.n && !s->stop; i++) {
+        if (open_branch(vol, wanted.ids[i]))
+            continue;
+        add(s, &s->used, wanted.ids[i], 0);
+        /* The stream never delivers a commit that its writer hasn't announced. */
+        if (pfs_volume_reach(vol, wanted.ids[i], wanted.lsns[i]) && !s->stop)
+            pfs_log_debug("pageserver", "branch %u lags: %s", wanted.ids[i], pfs_err_message());
+    }
 }
 
 void pfs_standby_hand_over(struct pfs_standby *s, struct pfs_volume *vol)
@@ -169,7 +216,7 @@ bool pfs_standby_enter(struct pfs_standby *s, uint32_t branch, struct pfs_pagese
         *out = s->server;
     pthread_mutex_unlock(&s->mu);
     if (!entered)
-        want(s, branch);
+        want(s, branch, 0);
     return entered;
 }
 
@@ -246,7 +293,7 @@ static void try_to_open(struct pfs_standby *s)
 
 static void refresh(struct pfs_standby *s)
 {
-    if (pfs_remote_refresh(s->copy->remote, s->copy->volume, want, s) && !s->stop)
+    if (pfs_remote_refresh(s->copy->remote, s->copy->volume, want_written, s) && !s->stop)
         pfs_log_debug("pageserver", "%s", pfs_err_message());
     (void)pfs_volume_end_visits(s->copy->volume, false);
     /* What the safekeepers have dropped is in the store, where a new copy finds it. A copy is

@@ -68,7 +68,7 @@ int pfs_volume_missing_dir(struct pfs_volume *vol, const struct pfs_branch_ref *
         return pfs_fail(
             PFS_ENOENT,
             "only the volume's safekeepers have it; a writable mount fetches it on first use");
-    if (err != PFS_ENOENT || !vol->log || may_have_layers(vol, config->dir))
+    if (err != PFS_ENOENT || !(vol->log || vol->role->follows) || may_have_layers(vol, config->dir))
         return err;
     if (!ref->replicated)
         return pfs_fail(PFS_ENOENT,

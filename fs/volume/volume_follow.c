@@ -1,6 +1,7 @@
 #include "fs/volume/volume_follow.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "base/blocking.h"
 #include "base/clock.h"
@@ -98,6 +99,25 @@ bool pfs_volume_has(struct pfs_volume *vol, uint32_t id, pfs_lsn lsn)
         pfs_store_role(store) == PFS_STORE_FOLLOWER && wait_for_stream(vol, store, lsn, MOMENT_NS);
     pfs_volume_put(vol, store);
     return has;
+}
+
+int pfs_volume_fetch_catalog(struct pfs_volume *vol)
+{
+    struct pfs_volume_log_config config = {.io = vol->io,
+                                           .replication = vol->config.replication,
+                                           .segment_bytes = vol->config.segment_bytes};
+    const struct pfs_volume_texts *last;
+    struct pfs_volume_log *log;
+    int err;
+
+    memcpy(config.uuid, pfs_volume_dir_info(vol->config.volume_dir)->uuid, sizeof(config.uuid));
+    err = pfs_volume_log_fetch(&config, &log);
+    if (err)
+        return err;
+    last = pfs_volume_log_last(log);
+    err = pfs_volume_take_catalog(vol, last->refs, last->refs_len);
+    pfs_volume_log_close(log);
+    return err;
 }
 
 int pfs_entry_follow(struct pfs_volume *vol, struct pfs_branch_entry *entry, enum pfs_catch_up what,

@@ -26,6 +26,11 @@ pfs_lsn pfs_volume_applied(struct pfs_volume *vol, uint32_t id);
 /* Whether a branch is open, and has everything up to lsn, or will have in a moment. */
 bool pfs_volume_has(struct pfs_volume *vol, uint32_t id, pfs_lsn lsn);
 
+/* For a standby: take the catalog from the safekeepers, with every change that was acknowledged
+ * before the call. The owner isn't needed. Errors: those of pfs_volume_log_fetch() and
+ * pfs_volume_take_catalog(). Threads: one at a time. */
+int pfs_volume_fetch_catalog(struct pfs_volume *vol) PFS_MUST_USE;
+
 /* Wait until this volume has all that was acknowledged on a branch before the call, wherever it was
  * written. Pinning a branch's head does the same. Does nothing in a role that doesn't follow.
  * Errors: those of opening the branch, and of pfs_store_follow(). */

@@ -275,13 +275,23 @@ static int begin_anew(struct pfs_volume_log *log, pfs_lsn first)
     return err ? err : pfs_journal_create(log->io, JOURNAL, &log->id, first);
 }
 
-/* Acquire the journal. Safekeepers trim the segments before the last whole catalog. If the
- * local journal ends before theirs begins, start again where theirs begins. */
-static int acquire(struct pfs_volume_log *log, struct pfs_replication *all, struct pfs_acquire *how,
-                   pfs_lsn *end)
+static int fetch_committed(struct pfs_replication *all, const struct pfs_acquire *how, pfs_lsn *end)
+{
+    pfs_lsn committed;
+    const int err = all->ops->barrier(all, &how->id, &committed);
+
+    return err ? err : all->ops->fetch(all, how, committed, end);
+}
+
+/* Bring the local journal up to date, and acquire it if `leads`. Safekeepers trim the segments
+ * before the last whole catalog. If the local journal ends before theirs begins, start again where
+ * theirs begins. */
+static int catch_up(struct pfs_volume_log *log, struct pfs_replication *all, bool leads,
+                    struct pfs_acquire *how, pfs_lsn *end)
 {
     for (;;) {
-        int err = all->ops->acquire(all, how, &log->replica, end);
+        int err = leads ? all->ops->acquire(all, how, &log->replica, end)
+                        : fetch_committed(all, how, end);
 
         if (err != PFS_ENOENT || *end <= how->first || pfs_segment_offset(&log->id, *end) != 0)
             return err;
@@ -293,7 +303,7 @@ static int acquire(struct pfs_volume_log *log, struct pfs_replication *all, stru
     }
 }
 
-static int open_log(struct pfs_volume_log *log, const struct pfs_volume_log_config *config)
+static int load(struct pfs_volume_log *log, const struct pfs_volume_log_config *config, bool leads)
 {
     struct pfs_acquire how = {.io = log->io, .dir = JOURNAL, .id = log->id, .fresh = config->fresh};
     pfs_lsn end = 0;
@@ -304,13 +314,13 @@ static int open_log(struct pfs_volume_log *log, const struct pfs_volume_log_conf
     if (err)
         return err;
     how.from = how.first;
-    err = acquire(log, config->replication, &how, &end);
+    err = catch_up(log, config->replication, leads, &how, &end);
     log->trimmed = how.first;
-    if (!err)
+    if (!err && leads)
         err = open_journal(log, how.first, end);
     /* The journal may end with records of a writer that got no quorum for them. They count only
      * when we have one. */
-    if (!err)
+    if (!err && leads)
         err = pfs_journal_sync(log->journal, pfs_journal_end(log->journal));
     if (!err)
         err = replay(log, how.first, end);
@@ -319,7 +329,8 @@ static int open_log(struct pfs_volume_log *log, const struct pfs_volume_log_conf
     return err;
 }
 
-int pfs_volume_log_open(const struct pfs_volume_log_config *config, struct pfs_volume_log **out)
+static int open_log(const struct pfs_volume_log_config *config, bool leads,
+                    struct pfs_volume_log **out)
 {
     struct pfs_volume_log *log = calloc(1, sizeof(*log));
     int err;
@@ -329,13 +340,23 @@ int pfs_volume_log_open(const struct pfs_volume_log_config *config, struct pfs_v
     log->io = config->io;
     log->id.size = config->segment_bytes;
     memcpy(log->id.uuid, config->uuid, sizeof(log->id.uuid));
-    err = open_log(log, config);
+    err = load(log, config, leads);
     if (err) {
         pfs_volume_log_close(log);
         return pfs_context(err, "the volume's own journal");
     }
     *out = log;
     return 0;
+}
+
+int pfs_volume_log_open(const struct pfs_volume_log_config *config, struct pfs_volume_log **out)
+{
+    return open_log(config, true, out);
+}
+
+int pfs_volume_log_fetch(const struct pfs_volume_log_config *config, struct pfs_volume_log **out)
+{
+    return open_log(config, false, out);
 }
 
 void pfs_volume_log_release(struct pfs_volume_log *log)

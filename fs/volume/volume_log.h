@@ -44,6 +44,11 @@ struct pfs_volume_log_config {
  * (wal/replica.h); PFS_ECORRUPT; PFS_ENOENT the journal is empty, although `fresh` isn't set. */
 int pfs_volume_log_open(const struct pfs_volume_log_config *config,
                         struct pfs_volume_log **out) PFS_MUST_USE;
+/* Like pfs_volume_log_open(), but only read the journal, and leave its writer alone. The last
+ * record is at least as new as any that was acknowledged before the call. The log can't be appended
+ * to. Errors: those of barrier and fetch (wal/replica.h); PFS_ECORRUPT; PFS_ENOENT. */
+int pfs_volume_log_fetch(const struct pfs_volume_log_config *config,
+                         struct pfs_volume_log **out) PFS_MUST_USE;
 void pfs_volume_log_close(struct pfs_volume_log *log); /* log may be NULL */
 /* Give up writing the log ahead of closing it. Appending fails with PFS_EFENCED afterwards. */
 void pfs_volume_log_release(struct pfs_volume_log *log);
