@@ -107,7 +107,7 @@ static int print_store_variable(void *file, const char *name, const char *value)
 /* Pageservers whose store is a directory get the keys for S3, for their backups. */
 static int print_store_variables(FILE *f, struct writing *w)
 {
-    const enum pfs_cloud cloud = pfs_cloud_of(w->c->plan.store.s);
+    const enum pfs_cloud cloud = pfs_cloud_of(w->c->plan.store.url.s);
 
     fputs("# The environment of the pageservers. After a change, run `pagefs cluster init`.\n", f);
     return pfs_store_variables_portable(cloud == PFS_CLOUD_NONE ? PFS_CLOUD_S3 : cloud,

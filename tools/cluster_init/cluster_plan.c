@@ -7,7 +7,6 @@
 #include "consensus/members.h"
 #include "fs/serve/pageserver_client.h"
 #include "net/cert_make.h"
-#include "objstore/objstore.h"
 
 #define ALPHANUMERIC "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 
@@ -128,43 +127,6 @@ static int add_postgres(struct cmd_plan *plan, const char *volume, unsigned port
     return 0;
 }
 
-static int set_plain(struct pfs_path *to, const char *text, const char *more)
-{
-    const struct pfs_path allowed = pfs_path(ALPHANUMERIC "%s", more);
-
-    if (text[strspn(text, allowed.s)] || strlen(text) > 1024)
-        return pfs_fail(PFS_EINVAL, "'%.200s' may contain only letters, digits and %s", text, more);
-    *to = pfs_path("%s", text);
-    return 0;
-}
-
-static int set_store(struct cmd_plan *plan, const char *url)
-{
-    struct pfs_path store;
-    int err = set_plain(&store, url, ":/._-+=@");
-
-    if (err)
-        return err;
-    for (size_t len = strlen(store.s); len > 0 && store.s[len - 1] == '/'; len--)
-        store.s[len - 1] = '\0';
-    if (!pfs_objstore_is_url(store.s))
-        return pfs_fail(PFS_EINVAL,
-                        "the store must be like s3://BUCKET/PREFIX (or az://, gs://), not '%s'",
-                        url);
-    if (*plan->store.s && strcmp(plan->store.s, store.s) != 0)
-        return pfs_fail(PFS_EINVAL,
-                        "this cluster has its volumes in %s; for another cluster, give another "
-                        "--dir",
-                        plan->store.s);
-    plan->store = store;
-    return 0;
-}
-
-static int set_options(struct cmd_plan *plan, const char *options)
-{
-    return set_plain(&plan->pageserver_options, options, ":/._-+=@,*");
-}
-
 /* --- the file --------------------------------------------------------------------------------- */
 
 static int take_number(char **rest, unsigned *out)
@@ -206,10 +168,8 @@ static int take_line(void *ctx, const char *name, char *value)
     }
     if (!rest || !(first = strtok_r(NULL, " \t", &rest)))
         return pfs_fail(PFS_EINVAL, "'%s' has no value", name);
-    if (pfs_settings_is_named(name, "store"))
-        return set_store(plan, first);
-    if (pfs_settings_is_named(name, "pageserver-options"))
-        return set_options(plan, first);
+    if (cmd_store_has_setting(name))
+        return cmd_store_take_setting(&plan->store, name, first);
     if (pfs_settings_is_named(name, "zone"))
         return set_zone(plan, first, rest);
     if (pfs_settings_is_named(name, "postgres"))
@@ -231,9 +191,7 @@ void cmd_plan_print(FILE *f, const struct cmd_plan *plan)
     fputs("# The plan of a cluster. After a change, run `pagefs cluster init`, which writes this\n"
           "# file anew. See pagefs-cluster(8).\n",
           f);
-    fprintf(f, "store = %s\n", plan->store.s);
-    if (*plan->pageserver_options.s)
-        fprintf(f, "pageserver-options = %s\n", plan->pageserver_options.s);
+    fputs(cmd_store_settings(&plan->store).s, f);
     for (const struct cmd_host *h = plan->hosts; h < plan->hosts + plan->n_hosts; h++) {
         fprintf(f, "host = %s %u", h->name, h->id);
         for (enum cmd_role role = 0; role < CMD_ROLES; role++)
@@ -328,7 +286,7 @@ static int give_first_roles(struct cmd_plan *plan, const struct cmd_plan_options
 
 static int check(const struct cmd_plan *plan)
 {
-    if (!*plan->store.s)
+    if (!*plan->store.url.s)
         return pfs_fail(PFS_EINVAL,
                         "where should the volumes be stored? Give --store s3://BUCKET/PREFIX");
     if (!count_role(plan, CMD_SAFEKEEPER) || count_role(plan, CMD_SAFEKEEPER) > PFS_MEMBERS_MAX)
@@ -349,10 +307,8 @@ int cmd_plan_extend(struct cmd_plan *plan, const struct cmd_plan_options *w)
     const unsigned n_old = plan->n_hosts;
     struct cmd_host *host;
     unsigned n_named;
-    int err = w->store ? set_store(plan, w->store) : 0;
+    int err = cmd_store_set(&plan->store, w->store, w->pageserver_options);
 
-    if (!err && w->pageserver_options)
-        err = set_options(plan, w->pageserver_options);
     for (unsigned i = 0; !err && w->hosts[i]; i++)
         err = need_host(plan, w->hosts[i], &host);
     n_named = plan->n_hosts;

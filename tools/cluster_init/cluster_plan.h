@@ -19,6 +19,7 @@
 #include "base/path.h"
 #include "net/address.h"
 #include "net/zones.h"
+#include "tools/cluster_init/cluster_store.h"
 
 #define CMD_PLAN_FILE     "cluster.conf"
 #define CMD_PLAN_HOSTS    256
@@ -51,7 +52,7 @@ struct cmd_postgres {
 };
 
 struct cmd_plan {
-    struct pfs_path store, pageserver_options;
+    struct cmd_store store;
     unsigned n_hosts, last_id, n_postgres;
     struct cmd_host hosts[CMD_PLAN_HOSTS];
     struct cmd_postgres postgres[CMD_PLAN_POSTGRES];

@@ -26,7 +26,7 @@ static void warn_of_no_keys(const struct cmd_cluster *c, const char *dir, FILE *
                               "GOOGLE_APPLICATION_CREDENTIALS, naming a file that they have,",
                               {"GS_ACCESS_KEY_ID", "GOOGLE_APPLICATION_CREDENTIALS"}},
     };
-    const enum pfs_cloud cloud = pfs_cloud_of(c->plan.store.s);
+    const enum pfs_cloud cloud = pfs_cloud_of(c->plan.store.url.s);
 
     if (cloud == PFS_CLOUD_NONE)
         return;

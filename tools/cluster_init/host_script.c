@@ -121,12 +121,13 @@ static int put_pageserver(const struct script *s)
     static const char unit[] = PAGESERVER;
     const struct pfs_cert_request order = {.hosts = PFS_ARGS(s->host->name),
                                            .volumes = PFS_ARGS("*")};
-    const char *more = s->plan->pageserver_options.s;
+    const char *more = s->plan->store.options.s;
     const int err = put_certificate(s, "pageserver", "root", order);
 
     put(s, ETC "/pageserver-cluster.conf", "root", 0600, unit);
-    fprintf(s->f, "VOLUME=--volumes=%s\nLISTEN=*:%d\nARGUMENTS=--advertise %s\n", s->plan->store.s,
-            CMD_PORT_PAGESERVER, cmd_host_address(s->host, CMD_PORT_PAGESERVER).s);
+    fprintf(s->f, "VOLUME=--volumes=%s\nLISTEN=*:%d\nARGUMENTS=--advertise %s\n",
+            s->plan->store.url.s, CMD_PORT_PAGESERVER,
+            cmd_host_address(s->host, CMD_PORT_PAGESERVER).s);
     fprintf(s->f, "OPTIONS=safekeepers=%s,pageservers=%s,metrics=*:%d,%s%s%s%s\n",
             cmd_plan_addresses(s->plan, CMD_SAFEKEEPER, CMD_PORT_SAFEKEEPER, "+").s,
             pageservers(s->plan).s, CMD_PORT_PAGESERVER_METRICS, tls_options("pageserver").s,

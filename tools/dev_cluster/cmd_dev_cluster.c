@@ -18,7 +18,8 @@ struct order {
     uint64_t n, port, pageservers, zones; /* 0: not given */
     bool json, script;
     const char *dir;
-    const char *volumes; /* their names, with commas; NULL: not given */
+    const char *volumes;         /* their names, with commas; NULL: not given */
+    const char *store, *options; /* NULL: not given */
 };
 
 /* --- start, stop ------------------------------------------------------------------------------ */
@@ -85,6 +86,23 @@ static int each_volume(const char *names, const struct cmd_dev *dev)
                   : pfs_volume_name_check(pfs_path("%.*s", (int)len, names).s);
     }
     return err;
+}
+
+/* Names and URL are checked first, so that a mistake in them leaves no directory. */
+static int set_up(const struct order *o, struct cmd_dev *dev)
+{
+    struct cmd_store checked = {0};
+    int err = each_volume(o->volumes, NULL);
+
+    if (!err)
+        err = cmd_store_set(&checked, o->store, o->options);
+    if (!err)
+        err = open_or_make(o, dev);
+    if (!err && (o->store || o->options))
+        err = cmd_dev_use_store(dev, o->store, o->options);
+    if (!err && o->volumes)
+        err = cmd_dev_use_many(dev);
+    return err ? err : each_volume(o->volumes, dev);
 }
 
 static int start_all(struct cmd_dev *dev)
@@ -176,9 +194,7 @@ static int run_start(const struct order *o, char **argv)
     struct cmd_dev dev;
     char *options;
 
-    if (each_volume(o->volumes, NULL) || open_or_make(o, &dev) ||
-        (o->volumes && (cmd_dev_use_many(&dev) || each_volume(o->volumes, &dev))) ||
-        start_all(&dev) ||
+    if (set_up(o, &dev) || start_all(&dev) ||
         start_pageservers(&dev, o->pageservers ? (unsigned)o->pageservers : dev.has_many))
         return cmd_fail(argv, CMD_FAILED);
     if (o->json)
@@ -397,6 +413,12 @@ static int run_with(const struct cmd *cmd, int argc, char **argv,
          "instead, the pageservers (default: 1) share many volumes, as pagefs://HOSTS/NAME; create "
          "these, which may be none: ''",
          .text = &o.volumes},
+        {"store", 0, "URL",
+         "keep many volumes in s3://BUCKET/PREFIX, or az:// or gs://, instead of DIR. Each start "
+         "takes its keys and endpoint from the variables AWS_..., AZURE_... or GS_...",
+         .text = &o.store},
+        {"options", 'o', "OPTIONS", "with a store: extra mount options for the pageservers",
+         .text = &o.options},
         {"zones", 'z', "N", "the servers take turns in N zones: a, b and so on (default: none)",
          .number = &o.zones, .min = 1, .max = CMD_DEV_MAX},
         CMD_JSON(&o.json),
@@ -434,9 +456,9 @@ static const struct cmd dev_start = {
     .help = "Create in DIR a cluster of N safekeepers with certificates, start them, wait\n"
             "until they answer, and print how to mount a volume on them. If DIR has a\n"
             "cluster, those of its safekeepers that aren't running are started. Only for\n"
-            "trying things out: it is lost with this machine.\n",
+            "trying things out: all that isn't in a --store is lost with this machine.\n",
     .exit_codes = "0 all are running, 1 not, 2 wrong usage",
-    .shared_options = "safekeepers port pageservers volumes zones json",
+    .shared_options = "safekeepers port pageservers volumes store options zones json",
     .run = start,
 };
 

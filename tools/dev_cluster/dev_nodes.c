@@ -39,7 +39,8 @@ int cmd_dev_open_file(const struct cmd_dev *dev, const char *path, int flags)
 int cmd_dev_write_config(const struct cmd_dev *dev, const struct cmd_dev_node *node,
                          const char *fmt, ...)
 {
-    const struct pfs_path path = cmd_dev_path(dev, node, "config");
+    const struct pfs_path path =
+        node ? cmd_dev_path(dev, node, "config") : pfs_path("%s/config", dev->dir);
     const int fd = cmd_dev_open_file(dev, path.s, O_WRONLY | O_CREAT);
     bool written;
     va_list ap;
@@ -123,13 +124,25 @@ static int read_nodes(struct cmd_dev *dev, bool pageservers, unsigned max, unsig
     return err == PFS_ENOENT ? 0 : err;
 }
 
+static int take_store_line(void *store, const char *name, char *value)
+{
+    int err;
+
+    if (!value || !cmd_store_has_setting(name))
+        return pfs_fail(PFS_EINVAL, "there is no setting '%s'", name);
+    err = pfs_settings_value(value, &value);
+    return err ? err : cmd_store_take_setting(store, name, value);
+}
+
 int cmd_dev_open(const char *dir, struct cmd_dev *out)
 {
     int err = begin(dir, out);
 
-    out->has_many = !err && pfs_exists(out->dir, CMD_DEV_PREFIX);
     if (!err)
         err = read_nodes(out, false, CMD_DEV_MAX, &out->n);
+    if (!err && out->n && pfs_exists(out->dir, "config"))
+        err = pfs_settings_read(out->dir, "config", take_store_line, &out->store);
+    out->has_many = !err && (*out->store.url.s || pfs_exists(out->dir, CMD_DEV_PREFIX));
     if (!err)
         err = read_nodes(out, true, CMD_DEV_PAGESERVERS_MAX, &out->n_pageservers);
     if (err)

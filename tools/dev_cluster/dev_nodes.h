@@ -12,7 +12,9 @@
  *     DIR/pageserver-2/    and so on: like the first one's. volume/ is its option local=
  *
  * With --volumes, there are many volumes instead, below DIR/volumes, and even a single pageserver
- * is set up as if there were several.
+ * is set up as if there were several. With --store, they are below that URL:
+ *
+ *     DIR/config           the store and the pageservers' options (cluster_store.h), but no keys
  *
  * A running safekeeper holds the lock file DIR/N/data/lock, which contains its pid, and a single
  * pageserver holds volume/lock. If there are several pageservers, each holds DIR/pageserver…/lock,
@@ -29,6 +31,7 @@
 #include "consensus/config.h"
 #include "net/tls.h"
 #include "net/zones.h"
+#include "tools/cluster_init/cluster_store.h"
 
 #define CMD_DEV_MAX PFS_MEMBERS_MAX
 /* The name of the mounts' certificate, as in `pagefs cert cluster`. */
@@ -54,11 +57,12 @@ struct cmd_dev {
     struct cmd_dev_node nodes[CMD_DEV_MAX];
     unsigned next_port; /* for the first pageserver that is added; 0: any */
     unsigned n_pageservers;
-    bool has_many; /* the pageservers serve the volumes below DIR/volumes */
+    bool has_many; /* the pageservers serve the volumes below DIR/volumes, or in `store` */
+    struct cmd_store store;
     struct cmd_dev_node pageservers[CMD_DEV_PAGESERVERS_MAX];
 };
 
-/* Whether the pageservers serve DIR/store or DIR/volumes. Each then has a lock file of its own. */
+/* Whether the pageservers serve DIR/store or many volumes. Each then has a lock file of its own. */
 static inline bool cmd_dev_has_store(const struct cmd_dev *dev)
 {
     return dev->has_many || dev->n_pageservers > 1;
@@ -80,6 +84,10 @@ int cmd_dev_check_pageservers(const struct cmd_dev *dev, unsigned n) PFS_MUST_US
 /* Configure the pageservers to serve many volumes. Errors: PFS_EEXIST they already serve a single
  * volume. */
 int cmd_dev_use_many(struct cmd_dev *dev) PFS_MUST_USE;
+/* Configure the pageservers to serve the volumes below `url`, with extra `options`. NULL leaves
+ * either as it is. Both are remembered only if the store answers. Errors: PFS_EEXIST the cluster
+ * keeps volumes in DIR; PFS_EINVAL; those of pfs_registry_open(). */
+int cmd_dev_use_store(struct cmd_dev *dev, const char *url, const char *options) PFS_MUST_USE;
 /* Create a volume, unless it exists. */
 int cmd_dev_add_volume(const struct cmd_dev *dev, const char *name) PFS_MUST_USE;
 /* Add pageservers on free ports until there are n, and a volume if there is none, without starting
@@ -117,7 +125,7 @@ struct pfs_path cmd_dev_path(const struct cmd_dev *dev, const struct cmd_dev_nod
 /* Open a file by a path from cmd_dev_path(). The cluster's directory may be another user's: see
  * base/beneath.h, also for errno. */
 int cmd_dev_open_file(const struct cmd_dev *dev, const char *path, int flags);
-/* Replace the content of the node's file "config". */
+/* Replace the content of the node's file "config"; of the cluster's own if node is NULL. */
 int cmd_dev_write_config(const struct cmd_dev *dev, const struct cmd_dev_node *node,
                          const char *fmt, ...) __attribute__((format(printf, 3, 4))) PFS_MUST_USE;
 

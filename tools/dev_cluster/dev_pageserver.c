@@ -8,11 +8,13 @@
 #include <unistd.h>
 
 #include "fs/client/create_in_store.h"
+#include "fs/node/mount_options.h"
 #include "fs/registry/registry.h"
 #include "fs/serve/pageserver_client.h"
 #include "fs/volume/volume_dir.h"
 #include "net/address.h"
 #include "net/cert_make.h"
+#include "objstore/store_options.h"
 #include "tools/dev_cluster/dev_nodes.h"
 
 #define STORE_SCHEME "file://"
@@ -50,6 +52,8 @@ char *cmd_dev_options(const struct cmd_dev *dev, const struct cmd_dev_node *page
     if (pageserver && cmd_dev_has_store(dev))
         put_value(f, dev->has_many ? ",local" : ",standby,local",
                   cmd_dev_path(dev, pageserver, "volume").s);
+    if (pageserver && *dev->store.options.s)
+        fprintf(f, ",%s", dev->store.options.s);
     if (fclose(f) == 0)
         return text;
     free(text);
@@ -58,6 +62,8 @@ char *cmd_dev_options(const struct cmd_dev *dev, const struct cmd_dev_node *page
 
 struct pfs_path cmd_dev_volume(const struct cmd_dev *dev)
 {
+    if (*dev->store.url.s)
+        return dev->store.url;
     if (dev->has_many)
         return pfs_path(STORE_SCHEME "%s/" CMD_DEV_PREFIX, dev->dir);
     return dev->n_pageservers == 1 ? cmd_dev_path(dev, &dev->pageservers[0], "volume")
@@ -114,7 +120,9 @@ int cmd_dev_use_many(struct cmd_dev *dev)
 {
     const struct pfs_path prefix = pfs_path("%s/" CMD_DEV_PREFIX, dev->dir);
 
-    if (dev->n_pageservers && !dev->has_many)
+    if (dev->has_many)
+        return 0;
+    if (dev->n_pageservers)
         return pfs_fail(PFS_EEXIST,
                         "%s: its pageservers serve one volume; make a new cluster: pagefs "
                         "dev-cluster start NEWDIR --volumes NAME",
@@ -125,12 +133,64 @@ int cmd_dev_use_many(struct cmd_dev *dev)
     return 0;
 }
 
+/* The options become a part of the pageservers' command lines, which every user can read. */
+static int refuse_keys(const char *store_options)
+{
+    struct pfs_obj_options parsed;
+    int err = pfs_obj_options_parse(store_options, &parsed);
+
+    if (err)
+        return err;
+    if (pfs_obj_options_have_secret(&parsed))
+        err = pfs_fail(PFS_EINVAL, "--options must not have the store's keys; put them into the "
+                                   "variables AWS_..., AZURE_... or GS_...");
+    pfs_obj_options_release(&parsed);
+    return err;
+}
+
+static int open_registry(const struct cmd_dev *dev, struct pfs_registry **out)
+{
+    struct pfs_mount_options opt;
+    int err;
+
+    pfs_mount_options_init(&opt);
+    err = pfs_mount_options_add(&opt, dev->store.options.s, false);
+    if (!err)
+        err = refuse_keys(opt.home_options);
+    if (!err)
+        err = pfs_registry_open(cmd_dev_volume(dev).s, opt.home_options, NULL, out);
+    pfs_mount_options_release(&opt);
+    return err;
+}
+
+int cmd_dev_use_store(struct cmd_dev *dev, const char *url, const char *options)
+{
+    struct pfs_registry *r;
+    int err;
+
+    if (!*dev->store.url.s && !url)
+        return pfs_fail(PFS_EINVAL, "--options is only for a cluster with --store");
+    if (!*dev->store.url.s && (dev->n_pageservers || dev->has_many))
+        return pfs_fail(PFS_EEXIST,
+                        "%s: its volumes are in this directory; make a new cluster: pagefs "
+                        "dev-cluster start NEWDIR --store %s",
+                        dev->dir, pfs_shell_word(url).s);
+    err = cmd_store_set(&dev->store, url, options);
+    if (!err)
+        err = open_registry(dev, &r);
+    if (err)
+        return err;
+    pfs_registry_close(r);
+    dev->has_many = true;
+    return cmd_dev_write_config(dev, NULL, "%s", cmd_store_settings(&dev->store).s);
+}
+
 int cmd_dev_add_volume(const struct cmd_dev *dev, const char *name)
 {
     struct pfs_registry_entry entry;
     struct pfs_registry *r;
     bool made;
-    int err = pfs_registry_open(cmd_dev_volume(dev).s, NULL, NULL, &r);
+    int err = open_registry(dev, &r);
 
     if (err)
         return err;
