@@ -356,7 +356,7 @@ static int start_pageserver(struct pfs_node *node)
     config.readers = node->config.peers ? list_readers : NULL;
     config.ctx = node;
     config.encrypted = pfs_remote_is_encrypted(node->remote);
-    pfs_standby_hand_over(node->standby, node->volume);
+    pfs_standby_hand_over(pfs_standby_used(node->standby), node->volume);
     pfs_standby_stop(node->standby);
     node->standby = NULL;
     return config.listen ? pfs_pageserver_start(&config, &node->pageserver) : 0;

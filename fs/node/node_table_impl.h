@@ -110,6 +110,9 @@ bool pfs_table_enter_copy(struct pfs_node_table *t, const uint8_t uuid[16], uint
 bool pfs_table_copy_has_failed(const struct pfs_table_entry *e);
 /* The copy closer's task: closes the copies that are unused, or shouldn't be here. */
 uint64_t pfs_table_close_copies(void *table);
+/* Prepare `vol`, which is about to be announced as open, for the reads that the copy has answered
+ * (pfs_standby_hand_over()). The copy goes on answering meanwhile. The caller doesn't hold mu. */
+void pfs_table_hand_over(struct pfs_table_entry *e, struct pfs_volume *vol);
 
 /* --- node_table_upkeep.c --- */
 

@@ -105,6 +105,16 @@ bool pfs_table_copy_has_failed(const struct pfs_table_entry *e)
 
 /* --- ending ----------------------------------------------------------------------------------- */
 
+void pfs_table_hand_over(struct pfs_table_entry *e, struct pfs_volume *vol)
+{
+    struct pfs_standby_branches used;
+
+    pthread_mutex_lock(&e->table->mu);
+    used = pfs_standby_used(e->reader && !e->reader->is_closing ? e->reader->standby : NULL);
+    pthread_mutex_unlock(&e->table->mu);
+    pfs_standby_hand_over(used, vol);
+}
+
 /* The caller holds mu. */
 static bool must_close(const struct pfs_table_entry *e, uint64_t now_ns)
 {

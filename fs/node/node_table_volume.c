@@ -166,6 +166,8 @@ static int open_volume(struct session *s)
         s->node->volume_dir, pfs_path(PFS_SERVED_SCHEME "%s/%s", s->opt.listen, s->volume.name).s);
     if (!err && s->table->config.attach)
         s->attached = s->table->config.attach(s->node);
+    if (!err)
+        pfs_table_hand_over(s->entry, s->node->volume);
     return err;
 }
 

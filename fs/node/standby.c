@@ -20,13 +20,6 @@
 #define REFRESH_NS (5 * PFS_NS_PER_S)
 #define RETRY_NS   (5 * PFS_NS_PER_S)
 #define YIELD_NS   PFS_NS_PER_S /* to a new owner, between its root and its election */
-#define LIST_MAX   64
-
-struct list { /* of branches; if there are more, they wait until they are asked for again */
-    uint32_t ids[LIST_MAX];
-    pfs_lsn lsns[LIST_MAX]; /* the latest state of each that was asked for; 0: none */
-    unsigned n;
-};
 
 struct pfs_standby {
     /* The volume, opened a second time. The task replaces it under mu; NULL: it is closed. */
@@ -40,15 +33,16 @@ struct pfs_standby {
     uint64_t term;                /* and the term of that */
 
     pthread_mutex_t mu;
-    atomic_bool stop;              /* written under mu */
-    struct pfs_pageserver *server; /* guarded by mu: the copy's, while it may be entered */
-    struct list wanted; /* guarded by mu: branches that were asked for, and aren't open, */
-    struct list used;   /* and those that were opened */
+    atomic_bool stop;                   /* written under mu */
+    struct pfs_pageserver *server;      /* guarded by mu: the copy's, while it may be entered */
+    struct pfs_standby_branches wanted; /* guarded by mu: those that the task is to catch up */
+    struct pfs_standby_branches used;   /* guarded by mu: those that were opened */
 };
 
 /* --- branches --------------------------------------------------------------------------------- */
 
-static void add(struct pfs_standby *s, struct list *list, uint32_t branch, pfs_lsn lsn)
+static void add(struct pfs_standby *s, struct pfs_standby_branches *list, uint32_t branch,
+                pfs_lsn lsn)
 {
     unsigned i = 0;
 
@@ -57,7 +51,7 @@ static void add(struct pfs_standby *s, struct list *list, uint32_t branch, pfs_l
         i++;
     if (i < list->n) {
         list->lsns[i] = pfs_max64(list->lsns[i], lsn);
-    } else if (i < LIST_MAX) {
+    } else if (i < PFS_STANDBY_BRANCHES_MAX) {
         list->ids[i] = branch;
         list->lsns[i] = lsn;
         list->n++;
@@ -65,13 +59,13 @@ static void add(struct pfs_standby *s, struct list *list, uint32_t branch, pfs_l
     pthread_mutex_unlock(&s->mu);
 }
 
-static struct list take(struct pfs_standby *s, struct list *from)
+static struct pfs_standby_branches take_wanted(struct pfs_standby *s)
 {
-    struct list taken;
+    struct pfs_standby_branches taken;
 
     pthread_mutex_lock(&s->mu);
-    taken = *from;
-    from->n = 0;
+    taken = s->wanted;
+    s->wanted.n = 0;
     pthread_mutex_unlock(&s->mu);
     return taken;
 }
@@ -93,10 +87,12 @@ static bool has(void *ctx, uint32_t branch, pfs_lsn lsn)
 {
     struct pfs_standby *s = ctx;
 
-    if (pfs_volume_has(s->copy->volume, branch, lsn))
-        return true;
-    want(s, branch, lsn);
-    return false;
+    if (!pfs_volume_has(s->copy->volume, branch, lsn)) {
+        want(s, branch, lsn);
+        return false;
+    }
+    add(s, &s->used, branch, lsn);
+    return true;
 }
 
 static struct pfs_path owner_address(void *ctx)
@@ -117,24 +113,27 @@ static bool is_followed(struct pfs_volume *vol, uint32_t branch)
     return yes;
 }
 
-/* Fetch what the branch needs, and open it. */
-static int open_branch(struct pfs_volume *vol, uint32_t branch)
+/* Fetch what the branch needs, open it, and bring it up to lsn. Waiting for the stream isn't enough
+ * for that, since it never delivers a commit that its writer hasn't announced. */
+static int open_branch(struct pfs_volume *vol, uint32_t branch, pfs_lsn lsn)
 {
     static const struct pfs_mirrored nothing;
     struct pfs_store *store;
     int err = is_followed(vol, branch) ? pfs_mirror_borrow(vol, branch, &nothing, &store)
                                        : pfs_fail(PFS_EAGAIN, "nobody has written to it yet");
 
-    if (!err)
+    if (!err) {
         pfs_mirror_borrow_end(vol, store);
-    else if (err != PFS_ECANCELED)
+        err = pfs_volume_reach(vol, branch, lsn);
+    }
+    if (err && err != PFS_ECANCELED)
         pfs_log_debug("pageserver", "branch %u isn't here yet: %s", branch, pfs_err_message());
     return err;
 }
 
 /* Whether a mount has asked for a branch that was created, or first opened, after the copy's
  * catalog was written. Ids aren't reused, so a missing branch with a lower id was deleted. */
-static bool lacks_catalog(struct pfs_volume *vol, const struct list *wanted)
+static bool lacks_catalog(struct pfs_volume *vol, const struct pfs_standby_branches *wanted)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
     bool lacks = false;
@@ -164,30 +163,31 @@ static void fetch_catalog(struct pfs_standby *s)
 
 static void open_wanted(struct pfs_standby *s)
 {
-    struct pfs_volume *vol = s->copy->volume;
-    const struct list wanted = take(s, &s->wanted);
+    const struct pfs_standby_branches wanted = take_wanted(s);
 
-    if (lacks_catalog(vol, &wanted))
+    if (lacks_catalog(s->copy->volume, &wanted))
         fetch_catalog(s);
-    for (unsigned i = 0; i < wanted.n && !s->stop; i++) {
-        if (open_branch(vol, wanted.ids[i]))
-            continue;
-        add(s, &s->used, wanted.ids[i], 0);
-        /* The stream never delivers a commit that its writer hasn't announced. */
-        if (pfs_volume_reach(vol, wanted.ids[i], wanted.lsns[i]) && !s->stop)
-            pfs_log_debug("pageserver", "branch %u lags: %s", wanted.ids[i], pfs_err_message());
-    }
+    for (unsigned i = 0; i < wanted.n && !s->stop; i++)
+        if (open_branch(s->copy->volume, wanted.ids[i], wanted.lsns[i]) == 0)
+            add(s, &s->used, wanted.ids[i], wanted.lsns[i]);
 }
 
-void pfs_standby_hand_over(struct pfs_standby *s, struct pfs_volume *vol)
+struct pfs_standby_branches pfs_standby_used(struct pfs_standby *s)
 {
-    struct list used;
+    struct pfs_standby_branches used = {0};
 
     if (!s)
-        return;
-    used = take(s, &s->used);
+        return used;
+    pthread_mutex_lock(&s->mu);
+    used = s->used;
+    pthread_mutex_unlock(&s->mu);
+    return used;
+}
+
+void pfs_standby_hand_over(struct pfs_standby_branches used, struct pfs_volume *vol)
+{
     for (unsigned i = 0; i < used.n; i++)
-        (void)open_branch(vol, used.ids[i]);
+        (void)open_branch(vol, used.ids[i], used.lsns[i]);
 }
 
 /* --- the volume ------------------------------------------------------------------------------- */

@@ -9,7 +9,16 @@
 
 #include "fs/node/node.h"
 
+#define PFS_STANDBY_BRANCHES_MAX 64
+
 struct pfs_standby;
+
+/* A set of branches. Any that don't fit are opened only when they are asked for again. */
+struct pfs_standby_branches {
+    uint32_t ids[PFS_STANDBY_BRANCHES_MAX];
+    pfs_lsn lsns[PFS_STANDBY_BRANCHES_MAX]; /* the latest state that was asked for; 0: none */
+    unsigned n;
+};
 
 /* Open node->remote. If another pageserver owns the volume, start node->standby, which serves reads
  * at the address in the option listen as soon as it can. The standby logs its own failures, and
@@ -22,10 +31,12 @@ int pfs_standby_await_turn(struct pfs_node *node) PFS_MUST_USE;
 /* The term in which pfs_standby_await_turn() holds the journal; 0: the journal isn't held, or s is
  * NULL. */
 uint64_t pfs_standby_term(const struct pfs_standby *s);
-/* This pageserver now owns the volume, as `vol`. Open in `vol` the branches that are being read
- * from the standby, so that reads needn't wait when the standby stops. */
-void pfs_standby_hand_over(struct pfs_standby *s, struct pfs_volume *vol); /* s may be NULL */
-void pfs_standby_stop(struct pfs_standby *s);                              /* s may be NULL */
+/* The branches that the copy has opened; none if s is NULL. Threads: any. */
+struct pfs_standby_branches pfs_standby_used(struct pfs_standby *s);
+/* This pageserver now owns the volume, as `vol`. Open these branches in `vol`, and bring them up to
+ * the states that are being read, so that reads needn't wait when the copy stops. */
+void pfs_standby_hand_over(struct pfs_standby_branches used, struct pfs_volume *vol);
+void pfs_standby_stop(struct pfs_standby *s); /* s may be NULL */
 
 /* Start only the copy that answers reads, served through config->listener, until
  * pfs_standby_stop(). What the configuration points to is borrowed until then. Doesn't wait.

@@ -1,7 +1,7 @@
 #!/bin/bash
 # tier: full
 # With two pageservers and no options, reads continue when the owner goes silent, even of what it
-# has never published. The other pageserver can't take over here, so only its copy can answer.
+# has never published. At first the other pageserver can't take over, so only its copy can answer.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/../../quorum.sh"
 . "$(dirname "$0")/../../served.sh"
@@ -64,7 +64,20 @@ kill -CONT "${pid[$owner]}"
 end_process KILL "${pid[$other]}"
 for name in main child unwritten killed writer; do umount_vol "$T/$name"; done
 
-end_process TERM "${pid[$owner]}"
+# The copy closes when the volume is open, so by then the new owner must have what is being read.
+rm -rf "${T:?}/$other" "$T/$other.log"
+server_start "$other" && wait_for 60 has_readers shop 2 || bail 'no second reader'
+mount_cold w shop branch=main && write w 60000 && umount_vol "$T/w" &&
+    mount_cold r shop branch=main,ro || bail 'no mount'
+ok 'the other pageserver answers reads' wait_for 60 reads_at r '.has_volume | not'
+hang "${pid[$owner]}" "$T/store/shop"
+ok '... and takes over' wait_for 60 grep -q 'volume shop is open' "$T/$other.log"
+like "$(<"$T/$other.log")" 'volume=shop msg="branches/1 was fetched.*volume shop is open' \
+    '... only when it has the branch'
+ok '... which is read as before' diff -r "$T/data" "$T/r/data"
+umount_vol "$T/r"
+
+end_process KILL "${pid[$owner]}" "${pid[$other]}"
 server_start a readers=1 && server_start b readers=1 || bail 'no pageservers'
 ok 'with readers=1, only the owner answers' wait_for 60 has_readers shop 1
 
