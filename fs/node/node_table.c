@@ -193,10 +193,13 @@ static int find_for_call(void *ctx, const uint8_t uuid[16], uint32_t branch,
     const bool waits = call->kind != PFS_CALL_VOLUME && call->kind != PFS_CALL_REQUEST;
     struct pfs_registry_entry volume;
     struct pfs_node *node = NULL;
-    int err;
+    int err = check_exists(ctx, uuid); /* another pageserver may have just created it */
 
-    if (pfs_table_enter_copy(ctx, uuid, branch, call, out))
-        return 0;
+    if (err)
+        return err;
+    err = pfs_table_enter_copy(ctx, uuid, branch, call, out);
+    if (err != PFS_ENOENT)
+        return err;
     if (!waits) /* only a connection's first call gets here, and a mount's is a request */
         check_for_recovery(ctx, uuid);
     err = pfs_node_table_open(ctx, uuid, &node);

@@ -103,9 +103,10 @@ void pfs_table_end(struct pfs_table_entry *e);
 
 /* If the call is a read that this pageserver should answer from its copy of the volume, and the
  * copy is ready, pin the copy's pageserver with pfs_pageserver_enter(), and return it in *out.
- * Starts the copy if necessary. Takes mu. */
-bool pfs_table_enter_copy(struct pfs_node_table *t, const uint8_t uuid[16], uint32_t branch,
-                          const struct pfs_call *call, struct pfs_pageserver **out);
+ * Starts the copy if necessary. Takes mu. Errors: PFS_EAGAIN the copy is being opened; PFS_ENOENT,
+ * without a message, no copy here will answer the call. */
+int pfs_table_enter_copy(struct pfs_node_table *t, const uint8_t uuid[16], uint32_t branch,
+                         const struct pfs_call *call, struct pfs_pageserver **out);
 /* Whether the volume has a copy here that can't be opened. The caller holds mu. */
 bool pfs_table_copy_has_failed(const struct pfs_table_entry *e);
 /* The copy closer's task: closes the copies that are unused, or shouldn't be here. */

@@ -76,26 +76,28 @@ static void begin(struct pfs_table_entry *e)
     pfs_task_wake(&t->copy_closer);
 }
 
-bool pfs_table_enter_copy(struct pfs_node_table *t, const uint8_t uuid[16], uint32_t branch,
-                          const struct pfs_call *call, struct pfs_pageserver **out)
+int pfs_table_enter_copy(struct pfs_node_table *t, const uint8_t uuid[16], uint32_t branch,
+                         const struct pfs_call *call, struct pfs_pageserver **out)
 {
     struct pfs_table_entry *e;
-    bool entered = false;
+    int err = PFS_ENOENT;
 
     /* Only a read that names its journals can be checked against the copy's. */
-    if (!pfs_call_reads(call->kind) || !call->journals || !t->config.local ||
-        !pfs_table_is_live(t, uuid))
-        return false;
+    if (!pfs_call_reads(call->kind) || !call->journals || !t->config.local)
+        return err;
     pthread_mutex_lock(&t->mu);
     e = pfs_table_get(t, uuid);
     if (e && !e->reader && may_have_copy(e) && needs_copy(e))
         begin(e);
     if (e && e->reader && !e->reader->is_closing && may_have_copy(e)) {
         e->reader->used_ns = pfs_mono_ns();
-        entered = pfs_standby_enter(e->reader->standby, branch, out);
+        if (pfs_standby_enter(e->reader->standby, branch, out))
+            err = 0;
+        else if (!pfs_table_copy_has_failed(e))
+            err = pfs_fail(PFS_EAGAIN, "it is opening its copy of the volume");
     }
     pthread_mutex_unlock(&t->mu);
-    return entered;
+    return err;
 }
 
 bool pfs_table_copy_has_failed(const struct pfs_table_entry *e)

@@ -215,9 +215,20 @@ static void report_wait(struct pfs_pageservers *ps, const struct pfs_question *q
     log_outage(ps, true);
 }
 
+/* Whether a reader other than servers[but] is catching up, and will soon answer reads. */
+static bool has_lagging_reader(const struct pfs_pageservers *ps, unsigned but)
+{
+    const unsigned readers = ps->listed & ~(1u << but);
+
+    for (unsigned i = 0; i < ps->n; i++)
+        if (readers >> i & 1 && ps->servers[i].lags)
+            return true;
+    return false;
+}
+
 /* None of them has the volume: ask the one that they name, which may have joined them since. Of one
  * volume's pageservers, it may instead be another address of one that is away. */
-static bool turn_to(struct pfs_pageservers *ps, const char *address)
+static bool turn_to(struct pfs_pageservers *ps, const char *address, bool reads)
 {
     const bool has_many = pfs_pageservers_have_many(ps);
     const unsigned n = ps->n;
@@ -228,7 +239,9 @@ static bool turn_to(struct pfs_pageservers *ps, const char *address)
             return false;
     if (!*address || ps->only_these || pfs_pageservers_add(ps, address, &at))
         return false;
-    if (has_many) /* it answers their pings, even if it was silent to us a moment ago */
+    /* They believe that it is alive, even if it was silent to us a moment ago. But they may not have
+     * noticed yet, and another timeout there would keep a read from a reader that is nearly ready. */
+    if (has_many && !(reads && has_lagging_reader(ps, at)))
         ps->servers[at].not_before_ms = 0;
     return at >= n;
 }
@@ -250,6 +263,7 @@ static int read_from(struct pfs_pageservers *ps, unsigned at, const struct pfs_q
     s->reading++;
     err = pfs_pageservers_call_one(ps, s, q, over);
     s->reading--;
+    s->lags = err == PFS_EAGAIN && pfs_err_reason(err) != PFS_REASON_NOT_OWNER;
     if (!err)
         pfs_pageservers_note_read(s, began_ms);
     if (!err || !*over || err == PFS_ECANCELED || may_refuse_reads(ps, at))
@@ -351,7 +365,7 @@ int pfs_pageservers_call(struct pfs_caller *caller, uint32_t branch, const struc
         err = pfs_pageservers_call_each(ps, &q, &over);
         if (over)
             break;
-        if (turn_to(ps, owner))
+        if (turn_to(ps, owner, q.reads))
             continue;
         pfs_waiting_for(began_ns, 0, "%s: %s", awaited(call), pfs_err_message());
         report_wait(ps, &q);

@@ -23,6 +23,7 @@ struct pfs_known_server {
     _Atomic uint64_t reads_not_before_ms; /* monotonic: don't send it reads before this time */
     _Atomic uint64_t calls;               /* number of calls that it has answered */
     atomic_bool away;                     /* it didn't answer the last call */
+    atomic_bool lags;                     /* it has refused the last read as too early */
     uint64_t id;                          /* a hash of the address */
     atomic_uint reading;                  /* reads that are under way */
     _Atomic uint32_t read_us;             /* how long its reads have taken, */

@@ -1,4 +1,4 @@
-/* A mount's connections to two pageservers, one of which hangs. Time stands still unless a server
+/* A mount's connections to its pageservers, one of which hangs. Time stands still unless a server
  * lets it pass, so only connections and calls are counted. */
 #include <linux/filter.h>
 #include <poll.h>
@@ -19,6 +19,7 @@
 
 #include "base/clock.h"
 #include "base/json.h"
+#include "base/peer_error.h"
 #include "fs/serve/pageserver_client.h"
 #include "tests/lib/conn_pair.h"
 #include "tests/lib/skip.h"
@@ -66,6 +67,8 @@ enum how {
     HANGS_BRIEFLY, /* the same, but each connection lets only 0.6 s pass */
     IS_SLOW,       /* each answer takes 0.2 s */
     LACKS_BRANCH,  /* it says that the branch doesn't exist */
+    LAGS,          /* for one call, and then it answers */
+    REFERS,        /* to the server `owner`, after a second */
     IS_STOPPING,   /* it cancels each call */
     REFUSES,       /* one connection, and then it answers */
     HANGS_UP,      /* in the handshake: in turns, it resets and ends the connection */
@@ -76,7 +79,8 @@ struct server {
     struct conn_pair p; /* only its listening socket */
     _Atomic enum how how;
     atomic_uint connections, calls;
-    char readers[512];         /* its answer to PFS_REQUEST_READERS */
+    char readers[512]; /* its answer to PFS_REQUEST_READERS */
+    const char *owner;
     _Atomic uint64_t journals; /* in the last call */
     unsigned failures;         /* so many connections get HANGS_UP or STALLS; then it answers */
     struct pfs_conn *conns[CONNS_MAX];
@@ -85,7 +89,8 @@ struct server {
 };
 
 struct fixture {
-    struct server a, b;
+    struct server a, b, c;
+    bool has_c;
     struct pfs_pageservers *client;
     atomic_bool stop;
     pthread_t thread;
@@ -147,6 +152,14 @@ static int make_answer(struct server *s, const struct pfs_message *m, struct pfs
         now_ns += PFS_NS_PER_S / 5;
     if (s->how == LACKS_BRANCH)
         return pfs_answer_fail(bytes, pfs_fail(PFS_ENOENT, "no such branch"));
+    if (s->how == LAGS) {
+        s->how = ANSWERS;
+        return pfs_answer_fail(bytes, pfs_fail(PFS_EAGAIN, "not yet"));
+    }
+    if (s->how == REFERS) {
+        now_ns += PFS_NS_PER_S;
+        return pfs_answer_fail(bytes, pfs_fail_not_owner(s->owner));
+    }
     if (s->how == IS_STOPPING)
         return pfs_answer_fail(bytes, pfs_fail(PFS_ECANCELED, "canceled"));
     if (!pfs_call_asks_readers(&call))
@@ -197,6 +210,8 @@ static void *serve(void *arg)
     while (!x->stop) {
         step(&x->a);
         step(&x->b);
+        if (x->has_c)
+            step(&x->c);
         (void)poll(NULL, 0, 1);
     }
     return NULL;
@@ -235,6 +250,8 @@ static void finish(struct fixture *x)
     pthread_join(x->thread, NULL);
     end(&x->a);
     end(&x->b);
+    if (x->has_c)
+        end(&x->c);
 }
 
 static void call(struct fixture *x, const char *request)
@@ -370,6 +387,33 @@ static void test_pageserver_client__only_the_owner_can_refuse_a_read(void **stat
     finish(&x);
 }
 
+/* The owner is asked first, and is silent. The third server is no reader, and still names it. */
+static void test_pageserver_client__a_reader_that_lags_comes_before_a_silent_owner(void **state)
+{
+    struct fixture x = {.b = {.how = LAGS}, .c = {.how = REFERS}, .has_c = true};
+    const struct pfs_pageservers_config config = {
+        .addresses = x.a.p.address, .wait_ms = 1000, .zone = "here"};
+
+    (void)state;
+    pair_listen(&x.a.p, "127.0.0.1");
+    pair_listen(&x.b.p, "127.0.0.1");
+    pair_listen(&x.c.p, "127.0.0.1");
+    x.c.owner = x.a.p.address;
+    snprintf(x.a.readers, sizeof(x.a.readers),
+             "{\"pageservers\": [{\"address\": \"%s\", \"reader\": true, \"zone\": \"here\"}, "
+             "{\"address\": \"%s\", \"reader\": true}, {\"address\": \"%s\"}]}",
+             x.a.p.address, x.b.p.address, x.c.p.address);
+    assert_int_equal(pthread_create(&x.thread, NULL, serve, &x), 0);
+    assert_int_equal(pfs_pageservers_open(&config, &x.client), 0);
+    x.a.calls = 0;
+    x.a.how = IGNORES_CALLS;
+    call(&x, NULL);
+    assert_int_equal(x.c.calls, 1);
+    assert_int_equal(x.a.calls, 1);
+    assert_int_equal(x.b.calls, 2);
+    finish(&x);
+}
+
 /* The other server must not get the request, which may have been carried out. */
 static void test_pageserver_client__a_canceled_change_has_an_unknown_outcome(void **state)
 {
@@ -448,6 +492,7 @@ int main(void)
         cmocka_unit_test(test_pageserver_client__requests_dont_fill_the_pool),
         cmocka_unit_test(test_pageserver_client__a_slow_reader_is_left_for_a_while),
         cmocka_unit_test(test_pageserver_client__only_the_owner_can_refuse_a_read),
+        cmocka_unit_test(test_pageserver_client__a_reader_that_lags_comes_before_a_silent_owner),
         cmocka_unit_test(test_pageserver_client__a_canceled_change_has_an_unknown_outcome),
         cmocka_unit_test(test_pageserver_client__one_that_dies_in_the_handshake_is_only_away),
         cmocka_unit_test(test_pageserver_client__one_that_stalls_in_the_handshake_is_only_away),
