@@ -239,8 +239,8 @@ static bool turn_to(struct pfs_pageservers *ps, const char *address, bool reads)
             return false;
     if (!*address || ps->only_these || pfs_pageservers_add(ps, address, &at))
         return false;
-    /* They believe that it is alive, even if it was silent to us a moment ago. But they may not have
-     * noticed yet, and another timeout there would keep a read from a reader that is nearly ready. */
+    /* It was silent to us a moment ago, but they believe that it is alive, so try it again. They
+     * may be wrong, so a read rather waits for a reader that is nearly ready. */
     if (has_many && !(reads && has_lagging_reader(ps, at)))
         ps->servers[at].not_before_ms = 0;
     return at >= n;

@@ -23,6 +23,7 @@ many_up() {
     mkdir "$T/store"
 }
 
+# shellcheck disable=SC2034 # ids are for the tests
 keeper_start() {
     spawn pagefs-safekeeper --id "${keeper_id[$1]}" --data-dir "$T/sk.$1" --listen "${keeper[$1]}" \
         --reserve 64M --trim "${@:2}"

@@ -19,7 +19,7 @@
 #include "base/path.h"
 #include "net/address.h"
 #include "net/zones.h"
-#include "tools/cluster_init/cluster_store.h"
+#include "tools/cluster_init/plan_store.h"
 
 #define CMD_PLAN_FILE     "cluster.conf"
 #define CMD_PLAN_HOSTS    256

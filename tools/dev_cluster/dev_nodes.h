@@ -14,7 +14,7 @@
  * With --volumes, there are many volumes instead, below DIR/volumes, and even a single pageserver
  * is set up as if there were several. With --store, they are below that URL:
  *
- *     DIR/config           the store and the pageservers' options (cluster_store.h), but no keys
+ *     DIR/config           the store and the pageservers' options (plan_store.h), but no keys
  *
  * A running safekeeper holds the lock file DIR/N/data/lock, which contains its pid, and a single
  * pageserver holds volume/lock. If there are several pageservers, each holds DIR/pageserver…/lock,
@@ -31,7 +31,7 @@
 #include "consensus/config.h"
 #include "net/tls.h"
 #include "net/zones.h"
-#include "tools/cluster_init/cluster_store.h"
+#include "tools/cluster_init/plan_store.h"
 
 #define CMD_DEV_MAX PFS_MEMBERS_MAX
 /* The name of the mounts' certificate, as in `pagefs cert cluster`. */

@@ -6,8 +6,8 @@
  *     pageserver-options = OPTION,...
  *
  * Neither may have a character that needs quotes there, in a script or in a unit's file. */
-#ifndef PFS_TOOLS_CLUSTER_INIT_CLUSTER_STORE_H
-#define PFS_TOOLS_CLUSTER_INIT_CLUSTER_STORE_H
+#ifndef PFS_TOOLS_CLUSTER_INIT_PLAN_STORE_H
+#define PFS_TOOLS_CLUSTER_INIT_PLAN_STORE_H
 
 #include <stdbool.h>
 

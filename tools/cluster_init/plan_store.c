@@ -1,4 +1,4 @@
-#include "tools/cluster_init/cluster_store.h"
+#include "tools/cluster_init/plan_store.h"
 
 #include <string.h>
 
