@@ -22,7 +22,7 @@ outputs '... under their documented names' '' eval 'pagefs --help | names | not_
 core=$(pagefs help)
 ok 'the core commands fit a page of 66 lines' test "$(wc -l <<<"$core")" -le 66
 ok '... and 80 columns' test "$(wc -L <<<"$core")" -le 80
-like "$(names <<<"$core" | sort -u | wc -l)" '^(49|50)$' '... there are fifty'
+like "$(names <<<"$core" | sort -u | wc -l)" '^(49|5[01])$' '... there are about fifty'
 outputs '... under their documented names' '' eval 'pagefs help | names | not_commands'
 not_ok '... and those of --help are among them' \
     grep -vxFf <(names <<<"$core") <(pagefs --help | names)

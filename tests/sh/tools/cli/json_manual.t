@@ -158,8 +158,11 @@ documented 'dev-cluster status' dev-cluster start "$T/sks"
 at_end+=("pagefs dev-cluster stop '$T/sks' >/dev/null")
 documented 'dev-cluster status' dev-cluster status "$T/sks"
 documented 'cert show' cert show "$T/sks/certs/ca.pem"
-export PAGEFS_VOLUME=$v
-mount_vol "$v" "$m" -o "$(jq -r .mount_options <<<"$(pagefs dev-cluster status "$T/sks" -j)")"
+mkdir "$T/moved"
+documented move move "$v" "file://$T/moved"
+export PAGEFS_VOLUME=$T/new
+mkvol "$T/new" && mount_vol "$T/new" "$m" \
+    -o "$(jq -r .mount_options <<<"$(pagefs dev-cluster status "$T/sks" -j)")"
 documented Status status
 documented safekeeper.list safekeeper list
 documented cluster.status+safekeeper.list cluster status
