@@ -44,7 +44,8 @@ static void print_next_steps(const struct move *m)
     if (m->from.registry)
         printf(
             "The old place can only be read now. To free its space: pagefs volume delete --purge "
-            "%s\n",
+            "-V %s %s\n",
+            *m->from.served.s ? pfs_served_url_hosts(m->from.served.s).s : "pagefs://HOST",
             m->from.uuid);
     else
         printf("The old place can only be read now; remove %s when you no longer need it.\n",

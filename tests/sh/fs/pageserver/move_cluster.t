@@ -72,12 +72,13 @@ quietly pagefs volume delete "pagefs://$at/shop"
 says "mounted on $m" 'it returns to its place in the cluster' pagefs move "$m" "pagefs://$at/shop"
 check '... back in the cluster'
 says "mounted on $m" 'it leaves the cluster for its first directory' pagefs move "$m" "$v"
+purge=${out##*To free its space: }
 check '... in the directory'
 ok '... as it was' is_as_before
 
 # ---- failover agents -----------------------------------------------------------------------------
 
-quietly pagefs volume delete --purge "pagefs://$at/$(pagefs status -j "$m" | jq -r .uuid)"
+says 'All its data is removed' 'the printed command purges the old place' bash -c "$purge"
 quietly pagefs pg stop -V "$m" side
 mkdir "$T/host"
 keep_agent() { # as its unit does

@@ -23,8 +23,8 @@ anew pagefs export -V "$m" main "$T/out"
 durable "an export's files, before they are in place" 'out/.*/base/.*' --before 'rename out/data'
 durable '... and then all of it' 'out(/data.*)?'
 anew pagefs export -V "$m" main "$T/out" --update
-durable 'an earlier export is out of its place before it is changed' out/data \
-    --before '[a-z]+ out/.incomplete/data/.*'
+durable 'an earlier export is out of its place before it is changed' 'out/(data|.pagefs-export)' \
+    --before '(create|write|remove) out/.incomplete/data/.*'
 
 pg tune --apply --ignore torn-pages
 durable 'tuned settings' 'm/data/postgresql.auto.conf' --journal 'm(/.*)?'
