@@ -51,6 +51,8 @@ enum pfs_clone_flags {
     PFS_CLONE_MOVE = 2,
     PFS_CLONE_NEW = 4, /* the source was created only for this clone: the result is a new volume */
     PFS_CLONE_ORIGINAL = 8, /* the result replaces the original (catalog/branch_role.h) */
+    /* Refuse a source that has the mark of a move, and so lacks the latest commits. */
+    PFS_CLONE_IN_SERVICE = 16,
 };
 
 /* Reports how many bytes of layers were copied, and how many there are. Called by any of the

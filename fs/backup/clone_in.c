@@ -331,7 +331,7 @@ static bool has_same_volume(const struct in *in)
  * volume file is removed. */
 static int begin_arrival(struct in *in, bool is_empty)
 {
-    const struct pfs_move_mark arriving = pfs_move_mark_make(PFS_MOVE_ARRIVING, in->source);
+    struct pfs_move_mark arriving = pfs_move_mark_make(PFS_MOVE_ARRIVING, in->source);
     struct pfs_move_mark mark;
     int err = pfs_move_mark_read(in->io, &mark);
 
@@ -341,6 +341,7 @@ static int begin_arrival(struct in *in, bool is_empty)
         !(mark.state == PFS_MOVE_RETIRED && has_same_volume(in)))
         return pfs_fail(PFS_EEXIST, "%s belongs to another move; choose an empty or new directory",
                         in->path);
+    arriving.stamp = in->root.sequence;
     err = pfs_move_mark_write(in->io, &arriving);
     if (!err)
         err = in->io->ops->unlink(in->io, "volume");

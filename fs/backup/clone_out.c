@@ -177,6 +177,28 @@ static int find_source(struct pfs_volume *vol, struct pfs_clone_source *out)
     return remote ? find_source_store(remote, out) : 0;
 }
 
+/* A forgotten job would make the old place's state the backup's newest. */
+static int check_in_service(const struct pfs_clone_source *source)
+{
+    struct pfs_remote *remote = pfs_remote_of(pfs_volume_remote_branches(source->volume));
+    struct pfs_move_mark mark;
+    struct pfs_root root;
+    const int err = remote ? pfs_remote_copy_root(remote, &root) : pfs_move_mark_read(source->io, &mark);
+
+    if (err)
+        return err;
+    if (remote) {
+        mark = pfs_root_move_mark(&root);
+        pfs_root_release(&root);
+    }
+    if (mark.state != PFS_MOVE_RETIRED)
+        return pfs_move_mark_check(&mark, source->name.s);
+    return pfs_fail(PFS_ESTALE,
+                    "%s was moved to %s, so back that up instead. To copy the old state anyway, add "
+                    "--force",
+                    source->name.s, mark.other.s);
+}
+
 /* All copies of a volume have its uuid, so only the root's last writer tells an earlier clone from
  * the volume itself. Older versions didn't record the source. */
 static int check_replaceable(const struct pfs_objstore *to, const struct pfs_clone_state *state,
@@ -473,6 +495,8 @@ int pfs_clone_out(struct pfs_volume *vol, struct pfs_objstore *to, const struct 
     if (!err)
         err = find_source(vol, &x.source);
     x.source.outside = how->outside;
+    if (!err && how->flags & PFS_CLONE_IN_SERVICE)
+        err = check_in_service(&x.source);
     if (!err)
         err = find_root(&x, vol, to);
     if (!err && *x.etag && is_put_out(vol))

@@ -52,6 +52,14 @@ static bool is_of_branch(struct search *s, unsigned major, unsigned minor, uint6
     return false;
 }
 
+static bool read_link(const char *link, struct pfs_path *out)
+{
+    const ssize_t len = readlink(link, out->s, sizeof(out->s) - 1);
+
+    out->s[len > 0 ? len : 0] = '\0';
+    return len > 0;
+}
+
 static bool find_descriptor(struct search *s, int pid, struct pfs_path *file)
 {
     struct pfs_proc_list fds = pfs_proc_list_fds(pid);
@@ -66,7 +74,7 @@ static bool find_descriptor(struct search *s, int pid, struct pfs_path *file)
         found = stat_cached(link.s, &st) &&
                 is_of_branch(s, st.stx_dev_major, st.stx_dev_minor, st.stx_ino, link.s) &&
                 lstat(link.s, &mode) == 0 && (mode.st_mode & S_IRWXU) &&
-                readlink(link.s, file->s, sizeof(file->s) - 1) > 0;
+                read_link(link.s, file);
     }
     pfs_proc_list_close(&fds);
     return found;
@@ -94,7 +102,7 @@ static bool find_working_directory(struct search *s, int pid, struct pfs_path *f
 
     return stat_cached(link.s, &st) &&
            is_of_branch(s, st.stx_dev_major, st.stx_dev_minor, st.stx_ino, link.s) &&
-           readlink(link.s, file->s, sizeof(file->s) - 1) > 0;
+           read_link(link.s, file);
 }
 
 /* A further mount of the filesystem keeps it alive, unless an unmount here is passed on to it. */

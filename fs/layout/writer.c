@@ -69,8 +69,9 @@ int pfs_writer_clone_text(const char *source, const struct pfs_catalog *journals
     pfs_json_set_bool(doc, "clone", true);
     pfs_json_set_text(doc, "source", source);
     if (moves)
-        pfs_move_mark_to_json(&(struct pfs_move_mark){PFS_MOVE_ARRIVING, pfs_path("%s", source)},
-                              doc);
+        pfs_move_mark_to_json(
+            &(struct pfs_move_mark){.state = PFS_MOVE_ARRIVING, .other = pfs_path("%s", source)},
+            doc);
     return dump(doc, out);
 }
 

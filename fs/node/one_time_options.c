@@ -16,7 +16,7 @@ static int revive_dir(struct pfs_node *node)
         return err;
     err = pfs_move_mark_read(io, &mark);
     node->was_revived = !err && mark.state == PFS_MOVE_RETIRED;
-    if (node->was_revived)
+    if (!err && mark.state >= PFS_MOVE_LEAVING)
         err = pfs_move_mark_write(io, &(struct pfs_move_mark){PFS_MOVE_NONE});
     close(lock_fd);
     io->ops->destroy(io);

@@ -96,7 +96,7 @@ int pfs_tls_files_find(const struct pfs_mount_options *opt, const char *dir,
     if (err || out->ca)
         return err;
     out->given = false;
-    return remembered(dir, out);
+    return dir ? remembered(dir, out) : 0;
 }
 
 void pfs_tls_files_release(struct pfs_tls_files *files)

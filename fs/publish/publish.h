@@ -102,6 +102,8 @@ int pfs_publish_sync(struct pfs_publisher *p, uint32_t branch) PFS_MUST_USE;
 /* Publish everything written so far, including layers, but remain the root's writer. Errors: those
  * of pfs_publisher_stop(). */
 int pfs_publish_all(struct pfs_publisher *p) PFS_MUST_USE;
+/* Like pfs_publish_all(), but first turn long journals into layers, as an unmount would. */
+int pfs_publish_layers(struct pfs_publisher *p) PFS_MUST_USE;
 /* Publish the current catalog, with as little else as possible. Errors: those of
  * pfs_publisher_stop(). */
 int pfs_publish_catalog(struct pfs_publisher *p) PFS_MUST_USE;

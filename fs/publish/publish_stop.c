@@ -95,6 +95,12 @@ static void shorten_journals(struct pfs_publisher *p)
     free(ids);
 }
 
+int pfs_publish_layers(struct pfs_publisher *p)
+{
+    shorten_journals(p);
+    return pfs_publish_all(p);
+}
+
 static void put_heat(struct pfs_publisher *p)
 {
     pthread_mutex_lock(&p->round_mu);

@@ -75,9 +75,9 @@ static int check_move_mark(struct pfs_remote *r)
 {
     const struct pfs_move_mark mark = pfs_root_move_mark(&r->root);
 
-    if (mark.state != PFS_MOVE_RETIRED || !r->config.revived)
+    if (mark.state < PFS_MOVE_LEAVING || !r->config.revived)
         return pfs_move_mark_check(&mark, r->store->url);
-    *r->config.revived = true;
+    *r->config.revived = mark.state == PFS_MOVE_RETIRED;
     return pfs_root_put_move_mark(r->store, &r->root, r->etag, &(struct pfs_move_mark){0});
 }
 

@@ -62,7 +62,8 @@ struct pfs_remote_config {
     uint64_t max_lag_ns;
     bool commits_wait; /* fsync on production waits for the store; not with `offline` */
     bool accepts_loss; /* with takeover: even if the store may lack acknowledged commits */
-    /* Unless NULL, the source of a move loses its mark (root_move.h), and *revived is then set. */
+    /* Unless NULL, the source of a move loses its mark (root_move.h), and *revived is set if it
+     * was retired. */
     bool *revived;
     struct pfs_workers *workers;      /* borrowed: for background work; NULL: the default pool */
     struct pfs_remote_shared *shared; /* borrowed; NULL: nothing is shared */
@@ -231,6 +232,8 @@ void pfs_remote_backlogs(struct pfs_remote *r, pfs_backlog_cb *cb, void *ctx);
 /* Return when the store has all that was written to a branch (0: to any). Errors: PFS_EROFS; those
  * of pfs_publish_sync(). r must not be NULL. Threads: any. */
 int pfs_remote_sync(struct pfs_remote *r, uint32_t branch) PFS_MUST_USE;
+/* The same for all branches, whose long journals are first turned into layers. */
+int pfs_remote_sync_layers(struct pfs_remote *r) PFS_MUST_USE;
 
 /* A restore, promotion, renaming or protection of production is a commit, too. Take a mark before a
  * request, and pass it to pfs_remote_await_production() afterwards. That waits for the store if

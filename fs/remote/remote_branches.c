@@ -288,16 +288,29 @@ static int make_room(struct pfs_remote_branches *remote_branches, uint32_t branc
     return err;
 }
 
-int pfs_remote_sync(struct pfs_remote *r, uint32_t branch)
+static int sync_with(struct pfs_remote *r, uint32_t branch, bool as_layers)
 {
     int err = pfs_remote_reach(r);
 
     if (err)
         return err;
     pthread_rwlock_rdlock(&r->publisher_lock);
-    err = r->publisher ? pfs_publish_sync(r->publisher, branch) : no_writer(r);
+    if (!r->publisher)
+        err = no_writer(r);
+    else
+        err = as_layers ? pfs_publish_layers(r->publisher) : pfs_publish_sync(r->publisher, branch);
     pthread_rwlock_unlock(&r->publisher_lock);
     return err;
+}
+
+int pfs_remote_sync(struct pfs_remote *r, uint32_t branch)
+{
+    return sync_with(r, branch, false);
+}
+
+int pfs_remote_sync_layers(struct pfs_remote *r)
+{
+    return sync_with(r, 0, true);
 }
 
 uint64_t pfs_remote_mark_production(struct pfs_remote *r)

@@ -8,15 +8,16 @@
 #define MAGIC   "pagefs-move"
 #define VERSION 1
 
-static const char *const fields[] = {
-    [PFS_MOVE_ARRIVING] = "moving_from", [PFS_MOVE_RETIRED] = "moved_to"};
+static const char *const fields[] = {[PFS_MOVE_ARRIVING] = "moving_from",
+                                     [PFS_MOVE_LEAVING] = "moving_to",
+                                     [PFS_MOVE_RETIRED] = "moved_to"};
 
 /* The name is changed as JSON would change it, so that it can be compared with a stored one. */
 struct pfs_move_mark pfs_move_mark_make(enum pfs_move_state state, const char *other)
 {
     json_t *text = pfs_json_text(other);
-    const struct pfs_move_mark mark = {state,
-                                       pfs_path("%s", text ? json_string_value(text) : other)};
+    const struct pfs_move_mark mark = {
+        .state = state, .other = pfs_path("%s", text ? json_string_value(text) : other)};
 
     json_decref(text);
     return mark;
@@ -33,14 +34,19 @@ void pfs_move_mark_to_json(const struct pfs_move_mark *mark, json_t *doc)
 {
     if (mark->state != PFS_MOVE_NONE)
         pfs_json_set_text(doc, fields[mark->state], mark->other.s);
+    if (mark->stamp)
+        pfs_json_set_uint(doc, "stamp", mark->stamp);
 }
 
 struct pfs_move_mark pfs_move_mark_from_json(const json_t *doc)
 {
+    struct pfs_move_mark mark = {PFS_MOVE_NONE};
+
     for (enum pfs_move_state state = PFS_MOVE_ARRIVING; state <= PFS_MOVE_RETIRED; state++)
         if (json_object_get(doc, fields[state]))
-            return pfs_move_mark_make(state, pfs_json_string(doc, fields[state]));
-    return (struct pfs_move_mark){PFS_MOVE_NONE};
+            mark = pfs_move_mark_make(state, pfs_json_string(doc, fields[state]));
+    mark.stamp = pfs_json_uint(doc, "stamp");
+    return mark;
 }
 
 int pfs_move_mark_read(struct pfs_io *io, struct pfs_move_mark *out)
@@ -78,6 +84,11 @@ int pfs_move_mark_check(const struct pfs_move_mark *mark, const char *place)
                         "%s is the destination of an unfinished move, and may lack commits. To "
                         "finish it, run: pagefs move %s %s",
                         place, pfs_shell_word(mark->other.s).s, pfs_shell_word(place).s);
+    if (mark->state == PFS_MOVE_LEAVING)
+        return pfs_fail(PFS_ESTALE,
+                        "%s is being moved, or its move was interrupted. To give that up, mount it "
+                        "with -o ignore=moved. To finish it, run: pagefs move %s %s",
+                        place, pfs_shell_word(place).s, pfs_shell_word(mark->other.s).s);
     if (mark->state == PFS_MOVE_RETIRED)
         return pfs_fail(PFS_ESTALE,
                         "%s was moved to %s: use that, in /etc/fstab too. The old place can still "

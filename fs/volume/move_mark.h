@@ -4,16 +4,20 @@
  *     step                    source     destination
  *     ----------------------  ---------  -----------
  *     copy, while it is used  no mark    arriving
+ *     freeze the source       leaving    arriving
+ *     copy the rest           leaving    arriving
  *     retire the source       retired    arriving
- *     copy the rest           retired    arriving
  *     open the destination    retired    no mark
  *
- * Each step is one atomic change, so at no time can both places be written to. The last copy is
- * made from a source that can't change, so the destination has every commit.
+ * Each step is one atomic change of a mark that was read before, so at no time can both places be
+ * written to, however many moves run. A source that is leaving is either retired or, after a
+ * failure, loses its mark; only one of these can succeed. The last copy is made from a source that
+ * can't change, so the destination has every commit.
  *
- * A mark is the JSON field "moved_to" or "moving_from", whose value names the other place. In a
- * directory it is in the file VOLUME/move (fs/store/sealed.h), and in a store it is in the
- * description of the root's writer (fs/layout/root_move.h). Threads: any. */
+ * A mark is the JSON field "moving_from", "moving_to" or "moved_to", whose value names the other
+ * place, and perhaps "stamp". In a directory it is in the file VOLUME/move (fs/store/sealed.h), and
+ * in a store it is in the description of the root's writer (fs/layout/root_move.h).
+ * Threads: any. */
 #ifndef PFS_VOLUME_MOVE_MARK_H
 #define PFS_VOLUME_MOVE_MARK_H
 
@@ -25,11 +29,14 @@
 
 #define PFS_MOVE_MARK_FILE "move"
 
-enum pfs_move_state { PFS_MOVE_NONE, PFS_MOVE_ARRIVING, PFS_MOVE_RETIRED };
+enum pfs_move_state { PFS_MOVE_NONE, PFS_MOVE_ARRIVING, PFS_MOVE_LEAVING, PFS_MOVE_RETIRED };
 
 struct pfs_move_mark {
     enum pfs_move_state state;
-    struct pfs_path other; /* the source of an arriving place, the destination of a retired one */
+    struct pfs_path other; /* the source of an arriving place, the destination of any other */
+    /* Tells two marks of a directory apart, as an etag does in a store. Arriving: the sequence of
+     * the root that was copied. Leaving: a random number. */
+    uint64_t stamp;
 };
 
 /* A mark with this state that names the place `other`. */

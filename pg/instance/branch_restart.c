@@ -5,6 +5,7 @@
 
 #include "base/array.h"
 #include "base/json.h"
+#include "base/json_fields.h"
 #include "fs/client/client.h"
 #include "fs/client/locate.h"
 #include "fs/client/open_files.h"
@@ -216,7 +217,8 @@ static int stop_all(struct around *a)
             return err;
         if (server.pid && (err = pfs_pg_servers_stop(a->root.s, pgdata + 1, &server, SIGINT)))
             return err;
-        a->report->stopped(a->branch, &a->servers[a->stopped]);
+        if (a->servers[a->stopped].pid) /* a recalled one was reported by its own command */
+            a->report->stopped(a->branch, &a->servers[a->stopped]);
     }
     return 0;
 }
@@ -289,6 +291,7 @@ int pfs_pg_restart_around(const char *volume, const json_t *request, int (*work)
 
 struct pfs_pg_pause {
     struct pfs_pg_place place; /* has the names of the branches */
+    json_t *recalled; /* or else this has them; see pfs_pg_pause_recall() */
     struct around *branches;   /* those that have servers; the default one is first */
     unsigned n;
 };
@@ -368,6 +371,59 @@ int pfs_pg_pause_prepare(const char *mountpoint, pid_t mount,
     return err;
 }
 
+json_t *pfs_pg_pause_describe(const struct pfs_pg_pause *pause)
+{
+    json_t *servers = json_array();
+
+    for (const struct around *a = pause->branches; a < pause->branches + pause->n; a++)
+        for (unsigned i = 0; i < a->n; i++)
+            json_array_append_new(servers, json_pack("{s:s, s:s, s:s, s:i, s:s}", "branch", a->branch,
+                                                     "root", a->root.s, "pgdata", a->pgdata[i].s,
+                                                     "port", (int)a->servers[i].port, "unit",
+                                                     a->servers[i].unit));
+    return servers;
+}
+
+int pfs_pg_pause_recall(json_t *servers, const struct pfs_pg_restart_report *report,
+                        struct pfs_pg_pause **out)
+{
+    struct pfs_pg_pause *pause = calloc(1, sizeof(*pause));
+
+    if (!pause || !(pause->branches = calloc(json_array_size(servers) + 1, sizeof(struct around)))) {
+        free(pause);
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    }
+    pause->recalled = json_incref(servers);
+    for (const json_t *server; (server = json_array_get(servers, pause->n)); pause->n++) {
+        struct around *a = &pause->branches[pause->n];
+
+        a->branch = pfs_json_string(server, "branch");
+        a->report = report;
+        a->root = pfs_path("%s", pfs_json_string(server, "root"));
+        a->pgdata[a->n++] = pfs_path("%s", pfs_json_string(server, "pgdata"));
+        a->servers[0].port = (unsigned)pfs_json_uint(server, "port");
+        PFS_SET_TEXT(a->servers[0].unit, pfs_json_string(server, "unit"));
+    }
+    *out = pause;
+    return 0;
+}
+
+/* The command line of a recalled server is in its data directory. */
+static int recall_start(struct around *a)
+{
+    struct pfs_pg_outage last;
+    const int err = pfs_pg_outage_of_last_start(pfs_path("%s%s", a->root.s, a->pgdata[0].s).s, &last);
+
+    if (err)
+        return err;
+    last.port = a->servers[0].port;
+    memcpy(last.unit, a->servers[0].unit, sizeof(last.unit));
+    pfs_pg_settings_release(&a->servers[0].settings);
+    a->servers[0] = last;
+    a->stopped = 1;
+    return 0;
+}
+
 /* Replicas stop before their primary, and start after it. */
 int pfs_pg_pause_begin(struct pfs_pg_pause *pause)
 {
@@ -384,7 +440,12 @@ bool pfs_pg_pause_end(struct pfs_pg_pause *pause, const char *mountpoint)
 
     for (struct around *a = pause->branches; a < pause->branches + pause->n; a++) {
         a->volume = mountpoint;
-        started &= start_all(a, 0) == 0;
+        if (pause->recalled && recall_start(a)) {
+            a->report->failed();
+            started = false;
+        } else {
+            started &= start_all(a, 0) == 0;
+        }
     }
     return started;
 }
@@ -396,6 +457,7 @@ void pfs_pg_pause_destroy(struct pfs_pg_pause *pause)
     for (unsigned i = 0; i < pause->n; i++)
         release_around(&pause->branches[i]);
     free(pause->branches);
+    json_decref(pause->recalled);
     pfs_pg_place_close(&pause->place);
     free(pause);
 }

@@ -30,6 +30,11 @@ struct pfs_pg_pause;
 int pfs_pg_pause_prepare(const char *mountpoint, pid_t mount,
                          const struct pfs_pg_restart_report *report,
                          struct pfs_pg_pause **out) PFS_MUST_USE;
+/* Describe the servers as a JSON array, which the caller releases. If this process is killed,
+ * another can make a pause from that with pfs_pg_pause_recall(), whether or not they still run. */
+json_t *pfs_pg_pause_describe(const struct pfs_pg_pause *pause);
+int pfs_pg_pause_recall(json_t *servers, const struct pfs_pg_restart_report *report,
+                        struct pfs_pg_pause **out) PFS_MUST_USE;
 /* Stop the servers. Call pfs_pg_pause_end() also after an error. */
 int pfs_pg_pause_begin(struct pfs_pg_pause *pause) PFS_MUST_USE;
 /* Start the servers that were stopped, on whatever is mounted there now. Returns whether all of

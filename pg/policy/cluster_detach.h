@@ -28,6 +28,9 @@ int pfs_pg_cluster_attach(const struct pfs_pg_cluster *c) PFS_MUST_USE;
  * The links of an original may lead out of the volume and are absolute, as pg_basebackup expects.
  * Those of a copy are relative, because its branch may be renamed. */
 int pfs_pg_cluster_redirect_links(const struct pfs_pg_cluster *c, bool original) PFS_MUST_USE;
+/* Make the links that stay within the volume relative, so that they also work on another mount
+ * point. Call this as the cluster's owner. Attaching makes them absolute again. */
+int pfs_pg_cluster_make_links_relative(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 
 /* Lock pg_tblspc by making it read-only, or unlock it. A standby replays CREATE TABLESPACE with its
  * primary's path, and would then write to the primary's files. While pg_tblspc is locked, the

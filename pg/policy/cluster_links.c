@@ -253,6 +253,23 @@ static int turn_part(void *recovery, const char *data, const char *name)
     return turn_link(data, name, r->original, r->original || r->has_unknown_paths);
 }
 
+static int make_part_relative(void *ctx, const char *data, const char *name)
+{
+    const int err = turn_link(data, name, false, true);
+
+    (void)ctx;
+    return err == PFS_EINVAL ? 0 : err; /* it leads out of the volume */
+}
+
+int pfs_pg_cluster_make_links_relative(const struct pfs_pg_cluster *c)
+{
+    char data[PATH_MAX];
+
+    if (!realpath(c->data, data))
+        return pfs_fail_errno(errno, "%s", c->data);
+    return pfs_pg_cluster_each_part(data, make_part_relative, NULL);
+}
+
 int pfs_pg_cluster_redirect_links(const struct pfs_pg_cluster *c, bool original)
 {
     char data[PATH_MAX];

@@ -238,6 +238,7 @@ static int copy_prefix(struct backup_order *o, const char *from, const char *to)
     json_t *doc = json_pack("{s:[], s:{}}", "volumes", "expiry");
     int code, err = pfs_registry_open(from, o->send.from_options, NULL, &how.from);
 
+    o->send.flags &= ~(unsigned)PFS_CLONE_IN_SERVICE; /* a prefix is copied as it is */
     o->results = json_object_get(doc, "volumes");
     how.keep.report = json_object_get(doc, "expiry");
     if (!err)

@@ -70,7 +70,7 @@ static int run_create(const struct cmd *cmd, int argc, char **argv)
         return cmd_usage_error(cmd, argv, "the source is named twice");
     if (argc - optind == 2)
         from = argv[optind];
-    o.send.flags = force ? PFS_CLONE_FORCE : 0;
+    o.send.flags = force ? PFS_CLONE_FORCE : PFS_CLONE_IN_SERVICE;
     o.send.keep.is_given = o.send.keep.keep_ns != UINT64_MAX;
     return from ? cmd_backup_copy(cmd, &o, from, argv[argc - 1])
                 : create_from_default(cmd, &o, volume, argv[argc - 1]);

@@ -9,6 +9,7 @@
 #include "fs/client/client.h"
 #include "fs/client/mount_launch.h"
 #include "pg/import/import.h"
+#include "tools/move/move_note.h"
 #include "tools/move/move_run.h"
 
 static void print_boot_advice(const struct move *m)
@@ -34,6 +35,8 @@ static void print_next_steps(const struct move *m)
         printf("It is the cluster's volume %s now. If failover agents wait for it, they start "
                "Postgres.\n",
                m->to.entry.name);
+    else if (m->mount.status)
+        printf("To mount it on %s and start its servers, repeat this command.\n", pfs_shown(m->mount.dir.s));
     else
         printf("To use it: %s %s DIR\n", pfs_shell_word(pfs_mount_program().s).s,
                pfs_shown(pfs_shell_word(move_mount_operand(&m->to)).s));
@@ -41,6 +44,7 @@ static void print_next_steps(const struct move *m)
         (!m->to.store || m->from.registry || !m->is_mounted))
         puts("It has no safekeepers any more.");
     print_boot_advice(m);
+    printf("Give backup jobs its new name.\n");
     if (m->from.registry)
         printf(
             "The old place can only be read now. To free its space: pagefs volume delete --purge "
@@ -85,7 +89,7 @@ static int open_and_run(struct move *m, char **operands, const char *options,
 {
     /* A directory has no options, so -o can only be the source's. */
     const bool is_to_dir = !pfs_objstore_is_url(operands[1]) && !pfs_served_is_url(operands[1]);
-    int err = move_place_open_source(operands[0],
+    int err = move_place_open_source(move_note_find_source(operands[0]).s,
                                      is_to_dir && !from_options ? options : from_options, &m->from);
 
     if (!err)

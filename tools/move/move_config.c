@@ -8,6 +8,7 @@
 #include "pg/cluster/owner.h"
 #include "pg/config/cluster_config.h"
 #include "pg/import/config_carry.h"
+#include "pg/policy/cluster_detach.h"
 #include "pg/process/pg_place.h"
 
 struct carrying {
@@ -21,9 +22,11 @@ static int carry(void *ctx, const char *relative)
     struct pfs_pg_cluster from, to;
     int err;
 
-    if (pfs_exists(pfs_path("%s/%s", job->root.s, relative).s, "postgresql.conf"))
-        return 0;
-    if ((err = pfs_pg_cluster_open(job->root.s, pfs_path("/%s", relative).s, NULL, &from)) ||
+    if ((err = pfs_pg_cluster_find(job->root.s, pfs_path("/%s", relative).s, &from)) ||
+        (err = pfs_pg_owner_run(&from, pfs_pg_cluster_make_links_relative)) ||
+        pfs_exists(from.data, "postgresql.conf"))
+        return err;
+    if ((err = pfs_pg_cluster_programs(&from, NULL)) ||
         (err = pfs_pg_cluster_find_config(&from, &(struct pfs_pg_settings){0}, false)))
         return err;
     for (const char *const *name = PFS_ARGS("postgresql.conf", "pg_hba.conf", "pg_ident.conf");

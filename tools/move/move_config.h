@@ -1,6 +1,6 @@
-/* Debian keeps a cluster's configuration in /etc/postgresql, where the hosts of a pagefs cluster
- * can't find it. So before a volume is handed to their failover agents, the configuration is copied
- * into the data directory. */
+/* Prepares the clusters of a volume for failover agents, which mount it on other machines and in
+ * another directory. Links to tablespaces on the volume become relative. A configuration that
+ * Debian keeps in /etc/postgresql is copied into the data directory. */
 #ifndef PFS_TOOLS_MOVE_MOVE_CONFIG_H
 #define PFS_TOOLS_MOVE_MOVE_CONFIG_H
 

@@ -9,10 +9,14 @@
 #include "apps/servers/cmd_pg.h"
 #include "base/json.h"
 #include "base/proc_files.h"
+#include "consensus/client/safekeeper_reports.h"
 #include "fs/client/client.h"
 #include "fs/client/mount_launch.h"
 #include "fs/node/mountpoint.h"
+#include "fs/node/tls_files.h"
 #include "tools/move/move_config.h"
+
+#define ASK_MS 5000
 
 void move_mount_release(struct move_mount *m)
 {
@@ -103,11 +107,26 @@ static void adapt(struct pfs_mount_options *opt, bool is_served, bool uploads, b
     }
 }
 
-static void add_safekeepers(struct pfs_path *options, const struct pfs_members *safekeepers)
+static void add_safekeepers(struct pfs_path *options, const json_t *safekeepers)
 {
-    for (unsigned i = 0; i < safekeepers->n; i++)
+    for (size_t i = 0; i < json_array_size(safekeepers); i++)
         *options =
-            pfs_path("%s%s%s", options->s, i ? "+" : ",safekeepers=", safekeepers->at[i].address);
+            pfs_path("%s%s%s", options->s, i ? "+" : ",safekeepers=", pfs_json_string(json_array_get(safekeepers, i), "address"));
+}
+
+/* A volume remembers its certificate in its directory, which the next mount doesn't use. */
+static int add_recorded_certificate(struct pfs_path *options, const char *dir)
+{
+    struct pfs_tls_files files;
+    const int err = pfs_tls_files_find(NULL, dir, &files);
+
+    if (!err && files.ca)
+        *options = pfs_path("%s,ca=%s,cert=%s,key=%s", options->s, pfs_escaped(files.ca, ',').s,
+                            pfs_escaped(files.cert, ',').s, pfs_escaped(files.key, ',').s);
+    else if (!err && files.insecure)
+        *options = pfs_path("%s,insecure", options->s);
+    pfs_tls_files_release(&files);
+    return err;
 }
 
 static void add_store_options(struct pfs_path *options, const char *store_options)
@@ -120,15 +139,14 @@ static void add_store_options(struct pfs_path *options, const char *store_option
 }
 
 int move_mount_options(const struct move_mount *m, const struct move_place *place, bool is_source,
-                       const struct pfs_members *safekeepers, const char *more,
+                       const char *more,
                        struct pfs_path *out)
 {
     const bool is_served = *place->served.s, uploads = place->store && !is_served;
     const char *log = pfs_json_string(m->status, "log");
+    const json_t *safekeepers = json_object_get(json_object_get(m->status, "replication"), "safekeepers");
     /* Those of a cluster stay behind, and a used directory can't get any. */
-    const bool has_safekeepers = uploads && safekeepers->n > 0 &&
-                                 json_object_get(m->status, "replication") &&
-                                 !json_object_get(m->status, "pageservers");
+    const bool has_safekeepers = uploads && json_array_size(safekeepers) > 0 && !json_object_get(m->status, "pageservers");
     struct pfs_mount_options opt;
     int err;
 
@@ -138,6 +156,8 @@ int move_mount_options(const struct move_mount *m, const struct move_place *plac
     pfs_mount_options_print(&opt, out->s, sizeof(out->s));
     if (has_safekeepers)
         add_safekeepers(out, safekeepers);
+    if (has_safekeepers && !opt.ca && !err)
+        err = add_recorded_certificate(out, pfs_json_string(m->status, "volume"));
     if (uploads)
         add_store_options(out, place->options);
     if (uploads && is_source)
@@ -155,6 +175,42 @@ int move_mount_options(const struct move_mount *m, const struct move_place *plac
         err = pfs_fail(PFS_EINVAL, "local, safekeepers and max_upload_lag aren't for a directory");
     pfs_mount_options_release(&opt);
     return err ? pfs_context(err, "the options for mounting %s", place->name.s) : 0;
+}
+
+static int ask_all(const struct pfs_members *members, struct pfs_tls *tls)
+{
+    struct pfs_reports reports;
+    int err = pfs_reports_ask(members, tls, (const uint8_t[16]){0}, ASK_MS, &reports);
+
+    if (err)
+        return err;
+    for (unsigned i = 0; i < reports.n && !err; i++)
+        if (!reports.at[i].doc)
+            err = pfs_fail(PFS_EIO, "safekeeper %s doesn't answer: %s", reports.at[i].address,
+                           reports.at[i].why);
+    pfs_reports_release(&reports);
+    return err;
+}
+
+int move_mount_check_safekeepers(const char *options)
+{
+    struct pfs_tls_files files = {0};
+    struct pfs_mount_options opt;
+    struct pfs_members members;
+    struct pfs_tls *tls = NULL;
+    int err;
+
+    pfs_mount_options_init(&opt);
+    if (!(err = pfs_mount_options_add(&opt, options, false)))
+        err = pfs_mount_options_check(&opt);
+    pfs_mount_options_safekeepers(&opt, &members);
+    if (!err && members.n > 0 && !(err = pfs_tls_files_find(&opt, NULL, &files)) &&
+        !(err = pfs_tls_files_load(&files, &members, &tls)))
+        err = ask_all(&members, tls);
+    pfs_tls_free(tls);
+    pfs_tls_files_release(&files);
+    pfs_mount_options_release(&opt);
+    return err ? pfs_context(err, "the destination couldn't be mounted with its safekeepers") : 0;
 }
 
 const char *move_mount_operand(const struct move_place *place)

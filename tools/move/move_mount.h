@@ -12,6 +12,7 @@ struct move_mount {
     struct pfs_path dir;
     struct pfs_pg_pause *pause; /* after move_mount_prepare() */
     bool is_unmounted;
+    bool is_recalled; /* all this is from an interrupted move (move_note.h) */
 };
 
 /* Find the source's mount, in place of one that was found before. */
@@ -24,14 +25,17 @@ int move_mount_prepare(struct move_mount *m) PFS_MUST_USE;
 int move_mount_stop(struct move_mount *m) PFS_MUST_USE;
 
 /* The options for mounting `place` in the mount's stead: those of the mount that suit the place,
- * these safekeepers if it can have any, and `more`, which may be NULL. */
+ * its safekeepers if it can have any, and `more`, which may be NULL. */
 int move_mount_options(const struct move_mount *m, const struct move_place *place, bool is_source,
-                       const struct pfs_members *safekeepers, const char *more,
+                       const char *more,
                        struct pfs_path *out) PFS_MUST_USE;
 /* Mount `place` unless the source is still mounted, and start the servers again. configs: the files
  * of move_config_carry() to remove before that; or NULL. */
 int move_mount_start(struct move_mount *m, const struct move_place *place, const char *options,
                      const json_t *configs) PFS_MUST_USE;
+
+/* Check that all safekeepers answer that these options would add. */
+int move_mount_check_safekeepers(const char *options) PFS_MUST_USE;
 
 /* What a mount of the place has as its first operand. */
 const char *move_mount_operand(const struct move_place *place);

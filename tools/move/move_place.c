@@ -65,7 +65,7 @@ static int set_dir_mark(const struct move_place *p, const struct pfs_move_mark *
         return err;
     err = pfs_move_mark_read(io, &now);
     if (!err && (!pfs_move_mark_is(&now, p->mark.state, p->mark.other.s) ||
-                 !pfs_exists(p->name.s, "volume")))
+                 now.stamp != p->mark.stamp || !pfs_exists(p->name.s, "volume")))
         err = pfs_fail(PFS_ECHANGED, "another move has changed %s", p->name.s);
     if (!err)
         err = pfs_move_mark_write(io, mark);
@@ -112,7 +112,7 @@ int move_place_check_name(struct move_place *p)
         return err;
     return pfs_fail(PFS_EEXIST,
                     "the cluster has another volume %s: choose another name, or first run `pagefs "
-                    "volume delete %s`",
+                    "volume delete -V pagefs://HOST %s`",
                     other.name, other.name);
 }
 
@@ -141,7 +141,7 @@ static int choose_entry(struct move_place *p, const char *name, const char *uuid
     else
         err = pfs_fail(PFS_EEXIST,
                        "the cluster has or had this volume under the name %s. Use that name; or, "
-                       "if it is deleted there, first run `pagefs volume delete --purge %s`",
+                       "if it is deleted there, first run `pagefs volume delete --purge -V pagefs://HOST %s`",
                        own.name, uuid);
     if (!err)
         err = move_place_check_name(p);

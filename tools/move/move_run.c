@@ -16,12 +16,14 @@
 #include "fs/layout/writer.h"
 #include "objstore/crypt/crypt.h"
 #include "tools/move/move_config.h"
+#include "tools/move/move_note.h"
 
 /* A round that copies less than this is short enough for the pause. */
 #define SMALL_BYTES (UINT64_C(8) << 20)
 #define POLL_NS     (PFS_NS_PER_S / 10)
 #define ROUND_NS    (5 * PFS_NS_PER_S) /* between two rounds, while the source is in use */
 #define LEAVING_NS  (5 * PFS_NS_PER_S) /* for the safekeepers to notice that our mount has ended */
+#define PAUSE_OPTIONS "timeout=3s"
 #define TRIES       5
 
 /* --- checks ----------------------------------------------------------------------------------- */
@@ -99,23 +101,27 @@ static int fetch_round(struct move *m, struct pfs_progress *progress, json_t *re
 
 /* Bring the destination up to the state that the source had at the call. The caller releases
  * *reply, which has the fields of the request "clone". */
-static int copy_round(struct move *m, json_t **reply, uint64_t *bytes)
+static int copy_round(struct move *m, bool is_last, json_t **reply, uint64_t *bytes)
 {
-    struct cmd_send send = {.options = m->to.options,
+    /* During the pause, going back is better than waiting for a store that has gone away. */
+    const struct pfs_path options = pfs_path("%s%s", is_last ? PAUSE_OPTIONS "," : "", m->to.options ? m->to.options : "");
+    struct cmd_send send = {.options = options.s,
                             .from_options = m->from.options,
                             .flags = PFS_CLONE_MOVE,
                             .consent.names = PFS_BACKUP_OBSTACLES};
     char *volume = NULL;
-    int err = 0;
+    int err;
 
     *reply = json_object();
     pfs_progress_start(&send.progress, !m->quiet);
-    /* What our mount hasn't uploaded would otherwise be sent during the pause. */
-    if (json_object_get(m->mount.status, "home") && !m->mount.is_unmounted)
-        err = pfs_client_ask_new(m->from.local.s, json_pack("{s:s}", "op", "sync"), NULL);
-    if (!err && m->to.store)
+    /* The pause would otherwise have to upload the rest, and to turn long journals into layers. A
+     * pageserver may refuse that to a mount's certificate. */
+    if (m->from.store && !is_last && m->mount.status && !m->mount.is_unmounted)
+        (void)!pfs_client_ask_new(m->from.local.s,
+                                  json_pack("{s:s, s:b}", "op", "sync", "layers", true), NULL);
+    if (m->to.store)
         err = cmd_send_volume(&send, m->from.name.s, m->to.name.s, &volume, reply);
-    else if (!err)
+    else
         err = fetch_round(m, &send.progress, *reply);
     free(volume);
     *bytes = pfs_json_uint(*reply, "bytes_copied") + pfs_json_uint(*reply, "journal_copied");
@@ -145,7 +151,7 @@ static int catch_up(struct move *m, bool tells)
     for (uint64_t before = UINT64_MAX, bytes;; before = bytes) {
         const uint64_t began_ns = pfs_mono_ns();
         json_t *reply;
-        int err = copy_round(m, &reply, &bytes);
+        int err = copy_round(m, false, &reply, &bytes);
 
         if (!err)
             err = check_complete(m, reply);
@@ -160,14 +166,23 @@ static int catch_up(struct move *m, bool tells)
 
 /* --- waiting for the pause -------------------------------------------------------------------- */
 
+static int find_mount(struct move *m)
+{
+    const int err = move_mount_find(&m->from, &m->mount);
+
+    if (!err)
+        move_note_recall(&m->from, &m->to, &m->mount);
+    return err;
+}
+
 /* Check that only a mount which this command can replace uses the source, or nothing at all. */
 static int check_ready(struct move *m)
 {
-    int err = move_mount_find(&m->from, &m->mount);
+    int err = find_mount(m);
 
     if (!err)
-        err = move_source_check_free(&m->source, m->mount.status);
-    return err || !m->mount.status ? err : move_mount_prepare(&m->mount);
+        err = move_source_check_free(&m->source, m->mount.is_unmounted ? NULL : m->mount.status);
+    return err || !m->mount.status || m->mount.is_recalled ? err : move_mount_prepare(&m->mount);
 }
 
 /* Whoever else uses the volume has to stop by themselves. Meanwhile the copy is kept up to date. */
@@ -175,10 +190,15 @@ static int await_ready(struct move *m)
 {
     uint64_t round_ns = pfs_mono_ns() + ROUND_NS;
     struct pfs_path told = {""};
+    unsigned failures = 0;
     int err;
 
-    while ((err = check_ready(m)) == PFS_EBUSY) {
-        if (strcmp(told.s, pfs_err_message()) != 0) {
+    while ((err = check_ready(m))) {
+        /* A check may fail because a server or the mount is just ending. */
+        failures = err == PFS_EBUSY ? 0 : failures + 1;
+        if (failures == TRIES)
+            return err;
+        if (err == PFS_EBUSY && strcmp(told.s, pfs_err_message()) != 0) {
             told = pfs_path("%s", pfs_err_message());
             pfs_notice("The copy has caught up, but %s. Stop that now, or its failover agent; the "
                        "move then finishes by itself. Ctrl-C leaves the volume where it is.",
@@ -188,19 +208,18 @@ static int await_ready(struct move *m)
             return err;
         if (pfs_mono_ns() < round_ns)
             continue;
-        /* A round may fail because the mount that makes it is just ending. The last round
-         * counts. */
+        /* So may a round. Only the last one has to succeed. */
         (void)!catch_up(m, false);
         round_ns = pfs_mono_ns() + ROUND_NS;
     }
-    return err;
+    return 0;
 }
 
 /* --- the pause -------------------------------------------------------------------------------- */
 
-static int stop_and_retire(struct move *m)
+static int stop_and_freeze(struct move *m)
 {
-    int err = m->mount.status ? move_mount_stop(&m->mount) : 0;
+    int err = m->mount.status && !m->mount.is_unmounted ? move_mount_stop(&m->mount) : 0;
     const uint64_t until_ns = pfs_mono_ns() + LEAVING_NS;
 
     if (err)
@@ -211,49 +230,81 @@ static int stop_and_retire(struct move *m)
     if (!err)
         err = PFS_FAILPOINT("move-stopped");
     if (!err)
-        err = move_source_retire(&m->source, m->to.name.s);
-    return err ? err : PFS_FAILPOINT("move-retired");
+        err = move_source_freeze(&m->source, m->to.name.s);
+    return err ? err : PFS_FAILPOINT("move-frozen");
 }
 
-/* Copy the rest, and make sure that the destination holds exactly that state. */
-static int copy_rest(struct move *m)
+static bool is_bound_for(const struct move_place *from, const struct move_place *to)
 {
-    json_t *reply;
-    int err = copy_round(m, &reply, &m->last_bytes);
+    return from->mark.state >= PFS_MOVE_LEAVING &&
+           pfs_move_mark_is(&from->mark, from->mark.state, to->name.s);
+}
 
+/* Whether the destination holds what the round with this reply has copied, and no other round's. */
+static bool has_round(const struct move *m, const json_t *reply)
+{
+    const struct move_place *to = &m->to;
+
+    if (!pfs_move_mark_is(&to->mark, PFS_MOVE_ARRIVING, m->from.name.s))
+        return false;
+    return to->store ? to->root.generation == pfs_json_uint(reply, "sequence")
+                     : to->mark.stamp == m->from.root.sequence;
+}
+
+/* Copy the rest, and retire the source. Its mark is read before the copy, so replacing that mark
+ * shows that the source was frozen all the time. */
+static int copy_rest_and_retire(struct move *m)
+{
+    const struct pfs_move_mark retired = pfs_move_mark_make(PFS_MOVE_RETIRED, m->to.name.s);
+    json_t *reply = NULL;
+    int err = move_place_read(&m->from);
+
+    if (!err && !is_bound_for(&m->from, &m->to))
+        err = pfs_fail(PFS_ECHANGED, "another process has changed %s", m->from.name.s);
+    if (!err) { /* this is the one step of the pause that Ctrl-C cancels */
+        pfs_pg_outage_end();
+        pfs_cancel_on_signals();
+        err = copy_round(m, true, &reply, &m->last_bytes);
+        pfs_cancel_forget_signal();
+        pfs_pg_outage_begin();
+    }
     if (!err)
         err = check_complete(m, reply);
     if (!err)
         err = move_place_read(&m->to);
-    if (!err && (!pfs_move_mark_is(&m->to.mark, PFS_MOVE_ARRIVING, m->from.name.s) ||
-                 (m->to.store && m->to.root.generation != pfs_json_uint(reply, "sequence"))))
+    if (!err && !has_round(m, reply))
         err = pfs_fail(PFS_ECHANGED, "another process has changed %s", m->to.name.s);
     json_decref(reply);
-    return err ? err : PFS_FAILPOINT("move-copied");
+    if (!err)
+        err = PFS_FAILPOINT("move-copied");
+    if (!err)
+        err = move_place_set_mark(&m->from, &retired);
+    return err ? err : PFS_FAILPOINT("move-retired");
 }
 
-/* Take the source into service again. Only this command would have opened the destination, and it
- * hasn't tried. Returns err, with its message. */
+/* Take the source into service again, unless it is retired. Returns err, with its message. */
 static int go_back(struct move *m, int err)
 {
     const struct pfs_error why = pfs_err_save();
     struct pfs_path options;
     int back = move_place_read(&m->from);
 
-    if (!back && pfs_move_mark_is(&m->from.mark, PFS_MOVE_RETIRED, m->to.name.s))
+    if (!back && pfs_move_mark_is(&m->from.mark, PFS_MOVE_LEAVING, m->to.name.s))
         back = move_place_set_mark(&m->from, &(struct pfs_move_mark){PFS_MOVE_NONE});
+    if (!back)
+        back = pfs_move_mark_check(&m->from.mark, m->from.name.s);
     if (!back && m->mount.status &&
-        !(back = move_mount_options(&m->mount, &m->from, true, &m->source.safekeepers, NULL,
+        !(back = move_mount_options(&m->mount, &m->from, true, NULL,
                                     &options)))
         back = move_mount_start(&m->mount, &m->from, options.s, m->configs);
+    if (!back && m->mount.status)
+        move_note_remove(&m->from, &m->mount);
     if (back)
         return pfs_fail(err, "%s. The source isn't in service either: %s. Repeat the move",
                         why.message, pfs_path("%s", pfs_err_message()).s);
     return pfs_fail(err, "%s. The volume stays at %s", why.message, m->from.name.s);
 }
 
-/* From the attempt to open the destination on, there is no way back: a request that seems to have
- * failed may yet take effect. */
 static int open_destination(struct move *m)
 {
     const int err = move_place_set_mark(&m->to, &(struct pfs_move_mark){PFS_MOVE_NONE});
@@ -272,74 +323,101 @@ static bool replaces_mount(const struct move *m)
     return m->mount.status && (!m->to.registry || *m->to.served.s);
 }
 
+/* Find the options for the destination's mount, and check what can be checked of them. */
+static int plan_mount(const struct move *m, struct pfs_path *options)
+{
+    const int err = move_mount_options(&m->mount, &m->to, false, m->mount_options, options);
+
+    return err ? err : move_mount_check_safekeepers(options->s);
+}
+
+/* The destination is open: put it into service. */
+static int start_destination(struct move *m, const char *options)
+{
+    int err = move_place_enlist(&m->to);
+
+    if (!err && replaces_mount(m)) {
+        err = move_mount_start(&m->mount, &m->to, options, NULL);
+        m->is_mounted = !m->mount.is_unmounted;
+    }
+    if (!err && m->mount.status)
+        move_note_remove(&m->from, &m->mount);
+    return err;
+}
+
 static int pause_and_finish(struct move *m)
 {
     struct pfs_path options = {""};
     uint64_t began_ns;
     int err = move_place_check_name(&m->to);
 
-    if (!err && replaces_mount(m))
-        err = move_mount_options(&m->mount, &m->to, false, &m->source.safekeepers, m->mount_options,
-                                 &options);
-    if (err)
+    if (err || (replaces_mount(m) && (err = plan_mount(m, &options))))
         return err;
     pfs_pg_outage_begin();
-    if (m->mount.status && !replaces_mount(m) &&
+    if (m->mount.status && !m->mount.is_unmounted && !replaces_mount(m) &&
         (err = move_config_carry(m->mount.dir.s, m->configs)))
         return go_back(m, err);
+    if (m->mount.status)
+        move_note_write(&m->from, &m->to, &m->mount);
     began_ns = pfs_mono_ns();
-    if ((err = stop_and_retire(m)) || (err = copy_rest(m)))
+    if ((err = stop_and_freeze(m)) || (err = copy_rest_and_retire(m)))
         return go_back(m, err);
-    if ((err = open_destination(m)) || (err = move_place_enlist(&m->to)))
-        return err;
-    if (replaces_mount(m)) {
-        err = move_mount_start(&m->mount, &m->to, options.s, NULL);
-        m->is_mounted = !m->mount.is_unmounted;
-    }
+    if (!(err = open_destination(m)))
+        err = start_destination(m, options.s);
     m->pause_ns = pfs_mono_ns() - began_ns;
     return err;
 }
 
 /* --- the whole move --------------------------------------------------------------------------- */
 
-/* An earlier run has retired the source. Other runs may be at work, too, so this never goes
- * back. */
+/* An earlier run has frozen or retired the source. */
 static int resume(struct move *m)
 {
+    struct pfs_path options = {""};
     int err = 0;
 
-    if (!pfs_move_mark_is(&m->from.mark, PFS_MOVE_RETIRED, m->to.name.s))
+    if (!is_bound_for(&m->from, &m->to))
         return pfs_move_mark_check(&m->from.mark, m->from.name.s);
+    move_note_recall(&m->from, &m->to, &m->mount);
+    if (replaces_mount(m) && (err = plan_mount(m, &options)))
+        return err;
     if (pfs_move_mark_is(&m->to.mark, PFS_MOVE_ARRIVING, m->from.name.s)) {
-        if (!(err = copy_rest(m)))
+        pfs_pg_outage_begin();
+        if (!(err = copy_rest_and_retire(m)))
             err = open_destination(m);
-    } else if (m->to.mark.state == PFS_MOVE_NONE && strcmp(m->to.uuid, m->from.uuid) == 0) {
-        m->is_moved = m->was_moved = true;
+    } else if (m->from.mark.state == PFS_MOVE_RETIRED && m->to.mark.state == PFS_MOVE_NONE &&
+               strcmp(m->to.uuid, m->from.uuid) == 0) {
+        m->is_moved = true;
+        m->was_moved = !m->mount.status;
     } else if (!(err = pfs_move_mark_check(&m->to.mark, m->to.name.s))) {
         err = pfs_fail(PFS_ENOENT,
                        "%s was moved to %s, but the volume isn't there. Check the endpoint or the "
                        "disk; if that place is lost, mount the source with -o ignore=moved",
                        m->from.name.s, m->to.name.s);
     }
-    return err ? err : move_place_enlist(&m->to);
+    return err ? err : start_destination(m, options.s);
 }
 
 static int begin(struct move *m)
 {
     struct pfs_path options;
-    int err = move_mount_find(&m->from, &m->mount);
+    int err = find_mount(m);
 
     if (!err)
         err = check_places(m);
     if (!err && replaces_mount(m)) /* now, and not after hours of copying */
-        err = move_mount_options(&m->mount, &m->to, false, &m->source.safekeepers, m->mount_options,
-                                 &options);
-    if (!err && !m->quiet)
+        err = plan_mount(m, &options);
+    if (err)
+        return err;
+    if (!m->quiet)
         pfs_notice("copying %s to %s; the volume stays in use", pfs_shown(m->from.name.s),
                    pfs_shown(m->to.name.s));
-    if (err || (err = catch_up(m, !m->quiet)) || (err = await_ready(m)))
-        return err;
-    return pause_and_finish(m);
+    err = catch_up(m, !m->quiet);
+    if (err)
+        return pfs_fail(err, "%s. The volume stays where it is, and a repetition continues the copy",
+                        pfs_err_save().message);
+    err = await_ready(m);
+    return err ? err : pause_and_finish(m);
 }
 
 int move_run(struct move *m)
@@ -355,10 +433,12 @@ int move_run(struct move *m)
         m->is_moved = m->was_moved = !err;
         return err;
     }
-    err = m->from.mark.state == PFS_MOVE_NONE ? begin(m) : resume(m);
+    err = move_note_lock(&m->from);
+    if (!err)
+        err = m->from.mark.state == PFS_MOVE_NONE ? begin(m) : resume(m);
     why = pfs_err_save();
     if (m->is_moved && move_place_delist(&m->from))
-        pfs_notice("the source's cluster still lists the volume; run `pagefs volume delete %s` "
+        pfs_notice("the source's cluster still lists the volume; run `pagefs volume delete -V pagefs://HOST %s` "
                    "there: %s",
                    m->from.entry.name, pfs_err_message());
     return err ? pfs_fail(err, "%s", why.message) : 0;

@@ -2,7 +2,9 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "base/backoff.h"
 #include "base/json.h"
 #include "consensus/client/safekeeper_reports.h"
 #include "fs/client/client.h"
@@ -63,6 +65,13 @@ static int load_certificate(struct move_source *s, const json_t *own_status)
     return err;
 }
 
+static struct pfs_path host_of(const char *address)
+{
+    const char *colon = strrchr(address, ':');
+
+    return pfs_path("%.*s", colon ? (int)(colon - address) : PATH_MAX, address);
+}
+
 static bool is_led_by(const json_t *status, uint64_t branch, uint64_t term)
 {
     const json_t *led = json_object_get(json_object_get(status, "replication"), "branches");
@@ -97,8 +106,7 @@ static int check_branch_writers(const struct move_source *s, const struct pfs_ca
 
             if (id != 0 && pfs_json_bool(branch, "connected") &&
                 !is_led_by(own_status, id, pfs_json_uint(branch, "term")))
-                err = pfs_fail(PFS_EBUSY, "a mount at %s writes to the volume",
-                               pfs_json_string(branch, "writer"));
+                err = pfs_fail(PFS_EBUSY, "a mount on %s writes to the volume", host_of(pfs_json_string(branch, "writer")).s);
         }
     }
     pfs_reports_release(&reports);
@@ -107,32 +115,57 @@ static int check_branch_writers(const struct move_source *s, const struct pfs_ca
 
 /* --- the volume's owner ----------------------------------------------------------------------- */
 
+static int check_no_reader(const struct move_place *p)
+{
+    struct pfs_io *io;
+    int lock_fd;
+    const int err = pfs_volume_dir_lock(p->name.s, &io, &lock_fd);
+
+    if (err == PFS_EBUSY)
+        return pfs_fail(err, "a read-only mount or a command is reading %s", p->name.s);
+    if (!err) {
+        close(lock_fd);
+        io->ops->destroy(io);
+    }
+    return err;
+}
+
 static int check_dir_holder(const struct move_place *p, const json_t *own_status)
 {
     char holder[512];
     bool is_held;
     const int err = pfs_client_mounted(p->name.s, holder, sizeof(holder), &is_held);
 
-    if (err || !is_held || (own_status && !json_object_get(own_status, "pageservers")))
+    if (!err && !is_held)
+        return check_no_reader(p);
+    if (err || (own_status && !json_object_get(own_status, "pageservers")))
         return err;
     return pfs_fail(PFS_EBUSY, "%s is in use (%s)", p->name.s, holder);
 }
 
-/* A mount that was offline may have left writes here, although the root names no writer. */
-static int check_all_uploaded(const struct move_place *p)
+/* Whether this machine's directory was the volume's last writer, and has crashed or was offline. */
+static bool was_left_here(const struct move_place *p)
 {
     struct pfs_home home;
-    bool has_unsent;
-    const int err = pfs_home_find(p->local.s, &home);
+    char holder[512];
+    bool is_held = true, was_left;
 
-    if (err)
-        return err == PFS_ENOENT ? 0 : err;
-    has_unsent = !home.settled && home.generation == p->root.generation;
+    if (pfs_home_find(p->local.s, &home))
+        return false;
+    was_left = p->root.writer_id ? p->root.writer_id == home.writer_id
+                                 : !home.settled && home.generation == p->root.generation;
     pfs_home_release(&home);
-    return has_unsent
-               ? pfs_fail(PFS_EPERM, "%s has writes that aren't uploaded; run: pagefs sync %s",
-                          p->local.s, pfs_shell_word(p->local.s).s)
-               : 0;
+    return was_left && !pfs_client_mounted(p->local.s, holder, sizeof(holder), &is_held) && !is_held;
+}
+
+/* That directory may have writes that the store lacks. Uploading them also frees the root. */
+static int upload_rest(struct move_place *p)
+{
+    int err = pfs_client_ask_new(p->local.s, json_pack("{s:s}", "op", "sync"), NULL);
+
+    if (!err)
+        err = move_place_read(p);
+    return err || !p->root.writer_id ? err : pfs_fail(PFS_EBUSY, "%s is in use", p->name.s);
 }
 
 static int check_root_writer(const struct move_source *s, const json_t *own_status)
@@ -142,15 +175,15 @@ static int check_root_writer(const struct move_source *s, const json_t *own_stat
 
     if (json_object_get(own_status, "home"))
         return 0;
+    if (was_left_here(p))
+        return s->safekeepers.n > 0 ? 0 : upload_rest(s->place);
     if (!p->root.writer_id)
-        return s->safekeepers.n > 0 ? 0 : check_all_uploaded(p);
+        return 0;
     if (s->safekeepers.n > 0 && *pfs_writer_address(&p->root).s)
         return 0;
     pfs_writer_say(&p->root, writer, sizeof(writer));
     return pfs_fail(PFS_EBUSY,
-                    "%s is in use by %s (if that process is gone, first mount the volume again, or "
-                    "take it over)",
-                    p->name.s, writer);
+                    "%s is in use by %s (if that machine is lost, first run `pagefs takeover`)", p->name.s, writer);
 }
 
 int move_source_check_free(struct move_source *s, const json_t *own_status)
@@ -170,19 +203,20 @@ int move_source_check_free(struct move_source *s, const json_t *own_status)
     return err;
 }
 
-/* --- retiring --------------------------------------------------------------------------------- */
+/* --- freezing --------------------------------------------------------------------------------- */
 
 /* A store gets its mark with the same root that leaves the safekeepers. Otherwise its pageserver
  * would give it new journals at once. */
-int move_source_retire(struct move_source *s, const char *destination)
+int move_source_freeze(struct move_source *s, const char *destination)
 {
-    const struct pfs_move_mark retired = pfs_move_mark_make(PFS_MOVE_RETIRED, destination);
+    struct pfs_move_mark leaving = pfs_move_mark_make(PFS_MOVE_LEAVING, destination);
     struct move_place *p = s->place;
     int err = 0;
 
+    leaving.stamp = pfs_random_id() >> 1;
     if (p->store && s->safekeepers.n > 0) {
         const struct pfs_recover how = {
-            .tls = s->tls, .takeover = true, .store_options = p->options, .mark = &retired};
+            .tls = s->tls, .takeover = true, .store_options = p->options, .mark = &leaving};
 
         return pfs_leave_safekeepers_in_store(p->store, how);
     }
@@ -197,5 +231,5 @@ int move_source_retire(struct move_source *s, const char *destination)
         opt.key = kept->key;
         err = pfs_leave_safekeepers_in_dir(&opt);
     }
-    return err ? err : move_place_set_mark(p, &retired);
+    return err ? err : move_place_set_mark(p, &leaving);
 }

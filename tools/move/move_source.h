@@ -1,4 +1,4 @@
-/* Finds out whether the source of a move is still in use, and retires it. */
+/* Finds out whether the source of a move is still in use, and freezes it. */
 #ifndef PFS_TOOLS_MOVE_MOVE_SOURCE_H
 #define PFS_TOOLS_MOVE_MOVE_SOURCE_H
 
@@ -22,9 +22,9 @@ void move_source_release(struct move_source *s);
  * Errors: PFS_EBUSY, and the message says who writes; PFS_EAGAIN too few safekeepers answer. */
 int move_source_check_free(struct move_source *s, const json_t *own_status) PFS_MUST_USE;
 
-/* Retire a source that was just found free. It leaves its safekeepers, so that it has all commits
- * itself, and is marked as moved to `destination`. Errors: PFS_EBUSY, PFS_ECHANGED a writer has
+/* Freeze a source that was just found free. It leaves its safekeepers, so that it has all commits
+ * itself, and is marked as leaving for `destination`. Errors: PFS_EBUSY, PFS_ECHANGED a writer has
  * come since. */
-int move_source_retire(struct move_source *s, const char *destination) PFS_MUST_USE;
+int move_source_freeze(struct move_source *s, const char *destination) PFS_MUST_USE;
 
 #endif

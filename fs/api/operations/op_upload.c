@@ -35,7 +35,7 @@ static int sync_to_store(struct pfs_node *node, const json_t *request, json_t *a
     err = choose_branch(node, pfs_arg_text(request, "branch"), &id);
     if (err)
         return err;
-    err = pfs_remote_sync(node->remote, id);
+    err = pfs_json_bool(request, "layers") ? pfs_remote_sync_layers(node->remote) : pfs_remote_sync(node->remote, id);
     if (err)
         return pfs_context(err, "not everything is uploaded");
     pfs_json_set_text(answer, "url", stats.url);
@@ -60,8 +60,8 @@ static int rescue(struct pfs_node *node, const json_t *request, json_t *answer)
 
 /* clang-format off */
 const struct pfs_operation pfs_upload_operations[] = {
-    {"sync", sync_to_store, .fields = {{"branch"}}, .role = PFS_MAY_MANAGE, .compute = {{"branch"}},
-     .grant = {PFS_GRANT_LIST, "branch"}},
+    {"sync", sync_to_store, .fields = {{"branch"}, {"layers", PFS_FIELD_BOOL}},
+     .role = PFS_MAY_MANAGE, .compute = {{"branch"}}, .grant = {PFS_GRANT_LIST, "branch"}},
     {"branch.rescue", rescue, .uses_host = true,
      .fields = {{"directory", .what = "a local directory of the volume", .required = true}}},
     {0},

@@ -107,7 +107,7 @@ killed_at() { ! PAGEFS_FAILPOINT=$1 pagefs move -q "$2" "$3" 2>"$T/.err" && grep
 writable_places() { can_write "$1"; can_write "$2"; true; }
 
 from=s3://plain/busy n=0
-for step in move-stopped move-retired move-copied move-opened; do
+for step in move-stopped move-frozen move-copied move-retired move-opened; do
     for to in "$T/dir$((++n))" "s3://plain/store$n"; do
         write "f$n" 1
         ok "killed at $step, on the way to ${to##*/}" killed_at "$step" "$m" "$to"
@@ -140,6 +140,17 @@ fails 32 'unfinished move' '... and not the copy' mount.pagefs "$T/failed" "$T/o
 ok '... which the next move brings up to date' moves "$m" "$T/failed"
 ok '... whole' eval 'is_whole && has_history'
 quietly pagefs umount "$m"
+
+mkdir "$T/contested"
+killed_at move-frozen "$T/failed" "file://$T/contested" >/dev/null || bail 'no interrupted move'
+fails 32 "interrupted.*pagefs move $T/failed file://$T/contested" 'an interrupted move says so' \
+    mount.pagefs "$T/failed" "$m"
+ok '... and can be given up' mount_at "$T/failed" ignore=moved
+ok '... with nothing lost' is_whole
+fails 1 "isn't in service either" 'a move that fails after its source was retired' \
+    env PAGEFS_FAILPOINT=move-retired:1:fail pagefs move "$m" "file://$T/contested"
+outputs "... doesn't go back, since another may have opened the destination" '' \
+    writable_places "$T/failed" "file://$T/contested"
 
 # ---- the new place is lost -----------------------------------------------------------------------
 

@@ -225,6 +225,9 @@ head -c 5000000 /dev/urandom >"$mnt3/branches/main/early" && sync "$mnt3/branche
 layers() { compgen -G "$part/branches/1/layers/*" >"$T/.out"; }
 ok 'a local volume has layers' wait_for 60 layers
 umount_vol "$mnt3"
+# Only a pageserver gives safekeepers to such a volume.
+spawn pagefs-pageserver "$part" --listen "127.0.0.1:$(free_port)" -o "safekeepers=$(address 5)"
+wait_for 60 grep 'is served at' "$T/spawn.$!.log" && end_process TERM $!
 ok '... and gets a safekeeper' mount_vol "$part" "$mnt3" -o "safekeepers=$(address 5)"
 uuid=$(pagefs status -V "$part" --json | jq -r .uuid)
 run timeout 60 pagefs takeover -o "safekeepers=$(address 5),volume-uuid=$uuid" "$T/part2" "$T/n"

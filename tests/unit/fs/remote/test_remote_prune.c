@@ -200,11 +200,11 @@ static void test_remote_prune__a_later_backup(void **state)
     (void)state;
     begin(&f);
     backup = make_store(&f, "backup");
-    must(pfs_clone_out(f.a.volume, backup, &(struct pfs_clone_how){.flags = PFS_CLONE_MOVE},
+    must(pfs_clone_out(f.a.volume, backup, &(struct pfs_clone_how){.flags = PFS_CLONE_COPY},
                        &stats));
     (void)pfs_volume_move_horizons(f.a.volume);
     must(prune_fully(f.a.volume, 1));
-    must(pfs_clone_out(f.a.volume, backup, &(struct pfs_clone_how){.flags = PFS_CLONE_MOVE},
+    must(pfs_clone_out(f.a.volume, backup, &(struct pfs_clone_how){.flags = PFS_CLONE_COPY},
                        &stats));
     must(settle(&f.a, 1));
     machine_leave(&f.a);

@@ -60,14 +60,14 @@ static int setup(void **state)
     hist_open(&x);
     must(pfs_volume_set(x.volume, "keep_journal", true));
     hist_write(&x, 1, 100, 1);
-    must(pfs_clone_out(x.volume, f->store, &(struct pfs_clone_how){.flags = PFS_CLONE_MOVE},
-                       &stats));
+    must(
+        pfs_clone_out(x.volume, f->store, &(struct pfs_clone_how){.flags = PFS_CLONE_NEW}, &stats));
     hist_write(&x, 1, 10, 2);
     must(hist_snapshot(&x, "late", "main"));
     must(hist_create(&x, "dev", "main"));
     hist_write(&x, 2, 10, 3);
-    must(pfs_clone_out(x.volume, f->store, &(struct pfs_clone_how){.flags = PFS_CLONE_MOVE},
-                       &stats));
+    must(
+        pfs_clone_out(x.volume, f->store, &(struct pfs_clone_how){.flags = PFS_CLONE_NEW}, &stats));
     hist_close(&x);
     x.io->ops->destroy(x.io);
     f->root = read_root(f);
@@ -231,8 +231,8 @@ static void test_remote_recover__damaged_journal_is_not_sent(void **state)
     bytes = memio_bytes(x.io, "branches/1/journal/0000000001000000.seg", &len);
     assert_non_null(bytes);
     bytes[PFS_SEGMENT_HEADER + 1000] ^= 1;
-    must(pfs_clone_out(x.volume, f->store, &(struct pfs_clone_how){.flags = PFS_CLONE_MOVE},
-                       &stats));
+    must(
+        pfs_clone_out(x.volume, f->store, &(struct pfs_clone_how){.flags = PFS_CLONE_NEW}, &stats));
     pfs_root_release(&f->root);
     f->root = read_root(f);
     assert_true(f->root.branches[0].flushed >= hist_head(&x, 1));
@@ -504,7 +504,7 @@ static void write_and_clone(const char *dir, unsigned times, uint64_t value, con
     hist_open(&x);
     while (times-- > 0)
         hist_write(&x, 1, 10, value);
-    must(pfs_clone_out(x.volume, store, &(struct pfs_clone_how){.flags = PFS_CLONE_MOVE}, &stats));
+    must(pfs_clone_out(x.volume, store, &(struct pfs_clone_how){.flags = PFS_CLONE_NEW}, &stats));
     hist_close(&x);
     x.io->ops->destroy(x.io);
     pfs_objstore_close(store);
