@@ -183,7 +183,8 @@ static int check_in_service(const struct pfs_clone_source *source)
     struct pfs_remote *remote = pfs_remote_of(pfs_volume_remote_branches(source->volume));
     struct pfs_move_mark mark;
     struct pfs_root root;
-    const int err = remote ? pfs_remote_copy_root(remote, &root) : pfs_move_mark_read(source->io, &mark);
+    const int err =
+        remote ? pfs_remote_copy_root(remote, &root) : pfs_move_mark_read(source->io, &mark);
 
     if (err)
         return err;
@@ -193,10 +194,11 @@ static int check_in_service(const struct pfs_clone_source *source)
     }
     if (mark.state != PFS_MOVE_RETIRED)
         return pfs_move_mark_check(&mark, source->name.s);
-    return pfs_fail(PFS_ESTALE,
-                    "%s was moved to %s, so back that up instead. To copy the old state anyway, add "
-                    "--force",
-                    source->name.s, mark.other.s);
+    return pfs_fail(
+        PFS_ESTALE,
+        "%s was moved to %s, so back that up instead. To copy the old state anyway, add "
+        "--force",
+        source->name.s, mark.other.s);
 }
 
 /* All copies of a volume have its uuid, so only the root's last writer tells an earlier clone from

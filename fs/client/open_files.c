@@ -73,8 +73,7 @@ static bool find_descriptor(struct search *s, int pid, struct pfs_path *file)
         /* The link of a descriptor with O_PATH, which opens nothing, has no permissions. */
         found = stat_cached(link.s, &st) &&
                 is_of_branch(s, st.stx_dev_major, st.stx_dev_minor, st.stx_ino, link.s) &&
-                lstat(link.s, &mode) == 0 && (mode.st_mode & S_IRWXU) &&
-                read_link(link.s, file);
+                lstat(link.s, &mode) == 0 && (mode.st_mode & S_IRWXU) && read_link(link.s, file);
     }
     pfs_proc_list_close(&fds);
     return found;

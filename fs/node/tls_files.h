@@ -22,8 +22,8 @@ struct pfs_tls_files {
     bool given;            /* from the options or the environment, and not yet recorded */
 };
 
-/* Find the paths of the TLS files. dir: the volume's directory, which may not exist yet. opt may be
- * NULL. Ownership: the caller releases *out, also after an error. Errors: PFS_EINVAL, PFS_EIO,
+/* Find the paths of the TLS files. dir: the volume's directory, which may not exist yet. Both may
+ * be NULL. Ownership: the caller releases *out, also after an error. Errors: PFS_EINVAL, PFS_EIO,
  * PFS_ENOMEM. Only pfs_tls_files_load() reports missing files. */
 int pfs_tls_files_find(const struct pfs_mount_options *opt, const char *dir,
                        struct pfs_tls_files *out) PFS_MUST_USE;

@@ -291,7 +291,7 @@ int pfs_pg_restart_around(const char *volume, const json_t *request, int (*work)
 
 struct pfs_pg_pause {
     struct pfs_pg_place place; /* has the names of the branches */
-    json_t *recalled; /* or else this has them; see pfs_pg_pause_recall() */
+    json_t *recalled;          /* or else this has them; see pfs_pg_pause_recall() */
     struct around *branches;   /* those that have servers; the default one is first */
     unsigned n;
 };
@@ -377,10 +377,10 @@ json_t *pfs_pg_pause_describe(const struct pfs_pg_pause *pause)
 
     for (const struct around *a = pause->branches; a < pause->branches + pause->n; a++)
         for (unsigned i = 0; i < a->n; i++)
-            json_array_append_new(servers, json_pack("{s:s, s:s, s:s, s:i, s:s}", "branch", a->branch,
-                                                     "root", a->root.s, "pgdata", a->pgdata[i].s,
-                                                     "port", (int)a->servers[i].port, "unit",
-                                                     a->servers[i].unit));
+            json_array_append_new(servers,
+                                  json_pack("{s:s, s:s, s:s, s:i, s:s}", "branch", a->branch,
+                                            "root", a->root.s, "pgdata", a->pgdata[i].s, "port",
+                                            (int)a->servers[i].port, "unit", a->servers[i].unit));
     return servers;
 }
 
@@ -389,7 +389,8 @@ int pfs_pg_pause_recall(json_t *servers, const struct pfs_pg_restart_report *rep
 {
     struct pfs_pg_pause *pause = calloc(1, sizeof(*pause));
 
-    if (!pause || !(pause->branches = calloc(json_array_size(servers) + 1, sizeof(struct around)))) {
+    if (!pause ||
+        !(pause->branches = calloc(json_array_size(servers) + 1, sizeof(struct around)))) {
         free(pause);
         return pfs_fail(PFS_ENOMEM, "out of memory");
     }
@@ -412,7 +413,8 @@ int pfs_pg_pause_recall(json_t *servers, const struct pfs_pg_restart_report *rep
 static int recall_start(struct around *a)
 {
     struct pfs_pg_outage last;
-    const int err = pfs_pg_outage_of_last_start(pfs_path("%s%s", a->root.s, a->pgdata[0].s).s, &last);
+    const int err =
+        pfs_pg_outage_of_last_start(pfs_path("%s%s", a->root.s, a->pgdata[0].s).s, &last);
 
     if (err)
         return err;

@@ -36,7 +36,8 @@ static void print_next_steps(const struct move *m)
                "Postgres.\n",
                m->to.entry.name);
     else if (m->mount.status)
-        printf("To mount it on %s and start its servers, repeat this command.\n", pfs_shown(m->mount.dir.s));
+        printf("To mount it on %s and start its servers, repeat this command.\n",
+               pfs_shown(m->mount.dir.s));
     else
         printf("To use it: %s %s DIR\n", pfs_shell_word(pfs_mount_program().s).s,
                pfs_shown(pfs_shell_word(move_mount_operand(&m->to)).s));
@@ -89,12 +90,18 @@ static int open_and_run(struct move *m, char **operands, const char *options,
 {
     /* A directory has no options, so -o can only be the source's. */
     const bool is_to_dir = !pfs_objstore_is_url(operands[1]) && !pfs_served_is_url(operands[1]);
-    int err = move_place_open_source(move_note_find_source(operands[0]).s,
+    struct pfs_path begun;
+    int err = move_place_open_source(move_note_find_source(operands[0], &begun).s,
                                      is_to_dir && !from_options ? options : from_options, &m->from);
 
     if (!err)
         err = move_place_open_destination(operands[1], is_to_dir ? NULL : options, m->from.uuid,
                                           &m->to);
+    if (!err && *begun.s && strcmp(begun.s, m->to.name.s) != 0)
+        err = pfs_fail(
+            PFS_EINVAL,
+            "nothing is mounted on %s, since a move to %s was interrupted. Repeat that move",
+            operands[0], begun.s);
     return err ? err : move_run(m);
 }
 

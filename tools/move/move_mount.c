@@ -110,8 +110,8 @@ static void adapt(struct pfs_mount_options *opt, bool is_served, bool uploads, b
 static void add_safekeepers(struct pfs_path *options, const json_t *safekeepers)
 {
     for (size_t i = 0; i < json_array_size(safekeepers); i++)
-        *options =
-            pfs_path("%s%s%s", options->s, i ? "+" : ",safekeepers=", pfs_json_string(json_array_get(safekeepers, i), "address"));
+        *options = pfs_path("%s%s%s", options->s, i ? "+" : ",safekeepers=",
+                            pfs_json_string(json_array_get(safekeepers, i), "address"));
 }
 
 /* A volume remembers its certificate in its directory, which the next mount doesn't use. */
@@ -139,14 +139,15 @@ static void add_store_options(struct pfs_path *options, const char *store_option
 }
 
 int move_mount_options(const struct move_mount *m, const struct move_place *place, bool is_source,
-                       const char *more,
-                       struct pfs_path *out)
+                       const char *more, struct pfs_path *out)
 {
     const bool is_served = *place->served.s, uploads = place->store && !is_served;
     const char *log = pfs_json_string(m->status, "log");
-    const json_t *safekeepers = json_object_get(json_object_get(m->status, "replication"), "safekeepers");
+    const json_t *safekeepers =
+        json_object_get(json_object_get(m->status, "replication"), "safekeepers");
     /* Those of a cluster stay behind, and a used directory can't get any. */
-    const bool has_safekeepers = uploads && json_array_size(safekeepers) > 0 && !json_object_get(m->status, "pageservers");
+    const bool has_safekeepers =
+        uploads && json_array_size(safekeepers) > 0 && !json_object_get(m->status, "pageservers");
     struct pfs_mount_options opt;
     int err;
 

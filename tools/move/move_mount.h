@@ -27,8 +27,7 @@ int move_mount_stop(struct move_mount *m) PFS_MUST_USE;
 /* The options for mounting `place` in the mount's stead: those of the mount that suit the place,
  * its safekeepers if it can have any, and `more`, which may be NULL. */
 int move_mount_options(const struct move_mount *m, const struct move_place *place, bool is_source,
-                       const char *more,
-                       struct pfs_path *out) PFS_MUST_USE;
+                       const char *more, struct pfs_path *out) PFS_MUST_USE;
 /* Mount `place` unless the source is still mounted, and start the servers again. configs: the files
  * of move_config_carry() to remove before that; or NULL. */
 int move_mount_start(struct move_mount *m, const struct move_place *place, const char *options,

@@ -25,19 +25,26 @@ static json_t *read_note(const char *key)
     return json_load_file(path_of(key).s, 0, NULL);
 }
 
-struct pfs_path move_note_find_source(const char *given)
+static bool has_mount(const char *dir)
 {
-    json_t *note = read_note(pfs_home_real_name(given).s);
+    return pfs_mountpoint_device(dir, (char[32]){0}, 32);
+}
+
+struct pfs_path move_note_find_source(const char *given, struct pfs_path *destination)
+{
+    const struct pfs_path dir = pfs_home_real_name(given);
+    json_t *note = has_mount(dir.s) ? NULL : read_note(dir.s);
     const struct pfs_path source = pfs_path("%s", note ? pfs_json_string(note, "source") : given);
 
+    *destination = pfs_path("%s", pfs_json_string(note, "destination"));
     json_decref(note);
     return source;
 }
 
 int move_note_lock(const struct move_place *source)
 {
-    const struct pfs_path key =
-        pfs_path("%s %llx", source->name.s, source->store ? (unsigned long long)source->store->place : 0);
+    const struct pfs_path key = pfs_path(
+        "%s %llx", source->name.s, source->store ? (unsigned long long)source->store->place : 0);
     const int fd = open(pfs_runtime_path("moving", key.s).s, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 
     if (fd < 0 || flock(fd, LOCK_EX | LOCK_NB) == 0)
@@ -79,20 +86,21 @@ void move_note_remove(const struct move_place *from, const struct move_mount *m)
 void move_note_recall(struct move_place *from, const struct move_place *to, struct move_mount *m)
 {
     json_t *note = read_note(from->name.s), *status = json_object_get(note, "status");
-    const bool is_same_mount = pfs_json_uint(m->status, "pid") == pfs_json_uint(status, "pid");
+    const struct pfs_path dir = pfs_path("%s", pfs_json_string(status, "mountpoint"));
+    const bool is_unmounted = !m->status;
+    const bool is_current = is_unmounted
+                                ? !has_mount(dir.s)
+                                : pfs_json_uint(m->status, "pid") == pfs_json_uint(status, "pid");
     struct pfs_pg_pause *pause;
 
-    if (strcmp(pfs_json_string(note, "destination"), to->name.s) == 0 &&
-        (!m->status || is_same_mount) &&
-        pfs_pg_pause_recall(json_object_get(note, "servers"), &cmd_pg_restart_report, &pause) == 0) {
-        const bool has_mount = m->status != NULL;
-
+    if (strcmp(pfs_json_string(note, "destination"), to->name.s) == 0 && is_current &&
+        !pfs_pg_pause_recall(json_object_get(note, "servers"), &cmd_pg_restart_report, &pause)) {
         move_mount_release(m);
         *m = (struct move_mount){.status = json_incref(status),
-                                 .dir = pfs_path("%s", pfs_json_string(status, "mountpoint")),
+                                 .dir = dir,
                                  .pause = pause,
+                                 .is_unmounted = is_unmounted,
                                  .is_recalled = true};
-        m->is_unmounted = !has_mount && !pfs_mountpoint_device(m->dir.s, (char[32]){0}, 32);
         if (!*from->served.s)
             from->served = pfs_path("%s", pfs_json_string(note, "served"));
     }

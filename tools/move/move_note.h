@@ -12,9 +12,10 @@
 
 #include "tools/move/move_mount.h"
 
-/* If `given` is the mount point of an interrupted move, the name of that move's source; otherwise
- * `given`. */
-struct pfs_path move_note_find_source(const char *given);
+/* If `given` is the mount point of an interrupted move, and nothing is mounted there, return the
+ * name of that move's source and set *destination. Otherwise return `given`, and *destination is
+ * "". */
+struct pfs_path move_note_find_source(const char *given, struct pfs_path *destination);
 
 /* Lock the source's note, for the life of this process. Errors: PFS_EBUSY another move has it. */
 int move_note_lock(const struct move_place *source) PFS_MUST_USE;
@@ -24,8 +25,8 @@ void move_note_write(const struct move_place *from, const struct move_place *to,
                      const struct move_mount *m);
 void move_note_remove(const struct move_place *from, const struct move_mount *m);
 
-/* If an interrupted move between these places has left a note, and the source wasn't mounted anew
- * since, set m to that move's mount and servers. */
+/* If an interrupted move between these places has left a note, and neither the source nor the
+ * mount point has got another mount since, set m to that move's mount and servers. */
 void move_note_recall(struct move_place *from, const struct move_place *to, struct move_mount *m);
 
 #endif

@@ -139,10 +139,11 @@ static int choose_entry(struct move_place *p, const char *name, const char *uuid
     else if (strcmp(own.name, name) == 0 && own.state != PFS_REGISTRY_PURGING)
         p->entry = own;
     else
-        err = pfs_fail(PFS_EEXIST,
-                       "the cluster has or had this volume under the name %s. Use that name; or, "
-                       "if it is deleted there, first run `pagefs volume delete --purge -V pagefs://HOST %s`",
-                       own.name, uuid);
+        err = pfs_fail(
+            PFS_EEXIST,
+            "the cluster has or had this volume under the name %s. Use that name; or, "
+            "if it is deleted there, first run `pagefs volume delete --purge -V pagefs://HOST %s`",
+            own.name, uuid);
     if (!err)
         err = move_place_check_name(p);
     if (err)

@@ -19,12 +19,12 @@
 #include "tools/move/move_note.h"
 
 /* A round that copies less than this is short enough for the pause. */
-#define SMALL_BYTES (UINT64_C(8) << 20)
-#define POLL_NS     (PFS_NS_PER_S / 10)
-#define ROUND_NS    (5 * PFS_NS_PER_S) /* between two rounds, while the source is in use */
-#define LEAVING_NS  (5 * PFS_NS_PER_S) /* for the safekeepers to notice that our mount has ended */
+#define SMALL_BYTES   (UINT64_C(8) << 20)
+#define POLL_NS       (PFS_NS_PER_S / 10)
+#define ROUND_NS      (5 * PFS_NS_PER_S) /* between two rounds, while the source is in use */
+#define LEAVING_NS    (5 * PFS_NS_PER_S) /* for the safekeepers to notice that our mount has ended */
 #define PAUSE_OPTIONS "timeout=3s"
-#define TRIES       5
+#define TRIES         5
 
 /* --- checks ----------------------------------------------------------------------------------- */
 
@@ -103,8 +103,10 @@ static int fetch_round(struct move *m, struct pfs_progress *progress, json_t *re
  * *reply, which has the fields of the request "clone". */
 static int copy_round(struct move *m, bool is_last, json_t **reply, uint64_t *bytes)
 {
-    /* During the pause, going back is better than waiting for a store that has gone away. */
-    const struct pfs_path options = pfs_path("%s%s", is_last ? PAUSE_OPTIONS "," : "", m->to.options ? m->to.options : "");
+    /* Once the pause may have begun, going back is better than waiting for a store that is gone. */
+    const struct pfs_path options =
+        pfs_path("%s%s", is_last || m->has_caught_up ? PAUSE_OPTIONS "," : "",
+                 m->to.options ? m->to.options : "");
     struct cmd_send send = {.options = options.s,
                             .from_options = m->from.options,
                             .flags = PFS_CLONE_MOVE,
@@ -294,8 +296,7 @@ static int go_back(struct move *m, int err)
     if (!back)
         back = pfs_move_mark_check(&m->from.mark, m->from.name.s);
     if (!back && m->mount.status &&
-        !(back = move_mount_options(&m->mount, &m->from, true, NULL,
-                                    &options)))
+        !(back = move_mount_options(&m->mount, &m->from, true, NULL, &options)))
         back = move_mount_start(&m->mount, &m->from, options.s, m->configs);
     if (!back && m->mount.status)
         move_note_remove(&m->from, &m->mount);
@@ -414,8 +415,10 @@ static int begin(struct move *m)
                    pfs_shown(m->to.name.s));
     err = catch_up(m, !m->quiet);
     if (err)
-        return pfs_fail(err, "%s. The volume stays where it is, and a repetition continues the copy",
+        return pfs_fail(err,
+                        "%s. The volume stays where it is, and a repetition continues the copy",
                         pfs_err_save().message);
+    m->has_caught_up = true;
     err = await_ready(m);
     return err ? err : pause_and_finish(m);
 }
@@ -438,7 +441,8 @@ int move_run(struct move *m)
         err = m->from.mark.state == PFS_MOVE_NONE ? begin(m) : resume(m);
     why = pfs_err_save();
     if (m->is_moved && move_place_delist(&m->from))
-        pfs_notice("the source's cluster still lists the volume; run `pagefs volume delete -V pagefs://HOST %s` "
+        pfs_notice("the source's cluster still lists the volume; run `pagefs volume delete -V "
+                   "pagefs://HOST %s` "
                    "there: %s",
                    m->from.entry.name, pfs_err_message());
     return err ? pfs_fail(err, "%s", why.message) : 0;

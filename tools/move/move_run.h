@@ -27,8 +27,9 @@ struct move {
 
     /* Private. */
     struct move_source source;
-    json_t *verified; /* see pfs_clone_move_in() */
-    json_t *configs;  /* see move_config_carry() */
+    bool has_caught_up; /* only little is left to copy */
+    json_t *verified;   /* see pfs_clone_move_in() */
+    json_t *configs;    /* see move_config_carry() */
 };
 
 /* Move the volume between the two open places. Unless m->is_moved is set, an error leaves the

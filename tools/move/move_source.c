@@ -106,7 +106,8 @@ static int check_branch_writers(const struct move_source *s, const struct pfs_ca
 
             if (id != 0 && pfs_json_bool(branch, "connected") &&
                 !is_led_by(own_status, id, pfs_json_uint(branch, "term")))
-                err = pfs_fail(PFS_EBUSY, "a mount on %s writes to the volume", host_of(pfs_json_string(branch, "writer")).s);
+                err = pfs_fail(PFS_EBUSY, "a mount on %s writes to the volume",
+                               host_of(pfs_json_string(branch, "writer")).s);
         }
     }
     pfs_reports_release(&reports);
@@ -155,7 +156,8 @@ static bool was_left_here(const struct move_place *p)
     was_left = p->root.writer_id ? p->root.writer_id == home.writer_id
                                  : !home.settled && home.generation == p->root.generation;
     pfs_home_release(&home);
-    return was_left && !pfs_client_mounted(p->local.s, holder, sizeof(holder), &is_held) && !is_held;
+    return was_left && !pfs_client_mounted(p->local.s, holder, sizeof(holder), &is_held) &&
+           !is_held;
 }
 
 /* That directory may have writes that the store lacks. Uploading them also frees the root. */
@@ -183,7 +185,8 @@ static int check_root_writer(const struct move_source *s, const json_t *own_stat
         return 0;
     pfs_writer_say(&p->root, writer, sizeof(writer));
     return pfs_fail(PFS_EBUSY,
-                    "%s is in use by %s (if that machine is lost, first run `pagefs takeover`)", p->name.s, writer);
+                    "%s is in use by %s (if that machine is lost, first run `pagefs takeover`)",
+                    p->name.s, writer);
 }
 
 int move_source_check_free(struct move_source *s, const json_t *own_status)

@@ -11,15 +11,16 @@ static void show_progress(void *began_ns, uint64_t done_bytes, uint64_t total_by
 {
     if (total_bytes > 0)
         pfs_waiting_set_work(
-        *(const uint64_t *)began_ns,
-        pfs_path("copying, %s of %s", pfs_bytes(done_bytes).s, pfs_bytes(total_bytes).s).s);
+            *(const uint64_t *)began_ns,
+            pfs_path("copying, %s of %s", pfs_bytes(done_bytes).s, pfs_bytes(total_bytes).s).s);
 }
 
 static int clone_to(struct pfs_node *node, const json_t *request, json_t *answer)
 {
     const char *to = pfs_arg_text(request, "to");
-    const unsigned flags = (pfs_json_bool(request, "force") ? PFS_CLONE_FORCE : PFS_CLONE_IN_SERVICE) |
-                           (pfs_json_bool(request, "arriving") ? PFS_CLONE_MOVE : 0);
+    const unsigned flags =
+        (pfs_json_bool(request, "force") ? PFS_CLONE_FORCE : PFS_CLONE_IN_SERVICE) |
+        (pfs_json_bool(request, "arriving") ? PFS_CLONE_MOVE : 0);
     const struct pfs_keep_rule keep = {.is_given = pfs_arg_given(request, "keep_ns"),
                                        .keep_ns = pfs_json_uint(request, "keep_ns"),
                                        .report = json_object()};

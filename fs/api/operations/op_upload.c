@@ -35,7 +35,8 @@ static int sync_to_store(struct pfs_node *node, const json_t *request, json_t *a
     err = choose_branch(node, pfs_arg_text(request, "branch"), &id);
     if (err)
         return err;
-    err = pfs_json_bool(request, "layers") ? pfs_remote_sync_layers(node->remote) : pfs_remote_sync(node->remote, id);
+    err = pfs_json_bool(request, "layers") ? pfs_remote_sync_layers(node->remote)
+                                           : pfs_remote_sync(node->remote, id);
     if (err)
         return pfs_context(err, "not everything is uploaded");
     pfs_json_set_text(answer, "url", stats.url);

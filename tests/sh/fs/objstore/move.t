@@ -44,6 +44,8 @@ mkdir "$T/old"
 fails 32 "was moved to $s" 'the source refuses a writable mount' mount.pagefs "$v" "$T/old"
 fails 1 "was moved to $s" '... and changes' pagefs branch create late -V "$v"
 fails 1 "was moved to $s" '... and another move' pagefs move "$v" s3://plain/second
+fails 1 "was moved to $s.*back that up" '... and a forgotten backup job' \
+    pagefs backup create "$v" s3://plain/forgotten
 outputs '... but can be read' past pagefs cat -V "$v" early:note
 
 ok 'it moves back to its old directory' moves "$m" "$v"
@@ -75,6 +77,8 @@ fails 2 'is a backup.*backup restore' 'a backup is no source' pagefs move s3://p
 fails 2 'must be a store' 'two directories are refused' pagefs move "$m" "$T/y"
 fails 2 'unknown option lokal' 'so is a wrong mount option, before any copy' \
     pagefs move "$m" s3://plain/unused --mount-options lokal=/x
+fails 1 "safekeeper 127.0.0.1:.* doesn't answer" "and a safekeeper that isn't there" \
+    pagefs move "$m" s3://plain/unused --mount-options "safekeepers=127.0.0.1:$(free_port)"
 fails 1 'working directory' 'and a working directory on the mount' \
     env -C "$m" pagefs move . s3://plain/unused
 not_ok '... nothing was sent' grep PUT.*/unused/ "$store_log"
@@ -90,6 +94,7 @@ ok 'the move waits for a process on the mount, and names it' \
     wait_for 60 grep "process $user (sleep)" "$T/spawn.$mover.log"
 fails 32 'unfinished move' '... meanwhile the copy refuses a mount' \
     mount.pagefs s3://plain/busy "$T/old"
+fails 1 'another .pagefs move.' '... and a second move is refused' pagefs move "$m" s3://plain/rival
 write meanwhile 1
 mount --bind "$m" "$T/old" && end_process KILL "$user"
 ok '... and for a bind mount' wait_for 60 grep "another mount of it on $T/old" "$T/spawn.$mover.log"
@@ -117,8 +122,9 @@ for step in move-stopped move-frozen move-copied move-retired move-opened; do
         *) writable= ;;
         esac
         outputs '... at most one place can be written' "$writable" writable_places "$from" "$to"
-        ok '... a repetition finishes the move' pagefs move "$from" "$to"
-        ok '... and nothing is lost' eval "mount_at $to && is_whole"
+        ok '... a repetition finishes the move' pagefs move "$m" "$to"
+        outputs '... and mounts the destination' "$to" mount_of
+        ok '... with nothing lost' is_whole
         from=$to
     done
 done
@@ -139,6 +145,17 @@ ok '... for writing' write after-failure 1
 fails 32 'unfinished move' '... and not the copy' mount.pagefs "$T/failed" "$T/old"
 ok '... which the next move brings up to date' moves "$m" "$T/failed"
 ok '... whole' eval 'is_whole && has_history'
+
+spawn env -C "$m" sleep 600
+user=$!
+spawn pagefs move "$m" s3://plain/vanishing
+mover=$!
+wait_for 60 grep -q 'caught up' "$T/spawn.$mover.log" || bail 'no copy'
+store_goes_away && end_process KILL "$user"
+ok "a store that goes away isn't waited for during the pause" \
+    wait_for 50 grep "The volume stays at $T/failed" "$T/spawn.$mover.log"
+store_returns
+outputs '... and the source is mounted again' "$T/failed" mount_of
 quietly pagefs umount "$m"
 
 mkdir "$T/contested"
@@ -151,6 +168,8 @@ fails 1 "isn't in service either" 'a move that fails after its source was retire
     env PAGEFS_FAILPOINT=move-retired:1:fail pagefs move "$m" "file://$T/contested"
 outputs "... doesn't go back, since another may have opened the destination" '' \
     writable_places "$T/failed" "file://$T/contested"
+fails 2 "move to file://$T/contested was interrupted" 'its mount point stands for that move alone' \
+    pagefs move "$m" s3://plain/elsewhere
 
 # ---- the new place is lost -----------------------------------------------------------------------
 
@@ -163,6 +182,15 @@ quietly pagefs umount "$m"
 ok '... and a directory' mount_at "$T/resumed" ignore=moved
 quietly pagefs umount "$m"
 ok '... for good' mount_at "$T/resumed"
+
+# ---- a mount that has crashed --------------------------------------------------------------------
+
+quietly pagefs umount "$m"
+mount_at s3://plain/resumed max_upload_lag=1h && write unsent 1 || bail 'no mount'
+end_process KILL "$(pagefs status -j "$m" | jq .pid)" && umount "$m"
+mkdir "$T/rescued"
+ok 'a volume whose mount has crashed here is moved' moves s3://plain/resumed "$T/rescued"
+ok "... with what wasn't uploaded" eval "mount_at $T/rescued && cmp $m/unsent $T/expected/unsent"
 
 # ---- encryption ----------------------------------------------------------------------------------
 

@@ -69,8 +69,12 @@ ok "... or serves it, even if it is undeleted" \
 end_process TERM $!
 quietly pagefs volume delete "pagefs://$at/shop"
 
-says "mounted on $m" 'it returns to its place in the cluster' pagefs move "$m" "pagefs://$at/shop"
+fails 137 move-copied 'a move is killed in its pause' \
+    env PAGEFS_FAILPOINT=move-copied pagefs move "$m" "pagefs://$at/shop"
+says "mounted on $m" 'repeated, it returns the volume to its place in the cluster' \
+    pagefs move "$m" "pagefs://$at/shop"
 check '... back in the cluster'
+outputs '... with both its servers' 1 sql "$other" 'select 1'
 says "mounted on $m" 'it leaves the cluster for its first directory' pagefs move "$m" "$v"
 purge=${out##*To free its space: }
 check '... in the directory'
@@ -80,7 +84,9 @@ ok '... as it was' is_as_before
 
 says 'All its data is removed' 'the printed command purges the old place' bash -c "$purge"
 quietly pagefs pg stop -V "$m" side
-mkdir "$T/host"
+mkdir "$T/host" "$m/space" && chown postgres: "$m/space" &&
+    quietly sql "$port" "create tablespace space location '$m/space'" &&
+    quietly sql "$port" 'create table spaced tablespace space as select 9 n' || bail 'no tablespace'
 keep_agent() { # as its unit does
     until test -e "$T/stop"; do
         pagefs ha run --cold --node db1 --timeout 2s --set "port=$port" --set wal_level=logical \
@@ -95,6 +101,7 @@ says 'failover agents' 'it moves to a name that was purged, for which an agent w
     pagefs move "$m" "$prefix/shop"
 not_ok '... nothing is mounted in its old place' findmnt "$m"
 check '... under the agent'
+outputs '... with a tablespace on the volume' 9 sql "$port" 'table spaced'
 agent=$(<"$T/agent.pid") && adopt "$agent"
 primary=$(head -n1 "$T/host/data/postmaster.pid")
 # An agent that can't find its journals stops the server after two timeouts.
