@@ -22,7 +22,7 @@
 #define SMALL_BYTES   (UINT64_C(8) << 20)
 #define POLL_NS       (PFS_NS_PER_S / 10)
 #define ROUND_NS      (5 * PFS_NS_PER_S) /* between two rounds, while the source is in use */
-#define LEAVING_NS    (5 * PFS_NS_PER_S) /* for the safekeepers to notice that our mount has ended */
+#define LEAVING_NS    (5 * PFS_NS_PER_S) /* for the safekeepers to notice our unmount */
 #define PAUSE_OPTIONS "timeout=3s"
 #define TRIES         5
 
