@@ -10,7 +10,8 @@ stored=(apps/gateway/{token,database/database_record}.c apps/upgrade/upgrade_int
     fs/backup/{clone_lineage,expiry}.c fs/layout/{binding,garbage_list,root}.c
     fs/repair/scrub_directory.c fs/volume/{catalog/catalog_json,volume_dir}.c)
 between_programs=(apps/csi/*.c apps/undo/{script_write,undo,undo_model,undo_source}.c
-    fs/serve/answers.c objstore/auth/auth_google.c tools/web/web_project.c)
+    fs/serve/answers.c objstore/auth/auth_google.c pg/instance/branch_restart.c
+    tools/web/web_project.c)
 metrics_and_schemas=(apps/gateway/{database/database_table,openapi}.c)
 mapfile -t sources < <(printf '%s\n' \
     {apps,base,consensus,fs,migrate,net,objstore,pg,tools,wal}/**/*.c |
