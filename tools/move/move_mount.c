@@ -27,7 +27,7 @@ void move_mount_release(struct move_mount *m)
 
 int move_mount_find(const struct move_place *source, struct move_mount *m)
 {
-    char holder[512];
+    char holder[512] = "";
     bool is_held = false;
     int err = 0;
 
