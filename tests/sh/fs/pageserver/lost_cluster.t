@@ -11,7 +11,7 @@ need pagefs-safekeeper pagefs-pageserver
 bucket_up
 hide /srv 755 && cd "$T" || bail 'no /srv'
 
-prefix=s3://plain/volumes at=127.0.0.1:$(free_port) port=$(free_port)
+base=s3://plain/volumes at=127.0.0.1:$(free_port) port=$(free_port)
 certificates && quietly pagefs cert pageserver "$certs" ps '*' 127.0.0.1 || bail 'no certificates'
 for i in 1 2 3; do
     sk_make "$i" "127.0.0.1:$(free_port)" && sk_start "$i" --reserve 64M || bail 'no safekeeper'
@@ -19,7 +19,7 @@ done
 certificate=ca=$certs/ca.pem,cert=$certs/writer.pem,key=$certs/writer.key
 client() { pagefs "$@" --ca "$certs/ca.pem" --cert "$certs/writer.pem" --key "$certs/writer.key"; }
 serve() {
-    spawn pagefs-pageserver --volumes "$prefix" --listen "$at" \
+    spawn pagefs-pageserver --volumes "$base" --listen "$at" \
         -o "$(sk_option),cert=$certs/ps.pem,key=$certs/ps.key,local=$T/ps"
     pageserver=$!
     wait_for 60 client volume list "pagefs://$at" || bail 'no pageserver'
@@ -44,22 +44,22 @@ end_process KILL "$agent" "$pageserver" "${sk_pid[@]}" && wait_for 60 gone "$pos
 umount -l "$T/host" && rm -r "$certs" "$T/ps"
 
 says_no_mkfs() { unlike "$err" mkfs '... without mkfs'; }
-fails 1 "below it: volumes \(a cluster's prefix\).*pagefs status $prefix" \
+fails 1 "below it: volumes \(a cluster's prefix\).*pagefs status $base" \
     'the bucket names the prefix' pagefs status s3://plain
 says_no_mkfs
-commands=" shop, web\..*pagefs recover .* $prefix/shop.*mount .*pagefs pg start"
+commands=" shop, web\..*pagefs recover .* $base/shop.*mount .*pagefs pg start"
 for command in 'branch list -V' 'pg start main -V' 'cluster status -V' 'volume list' 'status'; do
     # shellcheck disable=SC2086 # several words
-    run pagefs $command "$prefix"
+    run pagefs $command "$base"
     like "$code $err" "^[12] .*$commands" "the prefix names its volumes, and the way on: $command"
 done
 steps=${err##*here: }
-fails 32 "$commands" '... mount' mount.pagefs "$prefix" "$T/m"
-fails 32 "$commands" '... takeover' pagefs takeover "$prefix" "$T/m"
-fails 1 "$commands" '... mkfs' mkfs.pagefs "$prefix"
-fails 32 "refused.*lost for good.*pagefs recover .* $prefix/shop" \
-    'a takeover of a volume says it too' pagefs takeover "$prefix/shop" "$T/m"
-spawn mount.pagefs "$prefix/web" "$T/m" -o "local=$T/web" -f
+fails 32 "$commands" '... mount' mount.pagefs "$base" "$T/m"
+fails 32 "$commands" '... takeover' pagefs takeover "$base" "$T/m"
+fails 1 "$commands" '... mkfs' mkfs.pagefs "$base"
+fails 32 "refused.*lost for good.*pagefs recover .* $base/shop" \
+    'a takeover of a volume says it too' pagefs takeover "$base/shop" "$T/m"
+spawn mount.pagefs "$base/web" "$T/m" -o "local=$T/web" -f
 ok '... and so does a mount that waits' wait_for 60 grep 'pagefs recover' "$T/spawn.$!.log"
 end_process TERM $!
 
@@ -75,7 +75,7 @@ outputs '... Postgres has its data, and commits' $'42\n43' \
 json '.branches[0].role' original '... as the original' pagefs branch list -j -V /srv/shop
 quietly pagefs pg stop -V /srv/shop main && umount /srv/shop
 
-quietly pagefs backup create "$prefix" s3://plain/backup
+quietly pagefs backup create "$base" s3://plain/backup
 fails 1 'backup of a cluster.*shop, web.*backup restore' "a cluster's backup says what it is" \
     pagefs status s3://plain/backup
 done_testing

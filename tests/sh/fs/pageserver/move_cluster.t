@@ -7,7 +7,7 @@
 need_postgres
 need pagefs-safekeeper pagefs-pageserver jq
 
-m=$T/m v=$T/volume prefix=file://$T/volumes port=$(free_port) other=$(free_port)
+m=$T/m v=$T/volume base=file://$T/volumes port=$(free_port) other=$(free_port)
 at=127.0.0.1:$(free_port)
 mkdir "$T/volumes" "$T/bucket"
 certificates && quietly pagefs cert pageserver "$certs" ps '*' 127.0.0.1 || bail 'no certificates'
@@ -17,7 +17,7 @@ done
 export PAGEFS_CA=$certs/ca.pem PAGEFS_CERT=$certs/writer.pem PAGEFS_KEY=$certs/writer.key
 certificate=ca=$PAGEFS_CA,cert=$PAGEFS_CERT,key=$PAGEFS_KEY
 # It uploads journal only when a volume closes, so a move must fetch it from the safekeepers.
-spawn pagefs-pageserver --volumes "$prefix" --listen "$at" \
+spawn pagefs-pageserver --volumes "$base" --listen "$at" \
     -o "$(sk_option),cert=$certs/ps.pem,key=$certs/ps.key,local=$T/ps,journal_upload_interval=3600"
 pageserver=$!
 wait_for 60 pagefs volume list "pagefs://$at" || bail 'no pageserver'
@@ -25,7 +25,10 @@ volumes() { pagefs volume list -j "pagefs://$at" | jq -r '[.volumes[].name] | jo
 timeline() { sql "$port" 'select timeline_id from pg_control_checkpoint()'; }
 end_servers() { for b in side main; do pagefs pg stop -V "$m" "$b"; done &>/dev/null; }
 check() { # the servers and the mount that a move has started end with the test
-    adopt $(head -qn1 "$m"/{,.pagefs/branches/side/}data/postmaster.pid 2>/dev/null)
+    local file
+    for file in "$m"/{,.pagefs/branches/side/}data/postmaster.pid; do
+        test ! -e "$file" || adopt "$(head -n1 "$file")"
+    done
     ledger_check "$1"
 }
 
@@ -45,7 +48,7 @@ is_as_before() {
 quietly pagefs volume create "pagefs://$at/taken"
 fails 1 'another volume taken' 'a name that the cluster has is refused' \
     pagefs move "$m" "pagefs://$at/taken"
-fails 2 "$prefix/NAME" '... and so is no name' pagefs move "$m" "$prefix"
+fails 2 "$base/NAME" '... and so is no name' pagefs move "$m" "$base"
 says "mounted on $m" 'a directory moves into a cluster' pagefs move "$m" "pagefs://$at/shop"
 outputs '... from which it is mounted' "pagefs://$at/shop" findmnt -no SOURCE "$m"
 check '... into the cluster'
@@ -98,7 +101,7 @@ keep_agent() { # as its unit does
 }
 spawn keep_agent
 says 'failover agents' 'it moves to a name that was purged, for which an agent waits' \
-    pagefs move "$m" "$prefix/shop"
+    pagefs move "$m" "$base/shop"
 not_ok '... nothing is mounted in its old place' findmnt "$m"
 check '... under the agent'
 outputs '... with a tablespace on the volume' 9 sql "$port" 'table spaced'
